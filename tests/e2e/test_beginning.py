@@ -46,10 +46,10 @@ def test_members_begin_together():
     cluster.start()
     cluster.init()
     cluster.healthy()
+    leader = cluster.leader()
+    away = next(m for m in cluster if m is not leader)
+    away.stop()  # it lacks entries that the others remove, so it needs their base
     send(cluster.leader(), "old")
-    cluster.together()
-    away = next(m for m in (cluster[1], cluster[2], cluster[3]) if m is not cluster.leader())
-    away.stop()
     place = prune(cluster.leader(), cluster.running())
     away.start()
     new = cluster.member(4)

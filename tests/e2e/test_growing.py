@@ -57,7 +57,7 @@ def test_alone():
         r.start()
         r.go.set()
     more_receipts(recorders, 100)
-    cluster[2].launch()
+    cluster[2].start()
     refused(add(2, 3, code=4), "peer.listen")
     first.stop()
     first.configure(with_peers)

@@ -47,6 +47,7 @@ PY
 exits 1 sluice index verify "$data"
 says "${index[3]##*/}: the index is damaged"
 exits 0 sluice index rebuild "$data" --json
+n=$(segments | wc -l) # the second start has written to the log, which may have begun a segment
 expect "$(json "$work/out" rebuilt)" "$n" "indexes rebuilt"
 exits 0 sluice index verify "$data"
 rm "${index[0]}"

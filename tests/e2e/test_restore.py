@@ -234,7 +234,7 @@ def test_two_regions_from_a_cluster():
     for m in new:
         with open(m.log, encoding="utf-8") as f:
             said = f.read()
-        expect(not any(o.peer.split(":")[1] in said for o in old),
+        expect(not any(o.peer in said for o in old),
                "node %d has called the old cluster" % m.number, said)
     old.healthy()
     old.stop()

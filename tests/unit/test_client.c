@@ -7,8 +7,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include <poll.h>
-
+#include "tests/lib/client_clock.h"
 #include "tests/lib/client_rig.h"
 
 /* --- tests ---------------------------------------------------------------------------------- */
@@ -274,49 +273,53 @@ static void a_receipt_that_does_not_add_up_is_not_believed(void **state)
 static void a_server_that_never_answers_is_left_after_the_receipt_timeout(void **state)
 {
     struct sluice_options o = options_make();
-
-    o.receipt_timeout_ms = 50;
-    struct sluice_client *c = client_open(&o);
     struct frame f;
 
-    assert_int_equal(batch_send(c, 1, 2, -1, NULL), 0);
-    server_welcome(&server);
-    uint64_t request = server_read_batch(&server, &f);
+    time_hold();
+    struct sluice_client *c = client_open(&o);
+    uint64_t request = batch_of_two(c);
 
+    client_catch_up(c, &server);
+    time_pass(c, o.receipt_timeout_ms);
     assert_false(server_read(&server, &f)); /* it leaves by itself */
-    /* The second time it may lose patience again before we have answered: serve until it is told.
-     */
-    do {
-        server_welcome(&server);
-        assert_int_equal(server_read_batch(&server, &f), request);
-        server_receipt(&server, request, 2);
-    } while (sluice_flush(c, 1000) != 0);
+    time_release();
+    server_welcome(&server);
+    assert_int_equal(server_read_batch(&server, &f), request);
+    server_receipt(&server, request, 2);
+    assert_int_equal(sluice_flush(c, -1), 0);
     assert_int_equal(reports.result[1].reports, 1);
-    assert_true(reports.result[1].attempts >= 2);
+    assert_int_equal(reports.result[1].attempts, 2);
     sluice_close(c);
+}
+
+static void answer_a_ping(struct sluice_client *c)
+{
+    uint64_t nonce;
+    uint8_t pong[16];
+    struct frame f;
+
+    assert_true(server_read(&server, &f));
+    assert_int_equal(f.kind, CLIENT_PING);
+    assert_int_equal(frame_get_ping(&nonce, &f), 0);
+    server_write(&server, pong, frame_put_pong(pong, sizeof(pong), nonce));
+    client_catch_up(c, &server);
 }
 
 /* It may wait for another region, longer than a silent one is waited for. */
 static void a_server_that_answers_pings_is_waited_for(void **state)
 {
     struct sluice_options o = options_make();
-    uint64_t nonce;
-    uint8_t pong[16];
 
     o.receipt_timeout_ms = 1000;
+    time_hold();
     struct sluice_client *c = client_open(&o);
-    struct frame f;
-
-    assert_int_equal(batch_send(c, 1, 2, -1, NULL), 0);
-    server_welcome(&server);
-    uint64_t request = server_read_batch(&server, &f);
+    uint64_t request = batch_of_two(c);
 
     server.wants_pings = true;
+    client_catch_up(c, &server);
     for (int i = 0; i < 3; i++) { /* one in half of that time */
-        assert_true(server_read(&server, &f));
-        assert_int_equal(f.kind, CLIENT_PING);
-        assert_int_equal(frame_get_ping(&nonce, &f), 0);
-        server_write(&server, pong, frame_put_pong(pong, sizeof(pong), nonce));
+        time_pass(c, 500);
+        answer_a_ping(c);
     }
     server_receipt(&server, request, 2);
     assert_int_equal(sluice_flush(c, -1), 0);
@@ -328,27 +331,22 @@ static void a_server_that_answers_pings_is_waited_for(void **state)
 static void a_server_that_is_written_to_is_pinged_too(void **state)
 {
     struct sluice_options o = options_make();
-    unsigned batches = 0, seen = 0, pings = 0;
-    uint64_t nonce;
-    uint8_t pong[16];
-
-    o.receipt_timeout_ms = 1000;
-    struct sluice_client *c = client_open(&o);
+    unsigned batches = 1;
     struct frame f;
 
-    assert_int_equal(batch_send(c, ++batches, 2, -1, NULL), 0);
-    server_welcome(&server);
+    o.receipt_timeout_ms = 1000;
+    time_hold();
+    struct sluice_client *c = client_open(&o);
+
+    assert_int_equal(batch_of_two(c), 1);
     server.wants_pings = true;
-    while (pings < 3 || seen < batches) {
-        assert_true(server_read(&server, &f));
-        if (f.kind == CLIENT_PING) {
-            assert_int_equal(frame_get_ping(&nonce, &f), 0);
-            server_write(&server, pong, frame_put_pong(pong, sizeof(pong), nonce));
-            pings++;
-        } else if (++seen == batches && pings < 3) {
-            (void)poll(NULL, 0, 50); /* its pace */
-            assert_int_equal(batch_send(c, ++batches, 2, -1, NULL), 0);
-        }
+    client_catch_up(c, &server);
+    for (int i = 0; i < 3; i++) {
+        time_pass(c, 499);
+        assert_int_equal(batch_send(c, ++batches, 2, -1, NULL), 0);
+        assert_int_equal(server_read_batch(&server, &f), batches);
+        time_pass(c, 1);
+        answer_a_ping(c);
     }
     for (unsigned i = 1; i <= batches; i++)
         server_receipt(&server, i, 2);
@@ -361,21 +359,23 @@ static void a_server_that_is_written_to_is_pinged_too(void **state)
 static void a_server_that_never_welcomes_is_left_after_the_connect_timeout(void **state)
 {
     struct sluice_options o = options_make();
-
-    o.connect_timeout_ms = 50;
-    struct sluice_client *c = client_open(&o);
     struct frame f;
+
+    time_hold();
+    struct sluice_client *c = client_open(&o);
 
     server_accept(&server);
     server_hello(&server);
+    time_pass(c, o.connect_timeout_ms);
     assert_false(server_read(&server, &f));
+    time_release();
     server_accept(&server);
     sluice_close(c);
 }
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, client_rig_setup, client_rig_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, client_rig_setup, client_clock_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_receipt_is_told_event_by_event),
         TEST(receipts_are_taken_in_any_order),

@@ -7,9 +7,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include <poll.h>
-
-#include "base/clock.h"
+#include "tests/lib/client_clock.h"
 #include "tests/lib/client_rig.h"
 
 static void refuse(struct server *s, uint64_t request, uint32_t events, uint32_t reason)
@@ -267,38 +265,32 @@ static void of_a_batch_the_least_durability_is_told(void **state)
     sluice_close(c);
 }
 
-/* True when there is something to read, false when a receipt was passed on. */
-static bool comes_again(void)
+/* Refuses the first batch of two, lets that time pass, and reads the batch again. */
+static void refuse_for(struct sluice_client *c, struct server *s, uint32_t reason, unsigned ms)
 {
-    struct pollfd p = { .fd = server.fd, .events = POLLIN };
-    bool told = false;
+    struct frame f;
 
-    while (!told && server.in_bytes == server.taken && poll(&p, 1, 5) == 0) {
-        pthread_mutex_lock(&reports.mutex);
-        told = reports.n > 0;
-        pthread_mutex_unlock(&reports.mutex);
-    }
-    return !told;
+    refuse(s, 1, 2, reason);
+    client_catch_up(c, s);
+    time_pass(c, ms);
+    assert_int_equal(server_read_batch(s, &f), 1);
 }
 
 static void after_the_deadline_the_refusal_is_told(void **state)
 {
     struct sluice_options o = options_make();
-    unsigned refusals = 0;
-    struct frame f;
 
     o.retry_ms_max = 100;
+    time_hold();
     struct sluice_client *c = client_open(&o);
-    uint64_t request = batch_of_two(c);
 
-    do {
-        refuse(&server, request, 2, sluice_v1_Reason_OVERLOADED);
-        refusals++;
-    } while (comes_again() && server_read_batch(&server, &f) == request);
+    assert_int_equal(batch_of_two(c), 1);
+    refuse_for(c, &server, sluice_v1_Reason_OVERLOADED, 99);
+    refuse_for(c, &server, sluice_v1_Reason_OVERLOADED, 1); /* the last time at the end */
+    refuse(&server, 1, 2, sluice_v1_Reason_OVERLOADED);
     reports_wait(1);
-    assert_true(refusals > 1);
     assert_int_equal(reports.result[1].reports, 1);
-    assert_int_equal(reports.result[1].attempts, refusals);
+    assert_int_equal(reports.result[1].attempts, 3);
     assert_int_equal(reports.result[1].outcome[0].reason, sluice_v1_Reason_OVERLOADED);
     sluice_close(c);
 }
@@ -476,24 +468,25 @@ static struct sluice_client *open_with_another(struct server *other)
 static void what_a_server_has_is_answered_before_it_is_left(void **state)
 {
     struct server other;
-    struct sluice_client *c = open_with_another(&other);
     struct frame f;
-    uint64_t until_ns = 0;
+
+    time_hold();
+    struct sluice_client *c = open_with_another(&other);
 
     for (unsigned i = 1; i <= 2; i++)
         assert_int_equal(batch_send(c, i, 2, -1, NULL), 0);
     server_welcome(&other);
     assert_int_equal(server_read_batch(&other, &f), 1);
     assert_int_equal(server_read_batch(&other, &f), 2);
-    until_ns = clock_monotonic_ns() + NS_PER_S; /* so long it is borne */
+    refuse_for(c, &other, sluice_v1_Reason_NOT_LEADER, 999);
+    refuse_for(c, &other, sluice_v1_Reason_NOT_LEADER, 20); /* it is borne for a second */
     refuse(&other, 1, 2, sluice_v1_Reason_NOT_LEADER);
-    for (bool more = true; more;) {
-        assert_int_equal(server_read_batch(&other, &f), 1);
-        more = clock_monotonic_ns() < until_ns;
-        refuse(&other, 1, 2, sluice_v1_Reason_NOT_LEADER);
-    }
+    client_catch_up(c, &other);
+    time_pass(c, 999); /* the first batch is due again, but not for this server */
+    client_catch_up(c, &other);
     server_receipt(&other, 2, 2);
     assert_false(server_read(&other, &f));
+    time_release();
     server_welcome(&server);
     assert_int_equal(server_read_batch(&server, &f), 1);
     server_receipt(&server, 1, 2);
@@ -540,7 +533,7 @@ static void a_server_that_has_lost_the_other_region_is_left_for_the_next(void **
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, client_rig_setup, client_rig_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, client_rig_setup, client_clock_teardown)
     const struct CMUnitTest tests[] = {
         TEST(what_cannot_be_taken_now_is_sent_again),
         TEST(a_full_disk_is_told_at_once_or_waited_for),
