@@ -46,7 +46,7 @@ CPPFLAGS := -D_GNU_SOURCE -I. -Iuserspace -isystem $(GEN) -isystem /usr/share/in
 CFLAGS   := $(CSTD) $(WARN) $(MARCH) $(HARDEN) $(CFLAGS_$(BUILD)) -MD -MP
 LDFLAGS  := -pie -Wl,-z,relro,-z,now $(LDFLAGS_$(BUILD)) $(if $(SYSROOT),--sysroot=$(SYSROOT))
 LDLIBS    = -lprotobuf-nanopb $(shell pkg-config --libs $(PKGS)) -lraft -lzstd -lm -lpthread \
-            -Wl,--push-state,--as-needed -lcurl -lnghttp2 -Wl,--pop-state # only for programs that use it
+            -Wl,--push-state,--as-needed -lcurl -lnghttp2 -lnats -lrdkafka -Wl,--pop-state # only for programs that use them
 
 # The programs for the kernel: the same for every BUILD. x86 headers ask for the machine's name.
 BPF_CC     := clang

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # deps.sh - installs what building, testing and the demo need, by package name, on Debian 12 or newer.
 #
-# `deps.sh peers`: also the programs of others that `make bench-peers` measures, without starting their
-# services. `deps.sh deb`: also what `make deb` needs. `deps.sh web`: also a browser, for `make test-web`.
+# It starts no services. `deps.sh peers`: also the programs of others that `make bench-peers` measures.
+# `deps.sh deb`: also what `make deb` needs. `deps.sh web`: also a browser, for `make test-web`.
 # Does nothing when all is there. libraft-dev 0.22.1 comes from <codename>-backports where the
 # release itself has another; that suite is added from the mirror that apt already uses here.
 # Exit: 0 all there; 1 something could not be had (said on stderr); 2 wrong system.
@@ -13,6 +13,7 @@ packages=(
   liburing-dev libuv1-dev libraft-dev libssl-dev libsodium-dev libxxhash-dev libzstd-dev zlib1g-dev
   nanopb libnanopb-dev protobuf-compiler
   libyaml-dev libjansson-dev libcmocka-dev libcurl4-openssl-dev libnghttp2-dev
+  libnats-dev librdkafka-dev
   libbpf-dev libxdp-dev bpftool
   node-llhttp # C source of the HTTP parser
   clang libclang-rt-dev clang-format
@@ -22,9 +23,10 @@ packages=(
   mount e2fsprogs btrfs-progs xfsprogs # the tests with a full and a failing disk
   openssl python3-cryptography # the tests of certificates and tokens
   curl nghttp2-client # the tests of HTTP/2
+  nats-server python3-aiosmtpd # the tests of rules
 )
 if [ "${1-}" = peers ]; then
-  packages+=(nats-server etcd-server)
+  packages+=(etcd-server)
   packages+=(libsqlite3-dev libpq-dev postgresql clickhouse-server)
 elif [ "${1-}" = deb ]; then
   packages+=(build-essential debhelper dpkg-dev fakeroot lintian)
@@ -127,7 +129,7 @@ for p in "${missing[@]}"; do
 done
 # A package asks this program before it starts a service.
 policy=/usr/sbin/policy-rc.d
-if [ "${1-}" = peers ] && [ ! -e $policy ]; then
+if [ ! -e $policy ]; then
   trap 'rm -f "$log"; "${sudo[@]}" rm -f $policy' EXIT
   printf '#!/bin/sh\nexit 101\n' | "${sudo[@]}" tee $policy >/dev/null
   "${sudo[@]}" chmod 755 $policy

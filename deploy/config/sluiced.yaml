@@ -217,6 +217,21 @@ trace:
   # Send spans and headers to another machine without TLS.
   insecure: false
 
+rules:
+  # Run the cluster's rules while this node leads. Switch it off in a restored copy.
+  enabled: true
+  # Hosts that rules may deliver to: a name, "*.example.org" or an address, each with or
+  # without ":PORT".
+  hosts: ["localhost", "127.0.0.1", "::1"]
+  # Let rules deliver to other machines without TLS.
+  insecure: false
+  # PEM file with the CAs of targets. Empty: those that this machine trusts.
+  ca: ""
+  # Directory with a file for each key, password or certificate that a rule names.
+  secrets_dir: ""
+  # Directory in which rules may write files. Empty: they may write none.
+  files_dir: ""
+
 pipeline:
   # How many blocks of events each worker can have in progress. Allowed: 2 to 4096.
   blocks: 64

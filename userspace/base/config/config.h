@@ -1,5 +1,5 @@
 /*
- * config.h - the node-local configuration: one YAML file, one table of keys (config.c).
+ * config.h - the node-local configuration: one YAML file, one table of keys (config_keys.c).
  *
  * The table drives parsing, defaults, `config show` and the sample file, so no key can be in one of
  * them alone. Values that decide which events all nodes admit are in the replicated settings
@@ -197,6 +197,15 @@ struct config_trace {
     bool insecure;
 };
 
+/* The things that rules may use on this node. */
+struct config_rules {
+    bool enabled;
+    struct config_texts hosts; /* "example.org", "*.example.org", either with ":PORT" */
+    bool insecure;
+    char ca[CONFIG_PATH_BYTES];
+    char secrets_dir[CONFIG_PATH_BYTES], files_dir[CONFIG_PATH_BYTES]; /* "": there is none */
+};
+
 struct config_stage_ms_max {
     uint32_t decode, validate, enrich, batch;
 };
@@ -232,6 +241,7 @@ struct config {
     struct config_ingest ingest;
     struct config_http http;
     struct config_trace trace;
+    struct config_rules rules;
     struct config_pipeline pipeline;
     struct config_log log;
     struct {

@@ -7,6 +7,10 @@
 #include "base/config/config.h"
 #include "base/config/yaml.h"
 
+#define KiB 1024ull
+#define MiB (1024ull * KiB)
+#define GiB (1024ull * MiB)
+
 enum config_type {
     TYPE_NUMBER,     /* uint32_t */
     TYPE_SIZE,       /* uint64_t, in bytes; KiB, MiB and GiB are understood */

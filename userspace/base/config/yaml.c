@@ -26,6 +26,7 @@ struct reader {
     const char *name; /* the key that waits for its value */
     uint32_t name_line, name_column;
     uint32_t documents;
+    bool lines; /* values may have line breaks and tabs */
 };
 
 __attribute__((format(printf, 4, 5))) static int refuse(struct reader *r, uint32_t line,
@@ -42,7 +43,7 @@ __attribute__((format(printf, 4, 5))) static int refuse(struct reader *r, uint32
 }
 
 /* Copies a scalar's text to where it stays. Returns NULL for control characters or no UTF-8. */
-static const char *keep_text(struct yaml_doc *d, const char *text, size_t bytes)
+static const char *keep_text(struct yaml_doc *d, const char *text, size_t bytes, bool lines)
 {
     char *at = d->text + d->text_bytes;
 
@@ -51,6 +52,8 @@ static const char *keep_text(struct yaml_doc *d, const char *text, size_t bytes)
         return NULL;
     for (size_t i = 0, n; i < bytes; i += n) {
         n = utf8_bytes(text + i, bytes - i);
+        if (lines && (text[i] == '\n' || text[i] == '\t'))
+            continue;
         if (n == 0 || utf8_is_control(text + i, n)) /* escapes can make either */
             return NULL;
     }
@@ -115,7 +118,10 @@ static int take_node(struct reader *r, enum yaml_type type, const char *text, bo
 
 static int take_scalar(struct reader *r, const yaml_event_t *e, uint32_t line, uint32_t column)
 {
-    const char *text = keep_text(r->doc, (const char *)e->data.scalar.value, e->data.scalar.length);
+    const bool is_key =
+        r->depth > 0 && r->open[r->depth - 1]->type == YAML_MAPPING && r->name == NULL;
+    const char *text = keep_text(r->doc, (const char *)e->data.scalar.value, e->data.scalar.length,
+                                 r->lines && !is_key);
     const bool plain = e->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 
     if (text == NULL)
@@ -253,9 +259,9 @@ static int check_bytes(struct reader *r, const char *text, size_t bytes)
 }
 
 static int text_parse(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
-                      char error[YAML_ERROR_BYTES])
+                      bool lines, char error[YAML_ERROR_BYTES])
 {
-    struct reader r = { .doc = doc, .file = file, .bytes = text, .error = error };
+    struct reader r = { .doc = doc, .file = file, .bytes = text, .error = error, .lines = lines };
     yaml_parser_t p;
     int result;
 
@@ -285,8 +291,8 @@ static int text_parse(struct yaml_doc *doc, const char *file, const char *text, 
     return result;
 }
 
-int yaml_parse(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
-               char error[YAML_ERROR_BYTES])
+static int parse(struct yaml_doc *doc, const char *file, const char *text, size_t bytes, bool lines,
+                 char error[YAML_ERROR_BYTES])
 {
     enum encoding encoding;
     size_t mark_bytes, used;
@@ -300,7 +306,7 @@ int yaml_parse(struct yaml_doc *doc, const char *file, const char *text, size_t 
     text += mark_bytes;
     bytes -= mark_bytes;
     if (encoding == ENCODING_UTF8 || bytes > YAML_BYTES_MAX)
-        return text_parse(doc, file, text, bytes, error);
+        return text_parse(doc, file, text, bytes, lines, error);
     char *utf8 = malloc(3 * (bytes + 1) / 2);
 
     if (utf8 == NULL) {
@@ -309,10 +315,22 @@ int yaml_parse(struct yaml_doc *doc, const char *file, const char *text, size_t 
         return -ENOMEM;
     }
     bytes = encoding_from_utf16(encoding, text, bytes, true, utf8, &used);
-    int result = text_parse(doc, file, utf8, bytes, error);
+    int result = text_parse(doc, file, utf8, bytes, lines, error);
 
     free(utf8);
     return result;
+}
+
+int yaml_parse(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
+               char error[YAML_ERROR_BYTES])
+{
+    return parse(doc, file, text, bytes, false, error);
+}
+
+int yaml_parse_lines(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
+                     char error[YAML_ERROR_BYTES])
+{
+    return parse(doc, file, text, bytes, true, error);
 }
 
 void yaml_fini(struct yaml_doc *doc)

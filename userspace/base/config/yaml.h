@@ -46,6 +46,9 @@ struct yaml_doc {
  * doc needs yaml_fini() in every case. */
 int yaml_parse(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
                char error[YAML_ERROR_BYTES]);
+/* The same, but values may have line breaks and tabs. */
+int yaml_parse_lines(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
+                     char error[YAML_ERROR_BYTES]);
 void yaml_fini(struct yaml_doc *doc);
 
 /* `key:` with nothing behind it, or a plain null. */

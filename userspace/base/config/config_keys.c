@@ -1,0 +1,292 @@
+/*
+ * config_keys.c - the table of keys: each one's place in struct config, range, default and help.
+ */
+#include <assert.h>
+
+#include "base/config/config.h"
+#include "base/config/config_table.h"
+#include "base/report.h"
+
+#define AT_CHOICE(field, choices)                                                                  \
+    (uint32_t) offsetof(struct config, field), (uint32_t)sizeof((struct config *)0)->field, choices
+#define AT(field) AT_CHOICE(field, NULL)
+#define NONE      0, 0
+
+static const char *const xdp_modes[] = {
+    [CONFIG_XDP_AUTO] = "auto",
+    [CONFIG_XDP_NATIVE] = "native",
+    [CONFIG_XDP_GENERIC] = "generic",
+    [CONFIG_XDP_SOCKET] = "socket",
+    NULL,
+};
+
+static const char *const xdp_checksums[] = {
+    [CONFIG_CHECKSUM_AUTO] = "auto",
+    [CONFIG_CHECKSUM_ALWAYS] = "always",
+    [CONFIG_CHECKSUM_NEVER] = "never",
+    NULL,
+};
+
+const struct config_key config_keys[] = {
+    { "environment", TYPE_NAME, AT(environment), NONE, "",
+      "What this installation is for, like dev or prod: the same name on all of its nodes. `sluice "
+      "status`, `sluice endpoints` and the metrics show it. Empty: no name." },
+
+    { "node.id", TYPE_NUMBER, AT(node.id), 1, 65535, "1",
+      "This node's number, unique in the cluster." },
+    { "node.name", TYPE_NAME, AT(node.name), NONE, "node1", "This node's name, for people." },
+    { "node.region", TYPE_NUMBER, AT(node.region), 1, 2, "1", "The region's number: 1 or 2." },
+    { "node.region_name", TYPE_NAME, AT(node.region_name), NONE, "local",
+      "The region's name, for people." },
+
+    { "node.zone", TYPE_NAME, AT(node.zone), NONE, "default",
+      "The node's rack or building. Nodes in one zone may fail together." },
+
+    { "peer.listen", TYPE_ENDPOINT, AT(peer.listen), NONE, "",
+      "ADDRESS:PORT (usually port 7401) where the other nodes of a cluster reach this one. Empty: "
+      "this node stays alone. Otherwise a new node waits for `sluice cluster init`, or until it is "
+      "added to a cluster." },
+    { "peer.advertise", TYPE_PATH, AT(peer.advertise), NONE, "",
+      "HOST:PORT where the other nodes reach this one, if it differs from peer.listen." },
+    { "peer.insecure", TYPE_BOOL, AT(peer.insecure), NONE, "false",
+      "Listen beyond loopback without TLS. Anybody who reaches the port can then act as a node." },
+    { "peer.pack_level", TYPE_NUMBER, AT(peer.pack_level), 0, 9, "1",
+      "The level at which zstd compresses the traffic to the other region. 0: no compression." },
+    { "peer.user_timeout_ms", TYPE_NUMBER, AT(peer.user_timeout_ms), 500, 60000, "5000",
+      "A connection to another node is closed when nothing gets through for this long." },
+    { "peer.election_ms", TYPE_NUMBER, AT(peer.election_ms), 50, 10000, "300",
+      "When the leader is silent for this long, and up to twice as long, another node stands for "
+      "election. Use the same value on all nodes." },
+    { "peer.fetch_bytes_per_s", TYPE_SIZE, AT(peer.fetch_bytes_per_s), 0, 16 * GiB, "0",
+      "Speed limit for a node that is more than 65,536 entries behind and fetches the log from the "
+      "others. It leaves them and the network room for events. 0: no limit." },
+
+    { "data.dir", TYPE_PATH, AT(data.dir), NONE, "./sluice-data",
+      "The directory of the log and all other data. A relative path starts at the daemon's working "
+      "directory." },
+
+    { "tls.ca", TYPE_PATH, AT(tls.ca), NONE, "",
+      "PEM file with the trusted CAs. One of them must have signed the certificates of this node "
+      "and of everybody who connects to it. Give all three of ca, cert and key, or none; `sluice "
+      "cert` makes them." },
+    { "tls.cert", TYPE_PATH, AT(tls.cert), NONE, "",
+      "File with this node's certificate, followed by the intermediate CAs, if there are any." },
+    { "tls.key", TYPE_PATH, AT(tls.key), NONE, "",
+      "File with its key, which other users must not be able to read. All three files are read "
+      "again when they change." },
+
+    { "auth.jwt.issuer", TYPE_PATH, AT(auth.jwt.issuer), NONE, "",
+      "Accept JSON Web Tokens whose claim iss is this text. Needs audiences and keys, too. Empty: "
+      "no such tokens." },
+    { "auth.jwt.audiences", TYPE_TEXTS, AT(auth.jwt.audiences), NONE, "[]",
+      "Names of this cluster at the issuer. A token must have one of them in its claim aud." },
+    { "auth.jwt.keys", TYPE_PATH, AT(auth.jwt.keys), NONE, "",
+      "The issuer's public keys (a JWKS): a file, which is read again when it changes, or an "
+      "address that begins with https://, which is asked every five minutes." },
+    { "auth.jwt.keys_ca", TYPE_PATH, AT(auth.jwt.keys_ca), NONE, "",
+      "PEM file with the CAs of that address. Empty: those that this machine trusts." },
+    { "auth.jwt.keys_s_max", TYPE_NUMBER, AT(auth.jwt.keys_s_max), 600, 2592000, "86400",
+      "For how long keys stay valid while that address does not answer." },
+    { "auth.jwt.role_claim", TYPE_PATH, AT(auth.jwt.role_claim), NONE, "scope",
+      "The claim that says what the token's holder may do: a text or a list of words." },
+    { "auth.jwt.role_prefix", TYPE_PATH, AT(auth.jwt.role_prefix), NONE, "sluice.",
+      "What stands before producer, reader and admin in this claim." },
+    { "auth.jwt.leeway_s", TYPE_NUMBER, AT(auth.jwt.leeway_s), 0, 600, "60",
+      "By how much the issuer's clock and this one may differ." },
+    { "auth.identities_file", TYPE_PATH, AT(auth.identities_file), NONE, "",
+      "File with the sources and rates of producers, and with tokens: docs/auth.md has an example. "
+      "It is read again when it changes. Empty: every producer may write every source." },
+
+    { "admin.socket", TYPE_PATH, AT(admin.socket), NONE, "",
+      "The Unix socket that `sluice` connects to. Empty: admin.sock in data.dir." },
+    { "admin.uids", TYPE_UIDS, AT(admin.uids), NONE, "[]",
+      "Ids of the users who may use this socket, besides root and the daemon's own user. The "
+      "packaged service cannot see the ids of other users, so they need admin.listen and a "
+      "certificate." },
+    { "admin.listen", TYPE_ENDPOINT, AT(admin.listen), NONE, "",
+      "ADDRESS:PORT (usually port 7402) for `sluice` on other machines, over TLS only. An admin's "
+      "certificate allows everything, a reader's allows reading. Empty: off." },
+    { "admin.connections_max", TYPE_NUMBER, AT(admin.connections_max), 1, 1024, "16",
+      "How many `sluice tail` can follow the log at one time, half of them over TLS. Other "
+      "commands do not count." },
+
+    { "ingest.workers", TYPE_NUMBER, AT(ingest.workers), 0, CONFIG_WORKERS_MAX, "1",
+      "Threads that receive events. 0: half of the cores, at least 1." },
+    { "ingest.address", TYPE_ADDRESSES, AT(ingest.address), NONE, "[127.0.0.1, \"::1\"]",
+      "Addresses to listen on. An address beyond loopback needs tcp.tls: true and no UDP, or "
+      "insecure: true." },
+    { "ingest.port", TYPE_NUMBER, AT(ingest.port), 1, 65535, "7400", "UDP and TCP port." },
+    { "ingest.insecure", TYPE_BOOL, AT(ingest.insecure), NONE, "false",
+      "Listen beyond loopback although UDP, or TCP without TLS, is neither encrypted nor "
+      "authenticated." },
+    { "ingest.sources_max", TYPE_NUMBER, AT(ingest.sources_max), 1024, 1048576, "65536",
+      "For how many sources the rates per source are kept; a power of two." },
+    { "ingest.udp.enabled", TYPE_BOOL, AT(ingest.udp.enabled), NONE, "true", "Accept datagrams." },
+    { "ingest.udp.allow", TYPE_NETWORKS, AT(ingest.udp.allow), NONE, "[127.0.0.0/8, \"::1/128\"]",
+      "Networks whose datagrams are accepted and answered. Empty: none. Required when UDP listens "
+      "beyond loopback. Senders can forge their address, so this is no authentication." },
+    { "ingest.udp.receive_buffer_bytes", TYPE_SIZE, AT(ingest.udp.receive_buffer_bytes), 64 * KiB,
+      GiB, "8MiB",
+      "Kernel buffer of each UDP socket (SO_RCVBUF; the kernel's rmem_max limits it)." },
+    { "ingest.udp.buffers", TYPE_NUMBER, AT(ingest.udp.buffers), 8, 32768, "4096",
+      "Datagrams that a worker can hold; a power of two." },
+    { "ingest.udp.datagram_bytes_max", TYPE_SIZE, AT(ingest.udp.datagram_bytes_max), 1500, 65507,
+      "16KiB", "A larger datagram is dropped and counted." },
+    { "ingest.xdp.mode", TYPE_CHOICE, AT_CHOICE(ingest.xdp.mode, xdp_modes), NONE, "auto",
+      "How datagrams are received. auto: by native XDP, in the driver; if that is not possible, by "
+      "generic XDP, in the kernel's network core (not on virtual interfaces, where datagrams that "
+      "their sender has joined would count as one); otherwise by the kernel's sockets. native, "
+      "generic: by this kind of XDP, or else by the sockets; `sluice status` gives the reason. XDP "
+      "is "
+      "used only on the interfaces named in ingest.xdp.interfaces." },
+    { "ingest.xdp.interfaces", TYPE_INTERFACES, AT(ingest.xdp.interfaces), NONE, "[]",
+      "Names of the network interfaces that use XDP; at most 8. Empty: sockets only. Datagrams "
+      "from there bypass the host's packet filter (nftables) and rp_filter, and may have any VLAN "
+      "tag: only ingest.udp.allow and the policy's sources decide about them." },
+    { "ingest.xdp.ring", TYPE_NUMBER, AT(ingest.xdp.ring), 64, 32768, "8192",
+      "Frames that can wait for a worker, for each queue and class; a power of two. Each queue of "
+      "an interface locks 8 KiB of memory for each frame, and 10 MiB (with 8,192: 74 MiB)." },
+    { "ingest.xdp.checksum", TYPE_CHOICE, AT_CHOICE(ingest.xdp.checksum, xdp_checksums), NONE,
+      "auto",
+      "UDP checksums of frames that come by AF_XDP. auto: they are verified, but on virtual "
+      "interfaces (veth, virtio, Xen's) unfinished ones of a sender on the same machine are "
+      "accepted. always: all of them are verified. never: the device is trusted." },
+    { "ingest.xdp.zero_copy", TYPE_BOOL, AT(ingest.xdp.zero_copy), NONE, "false",
+      "Let the card write frames where the workers read them, which takes twice the memory. This "
+      "needs native XDP, and a driver that is known to lose no frames this way (i40e, ice, igc, "
+      "ixgbe, "
+      "mlx5_core). Elsewhere frames are copied, and `sluice xdp status` says why." },
+    { "ingest.tcp.enabled", TYPE_BOOL, AT(ingest.tcp.enabled), NONE, "true",
+      "Accept TCP connections." },
+    { "ingest.tcp.tls", TYPE_BOOL, AT(ingest.tcp.tls), NONE, "false",
+      "Accept TCP only over TLS, from clients with a certificate of sluice cert. "
+      "Needs tls.ca, tls.cert and tls.key." },
+    { "ingest.tcp.connections_max", TYPE_NUMBER, AT(ingest.tcp.connections_max), 1, 65536, "4096",
+      "How many connections each worker can have at one time." },
+    { "ingest.tcp.readers_max", TYPE_NUMBER, AT(ingest.tcp.readers_max), 0, 4096, "256",
+      "How many programs can read events at one time. Without TLS, every user of this machine can "
+      "read. 0 switches reading off." },
+    { "ingest.tcp.frame_bytes_max", TYPE_SIZE, AT(ingest.tcp.frame_bytes_max), 4 * KiB, 192 * KiB,
+      "64KiB", "A client that sends a larger frame is refused and closed." },
+    { "ingest.tcp.output_bytes_max", TYPE_SIZE, AT(ingest.tcp.output_bytes_max), 64 * KiB, 16 * MiB,
+      "256KiB", "How many bytes of answers can wait until the client of a connection reads them." },
+    { "ingest.tcp.idle_s_max", TYPE_NUMBER, AT(ingest.tcp.idle_s_max), 1, 86400, "300",
+      "A connection is closed when nothing happens on it for this long." },
+    { "ingest.tcp.frame_s_max", TYPE_NUMBER, AT(ingest.tcp.frame_s_max), 1, 3600, "10",
+      "A client must complete a frame within this time after its first byte." },
+    { "ingest.tcp.output_s_max", TYPE_NUMBER, AT(ingest.tcp.output_s_max), 1, 3600, "10",
+      "A client that does not read its answers for this long is disconnected." },
+    { "ingest.tcp.backlog", TYPE_NUMBER, AT(ingest.tcp.backlog), 1, 65535, "1024",
+      "How many connections can wait to be accepted (the kernel's somaxconn limits it)." },
+    { "ingest.tcp.tokens_file", TYPE_PATH, AT(ingest.tcp.tokens_file), NONE, "",
+      "File with the tokens that clients must show, one on each line. It is read again when it "
+      "changes. Empty: clients need no token." },
+
+    { "http.listen", TYPE_ENDPOINT, AT(http.listen), NONE, "",
+      "ADDRESS:PORT (usually port 7480) for HTTP. Empty: off. An address beyond loopback needs "
+      "http.tls: true, or http.insecure: true." },
+    { "http.tls", TYPE_BOOL, AT(http.tls), NONE, "false",
+      "Speak HTTPS. Needs tls.ca, tls.cert and tls.key." },
+    { "http.insecure", TYPE_BOOL, AT(http.insecure), NONE, "false",
+      "Listen beyond loopback without TLS. Everybody on the way can then read and change requests, "
+      "and the tokens in them." },
+    { "http.body_bytes_max", TYPE_SIZE, AT(http.body_bytes_max), 4 * KiB, 16 * MiB, "1MiB",
+      "A request with a longer body is refused. The limit also holds after decompression." },
+    { "http.readers_max", TYPE_NUMBER, AT(http.readers_max), 0, 4096, "64",
+      "Connections that read events, figures or health over HTTP. 0: only events can be sent." },
+    { "http.cors.origins", TYPE_TEXTS, AT(http.cors.origins), NONE, "[]",
+      "Origins of web pages that may use this node from a browser, like "
+      "\"https://charts.example.org\"; \"*\" stands for all. Empty: none." },
+    { "http.cors.age_s_max", TYPE_NUMBER, AT(http.cors.age_s_max), 0, 86400, "600",
+      "For how long a browser remembers that a page may." },
+
+    { "trace.endpoint", TYPE_PATH, AT(trace.endpoint), NONE, "",
+      "Address of an OpenTelemetry collector that takes spans by OTLP over HTTP, like "
+      "http://localhost:4318/v1/traces. Empty: no tracing." },
+    { "trace.sample", TYPE_NUMBER, AT(trace.sample), 0, 1000000000, "1000",
+      "One of so many requests gets spans, beside those whose traceparent asks for them. 0: "
+      "none." },
+    { "trace.headers_file", TYPE_PATH, AT(trace.headers_file), NONE, "",
+      "File with HTTP headers for the collector, one on each line, like \"Authorization: Bearer "
+      "...\"." },
+    { "trace.ca", TYPE_PATH, AT(trace.ca), NONE, "",
+      "PEM file with the CAs of an https address. Empty: those that this machine trusts." },
+    { "trace.insecure", TYPE_BOOL, AT(trace.insecure), NONE, "false",
+      "Send spans and headers to another machine without TLS." },
+
+    { "rules.enabled", TYPE_BOOL, AT(rules.enabled), NONE, "true",
+      "Run the cluster's rules while this node leads. Switch it off in a restored copy." },
+    { "rules.hosts", TYPE_TEXTS, AT(rules.hosts), NONE, "[\"localhost\", \"127.0.0.1\", \"::1\"]",
+      "Hosts that rules may deliver to: a name, \"*.example.org\" or an address, each with or "
+      "without \":PORT\"." },
+    { "rules.insecure", TYPE_BOOL, AT(rules.insecure), NONE, "false",
+      "Let rules deliver to other machines without TLS." },
+    { "rules.ca", TYPE_PATH, AT(rules.ca), NONE, "",
+      "PEM file with the CAs of targets. Empty: those that this machine trusts." },
+    { "rules.secrets_dir", TYPE_PATH, AT(rules.secrets_dir), NONE, "",
+      "Directory with a file for each key, password or certificate that a rule names." },
+    { "rules.files_dir", TYPE_PATH, AT(rules.files_dir), NONE, "",
+      "Directory in which rules may write files. Empty: they may write none." },
+
+    { "pipeline.blocks", TYPE_NUMBER, AT(pipeline.blocks), 2, 4096, "64",
+      "How many blocks of events each worker can have in progress." },
+    { "pipeline.block_bytes_max", TYPE_SIZE, AT(pipeline.block_bytes_max), 16 * KiB,
+      CONFIG_BLOCK_BYTES_MAX, "256KiB", "A block is full at this size." },
+    { "pipeline.block_age_us_max", TYPE_NUMBER, AT(pipeline.block_age_us_max), 1, 1000000, "2000",
+      "A block that is not full is sent on after this time." },
+    { "pipeline.held_bytes_max", TYPE_SIZE, AT(pipeline.held_bytes_max), MiB, GiB, "16MiB",
+      "Memory of each worker for receipts that wait for the other region, or until events are "
+      "compared." },
+    { "pipeline.stage_ms_max.decode", TYPE_NUMBER, AT(pipeline.stage_ms_max.decode), 1, 60000,
+      "100", "The stage `decode` is reported when it works longer than this on one round." },
+    { "pipeline.stage_ms_max.validate", TYPE_NUMBER, AT(pipeline.stage_ms_max.validate), 1, 60000,
+      "100", "The same for the stage `validate`." },
+    { "pipeline.stage_ms_max.enrich", TYPE_NUMBER, AT(pipeline.stage_ms_max.enrich), 1, 60000,
+      "100", "The same for the stage `enrich`." },
+    { "pipeline.stage_ms_max.batch", TYPE_NUMBER, AT(pipeline.stage_ms_max.batch), 1, 60000, "100",
+      "The same for the stage `batch`." },
+
+    { "log.segment_bytes", TYPE_SIZE, AT(log.segment_bytes), MiB, 4 * GiB, "64MiB",
+      "Size of a segment file: a multiple of 4 KiB, the same on all nodes." },
+    { "log.writes_max", TYPE_NUMBER, AT(log.writes_max), 1, 256, "32",
+      "How many writes to the disk can be in progress." },
+    { "log.mark_idle_ms", TYPE_NUMBER, AT(log.mark_idle_ms), 1, 10000, "10",
+      "After this long without a write, the log marks how far it is durable." },
+    { "log.disk_free_bytes_min", TYPE_SIZE, AT(log.disk_free_bytes_min), 0, 1024 * GiB, "64MiB",
+      "New events are refused while the disk has less free space than this." },
+    { "log.segment_age_s_max", TYPE_NUMBER, AT(log.segment_age_s_max), 1, 86400, "300",
+      "A segment that is older than this is sealed, even if it is not full." },
+    { "log.scrub_bytes_per_s", TYPE_SIZE, AT(log.scrub_bytes_per_s), 0, 16 * GiB, "10MiB",
+      "How fast old segments are read in the background, to find flipped bits. Damaged records are "
+      "fetched from another node. 0: not at all." },
+    { "log.scrub_pause_s", TYPE_NUMBER, AT(log.scrub_pause_s), 1, 2592000, "3600",
+      "Pause between two passes of this background reading." },
+
+    { "dedupe.memory_bytes_max", TYPE_SIZE, AT(dedupe.memory_bytes_max), 16 * MiB, 1024 * GiB,
+      "256MiB", "Memory for recognising events that were sent before." },
+    { "ledger.save_ms", TYPE_NUMBER, AT(ledger.save_ms), 10, 60000, "1000",
+      "How often the ledger's counters are saved." },
+    { "log_level", TYPE_CHOICE, AT_CHOICE(log_level, report_level_names), NONE, "info",
+      "The least severe messages that are reported." },
+    { "calendars", TYPE_CALENDARS, AT(calendars), NONE, "[]",
+      "Market sessions besides us_equities, which is built in. A holiday is a date (2026-04-03), a "
+      "day of every year (12-25), easter-2, or third monday january; \"nearest\", "
+      "\"monday\" or \"next\" behind it moves it off a weekend, \"from\" and \"until\" limit its "
+      "years. An example:\n"
+      "  - name: lse\n"
+      "    zone: \"GMT0BST,M3.5.0/1,M10.5.0\"   # a POSIX time zone, in quotes\n"
+      "    days: [mon, tue, wed, thu, fri]\n"
+      "    sessions:\n"
+      "      pre: [\"05:05\", \"07:50\"]\n"
+      "      regular: [\"08:00\", \"16:30\"]\n"
+      "      post: [\"16:40\", \"17:15\"]\n"
+      "    holidays: [01-01 next, easter-2, easter+1, first monday may, last monday may,\n"
+      "               last monday august, 12-25 next, 12-26 next]\n"
+      "    early_closes:\n"
+      "      - {date: \"12-24 if mon,tue,wed,thu,fri\", close: \"12:30\"}\n"
+      "      - {date: \"12-31 if mon,tue,wed,thu,fri\", close: \"12:30\"}\n"
+      "    venues: [XLON]" },
+};
+
+const uint32_t config_keys_n = sizeof config_keys / sizeof *config_keys;
+_Static_assert(sizeof config_keys / sizeof *config_keys <= CONFIG_KEYS_MAX, "origin_line[]");
