@@ -159,6 +159,26 @@ const char *const *event_member_words(unsigned member)
                                                   : NULL;
 }
 
+bool event_member_is_enrichment(unsigned member)
+{
+    assert(member < event_members());
+    return members[member].enrichment != 0;
+}
+
+/* The log takes no event with the detail of another type. */
+bool event_member_is_of_type(unsigned member, const char *type)
+{
+    const struct member *m = &members[member];
+
+    assert(member < event_members());
+    if (m->top != 0 || m->enrichment != 0)
+        return true;
+    return (strcmp(type, "trade") == 0       ? m->trade
+            : strcmp(type, "quote") == 0     ? m->quote
+            : strcmp(type, "orderbook") == 0 ? m->orderbook
+                                             : m->custom) != 0;
+}
+
 /* --- values that are made --------------------------------------------------------------------- */
 
 static struct value none(void) { return (struct value){ .kind = VALUE_NONE }; }
@@ -180,7 +200,7 @@ static struct value decimal(struct event_view *v, bool negative, uint64_t digits
         scale = 0;
     for (; scale > 0 && digits % 10 == 0; scale--)
         digits /= 10;
-    if (scale > 18) { /* no event in a log has one */
+    if (scale > EVENT_SCALE_MAX) {
         end += snprintf(end, 32, "e-%" PRIu64, scale);
         scale = 0;
     }
@@ -195,11 +215,16 @@ static struct value decimal(struct event_view *v, bool negative, uint64_t digits
     return (struct value){ VALUE_NUMBER, (uint32_t)(end - at), at };
 }
 
-static struct value price(struct event_view *v, uint64_t wire, uint64_t scale)
+static struct value number_text(struct event_view *v, struct event_number n)
+{
+    return decimal(v, n.negative, n.digits, n.scale);
+}
+
+static struct event_number price(uint64_t wire, uint64_t scale)
 {
     int64_t p = wire_unzigzag(wire);
 
-    return decimal(v, p < 0, p < 0 ? 0 - (uint64_t)p : (uint64_t)p, scale);
+    return (struct event_number){ p < 0 ? 0 - (uint64_t)p : (uint64_t)p, scale, p < 0 };
 }
 
 static struct value time_text(struct event_view *v, uint64_t ns)
@@ -208,18 +233,20 @@ static struct value time_text(struct event_view *v, uint64_t ns)
         return none();
     _Static_assert(EVENT_MADE_BYTES_MAX >= TEXT_TIME_BYTES_MAX, "a time fits");
     text_time_put(v->made, ns);
-    return text(v->made, strlen(v->made));
+    return text(v->made, TEXT_TIME_BYTES);
 }
 
 /* From the event's own time to its arrival; clocks may make that negative. */
-static struct value latency(struct event_view *v, uint64_t received_ns)
+static bool latency(const struct event_view *v, uint64_t received_ns, struct event_number *ret)
 {
     uint64_t sent_ns = v->top[sluice_v1_Event_timestamp_ns_tag].number;
     bool negative = sent_ns > received_ns;
 
     if (received_ns == 0 || sent_ns == 0)
-        return none();
-    return decimal(v, negative, negative ? sent_ns - received_ns : received_ns - sent_ns, 6);
+        return false;
+    *ret = (struct event_number){ negative ? sent_ns - received_ns : received_ns - sent_ns, 6,
+                                  negative };
+    return true;
 }
 
 /* Text as it is, and hex:... for other bytes, as `sluice get` and `sluice send` read them. An id
@@ -276,25 +303,28 @@ static struct value body(struct event_view *v, const struct event_field *f, bool
     return text(v->made, text_base64_put(v->made, f->data, f->number));
 }
 
-static struct value score(struct event_view *v, const struct event_field *f)
+static bool score(struct event_view *v, const struct event_field *f, struct event_number *ret)
 {
     struct event_field in[sluice_v1_Risk_score_tag + 1];
 
     if (f->data == NULL)
-        return none();
+        return false;
     v->is_bad |= !event_fields_read(in, sizeof in / sizeof *in, f->data, f->number);
-    return decimal(v, false, in[sluice_v1_Risk_score_tag].number, 0);
+    *ret = (struct event_number){ .digits = in[sluice_v1_Risk_score_tag].number };
+    return true;
 }
 
 static struct value type(struct event_view *v, uint64_t number)
 {
-    static const char *const name[] = { [sluice_v1_EventType_TRADE] = "trade",
-                                        [sluice_v1_EventType_QUOTE] = "quote",
-                                        [sluice_v1_EventType_ORDERBOOK] = "orderbook" };
+    static const struct value name[] = {
+        [sluice_v1_EventType_TRADE] = { VALUE_TEXT, sizeof "trade" - 1, "trade" },
+        [sluice_v1_EventType_QUOTE] = { VALUE_TEXT, sizeof "quote" - 1, "quote" },
+        [sluice_v1_EventType_ORDERBOOK] = { VALUE_TEXT, sizeof "orderbook" - 1, "orderbook" },
+    };
     const char *own = NULL;
 
-    if (number < sizeof name / sizeof *name && name[number] != NULL)
-        return word(name[number]);
+    if (number < sizeof name / sizeof *name && name[number].text != NULL)
+        return name[number];
     if (v->type_name != NULL && number <= UINT32_MAX)
         own = v->type_name((unsigned)number);
     if (own != NULL)
@@ -308,8 +338,8 @@ static struct value type(struct event_view *v, uint64_t number)
 /* --- a member's value ------------------------------------------------------------------------- */
 
 /* The fields that the member is among, and its number there; 0: this event has no such member. */
-static const struct event_field *fields_of(struct event_view *v, const struct member *m,
-                                           uint32_t *ret_number)
+static inline const struct event_field *fields_of(struct event_view *v, const struct member *m,
+                                                  uint32_t *ret_number)
 {
     if (m->top != 0) {
         *ret_number = m->top;
@@ -342,29 +372,59 @@ static uint64_t scale_of(const struct event_view *v, bool of_price)
     return v->in[number[v->detail][of_price]].number;
 }
 
-/* What the wire has as a number. */
-static struct value number_value(struct event_view *v, enum kind kind, uint64_t n)
+bool event_number(struct event_view *v, unsigned member, struct event_number *ret)
 {
-    switch (kind) {
-    case KIND_TYPE:
-        return type(v, n);
-    case KIND_TIME:
-        return time_text(v, n);
-    case KIND_LATENCY:
-        return latency(v, n);
+    const struct member *m = &members[member];
+    const struct event_field *fields;
+    uint32_t number;
+    uint64_t n;
+
+    assert(member < event_members());
+    fields = fields_of(v, m, &number);
+    if (number == 0)
+        return false;
+    n = fields[number].number;
+    if (n == 0 && (m->kind == KIND_COUNT || (m->other != 0 && fields[m->other].number == 0)))
+        return false;
+    switch (m->kind) {
     case KIND_PRICE:
-        return price(v, n, scale_of(v, true));
+        *ret = price(n, scale_of(v, true));
+        return true;
     case KIND_SIZE:
-        return decimal(v, false, n, scale_of(v, false));
-    case KIND_COUNT:
-        return n != 0 ? decimal(v, false, n, 0) : none();
-    case KIND_FLAG:
-        return (struct value){ .kind = n != 0 ? VALUE_TRUE : VALUE_FALSE };
-    case KIND_SIDE:
-        return word(n < _sluice_v1_Side_ARRAYSIZE ? side[n] : NULL);
+        *ret = (struct event_number){ .digits = n, .scale = scale_of(v, false) };
+        return true;
+    case KIND_LATENCY:
+        return latency(v, n, ret);
+    case KIND_SCORE:
+        return score(v, &fields[number], ret);
     default:
-        assert(kind == KIND_SESSION);
-        return word(n < _sluice_v1_Session_ARRAYSIZE ? session[n] : NULL);
+        assert(m->kind == KIND_COUNT || m->kind == KIND_FLAG);
+        *ret = (struct event_number){ .digits = m->kind == KIND_FLAG ? n != 0 : n };
+        return true;
+    }
+}
+
+static struct value number_value(struct event_view *v, unsigned member)
+{
+    struct event_number n;
+
+    return event_number(v, member, &n) ? number_text(v, n) : none();
+}
+
+/* What the wire has as bytes. */
+static struct value bytes_value(struct event_view *v, enum kind kind, const struct event_field *f)
+{
+    if (f->data == NULL || f->number == 0)
+        return none();
+    switch (kind) {
+    case KIND_TEXT:
+        return text(f->data, f->number);
+    case KIND_ID:
+        return id(v, f);
+    case KIND_TRACE:
+        return trace(v, f);
+    default:
+        return body(v, f, kind == KIND_BODY_BASE64);
     }
 }
 
@@ -379,28 +439,29 @@ struct value event_value(struct event_view *v, unsigned member)
     if (number == 0)
         return none();
     f = &fields[number];
-    if (m->kind == KIND_LEVELS)
-        return (struct value){ .kind = VALUE_LIST };
-    if (m->kind == KIND_ATTRIBUTES)
-        return (struct value){ .kind = f->data != NULL ? VALUE_OBJECT : VALUE_NONE };
-    if (m->kind == KIND_SCORE)
-        return score(v, f);
-    if (m->other != 0 && f->number == 0 && fields[m->other].number == 0)
-        return none();
-    if (m->kind != KIND_TEXT && m->kind != KIND_ID && m->kind != KIND_TRACE &&
-        m->kind != KIND_BODY && m->kind != KIND_BODY_BASE64)
-        return number_value(v, m->kind, f->number);
-    if (f->data == NULL || f->number == 0)
-        return none();
     switch (m->kind) {
-    case KIND_ID:
-        return id(v, f);
-    case KIND_TRACE:
-        return trace(v, f);
     case KIND_TEXT:
-        return text(f->data, f->number);
+    case KIND_ID:
+    case KIND_TRACE:
+    case KIND_BODY:
+    case KIND_BODY_BASE64:
+        return bytes_value(v, m->kind, f);
+    case KIND_TYPE:
+        return type(v, f->number);
+    case KIND_TIME:
+        return time_text(v, f->number);
+    case KIND_FLAG:
+        return (struct value){ .kind = f->number != 0 ? VALUE_TRUE : VALUE_FALSE };
+    case KIND_SIDE:
+        return word(f->number < _sluice_v1_Side_ARRAYSIZE ? side[f->number] : NULL);
+    case KIND_SESSION:
+        return word(f->number < _sluice_v1_Session_ARRAYSIZE ? session[f->number] : NULL);
+    case KIND_LEVELS:
+        return (struct value){ .kind = VALUE_LIST };
+    case KIND_ATTRIBUTES:
+        return (struct value){ .kind = f->data != NULL ? VALUE_OBJECT : VALUE_NONE };
     default:
-        return body(v, f, m->kind == KIND_BODY_BASE64);
+        return number_value(v, member);
     }
 }
 
@@ -423,13 +484,15 @@ void event_walk_init(struct event_walk *w, struct event_view *v, unsigned member
 struct value event_level_value(const struct event_walk *w, struct event_view *v,
                                enum event_level_member member)
 {
+    uint64_t orders = w->field[sluice_v1_Level_orders_tag].number;
+
     switch (member) {
     case EVENT_LEVEL_PRICE:
-        return price(v, w->field[sluice_v1_Level_price_tag].number, scale_of(v, true));
+        return number_text(v, price(w->field[sluice_v1_Level_price_tag].number, scale_of(v, true)));
     case EVENT_LEVEL_SIZE:
         return decimal(v, false, w->field[sluice_v1_Level_size_tag].number, scale_of(v, false));
     default:
-        return number_value(v, KIND_COUNT, w->field[sluice_v1_Level_orders_tag].number);
+        return orders != 0 ? decimal(v, false, orders, 0) : none();
     }
 }
 

@@ -62,9 +62,25 @@ enum value_kind event_member_kind(unsigned member);
 bool event_member_is_time(unsigned member);
 /* All texts that it can have, ended by NULL; or NULL when there is no end of them. */
 const char *const *event_member_words(unsigned member);
+/* Is it part of the enrichment? */
+bool event_member_is_enrichment(unsigned member);
+/* Can a stored event of the type with this name have it? */
+bool event_member_is_of_type(unsigned member, const char *type);
 
 /* Its text is valid until the next call. A list or an object is read by a walk. */
 struct value event_value(struct event_view *v, unsigned member);
+
+#define EVENT_SCALE_MAX 18u /* of an event in a log */
+
+/* digits / 10^scale */
+struct event_number {
+    uint64_t digits, scale;
+    bool negative;
+};
+
+/* The value of a member of the kind VALUE_NUMBER, without making a text of it; a flag is 0 or 1.
+ * False: the event has no such value. */
+bool event_number(struct event_view *v, unsigned member, struct event_number *ret);
 
 /* --- levels and attributes -------------------------------------------------------------------- */
 

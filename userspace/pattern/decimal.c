@@ -5,6 +5,8 @@
 
 #include <assert.h>
 
+#define EXPONENT_MAX INT64_C(1000000000000) /* far above all that a pattern can have */
+
 static bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 static int64_t exponent_read(const char *at, const char *end)
@@ -17,8 +19,8 @@ static int64_t exponent_read(const char *at, const char *end)
     at++; /* the e */
     if (*at == '-' || *at == '+')
         negative = *at++ == '-';
-    assert(end - at >= 1 && end - at <= 9);
-    for (; at < end; at++)
+    assert(end > at);
+    for (; at < end && e < EXPONENT_MAX; at++)
         e = 10 * e + (*at - '0');
     return negative ? -e : e;
 }
@@ -77,4 +79,25 @@ int decimal_compare(const struct decimal *a, const struct decimal *b)
     if (a->magnitude != b->magnitude)
         return a->magnitude < b->magnitude ? -sign : sign;
     return sign * digits_compare(a, b);
+}
+
+__int128 decimal_units(const struct decimal *d, unsigned scale, bool *ret_is_exact)
+{
+    const char *at = d->digits;
+    uint32_t left = d->bytes;
+    __int128 n = 0;
+
+    for (int64_t place = d->magnitude + scale; d->bytes > 0 && place >= 0; place--) {
+        if (n >= DECIMAL_UNITS_MAX / 10) {
+            *ret_is_exact = false;
+            return d->negative ? -DECIMAL_UNITS_MAX : DECIMAL_UNITS_MAX;
+        }
+        n *= 10;
+        if (left > 0 && *at == '.')
+            at++, left--;
+        if (left > 0)
+            n += *at++ - '0', left--;
+    }
+    *ret_is_exact = left == 0;
+    return d->negative ? -n - (left > 0) : n;
 }

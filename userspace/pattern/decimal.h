@@ -17,10 +17,17 @@ struct decimal {
     int64_t magnitude; /* the power of ten of the first digit */
 };
 
-/* text is a JSON number, with an exponent of at most nine digits. */
+/* text is a JSON number. Exponents of more than twelve digits are not told apart. */
 struct decimal decimal_read(const char *text, size_t bytes);
 
 /* Below, at or above 0, as a is to b. */
 int decimal_compare(const struct decimal *a, const struct decimal *b);
+
+/* Above every number of an event, in units of 10^-18. */
+#define DECIMAL_UNITS_MAX ((__int128)1 << 125)
+
+/* How many units of 10^-scale d has, rounded down, and between -DECIMAL_UNITS_MAX and
+ * DECIMAL_UNITS_MAX. *ret_is_exact: nothing was lost by that. */
+__int128 decimal_units(const struct decimal *d, unsigned scale, bool *ret_is_exact);
 
 #endif

@@ -171,8 +171,7 @@ enum answer match_field(struct match *m, const struct pattern_field *f, const st
 
 /* --- an object -------------------------------------------------------------------------------- */
 
-static enum answer either_match(struct match *m, const struct pattern_either *e,
-                                const struct place *p)
+enum answer match_either(struct match *m, const struct pattern_either *e, const struct place *p)
 {
     enum answer best = ANSWER_NO;
 
@@ -198,7 +197,7 @@ enum answer match_object(struct match *m, const struct pattern_object *o, const 
         all = a > all ? a : all;
     }
     for (const struct pattern_either *e = o->eithers; e != NULL; e = e->next) {
-        enum answer a = either_match(m, e, p);
+        enum answer a = match_either(m, e, p);
 
         if (a == ANSWER_NO)
             return a;

@@ -42,6 +42,7 @@ struct match {
 void match_begin(const struct match *m, struct place *ret);
 enum answer match_object(struct match *m, const struct pattern_object *o, const struct place *p);
 enum answer match_field(struct match *m, const struct pattern_field *f, const struct place *p);
+enum answer match_either(struct match *m, const struct pattern_either *e, const struct place *p);
 
 /* Where the fields of the field f are: in *ret, or, when it returns true, in the objects of a
  * list. */

@@ -7,6 +7,9 @@
  *   match.c              holds a pattern against an event
  *   subject.c            what it is held against: JSON or a stored event, as one kind of tree
  *   explain.c            the same in words
+ *   of_type.c            can an event of a type match?
+ *
+ * set_private.h lists the files of pattern_set.h.
  */
 #ifndef SLUICE_PATTERN_PATTERN_PRIVATE_H
 #define SLUICE_PATTERN_PATTERN_PRIVATE_H

@@ -22,6 +22,9 @@ void pattern_set_free(struct pattern_set *s); /* safe on NULL */
  * room for all. Returns how many there are, or -EBADMSG if it is no event. */
 int pattern_set_match(struct pattern_set *s, struct event_view *v, uint32_t *ret);
 
+/* False: no pattern asks for a member of the enrichment, so a view without it will do. */
+bool pattern_set_needs_enrichment(const struct pattern_set *s);
+
 /* Can an event of the type with this name match? It never says no in error. p may be NULL. */
 bool pattern_may_match_type(const struct pattern *p, const char *type);
 
