@@ -4,7 +4,8 @@
  * The events are trades, quotes and order books of 200 symbols, of which a few have most of them.
  * The rules are a mix of the usual kinds for these symbols. The time to find an event's fields is
  * in each figure. rule_match_speedup_N is the time of a loop over the same patterns, divided by
- * ours. The sets of five have one kind each. CPU time, and the median of ROUNDS passes.
+ * ours. The sets of five have one kind each. In 100_of_symbols each rule names a symbol, and
+ * pattern_set_may_match() is asked first. CPU time, and the median of ROUNDS passes.
  * SLUICE_BENCH_EVENTS says how many events a pass has.
  */
 #include <stdio.h>
@@ -12,6 +13,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
 #include "pattern/pattern_set.h"
 #include "tests/lib/edit.h"
 #include "tests/lib/trades.h"
@@ -24,6 +26,10 @@ static struct trades trades;
 static struct sample_random luck = { 7 };
 static uint8_t payload[SAMPLES * 512];
 static uint32_t offset[SAMPLES + 1];
+static struct {
+    uint32_t type, symbol_hash;
+} desc[SAMPLES]; /* as a block has them */
+static bool sifts;
 
 static struct pattern *pattern[RULES_MAX];
 static uint32_t patterns;
@@ -96,6 +102,8 @@ static void events_make(void)
         }
         assert(e.bytes <= sizeof payload / SAMPLES);
         memcpy(payload + offset[i], e.data, e.bytes);
+        desc[i].type = type;
+        desc[i].symbol_hash = hash_symbol(t.symbol, strlen(t.symbol));
         offset[i + 1] = offset[i] + (uint32_t)e.bytes;
     }
 }
@@ -166,8 +174,12 @@ static uint64_t pass(struct pattern_set *set, size_t n)
 
     for (size_t i = 0; i < n; i++) {
         const uint32_t *at = &offset[i % SAMPLES];
-        int rc = event_view_init(&view, payload + at[0], at[1] - at[0], NULL, 0, NULL);
+        int rc;
 
+        if (sifts && set != NULL &&
+            !pattern_set_may_match(set, desc[i % SAMPLES].type, desc[i % SAMPLES].symbol_hash))
+            continue;
+        rc = event_view_init(&view, payload + at[0], at[1] - at[0], NULL, 0, NULL);
         if (rc == 0 && set != NULL)
             rc = pattern_set_match(set, &view, found);
         for (uint32_t p = 0; set == NULL && rc >= 0 && p < patterns; p++)
@@ -240,6 +252,11 @@ int main(void)
         snprintf(text, sizeof text, "%u", rules);
         measure(text, n);
     }
+    sifts = true;
+    for (unsigned i = 0; i < 100; i++)
+        mixed_add(i % 5);
+    measure("100_of_symbols", n);
+    sifts = false;
     for (size_t k = 0; k < sizeof fives / sizeof *fives; k++) {
         for (size_t i = 0; i < 5; i++) {
             snprintf(text, sizeof text, "%s%s%s", fives[k].before, fives[k].value[i],

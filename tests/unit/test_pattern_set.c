@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "event/event_json.h"
 #include "pattern/set_private.h"
 #include "tests/lib/alloc_guard.h"
@@ -380,6 +381,10 @@ static int compare_with_loop(const struct edit *e, size_t bytes, uint64_t seed)
         is_found[found[i]] = true;
     }
     assert_int_equal(event_view_init(&view, e->data, e->bytes, NULL, 0, own_name), 0);
+    name = event_value(&view, (unsigned)event_member_find("symbol", 6));
+    if (!pattern_set_may_match(set, (unsigned)view.top[1].number,
+                               hash_symbol(name.text, name.bytes)))
+        assert_int_equal(n, 0);
     name = event_value(&view, (unsigned)event_member_find("type", 4));
     snprintf(type, sizeof type, "%.*s", (int)name.bytes, name.text);
     for (uint32_t i = 0; i < patterns; i++) {
@@ -482,6 +487,19 @@ static void an_event_is_read_no_further_than_needed(void **state)
     view_sample(1, 2); /* NVDA */
     assert_int_equal(pattern_set_match(set, &view, found), 1);
     assert_int_equal(found[0], 1);
+}
+
+static void other_types_and_symbols_are_passed_over_unread(void **state)
+{
+    const uint32_t aapl = hash_symbol("AAPL", 4), msft = hash_symbol("MSFT", 4);
+
+    add("{\"symbol\":[\"AAPL\"],\"price\":[{\"numeric\":[\">\",1]}]}");
+    add("{\"type\":[\"orderbook\"],\"symbol\":[{\"prefix\":\"M\"}]}");
+    make();
+    assert_true(pattern_set_may_match(set, 1, aapl));
+    assert_false(pattern_set_may_match(set, 1, msft));
+    assert_false(pattern_set_may_match(set, 2, aapl));
+    assert_true(pattern_set_may_match(set, 3, msft));
 }
 
 static void *match_many(void *arg)
@@ -604,6 +622,7 @@ int main(void)
         cmocka_unit_test_teardown(a_set_finds_what_a_loop_finds, clear),
         cmocka_unit_test_teardown(a_thousand_patterns_of_one_type_are_told_apart, clear),
         cmocka_unit_test_teardown(an_event_is_read_no_further_than_needed, clear),
+        cmocka_unit_test_teardown(other_types_and_symbols_are_passed_over_unread, clear),
         cmocka_unit_test_teardown(a_match_allocates_nothing, clear),
         cmocka_unit_test_teardown(long_lists_do_not_multiply, clear),
         cmocka_unit_test_teardown(an_empty_set_finds_nothing_and_a_broken_event_is_refused, clear),

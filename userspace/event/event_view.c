@@ -45,23 +45,78 @@ static bool field_read(struct wire *w, struct event_field *field, uint32_t field
     return true;
 }
 
-bool event_fields_read(struct event_field *field, uint32_t fields, const void *data, size_t bytes)
+/* Turns eight bytes into the varint of at most four that they begin with, without a branch for each
+ * byte. Returns how many it has, or 0. */
+static inline unsigned short_varint(uint64_t *n)
 {
-    struct wire w = wire_init(data, bytes);
+    uint32_t x = (uint32_t)*n, ends = ~x & 0x80808080u;
 
-    memset(field, 0, fields * sizeof *field);
-    while (wire_left(&w) > 0)
+    if (ends == 0)
+        return 0;
+    x &= ends ^ (ends - 1);
+    *n = (x & 0x7f) | (x >> 1 & 0x7f << 7) | (x >> 2 & 0x7f << 14) | (x >> 3 & 0x7f << 21);
+    return (unsigned)__builtin_ctz(ends) / 8 + 1;
+}
+
+/* The same as field_read() for all fields of a message. Every event of the log passes here when there are rules, so
+ * the usual fields take a short way: those with a tag of one byte, and a length of one byte. */
+static inline bool fields_read(struct event_field *field, uint32_t fields, const void *data,
+                               size_t bytes)
+{
+    const struct wire all = wire_init(data, bytes);
+    const uint8_t *at = all.at, *end = all.end;
+
+    while (at < end) {
+        size_t left = (size_t)(end - at);
+        unsigned number = *at >> 3, type = *at & 7;
+        struct wire w;
+
+        if (left >= 2 && number - 1 < fields - 1) {
+            uint64_t n = at[1];
+
+            if (type == WIRE_LENGTH && n < 0x80 && n + 2 <= left) {
+                field[number] = (struct event_field){ n, at + 2 };
+                at += n + 2;
+                continue;
+            }
+            if (type == WIRE_VARINT && n < 0x80) {
+                field[number] = (struct event_field){ n, NULL };
+                at += 2;
+                continue;
+            }
+            if (left > 8 && type <= WIRE_FIXED64) {
+                unsigned taken = 8;
+
+                memcpy(&n, at + 1, 8);
+                if (type == WIRE_FIXED64 || (taken = short_varint(&n)) > 0) {
+                    field[number] = (struct event_field){ n, NULL };
+                    at += taken + 1;
+                    continue;
+                }
+            }
+        }
+        w = (struct wire){ at, end };
         if (!field_read(&w, field, fields))
             return false;
+        at = w.at;
+    }
     return true;
+}
+
+bool event_fields_read(struct event_field *field, uint32_t fields, const void *data, size_t bytes)
+{
+    assert(fields > 0 && fields <= 16); /* their tags have one byte */
+    /* The instruction that memset() becomes takes longer to start than these stores take. */
+#pragma GCC unroll 16
+    for (uint32_t i = 0; i < fields; i++)
+        field[i] = (struct event_field){ 0 };
+    return fields_read(field, fields, data, bytes);
 }
 
 int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
                     const void *enrichment, size_t enrichment_bytes,
                     const char *(*type_name)(unsigned type))
 {
-    struct wire w = wire_init(enrichment, enrichment_bytes);
-
     if (event_bytes > UINT32_MAX)
         return -EBADMSG;
     v->event = event;
@@ -71,12 +126,11 @@ int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
     v->type_name = type_name;
     if (!event_fields_read(v->top, EVENT_TOP_FIELDS, event, event_bytes))
         return -EBADMSG;
-    while (wire_left(&w) > 0)
-        if (!field_read(&w, v->top, EVENT_TOP_FIELDS))
-            return -EBADMSG;
+    if (enrichment_bytes > 0 &&
+        !fields_read(v->top, EVENT_TOP_FIELDS, enrichment, enrichment_bytes))
+        return -EBADMSG;
     for (uint32_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_custom_tag; tag++)
-        if (v->top[tag].data != NULL)
-            v->detail = tag;
+        v->detail = v->top[tag].data != NULL ? tag : v->detail;
     return 0;
 }
 
@@ -108,7 +162,8 @@ const struct event_field *event_enrichment(struct event_view *v)
 
 void event_walk_begin(struct event_walk *w, const uint8_t *data, size_t bytes, uint32_t tag)
 {
-    *w = (struct event_walk){ .left = wire_init(data, bytes), .tag = tag };
+    w->left = wire_init(data, bytes);
+    w->tag = tag;
 }
 
 bool event_walk_next(struct event_walk *w, struct event_view *v)

@@ -89,6 +89,7 @@ int pattern_set_make(struct pattern_set **ret, const struct pattern *const *patt
         pattern_set_free(s);
         return rc;
     }
+    set_sieve_make(s, pattern, clauses);
     *ret = s;
     return 0;
 }

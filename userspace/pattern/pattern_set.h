@@ -22,6 +22,10 @@ void pattern_set_free(struct pattern_set *s); /* safe on NULL */
  * room for all. Returns how many there are, or -EBADMSG if it is no event. */
 int pattern_set_match(struct pattern_set *s, struct event_view *v, uint32_t *ret);
 
+/* False: no event with this type's number and this hash_symbol() matches. The log has both beside
+ * each event, so the event need not be read then. It never says no in error. */
+bool pattern_set_may_match(const struct pattern_set *s, unsigned type, uint32_t symbol_hash);
+
 /* False: no pattern asks for a member of the enrichment, so a view without it will do. */
 bool pattern_set_needs_enrichment(const struct pattern_set *s);
 

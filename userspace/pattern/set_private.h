@@ -4,6 +4,7 @@
  *   set_test.c      a test from each field of a pattern
  *   set_clause.c    clauses from a pattern, and the order of their tests
  *   set_network.c   nodes from the clauses of all patterns
+ *   set_sieve.c     the types and symbols that any clause wants
  *   set_match.c     leads an event through the nodes
  *   pattern_set.c   the set and its memory
  *
@@ -36,6 +37,7 @@
 /* Numbers are counted in units of 10^-EVENT_SCALE_MAX, which is exact for those of events. */
 #define SET_NUMBER_ABSENT (-2 * DECIMAL_UNITS_MAX)
 
+#define SET_SIEVE_BYTES    8192u
 #define SET_MADE_BYTES_MAX 136u /* the longest id in hexadecimal */
 
 enum key_kind { KEY_TEXT, KEY_NUMBER, KEY_ATTRIBUTE };
@@ -149,6 +151,7 @@ struct pattern_set {
     unsigned attributes_member;
     bool needs_enrichment;
     struct set_chunk *chunk;
+    uint8_t sieve[SET_SIEVE_BYTES]; /* by a symbol's hash: a bit for each type */
 
     /* The match that runs: */
     struct event_view *view;
@@ -201,5 +204,10 @@ int set_clauses_make(struct pattern_set *s, const struct pattern *const *pattern
 
 /* Sets s->root. Returns 0 or -ENOMEM. */
 int set_network_make(struct pattern_set *s, const struct set_clause *first, uint32_t n);
+
+/* --- set_sieve.c ------------------------------------------------------------------------------ */
+
+void set_sieve_make(struct pattern_set *s, const struct pattern *const *pattern,
+                    const struct set_clause *first);
 
 #endif
