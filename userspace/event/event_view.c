@@ -58,8 +58,8 @@ static inline unsigned short_varint(uint64_t *n)
     return (unsigned)__builtin_ctz(ends) / 8 + 1;
 }
 
-/* The same as field_read() for all fields of a message. Every event of the log passes here when there are rules, so
- * the usual fields take a short way: those with a tag of one byte, and a length of one byte. */
+/* Reads all fields of a message. Every event of the log passes here when there are rules, so the
+ * usual fields take a short way: those with a tag of one byte, and a length of one byte. */
 static inline bool fields_read(struct event_field *field, uint32_t fields, const void *data,
                                size_t bytes)
 {

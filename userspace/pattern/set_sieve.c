@@ -6,7 +6,7 @@
 #include "pattern/set_private.h"
 #include "proto/event.pb.h"
 
-/* The users' own types share the bit 0, and every clause may want them, as their names can change. */
+/* The users' own types share the bit 0. Every clause may want them, as their names can change. */
 static const char *const type_name[] = { [sluice_v1_EventType_TRADE] = "trade",
                                          [sluice_v1_EventType_QUOTE] = "quote",
                                          [sluice_v1_EventType_ORDERBOOK] = "orderbook" };
