@@ -32,6 +32,7 @@ struct log_copy {
     struct disk *from, *to;
     uint64_t last; /* the last record; UINT64_MAX: the log's */
     bool live;     /* a node writes the source, and has committed and stored `last` */
+    bool unfinished; /* the copy was never complete, so nothing in it has to be kept */
     /* Called every few MiB. Returning false ends the copy: -ECANCELED. */
     bool (*progress)(void *arg, const struct log_copied *now);
     void *arg;

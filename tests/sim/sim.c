@@ -25,6 +25,7 @@
  *     of this log, and move back only when an operator moves them
  *   - in some runs, the log's beginning moves, on all nodes at the same entry; events below it are
  *     unknown from then on, and new when they come again
+ *   - a backup has the committed log, and a restored one the state of its last entry
  *   - in the end all members' hash chains, segments, settings and dedupe indexes are equal
  *
  * A seed that fails prints one line and its trace is printed by `sim -s SEED -v`.
@@ -188,6 +189,7 @@ static void chaos(void)
     sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
     if (chance(10))
         rot_running(n);
+    backup_perhaps(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         rot_remember(&sim.node[i]);
         if (sim.now_ns >= sim.node[i].full_ns)
@@ -524,6 +526,7 @@ static void sim_open(uint64_t seed)
 
 static void sim_close(void)
 {
+    backup_close();
     for (unsigned i = 1; i <= NODES; i++) {
         struct sim_node *n = &sim.node[i];
 

@@ -7,6 +7,7 @@
  * client.c   sends events, also again, and checks the answers
  * positions.c named subscriptions, and checks of their positions
  * retention.c moves the log's beginning, and knows what is forgotten
+ * backup.c   backups and restores, and nodes that start on restored logs
  * network.c  the links between them
  * rot.c      flips bits and brings back old files on the disks, and searches for damage loss.c
  * disks that fill up, that fail, and that are lost with their machine
@@ -316,6 +317,10 @@ uint64_t retention_term(const struct sim_node *n, uint64_t index);
 void retention_check_admitted(const struct sim_node *n, const struct block *b);
 /* After a turn, before which the node had applied so much. */
 void retention_check(struct sim_node *n, uint64_t applied);
+
+/* backup.c */
+void backup_perhaps(struct sim_node *n);
+void backup_close(void);
 
 /* operator.c */
 void operator_ask(void);
