@@ -243,8 +243,7 @@ static void *keeper_main(void *arg)
         if (save)
             ledger_keep(p, false);
         if (retain)
-            retention_turn(p);
-        retain_at = retain ? now + RETENTION_S * NS_PER_S : retain_at;
+            retain_at = now + (retention_turn(p) ? RETENTION_S : 1) * NS_PER_S;
         files_at = files ? now + FILES_LOOK_S * NS_PER_S : files_at;
         look_at = look ? now + NS_PER_S : look_at;
         save_at = save ? now + save_ns : save_at;

@@ -56,8 +56,9 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
                               char error[ADMIN_ERROR_BYTES]);
 
 /* operate_retention.c: what the log does not keep any more. retention_turn() is the keeper's, about
- * once a minute: the leader lets the log begin where the settings say. */
-void retention_turn(struct pipeline *p);
+ * once a minute: the leader lets the log begin where the settings say. Returns false if the node
+ * knows of no committed entry yet, so that it is worth trying again soon. */
+bool retention_turn(struct pipeline *p);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
                    const struct admin_asker *asker, sluice_v1_PruneResponse *ret,

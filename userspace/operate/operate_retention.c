@@ -132,7 +132,7 @@ static int64_t carry_out(struct pipeline *p, const struct plan *plan, uint64_t f
     return cluster_begins(p->cluster, &b, sentence);
 }
 
-void retention_turn(struct pipeline *p)
+bool retention_turn(struct pipeline *p)
 {
     char sentence[LOG_ERROR_BYTES] = "";
     sluice_v1_Begins now;
@@ -144,7 +144,7 @@ void retention_turn(struct pipeline *p)
     cluster_status(p->cluster, &c);
     if (c.first_index == 0 || cluster_commit_index(p->cluster) == 0 ||
         cluster_beginning(p->cluster, &now) < 0)
-        return;
+        return false;
     e = make_plan(p, &c, &now, &plan);
     if (e == 0 && c.state == CLUSTER_LEADER)
         result = carry_out(p, &plan, cluster_first_index(p->cluster), sentence);
@@ -155,6 +155,7 @@ void retention_turn(struct pipeline *p)
     if (e == 0)
         p->retention = plan;
     pthread_mutex_unlock(&p->retention_lock);
+    return true;
 }
 
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
@@ -252,7 +253,7 @@ static int begin(struct pipeline *p, sluice_v1_Begins *b, const struct admin_ask
     if (index < 0)
         return refuse(error, (int)index, "%.*s", (int)ADMIN_ERROR_BYTES - 1,
                       sentence[0] != '\0' ? sentence : strerror((int)-index));
-    retention_turn(p); /* so that the status is right at once */
+    (void)retention_turn(p); /* so that the status is right at once */
     return 0;
 }
 
