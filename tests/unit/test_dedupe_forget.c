@@ -637,6 +637,27 @@ static void files_with_nothing_else_are_removed(void **state)
     dedupe_rig_fini(&g);
 }
 
+/* Else each start would read all segments that a quiet node has ever written. */
+static void few_events_in_many_segments_make_a_run(void **state)
+{
+    struct rig g;
+
+    (void)state;
+    dedupe_rig_make(&g);
+    dedupe_rig_open(&g);
+    for (unsigned i = 1; i <= 2 * DEDUPE_SEALS_MAX + 1; i++) {
+        assert_int_equal(dedupe_rig_admit(&g, dedupe_rig_key(i), i), DEDUPE_NEW);
+        dedupe_rig_commit(&g, g.index);
+        dedupe_sealed(g.d);
+        dedupe_rig_settle(&g);
+        assert_int_equal(dedupe_rig_stats(&g).covered_index, i - i % DEDUPE_SEALS_MAX);
+    }
+    dedupe_rig_restart(&g);
+    assert_int_equal(g.covered, 2 * DEDUPE_SEALS_MAX);
+    dedupe_rig_check_all(&g);
+    dedupe_rig_fini(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -645,6 +666,7 @@ int main(void)
         cmocka_unit_test(an_answer_about_a_forgotten_event_is_not_taken_for_the_next_one),
         cmocka_unit_test(an_id_is_found_by_the_first_event_that_is_left),
         cmocka_unit_test(files_with_nothing_else_are_removed),
+        cmocka_unit_test(few_events_in_many_segments_make_a_run),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

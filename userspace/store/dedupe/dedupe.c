@@ -82,6 +82,7 @@ static void take_up(struct dedupe *d)
     if (covered <= d->table.covered)
         return;
     table_cover(&d->table, covered);
+    d->seals = 0;
     atomic_store_explicit(&d->unwritten, unwritten(d), memory_order_relaxed);
 }
 
@@ -384,6 +385,13 @@ void dedupe_commit(struct dedupe *d, uint64_t index)
         d->entered = index;
     if (index > atomic_load_explicit(&d->committed, memory_order_relaxed))
         atomic_store_explicit(&d->committed, index, memory_order_release);
+}
+
+void dedupe_sealed(struct dedupe *d)
+{
+    take_up(d);
+    if (++d->seals >= DEDUPE_SEALS_MAX && unwritten(d) > 0)
+        publish(d, true);
 }
 
 void dedupe_forget(struct dedupe *d, uint64_t first_index)

@@ -151,6 +151,11 @@ int dedupe_enter(struct dedupe *d, const struct dedupe_events *events, uint64_t 
 /* The log is committed up to index, and all its events up to there are entered. */
 void dedupe_commit(struct dedupe *d, uint64_t index);
 
+/* A segment of the log was closed before it was full. A start reads all segments behind the last
+ * run, so after DEDUPE_SEALS_MAX of them a run is due, however few events it has. */
+#define DEDUPE_SEALS_MAX 100u
+void dedupe_sealed(struct dedupe *d);
+
 /* Forgets all events below first_index. From now on no answer depends on them: they are new when
  * they come again, and are not found. Their entries leave the files later. To be called when the
  * entry of the log that says so is committed, and dedupe_commit() was told; first_index is at most

@@ -115,6 +115,7 @@ struct dedupe {
     /* A's. */
     _Alignas(CACHE_LINE) uint64_t entered; /* all events of the log up to here are in */
     uint64_t entered_keys; /* since it was opened, without those that were withdrawn */
+    uint64_t seals;        /* of the log, since the last run */
     struct lookup *lookup; /* LOOKUPS */
     uint64_t answers;      /* the number of answers so far */
     unsigned answered_n;   /* lookups that are answered, and not used yet */
