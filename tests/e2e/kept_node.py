@@ -16,7 +16,7 @@ def events_of(node, count=None):
     """The log's events as (index, slot, what its producer sent, was its id assigned), and a hash over them.
     The fields that Sluice adds to an event are left out, since a later release may add more."""
     events, total = [], hashlib.sha256()
-    for index, slot, raw in node.tail():
+    for index, slot, raw in node.tail(node.status().first_index):
         if len(events) == count:
             break
         e = ev.Event.FromString(raw)

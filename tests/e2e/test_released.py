@@ -6,6 +6,7 @@ of which only data directories are kept. make.py there says what is in them.
 """
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -71,6 +72,24 @@ def test_one(commit):
     node.ledger()
     node.stop()
     node.verify()
+
+
+def test_pruned(commit):
+    """a node whose first segments are gone opens, and so does its restored backup"""
+    home, expected = unpacked(commit, "pruned")
+    node = KeptNode(home, 1)
+    report = node.verify()
+    expect_equal((report["digest"], report["firstIndex"] > 1), (expected["digest"], True), "the chain's end")
+    for _ in range(2):
+        node.start()
+        expect_equal(node.status().first_index, 250, "the log's beginning")
+        known_again(node, holds(node, expected))
+        expect_equal(node.json("config", "get", "type.imbalance")[0]["value"], "64", "a setting of a removed entry")
+        node.stop()
+        node.verify()
+        shutil.rmtree(node.data)
+        done = node.json("restore", "--from", os.path.join(home, "backup"), "--to", node.data, "--verify")
+        expect_equal(done["digest"], expected["digest"], "the backup's end")
 
 
 def test_three(commit):
@@ -225,8 +244,8 @@ def of(commit, test):
 
 
 assert commits, "tests/released is empty"
-ALL = {test_one: "one.tar.xz", test_three: "three.tar.xz", test_regions: "regions.tar.xz",
-       test_protocol: "protocol.binpb", test_program: "producer.c", test_script: "commands.txt",
-       test_configuration: "sluiced.yaml"}
+ALL = {test_one: "one.tar.xz", test_pruned: "pruned.tar.xz", test_three: "three.tar.xz",
+       test_regions: "regions.tar.xz", test_protocol: "protocol.binpb", test_program: "producer.c",
+       test_script: "commands.txt", test_configuration: "sluiced.yaml"}
 main([test_start] + [of(c, t) for c in commits for t, kept in ALL.items()
                      if os.path.exists(os.path.join(RELEASED, c, kept))])

@@ -12,7 +12,11 @@ log held at the end (`expected.json`: the chain's digest, and a hash over the pl
 
 With the part `upgraded`, one.tar.xz is that of dd0f6d2 as the binaries have taken it over. Its dedupe index has files,
 which a new node writes only after tens of thousands of events.
+
+The part `pruned` is for releases with retention: a node whose first segments are removed, so that its settings are in
+the log's base alone, and a backup of it.
 """
+import contextlib
 import json
 import lzma
 import os
@@ -119,6 +123,25 @@ def upgraded(target: str) -> None:
     pack("one", home, expected, target)
 
 
+def pruned(target: str) -> None:
+    home = os.path.join(WORK, "pruned")
+    node = KeptNode(home, 1, {"node.id": 1})
+    node.start()
+    node.cli("config", "set", "type.imbalance", "64")
+    node.cli("config", "set", "retention.days", "0")  # the events stay, however old this archive gets
+    with node.stream() as s:
+        for n in range(450):  # some 190 fill a segment
+            expect_equal(s.batch([event(n)]).accepted, 1, "accepted")
+    node.cli("log", "prune", "--before", "250", "--yes")
+    wait_until(lambda: "0000000000000001-0000000000000001.seg" not in os.listdir(os.path.join(node.data, "log")),
+               "the first segment is gone")
+    with contextlib.chdir(home):  # the node names its data directory by a relative path
+        node.cli("backup", "backup")
+    expected = contents(node)
+    node.kill()
+    pack("pruned", home, expected, target)
+
+
 def three(target: str) -> None:
     cluster = KeptCluster("three", 3, write=True)
     cluster.start()
@@ -186,7 +209,7 @@ def make(target: str, *parts: str) -> None:
                              check=True).stdout.strip()
     print("written by", version)
     os.makedirs(target, exist_ok=True)
-    for write in (commands, one, upgraded, three, regions):
+    for write in (commands, one, upgraded, pruned, three, regions):
         if write.__name__ in parts or (not parts and write is not upgraded):
             write(target)
 
