@@ -27,13 +27,13 @@ def count(member, *options):
     return int(json.loads(member.cli("query", "--count", "--json", "--barrier", *options).stdout)["events"])
 
 
-def prune(leader, members, source="old"):
+def prune(leader, members, source="old", kept="new"):
     """Forgets all events of that source, and waits until the files are gone everywhere."""
     place = leader.status().last_index + 1
-    send(leader, "new")
+    send(leader, kept)
     leader.cli("log", "prune", "--before", str(place), "--yes")
     expect(count(leader, "--source", source) == 0, "forgotten events are found")
-    expect(count(leader, "--source", "new") == EVENTS, "events are missing")
+    expect(count(leader, "--source", kept) == EVENTS, "events are missing")
     for m in members:
         # A checkpoint behind the beginning lets the old segments go.
         wait_until(lambda m=m: first_file(m) > 1 or send(leader, "more", 2000), "%s has freed its disk" % m.home)
@@ -116,5 +116,42 @@ def test_growth():
     node.stop()
 
 
+def test_failover():
+    """a region takes over with a pruned log; the other one comes back, and offers what it had alone"""
+    cluster = Cluster("regions", 6, tls=False, second_region=4)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    one, two = list(cluster)[:3], list(cluster)[3:]
+    send(cluster.leader(), "old")
+    prune(cluster.leader(), cluster)
+    cluster.together()
+    for m in two:
+        m.kill()
+    send(cluster.leader(), "alone", 30)
+    for m in one:
+        m.kill()
+    for m in two:
+        m.launch()
+    for m in two:
+        wait_until(m.answers, "node %d can be asked" % m.number)
+    wait_until(lambda: cluster[4].cli("cluster", "failover", "--to", "2", "--yes", code=None).returncode == 0,
+               "region 2 takes over")
+    cluster.leader()
+    send(cluster.leader(), "gone")
+    prune(cluster.leader(), [], source="gone", kept="newest")
+    for m in one:
+        m.launch()
+    cluster[4].cli("cluster", "rejoin")
+    cluster.healthy()
+    cluster[4].cli("cluster", "reconcile")
+    for m in cluster:
+        found = [count(m, "--source", source) for source in ("new", "alone", "newest")]
+        expect(found == [0, 30, EVENTS], "node %d has" % m.number, found)
+    cluster.stop()
+    for m in cluster:
+        m.verify()
+
+
 if __name__ == "__main__":
-    main([test_members_begin_together, test_copies, test_growth])
+    main([test_members_begin_together, test_copies, test_growth, test_failover])

@@ -69,6 +69,23 @@ def refuses_earlier(cluster, commit):
     del cluster.members[7]
 
 
+def refuses_to_forget(member):
+    """Nodes of the earlier release would refuse a log whose beginning has moved."""
+    done = member.cli("log", "prune", "--before", "5", "--yes", code=4)
+    expect(b"earlier release" in done.stderr, done.stderr)
+    expect_equal(member.status().first_index, 1, "the log's beginning")
+
+
+def kill_the_leader(cluster, recorders):
+    leader = cluster.leader()
+    leader.kill()
+    cluster.leader()
+    more_receipts([r for r in recorders if r.port() != leader.port], 10)
+    leader.start()
+    cluster.healthy()
+    more_receipts(recorders, 10)
+
+
 def rolling(commit):
     cluster = Cluster("rolling-" + commit, 6, second_region=4)
     for m in cluster:
@@ -83,12 +100,17 @@ def rolling(commit):
         r.go.set()
     # The standbys first, then the voters, the leader last: in between, each release leads the other.
     leader = cluster.leader()
-    for member in [m for m in reversed(list(cluster)) if m is not leader] + [leader]:
+    order = [m for m in reversed(list(cluster)) if m is not leader] + [leader]
+    for member in order:
         if member is leader:  # a node of this build leads it
-            leader.cli("cluster", "transfer")
+            if cluster.leader() is leader:
+                leader.cli("cluster", "transfer")
             cluster.healthy()
             refuses_names(cluster[4])
+            refuses_to_forget(cluster[4])
         upgrade(cluster, recorders, member)
+        if member is order[3]:  # the voters are of both releases
+            kill_the_leader(cluster, recorders)
         if member.number == 4:
             refuses_names(member)
             cluster[1].cli("config", "set", "type.news", "65")
@@ -114,13 +136,16 @@ def rolling(commit):
         for setting in (b"type.news", b"risk.size"):
             expect(setting in m.cli("config", "get").stdout, setting, "is known at node", m.number)
         m.ledger()
+    cluster[4].cli("log", "prune", "--before", "5", "--yes")
+    cluster.together()
+    expect_equal({m.status().first_index for m in cluster}, {5}, "the log's beginning")
     cluster.stop()
     for m in cluster:
         m.verify()
 
 
 def test_dd0f6d2():
-    """two regions go from dd0f6d2 to this build, node by node, and no receipt is lost"""
+    """two regions go from dd0f6d2 to this build, node by node, while a leader is killed, and no receipt is lost"""
     rolling("dd0f6d2")
 
 
