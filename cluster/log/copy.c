@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <pb_decode.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,16 +13,15 @@
 #include "cluster/log/base.h"
 #include "cluster/log/block.h"
 #include "cluster/log/log_private.h"
-#include "cluster/log/state.h"
-#include "proto/entry.pb.h"
+#include "cluster/log/share.h"
 
 #define COPY_NAME   "copy.tmp"
 #define PIECE_BYTES (4u << 20)
 #define PIECES      4u           /* writes at the same time */
+#define TRIES_MAX   10u          /* while a node removes the segments that are to be copied */
 #define LIVE_BYTES  (512u << 10) /* beside a node, whose writes wait for this one */
 
 _Static_assert(PIECE_BYTES % LOG_ALIGN == 0, "O_DIRECT");
-_Static_assert(sizeof((struct node_state *)0)->log_id == COPY_LOG_ID_BYTES, "the same id");
 
 /* --- writing a file in large pieces ----------------------------------------------------------- */
 
@@ -131,10 +129,13 @@ struct copying {
     struct log_base base; /* of the source; index 0: it begins with record 1 */
     struct mark mark;     /* of the source */
     size_t begin;         /* the first segment that is copied */
+    bool anew;            /* the copy keeps none of its segments */
+    bool dry;             /* the source is only checked */
     struct scan scan;
     void *buf;
-    struct output out;
-    bool ended; /* at c->last, or at the end of the source */
+    struct output out; /* file -1: the segment is not written */
+    uint64_t told;     /* the bytes at the last progress */
+    bool ended;        /* at c->last, or at the end of the source */
     /* The last copied segment, and the bytes of its contents if it was sealed. */
     struct segment before;
     uint64_t before_bytes;
@@ -154,6 +155,13 @@ __attribute__((format(printf, 3, 4))) static int refuse(struct copying *k, int e
 static int refuse_disk(struct copying *k, int e, const char *what)
 {
     return refuse(k, e, "%s: %s", what, strerror(-e));
+}
+
+static int refuse_removed(struct copying *k, const struct segment *s)
+{
+    return refuse(k, -EAGAIN,
+                  "record %" PRIu64 " was removed while it was to be copied: repeat the command",
+                  s->first);
 }
 
 /* Reports damage of the source at the scan's position. */
@@ -230,13 +238,17 @@ static int find_begin(struct copying *k)
         k->ret->other = s->first;
         keep--;
     }
+    if (e == -ENOENT && k->c->live)
+        return refuse_removed(k, &k->to.at[keep - 1]);
     if (e < 0)
         return refuse_disk(k, e, "the copy cannot be read");
-    if (keep == 0 && k->to.n > 0 && k->to.at[0].first < k->from.at[0].first)
+    k->anew = keep == 0;
+    if (k->anew && !k->c->unfinished && k->to.n > 0 && k->to.at[0].first < k->from.at[0].first)
         return refuse_gap(k);
-    if (keep == 0)
+    if (k->anew)
         k->begin = 0;
     k->ret->from = k->from.at[k->begin].first;
+    k->ret->first = k->anew ? k->ret->from : k->to.at[0].first;
     return 0;
 }
 
@@ -266,11 +278,10 @@ static int remove_others(struct copying *k)
     for (size_t i = k->to.n; e >= 0 && i > 0; i--) {
         const struct segment *s = &k->to.at[i - 1];
 
-        if (s->first < k->ret->from)
-            break;
+        assert(k->anew || s->first >= k->ret->from);
         e = segment_index_remove(s, d);
-        if (e < 0 || (s->first == k->ret->from && s->epoch == k->from.at[k->begin].epoch))
-            break;
+        if (e < 0 || (!k->anew && s->first == k->ret->from))
+            break; /* it is replaced */
         segment_name(s, name);
         e = d->ops->remove(d, name);
     }
@@ -314,7 +325,7 @@ static int check_end(struct copying *k, enum scan_result r)
 static int copy_records(struct copying *k, bool last)
 {
     const struct record_header *h;
-    uint64_t told = k->out.offset, wanted = k->c->last;
+    uint64_t wanted = k->c->last;
     enum scan_result r = SCAN_RECORD;
     int e = 0;
 
@@ -325,9 +336,10 @@ static int copy_records(struct copying *k, bool last)
            (k->mark.cut_from == 0 || k->scan.index < k->mark.cut_from) &&
            (r = scan_next(&k->scan, &h)) == SCAN_RECORD) {
         note_record(k, h);
-        e = put(&k->out, h, record_bytes(h->agreed.payload_bytes));
-        if (e == 0 && k->out.offset != told && k->c->progress != NULL) {
-            told = k->out.offset;
+        if (k->out.file >= 0)
+            e = put(&k->out, h, record_bytes(h->agreed.payload_bytes));
+        if (e == 0 && k->ret->bytes - k->told >= k->out.piece_bytes && k->c->progress != NULL) {
+            k->told = k->ret->bytes;
             if (!k->c->progress(k->c->arg, k->ret))
                 return refuse(k, -ECANCELED, "interrupted");
         }
@@ -380,7 +392,7 @@ static int trim_before(struct copying *k)
     return e;
 }
 
-static int give_name(struct copying *k, const struct segment *s)
+static int give_name(struct copying *k, const struct segment *s, bool shared)
 {
     struct disk *d = k->c->to;
     char name[SEGMENT_NAME_BYTES];
@@ -389,12 +401,14 @@ static int give_name(struct copying *k, const struct segment *s)
     assert(k->ret->index >= s->first && k->out.error == 0);
     segment_name(s, name);
     e = d->ops->rename(d, COPY_NAME, name);
+    if (e == 0 && shared) /* a rename does nothing if both names are links to one file */
+        (void)d->ops->remove(d, COPY_NAME);
     if (e == 0)
         e = d->ops->sync_dir(d);
     if (e == 0)
         e = trim_before(k);
     k->before = *s;
-    k->before_bytes = k->scan.sealed ? k->scan.offset : 0;
+    k->before_bytes = k->scan.sealed && !shared ? k->scan.offset : 0;
     return e < 0 ? refuse_disk(k, e, "the copy cannot be written") : 0;
 }
 
@@ -415,64 +429,85 @@ static int check_link(struct copying *k, size_t i)
     return 0;
 }
 
-static int copy_segment(struct copying *k, size_t i)
+static int open_segment(struct copying *k, size_t i)
 {
     const struct segment *s = &k->from.at[i];
-    struct disk *d = k->c->to;
-    bool last = i + 1 == k->from.n;
-    int e = scan_open(&k->scan, k->c->from, s, last && !k->c->live, k->buf);
+    int e = scan_open(&k->scan, k->c->from, s, i + 1 == k->from.n && !k->c->live, k->buf);
 
     if (e == -EILSEQ) {
         k->scan.index = s->first;
         return refuse_here(k, k->scan.why);
     }
     if (e == -ENOENT && k->c->live)
-        return refuse(k, -EAGAIN,
-                      "record %" PRIu64
-                      " was removed while it was to be copied: repeat the command",
-                      s->first);
-    if (e < 0)
-        return refuse_disk(k, e, "the log cannot be read");
-    e = check_link(k, i);
-    if (e == 0) {
-        k->out.file = d->ops->open(d, COPY_NAME, true);
-        k->out.offset = k->out.used = 0;
-        if (k->out.file < 0)
-            e = refuse_disk(k, k->out.file, "the copy cannot be written");
-    }
-    if (e == 0 && put(&k->out, &k->scan.header, LOG_ALIGN) < 0)
-        e = refuse_disk(k, k->out.error, "the copy cannot be written");
-    if (e == 0)
-        e = copy_records(k, last);
+        return refuse_removed(k, s);
+    return e < 0 ? refuse_disk(k, e, "the log cannot be read") : check_link(k, i);
+}
+
+/* Shares the open segment if the copy needs all of it. Its file must have its full length, because
+ * it is the copy's last one until the next has its name. */
+static bool share_segment(struct copying *k, size_t i)
+{
+    char name[SEGMENT_NAME_BYTES];
+    const struct share s = { k->c->from, k->c->to, name, COPY_NAME, k->scan.file, k->c->link };
+
+    assert(k->scan.file >= 0 && k->scan.offset == LOG_ALIGN);
+    segment_name(&k->from.at[i], name);
+    return i + 1 < k->from.n && k->from.at[i + 1].first <= k->c->last &&
+           k->scan.segment.bytes == k->scan.header.segment_bytes && share_file(&s);
+}
+
+static int write_segment(struct copying *k, bool last)
+{
+    struct disk *d = k->c->to;
+    int file = d->ops->open(d, COPY_NAME, true), e;
+
+    assert(!k->dry && k->out.file < 0);
+    if (file < 0)
+        return refuse_disk(k, file, "the copy cannot be written");
+    k->out.file = file;
+    k->out.offset = k->out.used = 0;
+    e = put(&k->out, &k->scan.header, LOG_ALIGN);
+    e = e < 0 ? refuse_disk(k, e, "the copy cannot be written") : copy_records(k, last);
     if (e == 0)
         e = fill_up(k);
     (void)end(&k->out); /* there must be no writes under way */
+    d->ops->close(d, file);
+    k->out.file = -1;
+    return e;
+}
+
+/* A shared segment is read and checked like any other. */
+static int copy_segment(struct copying *k, size_t i)
+{
+    const struct segment *s = &k->from.at[i];
+    const uint64_t before = k->ret->bytes;
+    struct disk *d = k->c->to;
+    bool last = i + 1 == k->from.n;
+    int e = open_segment(k, i);
+    bool shared = e == 0 && !k->dry && share_segment(k, i);
+
+    if (e == 0)
+        e = shared || k->dry ? copy_records(k, last) : write_segment(k, last);
     scan_close(&k->scan);
-    if (k->out.file >= 0)
-        d->ops->close(d, k->out.file);
+    if (k->dry)
+        return e;
+    if (shared)
+        k->ret->shared += k->ret->bytes - before;
     if (e == 0 && k->scan.index == s->first) /* it has no record yet */
         return d->ops->remove(d, COPY_NAME);
     if (e == 0)
-        return give_name(k, s);
+        return give_name(k, s, shared);
     (void)d->ops->remove(d, COPY_NAME);
     return e;
 }
 
-static int copy_all(struct copying *k)
+static int copy_segments(struct copying *k)
 {
-    int e = find_begin(k);
+    int e = 0;
 
-    if (e == 0) /* before the copy has fewer records than it says */
-        e = set_mark(k, k->ret->from - 1);
-    if (e == 0)
-        e = remove_others(k);
-    if (e == 0 && k->base.at.index > 0 && k->ret->from == k->from.at[0].first &&
-        (k->to.n == 0 || k->to.at[0].first == k->ret->from)) {
-        e = base_write(k->c->to, &k->base);
-        e = e < 0 ? refuse_disk(k, e, "the copy cannot be written") : 0;
-    }
-    if (e == 0 && k->ret->from == 1) /* the copy of another log may have left one */
-        (void)k->c->to->ops->remove(k->c->to, BASE_NAME);
+    assert(k->begin < k->from.n && k->ret->from <= k->c->last);
+    k->ended = false;
+    k->told = k->ret->index = k->ret->bytes = k->ret->events = 0;
     for (size_t i = k->begin; e == 0 && !k->ended && i < k->from.n; i++) {
         if (i > k->begin && k->from.at[i].first > k->c->last)
             break;
@@ -480,6 +515,40 @@ static int copy_all(struct copying *k)
     }
     if (e == 0 && k->c->last != UINT64_MAX && k->ret->index < k->c->last)
         e = refuse(k, -ENOENT, "the log ends with record %" PRIu64, k->ret->index);
+    return e;
+}
+
+/* A copy that begins where the source does gets its base, or none. */
+static int copy_base(struct copying *k)
+{
+    struct disk *d = k->c->to;
+    int e;
+
+    assert(k->from.at[0].first == k->base.at.index + 1);
+    if (k->ret->first != k->from.at[0].first)
+        return 0;
+    e = k->base.at.index > 0 ? base_write(d, &k->base) : d->ops->remove(d, BASE_NAME);
+    return e < 0 && e != -ENOENT ? refuse_disk(k, e, "the copy cannot be written") : 0;
+}
+
+static int copy_all(struct copying *k)
+{
+    int e = find_begin(k);
+
+    /* Segments also differ if the source's are damaged or missing. Then the copy may have the only
+     * good ones, so it gives up none before their replacements are known to be good. */
+    k->dry = k->ret->other != 0 && !k->c->unfinished;
+    if (e == 0 && k->dry)
+        e = copy_segments(k);
+    k->dry = false;
+    if (e == 0) /* before the copy has fewer records than it says */
+        e = set_mark(k, k->ret->from - 1);
+    if (e == 0)
+        e = remove_others(k);
+    if (e == 0)
+        e = copy_base(k);
+    if (e == 0)
+        e = copy_segments(k);
     return e == 0 ? set_mark(k, k->ret->index) : e;
 }
 
@@ -561,121 +630,34 @@ static int run(struct copying *k)
     return e;
 }
 
-int log_copy(const struct log_copy *c, struct log_copied *ret, char error[LOG_ERROR_BYTES])
+static int try_once(const struct log_copy *c, struct log_copied *ret, char *error, uint8_t *pieces,
+                    void *buf)
 {
-    struct copying k = { .c = c, .ret = ret, .error = error, .scan = { .file = -1 } };
-    uint8_t *pieces = aligned_alloc(LOG_ALIGN, PIECES * PIECE_BYTES);
-    int e;
+    struct copying k = { .c = c, .ret = ret, .error = error, .scan = { .file = -1 }, .buf = buf };
 
-    assert(c->from != c->to && (!c->live || c->last != UINT64_MAX));
     *ret = (struct log_copied){ .index = 0 };
     error[0] = '\0';
-    k.buf = aligned_alloc(LOG_ALIGN, SCAN_BYTES);
+    if (pieces == NULL || buf == NULL)
+        return refuse_disk(&k, -ENOMEM, "the copy");
     k.out = (struct output){ .disk = c->to,
                              .file = -1,
                              .piece_bytes = c->live ? LIVE_BYTES : PIECE_BYTES,
                              .pieces = c->live ? 1 : PIECES };
     for (unsigned i = 0; i < PIECES; i++)
         k.out.piece[i].buf = pieces + (size_t)i * PIECE_BYTES;
-    e = pieces != NULL && k.buf != NULL ? run(&k) : refuse_disk(&k, -ENOMEM, "the copy");
+    return run(&k);
+}
+
+int log_copy(const struct log_copy *c, struct log_copied *ret, char error[LOG_ERROR_BYTES])
+{
+    uint8_t *pieces = aligned_alloc(LOG_ALIGN, PIECES * PIECE_BYTES);
+    void *buf = aligned_alloc(LOG_ALIGN, SCAN_BYTES);
+    int e = -EAGAIN;
+
+    assert(c->from != c->to && (!c->live || c->last != UINT64_MAX));
+    for (unsigned i = 0; e == -EAGAIN && i < TRIES_MAX; i++)
+        e = try_once(c, ret, error, pieces, buf);
     free(pieces);
-    free(k.buf);
-    return e;
-}
-
-/* --- what makes it a data directory ----------------------------------------------------------- */
-
-static int take_genesis(const struct record_header *h, const uint8_t before[SHA256_BYTES],
-                        uint8_t ret[COPY_LOG_ID_BYTES])
-{
-    pb_istream_t in = pb_istream_from_buffer((const void *)(h + 1), h->agreed.payload_bytes);
-    sluice_v1_Genesis g = sluice_v1_Genesis_init_zero;
-    uint8_t digest[SHA256_BYTES];
-
-    if (!pb_decode_ex(&in, sluice_v1_Genesis_fields, &g, PB_DECODE_NULLTERMINATED))
-        return -EILSEQ;
-    sha256(digest, g.cluster_id, sizeof g.cluster_id, NULL, 0);
-    if (memcmp(digest, before, SHA256_BYTES) != 0)
-        return -EILSEQ;
-    memcpy(ret, g.cluster_id, COPY_LOG_ID_BYTES);
-    return 0;
-}
-
-/* As log_copy_id(), for a log whose first records are removed. */
-static int id_of_base(struct disk *d, uint8_t ret[COPY_LOG_ID_BYTES], uint64_t *ret_index)
-{
-    struct log_base b;
-    int e = base_read(d, &b);
-
-    if (e < 0)
-        return e;
-    memcpy(ret, b.log_id, COPY_LOG_ID_BYTES);
-    *ret_index = b.at.index;
-    free(b.state);
-    return 0;
-}
-
-int log_copy_id(struct disk *d, uint8_t ret[COPY_LOG_ID_BYTES], uint64_t *ret_index)
-{
-    struct scan scan = { .file = -1 };
-    const struct record_header *h;
-    struct segment_list list;
-    int e = id_of_base(d, ret, ret_index);
-    void *buf;
-
-    if (e != -ENOENT)
-        return e;
-    buf = aligned_alloc(LOG_ALIGN, SCAN_BYTES);
-    e = buf != NULL ? segment_list_read(&list, d) : -ENOMEM;
-    if (e < 0) {
-        free(buf);
-        return e;
-    }
-    e = list.n > 0 && list.at[0].first == 1 ? scan_open(&scan, d, &list.at[0], false, buf)
-                                            : -ENOENT;
-    /* No event is accepted before this is durable. */
-    while (e == 0) {
-        if (scan_next(&scan, &h) != SCAN_RECORD || h->agreed.type == LOG_EVENTS)
-            e = -ENOENT;
-        else if (h->agreed.type == LOG_GENESIS)
-            break;
-    }
-    if (e == 0)
-        e = take_genesis(h, scan.header.before, ret);
-    if (e == 0)
-        *ret_index = h->agreed.index;
-    scan_close(&scan);
-    segment_list_fini(&list);
     free(buf);
     return e;
-}
-
-int log_copy_look(struct disk *d)
-{
-    struct node_state s;
-    int e = twoslot_peek(d, STATE_NAME, STATE_MAGIC, &s, sizeof s);
-
-    if (e < 0)
-        return e == -EILSEQ ? COPY_NONE_THERE : e; /* other logs have a shorter state */
-    return s.copied ? COPY_FINISHED : COPY_BEGUN;
-}
-
-int log_copy_finish(struct disk *d, const uint8_t log_id[COPY_LOG_ID_BYTES], uint64_t term)
-{
-    struct node_state s = { .term = term, .copied = 1 }, there;
-    struct twoslot t;
-    int e = log_copy_look(d);
-
-    assert(segment_epoch(term) > 0);
-    if (e != -ENOENT && e != COPY_FINISHED)
-        return e < 0 ? e : -EEXIST;
-    memcpy(s.log_id, log_id, sizeof s.log_id);
-    there = s;
-    e = twoslot_open(&t, d, STATE_NAME, STATE_MAGIC, &there, sizeof there);
-    if (e < 0)
-        return e;
-    if (memcmp(&there, &s, sizeof s) != 0) /* of a copy before, which may have been another log's */
-        e = twoslot_write(&t, &s, sizeof s);
-    twoslot_close(&t);
-    return e < 0 ? e : 0;
 }

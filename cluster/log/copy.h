@@ -3,7 +3,8 @@
  *
  * The copy has the same segments with the same bytes, so that its chain ends with the digest that
  * the log had there. Segments from an earlier call stay. Only the last one is made anew, and those
- * that are of another history.
+ * that are of another history. Complete segments are shared with the source where that is possible
+ * (share.h).
  *
  * The copy is a valid log at any time: a segment is written as `copy.tmp`, and gets its name when
  * it and all before it are durable. So after a crash, an interruption or on a full disk, the copy
@@ -21,17 +22,20 @@
 #define COPY_LOG_ID_BYTES 16u
 
 struct log_copied {
+    uint64_t first;                /* the copy's first record */
     uint64_t index, term, time_ns; /* of the copy's last record */
     uint8_t digest[SHA256_BYTES];  /* of the chain there */
     uint64_t from;                 /* the first record that this call has copied */
     uint64_t other;                /* from here on, the copy had other records; 0: it had none */
     uint64_t bytes, events;        /* copied by this call */
+    uint64_t shared;               /* of these bytes, by reflinks or hard links */
 };
 
 struct log_copy {
     struct disk *from, *to;
     uint64_t last; /* the last record; UINT64_MAX: the log's */
     bool live;     /* a node writes the source, and has committed and stored `last` */
+    bool link;     /* complete segments may be hard links, where the file system has no reflinks */
     bool unfinished; /* the copy was never complete, so nothing in it has to be kept */
     /* Called every few MiB. Returning false ends the copy: -ECANCELED. */
     bool (*progress)(void *arg, const struct log_copied *now);

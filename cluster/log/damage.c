@@ -349,6 +349,8 @@ static int check_one(const struct check *c, size_t i, struct log_damage *ret)
     return e;
 }
 
+#define CHECKS_SHARE 100u /* a check with a pace continues through this part of the segments */
+
 /* Checks the segments with the records from..to, but not the last one. */
 static int check_range(struct check *c, uint64_t from, uint64_t to, struct log_damage *damage,
                        uint64_t *ret_next)
@@ -364,6 +366,11 @@ static int check_range(struct check *c, uint64_t from, uint64_t to, struct log_d
         while (i + 1 < c->list.n && c->list.at[i + 1].first <= from)
             i++;
         e = i + 1 < c->list.n ? 0 : -ENOENT;
+        if (e == 0 && c->pace != NULL) { /* a long directory is not read again for each segment */
+            size_t last = i + c->list.n / CHECKS_SHARE;
+
+            to = last < c->list.n ? c->list.at[last].first : UINT64_MAX;
+        }
         for (; e == 0 && i + 1 < c->list.n && (*ret_next == 0 || c->list.at[i].first <= to); i++) {
             *ret_next = c->list.at[i + 1].first;
             e = check_one(c, i, damage);

@@ -98,7 +98,10 @@ int disk_uring_open_read(struct disk **ret, const char *dir);
 /* For reading only, while another process has the directory open: takes no lock. */
 int disk_uring_open_shared(struct disk **ret, const char *dir);
 
-/* Does the open file still have a name? */
-bool disk_uring_is_linked(struct disk *d, int file);
+/* Is the open file still the one with that name? */
+bool disk_uring_is_named(struct disk *d, int file, const char *name);
+
+/* The descriptor of the directory, which stays the disk's; -1: this is not the real disk. */
+int disk_uring_dir(const struct disk *d);
 
 #endif

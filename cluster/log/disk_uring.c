@@ -525,10 +525,16 @@ int disk_uring_open_shared(struct disk **ret, const char *dir)
     return open_disk(ret, dir, 1, ACCESS_SHARED);
 }
 
-bool disk_uring_is_linked(struct disk *d, int file)
+bool disk_uring_is_named(struct disk *d, int file, const char *name)
 {
-    struct stat st;
+    struct stat open, named;
 
     assert(d->ops == &uring_ops);
-    return fstat(file, &st) == 0 && st.st_nlink > 0;
+    return fstat(file, &open) == 0 && fstatat(uring_of(d)->dir, name, &named, 0) == 0 &&
+           open.st_dev == named.st_dev && open.st_ino == named.st_ino;
+}
+
+int disk_uring_dir(const struct disk *d)
+{
+    return d->ops == &uring_ops ? ((const struct disk_uring *)d)->dir : -1;
 }

@@ -1,8 +1,7 @@
 /*
  * heads.h - checks the headers and lengths of many segments that are not the last one, in order.
  *
- * It reads those of HEADS_MAX segments at the same time. A start on a log of 100,000 small segments
- * would otherwise wait 200,000 times for the disk.
+ * It reads those of HEADS_MAX segments at the same time.
  *
  * Thread: any, one owner of the disk.  Memory: two pages for each of them.
  */
@@ -11,7 +10,8 @@
 
 #include "cluster/log/segment.h"
 
-#define HEADS_MAX 32u
+#define HEADS_MAX     32u
+#define HEADS_CHECKED 1000u /* by a start: the newest segments below the checkpoint */
 
 struct heads;
 

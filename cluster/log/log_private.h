@@ -9,6 +9,7 @@
  *   truncate.c removing the end of the log: log_truncate(), torn tails
  *   damage.c   finds the bad records of a segment, and the records that are needed to mend it
  *   rebuild.c  mends it
+ *   copy.c     copies the log; share.c spares it the writing, copy_state.c makes a data directory
  *
  * The mark file (a twoslot of struct mark) tells which records are durable if the log itself does
  * not show it. cut_from != 0: everything from that index on is being removed, and a start has to
@@ -116,6 +117,10 @@ int damage_in_segment(struct scan *s, const struct segment *next, bool next_is_l
  * begins behind them; NULL: there is none. */
 int damage_missing(struct disk *d, const struct damage_place *p, uint64_t first, uint64_t to,
                    const struct segment *next, void *buf, struct log_damage *ret);
+
+/* Before a segment is changed: a copy of the log may have a hard link to it, and must not change,
+ * too. Returns 0 or a negative errno. */
+int cut_own(struct log *l, const struct segment *s);
 
 /* Gives the file of the open segment its full length again, durably, but without disk space,
  * because it will be the last segment. */

@@ -177,6 +177,17 @@ static int open_way(struct log_reader *r, struct way *w, const struct segment *s
     return 0;
 }
 
+/* Was the open file removed or replaced? A backup may still have a link to it. */
+static bool is_gone(const struct log_reader *r, const struct way *w)
+{
+    char name[SEGMENT_NAME_BYTES];
+
+    if (w->file < 0 || !r->disk_is_ours)
+        return false;
+    segment_name(&w->segment, name);
+    return !disk_uring_is_named(r->disk, w->file, name);
+}
+
 /* Returns the way of segment s: an open one if it is still that file, or a new one. */
 static int get_way(struct log_reader *r, const struct segment *s, struct way **ret)
 {
@@ -185,8 +196,8 @@ static int get_way(struct log_reader *r, const struct segment *s, struct way **r
     for (int i = 0; i < WAYS; i++) {
         struct way *w = &r->way[i];
 
-        if (w->file >= 0 && r->disk_is_ours && !disk_uring_is_linked(r->disk, w->file))
-            way_close(r, w); /* it was removed by a truncation */
+        if (is_gone(r, w))
+            way_close(r, w);
         if (w->file >= 0 && w->segment.first == s->first && w->segment.epoch == s->epoch) {
             *ret = w;
             w->used = ++r->gets;
@@ -401,9 +412,9 @@ static int since(struct log_reader *r, uint64_t time_ns, uint64_t last, void *bu
         size_t middle = low + (high - low) / 2;
 
         e = log_reader_get(r, r->list.at[middle].first, buf, cap, &record, &payload);
-        if (e < 0)
+        if (e < 0 && (e != -ENOENT || middle + 1 < r->list.n)) /* the last one may be empty */
             return e;
-        if (record.time_ns < time_ns)
+        if (e == 0 && record.time_ns < time_ns)
             low = middle + 1;
         else
             high = middle;

@@ -268,10 +268,9 @@ static int open_segment(struct recover *r, struct segment *s)
     return e;
 }
 
-/* Checks the headers of the first n segments. open_segment() finds out what is wrong with one. */
-static int check_heads(struct recover *r, size_t n)
+/* Checks the headers of n segments. open_segment() finds out what is wrong with one. */
+static int check_heads(struct recover *r, struct segment *at, size_t n)
 {
-    struct segment *at = r->l->segments.at;
     struct segment_header header;
     struct heads *heads;
     int e = heads_open(&heads, r->l->disk, at, n);
@@ -293,6 +292,46 @@ static int check_heads(struct recover *r, size_t n)
     }
     heads_close(heads);
     return e;
+}
+
+/* Only asks for the lengths of n segments. */
+static int measure(struct recover *r, struct segment *at, size_t n)
+{
+    struct disk *d = r->l->disk;
+    char name[SEGMENT_NAME_BYTES];
+
+    for (size_t i = 0; i < n; i++) {
+        int64_t bytes;
+        int file;
+
+        segment_name(&at[i], name);
+        file = d->ops->open(d, name, false);
+        bytes = file < 0 ? file : d->ops->size(d, file);
+        if (file >= 0)
+            d->ops->close(d, file);
+        if (bytes < 0)
+            return refuse(r, (int)bytes, "%s: %s", name, strerror((int)-bytes));
+        at[i].bytes = (uint64_t)bytes;
+        r->previous_first = at[i].first;
+    }
+    return 0;
+}
+
+/* Checks the headers of the first n segments. In a long log, those between the first one and the
+ * newest ones are left to the scrub, like their records, so that a start does not wait for the disk
+ * twice for each. */
+static int check_old(struct recover *r, size_t n)
+{
+    struct segment *at = r->l->segments.at;
+    int e;
+
+    assert(n == 0 || n < r->keep); /* the last segment is always read */
+    if (n <= 1 + HEADS_CHECKED)
+        return check_heads(r, at, n);
+    e = check_heads(r, at, 1);
+    if (e == 0)
+        e = measure(r, at + 1, n - 1 - HEADS_CHECKED);
+    return e == 0 ? check_heads(r, at + n - HEADS_CHECKED, HEADS_CHECKED) : e;
 }
 
 /* Checks the segments wholly below the origin: are they there, and the right ones? Returns the
@@ -320,7 +359,7 @@ static int check_below_origin(struct recover *r, size_t *ret_first)
     while (i + 1 < r->keep && at[i + 1].first < next)
         i++;
     *ret_first = i;
-    return check_heads(r, i);
+    return check_old(r, i);
 }
 
 /* Takes one good record. */
@@ -475,8 +514,9 @@ static int make_last(struct recover *r, struct segment *s)
     int e;
 
     ahead_drop(&r->scan.ahead); /* that scan uses the same buffer, and is finished */
-    e = scan_open(&scan, r->l->disk, s, false, r->buf);
-
+    e = cut_own(r->l, s);
+    if (e == 0)
+        e = scan_open(&scan, r->l->disk, s, false, r->buf);
     if (e < 0)
         return e;
     assert(scan.header.epoch == s->epoch && scan.header.first == s->first);
@@ -546,6 +586,10 @@ static int recover(struct recover *r)
     while (l->mark.cut_from != 0 && r->keep > 0 &&
            l->segments.at[r->keep - 1].first >= l->mark.cut_from)
         r->keep--;
+    e = r->keep > 0 ? cut_own(l, &l->segments.at[r->keep - 1]) : 0;
+    if (e < 0)
+        return refuse(r, e, "the last segment has a hard link, and cannot be copied: %s",
+                      strerror(-e));
     e = read_segments(r);
     if (e == 0)
         e = cut_rest(r);

@@ -141,7 +141,7 @@ static int copy_bytes(int from, int to, void *buf)
  * copy, which are equal. After a sync of the directory it has the new one. */
 static int copy_file(int dir, int from, const char *name, void *buf)
 {
-    const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_DIRECT;
+    const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | (fcntl(from, F_GETFL) & O_DIRECT);
     struct stat st;
     int to, e;
 
@@ -161,6 +161,31 @@ static int copy_file(int dir, int from, const char *name, void *buf)
         e = -errno;
     if (e < 0)
         (void)unlinkat(dir, COPY_NAME, 0);
+    return e;
+}
+
+static bool has_links(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && st.st_nlink > 1;
+}
+
+int place_own(int dir, const char *name)
+{
+    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC), e = 0;
+    void *buf;
+
+    if (fd < 0)
+        return errno == ENOENT ? 0 : -errno;
+    if (has_links(fd)) {
+        buf = aligned_alloc(LOG_ALIGN, COPY_BYTES);
+        e = buf != NULL ? copy_file(dir, fd, name, buf) : -ENOMEM;
+        free(buf);
+        if (e == 0 && fsync(dir) < 0)
+            e = -errno;
+    }
+    close(fd);
     return e;
 }
 

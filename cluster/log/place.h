@@ -25,4 +25,8 @@
  * negative errno. */
 int place_prepare(const char *directory, char sentence[LOG_ERROR_BYTES]);
 
+/* Before a segment is changed: if a copy of the log has a hard link to it (share.h), replaces it by
+ * a file of its own, durably. dir: the log's directory. Returns 0 or a negative errno. */
+int place_own(int dir, const char *name);
+
 #endif

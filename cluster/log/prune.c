@@ -56,16 +56,17 @@ int log_prune(struct log *l, const struct log_origin *base)
 int log_prune_disk(struct disk *d, const struct log_origin *base)
 {
     struct segment_list list;
-    bool any = false;
+    bool any;
     int e = segment_list_read(&list, d);
 
     assert(base->index > 0);
     if (e < 0)
         return e;
-    for (size_t i = 0; e == 0 && i < list.n && list.at[i].first <= base->index; i++) {
+    any = list.n > 0 && list.at[0].first <= base->index;
+    if (any) /* the process that gave the base its name may have been killed before its sync */
+        e = d->ops->sync_dir(d);
+    for (size_t i = 0; e == 0 && i < list.n && list.at[i].first <= base->index; i++)
         e = remove_segment(d, &list.at[i]);
-        any = true;
-    }
     segment_list_fini(&list);
     return e == 0 && any ? d->ops->sync_dir(d) : e;
 }

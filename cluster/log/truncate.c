@@ -15,6 +15,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/log/place.h"
+
+int cut_own(struct log *l, const struct segment *s)
+{
+    char name[SEGMENT_NAME_BYTES];
+    int dir = disk_uring_dir(l->disk);
+
+    assert(l->in_flight == 0);
+#ifdef PLANT_LINK_CHANGED
+    dir = -1;
+#endif
+    segment_name(s, name);
+    return dir < 0 ? 0 : place_own(dir, name);
+}
+
 static int remove_indexes(struct log *l, size_t keep)
 {
     int removed = 0, e = 0;
@@ -149,6 +164,10 @@ static int truncate_to(struct log *l, uint64_t from, void *buf)
 
     while (c.keep > 0 && l->segments.at[c.keep - 1].first >= from)
         c.keep--;
+    if (c.keep > 0 && c.keep < l->segments.n) /* the last one is the log's own since the start */
+        e = cut_own(l, &l->segments.at[c.keep - 1]);
+    if (e < 0)
+        return e == -ENOSPC ? e : log_fail(l, e);
     if (c.keep > 0) {
         /* Runs before any change, so that damage found here refuses the cut. */
         e = find_end(&s, l, &l->segments.at[c.keep - 1], from - 1, buf);
@@ -183,7 +202,7 @@ static int truncate_to(struct log *l, uint64_t from, void *buf)
 
 int log_cut_room(struct log *l, uint64_t from)
 {
-    uint64_t bytes = l->config.segment_bytes; /* the most space to fill a segment up again */
+    uint64_t bytes = l->config.segment_bytes; /* the most to fill a segment up again, or copy it */
 
     if (l->segments.n == 0 || (from > l->segments.at[l->segments.n - 1].first && !may_be_sparse(l)))
         return 0;

@@ -103,6 +103,8 @@ static size_t keep_all(const struct cluster *c, uint64_t time_ns,
     pb_ostream_t s = pb_ostream_from_buffer(ret, sluice_v1_Begins_size);
     bool ok;
 
+    /* The log may have been restored to a point before the entry that let these records go. */
+    b.index = c->config.log.base.index > 0 ? c->config.log.base.index + 1 : 0;
     snprintf(b.actor, sizeof b.actor, "node %u", c->config.node);
     ok = pb_encode(&s, sluice_v1_Begins_fields, &b);
     assert(ok);

@@ -75,9 +75,12 @@ for kind in btrfs xfs; do
   tried=$((tried + 1))
   node_at "$disk/new"
   start_node
-  load 3000 || fail "send on $kind"
+  load 9000 || fail "send on $kind"
+  exits 0 sluice backup "$disk/backup" --json
+  [ "$(json "$work/out" sharedBytes)" -gt "$(json "$work/out" copiedBytes)" ] || fail "no reflinks: $(cat "$work/out")"
   fill_and_go_on
-  done_with "$kind: a full disk, and the node lives on"
+  exits 0 sluice restore --from "$disk/backup" --to "$disk/restored" --verify
+  done_with "$kind: a backup by reflinks, then a full disk, and the node lives on"
 
   cp -r --reflink=never "$work/before" "$disk/before"
   cp -r --reflink=always "$disk/before" "$disk/copy"
@@ -91,6 +94,24 @@ for kind in btrfs xfs; do
   done_with "$kind: the same with a log of an earlier release, and with one that shares its blocks with a copy"
 done
 [ $tried -gt 0 ] || skip "neither btrfs nor XFS can be mounted here"
+
+# Room for the first segment of a copy, and not for the second one.
+mkdir "$disk/small"
+mount -t tmpfs -o size=6M none "$disk/small"
+node_at "$work/before"
+start_node
+load 3000
+for command in "backup $disk/small/backup" "restore --from $disk/small/backup --to $disk/small/restored --verify"; do
+  # shellcheck disable=SC2086 # its words
+  exits 4 sluice $command
+  says 'the disk is full; make room there, and repeat the command'
+  mount -o remount,size=$(($(df --output=size -k "$disk/small" | tail -n 1) + 10240))k "$disk/small"
+  # shellcheck disable=SC2086
+  exits 0 sluice $command
+done
+stop_node
+umount "$disk/small"
+done_with "a backup and a restore continue when their full disk has room again"
 
 # A directory whose owner alone may say how its files are written.
 if mounted btrfs && setpriv --reuid 65534 --regid 65534 --clear-groups true 2>/dev/null; then

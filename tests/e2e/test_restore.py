@@ -3,7 +3,6 @@
 import json
 import os
 import sys
-import time
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -182,15 +181,12 @@ def test_backup():
     again = json.loads(node.cli("backup", to, "--json").stdout)
     expect(again["lastIndex"] > first["lastIndex"] and again["copiedFrom"] > 1, "only what is new:", again)
     expect_equal(again["digest"], node.status().digest.hex(), "the digest")
-    now = time.time_ns()
     expect_equal(len(dump(to)), node.status().events, "events in the backup")
     node.cli("log", "verify", to)
     third = json.loads(node.cli("backup", to, "--json").stdout)
     expect_equal(third["lastIndex"], again["lastIndex"], "nothing new")
     done = json.loads(restore("from-backup", "--at", str(first["lastIndex"]), "--json", source=to).stdout)
     expect_equal(done["digest"], first["digest"], "a point in the backup")
-    restore("from-backup-now", "--at", time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now // 10**9)),
-            source=to, code=None)
     other = Node("other", **SMALL)
     other.start()
     done = other.cli("backup", to, code=4)

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """test_retention.py - the log of a real node forgets: by age, by size and by hand, and not when a clock has jumped."""
 import os
-import subprocess
 import sys
 import time
 
@@ -9,29 +8,10 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, Stream, client_frame, ev, expect, expect_equal, main, trade, wait_until, wire
+from sluice_node import Node, Stream, client_frame, ev, expect, expect_equal, main, trade, wait_until, wire
+from wrong_clock import wrong_clock
 
 DAY_S = 86400
-SHIFTED = os.path.join(WORK, "shifted.so")
-
-# Only the node's clock for Unix time is shifted; its durations are real.
-SHIFT = """
-#define _GNU_SOURCE
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-
-int clock_gettime(clockid_t id, struct timespec *t)
-{
-    const char *shift = getenv("SHIFT_S");
-    int e = (int)syscall(SYS_clock_gettime, id, t);
-
-    if (id == CLOCK_REALTIME && shift != NULL)
-        t->tv_sec += atoll(shift);
-    return e;
-}
-"""
 
 
 class Shifted(Node):
@@ -41,7 +21,7 @@ class Shifted(Node):
 
     def start_at(self, shift_s):
         self.shift_s = shift_s
-        self.start(["env", "LD_PRELOAD=" + SHIFTED, "SHIFT_S=%d" % shift_s])
+        self.start(wrong_clock(shift_s))
 
     def send(self, name, n, kind=ev.TRADE):
         now = time.time_ns() + self.shift_s * 10 ** 9
@@ -107,9 +87,6 @@ def seal(node, name):
 
 def test_age():
     """events expire by their type's age, not by a clock that has jumped"""
-    with open(SHIFTED + ".c", "w", encoding="utf-8") as f:
-        f.write(SHIFT)
-    subprocess.run(["gcc", "-shared", "-fPIC", "-o", SHIFTED, SHIFTED + ".c"], check=True)
     node = Shifted("age", log__segment_age_s_max=1)
     node.start_at(-400 * DAY_S)
     days = [s["value"] for s in node.json("config", "get", "retention.days")]

@@ -43,9 +43,8 @@ static int copy(const struct log_copy *c, bool may_fail, bool *ret_fault,
                 char error[LOG_ERROR_BYTES])
 {
     const bool cut = chance(50);
-    const uint64_t at = may_fail && chance(40)
-                            ? test_disk_operations(c->to) + draw(OPERATIONS_MAX)
-                            : TEST_DISK_NEVER;
+    const uint64_t at = may_fail && chance(40) ? test_disk_operations(c->to) + draw(OPERATIONS_MAX)
+                                               : TEST_DISK_NEVER;
     struct log_copied copied;
     int e;
 
@@ -207,15 +206,16 @@ static struct dedupe_place place_then(const struct history *h, uint32_t number, 
     return p.index <= last && p.index >= retention_at(h, last) ? p : (struct dedupe_place){ 0 };
 }
 
-static void check_events(const struct restored *r, const struct history *h, uint64_t last)
+static void check_events(const struct restored *r, const struct history *h, uint64_t first,
+                         uint64_t last)
 {
     for (uint32_t number = (uint32_t)between(1, CHECKED_STEP); number <= sim.number;
          number += CHECKED_STEP) {
-        const struct dedupe_place was = place_then(h, number, last);
+        struct dedupe_place was = place_then(h, number, last);
         struct store_find f;
 
-        if (was.index != 0 && was.index < log_first_index(r->c->log))
-            continue; /* a later entry has removed it, before the backup began */
+        if (was.index < first) /* a later entry has removed it, before the backup began */
+            was = (struct dedupe_place){ 0 };
         store_find_recent(r->store, "sim", 3, &number, sizeof number, &f);
         if (store_find(r->store, &f) < 0 || f.place.index != was.index || f.place.slot != was.slot)
             violation("restored to entry %" PRIu64 ", event %u is at %" PRIu64
@@ -263,7 +263,7 @@ static void restore(void)
     check_log(c.to, h, c.last, "a restored log");
     start(&r, c.to);
     check_id(r.c->state.cluster_id);
-    check_events(&r, h, c.last);
+    check_events(&r, h, report.first_index, c.last);
     trace("a node has begun a cluster with the backup, up to entry %" PRIu64, c.last);
     node_free(r.c);
     store_fini(r.store);

@@ -282,6 +282,31 @@ static void a_damaged_log_is_refused(void **state)
     segment_list_fini(&list);
 }
 
+/* Its header is bad, or it is gone. The copy's is the only good one. */
+static void a_copy_keeps_the_segment_that_its_source_has_lost(void **state)
+{
+    struct disk *d = test_disk_make(1);
+    char name[SEGMENT_NAME_BYTES];
+    struct segment_list list;
+    struct log_copied copied;
+    uint64_t had;
+
+    (void)state;
+    close_log();
+    assert_int_equal(segment_list_read(&list, h.disk), 0);
+    segment_name(&list.at[1], name);
+    had = list.at[2].first - 1;
+    assert_int_equal(copy(d, had, &copied), 0);
+    test_disk_bytes(h.disk, name, NULL)[40] ^= 1;
+    assert_int_equal(copy(d, UINT64_MAX, &copied), -EILSEQ);
+    assert_int_equal(check_copy(d), had);
+    test_disk_drop(h.disk, name);
+    assert_int_equal(copy(d, UINT64_MAX, &copied), -EILSEQ);
+    assert_int_equal(check_copy(d), had);
+    segment_list_fini(&list);
+    test_disk_free(d);
+}
+
 /* Its log has events of a cluster of its own since, with receipts. */
 static void nothing_is_copied_over_the_log_of_a_node_that_was_started(void **state)
 {
@@ -354,6 +379,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_copy_goes_on_after_a_full_disk_at_any_operation, begin,
                                         end),
         cmocka_unit_test_setup_teardown(a_damaged_log_is_refused, begin, end),
+        cmocka_unit_test_setup_teardown(a_copy_keeps_the_segment_that_its_source_has_lost, begin,
+                                        end),
         cmocka_unit_test_setup_teardown(nothing_is_copied_over_the_log_of_a_node_that_was_started,
                                         begin, end),
         cmocka_unit_test(a_copy_that_is_finished_again_has_the_last_ones_id),

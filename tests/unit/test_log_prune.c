@@ -177,6 +177,25 @@ static void no_power_cut_loses_a_record_that_is_kept(void **state)
     begin(state);
 }
 
+static void a_full_disk_at_any_operation_keeps_a_base(void **state)
+{
+    uint64_t next;
+    int e = -ENOSPC;
+
+    (void)state;
+    assert_int_equal(write_base(5), 0);
+    for (uint64_t at = 0; e < 0; at++) {
+        log_close(t.log);
+        test_disk_fault_at(t.disk, test_disk_operations(t.disk) + at, TEST_DISK_ERROR, -ENOSPC, 0);
+        e = write_base(15);
+        test_disk_fault_at(t.disk, TEST_DISK_NEVER, TEST_DISK_ERROR, 0, 0);
+        assert_true(e == -ENOSPC || (e == 0 && at > 3));
+        assert_int_equal(open_log(&next), 0);
+        assert_int_equal(next, RECORDS + 1);
+    }
+    assert_log_from(16);
+}
+
 static void one_rotten_copy_of_the_base_is_enough(void **state)
 {
     uint64_t bytes, next;
@@ -259,15 +278,86 @@ static void a_copy_begins_where_the_log_does_or_earlier(void **state)
     test_disk_free(old);
 }
 
+static void assert_copy_from(struct disk *d, uint64_t first)
+{
+    struct log_verify_report report;
+
+    assert_int_equal(log_verify_disk(d, problem, NULL, &report), 0);
+    assert_int_equal(report.first_index, first);
+    assert_memory_equal(report.digest, t.at[RECORDS].digest, SHA256_BYTES);
+}
+
+/* The node has removed the segments that an interrupted first backup has. */
+static void an_unfinished_copy_begins_anew_whenever_the_power_fails(void **state)
+{
+    struct log_copy c = { .from = t.disk, .last = RECORDS, .live = true, .unfinished = true };
+    struct disk *old[64];
+    char error[LOG_ERROR_BYTES];
+    struct log_copied ret;
+    int e = -EIO;
+
+    (void)state;
+    for (unsigned at = 0; at < 64; at++) {
+        old[at] = test_disk_make(at + 2);
+        assert_int_equal(copy(old[at], 3), 0);
+    }
+    assert_int_equal(write_base(20), 0);
+    for (unsigned at = 0; at < 64; at++) {
+        c.to = old[at];
+        test_disk_fault_at(c.to, test_disk_operations(c.to) + at, TEST_DISK_POWER_CUT, 0, 0);
+        e = log_copy(&c, &ret, error);
+        test_disk_power_cut(c.to);
+        test_disk_power_on(c.to, at);
+        if (e < 0)
+            assert_int_equal(log_copy(&c, &ret, error), 0);
+        assert_copy_from(c.to, 21);
+        test_disk_free(c.to);
+    }
+    assert_int_equal(e, 0); /* the last time, there was no such operation */
+}
+
+static const struct disk_ops *true_ops;
+
+static int open_and_prune(struct disk *d, const char *name, bool create)
+{
+    if (strstr(name, "06.seg") != NULL) {
+        d->ops = true_ops;
+        assert_int_equal(write_base(15), 0);
+        assert_int_equal(log_prune_disk(d, &t.at[15]), 0);
+    }
+    return true_ops->open(d, name, create);
+}
+
+static void a_first_copy_continues_when_the_node_removes_segments_meanwhile(void **state)
+{
+    const struct log_copy c = {
+        .from = t.disk, .to = test_disk_make(2), .last = RECORDS, .live = true, .unfinished = true
+    };
+    struct disk_ops ops = *t.disk->ops;
+    char error[LOG_ERROR_BYTES];
+    struct log_copied ret;
+
+    (void)state;
+    true_ops = t.disk->ops;
+    ops.open = open_and_prune;
+    t.disk->ops = &ops;
+    assert_int_equal(log_copy(&c, &ret, error), 0);
+    assert_copy_from(c.to, 16);
+    test_disk_free(c.to);
+}
+
 int main(void)
 {
 #define test(name) cmocka_unit_test_setup_teardown(name, begin, end)
     const struct CMUnitTest tests[] = {
         test(whole_segments_go_and_the_log_continues),
         test(no_power_cut_loses_a_record_that_is_kept),
+        test(a_full_disk_at_any_operation_keeps_a_base),
         test(one_rotten_copy_of_the_base_is_enough),
         test(a_rotten_first_segment_can_be_mended),
         test(a_copy_begins_where_the_log_does_or_earlier),
+        test(an_unfinished_copy_begins_anew_whenever_the_power_fails),
+        test(a_first_copy_continues_when_the_node_removes_segments_meanwhile),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

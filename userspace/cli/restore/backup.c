@@ -28,12 +28,15 @@ static const char examples[] =
     "  sluice query --dir /mnt/backup --group-by type\n"
     "  sluice restore --from /mnt/backup --to ./restored --at \"2026-12-21 15:59\"\n" CLI_EXIT_HELP;
 
-enum { BACKUP_MB_PER_S = 1 };
+enum { BACKUP_MB_PER_S = 1, BACKUP_LINK };
 
 static const struct cli_flag flags[] = {
     { .help = "Options:" },
     { "mb-per-s", "N", BACKUP_MB_PER_S,
       "copy at most N MB a second, and leave the rest of the disk to the node" },
+    { "link", NULL, BACKUP_LINK,
+      "on the node's own file system, make hard links to full segments instead\n"
+      "of copies" },
     { .name = NULL },
 };
 
@@ -117,8 +120,10 @@ static int open_both(struct backup *b)
     if (e < 0)
         return cli_error(CLI_REFUSED, "%s: %s", b->log,
                          e == -EILSEQ ? "the log's beginning is damaged" : strerror(-e));
-    rc = copy_dir_open(&b->target);
-    return rc == CLI_OK ? check_target(b) : rc; /* another backup may have ended since */
+    rc = copy_dir_lock(&b->target);
+    if (rc == CLI_OK)
+        rc = check_target(b);
+    return rc == CLI_OK ? copy_dir_open(&b->target) : rc;
 }
 
 static int print(const struct backup *b, const struct log_copied *r)
@@ -127,14 +132,27 @@ static int print(const struct backup *b, const struct log_copied *r)
 
     hex_put(digest, r->digest, sizeof r->digest);
     if (b->common.json)
-        return cli_print_json(json_pack("{s:I, s:I, s:s, s:I, s:I}", "lastIndex",
+        return cli_print_json(json_pack("{s:I, s:I, s:s, s:I, s:I, s:I}", "lastIndex",
                                         (json_int_t)r->index, "timeNs", (json_int_t)r->time_ns,
                                         "digest", digest, "copiedFrom", (json_int_t)r->from,
-                                        "copiedBytes", (json_int_t)r->bytes),
+                                        "copiedBytes", (json_int_t)(r->bytes - r->shared),
+                                        "sharedBytes", (json_int_t)r->shared),
                               CLI_OK);
-    printf("%s has everything up to record %" PRIu64 ", of %s; %s copied\n", b->target.path,
-           r->index, cli_time(time, r->time_ns), cli_bytes(bytes, r->bytes));
+    printf("%s has everything up to record %" PRIu64 ", of %s; %s copied", b->target.path, r->index,
+           cli_time(time, r->time_ns), cli_bytes(bytes, r->bytes - r->shared));
+    if (r->shared > 0)
+        printf(", %s shared with the node", cli_bytes(bytes, r->shared));
+    printf("\n");
     return cli_finish(CLI_OK);
+}
+
+/* Records get their time from the leader's clock. So only a leader that has nothing more in its log
+ * can say that no record of an earlier time than now will follow. */
+static uint64_t complete_until_ns(const struct backup *b, const struct log_copied *copied)
+{
+    bool has_all = strcmp(b->status.role, "leader") == 0 && b->status.last_index == copied->index;
+
+    return has_all && b->now_ns > copied->time_ns ? b->now_ns : copied->time_ns;
 }
 
 static int copy(struct backup *b)
@@ -153,8 +171,7 @@ static int copy(struct backup *b)
                 "after a failover the cluster has other records from %" PRIu64
                 " on; the backup has those now\n",
                 copied.other);
-    /* A node that follows may be behind. */
-    note.time_ns = b->status.lag_ns < b->now_ns ? b->now_ns - b->status.lag_ns : copied.time_ns;
+    note.time_ns = complete_until_ns(b, &copied);
     note.index = copied.index;
     memcpy(note.cluster_id, b->status.cluster_id.bytes, sizeof note.cluster_id);
     memcpy(note.digest, copied.digest, sizeof note.digest);
@@ -168,12 +185,17 @@ int backup_main(int argc, char **argv)
 {
     struct backup b = { 0 };
     uint64_t mb_per_s = 0;
+    bool link = false;
     int opt, rc;
 
     while ((opt = getopt_long(argc, argv, "", cli_long_options(&command), NULL)) != -1) {
         if (opt == BACKUP_MB_PER_S) {
             if (!cli_number(optarg, 100000, &mb_per_s) || mb_per_s == 0)
                 return cli_usage("backup", "--mb-per-s takes a number from 1 to 100000");
+            continue;
+        }
+        if (opt == BACKUP_LINK) {
+            link = true;
             continue;
         }
         rc = cli_option(&b.common, opt, &command);
@@ -184,6 +206,7 @@ int backup_main(int argc, char **argv)
         return cli_usage("backup", "it takes one directory");
     rc = copy_dir_look(&b.target, argv[optind]);
     b.target.mb_per_s = mb_per_s;
+    b.target.link = link;
     if (rc == CLI_OK)
         rc = ask(&b);
     if (rc == CLI_OK)

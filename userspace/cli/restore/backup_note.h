@@ -19,7 +19,7 @@ struct backup_note {
     uint8_t cluster_id[16];
     uint64_t node, index;         /* of the last record */
     uint8_t digest[SHA256_BYTES]; /* of the chain there */
-    uint64_t time_ns;             /* Unix time at which the node had committed no more than that */
+    uint64_t time_ns;             /* the log has no other records of this time or before */
 };
 
 /* Returns CLI_OK, -1 if there is none, or an exit code after an error message. */

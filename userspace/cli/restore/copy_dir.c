@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -39,23 +40,44 @@ static bool is_empty(DIR *dir)
     return true;
 }
 
-int copy_dir_look(struct copy_dir *d, const char *path)
-{
-    DIR *dir = opendir(path);
+bool copy_dir_is_unfinished(const char *path) { return exists(path, UNFINISHED); }
 
-    *d = (struct copy_dir){ .path = path };
-    if (snprintf(d->log, sizeof d->log, "%s/log", path) >= (int)sizeof d->log)
-        return cli_error(CLI_USAGE, "the directory's name is too long");
+static int look(struct copy_dir *d)
+{
+    DIR *dir = opendir(d->path);
+
+    d->was = COPY_TARGET_NEW;
     if (dir == NULL)
-        return errno == ENOENT ? CLI_OK : cli_error(CLI_REFUSED, "%s: %s", path, strerror(errno));
-    if (exists(path, UNFINISHED))
+        return errno == ENOENT ? CLI_OK
+                               : cli_error(CLI_REFUSED, "%s: %s", d->path, strerror(errno));
+    if (copy_dir_is_unfinished(d->path))
         d->was = COPY_TARGET_UNFINISHED;
-    else if (exists(path, BACKUP_NOTE))
+    else if (exists(d->path, BACKUP_NOTE))
         d->was = COPY_TARGET_BACKUP;
     else if (!is_empty(dir))
         d->was = COPY_TARGET_OTHER;
     closedir(dir);
     return CLI_OK;
+}
+
+int copy_dir_look(struct copy_dir *d, const char *path)
+{
+    *d = (struct copy_dir){ .path = path, .lock = -1 };
+    if (snprintf(d->log, sizeof d->log, "%s/log", path) >= (int)sizeof d->log)
+        return cli_error(CLI_USAGE, "the directory's name is too long");
+    return look(d);
+}
+
+int copy_dir_lock(struct copy_dir *d)
+{
+    if (mkdir(d->path, 0700) == 0 || errno == EEXIST)
+        d->lock = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (d->lock < 0)
+        return cli_error(CLI_REFUSED, "%s: %s", d->path, strerror(errno));
+    /* A network's file system may not lock directories. The log's own lock holds there. */
+    if (flock(d->lock, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK)
+        return cli_error(CLI_REFUSED, "%s is in use by another restore or backup", d->path);
+    return look(d);
 }
 
 static int sync_dir(const char *path)
@@ -69,15 +91,12 @@ static int sync_dir(const char *path)
     return e;
 }
 
-/* Creates DIR, the note that it is unfinished, and DIR/log, and makes them durable in this
- * order. */
+/* Creates the note that DIR is unfinished, and DIR/log, and makes them durable in this order. */
 static int make(const struct copy_dir *d)
 {
     char path[PATH_MAX];
     int fd, e;
 
-    if (mkdir(d->path, 0700) < 0 && errno != EEXIST)
-        return -errno;
     if (snprintf(path, sizeof path, "%s/" UNFINISHED, d->path) >= (int)sizeof path)
         return -ENAMETOOLONG;
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -105,11 +124,19 @@ int copy_dir_open(struct copy_dir *d)
     return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", d->path, strerror(-e)) : CLI_OK;
 }
 
-void copy_dir_close(struct copy_dir *d)
+void copy_dir_close_log(struct copy_dir *d)
 {
     if (d->disk != NULL)
         d->disk->ops->fini(d->disk);
     d->disk = NULL;
+}
+
+void copy_dir_close(struct copy_dir *d)
+{
+    copy_dir_close_log(d);
+    if (d->lock >= 0)
+        close(d->lock);
+    d->lock = -1;
 }
 
 /* --- progress --------------------------------------------------------------------------------- */
@@ -160,6 +187,8 @@ int copy_dir_fill(struct copy_dir *d, const struct log_copy *c, uint64_t bytes,
     int e;
 
     copy.to = d->disk;
+    copy.link = d->link;
+    copy.unfinished = d->was != COPY_TARGET_BACKUP;
     copy.progress = on_progress;
     copy.arg = &p;
     e = log_copy(&copy, ret, error);

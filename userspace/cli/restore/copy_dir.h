@@ -25,12 +25,17 @@ struct copy_dir {
     const char *path;
     enum copy_target was;
     char log[PATH_MAX];
-    struct disk *disk; /* NULL: closed; held so that no other process writes there */
+    int lock;          /* DIR, locked against other copies; -1: not yet */
+    struct disk *disk; /* NULL: closed; held so that no node starts there */
+    bool link;         /* as in struct log_copy */
     uint64_t mb_per_s; /* the most to copy; 0: no limit */
 };
 
 /* Looks at DIR without changing it. Returns CLI_OK, or an exit code after an error message. */
 int copy_dir_look(struct copy_dir *d, const char *path);
+/* Creates DIR if it is missing, keeps other copies out of it until copy_dir_close(), and looks at
+ * it again, because one may have ended since. Returns as above. */
+int copy_dir_lock(struct copy_dir *d);
 /* Creates the missing parts, and opens DIR. Returns as above. */
 int copy_dir_open(struct copy_dir *d);
 /* Copies the log, and shows the progress on stderr. bytes: the approximate size of the source.
@@ -41,7 +46,12 @@ int copy_dir_fill(struct copy_dir *d, const struct log_copy *c, uint64_t bytes,
 int copy_dir_finish(struct copy_dir *d, const uint8_t log_id[COPY_LOG_ID_BYTES], uint64_t term);
 /* Marks the copy as complete. Returns as above. */
 int copy_dir_end(const struct copy_dir *d);
+/* Closes the log, and keeps the lock. */
+void copy_dir_close_log(struct copy_dir *d);
 void copy_dir_close(struct copy_dir *d);
+
+/* Was a copy begun in this directory, and never completed? */
+bool copy_dir_is_unfinished(const char *path);
 
 /* The size of the segment files in a log's directory. */
 uint64_t copy_dir_bytes(const char *log);

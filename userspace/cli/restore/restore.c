@@ -18,7 +18,7 @@
 
 #define EXCHANGE_ZONE "America/New_York"
 
-enum { RESTORE_FROM = 1, RESTORE_TO, RESTORE_AT, RESTORE_ZONE, RESTORE_VERIFY };
+enum { RESTORE_FROM = 1, RESTORE_TO, RESTORE_AT, RESTORE_ZONE, RESTORE_VERIFY, RESTORE_LINK };
 
 static const char about[] =
     "sluice restore --from DIR --to NEW_DIR [--at POINT] [--verify]\n"
@@ -50,6 +50,9 @@ static const struct cli_flag flags[] = {
       "the zone of the time (default: America/New_York); `local` is this\n"
       "machine's" },
     { "verify", NULL, RESTORE_VERIFY, "finally read and check all of NEW_DIR again" },
+    { "link", NULL, RESTORE_LINK,
+      "on the file system of DIR, make hard links to full segments instead of\n"
+      "copies" },
     { "json", NULL, CLI_OPT_JSON, "machine-readable output" },
     { "help", NULL, CLI_OPT_HELP, "this text" },
     { .name = NULL },
@@ -63,7 +66,7 @@ static const struct cli_command command = {
 
 struct restore {
     const char *from, *to, *at, *zone;
-    bool verify;
+    bool verify, link;
     struct cli_options common;
     struct as_of point;
     char log[PATH_MAX]; /* of the source */
@@ -118,12 +121,15 @@ static int find_point(struct restore *o, struct log_reader *r, void *buf)
         o->last = after - 1;
         return CLI_OK;
     }
-    if (o->note.index > 0 && o->point.ns <= o->note.time_ns)
-        return CLI_OK; /* then the log had no later records */
     if (e != -ENOENT)
         return cli_error(CLI_NEGATIVE,
                          "%s: the log ends before %s, or is damaged there: see sluice log verify",
                          o->from, cli_time(asked, o->point.ns));
+    if (o->note.index > 0 && o->point.ns <= o->note.time_ns)
+        return CLI_OK; /* then the log had no later records */
+    /* Only now, because the log's time may be ahead of this machine's. */
+    if (o->point.ns > clock_unix_ns())
+        return cli_usage("restore", "--at: this is in the future");
     return cli_error(CLI_REFUSED,
                      "%s ends before %s: it lacks the last events until then. Without --at, "
                      "everything in it is restored",
@@ -143,8 +149,6 @@ static int read_point_option(struct restore *o)
         return cli_usage("restore", "--time-zone: %s", error);
     rc = as_of_read(&o->point, "restore", "at", o->at, z, now_ns);
     zone_close(z);
-    if (rc == CLI_OK && o->point.index == 0 && o->point.ns > now_ns)
-        return cli_usage("restore", "--at: this is in the future");
     return rc;
 }
 
@@ -158,9 +162,11 @@ static int open_source(struct restore *o)
 
     if (rc != CLI_OK)
         return rc;
-    rc = backup_note_read(&o->note, o->from);
-    if (rc > CLI_OK)
-        return rc;
+    if (o->at == NULL && copy_dir_is_unfinished(o->from))
+        return cli_error(CLI_NEGATIVE,
+                         "%s is a copy that was never completed: repeat the command that made it, "
+                         "or name a point in it with --at",
+                         o->from);
     e = disk_uring_open_read(&o->disk, o->log);
     if (e == -EBUSY)
         return cli_error(CLI_REFUSED,
@@ -174,6 +180,10 @@ static int open_source(struct restore *o)
     if (e < 0)
         return cli_error(e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED, "%s: %s", o->from,
                          e == -EILSEQ ? "the log's beginning is damaged" : strerror(-e));
+    /* A node that was started on a backup has written more than the note says. */
+    rc = log_copy_look(o->disk) == COPY_BEGUN ? CLI_OK : backup_note_read(&o->note, o->from);
+    if (rc > CLI_OK)
+        return rc;
     o->last = o->note.index > 0 ? o->note.index : UINT64_MAX;
     if (o->at != NULL) {
         struct log_reader *r = NULL;
@@ -222,30 +232,59 @@ static int print(const struct restore *o, const struct log_copied *r)
 
     hex_put(digest, r->digest, sizeof r->digest);
     if (o->common.json)
-        return cli_print_json(json_pack("{s:I, s:I, s:s, s:b}", "lastIndex", (json_int_t)r->index,
+        return cli_print_json(json_pack("{s:I, s:I, s:I, s:s, s:b}", "firstIndex",
+                                        (json_int_t)r->first, "lastIndex", (json_int_t)r->index,
                                         "timeNs", (json_int_t)r->time_ns, "digest", digest,
                                         "verified", o->verify),
                               CLI_OK);
-    printf("%s has everything up to record %" PRIu64 ", of %s\ndigest %s%s\n", o->to, r->index,
-           cli_time(time, r->time_ns), digest, o->verify ? ", verified" : "");
+    printf("%s has everything up to record %" PRIu64 ", of %s\n", o->to, r->index,
+           cli_time(time, r->time_ns));
+    if (r->first > 1)
+        printf("it begins with record %" PRIu64 ": %s has no older ones\n", r->first, o->from);
+    printf("digest %s%s\n", digest, o->verify ? ", verified" : "");
     return cli_finish(CLI_OK);
+}
+
+static int check_target(const struct restore *o)
+{
+    return o->target.was == COPY_TARGET_NEW || o->target.was == COPY_TARGET_UNFINISHED
+               ? CLI_OK
+               : cli_error(CLI_REFUSED, "%s is not empty: give a new directory", o->to);
+}
+
+static int check_digest(const struct restore *o, const struct log_copied *copied)
+{
+    if (copied->index != o->note.index || memcmp(copied->digest, o->note.digest, SHA256_BYTES) == 0)
+        return CLI_OK;
+    return cli_error(CLI_NEGATIVE,
+                     "%s: record %" PRIu64 " has another digest than " BACKUP_NOTE
+                     " says: the last backup was interrupted, or its files were changed",
+                     o->from, copied->index);
 }
 
 static int copy(struct restore *o)
 {
     const struct log_copy c = { .from = o->disk, .last = o->last };
     struct log_copied copied;
-    int rc = copy_dir_open(&o->target);
+    int rc = copy_dir_lock(&o->target);
 
+    o->target.link = o->link;
+    if (rc == CLI_OK)
+        rc = check_target(o);
+    if (rc == CLI_OK)
+        rc = copy_dir_open(&o->target);
     if (rc == CLI_OK)
         rc = copy_dir_fill(&o->target, &c, copy_dir_bytes(o->log), &copied);
+    if (rc == CLI_OK)
+        rc = check_digest(o, &copied);
     if (rc == CLI_OK)
         rc = copy_dir_finish(&o->target, o->log_id, copied.term);
     if (rc == CLI_OK)
         rc = copy_dir_end(&o->target);
-    copy_dir_close(&o->target);
+    copy_dir_close_log(&o->target);
     if (rc == CLI_OK && o->verify)
         rc = verify(o, &copied);
+    copy_dir_close(&o->target);
     return rc == CLI_OK ? print(o, &copied) : rc;
 }
 
@@ -255,8 +294,8 @@ static int run(struct restore *o)
 
     if (rc == CLI_OK)
         rc = copy_dir_look(&o->target, o->to);
-    if (rc == CLI_OK && o->target.was != COPY_TARGET_NEW && o->target.was != COPY_TARGET_UNFINISHED)
-        return cli_error(CLI_REFUSED, "%s is not empty: give a new directory", o->to);
+    if (rc == CLI_OK)
+        rc = check_target(o);
     if (rc == CLI_OK)
         rc = open_source(o);
     if (rc == CLI_OK)
@@ -282,6 +321,8 @@ int restore_main(int argc, char **argv)
             *text = optarg;
         } else if (opt == RESTORE_VERIFY) {
             o.verify = true;
+        } else if (opt == RESTORE_LINK) {
+            o.link = true;
         } else {
             rc = cli_option(&o.common, opt, &command);
             if (rc >= 0)

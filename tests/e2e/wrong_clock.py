@@ -1,0 +1,31 @@
+"""wrong_clock.py - runs a program whose clock for Unix time is wrong. Its durations are real."""
+import os
+import subprocess
+
+from sluice_node import WORK
+
+LIBRARY = os.path.join(WORK, "shifted.so")
+SHIFT = """
+#define _GNU_SOURCE
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+int clock_gettime(clockid_t id, struct timespec *t)
+{
+    const char *shift = getenv("SHIFT_S");
+    int e = (int)syscall(SYS_clock_gettime, id, t);
+
+    if (id == CLOCK_REALTIME && shift != NULL)
+        t->tv_sec += atoll(shift);
+    return e;
+}
+"""
+
+
+def wrong_clock(shift_s):
+    """The words to put before a command, so that its clock is ahead by so many seconds."""
+    if not os.path.exists(LIBRARY):
+        subprocess.run(["gcc", "-shared", "-fPIC", "-o", LIBRARY, "-x", "c", "-"], input=SHIFT.encode(), check=True)
+    return ["env", "LD_PRELOAD=" + LIBRARY, "SHIFT_S=%d" % shift_s]
