@@ -43,7 +43,7 @@ enum target_kind {
 /* The part that a target plays in its rule. */
 enum target_role { ROLE_TARGET, ROLE_ON_SUCCESS, ROLE_ON_FAILURE, TARGET_ROLES };
 
-/* --- definitions: target_spec.c, which needs none of the libraries that deliver ---------------- */
+/* --- definitions: target_spec.c, which needs none of the libraries that deliver --------------- */
 
 struct target_spec {
     enum target_kind kind;

@@ -240,7 +240,7 @@ int replay_run(struct replay_options *o, struct replay_place *place, struct repl
     else if (o->query.request.as_of_index == 0 && o->query.request.as_of_ns == 0)
         rc = origin_commit_index(&o->query, &o->query.request.as_of_index);
     if (rc == CLI_OK)
-        rc = target_open(&r.target, o, &r.place);
+        rc = replay_target_open(&r.target, o, &r.place);
     if (rc == CLI_OK) {
         r.told_ns = r.start_ns = clock_monotonic_ns();
         r.rc = settle(&r, "running"); /* before any event is sent */

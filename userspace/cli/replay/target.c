@@ -15,8 +15,8 @@ static bool is_address(const char *text)
            colon[1 + strspn(colon + 1, "0123456789")] == '\0' && strchr(text, '/') == NULL;
 }
 
-int target_open(struct target **ret, const struct replay_options *o,
-                const struct replay_place *place)
+int replay_target_open(struct target **ret, const struct replay_options *o,
+                       const struct replay_place *place)
 {
     const char *text = o->target, *scheme = strstr(text, "://");
 

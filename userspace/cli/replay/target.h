@@ -34,8 +34,8 @@ struct target {
 
 /* The caller closes ret if it is not NULL, also on failure. place: the position of an earlier
  * run. */
-int target_open(struct target **ret, const struct replay_options *o,
-                const struct replay_place *place);
+int replay_target_open(struct target **ret, const struct replay_options *o,
+                       const struct replay_place *place);
 
 /* target_file.c; path NULL: stdout */
 int target_file_open(struct target **ret, const struct replay_options *o, const char *path,
