@@ -140,9 +140,16 @@ def test_failover():
     cluster.leader()
     send(cluster.leader(), "gone")
     prune(cluster.leader(), [], source="gone", kept="newest")
+    backup = os.path.join(WORK, "regions-backup")
+    cluster.leader().cli("backup", backup)
+    cluster.stop()
     for m in one:
         m.launch()
-    cluster[4].cli("cluster", "rejoin")
+    done = cluster.leader().cli("backup", backup, code=4)  # it would replace what the cluster has now
+    expect(b"has not heard of that failover" in done.stderr, done.stderr)
+    for m in two:
+        m.launch()
+    wait_until(lambda: cluster[4].cli("cluster", "rejoin", code=None).returncode == 0, "region 1 is back")
     cluster.healthy()
     cluster[4].cli("cluster", "reconcile")
     for m in cluster:

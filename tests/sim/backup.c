@@ -91,7 +91,8 @@ static void back_up(struct sim_node *n)
     int e;
 
     c.last = n->c->applied_index < persisted ? n->c->applied_index : persisted;
-    if (c.last < backup.last || c.last <= n->c->config.log.base.index)
+    if (c.last < backup.last || (backup.history != NULL && h->epoch < backup.history->epoch) ||
+        c.last <= n->c->config.log.base.index)
         return; /* the command refuses that */
     if (backup.disk == NULL)
         backup.disk = test_disk_make(draw(UINT64_MAX));

@@ -101,6 +101,12 @@ static int check_target(struct backup *b)
                          b->target.path,
                          hex_put(theirs, b->note.cluster_id, sizeof b->note.cluster_id),
                          hex_put(ours, b->status.cluster_id.bytes, sizeof b->note.cluster_id));
+    if (b->note.epoch > b->status.epoch)
+        return cli_error(CLI_REFUSED,
+                         "%s is of epoch %" PRIu64
+                         ", and this node has not heard of that failover: "
+                         "try again at a node of the active region",
+                         b->target.path, b->note.epoch);
     if (b->note.index > b->last)
         return cli_error(CLI_REFUSED,
                          "%s has more than this node: records up to %" PRIu64
@@ -173,6 +179,7 @@ static int copy(struct backup *b)
                 copied.other);
     note.time_ns = complete_until_ns(b, &copied);
     note.index = copied.index;
+    note.epoch = copied.term >> CLUSTER_EPOCH_SHIFT;
     memcpy(note.cluster_id, b->status.cluster_id.bytes, sizeof note.cluster_id);
     memcpy(note.digest, copied.digest, sizeof note.digest);
     rc = backup_note_write(&note, b->target.path);

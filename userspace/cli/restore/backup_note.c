@@ -56,6 +56,7 @@ int backup_note_read(struct backup_note *ret, const char *dir)
            read_hex(o, "digest", ret->digest, sizeof ret->digest) &&
            read_number(o, "node", &ret->node) && read_number(o, "index", &ret->index) &&
            read_number(o, "timeNs", &ret->time_ns);
+    (void)read_number(o, "epoch", &ret->epoch);
     json_decref(o);
     return good ? CLI_OK
                 : cli_error(CLI_REFUSED,
@@ -82,11 +83,11 @@ int backup_note_write(const struct backup_note *n, const char *dir)
 {
     char cluster[2 * sizeof n->cluster_id + 1], digest[2 * SHA256_BYTES + 1];
     char path[PATH_MAX], tmp[PATH_MAX];
-    json_t *o =
-        json_pack("{s:i, s:s, s:I, s:I, s:s, s:I}", "version", VERSION, "clusterId",
-                  hex_put(cluster, n->cluster_id, sizeof n->cluster_id), "node",
-                  (json_int_t)n->node, "index", (json_int_t)n->index, "digest",
-                  hex_put(digest, n->digest, sizeof n->digest), "timeNs", (json_int_t)n->time_ns);
+    json_t *o = json_pack(
+        "{s:i, s:s, s:I, s:I, s:I, s:s, s:I}", "version", VERSION, "clusterId",
+        hex_put(cluster, n->cluster_id, sizeof n->cluster_id), "node", (json_int_t)n->node, "index",
+        (json_int_t)n->index, "epoch", (json_int_t)n->epoch, "digest",
+        hex_put(digest, n->digest, sizeof n->digest), "timeNs", (json_int_t)n->time_ns);
     int e = o != NULL ? 0 : -ENOMEM, fd;
 
     if (snprintf(path, sizeof path, "%s/" BACKUP_NOTE, dir) >= (int)sizeof path ||

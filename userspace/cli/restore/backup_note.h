@@ -1,7 +1,7 @@
 /*
  * backup_note.h - DIR/backup.json: the node that a backup is from, and its last record.
  *
- *   {"version": 1, "clusterId": "<32 hex digits>", "node": 1, "index": 4711,
+ *   {"version": 1, "clusterId": "<32 hex digits>", "node": 1, "index": 4711, "epoch": 1,
  *    "digest": "<64 hex digits>", "timeNs": 1797951600000000000}
  *
  * It is written when the backup is durable up to there.
@@ -18,6 +18,7 @@
 struct backup_note {
     uint8_t cluster_id[16];
     uint64_t node, index;         /* of the last record */
+    uint64_t epoch;               /* of that record; 0: the note does not say */
     uint8_t digest[SHA256_BYTES]; /* of the chain there */
     uint64_t time_ns;             /* the log has no other records of this time or before */
 };
