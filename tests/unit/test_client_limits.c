@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <sys/eventfd.h>
 
+#include "tests/lib/client_clock.h"
 #include "tests/lib/client_rig.h"
 
 static void fails_for_good(sluice_v1_ErrorCode code, int status)
@@ -393,6 +394,14 @@ int getaddrinfo(const char *host, const char *port, const struct addrinfo *hints
 
 void freeaddrinfo(struct addrinfo *a) { free(a); }
 
+static _Atomic unsigned connects;
+
+int connect(int fd, __CONST_SOCKADDR_ARG to, socklen_t bytes)
+{
+    connects++;
+    return (int)syscall(SYS_connect, fd, to.__sockaddr__, bytes);
+}
+
 static void an_address_that_is_silent_leaves_time_for_the_next(void **state)
 {
     struct sluice_options o = options_make();
@@ -413,8 +422,13 @@ static void an_address_that_is_silent_leaves_time_for_the_next(void **state)
     assert_int_equal(getsockname(server.listen_fd, (struct sockaddr *)&two[1], &bytes), 0);
     o.addresses = "two:1";
     o.connect_timeout_ms = 1000;
+    connects = 0;
+    time_hold();
     struct sluice_client *c = client_open(&o);
 
+    while (connects == 0) /* then it has given the first address its share of the time */
+        sched_yield();
+    time_pass(c, 500);
     assert_int_equal(batch_send(c, 1, 1, -1, NULL), 0);
     server_welcome(&server);
     server_receipt(&server, server_read_batch(&server, &f), 1);
@@ -520,7 +534,7 @@ static void every_wait_ends_while_the_client_closes(void **state)
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, client_rig_setup, client_rig_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, client_rig_setup, client_clock_teardown)
     const struct CMUnitTest tests[] = {
         TEST(every_wait_ends_while_the_client_closes),
         TEST(a_wrong_token_ends_the_client),
