@@ -131,8 +131,10 @@ def test_prune():
     """an operator removes the oldest events, and readers that want them are told"""
     node = Shifted("prune", log__segment_age_s_max=1)
     node.start()
+    wait_until(lambda: "heldTimeNs" in node.json("status")["retention"], "the status says since when events are held")
     node.send("first", 100)
     seal(node, "filler")
+    before_ns = time.time_ns()
     node.send("second", 100)
     place = next(i for i, _, raw in node.tail() if ev.Event.FromString(raw).source == "second")
     would = node.json("log", "prune", "--before", str(place), "--dry-run")
@@ -144,6 +146,7 @@ def test_prune():
     expect_equal((done["removed"], done["events"]), (True, would["events"]), "removed")
     expect_equal(node.seen(), ["second"], "what is left")
     expect_equal(node.status().first_index, place, "the log's beginning")
+    wait_until(lambda: node.json("status")["retention"]["heldTimeNs"] > before_ns, "and does so after a prune")
     error = subscribed(node.port, after="1-3-0")
     expect_equal(error.code, wire.ERROR_LOG_BEGINS_LATER, "an old position")
     expect_equal(subscribed(node.port, after=error.position), ["second"] * 100, "from there on")

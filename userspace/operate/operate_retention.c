@@ -73,6 +73,23 @@ static void ask_disks(struct pipeline *p, struct plan_facts *f)
     free(reply);
 }
 
+/* The plan knows only segments with an index, and the log may begin in the middle of one. */
+static void find_held(const struct pipeline *p, struct plan *plan)
+{
+    void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
+    struct log_reader *r = NULL;
+    struct log_record record;
+    const void *payload;
+    char dir[PATH_MAX];
+
+    if (buf != NULL && snprintf(dir, sizeof dir, "%s/log", p->config->data.dir) < (int)sizeof dir &&
+        log_reader_open(&r, dir) == 0 &&
+        log_reader_get(r, plan->first, buf, LOG_RECORD_BYTES_MAX, &record, &payload) == 0)
+        plan->held_ns = record.time_ns;
+    log_reader_close(r);
+    free(buf);
+}
+
 static int make_plan(struct pipeline *p, const struct cluster_status *c,
                      const sluice_v1_Begins *now, struct plan *ret)
 {
@@ -95,6 +112,8 @@ static int make_plan(struct pipeline *p, const struct cluster_status *c,
     f.arg = &segments;
     if (e == 0)
         e = plan_make(ret, &f);
+    if (e == 0)
+        find_held(p, ret);
     segments_close(&segments);
     free(settings);
     return e;
