@@ -319,9 +319,9 @@ static void nats_send(struct target *t, struct delivery *d, struct target_outcom
         return;
     }
     e = errand_run(t->errands, &p->errand, d->deadline_ns, d->stop);
-    if (e == 0)
+    if (e == 0 && (p->outcome.result == TARGET_DONE || attempt_step_ms(d->deadline_ns, NULL) > 0))
         *ret = p->outcome;
-    else if (e == -ETIMEDOUT)
+    else if (e != -EAGAIN)
         attempt_give_up(ret, d, "the NATS server");
     else
         attempt_fail(ret, "too many earlier attempts still wait for the NATS server");

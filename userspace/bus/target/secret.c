@@ -53,6 +53,8 @@ static const char *bytes_check(const struct buffer *b, enum secret which)
     for (size_t i = 0; which >= SECRET_PASSWORD && i < b->bytes; i++)
         if ((unsigned char)b->at[i] < ' ' || b->at[i] == 0x7f)
             return "it must be one line without control characters";
+    if (which == SECRET_KEY && strstr(b->at, "ENCRYPTED") != NULL)
+        return "it needs a passphrase"; /* OpenSSL would ask at the terminal */
     if (which == SECRET_PATH && strspn(b->at, ALPHANUMERIC "-._~%/?&=:@+,") != b->bytes)
         return "it has characters that a URL cannot have";
     return NULL;

@@ -48,8 +48,7 @@ static bool tls_set(struct transfer *x, const struct target *t)
         return false;
     if (secret[SECRET_CERT] != NULL &&
         !(SET(SSLCERT, secret_path(path, t->host->config, secret[SECRET_CERT])) &&
-          SET(SSLKEY, secret_path(path, t->host->config, secret[SECRET_KEY])) &&
-          SET(KEYPASSWD, ""))) /* or OpenSSL would ask at the terminal */
+          SET(SSLKEY, secret_path(path, t->host->config, secret[SECRET_KEY]))))
         return false;
     return SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2) && SET(CA_CACHE_TIMEOUT, 0L);
 }

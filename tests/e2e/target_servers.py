@@ -1,0 +1,454 @@
+"""target_servers.py - servers on loopback for rules to deliver to. Each one keeps what it gets, can be told to
+misbehave, and ends with its `with` block.
+
+    Certificates  a CA with a certificate for the servers, and one for a client
+    Webhook       Python's HTTP server, with TLS if asked
+    Smtp          aiosmtpd, with TLS from the start, with STARTTLS, or with neither
+    Nats          nats-server with one stream
+    Kafka         librdkafka's mock cluster; KafkaGate puts TLS and SASL in front of it
+    Scripted      any TCP server: a function for each connection
+"""
+import asyncio
+import atexit
+import base64
+import collections
+import ctypes
+import email
+import email.policy
+import glob
+import http.server
+import json
+import logging
+import os
+import shutil
+import socket
+import ssl
+import struct
+import subprocess
+import tempfile
+import threading
+import warnings
+
+from sluice_node import WAIT_S, WORK, expect, free_port, wait_until
+
+
+class Server:
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def close(self):
+        raise NotImplementedError
+
+
+def background(function, *args):
+    thread = threading.Thread(target=function, args=args, daemon=True)
+    thread.start()
+    return thread
+
+
+class Certificates:
+    """Files ca.crt, server.crt, server.key, client.crt and client.key in a directory."""
+
+    def __init__(self, names="DNS:localhost,IP:127.0.0.1"):
+        self.directory = tempfile.mkdtemp(dir=WORK)
+        self.ca = self.path("ca.crt")
+        signed = ["-CA", self.ca, "-CAkey", self.path("ca.key"), "-addext", "basicConstraints=CA:FALSE"]
+        for name, more in (("ca", []), ("server", signed + ["-addext", "subjectAltName=" + names]), ("client", signed)):
+            subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                            "-subj", "/CN=test " + name, "-days", "2", "-out", self.path(name + ".crt"),
+                            "-keyout", self.path(name + ".key"), *more], check=True, capture_output=True)
+
+    def path(self, name):
+        return os.path.join(self.directory, name)
+
+    def context(self, mutual=False):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.path("server.crt"), self.path("server.key"))
+        if mutual:
+            context.verify_mode = ssl.CERT_REQUIRED
+            context.load_verify_locations(self.ca)
+        return context
+
+
+class Refusing(Server):
+    """A port that refuses connections, and that nobody else can take."""
+
+    def __init__(self):
+        self.socket = socket.socket()
+        self.socket.bind(("127.0.0.1", 0))
+        self.port = self.socket.getsockname()[1]
+
+    def close(self):
+        self.socket.close()
+
+
+def never(connection):
+    """For Scripted: reads until the client leaves."""
+    while connection.recv(65536):
+        pass
+
+
+class Scripted(Refusing):
+    """Calls serve(connection) for each connection, and closes it then."""
+
+    def __init__(self, serve):
+        super().__init__()
+        self.connections = []
+        self.socket.listen(64)
+        self.thread = background(self.accept, serve)
+
+    def accept(self, serve):
+        def one(connection):
+            with connection:
+                try:
+                    serve(connection)
+                except OSError:
+                    pass
+        while True:
+            try:
+                connection, _ = self.socket.accept()
+            except OSError:
+                return
+            self.connections.append(connection)
+            background(one, connection)
+
+    def close(self):
+        for s in [self.socket] + self.connections:
+            try:
+                s.shutdown(socket.SHUT_RDWR)
+            except OSError:
+                pass
+        self.thread.join()
+        super().close()
+
+
+# --- HTTP -----------------------------------------------------------------------------------------
+
+Request = collections.namedtuple("Request", "path headers body connection")
+
+
+class Webhook(Server):
+    """`requests` has what came. Each request takes the first of `script`, or else `answer`. An answer is a status;
+    (status, headers); bytes to send as they are; "cut"; "never"; or a function of the request that returns one of
+    these, and may wait."""
+
+    def __init__(self, tls=None, port=0):
+        self.requests, self.script, self.answer = [], collections.deque(), 200
+        self.closed = threading.Event()
+        hook = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True
+
+            def do_POST(self):
+                length = int(self.headers["Content-Length"])
+                request = Request(self.path, self.headers, self.rfile.read(length), self.client_address)
+                if len(request.body) < length:
+                    return
+                answer = hook.script.popleft() if hook.script else hook.answer
+                hook.requests.append(request)
+                answer = answer(request) if callable(answer) else answer
+                if answer == "never":
+                    hook.closed.wait()
+                if answer in ("never", "cut"):
+                    self.close_connection = True
+                elif isinstance(answer, bytes):
+                    self.wfile.write(answer)
+                else:
+                    status, headers = answer if isinstance(answer, tuple) else (answer, {})
+                    self.send_response(status)
+                    for name, value in {"Content-Length": "0", **headers}.items():
+                        self.send_header(name, value)
+                    self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        class Quiet(http.server.ThreadingHTTPServer):
+            request_queue_size = 256
+
+            def handle_error(self, *_):
+                pass
+
+        self.server = Quiet(("127.0.0.1", port), Handler)
+        if tls:
+            self.server.socket = tls.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
+        self.port = self.server.server_address[1]
+        self.url = "%s://127.0.0.1:%d/hook" % ("https" if tls else "http", self.port)
+        background(self.server.serve_forever, 0.02)
+
+    def events(self):
+        """The JSON objects of all requests, those of batches one by one."""
+        bodies = [json.loads(request.body) for request in list(self.requests)]
+        return [event for body in bodies for event in (body if isinstance(body, list) else [body])]
+
+    def close(self):
+        self.closed.set()
+        self.server.shutdown()
+        self.server.server_close()
+
+
+# --- mail -----------------------------------------------------------------------------------------
+
+Mail = collections.namedtuple("Mail", "sender recipients raw message tls")
+
+
+class Smtp(Server):
+    """`mails` has what came. Each one is answered with the first of `script`: a line, "cut" or "never". Recipients at
+    unknown.example.org are refused. With `login`, a pair of user and password, nobody else may send."""
+
+    def __init__(self, tls=None, starttls=False, login=None):
+        from aiosmtpd import smtp
+        logging.getLogger("mail.log").disabled = True
+        warnings.filterwarnings("ignore", module="aiosmtpd")
+        self.mails, self.script = [], collections.deque()
+        self.loop = asyncio.new_event_loop()
+        self.loop.set_exception_handler(lambda *_: None)
+
+        def authenticate(server, session, envelope, mechanism, data):
+            return smtp.AuthResult(success=(data.login.decode(), data.password.decode()) == login, handled=False)
+
+        def protocol():
+            return smtp.SMTP(self, hostname="localhost", tls_context=tls if starttls else None, loop=self.loop,
+                             authenticator=authenticate, auth_required=bool(login), auth_require_tls=starttls)
+
+        self.server = self.loop.run_until_complete(
+            self.loop.create_server(protocol, "127.0.0.1", 0, ssl=None if starttls else tls))
+        self.port = self.server.sockets[0].getsockname()[1]
+        self.url = "%s://127.0.0.1:%d" % ("smtps" if tls and not starttls else "smtp", self.port)
+        self.thread = background(self.loop.run_forever)
+
+    async def handle_RCPT(self, server, session, envelope, address, options):
+        if address.endswith("@unknown.example.org"):
+            return "550 no such user"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
+    async def handle_DATA(self, server, session, envelope):
+        answer = self.script.popleft() if self.script else "250 OK"
+        self.mails.append(Mail(envelope.mail_from, envelope.rcpt_tos, envelope.content,
+                               email.message_from_bytes(envelope.content, policy=email.policy.default),
+                               server.transport.get_extra_info("ssl_object") is not None))
+        if answer == "cut":
+            server.transport.abort()
+        if answer == "never":
+            await asyncio.Event().wait()
+        return answer
+
+    def close(self):
+        async def end():
+            self.server.close()
+            for task in asyncio.all_tasks() - {asyncio.current_task()}:
+                task.cancel()
+            await asyncio.sleep(0)
+        asyncio.run_coroutine_threadsafe(end(), self.loop).result()
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        self.thread.join()
+
+
+# --- NATS -----------------------------------------------------------------------------------------
+
+Message = collections.namedtuple("Message", "subject headers body")  # Kafka's subject is the key
+
+
+class Nats(Server):
+    """Its stream takes the subjects events.>; `stream` has more of the stream's configuration."""
+
+    def __init__(self, certificates=None, login=None, token=None, **stream):
+        self.home = tempfile.mkdtemp(dir=WORK)
+        self.certificates, self.port = certificates, free_port()
+        self.hello = {"verbose": False, "headers": True, "no_responders": True}
+        config = {"listen": "127.0.0.1:%d" % self.port, "jetstream": {"store_dir": self.home},
+                  "ports_file_dir": self.home, "authorization": {"timeout": int(WAIT_S)}}
+        if certificates:
+            config["tls"] = {"cert_file": certificates.path("server.crt"), "key_file": certificates.path("server.key"),
+                             "ca_file": certificates.ca, "verify": True, "timeout": int(WAIT_S)}
+        if login:
+            config["authorization"].update(user=login[0], password=login[1])
+            self.hello.update({"user": login[0], "pass": login[1]})
+        if token:
+            config["authorization"]["token"] = self.hello["auth_token"] = token
+        with open(os.path.join(self.home, "config"), "w", encoding="utf-8") as f:
+            json.dump(config, f, indent=1)
+        self.start()
+        self.url = "%s://127.0.0.1:%d" % ("tls" if certificates else "nats", self.port)
+        answer = self.ask([("STREAM.CREATE.events", {"name": "events", "subjects": ["events.>"],
+                                                     "duplicate_window": 3600 * 10**9, **stream})])[0]
+        expect("error" not in answer, answer)
+
+    def start(self):
+        """Again on the same port, with the same stream."""
+        program = shutil.which("nats-server", path=os.environ["PATH"] + ":/usr/sbin") or "nats-server"
+        self.process = subprocess.Popen([program, "-c", os.path.join(self.home, "config")], stderr=subprocess.DEVNULL)
+        atexit.register(self.close)
+
+        def listens():
+            expect(self.process.poll() is None, "nats-server has ended")
+            return glob.glob("%s/*_%d.ports" % (self.home, self.process.pid))
+        wait_until(listens, "nats-server listens")
+
+    def ask(self, requests):
+        """The answers of JetStream's API to pairs of subject and JSON."""
+        s = socket.create_connection(("127.0.0.1", self.port), WAIT_S)
+        s.makefile("rb").readline()
+        if self.certificates:
+            context = ssl.create_default_context(cafile=self.certificates.ca)
+            context.load_cert_chain(self.certificates.path("client.crt"), self.certificates.path("client.key"))
+            s = context.wrap_socket(s, server_hostname="localhost")
+        answers = []
+        with s, s.makefile("rb") as f:
+            s.sendall(b"CONNECT %s\r\nSUB answer 1\r\n" % json.dumps(self.hello).encode())
+            for subject, body in requests:
+                data = json.dumps(body).encode()
+                s.sendall(b"PUB $JS.API.%s answer %d\r\n%s\r\n" % (subject.encode(), len(data), data))
+                while not (line := f.readline()).startswith(b"MSG"):
+                    expect(line.startswith((b"PING", b"INFO")), "nats-server says", line)
+                    s.sendall(b"PONG\r\n" if line.startswith(b"PING") else b"")
+                answers.append(json.loads(f.read(int(line.split()[-1]) + 2)))
+        return answers
+
+    def count(self):
+        return self.ask([("STREAM.INFO.events", {})])[0]["state"]["last_seq"]
+
+    def messages(self):
+        out = []
+        for answer in self.ask([("STREAM.MSG.GET.events", {"seq": n + 1}) for n in range(self.count())]):
+            m = answer["message"]
+            lines = base64.b64decode(m["hdrs"]).decode().split("\r\n")[1:]
+            out.append(Message(m["subject"], dict(line.split(": ", 1) for line in lines if line),
+                               base64.b64decode(m.get("data", ""))))
+        return out
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+
+
+# --- Kafka ----------------------------------------------------------------------------------------
+
+
+class KafkaMessage(ctypes.Structure):
+    _fields_ = [("err", ctypes.c_int), ("rkt", ctypes.c_void_p), ("partition", ctypes.c_int32),
+                ("payload", ctypes.c_void_p), ("len", ctypes.c_size_t), ("key", ctypes.c_void_p),
+                ("key_len", ctypes.c_size_t)]
+
+
+class Kafka(Server):
+    """Has the topic `events`. Broker i + 1 leads partition i."""
+
+    PRODUCE = 0
+    TOO_LARGE, NOT_LEADER, NOT_ENOUGH_REPLICAS, NOT_AUTHORIZED, CUT = 10, 6, 19, 29, -195
+
+    def __init__(self, brokers=1):
+        self.library, self.partitions = ctypes.CDLL("librdkafka.so.1"), brokers
+        self.handle = self.client(0, {})
+        self.cluster = self.pointer("mock_cluster_new", self.handle, brokers)
+        self.address = ctypes.string_at(self.pointer("mock_cluster_bootstraps", self.cluster)).decode()
+        self.ports = [int(address.rsplit(":", 1)[1]) for address in self.address.split(",")]
+        self.mock("topic_create", b"events", brokers, 1)
+        for i in range(brokers):
+            self.mock("partition_set_leader", b"events", i, i + 1)
+
+    def call(self, name, *args, result=ctypes.c_int):
+        function = getattr(self.library, "rd_kafka_" + name)
+        function.restype = result
+        return function(*args)
+
+    def pointer(self, name, *args):
+        return ctypes.c_void_p(self.call(name, *args, result=ctypes.c_void_p))
+
+    def mock(self, name, *args):
+        """Calls rd_kafka_mock_NAME(), like broker_set_down or broker_set_rtt."""
+        self.call("mock_" + name, self.cluster, *args)
+
+    def client(self, kind, settings):
+        conf = self.pointer("conf_new")
+        for name, value in {"log_level": "0", **settings}.items():
+            expect(self.call("conf_set", conf, name.encode(), value.encode(), None, ctypes.c_size_t(0)) == 0, name)
+        return self.pointer("new", kind, conf, None, ctypes.c_size_t(0))
+
+    def fail_next(self, *errors):
+        """The next requests to produce get these errors, one each; 0 is none."""
+        self.mock("push_request_errors_array", self.PRODUCE, ctypes.c_size_t(len(errors)),
+                  (ctypes.c_int * len(errors))(*errors))
+
+    def message(self, pointer):
+        m = KafkaMessage.from_address(pointer.value)
+        headers, found = ctypes.c_void_p(), {}
+        name, value, size = ctypes.c_char_p(), ctypes.c_void_p(), ctypes.c_size_t()
+        self.call("message_headers", pointer, ctypes.byref(headers))
+        while headers and self.call("header_get_all", headers, ctypes.c_size_t(len(found)), ctypes.byref(name),
+                                    ctypes.byref(value), ctypes.byref(size)) == 0:
+            found[(name.value or b"").decode()] = ctypes.string_at(value, size.value).decode()
+        return Message(ctypes.string_at(m.key, m.key_len).decode(), found, ctypes.string_at(m.payload, m.len))
+
+    def messages(self):
+        """Those of the topic, partition by partition."""
+        consumer = self.client(1, {"bootstrap.servers": self.address, "enable.partition.eof": "true",
+                                   "fetch.wait.max.ms": "5"})
+        topic, out = self.pointer("topic_new", consumer, b"events", None), []
+        for partition in range(self.partitions):
+            self.call("consume_start", topic, partition, ctypes.c_int64(0))
+            error = 0
+            while error != -191:  # the end of the partition
+                pointer = self.pointer("consume", topic, partition, int(WAIT_S * 1000))
+                expect(pointer.value, "the mock cluster does not answer")
+                error = KafkaMessage.from_address(pointer.value).err
+                out += [] if error else [self.message(pointer)]
+                self.call("message_destroy", pointer)
+            self.call("consume_stop", topic, partition)
+        self.call("topic_destroy", topic)
+        self.call("destroy", consumer)
+        return out
+
+    def close(self):
+        self.call("mock_cluster_destroy", self.cluster)
+        self.call("destroy", self.handle)
+
+
+class KafkaGate(Scripted):
+    """The mock cluster has neither TLS nor SASL. This has both, with the mechanism PLAIN, for a cluster of one broker,
+    and puts its own port into the broker's answers. The broker refuses each request that has `poison` in it."""
+
+    VERSIONS, HANDSHAKE, AUTHENTICATE = 18, 17, 36
+
+    def __init__(self, kafka, tls, login, poison=None):
+        self.kafka, self.behind, self.tls, self.login, self.poison = kafka, kafka.ports[0], tls, login, poison
+        super().__init__(self.serve)
+
+    def serve(self, connection):
+        def frame(f):
+            head = f.read(4)
+            if len(head) < 4:
+                raise ConnectionError
+            return f.read(struct.unpack(">i", head)[0])
+
+        with self.tls.wrap_socket(connection.dup(), server_side=True) as client, \
+                socket.create_connection(("127.0.0.1", self.behind)) as broker:
+            requests, answers, known = client.makefile("rb"), broker.makefile("rb"), False
+            while True:
+                request = frame(requests)
+                kind, answer = struct.unpack(">h", request[:2])[0], request[4:8]
+                if kind == self.HANDSHAKE:
+                    answer += struct.pack(">hih5s", 0, 1, 5, b"PLAIN")
+                elif kind == self.AUTHENTICATE:
+                    known = request.endswith(("\0%s\0%s" % self.login).encode())
+                    words = b"" if known else b"no login with " + request.rsplit(b"\0", 1)[1]
+                    answer += struct.pack(">hh", 0 if known else 58, len(words)) + words + bytes(4)
+                elif known or kind == self.VERSIONS:
+                    if self.poison and self.poison in request:
+                        self.kafka.fail_next(Kafka.TOO_LARGE)
+                    broker.sendall(struct.pack(">i", len(request)) + request)
+                    answer = frame(answers).replace(b"127.0.0.1" + struct.pack(">i", self.behind),
+                                                    b"127.0.0.1" + struct.pack(">i", self.port))
+                else:
+                    return
+                if kind == self.VERSIONS and answer[4:6] == bytes(2):
+                    more = struct.pack(">i6h", struct.unpack(">i", answer[6:10])[0] + 2, self.HANDSHAKE, 0, 1,
+                                       self.AUTHENTICATE, 0, 0)
+                    answer = answer[:6] + more + answer[10:]
+                client.sendall(struct.pack(">i", len(answer)) + answer)

@@ -1,0 +1,29 @@
+/*
+ * test_targets.c - the targets of rules against real servers. The servers and the checks are in
+ * Python (tests/e2e/target_checks.py), which starts this program again to make the attempts.
+ *
+ * Arguments name the checks to run; without any, all run.
+ */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/lib/target_driver.h"
+
+/* With a network of its own where that can be had, so that no other test takes a port. */
+static char script[] = "set -- /usr/bin/python3 tests/e2e/target_checks.py \"$@\"\n"
+                       "unshare -n true 2>/dev/null || exec \"$@\"\n"
+                       "exec unshare -n sh -c 'ip link set lo up && exec \"$@\"' sh \"$@\"";
+
+int main(int argc, char **argv)
+{
+    char *words[64] = { "/bin/sh", "-c", script, "sh" };
+
+    if (argc == 2 && strcmp(argv[1], "--drive") == 0)
+        return target_driver_main();
+    for (int i = 0; i < argc && i < 59; i++)
+        words[4 + i] = argv[i];
+    execv(words[0], words);
+    perror(words[0]);
+    return 1;
+}
