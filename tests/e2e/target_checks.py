@@ -422,8 +422,8 @@ def cluster_takes(node, definition):
     events[3], events[90] = Event(body=b"no such type"), Event(message=ev.Event(type=ev.TRADE, source="s", id=b"1"))
     for _ in range(2):
         send(events, refused={3: "TYPE_UNKNOWN", 90: "TYPE_DETAIL_MISMATCH"})
-    expect_equal([e.id.decode() for e in stored(node)[before:]], [e.id for e in events[:3] + events[4:90] + events[91:]],
-                 "the other cluster's log")
+    expect_equal([e.id.decode() for e in stored(node)[before:]],
+                 [e.id for e in events[:3] + events[4:90] + events[91:]], "the other cluster's log")
     node.cli("cluster", "pause")
     wait_until(lambda: ask({"send": [{"data": Event().own.hex()}], "ms": 3600000})["result"] == "failed", "the pause")
     send([Event()], "failed", "PAUSED")
@@ -683,6 +683,19 @@ def kafka_faults():
         ends_when_told(lambda: silent.connections)
 
 
+def kafka_gap():
+    """no event counts as stored only because a later request has succeeded"""
+    with Kafka() as kafka:
+        target({"kafka": kafka.address, "topic": "events", "body": "[{{body}}%s]" % (",{{body}}" * 5)})
+        send([Event()])
+        events = [Event(body=bytes(16000)) for _ in range(2)]  # each needs a request of its own
+        kafka.mock("broker_set_rtt", 1, 200)
+        kafka.fail_next(Kafka.NOT_ENOUGH_REPLICAS)
+        answer = ask({"send": [{"data": e.own.hex()} for e in events], "ms": 3600000})
+        kafka.mock("broker_set_rtt", 1, 0)
+        expect(answer["result"] == "failed" or len(kafka.messages()) >= 3, "events are lost")
+
+
 def kafka_tls():
     """Kafka over TLS checks the broker, and shows a certificate and a password, which no error has"""
     with Kafka() as kafka, KafkaGate(kafka, CERTIFICATES.context(mutual=True), ("me", "hunter2")) as gate, \
@@ -696,7 +709,8 @@ def kafka_tls():
         target(definition, ON_FAILURE)
         event = Event()
         send([event], **FAILURE)
-        expect_equal([(m.body, m.headers["Sluice-Attempts"]) for m in kafka.messages()], [(event.whole(), "3")], "topic")
+        expect_equal([(m.body, m.headers["Sluice-Attempts"]) for m in kafka.messages()], [(event.whole(), "3")],
+                     "the topic")
         secret("kafka", "wrong-one")
         send([event], "failed", "no login with *********")
 
@@ -710,5 +724,5 @@ def quiet_end():
 
 CHECKS = [webhook_forms, webhook_templates, webhook_secrets, webhook_answers, webhook_access, mail_digest, mail_answers,
           file_torn, file_rotation, other_sluice, other_sluice_tls, udp_losses, log_steps, nats_stream, nats_tls,
-          nats_faults, kafka_topic, kafka_faults, kafka_tls]
+          nats_faults, kafka_topic, kafka_faults, kafka_gap, kafka_tls]
 main([check for check in CHECKS if check.__name__ in sys.argv[2:] or not sys.argv[2:]] + [quiet_end])

@@ -60,12 +60,10 @@ static json_t *json_of(const struct buffer *b)
 
 static void check_shape(json_t *a, json_t *b)
 {
-    const char *name;
-    json_t *value;
-
     assert(b != NULL && json_typeof(a) == json_typeof(b));
     assert(json_object_size(a) == json_object_size(b) && json_array_size(a) == json_array_size(b));
-    json_object_foreach(a, name, value) check_shape(value, json_object_get(b, name));
+    for (void *at = json_object_iter(a); at != NULL; at = json_object_iter_next(a, at))
+        check_shape(json_object_iter_value(at), json_object_get(b, json_object_iter_key(at)));
     for (size_t i = 0; i < json_array_size(a); i++)
         check_shape(json_array_get(a, i), json_array_get(b, i));
 }

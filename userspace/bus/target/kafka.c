@@ -8,7 +8,7 @@
  * Brokers name other brokers. librdkafka asks on_resolve() before each connection, which refuses
  * those that rules.hosts does not allow.
  *
- * Thread:  on_resolve() runs on librdkafka's threads, and the other callbacks in rd_kafka_poll().
+ * Thread:  on_resolve() runs on librdkafka's threads, and the other callbacks on the target's.
  */
 #include <errno.h>
 #include <librdkafka/rdkafka.h>
@@ -56,12 +56,16 @@ static bool is_about_message(rd_kafka_resp_err_t error)
 static void on_report(rd_kafka_t *producer, const rd_kafka_message_t *message, void *arg)
 {
     struct kafka *k = ((struct target *)arg)->state;
+    /* librdkafka concludes that a failed request was stored if a later one succeeds. That is wrong
+     * for a broker that does not check the sequence, so only an offset counts. */
+    const rd_kafka_resp_err_t error =
+        message->err == 0 && message->offset < 0 ? RD_KAFKA_RESP_ERR__INCONSISTENT : message->err;
 
     k->waiting--;
-    *(bool *)message->_private = message->err == 0;
-    if (message->err != 0 && (k->refusal == 0 || k->refusal == RD_KAFKA_RESP_ERR__PURGE_QUEUE ||
-                              k->refusal == RD_KAFKA_RESP_ERR__PURGE_INFLIGHT))
-        k->refusal = message->err;
+    *(bool *)message->_private = error == 0;
+    if (error != 0 && (k->refusal == 0 || k->refusal == RD_KAFKA_RESP_ERR__PURGE_QUEUE ||
+                       k->refusal == RD_KAFKA_RESP_ERR__PURGE_INFLIGHT))
+        k->refusal = error;
 }
 
 static int on_resolve(const char *node, const char *service, const struct addrinfo *hints,
@@ -126,7 +130,8 @@ static int settings_make(struct target *t, rd_kafka_conf_t *conf, char why[TARGE
         { "enable.gapless.guarantee", "true" },
         { "acks", "all" },
         { "message.timeout.ms", "0" },
-        { "linger.ms", t->spec->batch > 1 ? "1" : "0" },
+        /* Nothing leaves before rd_kafka_flush(), so a partition's messages leave together. */
+        { "linger.ms", "10000" },
         { "socket.nagle.disable", "true" },
         { "socket.keepalive.enable", "true" },
         { "partitioner", "murmur2" }, /* as Java's, and events without a symbol stay together */
@@ -232,7 +237,7 @@ static int reports_take(struct target *t, const struct delivery *d, struct targe
 
     for (int ms;
          k->waiting > 0 && k->refusal == 0 && (ms = attempt_step_ms(d->deadline_ns, d->stop));) {
-        if (rd_kafka_poll(k->producer, ms) == 0 && is_forbidden(k, ret))
+        if (rd_kafka_flush(k->producer, ms) != 0 && is_forbidden(k, ret))
             return -EIO;
         /* After a fatal error, the reports of all messages follow. */
         if (k->is_down && rd_kafka_fatal_error(k->producer, fatal, sizeof fatal) == 0)
@@ -247,6 +252,8 @@ static int reports_take(struct target *t, const struct delivery *d, struct targe
         return -EBADMSG;
     if (is_forbidden(k, ret))
         return -EIO;
+    if (k->refusal == RD_KAFKA_RESP_ERR__INCONSISTENT)
+        return attempt_fail(ret, "Kafka has not confirmed every event");
     if (k->refusal != 0)
         return attempt_fail(ret, "Kafka: %s", rd_kafka_err2str(k->refusal));
     if (k->why[0] != '\0')
