@@ -18,11 +18,13 @@
 #include "base/wake.h"
 #include "cluster/log/block.h"
 #include "cluster/log/log.h"
+#include "cluster/rules.h"
 #include "cluster/wire/member.h"
 #include "proto/entry.pb.h"
 #include "proto/node.pb.h"
 
 #define CLUSTER_WORKERS_MAX   64u
+#define CLUSTER_LINKS_MAX     (CLUSTER_WORKERS_MAX + 1) /* one is for the events that rules make */
 #define CLUSTER_ELECTION_MS   300u
 #define CLUSTER_TRAILING      65536u /* costs no memory */
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
@@ -86,13 +88,14 @@ struct cluster_link {
     _Atomic uint64_t late_before_ns;
 };
 
-/* A checkpoint in memory. The message's settings and positions, its largest parts, are in arrays.
- */
+/* A checkpoint in memory. The message's settings, positions and rules, its largest parts, are in
+ * arrays. */
 struct cluster_checkpoint {
     sluice_v1_Checkpoint message;
     uint32_t settings, positions;
     sluice_v1_Setting setting[CLUSTER_SETTINGS_MAX];
     sluice_v1_NamedPosition position[CLUSTER_POSITIONS_MAX];
+    struct cluster_rules rules;
 };
 
 /* How an entry comes to be applied. */
@@ -364,6 +367,9 @@ int cluster_members(struct cluster *c, uint64_t timeout_ns,
  * the time since when each of ret->members is connected (monotonic; 0: not connected). */
 int cluster_self(struct cluster *c, sluice_v1_NodeStatus *ret,
                  uint64_t ret_connected_ns[CLUSTER_MEMBERS_MAX]);
+/* cluster_members() gives these figures of this node from now on, for the node that evaluates
+ * alarms. With run 0, it has none. */
+int cluster_set_figures(struct cluster *c, const sluice_v1_RuleFigures *figures);
 /* Ends all calls of these functions with -ESHUTDOWN, also later ones. To be called before
  * cluster_stop(). */
 void cluster_interrupt(struct cluster *c);

@@ -182,7 +182,8 @@ struct cluster {
     pthread_mutex_t watch_lock;
     bool begun; /* config.begun() was called */
     uint64_t begun_unix_ns;
-    struct wake wake; /* the cluster thread's */
+    sluice_v1_RuleFigures figures; /* cluster_set_figures() */
+    struct wake wake;              /* the cluster thread's */
     pthread_t thread;
     pthread_mutex_t lock; /* of the following */
     pthread_cond_t changed;

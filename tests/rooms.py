@@ -12,7 +12,7 @@ import subprocess
 import sys
 from typing import Iterable, NamedTuple
 
-# From the lowest to the highest. Files in cluster/ itself are a room each, but cluster.h, which belongs to the core.
+# From the lowest to the highest. Files in cluster/ itself are a room each, but cluster.h and rules.h of the core.
 ROOMS = ['log', 'wire', 'core', 'raft', 'repair', 'failover', 'peers', 'node', 'cluster']
 
 COMMENT = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.S)
@@ -28,7 +28,7 @@ def room_of(path: str) -> str:
     parts = path.split('/')
     if len(parts) > 2:
         return parts[1]
-    return 'core' if path == 'cluster/cluster.h' else parts[1].split('.')[0]
+    return 'core' if path in ('cluster/cluster.h', 'cluster/rules.h') else parts[1].split('.')[0]
 
 
 def circles(arrows: dict[str, set[str]]) -> list[list[str]]:

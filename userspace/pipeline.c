@@ -25,6 +25,7 @@
  *   read      serve/admin.c              admin    requests              status, ledger, events
  *             serve/admin_query.c        query    queries               events, counts, bars
  *             serve/http/http_serve.c    http     HTTP requests         figures, events
+ *   deliver   bus/bus.h, with its map    rules    committed records     events for other systems
  *   keep      this file                  keeper   ledgers               the ledger file
  *             pipeline_policy.c          keeper   settings              the policy in the driver
  *             pipeline_files.c           keeper   files                 certificates, tokens
@@ -44,6 +45,7 @@
  *   sluice-issuer   0 or 1           a condition, the network     auth_close()
  *   sluice-traces   0 or 1           a condition, the network     exporter_stop(), when they have
  *   sluice-holds    0 or 1           a condition, the leader      readers_stop(), first
+ *   sluice-rules    1, and bus/bus.h its wake                     bus_stop(), first
  *   sluice-keeper   1                a condition, ledger.save_ms  pipeline_stop()
  *   sluice-index    1                a condition                  indexer_stop()
  *   sluice-scrub    1                a condition                  cluster_stop()
@@ -146,11 +148,6 @@ static void ledger_keep(struct pipeline *p, bool closed)
                      p->ledger_file.path, strerror(-e));
 }
 
-static struct timespec time_of(uint64_t ns)
-{
-    return (struct timespec){ (time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S) };
-}
-
 /* Somebody may have taken the program away, or the interface. */
 static void look_at_ports(struct pipeline *p)
 {
@@ -223,7 +220,7 @@ static void *keeper_main(void *arg)
 
         if (!start && !push && !save && !look && !files && !retain) { /* again: push, or look */
             struct timespec until =
-                time_of(earliest(earliest(look_at, files_at), earliest(save_at, retain_at)));
+                clock_timespec(earliest(earliest(look_at, files_at), earliest(save_at, retain_at)));
 
             pthread_cond_timedwait(&p->keeper_wake, &p->policy_lock, &until);
             continue;
@@ -286,23 +283,23 @@ static size_t ring_slots(uint32_t blocks)
 
 static int start_links(struct pipeline *p)
 {
-    for (unsigned i = 0; i < p->workers; i++) {
+    for (unsigned i = 0; i <= p->workers; i++) {
         /* The worker's blocks, and a late one. */
         const size_t slots = ring_slots(p->config->pipeline.blocks + 1);
         int e = ring_init(&p->link[i].submit, slots);
 
         if (e == 0)
             e = ring_init(&p->link[i].answer, slots);
-        if (e == 0)
+        if (e == 0 && i < p->workers)
             e = ring_init(&p->link[i].compare.asked, COMPARISONS_MAX);
-        if (e == 0)
+        if (e == 0 && i < p->workers)
             e = ring_init(&p->link[i].compare.answered, COMPARISONS_MAX);
         if (e == 0)
             e = wake_open(&p->link[i].wake);
         if (e < 0)
             return e;
     }
-    return 0;
+    return wake_open(&p->bus_signal.wake);
 }
 
 /* The other nodes, as the config says. */
@@ -337,6 +334,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .log_dir = p->log_dir,
         .dedupe_memory_bytes_max = f->dedupe.memory_bytes_max,
         .on_settings = on_settings,
+        .on_rules = pipeline_on_rules,
         .looked_up = on_looked_up,
         .failed = on_failed,
         .arg = p,
@@ -353,7 +351,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .scrub_bytes_per_s = f->log.scrub_bytes_per_s,
         .scrub_pause_ms = f->log.scrub_pause_s * 1000ull,
         .link = p->link,
-        .links = p->workers,
+        .links = p->workers + 1,
         .peering = peering_of(p),
         .election_ms = f->peer.election_ms,
         .fetch_bytes_per_s = f->peer.fetch_bytes_per_s,
@@ -559,6 +557,8 @@ static int start_servers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
         e = pipeline_http_start(p, sentence);
     if (e == 0)
         e = pipeline_http2_start(p);
+    if (e == 0)
+        e = pipeline_rules_start(p);
     if (e == 0) /* last, so that a node that answers it answers all */
         e = admin_start(p->admin);
     if (e < 0)
@@ -622,8 +622,8 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
     p->started_ns = clock_monotonic_ns();
     p->workers = config_workers(config);
     assert(p->workers <= CLUSTER_WORKERS_MAX);
-    for (unsigned i = 0; i < p->workers; i++)
-        p->link[i].wake.fd = -1;
+    for (unsigned i = 0; i <= p->workers; i++)
+        p->link[i].wake.fd = p->bus_signal.wake.fd = -1;
     pthread_mutex_init(&p->policy_lock, NULL);
     pthread_mutex_init(&p->snapshot_lock, NULL);
     pthread_mutex_init(&p->retention_lock, NULL);
@@ -700,6 +700,7 @@ void pipeline_stop(struct pipeline *p)
 
     if (p == NULL)
         return;
+    bus_stop(p->bus);
     readers_stop(atomic_load(&p->readers));
     pipeline_http_stop(p);
     cluster_interrupt(p->cluster);
@@ -731,7 +732,9 @@ void pipeline_stop(struct pipeline *p)
     prefilter_close(p->prefilter);
     limits_close(&p->limits);
     store_fini(p->store);
-    for (unsigned i = 0; i < p->workers; i++) {
+    bus_close(p->bus);
+    wake_close(&p->bus_signal.wake);
+    for (unsigned i = 0; i <= p->workers; i++) {
         ring_fini(&p->link[i].submit);
         ring_fini(&p->link[i].answer);
         ring_fini(&p->link[i].compare.asked);

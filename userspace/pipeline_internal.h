@@ -10,6 +10,7 @@
 #include "base/ledger_file.h"
 #include "base/tls/tls.h"
 #include "base/trace/exporter.h"
+#include "bus/bus.h"
 #include "cluster/cluster.h"
 #include "detacher.h"
 #include "ingest/worker.h"
@@ -53,7 +54,9 @@ struct pipeline {
     struct fetch_buffer fetched;    /* a single event: the admin thread's */
     struct cluster_peering peering;
     unsigned workers, workers_started;
-    struct cluster_link link[CLUSTER_WORKERS_MAX];
+    struct cluster_link link[CLUSTER_LINKS_MAX]; /* the workers', then one for the rules */
+    struct bus_signal bus_signal;
+    struct bus *bus;
     struct limits limits;
     struct tls_context *tls;    /* NULL: no TLS anywhere */
     struct exporter *exporter;  /* of traces; NULL: off */
@@ -130,6 +133,12 @@ bool pipeline_http2_has_room(void *arg);
 /* As pipeline_http_take(), for a connection that speaks HTTP/2. */
 int pipeline_http2_take(struct pipeline *p, int fd, struct tls *tls, const uint8_t *data,
                         size_t bytes);
+
+/* pipeline_rules.c. Starts the thread that runs the rules. */
+int pipeline_rules_start(struct pipeline *p);
+/* As store_config.on_rules and bus_config.type_number; arg is the pipeline. */
+void pipeline_on_rules(void *arg);
+int pipeline_type_number(void *arg, const char *name);
 
 /* pipeline_policy.c. Makes a version of the settings and hands it to the workers; -1 without
  * memory. Cluster thread, and start. */

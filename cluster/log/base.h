@@ -19,7 +19,7 @@
 #include "cluster/log/log.h"
 
 #define BASE_NAME            "base"
-#define BASE_STATE_BYTES_MAX (1024u * 1024u)
+#define BASE_STATE_BYTES_MAX (4u * 1024u * 1024u)
 
 struct log_base {
     struct log_origin at; /* the last removed record */

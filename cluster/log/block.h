@@ -39,7 +39,7 @@
 struct block_header {
     uint32_t magic;
     uint16_t version;
-    uint16_t node; /* the node that made it; 0: it was offered again, after a failover */
+    uint16_t node; /* that made it; 0: a rule did, or it was offered again after a failover */
     uint32_t events;
     uint32_t desc_offset;
     uint64_t receive_time_ns; /* Unix time of the block's first event */
@@ -113,7 +113,8 @@ struct block {
     /* Set once. */
     uint8_t *buf; /* BLOCK_BUFFER_BYTES, 4 KiB aligned: record header, payload; block_reseal() */
     uint32_t worker;
-    bool late; /* has events that may need a look-up, so its order among other blocks is free */
+    bool of_rules; /* no worker has made it, so no ledger counts its events */
+    bool late;     /* has events that may need a look-up, so its order among other blocks is free */
 
     /* Filled by the worker, in the order of arrival ("original order"). */
     uint32_t events;          /* original count */

@@ -49,6 +49,7 @@ enum log_type {
     /* sluice.v1.PositionChanges. Nodes before PEER_VERSION_POSITIONS refuse a log that has one. */
     LOG_POSITIONS = 8,
     LOG_BEGINS = 9, /* sluice.v1.Begins. The same nodes refuse it. */
+    LOG_RULES = 10, /* sluice.v1.RuleEntry. The same nodes refuse it. */
     LOG_TYPE_END
 };
 
@@ -140,7 +141,7 @@ int log_open_damage(struct log **ret, struct disk *d, const struct log_config *c
  * -ECANCELED. Returns 0, -EILSEQ if the segment is bad, as damage describes it, -ENOENT, or the
  * disk's error. *ret_next (may be NULL): the first index of the next segment, 0: there is none. May
  * run beside the log's owner, with a disk of its own. A segment that is being cut may then look
- * bad. */
+ * bad. With pace, it continues through a hundredth of the log's segments. */
 int log_check_segment(struct disk *d, uint64_t index, uint64_t segment_bytes,
                       bool (*pace)(void *arg, uint64_t bytes), void *arg, struct log_damage *damage,
                       uint64_t *ret_next);

@@ -269,6 +269,25 @@ int cluster_self(struct cluster *c, sluice_v1_NodeStatus *ret,
     return cluster_call(c, self_run, &s);
 }
 
+struct figures_given {
+    struct cluster *c;
+    const sluice_v1_RuleFigures *figures;
+};
+
+static void figures_run(void *arg)
+{
+    const struct figures_given *f = arg;
+
+    f->c->figures = *f->figures;
+}
+
+int cluster_set_figures(struct cluster *c, const sluice_v1_RuleFigures *figures)
+{
+    struct figures_given f = { c, figures };
+
+    return cluster_call(c, figures_run, &f);
+}
+
 struct beginning_asked {
     const struct cluster *c;
     sluice_v1_Begins *ret;

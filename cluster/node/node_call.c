@@ -164,6 +164,8 @@ static void do_status(const struct node_caller *to, const sluice_v1_NodeStatusRe
     sluice_v1_NodeReply reply = sluice_v1_NodeReply_init_zero;
 
     reply.has_status = true;
+    reply.has_figures = to->c->figures.run != 0;
+    reply.figures = to->c->figures;
     node_tell_status(to->c, &reply.status);
     if (request->beginning)
         found_tell(to->c, &reply.status);
@@ -289,35 +291,55 @@ static bool decode_position_change(pb_istream_t *s, const pb_field_t *field, voi
     return pb_decode(s, sluice_v1_PositionChange_fields, &change);
 }
 
-/* The app decides about the changes when they are committed. Nodes of earlier releases refuse a log
- * with such an entry, so before the first one, all members must be known to read it. */
+/* The app decides about such an entry when it is committed. Nodes of earlier releases refuse a log
+ * that has one, so before the first one, all members must be known to read it. */
+static void propose_for_app(const struct node_caller *to, enum log_type type, uint64_t epoch,
+                            const void *bytes, size_t n)
+{
+    const uint16_t lacking = to->c->engine->positions_index != 0
+                                 ? 0
+                                 : peers_lacking(to->c->peers, PEER_VERSION_POSITIONS);
+
+    assert(type == LOG_POSITIONS || type == LOG_RULES);
+    if (epoch != to->c->state.term >> CLUSTER_EPOCH_SHIFT)
+        node_refuse(to, -EAGAIN, "a failover has begun another epoch");
+    else if (lacking != 0)
+        node_refuse(to, -EOPNOTSUPP,
+                    "node %u does not answer, or has an earlier release: the first %s of a "
+                    "cluster needs all nodes, with this release",
+                    lacking, type == LOG_RULES ? "rule" : "named subscription");
+    else
+        (void)propose(to, type, bytes, n);
+}
+
 static void do_positions(const struct node_caller *to, const void *bytes, size_t n)
 {
     pb_istream_t in = pb_istream_from_buffer(bytes, n);
     sluice_v1_PositionChanges changes = { .changes.funcs.decode = decode_position_change };
-    uint16_t lacking;
 
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.positions.bytes));
     if (!node_leads(to))
         return;
-    if (!pb_decode(&in, sluice_v1_PositionChanges_fields, &changes)) {
-        node_refuse(to, -EBADMSG, "the positions cannot be read: %s", PB_GET_ERROR(&in));
-        return;
-    }
-    if (changes.epoch != to->c->state.term >> CLUSTER_EPOCH_SHIFT) {
-        node_refuse(to, -EAGAIN, "a failover has begun another epoch");
-        return;
-    }
-    lacking = to->c->engine->positions_index != 0
-                  ? 0
-                  : peers_lacking(to->c->peers, PEER_VERSION_POSITIONS);
-    if (lacking != 0)
-        node_refuse(to, -EOPNOTSUPP,
-                    "node %u does not answer, or has an earlier release: the first named "
-                    "subscription of a cluster needs all nodes, with this release",
-                    lacking);
+    if (pb_decode(&in, sluice_v1_PositionChanges_fields, &changes))
+        propose_for_app(to, LOG_POSITIONS, changes.epoch, bytes, n);
     else
-        (void)propose(to, LOG_POSITIONS, bytes, n);
+        node_refuse(to, -EBADMSG, "the positions cannot be read: %s", PB_GET_ERROR(&in));
+}
+
+/* Only the head is read here: the app overlooks the parts of an entry that it cannot read. */
+static void do_rules(const struct node_caller *to, const uint8_t *bytes, size_t n)
+{
+    pb_istream_t in = pb_istream_from_buffer(bytes + 1, n > 0 ? n - 1 : 0);
+    sluice_v1_RuleHead head;
+
+    assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.rules.bytes));
+    if (!node_leads(to))
+        return;
+    if (n > 0 && bytes[0] == (1 << 3 | PB_WT_STRING) &&
+        pb_decode_ex(&in, sluice_v1_RuleHead_fields, &head, PB_DECODE_DELIMITED))
+        propose_for_app(to, LOG_RULES, head.epoch, bytes, n);
+    else
+        node_refuse(to, -EBADMSG, "the entry for the rules has no head");
 }
 
 static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
@@ -401,6 +423,9 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         break;
     case sluice_v1_NodeRequest_positions_tag:
         do_positions(to, request->body.positions.bytes, request->body.positions.size);
+        break;
+    case sluice_v1_NodeRequest_rules_tag:
+        do_rules(to, request->body.rules.bytes, request->body.rules.size);
         break;
     case sluice_v1_NodeRequest_begins_tag:
         do_begins(to, &request->body.begins);

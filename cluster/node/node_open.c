@@ -431,7 +431,7 @@ struct cluster *node_new(const struct cluster_config *config, const struct clust
     struct node *n = ALLOC_ALIGNED(struct node);
     struct cluster *c = &n->cluster;
 
-    assert(config->links <= CLUSTER_WORKERS_MAX);
+    assert(config->links <= CLUSTER_LINKS_MAX);
     if (n == NULL)
         return NULL;
     c->engine = &n->engine;

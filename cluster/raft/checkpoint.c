@@ -22,61 +22,96 @@ _Static_assert(sizeof(struct checkpoint_header) == 16, "stored");
  * up to 11; and a setting has a tag and a length of two bytes before it. */
 _Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoint) +
                        CLUSTER_SETTINGS_MAX * (3 + sluice_v1_Setting_size) +
-                       CLUSTER_POSITIONS_MAX * (3 + sluice_v1_NamedPosition_size) <=
+                       CLUSTER_POSITIONS_MAX * (3 + sluice_v1_NamedPosition_size) +
+                       CLUSTER_RULES_MAX * (4 + sluice_v1_RuleState_size) + 8 +
+                       CLUSTER_RULES_TEXT_BYTES +
+                       CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) <=
                    CHECKPOINT_BYTES_MAX,
                "the largest checkpoint can be written and read");
 
-static bool encode_settings(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
-{
-    const struct cluster_checkpoint *k = *arg;
+/* A repeated field of the message, and the array that stands for it. */
+struct list {
+    const pb_msgdesc_t *fields;
+    void *at;
+    size_t item_bytes;
+    uint32_t *n, max;
+};
 
-    assert(k->settings <= CLUSTER_SETTINGS_MAX);
-    for (uint32_t i = 0; i < k->settings; i++) {
+#define LIST(type, array, count)                                                                   \
+    (struct list)                                                                                  \
+    {                                                                                              \
+        type##_fields, array, sizeof *(array), &(count), sizeof(array) / sizeof *(array)           \
+    }
+
+enum { LISTS = 4 };
+
+static bool encode_list(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
+{
+    const struct list *l = *arg;
+
+    assert(*l->n <= l->max);
+    for (uint32_t i = 0; i < *l->n; i++) {
         if (!pb_encode_tag_for_field(s, field) ||
-            !pb_encode_submessage(s, sluice_v1_Setting_fields, &k->setting[i]))
+            !pb_encode_submessage(s, l->fields, (char *)l->at + i * l->item_bytes))
             return false;
     }
     return true;
 }
 
-/* Called for each of them. */
-static bool decode_setting(pb_istream_t *s, const pb_field_t *field, void **arg)
+/* Called for each item. */
+static bool decode_item(pb_istream_t *s, const pb_field_t *field, void **arg)
 {
-    struct cluster_checkpoint *k = *arg;
+    const struct list *l = *arg;
 
-    return k->settings < CLUSTER_SETTINGS_MAX &&
-           pb_decode(s, sluice_v1_Setting_fields, &k->setting[k->settings++]);
+    return *l->n < l->max && pb_decode(s, l->fields, (char *)l->at + (*l->n)++ * l->item_bytes);
 }
 
-static bool encode_positions(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
+static bool encode_definitions(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
 {
-    const struct cluster_checkpoint *k = *arg;
+    const struct cluster_rules *r = *arg;
 
-    assert(k->positions <= CLUSTER_POSITIONS_MAX);
-    for (uint32_t i = 0; i < k->positions; i++) {
-        if (!pb_encode_tag_for_field(s, field) ||
-            !pb_encode_submessage(s, sluice_v1_NamedPosition_fields, &k->position[i]))
-            return false;
-    }
-    return true;
+    assert(r->text_bytes <= sizeof r->text);
+    return r->text_bytes == 0 || (pb_encode_tag_for_field(s, field) &&
+                                  pb_encode_string(s, (const pb_byte_t *)r->text, r->text_bytes));
 }
 
-static bool decode_position(pb_istream_t *s, const pb_field_t *field, void **arg)
+static bool decode_definitions(pb_istream_t *s, const pb_field_t *field, void **arg)
 {
-    struct cluster_checkpoint *k = *arg;
+    struct cluster_rules *r = *arg;
 
-    (void)field;
-    return k->positions < CLUSTER_POSITIONS_MAX &&
-           pb_decode(s, sluice_v1_NamedPosition_fields, &k->position[k->positions++]);
+    if (s->bytes_left > sizeof r->text)
+        return false;
+    r->text_bytes = (uint32_t)s->bytes_left;
+    return pb_read(s, (pb_byte_t *)r->text, r->text_bytes);
+}
+
+/* Connects the message with its arrays, as long as `list` exists. */
+static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS], bool encodes)
+{
+    sluice_v1_Checkpoint *m = &k->message;
+    pb_callback_t *field[LISTS] = { &m->settings, &m->positions, &m->rules, &m->rule_letters };
+
+    list[0] = LIST(sluice_v1_Setting, k->setting, k->settings);
+    list[1] = LIST(sluice_v1_NamedPosition, k->position, k->positions);
+    list[2] = LIST(sluice_v1_RuleState, k->rules.rule, k->rules.n);
+    list[3] = LIST(sluice_v1_RuleLetterRow, k->rules.row, k->rules.rows);
+    for (unsigned i = 0; i < LISTS; i++)
+        *field[i] = encodes ? (pb_callback_t){ .funcs.encode = encode_list, .arg = &list[i] }
+                            : (pb_callback_t){ .funcs.decode = decode_item, .arg = &list[i] };
+    m->rule_definitions =
+        encodes ? (pb_callback_t){ .funcs.encode = encode_definitions, .arg = &k->rules }
+                : (pb_callback_t){ .funcs.decode = decode_definitions, .arg = &k->rules };
 }
 
 int checkpoint_encode(struct cluster_checkpoint *k, uint8_t *buf, size_t *ret_bytes)
 {
     struct checkpoint_header h = { .magic = CHECKPOINT_MAGIC, .version = CHECKPOINT_VERSION };
     pb_ostream_t s = pb_ostream_from_buffer(buf + sizeof h, CHECKPOINT_BYTES_MAX - sizeof h);
+    struct list list[LISTS];
 
-    k->message.settings = (pb_callback_t){ .funcs.encode = encode_settings, .arg = k };
-    k->message.positions = (pb_callback_t){ .funcs.encode = encode_positions, .arg = k };
+    connect_lists(k, list, true);
+    k->message.has_rule_table = k->rules.table.change_index != 0;
+    k->message.rule_table = k->rules.table;
     if (!pb_encode(&s, sluice_v1_Checkpoint_fields, &k->message))
         return -EMSGSIZE;
     h.bytes = (uint32_t)s.bytes_written;
@@ -84,6 +119,19 @@ int checkpoint_encode(struct cluster_checkpoint *k, uint8_t *buf, size_t *ret_by
     memcpy(buf, &h, sizeof h);
     *ret_bytes = sizeof h + h.bytes;
     return 0;
+}
+
+/* Do the rules' definitions add up to the text? */
+static bool definitions_are_whole(const struct cluster_rules *r)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < r->n; i++) {
+        if (r->rule[i].definition_bytes >= sizeof((sluice_v1_RuleChange *)0)->definition)
+            return false;
+        bytes += r->rule[i].definition_bytes;
+    }
+    return bytes == r->text_bytes;
 }
 
 bool checkpoint_trail_is_whole(const sluice_v1_Checkpoint *m)
@@ -107,6 +155,7 @@ int checkpoint_decode(const void *bytes, size_t n, struct cluster_checkpoint *k)
     sluice_v1_Checkpoint *m = &k->message;
     struct checkpoint_header h;
     const uint8_t *body = (const uint8_t *)bytes + sizeof h;
+    struct list list[LISTS];
     pb_istream_t s;
 
     assert(n <= CHECKPOINT_BYTES_MAX + 1);
@@ -118,12 +167,14 @@ int checkpoint_decode(const void *bytes, size_t n, struct cluster_checkpoint *k)
         return -EILSEQ;
     s = pb_istream_from_buffer(body, h.bytes);
     memset(m, 0, sizeof *m);
-    m->settings = (pb_callback_t){ .funcs.decode = decode_setting, .arg = k };
-    m->positions = (pb_callback_t){ .funcs.decode = decode_position, .arg = k };
+    connect_lists(k, list, false);
     k->settings = k->positions = 0;
-    return pb_decode(&s, sluice_v1_Checkpoint_fields, m) && m->has_genesis &&
-                   checkpoint_trail_is_whole(m) && m->events_by_type_count == BLOCK_TYPES &&
-                   m->configuration.size > 0
+    cluster_rules_clear(&k->rules);
+    if (!pb_decode(&s, sluice_v1_Checkpoint_fields, m))
+        return -EILSEQ;
+    k->rules.table = m->rule_table;
+    return m->has_genesis && definitions_are_whole(&k->rules) && checkpoint_trail_is_whole(m) &&
+                   m->events_by_type_count == BLOCK_TYPES && m->configuration.size > 0
                ? 0
                : -EILSEQ;
 }

@@ -87,7 +87,8 @@ static int commit_apply(struct cluster *c, const struct log_record *r, const voi
         return cluster_fail(c, e, "apply of index %" PRIu64 ": %s", r->index, strerror(-e));
     if (r->type == LOG_SETTING)
         c->engine->setting_index = r->index;
-    else if (r->type == LOG_POSITIONS && r->index > c->engine->positions_index)
+    else if ((r->type == LOG_POSITIONS || r->type == LOG_RULES) &&
+             r->index > c->engine->positions_index)
         c->engine->positions_index = r->index;
     c->last_time_ns = r->time_ns;
     if (r->index <= c->origin.index)
@@ -294,7 +295,7 @@ bool commit_abandon(struct cluster *c)
 /* Late blocks hold nobody up. */
 int commit_answers(struct cluster *c)
 {
-    bool touched[CLUSTER_WORKERS_MAX] = { false };
+    bool touched[CLUSTER_LINKS_MAX] = { false };
     struct block **link = &c->engine->answers;
     int done = 0;
 
@@ -322,8 +323,8 @@ int commit_answers(struct cluster *c)
             c->control->reconciled(c, b);
             continue;
         }
-        c->engine->events_answered += b->accepted;
-        if (b->index > c->engine->answered_index)
+        c->engine->events_answered += is_of_worker(b) ? b->accepted : 0;
+        if (is_of_worker(b) && b->index > c->engine->answered_index)
             c->engine->answered_index = b->index;
         touched[b->worker] = true;
         pushed = ring_push(&c->config.link[b->worker].answer, b);

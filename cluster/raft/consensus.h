@@ -169,7 +169,7 @@ struct engine {
     struct reads reads;
     uint64_t setting_index;    /* of the last setting applied */
     uint64_t setting_proposed; /* of the last one proposed here */
-    uint64_t positions_index;  /* of the last LOG_POSITIONS applied; 0: the log has none */
+    uint64_t positions_index;  /* of the last LOG_POSITIONS or LOG_RULES applied; 0: none */
 
     /* begins.c */
     sluice_v1_Begins begins; /* as far as it is applied */

@@ -201,6 +201,7 @@ static int fold_record(void *arg, const struct log_record *r, const void *payloa
         m->begins_entry = r->index;
         break;
     case LOG_POSITIONS:
+    case LOG_RULES:
         m->positions_index = r->index;
         break;
     default:

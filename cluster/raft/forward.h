@@ -30,7 +30,10 @@ struct forward {
 
 #define FORWARDED_WORKER UINT32_MAX       /* block.worker: another node's */
 #define RECONCILE_WORKER (UINT32_MAX - 1) /* of an orphan file */
-static inline bool is_of_worker(const struct block *b) { return b->worker < RECONCILE_WORKER; }
+static inline bool is_of_worker(const struct block *b)
+{
+    return b->worker < RECONCILE_WORKER && !b->of_rules;
+}
 void forward_init(struct cluster *c);
 void forward_fini(struct cluster *c);                 /* after log_close() */
 int forward_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */

@@ -231,6 +231,7 @@ int snapshot_take(struct cluster *c, const struct appended *a)
         return 0;
     memset(m, 0, sizeof *m);
     c->engine->checkpoint->settings = c->engine->checkpoint->positions = 0;
+    cluster_rules_clear(&c->engine->checkpoint->rules);
     m->positions_index = c->engine->positions_index;
     m->has_begins = c->engine->begins_entry > 0;
     m->begins = c->engine->begins;

@@ -40,7 +40,7 @@
 #define PEER_VERSION_REGION    2u /* knows REGION */
 #define PEER_VERSION_RECOVER   3u /* knows RECOVER */
 #define PEER_VERSION_CONFIRMED 4u /* knows CONFIRMED, the place of a FORWARD, and late ones */
-#define PEER_VERSION_POSITIONS 5u /* knows LOG_POSITIONS */
+#define PEER_VERSION_POSITIONS 5u /* knows LOG_POSITIONS and LOG_RULES */
 #define PEER_VERSION_BEGINS    5u /* knows LOG_BEGINS */
 #define PEER_VERSION_RISK      5u /* knows the settings risk.* */
 

@@ -27,7 +27,7 @@ FULL = os.environ.get("SLUICE_MODE", "quick") == "full"
 WORK = tempfile.mkdtemp(prefix="sluice-e2e.", dir=os.environ.get("TMPDIR", "/tmp"))
 # Sanitizers and busy machines are slow; nothing that works comes near these.
 WAIT_S = 60.0
-MESSAGES = ("event", "wire", "entry", "node", "admin")
+MESSAGES = ("event", "wire", "rule", "entry", "node", "admin")
 nodes: list = []
 
 
@@ -67,6 +67,7 @@ def make_messages():
         if name == "admin":
             text, event = text.replace('import "sluice_pb/event.proto";', ""), text
             text = text.replace("  Event event = 1; ", "  bytes event = 1; ")
+            text = text.replace("  repeated Event events = 5; ", "  repeated bytes events = 5; ")
             assert event.count("  Event event = 1; ") == 1, "EventResponse has changed"
         with open(os.path.join(source, "sluice_pb", name + ".proto"), "w", encoding="utf-8") as f:
             f.write(text)

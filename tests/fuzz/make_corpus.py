@@ -26,7 +26,7 @@ for name in ("event", "wire", "entry", "node", "admin"):
         f.write(text)
 subprocess.run(
     ["protoc", "-I" + out.name, "--python_out=" + out.name, "event.proto", "wire.proto",
-     "entry.proto", "node.proto", "admin.proto"],
+     "rule.proto", "entry.proto", "node.proto", "admin.proto"],
     check=True, cwd=out.name,
 )  # fmt: skip
 sys.path.insert(0, out.name)

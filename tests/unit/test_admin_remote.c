@@ -140,6 +140,7 @@ static const struct {
     { ADMIN_SUBSCRIPTIONS, true },
     { ADMIN_SUBSCRIPTION_SET, false },
     { ADMIN_PRUNE, false },
+    { ADMIN_RULE, false },
 };
 
 #define BRIEF_S  8 /* a slow machine must have connected by then */

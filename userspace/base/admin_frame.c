@@ -29,6 +29,7 @@ enum {
 _Static_assert(sluice_v1_TailRequest_size > sluice_v1_PolicyTestRequest_size &&
                    sluice_v1_TailRequest_size > sluice_v1_QueryRequest_size &&
                    sluice_v1_TailRequest_size > sluice_v1_TapRequest_size &&
+                   sluice_v1_TailRequest_size > sluice_v1_RuleRequest_size &&
                    sluice_v1_TailRequest_size > sluice_v1_ClusterInitRequest_size &&
                    sluice_v1_TailRequest_size > sluice_v1_MembershipRequest_size &&
                    ADMIN_REQUEST_ENCODED_MAX <= ADMIN_REQUEST_BYTES_MAX,
@@ -106,6 +107,7 @@ static const pb_msgdesc_t *request_fields(uint32_t which)
         [ADMIN_SUBSCRIPTIONS] = sluice_v1_SubscriptionsRequest_fields,
         [ADMIN_SUBSCRIPTION_SET] = sluice_v1_SubscriptionSetRequest_fields,
         [ADMIN_PRUNE] = sluice_v1_PruneRequest_fields,
+        [ADMIN_RULE] = sluice_v1_RuleRequest_fields,
     };
 
     return which < sizeof fields / sizeof *fields ? fields[which] : NULL;

@@ -48,8 +48,9 @@ enum admin_request_body {
     ADMIN_SUBSCRIPTIONS = 18,
     ADMIN_SUBSCRIPTION_SET = 19,
     ADMIN_PRUNE = 20,
+    ADMIN_RULE = 21,
 };
-#define ADMIN_REQUEST_BODY_MAX ADMIN_PRUNE
+#define ADMIN_REQUEST_BODY_MAX ADMIN_RULE
 
 /* Field numbers of AdminResponse. */
 enum admin_response_body {
@@ -71,8 +72,9 @@ enum admin_response_body {
     ADMIN_BODY_QUERY_END = 18,
     ADMIN_BODY_SUBSCRIPTIONS = 19,
     ADMIN_BODY_PRUNE = 20,
+    ADMIN_BODY_RULE = 21,
 };
-#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_PRUNE
+#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_RULE
 
 struct admin_request {
     enum admin_request_body which;
@@ -96,6 +98,7 @@ struct admin_request {
         sluice_v1_SubscriptionsRequest subscriptions;
         sluice_v1_SubscriptionSetRequest subscription_set;
         sluice_v1_PruneRequest prune;
+        sluice_v1_RuleRequest rule;
     };
 };
 

@@ -24,4 +24,9 @@ static inline uint64_t clock_monotonic_ns(void) { return clock_read(CLOCK_MONOTO
 /* Unix time; may jump. */
 static inline uint64_t clock_unix_ns(void) { return clock_read(CLOCK_REALTIME); }
 
+static inline struct timespec clock_timespec(uint64_t ns)
+{
+    return (struct timespec){ (time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S) };
+}
+
 #endif

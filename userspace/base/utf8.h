@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 
 /* Bytes of the UTF-8 character at s, of which `left` (>= 1) bytes are readable; 0 when it is none.
  * Surrogates and overlong forms are none (RFC 3629, section 4). */
@@ -31,6 +32,16 @@ static inline size_t utf8_bytes(const void *text, size_t left)
 /* Is all of it UTF-8? What protobuf calls a string must be, and libraries refuse it otherwise. NUL
  * is a character like others. text may be NULL when bytes is 0. */
 bool utf8_valid(const void *text, size_t bytes);
+
+/* Ends a text before the first bytes that are no character: a cut may have left half of one. */
+static inline void utf8_end_whole(char *text)
+{
+    size_t left = strlen(text), n;
+
+    for (; left > 0 && (n = utf8_bytes(text, left)) > 0; left -= n)
+        text += n;
+    *text = '\0';
+}
 
 /* Is the character of n bytes at s a control character, U+0080 to U+009F included? Terminals obey
  * those too. */

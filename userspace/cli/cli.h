@@ -127,5 +127,7 @@ int cert_main(int argc, char **argv);
 int cluster_main(int argc, char **argv);
 int pattern_main(int argc, char **argv);
 int subscription_main(int argc, char **argv);
+int rule_main(int argc, char **argv);
+int deadletter_main(int argc, char **argv);
 
 #endif

@@ -89,6 +89,23 @@ static json_t *retention_json(const sluice_v1_RetentionStatus *r)
     return o;
 }
 
+static json_t *rules_json(const sluice_v1_RulesStatus *r)
+{
+    json_t *o = json_object(), *list = json_array();
+
+    set_number(o, "rules", r->rules);
+    set_number(o, "alarms", r->alarms);
+    set_number(o, "disabled", r->disabled);
+    set_number(o, "failing", r->failing);
+    set_number(o, "breakersOpen", r->breakers_open);
+    set_number(o, "raised", r->raised);
+    set_number(o, "deadLetters", r->letters);
+    for (pb_size_t i = 0; i < r->troubles_count; i++)
+        json_array_append_new(list, json_string(r->troubles[i]));
+    json_object_set_new(o, "troubles", list);
+    return o;
+}
+
 static json_t *status_json(const void *answer)
 {
     const sluice_v1_StatusResponse *s = answer;
@@ -119,6 +136,8 @@ static json_t *status_json(const void *answer)
     json_object_set_new(o, "peers", peers_json(s));
     set_number(o, "firstIndex", s->first_index);
     json_object_set_new(o, "retention", retention_json(&s->retention));
+    if (s->has_rules)
+        json_object_set_new(o, "rules", rules_json(&s->rules));
     set_number(o, "lastIndex", s->last_index);
     set_number(o, "persistedIndex", s->persisted_index);
     set_number(o, "commitIndex", s->commit_index);
@@ -258,6 +277,17 @@ static void row_retention(struct columns *t, const sluice_v1_StatusResponse *s)
         row(t, "clock", r->clock);
 }
 
+static void row_rules(struct columns *t, const sluice_v1_RulesStatus *r)
+{
+    columns_text(t, "rules");
+    columns_text(t,
+                 "%" PRIu32 ", and %" PRIu32 " alarms: %" PRIu32 " disabled, %" PRIu32
+                 " failing, %" PRIu32 " raised; %" PRIu64 " dead letters",
+                 r->rules, r->alarms, r->disabled, r->failing, r->raised, r->letters);
+    for (pb_size_t i = 0; i < r->troubles_count; i++)
+        row(t, "", r->troubles[i]);
+}
+
 static void print_text(const void *answer)
 {
     const sluice_v1_StatusResponse *s = answer;
@@ -283,6 +313,8 @@ static void print_text(const void *answer)
     row(t, "started in", duration_text(text, s->start_ns));
     row_log(t, s);
     row_retention(t, s);
+    if (s->has_rules)
+        row_rules(t, &s->rules);
     if (s->xdp[0] != '\0')
         row(t, "xdp", s->xdp);
     if (s->tls[0] != '\0')

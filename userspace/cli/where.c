@@ -12,9 +12,9 @@
 #include "cli/text_file.h"
 #include "pattern/pattern.h"
 
-int where_read(const char *text, char *ret, size_t cap)
+int where_read_as(const char *option, const char *text, char *ret, size_t cap)
 {
-    struct text_file file = { .name = "--where" };
+    struct text_file file = { .name = option };
     struct text_fault fault;
     struct pattern *pattern = NULL;
     size_t bytes = text != NULL ? strlen(text) : 0;
@@ -25,9 +25,9 @@ int where_read(const char *text, char *ret, size_t cap)
     if (text[strspn(text, " \t\n")] != '{') {
         if (strcmp(text, "-") != 0 && access(text, F_OK) < 0 && errno == ENOENT)
             return cli_error(CLI_USAGE,
-                             "--where: '%.60s' is neither a file nor a pattern, like "
+                             "%s: '%.60s' is neither a file nor a pattern, like "
                              "'{\"price\": [{\"numeric\": [\">\", 100]}]}'",
-                             text);
+                             option, text);
         rc = text_file_read(&file, text, PATTERN_BYTES_MAX, CLI_USAGE);
         text = file.data;
         bytes = file.bytes;
@@ -44,4 +44,9 @@ int where_read(const char *text, char *ret, size_t cap)
     pattern_free(pattern);
     free(file.data);
     return rc;
+}
+
+int where_read(const char *text, char *ret, size_t cap)
+{
+    return where_read_as("--where", text, ret, cap);
 }

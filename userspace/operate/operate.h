@@ -29,6 +29,9 @@ void pipeline_xdp_ledger(struct pipeline *p, const struct ledger *run, const str
  * admin_source.read_one(). */
 int pipeline_read_one(struct pipeline *p, struct committed *committed, struct fetch_buffer *fetched,
                       struct admin_place place, struct event_out *ret, uint64_t *ret_epoch);
+/* operate_node.c: as admin_source.find(), on any thread. arg: the pipeline. */
+int pipeline_find(void *arg, const char *source, const void *id, size_t id_bytes,
+                  struct admin_place *ret);
 /* operate_node.c: changes a setting; its part of operate(). */
 int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *request,
                  const struct admin_asker *asker, sluice_v1_SettingEntry *ret,
@@ -63,6 +66,12 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
                    const struct admin_asker *asker, sluice_v1_PruneResponse *ret,
                    char error[ADMIN_ERROR_BYTES]);
+
+/* rule/: rules, alarms and dead letters; their parts of operate() and of status. */
+int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
+                  const struct admin_asker *asker, struct admin_rule_answer *ret,
+                  char error[ADMIN_ERROR_BYTES]);
+void pipeline_rules_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 
 /* manifest.c: writes the manifest into done->manifest, from the other members of done. Only with
  * TLS. Returns 0, or an error if there is none, or if it could not be kept. */

@@ -296,6 +296,7 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     pipeline_peers(p, r);
     pipeline_endpoints(p, r);
     retention_status(p, r);
+    pipeline_rules_status(p, r);
     status_workers(p, r);
     pipeline_xdp_line(p, r->xdp, sizeof r->xdp);
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++)
@@ -477,8 +478,8 @@ static void find_run(void *arg)
     store_find_recent(f->p->store, f->source, strlen(f->source), f->id, f->id_bytes, &f->result);
 }
 
-static int on_find(void *arg, const char *source, const void *id, size_t id_bytes,
-                   struct admin_place *ret)
+int pipeline_find(void *arg, const char *source, const void *id, size_t id_bytes,
+                  struct admin_place *ret)
 {
     struct find_call f = { .p = arg, .source = source, .id = id, .id_bytes = id_bytes };
     int e = cluster_call(f.p->cluster, find_run, &f);
@@ -751,7 +752,7 @@ void pipeline_admin_source(struct pipeline *p, struct admin_source *ret)
         .arg = p,
         .status = on_status,
         .ledger = on_ledger,
-        .find = on_find,
+        .find = pipeline_find,
         .read = on_read,
         .risk = on_risk,
         .expiry = on_expiry,

@@ -44,13 +44,15 @@ static int refuse(char error[ADMIN_ERROR_BYTES], int e, const char *format, ...)
 struct settings_copy {
     const struct store *store;
     struct settings *ret;
+    uint64_t letters; /* as in struct plan_facts */
 };
 
 static void copy_settings(void *arg)
 {
-    const struct settings_copy *c = arg;
+    struct settings_copy *c = arg;
 
     *c->ret = *store_settings(c->store);
+    c->letters = rules_oldest_letter(store_rules(c->store));
 }
 
 /* Members that do not answer, and those of earlier releases, have disks of unknown size. */
@@ -94,7 +96,7 @@ static int make_plan(struct pipeline *p, const struct cluster_status *c,
                      const sluice_v1_Begins *now, struct plan *ret)
 {
     struct settings *settings = malloc(sizeof *settings);
-    struct settings_copy copy = { p->store, settings };
+    struct settings_copy copy = { p->store, settings, 0 };
     struct plan_facts f = { .settings = settings,
                             .first = cluster_first_index(p->cluster),
                             .clock_ns = now->clock_ns,
@@ -110,6 +112,7 @@ static int make_plan(struct pipeline *p, const struct cluster_status *c,
     if (e == 0)
         e = segments_open(&segments, parts_dir(p->parts), f.first);
     f.arg = &segments;
+    f.letters = copy.letters;
     if (e == 0)
         e = plan_make(ret, &f);
     if (e == 0)

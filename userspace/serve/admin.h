@@ -65,7 +65,14 @@ struct admin_asker {
     const _Atomic bool *wanted;        /* false: no client waits for it, or it was replaced */
 };
 
+/* An encoded RuleResponse. */
+struct admin_rule_answer {
+    size_t bytes;
+    uint8_t data[256u * 1024u];
+};
+
 union admin_operation_answer {
+    struct admin_rule_answer rule;
     sluice_v1_ClusterStatusResponse status;
     sluice_v1_ClusterDone done;
     sluice_v1_ReadPoint read_point;
@@ -144,8 +151,9 @@ struct admin_source {
 
     /* Answers requests that may take long, because other nodes are asked: setting_set,
      * cluster_status, cluster_init, cluster_change, recovery, read_point, subscriptions,
-     * subscription_set, prune. On a thread of its own, several at a time. Fills in the request's
-     * member of a zeroed answer. Returns 0, or a negative errno with a sentence in error. */
+     * subscription_set, prune, rule. On a thread of its own, several at a time. Fills in the
+     * request's member of a zeroed answer. Returns 0, or a negative errno with a sentence in
+     * error. */
     int (*operate)(void *arg, const struct admin_request *request, const struct admin_asker *asker,
                    union admin_operation_answer *ret, char error[ADMIN_ERROR_BYTES]);
 };

@@ -265,6 +265,7 @@ static void answer(struct admin_answerer *a, struct admin_connection *c,
     case ADMIN_SUBSCRIPTIONS:
     case ADMIN_SUBSCRIPTION_SET:
     case ADMIN_PRUNE:
+    case ADMIN_RULE:
         operation_begin(a, c, r);
         break;
     case ADMIN_QUERY:

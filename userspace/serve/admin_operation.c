@@ -179,6 +179,16 @@ bool operation_has_ended(const struct admin_connection *c)
     return atomic_load(&c->operation->ended);
 }
 
+static int64_t put_rule_answer(uint8_t *to, size_t cap, const struct admin_rule_answer *a)
+{
+    const int64_t head = admin_response_begin(to, cap, NULL, 0, true, ADMIN_BODY_RULE, a->bytes);
+
+    if (head < 0)
+        return head;
+    memcpy(to + head, a->data, a->bytes);
+    return head + (int64_t)a->bytes;
+}
+
 static int64_t put_answer(uint8_t *to, size_t cap, const struct admin_operation *o)
 {
     switch (o->request.which) {
@@ -199,6 +209,8 @@ static int64_t put_answer(uint8_t *to, size_t cap, const struct admin_operation 
     case ADMIN_PRUNE:
         return admin_response_encode(to, cap, true, ADMIN_BODY_PRUNE,
                                      sluice_v1_PruneResponse_fields, &o->answer.prune);
+    case ADMIN_RULE:
+        return put_rule_answer(to, cap, &o->answer.rule);
     default:
         return admin_response_encode(to, cap, true, ADMIN_BODY_CLUSTER_DONE,
                                      sluice_v1_ClusterDone_fields, &o->answer.done);

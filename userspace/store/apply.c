@@ -52,7 +52,8 @@ struct store {
     sluice_v1_Setting history[STORE_HISTORY_MAX];
     size_t history_n;
     struct positions positions;
-    uint64_t loaded_index; /* settings and positions up to here came with the checkpoint */
+    struct cluster_rules *rules;
+    uint64_t loaded_index; /* settings, positions and rules up to here came with the checkpoint */
     struct dedupe_place first[BLOCK_EVENTS_MAX];
     uint64_t content[BLOCK_EVENTS_MAX]; /* of the entry content_index */
     uint64_t content_index;
@@ -140,6 +141,12 @@ static int apply_begins(struct store *s, const struct log_record *r, const void 
 /* --- struct cluster_app --------------------------------------------------------------------------
  */
 
+static void tell_rules(struct store *s)
+{
+    if (s->config.on_rules != NULL)
+        s->config.on_rules(s->config.arg);
+}
+
 static void tell_late(struct store *s)
 {
     atomic_store_explicit(&s->late_before_ns, dedupe_late_before_ns(s->dedupe),
@@ -208,6 +215,8 @@ static void store_close(void *arg)
     settings_init(&s->settings);
     s->expiry.first = s->expiry.clock_ns = s->expiry.record_ns = 0;
     s->history_n = s->positions.n = 0;
+    cluster_rules_clear(s->rules);
+    tell_rules(s);
     s->loaded_index = s->content_index = s->log_first = 0;
     s->have_hash_key = s->settings_told = false;
 }
@@ -351,6 +360,12 @@ static int apply_block(struct store *s, const struct log_record *r, const void *
     return e;
 }
 
+static void apply_rules(struct store *s, const struct log_record *r, const void *payload)
+{
+    rules_apply(s->rules, r, payload);
+    tell_rules(s);
+}
+
 static int store_apply(void *arg, const struct log_record *r, const void *payload,
                        enum cluster_apply how)
 {
@@ -363,10 +378,14 @@ static int store_apply(void *arg, const struct log_record *r, const void *payloa
         e = apply_setting(s, r, payload);
     else if (r->type == LOG_POSITIONS && r->index > s->loaded_index)
         e = positions_apply(&s->positions, r, payload);
+    else if (r->type == LOG_RULES && r->index > s->loaded_index)
+        apply_rules(s, r, payload);
     else if (r->type == LOG_GENESIS)
         e = apply_genesis(s, r, payload);
     else if (r->type == LOG_BEGINS)
         e = apply_begins(s, r, payload);
+    else if (r->type == LOG_SEAL)
+        dedupe_sealed(s->dedupe);
     if (e == 0 && !s->settings_told && r->index >= s->log_end)
         tell_settings(s); /* what was in force has been rolled back, and there was no other */
     if (e == 0) {
@@ -390,6 +409,9 @@ static void store_save(void *arg, struct cluster_checkpoint *c)
     c->positions = s->positions.n;
     memcpy(c->position, s->positions.at, s->positions.n * sizeof s->positions.at[0]);
 #endif
+#ifndef PLANT_RULES_NOT_SAVED
+    rules_copy(&c->rules, s->rules);
+#endif
 }
 
 static int store_load(void *arg, const struct cluster_checkpoint *c)
@@ -410,6 +432,8 @@ static int store_load(void *arg, const struct cluster_checkpoint *c)
     memcpy(s->history, m->history, m->history_count * sizeof s->history[0]);
     s->positions.n = c->positions;
     memcpy(s->positions.at, c->position, c->positions * sizeof c->position[0]);
+    rules_copy(s->rules, &c->rules);
+    tell_rules(s);
     s->expiry.record_ns = m->record_time_ns;
     set_beginning(s, m->begins.index, m->begins.clock_ns);
     tell_settings(s);
@@ -571,6 +595,11 @@ int store_init(struct store **ret, const struct store_config *config)
     pthread_rwlock_init(&s->lock, &attributes);
     pthread_rwlockattr_destroy(&attributes);
     *ret = s;
+    s->wake.fd = s->look_up_wake.fd = -1;
+    s->rules = malloc(sizeof *s->rules); /* most of it is never touched */
+    if (s->rules == NULL)
+        return -ENOMEM;
+    cluster_rules_clear(s->rules);
     e = wake_open(&s->wake);
     return e < 0 ? e : wake_open(&s->look_up_wake);
 }
@@ -602,6 +631,7 @@ void store_fini(struct store *s)
     wake_close(&s->wake);
     wake_close(&s->look_up_wake);
     pthread_rwlock_destroy(&s->lock);
+    free(s->rules);
     free(s);
 }
 
@@ -616,6 +646,8 @@ const sluice_v1_Setting *store_history(const struct store *s, size_t *ret_n)
 }
 
 const struct positions *store_positions(const struct store *s) { return &s->positions; }
+
+const struct cluster_rules *store_rules(const struct store *s) { return s->rules; }
 
 void store_find_recent(struct store *s, const void *source, size_t source_bytes, const void *id,
                        size_t id_bytes, struct store_find *f)

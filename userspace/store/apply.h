@@ -1,6 +1,6 @@
 /*
- * apply.h - the state that stands on the log: which events it holds, the settings, and the
- * positions of named subscriptions.
+ * apply.h - the state that stands on the log: which events it holds, the settings, the
+ * positions of named subscriptions, and the rules.
  *
  * The functions that store_app() names run on the cluster thread (cluster.h, struct cluster_app):
  * admit decides about a block before it enters the log, apply takes what is committed. Two threads
@@ -22,6 +22,7 @@
 #include "store/dedupe/dedupe.h"
 #include "store/positions.h"
 #include "store/retention/expiry.h"
+#include "store/rules/rules.h"
 
 #define STORE_HISTORY_MAX 32u /* = max_count of Checkpoint.history */
 
@@ -35,6 +36,8 @@ struct store_config {
     uint64_t dedupe_table_keys_max, dedupe_run_keys_max, dedupe_filter_bytes_max;
     /* On the cluster thread, after each change and once at start; borrows. */
     void (*on_settings)(void *arg, const struct settings *settings);
+    /* On the cluster thread, when store_rules() may have changed. May be NULL. */
+    void (*on_rules)(void *arg);
     /* looked_up() may have a block to return, so the cluster thread has to be woken. May be
      * NULL. */
     void (*looked_up)(void *arg);
@@ -71,6 +74,7 @@ const struct settings *store_settings(const struct store *s);
 const sluice_v1_Setting *store_history(const struct store *s, size_t *ret_n);
 
 const struct positions *store_positions(const struct store *s);
+const struct cluster_rules *store_rules(const struct store *s);
 
 /* Finds an event by source and id: store_find_recent() in memory, on the cluster thread; then
  * store_find() in the files, on any other thread. If there are several such events, the one with

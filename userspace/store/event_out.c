@@ -65,7 +65,7 @@ void event_out_make(struct event_out *ret, const struct log_record *record,
 {
     uint8_t *from = ret->enrichment + 2, *to = put_id(from, record, slot);
 
-    assert(record->type == LOG_EVENTS && slot < h->events);
+    assert(slot < h->events);
     to = put_fixed64(to, sluice_v1_Enrichment_receive_time_ns_tag,
                      h->receive_time_ns + d->receive_delta_ns);
     to = put_number(to, sluice_v1_Enrichment_node_tag, h->node);

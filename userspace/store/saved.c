@@ -119,5 +119,7 @@ int saved_fold(void *arg, struct cluster_checkpoint *c, const struct log_record 
         return fold_setting(c, r, payload);
     if (r->type == LOG_GENESIS || (r->type == LOG_BEGINS && c->message.begins.keeps_all))
         return fold_limits(c, r->type == LOG_GENESIS);
+    if (r->type == LOG_RULES)
+        rules_apply(&c->rules, r, payload);
     return r->type == LOG_POSITIONS ? fold_positions(c, r, payload) : 0;
 }

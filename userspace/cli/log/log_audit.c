@@ -14,6 +14,7 @@
 #include "cli/cli.h"
 #include "cluster/log/log.h"
 #include "proto/entry.pb.h"
+#include "store/rules/rules.h"
 
 #define TRIES    10u
 #define AGAIN_NS 50000000l
@@ -98,6 +99,31 @@ static int print_positions(const struct log_record *r, const void *payload, bool
                : -EBADMSG;
 }
 
+/* Prints an operator's change of a rule, or of dead letters. */
+static void print_rules(const struct log_record *r, const void *payload, bool json)
+{
+    struct line l = { .index = r->index, .time_ns = r->time_ns };
+    struct wire w = wire_init(payload, r->payload_bytes);
+    struct rule_part part;
+    unsigned letters = 0;
+
+    while (rule_entry_next(&w, &part) && (part.kind != PART_HEAD || part.head.token == 0)) {
+        letters +=
+            part.kind == PART_LETTERS ? (unsigned)__builtin_popcountll(part.letters.bits) : 0;
+        if (part.kind != PART_CHANGE)
+            continue;
+        snprintf(l.actor, sizeof l.actor, "%s", part.change.actor);
+        snprintf(l.what, sizeof l.what, "%s %s%s%s",
+                 part.change.kind >= sluice_v1_RuleChange_Kind_REDRIVE ? "deadletter" : "rule",
+                 rule_change_name(part.change.kind), part.change.name[0] != '\0' ? " " : "",
+                 part.change.name);
+    }
+    if (letters > 0)
+        snprintf(l.what + strlen(l.what), sizeof l.what - strlen(l.what), ": %u letters", letters);
+    if (l.what[0] != '\0')
+        print_line(&l, json);
+}
+
 /* Prints a new beginning of the log; a leader that only confirms the time is not an operator. */
 static int print_begins(const struct log_record *r, const void *payload, bool json)
 {
@@ -141,6 +167,9 @@ static int print_record(const struct log_record *r, const void *payload, bool js
                  s.value[0] != '\0' ? s.value : "(the default)");
     } else if (r->type == LOG_POSITIONS) {
         return print_positions(r, payload, json);
+    } else if (r->type == LOG_RULES) {
+        print_rules(r, payload, json);
+        return 0;
     } else {
         return r->type == LOG_BEGINS ? print_begins(r, payload, json) : 0;
     }

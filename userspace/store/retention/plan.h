@@ -40,6 +40,7 @@ struct plan_facts {
     uint64_t clock_ns;  /* its time was found right up to here; 0: never yet */
     uint64_t record_ns; /* of its last record */
     uint64_t unix_ns;   /* the time by this node's clock */
+    uint64_t letters;   /* dead letters keep the records from here on from aging; 0: none */
     uint64_t log_bytes; /* of this node's log, on the disk */
     struct plan_disk disk[PLAN_DISKS_MAX];
     unsigned disks;

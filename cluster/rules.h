@@ -1,0 +1,32 @@
+/*
+ * rules.h - rules and their open dead letters, as every node has them at the same entry.
+ *
+ * The cluster only keeps this in checkpoints. userspace/store/rules/rules.h gives it its meaning.
+ */
+#ifndef SLUICE_CLUSTER_RULES_H
+#define SLUICE_CLUSTER_RULES_H
+
+#include <stdint.h>
+
+#include "proto/rule.pb.h"
+
+#define CLUSTER_RULES_MAX        1000u
+#define CLUSTER_RULES_TEXT_BYTES (512u * 1024u) /* of all definitions */
+#define CLUSTER_LETTER_ROWS_MAX  16384u
+
+/* 2 MiB, of which only the used parts are ever touched. */
+struct cluster_rules {
+    sluice_v1_RuleTable table;
+    uint32_t n, rows, text_bytes;
+    sluice_v1_RuleState rule[CLUSTER_RULES_MAX];          /* by id */
+    sluice_v1_RuleLetterRow row[CLUSTER_LETTER_ROWS_MAX]; /* by rule, then by number */
+    char text[CLUSTER_RULES_TEXT_BYTES];                  /* the definitions, in the rules' order */
+};
+
+static inline void cluster_rules_clear(struct cluster_rules *r)
+{
+    r->table = (sluice_v1_RuleTable)sluice_v1_RuleTable_init_zero;
+    r->n = r->rows = r->text_bytes = 0;
+}
+
+#endif

@@ -1,0 +1,331 @@
+#!/usr/bin/python3
+"""test_rules.py - the rules of one node deliver to real servers, which answer late, with errors, with cut connections
+or never; and operators set, change, try and trace them.
+"""
+import collections
+import json
+import os
+import sys
+import threading
+import time
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+
+# pylint: disable=wrong-import-position
+from rule_rig import QUICK, check_order, ids, in_file, ingestion_id, lines, put, reaches, send  # noqa: E402
+from sluice_node import ROOT, WORK, Node, Stream, ev, expect, expect_equal, main, trade, wait_until  # noqa: E402
+from target_servers import Refusing, Smtp, Webhook  # noqa: E402
+
+OUT = os.path.join(WORK, "out")
+os.mkdir(OUT)
+node = Node(rules__files_dir=OUT, log__segment_bytes="1MiB")
+node.start()
+
+
+def test_delivery():
+    """events arrive once, in order for each symbol, with as many requests at a time as the rule allows"""
+    with Webhook() as hook:
+        busy, most, lock, three = set(), [0], threading.Lock(), threading.Event()
+
+        def answer(request):
+            with lock:
+                busy.add(request.connection)
+                most[0] = max(most[0], len(busy))
+                if len(busy) == 3:
+                    three.set()
+            three.wait()
+            with lock:
+                busy.remove(request.connection)
+            return 200
+        hook.answer = answer
+        send(node, "plain", range(1000, 1010))
+        put(node, "plain", "plain", {"webhook": hook.url}, concurrency=3, retry={"timeout": "1h"})
+        send(node, "plain", range(300))
+        send(node, "other", range(50))
+        reaches(node, "plain", delivered=300, state="ok", failedAttempts=0, lagSeconds=0)
+        expect_equal(sorted(ids(hook.events())), list(range(300)), "delivered")
+        check_order(hook.events())
+        expect_equal(most[0], 3, "requests at a time")
+        expect_equal(len({r.headers["Idempotency-Key"] for r in hook.requests}), 300, "keys")
+        node.cli("rule", "set", "plain", "--pattern", '{"source": ["plain"]}', "--target", hook.url, "--from", "first")
+        reaches(node, "plain", delivered=610)
+        keys = collections.defaultdict(set)
+        for r in hook.requests:
+            keys[json.loads(r.body)["id"]].add(r.headers["Idempotency-Key"])
+        expect_equal([len(k) for k in keys.values()], [1] * 310, "keys of each event, when it comes again")
+    node.cli("rule", "delete", "plain")
+
+
+def test_retries():
+    """errors, cut connections and silence are tried again, no sooner than the backoff and Retry-After say"""
+    with Webhook() as hook:
+        times = []
+
+        def timed(answer):
+            return lambda _: times.append(time.monotonic()) or answer
+        hook.script.extend(timed(a) for a in (500, 503, (429, {"Retry-After": "1"}), 200))
+        put(node, "again", "again", {"webhook": hook.url}, retry={"attempts": 4, "interval": "100ms", "backoff": 3,
+                                                                  "delay_max": "400ms", "timeout": "1h"})
+        send(node, "again", range(2))
+        reaches(node, "again", delivered=2, failedAttempts=3, failed=0, state="ok")
+        expect_equal(ids(hook.events()), [0, 0, 0, 0, 1], "requests")
+        for pause, least in zip((b - a for a, b in zip(times, times[1:])), (0.1, 0.3, 1)):
+            expect(pause >= least, "a pause of", pause, "is shorter than", least)
+        step, = lines(node, "rule", "trace", ingestion_id(node, "again", 0))
+        expect_equal((step["rule"], step["outcome"], step["attempts"]), ("again", "delivered", 4), "the trace")
+        expect("429" in step["error"] and step["endedTimeNs"] - step["begunTimeNs"] >= 1.4e9, step)
+        hook.script.extend(["never", "cut"])
+        put(node, "again", "again", {"webhook": hook.url}, retry={"attempts": 1000, "timeout": "300ms", **QUICK},
+            breaker={"failures": 0})
+        send(node, "again", [2])
+        expect(reaches(node, "again", delivered=3, failed=0)["failedAttempts"] >= 4, "the silence is no failure")
+    node.cli("rule", "delete", "again")
+
+
+def test_breaker():
+    """a breaker opens, shows in the status, lets one probe pass, and the events that waited are not lost"""
+    with Webhook() as hook:
+        probing, go = threading.Event(), threading.Event()
+        hook.script.extend([500, 500, lambda _: probing.set() or go.wait() and 200])
+        keys = {"retry": {"attempts": 9, "timeout": "1h", **QUICK}, "concurrency": 8}
+        put(node, "fuse", "fuse", {"webhook": hook.url}, breaker={"failures": 2, "pause": "10ms"}, **keys)
+        send(node, "fuse", [0])
+        wait_until(probing.is_set, "the probe comes")
+        send(node, "fuse", range(1, 40))
+        wait_until(lambda: reaches(node, "fuse", state="breaker half open")["lagSeconds"] > 0, "the rule is behind")
+        expect_equal(len(hook.requests), 3, "requests while the probe is under way")
+        go.set()
+        reaches(node, "fuse", delivered=40, failed=0, breaker="closed")
+        hook.answer = 503
+        put(node, "fuse", "fuse", {"webhook": hook.url}, breaker={"failures": 2, "pause": "1h"}, **keys)
+        send(node, "fuse", [50])
+        reaches(node, "fuse", state="breaker open", failedAttempts=4, failed=0)
+        status = node.json("status")["rules"]
+        expect_equal((status["failing"], status["breakersOpen"]), (1, 1), "in the status")
+        expect(b"fuse: breaker open" in node.cli("status").stdout and "503" in status["troubles"][0], status)
+    node.cli("rule", "delete", "fuse")
+
+
+def test_bad_event():
+    """an event that the target refuses becomes a dead letter at once, and the others of its batch are delivered"""
+    with Webhook() as hook:
+        taken = []
+        hook.answer = lambda r: 422 if 13 in ids(json.loads(r.body)) else taken.extend(ids(json.loads(r.body))) or 200
+        put(node, "picky", "picky", {"webhook": hook.url, "batch": 50}, breaker={"failures": 1, "pause": "1h"})
+        send(node, "picky", range(50))
+        reaches(node, "picky", delivered=49, deadLetters=1, failedAttempts=0, state="ok")
+        expect_equal(taken, [n for n in range(50) if n != 13], "delivered")
+    node.cli("rule", "delete", "picky", "--force")
+
+
+def test_rate():
+    """a rate spaces the deliveries"""
+    put(node, "paced", "paced", {"file": "paced.jsonl"}, rate=20)
+    begun = time.monotonic()
+    send(node, "paced", range(41))
+    wait_until(lambda: len(in_file(node, "paced.jsonl")) == 41, "all are delivered")
+    expect(time.monotonic() - begun >= 1, "41 events at 20 a second took", time.monotonic() - begun)
+    node.cli("rule", "delete", "paced")
+
+
+def test_slow_target():
+    """a target that does not answer delays only its own rule, which gets everything from the log afterwards"""
+    with Webhook() as hook:
+        go, n = threading.Event(), 8000  # several times what a queue holds
+        hook.answer = lambda _: go.wait() and 200
+        put(node, "slow", "much", {"webhook": hook.url, "batch": 1000, "body": '{"id": {{id}}}'}, retry={"timeout": "1h"})
+        put(node, "fast", "much", {"file": "fast.jsonl"})
+        send(node, "much", range(n), padding=600)
+        reaches(node, "fast", delivered=n)
+        expect_equal(ids(in_file(node, "fast.jsonl")), list(range(n)), "in the file")
+        reaches(node, "slow", delivered=0)
+        go.set()
+        reaches(node, "slow", delivered=n, lagSeconds=0)
+        expect_equal(ids(hook.events()), list(range(n)), "at the slow target")
+    for name in ("slow", "fast"):
+        node.cli("rule", "delete", name)
+
+
+def test_changes():
+    """a rule is changed, disabled and enabled while it runs, survives a stop and a crash, and has a history"""
+    def has(name, numbers):
+        wait_until(lambda: set(numbers) <= set(ids(in_file(node, name))), "%s has %s" % (name, numbers))
+        return ids(in_file(node, name))
+    put(node, "live", "live", {"file": "a.jsonl"}, enabled=False)
+    send(node, "live", [0])
+    node.cli("rule", "enable", "live")
+    send(node, "live", [1])
+    expect_equal(has("a.jsonl", [1]), [1], "a rule begins when it is first enabled")
+    reaches(node, "live", delivered=1)
+    expect_equal(json.loads(put(node, "live", "live", {"file": "a.jsonl"}, "--json").stdout)[0]["result"], "unchanged", "again")
+    node.cli("rule", "disable", "live")
+    put(node, "live", "live", {"file": "b.jsonl"})
+    reaches(node, "live", state="disabled")
+    node.stop()
+    node.start()
+    send(node, "live", [2, 3])
+    node.cli("rule", "enable", "live")
+    expect_equal(has("b.jsonl", [2, 3]), [2, 3], "the events that came meanwhile")
+    node.stop()
+    node.start()
+    send(node, "live", [4])
+    expect_equal(has("b.jsonl", [4]), [2, 3, 4], "a stop repeats nothing")
+    send(node, "live", range(5, 500))
+    node.kill()
+    node.start()
+    has("b.jsonl", range(2, 500))
+    changes = lines(node, "rule", "history", "live")
+    expect_equal([c["change"] for c in changes], ["enable", "set", "disable", "enable", "set"], "the history")
+    expect_equal(changes[1]["definition"]["target"], {"file": "b.jsonl"}, "a definition in the history")
+    node.cli("rule", "delete", "live")
+    node.cli("rule", "show", "live", code=1)
+    expect(b"rule disable live" in node.cli("log", "audit", node.data).stdout, "the audit lacks the change")
+
+
+def test_rule_test():
+    """`rule test` counts what a rule would have delivered, and numbers keep their digits"""
+    send(node, "past", range(200))
+    pattern = '{"source": ["past"], "price": [{"numeric": [">=", 187.5150000000000000001]}]}'
+    tried = node.json("rule", "test", "--pattern", pattern, "--from", "2h", "--samples", "2")
+    expect_equal((tried["events"], ids(tried["samples"]), tried["bytesEstimated"]), (49, [151, 152], False), "tried")
+    node.cli("rule", "set", "past", "--pattern", pattern, "--target", "file:past.jsonl", "--from", "2h")
+    reaches(node, "past", delivered=49)
+    expect(b"187.5150000000000000001" in node.cli("rule", "show", "past", "--json").stdout, "digits are lost")
+    expect(b"would have delivered 49 of" in node.cli("rule", "test", "past").stdout, "a stored rule")
+    expect(abs(os.path.getsize(os.path.join(OUT, "past.jsonl")) - tried["jsonBytes"]) < 49 * 12, tried)  # but for "risk"
+    node.cli("rule", "delete", "past")
+
+
+def test_risk():
+    """a rule selects by the risk score as a query does, also from the past, and other rules get no score"""
+    with Stream(node.port) as s:
+        for i in range(30):
+            batch = [ev.Event.FromString(trade("risky", b"%d" % (i * 100 + k), k * 50 % 200, 300)) for k in range(100)]
+            batch[70].trade.price *= 2
+            s.batch([e.SerializeToString() for e in batch])
+    pattern = '{"source": ["risky"], "risk": [{"numeric": [">=", 50]}]}'
+    wanted = [json.loads(line) for line in node.cli("query", "--where", pattern, "--format", "json").stdout.splitlines()]
+    expect(0 < len(wanted) < 3000, "the query finds", len(wanted))
+    put(node, "beside", "risky", {"file": "beside.jsonl"}, "--from", "first")
+    node.cli("rule", "set", "risky", "--pattern", pattern, "--target", "file:risky.jsonl", "--from", "first")
+    reaches(node, "risky", delivered=len(wanted))
+    expect_equal(sorted((e["id"], e["risk"]) for e in in_file(node, "risky.jsonl")), sorted((e["id"], e["risk"]) for e in wanted), "scores")
+    reaches(node, "beside", delivered=3000)
+    expect(not any("risk" in e for e in in_file(node, "beside.jsonl")), "another rule has got scores")
+    for name in ("risky", "beside"):
+        node.cli("rule", "delete", name)
+
+
+def test_digest():
+    """a storm is one mail; if a mail fails for good, the events that it only counted come in the next one"""
+    send(node, "storm", range(3000))
+    with Smtp() as smtp:
+        smtp.script.append("554 no")
+        mail = {"mail": smtp.url, "tls": False, "from": "a@example.org", "to": ["b@example.org"], "wait": "1s", "batch": 5}
+        put(node, "storm", "storm", mail, "--from", ingestion_id(node, "storm", 0))
+        reaches(node, "storm", delivered=2995, deadLetters=5)
+        expect(2 <= len(smtp.mails) < 30, "mails:", len(smtp.mails))
+        expect('"id":"5"' in smtp.mails[1].message.get_content(), smtp.mails[1].message.get_content())
+    node.cli("rule", "delete", "storm", "--force")
+
+
+def test_flow():
+    """the example flow validates, then enriches and stores side by side, compensates, and can be traced"""
+    def number(request):
+        event = json.loads(request.body)
+        event = event.get("event", event)
+        return int(json.loads(event["body"])["id"] if event["type"] == "validated" else event["id"])
+
+    with Webhook() as hook, open(os.path.join(ROOT, "deploy/rules/flow.yaml"), encoding="utf-8") as f:
+        failing = {("/validate", 1): 422, ("/enrich", 2): 500, ("/store", 3): 500}
+        hook.answer = lambda r: failing.get((r.path, number(r)), 200)
+        text = f.read().replace("localhost:8080", "127.0.0.1:%d" % hook.port).encode()
+        expect(b"sluice config set type.validated" in node.cli("rule", "set", "--file", "-", text=text, code=4).stderr, "the type")
+        expect_equal(node.json("rule", "list"), [], "the rules after a file was refused")
+        node.cli("config", "set", "type.validated", "64")
+        node.cli("rule", "set", "--file", "-", text=text)
+        send(node, "flow", range(5))
+        reaches(node, "validate", delivered=4, compensated=1, deadLetters=1)
+        for name in ("enrich", "store"):
+            reaches(node, name, delivered=3, compensated=1, deadLetters=1)
+        got = collections.defaultdict(list)
+        for r in hook.requests:
+            got[r.path].append(number(r))
+        expect_equal({path: sorted(n) for path, n in got.items()},
+                     {"/validate": [0, 1, 2, 3, 4], "/enrich": [0, 2, 2, 3, 4], "/store": [0, 2, 3, 3, 3, 4],
+                      "/compensate": [1, 2, 3]}, "requests")
+        told = sorted((c["rule"], c["attempts"], "500" in c["error"]) for c in hook.events() if "rule" in c)
+        expect_equal(told, [("enrich", 2, True), ("store", 3, True), ("validate", 1, False)], "compensations")
+    steps = lines(node, "rule", "trace", ingestion_id(node, "flow", 3))
+    expect_equal([(s["depth"], s["rule"], s["role"], s["outcome"], s["attempts"]) for s in steps if s["rule"] == "store"],
+                 [(1, "store", "target", "failed", 3), (1, "store", "on_failure", "delivered", 1),
+                  (1, "store", "target", "dead letter", 3)], "the steps of store")
+    expect_equal({(s["depth"], s["rule"]) for s in steps}, {(0, "validate"), (1, "enrich"), (1, "store")}, "rules in the trace")
+    expect(b"store, on_failure: delivered after 1 attempt" in node.cli("rule", "trace", ingestion_id(node, "flow", 3)).stdout, "text")
+    node.ledger()
+    for name in ("validate", "enrich", "store"):
+        node.cli("rule", "delete", name, "--force")
+
+
+def test_samples():
+    """successes are traced always, by a sample, or never; a step that is repeated adds no second event"""
+    for name, trace in (("always", "all"), ("some", 4), ("never", "failures")):
+        put(node, name, "sampled", {"log": "validated"}, trace=trace, pattern={"type": ["trade"], "source": ["sampled"]})
+    send(node, "sampled", range(40))
+    for name in ("always", "some", "never"):
+        reaches(node, name, delivered=40)
+    recorded = collections.Counter(s["rule"] for n in range(40) for s in lines(node, "rule", "trace", ingestion_id(node, "sampled", n))
+                                   if s["outcome"] == "delivered")
+    expect(recorded["always"] == 40 and recorded["some"] < 40 and recorded["never"] == 0, recorded)
+    events = node.status().events
+    node.cli("rule", "enable", "always", "--from", "first")
+    reaches(node, "always", delivered=80)
+    expect_equal(node.status().events, events, "events after the steps were repeated")
+    for name in ("always", "some", "never"):
+        node.cli("rule", "delete", name)
+
+
+def test_refusals():
+    """a rule that is wrong is refused with its place and the reason, and an unreachable one is shown as failing"""
+    good = "rules:\n  - name: a\n    pattern: {type: [trade]}\n    target: {file: a.jsonl}\n"
+    loop = good + "".join("  - {name: %s, pattern: {type: [%s]}, target: {log: %s}}\n" % t
+                          for t in (("b", "x", "validated"), ("c", "validated", "x")))
+    node.cli("config", "set", "type.x", "65")
+    for text, code, words in (
+            (good + "   oops: [", 2, ":5:4: not valid YAML"),
+            (good.replace("type:", "prize:"), 2, ":3:15: prize: events have no such field"),
+            (good + "    retry: {interval: 2}\n", 2, ":5:23: interval must be a time with a unit"),
+            (good + "    concurency: 2\n", 2, ':5:5: a rule has no key "concurency"'),
+            (good + "    concurrency: 2\n", 2, ":4:13: this target takes one delivery at a time"),
+            (good + good[7:], 2, ":5:5: the rule on line 2 is called a, too"),
+            (good.replace("pattern: {type: [trade]}", "alarm: errors > 10"), 2, ":3:12: an alarm needs a period"),
+            (good.replace("{file: a.jsonl}", "{webhook: 'https://example.org/'}"), 4, "rules.hosts does not allow"),
+            (good.replace("{type: [trade]}", "{symbol: [A]}").replace("file: a.jsonl", "log: x"), 4,
+             "a makes events of type x, which match a"),
+            (loop, 4, "b makes events of type validated, which match c, which makes events of type x, which match b"),
+            (good.replace("[trade]", "[trade], id: [%s]" % ", ".join("id%06d" % n for n in range(1300))), 4, "15 KiB at most"),
+            ("", 2, "has no rules")):
+        said = node.cli("rule", "set", "--file", "-", text=text.encode(), code=code).stderr.decode()
+        expect(words in said, "wanted", words, "in", said)
+    expect_equal(node.json("rule", "list"), [], "rules after refusals")
+    for args in (["set"], ["set", "a"], ["set", "a b", "--pattern", "all"], ["list", "a"], ["trace", "7"], ["list", "--force"],
+                 ["set", "a", "--pattern", "all", "--target", "ftp://x"], ["enable", "a", "--from", "tomorrow 25:00"]):
+        node.cli("rule", *args, code=2)
+    for args in (["enable", "a"], ["delete", "a"], ["test", "a"], ["history", "nobody"], ["trace", "1-999999-0"]):
+        node.cli("rule", *args, code=1)
+    with Refusing() as nobody:
+        put(node, "nobody", "nobody", {"webhook": "http://127.0.0.1:%d/" % nobody.port}, retry={"interval": "1h"})
+        send(node, "nobody", [0])
+        expect(reaches(node, "nobody", state="failing")["error"], "no error is shown")
+        expect_equal(lines(node, "rule", "trace", ingestion_id(node, "nobody", 0))[0]["outcome"], "waits", "the trace")
+        node.stop()
+        node.configure({**node.keys, "rules.enabled": "false"})
+        node.start()
+        wait_until(lambda: "rules.enabled" in reaches(node, "nobody", state="failing")["error"], "the rule says why it rests")
+    node.stop()
+    node.verify()
+
+
+main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes, test_rule_test, test_risk,
+      test_digest, test_flow, test_samples, test_refusals])

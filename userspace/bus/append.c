@@ -1,0 +1,153 @@
+/*
+ * append.c - see append.h.
+ */
+#include "bus/append.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/ledger.h"
+#include "cluster/wire/block_lean.h"
+
+#define LOOK_MS 50 /* at the caller's deadline and wish to stop */
+
+struct patience {
+    uint64_t deadline_ns;
+    const _Atomic bool *stop;
+};
+
+static bool is_over(const struct patience *p)
+{
+    return atomic_load(p->stop) || clock_monotonic_ns() >= p->deadline_ns;
+}
+
+void appender_init(struct appender *a, const struct bus_config *config)
+{
+    *a = (struct appender){ .config = config };
+    pthread_mutex_init(&a->lock, NULL);
+}
+
+void appender_fini(struct appender *a)
+{
+    if (a->block != NULL)
+        block_fini(a->block);
+    free(a->block);
+    pthread_mutex_destroy(&a->lock);
+}
+
+static int make_block(struct appender *a)
+{
+    struct block *b = aligned_alloc(_Alignof(struct block), sizeof *b);
+
+    if (b == NULL || block_init(b, a->config->link_number) < 0) {
+        free(b);
+        return -ENOMEM;
+    }
+    b->of_rules = true;
+    a->block = b;
+    return 0;
+}
+
+/* A caller that gives up leaves the block with the cluster, and the next one waits for it. */
+static int wait_for_block(struct appender *a, const struct patience *p)
+{
+    struct cluster_link *link = a->config->link;
+    struct pollfd fd = { .fd = link->wake.fd, .events = POLLIN };
+
+    while (a->is_away) {
+        if (is_over(p))
+            return -ETIMEDOUT;
+        wake_prepare(&link->wake);
+        if (ring_empty(&link->answer))
+            (void)poll(&fd, 1, LOOK_MS);
+        wake_done(&link->wake);
+        wake_drain(&link->wake);
+        a->is_away = ring_pop(&link->answer) == NULL;
+    }
+    return 0;
+}
+
+/* Returns how many of the events are in the block, or -EBADMSG. */
+static int fill(struct appender *a, const struct delivery_event *event, size_t n)
+{
+    const uint8_t *key = cluster_hash_key(a->config->cluster);
+    struct block *b = a->block;
+
+    block_reset(b);
+    b->opened_ns = clock_monotonic_ns();
+    b->receive_time_ns = clock_unix_ns();
+    for (uint32_t i = 0; i < n && i < BLOCK_EVENTS_MAX; i++) {
+        const uint32_t bytes = event[i].bytes;
+
+        if (b->bytes + i * sizeof b->desc[0] + block_event_cost(bytes) + 8 > BLOCK_PAYLOAD_MAX)
+            break;
+        b->desc[i] = (struct block_desc){ .offset = b->bytes, .bytes = (uint16_t)bytes };
+        if (bytes > UINT16_MAX || !block_describe(key, event[i].data, bytes, &b->desc[i]))
+            return -EBADMSG;
+        memcpy(block_payload(b) + b->bytes, event[i].data, bytes);
+        b->bytes += bytes;
+        b->content[i] = hash_content(key, event[i].data, bytes);
+        b->position[i] = (uint16_t)i;
+        b->request_of[i] = REQUEST_NONE;
+        b->type[i] = b->desc[i].type;
+        b->verdict[i] = VERDICT_COMMITTED;
+        b->events++;
+    }
+    if (b->events == 0)
+        return -EBADMSG;
+    block_seal(b, 0, (uint8_t)a->config->config->node.region);
+    return (int)b->events;
+}
+
+/* An event in conflict counts as committed. Its id is secret and the rule's own, so the first one
+ * is the same step, which an earlier attempt has written with other details. */
+static int commit(struct appender *a, const struct delivery_event *event, size_t n,
+                  const struct patience *p, char error[TARGET_ERROR_BYTES])
+{
+    int e = a->block != NULL ? wait_for_block(a, p) : make_block(a);
+
+    for (size_t at = 0; e == 0 && at < n;) {
+        bool pushed;
+
+        e = fill(a, event + at, n - at);
+        if (e < 0)
+            break;
+        at += (size_t)e;
+        pushed = ring_push(&a->config->link->submit, a->block);
+        assert(pushed);
+        a->is_away = true;
+        cluster_wake(a->config->cluster);
+        e = wait_for_block(a, p);
+        if (e == 0 && a->block->refuse_reason != 0) {
+            snprintf(error, TARGET_ERROR_BYTES, "the log takes no events now: %s",
+                     reason_name(a->block->refuse_reason));
+            return -EAGAIN;
+        }
+    }
+    if (e < 0)
+        snprintf(error, TARGET_ERROR_BYTES, "the events were not committed: %s", strerror(-e));
+    return e;
+}
+
+int appender_commit(struct appender *a, const struct delivery_event *event, size_t n,
+                    uint64_t deadline_ns, const _Atomic bool *stop, char error[TARGET_ERROR_BYTES])
+{
+    const struct patience p = { deadline_ns, stop };
+    int e;
+
+    do {
+        const struct timespec until = clock_timespec(clock_unix_ns() + LOOK_MS * NS_PER_MS);
+
+        if (is_over(&p)) {
+            snprintf(error, TARGET_ERROR_BYTES, "the log did not take the events in time");
+            return -ETIMEDOUT;
+        }
+        e = pthread_mutex_timedlock(&a->lock, &until);
+    } while (e != 0);
+    e = commit(a, event, n, &p, error);
+    pthread_mutex_unlock(&a->lock);
+    return e;
+}

@@ -1,0 +1,99 @@
+/*
+ * lane.h - the inside of a runner, for runner.c, lane.c and redrive.c.
+ */
+#ifndef SLUICE_BUS_LANE_H
+#define SLUICE_BUS_LANE_H
+
+#include <pthread.h>
+
+#include "bus/runner.h"
+
+/* An event that waits in a lane. */
+struct item {
+    struct item *next;
+    uint64_t place, time_ns, record_ns;
+    uint64_t queued_ns; /* monotonic */
+    struct key128 key;
+    uint32_t symbol_hash, bytes, enrichment_bytes;
+    const char *refused; /* see struct delivery_event */
+    bool failed;         /* the rule has given it up */
+    uint8_t data[];
+};
+
+struct lane {
+    struct runner *runner;
+    /* With the runner's lock. */
+    pthread_t thread;
+    enum { LANE_IDLE, LANE_RUNS, LANE_ENDED /* and not joined yet */ } state;
+    pthread_cond_t work;
+    struct item *first, *last; /* with those that are being delivered */
+    uint32_t waiting;          /* of those, so many are not */
+    uint64_t more, more_place; /* a digest has only counted so many, from this place on */
+    /* The thread's. */
+    bool redrives;
+    struct target *target[TARGET_ROLES];
+    struct delivery_event *event;    /* room for the largest batch of the rule's targets */
+    struct step *steps, **steps_end; /* of the delivery under way */
+    uint32_t steps_n;
+    sluice_v1_RuleCounts counts;
+    uint32_t random;
+};
+
+struct runner {
+    const struct runner_host *host;
+    sluice_v1_RuleState rule;
+    struct rule_definition definition;
+    bool is_broken;
+    _Atomic bool stop;
+    _Atomic size_t queued_bytes;
+    _Atomic uint64_t scanned, scanned_ns; /* runner_scanned() */
+    uint64_t given_ns, given_lanes;       /* the scanner's, for one record */
+
+    pthread_mutex_t lock;   /* of all below */
+    pthread_cond_t changed; /* a breaker, the room for steps, or stop */
+    struct breaker breaker[TARGET_ROLES];
+    bool failing[TARGET_ROLES + 1]; /* the last one: runner_complain() */
+    sluice_v1_RuleHealth health;    /* its error and the time of that */
+    uint64_t pace_ns;               /* by the rate, the next attempt begins then */
+    uint64_t back_to;               /* the place at which it has to begin again; 0: none */
+    sluice_v1_RuleCounts counts;
+    struct step *steps, **steps_end;
+    uint32_t steps_n;
+    bool lacks_room; /* for its dead letters, at the last report */
+    struct {
+        sluice_v1_RuleLetterRow row[RUNNER_REDRIVE_ROWS];
+        sluice_v1_RuleLetters result[RUNNER_REDRIVE_ROWS];
+        unsigned rows, results; /* rows 0: none is under way */
+        uint32_t rate;
+        uint64_t pace_ns;
+        struct lane lane;
+    } redrive;
+    struct lane lane[]; /* definition.concurrency */
+};
+
+/* runner.c. Returns NULL without memory. */
+struct item *item_make(const struct event_out *event, struct key128 key, uint32_t symbol_hash);
+/* The following are called with the lock. */
+void runner_note(struct runner *r, const char *error);
+/* Starts the lane's thread, unless it runs. */
+void lane_start(struct lane *l, void *(*main)(void *lane));
+/* Waits for a signal, or until that monotonic time; UINT64_MAX: there is none. */
+void lane_wait(struct lane *l, pthread_cond_t *condition, uint64_t until_ns);
+
+/* lane.c. The thread of a lane with a queue. */
+void *lane_main(void *lane);
+/* Begin and end a lane's thread, without the lock and with it. */
+int lane_begin(struct lane *l);
+void lane_end(struct lane *l);
+/* The most events that the next delivery may have. */
+size_t lane_batch(const struct lane *l);
+/* Delivers the events, and marks those that it gives up. Without the lock. Returns 0, or a negative
+ * errno if it was stopped or had no memory: then the delivery has left no steps and no counts. */
+int lane_deliver(struct lane *l, struct item **item, size_t n, uint64_t more);
+/* Hands the steps and counts of a delivery to the runner. With the lock. */
+void lane_settle(struct lane *l);
+
+/* redrive.c. The thread of runner.redrive.lane. */
+void *redrive_main(void *lane);
+
+#endif

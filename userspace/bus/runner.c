@@ -1,0 +1,405 @@
+/*
+ * runner.c - see runner.h.
+ */
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/utf8.h"
+#include "bus/lane.h"
+
+#define LANE_STACK_BYTES (512u << 10)
+
+_Static_assert(RULE_CONCURRENCY_MAX <= 64, "a bit for each lane");
+_Static_assert(TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleStep *)0)->error &&
+                   TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleHealth *)0)->error,
+               "rule.options");
+
+/* --- lanes and their threads ------------------------------------------------------------------ */
+
+/* The last one is for redrives. */
+static struct lane *lane_of(struct runner *r, uint32_t i)
+{
+    return i < r->definition.concurrency ? &r->lane[i] : &r->redrive.lane;
+}
+
+void runner_note(struct runner *r, const char *error)
+{
+    snprintf(r->health.error, sizeof r->health.error, "%s", error);
+    utf8_end_whole(r->health.error);
+    r->health.error_ns = clock_unix_ns();
+}
+
+void lane_start(struct lane *l, void *(*main)(void *lane))
+{
+    pthread_attr_t attributes;
+
+    if (l->state == LANE_RUNS || atomic_load(&l->runner->stop))
+        return;
+    if (l->state == LANE_ENDED)
+        pthread_join(l->thread, NULL);
+    pthread_attr_init(&attributes);
+    pthread_attr_setstacksize(&attributes, LANE_STACK_BYTES);
+    l->state = pthread_create(&l->thread, &attributes, main, l) == 0 ? LANE_RUNS : LANE_IDLE;
+    pthread_attr_destroy(&attributes);
+    if (l->state == LANE_IDLE) { /* runner_tend() tries again */
+        runner_note(l->runner, "the system gives the node no more threads");
+        l->runner->failing[ROLE_TARGET] = true;
+    }
+}
+
+void lane_wait(struct lane *l, pthread_cond_t *condition, uint64_t until_ns)
+{
+    const struct timespec until = clock_timespec(until_ns);
+
+    if (until_ns == UINT64_MAX)
+        pthread_cond_wait(condition, &l->runner->lock);
+    else
+        (void)pthread_cond_timedwait(condition, &l->runner->lock, &until);
+}
+
+/* --- opening and closing ---------------------------------------------------------------------- */
+
+int runner_open(struct runner **ret, const struct runner_host *host,
+                const sluice_v1_RuleState *rule, const char *definition)
+{
+    struct rule_definition d;
+    struct text_fault fault;
+    pthread_condattr_t monotonic;
+    int e = rule_definition_parse(&d, definition, rule->definition_bytes, &fault);
+    struct runner *r;
+
+    if (e < 0)
+        rule_definition_fini(&d);
+    r = e != -ENOMEM ? calloc(1, sizeof *r + d.concurrency * sizeof r->lane[0]) : NULL;
+    if (r == NULL) {
+        rule_definition_fini(&d);
+        return -ENOMEM;
+    }
+    r->host = host;
+    r->rule = *rule;
+    r->definition = d;
+    r->is_broken = e < 0 || !host->config->config->rules.enabled;
+    r->scanned = rule->place;
+    r->scanned_ns = rule->health.waiting_ns;
+    r->health = rule->health;
+    r->steps_end = &r->steps;
+    pthread_mutex_init(&r->lock, NULL);
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    pthread_cond_init(&r->changed, &monotonic);
+    for (uint32_t i = 0; i <= d.concurrency; i++) {
+        lane_of(r, i)->runner = r;
+        pthread_cond_init(&lane_of(r, i)->work, &monotonic);
+    }
+    pthread_condattr_destroy(&monotonic);
+    r->redrive.lane.redrives = true;
+    if (e < 0) /* a later release has written it */
+        runner_complain(r, true, "the leader cannot read the rule: %s", fault.sentence);
+    else if (r->is_broken)
+        runner_complain(r, true,
+                        "the leader runs no rules: its configuration has rules.enabled: false");
+    *ret = r;
+    return 0;
+}
+
+void runner_stop(struct runner *r)
+{
+    pthread_mutex_lock(&r->lock);
+    atomic_store(&r->stop, true);
+    pthread_cond_broadcast(&r->changed);
+    for (uint32_t i = 0; i < r->definition.concurrency; i++)
+        pthread_cond_signal(&r->lane[i].work);
+    pthread_mutex_unlock(&r->lock);
+}
+
+bool runner_has_ended(struct runner *r)
+{
+    bool ended = atomic_load(&r->stop);
+
+    if (!ended)
+        return false;
+    runner_stop(r); /* a lane that has stopped the runner has not told the others */
+    pthread_mutex_lock(&r->lock);
+    for (uint32_t i = 0; i <= r->definition.concurrency; i++)
+        ended = ended && lane_of(r, i)->state != LANE_RUNS;
+    pthread_mutex_unlock(&r->lock);
+    return ended;
+}
+
+void runner_join(struct runner *r)
+{
+    runner_stop(r);
+    for (uint32_t i = 0; i <= r->definition.concurrency; i++) {
+        struct lane *l = lane_of(r, i);
+        bool has_thread;
+
+        pthread_mutex_lock(&r->lock);
+        has_thread = l->state != LANE_IDLE;
+        pthread_mutex_unlock(&r->lock);
+        if (has_thread)
+            pthread_join(l->thread, NULL);
+        l->state = LANE_IDLE;
+    }
+}
+
+void runner_close(struct runner *r)
+{
+    if (r == NULL)
+        return;
+    runner_join(r);
+    for (uint32_t i = 0; i <= r->definition.concurrency; i++) {
+        struct lane *l = lane_of(r, i);
+
+        for (struct item *it = l->first, *next; it != NULL; it = next) {
+            next = it->next;
+            free(it);
+        }
+        pthread_cond_destroy(&l->work);
+    }
+    steps_free(r->steps);
+    pthread_cond_destroy(&r->changed);
+    pthread_mutex_destroy(&r->lock);
+    rule_definition_fini(&r->definition);
+    free(r);
+}
+
+void steps_free(struct step *first)
+{
+    for (struct step *next; first != NULL; first = next) {
+        next = first->next;
+        free(first);
+    }
+}
+
+const struct rule_definition *runner_definition(const struct runner *r)
+{
+    return r->is_broken ? NULL : &r->definition;
+}
+
+const sluice_v1_RuleState *runner_rule(const struct runner *r) { return &r->rule; }
+
+/* --- events ----------------------------------------------------------------------------------- */
+
+struct item *item_make(const struct event_out *event, struct key128 key, uint32_t symbol_hash)
+{
+    struct item *it = malloc(sizeof *it + event_out_bytes(event));
+
+    if (it == NULL)
+        return NULL;
+    *it = (struct item){ .place = place_make(event->index, event->slot),
+                         .time_ns = event->time_ns,
+                         .record_ns = event->record_ns,
+                         .key = key,
+                         .symbol_hash = symbol_hash,
+                         .bytes = (uint32_t)event_out_bytes(event),
+                         .enrichment_bytes = event->enrichment_bytes };
+    event_out_write(event, it->data);
+    return it;
+}
+
+bool runner_has_room(const struct runner *r)
+{
+    return atomic_load(&r->queued_bytes) < RUNNER_QUEUE_BYTES && !r->is_broken &&
+           !atomic_load_explicit(&r->stop, memory_order_relaxed);
+}
+
+void runner_give_begin(struct runner *r)
+{
+    r->given_ns = clock_monotonic_ns();
+    r->given_lanes = 0;
+    pthread_mutex_lock(&r->lock);
+}
+
+bool runner_give(struct runner *r, const struct event_out *event, struct key128 key,
+                 uint32_t symbol_hash)
+{
+    const struct target_spec *spec = &r->definition.target[ROLE_TARGET].spec;
+    const uint32_t i = symbol_hash % r->definition.concurrency;
+    struct lane *l = &r->lane[i];
+    struct item *it;
+
+    /* Half of the queue is for the digest that is being sent. */
+    if (spec->digest && l->waiting > 0 &&
+        (l->more > 0 || l->waiting >= lane_batch(l) || r->queued_bytes > RUNNER_QUEUE_BYTES / 2)) {
+        l->more_place = l->more++ == 0 ? place_make(event->index, event->slot) : l->more_place;
+        return true;
+    }
+    it = item_make(event, key, symbol_hash);
+    if (it == NULL)
+        return false;
+    it->queued_ns = r->given_ns;
+    *(l->first != NULL ? &l->last->next : &l->first) = it;
+    l->last = it;
+    l->waiting++;
+    atomic_fetch_add_explicit(&r->queued_bytes, sizeof *it + it->bytes, memory_order_relaxed);
+    r->given_lanes |= 1ull << i;
+    return true;
+}
+
+void runner_give_end(struct runner *r)
+{
+    for (uint64_t lanes = r->given_lanes; lanes != 0; lanes &= lanes - 1)
+        lane_start(&r->lane[__builtin_ctzll(lanes)], lane_main);
+    pthread_mutex_unlock(&r->lock);
+    /* With a full queue, no lane's batch gets any larger. */
+    if (r->queued_bytes >= RUNNER_QUEUE_BYTES)
+        r->given_lanes = UINT64_MAX >> (64 - r->definition.concurrency);
+    for (uint64_t lanes = r->given_lanes; lanes != 0; lanes &= lanes - 1)
+        pthread_cond_signal(&r->lane[__builtin_ctzll(lanes)].work);
+}
+
+void runner_scanned(struct runner *r, uint64_t place, uint64_t time_ns)
+{
+    atomic_store_explicit(&r->scanned_ns, time_ns, memory_order_relaxed);
+    atomic_store_explicit(&r->scanned, place, memory_order_release);
+}
+
+uint64_t runner_next(const struct runner *r) { return atomic_load(&r->scanned); }
+
+/* --- reports ---------------------------------------------------------------------------------- */
+
+void runner_complain(struct runner *r, bool failing, const char *format, ...)
+{
+    char error[TARGET_ERROR_BYTES];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(error, sizeof error, format, args);
+    va_end(args);
+    pthread_mutex_lock(&r->lock);
+    if (error[0] != '\0' && (strcmp(error, r->health.error) != 0 || !r->failing[TARGET_ROLES]))
+        runner_note(r, error);
+    r->failing[TARGET_ROLES] = failing;
+    pthread_mutex_unlock(&r->lock);
+}
+
+/* The scanner has given all events before `scanned`, so those that no lane has are done. */
+static void tell_place(struct runner *r, sluice_v1_RuleProgress *ret)
+{
+    ret->place = atomic_load(&r->scanned);
+    ret->health.waiting_ns = atomic_load(&r->scanned_ns);
+    for (uint32_t i = 0; i < r->definition.concurrency; i++) {
+        struct lane *l = &r->lane[i];
+
+        if (l->first == NULL)
+            continue;
+#ifdef PLANT_RULE_PLACE_EARLY
+        continue;
+#endif
+        if (l->first->place < ret->place)
+            ret->place = l->first->place;
+        if (ret->health.waiting_ns == 0 || l->first->record_ns < ret->health.waiting_ns)
+            ret->health.waiting_ns = l->first->record_ns;
+    }
+    if (r->back_to != 0 && r->back_to < ret->place)
+        ret->place = r->back_to;
+}
+
+static void tell_health(const struct runner *r, sluice_v1_RuleHealth *ret)
+{
+    *ret = r->health;
+    ret->breaker = sluice_v1_RuleHealth_Breaker_CLOSED;
+    ret->failing = r->failing[TARGET_ROLES];
+    for (unsigned role = 0; role < TARGET_ROLES; role++) {
+        /* A compensation is not tried again until another event fails. */
+        const bool counts = role != ROLE_ON_FAILURE || r->queued_bytes > 0;
+
+        ret->failing |= r->failing[role] && counts;
+        if (ret->breaker == sluice_v1_RuleHealth_Breaker_CLOSED && counts)
+            ret->breaker = r->breaker[role].state;
+    }
+}
+
+static bool redrive_has_ended(const struct runner *r)
+{
+    return r->redrive.rows > 0 && r->redrive.lane.state != LANE_RUNS;
+}
+
+static bool is_dead(const struct step *s)
+{
+    return s->message.outcome == sluice_v1_RuleStep_Outcome_DEAD;
+}
+
+static void take_steps(struct runner *r, bool with_letters, struct step **ret)
+{
+    struct step *s = r->steps;
+
+    r->steps_end = &r->steps;
+    r->steps_n = 0;
+    for (; s != NULL; s = s->next) {
+        if (with_letters || !is_dead(s)) {
+            *ret = s;
+            ret = &s->next;
+        } else {
+            *r->steps_end = s;
+            r->steps_end = &s->next;
+            r->steps_n++;
+        }
+    }
+    *ret = *r->steps_end = NULL;
+}
+
+void runner_report(struct runner *r, uint32_t letter_room, struct report *ret)
+{
+    sluice_v1_RuleProgress *p = &ret->progress;
+    uint32_t letters = 0;
+
+    *ret = (struct report){
+        .progress = { .rule = r->rule.id, .placed = r->rule.placed, .has_health = true }
+    };
+    pthread_mutex_lock(&r->lock);
+    for (const struct step *s = r->steps; s != NULL; s = s->next)
+        letters += is_dead(s) ? s->message.places_count : 0;
+    r->lacks_room = letters > letter_room;
+    tell_health(r, &p->health);
+    tell_place(r, p);
+    if (r->steps_n >= RUNNER_STEPS_MAX)
+        pthread_cond_broadcast(&r->changed);
+    take_steps(r, !r->lacks_room, &ret->steps);
+    if (r->lacks_room) {
+        p->place = 0;
+        p->health.failing = true;
+        p->health.error_ns = r->steps->message.ended_ns;
+        snprintf(p->health.error, sizeof p->health.error,
+                 "there is no room for more dead letters, so the rule waits: redrive or drop some");
+    }
+    p->counts = r->counts;
+    r->counts = (sluice_v1_RuleCounts){ 0 };
+    ret->letters_n = r->redrive.results;
+    memcpy(ret->letters, r->redrive.result, r->redrive.results * sizeof ret->letters[0]);
+    r->redrive.results = 0;
+    if (redrive_has_ended(r))
+        r->redrive.rows = 0;
+    pthread_mutex_unlock(&r->lock);
+}
+
+bool runner_tend(struct runner *r)
+{
+    bool urgent;
+
+    pthread_mutex_lock(&r->lock);
+    for (uint32_t i = 0; i < r->definition.concurrency; i++) {
+        if (r->lane[i].first != NULL)
+            lane_start(&r->lane[i], lane_main);
+    }
+    urgent = (r->steps_n >= RUNNER_STEPS_MAX / 2 && !r->lacks_room) ||
+             (redrive_has_ended(r) && r->redrive.results > 0);
+    pthread_mutex_unlock(&r->lock);
+    return urgent;
+}
+
+void runner_redrive(struct runner *r, const sluice_v1_RuleLetterRow *row, unsigned n, uint32_t rate)
+{
+    assert(n > 0 && n <= RUNNER_REDRIVE_ROWS);
+    pthread_mutex_lock(&r->lock);
+    if (r->redrive.rows == 0 && !r->is_broken) {
+        memcpy(r->redrive.row, row, n * sizeof *row);
+        r->redrive.rows = n;
+        r->redrive.rate = rate;
+        lane_start(&r->redrive.lane, redrive_main);
+    }
+    pthread_mutex_unlock(&r->lock);
+}

@@ -1,0 +1,467 @@
+/*
+ * scanner.c - see scanner.h.
+ */
+#include "bus/scanner.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+#include "pattern/pattern_set.h"
+#include "store/committed.h"
+#include "store/risk/follow.h"
+
+#define SLICE_RECORDS 32u
+#define AGAIN_NS      NS_PER_S /* after the log could not be read */
+#define WORDS         (BLOCK_EVENTS_MAX / 64)
+
+/* Reads on at one place of the log. */
+struct cursor {
+    struct committed *log; /* NULL: not needed yet */
+    struct risk_follow risk;
+    uint64_t next, used;
+};
+
+struct reader {
+    struct runner *runner;
+    uint64_t next;     /* the record that it needs */
+    uint64_t place;    /* it has got its events before this one; it only moves past events */
+    uint64_t again_ns; /* it is not served before; 0: it has no trouble */
+    bool wants_risk;
+    bool is_served, has_matches; /* by the record at hand */
+};
+
+struct scanner {
+    const struct bus_config *config;
+    struct wake *wake;
+    pthread_t thread;
+    bool is_started;
+    _Atomic bool stop;
+    struct reader *reader;
+    uint64_t (*matches)[WORDS]; /* for each reader, a bit for each slot */
+    uint32_t *found;            /* numbers of patterns */
+    uint32_t n, patterns;       /* the readers with patterns come first, then the alarms */
+    uint32_t turn;              /* of the readers that are behind */
+    uint64_t slices;
+    struct pattern_set *set;
+    bool needs_enrichment; /* a pattern does */
+    struct cursor cursor[SCANNER_CURSORS];
+    struct expiry expiry;
+    const char *(*type_name)(unsigned type);
+    struct event_view view;
+    struct rule_event alarm;
+    struct event_out out[BLOCK_EVENTS_MAX];
+};
+
+/* --- one record ------------------------------------------------------------------------------- */
+
+static void put_off(struct reader *r, const char *what, int e)
+{
+    runner_complain(r->runner, true, "%s: %s", what,
+                    e == -EILSEQ || e == -EBADMSG ? "it is damaged on the leader's disk"
+                    : e == -EAGAIN                ? "the leader is still making its indexes"
+                                                  : strerror(-e));
+    r->again_ns = clock_monotonic_ns() + AGAIN_NS;
+    r->is_served = false;
+}
+
+/* Gives one event, unless the reader has had it. Returns false if it has to come again. */
+static bool give(struct reader *r, const struct event_out *out, struct key128 key, uint32_t symbol)
+{
+    const uint64_t place = place_make(out->index, out->slot);
+
+    if (place < r->place)
+        return true;
+    r->place = place;
+    return runner_give(r->runner, out, key, symbol);
+}
+
+static void give_matches(struct scanner *s, const struct cursor *c, uint32_t i,
+                         const struct block_view *view)
+{
+    struct reader *r = &s->reader[i];
+    bool ok = true;
+
+    runner_give_begin(r->runner);
+    for (uint32_t word = 0; word * 64 < view->header->events; word++) {
+        for (uint64_t bits = s->matches[i][word]; bits != 0 && ok; bits &= bits - 1) {
+            const uint32_t slot = word * 64 + (uint32_t)__builtin_ctzll(bits);
+
+            struct event_out *out = &s->out[slot], scored;
+
+            if (r->wants_risk) { /* other rules get no score, whichever rules run beside them */
+                scored = *out;
+                out = &scored;
+                risk_follow_add(&c->risk, out);
+            }
+            ok = give(r, out, view->desc[slot].key, view->desc[slot].symbol_hash);
+        }
+        s->matches[i][word] = 0;
+    }
+    runner_give_end(r->runner);
+    r->has_matches = false;
+    if (!ok)
+        put_off(r, "an event cannot be queued", -ENOMEM);
+}
+
+static void match_event(struct scanner *s, const struct cursor *c, const struct log_record *record,
+                        const struct block_view *view, uint32_t slot)
+{
+    const struct block_desc *d = &view->desc[slot];
+    struct event_out seen;
+    bool has_out = false;
+    int n;
+
+    seen.enrichment_bytes = 0;
+    if (s->needs_enrichment) {
+        event_out_init(&seen, record, view, slot);
+        risk_follow_add(&c->risk, &seen);
+    }
+    n = event_view_init(&s->view, view->payload + d->offset, d->bytes,
+                        s->needs_enrichment ? seen.enrichment : NULL, seen.enrichment_bytes,
+                        s->type_name);
+    if (n == 0) /* no log has anything else */
+        n = pattern_set_match(s->set, &s->view, s->found);
+    for (int k = 0; k < n; k++) {
+        struct reader *r = &s->reader[s->found[k]];
+
+        if (!r->is_served)
+            continue;
+        if (!has_out)
+            event_out_init(&s->out[slot], record, view, slot);
+        has_out = true;
+        s->matches[s->found[k]][slot / 64] |= 1ull << slot % 64;
+        r->has_matches = true;
+    }
+}
+
+static int scan_events(struct scanner *s, const struct cursor *c, const struct log_record *record,
+                       const void *payload)
+{
+    struct block_view view;
+
+    if (block_view(&view, payload, record->payload_bytes) < 0)
+        return -EBADMSG;
+    for (uint32_t slot = 0; slot < view.header->events && s->patterns > 0; slot++) {
+        const struct block_desc *d = &view.desc[slot];
+
+        if (pattern_set_may_match(s->set, d->type, d->symbol_hash) &&
+            expiry_sees(&s->expiry, record->index, record->time_ns, d->type))
+            match_event(s, c, record, &view, slot);
+    }
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct reader *r = &s->reader[i];
+
+        if (r->has_matches)
+            give_matches(s, c, i, &view);
+        if (r->is_served)
+            r->place = place_make(record->index + 1, 0);
+    }
+    return 0;
+}
+
+static void give_alarm(struct scanner *s, struct reader *r, const struct log_record *record,
+                       const void *payload, uint32_t slot)
+{
+    bool ok = rule_event_find(&s->alarm, record, payload, slot, runner_rule(r->runner)->name) == 0;
+
+    assert(ok);
+    runner_give_begin(r->runner);
+    ok = give(r, &s->alarm.out, s->alarm.key, s->alarm.symbol_hash);
+    runner_give_end(r->runner);
+    if (ok && r->place == place_make(record->index, slot))
+        r->place++;
+    if (!ok)
+        put_off(r, "an alarm cannot be queued", -ENOMEM);
+}
+
+static void scan_alarms(struct scanner *s, const struct log_record *record, const void *payload)
+{
+    struct wire w = wire_init(payload, record->payload_bytes);
+    struct rule_part part;
+
+    for (uint32_t slot = 0; s->patterns < s->n && rule_entry_next(&w, &part);
+         slot += part.kind == PART_ALARM) {
+        for (uint32_t i = s->patterns; i < s->n && part.kind == PART_ALARM && part.alarm.tells;
+             i++) {
+            if (s->reader[i].is_served && runner_rule(s->reader[i].runner)->id == part.alarm.rule)
+                give_alarm(s, &s->reader[i], record, payload, slot);
+        }
+    }
+}
+
+static bool is_ready(const struct reader *r, uint64_t now_ns)
+{
+    return now_ns >= r->again_ns && runner_has_room(r->runner);
+}
+
+/* Marks the readers that the cursor's next record serves. Returns false if there are none. */
+static bool choose_readers(struct scanner *s, struct cursor *c)
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+    bool any = false;
+    int e = 0;
+
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct reader *r = &s->reader[i];
+        struct risk *risk;
+
+        r->is_served = r->next == c->next && is_ready(r, now_ns);
+        if (r->is_served && r->wants_risk && c->risk.risk == NULL) {
+            if (e == 0 && (e = committed_risk(c->log, c->next, &risk)) == 0)
+                risk_follow_begin(&c->risk, risk);
+            else
+                put_off(r, "the risk scores are not known", e);
+        }
+        any |= r->is_served;
+    }
+    return any;
+}
+
+/* Returns 0, also when it has only read a record for the risk scores of the next ones. */
+static int scan_record(struct scanner *s, struct cursor *c, uint64_t last)
+{
+    struct log_record record;
+    const void *payload;
+    int e = committed_get(c->log, risk_follow_next(&c->risk, c->next), &record, &payload);
+
+    if (e == 0)
+        e = risk_follow_take(&c->risk, &record, payload);
+    if (e == 0 && record.index < c->next)
+        return 0;
+    if (e == 0 && record.type == LOG_EVENTS)
+        e = scan_events(s, c, &record, payload);
+    else if (e == 0 && record.type == LOG_RULES)
+        scan_alarms(s, &record, payload);
+    c->next += e == 0;
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct reader *r = &s->reader[i];
+
+        if (r->is_served && e < 0)
+            put_off(r, "the log cannot be read", e);
+        if (!r->is_served)
+            continue;
+        if (r->again_ns != 0)
+            runner_complain(r->runner, false, "%s", "");
+        r->again_ns = 0;
+        r->next = c->next;
+        runner_scanned(r->runner, r->place, c->next > last ? 0 : record.time_ns);
+    }
+    return e;
+}
+
+/* --- slices ----------------------------------------------------------------------------------- */
+
+/* Finds the cursor that is at this record, or moves the one that was used longest ago there. */
+static struct cursor *cursor_at(struct scanner *s, uint64_t index)
+{
+    struct cursor *c = &s->cursor[0];
+
+    for (unsigned i = 1; i < SCANNER_CURSORS && c->next != index; i++) {
+        if (s->cursor[i].next == index || s->cursor[i].used < c->used)
+            c = &s->cursor[i];
+    }
+    if (c->next != index)
+        risk_follow_begin(&c->risk, NULL);
+    c->next = index;
+    c->used = ++s->slices;
+    return c;
+}
+
+static void scan_slice(struct scanner *s, struct reader *from, uint64_t last)
+{
+    const struct bus_config *config = s->config;
+    struct cursor *c = cursor_at(s, from->next);
+    int e = c->log != NULL
+                ? 0
+                : committed_open(&c->log, config->cluster, config->store, config->log_dir);
+
+    if (e < 0)
+        put_off(from, "the log cannot be read", e);
+    for (unsigned n = 0; e == 0 && n < SLICE_RECORDS && c->next <= last && choose_readers(s, c);
+         n++)
+        e = scan_record(s, c, last);
+    if (e < 0)
+        risk_follow_begin(&c->risk, NULL);
+}
+
+/* Retention has removed records that the rule has not come to. */
+static void skip_forgotten(struct reader *r, uint64_t first)
+{
+    report_warn("rule_skips",
+                "the rule %s misses records %" PRIu64 " to %" PRIu64
+                ", which the log has forgotten",
+                runner_rule(r->runner)->name, r->next, first - 1);
+    runner_complain(r->runner, false,
+                    "the log forgot records %" PRIu64 " to %" PRIu64
+                    " before the rule came to them",
+                    r->next, first - 1);
+    r->next = first;
+    r->place = place_make(first, 0);
+    runner_scanned(r->runner, r->place, 0);
+}
+
+/* Finds the reader that is furthest on, and the next one in turn that is elsewhere; each only if it
+ * can be served now. */
+static bool find_work(struct scanner *s, uint64_t last, struct reader *ret[2])
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+
+    ret[0] = ret[1] = NULL;
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct reader *r = &s->reader[i];
+
+        if (r->next <= last && (ret[0] == NULL || r->next > ret[0]->next) && is_ready(r, now_ns))
+            ret[0] = r;
+    }
+    for (uint32_t k = 1; k <= s->n && ret[0] != NULL && ret[1] == NULL; k++) {
+        struct reader *r = &s->reader[(s->turn + k) % s->n];
+
+        if (r->next < ret[0]->next && is_ready(r, now_ns))
+            ret[1] = r;
+    }
+    return ret[0] != NULL;
+}
+
+static void *scanner_main(void *arg)
+{
+    struct scanner *s = arg;
+    struct cluster *cluster = s->config->cluster;
+    struct pollfd fd = { .fd = s->wake->fd, .events = POLLIN };
+    struct reader *work[2];
+
+    pthread_setname_np(pthread_self(), "sluice-match");
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), BUS_NICE);
+    while (!atomic_load(&s->stop)) {
+        const uint64_t last = cluster_commit_index(cluster);
+
+        store_expiry(s->config->store, &s->expiry);
+        for (uint32_t i = 0; i < s->n; i++) {
+            if (s->reader[i].next < s->expiry.first)
+                skip_forgotten(&s->reader[i], s->expiry.first);
+        }
+        if (find_work(s, last, work)) {
+            s->type_name = s->config->type_names(s->config->arg);
+            scan_slice(s, work[0], last);
+            if (work[1] != NULL) {
+                s->turn = (uint32_t)(work[1] - s->reader);
+                scan_slice(s, work[1], last);
+            }
+            continue;
+        }
+        wake_prepare(s->wake);
+        if (!atomic_load(&s->stop) && !find_work(s, cluster_commit_index(cluster), work))
+            (void)poll(&fd, 1, AGAIN_NS / NS_PER_MS);
+        wake_done(s->wake);
+        wake_drain(s->wake);
+    }
+    return NULL;
+}
+
+/* --- start and stop --------------------------------------------------------------------------- */
+
+int scanner_open(struct scanner **ret, const struct bus_config *config, struct wake *wake)
+{
+    struct scanner *s = calloc(1, sizeof *s);
+
+    if (s == NULL)
+        return -ENOMEM;
+    s->config = config;
+    s->wake = wake;
+    *ret = s;
+    return 0;
+}
+
+static int add_readers(struct scanner *s, struct runner *const *runner, uint32_t n)
+{
+    const struct pattern **pattern = calloc(n + 1, sizeof(struct pattern *));
+    bool wants_risk = false;
+    int e;
+
+    if (pattern == NULL)
+        return -ENOMEM;
+    for (unsigned alarms = 0; alarms <= 1; alarms++) {
+        s->patterns = s->n;
+        for (uint32_t i = 0; i < n; i++) {
+            const struct rule_definition *d = runner_definition(runner[i]);
+            const uint64_t place = runner_next(runner[i]);
+
+            if (d == NULL || d->is_alarm != alarms)
+                continue;
+            pattern[s->n] = d->pattern;
+            s->reader[s->n] = (struct reader){
+                .runner = runner[i],
+                .next = place_index(place),
+                .place = place,
+                .again_ns = 1, /* a complaint of the last start ends with the next record */
+                .wants_risk = d->pattern != NULL && pattern_asks_for(d->pattern, "risk"),
+            };
+            wants_risk |= s->reader[s->n++].wants_risk;
+        }
+    }
+    for (unsigned i = 0; i < SCANNER_CURSORS && !wants_risk; i++)
+        risk_follow_begin(&s->cursor[i].risk, NULL);
+    e = pattern_set_make(&s->set, pattern, s->patterns);
+    s->needs_enrichment = e == 0 && pattern_set_needs_enrichment(s->set);
+    free(pattern);
+    return e;
+}
+
+int scanner_start(struct scanner *s, struct runner *const *runner, uint32_t n)
+{
+    int e = -ENOMEM;
+
+    assert(!s->is_started);
+    s->reader = calloc(n + 1, sizeof *s->reader);
+    s->matches = calloc(n + 1, sizeof *s->matches);
+    s->found = calloc(n + 1, sizeof *s->found);
+    if (s->reader != NULL && s->matches != NULL && s->found != NULL)
+        e = add_readers(s, runner, n);
+    if (e == 0)
+        e = cluster_watch(s->config->cluster, s->wake);
+    atomic_store(&s->stop, false);
+    if (e == 0)
+        e = -pthread_create(&s->thread, NULL, scanner_main, s);
+    s->is_started = e == 0;
+    if (e < 0)
+        scanner_stop(s);
+    return e;
+}
+
+void scanner_stop(struct scanner *s)
+{
+    atomic_store(&s->stop, true);
+    wake_up(s->wake);
+    if (s->is_started)
+        pthread_join(s->thread, NULL);
+    cluster_unwatch(s->config->cluster, s->wake);
+    pattern_set_free(s->set);
+    free(s->reader);
+    free(s->matches);
+    free(s->found);
+    s->is_started = false;
+    s->set = NULL;
+    s->reader = NULL;
+    s->matches = NULL;
+    s->found = NULL;
+    s->n = s->patterns = s->turn = 0;
+}
+
+void scanner_close(struct scanner *s)
+{
+    if (s == NULL)
+        return;
+    scanner_stop(s);
+    for (unsigned i = 0; i < SCANNER_CURSORS; i++) {
+        committed_close(s->cursor[i].log);
+        risk_close(s->cursor[i].risk.risk);
+    }
+    free(s);
+}

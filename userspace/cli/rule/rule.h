@@ -1,0 +1,78 @@
+/*
+ * rule.h - shared by the files of `sluice rule` and `sluice deadletter`. The functions return exit
+ * codes, after an error message on stderr.
+ */
+#ifndef SLUICE_CLI_RULE_H
+#define SLUICE_CLI_RULE_H
+
+#include "bus/definition.h"
+#include "cli/rule/rule_ask.h"
+
+/* The options that stand for keys of a definition. */
+enum rule_key {
+    KEY_PATTERN,
+    KEY_ALARM,
+    KEY_TARGET,
+    KEY_ON_SUCCESS,
+    KEY_ON_FAILURE,
+    KEY_RETRY,
+    KEY_BREAKER,
+    KEY_CONCURRENCY,
+    KEY_RATE,
+    KEY_TRACE,
+    KEY_ENABLED,
+    RULE_KEYS,
+};
+
+struct rule_options {
+    struct cli_options common;
+    const char *name; /* or the id of an event; NULL: not given, as the other texts */
+    const char *key[RULE_KEYS];
+    const char *file, *from, *to, *zone;
+    uint32_t samples;
+    bool dry_run, force;
+};
+
+/* rule_source.c: the definitions that the options or a file have, with their names. */
+struct rule_source {
+    struct yaml_doc doc[RULE_KEYS];
+    struct yaml_node group;
+    struct rule_definition *rule;
+    size_t n;
+};
+/* ret needs rule_source_fini() in every case. */
+int rule_source_read(struct rule_source *ret, const struct rule_options *o);
+void rule_source_fini(struct rule_source *s);
+/* Reads --from or --to as a time; "2h" is two hours ago. */
+int rule_time_read(const struct rule_options *o, const char *option, const char *text,
+                   uint64_t *ret_ns);
+
+/* rule_set.c */
+int rule_set(const struct rule_options *o);
+int rule_enable(const struct rule_options *o);
+int rule_disable(const struct rule_options *o);
+int rule_delete(const struct rule_options *o);
+/* Has the daemon check the rules, with each other and with its own. *ret_place: the log's end. */
+int rule_check(const struct rule_options *o, const struct rule_source *s, uint64_t *ret_place);
+
+/* rule_show.c */
+int rule_print_list(const struct rule_options *o);
+int rule_print_one(const struct rule_options *o);
+int rule_print_history(const struct rule_options *o);
+
+/* rule_test.c */
+int rule_test(const struct rule_options *o);
+
+/* rule_steps.c */
+int rule_print_trace(const struct rule_options *o);
+/* The members of a step, for JSON. */
+json_t *rule_step_json(const sluice_v1_RuleEventStep *s);
+/* Prints an event as a line for people; event may be NULL. */
+int rule_event_print(const uint8_t *event, size_t bytes);
+/* Returns an event as JSON, valid until the next call; "null" if event is NULL. */
+const char *rule_event_json(const uint8_t *event, size_t bytes);
+/* Prints and releases an object on one line, with one more member whose value is JSON already. So
+ * its numbers keep their digits. */
+int rule_json_print(json_t *object, const char *key, const char *value);
+
+#endif

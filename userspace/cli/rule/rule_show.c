@@ -1,0 +1,206 @@
+/*
+ * rule_show.c - `sluice rule list`, `show` and `history`.
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "cli/columns.h"
+#include "cli/rule/rule.h"
+#include "store/rules/rules.h"
+
+_Static_assert(CLUSTER_RULES_MAX < COLUMNS_ROWS_MAX, "one table has all rules");
+
+struct printing {
+    json_t *list; /* NULL: for people */
+    struct columns table;
+    uint64_t n;
+};
+
+/* --- a rule ----------------------------------------------------------------------------------- */
+
+static const char *state_of(const sluice_v1_RuleState *r)
+{
+    return !r->enabled                         ? "disabled"
+           : r->is_alarm && !r->health.failing ? alarm_state_name(r->alarm.state)
+                                               : rule_health_name(&r->health);
+}
+
+static double lag_s(const sluice_v1_RuleState *r)
+{
+    const uint64_t now_ns = clock_unix_ns();
+
+    return r->health.waiting_ns != 0 && now_ns > r->health.waiting_ns
+               ? (double)(now_ns - r->health.waiting_ns) / 1e9
+               : 0;
+}
+
+static const char *target_of(const sluice_v1_RuleListed *l, char ret[TARGET_ADDRESS_BYTES])
+{
+    struct rule_definition d;
+    struct text_fault f;
+    int e = rule_definition_parse(&d, l->definition, strlen(l->definition), &f);
+
+    snprintf(ret, TARGET_ADDRESS_BYTES, "%s", e == 0 ? d.target[ROLE_TARGET].spec.text : "?");
+    rule_definition_fini(&d);
+    return ret;
+}
+
+static json_t *rule_json(const sluice_v1_RuleListed *l)
+{
+    static const char *const breakers[] = { "closed", "open", "half open" };
+    const sluice_v1_RuleState *r = &l->state;
+    char target[TARGET_ADDRESS_BYTES];
+    json_t *o = json_pack(
+        "{s:s, s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:f}", "name", r->name,
+        "enabled", r->enabled, "state", state_of(r), "target", target_of(l, target), "breaker",
+        breakers[(unsigned)r->health.breaker % 3], "delivered", (json_int_t)r->counts.delivered,
+        "failedAttempts", (json_int_t)r->counts.failures, "failed", (json_int_t)r->counts.failed,
+        "compensated", (json_int_t)r->counts.compensated, "redriven",
+        (json_int_t)r->counts.redriven, "deadLetters", (json_int_t)l->letters, "redriving",
+        (json_int_t)l->redriving, "nextIndex", (json_int_t)place_index(r->place), "lagSeconds",
+        lag_s(r));
+
+    if (r->health.error_ns != 0) {
+        json_object_set_new(o, "error", json_string(r->health.error));
+        json_object_set_new(o, "errorTimeNs", json_integer((json_int_t)r->health.error_ns));
+    }
+    if (r->is_alarm)
+        json_object_set_new(o, "alarm",
+                            json_pack("{s:s, s:s, s:i, s:I}", "state",
+                                      alarm_state_name(r->alarm.state), "summary", r->alarm.summary,
+                                      "streak", (int)r->alarm.streak, "timeNs",
+                                      (json_int_t)r->alarm.time_ns));
+    return o;
+}
+
+static int add_row(void *arg, const sluice_v1_RuleListed *l)
+{
+    struct printing *p = arg;
+    char target[TARGET_ADDRESS_BYTES];
+
+    if (p->list != NULL)
+        return json_array_append_new(p->list, rule_json(l)) == 0 ? CLI_OK : CLI_REFUSED;
+    if (++p->n == COLUMNS_ROWS_MAX) /* rules were deleted and made meanwhile */
+        columns_print(&p->table, stdout, 0);
+    columns_text(&p->table, "%s", l->state.name);
+    columns_text(&p->table, "%s", state_of(&l->state));
+    columns_number(&p->table, l->state.counts.delivered);
+    columns_number(&p->table, l->state.counts.failed);
+    columns_number(&p->table, l->letters);
+    if (l->state.enabled)
+        columns_text(&p->table, "%.0f s", lag_s(&l->state));
+    else
+        columns_text(&p->table, "-");
+    columns_text(&p->table, "%s", target_of(l, target));
+    return CLI_OK;
+}
+
+int rule_print_list(const struct rule_options *o)
+{
+    static const char *const heads[] = { "name",         "state",  "delivered", "failed",
+                                         "dead letters", "behind", "target" };
+    struct printing *p = calloc(1, sizeof *p);
+    int rc;
+
+    if (p == NULL)
+        return cli_error(CLI_REFUSED, "no memory");
+    p->list = o->common.json ? json_array() : NULL;
+    columns_init(&p->table, "llrrrrl", isatty(STDOUT_FILENO));
+    for (size_t i = 0; i < sizeof heads / sizeof *heads; i++)
+        columns_text(&p->table, "%s", heads[i]);
+    rc = rule_each(&o->common, add_row, p);
+    if (rc == CLI_OK && p->list != NULL)
+        rc = cli_print_json(json_incref(p->list), rc);
+    else if (rc == CLI_OK)
+        columns_print(&p->table, stdout, 0);
+    columns_fini(&p->table);
+    json_decref(p->list);
+    free(p);
+    return rc;
+}
+
+static int show(void *arg, const sluice_v1_RuleListed *l)
+{
+    const sluice_v1_RuleState *r = &l->state;
+    const bool *json = arg;
+    char time[CLI_TIME_BYTES];
+
+    if (*json)
+        return rule_json_print(rule_json(l), "definition", l->definition);
+    printf("name          %s\nstate         %s\n", r->name, state_of(r));
+    if (r->alarm.time_ns != 0)
+        printf("last period   %s: %s\n", cli_time(time, r->alarm.time_ns), r->alarm.summary);
+    if (r->place != 0)
+        printf("continues at  record %" PRIu64 ", %.0f s behind\n", place_index(r->place),
+               lag_s(r));
+    printf("delivered     %" PRIu64 " events; %" PRIu64 " attempts have failed\n",
+           r->counts.delivered, r->counts.failures);
+    printf("failed        %" PRIu64 " events; %" PRIu64 " were compensated, %" PRIu64 " redriven\n",
+           r->counts.failed, r->counts.compensated, r->counts.redriven);
+    printf("dead letters  %" PRIu64 "; %" PRIu64 " are being redriven\n", l->letters, l->redriving);
+    if (r->health.error_ns != 0)
+        printf("last error    %s: %s\n", cli_time(time, r->health.error_ns), r->health.error);
+    printf("definition    %s\n", l->definition);
+    return CLI_OK;
+}
+
+int rule_print_one(const struct rule_options *o)
+{
+    sluice_v1_RuleRequest r = { .kind = sluice_v1_RuleRequest_Kind_LIST };
+    bool json = o->common.json;
+    struct rule_answers a = { .arg = &json, .rule = show };
+
+    snprintf(r.name, sizeof r.name, "%s", o->name);
+    return rule_ask(&o->common, &r, &a);
+}
+
+/* --- history ---------------------------------------------------------------------------------- */
+
+struct history {
+    bool json;
+    uint64_t n;
+};
+
+static int print_change(void *arg, const sluice_v1_RuleChanged *changed)
+{
+    const sluice_v1_RuleChange *c = &changed->change;
+    const bool sets = c->kind == sluice_v1_RuleChange_Kind_SET;
+    struct history *h = arg;
+    char time[CLI_TIME_BYTES];
+    json_t *o;
+
+    h->n++;
+    if (!h->json) {
+        printf("%s  %s: %s %s%s", cli_time(time, changed->time_ns), c->actor,
+               rule_change_name(c->kind), c->name, c->disabled ? ", disabled" : "");
+        if (c->place != 0)
+            printf(", from record %" PRIu64, place_index(c->place));
+        printf("%s%s\n", sets ? "  " : "", c->definition);
+        return CLI_OK;
+    }
+    o = json_pack("{s:I, s:I, s:s, s:s, s:s}", "index", (json_int_t)changed->index, "timeNs",
+                  (json_int_t)changed->time_ns, "actor", c->actor, "change",
+                  rule_change_name(c->kind), "name", c->name);
+    if (sets)
+        json_object_set_new(o, "enabled", json_boolean(!c->disabled));
+    if (c->place != 0)
+        json_object_set_new(o, "fromIndex", json_integer((json_int_t)place_index(c->place)));
+    return rule_json_print(o, "definition", sets ? c->definition : "null");
+}
+
+int rule_print_history(const struct rule_options *o)
+{
+    sluice_v1_RuleRequest r = { .kind = sluice_v1_RuleRequest_Kind_HISTORY };
+    struct history h = { .json = o->common.json };
+    struct rule_answers a = { .arg = &h, .change = print_change };
+    int rc;
+
+    snprintf(r.name, sizeof r.name, "%s", o->name != NULL ? o->name : "");
+    rc = rule_ask(&o->common, &r, &a);
+    return rc == CLI_OK && h.n == 0 && o->name != NULL
+               ? cli_error(CLI_NEGATIVE, "the log has no change of '%s'", o->name)
+               : rc;
+}
