@@ -54,7 +54,7 @@ completes '--' '--help --version'
 completes 'config ' 'check get history set show'
 completes 'config --json s' 'set show'
 completes 'config --file x s' 'set show'
-completes 'xdp policy ' 'discard get promote set test'
+completes 'xdp policy ' 'discard get promote set suggest test'
 completes 'xdp policy set ' 'limit source'
 completes 'cluster r' 'reconcile rejoin remove replace resume'
 completes 'status --j' --json

@@ -37,6 +37,7 @@ static const struct xdp_command policy_commands[] = {
     { "set", xdp_policy_set, TAKES_SHADOW, true },
     { "test", xdp_policy_test, TAKES_SHADOW | TAKES_HEX | TAKES_FILE | TAKES_EVENT | TAKES_FROM,
       false },
+    { "suggest", xdp_policy_suggest, TAKES_FROM, false },
     { "promote", xdp_policy_promote, 0, false },
     { "discard", xdp_policy_discard, 0, false },
 };
@@ -50,7 +51,7 @@ static const struct subcommands subcommands = {
 static const struct subcommands policy_subcommands = {
     .command = "xdp",
     .before = "policy",
-    .words = "get, set, test, promote or discard",
+    .words = "get, set, test, suggest, promote or discard",
     SUBCOMMAND_ROWS(policy_commands),
 };
 
@@ -70,6 +71,8 @@ static const char about[] =
     "sluice xdp policy promote        puts the shadow policy in force\n"
     "sluice xdp policy discard        removes the shadow policy\n"
     "sluice xdp policy test           shows what would happen to a datagram\n"
+    "sluice xdp policy suggest        names the types that no rule and no named subscription\n"
+    "                                 wants, and the commands to drop them; changes nothing\n"
     "\n"
     "The policy is replicated, and also applies to the kernel's sockets. A shadow policy is not\n"
     "in force: `status` counts what it would have done. Exit code 1 if the account does not\n"
@@ -83,6 +86,7 @@ static const char examples[] =
     "  sluice xdp policy set --shadow source 10.1.0.0/16 allow\n"
     "  sluice xdp policy get --shadow\n"
     "  sluice xdp policy promote\n"
+    "  sluice xdp policy suggest --from '7 days ago'\n"
     "  sluice xdp policy test --hex 0801 --from 192.0.2.9\n"
     "  sluice xdp policy test --event '{\"type\":\"TRADE\",\"source\":\"a\"}' --from "
     "10.1.0.7\n" CLI_EXIT_HELP;
@@ -96,7 +100,9 @@ static const struct cli_flag flags[] = {
     { "file", "FILE", TAKES_FILE, "with policy test: the payload from a file; - is stdin" },
     { "event", "JSON", TAKES_EVENT,
       "with policy test: one event, as `sluice send --json` reads it" },
-    { "from", "ADDRESS", TAKES_FROM, "with policy test: the sender's IP address" },
+    { "from", "WHERE", TAKES_FROM,
+      "with policy test: the sender's IP address; with policy suggest: the\n"
+      "time from which events count, as in `sluice query` (default: 1d ago)" },
     { .name = NULL },
 };
 

@@ -6,10 +6,12 @@
  * xdp_top.c     `top`
  * xdp_policy.c  `policy get|set|promote|discard`
  * xdp_test.c    `policy test`
+ * suggest.h     `policy suggest`
  */
 #ifndef SLUICE_CLI_XDP_H
 #define SLUICE_CLI_XDP_H
 
+#include "base/settings/settings.h"
 #include "cli/cli.h"
 #include "cli/columns.h"
 
@@ -17,7 +19,7 @@ struct xdp_options {
     struct cli_options common;
     bool shadow;
     uint64_t interval_ms, count;           /* of top; count 0: for ever */
-    const char *hex, *file, *event, *from; /* of policy test; NULL: not given */
+    const char *hex, *file, *event, *from; /* of policy test and suggest; NULL: not given */
     int args;
     char **arg; /* the words behind those of the command */
 };
@@ -29,5 +31,11 @@ int xdp_policy_set(const struct xdp_options *o);
 int xdp_policy_promote(const struct xdp_options *o);
 int xdp_policy_discard(const struct xdp_options *o);
 int xdp_policy_test(const struct xdp_options *o);
+int xdp_policy_suggest(const struct xdp_options *o);
+
+/* Calls each() for every setting of the node, until it returns a negative errno. Returns CLI_OK, or
+ * an exit code after a message on stderr. */
+int xdp_settings_each(const struct cli_options *o,
+                      int (*each)(void *arg, const sluice_v1_SettingEntry *e), void *arg);
 
 #endif

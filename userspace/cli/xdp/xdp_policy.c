@@ -51,8 +51,9 @@ static struct rule *find_rule(struct policy_view *v, const char *key)
 }
 
 /* The shadow's settings follow the active ones, and override them. */
-static int view_add(struct policy_view *v, const sluice_v1_SettingEntry *e)
+static int view_add(void *arg, const sluice_v1_SettingEntry *e)
 {
+    struct policy_view *v = arg;
     bool shadow = starts_with(e->key, SHADOW_PREFIX), wanted = false;
     const char *key = shadow ? e->key + strlen(SHADOW_PREFIX) : e->key;
     struct rule *r;
@@ -75,14 +76,15 @@ static int view_add(struct policy_view *v, const sluice_v1_SettingEntry *e)
     return 0;
 }
 
-static int view_fetch(const struct xdp_options *o, struct policy_view *v)
+int xdp_settings_each(const struct cli_options *o,
+                      int (*each)(void *arg, const sluice_v1_SettingEntry *e), void *arg)
 {
     struct admin_request r = { .which = ADMIN_SETTINGS };
     struct admin_response response;
     struct admin_client c;
     struct field_walk walk;
     struct field f;
-    int bad = 0, rc = cli_ask(&c, &o->common, &r);
+    int bad = 0, rc = cli_ask(&c, o, &r);
 
     if (rc == CLI_OK)
         rc = cli_response(&c, &response);
@@ -96,7 +98,7 @@ static int view_fetch(const struct xdp_options *o, struct policy_view *v)
             if (f.tag != sluice_v1_SettingsResponse_settings_tag || f.wire != PB_WT_STRING)
                 continue;
             in = pb_istream_from_buffer(f.data, f.bytes);
-            bad = pb_decode(&in, sluice_v1_SettingEntry_fields, &e) ? view_add(v, &e) : -EBADMSG;
+            bad = pb_decode(&in, sluice_v1_SettingEntry_fields, &e) ? each(arg, &e) : -EBADMSG;
         }
     }
     if (rc == CLI_OK && bad < 0)
@@ -233,7 +235,7 @@ int xdp_policy_get(const struct xdp_options *o)
     if (v == NULL)
         return cli_error(CLI_REFUSED, "no memory");
     v->shadow = o->shadow;
-    rc = view_fetch(o, v);
+    rc = xdp_settings_each(&o->common, view_add, v);
     if (rc == CLI_OK && v->shadow && !v->shadow_found)
         rc = cli_error(CLI_NEGATIVE, "there is no shadow policy");
     if (rc == CLI_OK && o->common.json) {
