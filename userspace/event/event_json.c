@@ -48,6 +48,15 @@ static void put_name(struct out *o, const char *name, size_t bytes, bool *first)
     put(o, ":", 1);
 }
 
+/* The same for one of our own names, which need no escapes. */
+static void put_own_name(struct out *o, const char *name, bool *first)
+{
+    put(o, *first ? "\"" : ",\"", *first ? 1 : 2);
+    *first = false;
+    put(o, name, strlen(name));
+    put(o, "\":", 2);
+}
+
 static void put_scalar(struct out *o, const struct value *value)
 {
     if (value->kind == VALUE_TEXT)
@@ -77,7 +86,7 @@ static void put_levels(struct out *o, struct event_view *v, unsigned member)
 
             if (value.kind == VALUE_NONE)
                 continue;
-            put_name(o, event_level_name[m], strlen(event_level_name[m]), &first);
+            put_own_name(o, event_level_name[m], &first);
             put_scalar(o, &value);
         }
         put(o, "}", 1);
@@ -109,11 +118,10 @@ ssize_t event_json_put(char *ret, size_t bytes_max, struct event_view *v)
     put(&o, "{", 1);
     for (unsigned m = 0; m < event_members() && !o.is_full; m++) {
         struct value value = event_value(v, m);
-        const char *name = event_member_name(m);
 
         if (value.kind == VALUE_NONE)
             continue;
-        put_name(&o, name, strlen(name), &first);
+        put_own_name(&o, event_member_name(m), &first);
         if (value.kind == VALUE_LIST)
             put_levels(&o, v, m);
         else if (value.kind == VALUE_OBJECT)
