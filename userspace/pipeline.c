@@ -484,7 +484,8 @@ static int drop_privileges(struct pipeline *p)
 
     config_admin_socket(p->config, admin);
     keep.files = privileges_opens(p->config->data.dir) || privileges_opens(p->log_dir) ||
-                 privileges_opens(p->dedupe_dir) || privileges_opens(dirname(admin));
+                 privileges_opens(p->dedupe_dir) || privileges_opens(dirname(admin)) ||
+                 privileges_opens(p->config->rules.files_dir);
     /* They are read again when they change. */
     keep.read = privileges_reads(tls->ca) || privileges_reads(tls->cert) ||
                 privileges_reads(tls->key) || privileges_reads(p->config->ingest.tcp.tokens_file) ||
@@ -492,7 +493,8 @@ static int drop_privileges(struct pipeline *p)
                 privileges_reads(p->config->auth.jwt.keys_ca) ||
                 privileges_reads(p->config->auth.identities_file) ||
                 privileges_reads(p->config->trace.headers_file) ||
-                privileges_reads(p->config->trace.ca);
+                privileges_reads(p->config->trace.ca) || privileges_reads(p->config->rules.ca) ||
+                privileges_reads(p->config->rules.secrets_dir);
     e = privileges_drop(&keep, names, sizeof names);
     if (e == 0 && names[0] != '\0')
         report_info("privileges", "kept: %s", names);
