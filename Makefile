@@ -297,6 +297,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 -t $(DOC)/docs/design $(wildcard docs/design/*.md)
 	install -D -m644 -t $(DOC)/two-regions deploy/config/two-regions/*.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
+	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml
 	install -D -m644 -t $(DOC)/grafana deploy/grafana/sluice.json
 	install -d $(DESTDIR)/etc/sluice
 	test -e $(DESTDIR)/etc/sluice/sluiced.yaml || \

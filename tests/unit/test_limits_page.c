@@ -16,6 +16,7 @@
 #include "base/auth/jwt.h"
 #include "base/config/config_table.h"
 #include "base/settings/settings.h"
+#include "bus/definition.h"
 #include "cli/send/send.h"
 #include "cluster/wire/member.h"
 #include "ingest/core.h"
@@ -27,6 +28,7 @@
 #include "serve/subscription.h"
 #include "store/positions.h"
 #include "store/query/query.h"
+#include "store/rules/rules.h"
 
 #define PAGE "docs/limits.md"
 
@@ -163,6 +165,13 @@ static void every_figure_on_the_page_is_the_codes(void **state)
         { "`shares` with a name", POSITIONS_SHARES_MAX, "", 0, false },
         { "a subscription's name", POSITIONS_NAME_MAX, "characters", 0, false },
         { "named subscriptions, each share counted", CLUSTER_POSITIONS_MAX, "", 0, false },
+        { "rules and alarms", CLUSTER_RULES_MAX, "", 0, false },
+        { "a rule's name", RULE_NAME_MAX, "characters", 0, false },
+        { "a rule as JSON", RULE_DEFINITION_BYTES - 1, "bytes", 0, false },
+        { "all rules as JSON", CLUSTER_RULES_TEXT_BYTES, "bytes", 0, false },
+        { "a file of rules", YAML_BYTES_MAX, "bytes", 0, false },
+        { "a rule's `concurrency`", RULE_CONCURRENCY_MAX, "", 0, false },
+        { "open dead letters", CLUSTER_LETTER_ROWS_MAX * RULES_ROW_LETTERS, "", 0, false },
         { "types of your own", SETTINGS_TYPES - SETTINGS_CUSTOM_MIN, "", 0, false },
         { "a type's name", SETTINGS_NAME_BYTES - 1, "characters", 0, false },
         { "networks in the policy (`source.*`)", SETTINGS_SOURCES_MAX, "", 0, false },

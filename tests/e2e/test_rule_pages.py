@@ -1,0 +1,50 @@
+#!/usr/bin/python3
+"""test_rule_pages.py - the commands and files on the pages about rules, dead letters and alarms work as written."""
+import os
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+
+# pylint: disable=wrong-import-position
+from pages import blocks, shell  # noqa: E402
+from rule_rig import reaches  # noqa: E402
+from sluice_node import ROOT, WORK, Node, expect, expect_equal, main  # noqa: E402
+from target_servers import Webhook  # noqa: E402
+
+node, hook = Node(), Webhook()
+node.start()
+
+
+def examples(page, language):
+    with open(os.path.join(ROOT, "docs", page), encoding="utf-8") as f:
+        text = f.read().replace("localhost:8080", "127.0.0.1:%d" % hook.port)
+    found = blocks(text.replace("sluice send", "sluice send --address 127.0.0.1:%d" % node.port), language)
+    expect(found, page, "has no block of", language)
+    return found
+
+
+def run(page, *words):
+    shell("export SLUICE_SOCKET=%s\n" % node.socket + "".join(examples(page, "sh")), WORK, words)
+
+
+def test_rules():
+    """the first rule delivers, and the file changes it"""
+    run("rules.md", "would have delivered 0 of 0 events", "large is set")
+    wanted = node.json("rule", "test", "large")["events"]
+    expect(wanted > 0, "the example matches nothing")
+    reaches(node, "large", delivered=wanted)
+    expect_equal([e["size"] >= 900 for e in hook.events()], [True] * wanted, "delivered")
+    node.cli("rule", "set", "--file", "-", text=examples("rules.md", "yaml")[0].encode())
+    shown = node.cli("rule", "show", "large").stdout.split(b"definition")[1]
+    expect(b"large is unchanged" in node.cli("rule", "set", "large", "--file", "-", text=shown).stdout, "its definition")
+
+
+def test_dead_letters_and_alarms():
+    """the commands for dead letters and alarms are taken"""
+    run("dead-letters.md", "there are no such dead letters", "0 dead letters would be redriven")
+    run("alarms.md", "slow is set", "state         no data")
+    node.stop()
+
+
+main([test_rules, test_dead_letters_and_alarms])
