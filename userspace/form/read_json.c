@@ -199,18 +199,19 @@ static int fields_take(struct form *f, const struct form_message *m, void *messa
 
 static int attributes_take(struct form *f, json_t *object)
 {
-    const char *key;
+    const char *marked; /* jansson finds the next member by this pointer, so it has to stay */
     json_t *value;
 
     if (!json_is_object(object))
         return wrong_kind(f, "attributes", "an object");
-    json_object_foreach(object, key, value)
+    json_object_foreach(object, marked, value)
     {
-        const char *text = NULL;
+        const char *key = marked + (*marked == NUMBER_MARK), *text = NULL;
         size_t bytes = 0;
         bool number = false;
 
-        key += *key == NUMBER_MARK;
+        if (key != marked && *key != NUMBER_MARK)
+            return form_fail(f, "attributes: the name %.40s is not in quotes", key);
         if (json_is_string(value))
             text = text_of(value, &bytes, &number);
         if (!text || number || strlen(text) != bytes)
