@@ -81,6 +81,10 @@ static void usual_events_are_taken(void **state)
         "{\"type\":64,\"body\":\"\",\"id\":\"0a1b2c3d-1111-2222-3333-444455556666\","
         "\"traceparent\":\"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\"}",
         "{\"type\":\"trade\",\"price\":21474.83}",
+        "{\"type\":\"trade\",\"price\":1,\"attributes\":{\"\\u0001a\":\"\\u0001b\",\"c\":\"d\"}}",
+        "{\"type\":\"trade\",\"price\":1,\"symbol\":\"BTC\\/USD\",\"id\":\"\\u0041-1\","
+        "\"attributes\":{\"z\\u00fcrich\":\"\\\"\\\\\\b\\f\\n\\r\\t\\u20ac\\uD83D\\ude00\xc3\xbc\"}"
+        "}",
         "{\"type\":\"trade\",\"price\":123456789012345678,\"size\":0.000000001}",
     };
 
@@ -123,7 +127,14 @@ static void everything_else_is_for_the_other_reader(void **state)
         "{\"type\":\"trade\",\"price\":1,\"bidPrice\":1}",
         "{\"type\":\"trade\",\"price\":1,\"unknown\":1}",
         "{\"type\":\"trade\",\"price\":1,\"ingestionId\":\"1-2-3\"}",
-        "{\"type\":\"trade\",\"price\":1,\"source\":\"a\\nb\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\u0000\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\ud83d\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\ude00\\ud83d\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\u00g0\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\x\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\n\xff\"}",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\u00",
+        "{\"type\":\"trade\",\"price\":1,\"source\":\"\\",
         "{\"type\":\"trade\",\"price\":1,\"source\":\"a\nb\"}",
         "{\"type\":\"trade\",\"price\":1,\"source\":\"\xff\"}",
         "{\"type\":\"trade\",\"price\":1,\"venue\":\"123456789\"}",

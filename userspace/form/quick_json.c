@@ -14,6 +14,7 @@
 #include <strings.h>
 
 #include "base/clock.h"
+#include "base/hex.h"
 #include "base/utf8.h"
 #include "form/text.h"
 #include "form/undefined.h"
@@ -235,6 +236,80 @@ static bool string_read(struct quick_json *q, struct text *ret)
     return true;
 }
 
+/* Reads \uXXXX. Returns 0 if that is not there. */
+static uint32_t unit_read(struct quick_json *q)
+{
+    uint32_t unit = 0;
+
+    if (q->end - q->at < 6 || !take(q, '\\') || !take(q, 'u'))
+        return 0;
+    for (unsigned i = 0; i < 4; i++) {
+        const int digit = hex_digit(*q->at++);
+
+        if (digit < 0)
+            return 0;
+        unit = unit << 4 | (uint32_t)digit;
+    }
+    return unit;
+}
+
+/* Reads an escape. Returns its character, or 0: it is wrong, or stands for NUL. */
+static uint32_t escape_read(struct quick_json *q)
+{
+    static const char written[] = "\"\\/bfnrt", meant[] = "\"\\/\b\f\n\r\t";
+    const char *found = q->end - q->at > 1 ? memchr(written, q->at[1], sizeof written - 1) : NULL;
+    uint32_t high, low;
+
+    if (found != NULL) {
+        q->at += 2;
+        return (uint32_t)meant[found - written];
+    }
+    high = unit_read(q);
+    if (high < 0xd800 || high > 0xdfff)
+        return high;
+    low = high < 0xdc00 ? unit_read(q) : 0; /* a surrogate pair: RFC 8259, section 7 */
+    return low >= 0xdc00 && low <= 0xdfff ? 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00) : 0;
+}
+
+static char *utf8_put(char *to, uint32_t c)
+{
+    static const uint8_t first[] = { 0, 0xc0, 0xe0, 0xf0 };
+    unsigned more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+
+    *to++ = (char)(first[more] | c >> 6 * more);
+    while (more-- > 0)
+        *to++ = (char)(0x80 | (c >> 6 * more & 0x3f));
+    return to;
+}
+
+/* A string that may have escapes. Then its text is made in q->unescaped. */
+static bool text_read(struct quick_json *q, struct text *ret)
+{
+    const char *const from = q->at, *const full = q->unescaped + sizeof q->unescaped - 4;
+    char *const begin = q->unescaped + q->unescaped_bytes, *to = begin;
+
+    if (string_read(q, ret))
+        return true;
+    q->at = from;
+    if (!take(q, '"'))
+        return false;
+    while (!take(q, '"')) {
+        uint32_t c;
+
+        if (q->at == q->end || to > full || (unsigned char)*q->at < 0x20)
+            return false;
+        if (*q->at != '\\')
+            *to++ = *q->at++;
+        else if ((c = escape_read(q)) != 0)
+            to = utf8_put(to, c);
+        else
+            return false;
+    }
+    *ret = (struct text){ begin, (uint32_t)(to - begin) };
+    q->unescaped_bytes += ret->bytes;
+    return utf8_valid(ret->at, ret->bytes);
+}
+
 static bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 /* Does it begin like a limit of an integer or a double, which undefined.h knows? */
@@ -434,13 +509,13 @@ static bool attributes_read(struct quick_json *q)
         struct text *a = q->attribute[q->attributes];
 
         blanks_skip(q);
-        if (q->attributes == ATTRIBUTES_MAX || !string_read(q, &a[0]))
+        if (q->attributes == ATTRIBUTES_MAX || !text_read(q, &a[0]))
             return false;
         blanks_skip(q);
         if (!take(q, ':'))
             return false;
         blanks_skip(q);
-        if (!string_read(q, &a[1]) || !value_end(q, '}', &more) ||
+        if (!text_read(q, &a[1]) || !value_end(q, '}', &more) ||
             a[0].bytes > ROOM(sluice_v1_Event_AttributesEntry, key) ||
             a[1].bytes > ROOM(sluice_v1_Event_AttributesEntry, value))
             return false;
@@ -458,7 +533,7 @@ static bool value_read(struct quick_json *q, unsigned m)
 {
     switch ((enum kind)quick_kind[m]) {
     case TEXT:
-        return string_read(q, &q->text[m]) && q->text[m].bytes <= text_bytes_max[m];
+        return text_read(q, &q->text[m]) && q->text[m].bytes <= text_bytes_max[m];
     case DECIMAL:
         return decimal_read(q, &q->decimal[m]) &&
                (!q->decimal[m].negative || (BIT(m) & PRICES) != 0);
@@ -533,7 +608,7 @@ size_t quick_json_read(struct quick_json *q, const struct form *form, const char
     q->type = 0;
     q->detail = 0;
     q->flat = false;
-    q->levels[0] = q->levels[1] = q->attributes = 0;
+    q->levels[0] = q->levels[1] = q->attributes = q->unescaped_bytes = 0;
     if (form->numbers != FORM_NUMBERS_UNSAID || form->time_unit != FORM_TIME_NS || !event_read(q))
         return 0;
     *ret_end = (size_t)(q->at - text);

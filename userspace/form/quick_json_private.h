@@ -99,6 +99,8 @@ struct quick_json {
     uint32_t levels[2], attributes;
     struct level level[2][LEVELS_MAX];
     struct text attribute[ATTRIBUTES_MAX][2];
+    uint32_t unescaped_bytes;
+    char unescaped[DETAIL_BYTES_MAX]; /* the texts that had escapes */
     uint8_t written[DETAIL_BYTES_MAX];
 };
 
