@@ -22,12 +22,14 @@ packages=(
   iproute2 ethtool # the tests of several hosts, in network namespaces
   mount e2fsprogs btrfs-progs xfsprogs # the tests with a full and a failing disk
   openssl python3-cryptography # the tests of certificates and tokens
-  curl nghttp2-client # the tests of HTTP/2
+  curl nghttp2-client python3-requests zstd # the tests of HTTP
+  prometheus # the tests of metrics, alert rules and the dashboard
+  groff-base zsh # the tests of man pages and completion
   nats-server python3-aiosmtpd # the tests of rules
 )
 if [ "${1-}" = peers ]; then
   packages+=(etcd-server)
-  packages+=(libsqlite3-dev libpq-dev postgresql clickhouse-server)
+  packages+=(libsqlite3-dev libpq-dev postgresql clickhouse-server influxdb)
 elif [ "${1-}" = deb ]; then
   packages+=(build-essential debhelper dpkg-dev fakeroot lintian)
 elif [ "${1-}" = web ]; then
@@ -138,6 +140,14 @@ if [ ${#todo[@]} -gt 0 ] && ! "${apt[@]}" install -y --no-install-recommends "${
   say "apt-get install failed:"
   tail -n 20 "$log" >&2
 fi
+# Nor do the servers that were installed here start with the machine: some would listen on all its addresses.
+for p in "${todo[@]}"; do
+  case $p in
+    prometheus | nats-server | etcd-server | clickhouse-server | influxdb)
+      [ "$p" != etcd-server ] || p=etcd
+      ! command -v systemctl >/dev/null || "${sudo[@]}" systemctl -q disable "$p" || say "the service $p is still enabled" ;;
+  esac
+done
 find_missing
 if [ ${#missing[@]} -gt 0 ]; then
   say "could not get: ${missing[*]/#libraft-dev/libraft-dev $raft}"

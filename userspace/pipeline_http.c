@@ -28,6 +28,9 @@ struct pipeline_http {
     struct live_log live;
     struct fetch_buffer fetched;
     struct auth_view *auth; /* the same; NULL: there are no tokens */
+    int (*settings)(void *arg, bool history, admin_setting_fn each, void *each_arg); /* admin's */
+    sluice_v1_Setting change[STORE_HISTORY_MAX]; /* the last ones, while they are answered */
+    size_t changes;
 };
 
 /* --- who may read ----------------------------------------------------------------------------- */
@@ -90,6 +93,40 @@ static int read_one(void *arg, struct admin_place place, struct event_out *ret, 
     return pipeline_read_one(arg, h->committed, &h->fetched, place, ret, ret_epoch);
 }
 
+static void changes_copy(void *arg)
+{
+    struct pipeline *p = arg;
+    struct pipeline_http *h = atomic_load(&p->http);
+    const sluice_v1_Setting *last = store_history(p->store, &h->changes);
+
+    memcpy(h->change, last, h->changes * sizeof *last);
+}
+
+/* The history has only the changes that are in memory: a search in the log for older ones would
+ * hold up all other answers. */
+static int settings(void *arg, bool history, admin_setting_fn each, void *each_arg)
+{
+    struct pipeline *p = arg;
+    struct pipeline_http *h = atomic_load(&p->http);
+    int e;
+
+    if (!history)
+        return h->settings(p, false, each, each_arg);
+    e = cluster_call(p->cluster, changes_copy, p);
+    for (size_t i = 0; e == 0 && i < h->changes; i++) {
+        const sluice_v1_Setting *change = &h->change[i];
+        sluice_v1_SettingEntry entry = { .index = change->index,
+                                         .uid = change->uid,
+                                         .time_ns = change->time_ns };
+
+        snprintf(entry.key, sizeof entry.key, "%s", change->key);
+        snprintf(entry.value, sizeof entry.value, "%s", change->value);
+        snprintf(entry.by, sizeof entry.by, "%s", change->by);
+        e = each(each_arg, &entry);
+    }
+    return e;
+}
+
 static int on_watch(void *arg, struct wake *w) { return cluster_watch(arg, w); }
 static void on_unwatch(void *arg, struct wake *w) { cluster_unwatch(arg, w); }
 
@@ -99,7 +136,7 @@ int pipeline_http_start(struct pipeline *p, char error[256])
         .watch = on_watch,
         .unwatch = on_unwatch,
         .watch_arg = p->cluster,
-        .connections_max = p->config->http.readers_max,
+        .readers_max = p->config->http.readers_max,
         .tls = p->config->http.tls ? p->tls : NULL,
         .authorize = authorize,
         .authorize_arg = p,
@@ -108,7 +145,7 @@ int pipeline_http_start(struct pipeline *p, char error[256])
     struct pipeline_http *h;
     int e, fd;
 
-    if (p->config->http.listen.port == 0 || config.connections_max == 0)
+    if (p->config->http.listen.port == 0 || config.readers_max == 0)
         return 0;
     h = calloc(1, sizeof *h);
     if (h == NULL)
@@ -121,6 +158,8 @@ int pipeline_http_start(struct pipeline *p, char error[256])
     }
     pipeline_admin_source(p, &config.source);
     config.source.read_one = read_one;
+    h->settings = config.source.settings;
+    config.source.settings = settings;
     e = auth_view_open(&h->auth, p->auth);
     if (e == 0)
         e = committed_open(&h->committed, p->cluster, p->store, p->log_dir);

@@ -1,18 +1,17 @@
 #!/usr/bin/python3
-"""test_http.py - a node takes events by POST /ingest from clients that are not ours: Python's http.client and curl. The
-commands in docs/http.md are run as they are written.
+"""test_http.py - a node takes events by POST /ingest from clients that are not ours: Python's http.client, requests
+and curl. The examples in docs/http.md are run as they are written.
 """
 import gzip
 import http.client
 import json
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -34,9 +33,13 @@ def post(connection, body, kind=JSON, status=200, path="/ingest", **headers):
     if not isinstance(body, (bytes, str)):
         body = json.dumps(body)
     headers = {"Content-Type": kind, **{k.replace("_", "-"): v for k, v in headers.items()}}
-    connection.request("POST", path, body, headers)
-    answer = connection.getresponse()
-    text = answer.read()
+
+    def answered():
+        connection.request("POST", path, body, headers)
+        got = connection.getresponse()
+        read = got.read()
+        return None if got.status == 503 else (got, read)  # a slow disk pushes back
+    answer, text = wait_until(answered, "the node takes the request")
     expect_equal(answer.status, status, "status for %s; the answer: %s" % (body[:200], text[:500]))
     return json.loads(text)
 
@@ -80,10 +83,8 @@ def every_form():
     expect_equal(post(c, events)["accepted"], 500, "a list")
     expect_equal(post(c, lines, NDJSON)["duplicates"], 500, "lines")
     expect_equal(post(c, gzip.compress(lines.encode()), NDJSON, Content_Encoding="gzip")["duplicates"], 500, "gzip")
-    packed = subprocess.run(["zstd", "-c"], input=lines.encode(), capture_output=True, check=True).stdout \
-        if shutil.which("zstd") else None
-    if packed:
-        expect_equal(post(c, packed, NDJSON, Content_Encoding="zstd")["duplicates"], 500, "zstd")
+    packed = subprocess.run(["zstd", "-c"], input=lines.encode(), capture_output=True, check=True).stdout
+    expect_equal(post(c, packed, NDJSON, Content_Encoding="zstd")["duplicates"], 500, "zstd")
     raw = [trade("web", b"pb-%d" % i, i) for i in range(100)]
     expect_equal(post(c, batch_bytes(raw), PROTOBUF)["accepted"], 100, "an EventBatch")
     expect_equal(post(c, raw[0], PROTOBUF)["duplicates"], 1, "an Event")
@@ -121,7 +122,34 @@ def wrong_requests():
     expect_equal(post(c, event("a", timestamp=17), status=400)["field"], "timestamp_ns", "the field")
     post(connect(), "{}", "text/plain", status=415)
     post(connect(), "{}", status=403, Host="www.example.com")
-    post(connect(), "x" * (2 << 20), status=413)
+    post(connect(), "", status=413, Content_Length=str(2 << 20))
+
+
+def counted(name):
+    return node.ledger()["streams"][name]
+
+
+def bad_bodies():
+    """bombs, nesting, names that are there twice and numbers beyond 64 bits are refused with a reason, and counted"""
+    c, good, zeros = connect(), json.dumps(event("bad")), bytes(64 << 20)
+    squeezed = subprocess.run(["zstd", "-c", "-1"], input=zeros, capture_output=True, check=True).stdout
+    cases = [
+        (gzip.compress(zeros, 6), "gzip", 413, "after decompression"),
+        (squeezed, "zstd", 413, "after decompression"),
+        (gzip.compress(good.encode())[:-9], "gzip", 400, "not gzip"),
+        ('{"attributes":' + "[" * 100000 + "]" * 100000 + "}", "identity", 400, "nested"),
+        (good.replace('"AAPL"', '"%s"' % ("A" * 900000)), "identity", 400, "longer than 256 KiB"),
+        (good.replace("{", '{"size": 1, '), "identity", 400, "size"),
+        (good.replace('"size": 100', '"size": %d' % 2**64), "identity", 400, "size"),
+        (good.replace("{", '{"attributes": {1: "a"}, '), "identity", 400, "not in quotes"),
+        (good.replace("187.5", "1e400"), "identity", 400, "price"),
+        (re.sub(r'"timestamp": \d+', '"timestamp": %d' % 2**64, good), "identity", 400, "timestamp")]
+    before = counted("frames_malformed")
+    for body, coding, status, word in cases:
+        error = post(c, body, status=status, Content_Encoding=coding)["error"]
+        expect(word in error, "no word of", word, "in:", error)
+    expect_equal(counted("frames_malformed") - before, len(cases), "refused requests")
+    expect_equal(post(c, good)["accepted"], 1, "the good event, on the same connection")
 
 
 def tricks():
@@ -140,20 +168,14 @@ def tricks():
 
 def many_at_once():
     """many clients at once, and each event is stored once"""
-    clients, requests, wrong = 8, 40, []
+    clients, requests = 8, 40
 
     def run(number):
         c = connect()
-        for i in range(requests):
-            events = [event("m-%d-%d-%d" % (number, i, k)) for k in range(50)]
-            if post(c, events)["accepted"] != 50:
-                wrong.append((number, i))
-    threads = [threading.Thread(target=run, args=(n,)) for n in range(clients)]
-    for t in threads:
-        t.start()
-    for t in threads:
-        t.join()
-    expect_equal(wrong, [], "requests that were not accepted")
+        return sum(post(c, [event("m-%d-%d-%d" % (number, i, k)) for k in range(50)])["accepted"]
+                   for i in range(requests))
+    with ThreadPoolExecutor(clients) as pool:
+        expect_equal(list(pool.map(run, range(clients))), [requests * 50] * clients, "accepted events")
     ids = node.cli("query", "--source", "web", "--format", "json").stdout.splitlines()
     ids = [json.loads(e)["id"] for e in ids]
     expect_equal(len(set(ids)), len(ids), "ids that are stored once")
@@ -168,9 +190,6 @@ def the_page():
     os.mkdir(home)
     with open(os.path.join(home, "trades.ndjson"), "w", encoding="utf-8") as f:
         f.writelines(json.dumps(event("page-%d" % i)) + "\n" for i in range(100))
-    if not shutil.which("curl"):
-        print("skipped: curl is not installed")
-        return
     commands = re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     expect_equal(len(commands), 3, "blocks of commands")
     for command in commands:
@@ -180,15 +199,16 @@ def the_page():
         answers = [json.loads(a) for a in re.findall(r"^\{.*?\]\}$", done.stdout, re.MULTILINE | re.DOTALL)]
         expect(answers and all(a["accepted"] + a["duplicates"] > 0 and a["refused"] == 0 for a in answers),
                command, "gave", done.stdout, done.stderr)
+    program = re.search(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL).group(1)
+    done = subprocess.run([sys.executable, "-c", program.replace("localhost:7480", "localhost:%d" % port)],
+                          capture_output=True, text=True, timeout=WAIT_S, check=False)
+    expect(re.fullmatch(r"T-1002 accepted 1-\d+-0\n", done.stdout), "the program gave", done.stdout, done.stderr)
     example = json.loads(re.findall(r"^```json\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)[0])
     expect_equal(example.keys(), post(connect(), event()).keys(), "members of an answer")
 
 
 def over_https():
     """over HTTPS, curl sends with a certificate or a token, and not without"""
-    if not shutil.which("curl"):
-        print("skipped: curl is not installed")
-        return
     certs = os.path.join(WORK, "certs")
     for command in (["create-ca"], ["create-node", "--id", "1", "--host", "localhost"],
                     ["create-client", "--role", "producer", "--name", "web"]):
@@ -226,5 +246,5 @@ def stop():
     node.verify()
 
 
-main([start, stored_exactly, every_form, keys_make_ids, wrong_requests, tricks, many_at_once, the_page, over_https,
-      stop])
+main([start, stored_exactly, every_form, keys_make_ids, wrong_requests, bad_bodies, tricks, many_at_once, the_page,
+      over_https, stop])

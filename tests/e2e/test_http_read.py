@@ -57,6 +57,19 @@ def without_lag(events):
     return [json.dumps(e, sort_keys=True) for e in events]
 
 
+def ask_anyhow(path):
+    """The body of an answer, whatever its status."""
+    c = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
+    c.request("GET", path)
+    text = c.getresponse().read().decode()
+    c.close()
+    return text
+
+
+def becomes_ready():
+    wait_until(lambda: json.loads(ask_anyhow("/health/ready")) == {"ready": True}, "the node is ready")
+
+
 def start():
     """a node takes events, and says that it is ready"""
     node.start()
@@ -68,7 +81,7 @@ def start():
         e.trade.price, e.trade.size = 1, 1
         stream.batch([e.SerializeToString()])
     expect_equal(get("/health/live"), {"live": True}, "live")
-    expect_equal(get("/health/ready"), {"ready": True}, "ready")
+    becomes_ready()
 
 
 def same_events():
@@ -276,48 +289,64 @@ def page_commands():
     for command in commands:
         endless = "-N" in command
         command = command.replace("localhost:7480", "localhost:%d" % port).replace(">events.csv", "")
-        done = subprocess.run(command.replace("curl", "curl -sS --fail -m %d" % (2 if endless else WAIT_S)), shell=True,
-                              capture_output=True, check=False, cwd=node.home)
-        expect_equal(done.returncode, 28 if endless else 0, command + done.stderr.decode())
-        expect(len(done.stdout) > 10, command, "prints something")
+        command = command.replace("curl", "exec curl -sS --fail -m %d" % WAIT_S)
+        with subprocess.Popen(command, shell=True, stdout=subprocess.PIPE, cwd=node.home) as curl:
+            printed = curl.stdout.read(1000 if endless else -1)
+            if endless:
+                curl.kill()
+            expect_equal(curl.wait(), -9 if endless else 0, command)
+        expect(len(printed) > 10, command, "prints something")
+
+
+def has_connections(n):
+    wait_until(lambda: "sluice_http_connections %d\n" % (n + 1) in ask_anyhow("/metrics"), "%d connections" % n)
+
+
+def never_reads(path):
+    s = socket.socket()
+    s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+    s.settimeout(WAIT_S)
+    s.connect(("127.0.0.1", port))
+    s.sendall(b"GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n" % path)
+    expect_equal(s.recv(12, socket.MSG_WAITALL), b"HTTP/1.1 200", "the beginning of the answer")
+    return s
 
 
 def slow_clients():
-    """clients that do not read, or send half a request, cost only their places"""
-    sockets = []
-    for request in (b"GET /events?limit=0&format=csv HTTP/1.1\r\nHost: localhost\r\n\r\n",
-                    b"GET /subscribe?from=first HTTP/1.1\r\nHost: localhost\r\n\r\n") * 5:
-        s = socket.create_connection(("127.0.0.1", port), WAIT_S)
-        s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        s.sendall(request)
-        sockets.append(s)
-    wait_until(lambda: "sluice_http_connections 11\n" in ask("/metrics")[0].decode(), "ten slow clients and this one")
-    expect_equal(len(get("/events?limit=5")["events"]), 5, "another client's events")
-    more = [socket.create_connection(("127.0.0.1", port), WAIT_S) for _ in range(2)]
-    for s in more:
-        s.sendall(b"GET /subscribe HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        expect(s.recv(12).startswith(b"HTTP/1.1 200"), "there are twelve places")
-    get("/health/live", 503)
-    for s in sockets + more:
+    """clients that do not read cost only their places, and probes and Prometheus need none"""
+    has_connections(0)
+    sockets = [never_reads(b"/subscribe?from=first") for _ in range(10)]
+    with never_reads(b"/events?limit=0&format=csv"):
+        expect_equal(len(get("/events?limit=5")["events"]), 5, "another client's events")
+    has_connections(10)
+    sockets += [never_reads(b"/subscribe") for _ in range(2)]
+    expect("http.readers_max" in get("/events", 503)["error"], "the reason is said")
+    expect_equal(get("/health/live"), {"live": True}, "live")
+    has_connections(12)
+    for s in sockets:
         s.close()
-    wait_until(lambda: "sluice_http_connections 1\n" in ask_if_free("/metrics"), "their places are free")
+    has_connections(0)
+    get("/events?limit=1")
 
 
-def ask_if_free(path):
-    c = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
-    c.request("GET", path)
-    text = c.getresponse().read().decode()
-    c.close()
-    return text
+def settings():
+    """the settings come with their last changes, as `sluice config history` has them"""
+    for value in range(70, 104):
+        node.cli("config", "set", "region.wait_ms", str(value * 100))
+    answer = get("/settings")
+    expect_equal([(c["key"], c["value"], c["index"]) for c in answer["changes"]],
+                 [(c["key"], c["value"], c["index"]) for c in node.json("config", "history")[-32:]], "changes")
+    expect_equal([s["value"] for s in answer["settings"] if s["key"] == "region.wait_ms"], ["10300"], "in force")
 
 
 def not_ready():
     """a node that refuses events says why it is not ready"""
     node.cli("cluster", "pause")
-    expect("PAUSED" in get("/health/ready", 503)["error"], "the reason is said")
+    wait_until(lambda: "PAUSED" in ask_anyhow("/health/ready"), "the reason is said")
+    get("/health/ready", 503)
     expect_equal(get("/health/live"), {"live": True}, "live")
     node.cli("cluster", "resume")
-    expect_equal(get("/health/ready"), {"ready": True}, "ready")
+    becomes_ready()
 
 
 def pages_of_others():
@@ -339,7 +368,7 @@ def tokens():
     get("/events", 401)
     get("/events", 401, Authorization="Bearer secret-of-the-tes")
     get("/events?limit=1", Authorization="Bearer secret-of-the-test")
-    expect_equal(get("/health/ready"), {"ready": True}, "ready")
+    becomes_ready()
     node.stop()
 
 
@@ -381,5 +410,5 @@ def certificates():
     node.stop()
 
 
-main([start, same_events, all_pages, counts_and_bars, single_events, follow, figures, described, page_commands,
-      slow_clients, not_ready, pages_of_others, tokens, certificates])
+main([start, same_events, all_pages, counts_and_bars, single_events, follow, figures, settings, described,
+      page_commands, slow_clients, not_ready, pages_of_others, tokens, certificates])

@@ -35,11 +35,16 @@ static uint16_t free_port(void)
     return ntohs(a.sin_port);
 }
 
-void http_start(void)
+void http_listen(void)
 {
     http_rig.config.http.listen =
         (struct config_endpoint){ http_rig.config.ingest.address.at[0].ip, free_port() };
     rig_open(&http_rig);
+}
+
+void http_start(void)
+{
+    http_listen();
     rig_start(&http_rig);
 }
 

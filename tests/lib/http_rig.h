@@ -18,6 +18,8 @@ extern size_t http_answer_bytes;
 
 /* After rig_init(): opens and starts the worker, with an HTTP port. */
 void http_start(void);
+/* Only opens it: what clients send before rig_start() is never late. */
+void http_listen(void);
 /* Connects to it. */
 int http_connect(void);
 /* Sends a POST /ingest with these headers, each ended by CR LF. */

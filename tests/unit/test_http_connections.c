@@ -146,21 +146,23 @@ static void requests_that_are_not_taken_end_the_connection(void **state)
     rig_close(&http_rig);
 }
 
-static void an_endless_body_ends_at_the_limit(void **state)
+static void send_endless_chunks(uint64_t body_bytes_max, const char *error)
 {
     static const char head[] =
         "POST /ingest HTTP/1.1\r\nHost: localhost\r\n" JSON "Transfer-Encoding: chunked\r\n\r\n";
+    static const char chunk[] = "1\r\n \r\n";
     size_t sent = 0;
     int fd;
 
     rig_init(&http_rig);
-    http_rig.config.http.body_bytes_max = 200000;
+    http_rig.config.http.body_bytes_max = body_bytes_max;
+    http_rig.config.ingest.tcp.frame_s_max = 300;
     http_start();
     fd = http_connect();
     rig_send(fd, head, sizeof head - 1);
     /* Sends until the server has had enough. */
     while (sent < 4u << 20) {
-        ssize_t n = send(fd, "1\r\n \r\n", 6, MSG_NOSIGNAL | MSG_DONTWAIT);
+        ssize_t n = send(fd, chunk + sent % 6, 6 - sent % 6, MSG_NOSIGNAL | MSG_DONTWAIT);
         struct pollfd p = { .fd = fd, .events = POLLIN | POLLOUT };
 
         if (n > 0)
@@ -170,8 +172,15 @@ static void an_endless_body_ends_at_the_limit(void **state)
             break;
     }
     assert_int_equal(http_next_answer(fd), 413);
+    http_has(error);
     close(fd);
     rig_close(&http_rig);
+}
+
+static void an_endless_body_ends_at_the_limit(void **state)
+{
+    send_endless_chunks(20000, "longer than http.body_bytes_max");
+    send_endless_chunks(1 << 20, "more than 65536 chunks");
 }
 
 static void a_slow_request_is_answered_408_and_a_silent_client_is_closed(void **state)
@@ -181,10 +190,11 @@ static void a_slow_request_is_answered_408_and_a_silent_client_is_closed(void **
     rig_init(&http_rig);
     http_rig.config.ingest.tcp.frame_s_max = 1;
     http_rig.config.ingest.tcp.idle_s_max = 1;
-    http_start();
+    http_listen();
     slow = http_connect();
     silent = http_connect();
     rig_send(slow, "POST /ingest HTTP/1.1\r\n", 23);
+    rig_start(&http_rig);
     assert_int_equal(http_next_answer(slow), 408);
     assert_int_equal(http_next_answer(silent), 0);
     assert_int_equal(http_answer_bytes, 0);
@@ -192,6 +202,76 @@ static void a_slow_request_is_answered_408_and_a_silent_client_is_closed(void **
     close(silent);
     assert_int_equal(rig_snapshot(&http_rig)->connections_timed_out, 2);
     rig_close(&http_rig);
+}
+
+/* The end of a silent client shows that the worker has looked at the times of all connections. */
+static void a_connection_is_kept_after_a_preflight(void **state)
+{
+    static const char preflight[] = "OPTIONS /ingest HTTP/1.1\r\nHost: localhost\r\nOrigin: "
+                                    "https://a.test\r\nAccess-Control-Request-Method: POST\r\n\r\n";
+    struct pollfd p = { .events = POLLIN };
+    int silent;
+
+    rig_init(&http_rig);
+    http_rig.config.ingest.tcp.frame_s_max = 1;
+    http_rig.config.http.cors.origins.n = 1;
+    strcpy(http_rig.config.http.cors.origins.at[0], "*");
+    http_listen();
+    p.fd = http_connect();
+    rig_send(p.fd, preflight, sizeof preflight - 1);
+    rig_start(&http_rig);
+    assert_int_equal(http_next_answer(p.fd), 204);
+    silent = http_connect();
+    assert_int_equal(http_next_answer(silent), 0);
+    assert_int_equal(poll(&p, 1, 0), 0);
+    close(silent);
+    close(p.fd);
+    rig_close(&http_rig);
+}
+
+/* Returns when the refusal of a request with many slow events, and a wrong one, is held back. */
+static void insist(int fd)
+{
+    static char text[1 << 16];
+    const uint64_t before = rig_snapshot(&http_rig)->receive_paused;
+    char *at = stpcpy(text, "[");
+
+    for (unsigned i = 0; i < 1000; i++)
+        at = stpcpy(at, "{\"type\":\"trade\",\"source\":\"a\",\"price\":15e-1},");
+    at = stpcpy(at, "{\"prise\":1}]");
+    for (unsigned i = 0; i < 1000; i++) {
+        const uint64_t refused = rig_snapshot(&http_rig)->frames_malformed;
+
+        http_post(fd, JSON, text, (size_t)(at - text));
+        RIG_WAIT(&http_rig, l->receive_paused > before || l->frames_malformed > refused);
+        if (http_rig.snap.ledger.receive_paused > before)
+            return;
+        assert_int_equal(http_next_answer(fd), 400);
+    }
+    fail_msg("no refusal was held back");
+}
+
+static void a_client_that_insists_on_wrong_bodies_is_slowed_down(void **state)
+{
+    char text[512];
+    int bad, other;
+
+    rig_init(&http_rig);
+    http_start();
+    bad = http_connect();
+    other = http_connect();
+    insist(bad);
+    http_post(bad, JSON, text, http_event(text, sizeof text, 1));
+    http_post(other, JSON, "[1]", 3); /* its error must not take the place of the held one */
+    assert_int_equal(http_next_answer(other), 400);
+    assert_int_equal(http_next_answer(bad), 400);
+    http_has("prise");
+    http_has("\"event\":1001,");
+    assert_int_equal(http_next_answer(bad), 200);
+    insist(other);
+    rig_close(&http_rig); /* while a refusal waits */
+    close(bad);
+    close(other);
 }
 
 static void a_token_is_needed_where_some_are_listed(void **state)
@@ -362,27 +442,32 @@ static void a_client_that_never_reads_is_closed(void **state)
     rig_close(&http_rig);
 }
 
-static void events_for_both_regions_are_answered_when_both_have_them(void **state)
+static unsigned post_for_both_regions(const char *wait_ms, uint64_t confirmed)
 {
     char text[512];
+    unsigned status;
     int fd;
 
     rig_init(&http_rig);
     rig_set(&http_rig, "region.unreachable", "wait");
-    rig_set(&http_rig, "region.wait_ms", "200");
+    rig_set(&http_rig, "region.wait_ms", wait_ms);
     http_start();
-    fake_cluster_region(&http_rig.cluster, 1000, true);
+    fake_cluster_region(&http_rig.cluster, confirmed, true);
     fd = http_connect();
     http_post(fd, JSON "Sluice-Durability: region\r\n", text, http_event(text, sizeof text, 1));
-    assert_int_equal(http_next_answer(fd), 200);
-    http_has("\"durability\":\"region\"");
-    fake_cluster_region(&http_rig.cluster, 0, true); /* it does not confirm the next one */
-    http_post(fd, JSON "Sluice-Durability: region\r\n", text, http_event(text, sizeof text, 2));
-    assert_int_equal(http_next_answer(fd), 504);
-    http_has("\"stored\":{\"accepted\":1,");
-    http_has("{\"id\":\"e-2\",\"status\":\"accepted\",");
+    status = http_next_answer(fd);
     close(fd);
     rig_close(&http_rig);
+    return status;
+}
+
+static void events_for_both_regions_are_answered_when_both_have_them(void **state)
+{
+    assert_int_equal(post_for_both_regions("30000", 1000), 200);
+    http_has("\"durability\":\"region\"");
+    assert_int_equal(post_for_both_regions("200", 0), 504);
+    http_has("\"stored\":{\"accepted\":1,");
+    http_has("{\"id\":\"e-1\",\"status\":\"accepted\",");
 }
 
 static void http_leaves_half_of_the_connections_to_producers(void **state)
@@ -398,6 +483,7 @@ static void http_leaves_half_of_the_connections_to_producers(void **state)
         RIG_WAIT(&http_rig, l->connections_accepted == i + 1);
     }
     assert_int_equal(http_next_answer(fd[4]), 503);
+    http_has("Retry-After: 1\r\n");
     rig_stream_open(&stream, &http_rig, false);
     close(stream.fd);
     for (unsigned i = 0; i < 5; i++)
@@ -472,6 +558,31 @@ static void other_requests_are_handed_over_with_their_connection(void **state)
     rig_close(&http_rig);
 }
 
+static int take_none(void *arg, int fd, struct tls *tls, const uint8_t *data, size_t bytes)
+{
+    return -EAGAIN;
+}
+
+static void a_browser_that_cannot_subscribe_yet_gets_no_status_that_ends_it(void **state)
+{
+    static const char *const accept[] = { "application/x-ndjson", "text/event-stream" };
+    char text[256];
+
+    rig_init(&http_rig);
+    http_rig.take_http = take_none;
+    http_start();
+    for (unsigned i = 0; i < 2; i++) {
+        int fd = http_connect();
+
+        rig_send(fd, text,
+                 (size_t)sprintf(text, "GET /subscribe HTTP/1.1\r\nHost: a\r\nAccept: %s\r\n\r\n",
+                                 accept[i]));
+        assert_int_equal(http_next_answer(fd), i == 0 ? 503 : 0);
+        close(fd);
+    }
+    rig_close(&http_rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -481,6 +592,8 @@ int main(void)
         cmocka_unit_test(requests_that_are_not_taken_end_the_connection),
         cmocka_unit_test(an_endless_body_ends_at_the_limit),
         cmocka_unit_test(a_slow_request_is_answered_408_and_a_silent_client_is_closed),
+        cmocka_unit_test(a_connection_is_kept_after_a_preflight),
+        cmocka_unit_test(a_client_that_insists_on_wrong_bodies_is_slowed_down),
         cmocka_unit_test(a_token_is_needed_where_some_are_listed),
         cmocka_unit_test(over_tls_a_certificate_or_a_token_is_needed),
         cmocka_unit_test(a_request_that_waits_too_long_for_a_block_may_come_again),
@@ -489,6 +602,7 @@ int main(void)
         cmocka_unit_test(http_leaves_half_of_the_connections_to_producers),
         cmocka_unit_test(usual_events_allocate_nothing),
         cmocka_unit_test(other_requests_are_handed_over_with_their_connection),
+        cmocka_unit_test(a_browser_that_cannot_subscribe_yet_gets_no_status_that_ends_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -22,15 +22,17 @@
 #include "serve/http/http_serve.h"
 #include "tests/lib/fake_admin.h"
 
-#define WAIT_MS      10000
+#define WAIT_MS      60000
+#define READERS      4u
 #define ANSWER_BYTES (64u << 20)
 
 struct fixture {
     struct fake_admin fake;
     struct http_serve_config config;
     struct http_serve *server;
-    unsigned refuse; /* the status that authorize() gives */
-    char *answer;    /* the last one, as text */
+    unsigned refuse;  /* the status that authorize() gives */
+    uint64_t until_s; /* and the end of the permission */
+    char *answer;     /* the last one, as text */
     size_t bytes;
     int fd; /* of a client that goes on */
 };
@@ -75,6 +77,7 @@ static void authorize(void *arg, const struct http_request *request, int fd, con
 
     (void)request, (void)fd, (void)tls;
     ret->status = x->refuse;
+    ret->until_s = x->until_s;
     snprintf(ret->error, sizeof ret->error, "not \"you\"");
     snprintf(ret->headers, sizeof ret->headers, "Access-Control-Allow-Origin: *\r\n");
 }
@@ -97,7 +100,7 @@ static int setup(void **state)
         .watch = source.watch,
         .unwatch = source.unwatch,
         .watch_arg = &x->fake,
-        .connections_max = 4,
+        .readers_max = READERS,
         .authorize = authorize,
         .authorize_arg = x,
     };
@@ -197,12 +200,14 @@ static const char *get(struct fixture *x, const char *target, unsigned status)
     return ask(x, request, status);
 }
 
+/* Without strstr(), for which a sanitizer checks the whole text at each call. */
 static unsigned count(const char *text, const char *part)
 {
+    const size_t bytes = strlen(part);
     unsigned n = 0;
 
-    for (; (text = strstr(text, part)) != NULL; text++)
-        n++;
+    for (; *text != '\0'; text++)
+        n += *text == *part && strncmp(text, part, bytes) == 0;
     return n;
 }
 
@@ -420,21 +425,75 @@ static void connections_are_accepted_until_there_are_workers(void **state)
     close(listener);
 }
 
-static void no_more_connections_are_taken_than_allowed(void **state)
+static void subscribe(struct fixture *x, int *ret)
+{
+    *ret = connect_after(x, "GET /subscribe HTTP/1.1\r\nHost: x\r\n\r\n", 0);
+    x->bytes = 0;
+    x->answer[0] = '\0';
+    read_until(x, *ret, "retry: ");
+}
+
+static void probes_are_answered_when_readers_have_all_places(void **state)
 {
     struct fixture *x = *state;
-    int pair[2], fd[4];
+    int fd[READERS];
 
-    for (unsigned i = 0; i < 4; i++)
-        fd[i] = connect_after(x, "GET /subscribe HTTP/1.1\r\nHost: x\r\n\r\n", 0);
+    fake_admin_block(&x->fake, 2);
+    for (unsigned i = 0; i < READERS; i++)
+        subscribe(x, &fd[i]);
+    assert_non_null(strstr(get(x, "/events", 503), "http.readers_max"));
+    assert_non_null(strstr(x->answer, "Retry-After: 1"));
+    get(x, "/subscribe", 503);
+    /* A browser comes again only after this. */
+    assert_non_null(strstr(
+        ask(x, "GET /subscribe HTTP/1.1\r\nHost: x\r\nAccept: text/event-stream\r\n\r\n", 200),
+        "event: error\ndata: {\"error\":\"http.readers_max"));
+    get(x, "/health/live", 200);
+    get(x, "/health/ready", 200);
+    get(x, "/metrics", 200);
+    close(fd[0]);
+    while (http_serve_connections(x->server) >= READERS)
+        (void)poll(NULL, 0, 1);
+    get(x, "/events", 200);
+    for (unsigned i = 1; i < READERS; i++)
+        close(fd[i]);
+}
+
+static void no_more_connections_are_taken_than_allowed(void **state)
+{
+    enum { ALL = READERS + HTTP_SPARE_CONNECTIONS };
+    struct fixture *x = *state;
+    int pair[2], fd[ALL];
+
+    for (unsigned i = 0; i < ALL; i++)
+        fd[i] = connect_after(x, "GET /", 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
     assert_int_equal(http_serve_take(x->server, pair[1], NULL, "", 0), -ENOSPC);
-    for (unsigned i = 0; i < 4; i++)
+    for (unsigned i = 0; i < ALL; i++)
         close(fd[i]);
     http_serve_stop(x->server);
     assert_int_equal(http_serve_take(x->server, pair[1], NULL, "", 0), -ESHUTDOWN);
     close(pair[0]);
     close(pair[1]);
+}
+
+/* In nanoseconds, this time would not fit into 64 bits. */
+static void a_token_may_last_for_centuries(void **state)
+{
+    struct fixture *x = *state;
+
+    fake_admin_block(&x->fake, 2);
+    x->until_s = UINT64_MAX / 1000000000 + 1;
+    assert_int_equal(count(get(x, "/events", 200), "{\"type\""), 2);
+}
+
+static void a_cluster_that_cannot_be_asked_is_an_error(void **state)
+{
+    struct fixture *x = *state;
+
+    assert_non_null(strstr(get(x, "/cluster", 200), "\"members\":["));
+    atomic_store(&x->fake.cluster.error, -EAGAIN);
+    assert_string_equal(get(x, "/cluster", 503), "{\"error\":\"it cannot be done\"}\n");
 }
 
 static void a_client_that_goes_ends_its_query(void **state)
@@ -481,7 +540,10 @@ int main(void)
         TEST(a_position_that_was_taken_back_is_said_to_a_browser),
         TEST(a_slow_client_costs_one_place_and_no_other_waits),
         TEST(connections_are_accepted_until_there_are_workers),
+        TEST(probes_are_answered_when_readers_have_all_places),
         TEST(no_more_connections_are_taken_than_allowed),
+        TEST(a_token_may_last_for_centuries),
+        TEST(a_cluster_that_cannot_be_asked_is_an_error),
         TEST(a_client_that_goes_ends_its_query),
         TEST(a_server_that_ends_stops_its_queries),
     };

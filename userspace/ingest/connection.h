@@ -32,7 +32,7 @@ enum connection_state {
     CONN_DEAD,   /* waits for the kernel to give back its operations */
 };
 
-enum connection_pause { PAUSE_NONE, PAUSE_BLOCK, PAUSE_LATE, PAUSE_OUTPUT };
+enum connection_pause { PAUSE_NONE, PAUSE_BLOCK, PAUSE_LATE, PAUSE_OUTPUT, PAUSE_TIME };
 
 struct connection {
     const struct connection_frames *frames;
@@ -59,6 +59,7 @@ struct connection {
     uint64_t frame_ns;                   /* 0, or the time at which an incomplete frame began */
     uint64_t output_ns;                  /* the time since when the client takes nothing */
     uint64_t paused_ns;                  /* when the pause began */
+    uint64_t resume_ns;                  /* PAUSE_TIME: when it ends */
     uint64_t linger_ns;                  /* CONN_LINGER: when to give up */
     uint32_t next, prev;                 /* in the free or the paused list */
     struct in6_addr ip;                  /* sender.c: the client's address, and who it is ... */
@@ -71,7 +72,7 @@ struct connection_frames {
     /* Bytes of the protocol have arrived, and are decrypted. For HTTP/2, these are the bytes that
      * the connection's TLS has not seen yet. */
     void (*bytes)(struct worker *w, struct connection *c, const uint8_t *data, size_t bytes);
-    /* A connection that waited for a block or for room in its output continues. */
+    /* A connection that waited for a block, for room in its output or for a time continues. */
     void (*resume)(struct worker *w, struct connection *c);
     /* A request has waited for a block for CONNECTION_PATIENCE_NS. NULL: it waits on. */
     void (*waited)(struct worker *w, struct connection *c);
@@ -81,6 +82,7 @@ struct connection_frames {
      * not begun. Returns their bytes, or 0 if the client would not understand them. */
     size_t (*error)(const struct worker *w, const struct connection *c, unsigned code,
                     uint8_t ret[ERROR_BYTES_MAX]);
+    bool outlives_token; /* each request shows a token of its own */
 };
 
 /* Connections that wait for a block, in the order in which they began to wait. */

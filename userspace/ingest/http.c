@@ -10,10 +10,14 @@
  *
  *   head | body | later requests |       | ids of the events, until they are answered
  *
+ * A wrong body may take milliseconds, in which all other clients wait. Once such bodies have had
+ * more than their share of the worker's time, their refusals are held back for up to a second. That
+ * slows down a client that sends them again and again, also if it connects anew each time.
+ *
  * Thread:  the worker's.
  * Memory:  a reader of events and a buffer for answers, for all connections in turn.
- * Limits:  http.body_bytes_max, HTTP_HEAD_BYTES_MAX, BATCH_EVENTS_MAX; the times and connections
- *          of ingest.tcp.*.
+ * Limits:  http.body_bytes_max, HTTP_HEAD_BYTES_MAX, CHUNKS_MAX, BATCH_EVENTS_MAX; the times and
+ *          connections of ingest.tcp.*.
  * Counts:  as frames: frames, frames_malformed, receipts; events as all others.
  */
 #include <assert.h>
@@ -34,8 +38,16 @@
 #include "ingest/http_reply.h"
 #include "ingest/tcp.h"
 
-#define PATH      "/ingest"
-#define IDS_BYTES (BATCH_EVENTS_MAX * (1u + sizeof((sluice_v1_Event *)0)->id.bytes))
+#define PATH       "/ingest"
+#define IDS_BYTES  (BATCH_EVENTS_MAX * (1u + sizeof((sluice_v1_Event *)0)->id.bytes))
+#define CHUNKS_MAX 65536u
+
+#define WASTE_SHARE     200u /* refused bodies may have one part in so many of the time ... */
+#define WASTE_CREDIT_NS (2 * NS_PER_S)    /* ... on average over so long */
+#define WASTE_NS_MIN    (200 * NS_PER_US) /* shorter ones do not count */
+#define HOLD_NS_MAX     NS_PER_S
+
+_Static_assert(sizeof(struct http_events) <= IDS_BYTES, "a refusal waits in the place of the ids");
 
 size_t http_region_bytes(const struct config *config)
 {
@@ -115,7 +127,7 @@ static struct http_reply_head head_of(const struct worker *w, const struct conne
 }
 
 /* Answers with the error in http->events. Unless the body was read, the connection has to end. */
-static void refuse_events(struct worker *w, struct connection *c, struct http_exchange *x)
+static void refusal_write(struct worker *w, struct connection *c, struct http_exchange *x)
 {
     const bool keep_alive = x->keep_alive && x->state == HTTP_ADMIT;
     char lines[HTTP_CORS_BYTES];
@@ -129,6 +141,35 @@ static void refuse_events(struct worker *w, struct connection *c, struct http_ex
     request_end(w, c, x);
     if (!keep_alive)
         connection_finish(w, c, 0);
+}
+
+/* Counts the time of a refused body. Returns true if its answer has to wait until http->paid_ns. */
+static bool waste_count(struct worker *w, const struct http_exchange *x)
+{
+    /* Receiving is estimated: half a nanosecond for a byte, and 20 for a chunk. */
+    const uint64_t ns = x->spent_ns + (x->body_end - x->body_at) / 2 + 20ull * x->pieces;
+    uint64_t *paid_ns = &w->http->paid_ns;
+
+    if (ns < WASTE_NS_MIN)
+        return false;
+    if (*paid_ns + WASTE_CREDIT_NS < w->now_ns)
+        *paid_ns = w->now_ns - WASTE_CREDIT_NS;
+    *paid_ns += ns * WASTE_SHARE;
+    if (*paid_ns > w->now_ns + HOLD_NS_MAX)
+        *paid_ns = w->now_ns + HOLD_NS_MAX;
+    return *paid_ns > w->now_ns;
+}
+
+static void refuse_events(struct worker *w, struct connection *c, struct http_exchange *x)
+{
+    if (w->http->events.status == 503 || !waste_count(w, x)) { /* 503 is not the client's fault */
+        refusal_write(w, c, x);
+        return;
+    }
+    memcpy(ids_of(w, c), &w->http->events, sizeof w->http->events);
+    c->in_touched = (uint32_t)w->tcp->in_bytes;
+    c->resume_ns = w->http->paid_ns;
+    connection_pause(w, c, PAUSE_TIME);
 }
 
 static void refuse(struct worker *w, struct connection *c, struct http_exchange *x, unsigned status,
@@ -189,6 +230,8 @@ static size_t error_write(const struct worker *w, const struct connection *c, un
     n = (size_t)snprintf(body, sizeof body, "{\"error\":\"%s\"}\n", error);
     h = http_head_begin(ret, ERROR_BYTES_MAX, status, false);
     http_head_put(&h, "Content-Type", "application/json");
+    if (status == 503)
+        http_head_put_number(&h, "Retry-After", HTTP_RETRY_AFTER_S);
     http_head_length(&h, n);
     head = http_head_end(&h);
     assert(head > 0 && n < sizeof body && head + n <= ERROR_BYTES_MAX);
@@ -288,8 +331,10 @@ static unsigned head_check(struct worker *w, struct connection *c, struct http_e
     return key_take(x, http_header(r, HEADER_IDEMPOTENCY_KEY), connection_in(w, c)) ? 0 : 400;
 }
 
-/* Hands the connection over, once the kernel has no operation of it any more. */
-static void hand_over(struct worker *w, struct connection *c, struct http_exchange *x)
+/* Hands the connection over, once the kernel has no operation of it any more. If that is not
+ * possible now, a browser that subscribes gets no answer: after a 503, it would not come again. */
+static void hand_over(struct worker *w, struct connection *c, struct http_exchange *x,
+                      bool subscribes)
 {
     int e = -ENOENT;
 
@@ -300,7 +345,7 @@ static void hand_over(struct worker *w, struct connection *c, struct http_exchan
     }
     if (w->wc.take_http != NULL)
         e = w->wc.take_http(w->wc.take_http_arg, c->fd, c->tls, connection_in(w, c), c->in_end);
-    if (e < 0 && speaks_http2(c)) {
+    if (e < 0 && (speaks_http2(c) || (subscribes && e != -ENOENT))) {
         connection_finish(w, c, 0);
         return;
     }
@@ -348,7 +393,7 @@ static void head_take(struct worker *w, struct connection *c, struct http_exchan
         x->origin_bytes = (uint32_t)origin.bytes;
     }
     if (!http_text_is(r->path, PATH)) {
-        hand_over(w, c, x);
+        hand_over(w, c, x, http_request_accepts(r, HTTP_EVENT_STREAM));
         return;
     }
     status = head_check(w, c, x, r, &error);
@@ -372,7 +417,7 @@ static bool head_read(struct worker *w, struct connection *c, struct http_exchan
 
     if (speaks_http2(c)) {
         c->state = CONN_OPEN;
-        hand_over(w, c, x);
+        hand_over(w, c, x, false);
         return true;
     }
     if (c->in_end == 0)
@@ -414,6 +459,10 @@ static bool chunks_read(struct worker *w, struct connection *c, struct http_exch
     while ((rc = http_chunks_read(&x->chunks, &data, &left, &piece, &n)) == CHUNKS_DATA) {
         if (x->body_end - x->body_at + n > w->config->http.body_bytes_max) {
             refuse(w, c, x, 413, "the body is longer than http.body_bytes_max");
+            return true;
+        }
+        if (++x->pieces > CHUNKS_MAX) {
+            refuse(w, c, x, 413, "the body has more than 65536 chunks: send longer ones");
             return true;
         }
         memmove(in + x->body_end, piece, n);
@@ -466,16 +515,19 @@ static int type_of(void *arg, const char *name) { return settings_type(arg, name
 
 /* Reads the events of a complete request. A body may take as long as thousands of events, also if
  * it is refused, so the time counts for this turn: a microsecond as an event. */
-static void body_parse(struct worker *w, const struct connection *c, const struct http_exchange *x)
+static void body_parse(struct worker *w, const struct connection *c, struct http_exchange *x)
 {
     const uint64_t begun_ns = clock_monotonic_ns();
     const uint8_t *in = connection_in(w, c);
     const struct http_text key = { (const char *)in + x->key_at, x->key_bytes };
+    uint64_t ns;
 
     http_events_read(w->http->reader, &x->form, in + x->body_at, x->body_end - x->body_at, key,
                      type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,
                      BATCH_EVENTS_MAX, &w->http->events);
-    w->tcp->turn_events += (uint32_t)((clock_monotonic_ns() - begun_ns) / NS_PER_US);
+    ns = clock_monotonic_ns() - begun_ns;
+    x->spent_ns += ns;
+    w->tcp->turn_events += (uint32_t)(ns / NS_PER_US);
 }
 
 /* Puts the events of a complete request into a block. */
@@ -539,9 +591,15 @@ static void bytes_received(struct worker *w, struct connection *c, const uint8_t
 
 static void resume(struct worker *w, struct connection *c)
 {
+    const bool was_held = c->pause == PAUSE_TIME;
+
     if (exchange_of(w, c)->state == HTTP_WAIT) /* only a "100 Continue" was sent */
         return;
     connection_unpause(w, c);
+    if (was_held) {
+        memcpy(&w->http->events, ids_of(w, c), sizeof w->http->events);
+        refusal_write(w, c, exchange_of(w, c));
+    }
     advance(w, c);
     if (c->state == CONN_DEAD) { /* handed over */
         connection_kill(w, c);
@@ -566,4 +624,5 @@ const struct connection_frames http_frames = {
     .waited = waited,
     .receipt = receipt_write,
     .error = error_write,
+    .outlives_token = true,
 };

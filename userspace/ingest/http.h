@@ -33,7 +33,9 @@ struct http_exchange {
     uint32_t body_at, body_end;       /* so far, without the frames of chunks */
     uint32_t raw;                     /* the first byte that was not looked at yet */
     uint32_t body_bytes;              /* without chunks: how many there will be */
+    uint32_t pieces;                  /* of chunks, so far */
     uint32_t events;                  /* HTTP_WAIT */
+    uint64_t spent_ns;                /* of the worker's time, to read its events */
 };
 
 struct http {
@@ -41,6 +43,7 @@ struct http {
     struct http_reader *reader;
     char *reply;
     size_t reply_bytes;
+    uint64_t paid_ns;          /* then the time for refused bodies is within its share again */
     struct http_events events; /* of the body that was read last */
 };
 

@@ -251,6 +251,8 @@ static bool object_read(struct reading *x, const char *text, size_t bytes, size_
         /* Of one that is broken, the parser needs no more to say why. */
         if (json_span(&span, text, bytes, at) == JSON_SPAN_BROKEN)
             *at = *at < bytes ? *at + 1 : bytes;
+        if (span.depth == JSON_SPAN_DEPTH_MAX)
+            return wrong_event(x, text, begin, "is nested more deeply than an event can be");
         if (span.commas > EVENT_COMMAS_MAX)
             return wrong_event(x, text, begin, "has more members than an event can have");
         if (*at - begin >= JSON_LINE_BYTES_MAX)

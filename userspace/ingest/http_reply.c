@@ -15,8 +15,7 @@
 #include "base/utf8.h"
 #include "form/text.h"
 
-#define HEAD_BYTES    768u
-#define RETRY_AFTER_S 1u
+#define HEAD_BYTES 768u
 
 #define REASON(name) sluice_v1_Reason_##name
 
@@ -80,7 +79,7 @@ static size_t finish(char *body, char *end, unsigned status, const struct http_r
     if (status == 405)
         http_head_put(&h, "Allow", "POST");
     if (status == 429 || status == 503)
-        http_head_put_number(&h, "Retry-After", RETRY_AFTER_S);
+        http_head_put_number(&h, "Retry-After", HTTP_RETRY_AFTER_S);
     http_head_put_lines(&h, more->lines);
     http_head_length(&h, (uint64_t)(end - body));
     n = http_head_end(&h);

@@ -402,11 +402,14 @@ static void look_at(struct worker *w, struct connection *c)
         timed_out(w, c, sluice_v1_ErrorCode_ERROR_IDLE_TIMEOUT);
     else if (c->state == CONN_OPEN && c->tls != NULL && tls_peer_expired(c->tls, w->now_unix_ns))
         connection_finish(w, c, sluice_v1_ErrorCode_ERROR_NOT_PERMITTED);
-    else if (c->state == CONN_OPEN && w->now_unix_ns / NS_PER_S >= (uint64_t)c->who.until_s)
+    else if (c->state == CONN_OPEN && !c->frames->outlives_token &&
+             w->now_unix_ns / NS_PER_S >= (uint64_t)c->who.until_s)
         connection_finish(w, c, sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED);
     else if (c->frames->waited != NULL && (c->pause == PAUSE_BLOCK || c->pause == PAUSE_LATE) &&
              now - c->paused_ns > CONNECTION_PATIENCE_NS)
         c->frames->waited(w, c);
+    else if (c->pause == PAUSE_TIME && now >= c->resume_ns)
+        c->frames->resume(w, c);
     else if (c->state == CONN_OPEN && now - c->active_ns > NS_PER_S)
         connection_trim(w, c);
 }

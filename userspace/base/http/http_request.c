@@ -102,6 +102,16 @@ bool http_list_next(struct http_text *rest, struct http_text *ret)
     return false;
 }
 
+bool http_request_accepts(const struct http_request *r, const char *type)
+{
+    struct http_text rest = http_header(r, HEADER_ACCEPT), one;
+
+    while (http_list_next(&rest, &one))
+        if (http_text_is_name(one, type))
+            return true;
+    return false;
+}
+
 /* --- lines --------------------------------------------------------------------------------- */
 
 /* Looks at the lines that are new. Returns REQUEST_DONE at the empty line. */

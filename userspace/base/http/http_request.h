@@ -118,4 +118,8 @@ bool http_list_next(struct http_text *rest, struct http_text *ret);
 /* The media type of a Content-Type, without parameters; the same for any header with one value. */
 struct http_text http_without_parameters(struct http_text value);
 
+#define HTTP_EVENT_STREAM "text/event-stream"
+/* Does the client name this media type in Accept? */
+bool http_request_accepts(const struct http_request *r, const char *type);
+
 #endif

@@ -18,6 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define HTTP_RETRY_AFTER_S 1u /* with status 429 and 503 */
+
 #define HTTP_RESPONSE_HEAD_BYTES 1024u
 #define HTTP_CHUNK_HEAD_BYTES    10u /* of http_chunk_head() at most */
 #define HTTP_CHUNK_END           "\r\n"

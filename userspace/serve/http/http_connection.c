@@ -17,7 +17,6 @@
 #include "form/text.h"
 
 #define LOOK_NS        (10 * NS_PER_S)
-#define RETRY_AFTER_S  1u
 #define SENTENCE_BYTES 640u
 
 int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, const void *bytes,
@@ -116,7 +115,7 @@ static struct http_head head_begin(struct http_connection *c, unsigned status, c
     if (status == 405)
         http_head_put(&h, "Allow", "GET, HEAD");
     if (status == 503)
-        http_head_put_number(&h, "Retry-After", RETRY_AFTER_S);
+        http_head_put_number(&h, "Retry-After", HTTP_RETRY_AFTER_S);
     return h;
 }
 
@@ -141,17 +140,21 @@ void http_answer(struct http_connection *c, unsigned status, const char *type, c
 
 void http_refuse(struct http_connection *c, unsigned status, const char *format, ...)
 {
-    char sentence[SENTENCE_BYTES], body[6 * SENTENCE_BYTES + 16];
+    /* A browser's EventSource never comes again after an error status. */
+    const bool as_event = status == 503 && http_accepts(c, HTTP_EVENT_STREAM);
+    char sentence[SENTENCE_BYTES], body[6 * SENTENCE_BYTES + 64];
     size_t n = 0;
     va_list args;
 
     va_start(args, format);
     vsnprintf(sentence, sizeof sentence, format, args);
     va_end(args);
-    n += (size_t)snprintf(body, sizeof body, "{\"error\":");
+    n += (size_t)snprintf(body, sizeof body,
+                          "%s{\"error\":", as_event ? "event: error\ndata: " : "");
     n += text_json_put(body + n, sentence, strlen(sentence));
-    n += (size_t)snprintf(body + n, sizeof body - n, "}\n");
-    http_answer(c, status, "application/json", body, n);
+    n += (size_t)snprintf(body + n, sizeof body - n, as_event ? "}\n\n" : "}\n");
+    http_answer(c, as_event ? 200 : status, as_event ? HTTP_EVENT_STREAM : "application/json", body,
+                n);
 }
 
 void http_begin(struct http_connection *c, struct http_stream *s)
@@ -342,7 +345,7 @@ static void look(struct http_connection *c, uint64_t now_ns)
     c->look_ns = now_ns + LOOK_NS;
     unix_ns = clock_unix_ns();
     if ((c->tls != NULL && tls_peer_expired(c->tls, unix_ns)) ||
-        (c->access.until_s != 0 && unix_ns >= c->access.until_s * NS_PER_S))
+        (c->access.until_s != 0 && unix_ns / NS_PER_S >= c->access.until_s))
         http_abort(c);
 }
 
@@ -378,10 +381,5 @@ short http_connection_events(const struct http_connection *c)
 
 bool http_accepts(const struct http_connection *c, const char *type)
 {
-    struct http_text rest = http_header(&c->request, HEADER_ACCEPT), one;
-
-    while (rest.at != NULL && http_list_next(&rest, &one))
-        if (http_text_is_name(one, type))
-            return true;
-    return false;
+    return http_request_accepts(&c->request, type);
 }

@@ -32,6 +32,7 @@ struct http_serve {
     bool started, watched;
     _Atomic bool stop;
     _Atomic unsigned connections;
+    unsigned connections_max;
     struct http_connection **connection; /* [connections_max], packed */
     struct pollfd *poll;                 /* FIRST_POLL more */
     unsigned n;
@@ -112,8 +113,10 @@ static bool serve_one(struct http_serve *s, struct http_connection *c)
     const unsigned before = c->status;
     bool goes_on;
 
-    if (http_connection_read(c, s->answerer.now_ns))
+    if (http_connection_read(c, s->answerer.now_ns)) {
         http_route(&s->answerer, c);
+        s->answerer.readers += c->stream != NULL;
+    }
     goes_on = http_connection_work(c, s->answerer.now_ns);
     if (before == 0 && c->status != 0) {
         assert(c->status < HTTP_STATUSES_MAX);
@@ -137,6 +140,7 @@ static bool serve(struct http_serve *s)
             i++;
             continue;
         }
+        s->answerer.readers -= c->stream != NULL;
         http_connection_close(c);
         s->connection[i] = s->connection[--s->n];
         atomic_fetch_sub(&s->connections, 1);
@@ -200,13 +204,14 @@ static void *serve_main(void *arg)
 int http_serve_open(struct http_serve **ret, const struct http_serve_config *config)
 {
     struct http_serve *s = ALLOC_ALIGNED(struct http_serve);
-    unsigned n = config->connections_max;
+    unsigned n = config->readers_max + HTTP_SPARE_CONNECTIONS;
     int e = -ENOMEM;
 
-    assert(n > 0 && n <= HTTP_CONNECTIONS_MAX);
+    assert(config->readers_max > 0 && config->readers_max <= HTTP_READERS_MAX);
     if (s == NULL)
         return e;
     s->config = *config;
+    s->connections_max = n;
     s->wake.fd = s->commits.fd = -1;
     s->answerer.config = &s->config;
     s->answerer.connections = &s->connections;
@@ -287,7 +292,7 @@ int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *b
     bool stopped;
     int e;
 
-    if (atomic_fetch_add(&s->connections, 1) >= s->config.connections_max) {
+    if (atomic_fetch_add(&s->connections, 1) >= s->connections_max) {
         atomic_fetch_sub(&s->connections, 1);
         return -ENOSPC;
     }

@@ -12,7 +12,9 @@
  * Thread:  one, poll(); and one for each slice of a query's answer, as serve/admin_query.c.
  * Memory:  20 KiB for each connection, and its answer: at most HTTP_OUT_BYTES_MAX, beyond which
  *          nothing more is made until the client has read. A query has one slice more.
- * Limits:  connections_max; the times in http_connection.h.
+ * Limits:  readers_max for queries and subscriptions, which may last. HTTP_SPARE_CONNECTIONS more
+ *          are for short answers, so that readers cannot make a node fail its probes. The times
+ *          in http_connection.h.
  * Errors:  an answer with a status above 399 and a sentence, as JSON: {"error": "..."}. An answer
  *          that ends early is cut off without its last chunk.
  */
@@ -24,8 +26,9 @@
 #include "serve/admin.h"
 #include "serve/subscription.h"
 
-#define HTTP_CONNECTIONS_MAX 4096u
-#define HTTP_LISTENERS_MAX   64u
+#define HTTP_READERS_MAX       4096u
+#define HTTP_SPARE_CONNECTIONS 32u
+#define HTTP_LISTENERS_MAX     64u
 
 struct http_serve;
 
@@ -38,15 +41,15 @@ struct http_access {
 };
 
 struct http_serve_config {
-    /* status, ledger, xdp_status, find, read_one, query, lag_ns, type_names, operate, and settings
-     * without their history: all are called on this server's threads. */
+    /* status, ledger, xdp_status, find, read_one, query, lag_ns, type_names, operate and
+     * settings: all are called on this server's threads. */
     struct admin_source source;
     struct subscription_log log; /* for this server's thread alone */
     /* From watch() on, w is woken whenever the commit index moves. */
     int (*watch)(void *arg, struct wake *w);
     void (*unwatch)(void *arg, struct wake *w);
     void *watch_arg;
-    unsigned connections_max; /* 1..HTTP_CONNECTIONS_MAX */
+    unsigned readers_max; /* 1..HTTP_READERS_MAX */
     /* Until http_serve_yield(), this server accepts the connections of these listeners itself,
      * because a node that waits for its cluster, or repairs its log, has no workers yet. */
     int listener[HTTP_LISTENERS_MAX];
@@ -69,7 +72,7 @@ void http_serve_close(struct http_serve *s);
 
 /* Takes over the connection: a non-blocking socket, its TLS in memory or NULL, and what was read of
  * the request so far, decrypted, which is copied. Returns 0. After -ENOMEM, -ENOSPC
- * (connections_max) or -ESHUTDOWN, the caller still owns the connection. Any thread. */
+ * (too many) or -ESHUTDOWN, the caller still owns the connection. Any thread. */
 int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *bytes, size_t n);
 
 /* The number of connections. Any thread. */

@@ -14,6 +14,7 @@
 struct http_answerer {
     const struct http_serve_config *config;
     const _Atomic unsigned *connections;
+    unsigned readers; /* connections with a stream */
     struct http_slices slices;
     struct http_answers answers;
     uint64_t now_ns; /* monotonic */

@@ -85,21 +85,13 @@ static void cluster_work(struct http_stream *s, struct http_connection *c, uint6
     if (!q->begun) {
         q->begun = http_slice_start(q->slices, &q->slice) == 0;
         if (!q->begun)
-            http_abort(c);
+            http_refuse(c, 503, "no thread for the request");
         return;
     }
-    http_put_head(c, JSON_TYPE);
-    if (q->text != NULL) {
-        http_put(c, q->text, strlen(q->text));
-    } else {
-        json_t *o = json_pack("{s:s}", "error", q->error);
-        char *text = json_dumps(o, JSON_COMPACT);
-
-        http_put(c, text != NULL ? text : "{}", text != NULL ? strlen(text) : 2);
-        free(text);
-        json_decref(o);
-    }
-    http_end(c);
+    if (q->text != NULL)
+        http_answer(c, 200, JSON_TYPE, q->text, strlen(q->text));
+    else
+        http_refuse(c, 503, "%s", q->error[0] != '\0' ? q->error : "no memory");
 }
 
 static void cluster_close(struct http_stream *s) { http_slice_leave(&of(s)->slice); }
@@ -127,10 +119,9 @@ void http_answer_cluster(struct http_answerer *a, struct http_connection *c)
 
 /* --- the settings ----------------------------------------------------------------------------- */
 
-static int put_setting(void *arg, const sluice_v1_SettingEntry *s)
+static json_t *entry_json(const sluice_v1_SettingEntry *s)
 {
-    json_t *o = json_pack("{s:s, s:s, s:b}", "key", s->key, "value", s->value, "default",
-                          (int)s->is_default);
+    json_t *o = json_pack("{s:s, s:s}", "key", s->key, "value", s->value);
 
     if (s->index > 0) {
         json_object_set_new(o, "index", json_integer((json_int_t)s->index));
@@ -138,18 +129,31 @@ static int put_setting(void *arg, const sluice_v1_SettingEntry *s)
         json_object_set_new(
             o, "by", s->by[0] != '\0' ? json_string(s->by) : json_sprintf("user %u", s->uid));
     }
+    return o;
+}
+
+static int put_setting(void *arg, const sluice_v1_SettingEntry *s)
+{
+    json_t *o = entry_json(s);
+
+    json_object_set_new(o, "default", json_boolean(s->is_default));
     return json_array_append_new(arg, o) == 0 ? 0 : -ENOMEM;
+}
+
+static int put_change(void *arg, const sluice_v1_SettingEntry *s)
+{
+    return json_array_append_new(arg, entry_json(s)) == 0 ? 0 : -ENOMEM;
 }
 
 void http_answer_settings(struct http_answerer *a, struct http_connection *c)
 {
     const struct admin_source *ask = &a->config->source;
-    json_t *all = json_object(), *list = json_array();
+    json_t *all = json_pack("{s:[], s:[]}", "settings", "changes");
     char *text = NULL;
-    int e = ask->settings(ask->arg, false, put_setting, list);
+    int e = ask->settings(ask->arg, false, put_setting, json_object_get(all, "settings"));
 
-    if (json_object_set_new(all, "settings", list) < 0)
-        e = -ENOMEM;
+    if (e == 0)
+        e = ask->settings(ask->arg, true, put_change, json_object_get(all, "changes"));
     if (e == 0)
         text = json_dumps(all, JSON_COMPACT);
     if (text != NULL)
