@@ -14,7 +14,6 @@ page() {
   exits 0 sluice --man "${@:2}"
   cp "$work/out" "$work/$1.1"
   head -n 3 "$work/$1.1" | grep -qF "${1//-/\\-} \\- " || fail "$1 has no line for whatis"
-  command -v groff >/dev/null || return 0
   exits 0 groff -man -Tutf8 -ww "$work/$1.1"
   [ ! -s "$work/err" ] || fail "groff warns of $1: $(cat "$work/err")"
 }
@@ -72,7 +71,5 @@ COMP_WORDS=(sluice cluster sw) COMP_CWORD=2
 _sluice sluice sw cluster
 expect "${COMPREPLY[*]}" switchover 'the completion in bash'
 complete -p sluice | grep -q 'default.*_sluice' || fail 'files are not completed'
-if command -v zsh >/dev/null; then
-  exits 0 zsh -n "$root/deploy/completion/sluice.zsh"
-fi
+exits 0 zsh -n "$root/deploy/completion/sluice.zsh"
 done_with 'completion of commands, words, options and values'

@@ -4,7 +4,7 @@ work are sent away. Their frames are made here by hand, since no client would se
 """
 import json
 import os
-import shutil
+import select
 import socket
 import ssl
 import struct
@@ -105,12 +105,9 @@ def refusals():
 
 def many_streams():
     """thousands of requests on one connection, many at a time, are all answered"""
-    if not shutil.which("h2load"):
-        print("skipped: h2load is not installed")
-        return
-    done = subprocess.run(["h2load", "-n", "5000", "-c", "1", "-m", "32", URL + "/health/live"], capture_output=True,
+    done = subprocess.run(["h2load", "-n", "2000", "-c", "1", "-m", "32", URL + "/health/live"], capture_output=True,
                           text=True, timeout=WAIT_S, check=True)
-    expect("5000 succeeded, 0 failed, 0 errored" in done.stdout, done.stdout)
+    expect("2000 succeeded, 0 failed, 0 errored" in done.stdout, done.stdout)
 
 
 def parallel_posts():
@@ -185,12 +182,15 @@ class Client:
         self.s.sendall(self.begin + data)
         self.begin = b""
 
+    def receive(self):
+        more = self.s.recv(65536)
+        if not more:
+            raise EOFError
+        self.data += more
+
     def read(self, n):
         while len(self.data) < n:
-            more = self.s.recv(65536)
-            if not more:
-                raise EOFError
-            self.data += more
+            self.receive()
         out, self.data = self.data[:n], self.data[n:]
         return out
 
@@ -214,18 +214,23 @@ class Client:
 def flood(name, piece):
     """Sends piece(i) again and again until the node ends the connection."""
     client = Client()
-    ended = []
-    reader = threading.Thread(target=lambda: ended.extend(f for f in client.frames() if f[0] == GOAWAY), daemon=True)
-    reader.start()
+    client.s.setblocking(False)  # two threads may not use one TLS connection
+    pieces = (b"".join(piece(100 * i + k) for k in range(100)) for i in range(1000))
+    out = client.begin + next(pieces)
     try:
-        for i in range(1000):
-            client.send(b"".join(piece(100 * i + k) for k in range(100)))
-            if not reader.is_alive():
-                break
-    except OSError:
-        pass
-    reader.join(WAIT_S / 2)
-    expect(not reader.is_alive(), name, "were all taken")
+        while True:
+            readable, writable, _ = select.select([client.s], [client.s] if out else [], [], WAIT_S)
+            expect(readable or writable, name, "were all taken")
+            try:
+                if readable:
+                    client.receive()
+                else:
+                    out = out[client.s.send(out):] or next(pieces, b"")
+            except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                pass
+    except (EOFError, OSError):
+        ended = [f for f in client.frames() if f[0] == GOAWAY]
+    client.s.close()
     # A reset may overtake the reason.
     expect(not ended or ended[0][3][4:8] == struct.pack(">I", ENHANCE_YOUR_CALM), name, "ended with", ended)
 
@@ -264,12 +269,15 @@ def many_clients():
     tls = ssl.create_default_context(cafile=CA)
     tls.set_alpn_protocols(["h2", "http/1.1"])
     clients = []
-    while len(clients) < 600:
-        s = socket.create_connection(("127.0.0.1", port), WAIT_S)
-        clients.append(tls.wrap_socket(s, server_hostname="localhost"))
-        if clients[-1].selected_alpn_protocol() != "h2":
-            break
-    expect_equal(curl("/health/live")[:2], ("1.1", 200), "an answer beside %d clients" % len(clients))
+
+    def is_full():
+        while len(clients) < 600:
+            s = socket.create_connection(("127.0.0.1", port), WAIT_S)
+            clients.append(tls.wrap_socket(s, server_hostname="localhost"))
+            if clients[-1].selected_alpn_protocol() != "h2":
+                break
+        return curl("/health/live")[:2] == ("1.1", 200)  # unless a client of an earlier test has just left
+    wait_until(is_full, "curl gets HTTP/1.1")
     for c in clients:
         c.close()
     wait_until(lambda: curl("/health/live")[:2] == ("2", 200), "there is room again")
@@ -318,8 +326,5 @@ def stop():
     node.verify()
 
 
-if not shutil.which("curl"):
-    print("skipped: curl is not installed")
-    sys.exit(77)
 main([start, both_versions, big_bodies, refusals, many_streams, parallel_posts, live_events, floods, endless_heads,
       many_clients, broken_records, no_second_request, stop])

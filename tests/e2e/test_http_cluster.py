@@ -42,6 +42,14 @@ def ready(node):
     return ask(node, "/health/ready")[0] == 200
 
 
+def send(node, events):
+    """Again while the leader changes, as it may on a busy machine."""
+    def stored():
+        with Stream(node.port) as stream:
+            return stream.batch(events).refused == 0
+    wait_until(stored, "the events are stored")
+
+
 def begin():
     """a node without a cluster lives, and is not ready; with one it is, in both regions"""
     cluster.start()
@@ -55,16 +63,16 @@ def begin():
 
 def regions():
     """the leader's figures show the other members, and what the other region lacks"""
-    leader = cluster.leader()
-    with Stream(leader.port) as stream:
-        stream.batch([trade("feed", b"0", 0)])
-    wait_until(lambda: figures(leader).get("sluice_region_unconfirmed_entries") == "0", "both regions have the log")
-    seen = figures(leader)
-    expect_equal([v for k, v in sorted(seen.items()) if k.startswith("sluice_peer_connected")], ["1"] * 5, "members")
-    expect_equal(seen["sluice_region_unreachable_seconds"], "0.000000000", "the other region answers")
-    expect(int(seen["sluice_certificate_expiry_timestamp_seconds"]) > 1.7e9, "the certificate's end")
-    follower = next(m for m in cluster if m is not leader)
-    expect(float(figures(follower)["sluice_cluster_lag_seconds"]) < 60, "a follower knows how far it is behind")
+    send(cluster.leader(), [trade("feed", b"0", 0)])
+
+    def all_is_well():
+        seen = figures(cluster.leader())
+        return (seen.get("sluice_region_unconfirmed_entries"), seen["sluice_region_unreachable_seconds"],
+                [v for k, v in seen.items() if k.startswith("sluice_peer_connected")]) == \
+            ("0", "0.000000000", ["1"] * 5)
+    wait_until(all_is_well, "both regions have the log, and all members are connected")
+    expect(int(figures(cluster[1])["sluice_certificate_expiry_timestamp_seconds"]) > 1.7e9, "the certificate's end")
+    wait_until(lambda: float(figures(cluster[4])["sluice_cluster_lag_seconds"]) < 60, "a follower knows its lag")
 
 
 def follow():
@@ -79,18 +87,18 @@ def follow():
                             **({"Last_Event_ID": last} if last else {}))
         while len(got) < until:
             line = answer.readline().decode()
+            expect(line, "the subscription has ended after", len(got), "events")
             if line.startswith("id: "):
                 last = line[4:].strip()
             if line.startswith("data: "):
                 got.append(json.loads(line[6:])["id"])
         c.close()
 
-    with Stream(leader.port) as stream:
-        for i in range(40):
-            stream.batch([trade("live", b"%d-%d" % (i, k), k) for k in range(5)])
-            if i == 20:
-                read(own, 63)
-                own.kill()
+    for i in range(40):
+        send(leader, [trade("live", b"%d-%d" % (i, k), k) for k in range(5)])
+        if i == 20:
+            read(own, 63)
+            own.kill()
     read(other, 200)
     expect_equal(got, ["%d-%d" % (i, k) for i in range(40) for k in range(5)], "events")
     own.start()

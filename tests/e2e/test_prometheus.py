@@ -1,14 +1,14 @@
 #!/usr/bin/python3
-"""test_prometheus.py - a real Prometheus scrapes a node with the configuration and rules of deploy/prometheus/: each
-rule, and each expression of the dashboard in deploy/grafana/, is right for it and finds the node's figures.
-
-Skipped (exit 77) where Debian's package prometheus is not installed.
+"""test_prometheus.py - a real Prometheus scrapes three nodes under load, with the configuration and rules of
+deploy/prometheus/: each rule, and each expression of the dashboard in deploy/grafana/, is right for it and finds the
+nodes' figures.
 """
 import atexit
 import json
 import os
 import re
-import shutil
+import signal
+import socket
 import subprocess
 import sys
 import urllib.error
@@ -18,23 +18,28 @@ from urllib.parse import urlencode
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-if not shutil.which("prometheus") or not shutil.which("promtool"):
-    print("prometheus is not installed (apt-get install prometheus)")
-    sys.exit(77)
-
 # pylint: disable=wrong-import-position
-from sluice_node import ROOT, WAIT_S, WORK, Node, Stream, expect, expect_equal, free_port, main, trade, wait_until  # noqa: E402,E501
+from sluice_cluster import Cluster  # noqa: E402
+from sluice_node import BIN, ROOT, WAIT_S, WORK, expect, expect_equal, free_port, main, trade, wait_until  # noqa: E402
 
 RULES = os.path.join(ROOT, "deploy/prometheus")
-port, its_port = free_port(), free_port()
-node = Node("scraped", http__listen="127.0.0.1:%d" % port)
-# They have samples only with two regions, XDP, TLS, or after an event of that kind.
-MAY_BE_EMPTY = re.compile(r"sluice_region_|sluice_xdp_|events_rejected|datagrams_dropped|certificate")
+its_port = free_port()
+cluster = Cluster("scraped")
+for member in cluster:
+    member.http = "127.0.0.1:%d" % free_port()
+    member.configure({**member.keys, "http.listen": member.http})
+# They have samples only with two regions, or XDP.
+MAY_BE_EMPTY = re.compile(r"sluice_region_unconfirmed|sluice_xdp_")
 
 
 def promtool(*args, text=None):
     done = subprocess.run(["promtool", *args], capture_output=True, text=True, input=text, check=False, timeout=WAIT_S)
     expect(done.returncode == 0, "promtool", *args, done.stdout, done.stderr)
+
+
+def read(path):
+    with open(os.path.join(ROOT, path), encoding="utf-8") as f:
+        return f.read()
 
 
 def rules():
@@ -56,10 +61,9 @@ def ask(path, **parameters):
         return None  # it is not up yet
 
 
-def value(expression):
-    """The first value, or None."""
+def values(expression):
     found = ask("query", query=expression)
-    return float(found["result"][0]["value"][1]) if found and found["result"] else None
+    return [float(r["value"][1]) for r in found["result"]] if found else []
 
 
 def end(process):
@@ -67,14 +71,14 @@ def end(process):
     process.wait()
 
 
-def scrape():
-    """it scrapes the node, in both formats, and has the node's figures"""
-    node.start()
-    with urllib.request.urlopen("http://127.0.0.1:%d/metrics" % port, timeout=WAIT_S) as answer:
-        promtool("check", "metrics", text=answer.read().decode())
-    with open(os.path.join(RULES, "prometheus.yml"), encoding="utf-8") as f:
-        config = f.read()
-    for old, new in (("localhost:7480", "127.0.0.1:%d" % port), ("_interval: 15s", "_interval: 1s"),
+def figures():
+    with urllib.request.urlopen("http://%s/metrics" % cluster[1].http, timeout=WAIT_S) as answer:
+        return answer.read().decode()
+
+
+def start_prometheus():
+    config = read("deploy/prometheus/prometheus.yml")
+    for old, new in (('["localhost:7480"]', json.dumps([m.http for m in cluster])), ("_interval: 15s", "_interval: 1s"),
                      ("sluice.rules.yml", os.path.join(RULES, "sluice.rules.yml"))):
         expect(old in config, "the configuration has", old)
         config = config.replace(old, new)
@@ -86,43 +90,70 @@ def scrape():
             ["prometheus", "--config.file=" + path, "--storage.tsdb.path=" + os.path.join(WORK, "tsdb"),
              "--web.listen-address=127.0.0.1:%d" % its_port], stdout=log, stderr=log, stdin=subprocess.DEVNULL)
     atexit.register(end, started)
-    with Stream(node.port) as stream:
-        for i in range(3):
-            stream.batch([trade("feed", b"%d" % i, i)])
-            wait_until(lambda n=i: (value('sluice_events_committed_total{type="trade"}') or 0) > n,
-                       "it has the event")
-    expect_equal(value('up{job="sluice"}'), 1, "up")
-    expect_equal(value("sluice_log_events"), 3, "events in the log")
+
+
+def scrape():
+    """it scrapes three nodes while events come, and in the end has the number of events in each log"""
+    start_prometheus()
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    promtool("check", "metrics", text=figures())
+    producer = subprocess.Popen([os.path.join(BIN, "sluice"), "send", "--generate", "0", "--rate", "2000", "--quiet",
+                                 "--address", "127.0.0.1:%d" % cluster[2].port, "--json-summary"],
+                                stdout=subprocess.PIPE)
+    atexit.register(end, producer)
+
+    def all_grow():
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:  # no event, and one from 1970
+            for datagram in (b"\xff", trade("old", b"1", when=1)):
+                s.sendto(datagram, ("127.0.0.1", cluster[1].port))
+        return len(values("changes(sluice_log_events[5m]) >= 2")) == 3 and \
+            all(values("changes(sluice_%s_total[5m]) > 0" % n) for n in ("events_rejected", "datagrams_dropped"))
+    wait_until(all_grow, "it sees each log grow, and what is refused")
+    producer.send_signal(signal.SIGINT)
+    sent = json.loads(producer.communicate(timeout=WAIT_S)[0])
+    cluster.together()
+    stored = cluster[1].status().events
+    expect(stored >= sent["accepted"] > 0, "the log has", stored, "events after", sent)
+    wait_until(lambda: values("sluice_log_events") == [cluster[1].status().events] * 3, "it has the events of each log")
+    wait_until(lambda: values('sum(sluice_node_role{role="leader"})') == [1], "it sees one leader")
+
+
+def names():
+    """the rules and the dashboard name only figures that a node has"""
+    known = set()
+    for name, kind in re.findall(r"^# TYPE (\w+) (\w+)$", figures(), re.M):
+        known |= {name + part for part in (("_bucket", "_sum", "_count") if kind == "histogram" else ("",))}
+    for path in ("deploy/grafana/sluice.json", "deploy/prometheus/sluice.rules.yml"):
+        used = set(re.findall(r"\bsluice_\w+", read(path)))
+        expect(len(used) > 10, path, "names figures")
+        expect_equal(sorted(used - known), [], "unknown in " + path)
 
 
 def dashboard():
     """each expression of the dashboard has a value"""
-    with open(os.path.join(ROOT, "deploy/grafana/sluice.json"), encoding="utf-8") as f:
-        panels = json.load(f)["panels"]
+    panels = json.loads(read("deploy/grafana/sluice.json"))["panels"]
     expressions = [(p["title"], t["expr"]) for p in panels for t in p.get("targets", [])]
     expect(len(expressions) > 30, "there are expressions")
     for title, expression in expressions:
-        expression = expression.replace("$__rate_interval", "30s").replace("$instance", ".*")
-        found = ask("query", query=expression)["result"]
-        expect(found or MAY_BE_EMPTY.search(expression), title, "has no value:", expression)
-    names = set(re.findall(r"sluice_\w+", json.dumps(expressions)))
-    known = set(ask("label/__name__/values"))
-    expect(names - known <= {n for n in names if MAY_BE_EMPTY.search(n)}, "unknown:", sorted(names - known))
+        expression = expression.replace("$__rate_interval", "5m").replace("$instance", ".*")
+        wait_until(lambda e=expression: values(e) or MAY_BE_EMPTY.search(e), title + " has a value: " + expression)
 
 
 def alerts():
-    """the rules are evaluated without errors, and nothing is wrong with a node at rest"""
-    groups = wait_until(lambda: (ask("rules") or {}).get("groups"), "the rules are there")
-    for rule in (r for g in groups for r in g["rules"]):
-        wait_until(lambda r=rule: next(n for g in ask("rules")["groups"] for n in g["rules"]
-                                       if n["name"] == r["name"])["health"] == "ok", rule["name"] + " is evaluated")
+    """the rules are evaluated without errors, and nothing is wrong with a cluster at rest"""
+    def evaluated():
+        found = [r for g in ask("rules")["groups"] for r in g["rules"]]
+        return len(found) > 10 and all(r["health"] == "ok" for r in found)
+    wait_until(evaluated, "all rules are evaluated")
     expect_equal([a for a in ask("alerts")["alerts"] if a["state"] == "firing"], [], "alerts")
 
 
 def node_down():
-    """an alert begins when the node is gone"""
-    node.kill()
-    wait_until(lambda: any(a["labels"]["alertname"] == "SluiceNodeDown" for a in ask("alerts")["alerts"]), "an alert")
+    """an alert begins when a node is gone"""
+    cluster[3].kill()
+    wait_until(lambda: values('ALERTS{alertname="SluiceNodeDown", instance="%s"}' % cluster[3].http), "an alert")
 
 
-main([rules, scrape, dashboard, alerts, node_down])
+main([rules, scrape, names, dashboard, alerts, node_down])

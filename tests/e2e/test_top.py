@@ -12,7 +12,7 @@ import subprocess
 import termios
 import time
 
-from sluice_node import BIN, WAIT_S, Node, expect, expect_equal, main
+from sluice_node import BIN, WAIT_S, Node, expect, expect_equal, main, wait_until
 
 SHOW_CURSOR = b"\033[?25h"
 node = Node("top", environment="dev")
@@ -73,9 +73,7 @@ def a_window_is_filled_and_no_more():
     expect(b"dev, node 1" in picture, "the first line is missing:", picture)
     terminal.resize(4)
     os.killpg(terminal.process.pid, signal.SIGWINCH)
-    terminal.shown = b""
-    terminal.until(b"dev, node 1")
-    expect_equal(terminal.until(b"dev, node 1").count(b"\n"), 3, "lines in a window of 4")
+    wait_until(lambda: terminal.until(b"dev, node 1").count(b"\n") == 3, "a picture has the 4 lines of the window")
     os.write(terminal.fd, b"xq")
     terminal.ends(0)
 

@@ -402,9 +402,19 @@ static void a_hello_may_have_a_json_web_token(void **state)
 
 static void a_connection_ends_with_its_token(void **state)
 {
+    const uint8_t *body;
+    size_t bytes;
+
     (void)state;
     start(NULL);
-    is_welcome(token_of("feed-a", "producer", -58)); /* and 60 s of leeway */
+    /* On a busy machine, a short token may have ended before it is looked at. */
+    for (int64_t seconds = 2;; seconds *= 2) {
+        assert_true(seconds < RIG_DEADLINE_S);
+        greet(token_of("feed-a", "producer", seconds - 60)); /* and 60 s of leeway */
+        if (rig_next(&stream, &body, &bytes) == RIG_WELCOME)
+            break;
+        close(stream.fd);
+    }
     rig_next_error(&stream, sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED);
     rig_close(&r);
 }
