@@ -6,9 +6,9 @@ const $ = id => document.getElementById(id)
 const KEPT_S = 120
 const number = new Intl.NumberFormat('en', { maximumFractionDigits: 1 })
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
+const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 6 })
 
-let before = null // the last figures, with their time
-const rates = [] // events a second
+const past = [] // the figures of the last KEPT_S seconds, with their times
 
 // --- elements -----------------------------------------------------------------------------------
 
@@ -26,9 +26,23 @@ function shape(name, attributes, text) {
   return element
 }
 
-function row(cells, kind = 'td') {
-  return make('tr', {}, ...cells.map(cell =>
-    make(kind, typeof cell === 'number' ? { class: 'number' } : {}, typeof cell === 'number' ? number.format(cell) : cell)))
+// Leaves what has not changed, so that the focus and selected text stay, and a screen reader does not say it again.
+function show(id, ...children) {
+  const fresh = make('div', {}, ...children)
+  if (fresh.innerHTML !== $(id).innerHTML) $(id).replaceChildren(...fresh.childNodes)
+}
+
+function say(id, text, kind = '') {
+  $(id).className = kind
+  show(id, text)
+}
+
+// Columns whose names are in `numbers` are on the right. Without rows, the table has only the sentence `none`.
+function showTable(id, names, rows, none, numbers = []) {
+  const row = (cells, kind) =>
+    make('tr', {}, ...cells.map((cell, i) => make(kind, numbers.includes(names[i]) ? { class: 'number' } : {}, cell)))
+  if (rows.length > 0) show(id, row(names, 'th'), ...rows.map(cells => row(cells, 'td')))
+  else show(id, ...(none ? [make('tr', {}, make('td', { class: 'note' }, none))] : []))
 }
 
 const bytes = n => {
@@ -57,6 +71,7 @@ async function ask(path) {
   return answer
 }
 
+const reason = error => (error instanceof Refused ? error.message : 'The node does not answer. This page tries again.')
 const json = async path => (await ask(path)).json()
 
 // The text format of Prometheus: name{label="value",...} number
@@ -81,93 +96,94 @@ function figures(text) {
 
 // --- figures ------------------------------------------------------------------------------------
 
-// The latency below which this part of the events since the last figures was.
-function quantile(now, last, part) {
-  const buckets = now.of('event_latency_seconds_bucket')
-  const old = last ? last.of('event_latency_seconds_bucket') : []
+// A counter begins again when the node does, and the log may shrink.
+const growth = (now, last, name) => Math.max(0, now.sum(name) - last.sum(name)) / ((now.at - last.at) / 1000 || 1)
+
+// The latency below which this part of the events was, between two figures.
+function latency(now, last, part) {
+  const buckets = now.of('event_latency_seconds_bucket'), old = last.of('event_latency_seconds_bucket')
   const counts = buckets.map((bucket, i) => bucket.value - (old[i] ? old[i].value : 0))
-  const all = counts[counts.length - 1] || 0
+  const all = counts.at(-1) || 0
   const at = counts.findIndex(count => count >= part * all)
-  return all > 0 && at >= 0 ? buckets[at].labels.le : null
+  if (all <= 0 || at < 0) return '–'
+  return at === buckets.length - 1 ? '> ' + seconds(Number(buckets[at - 1].labels.le)) : '< ' + seconds(Number(buckets[at].labels.le))
 }
 
-function showTiles(now, last, spent) {
-  const per = name => (last ? Math.max(0, (now.sum(name) - last.sum(name)) / spent) : 0)
-  const below = part => {
-    const le = quantile(now, last, part)
-    return le === null ? '–' : le === '+Inf' ? '> 10 s' : '< ' + seconds(Number(le))
-  }
+function showTiles(now) {
+  const last = past.at(-2) || now
+  const per = (...names) => short.format(names.reduce((sum, name) => sum + growth(now, last, name), 0)) + '/s'
   const tiles = [
-    [short.format(per('log_events')) + '/s', 'events into the log'],
-    [short.format(per('events_refused_total') + per('events_invalid_total')) + '/s', 'refused'],
-    [short.format(per('datagrams_dropped_total')) + '/s', 'datagrams dropped'],
-    [below(0.5), 'latency of half of them'],
-    [below(0.99), 'latency of 99 %'],
+    [per('log_events'), 'events into the log'],
+    [per('events_refused_total', 'events_invalid_total'), 'refused'],
+    [per('datagrams_dropped_total'), 'datagrams dropped'],
     [short.format(now.one('log_events')), 'events in the log'],
-    [bytes(now.one('log_size_bytes')), 'log'],
+    [latency(now, past[0], 0.5), 'latency, median'],
+    [latency(now, past[0], 0.99), 'latency, 99 %'],
+    [bytes(now.one('log_size_bytes')), 'size of the log'],
     [bytes(now.one('disk_free_bytes')), 'free on the disk']
   ]
-  $('tiles').replaceChildren(...tiles.map(([value, name]) =>
-    make('div', { class: 'tile' }, make('b', {}, value), make('span', {}, name))))
-  rates.push(per('log_events'))
-  if (rates.length > KEPT_S) rates.shift()
+  show('tiles', ...tiles.map(([value, name]) => make('div', { class: 'tile' }, make('b', {}, value), make('span', {}, name))))
 }
 
-function showRate() {
+function showRate(now) {
   const svg = $('rate')
   const { width, height } = svg.getBoundingClientRect()
-  const most = Math.max(1, ...rates)
-  const x = i => width - (rates.length - 1 - i) * (width / KEPT_S)
-  const y = rate => height - 4 - (height - 20) * rate / most
+  const points = past.slice(1).map((then, i) => [then.at, growth(then, past[i], 'log_events')])
+  const most = Math.max(1, ...points.map(point => point[1]))
+  const x = at => width * (1 - (now.at - at) / 1000 / KEPT_S)
+  const y = rate => height - 18 - (height - 34) * rate / most
   svg.setAttribute('viewBox', `0 0 ${width} ${height}`)
   svg.replaceChildren(
-    shape('line', { class: 'grid', x1: 0, x2: width, y1: y(0), y2: y(0) }),
-    shape('text', { x: 0, y: 11 }, short.format(most) + '/s'),
-    shape('polyline', { class: 'rate', points: rates.map((rate, i) => x(i) + ',' + y(rate)).join(' ') }))
+    ...[0, most].map(rate => shape('line', { class: 'grid', x1: 0, x2: width, y1: y(rate), y2: y(rate) })),
+    shape('text', { x: 0, y: 11 }, short.format(most) + '/s into the log'),
+    shape('text', { x: 0, y: height - 3 }, '2 minutes ago'),
+    shape('text', { x: width, y: height - 3, 'text-anchor': 'end' }, 'now'),
+    shape('polyline', { class: 'rate', points: points.map(([at, rate]) => x(at) + ',' + y(rate)).join(' ') }))
 }
 
+// Where an event can end: its colour, its name, and the figures that count it.
 const ENDS = [
-  ['committed', 'stored', ['committed']], ['duplicate', 'duplicates', ['duplicate']],
-  ['refused', 'refused', ['invalid', 'refused', 'conflict']], ['waiting', 'under way', []]
+  ['committed', 'stored', ['events_committed_total']],
+  ['duplicate', 'duplicates', ['events_duplicate_total']],
+  ['refused', 'refused', ['events_invalid_total', 'events_refused_total', 'events_conflict_total']],
+  ['waiting', 'under way', ['events_in_flight']],
+  ['unknown', 'under way at a crash', ['events_unaccounted_total']]
 ]
 
+// An equation and its bar. Each part is a colour, a name and a number.
+function flow(name, came, parts) {
+  const svg = shape('svg', { class: 'stack', viewBox: '0 0 100 10', preserveAspectRatio: 'none', 'aria-hidden': 'true' })
+  const there = parts.filter(part => part[2] > 0)
+  let at = 0
+  for (const [kind, , n] of there) {
+    svg.append(shape('rect', { class: kind, x: at, y: 0, width: 100 * n / came, height: 10 }))
+    at += 100 * n / came
+  }
+  const sum = there.map(([, text, n]) => `${number.format(n)} ${text}`).join(' + ')
+  return make('div', { class: 'flow' }, make('p', {}, make('b', {}, name), ` ${number.format(came)} = ${sum}`), svg)
+}
+
 function showLedger(now) {
-  const types = new Map()
-  const add = (name, key) => now.of(name).forEach(({ labels, value }) => {
-    if (!types.has(labels.type)) types.set(labels.type, {})
-    types.get(labels.type)[key] = value
-  })
-  for (const key of ['decoded', 'invalid', 'refused', 'duplicate', 'conflict', 'committed']) add(`events_${key}_total`, key)
-  add('events_in_flight', 'flight')
-  const rows = [...types].filter(([, type]) => type.decoded > 0).map(([name, type]) => {
-    const svg = shape('svg', { class: 'stack', viewBox: '0 0 100 10', preserveAspectRatio: 'none', role: 'img' })
-    const texts = []
-    let at = 0
-    for (const [kind, text, keys] of ENDS) {
-      const n = keys.length > 0 ? keys.reduce((sum, key) => sum + (type[key] || 0), 0) : type.flight || 0
-      if (n > 0) texts.push(number.format(n) + ' ' + text)
-      svg.append(shape('rect', { class: kind, x: at, y: 0, width: 100 * n / type.decoded, height: 10 }))
-      at += 100 * n / type.decoded
-    }
-    svg.setAttribute('aria-label', name + ': ' + texts.join(', '))
-    svg.append(shape('title', {}, texts.join(', ')))
-    return make('div', { class: 'flow' }, make('span', {}, name), svg, make('span', { class: 'sum' }, short.format(type.decoded)))
-  })
-  const legend = make('div', { class: 'legend' }, ...ENDS.map(([kind, text]) => {
+  const of = (name, type) => (now.of(name).find(sample => sample.labels.type === type) || { value: 0 }).value
+  const rows = now.of('events_decoded_total').filter(sample => sample.value > 0).map(({ labels: { type }, value }) =>
+    flow(type, value, ENDS.map(([kind, text, names]) => [kind, text, names.reduce((sum, name) => sum + of(name, type), 0)])))
+  if (now.one('datagrams_seen_total') > 0) {
+    rows.push(flow('datagrams', now.one('datagrams_seen_total'), [
+      ['committed', 'read', now.one('datagrams_delivered_total')], ['refused', 'dropped', now.sum('datagrams_dropped_total')]]))
+  }
+  const legend = make('div', { class: 'legend' }, ...ENDS.slice(0, 4).map(([kind, text]) => {
     const mark = shape('svg', { viewBox: '0 0 1 1', 'aria-hidden': 'true' })
     mark.append(shape('rect', { class: kind, width: 1, height: 1 }))
     return make('span', {}, mark, ' ' + text)
   }))
-  $('ledger').replaceChildren(...(rows.length > 0 ? [...rows, legend] : [make('p', { class: 'note' }, 'No event has come yet.')]))
+  show('ledger', ...(rows.length > 0 ? [...rows, legend] : [make('p', {}, 'No event has come to this node yet.')]))
   const wrong = now.of('ledger_balances').filter(part => part.value !== 1).map(part => part.labels.part)
-  $('balance').className = wrong.length > 0 ? 'bad' : 'good'
-  $('balance').textContent = wrong.length > 0
-    ? 'These accounts do not balance: ' + wrong.join(', ') + ' (sluice ledger)'
-    : 'All accounts balance: everything that came is in one of these.'
-  const reasons = [['events_rejected_total', 'event'], ['datagrams_dropped_total', 'datagram']]
-    .flatMap(([name, what]) => now.of(name).map(({ labels, value }) => [what, labels.reason, value]))
-    .filter(reason => reason[2] > 0).sort((a, b) => b[2] - a[2])
-  $('reasons').replaceChildren(...(reasons.length > 0 ? reasons : [['nothing', '', 0]]).map(reason => row(reason)))
+  if (wrong.length > 0) say('balance', `These accounts do not balance: ${wrong.join(', ')}. "sluice ledger" shows them.`, 'bad')
+  else say('balance', rows.length > 0 ? 'All accounts balance.' : '', 'good')
+  const reasons = [['events_rejected_total', 'events'], ['datagrams_dropped_total', 'datagrams'], ['tokens_refused_total', 'tokens']]
+    .flatMap(([name, what]) => now.of(name).map(({ labels, value }) => [labels.reason, what, value]))
+    .filter(row => row[2] > 0).sort((a, b) => b[2] - a[2])
+  showTable('reasons', ['refused or dropped as', 'what', 'count'], reasons.map(([why, what, n]) => [why, what, number.format(n)]), '', ['count'])
 }
 
 function showNode(now) {
@@ -176,8 +192,9 @@ function showNode(now) {
   const names = [...$('query').type.options].map(option => option.value)
   $('environment').hidden = !info.environment
   $('environment').textContent = info.environment || ''
-  $('node').textContent = `${info.node_name || 'node ' + info.node}, region ${info.region_name || info.region}, ${role}`
-  document.title = `${info.node_name || 'Sluice'} – Sluice`
+  const named = (name, unset) => (name && name !== unset ? ` (${name})` : '')
+  show('node', `node ${info.node}${named(info.node_name, 'node1')}, region ${info.region}${named(info.region_name, 'local')}, ${role}`)
+  document.title = `Node ${info.node} – Sluice`
   now.of('events_decoded_total').map(sample => sample.labels.type).filter(type => !names.includes(type))
     .forEach(type => $('query').type.append(make('option', { value: type }, type)))
 }
@@ -186,161 +203,241 @@ async function refresh() {
   try {
     const now = figures(await (await ask('/metrics')).text())
     now.at = performance.now()
-    const spent = before ? (now.at - before.at) / 1000 : 1
+    while (past.length > 0 && now.at - past[0].at > KEPT_S * 1000) past.shift()
+    past.push(now)
     showNode(now)
-    showTiles(now, before, spent)
-    showRate()
+    showTiles(now)
+    showRate(now)
     showLedger(now)
-    before = now
-    const ready = await fetch('/health/ready')
-    const why = ready.ok ? '' : (await ready.json()).error
-    $('health').className = ready.ok ? 'good' : 'bad'
-    $('health').textContent = ready.ok ? 'takes events' : 'takes no events: ' + why
+    const ready = await fetch('/health/ready', { signal: AbortSignal.timeout(15000) })
+    if (ready.ok) say('health', 'takes events', 'good')
+    else say('health', 'takes no events: ' + (await ready.json()).error, 'bad')
+    $('main').classList.remove('stale')
   } catch (error) {
-    $('health').className = 'bad'
-    $('health').textContent = error instanceof Refused ? error.message : 'The node does not answer. This page tries again.'
+    say('health', reason(error), 'bad')
+    $('main').classList.add('stale')
   }
 }
 
 // --- cluster and settings -----------------------------------------------------------------------
 
+const isSilent = m => m.silent !== undefined
+const entries = n => `${number.format(n)} ${n === 1 ? 'entry' : 'entries'}`
+
 function member(m) {
-  const lines = m.silent !== undefined
-    ? [m.silent]
-    : [`log to ${number.format(m.lastIndex)}, applied ${number.format(m.appliedIndex)}`,
-       m.lagEntries > 0 ? `behind by ${number.format(m.lagEntries)} entries, ${seconds(m.lagSeconds)}` : 'up to date',
-       `${bytes(m.diskFreeBytes)} free`]
-  return make('div', { class: m.silent !== undefined ? 'member silent' : 'member' },
+  const lag = m.lagEntries === undefined ? 'lag not known'
+    : m.lagEntries > 0 ? `behind by ${entries(m.lagEntries)}, ${seconds(m.lagSeconds)}` : 'up to date'
+  const lines = isSilent(m) ? [m.silent] : [`log to ${number.format(m.lastIndex)}`, lag, `${bytes(m.diskFreeBytes)} free`]
+  return make('div', { class: isSilent(m) ? 'member silent' : 'member' },
     make('b', {}, `node ${m.node}`), ` ${m.role}`,
     ...[m.address, ...lines].filter(line => line !== '').flatMap(line => [make('br'), line]))
 }
 
+// A silent member does not say its region, but only those of the active one vote. 0: it is not known.
+function regionOf(c, m) {
+  if (!isSilent(m)) return m.region
+  if (c.regions.length === 0) return (c.members.find(other => !isSilent(other)) || { region: 0 }).region
+  const alike = c.members.filter(other => isSilent(other) && other.voter === m.voter).length
+  return (c.regions.find(r => r.active === m.voter && r.members - r.answer === alike) || { region: 0 }).region
+}
+
+function regionNote(state) {
+  if (state.answer <= state.members / 2) return [`${state.members - state.answer} of its ${state.members} nodes do not answer.`, 'bad']
+  if (state.active) return ['Its nodes vote.', '']
+  if (state.lossEntries === undefined) return ['Without a leader, the loss of a failover is not known.', '']
+  return [state.lossEntries === 0 ? 'A failover to it would lose nothing now.'
+    : `A failover to it would lose ${entries(state.lossEntries)} now, of ${seconds(state.lossSeconds)}.`, '']
+}
+
 function showCluster(c) {
-  const numbers = [...new Set(c.members.map(m => m.region || 0))].sort()
-  $('problems').replaceChildren(...(c.problems || []).map(text => make('li', {}, text)))
-  $('regions').replaceChildren(...numbers.flatMap(region => {
-    const state = (c.regions || []).find(r => r.region === region)
-    const loss = !state || state.active ? ''
-      : state.lossEntries === undefined ? '; what a failover to it would lose now is not known'
-      : state.lossEntries === 0 ? '; a failover to it now would lose nothing'
-      : `; a failover to it now would lose ${number.format(state.lossEntries)} entries, ${seconds(state.lossSeconds)}`
-    const title = region === 0 ? 'No answer' : `Region ${region}` + (state ? (state.active ? ', active' : ', standby' + loss) : '')
-    return [make('h3', {}, title), make('div', { class: 'nodes' }, ...c.members.filter(m => (m.region || 0) === region).map(member))]
+  const numbers = [...new Set(c.members.map(m => regionOf(c, m)))].sort()
+  show('problems', ...c.problems.map(text => make('li', {}, text)), ...c.notes.map(text => make('li', { class: 'note' }, text)))
+  show('regions', ...numbers.map(region => {
+    const state = c.regions.find(r => r.region === region)
+    const [note, kind] = state ? regionNote(state) : ['', '']
+    return make('div', { class: 'region' },
+      make('h3', {}, region === 0 ? 'Other nodes' : `Region ${region}` + (state ? (state.active ? ', active' : ', standby') : '')),
+      make('p', { class: 'note ' + kind }, note),
+      make('div', { class: 'nodes' }, ...c.members.filter(m => regionOf(c, m) === region).map(member)))
   }))
-  showCommands(c)
+  show('commands', ...commands(c).flatMap(([what, command]) => [make('dt', {}, what),
+    make('dd', {}, make('code', {}, ...words(command)), make('button', { type: 'button', 'aria-label': 'Copy: ' + command }, 'Copy'))]))
 }
 
-function showCommands(c) {
-  const other = (c.regions || []).find(r => !r.active)
-  const commands = [
-    ['See what is wrong, and how to mend it', 'sluice doctor'],
-    ['Copy the log of this running node', 'sluice backup /mnt/backup'],
-    ['Change a setting on all nodes', 'sluice config set KEY VALUE'],
-    ['Collect everything that a colleague needs', 'sluice debug bundle sluice-debug.tar.gz']
-  ]
-  if (c.members.length > 1) commands.push(['Let another node lead', 'sluice cluster transfer'])
-  if (c.members.length === 1) commands.push(['Make three nodes of this one', 'sluice cluster add 2=HOST:7401 3=HOST:7401'])
-  if (other) {
-    commands.push([`Make region ${other.region} the active one, without a loss`, `sluice cluster switchover --to ${other.region}`])
-    commands.push(['See what a failover would lose, if the active region is gone', `sluice cluster failover --to ${other.region} --dry-run`])
+// A line may end between them, but not at a hyphen.
+const words = command => command.split(' ').flatMap(word => [' ', make('span', {}, word)]).slice(1)
+
+// Those for the cluster's state come first.
+function commands(c) {
+  const standby = c.regions.find(r => !r.active), active = c.regions.find(r => r.active)
+  const isDown = r => r.answer <= r.members / 2
+  const next = Math.max(0, ...c.members.map(m => m.node)) + 1
+  const list = []
+  if (c.members.length === 0) list.push(['Make a cluster of three waiting nodes', 'sluice cluster init 1=HOST:7401 2=HOST:7401 3=HOST:7401'])
+  if (standby && active && !isDown(standby)) {
+    const to = standby.region
+    if (!isDown(active)) list.push([`Make region ${to} the active one, without a loss`, `sluice cluster switchover --to ${to}`])
+    list.push([`See what a failover would lose; at a node of region ${to}`, `sluice cluster failover --to ${to} --dry-run`])
+    if (isDown(active)) list.push([`Continue in region ${to}, if region ${active.region} is lost`, `sluice cluster failover --to ${to}`])
   }
-  c.members.filter(m => m.silent !== undefined).forEach(m =>
-    commands.push([`Put a new node in the place of node ${m.node}`, `sluice cluster replace ${m.node} NEW=HOST:7401`]))
-  $('commands').replaceChildren(...commands.flatMap(([what, command]) => {
-    const copy = make('button', { type: 'button', 'aria-label': 'Copy: ' + command }, 'Copy')
-    copy.addEventListener('click', async () => {
-      await navigator.clipboard.writeText(command)
-      copy.textContent = 'Copied'
-      setTimeout(() => { copy.textContent = 'Copy' }, 1500)
-    })
-    return [make('dt', {}, what), make('dd', {}, make('code', { tabindex: 0 }, command), copy)]
-  }))
+  if (c.leader !== 0) {
+    if (c.regions.some(isDown)) list.push(['Wait until the lost region is back, and has the log', 'sluice cluster rejoin'])
+    else c.members.filter(isSilent).forEach((m, i) =>
+      list.push([`Put a new node in the place of node ${m.node}`, `sluice cluster replace ${m.node} ${next + i}=HOST:7401`]))
+    if (c.members.length > 1) list.push(['Let another node lead', 'sluice cluster transfer'])
+    else list.push(['Make three nodes of this one', `sluice cluster add ${next}=HOST:7401 ${next + 1}=HOST:7401`])
+  }
+  return [...list,
+    ['Send a thousand made-up events', 'sluice send --generate 1000'],
+    ['Change a setting on all nodes', 'sluice config set KEY VALUE'],
+    ['Copy the log of this running node', 'sluice backup /mnt/backup'],
+    ['See what removing old events would free', "sluice log prune --before '90 days ago' --dry-run"],
+    ['Find what on this host will hurt the node', 'sluice doctor'],
+    ['Collect everything that a colleague needs', 'sluice debug bundle sluice-debug.tar.gz']]
 }
 
-let settings = []
+// Only pages of localhost and HTTPS have a clipboard. Elsewhere, the text is selected for the keyboard.
+async function copy(button) {
+  const code = button.previousSibling
+  getSelection().selectAllChildren(code)
+  await navigator.clipboard?.writeText(code.textContent).catch(() => {})
+}
+
+let settings = { settings: [], changes: [] }
 
 function showSettings() {
-  const shown = settings.filter(s => !s.default || $('all-settings').checked)
-  $('settings').replaceChildren(row(['setting', 'value', 'changed', 'by'], 'th'), ...shown.map(s =>
-    row([s.key, s.value, s.timeMs ? new Date(s.timeMs).toLocaleString() : '', s.by || ''])))
-  if (shown.length === 0) $('settings').append(row(['All settings have their defaults.', '', '', '']))
+  showTable('settings', ['setting', 'value'],
+    settings.settings.filter(s => !s.default || $('all-settings').checked).map(s => [s.key, s.value]),
+    'All settings have their defaults.')
+  showTable('changes', ['time', 'setting', 'value', 'by'],
+    [...settings.changes].reverse().map(s => [new Date(s.timeMs).toLocaleString(), s.key, s.value || '(default)', s.by]),
+    'No setting was changed yet.')
 }
 
 async function refreshSlowly() {
-  try {
-    showCluster(await json('/cluster'))
-    settings = (await json('/settings')).settings
-    showSettings()
-  } catch { /* refresh() says it */ }
+  await Promise.all([
+    json('/cluster').then(showCluster, error => show('problems', make('li', {}, reason(error)))),
+    json('/settings').then(answer => { settings = answer; showSettings() }, () => { /* refresh() says it */ })])
 }
 
 // --- events -------------------------------------------------------------------------------------
 
-const price = e => e.price ?? (e.bidPrice !== undefined ? `${e.bidPrice} / ${e.askPrice}` : '')
-const size = e => e.size ?? (e.bidSize !== undefined ? `${e.bidSize} / ${e.askSize}` : '')
+const ROWS = 50
+const BARS_MAX = 120
+const BUSY_PER_S = 5000
+const MINUTES = { '1m': 1, '5m': 5, '1h': 60, '1d': 1440 }
+const sides = (bid, ask) => (bid === undefined && ask === undefined ? '' : `${bid ?? '–'} / ${ask ?? '–'}`)
+const price = e => e.price ?? sides(e.bidPrice ?? e.bids?.[0]?.price, e.askPrice ?? e.asks?.[0]?.price)
+const size = e => e.size ?? sides(e.bidSize ?? e.bids?.[0]?.size, e.askSize ?? e.asks?.[0]?.size)
+const moment = time => time.slice(time.startsWith(new Date().toISOString().slice(0, 10)) ? 11 : 0, 23).replace('T', ' ')
+const minute = time => time.slice(0, 16).replace('T', ' ')
 
 function showEvents(events) {
-  $('events').replaceChildren(row(['time', 'type', 'symbol', 'price', 'size', 'source', 'id', 'risk', 'place'], 'th'),
-    ...events.map(e => row([e.timestamp, e.type, e.symbol || '', String(price(e)), String(size(e)), e.source, e.id,
-      e.risk === undefined ? '' : String(e.risk), e.ingestionId])))
+  showTable('events', ['time (UTC)', 'type', 'symbol', 'price', 'size', 'source', 'id', 'risk', 'place'],
+    events.map(e => [moment(e.timestamp), e.type, e.symbol || '', price(e), size(e), e.source, e.id,
+      e.risk ?? '', e.ingestionId]), '', ['price', 'size', 'risk'])
 }
 
+// Candles, and below them the volumes.
 function showBars(bars) {
   const svg = $('bars')
   svg.toggleAttribute('hidden', bars.length === 0)
   if (bars.length === 0) return
   const { width, height } = svg.getBoundingClientRect()
+  const right = width - 64, bottom = height - 20
   const low = Math.min(...bars.map(b => b.low)), high = Math.max(...bars.map(b => b.high))
-  const step = (width - 60) / bars.length, body = Math.max(1, Math.min(14, step * 0.7))
-  const y = value => 12 + (height - 34) * (high - value) / (high - low || 1)
+  const most = Math.max(...bars.map(b => b.volume)) || 1
+  const step = right / bars.length, body = Math.max(1, Math.min(14, step * 0.7))
+  const y = value => 8 + (bottom - 70) * (high === low ? 0.5 : (high - value) / (high - low))
   svg.setAttribute('viewBox', `0 0 ${width} ${height}`)
-  svg.replaceChildren(...[high, (high + low) / 2, low].flatMap(value => [
-    shape('line', { class: 'grid', x1: 0, x2: width - 56, y1: y(value), y2: y(value) }),
-    shape('text', { x: width - 52, y: y(value) + 4 }, number.format(value))]),
-  ...bars.flatMap((b, i) => {
-    const x = (i + 0.5) * step, kind = b.close >= b.open ? 'up' : 'down'
-    const candle = shape('rect', { class: kind, x: x - body / 2, y: y(Math.max(b.open, b.close)), width: body,
-      height: Math.max(1, Math.abs(y(b.open) - y(b.close))) })
-    candle.append(shape('title', {}, `${b.time}: ${b.open} to ${b.close}, ${b.trades} trades`))
-    return [shape('line', { class: kind, x1: x, x2: x, y1: y(b.high), y2: y(b.low) }), candle]
-  }),
-  shape('text', { x: 0, y: height - 4 }, bars[0].time), shape('text', { x: width - 60, y: height - 4, 'text-anchor': 'end' }, bars[bars.length - 1].time))
+  svg.replaceChildren(
+    ...[...new Set([high, (high + low) / 2, low])].flatMap(value => [
+      shape('line', { class: 'grid', x1: 0, x2: right, y1: y(value), y2: y(value) }),
+      shape('text', { x: right + 6, y: y(value) + 4 }, prices.format(value))]),
+    ...bars.flatMap((b, i) => {
+      const x = (i + 0.5) * step, kind = b.close >= b.open ? 'up' : 'down', tall = 45 * b.volume / most
+      const candle = shape('rect', { class: kind, x: x - body / 2, y: y(Math.max(b.open, b.close)), width: body,
+        height: Math.max(1, Math.abs(y(b.open) - y(b.close))) })
+      candle.append(shape('title', {}, `${minute(b.time)}: ${b.open} to ${b.close}, ${b.trades} trades, volume ${b.volume}`))
+      return [shape('line', { class: kind, x1: x, x2: x, y1: y(b.high), y2: y(b.low) }), candle,
+        shape('rect', { class: 'volume', x: x - body / 2, y: bottom - tall, width: body, height: tall })]
+    }),
+    shape('text', { x: right + 6, y: bottom - 36 }, short.format(most)),
+    shape('text', { x: right + 6, y: bottom }, 'volume'),
+    shape('text', { x: 0, y: height - 4 }, minute(bars[0].time)),
+    shape('text', { x: right, y: height - 4, 'text-anchor': 'end' }, minute(bars.at(-1).time)))
 }
 
+// The bars that end with this event. A query for all of them would read the whole log.
+async function barsUntil(event, form) {
+  const ms = MINUTES[form.get('length')] * 60000
+  const first = (Math.floor(Date.parse(event.timestamp.slice(0, 23) + 'Z') / ms) - BARS_MAX + 1) * ms
+  const filter = new URLSearchParams([...form].filter(([key, value]) => value !== '' && key !== 'type'))
+  if (!filter.has('from')) filter.set('from', new Date(first).toISOString())
+  return (await json('/bars?limit=0&' + filter)).bars.slice(-BARS_MAX)
+}
+
+// The next events that are committed. On a busy node, a query for the newest ones would first have to index the end of
+// the log, which takes seconds of the time that the node needs for events.
+async function sample() {
+  const reader = (await ask('/subscribe?format=ndjson')).body.pipeThrough(new TextDecoderStream()).getReader()
+  const end = setTimeout(() => reader.cancel(), 2000)
+  let text = ''
+  for (let piece; text.split('\n', ROWS + 1).length <= ROWS && !(piece = await reader.read()).done;) text += piece.value
+  clearTimeout(end)
+  await reader.cancel()
+  return text.split('\n', ROWS + 1).slice(0, -1).map(line => JSON.parse(line)).filter(e => !e.error).reverse()
+}
+
+const isBusy = () => past.length > 1 && growth(past.at(-1), past.at(-2), 'log_events') > BUSY_PER_S
+
+let asked = new FormData($('query')) // as it was submitted last, and not as it is being typed
+
 async function find() {
-  const form = new FormData($('query'))
+  const form = asked
   const filter = new URLSearchParams([...form].filter(([key, value]) => value !== '' && key !== 'length'))
+  let events = [], bars = [], problem = '', order = 'The newest come first.'
   try {
-    const events = await json('/events?limit=50&order=newest&' + filter)
-    showEvents(events.events)
-    $('found').textContent = events.events.length === 0 ? 'There is no such event.' : `The newest ${events.events.length}:`
-    if (form.get('symbol') === '') return showBars([])
-    filter.delete('type')
-    filter.set('length', form.get('length'))
-    showBars((await json('/bars?' + filter)).bars.slice(-200))
+    if (filter.size === 0 && isBusy()) events = await sample()
+    if (events.length > 0) order = 'These are a sample of the newest.'
+    else events = (await json(`/events?limit=${ROWS}&order=newest&${filter}`)).events
+    if (form.get('symbol') !== '' && events.length > 0) bars = await barsUntil(events[0], form)
   } catch (error) {
-    $('found').textContent = error.message
+    problem = reason(error)
   }
+  if (form !== asked) return // the answer to a newer question counts
+  say('found', problem || (events.length > 0 ? order + (form.get('symbol') ? '' : ' Give a symbol for a chart.')
+    : filter.size > 0 ? 'There is no such event.' : 'The log has no events yet.'), problem ? 'bad' : 'note')
+  showEvents(events)
+  showBars(bars)
 }
 
 // --- the page -----------------------------------------------------------------------------------
 
-// Each begins again when the last one has ended, so a slow node gets no more requests.
-async function repeat(work, pause) {
+// Each begins again when the last one has ended, so a slow node gets no more requests. `times` makes the pause longer
+// after work that took long: a query may read much of the log, and the node needs its time for events.
+async function repeat(work, pause, times = 0) {
   for (;;) {
-    if (!document.hidden) await work()
-    await new Promise(resolve => setTimeout(resolve, pause))
+    const begun = performance.now()
+    if (!document.hidden) await work().catch(reportError)
+    await new Promise(resolve => setTimeout(resolve, Math.max(pause, Math.min(20000, times * (performance.now() - begun)))))
   }
 }
 
-$('query').addEventListener('submit', event => { event.preventDefault(); find() })
+$('query').addEventListener('submit', event => {
+  event.preventDefault()
+  asked = new FormData($('query'))
+  find()
+})
+$('commands').addEventListener('click', event => { if (event.target.matches('button')) copy(event.target) })
 $('all-settings').addEventListener('change', showSettings)
 $('login').addEventListener('submit', event => {
   event.preventDefault()
-  sessionStorage.setItem('token', $('token').value)
+  sessionStorage.setItem('token', $('token').value.trim())
   $('token').value = ''
   refresh().then(refreshSlowly).then(find)
 })
 repeat(refresh, 1000)
-repeat(refreshSlowly, 5000)
-repeat(() => ($('live').checked ? find() : undefined), 2000)
+repeat(refreshSlowly, 3000)
+// It begins when the second figures have said whether the node is busy.
+setTimeout(repeat, 1300, async () => { if ($('live').checked) await find() }, 2000, 50)
