@@ -190,7 +190,7 @@ $(OUT)/bench/%: $(OUT)/tests/bench/%.o $(TESTLIB) $(CORE)
 
 # The load for programs of others, each by a client of its own.
 # PEERS is the user's, for tests/bench/peers.sh: a name of its own.
-PEER_LOADS := $(addprefix $(OUT)/peers/,sluice nats etcd)
+PEER_LOADS := $(addprefix $(OUT)/peers/,sluice nats etcd http)
 $(OUT)/peers/%: $(OUT)/tests/bench/peers/%.o $(OUT)/tests/bench/peers/drive.o $(TESTLIB) $(CORE)
 	@mkdir -p $(@D)
 	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
@@ -262,6 +262,7 @@ bench-peers: ## install databases, NATS and etcd, and measure them beside Sluice
 	@deploy/deps.sh peers
 	@$(MAKE) -s -j$$(nproc) BUILD=release all peers databases build/release/bench/bench_query
 	@tests/bench/databases.sh build/release
+	@tests/bench/http_peers.sh build/release
 	@tests/bench/peers.sh build/release
 
 # --- installing ---------------------------------------------------------------------------------

@@ -12,6 +12,8 @@
 # SLUICE_BENCH_DIR as in run.sh. DuckDB is left out: Debian has no package of it.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
+# shellcheck source=tests/bench/clickhouse.sh
+. tests/bench/clickhouse.sh
 build=${1:-build/release}
 export SLUICE_BENCH_EVENTS=${SLUICE_BENCH_EVENTS:-5000000}
 dir=$(mktemp -d "${SLUICE_BENCH_DIR:-/tmp}/sluice-databases-XXXXXX") || exit 1
@@ -63,26 +65,7 @@ import socket
 s = socket.socket()
 s.bind(("127.0.0.1", 0))
 print(s.getsockname()[1])')
-  mkdir -p "$dir/data/tmp"
-  cat >"$dir/data/config.xml" <<END
-<yandex>
-  <logger><level>warning</level><console>1</console></logger>
-  <listen_host>127.0.0.1</listen_host><http_port>$port</http_port>
-  <keep_alive_timeout>600</keep_alive_timeout><mark_cache_size>1073741824</mark_cache_size>
-  <path>$dir/data/</path><tmp_path>$dir/data/tmp/</tmp_path><user_files_path>$dir/data/tmp/</user_files_path>
-  <users_config>users.xml</users_config><default_profile>default</default_profile>
-  <default_database>default</default_database><timezone>UTC</timezone>
-</yandex>
-END
-  cat >"$dir/data/users.xml" <<END
-<yandex>
-  <profiles><default><max_memory_usage>8000000000</max_memory_usage></default></profiles>
-  <users><default><password></password><networks><ip>127.0.0.1</ip></networks>
-    <profile>default</profile><quota>default</quota></default></users>
-  <quotas><default></default></quotas>
-</yandex>
-END
-  clickhouse-server --config-file="$dir/data/config.xml" >"$dir/log" 2>&1 &
+  clickhouse_start "$dir/data" "$port" "$dir/log"
   server=$!
   # shellcheck disable=SC2016 # the inner shell's
   until_ready bash -c 'exec 3<>/dev/tcp/127.0.0.1/"$1"' - "$port" || return 1

@@ -113,6 +113,9 @@ target log_events_per_s_durable at-least 500000
 target http_events_per_s at-least 1000000
 target http_events_per_s_durable at-least 500000
 target http_requests_per_s at-least 50000
+target watched_tcp_ratio at-least 0.95
+target watched_udp_ratio at-least 0.95
+target bad_http_p99_ratio at-most 2
 target log_bytes_per_payload_byte at-most 1.35
 target restore_events_per_s at-least 1000000
 target replicated_events_per_s_3 at-least 500000
