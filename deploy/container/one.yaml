@@ -4,7 +4,15 @@
 services:
   sluice:
     image: localhost/sluice
-    command: [--config, /etc/sluice/one.yaml]
+    # The host's programs do not come from the container's loopback, so they need a token to read. This makes one.
+    entrypoint: [/bin/sh, -ec]
+    command:
+      - |
+        cd /var/lib/sluice
+        umask 077
+        test -s page.token || od -An -N16 -tx1 /dev/urandom | tr -d ' ' >page.token
+        sed 's/.*/page: {role: reader, token: "&"}/' page.token >identities.yaml
+        exec /usr/sbin/sluiced --config /etc/sluice/one.yaml
     volumes:
       - ./config/one.yaml:/etc/sluice/one.yaml:ro
       - data:/var/lib/sluice

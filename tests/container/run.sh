@@ -11,9 +11,11 @@ skip() { printf '%s\n' "$*"; exit 77; }
 
 [ "$SLUICE_MODE" = full ] || skip "containers only in full mode"
 [ "$(id -u)" = 0 ] || skip "needs root, for containers in namespaces"
-for tool in podman podman-compose runc debootstrap iptables; do
+for tool in podman podman-compose runc debootstrap iptables npm; do
   command -v $tool >/dev/null || skip "$tool is not installed"
 done
+[ -e /usr/lib/cni/dnsname ] || [ -e /usr/lib/podman/aardvark-dns ] ||
+  skip "containers have no names: golang-github-containernetworking-plugin-dnsname is not installed"
 
 store=$top/build/container
 if [ "${1-}" != inside ]; then
@@ -38,6 +40,9 @@ END
   export CONTAINERS_STORAGE_CONF=$store/storage.conf CONTAINERS_CONF=$store/containers.conf
   BASE=debootstrap "$top/deploy/container/build.sh" localhost/sluice >"$store/log" 2>&1 ||
     { tail -n 20 "$store/log"; exit 1; }
+  # The test's own network reaches no registry.
+  [ -d "$store/types/node_modules/typescript" ] ||
+    npm install --silent --no-audit --no-fund --prefix "$store/types" kubernetes-models@4 yaml@2 typescript@5
   exec unshare -n sh -c 'ip link set lo up && exec "$@"' sh bash "$0" inside
 fi
 
@@ -62,6 +67,11 @@ exits 0 compose up -d
 until_true "the node answers" inside sluice status
 exits 0 sluice send --generate 1000 --quiet --json-summary # from the host, as the page says
 expect "$(json "$work/out" accepted)" 1000 "events with a receipt"
+exits 0 curl -sS --fail http://localhost:7480/health/ready
+exits 22 curl -sS --fail http://localhost:7480/metrics
+token=$(inside cat /var/lib/sluice/page.token)
+exits 0 curl -sS --fail -H "Authorization: Bearer $token" 'http://localhost:7480/events?count'
+expect "$(json "$work/out" counts 0 events)" 1000 "events that a reader on the host finds"
 exits 0 inside grep -E '^(Cap(Prm|Eff|Bnd)|Seccomp|Uid)' /proc/1/status
 expect "$(grep -c '0000000000000000$' "$work/out") $(awk '/^Seccomp:|^Uid/ { printf "%s ", $2 }' "$work/out")" '3 7400 2 ' \
   'capabilities, user and filter of the node'
@@ -75,6 +85,16 @@ exits 0 inside sluice status --json
 expect "$(json "$work/out" events)" 1000 "events after a restart"
 exits 0 compose down -v -t 60
 done_with "one node: no root, no capability, nothing to write but its data, and io_uring"
+
+# --- three nodes -----------------------------------------------------------------------------------
+
+files=(-f three.yaml) first=node1.example.org
+exits 0 compose up -d
+until_true "three nodes are a cluster" inside sluice cluster init 1=node1.example.org:7401 2=node2.example.org:7401 3=node3.example.org:7401
+exits 0 inside sluice send --generate 1000 --address node2.example.org:7400 --quiet --json-summary
+expect "$(json "$work/out" accepted)" 1000 "events with a receipt"
+exits 0 compose down -v -t 60
+done_with "three nodes, with mutual TLS"
 
 # --- six nodes -------------------------------------------------------------------------------------
 
@@ -92,14 +112,9 @@ done_with "six nodes in two regions, with mutual TLS"
 
 # --- Kubernetes ------------------------------------------------------------------------------------
 
-if command -v npm >/dev/null; then
-  mkdir -p "$store/types"
-  cd "$store/types"
-  [ -d node_modules/typescript ] || npm install --no-audit --no-fund --prefix . kubernetes-models@4 yaml@2 typescript@5 >"$work/out" 2>&1 ||
-    { done_with "(no packages of npm: kubernetes.yaml was not checked)"; exit 0; }
-  exits 0 node "$top/tests/container/check_kubernetes.js" "$top/deploy/container/kubernetes.yaml"
-  sed 's/readOnlyRootFilesystem/readonlyRootFilesystem/' "$top/deploy/container/kubernetes.yaml" >"$work/bad.yaml"
-  exits 1 node "$top/tests/container/check_kubernetes.js" "$work/bad.yaml"
-  says readonlyRootFilesystem
-  done_with "kubernetes.yaml has only keys and values that Kubernetes knows"
-fi
+cd "$store/types"
+exits 0 node "$top/tests/container/check_kubernetes.js" "$top/deploy/container/kubernetes.yaml"
+sed 's/readOnlyRootFilesystem/readonlyRootFilesystem/' "$top/deploy/container/kubernetes.yaml" >"$work/bad.yaml"
+exits 1 node "$top/tests/container/check_kubernetes.js" "$work/bad.yaml"
+says readonlyRootFilesystem
+done_with "kubernetes.yaml has only keys and values that Kubernetes knows"

@@ -6,4 +6,5 @@ ingest:
   address: [0.0.0.0]
   insecure: true
   udp: {allow: [0.0.0.0/0]}
+auth: {identities_file: /var/lib/sluice/identities.yaml}
 http: {listen: "0.0.0.0:7480", insecure: true}
