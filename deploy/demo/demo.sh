@@ -7,9 +7,9 @@
 #
 # Root, where the kernel lets it have namespaces and XDP, sees xdp.sh: the same under a flood, on a
 # network of its own; and then regions.py: six nodes in two regions, one of which is lost, and comes
-# back (DEMO_KEEP=1 leaves those up). Else no privileges are needed and all happens on loopback. Either
-# way everything is under a temporary directory, and is gone at the end, even after `kill -9` of this
-# script.
+# back. Else no privileges are needed and all happens on loopback. Either way everything is under a
+# temporary directory, and is gone at the end, even after `kill -9` of this script. DEMO_KEEP=1 leaves
+# the last nodes up, and ends with the address of their page.
 # Exit 0 only if every valid event is committed exactly once and where its receipt says, every hostile
 # datagram is counted under its reason, nothing was lost, and the ledgers balance.
 set -euo pipefail
@@ -48,6 +48,7 @@ else
   wait $! || rc=$?
   pids=()
   if [ $rc = 0 ]; then # the other half
+    [ "${DEMO_KEEP-}" != 1 ] || apart=("$here/page_relay.py" listen 2 "${apart[@]}")
     "${apart[@]}" "$here/regions.py" "$bin" "$work" &
     pids=($!)
     wait $! || rc=$?
@@ -130,3 +131,14 @@ market_day "127.0.0.1:$port"
 
 stop_and_verify $((udp_events + tcp_events + market_events))
 the_end "$begun"
+
+[ "${DEMO_KEEP-}" = 1 ] || exit 0
+page=127.0.0.1:$(free_port)
+echo "http: {listen: \"$page\"}" >>"$work/sluiced.yaml"
+rm "$work/status"
+start_node
+section "It stays up (DEMO_KEEP=1) until Ctrl-C. From another terminal:"
+echo "  export SLUICE_SOCKET=$SLUICE_SOCKET"
+echo "  $bin/sluice send --generate 0 --rate 1000 --address 127.0.0.1:$port"
+echo "  The page: http://$page/"
+wait "$node"

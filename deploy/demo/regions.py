@@ -7,11 +7,12 @@ killed for real; the other one goes on by one command; the lost one comes back a
 
 Each step prints what it took, and which receipts hold. Exit 0 only if every receipt for both regions holds at its
 place all the while, and in the end every receipt there ever was; if what a failover took away is exactly what the
-orphans have; and if all ledgers balance. DEMO_KEEP=1 leaves it up, and says how to play with it.
+orphans have; and if all ledgers balance. DEMO_KEEP=1 leaves it up, and ends with its pages' addresses.
 """
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -380,21 +381,24 @@ for name in ("udp-1", "udp-4"):
         (name, len(log.get(name, {}))))
 ledgers(nodes)
 
+print("\n%.0f s. %s" % (time.monotonic() - begun, "Something is WRONG: see above." if wrong else
+                        "Every receipt holds, and all accounts balance."), flush=True)
 if os.environ.get("DEMO_KEEP") == "1" and not wrong:
-    section("It stays up (DEMO_KEEP=1). From another terminal, as root:")
+    section("It stays up (DEMO_KEEP=1) until Ctrl-C. From another terminal, as root:")
     for n in nodes:
         say("export SLUICE_SOCKET=%s/data/admin.sock   # node %d, region %d" % (n.dir, n.number, n.region))
     say("%s/sluice cluster status; ... cluster failover --to 2 --dry-run" % BIN)
     say("pkill -9 -f '%s/node[123]/'          # region 1" % WORK)
-    say("nsenter --target %d --net chromium --no-sandbox http://localhost:7480   # a page for operators, at node 1" %
-        nodes[0].net.pid)
-    say("Ctrl-C here ends it.")
+    for n, fd in zip((nodes[0], nodes[3]), os.environ["DEMO_PAGE_FDS"].split()):
+        child(*n.inside, os.path.join(os.path.dirname(__file__), "page_relay.py"), "relay", fd, "7480",
+              pass_fds=[int(fd)])
+        with socket.socket(fileno=int(fd)) as listener:
+            say("The page of node %d, in region %d: http://127.0.0.1:%d/" %
+                (n.number, n.region, listener.getsockname()[1]))
     try:
         signal.pause()
     except KeyboardInterrupt:
         pass
 for process in children:
     process.kill()
-print("\n%.0f s. %s" % (time.monotonic() - begun, "Something is WRONG: see above." if wrong else
-                        "Every receipt holds, and all accounts balance."), flush=True)
 sys.exit(1 if wrong else 0)
