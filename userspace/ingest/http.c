@@ -149,15 +149,16 @@ static bool waste_count(struct worker *w, const struct http_exchange *x)
     /* Receiving is estimated: half a nanosecond for a byte, and 20 for a chunk. */
     const uint64_t ns = x->spent_ns + (x->body_end - x->body_at) / 2 + 20ull * x->pieces;
     uint64_t *paid_ns = &w->http->paid_ns;
+    const bool is_first = *paid_ns + WASTE_CREDIT_NS < w->now_ns; /* for a while: it never waits */
 
     if (ns < WASTE_NS_MIN)
         return false;
-    if (*paid_ns + WASTE_CREDIT_NS < w->now_ns)
+    if (is_first)
         *paid_ns = w->now_ns - WASTE_CREDIT_NS;
     *paid_ns += ns * WASTE_SHARE;
     if (*paid_ns > w->now_ns + HOLD_NS_MAX)
         *paid_ns = w->now_ns + HOLD_NS_MAX;
-    return *paid_ns > w->now_ns;
+    return !is_first && *paid_ns > w->now_ns;
 }
 
 static void refuse_events(struct worker *w, struct connection *c, struct http_exchange *x)
