@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <bpf/bpf.h>
 #include <errno.h>
+#include <linux/if_xdp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -144,12 +145,17 @@ void xdp_rig_rule(struct xdp_rig *r, const char *network, unsigned rule, bool sh
 void xdp_rig_sockets(struct xdp_rig *r)
 {
     for (uint32_t c = 0; c < XDP_CLASSES; c++) {
-        uint32_t key = socket_index(0, 0, c);
+        uint32_t key = socket_index(0, 0, c), slots = 64;
 
         r->socket[c] = socket(AF_XDP, SOCK_RAW | SOCK_CLOEXEC, 0);
-        if (r->socket[c] < 0 || bpf_map__update_elem(r->skel->maps.sockets, &key, sizeof key,
-                                                     &r->socket[c], sizeof r->socket[c], 0) != 0)
+        /* Newer kernels put no socket without a ring into the map. */
+        if (r->socket[c] < 0 ||
+            setsockopt(r->socket[c], SOL_XDP, XDP_RX_RING, &slots, sizeof slots) < 0 ||
+            bpf_map__update_elem(r->skel->maps.sockets, &key, sizeof key, &r->socket[c],
+                                 sizeof r->socket[c], 0) != 0) {
+            perror("xdp_rig: an AF_XDP socket for the program");
             abort();
+        }
     }
 }
 
