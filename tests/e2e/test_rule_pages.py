@@ -29,13 +29,18 @@ def run(page, *words):
 
 
 def test_rules():
-    """the first rule delivers, and the file changes it"""
+    """the first rule delivers, and the file and options change it"""
     run("rules.md", "would have delivered 0 of 0 events", "large is set")
     wanted = node.json("rule", "test", "large")["events"]
     expect(wanted > 0, "the example matches nothing")
     reaches(node, "large", delivered=wanted)
     expect_equal([e["size"] >= 900 for e in hook.events()], [True] * wanted, "delivered")
     node.cli("rule", "set", "--file", "-", text=examples("rules.md", "yaml")[0].encode())
+    before = reaches(node, "large")["definition"]
+    node.cli("rule", "set", "large", "--rate", "5", "--on-failure", "none")
+    del before["on_failure"]
+    expect_equal(reaches(node, "large")["definition"], {**before, "rate": 5}, "after options have changed two keys")
+    expect(b"given twice" in node.cli("rule", "set", "large", "--rate", "5", "--rate", "6", code=2).stderr, "an option")
     shown = node.cli("rule", "show", "large").stdout.split(b"definition")[1]
     expect(b"large is unchanged" in node.cli("rule", "set", "large", "--file", "-", text=shown).stdout, "its definition")
 

@@ -109,6 +109,17 @@ static void page_check(struct limit *l, size_t n)
     }
 }
 
+#define RULE_LIMITS                                                                                \
+    { "rules and alarms", CLUSTER_RULES_MAX, "", 0, false },                                       \
+        { "a rule's name", RULE_NAME_MAX, "characters", 0, false },                                \
+        { "a rule as JSON", RULE_DEFINITION_BYTES - 1, "bytes", 0, false },                        \
+        { "all rules as JSON", CLUSTER_RULES_TEXT_BYTES, "bytes", 0, false },                      \
+        { "a file of rules", YAML_BYTES_MAX, "bytes", 0, false },                                  \
+        { "a rule's `concurrency`", RULE_CONCURRENCY_MAX, "", 0, false },                          \
+    {                                                                                              \
+        "open dead letters", CLUSTER_LETTER_ROWS_MAX *RULES_ROW_LETTERS, "", 0, false              \
+    }
+
 static void every_figure_on_the_page_is_the_codes(void **state)
 {
     static struct settings s;
@@ -165,13 +176,7 @@ static void every_figure_on_the_page_is_the_codes(void **state)
         { "`shares` with a name", POSITIONS_SHARES_MAX, "", 0, false },
         { "a subscription's name", POSITIONS_NAME_MAX, "characters", 0, false },
         { "named subscriptions, each share counted", CLUSTER_POSITIONS_MAX, "", 0, false },
-        { "rules and alarms", CLUSTER_RULES_MAX, "", 0, false },
-        { "a rule's name", RULE_NAME_MAX, "characters", 0, false },
-        { "a rule as JSON", RULE_DEFINITION_BYTES - 1, "bytes", 0, false },
-        { "all rules as JSON", CLUSTER_RULES_TEXT_BYTES, "bytes", 0, false },
-        { "a file of rules", YAML_BYTES_MAX, "bytes", 0, false },
-        { "a rule's `concurrency`", RULE_CONCURRENCY_MAX, "", 0, false },
-        { "open dead letters", CLUSTER_LETTER_ROWS_MAX * RULES_ROW_LETTERS, "", 0, false },
+        RULE_LIMITS,
         { "types of your own", SETTINGS_TYPES - SETTINGS_CUSTOM_MIN, "", 0, false },
         { "a type's name", SETTINGS_NAME_BYTES - 1, "characters", 0, false },
         { "networks in the policy (`source.*`)", SETTINGS_SOURCES_MAX, "", 0, false },

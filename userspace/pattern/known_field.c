@@ -89,13 +89,14 @@ static int conditions_check(const struct compiler *c, const struct pattern_field
         if (wanted == VALUE_NULL)
             return compile_fault(
                 c, where, f, "this is never null; {\"exists\": false} matches events without it");
-        return compile_fault(c, where, f, "this is %s, and a condition is for %s%s", is,
-                             wanted == VALUE_TEXT     ? "text"
-                             : wanted == VALUE_NUMBER ? "numbers"
-                                                      : "true and false",
-                             kind == VALUE_NUMBER && k->kind == CONDITION_TEXT
-                                 ? "; write numbers without quotes"
-                                 : "");
+        return compile_fault(
+            c, where, f, "this is %s, and a condition is for %s%s", is,
+            wanted == VALUE_TEXT     ? "text"
+            : wanted == VALUE_NUMBER ? "numbers"
+                                     : "true and false",
+            kind == VALUE_NUMBER && k->kind == CONDITION_TEXT ? "; write numbers without quotes"
+            : kind == VALUE_TEXT && wanted == VALUE_NUMBER    ? "; a text of digits needs quotes"
+                                                              : "");
     }
     return 0;
 }

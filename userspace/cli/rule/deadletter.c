@@ -119,7 +119,8 @@ static int mark(struct letters_options *o, sluice_v1_RuleRequest_Kind kind, cons
 
     if (chosen == ((o->given & OPT_ALL) != 0))
         return cli_usage("deadletter",
-                         "choose the letters by an id, --rule or --where; or say --all");
+                         chosen ? "--all cannot stand beside an id, --rule or --where"
+                                : "choose the letters by an id, --rule or --where; or say --all");
     o->request.kind = kind;
     o->request.limit = 0;
     rc = rule_ask(&o->common, &o->request, &a);
@@ -191,6 +192,9 @@ static int take_option(struct letters_options *o, int opt)
 {
     uint64_t n;
 
+    if ((o->given & (unsigned)opt) != 0)
+        return cli_usage("deadletter", "--%s is given twice",
+                         subcommand_option(&command, (unsigned)opt));
     o->given |= (unsigned)opt;
     if (opt == OPT_WHERE)
         return where_read(optarg, o->request.text, sizeof o->request.text);

@@ -45,7 +45,11 @@ static const char about[] =
     "such rule or event.\n";
 
 static const char examples[] =
-    "A TARGET is an http or https address, file:NAME, log:TYPE, tcp://HOST:PORT, udp://HOST:PORT,\n"
+    "The options change only their own keys of a rule that exists, and the value none removes a "
+    "key.\n"
+    "A file replaces the whole rule.\n"
+    "\nA TARGET is an http or https address, file:NAME, log:TYPE, tcp://HOST:PORT, "
+    "udp://HOST:PORT,\n"
     "or a YAML group like '{nats: \"nats://localhost:4222\", subject: trades}'.\n"
     "\nExamples:\n"
     "  sluice rule test --pattern '{\"size\": [{\"numeric\": [\">=\", 10000]}]}' --from 2h\n"
@@ -67,7 +71,7 @@ static const struct cli_flag flags[] = {
     { "breaker", "GROUP", OPTION(KEY_BREAKER), "default '{failures: 5, pause: 30s}'" },
     { "concurrency", "N", OPTION(KEY_CONCURRENCY),
       "deliveries at a time, of different symbols (default 1)" },
-    { "rate", "N", OPTION(KEY_RATE), "events a second at most" },
+    { "rate", "N", OPTION(KEY_RATE), "events a second at most; 0: no limit" },
     { "trace", "WHICH", OPTION(KEY_TRACE),
       "successes to record: all, failures, or one in N (default 1000)" },
     { "disabled", NULL, OPTION(KEY_ENABLED), "the rule waits for sluice rule enable" },
@@ -139,6 +143,7 @@ static int run(struct rule_options *o, unsigned given, int args, char **arg)
     if (c->takes != ID && o->name != NULL && !rules_name_is_good(o->name))
         return cli_usage("rule", "a name has 1 to %zu letters, digits, '.', '_' and '-'",
                          RULE_NAME_MAX);
+    o->only_tries = c->run == rule_test;
     type_names_from(&o->common);
     rc = c->run(o);
     type_names_from(NULL);
@@ -180,6 +185,9 @@ int rule_main(int argc, char **argv)
 
         if (rc != -1)
             return rc;
+        if (opt >= OPTION(0) && (given & (unsigned)opt) != 0)
+            return cli_usage("rule", "--%s is given twice",
+                             subcommand_option(&command, (unsigned)opt));
         given |= opt >= OPTION(0) ? (unsigned)opt : 0;
     }
     return run(&o, given, argc - optind, argv + optind);

@@ -31,12 +31,14 @@ struct rule_options {
     const char *file, *from, *to, *zone;
     uint32_t samples;
     bool dry_run, force;
+    bool only_tries; /* so the rule needs no target */
 };
 
 /* rule_source.c: the definitions that the options or a file have, with their names. */
 struct rule_source {
     struct yaml_doc doc[RULE_KEYS];
     struct yaml_node group;
+    struct yaml_doc before; /* the definition that the options change */
     struct rule_definition *rule;
     size_t n;
 };

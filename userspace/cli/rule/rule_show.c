@@ -132,7 +132,7 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
         return rule_json_print(rule_json(l), "definition", l->definition);
     printf("name          %s\nstate         %s\n", r->name, state_of(r));
     if (r->alarm.time_ns != 0)
-        printf("last period   %s: %s\n", cli_time(time, r->alarm.time_ns), r->alarm.summary);
+        printf("recorded      %s: %s\n", cli_time(time, r->alarm.time_ns), r->alarm.summary);
     if (r->place != 0)
         printf("continues at  record %" PRIu64 ", %.0f s behind\n", place_index(r->place),
                lag_s(r));

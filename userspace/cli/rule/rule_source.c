@@ -2,7 +2,8 @@
  * rule_source.c - reads the definitions of rules from a YAML file, or from the options.
  *
  * The value of each option is a small YAML document, and their roots become the keys of one group.
- * So options and files mean the same, and get the same checks.
+ * So options and files mean the same, and get the same checks. If the rule exists, the group also
+ * gets those of its keys that no option names.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -77,6 +78,13 @@ static int write_value(FILE *out, enum rule_key key, const char *text)
     return rc;
 }
 
+static void add_key(struct rule_source *s, struct yaml_node *n)
+{
+    *(s->group.first != NULL ? &s->group.last->next : &s->group.first) = n;
+    s->group.last = n;
+    n->next = NULL;
+}
+
 /* Adds the option's value to the group. */
 static int add_option(struct rule_source *s, enum rule_key key, const char *value)
 {
@@ -100,8 +108,36 @@ static int add_option(struct rule_source *s, enum rule_key key, const char *valu
         doc->node[i].name_line += (key + 1) * LINES;
     }
     doc->node->name = keys[key].key;
-    *(s->group.first != NULL ? &s->group.last->next : &s->group.first) = doc->node;
-    s->group.last = doc->node;
+    add_key(s, doc->node);
+    return CLI_OK;
+}
+
+struct keeping {
+    struct rule_source *source;
+    const struct rule_options *o;
+};
+
+static int keep_other_keys(void *arg, const sluice_v1_RuleListed *rule)
+{
+    const struct keeping *k = arg;
+    struct yaml_doc *doc = &k->source->before;
+    char error[YAML_ERROR_BYTES];
+
+    if (strcmp(rule->state.name, k->o->name) != 0 || doc->nodes > 0)
+        return CLI_OK;
+    if (yaml_parse_lines(doc, k->o->name, rule->definition, strlen(rule->definition), error) < 0 ||
+        doc->nodes == 0 || doc->node->type != YAML_MAPPING)
+        return cli_error(CLI_REFUSED, "the rule %s cannot be read: replace it by --file",
+                         k->o->name);
+    for (struct yaml_node *n = doc->node->first, *next; n != NULL; n = next) {
+        bool is_named = false;
+
+        next = n->next;
+        for (unsigned key = 0; key < RULE_KEYS; key++)
+            is_named |= k->o->key[key] != NULL && strcmp(keys[key].key, n->name) == 0;
+        if (!is_named)
+            add_key(k->source, n);
+    }
     return CLI_OK;
 }
 
@@ -110,14 +146,22 @@ static int read_options(struct rule_source *s, const struct rule_options *o)
     struct text_fault f;
     int rc = CLI_OK;
 
-    if (o->key[KEY_PATTERN] == NULL && o->key[KEY_ALARM] == NULL)
-        return cli_usage(
-            "rule", "a rule needs --pattern, --alarm or --file; --pattern all takes every event");
     s->group = (struct yaml_node){ .type = YAML_MAPPING, .text = "" };
-    for (unsigned key = 0; key < RULE_KEYS && rc == CLI_OK; key++)
-        rc = o->key[key] != NULL ? add_option(s, key, o->key[key]) : CLI_OK;
+    for (unsigned key = 0; key < RULE_KEYS && rc == CLI_OK; key++) {
+        if (o->key[key] != NULL && strcmp(o->key[key], "none") != 0)
+            rc = add_option(s, key, o->key[key]);
+    }
+    if (rc == CLI_OK && o->name != NULL)
+        rc = rule_each(&o->common, keep_other_keys, &(struct keeping){ s, o });
+    if (rc == CLI_OK && o->only_tries && yaml_child(&s->group, "target") == NULL)
+        rc = add_option(s, KEY_TARGET, "log:none"); /* a definition needs one */
     if (rc != CLI_OK)
         return rc;
+    if (yaml_child(&s->group, "pattern") == NULL && yaml_child(&s->group, "alarm") == NULL)
+        return o->only_tries && o->name != NULL
+                   ? cli_error(CLI_NEGATIVE, "there is no rule '%s'", o->name)
+                   : cli_usage("rule", "a new rule needs --pattern, --alarm or --file; --pattern "
+                                       "all takes every event");
     s->rule = calloc(1, sizeof *s->rule);
     if (s->rule == NULL)
         return cli_error(CLI_REFUSED, "no memory");
@@ -229,6 +273,7 @@ void rule_source_fini(struct rule_source *s)
     for (size_t i = 0; i < s->n; i++)
         rule_definition_fini(&s->rule[i]);
     free(s->rule);
+    yaml_fini(&s->before);
     for (unsigned key = 0; key < RULE_KEYS; key++)
         yaml_fini(&s->doc[key]);
 }

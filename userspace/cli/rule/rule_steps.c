@@ -100,7 +100,7 @@ static void print_step(const sluice_v1_RuleEventStep *s)
     char time[CLI_TIME_BYTES];
 
     if (!s->has_step)
-        printf("no rule wants it");
+        printf("no rule has a record of it, or has it still to deliver");
     else if (m->outcome == OUTCOME(NONE))
         printf("%-24s  %s: %s", "", m->name,
                s->waits ? "waits" : "delivered, and not in the sample that is recorded");

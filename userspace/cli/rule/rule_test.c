@@ -88,7 +88,8 @@ static void print_figures(const struct trial *t, const struct rule_definition *d
     char time[CLI_TIME_BYTES], json[CLI_BYTES_BYTES], protobuf[CLI_BYTES_BYTES];
 
     printf("%s would have delivered %" PRIu64 " of %" PRIu64 " events since %s\n", d->name,
-           t->events, t->all, cli_time(time, t->ask.query.from_ns));
+           t->events, t->all,
+           t->ask.query.from_ns != 0 ? cli_time(time, t->ask.query.from_ns) : "the log began");
     if (t->events == 0)
         return;
     printf("  %s%s as JSON, %s as protobuf; %" PRIu64 " events in the busiest minute\n",
@@ -157,42 +158,13 @@ static int try_rule(const struct rule_options *o, const struct rule_definition *
     return rc;
 }
 
-static int try_stored(void *arg, const sluice_v1_RuleListed *rule)
-{
-    struct rule_definition d;
-    struct text_fault f;
-    int rc = rule_definition_parse(&d, rule->definition, strlen(rule->definition), &f) == 0
-                 ? CLI_OK
-                 : cli_error(CLI_REFUSED, "this release cannot read the rule: %s", f.sentence);
-
-    d.name = rule->state.name;
-    if (rc == CLI_OK)
-        rc = try_rule(arg, &d);
-    rule_definition_fini(&d);
-    return rc;
-}
-
 int rule_test(const struct rule_options *o)
 {
-    sluice_v1_RuleRequest r = { .kind = sluice_v1_RuleRequest_Kind_LIST };
-    struct rule_options with_target = *o;
-    struct rule_answers a = { .arg = &with_target, .rule = try_stored };
-    const bool has_target = o->file != NULL || o->key[KEY_TARGET] != NULL;
-    bool is_defined = o->file != NULL;
     struct rule_source s;
     uint64_t place;
-    int rc;
+    int rc = rule_source_read(&s, o);
 
-    for (unsigned key = 0; key < RULE_KEYS; key++)
-        is_defined |= o->key[key] != NULL;
-    if (!is_defined && o->name != NULL) {
-        snprintf(r.name, sizeof r.name, "%s", o->name);
-        return rule_ask(&o->common, &r, &a);
-    }
-    if (!has_target) /* a definition needs one, and nothing is sent there */
-        with_target.key[KEY_TARGET] = "log:none";
-    rc = rule_source_read(&s, &with_target);
-    if (rc == CLI_OK && has_target)
+    if (rc == CLI_OK && (o->file != NULL || o->key[KEY_TARGET] != NULL))
         rc = rule_check(o, &s, &place);
     for (size_t i = 0; i < s.n && rc == CLI_OK; i++)
         rc = try_rule(o, &s.rule[i]);
