@@ -192,8 +192,8 @@ http:
   # A request with a longer body is refused. The limit also holds after decompression.
   # Allowed: 4KiB to 16MiB.
   body_bytes_max: 1MiB
-  # Connections that read events, figures or health over HTTP. 0: only events can be sent.
-  # Allowed: 0 to 4096.
+  # Connections that query or subscribe over HTTP. Health, figures and the page have 32 more.
+  # 0: only events can be sent. Allowed: 0 to 4096.
   readers_max: 64
   cors:
     # Origins of web pages that may use this node from a browser, like

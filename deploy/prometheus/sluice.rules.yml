@@ -105,3 +105,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks the indexes of {{ $value }} segments, so queries are slow"
           action: "The node's messages say why an index could not be made."
+
+  - name: sluice-rules
+    rules:
+      - alert: SluiceRuleBehind
+        expr: max by (job) (sluice_rule_lag_seconds) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: "An event has waited for a rule for {{ $value | humanizeDuration }}"
+          action: "docs/runbook.md, A rule fails."
+      - alert: SluiceDeadLetters
+        expr: max by (job) (sluice_dead_letters) > max by (job) (sluice_dead_letters offset 15m)
+        labels: { severity: warning }
+        annotations:
+          summary: "Rules have given up events, and there are {{ $value | humanize }} dead letters"
+          action: "docs/runbook.md, A rule fails."

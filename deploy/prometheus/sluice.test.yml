@@ -100,3 +100,17 @@ tests:
         eval_time: 8h
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+
+  - name: a rule falls behind, and gives up events once
+    interval: 1m
+    input_series:
+      - { series: 'sluice_rule_lag_seconds{job="sluice", instance="a"}', values: "0x19 60+60x9 0x30" }
+      - { series: 'sluice_dead_letters{job="sluice", instance="a"}', values: "3x19 7x40" }
+    promql_expr_test:
+      - { expr: count by (alertname) (ALERTS), eval_time: 18m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 28m
+        exp_samples:
+          - { labels: '{alertname="SluiceRuleBehind"}', value: 1 }
+          - { labels: '{alertname="SluiceDeadLetters"}', value: 1 }
+      - { expr: count by (alertname) (ALERTS), eval_time: 50m, exp_samples: [] }

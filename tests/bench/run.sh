@@ -131,6 +131,11 @@ target one_node_down_p99_ratio at-most 1.5
 target dedupe_ns_per_event_100m at-most 150
 target dedupe_ns_per_event_duplicate_100m at-most 500
 target pattern_ns_exact at-most 200
+target rule_match_events_per_s_exact at-least 5240000
+target rule_match_events_per_s_prefix at-least 7450000
+target rule_match_events_per_s_numeric at-least 4840000
+target rules_kept_ratio_pace at-least 0.95
+target rules_kept_ratio_all at-least 0.95
 target xdp_ns_above_empty_accept at-most 80
 target xdp_ns_above_empty_drop at-most 80
 target xdp_ns_above_empty_malformed at-most 80

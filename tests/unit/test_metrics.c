@@ -100,7 +100,9 @@ static void names_of_users_stay_text(void **state)
     strcpy(m->subscriptions.subscriptions[0].position.name, "prices");
     m->subscriptions.subscriptions[0].position.index = 40;
     m->status.commit_index = 42;
+    m->status.rules.letters = 7;
     text = write_all(m, false);
+    assert_true(has(text, "sluice_dead_letters 7"));
     assert_non_null(strstr(text, "node_name=\"a\\\"} 1\\nsluice_x 2\\\\\""));
     assert_null(strstr(text, "\nsluice_x"));
     assert_true(has(text, "sluice_events_decoded_total{type=\"ne\\\"ws\"} 5"));

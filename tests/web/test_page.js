@@ -70,6 +70,14 @@ const tests = {
     await sees('#reasons tr', /^timestamp_pastevents30$/)
     await sees('#reasons tr', /datagrams1$/)
   },
+  async 'rules are shown while there are some'() {
+    await node.cli('rule', 'set', 'quiet', '--alarm', 'nodes_down < 1 in 1s', '--target', `http://127.0.0.1:${await freePort()}/`, '--retry', '{attempts: 1}')
+    await sees('.tile', /^1alarms raised$/)
+    await sees('.tile', /^1dead letters$/)
+    await fits('rules')
+    await node.cli('rule', 'delete', 'quiet', '--force')
+    await page.locator('.tile', { hasText: 'dead letters' }).waitFor({ state: 'detached' })
+  },
   async 'settings come with their history'() {
     for (const value of ['6400', '6500']) await node.cli('config', 'set', 'region.wait_ms', value)
     await sees('#settings tr', 'region.wait_ms6500')

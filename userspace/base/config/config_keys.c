@@ -193,7 +193,8 @@ const struct config_key config_keys[] = {
     { "http.body_bytes_max", TYPE_SIZE, AT(http.body_bytes_max), 4 * KiB, 16 * MiB, "1MiB",
       "A request with a longer body is refused. The limit also holds after decompression." },
     { "http.readers_max", TYPE_NUMBER, AT(http.readers_max), 0, 4096, "64",
-      "Connections that read events, figures or health over HTTP. 0: only events can be sent." },
+      "Connections that query or subscribe over HTTP. Health, figures and the page have 32 more. "
+      "0: only events can be sent." },
     { "http.cors.origins", TYPE_TEXTS, AT(http.cors.origins), NONE, "[]",
       "Origins of web pages that may use this node from a browser, like "
       "\"https://charts.example.org\"; \"*\" stands for all. Empty: none." },

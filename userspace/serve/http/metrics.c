@@ -493,6 +493,29 @@ static void put_xdp(struct writer *w, const sluice_v1_XdpStatusResponse *x)
 #undef PART
 }
 
+static void put_rules(struct writer *w, const sluice_v1_RulesStatus *r)
+{
+    const uint64_t now_ns = clock_unix_ns();
+
+    one(w, GAUGE, "rules_enabled", "Rules and alarms that are enabled.",
+        r->rules + r->alarms - r->disabled);
+    one(w, GAUGE, "rules_failing",
+        "Of those, the ones whose last attempt has failed, or that cannot run.", r->failing);
+    one(w, GAUGE, "rule_breakers_open", "Of those, the ones whose breaker is open or half open.",
+        r->breakers_open);
+    one(w, GAUGE, "alarms_raised", "Alarms in the state alarm.", r->raised);
+    one(w, GAUGE, "dead_letters", "Open dead letters.", r->letters);
+    one(w, COUNTER, "rule_events_delivered", "Events that rules have delivered.",
+        r->counts.delivered);
+    one(w, COUNTER, "rule_events_failed", "Events that rules have given up.", r->counts.failed);
+    one(w, COUNTER, "rule_attempts_failed", "Attempts of rules that have failed.",
+        r->counts.failures);
+    one_seconds(
+        w, GAUGE, "rule_lag_seconds",
+        "For how long the oldest undelivered event has waited for its rule; 0 below a second.",
+        r->waiting_ns != 0 && now_ns > r->waiting_ns ? now_ns - r->waiting_ns : 0);
+}
+
 void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
 {
     struct writer w = { .out = out, .open_metrics = open_metrics };
@@ -503,6 +526,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_dedupe(&w, &m->status);
     put_workers(&w, m);
     put_subscriptions(&w, m);
+    put_rules(&w, &m->status.rules);
     put_answers(&w, m->http_answers);
     put_datagrams(&w, &m->ledger);
     put_events(&w, &m->ledger);

@@ -122,6 +122,11 @@ function showTiles(now) {
     [bytes(now.one('log_size_bytes')), 'size of the log'],
     [bytes(now.one('disk_free_bytes')), 'free on the disk']
   ]
+  if (now.one('rules_enabled') > 0) {
+    tiles.push([per('rule_events_delivered_total'), 'delivered by rules'],
+      [`${now.one('rules_failing')} of ${now.one('rules_enabled')}`, 'rules fail'],
+      [short.format(now.one('dead_letters')), 'dead letters'], [short.format(now.one('alarms_raised')), 'alarms raised'])
+  }
   show('tiles', ...tiles.map(([value, name]) => make('div', { class: 'tile' }, make('b', {}, value), make('span', {}, name))))
 }
 
