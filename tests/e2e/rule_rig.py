@@ -8,8 +8,9 @@ QUICK = {"interval": "1ms"}
 
 
 def put(node, name, source, target, *more, code=0, **keys):
-    """Sets a rule for the events of a source."""
-    rule = {"pattern": {"source": [source]}, "target": target, **keys}
+    """Sets a rule for the events of a source. Unless the test says so, no attempt fails because the machine is slow."""
+    rule = {"pattern": {"source": [source]}, "target": target, **keys,
+            "retry": {"timeout": "1h", **keys.get("retry", {})}}
     if "alarm" in keys:
         del rule["pattern"]
     return node.cli("rule", "set", name, "--file", "-", *more, text=json.dumps(rule).encode(), code=code)

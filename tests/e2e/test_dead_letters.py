@@ -11,9 +11,9 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # pylint: disable=wrong-import-position
-from rule_rig import QUICK, ids, in_file, ingestion_id, lines, put, reaches, send  # noqa: E402
-from sluice_node import WORK, Node, expect, expect_equal, main, wait_until  # noqa: E402
-from target_servers import Webhook  # noqa: E402
+from rule_rig import QUICK, ids, in_file, ingestion_id, lines, put, reaches, send
+from sluice_node import WORK, Node, expect, expect_equal, main, wait_until
+from target_servers import Webhook
 
 OUT = os.path.join(WORK, "out")
 os.mkdir(OUT)
@@ -46,7 +46,8 @@ def test_listed():
     first = node.cli("deadletter", "list")
     expect(first.stdout.count(b"store gave it up") == 100 and b"there are more" in first.stderr, first.stderr)
     expect_equal(lines(node, "deadletter", "show", ingestion_id(node, "lost", 77)), [all_of[77]], "one letter")
-    expect_equal(ids(x["event"] for x in letters("--where", '{"symbol": ["SYM7"]}')), list(range(7, N, 50)), "by a pattern")
+    expect_equal(ids(x["event"] for x in letters("--where", '{"symbol": ["SYM7"]}')), list(range(7, N, 50)),
+                 "by a pattern")
     expect(b"has dead letters" in node.cli("rule", "delete", "store", code=4).stderr, "a rule with letters was deleted")
 
 
@@ -58,7 +59,8 @@ def test_redrive():
     reaches(node, "store", redriving=0)
     node.cli("deadletter", "redrive", *where)
     reaches(node, "store", redriving=0, deadLetters=N, redriven=0, compensated=N)
-    expect("redrive failed" in [s["outcome"] for s in lines(node, "rule", "trace", ingestion_id(node, "lost", 7))], "the trace")
+    expect("redrive failed" in [s["outcome"] for s in lines(node, "rule", "trace", ingestion_id(node, "lost", 7))],
+           "the trace")
     hook.answer = 200
     hook.requests.clear()
     begun = time.monotonic()
@@ -76,9 +78,25 @@ def test_drop():
     node.cli("deadletter", "drop", "--rule", "nobody", code=1)
     expect_equal(node.json("deadletter", "drop", "--all", "--dry-run")["letters"], N - 14, "a dry run")
     expect_equal(node.json("deadletter", "drop", ingestion_id(node, "lost", 0))["letters"], 1, "by id")
-    expect_equal(node.json("deadletter", "drop", "--where", '{"symbol": ["SYM0", "SYM7"]}')["letters"], 13, "by a pattern")
+    expect_equal(node.json("deadletter", "drop", "--where", '{"symbol": ["SYM0", "SYM7"]}')["letters"], 13,
+                 "by a pattern")
     expect_equal(ids(x["event"] for x in letters()), [n for n in range(N) if n % 50 not in (0, 7)], "the others")
     expect(b"deadletter drop: 13 letters" in node.cli("log", "audit", node.data).stdout, "the audit lacks the drop")
+
+
+def test_drop_in_redrive():
+    """letters that are dropped while their redrive waits for the target are not delivered"""
+    with Webhook() as late:
+        late.script.extend([400] * 10 + ["never"])
+        put(node, "undone", "undone", {"webhook": late.url}, **KEYS)
+        send(node, "undone", range(10))
+        reaches(node, "undone", deadLetters=10)
+        node.cli("deadletter", "redrive", "--rule", "undone")
+        wait_until(lambda: len(late.requests) == 11, "the redrive begins")
+        node.cli("deadletter", "drop", "--rule", "undone", "--where", '{"symbol": [{"anything-but": ["SYM9"]}]}')
+        reaches(node, "undone", deadLetters=0, redriven=1)
+        expect_equal(ids(late.events()[10:]), [0, 9], "redriven events")
+    node.cli("rule", "delete", "undone")
 
 
 def test_kept():
@@ -123,11 +141,12 @@ def test_forgotten():
     send(node, "filler", range(8000, 8100))
     node.cli("log", "prune", "--before", str(node.status().commit_index), "--yes")
     node.cli("rule", "enable", "store")
-    wait_until(lambda: "the log forgot records" in reaches(node, "store", deadLetters=0)["error"], "the rule tells of the gap")
+    wait_until(lambda: "the log forgot records" in reaches(node, "store", deadLetters=0)["error"],
+               "the rule tells of the gap")
     said = [json.loads(line)["event"] for line in node.stderr(50).splitlines()]
     expect("rule_skips" in said and "dead_letters_forgotten" in said, said)
     node.stop()
     node.verify()
 
 
-main([test_listed, test_redrive, test_drop, test_kept, test_forgotten])
+main([test_listed, test_redrive, test_drop, test_drop_in_redrive, test_kept, test_forgotten])

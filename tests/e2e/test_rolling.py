@@ -58,6 +58,19 @@ def refuses_names(member):
     expect_equal(member.json("subscription", "list"), [], "named subscriptions")
 
 
+def set_rule(member, code):
+    return member.cli("rule", "set", "first", "--pattern", '{"source": ["none"]}', "--target",
+                      "http://127.0.0.1:%d/" % member.port,
+                      code=code)
+
+
+def refuses_rules(member):
+    """Nodes of the earlier release would refuse a log that has rules."""
+    said = set_rule(member, 4).stderr
+    expect(b"earlier release" in said, said)
+    expect_equal(member.json("rule", "list"), [], "rules")
+
+
 def refuses_earlier(cluster, commit):
     """Such a node would refuse a log that has named subscriptions, and skip settings that it does not know."""
     late = cluster.member(7)
@@ -107,12 +120,14 @@ def rolling(commit):
                 leader.cli("cluster", "transfer")
             cluster.healthy()
             refuses_names(cluster[4])
+            refuses_rules(cluster[4])
             refuses_to_forget(cluster[4])
         upgrade(cluster, recorders, member)
         if member is order[3]:  # the voters are of both releases
             kill_the_leader(cluster, recorders)
         if member.number == 4:
             refuses_names(member)
+            refuses_rules(member)
             cluster[1].cli("config", "set", "type.news", "65")
             refused = cluster[4].cli("config", "set", "risk.size", "0", code=4)  # the others would skip it for good
             expect(b"an earlier release" in refused.stderr, refused.stderr)
@@ -126,6 +141,7 @@ def rolling(commit):
                 expect_equal(places(s.batch([again]), 1), [(*first[:2], "duplicate")], "at a node of the other release")
     expect(subscribe(cluster[4]).events.events, "with all nodes of this build a subscription has a name")
     cluster[5].cli("config", "set", "risk.size", "0")
+    set_rule(cluster[5], 0)
     refuses_earlier(cluster, commit)
     for r in recorders:
         r.go.clear()

@@ -13,9 +13,10 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # pylint: disable=wrong-import-position
-from rule_rig import QUICK, check_order, ids, in_file, ingestion_id, lines, put, reaches, send  # noqa: E402
-from sluice_node import ROOT, WORK, Node, Stream, ev, expect, expect_equal, main, trade, wait_until  # noqa: E402
-from target_servers import Refusing, Smtp, Webhook  # noqa: E402
+from rule_rig import QUICK, check_order, ids, in_file, ingestion_id, lines, put, reaches, send
+from sluice_node import ROOT, WORK, Node, Stream, ev, expect, expect_equal, main, only_reason, trade, wait_until
+from target_servers import Refusing, Smtp, Webhook
+from wrong_clock import wrong_clock
 
 OUT = os.path.join(WORK, "out")
 os.mkdir(OUT)
@@ -134,7 +135,8 @@ def test_slow_target():
     with Webhook() as hook:
         go, n = threading.Event(), 8000  # several times what a queue holds
         hook.answer = lambda _: go.wait() and 200
-        put(node, "slow", "much", {"webhook": hook.url, "batch": 1000, "body": '{"id": {{id}}}'}, retry={"timeout": "1h"})
+        put(node, "slow", "much", {"webhook": hook.url, "batch": 1000, "body": '{"id": {{id}}}'},
+            retry={"timeout": "1h"})
         put(node, "fast", "much", {"file": "fast.jsonl"})
         send(node, "much", range(n), padding=600)
         reaches(node, "fast", delivered=n)
@@ -158,7 +160,8 @@ def test_changes():
     send(node, "live", [1])
     expect_equal(has("a.jsonl", [1]), [1], "a rule begins when it is first enabled")
     reaches(node, "live", delivered=1)
-    expect_equal(json.loads(put(node, "live", "live", {"file": "a.jsonl"}, "--json").stdout)[0]["result"], "unchanged", "again")
+    expect_equal(json.loads(put(node, "live", "live", {"file": "a.jsonl"}, "--json").stdout)[0]["result"], "unchanged",
+                 "again")
     node.cli("rule", "disable", "live")
     put(node, "live", "live", {"file": "b.jsonl"})
     reaches(node, "live", state="disabled")
@@ -183,6 +186,99 @@ def test_changes():
     expect(b"rule disable live" in node.cli("log", "audit", node.data).stdout, "the audit lacks the change")
 
 
+def test_change_under_load():
+    """the events behind a change meet the new pattern, however soon they come"""
+    names, done = ["turned%d" % n for n in range(8)], threading.Event()
+
+    def produce():
+        with Stream(node.port) as s:
+            while not done.is_set():
+                s.batch([trade("turning", b"%d" % s.requests)])
+    for name in names:
+        put(node, name, "nothing", {"file": name + ".jsonl"})
+    producer = threading.Thread(target=produce, daemon=True)
+    producer.start()
+    try:
+        for name in names:
+            put(node, name, "turning", {"file": name + ".jsonl"})
+    finally:
+        done.set()
+    producer.join()
+    first = node.status().commit_index
+    send(node, "turning", [10 ** 9])
+    records = [index for index, _, _ in node.tail(lines(node, "rule", "history", names[0])[0]["index"])]
+    expect(records[-1] > first, "the last event is missing")
+    for name in names:
+        changed = lines(node, "rule", "history", name)[0]["index"]
+        wait_until(lambda n=name: 10 ** 9 in ids(in_file(node, n + ".jsonl")), "the last event is delivered")
+        got = [int(e["ingestionId"].split("-")[1]) for e in in_file(node, name + ".jsonl")]
+        expect_equal([i for i in records if i > changed and i not in got], [], "records that %s has missed" % name)
+        node.cli("rule", "delete", name)
+
+
+def test_descriptors():
+    """rules that want more connections than the node may open take turns, and leave it the descriptors for its log"""
+    small = Node("small", rules__files_dir=OUT, log__segment_bytes="1MiB", ingest__workers=1)
+    small.start(["prlimit", "--nofile=256"])  # 16 seats
+    with Webhook() as hook:
+        go, names = threading.Event(), ["wide%d" % n for n in range(18)]
+        hook.answer = lambda _: go.wait() and 200
+        rules = [{"name": name, "pattern": {"source": ["wide"]}, "target": {"webhook": hook.url + name, "batch": 50},
+                  "concurrency": 64, "retry": {"timeout": "1h"}} for name in names]
+        small.cli("rule", "set", "--file", "-", text=json.dumps({"rules": rules}).encode())
+        send(small, "wide", range(20))
+        wait_until(lambda: len(hook.requests) >= 16, "all seats are taken")
+        wait_until(lambda: any("other rules use all connections" in t
+                               for t in small.json("status")["rules"].get("troubles", [])),
+                   "a rule says why it waits")
+        send(small, "filler", range(4000), padding=600)  # the log opens new segments
+        expect_equal(len(hook.requests), 16, "requests at a time")
+        go.set()
+        for name in names:
+            reaches(small, name, delivered=20, failedAttempts=0, state="ok")
+    small.stop()
+
+
+def test_full_disk():
+    """on a full disk, rules deliver their backlog, and leave the last room for the entry that frees the disk"""
+    full = Node("full", rules__files_dir=OUT)
+    full.start()
+    send(full, "backlog", range(30))
+    full.stop()
+    full.configure({**full.keys, "log.disk_free_bytes_min": "1024GiB"})
+    full.start()
+    with Stream(full.port) as s:
+        expect_equal(only_reason(s.batch([trade("backlog", b"late")])), {"DISK_FULL"}, "an event")
+    begun = time.monotonic()
+    put(full, "backlog", "backlog", {"file": "backlog.jsonl", "batch": 1}, "--from", "first", rate=12)
+    wait_until(lambda: len(in_file(full, "backlog.jsonl")) == 30, "the backlog is delivered")
+    expect(reaches(full, "backlog")["delivered"] == 0 or time.monotonic() - begun >= 60,
+           "a report was written within a minute")
+    full.stop()
+    full.start()
+    reaches(full, "backlog", delivered=30)
+    full.stop()
+
+
+def test_expired():
+    """a rule says so when events expire before it comes to them"""
+    old = Node("old", rules__files_dir=OUT)
+    old.start(wrong_clock(-10 * 86400))
+    with Stream(old.port) as s:
+        expect_equal(s.batch([trade("aging", b"0", when=time.time_ns() - 10 * 86400 * 10 ** 9)]).accepted, 1,
+                     "accepted")
+    old.stop()
+    old.start()
+    send(old, "aging", [1])
+    old.cli("config", "set", "retention.days.trade", "5")
+    old.cli("log", "prune", "--confirm-clock")
+    put(old, "aging", "aging", {"file": "aging.jsonl"}, "--from", "first")
+    expect("expired before the rule came" in (reaches(old, "aging", delivered=1).get("error") or ""),
+           "the rule says nothing")
+    expect_equal(ids(in_file(old, "aging.jsonl")), [1], "delivered")
+    old.stop()
+
+
 def test_rule_test():
     """`rule test` counts what a rule would have delivered, and numbers keep their digits"""
     send(node, "past", range(200))
@@ -193,7 +289,8 @@ def test_rule_test():
     reaches(node, "past", delivered=49)
     expect(b"187.5150000000000000001" in node.cli("rule", "show", "past", "--json").stdout, "digits are lost")
     expect(b"would have delivered 49 of" in node.cli("rule", "test", "past").stdout, "a stored rule")
-    expect(abs(os.path.getsize(os.path.join(OUT, "past.jsonl")) - tried["jsonBytes"]) < 49 * 12, tried)  # but for "risk"
+    written = os.path.getsize(os.path.join(OUT, "past.jsonl"))
+    expect(abs(written - tried["jsonBytes"]) < 49 * 12, tried)  # but for "risk"
     node.cli("rule", "delete", "past")
 
 
@@ -205,12 +302,14 @@ def test_risk():
             batch[70].trade.price *= 2
             s.batch([e.SerializeToString() for e in batch])
     pattern = '{"source": ["risky"], "risk": [{"numeric": [">=", 50]}]}'
-    wanted = [json.loads(line) for line in node.cli("query", "--where", pattern, "--format", "json").stdout.splitlines()]
+    wanted = [json.loads(line)
+              for line in node.cli("query", "--where", pattern, "--format", "json").stdout.splitlines()]
     expect(0 < len(wanted) < 3000, "the query finds", len(wanted))
     put(node, "beside", "risky", {"file": "beside.jsonl"}, "--from", "first")
     node.cli("rule", "set", "risky", "--pattern", pattern, "--target", "file:risky.jsonl", "--from", "first")
     reaches(node, "risky", delivered=len(wanted))
-    expect_equal(sorted((e["id"], e["risk"]) for e in in_file(node, "risky.jsonl")), sorted((e["id"], e["risk"]) for e in wanted), "scores")
+    expect_equal(sorted((e["id"], e["risk"]) for e in in_file(node, "risky.jsonl")),
+                 sorted((e["id"], e["risk"]) for e in wanted), "scores")
     reaches(node, "beside", delivered=3000)
     expect(not any("risk" in e for e in in_file(node, "beside.jsonl")), "another rule has got scores")
     for name in ("risky", "beside"):
@@ -222,7 +321,8 @@ def test_digest():
     send(node, "storm", range(3000))
     with Smtp() as smtp:
         smtp.script.append("554 no")
-        mail = {"mail": smtp.url, "tls": False, "from": "a@example.org", "to": ["b@example.org"], "wait": "1s", "batch": 5}
+        mail = {"mail": smtp.url, "tls": False, "from": "a@example.org", "to": ["b@example.org"], "wait": "1s",
+                "batch": 5}
         put(node, "storm", "storm", mail, "--from", ingestion_id(node, "storm", 0))
         reaches(node, "storm", delivered=2995, deadLetters=5)
         expect(2 <= len(smtp.mails) < 30, "mails:", len(smtp.mails))
@@ -240,8 +340,10 @@ def test_flow():
     with Webhook() as hook, open(os.path.join(ROOT, "deploy/rules/flow.yaml"), encoding="utf-8") as f:
         failing = {("/validate", 1): 422, ("/enrich", 2): 500, ("/store", 3): 500}
         hook.answer = lambda r: failing.get((r.path, number(r)), 200)
-        text = f.read().replace("localhost:8080", "127.0.0.1:%d" % hook.port).encode()
-        expect(b"sluice config set type.validated" in node.cli("rule", "set", "--file", "-", text=text, code=4).stderr, "the type")
+        text = f.read().replace("localhost:8080", "127.0.0.1:%d" % hook.port)
+        text = text.replace("retry: {", "retry: {timeout: 1h, ").encode()
+        expect(b"sluice config set type.validated" in node.cli("rule", "set", "--file", "-", text=text, code=4).stderr,
+               "the type")
         expect_equal(node.json("rule", "list"), [], "the rules after a file was refused")
         node.cli("config", "set", "type.validated", "64")
         node.cli("rule", "set", "--file", "-", text=text)
@@ -258,11 +360,14 @@ def test_flow():
         told = sorted((c["rule"], c["attempts"], "500" in c["error"]) for c in hook.events() if "rule" in c)
         expect_equal(told, [("enrich", 2, True), ("store", 3, True), ("validate", 1, False)], "compensations")
     steps = lines(node, "rule", "trace", ingestion_id(node, "flow", 3))
-    expect_equal([(s["depth"], s["rule"], s["role"], s["outcome"], s["attempts"]) for s in steps if s["rule"] == "store"],
+    expect_equal([(s["depth"], s["rule"], s["role"], s["outcome"], s["attempts"])
+                  for s in steps if s["rule"] == "store"],
                  [(1, "store", "target", "failed", 3), (1, "store", "on_failure", "delivered", 1),
                   (1, "store", "target", "dead letter", 3)], "the steps of store")
-    expect_equal({(s["depth"], s["rule"]) for s in steps}, {(0, "validate"), (1, "enrich"), (1, "store")}, "rules in the trace")
-    expect(b"store, on_failure: delivered after 1 attempt" in node.cli("rule", "trace", ingestion_id(node, "flow", 3)).stdout, "text")
+    expect_equal({(s["depth"], s["rule"]) for s in steps}, {(0, "validate"), (1, "enrich"), (1, "store")},
+                 "rules in the trace")
+    expect(b"store, on_failure: delivered after 1 attempt" in node.cli("rule", "trace",
+                                                                       ingestion_id(node, "flow", 3)).stdout, "text")
     node.ledger()
     for name in ("validate", "enrich", "store"):
         node.cli("rule", "delete", name, "--force")
@@ -271,11 +376,13 @@ def test_flow():
 def test_samples():
     """successes are traced always, by a sample, or never; a step that is repeated adds no second event"""
     for name, trace in (("always", "all"), ("some", 4), ("never", "failures")):
-        put(node, name, "sampled", {"log": "validated"}, trace=trace, pattern={"type": ["trade"], "source": ["sampled"]})
+        put(node, name, "sampled", {"log": "validated"}, trace=trace,
+            pattern={"type": ["trade"], "source": ["sampled"]})
     send(node, "sampled", range(40))
     for name in ("always", "some", "never"):
         reaches(node, name, delivered=40)
-    recorded = collections.Counter(s["rule"] for n in range(40) for s in lines(node, "rule", "trace", ingestion_id(node, "sampled", n))
+    recorded = collections.Counter(s["rule"] for n in range(40)
+                                   for s in lines(node, "rule", "trace", ingestion_id(node, "sampled", n))
                                    if s["outcome"] == "delivered")
     expect(recorded["always"] == 40 and recorded["some"] < 40 and recorded["never"] == 0, recorded)
     events = node.status().events
@@ -304,12 +411,14 @@ def test_refusals():
             (good.replace("{type: [trade]}", "{symbol: [A]}").replace("file: a.jsonl", "log: x"), 4,
              "a makes events of type x, which match a"),
             (loop, 4, "b makes events of type validated, which match c, which makes events of type x, which match b"),
-            (good.replace("[trade]", "[trade], id: [%s]" % ", ".join("id%06d" % n for n in range(1300))), 4, "15 KiB at most"),
+            (good.replace("[trade]", "[trade], id: [%s]" % ", ".join("id%06d" % n for n in range(1300))), 4,
+             "15 KiB at most"),
             ("", 2, "has no rules")):
         said = node.cli("rule", "set", "--file", "-", text=text.encode(), code=code).stderr.decode()
         expect(words in said, "wanted", words, "in", said)
     expect_equal(node.json("rule", "list"), [], "rules after refusals")
-    for args in (["set"], ["set", "a"], ["set", "a b", "--pattern", "all"], ["list", "a"], ["trace", "7"], ["list", "--force"],
+    for args in (["set"], ["set", "a"], ["set", "a b", "--pattern", "all"], ["list", "a"], ["trace", "7"],
+                 ["list", "--force"],
                  ["set", "a", "--pattern", "all", "--target", "ftp://x"], ["enable", "a", "--from", "tomorrow 25:00"]):
         node.cli("rule", *args, code=2)
     for args in (["enable", "a"], ["delete", "a"], ["test", "a"], ["history", "nobody"], ["trace", "1-999999-0"]):
@@ -322,10 +431,12 @@ def test_refusals():
         node.stop()
         node.configure({**node.keys, "rules.enabled": "false"})
         node.start()
-        wait_until(lambda: "rules.enabled" in reaches(node, "nobody", state="failing")["error"], "the rule says why it rests")
+        wait_until(lambda: "rules.enabled" in reaches(node, "nobody", state="failing")["error"],
+                   "the rule says why it rests")
     node.stop()
     node.verify()
 
 
-main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes, test_rule_test, test_risk,
-      test_digest, test_flow, test_samples, test_refusals])
+main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes,
+      test_change_under_load, test_descriptors, test_full_disk, test_expired, test_rule_test, test_risk, test_digest,
+      test_flow, test_samples, test_refusals])

@@ -4,6 +4,7 @@ region: every event is delivered, in order, and few come twice.
 """
 import json
 import os
+import re
 import sys
 import time
 
@@ -11,10 +12,10 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # pylint: disable=wrong-import-position
-from rule_rig import QUICK, check_order, lines, put, reaches  # noqa: E402
-from sluice_cluster import Cluster  # noqa: E402
-from sluice_node import ROOT, Failed, Stream, ev, expect, expect_equal, main, trade, wait_until, wire  # noqa: E402
-from target_servers import Webhook  # noqa: E402
+from rule_rig import QUICK, check_order, lines, put, reaches
+from sluice_cluster import Cluster
+from sluice_node import ROOT, Failed, Stream, ev, expect, expect_equal, main, trade, wait_until, wire
+from target_servers import Webhook
 
 cluster = Cluster("rules", 6, second_region=4)
 hook, second, refusing, alarms = Webhook(), Webhook(), Webhook(), Webhook()
@@ -80,7 +81,8 @@ def test_any_node():
     put(cluster[5], "first", "feed", {"webhook": hook.url, "batch": 7}, on_success={"log": "checked"}, concurrency=4,
         retry=patient, pattern={"type": ["trade"], "source": ["feed"]})
     put(cluster[2], "second", "sluice.rule.first", {"webhook": second.url, "batch": 100}, retry=patient)
-    cluster[3].cli("rule", "set", "picky", "--pattern", '{"source": ["feed"], "symbol": ["SYM3"]}', "--target", refusing.url)
+    cluster[3].cli("rule", "set", "picky", "--pattern", '{"source": ["feed"], "symbol": ["SYM3"]}', "--target",
+                   refusing.url)
     send(cluster[6], 10)
     settle(cluster[4])
     for node in cluster:
@@ -103,17 +105,21 @@ def test_switchover():
 
 
 def errors_until(node, state):
-    """Sends invalid events until the alarm's target is told this state."""
+    """Sends invalid events until the alarm's target is told this state, and returns that message. The next one may have
+    come already."""
+    known = max(len(messages()) - 1, 0)
+
     def told():
         if state == "alarm":
             time.sleep(0.05)  # the pace of the errors
-            stored(node, [ev.Event(type=ev.TRADE, source="bad", id=b"%d" % n).SerializeToString() for n in range(20)], 20)
-        return states()[-1:] == [state]
-    wait_until(told, "the alarm says " + state)
+            stored(node, [ev.Event(type=ev.TRADE, source="bad", id=b"%d" % n).SerializeToString() for n in range(20)],
+                   20)
+        return [e for e in messages()[known:] if e["attributes"]["state"] == state]
+    return wait_until(told, "the alarm says " + state)[0]
 
 
-def states():
-    return [e["attributes"]["state"] for e in alarms.events() if e["symbol"] == "errors"]
+def messages():
+    return [e for e in alarms.events() if e["symbol"] == "errors"]
 
 
 def test_alarms():
@@ -124,12 +130,14 @@ def test_alarms():
     expect_equal(reaches(cluster[1], "slow")["definition"]["alarm"], "latency > 5s in 5m, 3 times", "the example")
     cluster[1].cli("rule", "set", "--file", "-", text=text.replace("5m", "1s").encode())
     reaches(cluster[2], "errors", state="ok")
-    expect("no value" in wait_until(lambda: reaches(cluster[2], "slow", state="no data")["alarm"]["summary"], "a period ends"), "slow")
+    expect("no value" in wait_until(lambda: reaches(cluster[2], "slow", state="no data")["alarm"]["summary"],
+                                    "a period ends"), "slow")
     expect_equal(alarms.events(), [], "messages while all is well")
-    errors_until(cluster[5], "alarm")
-    event = alarms.events()[-1]
+    event = errors_until(cluster[5], "alarm")
     expect(event["type"] == "alarm" and "> 10 for 2 of 2 periods" in event["body"], event)
     errors_until(cluster[5], "ok")
+    wait_until(lambda: cluster[3].status().applied_index >= int(event["ingestionId"].split("-")[1]),
+               "the node has the alarm")
     expect_equal(lines(cluster[3], "rule", "trace", event["ingestionId"])[0]["event"], event, "the alarm in its trace")
 
 
@@ -143,7 +151,9 @@ def test_failover():
         cluster[4].cli("cluster", "failover", "--to", "2", "--yes")
     through(lose_region, cluster.leader)
     reaches(cluster[6], "down", state="alarm")
-    expect("down: alarm: nodes_down was 3" in cluster[6].cli("status", code=None).stdout.decode(), "the status")
+    # A node that answers late counts as down, too.
+    expect(re.search("down: alarm: nodes_down was [3-6]", cluster[6].cli("status", code=None).stdout.decode()),
+           "the status")
     wait_until(lambda: any(e["symbol"] == "down" for e in alarms.events()), "the target is told")
     errors_until(cluster[6], "alarm")
     refusing.answer = 200

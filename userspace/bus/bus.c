@@ -14,6 +14,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
@@ -25,6 +26,7 @@
 
 #define LOOK_MS     100               /* whether this node leads */
 #define RECORD_NS   NS_PER_S          /* between two reports */
+#define FULL_NS     (60 * NS_PER_S)   /* the same while the disk is full */
 #define PLACES_NS   (10 * NS_PER_S)   /* between two places of a rule that delivers nothing */
 #define EXPIRE_NS   (3600 * NS_PER_S) /* between two entries, while there are dead letters */
 #define COMMIT_NS   (2 * NS_PER_S)
@@ -35,13 +37,16 @@ struct bus {
     pthread_t thread;
     bool is_started;
     _Atomic bool stop;
+    uint64_t stop_ns; /* monotonic: with stop, a busy log is asked again until then */
     struct appender appender;
     struct wake scanner_wake;
+    struct seats seats;
     struct runner_host host;
     uint64_t run, figures_ns; /* 0: the node's status has no figures */
 
     /* While this node leads. */
     uint64_t term; /* 0: it does not */
+    bool disk_is_full;
     struct scanner *scanner;
     bool scans;
     struct watcher *watcher;
@@ -129,6 +134,7 @@ static uint64_t leading_term(struct bus *b, uint64_t *ret_epoch)
 
     cluster_status(b->config.cluster, &status);
     *ret_epoch = status.epoch;
+    b->disk_is_full = status.disk_full;
     return status.state == CLUSTER_LEADER && status.leader == status.node ? status.term : 0;
 }
 
@@ -140,12 +146,17 @@ static bool on_commit(void *arg, const struct rule_entry *entry)
     struct bus *b = arg;
     char sentence[LOG_ERROR_BYTES];
     const int64_t index = commit(b->config.cluster, entry, true, COMMIT_NS, sentence);
+    const uint64_t change_index = b->rules->table.change_index;
     uint64_t epoch;
 
     refresh(b);
+    if (b->rules->table.change_index != change_index) /* this turn has passed the runners */
+        bus_call(b->config.signal);
     if (index > 0)
         return false;
-    if (atomic_load(&b->stop) || leading_term(b, &epoch) != b->term)
+    if (atomic_load(&b->stop) && (index != -EAGAIN || clock_monotonic_ns() >= b->stop_ns))
+        return false;
+    if (leading_term(b, &epoch) != b->term)
         return false;
     if (index != -EAGAIN)
         report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "rules_not_recorded",
@@ -191,12 +202,15 @@ static void pause_scanner(struct bus *b)
     b->scans = false;
 }
 
-/* Has the reports written when that is due, and closes the runners whose last one that was. */
+/* Has the reports written when that is due, and closes the runners whose last one that was.
+ *
+ * On a full disk, reports take the last room, which the entry that frees the disk needs, too. So
+ * they become rare, and a rule with many steps waits for them. */
 static int tend_runners(struct bus *b)
 {
-    bool ended[RUNNERS_MAX], any_ended = false;
-    bool due =
-        clock_monotonic_ns() - b->recorded_ns >= RECORD_NS || watcher_has_results(b->watcher);
+    bool ended[RUNNERS_MAX] = { false }, any_ended = false;
+    bool due = clock_monotonic_ns() - b->recorded_ns >= (b->disk_is_full ? FULL_NS : RECORD_NS) ||
+               watcher_has_results(b->watcher);
     uint32_t n = 0;
     int e;
 
@@ -204,11 +218,12 @@ static int tend_runners(struct bus *b)
         const sluice_v1_RuleState *was = runner_rule(b->runner[i]);
         const sluice_v1_RuleState *is = rules_find_id(b->rules, was->id);
 
-        if (is == NULL || is->changed != was->changed)
+        if (is == NULL || is->changed != was->changed ||
+            runner_redrives_dropped(b->runner[i], b->rules))
             runner_stop(b->runner[i]);
         ended[i] = runner_has_ended(b->runner[i]);
         any_ended |= ended[i];
-        due |= runner_tend(b->runner[i]);
+        due |= runner_tend(b->runner[i]) && !b->disk_is_full;
     }
     if (any_ended)
         pause_scanner(b);
@@ -223,7 +238,29 @@ static int tend_runners(struct bus *b)
     return e;
 }
 
-/* A rule for which there is no memory is tried again in the next turn. */
+/* Returns whether e is 0. If it is not, the next turn tries again. */
+static bool has_started(int e, const char *what)
+{
+    static struct report_limit limit;
+
+    if (e < 0)
+        report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "rules_not_started",
+                     "%s cannot be started now: %s", what, strerror(-e));
+    return e == 0;
+}
+
+static void start_scanner(struct bus *b)
+{
+    const int e = scanner_start(b->scanner, b->runner, b->runners);
+
+    b->scans = has_started(e, "the rules");
+    for (uint32_t i = 0; i < b->runners && e < 0; i++) {
+        if (runner_definition(b->runner[i]) != NULL)
+            runner_complain(b->runner[i], true, "the leader cannot begin to match events: %s",
+                            strerror(-e));
+    }
+}
+
 static void open_runners(struct bus *b)
 {
     bool runs[CLUSTER_RULES_MAX] = { false };
@@ -241,13 +278,14 @@ static void open_runners(struct bus *b)
         if (runs[i] || !rule->enabled || b->runners == RUNNERS_MAX)
             continue;
         pause_scanner(b);
-        b->runners += runner_open(&b->runner[b->runners], &b->host, rule, definition) == 0;
+        b->runners += has_started(runner_open(&b->runner[b->runners], &b->host, rule, definition),
+                                  rule->name);
     }
     if (!b->scans && b->runners > 0)
-        b->scans = scanner_start(b->scanner, b->runner, b->runners) == 0;
+        start_scanner(b);
 }
 
-/* With a rate, a runner gets the letters of about a second, so a drop takes effect soon. */
+/* With a rate, a runner gets few letters, so another rate takes effect soon. */
 static void give_redrives(struct bus *b)
 {
     for (uint32_t i = 0; i < b->runners && b->rules->rows > 0; i++) {
@@ -276,7 +314,7 @@ static void begin_lead(struct bus *b, uint64_t term, uint64_t epoch)
     char sentence[LOG_ERROR_BYTES];
 
     if (catch_up(b->config.cluster, true, COMMIT_NS, sentence) < 0 ||
-        scanner_open(&b->scanner, &b->config, &b->scanner_wake) < 0)
+        !has_started(scanner_open(&b->scanner, &b->config, &b->scanner_wake), "the rules"))
         return;
     refresh(b);
     b->term = term;
@@ -324,7 +362,7 @@ static void lead(struct bus *b)
     open_runners(b);
     give_redrives(b);
     if (b->watcher == NULL && has_alarms(b->rules) && b->config.config->rules.enabled)
-        (void)watcher_start(&b->watcher, &b->config);
+        (void)has_started(watcher_start(&b->watcher, &b->config), "the alarms");
     if (b->watcher != NULL && !has_alarms(b->rules)) {
         watcher_stop(b->watcher);
         b->watcher = NULL;
@@ -358,6 +396,7 @@ static void *bus_main(void *arg)
     while (!atomic_load(&b->stop)) {
         uint64_t term, epoch = 0;
 
+        atomic_store(&signal->called, false);
         refresh(b);
         tell_figures(b);
         term = b->rules->n > 0 ? leading_term(b, &epoch) : 0;
@@ -368,7 +407,8 @@ static void *bus_main(void *arg)
         if (b->term != 0)
             lead(b);
         wake_prepare(&signal->wake);
-        if (!atomic_load(&signal->changed) && !atomic_load(&b->stop))
+        if (!atomic_load(&signal->changed) && !atomic_load(&signal->called) &&
+            !atomic_load(&b->stop))
             (void)poll(&fd, 1, b->rules->n > 0 || b->term != 0 ? LOOK_MS : -1);
         wake_done(&signal->wake);
         wake_drain(&signal->wake);
@@ -392,6 +432,16 @@ static int on_append(void *arg, const struct delivery_event *event, size_t n, ui
     return appender_commit(&((struct bus *)arg)->appender, event, n, deadline_ns, stop, error);
 }
 
+static uint32_t count_seats(void)
+{
+    struct rlimit files;
+
+    if (getrlimit(RLIMIT_NOFILE, &files) < 0 ||
+        files.rlim_cur / RUNNER_SEAT_FILES > RUNNER_SEATS_MAX)
+        return RUNNER_SEATS_MAX;
+    return (uint32_t)(files.rlim_cur / RUNNER_SEAT_FILES);
+}
+
 int bus_start(struct bus **ret, const struct bus_config *config)
 {
     struct bus *b = ALLOC_ALIGNED(struct bus);
@@ -408,7 +458,9 @@ int bus_start(struct bus **ret, const struct bus_config *config)
                                                  .arg = b,
                                                  .type_number = on_type_number,
                                                  .append = on_append },
-                                    .scanner = &b->scanner_wake };
+                                    .scanner = &b->scanner_wake,
+                                    .seats = &b->seats };
+    b->seats.max = count_seats();
     b->recorder.commit = on_commit;
     b->recorder.arg = b;
     b->recorder.rules = b->rules;
@@ -430,6 +482,7 @@ void bus_stop(struct bus *b)
 {
     if (b == NULL || !b->is_started)
         return;
+    b->stop_ns = clock_monotonic_ns() + COMMIT_NS;
     atomic_store(&b->stop, true);
     wake_up(&b->config.signal->wake);
     pthread_join(b->thread, NULL);

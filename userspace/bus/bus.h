@@ -17,6 +17,7 @@
  * second.
  *
  * Memory:  for each rule, RUNNER_QUEUE_BYTES and one record's events; a thread for each busy lane.
+ * Limits:  the lanes of all rules share their threads and descriptors by seats (runner.h).
  */
 #ifndef SLUICE_BUS_BUS_H
 #define SLUICE_BUS_BUS_H
@@ -32,7 +33,15 @@
 struct bus_signal {
     struct wake wake;
     _Atomic bool changed;
+    _Atomic bool called; /* since its turn began */
 };
+
+/* Gives the bus thread another turn, also if it is in the middle of one. */
+static inline void bus_call(struct bus_signal *signal)
+{
+    atomic_store(&signal->called, true);
+    wake_up(&signal->wake);
+}
 
 struct bus_config {
     struct cluster *cluster;

@@ -334,7 +334,7 @@ void lane_settle(struct lane *l)
         r->steps_n += l->steps_n;
     }
     if (l->steps != NULL && r->steps_n >= RUNNER_STEPS_MAX / 2)
-        wake_up(&r->host->config->signal->wake);
+        bus_call(r->host->config->signal);
     rule_counts_add(&r->counts, &l->counts);
     forget_delivery(l);
 }
@@ -373,8 +373,9 @@ void lane_end(struct lane *l)
     free(l->event);
     pthread_mutex_lock(&r->lock);
     l->state = LANE_ENDED;
+    runner_free_seats(r);
     pthread_mutex_unlock(&r->lock);
-    wake_up(&r->host->config->signal->wake);
+    bus_call(r->host->config->signal);
 }
 
 /* Waits until a batch is due. With the lock. Returns false if the thread is to end. */
@@ -384,13 +385,13 @@ static bool wait_for_batch(struct lane *l)
     const struct target_spec *spec = &r->definition.target[ROLE_TARGET].spec;
     const uint64_t idle_ns = clock_monotonic_ns() + IDLE_NS;
 
-    while (!atomic_load(&r->stop)) {
+    while (!atomic_load(&r->stop) && !(r->yields && l->first == NULL)) {
         const uint64_t until_ns =
             l->first != NULL ? l->first->queued_ns + spec->wait_ms * NS_PER_MS : idle_ns;
         const bool full = !spec->digest && l->first != NULL &&
                           (l->waiting >= lane_batch(l) || r->queued_bytes >= RUNNER_QUEUE_BYTES);
 
-        if (r->steps_n >= RUNNER_STEPS_MAX)
+        if (r->steps_n >= RUNNER_STEPS_MAX && l->first != NULL)
             lane_wait(l, &r->changed, UINT64_MAX);
         else if (full || clock_monotonic_ns() >= until_ns)
             return l->first != NULL;

@@ -44,6 +44,7 @@ struct runner {
     sluice_v1_RuleState rule;
     struct rule_definition definition;
     bool is_broken;
+    uint32_t lane_seats; /* that a lane's thread takes */
     _Atomic bool stop;
     _Atomic size_t queued_bytes;
     _Atomic uint64_t scanned, scanned_ns; /* runner_scanned() */
@@ -60,10 +61,13 @@ struct runner {
     struct step *steps, **steps_end;
     uint32_t steps_n;
     bool lacks_room; /* for its dead letters, at the last report */
+    uint32_t threads;
+    bool yields; /* other lanes wait for seats, so the threads of idle ones end */
     struct {
         sluice_v1_RuleLetterRow row[RUNNER_REDRIVE_ROWS];
         sluice_v1_RuleLetters result[RUNNER_REDRIVE_ROWS];
-        unsigned rows, results; /* rows 0: none is under way */
+        uint64_t left[RUNNER_REDRIVE_ROWS]; /* the letters of each row that have no result yet */
+        unsigned rows, results;             /* rows 0: none is under way */
         uint32_t rate;
         uint64_t pace_ns;
         struct lane lane;
@@ -77,6 +81,8 @@ struct item *item_make(const struct event_out *event, struct key128 key, uint32_
 void runner_note(struct runner *r, const char *error);
 /* Starts the lane's thread, unless it runs. */
 void lane_start(struct lane *l, void *(*main)(void *lane));
+/* Gives the seats of a lane's thread back. */
+void runner_free_seats(struct runner *r);
 /* Waits for a signal, or until that monotonic time; UINT64_MAX: there is none. */
 void lane_wait(struct lane *l, pthread_cond_t *condition, uint64_t until_ns);
 

@@ -46,6 +46,7 @@ static void tell(struct redrive *d, const sluice_v1_RuleLetterRow *row, uint64_t
         r->redrive.result[r->redrive.results++] =
             (sluice_v1_RuleLetters){ row->rule, row->first, 0, 0 };
     result = &r->redrive.result[r->redrive.results - 1];
+    r->redrive.left[row - r->redrive.row] &= ~bits;
     for (; bits != 0; bits &= bits - 1) {
         const struct item *it = d->item[__builtin_ctzll(bits)];
 

@@ -7,10 +7,12 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/report.h"
 #include "base/utf8.h"
 #include "bus/lane.h"
 
 #define LANE_STACK_BYTES (512u << 10)
+#define KAFKA_SEATS      4u /* librdkafka has a thread and three descriptors for each broker */
 
 _Static_assert(RULE_CONCURRENCY_MAX <= 64, "a bit for each lane");
 _Static_assert(TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleStep *)0)->error &&
@@ -32,6 +34,70 @@ void runner_note(struct runner *r, const char *error)
     r->health.error_ns = clock_unix_ns();
 }
 
+static uint32_t seats_of(const struct rule_definition *d)
+{
+    uint32_t n = 0;
+
+    for (unsigned role = 0; role < TARGET_ROLES; role++) {
+        if (d->target[role].is_there)
+            n += d->target[role].spec.kind == TARGET_KAFKA ? KAFKA_SEATS : 1;
+    }
+    return n;
+}
+
+static bool take_seats(struct runner *r)
+{
+    struct seats *s = r->host->seats;
+    const uint32_t max = r->threads == 0 ? s->max : s->max / 4;
+    uint32_t taken = atomic_load(&s->taken);
+
+    do {
+        if (taken + r->lane_seats > max)
+            return false;
+    } while (!atomic_compare_exchange_weak(&s->taken, &taken, taken + r->lane_seats));
+    r->threads++;
+    return true;
+}
+
+void runner_free_seats(struct runner *r)
+{
+    assert(r->threads > 0);
+    r->threads--;
+    atomic_fetch_sub(&r->host->seats->taken, r->lane_seats);
+}
+
+static void yield_seats(struct runner *r)
+{
+    for (uint32_t i = 0; i < r->definition.concurrency && !r->yields; i++) {
+        if (r->lane[i].first == NULL)
+            pthread_cond_signal(&r->lane[i].work);
+    }
+    r->yields = true;
+}
+
+/* runner_tend() tries again, and the next attempt ends the failing. */
+static void note_no_thread(struct runner *r, const char *error)
+{
+    if (!r->failing[ROLE_TARGET] || strcmp(error, r->health.error) != 0)
+        runner_note(r, error);
+    r->failing[ROLE_TARGET] = true;
+}
+
+static void wait_for_seats(struct runner *r)
+{
+    static struct report_limit limit;
+
+    report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "rules_take_turns",
+                 "deliveries of the rule %s wait for others, because too many targets are in use: "
+                 "the node has %u seats for them (RLIMIT_NOFILE / %u, at most %u)",
+                 r->rule.name, r->host->seats->max, RUNNER_SEAT_FILES, RUNNER_SEATS_MAX);
+    yield_seats(r);
+    if (r->threads > 0)
+        return;
+    atomic_store(&r->host->seats->wanted_ns, clock_monotonic_ns() + NS_PER_S);
+    note_no_thread(r, "other rules use all connections that the leader may open for targets");
+}
+
 void lane_start(struct lane *l, void *(*main)(void *lane))
 {
     pthread_attr_t attributes;
@@ -40,13 +106,18 @@ void lane_start(struct lane *l, void *(*main)(void *lane))
         return;
     if (l->state == LANE_ENDED)
         pthread_join(l->thread, NULL);
+    l->state = LANE_IDLE;
+    if (!take_seats(l->runner)) {
+        wait_for_seats(l->runner);
+        return;
+    }
     pthread_attr_init(&attributes);
     pthread_attr_setstacksize(&attributes, LANE_STACK_BYTES);
     l->state = pthread_create(&l->thread, &attributes, main, l) == 0 ? LANE_RUNS : LANE_IDLE;
     pthread_attr_destroy(&attributes);
-    if (l->state == LANE_IDLE) { /* runner_tend() tries again */
-        runner_note(l->runner, "the system gives the node no more threads");
-        l->runner->failing[ROLE_TARGET] = true;
+    if (l->state == LANE_IDLE) {
+        runner_free_seats(l->runner);
+        note_no_thread(l->runner, "the system gives the node no more threads");
     }
 }
 
@@ -82,6 +153,7 @@ int runner_open(struct runner **ret, const struct runner_host *host,
     r->rule = *rule;
     r->definition = d;
     r->is_broken = e < 0 || !host->config->config->rules.enabled;
+    r->lane_seats = seats_of(&d);
     r->scanned = rule->place;
     r->scanned_ns = rule->health.waiting_ns;
     r->health = rule->health;
@@ -381,6 +453,9 @@ bool runner_tend(struct runner *r)
     bool urgent;
 
     pthread_mutex_lock(&r->lock);
+    r->yields = false;
+    if (clock_monotonic_ns() < atomic_load(&r->host->seats->wanted_ns))
+        yield_seats(r);
     for (uint32_t i = 0; i < r->definition.concurrency; i++) {
         if (r->lane[i].first != NULL)
             lane_start(&r->lane[i], lane_main);
@@ -397,9 +472,28 @@ void runner_redrive(struct runner *r, const sluice_v1_RuleLetterRow *row, unsign
     pthread_mutex_lock(&r->lock);
     if (r->redrive.rows == 0 && !r->is_broken) {
         memcpy(r->redrive.row, row, n * sizeof *row);
+        for (unsigned i = 0; i < n; i++)
+            r->redrive.left[i] = row[i].redrive;
         r->redrive.rows = n;
         r->redrive.rate = rate;
         lane_start(&r->redrive.lane, redrive_main);
     }
     pthread_mutex_unlock(&r->lock);
+}
+
+bool runner_redrives_dropped(struct runner *r, const struct cluster_rules *rules)
+{
+    uint64_t dropped = 0;
+
+    pthread_mutex_lock(&r->lock);
+    for (unsigned i = 0; i < r->redrive.rows && r->redrive.lane.state == LANE_RUNS; i++) {
+        const sluice_v1_RuleLetterRow *was = &r->redrive.row[i];
+        const uint32_t k = rules_row_from(rules, was->rule, was->first);
+        const bool is_there =
+            k < rules->rows && rules->row[k].rule == was->rule && rules->row[k].first == was->first;
+
+        dropped |= r->redrive.left[i] & ~(is_there ? rules->row[k].open : 0);
+    }
+    pthread_mutex_unlock(&r->lock);
+    return dropped != 0;
 }

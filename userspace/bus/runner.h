@@ -5,6 +5,10 @@
  * and a lane makes one delivery at a time, so they stay in order. A lane has a thread while it has
  * events.
  *
+ * Rules must leave threads and descriptors for the log. So a lane's thread needs a seat for each of
+ * the rule's targets. A rule's first thread may take any free seats, but further ones only start
+ * while three quarters of all seats stay free. Idle lanes give up their seats for lanes that wait.
+ *
  * Thread:  the scanner gives events, and the bus thread calls the rest. The lanes share the lock.
  * Memory:  RUNNER_QUEUE_BYTES and the events of one record; RUNNER_STEPS_MAX steps, and those of
  *          one delivery for each lane. A rule with more waits, and the log keeps its events.
@@ -20,11 +24,22 @@
 #define RUNNER_STEPS_MAX    256u
 #define RUNNER_REDRIVE_ROWS 16u /* that are redriven at a time */
 
+#define RUNNER_SEATS_MAX  4096u
+#define RUNNER_SEAT_FILES 16u /* of RLIMIT_NOFILE for each seat, which uses about a quarter */
+
+struct seats {
+    uint32_t max;
+    _Atomic uint32_t taken;
+    _Atomic uint64_t
+        wanted_ns; /* monotonic: until then, a rule without any thread waits for some */
+};
+
 /* The things that all runners of a node share. */
 struct runner_host {
     const struct bus_config *config;
     struct target_host targets;
     struct wake *scanner; /* is woken when a queue has room again */
+    struct seats *seats;
 };
 
 struct step {
@@ -76,6 +91,8 @@ void runner_complain(struct runner *r, bool failing, const char *format, ...)
  * others whose results no report has had yet. */
 void runner_redrive(struct runner *r, const sluice_v1_RuleLetterRow *row, unsigned n,
                     uint32_t rate);
+/* Is it still to redrive a letter that has been dropped meanwhile? */
+bool runner_redrives_dropped(struct runner *r, const struct cluster_rules *rules);
 
 /* --- for the scanner -------------------------------------------------------------------------- */
 

@@ -32,10 +32,10 @@ struct cursor {
 struct reader {
     struct runner *runner;
     uint64_t next;     /* the record that it needs */
-    uint64_t place;    /* it has got its events before this one; it only moves past events */
+    uint64_t place;    /* it has got its events before this one; see scan_record() */
     uint64_t again_ns; /* it is not served before; 0: it has no trouble */
     bool wants_risk;
-    bool is_served, has_matches; /* by the record at hand */
+    bool is_served, has_matches, has_expired; /* by the record at hand */
 };
 
 struct scanner {
@@ -116,6 +116,7 @@ static void match_event(struct scanner *s, const struct cursor *c, const struct 
 {
     const struct block_desc *d = &view->desc[slot];
     struct event_out seen;
+    const bool expired = !expiry_sees(&s->expiry, record->index, record->time_ns, d->type);
     bool has_out = false;
     int n;
 
@@ -132,7 +133,8 @@ static void match_event(struct scanner *s, const struct cursor *c, const struct 
     for (int k = 0; k < n; k++) {
         struct reader *r = &s->reader[s->found[k]];
 
-        if (!r->is_served)
+        r->has_expired |= r->is_served && expired;
+        if (!r->is_served || expired)
             continue;
         if (!has_out)
             event_out_init(&s->out[slot], record, view, slot);
@@ -140,6 +142,19 @@ static void match_event(struct scanner *s, const struct cursor *c, const struct 
         s->matches[s->found[k]][slot / 64] |= 1ull << slot % 64;
         r->has_matches = true;
     }
+}
+
+/* Retention hides events by their type, also while their records are still there. */
+static void tell_expired(struct reader *r, uint64_t index)
+{
+    static struct report_limit limit;
+
+    report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "rule_skips",
+                 "the rule %s misses events of record %" PRIu64 ", which have expired",
+                 runner_rule(r->runner)->name, index);
+    runner_complain(r->runner, false,
+                    "events up to record %" PRIu64 " expired before the rule came to them", index);
+    r->has_expired = false;
 }
 
 static int scan_events(struct scanner *s, const struct cursor *c, const struct log_record *record,
@@ -152,13 +167,14 @@ static int scan_events(struct scanner *s, const struct cursor *c, const struct l
     for (uint32_t slot = 0; slot < view.header->events && s->patterns > 0; slot++) {
         const struct block_desc *d = &view.desc[slot];
 
-        if (pattern_set_may_match(s->set, d->type, d->symbol_hash) &&
-            expiry_sees(&s->expiry, record->index, record->time_ns, d->type))
+        if (pattern_set_may_match(s->set, d->type, d->symbol_hash))
             match_event(s, c, record, &view, slot);
     }
     for (uint32_t i = 0; i < s->n; i++) {
         struct reader *r = &s->reader[i];
 
+        if (r->has_expired)
+            tell_expired(r, record->index);
         if (r->has_matches)
             give_matches(s, c, i, &view);
         if (r->is_served)
@@ -197,6 +213,44 @@ static void scan_alarms(struct scanner *s, const struct log_record *record, cons
     }
 }
 
+struct checking {
+    const struct store *store;
+    const sluice_v1_RuleState *was;
+    bool has_changed;
+};
+
+/* On the cluster thread. */
+static void check_run(void *arg)
+{
+    struct checking *c = arg;
+    const sluice_v1_RuleState *is = rules_find_id(store_rules(c->store), c->was->id);
+
+    c->has_changed = is == NULL || is->changed != c->was->changed;
+}
+
+/* Only the replicated state knows whether an operator's entry has had an effect. */
+static void stop_changed(struct scanner *s, const struct log_record *record, const void *payload)
+{
+    struct wire w = wire_init(payload, record->payload_bytes);
+    struct rule_part part;
+
+    if (!rule_entry_next(&w, &part) || !rule_entry_next(&w, &part) || part.kind != PART_CHANGE)
+        return;
+    for (uint32_t i = 0; i < s->n; i++) {
+        struct reader *r = &s->reader[i];
+        struct checking c = { s->config->store, runner_rule(r->runner), true };
+
+        if (!r->is_served || record->index <= c.was->changed ||
+            strcmp(c.was->name, part.change.name) != 0)
+            continue;
+        (void)cluster_call(s->config->cluster, check_run, &c);
+        if (c.has_changed) {
+            runner_stop(r->runner);
+            r->is_served = false;
+        }
+    }
+}
+
 static bool is_ready(const struct reader *r, uint64_t now_ns)
 {
     return now_ns >= r->again_ns && runner_has_room(r->runner);
@@ -225,7 +279,8 @@ static bool choose_readers(struct scanner *s, struct cursor *c)
     return any;
 }
 
-/* Returns 0, also when it has only read a record for the risk scores of the next ones. */
+/* Returns 0, also when it has only read a record for the risk scores of the next ones. Places do
+ * not move past entries of the rules, or else each report would be the reason for the next one. */
 static int scan_record(struct scanner *s, struct cursor *c, uint64_t last)
 {
     struct log_record record;
@@ -236,10 +291,12 @@ static int scan_record(struct scanner *s, struct cursor *c, uint64_t last)
         e = risk_follow_take(&c->risk, &record, payload);
     if (e == 0 && record.index < c->next)
         return 0;
-    if (e == 0 && record.type == LOG_EVENTS)
+    if (e == 0 && record.type == LOG_EVENTS) {
         e = scan_events(s, c, &record, payload);
-    else if (e == 0 && record.type == LOG_RULES)
+    } else if (e == 0 && record.type == LOG_RULES) {
+        stop_changed(s, &record, payload);
         scan_alarms(s, &record, payload);
+    }
     c->next += e == 0;
     for (uint32_t i = 0; i < s->n; i++) {
         struct reader *r = &s->reader[i];
@@ -252,6 +309,8 @@ static int scan_record(struct scanner *s, struct cursor *c, uint64_t last)
             runner_complain(r->runner, false, "%s", "");
         r->again_ns = 0;
         r->next = c->next;
+        if (record.type == LOG_BEGINS) /* a place before the log's beginning would mean a gap */
+            r->place = place_make(r->next, 0);
         runner_scanned(r->runner, r->place, c->next > last ? 0 : record.time_ns);
     }
     return e;
@@ -351,8 +410,12 @@ static void *scanner_main(void *arg)
             s->type_name = s->config->type_names(s->config->arg);
             scan_slice(s, work[0], last);
             if (work[1] != NULL) {
-                s->turn = (uint32_t)(work[1] - s->reader);
+                const uint64_t next = work[1]->next;
+
                 scan_slice(s, work[1], last);
+                /* It keeps its turn while its cursor is on the way to the risk scores. The turns of
+                 * others would take that cursor away each time. */
+                s->turn = (uint32_t)(work[1] - s->reader) + (work[1]->next == next ? s->n - 1 : 0);
             }
             continue;
         }

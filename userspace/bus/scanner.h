@@ -6,6 +6,9 @@
  * queue stays behind, and holds up no other. Rules that are behind are served in turn, between two
  * slices for those in front, and join them when they reach them.
  *
+ * A runner is stopped in front of the entry that changes its rule. So the events behind that entry
+ * always meet the new definition.
+ *
  * Thread:  sluice-match, while it is started. All functions are for one other thread.
  * Memory:  for each of up to SCANNER_CURSORS places in the log, what store/committed.h reads ahead.
  */

@@ -195,7 +195,7 @@ static void end_period(struct watcher *w, struct watched *a, uint64_t now_ns)
         return;
     a->written_ns = now_ns;
     w->result[(w->result_first + w->results++) % WATCHER_RESULTS_MAX] = a->state;
-    wake_up(&w->config->signal->wake);
+    bus_call(w->config->signal);
 }
 
 static void *watcher_main(void *arg)
