@@ -263,6 +263,36 @@ static void a_segment_without_an_index_goes_only_for_want_of_room(void **state)
     assert_int_equal(plan_of(&facts).first, 10);
 }
 
+static void
+open_dead_letters_keep_their_segments_from_aging_but_not_from_the_size_limits(void **state)
+{
+    static const uint64_t first[] = { 10, 1, 1, 1, 4, 4, 4, 7, 7, 7, 10, 10 };
+    struct plan_facts facts;
+    struct plan p;
+
+    (void)state;
+    fill_days();
+    expire(0, 1);
+    history.bytes = 64 << 20;
+    facts = facts_now();
+    for (facts.letters = 0; facts.letters < RECORDS; facts.letters++) {
+        p = plan_of(&facts);
+        assert_int_equal(p.first, first[facts.letters]);
+        assert_false(p.has_next);
+    }
+    facts.letters = 2;
+    facts.disks = 1;
+    facts.disk[0] = (struct plan_disk){ 1000 << 20, 199 << 20, facts.log_bytes };
+    settings_takes(&settings, "retention.disk_percent", "80");
+    p = plan_of(&facts);
+    assert_int_equal(p.first, 4);
+    assert_int_equal(p.reason, PLAN_DISK);
+    settings_takes(&settings, "retention.bytes", "134217728");
+    p = plan_of(&facts);
+    assert_int_equal(p.first, 7);
+    assert_int_equal(p.reason, PLAN_BYTES);
+}
+
 /* --- the clock -------------------------------------------------------------------------------- */
 
 static void a_clock_that_jumps_ahead_lets_a_day_expire_at_most(void **state)
@@ -379,6 +409,8 @@ int main(void)
         cmocka_unit_test_setup(the_fullest_disk_counts_and_what_is_being_removed_counts_as_free,
                                set_up),
         cmocka_unit_test_setup(a_segment_without_an_index_goes_only_for_want_of_room, set_up),
+        cmocka_unit_test_setup(
+            open_dead_letters_keep_their_segments_from_aging_but_not_from_the_size_limits, set_up),
         cmocka_unit_test_setup(a_clock_that_jumps_ahead_lets_a_day_expire_at_most, set_up),
         cmocka_unit_test_setup(an_old_log_is_believed_unless_it_is_ahead_of_the_clock, set_up),
         cmocka_unit_test_setup(

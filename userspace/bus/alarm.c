@@ -88,7 +88,7 @@ int alarm_read(struct alarm *ret, const struct yaml_node *n, struct text_fault *
         return spec_fault(f, n, "an alarm needs a period, as in \"" EXAMPLE "\"");
     if (period_ms < 1000 || period_ms > PERIOD_MS_MAX)
         return spec_fault(f, n, "the period of an alarm is from 1s to 1d");
-    ret->period_ms = (uint32_t)period_ms;
+    ret->period_ms = (uint32_t)(period_ms + 0.5);
     if (!read_times(at, &ret->times))
         return spec_fault(
             f, n,

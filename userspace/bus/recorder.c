@@ -14,12 +14,15 @@
 
 static void begin_entry(struct recorder *r)
 {
+    sluice_v1_RuleHead head;
+
     r->token += r->token == UINT64_MAX ? 2 : 1;
     r->previous = r->rules->table.progress_index;
     r->low = UINT64_MAX;
     r->high = r->letter_rule = 0;
     r->has_parts = false;
-    rule_entry_begin(&r->entry, &(sluice_v1_RuleHead){ r->epoch, r->previous, r->token });
+    head = (sluice_v1_RuleHead){ r->epoch, r->previous, r->token };
+    rule_entry_begin(&r->entry, &head);
 }
 
 void recorder_begin(struct recorder *r)
@@ -145,10 +148,11 @@ uint64_t recorder_forget(struct recorder *r, uint64_t first_index)
 
     for (uint32_t i = 0; i < r->rules->rows; i++) {
         const sluice_v1_RuleLetterRow row = r->rules->row[i];
+        const sluice_v1_RuleLetters gone = { row.rule, row.first, row.open, 0 };
 
         if (row.entry >= first_index)
             continue;
-        add(r, PART_LETTERS, &(sluice_v1_RuleLetters){ row.rule, row.first, row.open, 0 });
+        add(r, PART_LETTERS, &gone);
         n += (uint64_t)__builtin_popcountll(row.open);
     }
     return n;

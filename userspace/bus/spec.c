@@ -207,19 +207,34 @@ static bool is_json_number(const char *text)
     return *text == '\0';
 }
 
-/* The YAML reader lets no other control characters pass. */
+/* The YAML reader lets no other control characters pass. It takes U+2028 and U+2029 for line
+ * breaks, and U+FFFE and U+FFFF only as escapes. */
 static void put_text(FILE *out, const char *text)
 {
+    static const char *const escapes[][2] = {
+        { "\n", "\\n" },
+        { "\t", "\\t" },
+        { "\"", "\\\"" },
+        { "\\", "\\\\" },
+        { "\u2028", "\\u2028" },
+        { "\u2029", "\\u2029" },
+        { "\xef\xbf\xbe", "\\ufffe" },
+        { "\xef\xbf\xbf", "\\uffff" },
+        { NULL },
+    };
+
     fputc('"', out);
-    for (; *text != '\0'; text++) {
-        if (*text == '\n' || *text == '\t')
-            fputs(*text == '\n' ? "\\n" : "\\t", out);
-        else if (*text == '"' || *text == '\\')
-            fprintf(out, "\\%c", *text);
-        else if (strncmp(text, "\u2028", 3) == 0 || strncmp(text, "\u2029", 3) == 0)
-            fputs((text += 2)[0] == '\xa8' ? "\\u2028" : "\\u2029", out);
-        else
-            fputc(*text, out);
+    while (*text != '\0') {
+        unsigned i = 0;
+
+        while (escapes[i][0] != NULL && strncmp(text, escapes[i][0], strlen(escapes[i][0])) != 0)
+            i++;
+        if (escapes[i][0] == NULL) {
+            fputc(*text++, out);
+        } else {
+            fputs(escapes[i][1], out);
+            text += strlen(escapes[i][0]);
+        }
     }
     fputc('"', out);
 }

@@ -338,7 +338,7 @@ static void move_rule(struct cluster_rules *t, const struct log_record *r,
 {
     sluice_v1_RuleState *rule = writable(t, rules_find_id(t, p->rule));
 
-    if (rule == NULL)
+    if (rule == NULL || rule->place == 0) /* it has never run */
         return;
 #ifdef PLANT_RULE_MOVED_BY_OLD_RUN
     if (p->place > rule->place && place_index(p->place) <= r->index)

@@ -1,0 +1,245 @@
+/*
+ * test_rule_definition.c - rules as operators write them: their values, their faults, their JSON
+ * for the log, and loops between them.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "bus/definition.h"
+
+#define SIMPLE    "pattern: all\ntarget: {file: out}\n"
+#define RULES_MAX 4u
+
+static void parse(struct rule_definition *ret, const char *text)
+{
+    struct text_fault f;
+
+    if (rule_definition_parse(ret, text, strlen(text), &f) < 0)
+        fail_msg("%s\n%u:%u: %s", text, f.line, f.column, f.sentence);
+}
+
+static void assert_retry(const struct retry *r, uint32_t attempts, uint32_t interval_ms,
+                         double backoff, uint32_t delay_ms_max)
+{
+    assert_int_equal(r->attempts, attempts);
+    assert_int_equal(r->interval_ms, interval_ms);
+    assert_true(r->backoff == backoff);
+    assert_int_equal(r->delay_ms_max, delay_ms_max);
+}
+
+static void a_simple_rule_has_the_defaults(void **state)
+{
+    struct rule_definition d;
+    const struct rule_target *t = &d.target[ROLE_TARGET];
+
+    parse(&d, SIMPLE);
+    assert_true(d.name == NULL && d.pattern == NULL && !d.is_alarm && d.dead_letters);
+    assert_true(d.enabled == RULE_AS_IT_IS && d.concurrency == 1 && d.rate == 0 && d.trace == 1000);
+    assert_true(t->is_there && !d.target[ROLE_ON_SUCCESS].is_there && !rule_makes_events(&d));
+    assert_retry(&t->retry, 3, 2000, 2, 300000);
+    assert_true(t->retry.timeout_ms == 10000 && !t->retry.jitter);
+    assert_true(t->breaker.failures == 5 && t->breaker.share == 0 && t->breaker.pause_ms == 30000);
+    rule_definition_fini(&d);
+    parse(&d, "{alarm: errors > 1 in 1m, tell_no_data: true, target: {file: out}}");
+    assert_true(d.is_alarm && d.alarm.tells_no_data && d.trace == 1);
+    rule_definition_fini(&d);
+}
+
+static void a_target_has_the_patience_of_its_rule_unless_it_names_its_own(void **state)
+{
+    struct rule_definition d;
+
+    parse(&d, "name: enrich\nenabled: false\npattern: {type: [trade]}\n"
+              "target: {webhook: \"http://localhost/a\"}\n"
+              "on_failure: {log: lost, retry: {interval: 1h}, breaker: {window: 64}}\n"
+              "retry: {attempts: 2, interval: 1s, backoff: 1.5, jitter: true}\n"
+              "breaker: {failures: 0, failure_rate: 0.25}\n"
+              "concurrency: 64\nrate: 50\ntrace: failures\ndead_letters: false\n");
+    assert_string_equal(d.name, "enrich");
+    assert_true(d.enabled == RULE_DISABLED && d.pattern != NULL && rule_makes_events(&d));
+    assert_true(d.concurrency == 64 && d.rate == 50 && d.trace == 0 && !d.dead_letters);
+    assert_retry(&d.target[ROLE_TARGET].retry, 2, 1000, 1.5, 300000);
+    assert_retry(&d.target[ROLE_ON_FAILURE].retry, 2, 3600000, 1.5, 3600000);
+    assert_true(d.target[ROLE_ON_FAILURE].retry.jitter);
+    assert_int_equal(d.target[ROLE_TARGET].breaker.window, 20);
+    assert_int_equal(d.target[ROLE_ON_FAILURE].breaker.window, 64);
+    assert_true(d.target[ROLE_ON_FAILURE].breaker.share == 0.25);
+    rule_definition_fini(&d);
+}
+
+static void a_fault_has_its_place_and_its_reason(void **state)
+{
+    static const char *const cases[][3] = {
+        { "", "1:1", "the rule is empty" },
+        { "- a", "1:1", "a rule must be a group of keys" },
+        { SIMPLE "rate: [1", "4:1", "" },
+        { SIMPLE "pattern: all", "3:1", "pattern" },
+        { SIMPLE "retries: 3", "3:1", "a rule has no key \"retries\"; its keys are name," },
+        { "pattern: all", "1:1", "a rule needs a target" },
+        { "target: {file: out}", "1:1", "a rule needs a pattern or an alarm" },
+        { SIMPLE "alarm: errors > 1 in 1m", "3:8", "not both" },
+        { "target: {file: out}\nalarm: errors > 1", "2:8", "an alarm needs a period" },
+        { SIMPLE "tell_no_data: true", "3:15", "is for alarms" },
+        { SIMPLE "name: -a", "3:7", "a name has 1 to 48 letters" },
+        { SIMPLE "name:", "3:1", "name must be a text, not nothing" },
+        { SIMPLE "description: \"a\\nb\"", "3:14", "no line break" },
+        { SIMPLE "enabled: yes", "3:10", "enabled must be one of false, true" },
+        { SIMPLE "concurrency: 65", "3:14", "a whole number from 1 to 64" },
+        { SIMPLE "concurrency: 2", "2:9", "the rule's concurrency must be 1" },
+        { SIMPLE "rate: 1.5", "3:7", "rate must be a whole number" },
+        { SIMPLE "rate: -1", "3:7", "rate must be a whole number" },
+        { SIMPLE "trace: some", "3:8", "trace is all, failures, or a number" },
+        { SIMPLE "retry: 3", "3:8", "retry must be a group of keys" },
+        { SIMPLE "retry:\n  attempts: 0", "4:13", "from 1 to 1000000" },
+        { SIMPLE "retry: {interval: 2}", "3:19", "a time with a unit" },
+        { SIMPLE "retry: {timeout: 2h}", "3:18", "from 0.01s to 3600s" },
+        { SIMPLE "retry: {backoff: 0.5}", "3:18", "a number from 1 to 100" },
+        { SIMPLE "retry: {delay_max: 1s}", "3:8", "shorter than the interval" },
+        { SIMPLE "breaker: {window: 65}", "3:19", "from 1 to 64" },
+        { SIMPLE "breaker: {failure_rate: 50}", "3:25", "a number from 0 to 1" },
+        { SIMPLE "on_failure: {file: b, retry: {tries: 1}}", "3:31", "no key \"tries\"" },
+        { "target: {file: out}\npattern: every", "2:10", "" },
+        { "target: {file: out}\npattern:\n  source: [\"\u00e9\u00e9\u00e9\u00e9\u00e9\u00e9\"]\n  "
+          "smybol: [A]",
+          "4:3", "smybol" },
+        { "target: {file: out}\npattern:\n  symbol:\n    - A\n    - prefx: B", "5:7", "prefx" },
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct rule_definition d;
+        struct text_fault f;
+        const int e = rule_definition_parse(&d, cases[i][0], strlen(cases[i][0]), &f);
+        char place[24];
+
+        rule_definition_fini(&d);
+        snprintf(place, sizeof place, "%u:%u", f.line, f.column);
+        if (e != -EINVAL || strcmp(place, cases[i][1]) != 0 || !strstr(f.sentence, cases[i][2]))
+            fail_msg("%s\n%d, %s: %s", cases[i][0], e, place, f.sentence);
+    }
+}
+
+static void assert_json(const char *text, bool for_log, const char *wanted)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        struct rule_definition d;
+        char *json;
+
+        parse(&d, i == 0 ? text : wanted);
+        json = rule_definition_json(&d, for_log);
+        assert_string_equal(json, wanted);
+        free(json);
+        rule_definition_fini(&d);
+    }
+}
+
+static void the_json_of_a_rule_is_read_as_the_same_rule(void **state)
+{
+    assert_json("name: a\n" SIMPLE "enabled: true", true,
+                "{\"pattern\": \"all\", \"target\": {\"file\": \"out\"}}");
+    assert_json("name: a\n" SIMPLE "enabled: true", false,
+                "{\"name\": \"a\", \"pattern\": \"all\", \"target\": {\"file\": \"out\"}, "
+                "\"enabled\": true}");
+    assert_json("pattern:\n  symbol: [007, '7', 'true', a b]\n"
+                "  price: [187.50, -1e3, 12345678901234567.8]\ntarget: {file: out}",
+                true,
+                "{\"pattern\": {\"symbol\": [\"007\", \"7\", \"true\", \"a b\"], "
+                "\"price\": [187.50, -1e3, 12345678901234567.8]}, "
+                "\"target\": {\"file\": \"out\"}}");
+    assert_json("pattern: {symbol: [\"\\\"\\\\\\t\\n \\u00e9 \\L \\P #: \"]}\ntarget: {file: out}",
+                true,
+                "{\"pattern\": {\"symbol\": [\"\\\"\\\\\\t\\n \u00e9 \\u2028 \\u2029 #: \"]}, "
+                "\"target\": {\"file\": \"out\"}}");
+}
+
+/* YAML takes these characters only as escapes. */
+static void characters_that_are_no_text_stay_escapes_in_the_json(void **state)
+{
+    assert_json("pattern: {symbol: [\"\\uFFFE \\uFFFF \\uFFFD\"]}\ntarget: {file: out}", true,
+                "{\"pattern\": {\"symbol\": [\"\\ufffe \\uffff \ufffd\"]}, "
+                "\"target\": {\"file\": \"out\"}}");
+}
+
+/* --- loops ------------------------------------------------------------------------------------ */
+
+#define STEP(name, from, to) "{name: " name ", pattern: {type: [" from "]}, target: {log: " to "}}"
+
+/* Returns the sentence about a loop through the first rule, from the rule's name on; or "". */
+static const char *loop_of(const char *const text[RULES_MAX])
+{
+    static char sentence[512];
+    struct rule_definition d[RULES_MAX];
+    const struct rule_definition *all[RULES_MAX] = { NULL };
+    size_t n = 0;
+    int e;
+
+    for (; n < RULES_MAX && text[n] != NULL; n++) {
+        parse(&d[n], text[n]);
+        all[n] = &d[n];
+    }
+    e = rule_loop_find(all, n, 0, sentence, sizeof sentence);
+    while (n > 0)
+        rule_definition_fini(&d[--n]);
+    assert_true(e == 0 || e == -ELOOP);
+    return e == 0 ? "" : strstr(sentence, ": ") + 2;
+}
+
+#define LOOP_OF(...) loop_of((const char *const[RULES_MAX]){ __VA_ARGS__ })
+
+static void a_rule_that_takes_its_own_events_is_a_loop(void **state)
+{
+    static const char *const loops[] = {
+        STEP("a", "trade, x", "x"),
+        "{name: a, pattern: all, target: {log: x}}",
+        "{name: a, pattern: {symbol: [A]}, target: {file: f}, on_success: {log: x}}",
+        "{name: a, pattern: {type: [{anything-but: trade}]}, target: {file: f}, on_failure: {log: "
+        "x}}",
+        "{name: a, pattern: {$or: [{type: [trade]}, {source: [s]}]}, target: {log: x}}",
+    };
+
+    for (size_t i = 0; i < sizeof loops / sizeof *loops; i++)
+        assert_string_equal(LOOP_OF(loops[i]), "a makes events of type x, which match a");
+    assert_string_equal(LOOP_OF(STEP("a", "{anything-but: x}", "x")), "");
+    assert_string_equal(LOOP_OF("{name: a, alarm: events > 0 in 1s, target: {log: x}}"), "");
+}
+
+static void the_shortest_loop_through_other_rules_is_named(void **state)
+{
+    assert_string_equal(LOOP_OF(STEP("a", "z", "x"), STEP("b", "x", "y"), STEP("c", "y", "z")),
+                        "a makes events of type x, which match b, which makes events of type y, "
+                        "which match c, which makes events of type z, which match a");
+    assert_string_equal(
+        LOOP_OF(STEP("a", "z", "x"), STEP("b", "x", "y"), STEP("c", "y", "z"), STEP("d", "x", "z")),
+        "a makes events of type x, which match d, which makes events of type z, "
+        "which match a");
+}
+
+static void steps_in_a_row_and_side_by_side_are_no_loop(void **state)
+{
+    assert_string_equal(LOOP_OF(STEP("a", "trade", "x"), STEP("b", "x", "y"), STEP("c", "x", "y"),
+                                STEP("d", "y", "z")),
+                        "");
+    assert_string_equal(LOOP_OF(STEP("a", "y", "z"), STEP("b", "x", "y"), STEP("c", "y", "x")), "");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_simple_rule_has_the_defaults),
+        cmocka_unit_test(a_target_has_the_patience_of_its_rule_unless_it_names_its_own),
+        cmocka_unit_test(a_fault_has_its_place_and_its_reason),
+        cmocka_unit_test(the_json_of_a_rule_is_read_as_the_same_rule),
+        cmocka_unit_test(characters_that_are_no_text_stay_escapes_in_the_json),
+        cmocka_unit_test(a_rule_that_takes_its_own_events_is_a_loop),
+        cmocka_unit_test(the_shortest_loop_through_other_rules_is_named),
+        cmocka_unit_test(steps_in_a_row_and_side_by_side_are_no_loop),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
