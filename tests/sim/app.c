@@ -136,6 +136,7 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
     }
     if (r->type == LOG_POSITIONS && r->index > n->c->origin.index) /* a checkpoint is ahead */
         positions_check(n, h, r->index);
+    rule_checks_applied(n, r, payload);
     return 0;
 }
 
@@ -162,6 +163,7 @@ static void app_close(void *arg)
     n->applied = 0;
     n->lookups = 0;
     n->app.close(n->app.arg);
+    n->rules_at = rule_checks_at(n->store, 0, 0, "after a rollback");
 }
 
 static void app_failed(void *arg, const char *sentence)
@@ -179,8 +181,12 @@ static void app_save(void *arg, struct cluster_checkpoint *k)
 static int app_load(void *arg, const struct cluster_checkpoint *k)
 {
     struct sim_node *n = arg;
+    int e = n->app.load(n->app.arg, k);
 
-    return n->app.load(n->app.arg, k);
+    if (e == 0)
+        n->rules_at = rule_checks_at(n->store, k->message.index, k->message.term,
+                                     "from a checkpoint or a base");
+    return e;
 }
 
 static int app_fold(void *arg, struct cluster_checkpoint *k, const struct log_record *r,
@@ -214,6 +220,7 @@ void app_start(struct sim_node *n, struct cluster_app *ret)
     if (store_init(&n->store, &config) < 0)
         violation("no memory");
     store_app(n->store, &n->app);
+    n->rules_at = rule_checks_at(n->store, 0, 0, "at its start");
     n->store_ns = sim.now_ns;
     *ret = (struct cluster_app){ .arg = n,
                                  .ready = app_ready,
@@ -296,6 +303,7 @@ void app_check_end(struct sim_node *n, struct sim_node *other)
     for (uint32_t number = (uint32_t)between(1, CHECKED_STEP); number <= sim.number;
          number += CHECKED_STEP)
         check_event(n, number);
+    (void)rule_checks_at(n->store, n->c->applied_index, log_last_term(n->c->log), "in the end");
     (void)store_history(n->store, &history);
     (void)store_history(other->store, &others);
     if (history != others || memcmp(store_settings(n->store), store_settings(other->store),

@@ -6,7 +6,7 @@
  *   - the backup has the committed log up to where it was asked for
  *   - a backup that fails keeps what it had, unless a failover has replaced that
  *   - a node that is started on a restored log has the events, and has forgotten the events, of
- *     exactly that point; and its cluster has an id that no other one has
+ *     exactly that point, and its rules; and its cluster has an id that no other one has
  */
 #include "tests/sim/sim.h"
 
@@ -265,6 +265,7 @@ static void restore(void)
     start(&r, c.to);
     check_id(r.c->state.cluster_id);
     check_events(&r, h, report.first_index, c.last);
+    (void)rule_checks_at(r.store, c.last, h->entry[c.last].term, "from a restored log");
     trace("a node has begun a cluster with the backup, up to entry %" PRIu64, c.last);
     node_free(r.c);
     store_fini(r.store);

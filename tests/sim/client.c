@@ -145,6 +145,10 @@ void client_send(void)
     struct sim_node *n = &sim.node[between(1, sim.nodes)], *leader = the_leader();
 
     sim.client_ns = sim.now_ns + between(NS_PER_MS, 20 * NS_PER_MS);
+    if (sim.has_rules && chance(10)) {
+        rules_send();
+        return;
+    }
     if (leader != NULL && chance(sim.to_leader_percent))
         n = leader;
     if (chance(2))

@@ -23,6 +23,7 @@
  *   - the configuration in a node's engine is that of its log
  *   - named subscriptions are at the same places on all nodes at the same entry; these are places
  *     of this log, and move back only when an operator moves them
+ *   - in some runs, rules pass no event without a delivery or a dead letter (rule_checks.c)
  *   - in some runs, the log's beginning moves, on all nodes at the same entry; events below it are
  *     unknown from then on, and new when they come again
  *   - a backup has the committed log, and a restored one the state of its last entry
@@ -332,8 +333,7 @@ static void node_do(struct sim_node *n)
     machine_run(n);
 }
 
-/* Runs the next event of any kind. */
-static void step(void)
+void sim_step(void)
 {
     struct sim_node *next = NULL;
     uint64_t at = sim.client_ns;
@@ -497,6 +497,7 @@ static void sim_open(uint64_t seed)
 {
     sim.seed = sim.random = seed;
     sim.remembers = seed % 4 == 3;
+    sim.has_rules = seed % 5 < 2;
     sim.grows = seed % 8 == 5;
     sim.two = chance(30) && !sim.grows;
     sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
@@ -618,7 +619,7 @@ static bool step_until(unsigned stretches, bool (*is_so)(void))
             return true;
         if (sim.now_ns >= look_ns)
             look_ns = sim.now_ns + NS_PER_MS;
-        step();
+        sim_step();
     }
     return is_so();
 }
@@ -630,7 +631,7 @@ static void run(uint64_t seed)
     sim_open(seed);
     quiet = chance(50);
     while (sim.now_ns < FAULTS_NS)
-        step();
+        sim_step();
     heal();
     quiet = quiet && sim.lost == 0; /* otherwise, one of the members may never come back */
     sim.settled = quiet;
@@ -673,6 +674,8 @@ static void run(uint64_t seed)
           sim.number, sim.duplicates, sim.conflicts, sim.withdrawn, sim.waits, sim.rebuilds,
           sim.store_works, sim.positions, sim.beginnings, sim.pruned, sim.adopted, sim.forgotten,
           sim.newest->formers);
+    trace("rules moved on %" PRIu64 " times, with %" PRIu64 " dead letters", sim.rule_moves,
+          sim.letters);
     sim_close();
     trace("%" PRIu64 " entries, %" PRIu64 " receipts, %" PRIu64 " refused, %" PRIu64
           " elections, %" PRIu64 " crashes, %" PRIu64 " messages, %" PRIu64 " of %" PRIu64

@@ -6,6 +6,8 @@
  * app.c      the store on them, and its checks
  * client.c   sends events, also again, and checks the answers
  * positions.c named subscriptions, and checks of their positions
+ * rules.c    operators change rules, and leaders record their progress
+ * rule_checks.c checks of the rules' places and dead letters
  * retention.c moves the log's beginning, and knows what is forgotten
  * backup.c   backups and restores, and nodes that start on restored logs
  * network.c  the links between them
@@ -46,6 +48,9 @@
 #define EVENTS_MAX  20u
 #define EVENT_BYTES 64u
 #define EPOCHS_MAX  128u
+
+#define RULE_NAMES       3u    /* "0", "1", ... */
+#define RULE_LETTERS_MAX 8192u /* that one rule ever has */
 
 struct message {
     uint64_t due_ns;
@@ -95,6 +100,15 @@ struct lookup {
     bool done;
 };
 
+/* An entry that a node of any epoch has applied, in a run with rules; rule_checks.c. */
+struct applied {
+    uint64_t index, term;
+    uint32_t events;
+    struct applied *before, *other; /* in its log; of another log, at the same index */
+    struct delivered *delivered;
+    const struct rule_model *model;
+};
+
 struct sim_node {
     struct cluster *c;
     struct store *store;
@@ -120,10 +134,11 @@ struct sim_node {
     bool removed;        /* that the operator knows of */
     struct old_file old;
     uint64_t applied;
-    uint64_t base;                                    /* the last entry that it has removed */
-    uint64_t adopted_ns;                              /* its log began anew, as another node's */
-    uint64_t persisted;                               /* before its last turn */
-    uint64_t durable;                                 /* its last reported durable index */
+    struct applied *rules_at; /* its store's rules are those of this entry */
+    uint64_t base;            /* the last entry that it has removed */
+    uint64_t adopted_ns;      /* its log began anew, as another node's */
+    uint64_t persisted;       /* before its last turn */
+    uint64_t durable;         /* its last reported durable index */
     uint64_t durable_from, durable_term[DURABLE_MAX]; /* of a crashed one: of what is behind that */
     uint64_t region_known;                            /* what it has said of both regions */
     bool led, fetching;
@@ -237,6 +252,8 @@ struct sim {
     unsigned leader[EPOCHS_MAX][TERMS_MAX]; /* counted by the term's parts */
     uint64_t receipts, refused, crashes, elections, messages;
     uint64_t positions;                              /* entries that changed some */
+    bool has_rules;                                  /* in this run */
+    uint64_t rule_moves, letters;                    /* by progress; dead ones */
     bool forgets;                                    /* the log's beginning moves, in this run */
     uint64_t beginnings, pruned, adopted, forgotten; /* times; by nodes, of others; events */
     uint64_t duplicates, conflicts, withdrawn, waits, rebuilds, store_works, lookups;
@@ -269,6 +286,7 @@ extern struct sim sim;
 uint64_t draw(uint64_t below);
 uint64_t between(uint64_t low, uint64_t high);
 bool chance(unsigned percent);
+void sim_step(void); /* runs the next event of any kind */
 int newest_members(struct member ret[CLUSTER_MEMBERS_MAX]);
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void violation(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
@@ -297,6 +315,17 @@ void split(void);
 void positions_send(struct sim_node *leader);
 /* A node has applied an entry that changes members. */
 void positions_check(struct sim_node *n, struct history *h, uint64_t index);
+
+/* rules.c. The simulation may continue within the call. */
+void rules_send(void);
+
+/* rule_checks.c */
+/* Checks that a store has the rules of that entry, and returns it; NULL in a run without rules. */
+struct applied *rule_checks_at(const struct store *s, uint64_t index, uint64_t term,
+                               const char *how);
+void rule_checks_applied(struct sim_node *n, const struct log_record *r, const void *payload);
+/* A target has got an event, from a rule that was last placed by the entry `placed`. */
+void rule_checks_delivered(struct applied *a, uint64_t placed, uint32_t slot);
 
 /* retention.c */
 void retention_send(struct sim_node *leader);
