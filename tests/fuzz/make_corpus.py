@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Writes the corpora of fuzz_datagram, fuzz_event_meaning, fuzz_event_json, fuzz_packet, fuzz_frame, fuzz_risk and
-fuzz_positions, and requests of fuzz_admin, with Google's protobuf for Python.
+fuzz_positions, fuzz_rule_entry, and requests of fuzz_admin, with Google's protobuf for Python.
 
 usage: tests/fuzz/make_corpus.py        (in the source tree's root)
 
@@ -19,7 +19,7 @@ TIME_NS = 1772548200000000000  # SAMPLE_TIME_NS of tests/lib/sample.h
 
 out = tempfile.TemporaryDirectory()
 # Another package may be named proto, so the generated files go without their folder.
-for name in ("event", "wire", "entry", "node", "admin"):
+for name in ("event", "wire", "rule", "entry", "node", "admin"):
     with open("proto/%s.proto" % name, encoding="utf-8") as f:
         text = f.read().replace('import "proto/', 'import "')
     with open(os.path.join(out.name, name + ".proto"), "w", encoding="utf-8") as f:
@@ -33,6 +33,7 @@ sys.path.insert(0, out.name)
 import admin_pb2 as admin
 import entry_pb2 as entry
 import event_pb2 as ev
+import rule_pb2 as rule
 import wire_pb2 as wire
 
 
@@ -251,6 +252,38 @@ stored = [
 ]
 write("positions", "life", b"".join(bytes([len(m), 16]) + m for m in stored))
 write("positions", "at_once", b"".join(bytes([len(m), 0]) + m for m in stored))
+
+
+# Each entry of fuzz_rule_entry: its length, the hours since the last one, and the message. The first has index 1.
+def change_of(previous: int, kind: str, **more: Any) -> rule.RuleEntry:
+    return rule.RuleEntry(head={"epoch": 1, "previous": previous}, change={"kind": kind, **more})
+
+
+def progress_of(previous: int, **parts: Any) -> rule.RuleEntry:
+    return rule.RuleEntry(head={"epoch": 1, "previous": previous, "token": 7}, **parts)
+
+
+DEAD = {"rule": 1, "outcome": "DEAD", "number": 62, "places": [1 << 16, 1 << 16 | 1, 2 << 16], "error": "no"}
+redrive, drop = change_of(0, "REDRIVE", rate=5), change_of(0, "DROP")
+redrive.letters.add(rule=1, first=0, bits=3 << 62)
+drop.letters.add(rule=1, first=64, bits=1)
+ruled = [
+    change_of(0, "SET", name="a", definition="{}"),
+    change_of(1, "SET", name="b", definition="other", disabled=True, alarm=True),
+    progress_of(0, link={"in_group": 1, "low": 1, "high": 9}, steps=[DEAD],
+                progress=[{"rule": 1, "placed": 1, "place": 3 << 16, "counts": {"failed": 3},
+                           "health": {"failing": True}}]),
+    redrive,
+    progress_of(3, letters=[{"rule": 1, "bits": 1 << 62, "failed": 1 << 63}],
+                alarms=[{"rule": 2, "changed": 2, "streak": 1}]),
+    drop,
+    change_of(2, "ENABLE", name="b", place=1 << 16),
+    change_of(7, "DISABLE", name="a"),
+    change_of(8, "DELETE", name="a"),
+]
+aging = ruled[:3] + [progress_of(n) for n in range(3, 18)]
+for name, entries, hours in (("life", ruled, 1), ("aging", aging, 30)):
+    write("rule_entry", name, b"".join(bytes([m.ByteSize(), hours]) + m.SerializeToString() for m in entries))
 
 
 def varints(*numbers: int) -> bytes:
