@@ -18,6 +18,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 import released_commands
 from kept_node import KeptCluster, KeptNode, dedupe_versions, events_of
+from rule_rig import ids, in_file, lines, reaches
 from sluice_node import (BIN, ROOT, WORK, Node, Stream, client_frame, ev, expect, expect_equal, frames, main,
                          nodes, places, trade, varint, wait_until, wire)
 
@@ -90,6 +91,38 @@ def test_pruned(commit):
         shutil.rmtree(node.data)
         done = node.json("restore", "--from", os.path.join(home, "backup"), "--to", node.data, "--verify")
         expect_equal(done["digest"], expected["digest"], "the backup's end")
+
+
+def test_rules(commit):
+    """rules, an alarm and dead letters come from a checkpoint, or from the log alone, and the rules continue"""
+    for has_checkpoint in (True, False):
+        home, expected = unpacked(commit, "rules")
+        node = KeptNode(home, 1)
+        node.keys = {"rules.files_dir": os.path.join(home, "out")}
+        os.mkdir(node.keys["rules.files_dir"])
+        expect_equal(node.verify()["digest"], expected["digest"], "the chain's end")
+        if not has_checkpoint:
+            shutil.rmtree(os.path.join(node.data, "checkpoint"))
+        node.start()
+        expect(not has_checkpoint or node.status().checkpoint_index > 0, "it has not read its checkpoint")
+        holds(node, expected)
+        for name, rule in expected["rules"].items():
+            reaches(node, name, **rule)
+        reaches(node, "errors", state="ok")
+        letters = lines(node, "deadletter", "list")
+        expect_equal([{key: x[key] for key in expected["letters"][0]} for x in letters], expected["letters"], "letters")
+        node.cli("deadletter", "redrive", "--all")
+        reaches(node, "lost", deadLetters=0, redriven=7)
+        node.cli("rule", "enable", "paused")
+        with node.stream() as s:
+            expect_equal(s.batch([trade("feed", b"8", 8)]).accepted, 1, "a new event")
+        for name, delivered, wanted in (("kept", 9, [8]), ("lost", 1, [0, 1, 3, 4, 5, 6, 7, 8]),
+                                        ("paused", 4, [5, 6, 7, 8])):
+            reaches(node, name, delivered=delivered)
+            expect_equal(ids(in_file(node, name + ".jsonl")), wanted, "the events of " + name)
+        node.stop()
+        node.verify()
+        shutil.rmtree(home)
 
 
 def test_three(commit):
@@ -244,7 +277,7 @@ def of(commit, test):
 
 
 assert commits, "tests/released is empty"
-ALL = {test_one: "one.tar.xz", test_pruned: "pruned.tar.xz", test_three: "three.tar.xz",
+ALL = {test_one: "one.tar.xz", test_pruned: "pruned.tar.xz", test_rules: "rules.tar.xz", test_three: "three.tar.xz",
        test_regions: "regions.tar.xz", test_protocol: "protocol.binpb", test_program: "producer.c",
        test_script: "commands.txt", test_configuration: "sluiced.yaml"}
 main([test_start] + [of(c, t) for c in commits for t, kept in ALL.items()

@@ -15,6 +15,9 @@ which a new node writes only after tens of thousands of events.
 
 The part `pruned` is for releases with retention: a node whose first segments are removed, so that its settings are in
 the log's base alone, and a backup of it.
+
+The part `rules` is for releases with rules: a node with rules, an alarm and dead letters, of which some are in a
+checkpoint, and the others only in the log behind it.
 """
 import contextlib
 import json
@@ -31,6 +34,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "e2e"))
 
 import released_commands
+import rule_rig
 from kept_node import KeptCluster, KeptNode, dedupe_versions, events_of
 from sluice_node import Node, WORK, ev, expect, expect_equal, trade, wait_until
 
@@ -142,6 +146,40 @@ def pruned(target: str) -> None:
     pack("pruned", home, expected, target)
 
 
+def rules(target: str) -> None:
+    home = os.path.join(WORK, "rules")
+    node = KeptNode(home, 1, {"node.id": 1, "rules.files_dir": "./out"})
+    os.mkdir(os.path.join(home, "out"))
+    os.mkdir(os.path.join(home, "out", "lost.jsonl"))  # no file can be written there
+    node.start()
+    node.cli("config", "set", "retention.days", "0")
+    rule_rig.put(node, "kept", "feed", {"file": "kept.jsonl"})
+    rule_rig.put(node, "lost", "feed", {"file": "lost.jsonl"}, retry={"attempts": 1}, breaker={"failures": 0})
+    rule_rig.put(node, "errors", "", {"file": "alarms.jsonl"}, alarm="errors > 10 in 1s, 2 times")
+    rule_rig.reaches(node, "errors", state="ok")
+    with node.stream() as s:
+        s.batch([trade("feed", b"%d" % n, n) for n in range(5)])
+        rule_rig.reaches(node, "lost", deadLetters=5)
+        index, n = node.status().commit_index, 0
+        while node.status().checkpoint_index <= index:
+            s.batch([trade("filler", b"%d" % (n := n + 1))])
+        rule_rig.put(node, "paused", "feed", {"file": "paused.jsonl"})
+        node.cli("rule", "disable", "paused")
+        s.batch([trade("feed", b"%d" % n, n) for n in range(5, 8)])
+    rule_rig.reaches(node, "lost", deadLetters=8)
+    rule_rig.reaches(node, "kept", delivered=8)
+    node.cli("deadletter", "drop", "--where", '{"symbol": ["SYM2"]}')
+    expected = contents(node)
+    lasting = ("enabled", "definition", "delivered", "failedAttempts", "failed", "deadLetters")
+    expected["rules"] = {name: {key: value for key, value in rule_rig.reaches(node, name).items() if key in lasting}
+                         for name in ("kept", "lost", "paused", "errors")}
+    expected["letters"] = [{key: x[key] for key in ("ingestionId", "rule", "attempts", "endedTimeNs", "error")}
+                           for x in rule_rig.lines(node, "deadletter", "list")]
+    node.kill()
+    shutil.rmtree(os.path.join(home, "out"))
+    pack("rules", home, expected, target)
+
+
 def three(target: str) -> None:
     cluster = KeptCluster("three", 3, write=True)
     cluster.start()
@@ -209,7 +247,7 @@ def make(target: str, *parts: str) -> None:
                              check=True).stdout.strip()
     print("written by", version)
     os.makedirs(target, exist_ok=True)
-    for write in (commands, one, upgraded, pruned, three, regions):
+    for write in (commands, one, upgraded, pruned, rules, three, regions):
         if write.__name__ in parts or (not parts and write is not upgraded):
             write(target)
 
