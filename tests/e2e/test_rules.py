@@ -263,7 +263,7 @@ def test_full_disk():
 def test_expired():
     """a rule says so when events expire before it comes to them"""
     old = Node("old", rules__files_dir=OUT)
-    old.start(wrong_clock(-10 * 86400))
+    old.start(["env", "ASAN_OPTIONS=verify_asan_link_order=0", *wrong_clock(-10 * 86400)])
     with Stream(old.port) as s:
         expect_equal(s.batch([trade("aging", b"0", when=time.time_ns() - 10 * 86400 * 10 ** 9)]).accepted, 1,
                      "accepted")
