@@ -5,6 +5,7 @@ or never; and operators set, change, try and trace them.
 import collections
 import json
 import os
+import shutil
 import sys
 import threading
 import time
@@ -241,6 +242,9 @@ def test_descriptors():
 
 def test_full_disk():
     """on a full disk, rules deliver their backlog, and leave the last room for the entry that frees the disk"""
+    if shutil.disk_usage(WORK).free >= 1 << 40:
+        print("     skipped: log.disk_free_bytes_min cannot make so large a disk full")
+        return
     full = Node("full", rules__files_dir=OUT)
     full.start()
     send(full, "backlog", range(30))
