@@ -21,6 +21,7 @@
 #include <limits.h>
 #include <linux/magic.h>
 #include <stdio.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -96,6 +97,10 @@ static int64_t uring_read(struct disk *d, int file, void *buf, size_t bytes, uin
     return (int64_t)got;
 }
 
+/* One thread's ring may get the address that another thread's has had. ThreadSanitizer does not see
+ * liburing's own mmap() and munmap(), so this tells it of their order. */
+static _Atomic unsigned rings_ended;
+
 static void uring_read_begin(struct disk *d, struct disk_read *r)
 {
     struct disk_uring *u = uring_of(d);
@@ -107,6 +112,7 @@ static void uring_read_begin(struct disk *d, struct disk_read *r)
     if (!u->reads_tried)
         u->reads_made = io_uring_queue_init(READS_MAX, &u->reads, 0) == 0;
     u->reads_tried = true;
+    (void)atomic_load(&rings_ended);
     if (!u->reads_made || u->reads_in_flight == READS_MAX)
         return;
     sqe = io_uring_get_sqe(&u->reads);
@@ -384,6 +390,7 @@ static void uring_fini(struct disk *d)
         io_uring_queue_exit(&u->ring);
     }
     assert(u->reads_in_flight == 0);
+    atomic_fetch_add(&rings_ended, 1);
     if (u->reads_made)
         io_uring_queue_exit(&u->reads);
     if (u->event >= 0)
