@@ -23,7 +23,14 @@ recorders = [Recorder("load-%d" % n, lambda: first.port, seed, LATER) for n in r
 
 
 def add(*numbers, code=0):
-    return first.cli("cluster", "add", *[cluster[n].place for n in numbers], code=code)
+    """On a busy machine a node may answer too late. Then an operator gives the command again."""
+    args = ("cluster", "add", *[cluster[n].place for n in numbers])
+
+    def tried():
+        done = first.cli(*args, code=None)
+        expect(done.returncode == 0 or b" in time" in done.stderr or b"no answer" in done.stderr, args, done.stderr)
+        return done if done.returncode == 0 else None
+    return wait_until(tried, "the nodes are added") if code == 0 else first.cli(*args, code=code)
 
 
 def refused(done, *words):

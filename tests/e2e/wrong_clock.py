@@ -28,4 +28,5 @@ def wrong_clock(shift_s):
     """The words to put before a command, so that its clock is ahead by so many seconds."""
     if not os.path.exists(LIBRARY):
         subprocess.run(["gcc", "-shared", "-fPIC", "-o", LIBRARY, "-x", "c", "-"], input=SHIFT.encode(), check=True)
-    return ["env", "LD_PRELOAD=" + LIBRARY, "SHIFT_S=%d" % shift_s]
+    return ["env", "LD_PRELOAD=" + LIBRARY, "SHIFT_S=%d" % shift_s,
+            "ASAN_OPTIONS=" + os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"]

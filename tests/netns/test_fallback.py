@@ -277,7 +277,8 @@ def killed():
                     s.send(batch_bytes([trade("stop", ids(), i)]))
                 node.process.send_signal(signal.SIGTERM)
                 for i in range(500):
-                    s.send(batch_bytes([trade("stop", ids(), i)]))
+                    with contextlib.suppress(ConnectionRefusedError):  # the node may have ended by now
+                        s.send(batch_bytes([trade("stop", ids(), i)]))
             expect_equal(node.ended(), 0, "exit code")
             expect_equal(p.server.program(p.s), None, "the program after SIGTERM")
             events = node.verify()["events"]
