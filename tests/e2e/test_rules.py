@@ -102,7 +102,8 @@ def test_breaker():
         hook.answer = 503
         put(node, "fuse", "fuse", {"webhook": hook.url}, breaker={"failures": 2, "pause": "1h"}, **keys)
         send(node, "fuse", [50])
-        reaches(node, "fuse", state="breaker open", failedAttempts=4, failed=0)
+        shown = reaches(node, "fuse", state="breaker open", failedAttempts=4, failed=0)
+        expect(0 <= shown["resumesTimeNs"] - shown["errorTimeNs"] - 3500 * 10**9 <= 200 * 10**9, shown)
         status = node.json("status")["rules"]
         expect_equal((status["failing"], status["breakersOpen"]), (1, 1), "in the status")
         expect(b"fuse: breaker open" in node.cli("status").stdout and "503" in status["troubles"][0], status)
@@ -117,6 +118,10 @@ def test_bad_event():
         put(node, "picky", "picky", {"webhook": hook.url, "batch": 50}, breaker={"failures": 1, "pause": "1h"})
         send(node, "picky", range(50))
         reaches(node, "picky", delivered=49, deadLetters=1, failedAttempts=0, state="ok")
+        hook.answer = b"HTTP/1.1 400 No\r\nContent-Length: 16\r\n\r\nno such\x1b account"
+        send(node, "picky", [50])
+        expect("400: no such" in reaches(node, "picky", deadLetters=2, state="failing")["error"], "the server's words")
+        expect("\x1b" not in node.cli("deadletter", "list").stdout.decode() and "rule_gives_up" in node.stderr(), node.stderr())
         expect_equal(taken, [n for n in range(50) if n != 13], "delivered")
     node.cli("rule", "delete", "picky", "--force")
 
@@ -267,7 +272,7 @@ def test_full_disk():
 def test_expired():
     """a rule says so when events expire before it comes to them"""
     old = Node("old", rules__files_dir=OUT)
-    old.start(["env", "ASAN_OPTIONS=verify_asan_link_order=0", *wrong_clock(-10 * 86400)])
+    old.start(wrong_clock(-10 * 86400))
     with Stream(old.port) as s:
         expect_equal(s.batch([trade("aging", b"0", when=time.time_ns() - 10 * 86400 * 10 ** 9)]).accepted, 1,
                      "accepted")
@@ -281,6 +286,27 @@ def test_expired():
            "the rule says nothing")
     expect_equal(ids(in_file(old, "aging.jsonl")), [1], "delivered")
     old.stop()
+
+
+def test_stuck_lane():
+    """while one symbol waits for its target, a restart repeats none of the deliveries of the other lanes"""
+    with Webhook() as hook:
+        hook.answer = lambda r: 500 if json.loads(r.body)["id"] == "0" else 200
+        put(node, "lanes", "lanes", {"webhook": hook.url}, concurrency=8, retry={"interval": "1h", "timeout": "1h"})
+        send(node, "lanes", [0])
+        reaches(node, "lanes", failedAttempts=1)
+        send(node, "lanes", range(1, 200))
+        wait_until(lambda: reaches(node, "lanes")["delivered"] > 0, "other lanes go on")
+        node.cli("rule", "disable", "lanes")
+        node.stop()
+        node.start()
+        hook.answer = 200
+        node.cli("rule", "enable", "lanes")
+        reaches(node, "lanes", delivered=200, lagSeconds=0)
+        expect_equal(set(ids(hook.events())), set(range(200)), "delivered")
+        expect(len(hook.requests) <= 200 + 8, "more than one request of each lane came again:", len(hook.requests))
+        check_order(hook.events())
+    node.cli("rule", "delete", "lanes")
 
 
 def test_rule_test():
@@ -406,6 +432,7 @@ def test_refusals():
     for text, code, words in (
             (good + "   oops: [", 2, ":5:4: not valid YAML"),
             (good.replace("type:", "prize:"), 2, ":3:15: prize: events have no such field"),
+            (good.replace("[trade]", "[trade, quotes]"), 4, 'no type "quotes"; the nearest one is "quote"'),
             (good + "    retry: {interval: 2}\n", 2, ":5:23: interval must be a time with a unit"),
             (good + "    concurency: 2\n", 2, ':5:5: a rule has no key "concurency"'),
             (good + "    concurrency: 2\n", 2, ":4:13: this target takes one delivery at a time"),
@@ -442,5 +469,5 @@ def test_refusals():
 
 
 main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes,
-      test_change_under_load, test_descriptors, test_full_disk, test_expired, test_rule_test, test_risk, test_digest,
+      test_change_under_load, test_descriptors, test_full_disk, test_expired, test_stuck_lane, test_rule_test, test_risk, test_digest,
       test_flow, test_samples, test_refusals])

@@ -167,6 +167,36 @@ static bool on_commit(void *arg, const struct rule_entry *entry)
 
 /* --- the runners ------------------------------------------------------------------------------ */
 
+/* Says in the node's log how a rule has changed since its last progress. */
+static void tell_news(const struct bus *b, const sluice_v1_RuleProgress *p)
+{
+    static struct report_limit fails, recovers, gives_up;
+    const sluice_v1_RuleState *was = rules_find_id(b->rules, p->rule);
+
+    if (was == NULL)
+        return;
+    if (p->health.failing &&
+        (!was->health.failing || (p->health.breaker != 0 && was->health.breaker == 0)))
+        report_every(&fails, NS_PER_S, REPORT_WARN, "rule_fails", "%s: %s: %s", was->name,
+                     rule_health_name(&p->health), p->health.error);
+    if (!p->health.failing && was->health.failing && p->counts.delivered > 0)
+        report_every(&recovers, NS_PER_S, REPORT_INFO, "rule_recovers", "%s delivers again",
+                     was->name);
+    if (p->counts.failed > 0)
+        report_every(&gives_up, 60 * NS_PER_S, REPORT_WARN, "rule_gives_up",
+                     "%s has given up %" PRIu64 " events: %s", was->name, p->counts.failed,
+                     p->health.error);
+}
+
+static void tell_alarm(const struct bus *b, const sluice_v1_RuleAlarm *a)
+{
+    const sluice_v1_RuleState *rule = rules_find_id(b->rules, a->rule);
+
+    if (rule != NULL && a->tells)
+        (a->state == sluice_v1_RuleAlarm_State_OK ? report_info : report_warn)(
+            "alarm", "%s: %s: %s", rule->name, alarm_state_name(a->state), a->summary);
+}
+
 static int record(struct bus *b, bool all)
 {
     struct recorder *r = &b->recorder;
@@ -188,10 +218,13 @@ static int record(struct bus *b, bool all)
     for (uint32_t i = 0; i < b->runners; i++) {
         runner_report(b->runner[i], recorder_letter_room(r, runner_rule(b->runner[i])->id),
                       &report);
+        tell_news(b, &report.progress);
         recorder_report(r, &report, all);
     }
-    while (watcher_take(b->watcher, &alarm))
+    while (watcher_take(b->watcher, &alarm)) {
+        tell_alarm(b, &alarm);
         recorder_alarm(r, &alarm);
+    }
     return recorder_end(r, expires);
 }
 

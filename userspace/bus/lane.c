@@ -94,12 +94,15 @@ static void tell_attempt(struct lane *l, enum target_role role, bool probe,
 {
     struct runner *r = l->runner;
     const bool failed = o->result == TARGET_FAILED;
+    const uint64_t now_ns = clock_monotonic_ns();
     char error[TARGET_ERROR_BYTES + 16];
 
     pthread_mutex_lock(&r->lock);
-    breaker_tell(&r->breaker[role], &r->definition.target[role].breaker, clock_monotonic_ns(),
-                 probe, failed, o->retry_after_ms);
-    r->failing[role] = failed;
+    breaker_tell(&r->breaker[role], &r->definition.target[role].breaker, now_ns, probe, failed,
+                 o->retry_after_ms);
+    if (failed && r->breaker[role].until_ns > now_ns)
+        r->resumes_ns = clock_unix_ns() + (r->breaker[role].until_ns - now_ns);
+    r->failing[role] = o->result != TARGET_DONE;
     r->counts.failures += failed;
     if (o->result != TARGET_DONE) {
         snprintf(error, sizeof error, "%s%s%s", role != ROLE_TARGET ? rule_role_names[role] : "",
@@ -286,6 +289,7 @@ static int send_batch(struct lane *l, enum target_role role, struct item **item,
             snprintf(theirs.error, sizeof theirs.error, "%s", item[0]->refused);
             pthread_mutex_lock(&l->runner->lock);
             runner_note(l->runner, theirs.error);
+            l->runner->failing[role] |= alike == d.n;
             pthread_mutex_unlock(&l->runner->lock);
         }
         e = go_on(l, &theirs, item, alike);

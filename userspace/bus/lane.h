@@ -55,6 +55,7 @@ struct runner {
     struct breaker breaker[TARGET_ROLES];
     bool failing[TARGET_ROLES + 1]; /* the last one: runner_complain() */
     sluice_v1_RuleHealth health;    /* its error and the time of that */
+    uint64_t resumes_ns;            /* as in RuleHealth */
     uint64_t pace_ns;               /* by the rate, the next attempt begins then */
     uint64_t back_to;               /* the place at which it has to begin again; 0: none */
     sluice_v1_RuleCounts counts;

@@ -93,7 +93,8 @@ uint32_t recorder_letter_room(const struct recorder *r, uint64_t rule)
 static bool has_news(const sluice_v1_RuleHealth *was, const sluice_v1_RuleHealth *is)
 {
     return was->breaker != is->breaker || was->failing != is->failing ||
-           was->error_ns != is->error_ns || was->waiting_ns != is->waiting_ns;
+           was->error_ns != is->error_ns || was->waiting_ns != is->waiting_ns ||
+           was->resumes_ns != is->resumes_ns;
 }
 
 static void add_progress(struct recorder *r, sluice_v1_RuleProgress *p, bool all)

@@ -15,6 +15,8 @@
 #define KAFKA_SEATS      4u /* librdkafka has a thread and three descriptors for each broker */
 
 _Static_assert(RULE_CONCURRENCY_MAX <= 64, "a bit for each lane");
+_Static_assert(RULE_CONCURRENCY_MAX * sizeof(uint64_t) == sizeof((sluice_v1_RuleState *)0)->lanes,
+               "a place for each lane");
 _Static_assert(TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleStep *)0)->error &&
                    TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleHealth *)0)->error,
                "rule.options");
@@ -293,6 +295,9 @@ bool runner_give(struct runner *r, const struct event_out *event, struct key128 
     struct lane *l = &r->lane[i];
     struct item *it;
 
+    if (r->rule.lanes_count > 0 &&
+        place_make(event->index, event->slot) < r->rule.lanes[symbol_hash % r->rule.lanes_count])
+        return true; /* an earlier runner has dealt with it */
     /* Half of the queue is for the digest that is being sent. */
     if (spec->digest && l->waiting > 0 &&
         (l->more > 0 || l->waiting >= lane_batch(l) || r->queued_bytes > RUNNER_QUEUE_BYTES / 2)) {
@@ -348,10 +353,29 @@ void runner_complain(struct runner *r, bool failing, const char *format, ...)
     pthread_mutex_unlock(&r->lock);
 }
 
+/* A lane that waits for its target holds the rule's place back. The others' places keep the next
+ * runner from repeating all that they have delivered since. */
+static void tell_lanes(const struct runner *r, uint64_t scanned, sluice_v1_RuleProgress *ret)
+{
+    const uint32_t n = r->definition.concurrency;
+
+    for (uint32_t i = 0; i < n && n > 1; i++) {
+        const struct item *first = r->lane[i].first;
+
+        ret->lanes[i] = first != NULL && first->place < scanned ? first->place : scanned;
+        if (r->rule.lanes_count == n && r->rule.lanes[i] > ret->lanes[i])
+            ret->lanes[i] = r->rule.lanes[i];
+        if (ret->lanes[i] > ret->place)
+            ret->lanes_count = (pb_size_t)n;
+    }
+}
+
 /* The scanner has given all events before `scanned`, so those that no lane has are done. */
 static void tell_place(struct runner *r, sluice_v1_RuleProgress *ret)
 {
-    ret->place = atomic_load(&r->scanned);
+    const uint64_t scanned = atomic_load(&r->scanned);
+
+    ret->place = scanned;
     ret->health.waiting_ns = atomic_load(&r->scanned_ns);
     for (uint32_t i = 0; i < r->definition.concurrency; i++) {
         struct lane *l = &r->lane[i];
@@ -368,6 +392,7 @@ static void tell_place(struct runner *r, sluice_v1_RuleProgress *ret)
     }
     if (r->back_to != 0 && r->back_to < ret->place)
         ret->place = r->back_to;
+    tell_lanes(r, scanned, ret);
 }
 
 static void tell_health(const struct runner *r, sluice_v1_RuleHealth *ret)
@@ -375,6 +400,7 @@ static void tell_health(const struct runner *r, sluice_v1_RuleHealth *ret)
     *ret = r->health;
     ret->breaker = sluice_v1_RuleHealth_Breaker_CLOSED;
     ret->failing = r->failing[TARGET_ROLES];
+    ret->resumes_ns = r->resumes_ns > clock_unix_ns() ? r->resumes_ns : 0;
     for (unsigned role = 0; role < TARGET_ROLES; role++) {
         /* A compensation is not tried again until another event fails. */
         const bool counts = role != ROLE_ON_FAILURE || r->queued_bytes > 0;

@@ -50,6 +50,10 @@ static const char *file_read(struct buffer *ret, int fd)
 
 static const char *bytes_check(const struct buffer *b, enum secret which)
 {
+    if (strncmp(b->at, "\ufeff", 3) == 0)
+        return "it begins with a byte order mark";
+    if (b->at[0] == ' ' || b->at[b->bytes - 1] == ' ')
+        return "it begins or ends with a blank";
     for (size_t i = 0; which >= SECRET_PASSWORD && i < b->bytes; i++)
         if ((unsigned char)b->at[i] < ' ' || b->at[i] == 0x7f)
             return "it must be one line without control characters";

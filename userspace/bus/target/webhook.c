@@ -26,6 +26,7 @@ struct webhook {
     struct header_list headers;
     struct buffer line;
     size_t answer_bytes;
+    char said[101]; /* the beginning of the answer's body */
 };
 
 static size_t on_answer(char *data, size_t size, size_t n, void *arg)
@@ -34,6 +35,15 @@ static size_t on_answer(char *data, size_t size, size_t n, void *arg)
 
     w->answer_bytes += size * n;
     return w->answer_bytes <= ANSWER_BYTES_MAX ? size * n : 0;
+}
+
+static size_t on_body(char *data, size_t size, size_t n, void *arg)
+{
+    struct webhook *w = arg;
+    const size_t at = strlen(w->said);
+
+    snprintf(w->said + at, sizeof w->said - at, "%.*s", (int)(size * n), data);
+    return on_answer(data, size, n, arg);
 }
 
 /* A target with a batch sends a list, also of one event. Returns the number of events. */
@@ -165,22 +175,28 @@ static int prepare(struct target *t, struct target_outcome *ret)
         return -EIO;
     }
     curl_easy_setopt(w->transfer.easy, CURLOPT_USERAGENT, "sluice");
-    curl_easy_setopt(w->transfer.easy, CURLOPT_WRITEFUNCTION, on_answer);
+    curl_easy_setopt(w->transfer.easy, CURLOPT_WRITEFUNCTION, on_body);
     curl_easy_setopt(w->transfer.easy, CURLOPT_WRITEDATA, w);
     curl_easy_setopt(w->transfer.easy, CURLOPT_HEADERFUNCTION, on_answer);
     curl_easy_setopt(w->transfer.easy, CURLOPT_HEADERDATA, w);
     return 0;
 }
 
-static void status_judge(CURL *easy, long status, struct target_outcome *ret)
+/* The body of a refusal is about the event. Others may repeat a token, and are not kept. */
+static void status_judge(CURL *easy, long status, const char *said, struct target_outcome *ret)
 {
+    const bool refuses =
+        status == 400 || status == 409 || status == 413 || status == 415 || status == 422;
     curl_off_t pause_s = 0;
 
     if (status / 100 == 2)
         return;
-    attempt_fail(ret, "the server answered with HTTP status %ld%s", status,
-                 status / 100 == 3 ? "; Sluice follows no redirects" : "");
-    if (status == 400 || status == 409 || status == 413 || status == 415 || status == 422)
+    attempt_fail(ret, "the server answered with HTTP status %ld%s%s", status,
+                 status / 100 == 3          ? "; Sluice follows no redirects"
+                 : refuses && *said != '\0' ? ": "
+                                            : "",
+                 refuses ? said : "");
+    if (refuses)
         ret->result = TARGET_REFUSED;
     else if (curl_easy_getinfo(easy, CURLINFO_RETRY_AFTER, &pause_s) == CURLE_OK && pause_s > 0)
         ret->retry_after_ms =
@@ -198,6 +214,7 @@ static void webhook_send(struct target *t, struct delivery *d, struct target_out
     CURL *easy = w->transfer.easy;
 
     w->answer_bytes = 0;
+    w->said[0] = '\0';
     curl_easy_setopt(easy, CURLOPT_HTTPHEADER, w->headers.first);
     curl_easy_setopt(easy, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)t->out.bytes);
     curl_easy_setopt(easy, CURLOPT_POSTFIELDS, buffer_text(&t->out));
@@ -207,7 +224,7 @@ static void webhook_send(struct target *t, struct delivery *d, struct target_out
     if (w->answer_bytes > 0)
         curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
     if (status >= 200)
-        status_judge(easy, status, ret);
+        status_judge(easy, status, w->said, ret);
     else if (code == CURLE_OPERATION_TIMEDOUT)
         attempt_give_up(ret, d, "the server");
     else

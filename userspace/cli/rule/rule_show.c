@@ -67,6 +67,8 @@ static json_t *rule_json(const sluice_v1_RuleListed *l)
         json_object_set_new(o, "error", json_string(r->health.error));
         json_object_set_new(o, "errorTimeNs", json_integer((json_int_t)r->health.error_ns));
     }
+    if (r->enabled && r->health.resumes_ns != 0)
+        json_object_set_new(o, "resumesTimeNs", json_integer((json_int_t)r->health.resumes_ns));
     if (r->is_alarm)
         json_object_set_new(o, "alarm",
                             json_pack("{s:s, s:s, s:i, s:I}", "state",
@@ -143,6 +145,8 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
     printf("dead letters  %" PRIu64 "; %" PRIu64 " are being redriven\n", l->letters, l->redriving);
     if (r->health.error_ns != 0)
         printf("last error    %s: %s\n", cli_time(time, r->health.error_ns), r->health.error);
+    if (r->enabled && r->health.resumes_ns != 0)
+        printf("next attempt  %s\n", cli_time(time, r->health.resumes_ns));
     printf("definition    %s\n", l->definition);
     return CLI_OK;
 }

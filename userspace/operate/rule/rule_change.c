@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/distance.h"
 #include "operate/rule/asked.h"
 
 #define CHANGE(name) sluice_v1_RuleChange_Kind_##name
@@ -29,6 +30,53 @@ static int check_targets(struct asked *a, const struct rule_definition *d)
                                 d->name, rule_role_names[role], s->log_type, s->log_type);
     }
     return 0;
+}
+
+static int check_type(struct asked *a, const struct settings *s, const char *name)
+{
+    const int type = settings_type(s, name);
+    const char *nearest = "trade";
+
+    if (type >= 0 && s->policy.type[type].action == SETTINGS_DROP)
+        snprintf(a->answer.note, sizeof a->answer.note,
+                 "%s wants the type %s, which the setting admit.%s drops", a->request->name, name,
+                 name);
+    if (type >= 0 || (name[0] >= '0' && name[0] <= '9'))
+        return 0;
+    for (unsigned t = 0; t < SETTINGS_TYPES; t++) {
+        if (s->name[t][0] != '\0' && name_distance(name, s->name[t]) < name_distance(name, nearest))
+            nearest = s->name[t];
+    }
+    return asked_refuse(a, -EINVAL,
+                        "%s: pattern: there is no type \"%.40s\"; the nearest one is \"%s\"",
+                        a->request->name, name, nearest);
+}
+
+/* A pattern with a mistyped type would match nothing, and nobody would notice. */
+static int check_types_in(struct asked *a, const struct settings *s, const struct yaml_node *group)
+{
+    const struct yaml_node *types = yaml_child(group, "type"), *either = yaml_child(group, "$or");
+    int e = 0;
+
+    for (const struct yaml_node *n = types != NULL ? types->first : NULL; n != NULL && e == 0;
+         n = n->next)
+        e = n->type == YAML_SCALAR ? check_type(a, s, n->text) : 0;
+    for (const struct yaml_node *n = either != NULL ? either->first : NULL; n != NULL && e == 0;
+         n = n->next)
+        e = n->type == YAML_MAPPING ? check_types_in(a, s, n) : 0;
+    return e;
+}
+
+static int check_types(struct asked *a, const struct rule_definition *d)
+{
+    int e;
+
+    if (d->pattern == NULL)
+        return 0;
+    pthread_mutex_lock(&a->p->policy_lock);
+    e = check_types_in(a, &a->p->policy->admission.settings, yaml_child(d->node, "pattern"));
+    pthread_mutex_unlock(&a->p->policy_lock);
+    return e;
 }
 
 /* Disabled rules count, so enabling one needs no such check. */
@@ -92,6 +140,8 @@ static int make_set(struct asked *a, const sluice_v1_RuleState *rule, sluice_v1_
                          rule->is_alarm ? "an alarm" : "no alarm");
     if (e == 0)
         e = check_targets(a, &kept);
+    if (e == 0)
+        e = check_types(a, &kept);
     if (e == 0)
         e = check_loops(a, &kept);
     if (e == 0) {

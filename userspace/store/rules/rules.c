@@ -304,6 +304,7 @@ static uint64_t change_rule(struct cluster_rules *t, const struct log_record *r,
     if (c->place != 0 || (rule->place == 0 && rule->enabled)) {
         rule->place = c->place != 0 ? c->place : place_make(r->index + 1, 0);
         rule->placed = r->index;
+        rule->lanes_count = 0;
     }
     return 0;
 }
@@ -346,6 +347,10 @@ static void move_rule(struct cluster_rules *t, const struct log_record *r,
     if (p->placed == rule->placed && p->place > rule->place && place_index(p->place) <= r->index)
 #endif
         rule->place = p->place;
+    if (p->placed == rule->placed && p->place == rule->place) {
+        rule->lanes_count = p->lanes_count;
+        memcpy(rule->lanes, p->lanes, p->lanes_count * sizeof p->lanes[0]);
+    }
     rule_counts_add(&rule->counts, &p->counts);
     if (p->has_health)
         rule->health = p->health;
