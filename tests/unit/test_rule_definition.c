@@ -166,6 +166,20 @@ static void characters_that_are_no_text_stay_escapes_in_the_json(void **state)
                 "\"target\": {\"file\": \"out\"}}");
 }
 
+static void a_key_that_its_json_could_not_have_is_refused(void **state)
+{
+    struct rule_definition d;
+    struct text_fault f;
+    char text[1200];
+
+    snprintf(text, sizeof text,
+             "target: {file: out}\npattern:\n  attributes:\n    ? k%01100d\n    : [x]", 0);
+    assert_int_equal(rule_definition_parse(&d, text, strlen(text), &f), -EINVAL);
+    assert_true(f.line == 4 && f.column == 7);
+    assert_string_equal(f.sentence, "a key has 256 bytes at most");
+    rule_definition_fini(&d);
+}
+
 /* --- loops ------------------------------------------------------------------------------------ */
 
 #define STEP(name, from, to) "{name: " name ", pattern: {type: [" from "]}, target: {log: " to "}}"
@@ -236,6 +250,7 @@ int main(void)
         cmocka_unit_test(a_fault_has_its_place_and_its_reason),
         cmocka_unit_test(the_json_of_a_rule_is_read_as_the_same_rule),
         cmocka_unit_test(characters_that_are_no_text_stay_escapes_in_the_json),
+        cmocka_unit_test(a_key_that_its_json_could_not_have_is_refused),
         cmocka_unit_test(a_rule_that_takes_its_own_events_is_a_loop),
         cmocka_unit_test(the_shortest_loop_through_other_rules_is_named),
         cmocka_unit_test(steps_in_a_row_and_side_by_side_are_no_loop),

@@ -10,7 +10,8 @@
 #include "pattern/pattern_set.h"
 #include "store/rules/rules.h"
 
-#define HOUR_MS 3600000u
+#define HOUR_MS       3600000u
+#define KEY_BYTES_MAX 256u /* with its escapes, a key in JSON has to be within YAML's 1024 */
 
 _Static_assert(RULE_NAME_MAX + 1 == TARGET_RULE_BYTES, "rule.options");
 
@@ -131,6 +132,19 @@ static char *json_of(const struct yaml_node *n, long at, const struct yaml_node 
     return NULL;
 }
 
+static int check_keys(const struct yaml_node *n, struct text_fault *f)
+{
+    for (const struct yaml_node *k = n->first; k != NULL; k = k->next) {
+        const struct yaml_node key = { .line = k->name_line, .column = k->name_column };
+
+        if (k->name != NULL && strlen(k->name) > KEY_BYTES_MAX)
+            return spec_fault(f, &key, "a key has %u bytes at most", KEY_BYTES_MAX);
+        if (check_keys(k, f) < 0)
+            return -EINVAL;
+    }
+    return 0;
+}
+
 static int read_pattern(struct rule_definition *d, const struct yaml_node *n, struct text_fault *f)
 {
     const struct yaml_node *wrong = n;
@@ -195,7 +209,8 @@ static int read_group(struct rule_definition *d, const struct yaml_node *n, stru
     d->node = n;
     d->concurrency = 1;
     d->dead_letters = true;
-    if (spec_keys(n, "a rule", keys, f) < 0 || spec_text(n, "name", SIZE_MAX, &d->name, f) < 0 ||
+    if (spec_keys(n, "a rule", keys, f) < 0 || check_keys(n, f) < 0 ||
+        spec_text(n, "name", SIZE_MAX, &d->name, f) < 0 ||
         spec_text(n, "description", 512, &description, f) < 0 ||
         spec_bool(n, "enabled", &enabled, f) < 0 ||
         spec_bool(n, "dead_letters", &d->dead_letters, f) < 0 ||
