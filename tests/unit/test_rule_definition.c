@@ -89,7 +89,7 @@ static void a_fault_has_its_place_and_its_reason(void **state)
         { SIMPLE "tell_no_data: true", "3:15", "is for alarms" },
         { SIMPLE "name: -a", "3:7", "a name has 1 to 48 letters" },
         { SIMPLE "name:", "3:1", "name must be a text, not nothing" },
-        { SIMPLE "description: \"a\\nb\"", "3:14", "no line break" },
+        { SIMPLE "description: [a]", "3:14", "must be a text" },
         { SIMPLE "enabled: yes", "3:10", "enabled must be one of false, true" },
         { SIMPLE "concurrency: 65", "3:14", "a whole number from 1 to 64" },
         { SIMPLE "concurrency: 2", "2:9", "the rule's concurrency must be 1" },

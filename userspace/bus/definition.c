@@ -93,7 +93,7 @@ static int read_targets(struct rule_definition *d, struct text_fault *f)
         e = target_spec_read(&t->spec, n, f);
         if (e == 0)
             e = read_patience(t, n, f);
-        if (e == 0 && t->spec.serial && d->concurrency > 1)
+        if (e == 0 && t->spec.serial && role == ROLE_TARGET && d->concurrency > 1)
             return spec_fault(
                 f, n, "this target takes one delivery at a time: the rule's concurrency must be 1");
         if (e == 0 && t->spec.digest && role == ROLE_TARGET &&
@@ -202,7 +202,6 @@ static int read_group(struct rule_definition *d, const struct yaml_node *n, stru
                                         "alarm", "target",       "on_success",   "on_failure",
                                         "retry", "breaker",      "concurrency",  "rate",
                                         "trace", "dead_letters", "tell_no_data", NULL };
-    const char *description;
     bool enabled = true;
     int e;
 
@@ -211,7 +210,6 @@ static int read_group(struct rule_definition *d, const struct yaml_node *n, stru
     d->dead_letters = true;
     if (spec_keys(n, "a rule", keys, f) < 0 || check_keys(n, f) < 0 ||
         spec_text(n, "name", SIZE_MAX, &d->name, f) < 0 ||
-        spec_text(n, "description", 512, &description, f) < 0 ||
         spec_bool(n, "enabled", &enabled, f) < 0 ||
         spec_bool(n, "dead_letters", &d->dead_letters, f) < 0 ||
         spec_number(n, "concurrency", 1, RULE_CONCURRENCY_MAX, &d->concurrency, f) < 0 ||
@@ -222,6 +220,8 @@ static int read_group(struct rule_definition *d, const struct yaml_node *n, stru
             f, yaml_child(n, "name"),
             "a name has 1 to %zu letters, digits, '.', '_' and '-', and does not begin with '-'",
             RULE_NAME_MAX);
+    if (yaml_child(n, "description") != NULL && yaml_child(n, "description")->type != YAML_SCALAR)
+        return spec_fault(f, yaml_child(n, "description"), "description must be a text");
     if (yaml_child(n, "enabled") != NULL)
         d->enabled = enabled ? RULE_ENABLED : RULE_DISABLED;
     e = read_condition(d, f);

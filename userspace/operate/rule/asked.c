@@ -185,11 +185,12 @@ int64_t asked_commit(struct asked *a, const struct rule_entry *entry)
 
 void asked_begin_entry(struct asked *a, sluice_v1_RuleChange *change, struct rule_entry *ret)
 {
+    const sluice_v1_RuleHead head = { a->epoch, a->rules.table.change_index, 0 };
     bool ok;
 
     memcpy(change->name, a->request->name, sizeof change->name);
     pipeline_actor(a->p, a->asker, change->actor, sizeof change->actor);
-    rule_entry_begin(ret, &(sluice_v1_RuleHead){ a->epoch, a->rules.table.change_index, 0 });
+    rule_entry_begin(ret, &head);
     ok = rule_entry_add(ret, PART_CHANGE, change, 0);
     assert(ok);
 }
