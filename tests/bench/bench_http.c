@@ -5,9 +5,9 @@
  *   blocks    batches of NDJSON into blocks; the cluster behind the worker takes everything at once
  *   durable   the same into the log of a daemon
  *   requests  one event in each request, as fast as 64 connections can, and then at half of that
- *             rate for the latency. Two things show whose the slow answers are: the parts of that
- *             time in which the machine or its disk stood still (tests/lib/stops.h), and the same
- *             load on a daemon with its log in memory (http_latency_us_p99_memory).
+ *             rate for the latency. The same load on a daemon with its log in memory shows how
+ *             much of it is the disk's (http_latency_us_p99_memory). Do not watch the disk with
+ *             tests/lib/stops.h here: its reads halve the rate of syncs, and the requests queue up.
  *
  * SLUICE_BENCH_HTTP_ONLY=blocks, durable or requests leaves the others out.
  */
@@ -16,16 +16,13 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "tests/lib/http_load.h"
 #include "tests/lib/ingest_rig.h"
-#include "tests/lib/stops.h"
 #include "tests/lib/token_rig.h"
 
 #define BATCH_EVENTS      500u
@@ -82,35 +79,12 @@ static void measure_durable(void)
            BATCH_EVENTS * run(port, BATCH_CONNECTIONS, BATCH_EVENTS, 0).requests_per_s);
 }
 
-/* A block on the daemon's disk, for stops.h. */
-static int block_open(void)
-{
-    static const char block[4096];
-    char path[320];
-    int fd;
-
-    snprintf(path, sizeof path, "%s/block", sluiced.dir);
-    fd = open(path, O_WRONLY | O_CREAT | O_DSYNC, 0600);
-    if (fd < 0 || write(fd, block, sizeof block) != sizeof block || close(fd) < 0)
-        abort();
-    fd = open(path, O_RDONLY | O_DIRECT);
-    return fd >= 0 ? fd : open(path, O_RDONLY);
-}
-
 static void measure_latency(uint16_t port, uint64_t per_s)
 {
-    static struct stops stops;
-    const int block = block_open();
-    struct http_loaded done;
+    const struct http_loaded done = run(port, CONNECTIONS, 1, per_s);
 
-    stops_start(&stops, block);
-    done = run(port, CONNECTIONS, 1, per_s);
-    stops_end(&stops);
-    close(block);
     printf("bench http_latency_us_p50 %.0f us\n", done.p50_us);
     printf("bench http_latency_us_p99 %.0f us\n", done.p99_us);
-    printf("bench http_latency_machine_stopped %.3f ratio\n", stops_part(&stops, &stops.clock));
-    printf("bench http_latency_disk_stopped %.3f ratio\n", stops_part(&stops, &stops.disk));
     daemon_close(&sluiced);
     setenv("SLUICE_BENCH_DIR", "/dev/shm", 1);
     port = http_load_daemon(&sluiced, token);

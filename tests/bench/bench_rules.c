@@ -2,10 +2,9 @@
  * bench_rules.c - rules in a whole daemon: how fast and how soon they deliver, and what they cost
  * its ingest. Producer, daemon and targets share the machine; events are trades of 128 bytes.
  *
- *   deliver   a rule goes through a stored log, to an HTTP server in this program and to
- *   nats-server latency   single events at LATENCY_PER_S: from the producer's receipt to the HTTP
- *   server ingest    PACE events a second, and as many as go, by turns without rules and with
- *   RULES. Their
+ *   deliver   a rule goes through a stored log, to an HTTP server in this program and to NATS
+ *   latency   single events at LATENCY_PER_S: from the producer's receipt to the HTTP server
+ *   ingest    PACE events a second, and as many as go, by turns without rules and with RULES. Their
  *             patterns name all symbols that are sent, so every event is decoded and matched. One
  *             event in 200 is delivered.
  *
