@@ -42,7 +42,8 @@ def test_rules():
     expect_equal(reaches(node, "large")["definition"], {**before, "rate": 5}, "after options have changed two keys")
     expect(b"given twice" in node.cli("rule", "set", "large", "--rate", "5", "--rate", "6", code=2).stderr, "an option")
     shown = node.cli("rule", "show", "large").stdout.split(b"definition")[1]
-    expect(b"large is unchanged" in node.cli("rule", "set", "large", "--file", "-", text=shown).stdout, "its definition")
+    again = node.cli("rule", "set", "large", "--file", "-", text=shown).stdout
+    expect(b"large is unchanged" in again, "its definition")
 
 
 def test_dead_letters_and_alarms():

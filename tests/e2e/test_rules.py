@@ -121,7 +121,8 @@ def test_bad_event():
         hook.answer = b"HTTP/1.1 400 No\r\nContent-Length: 16\r\n\r\nno such\x1b account"
         send(node, "picky", [50])
         expect("400: no such" in reaches(node, "picky", deadLetters=2, state="failing")["error"], "the server's words")
-        expect("\x1b" not in node.cli("deadletter", "list").stdout.decode() and "rule_gives_up" in node.stderr(), node.stderr())
+        expect(b"\x1b" not in node.cli("deadletter", "list").stdout, "no control characters")
+        expect("rule_gives_up" in node.stderr(), node.stderr())
         expect_equal(taken, [n for n in range(50) if n != 13], "delivered")
     node.cli("rule", "delete", "picky", "--force")
 
@@ -469,5 +470,5 @@ def test_refusals():
 
 
 main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes,
-      test_change_under_load, test_descriptors, test_full_disk, test_expired, test_stuck_lane, test_rule_test, test_risk, test_digest,
-      test_flow, test_samples, test_refusals])
+      test_change_under_load, test_descriptors, test_full_disk, test_expired, test_stuck_lane, test_rule_test,
+      test_risk, test_digest, test_flow, test_samples, test_refusals])
