@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """test_rule_pages.py - the commands and files on the pages about rules, dead letters and alarms work as written."""
+import json
 import os
 import sys
 
@@ -46,6 +47,17 @@ def test_rules():
     expect(b"large is unchanged" in again, "its definition")
 
 
+def test_json_file():
+    """a file from json.dumps() is read as it was meant, with its surrogate pairs"""
+    names = ["\U0001f600", '\\ud83d\\ude00"\U00010000\U0010fffd\u00e9\\']
+    text = json.dumps({"pattern": {"source": names}, "target": {"webhook": "http://127.0.0.1:%d/" % hook.port}})
+    node.cli("rule", "set", "wide", "--file", "-", text=text.encode())
+    expect_equal(reaches(node, "wide")["definition"]["pattern"], {"source": names}, "the pattern")
+    wrong = text.replace('"target"', '"tarket"')
+    said = node.cli("rule", "set", "wide", "--file", "-", text=wrong.encode(), code=2).stderr.decode()
+    expect(":1:%d: " % (wrong.index('"tarket"') + 1) in said, said)
+
+
 def test_dead_letters_and_alarms():
     """the commands for dead letters and alarms are taken"""
     run("dead-letters.md", "there are no such dead letters", "0 dead letters would be redriven")
@@ -53,4 +65,4 @@ def test_dead_letters_and_alarms():
     node.stop()
 
 
-main([test_rules, test_dead_letters_and_alarms])
+main([test_rules, test_json_file, test_dead_letters_and_alarms])

@@ -10,6 +10,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <jansson.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -258,6 +259,40 @@ static int check_bytes(struct reader *r, const char *text, size_t bytes)
     return 0;
 }
 
+static unsigned hex4(const char *digits)
+{
+    const char text[] = { digits[0], digits[1], digits[2], digits[3], '\0' };
+
+    return (unsigned)strtoul(text, NULL, 16);
+}
+
+/* JSON is YAML, but libyaml refuses its surrogate pairs: "\ud83d\ude00". Returns a copy of a JSON
+ * text that has "\U0001f600" instead, with blanks behind the string so that columns stay, or NULL
+ * if there is nothing to change. */
+static char *pairs_joined(const char *text, size_t bytes)
+{
+    json_t *json = memmem(text, bytes, "\\u", 2) != NULL ? json_loadb(text, bytes, 0, NULL) : NULL;
+    char *copy = json != NULL ? malloc(bytes) : NULL, *to = copy;
+
+    json_decref(json);
+    for (size_t i = 0; copy != NULL && i < bytes;) {
+        const char *s = text + i;
+
+        if (s[0] == '\\' && s[1] == 'u' && (hex4(s + 2) & 0xfc00) == 0xd800) {
+            to += snprintf(to, 11, "\\U%08x",
+                           0x10000 + ((hex4(s + 2) & 0x3ff) << 10) + (hex4(s + 8) & 0x3ff));
+            i += 12;
+            continue;
+        }
+        if (s[0] == '\\')
+            *to++ = text[i++];
+        *to++ = text[i++];
+        while (s[0] == '"' && to < copy + i)
+            *to++ = ' ';
+    }
+    return copy;
+}
+
 static int text_parse(struct yaml_doc *doc, const char *file, const char *text, size_t bytes,
                       bool lines, char error[YAML_ERROR_BYTES])
 {
@@ -281,10 +316,13 @@ static int text_parse(struct yaml_doc *doc, const char *file, const char *text, 
     doc->text = malloc(doc->text_bytes_max);
     result = -ENOMEM;
     if (doc->node != NULL && doc->text != NULL && yaml_parser_initialize(&p)) {
+        char *joined = pairs_joined(text, bytes);
+
         yaml_parser_set_encoding(&p, YAML_UTF8_ENCODING);
-        yaml_parser_set_input_string(&p, (const unsigned char *)text, bytes);
+        yaml_parser_set_input_string(&p, (const unsigned char *)(joined ? joined : text), bytes);
         result = read_events(&r, &p);
         yaml_parser_delete(&p);
+        free(joined);
     }
     if (result == -ENOMEM)
         snprintf(error, YAML_ERROR_BYTES, "%.200s: out of memory", file);

@@ -105,6 +105,7 @@ static void mark(struct asked *a, struct choice *c, const sluice_v1_RuleLetterRo
                  uint64_t bits)
 {
     const sluice_v1_RuleState *rule = rules_find_id(&a->rules, row->rule);
+    const sluice_v1_RuleLetters marked = { row->rule, row->first, bits, 0 };
     bool ok;
 
     if (bits == 0 || a->request->kind == KIND(LETTERS))
@@ -114,8 +115,7 @@ static void mark(struct asked *a, struct choice *c, const sluice_v1_RuleLetterRo
                  "%s is disabled, so its letters wait until it is enabled", rule->name);
     a->answer.letters += (uint64_t)__builtin_popcountll(bits);
     c->marks++;
-    ok = rule_entry_add(&c->entry, PART_LETTERS,
-                        &(sluice_v1_RuleLetters){ row->rule, row->first, bits, 0 }, 0);
+    ok = rule_entry_add(&c->entry, PART_LETTERS, &marked, 0);
     assert(ok);
 }
 
