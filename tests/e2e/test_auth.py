@@ -213,12 +213,12 @@ def test_http():
                 http__listen='"127.0.0.1:%d"' % port, http__cors__origins='["https://charts.test"]', **RULES)
     node.start()
 
-    def ask(method, where, status, token=None, source="web", events=1, **headers):
+    def ask(method, where, status, token=None, source="web", events=1, fields=(), **headers):
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
         if token:
             headers["Authorization"] = "Bearer " + token
         event = {"type": "trade", "source": source, "timestamp": time.time_ns(), "symbol": "A", "price": 1, "size": 1}
-        body = json.dumps([event] * events) if method == "POST" else None
+        body = json.dumps([{**event, **dict(fields)}] * events) if method == "POST" else None
         connection.request(method, where, body, {"Content-Type": "application/json",
                                                  **{k.replace("_", "-"): v for k, v in headers.items()}})
         answer = connection.getresponse()
@@ -229,6 +229,12 @@ def test_http():
 
     ask("POST", "/ingest", 200, key.token("feed-b"))
     ask("POST", "/ingest", 200, key.token("feed-a"), "a")
+    token, fields = key.token("feed-b"), {"id": "replayed", "timestamp": time.time_ns()}
+    for accepted in (1, 0):  # a token is good more than once, but a replayed request stores nothing
+        answer = json.loads(ask("POST", "/ingest", 200, token, fields=fields)[1])
+        expect_equal((answer["accepted"], answer["duplicates"]), (accepted, 1 - accepted), "a replayed request")
+    for near in ("fedcba987654321", "fedcba9876543211", "0edcba9876543210"):  # compared as digests, all alike
+        expect_equal(ask("POST", "/ingest", 401, near)[1], ask("POST", "/ingest", 401, "x" * 16)[1], "a near miss")
     expect("source_not_permitted" in ask("POST", "/ingest", 403, key.token("feed-b"), "a")[1], "the reason")
     ask("POST", "/ingest", 403, key.token(role="reader"))
     expect("expired" in ask("POST", "/ingest", 401, key.token(seconds=-100))[1], "the reason")
