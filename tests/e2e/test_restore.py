@@ -2,6 +2,7 @@
 """test_restore.py - `sluice restore`, `backup` and a cluster from a copy, against a plain model of what was sent."""
 import json
 import os
+import re
 import sys
 
 sys.dont_write_bytecode = True
@@ -230,8 +231,9 @@ def test_two_regions_from_a_cluster():
     for m in new:
         with open(m.log, encoding="utf-8") as f:
             said = f.read()
-        expect(not any(o.peer in said for o in old),
-               "node %d has called the old cluster" % m.number, said)
+        called = set(re.findall(r"node \d+ at \S+ port (\d+)", said))
+        expect(called, "node %d names nobody whom it has called" % m.number, said)
+        expect(not called & {o.peer.split(":")[1] for o in old}, "node %d has called the old cluster" % m.number, said)
     old.healthy()
     old.stop()
     new.stop()
