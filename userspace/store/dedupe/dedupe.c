@@ -223,9 +223,10 @@ static void decide(struct dedupe *d, struct admission *a, size_t i)
     if (first == NULL || first->timestamp_ns != e.timestamp_ns) {
         int r = DEDUPE_NEW;
 
-#ifndef PLANT_DEDUPE_FORGETS
         if (dropped || (a->floor_ns > 0 && e.timestamp_ns <= a->floor_ns))
             r = decide_dropped(d, a, i, &e);
+#ifdef PLANT_DEDUPE_FORGETS
+        r = DEDUPE_NEW;
 #endif
         a->verdict[i] = (uint8_t)r;
         if (r != DEDUPE_NEW)
