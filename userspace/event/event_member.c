@@ -411,7 +411,7 @@ static struct value number_value(struct event_view *v, unsigned member)
     return event_number(v, member, &n) ? number_text(v, n) : none();
 }
 
-/* What the wire has as bytes. */
+/* The value of a field that is encoded as bytes. */
 static struct value bytes_value(struct event_view *v, enum kind kind, const struct event_field *f)
 {
     if (f->data == NULL || f->number == 0)

@@ -2,9 +2,8 @@
  * quick_json.h - usual events from JSON to protobuf in one pass, without a tree or a form between.
  *
  * It takes what most programs write: both forms of read_json.h, with plain numbers, and times in
- * nanoseconds or as text. Of anything else it says so, and read_json.c decides what it means, or
- * what is wrong with it. What it does take has the same bytes as from there
- * (tests/fuzz/fuzz_json.c).
+ * nanoseconds or as text. It leaves all other input to read_json.c, which reads or refuses it. Both
+ * readers make the same bytes of an event (tests/fuzz/fuzz_json.c).
  *
  * Thread:  one reader, one thread.
  * Memory:  allocated in quick_json_open().

@@ -124,7 +124,7 @@ static int subscriptions_ask(struct suggestion *s)
 
 /* --- the past --------------------------------------------------------------------------------- */
 
-/* What the answers to queries add up to. */
+/* The totals of the answers to queries. */
 struct sums {
     uint64_t of_type[SETTINGS_TYPES];
     uint64_t events, bytes;
