@@ -17,8 +17,6 @@
 #include "cluster/wire/block_lean.h"
 #include "proto/wire.pb.h"
 
-#define QUEUED_NS (CLUSTER_FORWARD_MS * NS_PER_MS / 2)
-
 /* An event by its fields: type 1, source "sim", its number as id, and some bytes. */
 static const uint8_t head[] = { 0x08, 1, 0x12, 3, 's', 'i', 'm', 0x1a, sizeof(uint32_t) };
 #define NUMBER_AT  sizeof head
@@ -197,17 +195,6 @@ void client_lost(struct sim_node *n)
     }
 }
 
-/* Is the leader's queue long for the other nodes too, while it moves? Then the clients send more
- * than the cluster takes, as with tiny dedupe tables and voters in both regions. */
-static bool is_overloaded(const struct sim_node *n, const struct sent *sent)
-{
-    unsigned others = 0;
-
-    for (unsigned i = 1; i <= sim.nodes; i++)
-        others += &sim.node[i] != n && sim.now_ns - sim.node[i].queued_ns < NS_PER_S;
-    return others >= 2 && sim.now_ns - sent->ns > QUEUED_NS;
-}
-
 static void check_refused(struct sim_node *n, const struct block *b, const struct sent *sent)
 {
     struct member m[CLUSTER_MEMBERS_MAX];
@@ -225,7 +212,6 @@ static void check_refused(struct sim_node *n, const struct block *b, const struc
     /* If a leader leaves events out and then loses its place, it cannot hand the block on. */
     if (sim.settled && !full && sent->ns > FAULTS_NS && n->led_ns < sent->ns &&
         n->epoch_ns < sent->ns && n->adopted_ns < sent->ns && !n->c->fenced &&
-        !is_overloaded(n, sent) &&
         members_find(m, (unsigned)newest_members(m), (uint16_t)number_of(n)) != NULL)
         violation("all is well again, but node %u refuses a block (%u)", number_of(n),
                   b->refuse_reason);
@@ -300,8 +286,6 @@ static void check_answered(struct sim_node *n, const struct block *b, const stru
         violation("node %u gives a receipt of term %" PRIx64, number_of(n), b->term);
     if (slot > 0 && !b->late)
         check_order(n, h, b, sent);
-    if (!b->late && sent->ns > FAULTS_NS && sim.now_ns - sent->ns > QUEUED_NS)
-        n->queued_ns = sim.now_ns;
     sim.receipts += slot > 0;
     n->receipts += sim.healing && slot > 0;
 }

@@ -123,7 +123,6 @@ struct sim_node {
     uint64_t last_block, last_block_term; /* the last one in the log: where, and by whose term */
     uint64_t led_ns;                      /* when it last did */
     uint64_t receipts;                    /* since all has healed */
-    uint64_t queued_ns;                   /* when it last answered a block after a long wait */
     char dir[64], dedupe_dir[80];
     uint64_t turn_ns, disk_ns, up_ns, stopped_ns, slow_ns;
     int64_t clock_ns;    /* off the true time */
