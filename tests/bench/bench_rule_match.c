@@ -16,6 +16,7 @@
 #include "base/hash.h"
 #include "pattern/pattern_set.h"
 #include "tests/lib/edit.h"
+#include "tests/lib/lane.h"
 #include "tests/lib/trades.h"
 
 #define SAMPLES   16384u /* too many for the processor to learn their branches */
@@ -191,25 +192,17 @@ static uint64_t pass(struct pattern_set *set, size_t n)
     return matched;
 }
 
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
 static double median_ns(struct pattern_set *set, size_t n)
 {
-    double ns[ROUNDS];
+    uint64_t ns[ROUNDS];
 
     for (size_t i = 0; i < ROUNDS; i++) {
         uint64_t start = clock_read(CLOCK_THREAD_CPUTIME_ID);
 
         pass(set, n);
-        ns[i] = (double)(clock_read(CLOCK_THREAD_CPUTIME_ID) - start) / (double)n;
+        ns[i] = clock_read(CLOCK_THREAD_CPUTIME_ID) - start;
     }
-    qsort(ns, ROUNDS, sizeof ns[0], compare);
-    return ns[ROUNDS / 2];
+    return lane_quantile(ns, ROUNDS, 0.5) / (double)n;
 }
 
 /* Measures the patterns that were added, and frees them. */
