@@ -96,6 +96,17 @@ static bool is_word(const char *text, size_t bytes)
     return bytes > 0;
 }
 
+/* A token in lower case, as RFC 9113 asks. The worker reads names in any case, so another spelling
+ * would get past the comparisons here. */
+static bool is_name(const char *text, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        if (text[i] == '\0' ||
+            strchr("abcdefghijklmnopqrstuvwxyz0123456789!#$%&'*+-.^_`|~", text[i]) == NULL)
+            return false;
+    return bytes > 0;
+}
+
 static bool is_line(const char *text, size_t bytes)
 {
     for (size_t i = 0; i < bytes; i++)
@@ -112,6 +123,7 @@ static bool is_framing(const char *name, size_t bytes)
            is(name, bytes, "proxy-connection") || is(name, bytes, "te");
 }
 
+/* Each of these may be there once. */
 static bool pseudo_take(struct http2_stream *s, const char *name, size_t name_bytes,
                         const char *value, size_t bytes)
 {
@@ -120,10 +132,10 @@ static bool pseudo_take(struct http2_stream *s, const char *name, size_t name_by
     if (!is_word(value, bytes))
         return false;
     if (is(name, name_bytes, ":path"))
-        return put(&s->path, value, bytes);
+        return held(&s->path) == 0 && put(&s->path, value, bytes);
     if (is(name, name_bytes, ":authority"))
-        return put(&s->host, value, bytes);
-    if (!is(name, name_bytes, ":method") || bytes >= sizeof s->method)
+        return held(&s->host) == 0 && put(&s->host, value, bytes);
+    if (!is(name, name_bytes, ":method") || bytes >= sizeof s->method || s->method[0] != '\0')
         return false;
     memcpy(s->method, value, bytes);
     return true;
@@ -141,7 +153,7 @@ void http2_stream_header(struct http2_stream *s, const char *name, size_t name_b
         s->wrong = !pseudo_take(s, name, name_bytes, value, bytes);
         return;
     }
-    s->wrong = !is_word(name, name_bytes) || !is_line(value, bytes);
+    s->wrong = !is_name(name, name_bytes) || !is_line(value, bytes);
     if (s->wrong || is_framing(name, name_bytes))
         return;
     if (is(name, name_bytes, "host")) { /* :authority comes first, and counts */
