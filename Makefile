@@ -240,11 +240,11 @@ demo: ## install what is missing, build, and show a node at work (exit 0 only if
 	@deploy/demo/demo.sh build/release
 
 FUZZ_SECONDS ?= 20
-fuzz: ## run every fuzz target for FUZZ_SECONDS (default 20) from its corpus
+fuzz: ## run every fuzz target for FUZZ_SECONDS (default 20) from its corpus; FUZZ_SEED=n fixes the seed
 	@deploy/deps.sh
 	@$(MAKE) -s -j$$(nproc) BUILD=fuzz fuzzers build/fuzz/sim
 	@build/fuzz/sim -n 4 -j $$(nproc) # clang sees what gcc does not: an object less aligned than its type
-	@tests/fuzz/run.sh build/fuzz/fuzz $(FUZZ_SECONDS)
+	@tests/fuzz/run.sh build/fuzz/fuzz $(FUZZ_SECONDS) $(FUZZ_SEED)
 
 SEEDS ?= 200
 sim: $(OUT)/sim ## SEEDS=n new runs of a simulated cluster
