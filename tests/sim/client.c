@@ -140,6 +140,20 @@ static void send_setting(struct sim_node *n)
     n->turn_ns = sim.now_ns;
 }
 
+/* With tiny dedupe tables and voters in both regions, a cluster commits fewer blocks than the
+ * clients offer, and rightly refuses those that wait too long. When all is well again, a refusal
+ * counts as a fault, so the clients then have no more blocks under way than three nodes hold. */
+static bool clients_wait(void)
+{
+    unsigned under_way = 0;
+
+    for (unsigned i = 1; sim.settled && i <= sim.nodes; i++) {
+        for (unsigned b = 0; b < BLOCKS; b++)
+            under_way += sim.node[i].sent[b].events != 0;
+    }
+    return under_way >= FOUNDERS * BLOCKS;
+}
+
 void client_send(void)
 {
     struct sim_node *n = &sim.node[between(1, sim.nodes)], *leader = the_leader();
@@ -157,6 +171,8 @@ void client_send(void)
         positions_send(leader);
     if (leader != NULL && sim.forgets && chance(1))
         retention_send(leader);
+    if (clients_wait())
+        return;
     /* The log has the key for the hashes. */
     for (unsigned i = 0; i < BLOCKS && n->c != NULL && n->c->have_genesis && !plan_runs(); i++) {
         struct sent *sent = &n->sent[i];
