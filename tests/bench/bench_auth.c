@@ -5,7 +5,7 @@
  *   jwt_ns_new           a new one, by RS256: signature and claims; jwt_ns_new_... by the others
  *   sender_ns_per_event  whether the sender may write the source, with 1,000 identities
  *
- * CPU time, and the median of ROUNDS passes.
+ * CPU time, and the median of nine passes.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,31 +15,12 @@
 #include "base/auth/auth.h"
 #include "base/auth/jwt.h"
 #include "base/clock.h"
+#include "tests/lib/median.h"
 #include "tests/lib/token_rig.h"
-
-#define ROUNDS 9u
-
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
 
 static void measure(const char *name, void (*once)(void *arg), void *arg, unsigned n)
 {
-    double ns[ROUNDS];
-
-    once(arg);
-    for (unsigned r = 0; r < ROUNDS; r++) {
-        uint64_t start = clock_read(CLOCK_THREAD_CPUTIME_ID);
-
-        for (unsigned i = 0; i < n; i++)
-            once(arg);
-        ns[r] = (double)(clock_read(CLOCK_THREAD_CPUTIME_ID) - start) / n;
-    }
-    qsort(ns, ROUNDS, sizeof ns[0], compare);
-    printf("bench %s %.1f ns\n", name, ns[ROUNDS / 2]);
+    printf("bench %s %.1f ns\n", name, median_call_ns(once, arg, n));
 }
 
 struct fresh {

@@ -44,6 +44,7 @@
 
 #include "base/clock.h"
 #include "tests/lib/lane.h"
+#include "tests/lib/median.h"
 #include "tests/lib/trio.h"
 
 #define EVENT_BYTES   128u
@@ -93,19 +94,6 @@ static bool is_wanted(const char *part)
             return true;
     }
     return false;
-}
-
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
-static double median(double *v, unsigned n)
-{
-    qsort(v, n, sizeof *v, compare);
-    return n % 2 == 1 ? v[n / 2] : (v[n / 2 - 1] + v[n / 2]) / 2;
 }
 
 /* --- rate, single ----------------------------------------------------------------------------- */

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "tests/lib/line.h"
+#include "tests/lib/median.h"
 #include "tests/lib/sample.h"
 
 #define EVENT_BYTES 128u
@@ -56,13 +57,6 @@ static void pipeline_pass(struct line *l, size_t n)
     block_reset(&l->block);
 }
 
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
 static void measure(const char *name, void (*pass)(struct line *, size_t), struct line *l, size_t n)
 {
     double ns[ROUNDS];
@@ -74,8 +68,7 @@ static void measure(const char *name, void (*pass)(struct line *, size_t), struc
         pass(l, n);
         ns[i] = (double)(clock_read(CLOCK_THREAD_CPUTIME_ID) - start) / (double)n;
     }
-    qsort(ns, ROUNDS, sizeof ns[0], compare);
-    printf("bench %s %.1f ns\n", name, ns[ROUNDS / 2]);
+    printf("bench %s %.1f ns\n", name, median(ns, ROUNDS));
 }
 
 int main(void)

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "tests/lib/daemon.h"
 #include "tests/lib/lane.h"
+#include "tests/lib/median.h"
 
 #define NODES      3u
 #define GROWS      5u
@@ -92,13 +93,6 @@ static double grow_ms(void)
     return (double)longest / 1e6;
 }
 
-static int compare(const void *a, const void *b)
-{
-    const double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
 int main(void)
 {
     double ms[GROWS];
@@ -107,7 +101,6 @@ int main(void)
         daemon_close_at_exit(&node[i]);
     for (unsigned i = 0; i < GROWS; i++)
         ms[i] = grow_ms();
-    qsort(ms, GROWS, sizeof *ms, compare);
-    printf("bench grow_pause_ms %.0f ms\n", ms[GROWS / 2]);
+    printf("bench grow_pause_ms %.0f ms\n", median(ms, GROWS));
     return 0;
 }

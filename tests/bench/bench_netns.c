@@ -50,6 +50,7 @@
 #include "tests/lib/daemon.h"
 #include "tests/lib/fake_cluster.h"
 #include "tests/lib/load.h"
+#include "tests/lib/median.h"
 #include "tests/lib/peer.h"
 #include "ingest/worker.h"
 
@@ -96,19 +97,6 @@ static bool is_left_out(const char *part)
     const char *only = getenv("SLUICE_BENCH_NETNS_ONLY");
 
     return only != NULL && strstr(only, part) == NULL;
-}
-
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
-static double median(double *v, unsigned n)
-{
-    qsort(v, n, sizeof *v, compare);
-    return v[n / 2];
 }
 
 /* --- what takes the datagrams -------------------------------------------------------------------
@@ -630,8 +618,8 @@ static double latency_p99_us(struct prober *p)
             prober_send(p, sent++);
     }
     fprintf(stderr, "# %u of %u batches of class 0 have a receipt\n", answered, all);
-    qsort(p->us + LATENCY_WARM, all - LATENCY_WARM, sizeof p->us[0], compare);
-    fprintf(stderr, "# p50 %.0f us\n", p->us[LATENCY_WARM + (all - LATENCY_WARM) / 2]);
+    fprintf(stderr, "# p50 %.0f us\n",
+            median(p->us + LATENCY_WARM, all - LATENCY_WARM)); /* sorts */
     return p->us[LATENCY_WARM + (all - LATENCY_WARM) * 99 / 100];
 }
 

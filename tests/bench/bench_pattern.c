@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "pattern/pattern.h"
 #include "proto/event.pb.h"
+#include "tests/lib/median.h"
 #include "tests/lib/sample.h"
 
 #define SAMPLES  1024u
@@ -99,13 +100,6 @@ static uint64_t pass(struct pattern *const *pattern, size_t n)
     return matched;
 }
 
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
 static void measure(size_t kind, size_t n)
 {
     struct pattern *pattern[PATTERNS];
@@ -128,8 +122,7 @@ static void measure(size_t kind, size_t n)
         pass(pattern, n);
         ns[i] = (double)(clock_read(CLOCK_THREAD_CPUTIME_ID) - start) / (double)(n * PATTERNS);
     }
-    qsort(ns, ROUNDS, sizeof ns[0], compare);
-    printf("bench pattern_ns_%s %.1f ns\n", kinds[kind].name, ns[ROUNDS / 2]);
+    printf("bench pattern_ns_%s %.1f ns\n", kinds[kind].name, median(ns, ROUNDS));
     for (uint32_t p = 0; p < PATTERNS; p++)
         pattern_free(pattern[p]);
 }

@@ -20,6 +20,7 @@
 #include "client/sluice.h"
 #include "tests/lib/daemon.h"
 #include "tests/lib/lane.h"
+#include "tests/lib/median.h"
 
 #define EVENT_BYTES 128u
 #define BATCH       200u
@@ -183,13 +184,6 @@ static double run(double (*ingest)(void), bool beside)
     return rate;
 }
 
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
 static void measure_beside(const char *name, double (*ingest)(void))
 {
     double alone[PAIRS], beside[PAIRS], ratio[PAIRS];
@@ -201,10 +195,8 @@ static void measure_beside(const char *name, double (*ingest)(void))
         fprintf(stderr, "# %s: %.0f events/s alone, %.0f beside a reader and an index\n", name,
                 alone[i], beside[i]);
     }
-    qsort(beside, PAIRS, sizeof *beside, compare);
-    qsort(ratio, PAIRS, sizeof *ratio, compare);
-    printf("bench subscribe_events_per_s_beside_%s %.0f events/s\n", name, beside[PAIRS / 2]);
-    printf("bench kept_ratio_%s %.3f ratio\n", name, ratio[PAIRS / 2]);
+    printf("bench subscribe_events_per_s_beside_%s %.0f events/s\n", name, median(beside, PAIRS));
+    printf("bench kept_ratio_%s %.3f ratio\n", name, median(ratio, PAIRS));
 }
 
 int main(void)

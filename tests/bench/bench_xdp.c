@@ -17,6 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/lib/median.h"
 #include "tests/lib/peer.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/veth.h"
@@ -84,18 +85,7 @@ static int program_empty(void)
                          sizeof pass / sizeof pass[0], NULL);
 }
 
-static int compare(const void *a, const void *b)
-{
-    double x = *(const double *)a, y = *(const double *)b;
-
-    return (x > y) - (x < y);
-}
-
-static double median(struct bench_case *c)
-{
-    qsort(c->ns, ROUNDS, sizeof c->ns[0], compare);
-    return c->ns[ROUNDS / 2];
-}
+static double case_ns(struct bench_case *c) { return median(c->ns, ROUNDS); }
 
 /* A limit that is never reached: looked up and taken from, each time. */
 static void rig_limit(bool on)
@@ -166,18 +156,18 @@ static void add_all(void)
 
 static void print_all(struct bench_case *peer)
 {
-    double ours = 0, theirs, empty = median(&cases[0]);
+    double ours = 0, theirs, empty = case_ns(&cases[0]);
 
     for (unsigned i = 0; i < cases_n; i++) {
         if (&cases[i] == peer)
             continue;
-        printf("bench %s %.0f ns\n", cases[i].name, median(&cases[i]));
+        printf("bench %s %.0f ns\n", cases[i].name, case_ns(&cases[i]));
         if (strcmp(cases[i].name, "xdp_ns_per_packet_accept") == 0)
-            ours = median(&cases[i]) - empty;
+            ours = case_ns(&cases[i]) - empty;
     }
     if (peer) {
-        theirs = median(peer) - empty;
-        printf("peer xdp-filter xdp_ns_per_packet_accept %.0f ns\n", median(peer));
+        theirs = case_ns(peer) - empty;
+        printf("peer xdp-filter xdp_ns_per_packet_accept %.0f ns\n", case_ns(peer));
         /* Above what measuring takes. */
         if (theirs > 0)
             printf("ratio xdp_ns_per_packet_accept %.2f\n", ours / theirs);
