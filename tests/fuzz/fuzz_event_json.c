@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "event/event_json.h"
-#include "pattern/json_tree.h"
+#include "base/json/json_tree.h"
 #include "pattern/pattern.h"
 #include "tests/lib/line.h"
 

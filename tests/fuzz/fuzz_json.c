@@ -29,12 +29,10 @@ static void same_again(const struct form *f, const uint8_t *event, size_t bytes)
     memcpy(stored + bytes, enrichment, sizeof(enrichment));
     assert(event_print_json(out, stored, bytes + sizeof(enrichment)) == 0);
     fclose(out);
-    char *marked = malloc(6 * line_bytes + 16);
 
-    assert(marked && read_json_parse(&again, line, line_bytes, marked) == 0);
+    assert(json_event_read(&again, line, line_bytes) == 0);
     assert(form_encode(&again, encoded, sizeof(encoded)) == (ssize_t)bytes);
     assert(memcmp(encoded, event, bytes) == 0);
-    free(marked);
     free(line);
 }
 
@@ -79,32 +77,38 @@ static void file_read(const uint8_t *data, size_t bytes)
     fclose(in);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
+static void line_read(const char *line, size_t bytes, unsigned time_unit, unsigned numbers)
 {
     static struct form f;
     static uint8_t event[65536];
+    ssize_t n = -1;
+
+    f.time_unit = (enum form_time_unit)time_unit;
+    f.numbers = (enum form_numbers)numbers;
+    if (json_event_read(&f, line, bytes) == 0) {
+        n = form_encode(&f, event, sizeof(event));
+        assert(n > 0);
+        same_again(&f, event, (size_t)n);
+    } else {
+        assert(f.error[0]);
+    }
+    quick_is_the_same(&f, line, bytes, event, n);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
+{
+    char *line;
 
     if (bytes > JSON_LINE_BYTES_MAX)
         return 0;
     if (memchr(data, '\n', bytes)) /* else there is little that the line does not have */
         file_read(data, bytes);
-    char *marked = malloc(6 * bytes + 16);
-    char *line = malloc(bytes + 1); /* so that a read behind its end is seen */
-
-    assert(marked && line);
+    line = malloc(bytes + 1); /* so that a read behind its end is seen */
+    assert(line);
     if (bytes)
         memcpy(line, data, bytes);
-    if (read_json_parse(&f, line, bytes, marked) == 0) {
-        ssize_t n = form_encode(&f, event, sizeof(event));
-
-        assert(n > 0);
-        quick_is_the_same(&f, line, bytes, event, n);
-        same_again(&f, event, (size_t)n);
-    } else {
-        assert(f.error[0]);
-        quick_is_the_same(&f, line, bytes, event, -1);
-    }
+    line_read(line, bytes, FORM_TIME_NS, FORM_NUMBERS_UNSAID);
+    line_read(line, bytes, bytes % 4, bytes % 3); /* the length chooses among the user's options */
     free(line);
-    free(marked);
     return 0;
 }

@@ -14,17 +14,16 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "form/read_json.h"
+#include "form/json_event.h"
 #include "form/undefined.h"
 
 static struct form form;
 
 static int parse(const char *line)
 {
-    static char marked[6 * 4096 + 16];
 
     assert_true(strlen(line) <= 4096);
-    return read_json_parse(&form, line, strlen(line), marked);
+    return json_event_read(&form, line, strlen(line));
 }
 
 static void accepts(const char *line)

@@ -16,7 +16,7 @@
 #include "base/event_meaning.h"
 #include "cli/send/generate.h"
 #include "event/event_json.h"
-#include "form/read_json.h"
+#include "form/json_event.h"
 #include "proto/event.pb.h"
 #include "tests/lib/sample.h"
 
@@ -359,10 +359,8 @@ static int own_number(void *arg, const char *name)
 
 static void parse(struct form *f, const char *line, int wanted)
 {
-    char *marked = malloc(6 * strlen(line) + 16);
-    int rc = read_json_parse(f, line, strlen(line), marked);
+    int rc = json_event_read(f, line, strlen(line));
 
-    free(marked);
     if (rc != wanted)
         fail_msg("%d of %s: %s", rc, line, f->error);
 }

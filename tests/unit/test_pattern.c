@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "pattern/json_tree.h"
+#include "base/json/json_tree.h"
 #include "pattern/pattern.h"
 
 static struct text_fault fault;

@@ -14,7 +14,7 @@
 
 #include "cli/send/generate.h"
 #include "cli/print_event.h"
-#include "form/read_json.h"
+#include "form/json_event.h"
 
 static struct form form;
 static uint8_t encoded[65536];
@@ -51,11 +51,9 @@ static void reads_back(const uint8_t *data, size_t bytes)
     memcpy(stored + bytes, enrichment, sizeof(enrichment));
     assert_int_equal(print(event_print_json, stored, bytes + sizeof(enrichment)), 0);
     assert_ptr_equal(strchr(text, '\n'), text + text_bytes - 1); /* one line */
-    char *marked = malloc(6 * text_bytes + 16);
 
-    if (read_json_parse(&form, text, text_bytes, marked) != 0)
+    if (json_event_read(&form, text, text_bytes) != 0)
         fail_msg("%s: %s", text, form.error);
-    free(marked);
     assert_int_equal(form_encode(&form, again, sizeof(again)), bytes);
     assert_memory_equal(again, data, bytes);
 }
@@ -126,10 +124,8 @@ static void enrichment_is_printed_and_skipped_when_read(void **state)
                         "{\"type\":\"QUOTE\",\"source\":\"s\",\"enrichment\":{\"ingestionId\":"
                         "\"2-17-3\",\"node\":4,\"session\":\"PRE_MARKET\",\"recordTimeNs\":"
                         "\"5\",\"idAssigned\":true}}\n");
-    char *marked = malloc(6 * text_bytes + 16);
 
-    assert_int_equal(read_json_parse(&form, text, text_bytes, marked), 0);
-    free(marked);
+    assert_int_equal(json_event_read(&form, text, text_bytes), 0);
     assert_int_equal(form_encode(&form, again, sizeof(again)), plain_bytes);
     assert_memory_equal(again, plain, plain_bytes);
 }

@@ -9,11 +9,12 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "form/quick_json.h"
-#include "form/read_json.h"
+#include "form/json_event.h"
 
 static struct quick_json *quick;
 static struct form form;
@@ -46,13 +47,12 @@ static size_t read_quick(const char *text, size_t cap, size_t *end)
 
 static void assert_taken(const char *text)
 {
-    char *marked = malloc(6 * strlen(text) + 16);
     size_t end, n = read_quick(text, sizeof to, &end);
 
     if (n == 0)
         fail_msg("not taken: %s", text);
     assert_int_equal(end, strlen(text));
-    if (read_json_parse(&form, text, end, marked) < 0)
+    if (json_event_read(&form, text, end) < 0)
         fail_msg("%s: %s", text, form.error);
     if (form.event.id.size == 0) {
         memcpy(form.event.id.bytes, "made", 4);
@@ -60,7 +60,6 @@ static void assert_taken(const char *text)
     }
     assert_int_equal(form_encode(&form, other, sizeof other), n);
     assert_memory_equal(to, other, n);
-    free(marked);
 }
 
 static void usual_events_are_taken(void **state)
@@ -81,6 +80,8 @@ static void usual_events_are_taken(void **state)
         "{\"type\":64,\"body\":\"\",\"id\":\"0a1b2c3d-1111-2222-3333-444455556666\","
         "\"traceparent\":\"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\"}",
         "{\"type\":\"trade\",\"price\":21474.83}",
+        "{\"type\":\"trade\",\"id\":null,\"price\":1,\"venue\":null,\"attributes\":null}",
+        "{\"type\":null,\"trade\":{\"price\":1.5,\"priceScale\":null}}",
         "{\"type\":\"trade\",\"price\":1,\"attributes\":{\"\\u0001a\":\"\\u0001b\",\"c\":\"d\"}}",
         "{\"type\":\"trade\",\"price\":1,\"symbol\":\"BTC\\/USD\",\"id\":\"\\u0041-1\","
         "\"attributes\":{\"z\\u00fcrich\":\"\\\"\\\\\\b\\f\\n\\r\\t\\u20ac\\uD83D\\ude00\xc3\xbc\"}"
@@ -92,6 +93,48 @@ static void usual_events_are_taken(void **state)
     form.type_of = type_of;
     for (size_t i = 0; i < sizeof usual / sizeof usual[0]; i++)
         assert_taken(usual[i]);
+}
+
+static void times_in_other_units_are_taken(void **state)
+{
+    static const struct {
+        enum form_time_unit unit;
+        const char *number;
+    } same[] = {
+        { FORM_TIME_US, "1797966861959000" },
+        { FORM_TIME_MS, "\"1797966861959\"" },
+        { FORM_TIME_S, "1797966861.959" },
+        { FORM_TIME_S, "1797966861.959000" },
+    };
+    char text[128];
+    size_t end;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof same / sizeof same[0]; i++) {
+        form.time_unit = same[i].unit;
+        snprintf(text, sizeof text, "{\"trade\":{\"price\":1},\"timestamp\":%s}", same[i].number);
+        assert_taken(text);
+        assert_int_equal(form.event.timestamp_ns, 1797966861959000000u);
+    }
+    assert_int_equal(
+        read_quick("{\"trade\":{\"price\":1},\"timestamp\":1797966861959}", sizeof to, &end), 0);
+    form.time_unit = FORM_TIME_NS;
+}
+
+static void numbers_beside_a_scale_are_what_the_user_says(void **state)
+{
+    const char *text = "{\"trade\":{\"price\":187,\"priceScale\":2}}";
+
+    (void)state;
+    form.numbers = FORM_NUMBERS_VALUE;
+    assert_taken(text);
+    assert_int_equal(form.event.detail.trade.price, 18700);
+    assert_taken("{\"trade\":{\"price\":187.125,\"priceScale\":2}}");
+    assert_int_equal(form.event.detail.trade.price_scale, 3);
+    form.numbers = FORM_NUMBERS_SCALED;
+    assert_taken(text);
+    assert_int_equal(form.event.detail.trade.price, 187);
+    form.numbers = FORM_NUMBERS_UNSAID;
 }
 
 static void what_follows_the_object_is_left_alone(void **state)
@@ -110,11 +153,13 @@ static void everything_else_is_for_the_other_reader(void **state)
         "{",
         "{}",
         "[]",
+        "{\"type\":\"trade\",\"price\":null}",
+        "{\"type\":\"trade\",\"price\":null,\"price\":1}",
+        "{\"trade\":{\"price\":1,\"bids\":null}}",
         "{\"type\":\"trade\"}",
         "{\"type\":\"trade\",\"price\":1",
         "{\"type\":\"trade\",\"price\":1,}",
         "{\"type\":\"trade\",\"price\":1 \"size\":2}",
-        "{\"type\":\"trade\",\"price\":null}",
         "{\"type\":\"trade\",\"price\":1,\"price\":2}",
         "{\"type\":\"trade\",\"price\":1e5}",
         "{\"type\":\"trade\",\"price\":1.}",
@@ -164,6 +209,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(usual_events_are_taken),
+        cmocka_unit_test(times_in_other_units_are_taken),
+        cmocka_unit_test(numbers_beside_a_scale_are_what_the_user_says),
         cmocka_unit_test(what_follows_the_object_is_left_alone),
         cmocka_unit_test(everything_else_is_for_the_other_reader),
     };

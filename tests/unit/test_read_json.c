@@ -18,10 +18,8 @@ static struct form form;
 
 static int parse(const char *line)
 {
-    char *marked = malloc(6 * strlen(line) + 16);
-    int rc = read_json_parse(&form, line, strlen(line), marked);
+    int rc = json_event_read(&form, line, strlen(line));
 
-    free(marked);
     return rc;
 }
 
@@ -188,6 +186,9 @@ static void what_is_wrong_is_named(void **state)
     refuses("{\"type\":1,\"type\":2}", "duplicate");
     refuses("{\"trade\":{\"price\":1,\"priceScale\":2,\"price_scale\":4}}", "twice");
     refuses("{\"type\":64,\"timestampNs\":0,\"timestamp\":\"2026-01-05T14:30:00Z\"}", "twice");
+    refuses("{\"type\":64,\"source\\u0000x\":\"a\"}", "NUL");
+    refuses("{\"type\":64,}", "character 12 of the event");
+    refuses("{\"type\":64,\n}", "line 2 of the event, character 1");
     refuses("{\"typ\":1}", "\"typ\"");
     refuses("{\"trade\":{\"prise\":1}}", "\"prise\"");
     refuses("{\"trade\":5}", "trade");

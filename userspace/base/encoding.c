@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 static const struct {
     const char *first;
     size_t bytes;
@@ -50,27 +52,6 @@ static unsigned unit_at(enum encoding encoding, const uint8_t *at)
     assert(encoding != ENCODING_UTF8);
     return encoding == ENCODING_UTF16_LE ? at[0] | (unsigned)at[1] << 8
                                          : at[1] | (unsigned)at[0] << 8;
-}
-
-static char *utf8_put(char *at, uint32_t c)
-{
-    if (c < 0x80) {
-        *at++ = (char)c;
-        return at;
-    }
-    if (c < 0x800) {
-        *at++ = (char)(0xc0 | c >> 6);
-    } else {
-        if (c < 0x10000) {
-            *at++ = (char)(0xe0 | c >> 12);
-        } else {
-            *at++ = (char)(0xf0 | c >> 18);
-            *at++ = (char)(0x80 | (c >> 12 & 0x3f));
-        }
-        *at++ = (char)(0x80 | (c >> 6 & 0x3f));
-    }
-    *at++ = (char)(0x80 | (c & 0x3f));
-    return at;
 }
 
 size_t encoding_from_utf16(enum encoding encoding, const void *text, size_t bytes, bool last,

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <string.h>
 
 /* Bytes of the UTF-8 character at s, of which `left` (>= 1) bytes are readable; 0 when it is none.
@@ -27,6 +28,18 @@ static inline size_t utf8_bytes(const void *text, size_t left)
         (s[0] == 0xf0 && s[1] < 0x90) || (s[0] == 0xf4 && s[1] > 0x8f))
         return 0;
     return n;
+}
+
+/* Writes a character, in at most four bytes. Returns their end. */
+static inline char *utf8_put(char *to, uint32_t c)
+{
+    static const uint8_t first[] = { 0, 0xc0, 0xe0, 0xf0 };
+    unsigned more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
+
+    *to++ = (char)(first[more] | c >> 6 * more);
+    while (more-- > 0)
+        *to++ = (char)(0x80 | (c >> 6 * more & 0x3f));
+    return to;
 }
 
 /* Is all of it UTF-8? What protobuf calls a string must be, and libraries refuse it otherwise. NUL

@@ -1,5 +1,5 @@
 /*
- * value.h - a JSON value as others read it: of a JSON text (pattern/json_tree.h), or of an event
+ * value.h - a JSON value as others read it: of a JSON text (base/json/json_tree.h), or of an event
  * that never was JSON (event/event_view.h).
  */
 #ifndef SLUICE_BASE_VALUE_H

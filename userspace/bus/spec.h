@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "base/config/yaml.h"
-#include "pattern/text_fault.h"
+#include "base/text_fault.h"
 
 /* Names the place of n. Returns -EINVAL. */
 int spec_fault(struct text_fault *ret, const struct yaml_node *n, const char *format, ...)

@@ -10,7 +10,7 @@
 
 #include "cli/cli.h"
 #include "cli/text_file.h"
-#include "pattern/json_tree.h"
+#include "base/json/json_tree.h"
 
 static const char about[] =
     "sluice pattern test --pattern FILE --event FILE     does the event match the pattern?\n"

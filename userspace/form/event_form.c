@@ -102,7 +102,7 @@ const struct form_message *form_detail(pb_size_t tag)
 pb_size_t form_detail_tag(const char *name)
 {
     for (pb_size_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_custom_tag; tag++)
-        if (strcmp(form_detail(tag)->name, name) == 0)
+        if (*form_detail(tag)->name == *name && strcmp(form_detail(tag)->name, name) == 0)
             return tag;
     return 0;
 }
@@ -136,15 +136,27 @@ void form_camel(char ret[FORM_NAME_BYTES_MAX], const char *snake)
     ret[n] = '\0';
 }
 
+/* Is the name what form_camel() makes of snake? */
+static bool is_camel_of(const char *name, const char *snake)
+{
+    for (; *snake; snake++, name++) {
+        bool up = *snake == '_' && snake[1] >= 'a' && snake[1] <= 'z';
+
+        snake += up;
+        if (*name != (up ? *snake - 'a' + 'A' : *snake))
+            return false;
+    }
+    return *name == '\0';
+}
+
 const struct form_field *form_find(const struct form_message *m, const char *name)
 {
-    char camel[FORM_NAME_BYTES_MAX];
-
     if (m == &form_event && strcmp(name, "timestamp") == 0)
         name = "timestamp_ns";
     for (size_t i = 0; i < m->fields; i++) {
-        form_camel(camel, m->field[i].name);
-        if (strcmp(m->field[i].name, name) == 0 || strcmp(camel, name) == 0)
+        const char *snake = m->field[i].name;
+
+        if (*snake == *name && (strcmp(snake, name) == 0 || is_camel_of(name, snake)))
             return &m->field[i];
     }
     return NULL;

@@ -42,10 +42,9 @@ bool form_time_unit(const char *name, enum form_time_unit *ret)
     return false;
 }
 
-/* digits / 10^scale of this unit, as nanoseconds. */
-static int unit_apply(const struct unit *u, uint64_t digits, int scale, uint64_t *ret_ns)
+int form_time_ns(enum form_time_unit unit, uint64_t digits, int scale, uint64_t *ret_ns)
 {
-    uint64_t ns = u->ns;
+    uint64_t ns = units[unit].ns;
 
     for (; scale > 0 && ns > 1; scale--)
         ns /= 10;
@@ -66,7 +65,7 @@ static int wrong_unit(struct form *f, const struct form_field *field, const char
         uint64_t ns;
 
         strcpy(date[i], "no date");
-        if (unit_apply(&units[i], digits, scale, &ns) < 0)
+        if (form_time_ns((enum form_time_unit)i, digits, scale, &ns) < 0)
             continue;
         text_time_put(date[i], ns);
         if (ns >= NUMBER_NS_MIN && ns < YEAR_2100_NS)
@@ -120,8 +119,7 @@ int form_time_set(struct form *f, const struct form_field *field, uint64_t *at, 
     if (text_decimal(text, bytes, &negative, &digits, &scale, &point) < 0 || negative ||
         memchr(text, 'e', bytes) || memchr(text, 'E', bytes))
         return not_a_time(f, field, text, bytes);
-    if (digits != 0 &&
-        (unit_apply(&units[f->time_unit], digits, scale, &ns) < 0 || ns < NUMBER_NS_MIN))
+    if (digits != 0 && (form_time_ns(f->time_unit, digits, scale, &ns) < 0 || ns < NUMBER_NS_MIN))
         return wrong_unit(f, field, text, bytes, digits, scale);
     *at = digits ? ns : 0;
     return 0;

@@ -3,7 +3,7 @@
  *
  * The members of an event are collected by their number (enum member), wherever they stand, and
  * then written in the order of their fields. A member that is there twice, or that does not belong
- * to the event's detail, is for read_json.c.
+ * to the event's detail, is for json_event.c.
  */
 #include "form/quick_json_private.h"
 
@@ -14,8 +14,9 @@
 #include <strings.h>
 
 #include "base/clock.h"
-#include "base/hex.h"
+#include "base/json/json_text.h"
 #include "base/utf8.h"
+#include "form/event_form_private.h"
 #include "form/text.h"
 #include "form/undefined.h"
 
@@ -195,29 +196,6 @@ static bool take(struct quick_json *q, char c)
     return true;
 }
 
-#define EACH(byte)           (UINT64_C(0x0101010101010101) * (byte))
-#define HAS_ZERO(word)       (((word)-EACH(1)) & ~(word)&EACH(0x80))
-#define HAS_LESS(word, byte) (((word)-EACH(byte)) & ~(word)&EACH(0x80))
-
-/* Characters that may end a string, or that it cannot have as they are: eight at a time. */
-static const char *plain_skip(const char *at, const char *end)
-{
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first character is the lowest");
-    while (end - at >= 8) {
-        uint64_t word, found;
-
-        memcpy(&word, at, sizeof word);
-        found = HAS_ZERO(word ^ EACH('"')) | HAS_ZERO(word ^ EACH('\\')) | HAS_LESS(word, 0x20) |
-                (word & EACH(0x80));
-        if (found != 0)
-            return at + __builtin_ctzll(found) / 8;
-        at += 8;
-    }
-    while (at < end && *at != '"' && *at != '\\' && (unsigned char)(*at - 0x20) < 0x60)
-        at++;
-    return at;
-}
-
 /* A string without escapes. */
 static bool string_read(struct quick_json *q, struct text *ret)
 {
@@ -226,60 +204,14 @@ static bool string_read(struct quick_json *q, struct text *ret)
 
     if (!take(q, '"'))
         return false;
-    for (at = plain_skip(from, q->end); at < q->end && (*at & 0x80) != 0;
-         at = plain_skip(at + 1, q->end))
+    for (at = json_plain_skip(from, q->end); at < q->end && (*at & 0x80) != 0;
+         at = json_plain_skip(at + 1, q->end))
         ascii = false;
     if (at == q->end || *at != '"' || (!ascii && !utf8_valid(from, (size_t)(at - from))))
         return false;
     *ret = (struct text){ from, (uint32_t)(at - from) };
     q->at = at + 1;
     return true;
-}
-
-/* Reads \uXXXX. Returns 0 if that is not there. */
-static uint32_t unit_read(struct quick_json *q)
-{
-    uint32_t unit = 0;
-
-    if (q->end - q->at < 6 || !take(q, '\\') || !take(q, 'u'))
-        return 0;
-    for (unsigned i = 0; i < 4; i++) {
-        const int digit = hex_digit(*q->at++);
-
-        if (digit < 0)
-            return 0;
-        unit = unit << 4 | (uint32_t)digit;
-    }
-    return unit;
-}
-
-/* Reads an escape. Returns its character, or 0: it is wrong, or stands for NUL. */
-static uint32_t escape_read(struct quick_json *q)
-{
-    static const char written[] = "\"\\/bfnrt", meant[] = "\"\\/\b\f\n\r\t";
-    const char *found = q->end - q->at > 1 ? memchr(written, q->at[1], sizeof written - 1) : NULL;
-    uint32_t high, low;
-
-    if (found != NULL) {
-        q->at += 2;
-        return (uint32_t)meant[found - written];
-    }
-    high = unit_read(q);
-    if (high < 0xd800 || high > 0xdfff)
-        return high;
-    low = high < 0xdc00 ? unit_read(q) : 0; /* a surrogate pair: RFC 8259, section 7 */
-    return low >= 0xdc00 && low <= 0xdfff ? 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00) : 0;
-}
-
-static char *utf8_put(char *to, uint32_t c)
-{
-    static const uint8_t first[] = { 0, 0xc0, 0xe0, 0xf0 };
-    unsigned more = (c >= 0x80) + (c >= 0x800) + (c >= 0x10000);
-
-    *to++ = (char)(first[more] | c >> 6 * more);
-    while (more-- > 0)
-        *to++ = (char)(0x80 | (c >> 6 * more & 0x3f));
-    return to;
 }
 
 /* A string that may have escapes. Then its text is made in q->unescaped. */
@@ -300,7 +232,7 @@ static bool text_read(struct quick_json *q, struct text *ret)
             return false;
         if (*q->at != '\\')
             *to++ = *q->at++;
-        else if ((c = escape_read(q)) != 0)
+        else if (json_escape_read(&q->at, q->end, &c) == NULL && c != 0)
             to = utf8_put(to, c);
         else
             return false;
@@ -360,17 +292,21 @@ static bool whole_read(struct quick_json *q, uint64_t *ret)
     return q->at > from && q->at - from <= 19 && (!quoted || take(q, '"'));
 }
 
-/* Nanoseconds between 1971 and 2262, or RFC 3339. */
+/* A time between 1971 and 2262: a number of the form's unit, or RFC 3339. */
 static bool time_read(struct quick_json *q, uint64_t *ret)
 {
     const uint64_t min_ns = 365 * 86400 * NS_PER_S, max_ns = INT64_MAX / NS_PER_S * NS_PER_S;
+    struct decimal d;
     struct text text;
     bool read;
 
     if (q->at + 5 < q->end && *q->at == '"' && q->at[5] == '-')
         read = string_read(q, &text) && text_time(text.at, text.bytes, ret) == 0;
-    else
+    else if (q->form->time_unit == FORM_TIME_NS)
         read = whole_read(q, ret);
+    else
+        read = decimal_read(q, &d) && !d.negative &&
+               form_time_ns(q->form->time_unit, d.digits, d.scale, ret) == 0;
     return read && *ret >= min_ns && *ret < max_ns;
 }
 
@@ -430,7 +366,7 @@ static bool type_read(struct quick_json *q, uint32_t *ret)
 
 /* --- objects -------------------------------------------------------------------------------- */
 
-/* Reads what is in front of a value. Returns its member, or NO_MEMBER: this is for read_json.c. */
+/* Reads what is in front of a value. Returns its member, or NO_MEMBER: this is for json_event.c. */
 static unsigned member_read(struct quick_json *q, unsigned places)
 {
     struct text name;
@@ -551,6 +487,22 @@ static bool value_read(struct quick_json *q, unsigned m)
     return false;
 }
 
+/* Is this the first time that the object has the member, with a value or with null? */
+static bool is_new(const struct quick_json *q, unsigned m)
+{
+    return m != NO_MEMBER && ((q->seen | q->nulls) & BIT(m)) == 0;
+}
+
+/* A member whose value is null is not there. */
+static bool null_read(struct quick_json *q, unsigned m)
+{
+    if (q->end - q->at < 4 || memcmp(q->at, "null", 4) != 0)
+        return false;
+    q->at += 4;
+    q->nulls |= BIT(m);
+    return true;
+}
+
 /* The members of a detail, in an object of its own. */
 static bool detail_read(struct quick_json *q)
 {
@@ -561,10 +513,9 @@ static bool detail_read(struct quick_json *q)
     while (more) {
         unsigned m = member_read(q, NESTED);
 
-        if (m == NO_MEMBER || (q->seen & BIT(m)) != 0 || !value_read(q, m) ||
-            !value_end(q, '}', &more))
+        if (!is_new(q, m) || !(null_read(q, m) || value_read(q, m)) || !value_end(q, '}', &more))
             return false;
-        q->seen |= BIT(m);
+        q->seen |= BIT(m) & ~q->nulls;
     }
     return true;
 }
@@ -579,20 +530,21 @@ static bool event_read(struct quick_json *q)
         unsigned m = member_read(q, TOP | FLAT);
         bool read;
 
-        if (m == NO_MEMBER || (q->seen & BIT(m)) != 0)
+        if (!is_new(q, m))
             return false;
         if (m >= TRADE && m <= ORDERBOOK) {
             q->detail = sluice_v1_Event_trade_tag + m - TRADE;
             read = (q->seen & (BIT(TRADE) | BIT(QUOTE) | BIT(ORDERBOOK))) == 0 && detail_read(q);
         } else {
-            read = m == TYPE         ? type_read(q, &q->type)
+            read = null_read(q, m)   ? true
+                   : m == TYPE       ? type_read(q, &q->type)
                    : m == ATTRIBUTES ? attributes_read(q)
                                      : value_read(q, m);
             q->flat |= m >= PRICE;
         }
         if (!read || !value_end(q, '}', &more))
             return false;
-        q->seen |= BIT(m);
+        q->seen |= BIT(m) & ~q->nulls;
     }
     return true;
 }
@@ -604,12 +556,12 @@ size_t quick_json_read(struct quick_json *q, const struct form *form, const char
     q->form = form;
     q->at = text;
     q->end = text + bytes;
-    q->seen = 0;
+    q->seen = q->nulls = 0;
     q->type = 0;
     q->detail = 0;
     q->flat = false;
     q->levels[0] = q->levels[1] = q->attributes = q->unescaped_bytes = 0;
-    if (form->numbers != FORM_NUMBERS_UNSAID || form->time_unit != FORM_TIME_NS || !event_read(q))
+    if (!event_read(q))
         return 0;
     *ret_end = (size_t)(q->at - text);
     return cap < 2 * *ret_end + 256 ? 0 : quick_json_put(q, id, id_bytes, to, cap);

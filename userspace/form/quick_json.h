@@ -1,9 +1,9 @@
 /*
  * quick_json.h - usual events from JSON to protobuf in one pass, without a tree or a form between.
  *
- * It takes what most programs write: both forms of read_json.h, with plain numbers, and times in
- * nanoseconds or as text. It leaves all other input to read_json.c, which reads or refuses it. Both
- * readers make the same bytes of an event (tests/fuzz/fuzz_json.c).
+ * It takes what most programs write: both forms of json_event.h, with plain numbers. It leaves all
+ * other input to json_event.c, which reads or refuses it. Both make the same bytes of an event
+ * (tests/fuzz/fuzz_json.c).
  *
  * Thread:  one reader, one thread.
  * Memory:  allocated in quick_json_open().
@@ -22,7 +22,8 @@ int quick_json_open(struct quick_json **ret);
 void quick_json_close(struct quick_json *q); /* safe on NULL */
 
 /* Reads the object that begins the text, and writes its event. Returns the bytes written, and how
- * many bytes the object has, or 0: it takes the other reader. `form` has what the user has chosen.
+ * many bytes the object has, or 0: it is for json_event_read(). `form` has what the user has
+ * chosen.
  * id: for an event that has none; without bytes, it stays so. */
 size_t quick_json_read(struct quick_json *q, const struct form *form, const char *text,
                        size_t bytes, const char *id, size_t id_bytes, uint8_t *to, size_t cap,

@@ -86,7 +86,7 @@ struct quick_json {
     /* The event that is being read. Values are valid if `seen` has their member. */
     const struct form *form;
     const char *at, *end;
-    uint64_t seen;
+    uint64_t seen, nulls;
     uint32_t type;
     pb_size_t detail; /* its tag; 0: none was seen yet */
     bool flat;        /* its members are in the event itself */
@@ -104,7 +104,8 @@ struct quick_json {
     uint8_t written[DETAIL_BYTES_MAX];
 };
 
-/* Writes the event that was read, as quick_json_read() says. Returns 0 if it is for read_json.c. */
+/* Writes the event that was read, as quick_json_read() says. Returns 0 if it is for
+ * json_event.c. */
 size_t quick_json_put(struct quick_json *q, const char *id, size_t id_bytes, uint8_t *to,
                       size_t cap);
 

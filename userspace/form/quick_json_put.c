@@ -23,7 +23,7 @@ static const uint8_t custom_fields[] = { SCHEMA, BODY };
 static const struct detail {
     const uint8_t *field;
     uint32_t fields;
-    uint64_t wanted; /* members without which read_json.c says what is missing */
+    uint64_t wanted; /* members without which json_event.c says what is missing */
 } details[] = {
     [sluice_v1_Event_trade_tag] = { trade_fields, sizeof trade_fields, BIT(PRICE) },
     [sluice_v1_Event_quote_tag] = { quote_fields, sizeof quote_fields,
@@ -47,7 +47,7 @@ static bool form_find_detail(struct quick_json *q)
         q->type = sluice_v1_EventType_TRADE + q->detail - sluice_v1_Event_trade_tag;
     for (uint32_t i = 0; i < details[q->detail].fields; i++)
         allowed |= BIT(details[q->detail].field[i]);
-    return (q->seen >> PRICE << PRICE & ~allowed) == 0 &&
+    return ((q->seen | q->nulls) >> PRICE << PRICE & ~allowed) == 0 &&
            (q->seen & details[q->detail].wanted) == details[q->detail].wanted;
 }
 
@@ -64,11 +64,12 @@ static bool scale_apply(struct quick_json *q, struct decimal *d, unsigned scale,
 }
 
 /* As in event_number.c: all prices (or sizes) of an event get the smallest scale that holds them.
- * Beside a scale, whole numbers are multiples of it. */
+ * Beside a scale, whole numbers are multiples of it, unless the user says that they are values. */
 static bool scales_apply(struct quick_json *q, uint64_t members, unsigned scale_member)
 {
-    const bool scaled = (q->seen & BIT(scale_member)) != 0, price = scale_member == PRICE_SCALE;
-    uint64_t scale = scaled ? q->number[scale_member] : 0;
+    const bool given = (q->seen & BIT(scale_member)) != 0, price = scale_member == PRICE_SCALE;
+    const bool scaled = given && q->form->numbers != FORM_NUMBERS_VALUE;
+    uint64_t scale = given ? q->number[scale_member] : 0;
 
     for (unsigned m = PRICE; m <= ASK_SIZE && !scaled; m++) {
         if ((q->seen & members & BIT(m)) != 0 && q->decimal[m].scale > scale)

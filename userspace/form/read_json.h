@@ -2,15 +2,10 @@
  * read_json.h - JSON as events: one object a line, or objects of several lines, one after the other
  * or in a list.
  *
- * An event has protobuf's JSON mapping, as `sluice tail --json` prints it, or the form of
- * docs/events.md, as `sluice query --format json` does. What Sluice has added to an event is
- * skipped, so both can be sent again. Any other unknown name is an error.
- *
- * Field names are in lowerCamelCase or snake_case. Numbers are taken as they are written, never by
- * way of a double (event_form.h says how prices become integers). Empty lines are skipped.
+ * json_event.h says which forms an event may have. Empty lines are skipped.
  *
  * Thread:  one reader, one thread.
- * Memory:  eight times JSON_LINE_BYTES_MAX, and what jansson takes for one line.
+ * Memory:  twice JSON_LINE_BYTES_MAX, and the tree of one event.
  * Errors:  -EINVAL with read_json.error, which names the line; the next call goes on behind it.
  */
 #ifndef SLUICE_FORM_READ_JSON_H
@@ -18,16 +13,13 @@
 
 #include <stdio.h>
 
-#include "form/event_form.h"
+#include "form/json_event.h"
 #include "form/lines.h"
 #include "form/quick_json.h"
-
-#define JSON_LINE_BYTES_MAX 262144u
 
 struct read_json {
     struct lines lines;
     struct quick_json *quick;
-    char *marked;
     uint64_t line_number; /* on which the event begins that was read last */
     size_t at;            /* what was read of the line that comes next */
     bool in_list;
@@ -46,8 +38,5 @@ int read_json_next(struct read_json *r, struct form *f);
  * read_json_next(). */
 size_t read_json_quick(struct read_json *r, const struct form *f, uint8_t *to, size_t cap,
                        struct quick_event *ret);
-
-/* One line. marked has 6 * bytes + 16 bytes of room. 0, or -EINVAL and f->error. */
-int read_json_parse(struct form *f, const char *line, size_t bytes, char *marked);
 
 #endif

@@ -13,9 +13,9 @@
 #include <zstd.h>
 
 #include "base/wire.h"
-#include "form/json_span.h"
+#include "base/json/json_span.h"
 #include "form/quick_json.h"
-#include "form/read_json.h"
+#include "form/json_event.h"
 #include "ingest/stages.h"
 
 /* Two full sides of an order book, each level with three members, and all others have fewer. The
@@ -29,7 +29,6 @@ struct http_reader {
     uint8_t *plain;  /* body_bytes_max: a body after decompression */
     uint8_t *events; /* events_bytes_max: what was made of JSON */
     size_t used;     /* of it */
-    char *marked;    /* for read_json_parse() */
     struct form form;
     struct quick_json *quick;
     z_stream gzip;
@@ -86,11 +85,10 @@ int http_reader_open(struct http_reader **ret, size_t body_bytes_max, size_t eve
     r->events_bytes_max = events_bytes_max;
     r->plain = malloc(body_bytes_max);
     r->events = malloc(events_bytes_max);
-    r->marked = malloc(6 * (size_t)JSON_LINE_BYTES_MAX + 16);
     r->zstd = ZSTD_createDCtx();
     r->gzip_open = inflateInit2(&r->gzip, GZIP_WINDOW_BITS) == Z_OK;
-    if (r->plain != NULL && r->events != NULL && r->marked != NULL && r->zstd != NULL &&
-        r->gzip_open && quick_json_open(&r->quick) == 0) {
+    if (r->plain != NULL && r->events != NULL && r->zstd != NULL && r->gzip_open &&
+        quick_json_open(&r->quick) == 0) {
         *ret = r;
         return 0;
     }
@@ -108,7 +106,6 @@ void http_reader_close(struct http_reader *r)
     quick_json_close(r->quick);
     free(r->plain);
     free(r->events);
-    free(r->marked);
     free(r);
 }
 
@@ -257,7 +254,7 @@ static bool object_read(struct reading *x, const char *text, size_t bytes, size_
             return wrong_event(x, text, begin, "has more members than an event can have");
         if (*at - begin >= JSON_LINE_BYTES_MAX)
             return wrong_event(x, text, begin, "the event is longer than 256 KiB, or has no end");
-        if (read_json_parse(f, text + begin, *at - begin, r->marked) < 0)
+        if (json_event_read(f, text + begin, *at - begin) < 0)
             return wrong_event(x, text, begin, f->error);
         if (f->event.id.size == 0) {
             memcpy(f->event.id.bytes, id, id_bytes);

@@ -5,7 +5,7 @@
  *   application/x-ndjson            events, one after the other
  *   application/x-protobuf          an Event or an EventBatch, told apart as in a datagram
  *
- * The events in JSON have the forms of form/read_json.h. A body may be compressed by gzip or zstd.
+ * The events in JSON have the forms of form/json_event.h. A body may be compressed by gzip or zstd.
  * Either all events of a body can be read, or it is refused with the place of the first wrong one.
  *
  * Thread:  one reader, one thread.

@@ -52,21 +52,6 @@ static uint32_t character_read(const char *text, size_t n)
                     : 0;
 }
 
-static char *character_put(char *at, uint32_t c)
-{
-    if (c < 0x80) {
-        *at++ = (char)c;
-    } else if (c < 0x800) {
-        *at++ = (char)(0xc0 | c >> 6);
-        *at++ = (char)(0x80 | (c & 0x3f));
-    } else {
-        *at++ = (char)(0xe0 | c >> 12);
-        *at++ = (char)(0x80 | (c >> 6 & 0x3f));
-        *at++ = (char)(0x80 | (c & 0x3f));
-    }
-    return at;
-}
-
 /* The C library knows the letters of all scripts, whatever the user's language is. */
 static int folded_make(const struct site *s, struct folded *ret, const struct value *value)
 {
@@ -91,8 +76,8 @@ static int folded_make(const struct site *s, struct folded *ret, const struct va
             capital_end = mempcpy(capital_end, value->text + i, n);
             continue;
         }
-        small_end = character_put(small_end, towlower_l(c, letters));
-        capital_end = character_put(capital_end, towupper_l(c, letters));
+        small_end = utf8_put(small_end, towlower_l(c, letters));
+        capital_end = utf8_put(capital_end, towupper_l(c, letters));
     }
     freelocale(letters);
     ret->small = small;

@@ -19,7 +19,7 @@
 #include <stdio.h>
 
 #include "event/event_view.h"
-#include "pattern/text_fault.h"
+#include "base/text_fault.h"
 
 #define PATTERN_BYTES_MAX (16u * 1024)
 

@@ -15,7 +15,7 @@
 #define SLUICE_PATTERN_PATTERN_PRIVATE_H
 
 #include "pattern/condition.h"
-#include "pattern/json_tree.h"
+#include "base/json/json_tree.h"
 #include "pattern/pattern.h"
 
 struct pattern_field;

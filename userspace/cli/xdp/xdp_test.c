@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "form/read_json.h"
+#include "form/json_event.h"
 #include "form/text.h"
 #include "cli/xdp/xdp.h"
 
@@ -53,15 +53,14 @@ static int take_event(const char *json, sluice_v1_PolicyTestRequest *r)
 {
     size_t bytes = strlen(json);
     struct form *form = calloc(1, sizeof *form);
-    char *marked = malloc(6 * bytes + 16);
     int rc = CLI_OK;
     ssize_t n;
 
-    if (form == NULL || marked == NULL) {
+    if (form == NULL) {
         rc = cli_error(CLI_REFUSED, "no memory");
         goto done;
     }
-    if (read_json_parse(form, json, bytes, marked) < 0) {
+    if (json_event_read(form, json, bytes) < 0) {
         rc = cli_usage("xdp", "--event: %s", form->error);
         goto done;
     }
@@ -72,7 +71,6 @@ static int take_event(const char *json, sluice_v1_PolicyTestRequest *r)
         r->datagram.size = (pb_size_t)n;
 done:
     free(form);
-    free(marked);
     return rc;
 }
 

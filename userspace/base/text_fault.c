@@ -1,7 +1,7 @@
 /*
  * text_fault.c - see text_fault.h.
  */
-#include "pattern/text_fault.h"
+#include "base/text_fault.h"
 
 #include <errno.h>
 #include <stdarg.h>

@@ -1,34 +1,35 @@
 /*
  * json_tree.c - see json_tree.h.
  */
-#include "pattern/json_tree.h"
+#include "base/json/json_tree.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/hex.h"
+#include "base/json/json_text.h"
 #include "base/utf8.h"
 
 struct reader {
     struct json_tree *tree;
     const char *text;
     size_t bytes, at;
-    char *texts_end; /* unescaped texts go here; they are never longer than the text itself */
+    char *texts_end; /* texts go here; each has a quote or a comma that makes room for its NUL */
     struct text_fault *fault;
     unsigned depth;
+    bool loose_numbers;
 };
 
 #define FAULT(r, ...) text_fault((r)->fault, (r)->text, (r)->at, __VA_ARGS__)
 
+static char peek(const struct reader *r) { return r->at < r->bytes ? r->text[r->at] : '\0'; }
+
 static void blanks_skip(struct reader *r)
 {
-    while (r->at < r->bytes && r->text[r->at] != '\0' && strchr(" \t\r\n", r->text[r->at]))
+    for (char c = peek(r); c == ' ' || c == '\n' || c == '\r' || c == '\t'; c = peek(r))
         r->at++;
 }
-
-static char peek(const struct reader *r) { return r->at < r->bytes ? r->text[r->at] : '\0'; }
 
 static int node_add(struct reader *r, uint32_t *ret)
 {
@@ -50,81 +51,38 @@ static int node_add(struct reader *r, uint32_t *ret)
 
 /* --- scalars ---------------------------------------------------------------------------------- */
 
-/* Four hexadecimal digits at text[at], or -1. */
-static int unit_at(const struct reader *r, size_t at)
+/* Copies bytes from where the reader is. */
+static void bytes_take(struct reader *r, size_t bytes)
 {
-    int unit = 0;
-
-    if (at + 4 > r->bytes)
-        return -1;
-    for (size_t i = at; i < at + 4; i++) {
-        int digit = hex_digit(r->text[i]);
-
-        if (digit < 0)
-            return -1;
-        unit = unit << 4 | digit;
-    }
-    return unit;
-}
-
-static char *character_put(char *at, uint32_t c)
-{
-    if (c < 0x80) {
-        *at++ = (char)c;
-        return at;
-    }
-    if (c < 0x800) {
-        *at++ = (char)(0xc0 | c >> 6);
-    } else if (c < 0x10000) {
-        *at++ = (char)(0xe0 | c >> 12);
-        *at++ = (char)(0x80 | (c >> 6 & 0x3f));
-    } else {
-        *at++ = (char)(0xf0 | c >> 18);
-        *at++ = (char)(0x80 | (c >> 12 & 0x3f));
-        *at++ = (char)(0x80 | (c >> 6 & 0x3f));
-    }
-    *at++ = (char)(0x80 | (c & 0x3f));
-    return at;
-}
-
-/* Behind a backslash and a u. */
-static int unicode_take(struct reader *r)
-{
-    int c = unit_at(r, r->at), low;
-
-    if (c < 0)
-        return FAULT(r, "four hexadecimal digits must follow \\u");
-    if (c >= 0xd800 && c < 0xe000) {
-        low = r->at + 6 <= r->bytes && memcmp(r->text + r->at + 4, "\\u", 2) == 0
-                  ? unit_at(r, r->at + 6)
-                  : -1;
-        if (c >= 0xdc00 || low < 0xdc00 || low >= 0xe000)
-            return FAULT(r, "this \\u is one half of a character, and the other half is missing");
-        c = 0x10000 + ((c - 0xd800) << 10) + (low - 0xdc00);
-        r->at += 6;
-    }
-    r->at += 4;
-    r->texts_end = character_put(r->texts_end, (uint32_t)c);
-    return 0;
+    r->texts_end = mempcpy(r->texts_end, r->text + r->at, bytes);
+    r->at += bytes;
 }
 
 static int escape_take(struct reader *r)
 {
-    static const char from[] = "\"\\/bfnrt", to[] = "\"\\/\b\f\n\r\t";
-    const char *found;
-    char c;
+    const char *at = r->text + r->at;
+    uint32_t c;
+    const char *wrong = json_escape_read(&at, r->text + r->bytes, &c);
 
-    r->at++;
-    c = peek(r);
-    if (c == 'u') {
-        r->at++;
-        return unicode_take(r);
-    }
-    found = c != '\0' ? strchr(from, c) : NULL;
-    if (found == NULL)
-        return FAULT(r, "unknown escape; write a backslash as \\\\");
-    *r->texts_end++ = to[found - from];
-    r->at++;
+    r->at = (size_t)(at - r->text);
+    if (wrong != NULL)
+        return FAULT(r, "%s", wrong);
+    r->texts_end = utf8_put(r->texts_end, c);
+    return 0;
+}
+
+/* A character of a text that is neither plain nor its end. */
+static int special_take(struct reader *r)
+{
+    size_t n = utf8_bytes(r->text + r->at, r->bytes - r->at);
+
+    if (peek(r) == '\\')
+        return escape_take(r);
+    if (n == 0)
+        return FAULT(r, "this byte is not UTF-8");
+    if (n == 1)
+        return FAULT(r, "a control character in a text; the closing quote may be missing");
+    bytes_take(r, n);
     return 0;
 }
 
@@ -132,39 +90,66 @@ static int escape_take(struct reader *r)
 static int text_take(struct reader *r, const char **ret, uint32_t *ret_bytes)
 {
     size_t begin = r->at++;
-    int rc = 0;
 
     *ret = r->texts_end;
-    while (rc == 0 && r->at < r->bytes && r->text[r->at] != '"') {
-        size_t n = utf8_bytes(r->text + r->at, r->bytes - r->at);
+    for (;;) {
+        const char *at = r->text + r->at;
 
-        if (r->text[r->at] == '\\') {
-            rc = escape_take(r);
-            continue;
+        bytes_take(r, (size_t)(json_plain_skip(at, r->text + r->bytes) - at));
+        if (peek(r) == '"')
+            break;
+        if (r->at == r->bytes) {
+            r->at = begin;
+            return FAULT(r, "this text has no closing quote");
         }
-        if (n == 0)
-            return FAULT(r, "this byte is not UTF-8");
-        if ((unsigned char)r->text[r->at] < 0x20)
-            return FAULT(r, "a control character in a text; the closing quote may be missing");
-        r->texts_end = mempcpy(r->texts_end, r->text + r->at, n);
-        r->at += n;
-    }
-    if (rc < 0)
-        return rc;
-    if (r->at == r->bytes) {
-        r->at = begin;
-        return FAULT(r, "this text has no closing quote");
+        if (special_take(r) < 0)
+            return -EINVAL;
     }
     r->at++;
     *ret_bytes = (uint32_t)(r->texts_end - *ret);
+    *r->texts_end++ = '\0';
     return 0;
+}
+
+/* Takes what the reader has passed since `from` as a number. */
+static int number_keep(struct reader *r, size_t from, struct value *ret)
+{
+    *ret = (struct value){ VALUE_NUMBER, (uint32_t)(r->at - from), r->texts_end };
+    r->texts_end = mempcpy(r->texts_end, r->text + from, r->at - from);
+    *r->texts_end++ = '\0';
+    return 0;
+}
+
+static bool word_skip(struct reader *r, const char *word)
+{
+    size_t n = strlen(word);
+    bool found = r->bytes - r->at >= n && memcmp(r->text + r->at, word, n) == 0;
+
+    r->at += found ? n : 0;
+    return found;
+}
+
+static bool is_digit(char c) { return c >= '0' && c <= '9'; }
+
+/* Returns false if no number begins here. */
+static bool loose_number_skip(struct reader *r)
+{
+    char c = peek(r);
+
+    if (word_skip(r, "NaN") || word_skip(r, "Infinity") || word_skip(r, "-Infinity"))
+        return true;
+    if (c != '-' && !is_digit(c))
+        return false;
+    for (; is_digit(c) || c == '.' || c == '-' || c == '+' || c == 'e' || c == 'E'; c = peek(r))
+        r->at++;
+    return true;
 }
 
 static size_t digits_skip(struct reader *r)
 {
     size_t from = r->at;
 
-    while (peek(r) >= '0' && peek(r) <= '9')
+    while (is_digit(peek(r)))
         r->at++;
     return r->at - from;
 }
@@ -195,27 +180,24 @@ static int number_take(struct reader *r, struct value *ret)
         if (exponent == 0 || exponent > 9)
             return FAULT(r, "an exponent has one to nine digits");
     }
-    *ret = (struct value){ VALUE_NUMBER, (uint32_t)(r->at - from), r->texts_end };
-    r->texts_end = mempcpy(r->texts_end, r->text + from, r->at - from);
-    return 0;
+    return number_keep(r, from, ret);
 }
 
-static int word_take(struct reader *r, struct value *ret)
+/* A value that has neither quotes nor brackets. */
+static int bare_take(struct reader *r, struct value *ret)
 {
-    static const struct {
-        const char *word;
-        enum value_kind kind;
-    } words[] = { { "null", VALUE_NULL }, { "true", VALUE_TRUE }, { "false", VALUE_FALSE } };
+    const size_t from = r->at;
 
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        size_t n = strlen(words[i].word);
-
-        if (r->bytes - r->at >= n && memcmp(r->text + r->at, words[i].word, n) == 0) {
-            ret->kind = words[i].kind;
-            r->at += n;
-            return 0;
-        }
-    }
+    if (r->loose_numbers && loose_number_skip(r))
+        return number_keep(r, from, ret);
+    if (peek(r) == '-' || is_digit(peek(r)))
+        return number_take(r, ret);
+    ret->kind = word_skip(r, "null")    ? VALUE_NULL
+                : word_skip(r, "true")  ? VALUE_TRUE
+                : word_skip(r, "false") ? VALUE_FALSE
+                                        : VALUE_NONE;
+    if (ret->kind != VALUE_NONE)
+        return 0;
     if (r->at == r->bytes)
         return FAULT(r, "a value is missing at the end");
     return FAULT(r, "this is not JSON; write text in double quotes");
@@ -223,42 +205,59 @@ static int word_take(struct reader *r, struct value *ret)
 
 /* --- lists and objects ------------------------------------------------------------------------ */
 
-struct member_name {
-    const char *name;
-    uint32_t bytes, at;
-};
+#define MEMBERS_FEW 24u /* comparing each with each is then quicker than sorting */
 
 static int names_compare(const void *a, const void *b)
 {
-    const struct member_name *x = a, *y = b;
-    int c = memcmp(x->name, y->name, x->bytes < y->bytes ? x->bytes : y->bytes);
+    const struct json_node *x = a, *y = b;
 
-    return c != 0 ? c : (x->bytes > y->bytes) - (x->bytes < y->bytes);
+    if (x->name_bytes != y->name_bytes)
+        return x->name_bytes > y->name_bytes ? 1 : -1;
+    return memcmp(x->name, y->name, x->name_bytes);
+}
+
+static int name_twice(struct reader *r, const struct json_node *a, const struct json_node *b)
+{
+    r->at = a->at > b->at ? a->at : b->at;
+    return FAULT(r, "the name \"%.*s\" is used twice; remove the duplicate",
+                 (int)(a->name_bytes < 60 ? a->name_bytes : 60), a->name);
+}
+
+static int many_names_check(struct reader *r, uint32_t object, uint32_t members)
+{
+    const struct json_node *node = r->tree->node;
+    struct json_node *sorted = calloc(members, sizeof *sorted);
+    uint32_t n = 0;
+    int rc = 0;
+
+    if (sorted == NULL)
+        return -ENOMEM;
+    for (uint32_t i = node[object].first; i != 0; i = node[i].next)
+        sorted[n++] = node[i];
+    assert(n == members);
+    qsort(sorted, n, sizeof *sorted, names_compare);
+    for (uint32_t i = 1; i < n && rc == 0; i++) {
+        if (names_compare(&sorted[i - 1], &sorted[i]) == 0)
+            rc = name_twice(r, &sorted[i - 1], &sorted[i]);
+    }
+    free(sorted);
+    return rc;
 }
 
 /* Readers disagree on which of two equal names counts, so there is none. */
 static int names_check(struct reader *r, uint32_t object, uint32_t members)
 {
     const struct json_node *node = r->tree->node;
-    struct member_name *names = calloc(members, sizeof *names);
-    uint32_t n = 0;
-    int rc = 0;
 
-    if (names == NULL)
-        return -ENOMEM;
-    for (uint32_t i = node[object].first; i != 0; i = node[i].next)
-        names[n++] = (struct member_name){ node[i].name, node[i].name_bytes, node[i].at };
-    assert(n == members);
-    qsort(names, n, sizeof *names, names_compare);
-    for (uint32_t i = 1; i < n && rc == 0; i++) {
-        if (names_compare(&names[i - 1], &names[i]) != 0)
-            continue;
-        r->at = names[i].at > names[i - 1].at ? names[i].at : names[i - 1].at;
-        rc = FAULT(r, "the name \"%.*s\" is used twice",
-                   (int)(names[i].bytes < 60 ? names[i].bytes : 60), names[i].name);
+    if (members > MEMBERS_FEW)
+        return many_names_check(r, object, members);
+    for (uint32_t i = node[object].first; i != 0; i = node[i].next) {
+        for (uint32_t j = node[i].next; j != 0; j = node[j].next) {
+            if (names_compare(&node[i], &node[j]) == 0)
+                return name_twice(r, &node[i], &node[j]);
+        }
     }
-    free(names);
-    return rc;
+    return 0;
 }
 
 static int value_take(struct reader *r, uint32_t *ret);
@@ -318,7 +317,7 @@ static int entries_take(struct reader *r, uint32_t parent, bool is_object)
     if (peek(r) != end)
         return FAULT(r, "a comma or %c is missing", end);
     r->at++;
-    return is_object && entries > 1 ? names_check(r, parent, entries) : 0;
+    return is_object ? names_check(r, parent, entries) : 0;
 }
 
 static int value_take(struct reader *r, uint32_t *ret)
@@ -344,20 +343,19 @@ static int value_take(struct reader *r, uint32_t *ret)
     case '"':
         rc = text_take(r, &value.text, &value.bytes);
         break;
-    case '-':
-    case '0' ... '9':
-        rc = number_take(r, &value);
-        break;
     default:
-        rc = word_take(r, &value);
+        rc = bare_take(r, &value);
     }
     r->tree->node[*ret].value = value;
     return rc;
 }
 
-int json_tree_read(struct json_tree *ret, const char *text, size_t bytes, struct text_fault *fault)
+static int tree_read(struct json_tree *ret, const char *text, size_t bytes, bool loose_numbers,
+                     struct text_fault *fault)
 {
-    struct reader r = { .tree = ret, .text = text, .bytes = bytes, .fault = fault };
+    struct reader r = {
+        .tree = ret, .text = text, .bytes = bytes, .fault = fault, .loose_numbers = loose_numbers
+    };
     uint32_t none, whole;
     int rc;
 
@@ -370,9 +368,20 @@ int json_tree_read(struct json_tree *ret, const char *text, size_t bytes, struct
     rc = value_take(&r, &whole);
     if (rc < 0)
         return rc;
-    assert(whole == 1 && r.texts_end <= ret->texts + bytes);
+    assert(whole == 1 && r.texts_end <= ret->texts + bytes + 1);
     blanks_skip(&r);
     return r.at == bytes ? 0 : FAULT(&r, "there is more text after the JSON value");
+}
+
+int json_tree_read(struct json_tree *ret, const char *text, size_t bytes, struct text_fault *fault)
+{
+    return tree_read(ret, text, bytes, false, fault);
+}
+
+int json_tree_read_loose(struct json_tree *ret, const char *text, size_t bytes,
+                         struct text_fault *fault)
+{
+    return tree_read(ret, text, bytes, true, fault);
 }
 
 void json_tree_fini(struct json_tree *t)

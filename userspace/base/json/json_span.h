@@ -7,8 +7,8 @@
  *
  * Any thread; nothing is allocated.
  */
-#ifndef SLUICE_FORM_JSON_SPAN_H
-#define SLUICE_FORM_JSON_SPAN_H
+#ifndef SLUICE_BASE_JSON_JSON_SPAN_H
+#define SLUICE_BASE_JSON_JSON_SPAN_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /*
  * text_fault.h - what is wrong with a text that somebody has written, and where.
  */
-#ifndef SLUICE_PATTERN_TEXT_FAULT_H
-#define SLUICE_PATTERN_TEXT_FAULT_H
+#ifndef SLUICE_BASE_TEXT_FAULT_H
+#define SLUICE_BASE_TEXT_FAULT_H
 
 #include <stddef.h>
 #include <stdint.h>

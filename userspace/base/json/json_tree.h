@@ -3,6 +3,7 @@
  * everything stands in the text.
  *
  * Strict (RFC 8259): UTF-8 alone, nothing behind the value, and no name twice in an object.
+ * Names, texts and numbers have a NUL behind them. Names and texts may also have one inside.
  *
  * Thread:  any; a tree does not change once it is read.
  * Memory:  allocated in json_tree_read(): as much as the text, and 48 bytes for each value. The
@@ -10,22 +11,22 @@
  * Limits:  JSON_TREE_DEPTH_MAX, JSON_TREE_BYTES_MAX, exponents of nine digits.
  * Errors:  -EINVAL: struct text_fault says what is wrong and where. -ENOMEM.
  */
-#ifndef SLUICE_PATTERN_JSON_TREE_H
-#define SLUICE_PATTERN_JSON_TREE_H
+#ifndef SLUICE_BASE_JSON_JSON_TREE_H
+#define SLUICE_BASE_JSON_JSON_TREE_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "base/value.h"
-#include "pattern/text_fault.h"
+#include "base/text_fault.h"
 
 #define JSON_TREE_BYTES_MAX (1u << 20)
 #define JSON_TREE_DEPTH_MAX 64u
 
 struct json_node {
     struct value value;
-    const char *name; /* of a member; not terminated */
+    const char *name; /* of a member */
     uint32_t name_bytes;
     uint32_t first, next; /* the first value in a list or an object, and the next one; 0: none */
     uint32_t at;          /* where it begins in the text: of a member, its name */
@@ -39,6 +40,19 @@ struct json_tree {
 
 /* json_tree_fini() is due also after a failure. */
 int json_tree_read(struct json_tree *ret, const char *text, size_t bytes, struct text_fault *fault);
+/* The same, but the caller judges the numbers: NaN, Infinity, -Infinity, and every run of digits,
+ * signs, points and exponents that begins with a digit or a minus. Programs write those. */
+int json_tree_read_loose(struct json_tree *ret, const char *text, size_t bytes,
+                         struct text_fault *fault);
 void json_tree_fini(struct json_tree *t);
+
+static inline const struct json_node *json_node_at(const struct json_tree *t, uint32_t i)
+{
+    return i != 0 ? &t->node[i] : NULL;
+}
+
+/* A loop over the values of a list, or the members of an object. */
+#define JSON_EACH(entry, tree, parent) \
+    for (const struct json_node *entry = json_node_at(tree, (parent)->first); entry != NULL; entry = json_node_at(tree, entry->next))
 
 #endif

@@ -1,7 +1,7 @@
 /*
  * json_span.c - see json_span.h.
  */
-#include "form/json_span.h"
+#include "base/json/json_span.h"
 
 static bool in_list(const struct json_span *s) { return s->lists >> (s->depth - 1) & 1; }
 
