@@ -361,6 +361,30 @@ def test_digest():
     node.cli("rule", "delete", "storm", "--force")
 
 
+def test_digest_of_failures():
+    """the first failure is mailed at once, and a storm of them is one more mail for each wait"""
+    def told(smtp):
+        return [int(m.message["Subject"].split()[-2]) for m in smtp.mails]
+
+    with Webhook() as hook, Smtp() as smtp:
+        hook.answer = lambda _: 422
+        mail = {"mail": smtp.url, "tls": False, "from": "a@example.org", "to": ["b@example.org"], "batch": 5}
+        put(node, "patient", "patient", {"webhook": hook.url}, on_failure=dict(mail, wait="1h"), concurrency=4)
+        send(node, "patient", range(300))
+        reaches(node, "patient", deadLetters=300, compensated=1, lagSeconds=0)
+        expect_equal(told(smtp), [1], "mails while the digest waits")
+        node.cli("rule", "delete", "patient", "--force")
+        smtp.mails.clear()
+        begun = time.monotonic()
+        put(node, "grave", "grave", {"webhook": hook.url}, on_failure=dict(mail, wait="1s"), concurrency=4)
+        send(node, "grave", range(300))
+        reaches(node, "grave", deadLetters=300, compensated=300)
+        expect(sum(told(smtp)) == 300 and 2 <= len(smtp.mails) <= 1 + time.monotonic() - begun, "mails:", told(smtp))
+        text = max(smtp.mails, key=lambda m: len(m.message.get_content())).message.get_content()
+        expect("422" in text and "more events failed in the rule grave" in text, text)
+    node.cli("rule", "delete", "grave", "--force")
+
+
 def test_flow():
     """the example flow validates, then enriches and stores side by side, compensates, and can be traced"""
     def number(request):
@@ -471,4 +495,4 @@ def test_refusals():
 
 main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes,
       test_change_under_load, test_descriptors, test_full_disk, test_expired, test_stuck_lane, test_rule_test,
-      test_risk, test_digest, test_flow, test_samples, test_refusals])
+      test_risk, test_digest, test_digest_of_failures, test_flow, test_samples, test_refusals])

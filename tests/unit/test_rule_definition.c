@@ -104,6 +104,8 @@ static void a_fault_has_its_place_and_its_reason(void **state)
         { SIMPLE "retry: {delay_max: 1s}", "3:8", "shorter than the interval" },
         { SIMPLE "breaker: {window: 65}", "3:19", "from 1 to 64" },
         { SIMPLE "breaker: {failure_rate: 50}", "3:25", "a number from 0 to 1" },
+        { SIMPLE "on_success: {mail: 'smtps://h', from: a@b.c, to: [a@b.c]}", "3:13",
+          "a mail for each" },
         { SIMPLE "on_failure: {file: b, retry: {tries: 1}}", "3:31", "no key \"tries\"" },
         { "target: {file: out}\npattern: every", "2:10", "" },
         { "target: {file: out}\npattern:\n  source: [\"\u00e9\u00e9\u00e9\u00e9\u00e9\u00e9\"]\n  "

@@ -8,6 +8,7 @@
  *   runner.c    any of these     events                      queues by symbol: lanes
  *   lane.c      sluice-deliver   a lane's events             attempts at targets; steps
  *   redrive.c   sluice-deliver   dead letters                the same
+ *   digest.c    sluice-deliver   events that are given up    one mail of on_failure for many
  *   append.c    sluice-deliver   events of the target `log`  blocks for the cluster
  *   watcher.c   sluice-alarms    figures of all nodes        the results of periods
  *   recorder.c  sluice-rules     places, steps, results      entries of the log

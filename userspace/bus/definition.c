@@ -100,6 +100,10 @@ static int read_targets(struct rule_definition *d, struct text_fault *f)
             yaml_child(d->node, "on_success") != NULL)
             return spec_fault(
                 f, n, "a digest only counts most of its events, so it can have no on_success");
+        if (e == 0 && t->spec.digest && role == ROLE_ON_SUCCESS)
+            return spec_fault(f, n,
+                              "this would be a mail for each delivery: use the target log here, "
+                              "and mail its events by another rule");
     }
     return e;
 }

@@ -58,8 +58,7 @@ static uint64_t pace(uint64_t *next_ns, uint32_t rate, size_t n, uint64_t now_ns
     return at_ns;
 }
 
-/* With the lock. Returns false if the runner is stopped. */
-static bool rest_until(struct lane *l, uint64_t until_ns)
+bool lane_rest_until(struct lane *l, uint64_t until_ns)
 {
     while (!atomic_load(&l->runner->stop) && clock_monotonic_ns() < until_ns)
         lane_wait(l, &l->runner->changed, until_ns);
@@ -76,15 +75,16 @@ static bool wait_for_turn(struct lane *l, enum target_role role, size_t n, uint6
     bool goes_on;
 
     pthread_mutex_lock(&r->lock);
-    goes_on = rest_until(l, from_ns);
+    goes_on = lane_rest_until(l, from_ns);
     while (goes_on &&
            (until_ns = breaker_ask(&r->breaker[role], clock_monotonic_ns(), ret_probe)) != 0) {
         lane_wait(l, &r->changed, until_ns);
         goes_on = !atomic_load(&r->stop);
     }
     if (goes_on && role == ROLE_TARGET)
-        goes_on = rest_until(l, pace(&r->redrive.pace_ns, rate_of(l), n, clock_monotonic_ns())) &&
-                  rest_until(l, pace(&r->pace_ns, r->definition.rate, n, clock_monotonic_ns()));
+        goes_on =
+            lane_rest_until(l, pace(&r->redrive.pace_ns, rate_of(l), n, clock_monotonic_ns())) &&
+            lane_rest_until(l, pace(&r->pace_ns, r->definition.rate, n, clock_monotonic_ns()));
     pthread_mutex_unlock(&r->lock);
     return goes_on;
 }
@@ -211,7 +211,22 @@ static int add_steps(struct lane *l, const struct ending *end, sluice_v1_RuleSte
 /* --- a delivery ------------------------------------------------------------------------------- */
 
 static int send_all(struct lane *l, enum target_role role, struct item **item, size_t n,
-                    uint64_t more, const struct ending *cause);
+                    uint64_t more, const struct cause *cause);
+
+static int compensate(struct lane *l, const struct ending *end, struct item **item, size_t n)
+{
+    const struct target_spec *spec = &l->runner->definition.target[ROLE_ON_FAILURE].spec;
+    struct cause cause = { .attempts = end->attempts };
+    size_t listed;
+
+    memcpy(cause.error, end->error, sizeof cause.error);
+    if (!spec->digest)
+        return send_all(l, ROLE_ON_FAILURE, item, n, 0, &cause);
+    if (digest_take(l->runner, item, n, &cause))
+        return 0;
+    listed = n < spec->batch ? n : spec->batch;
+    return lane_mail(l, item, listed, n - listed, &cause);
+}
 
 /* A letter whose redrive fails stays the letter that it is, and is not compensated again. */
 static int give_up(struct lane *l, const struct ending *end, struct item **item, size_t n)
@@ -225,7 +240,7 @@ static int give_up(struct lane *l, const struct ending *end, struct item **item,
         return 0;
     l->counts.failed += n;
     if (d->target[ROLE_ON_FAILURE].is_there)
-        e = send_all(l, ROLE_ON_FAILURE, item, n, 0, end);
+        e = compensate(l, end, item, n);
     return e == 0 && d->dead_letters ? add_steps(l, end, OUTCOME(DEAD), item, n) : e;
 }
 
@@ -264,7 +279,7 @@ static size_t gather_alike(struct item **item, size_t n)
 }
 
 static int send_batch(struct lane *l, enum target_role role, struct item **item, size_t n,
-                      uint64_t more, const struct ending *cause)
+                      uint64_t more, const struct cause *cause)
 {
     struct delivery d = { .event = l->event, .n = n, .more = more, .stop = &l->runner->stop };
     struct ending end = { .role = role };
@@ -297,15 +312,24 @@ static int send_batch(struct lane *l, enum target_role role, struct item **item,
     return e;
 }
 
-/* on_success and on_failure get the events of one delivery, and wait for no others. */
 static int send_all(struct lane *l, enum target_role role, struct item **item, size_t n,
-                    uint64_t more, const struct ending *cause)
+                    uint64_t more, const struct cause *cause)
 {
     const size_t batch = l->runner->definition.target[role].spec.batch;
     int e = 0;
 
     for (size_t at = 0; at < n && e == 0; at += batch)
         e = send_batch(l, role, item + at, n - at < batch ? n - at : batch, more, cause);
+    return e;
+}
+
+int lane_mail(struct lane *l, struct item **item, size_t n, uint64_t more,
+              const struct cause *cause)
+{
+    const uint64_t before = l->counts.compensated;
+    int e = send_batch(l, ROLE_ON_FAILURE, item, n, more, cause);
+
+    l->counts.compensated += l->counts.compensated > before ? more : 0;
     return e;
 }
 
@@ -462,7 +486,7 @@ void *lane_main(void *lane)
         e = deliver_next(l, item);
     if (e == -ENOMEM) { /* it begins again at its place */
         runner_note(r, "the node has no memory for a delivery");
-        (void)rest_until(l, clock_monotonic_ns() + AGAIN_NS);
+        (void)lane_rest_until(l, clock_monotonic_ns() + AGAIN_NS);
         atomic_store(&r->stop, true);
     }
     pthread_mutex_unlock(&r->lock);

@@ -1,5 +1,5 @@
 /*
- * lane.h - the inside of a runner, for runner.c, lane.c and redrive.c.
+ * lane.h - the inside of a runner, for runner.c, lane.c, redrive.c and digest.c.
  */
 #ifndef SLUICE_BUS_LANE_H
 #define SLUICE_BUS_LANE_H
@@ -18,6 +18,12 @@ struct item {
     const char *refused; /* see struct delivery_event */
     bool failed;         /* the rule has given it up */
     uint8_t data[];
+};
+
+/* Why the rule has given up some events. */
+struct cause {
+    uint32_t attempts;
+    char error[TARGET_ERROR_BYTES];
 };
 
 struct lane {
@@ -73,6 +79,12 @@ struct runner {
         uint64_t pace_ns;
         struct lane lane;
     } redrive;
+    struct {
+        uint64_t due_ns;    /* monotonic: the next mail is not sent before */
+        size_t bytes;       /* of the events in the lane */
+        struct cause cause; /* of the first of them */
+        struct lane lane;
+    } digest;
     struct lane lane[]; /* definition.concurrency */
 };
 
@@ -97,10 +109,21 @@ size_t lane_batch(const struct lane *l);
 /* Delivers the events, and marks those that it gives up. Without the lock. Returns 0, or a negative
  * errno if it was stopped or had no memory: then the delivery has left no steps and no counts. */
 int lane_deliver(struct lane *l, struct item **item, size_t n, uint64_t more);
+/* Sends one mail of on_failure, which lists n events and counts more. Without the lock. */
+int lane_mail(struct lane *l, struct item **item, size_t n, uint64_t more,
+              const struct cause *cause);
+/* With the lock. Returns false if the runner is stopped. */
+bool lane_rest_until(struct lane *l, uint64_t until_ns);
 /* Hands the steps and counts of a delivery to the runner. With the lock. */
 void lane_settle(struct lane *l);
 
 /* redrive.c. The thread of runner.redrive.lane. */
 void *redrive_main(void *lane);
+
+/* digest.c. Takes copies of events that are given up, for the next mail of on_failure. Returns
+ * false if the caller is to mail them now. Without the lock. */
+bool digest_take(struct runner *r, struct item *const *item, size_t n, const struct cause *cause);
+/* The thread of runner.digest.lane. */
+void *digest_main(void *lane);
 
 #endif

@@ -23,10 +23,14 @@ _Static_assert(TARGET_ERROR_BYTES == sizeof((sluice_v1_RuleStep *)0)->error &&
 
 /* --- lanes and their threads ------------------------------------------------------------------ */
 
-/* The last one is for redrives. */
+/* Two lanes are for redrives and for the digest of failures. */
+static uint32_t lanes_of(const struct runner *r) { return r->definition.concurrency + 2; }
+
 static struct lane *lane_of(struct runner *r, uint32_t i)
 {
-    return i < r->definition.concurrency ? &r->lane[i] : &r->redrive.lane;
+    if (i < r->definition.concurrency)
+        return &r->lane[i];
+    return i == r->definition.concurrency ? &r->redrive.lane : &r->digest.lane;
 }
 
 void runner_note(struct runner *r, const char *error)
@@ -164,7 +168,7 @@ int runner_open(struct runner **ret, const struct runner_host *host,
     pthread_condattr_init(&monotonic);
     pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
     pthread_cond_init(&r->changed, &monotonic);
-    for (uint32_t i = 0; i <= d.concurrency; i++) {
+    for (uint32_t i = 0; i < lanes_of(r); i++) {
         lane_of(r, i)->runner = r;
         pthread_cond_init(&lane_of(r, i)->work, &monotonic);
     }
@@ -197,7 +201,7 @@ bool runner_has_ended(struct runner *r)
         return false;
     runner_stop(r); /* a lane that has stopped the runner has not told the others */
     pthread_mutex_lock(&r->lock);
-    for (uint32_t i = 0; i <= r->definition.concurrency; i++)
+    for (uint32_t i = 0; i < lanes_of(r); i++)
         ended = ended && lane_of(r, i)->state != LANE_RUNS;
     pthread_mutex_unlock(&r->lock);
     return ended;
@@ -206,7 +210,7 @@ bool runner_has_ended(struct runner *r)
 void runner_join(struct runner *r)
 {
     runner_stop(r);
-    for (uint32_t i = 0; i <= r->definition.concurrency; i++) {
+    for (uint32_t i = 0; i < lanes_of(r); i++) {
         struct lane *l = lane_of(r, i);
         bool has_thread;
 
@@ -224,7 +228,7 @@ void runner_close(struct runner *r)
     if (r == NULL)
         return;
     runner_join(r);
-    for (uint32_t i = 0; i <= r->definition.concurrency; i++) {
+    for (uint32_t i = 0; i < lanes_of(r); i++) {
         struct lane *l = lane_of(r, i);
 
         for (struct item *it = l->first, *next; it != NULL; it = next) {
@@ -486,6 +490,8 @@ bool runner_tend(struct runner *r)
         if (r->lane[i].first != NULL)
             lane_start(&r->lane[i], lane_main);
     }
+    if (r->digest.lane.first != NULL)
+        lane_start(&r->digest.lane, digest_main);
     urgent = (r->steps_n >= RUNNER_STEPS_MAX / 2 && !r->lacks_room) ||
              (redrive_has_ended(r) && r->redrive.results > 0);
     pthread_mutex_unlock(&r->lock);

@@ -160,8 +160,8 @@ static void message_make(struct target *t, struct delivery *d, struct buffer *ou
     if (out->bytes == 0)
         return;
     if (d->more > 0)
-        buffer_print(&t->out, "%" PRIu64 " more event%s matched the rule %s.\n", d->more,
-                     d->more == 1 ? "" : "s", t->rule);
+        buffer_print(&t->out, "%" PRIu64 " more event%s %s the rule %s.\n", d->more,
+                     d->more == 1 ? "" : "s", d->error != NULL ? "failed in" : "matched", t->rule);
     body_put(t, out);
 }
 
