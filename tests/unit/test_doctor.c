@@ -237,6 +237,22 @@ static void certificates_that_end_are_found(void **state)
     pki_close(&pki);
 }
 
+static void missing_directories_of_rules_are_found(void **state)
+{
+    doctor_rules(&d);
+    assert_int_equal(d.n, 0);
+    strcpy(config.rules.secrets_dir, "/");
+    doctor_rules(&d);
+    only(DOCTOR_GOOD, "rules.secrets_dir");
+    strcpy(config.rules.secrets_dir, "/dev/null");
+    doctor_rules(&d);
+    only(DOCTOR_DANGER, "Not a directory");
+    config.rules.secrets_dir[0] = '\0';
+    strcpy(config.rules.files_dir, "/no/such/directory");
+    doctor_rules(&d);
+    only(DOCTOR_DANGER, "rules.files_dir");
+}
+
 static void a_wrong_configuration_is_the_first_finding(void **state)
 {
     d.config_error = "f.yaml:2:3: unknown key";
@@ -267,6 +283,7 @@ int main(void)
         TEST(taken_ports_are_found),
         TEST(missing_interfaces_are_found),
         TEST(certificates_that_end_are_found),
+        TEST(missing_directories_of_rules_are_found),
         TEST(a_wrong_configuration_is_the_first_finding),
         TEST(there_is_no_room_for_endless_findings),
     };

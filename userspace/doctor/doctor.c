@@ -103,4 +103,5 @@ void doctor_examine(struct doctor *d)
     doctor_disk(d);
     doctor_network(d);
     doctor_certificates(d);
+    doctor_rules(d);
 }

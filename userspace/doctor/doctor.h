@@ -10,6 +10,7 @@
  *   disk.c          the file system of data.dir: kind, space, speed
  *   network.c       ports, buffers, and the cards for XDP
  *   certificates.c  the files for TLS: do they belong together, and until when are they good?
+ *   rules.c         the directories for the secrets and files of rules
  *
  * Thread:  one.
  * Memory:  the caller's.
