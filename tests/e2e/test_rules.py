@@ -5,6 +5,7 @@ or never; and operators set, change, try and trace them.
 import collections
 import json
 import os
+import re
 import shutil
 import sys
 import threading
@@ -244,6 +245,17 @@ def test_descriptors():
         for name in names:
             reaches(small, name, delivered=20, failedAttempts=0, state="ok")
     small.stop()
+
+
+def test_descriptors_kept():
+    """producers may not have the descriptors that are kept for rules"""
+    def connections(enabled):
+        crowded = Node("crowded-" + enabled, rules__enabled=enabled, ingest__workers=1, ingest__tcp__backlog=16)
+        crowded.start(["prlimit", "--nofile=4096"])
+        note, = [n for n in crowded.status().notes if "RLIMIT_NOFILE" in n]
+        crowded.stop()
+        return int(re.search(r"(\d+) of 4096 TCP", note).group(1))
+    expect_equal(connections("false") - connections("true"), 4096 // 16, "connections that producers give up")
 
 
 def test_full_disk():
@@ -494,5 +506,5 @@ def test_refusals():
 
 
 main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes,
-      test_change_under_load, test_descriptors, test_full_disk, test_expired, test_stuck_lane, test_rule_test,
-      test_risk, test_digest, test_digest_of_failures, test_flow, test_samples, test_refusals])
+      test_change_under_load, test_descriptors, test_descriptors_kept, test_full_disk, test_expired, test_stuck_lane,
+      test_rule_test, test_risk, test_digest, test_digest_of_failures, test_flow, test_samples, test_refusals])
