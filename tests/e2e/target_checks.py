@@ -479,6 +479,19 @@ def other_sluice_tls():
     node.stop()
 
 
+def other_sluice_token():
+    """TCP to another Sluice shows the token of a secret"""
+    tokens = os.path.join(SECRETS, secret("their-tokens", "a-token-that-is-long-enough"))
+    node = Node("token", ingest__tcp__tokens_file=tokens)
+    node.start()
+    target({"tcp": "127.0.0.1:%d" % node.port, "token": secret("ours", "another-token-that-is-long")})
+    send([Event()], "failed", "token")
+    secret("ours", "a-token-that-is-long-enough")
+    send(many(10))
+    expect_equal(len(stored(node)), 10, "events")
+    node.stop()
+
+
 def udp_losses():
     """a datagram is sent until its own receipt comes, and one by one if that gives no reasons"""
     with socket.socket(type=socket.SOCK_DGRAM) as s:
@@ -715,6 +728,19 @@ def kafka_tls():
         send([event], "failed", "no login with *********")
 
 
+def kafka_scram():
+    """Kafka logs in by SCRAM with either hash, and not with a wrong password"""
+    for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
+        with Kafka() as kafka, KafkaGate(kafka, CERTIFICATES.context(mutual=True), ("me", "hunter2"),
+                                         mechanism=mechanism) as gate:
+            target({"kafka": "127.0.0.1:%d" % gate.port, "topic": "events", "user": "me", "sasl": mechanism,
+                    "password": secret("kafka", "hunter2"), **CLIENT})
+            send([Event()])
+            secret("kafka", "wrong-one")
+            send([Event()], "failed", "no login")
+            expect_equal(len(kafka.messages()), 1, "records")
+
+
 def quiet_end():
     """no library has written to stderr, and nothing is left at the end"""
     driver.communicate(timeout=WAIT_S)
@@ -723,6 +749,6 @@ def quiet_end():
 
 
 CHECKS = [webhook_forms, webhook_templates, webhook_secrets, webhook_answers, webhook_access, mail_digest, mail_answers,
-          file_torn, file_rotation, other_sluice, other_sluice_tls, udp_losses, log_steps, nats_stream, nats_tls,
-          nats_faults, kafka_topic, kafka_faults, kafka_gap, kafka_tls]
+          file_torn, file_rotation, other_sluice, other_sluice_tls, other_sluice_token, udp_losses, log_steps,
+          nats_stream, nats_tls, nats_faults, kafka_topic, kafka_faults, kafka_gap, kafka_tls, kafka_scram]
 main([check for check in CHECKS if check.__name__ in sys.argv[2:] or not sys.argv[2:]] + [quiet_end])

@@ -16,6 +16,8 @@ import ctypes
 import email
 import email.policy
 import glob
+import hashlib
+import hmac
 import http.server
 import json
 import logging
@@ -410,13 +412,35 @@ class Kafka(Server):
         self.call("destroy", self.handle)
 
 
+def plain_login(user, password):
+    """A login is a generator: it gets each message of the client, and yields (error, answer, has logged in)."""
+    message = yield
+    known = message == ("\0%s\0%s" % (user, password)).encode()
+    yield b"" if known else b"no login with " + message.rsplit(b"\0", 1)[1], b"", known
+
+
+def scram_login(user, password, digest):
+    """The server's side of RFC 5802."""
+    salt, first = b"pepper", (yield).removeprefix(b"n,,")
+    name, nonce = (field[2:] for field in first.split(b","))
+    challenge = b"r=%sours,s=%s,i=4096" % (nonce, base64.b64encode(salt))
+    last, proof = (yield b"", challenge, False).rsplit(b",p=", 1)
+    salted, said = hashlib.pbkdf2_hmac(digest, password.encode(), salt, 4096), b",".join((first, challenge, last))
+    key = hmac.digest(salted, b"Client Key", digest)
+    signature = hmac.digest(hashlib.new(digest, key).digest(), said, digest)
+    if name != user.encode() or base64.b64decode(proof) != bytes(a ^ b for a, b in zip(key, signature)):
+        yield b"no login", b"", False
+    yield b"", b"v=" + base64.b64encode(hmac.digest(hmac.digest(salted, b"Server Key", digest), said, digest)), True
+
+
 class KafkaGate(Scripted):
-    """The mock cluster has neither TLS nor SASL. This has both, with the mechanism PLAIN, for a cluster of one broker,
+    """The mock cluster has neither TLS nor SASL. This has both, with one mechanism, for a cluster of one broker,
     and puts its own port into the broker's answers. The broker refuses each request that has `poison` in it."""
 
     VERSIONS, HANDSHAKE, AUTHENTICATE = 18, 17, 36
 
-    def __init__(self, kafka, tls, login, poison=None):
+    def __init__(self, kafka, tls, login, poison=None, mechanism="PLAIN"):
+        self.mechanism = mechanism
         self.kafka, self.behind, self.tls, self.login, self.poison = kafka, kafka.ports[0], tls, login, poison
         super().__init__(self.serve)
 
@@ -430,15 +454,19 @@ class KafkaGate(Scripted):
         with self.tls.wrap_socket(connection.dup(), server_side=True) as client, \
                 socket.create_connection(("127.0.0.1", self.behind)) as broker:
             requests, answers, known = client.makefile("rb"), broker.makefile("rb"), False
+            login = (plain_login(*self.login) if self.mechanism == "PLAIN" else
+                     scram_login(*self.login, "sha" + self.mechanism[-3:]))
+            next(login)
             while True:
                 request = frame(requests)
                 kind, answer = struct.unpack(">h", request[:2])[0], request[4:8]
                 if kind == self.HANDSHAKE:
-                    answer += struct.pack(">hih5s", 0, 1, 5, b"PLAIN")
+                    answer += struct.pack(">hih", 0, 1, len(self.mechanism)) + self.mechanism.encode()
                 elif kind == self.AUTHENTICATE:
-                    known = request.endswith(("\0%s\0%s" % self.login).encode())
-                    words = b"" if known else b"no login with " + request.rsplit(b"\0", 1)[1]
-                    answer += struct.pack(">hh", 0 if known else 58, len(words)) + words + bytes(4)
+                    behind_client_id = 10 + struct.unpack(">h", request[8:10])[0]
+                    words, said, known = login.send(request[behind_client_id + 4:])
+                    answer += struct.pack(">hh", 58 if words else 0, len(words)) + words
+                    answer += struct.pack(">i", len(said)) + said
                 elif known or kind == self.VERSIONS:
                     if self.poison and self.poison in request:
                         self.kafka.fail_next(Kafka.TOO_LARGE)

@@ -161,7 +161,8 @@ static void message_make(struct target *t, struct delivery *d, struct buffer *ou
         return;
     if (d->more > 0)
         buffer_print(&t->out, "%" PRIu64 " more event%s %s the rule %s.\n", d->more,
-                     d->more == 1 ? "" : "s", d->error != NULL ? "failed in" : "matched", t->rule);
+                     d->more == 1 ? "" : "s", t->values.error != NULL ? "failed in" : "matched",
+                     t->rule);
     body_put(t, out);
 }
 
