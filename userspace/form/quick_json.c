@@ -141,11 +141,12 @@ static bool slots_fill(struct quick_json *q)
     memset(q->slot, 0, sizeof q->slot);
     for (unsigned i = 0; i < NAMES; i++) {
         size_t bytes = names[i].bytes;
-        uint8_t *slot = &q->slot[slot_of(
-            q->multiplier, head_of(names[i].text, bytes, names[i].text + bytes), bytes)];
+        const uint64_t head = head_of(names[i].text, bytes, names[i].text + bytes);
+        uint8_t *slot = &q->slot[slot_of(q->multiplier, head, bytes)];
 
         if (*slot != 0)
             return false;
+        q->head[i + 1] = head;
         *slot = (uint8_t)(i + 1);
     }
     return true;
@@ -155,7 +156,7 @@ int quick_json_open(struct quick_json **ret)
 {
     struct quick_json *q = calloc(1, sizeof *q);
 
-    _Static_assert(NAMES < UINT8_MAX, "slot[] has bytes");
+    _Static_assert(NAMES < sizeof q->head / sizeof q->head[0], "each name has a head");
     if (q == NULL)
         return -ENOMEM;
     /* Any odd number may do: the constant's multiples are tried until one does. */
@@ -174,8 +175,8 @@ static unsigned name_find(const struct quick_json *q, struct text name, unsigned
     unsigned i = q->slot[slot_of(q->multiplier, head, name.bytes)];
     const struct name *n = &names[i > 0 ? i - 1 : 0];
 
-    if (i == 0 || (n->places & places) == 0 || n->bytes != name.bytes ||
-        memcmp(n->text, name.at, name.bytes) != 0)
+    if (i == 0 || (n->places & places) == 0 || n->bytes != name.bytes || q->head[i] != head ||
+        (name.bytes > sizeof head && memcmp(n->text, name.at, name.bytes) != 0))
         return NO_MEMBER;
     return n->member;
 }
@@ -184,8 +185,11 @@ static unsigned name_find(const struct quick_json *q, struct text name, unsigned
 
 static void blanks_skip(struct quick_json *q)
 {
-    while (q->at < q->end && (*q->at == ' ' || *q->at == '\n' || *q->at == '\r' || *q->at == '\t'))
-        q->at++;
+    const char *at = q->at;
+
+    while (at < q->end && (*at == ' ' || *at == '\n' || *at == '\r' || *at == '\t'))
+        at++;
+    q->at = at;
 }
 
 static bool take(struct quick_json *q, char c)
@@ -285,10 +289,13 @@ static bool decimal_read(struct quick_json *q, struct decimal *ret)
 static bool whole_read(struct quick_json *q, uint64_t *ret)
 {
     const bool quoted = take(q, '"');
-    const char *from = q->at;
+    const char *from = q->at, *at = from;
+    uint64_t value = 0;
 
-    for (*ret = 0; q->at < q->end && is_digit(*q->at); q->at++)
-        *ret = 10 * *ret + (uint64_t)(*q->at - '0');
+    for (; at < q->end && is_digit(*at); at++)
+        value = 10 * value + (uint64_t)(*at - '0');
+    q->at = at;
+    *ret = value;
     return q->at > from && q->at - from <= 19 && (!quoted || take(q, '"'));
 }
 
@@ -372,7 +379,12 @@ static unsigned member_read(struct quick_json *q, unsigned places)
     struct text name;
 
     blanks_skip(q);
-    if (!string_read(q, &name))
+    if (!take(q, '"'))
+        return NO_MEMBER;
+    name.at = q->at;
+    q->at = json_plain_skip(q->at, q->end); /* all known names are plain */
+    name.bytes = (uint32_t)(q->at - name.at);
+    if (!take(q, '"'))
         return NO_MEMBER;
     blanks_skip(q);
     if (!take(q, ':'))

@@ -81,6 +81,7 @@ struct level {
 
 struct quick_json {
     uint64_t multiplier; /* with which no two names have the same slot */
+    uint64_t head[64];   /* the first eight characters of a name, by its number */
     uint8_t slot[SLOTS]; /* the number of a name, from 1 */
 
     /* The event that is being read. Values are valid if `seen` has their member. */

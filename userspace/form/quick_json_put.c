@@ -71,9 +71,10 @@ static bool scales_apply(struct quick_json *q, uint64_t members, unsigned scale_
     const bool scaled = given && q->form->numbers != FORM_NUMBERS_VALUE;
     uint64_t scale = given ? q->number[scale_member] : 0;
 
-    for (unsigned m = PRICE; m <= ASK_SIZE && !scaled; m++) {
-        if ((q->seen & members & BIT(m)) != 0 && q->decimal[m].scale > scale)
-            scale = q->decimal[m].scale;
+    for (uint64_t left = q->seen & members; left != 0 && !scaled; left &= left - 1) {
+        const struct decimal *d = &q->decimal[__builtin_ctzll(left)];
+
+        scale = d->scale > scale ? d->scale : scale;
     }
     for (unsigned side = 0; side < 2; side++) {
         for (uint32_t i = 0; i < q->levels[side] && !scaled; i++) {
@@ -88,9 +89,8 @@ static bool scales_apply(struct quick_json *q, uint64_t members, unsigned scale_
         return false;
     q->number[scale_member] = scale;
     q->seen |= BIT(scale_member);
-    for (unsigned m = PRICE; m <= ASK_SIZE; m++) {
-        if ((q->seen & members & BIT(m)) != 0 &&
-            !scale_apply(q, &q->decimal[m], (unsigned)scale, scaled))
+    for (uint64_t left = q->seen & members; left != 0; left &= left - 1) {
+        if (!scale_apply(q, &q->decimal[__builtin_ctzll(left)], (unsigned)scale, scaled))
             return false;
     }
     for (unsigned side = 0; side < 2; side++) {
