@@ -28,7 +28,7 @@
 #include "tests/lib/lane.h"
 
 #define GOOD_PER_S   2000u
-#define ROUNDS       3u
+#define ROUNDS       9u /* single pairs differ by a factor of three */
 #define SECONDS      1.0
 #define SLOW_CLIENTS 50u
 #define BODY_BYTES   1000000u

@@ -48,11 +48,15 @@ run() {
   exec "$build/bench/bench_$1"
 }
 
+# All time of the processors, and the part that the host of a virtual machine has given to others, in ticks.
+ticks() { awk '$1 == "cpu" { for (i = 2; i <= 9; i++) all += $i; print all, $9 }' /proc/stat; }
+
 figure='(bench|peer [a-z-]+) [A-Za-z0-9_.]+ -?[0-9.]+ [^ ]+|ratio [A-Za-z0-9_.]+ -?[0-9.]+'
 machine
 rc=0 ran=0
 for n in ${SLUICE_BENCHES:-$(benches)}; do
   echo "# bench_$n" >&2
+  read -r all stolen < <(ticks)
   (run "$n") >"$one" &
   child=$!
   wait "$child"
@@ -62,6 +66,9 @@ for n in ${SLUICE_BENCHES:-$(benches)}; do
   # Whatever is not a measure is for people.
   grep -xE "$figure" "$one" | tee -a "$results"
   grep -vxE "$figure" "$one" >&2
+  read -r all_now stolen_now < <(ticks)
+  stolen=$((100 * (stolen_now - stolen) / (all_now - all + 1)))
+  [ $stolen -lt 5 ] || echo "# bench_$n: the host took $stolen % of this machine's time, which slowed the run" >&2
   [ $status -eq 0 ] || { echo "# bench_$n: exit $status" >&2; rc=1; }
   ran=$((ran + 1))
 done
