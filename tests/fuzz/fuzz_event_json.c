@@ -5,8 +5,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "event/event_json.h"
 #include "base/json/json_tree.h"
+#include "event/event_json.h"
 #include "pattern/pattern.h"
 #include "tests/lib/line.h"
 

@@ -178,6 +178,16 @@ static void times_are_nanoseconds_or_rfc_3339(void **state)
     refuses("{\"type\":64,\"timestamp\":1.5}", "timestamp_ns");
 }
 
+static void a_duplicate_is_found_among_many_names(void **state)
+{
+    char text[1024], *at = stpcpy(text, "{\"type\":64,\"enrichment\":{");
+
+    for (unsigned i = 0; i < 50; i++)
+        at += snprintf(at, 16, "\"n%u\":0,", i);
+    strcpy(at, "\"n7\":1}}");
+    refuses(text, "\"n7\" is used twice");
+}
+
 static void what_is_wrong_is_named(void **state)
 {
     refuses("", "not JSON");
@@ -333,6 +343,7 @@ int main(void)
         cmocka_unit_test(books_take_levels_of_one_scale),
         cmocka_unit_test(bytes_are_base64_hex_or_text),
         cmocka_unit_test(times_are_nanoseconds_or_rfc_3339),
+        cmocka_unit_test(a_duplicate_is_found_among_many_names),
         cmocka_unit_test(what_is_wrong_is_named),
         cmocka_unit_test(lines_are_counted_and_reading_goes_on_behind_a_bad_one),
         cmocka_unit_test(events_come_in_lists_and_over_several_lines),

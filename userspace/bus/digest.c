@@ -1,5 +1,5 @@
 /*
- * digest.c - makes a storm of failures few mails, if the rule's on_failure is a mail.
+ * digest.c - turns a storm of failures into few mails, if the rule's on_failure is a mail.
  *
  * A lane mails the first failure itself, so that mail is sent at least once. The failures of the
  * next `wait` are collected here, and a thread of their own sends them as one mail. They do not

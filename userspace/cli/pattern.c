@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json/json_tree.h"
 #include "cli/cli.h"
 #include "cli/text_file.h"
-#include "base/json/json_tree.h"
 
 static const char about[] =
     "sluice pattern test --pattern FILE --event FILE     does the event match the pattern?\n"

@@ -12,10 +12,10 @@
 #include <zlib.h>
 #include <zstd.h>
 
-#include "base/wire.h"
 #include "base/json/json_span.h"
-#include "form/quick_json.h"
+#include "base/wire.h"
 #include "form/json_event.h"
+#include "form/quick_json.h"
 #include "ingest/stages.h"
 
 /* Two full sides of an order book, each level with three members, and all others have fewer. The

@@ -18,8 +18,8 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include "event/event_view.h"
 #include "base/text_fault.h"
+#include "event/event_view.h"
 
 #define PATTERN_BYTES_MAX (16u * 1024)
 

@@ -14,8 +14,8 @@
 #ifndef SLUICE_PATTERN_PATTERN_PRIVATE_H
 #define SLUICE_PATTERN_PATTERN_PRIVATE_H
 
-#include "pattern/condition.h"
 #include "base/json/json_tree.h"
+#include "pattern/condition.h"
 #include "pattern/pattern.h"
 
 struct pattern_field;

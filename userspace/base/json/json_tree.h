@@ -18,8 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/value.h"
 #include "base/text_fault.h"
+#include "base/value.h"
 
 #define JSON_TREE_BYTES_MAX (1u << 20)
 #define JSON_TREE_DEPTH_MAX 64u
@@ -52,7 +52,8 @@ static inline const struct json_node *json_node_at(const struct json_tree *t, ui
 }
 
 /* A loop over the values of a list, or the members of an object. */
-#define JSON_EACH(entry, tree, parent) \
-    for (const struct json_node *entry = json_node_at(tree, (parent)->first); entry != NULL; entry = json_node_at(tree, entry->next))
+#define JSON_EACH(entry, tree, parent)                                                             \
+    for (const struct json_node *entry = json_node_at(tree, (parent)->first); entry != NULL;       \
+         entry = json_node_at(tree, entry->next))
 
 #endif
