@@ -243,7 +243,7 @@ FUZZ_SECONDS ?= 20
 fuzz: ## run every fuzz target for FUZZ_SECONDS (default 20) from its corpus; FUZZ_SEED=n fixes the seed
 	@deploy/deps.sh
 	@$(MAKE) -s -j$$(nproc) BUILD=fuzz fuzzers build/fuzz/sim
-	@build/fuzz/sim -n 4 -j $$(nproc) # clang sees what gcc does not: an object less aligned than its type
+	@build/fuzz/sim $(if $(FUZZ_SEED),-s $(FUZZ_SEED)) -n 4 -j $$(nproc) # clang sees what gcc does not: an object less aligned than its type
 	@tests/fuzz/run.sh build/fuzz/fuzz $(FUZZ_SECONDS) $(FUZZ_SEED)
 
 SEEDS ?= 200
