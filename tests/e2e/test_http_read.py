@@ -125,6 +125,9 @@ def counts_and_bars():
     bars = get("/bars?length=5m&symbol=SYM7")["bars"]
     expect(len(bars) > 5, "there are bars")
     expect_equal(bars, queried("--bars", "5m", "--symbol", "SYM7"), "bars")
+    bars = get("/bars")["bars"]
+    expect(len(bars) > 1000, "more bars than a page has events")
+    expect_equal(bars, queried("--bars", "1m"), "all bars")
 
 
 def single_events():

@@ -30,6 +30,7 @@ struct reading {
     char from_text[64], to_text[64], as_of[64], zone[64];
     char *error;
     const char *name; /* of the parameter that is being read */
+    bool has_limit;
 };
 
 __attribute__((format(printf, 2, 3))) static int refuse(char error[PARAMETERS_ERROR_BYTES],
@@ -193,6 +194,7 @@ static int take_limits(struct reading *r, const char *value)
 
     if (e < 0)
         return e;
+    r->has_limit |= strcmp(r->name, "limit") == 0;
     if (strcmp(r->name, "limit") == 0)
         r->query->limit = n;
     else if (strcmp(r->name, "scan-max") == 0)
@@ -333,7 +335,6 @@ int parameters_query(sluice_v1_QueryRequest *ret, enum http_format *ret_format,
 
     *ret = (sluice_v1_QueryRequest)sluice_v1_QueryRequest_init_zero;
     *ret_format = FORMAT_ANY;
-    ret->limit = PARAMETERS_LIMIT;
     if (bars) {
         ret->what = sluice_v1_QueryRequest_What_BARS;
         ret->bar_minutes = 1;
@@ -342,6 +343,8 @@ int parameters_query(sluice_v1_QueryRequest *ret, enum http_format *ret_format,
     if (e == 0)
         e = read_times(&r, &ret->from_ns, &ret->to_ns);
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
+    if (events && !r.has_limit) /* counts and bars have no pages, so they would be cut silently */
+        ret->limit = PARAMETERS_LIMIT;
     if (e == 0 && !events && (ret->after_index != 0 || ret->newest_first || ret->log_order))
         e = refuse(error, "after and order are for events, not for counts");
     return e;

@@ -379,7 +379,7 @@ async function barsUntil(event, form) {
   const first = (Math.floor(Date.parse(event.timestamp.slice(0, 23) + 'Z') / ms) - BARS_MAX + 1) * ms
   const filter = new URLSearchParams([...form].filter(([key, value]) => value !== '' && key !== 'type'))
   if (!filter.has('from')) filter.set('from', new Date(first).toISOString())
-  return (await json('/bars?limit=0&' + filter)).bars.slice(-BARS_MAX)
+  return (await json('/bars?' + filter)).bars.slice(-BARS_MAX)
 }
 
 // The next events that are committed. On a busy node, a query for the newest ones would first have to index the end of
