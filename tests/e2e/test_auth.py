@@ -262,5 +262,29 @@ def test_http():
     node.stop()
 
 
+def test_subscription_expires():
+    """a subscription gets no event from after the end of its token, and is told why it ends"""
+    key, port = Key("k"), free_port()
+    node = Node("expiry", auth__jwt__keys=write("keys5.json", key_set(key)), auth__jwt__leeway_s=0,
+                http__listen='"127.0.0.1:%d"' % port, **RULES)
+    node.start()
+    reader, writer = (http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S) for _ in range(2))
+    reader.request("GET", "/subscribe", headers={"Authorization": "Bearer " + key.token(role="reader", seconds=4),
+                                                 "Accept": "application/x-ndjson"})
+    ends, answer, message = time.time() + 4, reader.getresponse(), {}
+    expect_equal(answer.status, 200, "the subscription")
+    headers = {"Authorization": "Bearer " + key.token(), "Content-Type": "application/json"}
+    while "error" not in message:
+        sent = time.time()
+        event = {"type": "trade", "source": "web", "timestamp": time.time_ns(), "symbol": "A", "price": 1, "size": 1}
+        writer.request("POST", "/ingest", json.dumps(event), headers)
+        writer.getresponse().read()
+        message = json.loads(answer.readline())
+        expect("error" in message or sent < ends + 1, "an event from after the token's end:", message)
+    expect("the token has expired" in message["error"] and answer.read() == b"", message)
+    node.stop()
+
+
 if __name__ == "__main__":
-    main([test_file, test_renewal, test_address, test_bad_addresses, test_identities, test_waiting, test_http])
+    main([test_file, test_renewal, test_address, test_bad_addresses, test_identities, test_waiting, test_http,
+          test_subscription_expires])

@@ -21,7 +21,6 @@
 
 #define FRAME_BODY_MAX (256u * 1024)
 #define HEAD_ROOM      16u /* a frame's head is written last, before its body */
-#define LOOK_NS        (10 * NS_PER_S)
 #define ACK_MAX        64u /* the frame of an Ack */
 
 _Static_assert(FRAME_BODY_MAX >= SUBSCRIPTION_ROOM_MIN, "the largest event fits into a frame");
@@ -36,10 +35,9 @@ struct reader {
     struct ingestion_id acked; /* by the program, here */
     uint8_t in[ACK_MAX];       /* a part of one */
     size_t in_bytes;
-    bool closing;     /* no new frames are made */
-    bool broken;      /* nothing can be sent any more */
-    int64_t until_s;  /* when its token ends */
-    uint64_t look_ns; /* when the times of certificate and token are looked at next */
+    bool closing;    /* no new frames are made */
+    bool broken;     /* nothing can be sent any more */
+    int64_t until_s; /* when its token ends */
     size_t out_at, out_bytes;
     size_t cipher_at, cipher_bytes;
     uint8_t out[HEAD_ROOM + FRAME_BODY_MAX];
@@ -395,13 +393,11 @@ static void take_input(struct reader *r, const struct subscription_log *log)
         r->broken |= !good;
 }
 
-static void look(struct reader *r, uint64_t now_ns)
+/* Before each frame: has the client's permission ended? */
+static void look(struct reader *r)
 {
     const uint64_t unix_ns = clock_unix_ns();
 
-    if (now_ns < r->look_ns || has_output(r))
-        return;
-    r->look_ns = now_ns + LOOK_NS;
     if (r->tls != NULL && tls_peer_expired(r->tls, unix_ns))
         put_code(r, sluice_v1_ErrorCode_ERROR_NOT_PERMITTED, "the certificate has expired");
     else if ((int64_t)(unix_ns / NS_PER_S) >= r->until_s)
@@ -420,8 +416,8 @@ void reader_stop(struct reader *r)
 bool reader_work(struct reader *r, const struct subscription_log *log, uint64_t now_ns)
 {
     take_input(r, log);
-    if (!r->broken && !r->closing)
-        look(r, now_ns);
+    if (!r->broken && !r->closing && !has_output(r))
+        look(r);
     if (!r->broken && !r->closing && !has_output(r))
         make_frame(r, log, now_ns);
     send_some(r);

@@ -16,7 +16,6 @@
 #include "base/http/http_response.h"
 #include "form/text.h"
 
-#define LOOK_NS        (10 * NS_PER_S)
 #define SENTENCE_BYTES 640u
 
 int http_connection_open(struct http_connection **ret, int fd, struct tls *tls, const void *bytes,
@@ -335,17 +334,21 @@ static void linger(struct http_connection *c, uint64_t now_ns)
     c->since_ns = now_ns;
 }
 
-/* Has the client's permission ended since? */
-static void look(struct http_connection *c, uint64_t now_ns)
+/* Before each piece: has the client's permission ended? */
+static void look(struct http_connection *c)
 {
-    uint64_t unix_ns;
+    const uint64_t unix_ns = clock_unix_ns();
+    const char *why;
 
-    if (c->stream == NULL || now_ns < c->look_ns)
+    if (c->tls != NULL && tls_peer_expired(c->tls, unix_ns))
+        why = "the certificate has expired";
+    else if (c->access.until_s != 0 && unix_ns / NS_PER_S >= c->access.until_s)
+        why = "the token has expired: connect again with a new one";
+    else
         return;
-    c->look_ns = now_ns + LOOK_NS;
-    unix_ns = clock_unix_ns();
-    if ((c->tls != NULL && tls_peer_expired(c->tls, unix_ns)) ||
-        (c->access.until_s != 0 && unix_ns / NS_PER_S >= c->access.until_s))
+    if (c->stream->kind->end != NULL)
+        c->stream->kind->end(c->stream, c, why);
+    else
         http_abort(c);
 }
 
@@ -365,7 +368,8 @@ bool http_connection_is_due(const struct http_connection *c, uint64_t now_ns)
 
 bool http_connection_work(struct http_connection *c, uint64_t now_ns)
 {
-    look(c, now_ns);
+    if (c->stream != NULL && !c->is_ended)
+        look(c);
     if (http_connection_is_due(c, now_ns))
         c->stream->kind->work(c->stream, c, now_ns);
     send_some(c, now_ns);

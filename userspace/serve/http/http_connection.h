@@ -35,6 +35,8 @@ struct http_stream_kind {
     void (*work)(struct http_stream *s, struct http_connection *c, uint64_t now_ns);
     /* Would work() do anything now? */
     bool (*is_due)(const struct http_stream *s, uint64_t now_ns);
+    /* Ends the answer, and says why. NULL: it is cut off. */
+    void (*end)(struct http_stream *s, struct http_connection *c, const char *why);
     void (*close)(struct http_stream *s);
     bool is_endless; /* the client may read as slowly as it likes */
 };
@@ -51,7 +53,6 @@ struct http_connection {
     struct tls *tls; /* NULL: none */
     enum http_state state;
     uint64_t since_ns;        /* when the state began, or output was last taken; monotonic */
-    uint64_t look_ns;         /* when the client's permission is looked at next */
     bool eof;                 /* the client sends no more */
     bool broken;              /* to be closed now */
     bool is_chunked, is_head; /* the answer: in chunks; without a body, since HEAD asked for it */

@@ -98,8 +98,11 @@ static void cluster_close(struct http_stream *s) { http_slice_leave(&of(s)->slic
 
 void http_answer_cluster(struct http_answerer *a, struct http_connection *c)
 {
-    static const struct http_stream_kind kind = { cluster_work, cluster_is_due, cluster_close,
-                                                  false };
+    static const struct http_stream_kind kind = {
+        .work = cluster_work,
+        .is_due = cluster_is_due,
+        .close = cluster_close,
+    };
     struct cluster_stream *q = calloc(1, sizeof *q);
 
     if (q != NULL)

@@ -197,6 +197,15 @@ static bool follower_is_due(const struct http_stream *s, uint64_t now_ns)
            subscription_is_due(f->subscription, f->log, now_ns);
 }
 
+static void follower_end(struct http_stream *s, struct http_connection *c, const char *why)
+{
+    sluice_v1_Error error = sluice_v1_Error_init_zero;
+
+    snprintf(error.message, sizeof error.message, "%s", why);
+    begin(of(s), c);
+    fail(of(s), c, &error);
+}
+
 static void follower_close(struct http_stream *s)
 {
     subscription_close(of(s)->subscription);
@@ -206,6 +215,7 @@ static void follower_close(struct http_stream *s)
 static const struct http_stream_kind follower_kind = {
     .work = follower_work,
     .is_due = follower_is_due,
+    .end = follower_end,
     .close = follower_close,
     .is_endless = true,
 };
