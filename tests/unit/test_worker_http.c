@@ -195,6 +195,12 @@ static void what_is_wrong_is_said_with_its_place(void **state)
         { JSON, "{\"type\":64}{\"type\":64}", "x-ndjson", 400 },
         { JSON, "{\"type\":64", "not JSON", 400 },
         { JSON, "17", "not one event", 400 },
+        { JSON, "\xef\xbb\xbf{\"type\":1}", "has no price", 400 }, /* the mark is skipped */
+        { JSON, "\xff\xfe{", "not UTF-8", 400 },
+        { NDJSON, "\x1f\x8b\x08", "Content-Encoding", 400 },
+        { JSON, "{\"type\":64,\"timestamp\":1797966861959}", "?NAME=VALUE", 400 },
+        { JSON, "{\"type\":64,\"id\":\"hex:zz\"}", "hexadecimal", 400 },
+        { JSON, "{\"type\":1,\"attributes\":{\"a\":null}}", "has no price", 400 },
         { JSON, "{\"a\":[", "not JSON", 400 },
         { JSON, "{\"a\":}", "not JSON", 400 },
         { NDJSON, "{\"type\":64}\n{\"type\":64,\"x\":1}\n", "\"event\":2,\"line\":2", 400 },

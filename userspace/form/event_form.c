@@ -302,7 +302,7 @@ static int bytes_set(struct form *f, const struct form_field *field, pb_bytes_ar
                      const char *text, size_t bytes)
 {
     size_t max = field->bytes - offsetof(sluice_v1_Event_id_t, bytes);
-    bool plain = f->text_ids;
+    bool plain = f->text_ids, hex;
     ssize_t n;
 
     /* Its dashes make it base64 of the URL's alphabet, so other bytes than the same text in CSV. */
@@ -316,7 +316,8 @@ static int bytes_set(struct form *f, const struct form_field *field, pb_bytes_ar
     }
     if (field->bytes < sizeof(sluice_v1_Event_id_t)) /* the alignment's rest is not room */
         max = sizeof(((sluice_v1_Event_traceparent_t *)0)->bytes);
-    if (has_prefix(&text, &bytes, "hex:"))
+    hex = has_prefix(&text, &bytes, "hex:");
+    if (hex)
         n = text_hex(text, bytes, at->bytes, max);
     else if (has_prefix(&text, &bytes, "base64:"))
         n = text_base64(text, bytes, at->bytes, max);
@@ -328,6 +329,9 @@ static int bytes_set(struct form *f, const struct form_field *field, pb_bytes_ar
         n = text_base64(text, bytes, at->bytes, max);
     if (n == -EMSGSIZE)
         return form_fail(f, "%s: is longer than %zu bytes", field->name, max);
+    if (n < 0 && hex)
+        return form_fail(f, "%s: \"%.*s\" is not pairs of hexadecimal digits", field->name,
+                         SHOWN(text, bytes));
     if (n < 0)
         return form_fail(f,
                          "%s: \"%.*s\" is not base64 (text begins with \"text:\", or --text-ids is "

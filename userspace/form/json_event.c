@@ -140,6 +140,8 @@ static int attributes_take(struct form *f, const struct json_tree *t,
     if (!is(object, VALUE_OBJECT))
         return wrong_kind(f, "attributes", "an object");
     JSON_EACH (a, t, object) {
+        if (is(a, VALUE_NULL))
+            continue;
         if (!is(a, VALUE_TEXT) || strlen(a->value.text) != a->value.bytes)
             return form_fail(f, "attributes: \"%.40s\" is not a string", a->name);
         if (form_attribute_add(f, a->name, a->value.text) < 0)

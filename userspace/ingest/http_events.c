@@ -12,6 +12,7 @@
 #include <zlib.h>
 #include <zstd.h>
 
+#include "base/encoding.h"
 #include "base/json/json_span.h"
 #include "base/wire.h"
 #include "form/json_event.h"
@@ -222,9 +223,14 @@ static uint32_t line_of(const char *text, size_t at)
 
 static bool wrong_event(struct reading *x, const char *text, size_t at, const char *error)
 {
+    const bool names_option = strstr(error, " --time-unit ") != NULL ||
+                              strstr(error, " --numbers ") != NULL ||
+                              strstr(error, " --text-ids ") != NULL;
+
     x->ret->event = x->ret->n + 1;
     x->ret->line = line_of(text, at);
-    return refuse(x->ret, 400, "%s", error);
+    return refuse(x->ret, 400, "%s%s", error,
+                  names_option ? ". In a URL, --NAME VALUE is ?NAME=VALUE" : "");
 }
 
 /* Reads the object that begins at text[*at], and moves behind it. */
@@ -306,8 +312,13 @@ static bool list_read(struct reading *x, const char *text, size_t bytes, size_t 
 
 static bool json_read(struct reading *x, const char *text, size_t bytes, bool many)
 {
-    size_t at = blanks_skip(text, bytes, 0);
+    enum encoding encoding;
+    size_t at;
 
+    if (encoding_detect(text, bytes, &encoding, &at) != NULL || encoding != ENCODING_UTF8)
+        return refuse(x->ret, 400,
+                      "the body is not UTF-8; a compressed one needs the header Content-Encoding");
+    at = blanks_skip(text, bytes, at); /* behind a byte order mark */
     if (!many && is_at(text, bytes, at, '['))
         return list_read(x, text, bytes, at + 1);
     while (is_at(text, bytes, at, '{') && (many || x->ret->n == 0)) {

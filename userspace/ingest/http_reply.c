@@ -261,7 +261,7 @@ size_t http_reply_receipt(char *to, size_t cap, const struct http_ids *ids, cons
     /* The events are in the log, but the other region has not confirmed them. */
     if (r.stored != NULL && frame_get_receipt(&stored, r.stored, r.stored_bytes) == 0) {
         at = PUT(at, "{\"error\":\"the other region has not confirmed these events in time: send "
-                     "the request again\",\"stored\":");
+                     "the request again, unless the cluster has only one region\",\"stored\":");
         at = PUT(put_receipt(at, ids, &stored) - 1, "}\n");
     } else {
         at = put_receipt(at, ids, &r);
