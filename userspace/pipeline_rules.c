@@ -45,6 +45,7 @@ static void on_figures(void *arg, sluice_v1_RuleFigures *ret)
     ret->duplicates = sums.duplicate;
     ret->drops =
         sums.dropped - run.datagram_drop[DROP_SAMPLED_OUT] - run.datagram_drop[DROP_TYPE_DROPPED];
+    ret->errors = run.frames_malformed; /* whose events were never counted */
     for (unsigned reason = 0; reason < LEDGER_REASONS; reason++)
         ret->errors += is_error(reason) ? run.reason[reason] : 0;
     ret->latency_count = LATENCY_BOUNDS + 1;

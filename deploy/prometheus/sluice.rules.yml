@@ -5,9 +5,11 @@
 groups:
   - name: sluice-sums
     rules:
-      # Events that were lost to an error. What a setting leaves out on purpose is none.
+      # Events and whole requests that were lost to an error. What a setting leaves out on purpose is none.
       - record: sluice:errors:increase5m
-        expr: sum by (job) (increase(sluice_events_rejected_total{reason!~"sampled_out|type_not_admitted|paused"}[5m]))
+        expr: >
+          sum by (job) (increase(sluice_events_rejected_total{reason!~"sampled_out|type_not_admitted|paused"}[5m])
+          or increase(sluice_frames_malformed_total[5m]))
       - record: sluice:event_latency_seconds:mean5m
         expr: >
           sum by (job) (rate(sluice_event_latency_seconds_sum[5m]))
@@ -19,7 +21,7 @@ groups:
         expr: sluice:errors:increase5m > 10 and sluice:errors:increase5m offset 5m > 10
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} events were invalid or refused in 5 minutes, for the second time in a row"
+          summary: "{{ $value | humanize }} events or requests were invalid or refused in 5 minutes, for the second time in a row"
           action: "`sluice ledger` shows the reasons."
       - alert: SluiceSlow
         expr: >

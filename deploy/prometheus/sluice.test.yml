@@ -9,7 +9,9 @@ tests:
     input_series:
       # 3 errors a minute from the start, and none after minute 20.
       - series: sluice_events_rejected_total{job="sluice", instance="a", reason="source_missing"}
-        values: "0+3x20 60x20"
+        values: "0+2x20 40x20"
+      - series: sluice_frames_malformed_total{job="sluice", instance="a"}
+        values: "0+1x20 20x20"
       # What the policy leaves out is no error.
       - series: sluice_events_rejected_total{job="sluice", instance="a", reason="sampled_out"}
         values: "0+1000x40"
@@ -20,7 +22,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: sluice, severity: warning }
             exp_annotations:
-              summary: "15 events were invalid or refused in 5 minutes, for the second time in a row"
+              summary: "15 events or requests were invalid or refused in 5 minutes, for the second time in a row"
               action: "`sluice ledger` shows the reasons."
       - { eval_time: 26m, alertname: SluiceErrors, exp_alerts: [] }
 

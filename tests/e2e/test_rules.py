@@ -7,6 +7,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import sys
 import threading
 import time
@@ -16,7 +17,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # pylint: disable=wrong-import-position
 from rule_rig import QUICK, check_order, ids, in_file, ingestion_id, lines, put, reaches, send
-from sluice_node import ROOT, WORK, Node, Stream, ev, expect, expect_equal, main, only_reason, trade, wait_until
+from sluice_node import ROOT, WAIT_S, WORK, Node, Stream, ev, expect, expect_equal, main, only_reason, trade, wait_until
 from target_servers import Refusing, Smtp, Webhook
 from wrong_clock import wrong_clock
 
@@ -397,6 +398,20 @@ def test_digest_of_failures():
     node.cli("rule", "delete", "grave", "--force")
 
 
+def test_malformed_frames():
+    """frames that cannot be read are errors for an alarm, though they have no events"""
+    def alarmed():
+        with socket.create_connection(("127.0.0.1", node.port), timeout=WAIT_S) as s:
+            s.sendall(b"\xff" * 16)
+            s.recv(4096)
+        return any(e["attributes"]["state"] == "alarm" for e in hook.events())
+
+    with Webhook() as hook:
+        put(node, "garbage", None, {"webhook": hook.url}, alarm="errors > 0 in 1s")
+        wait_until(alarmed, "the alarm is told")
+        node.cli("rule", "delete", "garbage", "--force")
+
+
 def test_flow():
     """the example flow validates, then enriches and stores side by side, compensates, and can be traced"""
     def number(request):
@@ -507,4 +522,5 @@ def test_refusals():
 
 main([test_delivery, test_retries, test_breaker, test_bad_event, test_rate, test_slow_target, test_changes,
       test_change_under_load, test_descriptors, test_descriptors_kept, test_full_disk, test_expired, test_stuck_lane,
-      test_rule_test, test_risk, test_digest, test_digest_of_failures, test_flow, test_samples, test_refusals])
+      test_rule_test, test_risk, test_digest, test_digest_of_failures, test_flow, test_samples,
+      test_malformed_frames, test_refusals])
