@@ -3,13 +3,14 @@
 import json
 import os
 import re
+import subprocess
 import sys
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, Stream, expect, expect_equal, main, trade
+from sluice_node import BIN, WORK, Node, Stream, expect, expect_equal, main, trade
 
 SMALL = {"log.segment_bytes": "1MiB", "dedupe.memory_bytes_max": "16MiB"}
 node = Node("original", ingest__tcp__frame_bytes_max="128KiB", **SMALL)
@@ -215,7 +216,9 @@ def test_two_regions_from_a_cluster():
     expect(b"--from" in new.init(at=2, code=4).stderr, "where the command is to be given")
     expect(b"no restored" in new[2].cli("cluster", "init", "--from", new[2].data, *places, code=4).stderr,
            "--from a directory that is empty")
-    one.cli("cluster", "init", "--from", one.data, *places)
+    os.symlink(one.socket, os.path.join(one.data, "admin.sock"))  # the default place, which these nodes do not use
+    subprocess.run([os.path.join(BIN, "sluice"), "cluster", "init", "--from", one.data, *places], check=True,
+                   capture_output=True, timeout=300, env=dict(os.environ, SLUICE_SOCKET=""))  # --from names the node
     one.cli("cluster", "init", "--from", one.data, *places)  # it has begun already
     new.healthy()
     with Stream(new.leader().port) as s:

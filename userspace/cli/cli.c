@@ -141,6 +141,14 @@ static int socket_path(const struct cli_options *o, char ret[CONFIG_PATH_BYTES])
     return CLI_OK;
 }
 
+bool cli_names_no_node(const struct cli_options *o)
+{
+    const char *given = getenv("SLUICE_SOCKET");
+
+    return o->socket == NULL && o->config == NULL && o->address == NULL &&
+           (given == NULL || given[0] == '\0');
+}
+
 static int cannot_reach(const char *path, int rc)
 {
     switch (-rc) {

@@ -32,6 +32,9 @@ struct cli_options {
     bool json;
 };
 
+/* Do neither the options nor $SLUICE_SOCKET say which node is asked? */
+bool cli_names_no_node(const struct cli_options *o);
+
 enum {
     CLI_OPT_SOCKET = 1000,
     CLI_OPT_CONFIG,

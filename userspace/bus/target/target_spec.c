@@ -59,9 +59,10 @@ static int host_add(struct reading *r, const char *text, size_t bytes, uint16_t 
                           "an address may have no user or password, because rules are kept in the "
                           "log: name a secret instead");
     if (host_read(&h, text, bytes) < 0 || (h.port == 0 && port == 0))
-        return spec_fault(r->f, r->at, "%s needs a host like example.org%s, 192.0.2.1%s or [::1]%s",
-                          r->at->name, port ? "" : ":PORT", port ? "" : ":PORT",
-                          port ? "" : ":PORT");
+        return spec_fault(
+            r->f, r->at,
+            "%s needs a host like example.org%s, 192.0.2.1%s or [::1]%s; ports are 1 to 65535",
+            r->at->name, port ? "" : ":PORT", port ? "" : ":PORT", port ? "" : ":PORT");
     if (r->o->hosts == HOSTS_MAX)
         return spec_fault(r->f, r->at, "a target may name %u servers at most", HOSTS_MAX);
     more = realloc(r->o->host, (r->o->hosts + 1) * sizeof h);

@@ -3,6 +3,7 @@
  */
 #include "cli/cluster/cluster.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -150,6 +151,7 @@ int cluster_main(int argc, char **argv)
 {
     struct cluster_options o = { 0 };
     const struct cluster_command *c;
+    char socket[PATH_MAX];
     const char *refused;
     unsigned given = 0;
     int opt, rc;
@@ -187,5 +189,9 @@ int cluster_main(int argc, char **argv)
     refused = subcommand_option(&command, given & ~c->takes);
     if (refused != NULL)
         return cli_usage("cluster", "%s does not take --%s", c->word, refused);
+    if (o.from != NULL && cli_names_no_node(&o.common)) { /* then it is the one on this directory */
+        snprintf(socket, sizeof socket, "%s/admin.sock", o.from);
+        o.common.socket = socket;
+    }
     return c->run(&o);
 }

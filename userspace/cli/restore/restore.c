@@ -129,7 +129,9 @@ static int find_point(struct restore *o, struct log_reader *r, void *buf)
         return CLI_OK; /* then the log had no later records */
     /* Only now, because the log's time may be ahead of this machine's. */
     if (o->point.ns > clock_unix_ns())
-        return cli_usage("restore", "--at: this is in the future");
+        return cli_usage("restore",
+                         "--at: %s is in the future; a time without a zone was read in %s",
+                         cli_time(asked, o->point.ns), o->zone ? o->zone : EXCHANGE_ZONE);
     return cli_error(CLI_REFUSED,
                      "%s ends before %s: it lacks the last events until then. Without --at, "
                      "everything in it is restored",

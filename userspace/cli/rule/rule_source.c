@@ -295,5 +295,9 @@ int rule_time_read(const struct rule_options *o, const char *option, const char 
     zone_close(z);
     if (e < 0)
         return cli_usage("rule", "%s: %s", option, error);
-    return *ret_ns <= now_ns ? CLI_OK : cli_usage("rule", "%s: this is in the future", option);
+    return *ret_ns <= now_ns
+               ? CLI_OK
+               : cli_usage("rule",
+                           "%s: this is in the future; a time without a zone was read in %s",
+                           option, o->zone != NULL ? o->zone : ZONE);
 }

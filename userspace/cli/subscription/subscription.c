@@ -212,8 +212,11 @@ static int read_place(const struct subscription_options *o, sluice_v1_Subscripti
     zone_close(z);
     if (rc < 0)
         return cli_usage("subscription", "--to: %s", error);
-    return ret->from_time_ns <= now_ns ? CLI_OK
-                                       : cli_usage("subscription", "--to: this is in the future");
+    return ret->from_time_ns <= now_ns
+               ? CLI_OK
+               : cli_usage("subscription",
+                           "--to: this is in the future; a time without a zone was read in %s",
+                           o->zone ? o->zone : ZONE);
 }
 
 static int seek(const struct subscription_options *o)
