@@ -106,6 +106,11 @@ void node_tell_members(const struct member *m, int n, sluice_v1_Member ret[CLUST
     }
 }
 
+const char *node_note(const struct cluster *c)
+{
+    return c->repairing || c->recovery->note[0] == '\0' ? c->repair->note : c->recovery->note;
+}
+
 void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
 {
     const struct cluster_peering *peering = c->config.peering;
@@ -134,8 +139,7 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
         if (peering->tls != NULL)
             peers_tell_tls(peering->tls, ret);
     }
-    snprintf(ret->note, sizeof ret->note, "%s",
-             c->recovery->note[0] != '\0' ? c->recovery->note : c->repair->note);
+    snprintf(ret->note, sizeof ret->note, "%s", node_note(c));
     if (c->log != NULL || c->repairing)
         memcpy(ret->cluster_id, c->state.cluster_id, sizeof ret->cluster_id);
     if (c->log == NULL)

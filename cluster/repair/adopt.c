@@ -253,8 +253,8 @@ static int goes_on_behind(struct cluster *c, uint64_t index)
     return e < 0 ? e : there || !above;
 }
 
-/* The node does not open because of rot. */
-static int adopt_damaged(struct cluster *c)
+/* The node does not open because of rot, or is fenced and has found rot in its log. */
+static int adopt_damaged(struct cluster *c, uint64_t now_ns)
 {
     const sluice_v1_Checkpoint *m = &c->fetch->adopt.state->message;
     int e = goes_on_behind(c, m->index);
@@ -262,16 +262,22 @@ static int adopt_damaged(struct cluster *c)
     if (e < 0)
         return cluster_fail(c, e, "log: %s", strerror(-e));
     if (e == 0 || segment_epoch(m->term) > segment_epoch(c->state.term)) {
+        c->repair->heard_ns = now_ns; /* so that this note stays */
         cluster_note(
             c->repair->note, "repair",
             "damaged, and the other nodes have removed these entries, but the log here does "
-            "not go on behind index %" PRIu64 ": replace this node by a new one",
+            "not go on behind index %" PRIu64
+            ": replace this node by a new one, and keep its directory",
             (uint64_t)m->index);
         adopt_drop(c);
         return 0;
     }
     e = repair_raise_term(c, m->term);
-    return e < 0 ? e : adopt_begin_there(c);
+    if (e == 0)
+        e = adopt_begin_there(c);
+    if (e > 0 && !c->repairing)
+        c->repair->note[0] = '\0';
+    return e;
 }
 
 int adopt_turn(struct cluster *c, uint64_t now_ns)
@@ -279,11 +285,12 @@ int adopt_turn(struct cluster *c, uint64_t now_ns)
     struct adopt *a = &c->fetch->adopt;
     int e;
 
-    (void)now_ns;
-    if (a->state == NULL || c->fenced)
+    if (a->state == NULL)
         return 0;
     if (c->repairing)
-        return adopt_damaged(c);
+        return adopt_damaged(c, now_ns);
+    if (c->fenced)
+        return 0;
     if (c->fetching)
         return adopt_far(c);
     e = c->repair->active ? forget_take(c, a->state) : 0;

@@ -28,6 +28,10 @@ void retention_send(struct sim_node *n)
 
     if (n->c == NULL || n->c->lead != LEAD_READY)
         return;
+    /* A node that has rot and has missed a failover would have to be replaced, which the operator
+     * here cannot do. tests/unit/test_failover_rot.c has that case. */
+    if (sim.rotten != 0 && sim.node[sim.rotten].epoch < n->epoch)
+        return;
     first = n->c->engine->begins.index;
     end = n->c->applied_index;
     if (end <= first)

@@ -8,6 +8,11 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <glob.h>
+#include <pb_encode.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "cluster/log/log_private.h"
 #include "tests/lib/regions_rig.h"
 
@@ -147,6 +152,109 @@ static void rot_is_mended_by_a_later_epoch_only_on_the_way_into_it(void **state)
         regions_turn();
 }
 
+/* --- rot in entries that the others have removed ---------------------------------------------- */
+
+#define UNTIL(condition)                                                                           \
+    for (unsigned ms = 0; !(condition); ms++, regions_turn())                                      \
+    assert_true(ms < WAIT_MS)
+
+/* Adds segments of three blocks each. Returns the index with which the next one begins. */
+static uint64_t segments_add(unsigned leader, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        for (unsigned b = 0; b < 3; b++)
+            regions_commit_block(leader);
+        assert_int_equal(propose_entry(regions_node[leader].c, proposal_new(LOG_SEAL, NULL, 0)), 0);
+        regions_pass_ms(300);
+    }
+    return log_last_index(regions_node[leader].c->log) + 1;
+}
+
+/* So that the node reads its whole log when it rolls back, and not before. */
+static void older_checkpoints_remove(unsigned n)
+{
+    char pattern[128];
+    glob_t found;
+
+    snprintf(pattern, sizeof pattern, "%s/checkpoint/checkpoint-*", regions_node[n].dir);
+    assert_int_equal(glob(pattern, 0, NULL, &found), 0);
+    for (size_t i = 0; i + 1 < found.gl_pathc; i++)
+        assert_int_equal(remove(found.gl_pathv[i]), 0);
+    globfree(&found);
+}
+
+/* Region 2 takes over, and all nodes but the first follow it. */
+static void others_fail_over(void)
+{
+    regions_cut_off(1, true);
+    regions_pass_ms(3000);
+    assert_int_equal(regions_fail_over(4, 2), 0);
+    regions_part(false);
+    regions_cut_off(1, true);
+    UNTIL(regions_epoch_of(2) == 2 && regions_epoch_of(3) == 2);
+}
+
+/* They remove the segments before the one that begins with `first`. */
+static void others_begin_at(uint64_t first)
+{
+    const sluice_v1_Begins begins = { .index = first + 1 };
+    const unsigned leader = regions_leader_of(2);
+    uint8_t bytes[sluice_v1_Begins_size];
+    pb_ostream_t out = pb_ostream_from_buffer(bytes, sizeof bytes);
+
+    segments_add(leader, 1);
+    assert_true(pb_encode(&out, sluice_v1_Begins_fields, &begins));
+    assert_int_equal(
+        propose_entry(regions_node[leader].c, proposal_new(LOG_BEGINS, bytes, out.bytes_written)),
+        0);
+    segments_add(leader, 2);
+    for (unsigned n = 2; n <= NODES; n++)
+        UNTIL(log_first_index(regions_node[n].c->log) == first);
+}
+
+/* Node 1 has entries that the other region lacks, and rot in an old one. The others remove the old
+ * entries, and those of the new epoch too if `beyond`. Then the node comes back, and finds the rot
+ * when it rolls back. Returns the others' first index. */
+static uint64_t rot_behind_the_others_beginning(bool beyond)
+{
+    uint64_t first;
+
+    regions_work = true;
+    first = segments_add(regions_leader_of(1), 2);
+    segments_add(regions_leader_of(1), 1);
+    regions_part(true);
+    segments_add(regions_leader_of(1), 2);
+    others_fail_over();
+    older_checkpoints_remove(1);
+    rot(1, first - 2);
+    if (beyond)
+        first = segments_add(regions_leader_of(2), 2);
+    others_begin_at(first);
+    regions_cut_off(1, false);
+    UNTIL(regions_node[1].c->fenced && regions_node[1].c->repairing);
+    return first;
+}
+
+static void a_fenced_node_with_rot_takes_the_base_of_the_others(void **state)
+{
+    const uint64_t first = rot_behind_the_others_beginning(false);
+
+    (void)state;
+    UNTIL(regions_epoch_of(1) == 2);
+    regions_settle(1, NODES);
+    assert_int_equal(log_first_index(regions_node[1].c->log), first);
+    assert_string_equal(node_note(regions_node[1].c), "");
+}
+
+static void a_fenced_node_with_rot_says_when_no_base_fits(void **state)
+{
+    (void)state;
+    rot_behind_the_others_beginning(true);
+    UNTIL(strstr(node_note(regions_node[1].c), "replace this node") != NULL);
+    for (unsigned ms = 0; ms < 10000; ms++, regions_turn())
+        assert_non_null(strstr(node_note(regions_node[1].c), "replace this node"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, regions_setup, regions_teardown)
 
 int main(void)
@@ -155,6 +263,8 @@ int main(void)
         TEST(rot_is_not_mended_with_what_another_epoch_has_there),
         TEST(rot_is_not_mended_with_what_an_earlier_epoch_has_there),
         TEST(rot_is_mended_by_a_later_epoch_only_on_the_way_into_it),
+        TEST(a_fenced_node_with_rot_takes_the_base_of_the_others),
+        TEST(a_fenced_node_with_rot_says_when_no_base_fits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
