@@ -300,6 +300,10 @@ def test_expired():
            "the rule says nothing")
     expect_equal(ids(in_file(old, "aging.jsonl")), [1], "delivered")
     old.stop()
+    old.start()
+    reaches(old, "aging", skips=1)
+    expect(b"lost events" in old.cli("rule", "show", "aging").stdout, "the loss is still shown")
+    old.stop()
 
 
 def test_stuck_lane():

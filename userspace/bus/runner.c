@@ -357,6 +357,13 @@ void runner_complain(struct runner *r, bool failing, const char *format, ...)
     pthread_mutex_unlock(&r->lock);
 }
 
+void runner_skipped(struct runner *r)
+{
+    pthread_mutex_lock(&r->lock);
+    r->counts.skips++;
+    pthread_mutex_unlock(&r->lock);
+}
+
 /* A lane that waits for its target holds the rule's place back. The others' places keep the next
  * runner from repeating all that they have delivered since. */
 static void tell_lanes(const struct runner *r, uint64_t scanned, sluice_v1_RuleProgress *ret)

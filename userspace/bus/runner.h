@@ -83,6 +83,9 @@ void runner_report(struct runner *r, uint32_t letter_room, struct report *ret);
 /* Starts the threads that its lanes lack. Returns true if the next report should be taken now,
  * rather than after a second. */
 bool runner_tend(struct runner *r);
+/* Counts that it has lost events to retention. The next error replaces a complaint, but not
+ * this. */
+void runner_skipped(struct runner *r);
 /* Says in the reports why it does not get on, or has lost events. */
 void runner_complain(struct runner *r, bool failing, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

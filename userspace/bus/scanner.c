@@ -154,6 +154,7 @@ static void tell_expired(struct reader *r, uint64_t index)
                  runner_rule(r->runner)->name, index);
     runner_complain(r->runner, false,
                     "events up to record %" PRIu64 " expired before the rule came to them", index);
+    runner_skipped(r->runner);
     r->has_expired = false;
 }
 
@@ -362,6 +363,7 @@ static void skip_forgotten(struct reader *r, uint64_t first)
                     "the log forgot records %" PRIu64 " to %" PRIu64
                     " before the rule came to them",
                     r->next, first - 1);
+    runner_skipped(r->runner);
     r->next = first;
     r->place = place_make(first, 0);
     runner_scanned(r->runner, r->place, 0);

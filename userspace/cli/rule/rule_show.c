@@ -54,14 +54,14 @@ static json_t *rule_json(const sluice_v1_RuleListed *l)
     const sluice_v1_RuleState *r = &l->state;
     char target[TARGET_ADDRESS_BYTES];
     json_t *o = json_pack(
-        "{s:s, s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:f}", "name", r->name,
-        "enabled", r->enabled, "state", state_of(r), "target", target_of(l, target), "breaker",
-        breakers[(unsigned)r->health.breaker % 3], "delivered", (json_int_t)r->counts.delivered,
-        "failedAttempts", (json_int_t)r->counts.failures, "failed", (json_int_t)r->counts.failed,
-        "compensated", (json_int_t)r->counts.compensated, "redriven",
-        (json_int_t)r->counts.redriven, "deadLetters", (json_int_t)l->letters, "redriving",
-        (json_int_t)l->redriving, "nextIndex", (json_int_t)place_index(r->place), "lagSeconds",
-        lag_s(r));
+        "{s:s, s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:f}", "name",
+        r->name, "enabled", r->enabled, "state", state_of(r), "target", target_of(l, target),
+        "breaker", breakers[(unsigned)r->health.breaker % 3], "delivered",
+        (json_int_t)r->counts.delivered, "failedAttempts", (json_int_t)r->counts.failures, "failed",
+        (json_int_t)r->counts.failed, "compensated", (json_int_t)r->counts.compensated, "redriven",
+        (json_int_t)r->counts.redriven, "skips", (json_int_t)r->counts.skips, "deadLetters",
+        (json_int_t)l->letters, "redriving", (json_int_t)l->redriving, "nextIndex",
+        (json_int_t)place_index(r->place), "lagSeconds", lag_s(r));
 
     if (r->health.error_ns != 0) {
         json_object_set_new(o, "error", json_string(r->health.error));
@@ -142,6 +142,10 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
            r->counts.delivered, r->counts.failures);
     printf("failed        %" PRIu64 " events; %" PRIu64 " were compensated, %" PRIu64 " redriven\n",
            r->counts.failed, r->counts.compensated, r->counts.redriven);
+    if (r->counts.skips > 0)
+        printf("lost events   %" PRIu64
+               " times, retention removed events before the rule came to them\n",
+               r->counts.skips);
     printf("dead letters  %" PRIu64 "; %" PRIu64 " are being redriven\n", l->letters, l->redriving);
     if (r->health.error_ns != 0)
         printf("last error    %s: %s\n", cli_time(time, r->health.error_ns), r->health.error);

@@ -508,6 +508,8 @@ static void put_rules(struct writer *w, const sluice_v1_RulesStatus *r)
     one(w, COUNTER, "rule_events_delivered", "Events that rules have delivered.",
         r->counts.delivered);
     one(w, COUNTER, "rule_events_failed", "Events that rules have given up.", r->counts.failed);
+    one(w, COUNTER, "rule_skips", "Times that retention removed events before a rule came to them.",
+        r->counts.skips);
     one(w, COUNTER, "rule_attempts_failed", "Attempts of rules that have failed.",
         r->counts.failures);
     one_seconds(

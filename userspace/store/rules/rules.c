@@ -131,6 +131,7 @@ void rule_counts_add(sluice_v1_RuleCounts *to, const sluice_v1_RuleCounts *from)
     to->failed += from->failed;
     to->compensated += from->compensated;
     to->redriven += from->redriven;
+    to->skips += from->skips;
 }
 
 void rules_add_up(const struct cluster_rules *t, struct rules_sums *ret)
