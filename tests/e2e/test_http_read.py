@@ -119,6 +119,8 @@ def all_pages():
 def counts_and_bars():
     """counts and bars are those of `sluice query`"""
     expect_equal(get("/events?count")["counts"], [{"events": EVENTS + 1}], "count")
+    expect_equal(len(get("/events?count=false&limit=2")["events"]), 2, "events without a count")
+    get("/events?count=maybe", 400)
     expect_equal(get("/events?group-by=symbol&limit=5")["counts"], queried("--group-by", "symbol", "--limit", "5"),
                  "by symbol")
     expect_equal(get("/events?group-by=minute")["counts"], queried("--group-by", "minute"), "by minute")

@@ -166,7 +166,10 @@ static int take_choice(struct reading *r, const char *value)
     int i;
 
     if (strcmp(r->name, "count") == 0)
-        return take_what(r, sluice_v1_QueryRequest_What_COUNT);
+        return value[0] == '\0' || strcmp(value, "true") == 0 || strcmp(value, "1") == 0
+                   ? take_what(r, sluice_v1_QueryRequest_What_COUNT)
+               : strcmp(value, "false") == 0 ? 0
+                                             : takes(r, "true or false");
     if (strcmp(r->name, "order") == 0) {
         i = take_word(r, value, orders, "oldest, newest or log");
         r->query->newest_first = i == 1;
