@@ -202,7 +202,7 @@ static const char *sentence_of(int e)
 {
     switch (e) {
     case -ENOENT:
-        return "the event to continue after is not in the log";
+        return "the event to continue after is not in the log; retention may have removed it";
     case -EILSEQ:
         return "the log is damaged where this query reads it (see sluice log verify)";
     case -EFBIG:
