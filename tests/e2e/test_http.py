@@ -141,7 +141,7 @@ def bad_bodies():
         (good.replace('"AAPL"', '"%s"' % ("A" * 900000)), "identity", 400, "longer than 256 KiB"),
         (good.replace("{", '{"size": 1, '), "identity", 400, "size"),
         (good.replace('"size": 100', '"size": %d' % 2**64), "identity", 400, "size"),
-        (good.replace("{", '{"attributes": {1: "a"}, '), "identity", 400, "not in quotes"),
+        (good.replace("{", '{"attributes": {1: "a"}, '), "identity", 400, "a name in double quotes is missing"),
         (good.replace("187.5", "1e400"), "identity", 400, "price"),
         (re.sub(r'"timestamp": \d+', '"timestamp": %d' % 2**64, good), "identity", 400, "timestamp")]
     before = counted("frames_malformed")
