@@ -146,8 +146,8 @@ static void refusal_write(struct worker *w, struct connection *c, struct http_ex
 /* Counts the time of a refused body. Returns true if its answer has to wait until http->paid_ns. */
 static bool waste_count(struct worker *w, const struct http_exchange *x)
 {
-    /* Receiving is estimated: half a nanosecond for a byte, and a chunk's frame has five. */
-    const uint64_t ns = x->spent_ns + (x->body_end - x->body_at + 5ull * x->pieces) / 2;
+    /* Receiving is estimated: half a nanosecond for a byte, and 20 for a chunk. */
+    const uint64_t ns = x->spent_ns + (x->body_end - x->body_at) / 2 + 20ull * x->pieces;
     uint64_t *paid_ns = &w->http->paid_ns;
     const bool is_first = *paid_ns + WASTE_CREDIT_NS < w->now_ns; /* for a while: it never waits */
 
@@ -450,39 +450,24 @@ static bool head_read(struct worker *w, struct connection *c, struct http_exchan
 
 /* --- bodies --------------------------------------------------------------------------------- */
 
-/* A body may take as long as thousands of events, also if it is refused, so the time counts for
- * this turn: a microsecond as an event. */
-static void time_count(struct worker *w, struct http_exchange *x, uint64_t begun_ns)
-{
-    const uint64_t ns = clock_monotonic_ns() - begun_ns;
-
-    x->spent_ns += ns;
-    w->tcp->turn_events += (uint32_t)(ns / NS_PER_US);
-}
-
 static bool chunks_read(struct worker *w, struct connection *c, struct http_exchange *x)
 {
-    const uint64_t begun_ns = clock_monotonic_ns();
-    const char *too_much = NULL;
     uint8_t *in = connection_in(w, c);
     const uint8_t *data = in + x->raw, *piece;
     size_t left = c->in_end - x->raw, n;
     enum chunks_read rc;
 
     while ((rc = http_chunks_read(&x->chunks, &data, &left, &piece, &n)) == CHUNKS_DATA) {
-        if (x->body_end - x->body_at + n > w->config->http.body_bytes_max)
-            too_much = "the body is longer than http.body_bytes_max";
-        else if (++x->pieces > CHUNKS_MAX)
-            too_much = "the body has more than 65536 chunks: send longer ones";
-        if (too_much != NULL)
-            break;
+        if (x->body_end - x->body_at + n > w->config->http.body_bytes_max) {
+            refuse(w, c, x, 413, "the body is longer than http.body_bytes_max");
+            return true;
+        }
+        if (++x->pieces > CHUNKS_MAX) {
+            refuse(w, c, x, 413, "the body has more than 65536 chunks: send longer ones");
+            return true;
+        }
         memmove(in + x->body_end, piece, n);
         x->body_end += (uint32_t)n;
-    }
-    time_count(w, x, begun_ns);
-    if (too_much != NULL) {
-        refuse(w, c, x, 413, too_much);
-        return true;
     }
     if (rc == CHUNKS_WRONG) {
         refuse(w, c, x, 400, "the chunks of the body are wrong");
@@ -529,17 +514,21 @@ static uint32_t ids_keep(struct worker *w, struct connection *c, uint32_t n)
 /* For form.type_of. */
 static int type_of(void *arg, const char *name) { return settings_type(arg, name); }
 
-/* Reads the events of a complete request. */
+/* Reads the events of a complete request. A body may take as long as thousands of events, also if
+ * it is refused, so the time counts for this turn: a microsecond as an event. */
 static void body_parse(struct worker *w, const struct connection *c, struct http_exchange *x)
 {
     const uint64_t begun_ns = clock_monotonic_ns();
     const uint8_t *in = connection_in(w, c);
     const struct http_text key = { (const char *)in + x->key_at, x->key_bytes };
+    uint64_t ns;
 
     http_events_read(w->http->reader, &x->form, in + x->body_at, x->body_end - x->body_at, key,
                      type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,
                      BATCH_EVENTS_MAX, &w->http->events);
-    time_count(w, x, begun_ns);
+    ns = clock_monotonic_ns() - begun_ns;
+    x->spent_ns += ns;
+    w->tcp->turn_events += (uint32_t)(ns / NS_PER_US);
 }
 
 /* Puts the events of a complete request into a block. */
