@@ -125,8 +125,6 @@ void node_offered(struct cluster *c, const struct hello *h);
 int found_take(struct cluster *c, const sluice_v1_Bootstrap *b, char sentence[LOG_ERROR_BYTES]);
 /* The members that this node began with, beside its status; none: it did not begin a cluster. */
 void found_tell(struct cluster *c, sluice_v1_NodeStatus *ret);
-/* What the node waits for, or "". A fenced node repairs its log before anything else. */
-const char *node_note(const struct cluster *c);
 
 /* grow.c */
 int grow_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
@@ -134,5 +132,7 @@ uint64_t grow_deadline_ns(const struct cluster *c, uint64_t now_ns);
 
 /* node_call.c */
 void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret);
+/* Returns a sentence that says why the node waits, or "". A repair comes before a failover. */
+const char *node_note(const struct cluster *c);
 
 #endif

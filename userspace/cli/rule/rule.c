@@ -80,7 +80,7 @@ static const struct cli_flag flags[] = {
     { "from", "WHERE", OPT_FROM,
       "with set and enable: the rule continues at now, first, an event's id,\n"
       "or the time when the log took an event; 2h is two hours ago.\n"
-      "With test: the first of the events' own timestamps (default 1h)" },
+      "With test: only events with this timestamp or a later one (default 1h)" },
     { "to", "TIME", OPT_TO, "with test: only events before this time" },
     { "time-zone", "ZONE", OPT_ZONE, "the zone of times without one (default: America/New_York)" },
     { "samples", "N", OPT_SAMPLES, "with test: prints so many events (default 5)" },
