@@ -502,15 +502,22 @@ void cluster_drain(struct cluster *c)
     cluster_wake(c);
 }
 
-void cluster_stop(struct cluster *c)
+void cluster_halt(struct cluster *c)
 {
-    if (c == NULL)
+    if (c == NULL || atomic_load(&c->stop_wanted))
         return;
     scrub_stop(c->scrub);
     atomic_store(&c->stop_wanted, true);
     cluster_wake(c);
     pthread_join(c->thread, NULL);
     compare_stop(c->comparer);
+}
+
+void cluster_stop(struct cluster *c)
+{
+    if (c == NULL)
+        return;
+    cluster_halt(c);
     cluster_free(c);
 }
 

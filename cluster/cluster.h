@@ -326,7 +326,10 @@ int cluster_start(struct cluster **ret, const struct cluster_config *config,
 void cluster_drain(struct cluster *c);
 
 /* After the workers have handed over their last blocks: commits and answers all of them, writes the
- * mark, ends the thread. Safe on NULL. */
+ * mark, ends the threads. Other threads may still call cluster_wake(). Safe on NULL, and twice. */
+void cluster_halt(struct cluster *c);
+
+/* Halts the cluster, and frees it. Safe on NULL. */
 void cluster_stop(struct cluster *c);
 
 /* Wakes the cluster thread after a push to a link's submit ring. Any thread. */

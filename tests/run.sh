@@ -9,6 +9,8 @@
 #   full   all of it: each end-to-end test in the release build, under ASan+UBSan and under TSan, with every seed and
 #          operation, longer campaigns, all planted bugs, fuzzing, the Debian package under systemd and in containers, and
 #          XDP on Linux 6.1 in an emulated machine
+#   asan, tsan
+#          every end-to-end test in that build, with the quick mode's seeds and operations
 #   netns  a cluster in network namespaces, with every fault, in the release build (make check-netns)
 #
 # Each test says how long it took, and its processor time. The last lines say how much each part took, and count:
@@ -71,6 +73,12 @@ attempt() {
   mv "$out.time" "$out.rc" # all of it at once, as the other side looks for the file
 }
 
+# gist LOG: why a test failed, in few lines: the beginning of a sanitizer's report, the first case that failed, or the end.
+gist() {
+  grep -a -m 1 -A 24 -E '(ERROR|WARNING): \w+Sanitizer|: runtime error: ' "$1" ||
+    grep -a -m 1 -A 24 -E '^FAIL |^\[  ERROR' "$1" || tail -n 12 "$1"
+}
+
 # tell NAME LOG: counts a test that was run, and says what became of it.
 tell() {
   local name=$1 out=$2 rc took user system
@@ -81,7 +89,7 @@ tell() {
     77) skipped=$((skipped + 1)); printf 'skip  %-44s %s\n' "$name" "$(tail -n 1 "$out")" ;;
     *) failed=$((failed + 1)); failures+=("$name")
        printf 'FAIL  %-44s %s, exit %s\n' "$name" "$took" "$rc"; tail -n 60 "$out" | sed 's/^/      /'
-       { printf '\n%s, exit %s, ended with:\n' "$name" "$rc"; tail -n 12 "$out" | cut -c1-400; } >>"$side/failed" ;;
+       { printf '\n%s, exit %s:\n' "$name" "$rc"; gist "$out" | cut -c1-400; } >>"$side/failed" ;;
   esac
   rm -f "$out.rc"
 }
@@ -195,7 +203,7 @@ end_to_end=(tests/e2e/test_*.py tests/e2e/test_*.sh tests/netns/test_*.py)
 # Each test once: a third of them under ASan+UBSan, which the sample's number picks, and the others in the release build.
 daemons_sampled() {
   local t
-  local -A sanitized=()
+  local -A sanitized=([tests/e2e/test_stopping.py]=1) # it is there for the sanitizers
   while read -r t; do sanitized[$t]=1; done < <(printf '%s\n' "${end_to_end[@]}" | sampled $((${#end_to_end[@]} / 3)))
   local -a all=()
   for t in "${end_to_end[@]}"; do all+=("$([ -n "${sanitized[$t]-}" ] && echo asan || echo release):$t"); done
@@ -247,6 +255,12 @@ if [ "$mode" = netns ]; then
     part namespaces daemons "release:tests/netns/test_$t.py"
     cat "$side/0"
   done
+  summary
+  exit
+fi
+if [ "$mode" = asan ] || [ "$mode" = tsan ]; then
+  sanitizer=$mode SLUICE_MODE=quick mode=quick
+  part "end-to-end tests, $sanitizer" daemons "${end_to_end[@]/#/$sanitizer:}"
   summary
   exit
 fi

@@ -26,7 +26,7 @@
  *             serve/admin_query.c        query    queries               events, counts, bars
  *             serve/http/http_serve.c    http     HTTP requests         figures, events
  *   deliver   bus/bus.h, with its map    rules    committed records     events for other systems
- *   keep      this file                  keeper   ledgers               the ledger file
+ *   keep      pipeline_keeper.c          keeper   ledgers               the ledger file
  *             pipeline_policy.c          keeper   settings              the policy in the driver
  *             pipeline_files.c           keeper   files                 certificates, tokens
  *             base/auth/issuer.c         issuer   an https address      keys of JSON Web Tokens
@@ -34,9 +34,10 @@
  *
  *   thread          how many         sleeps on                    ends
  *   --------------  ---------------  ---------------------------  -------------------------------
- *   worker-N        ingest.workers   its io_uring                 worker_close(), after the cluster
- *   sluice-cluster  1                libuv loop                   cluster_stop(), once drained
- *   sluice-store    1                its wake                     store_fini(), after the cluster
+ *   worker-N        ingest.workers   its io_uring                 worker_stop(), after the cluster
+ *   sluice-cluster  1                libuv loop                   cluster_halt(), once drained
+ *   sluice-store    1                its wake                     store_stop(), after the cluster
+ *   sluice-lookup   1                its wake                     store_stop()
  *   admin           1                poll()                       admin_close()
  *   sluice-operator as asked for     other nodes, at most 8       admin_close(), or its answer
  *   sluice-query    0 to 8           the log's files              its slice of the answer
@@ -46,10 +47,10 @@
  *   sluice-traces   0 or 1           a condition, the network     exporter_stop(), when they have
  *   sluice-holds    0 or 1           a condition, the leader      readers_stop(), first
  *   sluice-rules    1, and bus/bus.h its wake                     bus_stop(), first
- *   sluice-keeper   1                a condition, ledger.save_ms  pipeline_stop()
+ *   sluice-keeper   1                a condition, ledger.save_ms  keeper_end()
  *   sluice-index    1                a condition                  indexer_stop()
- *   sluice-scrub    1                a condition                  cluster_stop()
- *   sluice-compare  1                its wake                     cluster_stop()
+ *   sluice-scrub    1                a condition                  cluster_halt()
+ *   sluice-compare  1                its wake                     cluster_halt()
  *   libuv's pool    4                checkpoints, names to look up  the process's end
  *   sluice-detacher 0 or 1, a process  one byte                   detacher_stop(), the daemon's end
  *   sluice-relay    1, a process     the node's stderr, a pipe    relay_stop(), the daemon's end
@@ -87,8 +88,7 @@
 
 _Static_assert(CONFIG_WORKERS_MAX == CLUSTER_WORKERS_MAX, "every worker has a link");
 
-/* A node that can no longer keep its promises ends at once: nothing may be answered after this. */
-static void on_failed(void *arg, const char *sentence)
+void pipeline_fail(void *arg, const char *sentence)
 {
     (void)arg;
     report_error("node_failed", "%s", sentence);
@@ -110,160 +110,8 @@ static void on_begun(void *arg)
 static void on_settings(void *arg, const struct settings *settings)
 {
     if (policy_publish(arg, settings) < 0)
-        on_failed(arg, "settings: out of memory");
+        pipeline_fail(arg, "settings: out of memory");
 }
-
-/* --- the ledger ---------------------------------------------------------------------------------
- */
-
-void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
-                     struct xdp_counters ret_ports[XDP_INTERFACES_MAX])
-{
-    struct xdp_counters here[XDP_INTERFACES_MAX], *xdp = ret_ports ? ret_ports : here;
-    struct worker_snapshot s;
-
-    memset(ret_run, 0, sizeof *ret_run);
-    pthread_mutex_lock(&p->snapshot_lock);
-    prefilter_count(p->prefilter, xdp);
-    for (unsigned i = 0; i < prefilter_ports(p->prefilter); i++)
-        prefilter_ledger(&xdp[i], ret_run);
-    for (unsigned i = 0; i < p->workers; i++) {
-        worker_snapshot(p->worker[i], &s);
-        ledger_add(ret_run, &s.ledger);
-    }
-    pthread_mutex_unlock(&p->snapshot_lock);
-}
-
-static void ledger_keep(struct pipeline *p, bool closed)
-{
-    static struct report_limit limit;
-    struct ledger l;
-    int e;
-
-    pipeline_ledger(p, &l, NULL);
-    ledger_add(&l, &p->ledger_before);
-    e = ledger_file_save(&p->ledger_file, &l, p->ledger_since_ns, closed);
-    if (e < 0)
-        report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "ledger_not_saved", "%s: %s",
-                     p->ledger_file.path, strerror(-e));
-}
-
-/* Somebody may have taken the program away, or the interface. */
-static void look_at_ports(struct pipeline *p)
-{
-    prefilter_refresh(p->prefilter);
-    for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++) {
-        struct prefilter_port *port = prefilter_port(p->prefilter, i);
-
-        if (port->mode == PREFILTER_SOCKET || port->attached == !p->port_lost[i])
-            continue;
-        p->port_lost[i] = !port->attached;
-        if (p->port_lost[i])
-            report_warn("xdp_lost",
-                        "%s: the program is no longer attached; datagrams come by the "
-                        "kernel's sockets",
-                        port->name);
-        else
-            report_info("xdp_back", "%s: the program is attached again", port->name);
-    }
-}
-
-static int start_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES]);
-
-/* A node that has waited, or was the first to come, has a cluster now; or one that had to repair
- * its log has done so, and knows what is in it. */
-static void start_late(struct pipeline *p)
-{
-    char error[PIPELINE_ERROR_BYTES] = "workers";
-    struct cluster_status status;
-
-    cluster_status(p->cluster, &status);
-    p->log_events_before = status.events;
-    if (start_workers(p, error) < 0)
-        on_failed(p, error);
-    report_info("ready", "node %u takes events in", p->config->node.id);
-}
-
-/* Without a policy the program would deny every source; so it passes them on until there is one. */
-static void push_first(struct pipeline *p)
-{
-    struct worker_snapshot s;
-
-    policy_push(p);
-    if (p->push_error < 0)
-        return;
-    worker_snapshot(p->worker[0], &s);
-    prefilter_go(p->prefilter, s.udp_port);
-}
-
-static uint64_t earliest(uint64_t a, uint64_t b) { return a < b ? a : b; }
-
-/* With policy_lock, except while it works. */
-static void *keeper_main(void *arg)
-{
-    struct pipeline *p = arg;
-    uint64_t save_ns = p->config->ledger.save_ms * NS_PER_MS;
-    uint64_t save_at = clock_monotonic_ns() + save_ns, look_at = p->prefilter ? 0 : UINT64_MAX;
-    uint64_t files_at = files_any(p) ? 0 : UINT64_MAX, retain_at = 0;
-    uint64_t settings = UINT64_MAX; /* the version with which was retained last */
-
-    pthread_setname_np(pthread_self(), "sluice-keeper");
-    pthread_mutex_lock(&p->policy_lock);
-    while (!p->keeper_stop) {
-        uint64_t now = clock_monotonic_ns();
-        bool start = p->begun && p->workers_started == 0;
-        bool look = now >= look_at, save = now >= save_at, files = now >= files_at;
-        bool push = policy_pending(p) && !start;
-        bool retain = now >= retain_at || settings != p->policy->number;
-        /* The last one could not be put there: memory was short, say. */
-        bool again = p->workers_started > 0 && p->push_error < 0 && (push || look);
-
-        if (!start && !push && !save && !look && !files && !retain) { /* again: push, or look */
-            struct timespec until =
-                clock_timespec(earliest(earliest(look_at, files_at), earliest(save_at, retain_at)));
-
-            pthread_cond_timedwait(&p->keeper_wake, &p->policy_lock, &until);
-            continue;
-        }
-        settings = p->policy->number;
-        pthread_mutex_unlock(&p->policy_lock);
-        if (start)
-            start_late(p);
-        if (again)
-            push_first(p);
-        else if (push)
-            policy_push(p);
-        if (look)
-            look_at_ports(p);
-        if (files)
-            files_look(p, WATCH_SETTLED);
-        if (save)
-            ledger_keep(p, false);
-        if (retain)
-            retain_at = now + (retention_turn(p) ? RETENTION_S : 1) * NS_PER_S;
-        files_at = files ? now + FILES_LOOK_S * NS_PER_S : files_at;
-        look_at = look ? now + NS_PER_S : look_at;
-        save_at = save ? now + save_ns : save_at;
-        pthread_mutex_lock(&p->policy_lock);
-    }
-    pthread_mutex_unlock(&p->policy_lock);
-    return NULL;
-}
-
-static void keeper_end(struct pipeline *p)
-{
-    if (!p->keeper_started)
-        return;
-    pthread_mutex_lock(&p->policy_lock);
-    p->keeper_stop = true;
-    pthread_cond_broadcast(&p->keeper_wake);
-    pthread_mutex_unlock(&p->policy_lock);
-    pthread_join(p->keeper, NULL);
-    p->keeper_started = false;
-}
-
-/* --- start and stop -----------------------------------------------------------------------------
- */
 
 static void wake_cluster(void *arg)
 {
@@ -336,7 +184,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .on_settings = on_settings,
         .on_rules = pipeline_on_rules,
         .looked_up = on_looked_up,
-        .failed = on_failed,
+        .failed = pipeline_fail,
         .arg = p,
     };
     struct cluster_config cluster = {
@@ -370,7 +218,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     if (e < 0)
         return e;
     store_app(p->store, &app);
-    app.failed = on_failed;
+    app.failed = pipeline_fail;
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0) {
         snprintf(error, PIPELINE_ERROR_BYTES, "%s", sentence);
@@ -501,7 +349,7 @@ static int drop_privileges(struct pipeline *p)
     return e;
 }
 
-static int start_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
+int pipeline_start_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
 {
     pthread_mutex_lock(&p->policy_lock);
     for (unsigned i = 0; i < p->workers; i++)
@@ -519,7 +367,7 @@ static int start_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
     }
     if (p->prefilter == NULL)
         return 0;
-    push_first(p);
+    policy_push_first(p);
     report_ports(p);
     return 0;
 }
@@ -566,33 +414,6 @@ static int start_servers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
     if (e < 0)
         snprintf(error, PIPELINE_ERROR_BYTES, "%s", sentence[0] ? sentence : strerror(-e));
     return e;
-}
-
-static int start_keeper(struct pipeline *p)
-{
-    int e = -pthread_create(&p->keeper, NULL, keeper_main, p);
-
-    p->keeper_started = e == 0;
-    return e;
-}
-
-static void open_ledger(struct pipeline *p)
-{
-    uint64_t lost;
-    int e;
-
-    p->ledger_since_ns = clock_unix_ns();
-    e = ledger_file_open(&p->ledger_file, p->config->data.dir, &p->ledger_before,
-                         &p->ledger_since_ns, &lost);
-    if (e < 0)
-        report_warn("ledger_restarted", "%s: %s; the account starts anew", p->ledger_file.path,
-                    strerror(-e));
-    if (lost > 0)
-        report_warn("ledger_unaccounted",
-                    "the last run ended without closing its account; it had %llu events in flight, "
-                    "whose fate "
-                    "only the log knows",
-                    (unsigned long long)lost);
 }
 
 /* Why it may take no events in yet. */
@@ -657,17 +478,17 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
         goto fail;
     cluster_status(p->cluster, &status);
     p->log_events_before = status.events;
-    open_ledger(p);
+    keeper_open_ledger(p);
     report_state(config, &status);
     /* Where the cluster's key is not known yet, the keeper starts them. */
     pthread_mutex_lock(&p->policy_lock);
     begun = p->begun;
     pthread_mutex_unlock(&p->policy_lock);
-    e = begun ? start_workers(p, error) : 0;
+    e = begun ? pipeline_start_workers(p, error) : 0;
     if (e == 0)
         e = start_servers(p, error);
     if (e == 0)
-        e = start_keeper(p);
+        e = keeper_start(p);
     if (e < 0)
         goto fail;
     *ret = p;
@@ -696,30 +517,46 @@ static void drain_workers(struct pipeline *p)
     }
 }
 
+/* Ends the threads that ask the node something, or act by themselves. */
+static void end_askers(struct pipeline *p)
+{
+    bus_stop(p->bus);
+    readers_stop(atomic_load(&p->readers));
+    pipeline_http_stop(p);
+    cluster_interrupt(p->cluster);
+    admin_close(p->admin);
+    keeper_end(p);
+    indexer_stop(p->indexer);
+}
+
+/* Answers what was accepted, and ends the threads that it passes through. Also after a start that
+ * failed late: its workers have taken events, and need the cluster thread for them. */
+static void end_ingest(struct pipeline *p)
+{
+    prefilter_stop(p->prefilter);
+    cluster_drain(p->cluster);
+    if (p->workers_started > 0) {
+        drain_workers(p);
+        keeper_save_ledger(p, true);
+    }
+    pipeline_http2_stop(p);
+    cluster_halt(p->cluster);
+    store_stop(p->store);
+    for (unsigned i = 0; i < p->workers; i++)
+        worker_stop(p->worker[i]);
+}
+
+/* Nothing that two threads share is freed before all of them have ended. */
 void pipeline_stop(struct pipeline *p)
 {
     int e;
 
     if (p == NULL)
         return;
-    bus_stop(p->bus);
-    readers_stop(atomic_load(&p->readers));
-    pipeline_http_stop(p);
-    cluster_interrupt(p->cluster);
-    admin_close(p->admin);
+    end_askers(p);
+    end_ingest(p);
     parts_close(p->parts);
     fetch_buffer_fini(&p->fetched);
-    indexer_stop(p->indexer);
-    keeper_end(p);
-    /* Of a start that failed late, too: its workers have taken events, and what they hand over must
-     * find the cluster thread there. */
-    prefilter_stop(p->prefilter);
-    cluster_drain(p->cluster);
-    if (p->workers_started > 0) {
-        drain_workers(p);
-        ledger_keep(p, true);
-    }
-    pipeline_http2_stop(p);
     cluster_stop(p->cluster);
     for (unsigned i = 0; i < p->workers; i++)
         worker_close(p->worker[i]);

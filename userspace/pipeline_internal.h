@@ -98,6 +98,19 @@ struct pipeline {
     struct committed *committed;
 };
 
+/* pipeline.c. A node that can no longer keep its promises ends at once: nothing may be answered
+ * after this. Any thread; arg is not used. */
+void pipeline_fail(void *arg, const char *sentence);
+/* Once the cluster's key is known. */
+int pipeline_start_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES]);
+
+/* pipeline_keeper.c */
+int keeper_start(struct pipeline *p);
+void keeper_end(struct pipeline *p);
+/* Before the keeper starts. */
+void keeper_open_ledger(struct pipeline *p);
+/* By the keeper; with `closed`, after it has ended. */
+void keeper_save_ledger(struct pipeline *p, bool closed);
 /* The workers' ledgers and what the driver has counted, added up; at a moment of each one's own.
  * ret_ports: the driver's part by interface, or NULL. */
 void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
@@ -147,6 +160,8 @@ int policy_publish(struct pipeline *p, const struct settings *settings);
 bool policy_pending(const struct pipeline *p);
 /* Puts it there. Keeper, and start. */
 void policy_push(struct pipeline *p);
+/* The same, and then the program begins to classify. */
+void policy_push_first(struct pipeline *p);
 /* Waits until it is there, or has been refused. 0, the refusal, or -ETIMEDOUT. Any thread. */
 int policy_wait(struct pipeline *p);
 void policy_free(struct pipeline *p);

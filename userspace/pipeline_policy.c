@@ -87,6 +87,18 @@ void policy_push(struct pipeline *p)
     pthread_mutex_unlock(&p->policy_lock);
 }
 
+/* Without a policy the program would deny every source; so it passes them on until there is one. */
+void policy_push_first(struct pipeline *p)
+{
+    struct worker_snapshot s;
+
+    policy_push(p);
+    if (p->push_error < 0)
+        return;
+    worker_snapshot(p->worker[0], &s);
+    prefilter_go(p->prefilter, s.udp_port);
+}
+
 int policy_wait(struct pipeline *p)
 {
     uint64_t deadline = clock_monotonic_ns() + POLICY_PUSH_S_MAX * NS_PER_S;

@@ -31,7 +31,7 @@ clean_up() {
   for p in $node "${background[@]}"; do kill -9 "$p" 2>/dev/null && wait "$p" 2>/dev/null || true; done
   if [ "$rc" != 0 ] && [ "$rc" != 77 ] && [ -s "$work/log" ]; then
     echo "--- last words of sluiced:"
-    tail -n 15 "$work/log"
+    grep -a -m 1 -A 40 -E '(ERROR|WARNING): \w+Sanitizer|: runtime error: ' "$work/log" || tail -n 15 "$work/log"
   fi
   rm -rf "$work"
   exit "$rc"

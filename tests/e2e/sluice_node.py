@@ -12,6 +12,7 @@ import atexit
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -28,6 +29,7 @@ WORK = tempfile.mkdtemp(prefix="sluice-e2e.", dir=os.environ.get("TMPDIR", "/tmp
 # Sanitizers and busy machines are slow; nothing that works comes near these.
 WAIT_S = 60.0
 MESSAGES = ("event", "wire", "rule", "entry", "node", "admin")
+SANITIZER = re.compile(r"(ERROR|WARNING): \w+Sanitizer|: runtime error: ")
 nodes: list = []
 
 
@@ -282,8 +284,11 @@ class Node:
             return False
 
     def stderr(self, last=20):
+        """Its last lines. A sanitizer's report is longer than that, and its beginning says what is wrong."""
         with open(self.log, encoding="utf-8", errors="replace") as f:
-            return "".join(f.readlines()[-last:])
+            lines = f.readlines()
+        report = next((i for i, line in enumerate(lines[:-last]) if SANITIZER.search(line)), None)
+        return "".join(lines[-last:] if report is None else lines[report:report + max(last, 40)])
 
     def ended(self, seconds=WAIT_S):
         try:

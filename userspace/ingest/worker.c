@@ -547,15 +547,21 @@ void worker_snapshot(struct worker *w, struct worker_snapshot *ret)
     pthread_mutex_unlock(&w->loop->snapshot.lock);
 }
 
+void worker_stop(struct worker *w)
+{
+    if (!w || !w->loop->started)
+        return;
+    atomic_store_explicit(&w->loop->stop, true, memory_order_release);
+    wake_up(&w->link->wake);
+    pthread_join(w->loop->thread, NULL);
+    w->loop->started = false;
+}
+
 void worker_close(struct worker *w)
 {
     if (!w)
         return;
-    if (w->loop->started) {
-        atomic_store_explicit(&w->loop->stop, true, memory_order_release);
-        wake_up(&w->link->wake);
-        pthread_join(w->loop->thread, NULL);
-    }
+    worker_stop(w);
     if (w->loop->ring_open)
         io_uring_queue_exit(&w->ring);
     udp_close(w);

@@ -83,8 +83,10 @@ void worker_drain(struct worker *w);
 /* True if all blocks that were handed over have come back, and their receipts were written (or the
  * client did not read them within ingest.tcp.output_s_max). */
 bool worker_drained(struct worker *w);
-/* Ends the thread and closes. Before that, the cluster must have given back this worker's blocks,
- * or have stopped. Safe on NULL. */
+/* Ends the thread. Safe on NULL, and twice. */
+void worker_stop(struct worker *w);
+/* Stops and closes. Before that, the cluster must have given back this worker's blocks, or have
+ * stopped. Safe on NULL. */
 void worker_close(struct worker *w);
 
 /* A consistent copy, which the worker makes between two turns. Waits for it. Any one thread. */

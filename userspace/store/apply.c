@@ -615,7 +615,7 @@ int store_start(struct store *s)
     return -e;
 }
 
-void store_fini(struct store *s)
+void store_stop(struct store *s)
 {
     if (s == NULL)
         return;
@@ -626,6 +626,14 @@ void store_fini(struct store *s)
         pthread_join(s->thread, NULL);
     if (s->look_up_started)
         pthread_join(s->look_up_thread, NULL);
+    s->thread_started = s->look_up_started = false;
+}
+
+void store_fini(struct store *s)
+{
+    if (s == NULL)
+        return;
+    store_stop(s);
     learner_stop(&s->learner);
     dedupe_close(s->dedupe);
     wake_close(&s->wake);

@@ -62,6 +62,10 @@ int store_start(struct store *s);
 int store_do_work(struct store *s);
 int store_look_up(struct store *s);
 
+/* Ends the threads: after cluster_halt(), which needs them, and before cluster_stop() if
+ * looked_up() wakes the cluster. Safe on NULL, and twice. */
+void store_stop(struct store *s);
+
 /* After cluster_stop(). Safe on NULL. */
 void store_fini(struct store *s);
 
