@@ -416,9 +416,17 @@ static int start_servers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
     return e;
 }
 
-/* Why it may take no events in yet. */
+/* Why it may take no events in yet, and what it does to a backup. */
 static void report_state(const struct config *config, const struct cluster_status *status)
 {
+    char note[CONFIG_PATH_BYTES + 16];
+
+    snprintf(note, sizeof note, "%s/backup.json", config->data.dir);
+    if (access(note, F_OK) == 0)
+        report_warn("was_a_backup",
+                    "%s was a backup, and is the directory of another cluster now: make further "
+                    "backups into a new directory, and remove %s",
+                    config->data.dir, note);
     if (status->state == CLUSTER_WAITING)
         report_info("waiting",
                     "node %u is of no cluster yet: it waits for `sluice cluster init`, or "

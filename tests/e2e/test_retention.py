@@ -146,6 +146,7 @@ def test_prune():
     expect_equal((done["removed"], done["events"]), (True, would["events"]), "removed")
     expect_equal(node.seen(), ["second"], "what is left")
     expect_equal(node.status().first_index, place, "the log's beginning")
+    expect(b"including those that were removed" in node.cli("status").stdout, "status says what it counts")
     wait_until(lambda: node.json("status")["retention"]["heldTimeNs"] > before_ns, "and does so after a prune")
     error = subscribed(node.port, after="1-3-0")
     expect_equal(error.code, wire.ERROR_LOG_BEGINS_LATER, "an old position")

@@ -189,7 +189,8 @@ static void put_log(struct writer *w, const sluice_v1_StatusResponse *s)
     one(w, GAUGE, "log_commit_index", "Entries up to there are committed.", s->commit_index);
     one(w, GAUGE, "log_applied_index", "Entries up to there are applied.", s->applied_index);
     one(w, GAUGE, "log_checkpoint_index", "Index of the last checkpoint.", s->checkpoint_index);
-    one(w, GAUGE, "log_events", "Events in the log.", s->events);
+    one(w, GAUGE, "log_events",
+        "Events that the log has taken, including those that retention has removed.", s->events);
     one(w, GAUGE, "log_size_bytes", "Size of the log on this node's disk.", s->log_bytes);
     one(w, GAUGE, "disk_free_bytes", "Free space of the file system with the log.",
         s->disk_free_bytes);

@@ -116,7 +116,7 @@ function showTiles(now) {
     [per('log_events'), 'events into the log'],
     [per('events_refused_total', 'events_invalid_total'), 'refused'],
     [per('datagrams_dropped_total'), 'datagrams dropped'],
-    [short.format(now.one('log_events')), 'events in the log'],
+    [short.format(now.one('log_events')), 'events committed'],
     [latency(now, past[0], 0.5), 'latency, median'],
     [latency(now, past[0], 0.99), 'latency, 99 %'],
     [bytes(now.one('log_size_bytes')), 'size of the log'],
