@@ -114,10 +114,10 @@ class Cluster:
         places = [self[n].place for n in (numbers or sorted(self.members))]
         return self[at].cli("cluster", "init", *places, code=code)
 
-    def leader(self):
+    def leader(self, among=None):
         """The node that leads and takes events, once there is one."""
         def leads():
-            for m in self.running():
+            for m in among or self.running():
                 try:
                     if m.status().role == "leader":
                         return m

@@ -31,6 +31,7 @@ WAIT_S = 60.0
 MESSAGES = ("event", "wire", "rule", "entry", "node", "admin")
 SANITIZER = re.compile(r"(ERROR|WARNING): \w+Sanitizer|: runtime error: ")
 nodes: list = []
+unawaited: dict = {}  # the processes of nodes, unless a test has waited for their end
 
 
 def clean_up():
@@ -252,6 +253,16 @@ class Node:
         self.configure(keys)
         nodes.append(self)
 
+    @property
+    def process(self):
+        return self.current
+
+    @process.setter
+    def process(self, process):
+        self.current = process
+        if process:
+            unawaited[process] = self
+
     def configure(self, keys):
         tree = {}
         for key, value in keys.items():
@@ -291,6 +302,7 @@ class Node:
         return "".join(lines[-last:] if report is None else lines[report:report + max(last, 40)])
 
     def ended(self, seconds=WAIT_S):
+        unawaited.pop(self.process, None)
         try:
             return self.process.wait(seconds)
         except subprocess.TimeoutExpired:
@@ -485,6 +497,14 @@ def only_reason(r):
     return {wire.Reason.Name(x.reason) for x in r.exceptions}
 
 
+def none_has_failed():
+    """The others of a cluster go on without a node that has failed, so a test may not notice it."""
+    for process in [p for p in unawaited if p.poll() is not None]:
+        node = unawaited.pop(process)
+        expect(process.returncode in (0, -signal.SIGKILL),
+               "%s has ended with %d by itself:\n%s" % (node.home, process.returncode, node.stderr()))
+
+
 def main(tests):
     """Runs the functions in order, a line for each. One that fails does not keep the others from
     running, as long as the node is alive."""
@@ -493,6 +513,7 @@ def main(tests):
         begun, name = time.monotonic(), " ".join((test.__doc__ or test.__name__).split())
         try:
             test()
+            none_has_failed()
             print("ok   %6.1f s  %s" % (time.monotonic() - begun, name), flush=True)
         except Exception:
             failed.append(name)

@@ -265,10 +265,12 @@ if [ "$(id -u)" = 0 ]; then
   with chown 65534 ca.key
   refused 4 'bad/ca.key belongs to another user' "${node[@]}"
 fi
-# No room: nothing is left, under any name.
-said=$( (trap '' XFSZ; ulimit -f 0; cert create-ca --dir full; echo "exit $?") 2>&1 | cat)
-expect "$said" $'sluice: full/ca.key cannot be written: File too large\nexit 4' 'what is said of a full disk'
-expect "$(ls -A full)" '' 'files on a full disk'
+# No room: nothing is left, under any name. TSan cannot start without writing a file of its own.
+if [[ $bin != */tsan ]]; then
+  said=$( (trap '' XFSZ; ulimit -f 0; cert create-ca --dir full; echo "exit $?") 2>&1 | cat)
+  expect "$said" $'sluice: full/ca.key cannot be written: File too large\nexit 4' 'what is said of a full disk'
+  expect "$(ls -A full)" '' 'files on a full disk'
+fi
 done_with "options, directories, keys and CAs that are not as they should be: one sentence each"
 
 # --- dates -----------------------------------------------------------------------------------------

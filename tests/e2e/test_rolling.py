@@ -66,8 +66,11 @@ def set_rule(member, code):
 
 def refuses_rules(member):
     """Nodes of the earlier release would refuse a log that has rules."""
-    said = set_rule(member, 4).stderr
-    expect(b"earlier release" in said, said)
+    def refused():
+        said = set_rule(member, 4).stderr
+        expect(b"earlier release" in said or b"no answer in time" in said, said)  # the latter on a busy machine
+        return b"earlier release" in said
+    wait_until(refused, "the rule is refused")
     expect_equal(member.json("rule", "list"), [], "rules")
 
 
