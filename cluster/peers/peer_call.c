@@ -62,7 +62,11 @@ static void call_end(struct peer_call *call, const struct peer_answer *a)
 
 static void call_failed(struct peer_call *call, int status, const struct peer_out *to)
 {
-    call_end(call, &(struct peer_answer){ false, status, to->said, strlen(to->said) });
+    const char *why = to->said[0] != '\0'    ? to->said
+                      : status == -ETIMEDOUT ? "no reply in time"
+                                             : "the connection has ended";
+
+    call_end(call, &(struct peer_answer){ false, status, why, strlen(why) });
 }
 
 static struct peer_out *call_dial(struct peers *p, uint16_t node, const char *address, uint64_t id)

@@ -616,8 +616,11 @@ static ssize_t out_write_entries(struct peer_out *o)
     ssize_t written;
     int n, iovs;
 
-    /* If this node no longer leads in that term, the entries may have been cut from its log. */
-    if (item->term != o->p->c->state.term || !consensus_leads(o->p->c)) {
+    /* While the message waited, its entries may have left the log: they are cut if this node no
+     * longer leads in that term, or are removed from the log's beginning. To the engine, the
+     * message is then lost. */
+    if (item->term != o->p->c->state.term || !consensus_leads(o->p->c) ||
+        a.prev_log_index < o->p->c->config.log.base.index) {
         out_pop(o);
         return 0;
     }
