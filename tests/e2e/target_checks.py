@@ -39,6 +39,7 @@ CLIENT = {"cert": "client.crt", "key": "client.key"}
 for name in CLIENT.values():
     shutil.copy(CERTIFICATES.path(name), SECRETS)
 ON_FAILURE = 2
+LEFT_BEHIND_MAX = 64
 FAILURE = {"error": 'status 500, "no" é', "attempts": 3}
 NASTY = 'a"\\\r\nBcc: x@example.org\r\n.\r\n=?x?= é,.*> {{rule}}%'
 numbers = itertools.count(1)
@@ -632,6 +633,7 @@ def nats_faults():
                 body = b'{"error":{"description":"no leader"}}' if len(got) == 2 else b'{"stream":"s","seq":1}'
                 if failing.is_set():
                     return
+                connection.sendall(b"MSG stray 1 2\r\n{}\r\n")
                 if subject != b"a.AAPL":
                     connection.sendall(b"MSG %s 1 %d\r\n%s\r\n" % (reply, len(body), body) * 2)
 
@@ -651,6 +653,12 @@ def nats_faults():
         expect_equal(unlisted.connections, [], "connections to a server that the rule does not name")
         target({"nats": "tls://127.0.0.1:%d" % stuck.port, "subject": "a"})
         ends_when_told(lambda: stuck.connections)
+        for attempt in range(LEFT_BEHIND_MAX + 1):  # each with a target of its own, as after a pause
+            target({"nats": "tls://127.0.0.1:%d" % stuck.port, "subject": "a"})
+            if "too many earlier attempts" in send([Event()], "failed", ms=20)["error"]:
+                break
+        expect(0 < attempt < LEFT_BEHIND_MAX, "attempts that were left behind:", attempt)
+    wait_until(lambda: "too many" not in send([Event()], "failed", ms=1000)["error"], "they end with the server")
 
 
 # --- Kafka ----------------------------------------------------------------------------------------

@@ -19,6 +19,8 @@ struct errands {
     atomic_uint owners; /* the target, and each thread */
 };
 
+static atomic_uint left_behind[ERRAND_KINDS];
+
 struct errands *errands_new(void)
 {
     struct errands *all = malloc(sizeof *all);
@@ -49,6 +51,8 @@ void errand_leave(struct errand *e)
     atomic_store(&e->abandoned, true);
     if (atomic_fetch_sub(&e->owners, 1) > 1)
         return;
+    if (e->is_left)
+        atomic_fetch_sub(&left_behind[e->kind], 1);
     sem_destroy(&e->done);
     e->drop(e);
 }
@@ -92,8 +96,10 @@ int errand_run(struct errands *all, struct errand *e, uint64_t deadline_ns,
 {
     sem_init(&e->done, 0, 0);
     e->errands = all;
+    e->is_left = false;
     atomic_store(&e->owners, 2);
-    if (atomic_fetch_add(&all->owners, 1) > ERRANDS_MAX || start(e) < 0) {
+    if (atomic_fetch_add(&all->owners, 1) > ERRANDS_MAX ||
+        atomic_load(&left_behind[e->kind]) >= ERRANDS_LEFT_MAX || start(e) < 0) {
         atomic_fetch_sub(&all->owners, 1);
         atomic_store(&e->owners, 1);
         return -EAGAIN;
@@ -109,6 +115,8 @@ int errand_run(struct errands *all, struct errand *e, uint64_t deadline_ns,
             return 0;
         }
     }
+    e->is_left = true;
+    atomic_fetch_add(&left_behind[e->kind], 1);
     return -ETIMEDOUT;
 }
 
@@ -146,9 +154,11 @@ int errand_resolve(struct errands *all, const struct host *h, int type, uint64_t
 
     if (n == NULL)
         return EAI_MEMORY;
-    *n = (struct name_errand){ .errand = { .work = name_work, .drop = name_drop },
-                               .host = *h,
-                               .hints = { .ai_socktype = type } };
+    *n = (struct name_errand){
+        .errand = { .kind = ERRAND_NAME, .work = name_work, .drop = name_drop },
+        .host = *h,
+        .hints = { .ai_socktype = type }
+    };
     snprintf(n->port, sizeof n->port, "%u", h->port);
     if (errand_run(all, &n->errand, deadline_ns, stop) == 0 && (result = n->result) == 0) {
         *ret = n->list;

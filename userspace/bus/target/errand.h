@@ -6,7 +6,8 @@
  *
  * Thread:  an errand belongs to its caller and its thread; the last of them frees it.
  * Memory:  an errand borrows nothing, because it may outlive its target.
- * Limits:  ERRANDS_MAX for each target.
+ * Limits:  ERRANDS_MAX for each target. Targets come and go, so no further errand of a kind begins
+ *          while ERRANDS_LEFT_MAX of it are left behind in the whole process.
  */
 #ifndef SLUICE_BUS_TARGET_ERRAND_H
 #define SLUICE_BUS_TARGET_ERRAND_H
@@ -16,19 +17,24 @@
 
 #include "bus/target/hosts.h"
 
-#define ERRANDS_MAX 32u
+#define ERRANDS_MAX      32u
+#define ERRANDS_LEFT_MAX 64u
+
+enum errand_kind { ERRAND_NAME, ERRAND_MAIL, ERRAND_NATS, ERRAND_KINDS };
 
 /* Counts the errands of one target that are still under way. */
 struct errands;
 
 /* The first member of a struct with the arguments and the results. */
 struct errand {
+    enum errand_kind kind;
     void (*work)(struct errand *e);
     void (*drop)(struct errand *e); /* frees it all, on either thread */
     _Atomic bool abandoned;         /* nobody waits any more, so work() should end */
 
     struct errands *errands;
     atomic_int owners;
+    bool is_left; /* its caller has given up */
     sem_t done;
 };
 

@@ -259,6 +259,7 @@ static void mail_send(struct target *t, struct delivery *d, struct target_outcom
         attempt_fail(ret, "there is no memory for the message");
         return;
     }
+    m->errand.kind = ERRAND_MAIL;
     m->errand.work = mail_work;
     m->errand.drop = mail_drop;
     m->deadline_ns = d->deadline_ns;

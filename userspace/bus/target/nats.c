@@ -121,7 +121,8 @@ static int answer_take(struct publishing *p)
     if (s == NATS_NO_RESPONDERS || (s == NATS_OK && natsMsg_IsNoResponders(answer))) {
         e = attempt_fail(&p->outcome, "NATS: no stream takes the subject");
     } else if (s == NATS_OK) {
-        const uint64_t i = strtoull(strrchr(natsMsg_GetSubject(answer), '.') + 1, 0, 10) - p->first;
+        const char *dot = strrchr(natsMsg_GetSubject(answer), '.');
+        const uint64_t i = dot != NULL ? strtoull(dot + 1, 0, 10) - p->first : UINT64_MAX;
 
         if (i < p->n && p->message[i].waits) /* or it is a second answer */
             e = answer_judge(p, &p->message[i], answer);
@@ -293,6 +294,7 @@ static int publishing_make(struct target *t, struct delivery *d, struct publishi
         link_close(link);
     p->link = *link;
     *link = (struct link){ 0 };
+    p->errand.kind = ERRAND_NATS;
     p->errand.work = publishing_work;
     p->errand.drop = publishing_drop;
     p->deadline_ns = d->deadline_ns;
