@@ -228,6 +228,8 @@ static void the_fullest_disk_counts_and_what_is_being_removed_counts_as_free(voi
     facts.disk[0] = (struct plan_disk){ 1000, 200, 400 };
     facts.disk[1] = (struct plan_disk){ 1000, 200, 400 };
     assert_int_equal(plan_of(&facts).first, 1);
+    facts.disk[2] = (struct plan_disk){ 1000, 99, 0 }; /* a node under repair frees nothing */
+    assert_int_equal(plan_of(&facts).first, 1);
     facts.disk[1].free_bytes = 99; /* 101 have to go */
     p = plan_of(&facts);
     assert_int_equal(p.first, 7);

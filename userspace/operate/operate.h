@@ -60,7 +60,8 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
 
 /* operate_retention.c: what the log does not keep any more. retention_turn() is the keeper's, about
  * once a minute: the leader lets the log begin where the settings say. Returns false if the node
- * knows of no committed entry yet, so that it is worth trying again soon. */
+ * knows of no committed entry yet, or is removing segments, so that it is worth trying again
+ * soon. */
 bool retention_turn(struct pipeline *p);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,

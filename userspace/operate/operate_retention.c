@@ -158,7 +158,7 @@ bool retention_turn(struct pipeline *p)
 {
     char sentence[LOG_ERROR_BYTES] = "";
     sluice_v1_Begins now;
-    struct cluster_status c;
+    struct cluster_status c, after;
     struct plan plan;
     int64_t result = 0;
     int e;
@@ -168,6 +168,11 @@ bool retention_turn(struct pipeline *p)
         cluster_beginning(p->cluster, &now) < 0)
         return false;
     e = make_plan(p, &c, &now, &plan);
+    /* A segment that went meanwhile is in c.log_bytes, but may be missing from the plan's list.
+     * Then the plan would remove as much again. */
+    cluster_status(p->cluster, &after);
+    if (after.first_index != c.first_index)
+        return false;
     if (e == 0 && c.state == CLUSTER_LEADER)
         result = carry_out(p, &plan, cluster_first_index(p->cluster), sentence);
     if (e == 0)

@@ -47,6 +47,8 @@ static uint64_t disk_excess(const struct plan_disk *d, uint64_t percent, uint64_
     uint64_t leaving = d->log_bytes > live ? d->log_bytes - live : 0;
     uint64_t free_min = d->bytes / 100 * (100 - percent);
 
+    if (d->log_bytes == 0)
+        return 0;
     return d->free_bytes + leaving < free_min ? free_min - d->free_bytes - leaving : 0;
 }
 

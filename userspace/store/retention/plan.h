@@ -31,7 +31,7 @@ struct plan_segment {
 /* A member's disk, and its log there. */
 struct plan_disk {
     uint64_t bytes, free_bytes; /* bytes 0: not known */
-    uint64_t log_bytes;
+    uint64_t log_bytes; /* 0: its log is not open, so it removes nothing, and does not count */
 };
 
 struct plan_facts {
