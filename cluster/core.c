@@ -50,6 +50,12 @@ void cluster_note(char note[LOG_ERROR_BYTES], const char *event, const char *for
 
 void cluster_wake(struct cluster *c) { wake_up(&c->wake); }
 
+void cluster_take_hash_key(struct cluster *c, const uint8_t key[HASH_KEY_BYTES])
+{
+    if (memcmp(c->genesis_hash_key, key, HASH_KEY_BYTES) != 0)
+        memcpy(c->genesis_hash_key, key, HASH_KEY_BYTES);
+}
+
 const uint8_t *cluster_hash_key(const struct cluster *c) { return c->genesis_hash_key; }
 
 const uint8_t *cluster_id(const struct cluster *c) { return c->state.cluster_id; }
@@ -128,7 +134,7 @@ int cluster_wait(struct cluster *c, uint64_t index, uint64_t timeout_ns)
 
     assert(!pthread_equal(pthread_self(), c->thread));
     if (e == 0)
-        e = cluster_watch(c, &w);
+        (void)cluster_watch(c, &w); /* without a place there, it looks every WAIT_NS */
     while (e == 0) {
         struct pollfd p = { .fd = w.fd, .events = POLLIN };
         uint64_t now = clock_monotonic_ns();

@@ -34,7 +34,7 @@
 #include "cluster/log/state.h"
 #include "cluster/log/twoslot.h"
 
-#define CLUSTER_WATCHERS_MAX            17u /* 16, and the comparer */
+#define CLUSTER_WATCHERS_MAX            64u /* threads that follow the log, and waits */
 #define RECONCILE_BLOCKS                4u  /* at once */
 #define CLUSTER_CONFIGURATION_BYTES_MAX 4096u
 _Static_assert(CLUSTER_CONFIGURATION_BYTES_MAX == PEER_CONFIGURATION_BYTES_MAX,
@@ -223,5 +223,8 @@ static inline void node_random(const struct cluster *c, void *ret, size_t bytes)
 {
     c->environment.random(c->environment.arg, ret, bytes);
 }
+
+/* Other threads read the key, so it is not written again when the log is opened again. */
+void cluster_take_hash_key(struct cluster *c, const uint8_t key[HASH_KEY_BYTES]);
 
 #endif

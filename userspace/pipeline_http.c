@@ -127,12 +127,18 @@ static int settings(void *arg, bool history, admin_setting_fn each, void *each_a
     return e;
 }
 
+static void rest(void *arg)
+{
+    committed_rest(atomic_load(&((struct pipeline *)arg)->http)->committed);
+}
+
 static int on_watch(void *arg, struct wake *w) { return cluster_watch(arg, w); }
 static void on_unwatch(void *arg, struct wake *w) { cluster_unwatch(arg, w); }
 
 int pipeline_http_start(struct pipeline *p, char error[256])
 {
     struct http_serve_config config = {
+        .rest = rest,
         .watch = on_watch,
         .unwatch = on_unwatch,
         .watch_arg = p->cluster,

@@ -49,9 +49,8 @@ struct pipeline {
     struct store *store;
     struct cluster *cluster;
     struct indexer *indexer;
-    struct parts *parts;            /* of the log, for queries */
-    _Atomic uint64_t parts_history; /* cluster_history() that they are of */
-    struct fetch_buffer fetched;    /* a single event: the admin thread's */
+    struct parts *parts;         /* of the log, for queries */
+    struct fetch_buffer fetched; /* a single event: the admin thread's */
     struct cluster_peering peering;
     unsigned workers, workers_started;
     struct cluster_link link[CLUSTER_LINKS_MAX]; /* the workers', then one for the rules */

@@ -290,6 +290,7 @@ int log_cut_room(struct log *l, uint64_t from);
  * records above the bound again. The first search in a segment walks through the headers before the
  * record. The positions in the last few segments are kept. */
 struct log_reader;
+#define LOG_READER_REST_MS 5000 /* an idle thread looks so often where the log begins */
 int log_reader_open(struct log_reader **ret, const char *dir);
 /* Reads on a disk that is open already. Borrows the disk, and so belongs to its thread. */
 int log_reader_open_on(struct log_reader **ret, struct disk *d);
@@ -300,6 +301,9 @@ void log_reader_close(struct log_reader *r);
 void log_reader_bound(struct log_reader *r, uint64_t index);
 int log_reader_get(struct log_reader *r, uint64_t index, void *buf, size_t cap,
                    struct log_record *ret, const void **ret_payload);
+/* The log begins with this record now. Closes the segments that begin before it, because a removed
+ * file keeps its space while it is open. A payload in the reader's memory stays. Safe on NULL. */
+void log_reader_begin(struct log_reader *r, uint64_t first);
 /* Finds the first record up to index `last` that the log took at time_ns or later (record.time_ns
  * never runs backwards). Returns last + 1 if there is none. buf as above. Reads one record each of
  * some segments, and one segment up to the place. */

@@ -342,6 +342,14 @@ void log_reader_bound(struct log_reader *r, uint64_t index)
         r->bound = index;
 }
 
+void log_reader_begin(struct log_reader *r, uint64_t first)
+{
+    for (int i = 0; r != NULL && i < WAYS; i++) {
+        if (r->way[i].file >= 0 && r->way[i].segment.first < first)
+            way_close(r, &r->way[i]);
+    }
+}
+
 uint32_t log_reader_crc(const void *buf)
 {
     return ((const struct record_header *)buf)->payload_crc;

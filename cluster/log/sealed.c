@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/log/segment.h"
@@ -200,6 +201,17 @@ int sealed_walk_open(struct sealed_walk *w, int dir, const struct sealed_segment
     w->offset = w->at = LOG_ALIGN;
     w->index = s->first;
     return 0;
+}
+
+bool sealed_walk_is_gone(const struct sealed_walk *w, int dir)
+{
+    const struct segment s = { .epoch = w->segment.epoch, .first = w->segment.first };
+    char name[SEGMENT_NAME_BYTES];
+    struct stat open, named;
+
+    segment_name(&s, name);
+    return fstat(w->file, &open) < 0 || fstatat(dir, name, &named, 0) < 0 ||
+           open.st_dev != named.st_dev || open.st_ino != named.st_ino;
 }
 
 void sealed_walk_close(struct sealed_walk *w)

@@ -67,6 +67,8 @@ int sealed_walk_open(struct sealed_walk *w, int dir, const struct sealed_segment
  * payload, borrowed until the next call. Returns 0 behind the last record, or a negative errno. */
 int sealed_walk_next(struct sealed_walk *w, struct log_record *ret, const void **ret_payload,
                      uint64_t *ret_offset);
+/* Was the open file removed from the directory, or replaced there? */
+bool sealed_walk_is_gone(const struct sealed_walk *w, int dir);
 void sealed_walk_close(struct sealed_walk *w);
 
 /* --- single pieces ---------------------------------------------------------------------------- */

@@ -47,6 +47,7 @@ struct comparer {
     pthread_t thread;
     atomic_bool stop_wanted;
     struct log_reader *reader; /* NULL: there was no question yet */
+    uint64_t begins;           /* the reader was told that the log begins there */
     uint64_t history;          /* of the log, when the reader was opened */
     /* Allocated with the reader. */
     void *buf; /* LOG_RECORD_BYTES_MAX */
@@ -244,7 +245,7 @@ static void compare_sleep(struct comparer *p, bool waits)
 
     wake_prepare(&p->wake);
     if (!has_work(p))
-        (void)poll(&f, 1, watches ? LOOK_MS : waits ? LOOK_AGAIN_MS : -1);
+        (void)poll(&f, 1, watches ? LOOK_MS : waits ? LOOK_AGAIN_MS : LOG_READER_REST_MS);
     wake_done(&p->wake);
     if (watches)
         cluster_unwatch(p->c, &p->wake);
@@ -260,6 +261,11 @@ static void *compare_main(void *arg)
     pthread_setname_np(pthread_self(), "sluice-compare");
     (void)setpriority(PRIO_PROCESS, (id_t)gettid(), COMPARE_NICE);
     while (!atomic_load(&p->stop_wanted)) {
+        const uint64_t begins = cluster_first_index(p->c);
+
+        if (begins != p->begins)
+            log_reader_begin(p->reader, begins);
+        p->begins = begins;
         if (compare_turn(p, &waits) == 0)
             compare_sleep(p, waits);
     }

@@ -61,7 +61,7 @@ static int commit_genesis(struct cluster *c, const struct log_record *r, const v
     c->engine->genesis = g;
     c->have_genesis = true;
     c->engine->genesis_index = r->index;
-    memcpy(c->genesis_hash_key, g.hash_key, sizeof c->genesis_hash_key);
+    cluster_take_hash_key(c, g.hash_key);
     return 0;
 }
 

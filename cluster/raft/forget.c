@@ -348,6 +348,7 @@ int forget_turn(struct cluster *c, uint64_t now_ns)
     if (f->folded)
         return take_folded(c);
     if (log_first_index(c->log) <= c->config.log.base.index) {
+        log_reader_begin(c->reader, c->config.log.base.index + 1);
         e = log_prune(c->log, &c->config.log.base);
         return e < 0 ? cluster_fail(c, e, "log: removing a segment: %s", strerror(-e)) : e;
     }

@@ -296,7 +296,7 @@ static int snapshot_use(struct cluster *c)
     c->engine->genesis = m->genesis;
     c->have_genesis = true;
     c->engine->genesis_index = m->index;
-    memcpy(c->genesis_hash_key, m->genesis.hash_key, sizeof c->genesis_hash_key);
+    cluster_take_hash_key(c, m->genesis.hash_key);
     memcpy(c->engine->configuration, m->configuration.bytes, m->configuration.size);
     c->engine->configuration_bytes = m->configuration.size;
     c->engine->configuration_index = m->configuration_index;

@@ -706,6 +706,7 @@ int fetch_turn(struct cluster *c, uint64_t now_ns)
     int done = c->fetching ? fetch_own_turn(c, now_ns) : 0;
 
     assert(c->fetching || f->queue == NULL);
+    log_reader_begin(f->reader, c->config.log.base.index + 1);
     /* One post, whoever's turn it is. */
     for (unsigned i = 0; done >= 0 && i < CLUSTER_MEMBERS_MAX; i++) {
         struct fetch_request *r = &f->request[(f->turn + i) % CLUSTER_MEMBERS_MAX];

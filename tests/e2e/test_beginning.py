@@ -4,11 +4,14 @@ backups and restored directories begin with what is left.
 """
 import json
 import os
+import signal
 import sys
+import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from sluice_cluster import Cluster, Member  # noqa: E402
-from sluice_node import WORK, Node, expect, free_port, main, wait_until  # noqa: E402
+from sluice_node import (WAIT_S, WORK, Failed, Node, Stream, client_frame, expect, free_port, main, trade,  # noqa: E402
+                         wait_until, wire)
 
 EVENTS = 12000
 
@@ -69,6 +72,81 @@ def test_members_begin_together():
     cluster.healthy()
     expect(count(cluster[4], "--source", "new") == EVENTS, "events are lost by a restart")
     cluster.stop()
+
+
+def test_paused_node():
+    """a node that has answered queries, and stands still while its segments are removed, finds the new events"""
+    cluster = Cluster("paused", 3, tls=False, log__segment_bytes="8MiB")
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    leader = cluster.leader()
+    paused = next(m for m in cluster if m is not leader)
+    send(leader, "first", 10)
+    expect(count(paused) == 10, "the first events")
+    paused.process.send_signal(signal.SIGSTOP)
+    others = [m for m in cluster if m is not paused]
+    send(cluster.leader(others), "old", 15 * EVENTS)  # the sockets hold less than a segment
+    prune(cluster.leader(others), others)
+    paused.process.send_signal(signal.SIGCONT)
+    cluster.together()
+    expect('"event":"base"' in paused.stderr(1000), "it has not taken the others' base:", paused.stderr())
+    expect(count(paused, "--source", "new") == EVENTS, "events are missing:", count(paused, "--source", "new"))
+    cluster.stop()
+
+
+def removed_and_open(member):
+    """The files of the log that are removed, and still take space because the node has them open."""
+    names, directory = [], "/proc/%d/fd" % member.process.pid
+    for fd in os.listdir(directory):
+        try:
+            names.append(os.readlink(os.path.join(directory, fd)))
+        except FileNotFoundError:
+            continue
+    return [name for name in names if name.endswith((".seg (deleted)", ".idx (deleted)"))]
+
+
+def test_space_comes_back():
+    """nobody who has read old segments once keeps them open"""
+    http = free_port()
+    node = Node("frees", log__segment_bytes="1MiB", http__listen="127.0.0.1:%d" % http,
+                peer__listen="127.0.0.1:%d" % free_port())
+    with_peers = node.keys
+    node.configure({k: v for k, v in with_peers.items() if not k.startswith("peer.")})
+    node.start()
+    with Stream(node.port) as s:
+        s.batch([trade("first", b"1")])
+    send(node, "old")
+    node.kill()  # the start reads the log
+    node.configure(with_peers)
+    node.start()
+    with Stream(node.port) as s:
+        s.batch([trade("first", b"1", 7)])  # the comparer reads the first one
+    others = [Member(n, "frees-%d" % n, None) for n in (2, 3)]
+    for m in others:
+        m.launch()
+        wait_until(m.serves, "node %d serves" % m.number)
+    node.cli("cluster", "add", *(m.place for m in others))  # they fetch it
+    expect(count(node) == EVENTS + 1 and len(list(node.tail())) == EVENTS + 1, "a query, and a tail")
+    with urllib.request.urlopen("http://127.0.0.1:%d/subscribe?from=first&format=ndjson" % http, timeout=WAIT_S) as f:
+        f.readline()
+    with Stream(node.port, hello=False) as s:
+        s.send(client_frame(1, wire.Hello(protocol=1, reads=True).SerializeToString()))
+        s.send(client_frame(4, wire.Subscribe(from_first=True).SerializeToString()))
+        wait_until(lambda: s.next().events.events, "a subscription has events")
+    send(node, "between")
+    place = node.status().last_index + 1
+    send(node, "new")
+    node.cli("log", "prune", "--before", str(place), "--yes")
+    for m in [node] + others:
+        wait_until(lambda m=m: first_file(m) > 1 or send(node, "more", 2000), "%s removes segments" % m.home)
+        try:
+            wait_until(lambda m=m: not removed_and_open(m), "%s has closed them" % m.home)
+        except Failed as e:
+            e.add_note("open: %s" % removed_and_open(m))
+            raise
+    for m in [node] + others:
+        m.stop()
 
 
 def test_copies():
@@ -161,4 +239,4 @@ def test_failover():
 
 
 if __name__ == "__main__":
-    main([test_members_begin_together, test_copies, test_growth, test_failover])
+    main([test_members_begin_together, test_paused_node, test_space_comes_back, test_copies, test_growth, test_failover])

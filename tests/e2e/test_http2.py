@@ -29,6 +29,7 @@ JSON, NDJSON = ["-H", "Content-Type: application/json"], ["-H", "Content-Type: a
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 2, 3, 4, 6, 7, 9
 END_STREAM, END_HEADERS = 1, 4
 ENHANCE_YOUR_CALM = 11
+KEEPALIVE = 2  # of timers()
 
 
 def curl(path, *options, version="--http2", data=None):
@@ -134,6 +135,15 @@ def parallel_posts():
     node.ledger()
 
 
+def timers():
+    """The kind of the timer that runs for each of the node's open connections."""
+    rows = []
+    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
+        with open(table, encoding="ascii") as f:
+            rows += [line.split() for line in f][1:]
+    return [int(r[5][:2]) for r in rows if r[1].endswith(":%04X" % port) and r[3] == "01"]
+
+
 def live_events():
     """a subscription delivers events as they come"""
     with subprocess.Popen(["curl", "-sSN", "--http2", "--cacert", CA, *READER, "-H", "Accept: application/x-ndjson",
@@ -146,7 +156,10 @@ def live_events():
             sent += 1
             curl("/ingest", *JSON, *PRODUCER, "-d", json.dumps(event("live-%d" % sent)))
             thread.join(0.1)
-        reader.kill()
+        try:
+            wait_until(lambda: timers() == [KEEPALIVE], "the kernel looks whether the reader's machine is still there")
+        finally:
+            reader.kill()
     expect(b'"live-' in seen[0], seen)
 
 

@@ -6,13 +6,15 @@ import http.client
 import json
 import os
 import re
+import socket
+import ssl
 import sys
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 # pylint: disable=wrong-import-position
-from sluice_cluster import Cluster  # noqa: E402
+from sluice_cluster import Cluster, Member  # noqa: E402
 from sluice_node import WAIT_S, Stream, expect, expect_equal, free_port, main, trade, wait_until  # noqa: E402
 
 cluster = Cluster("web", 6, second_region=4)
@@ -48,6 +50,22 @@ def send(node, events):
         with Stream(node.port) as stream:
             return stream.batch(events).refused == 0
     wait_until(stored, "the events are stored")
+
+
+def probed_over_tls():
+    """a node without a cluster answers probes that have no certificate, and drops a client that never shakes hands"""
+    port = free_port()
+    node = Member(1, "web-tls", cluster.pki.files("node-1"), http__listen="127.0.0.1:%d" % port, http__tls="true")
+    node.start()
+    with socket.create_connection(("127.0.0.1", port), WAIT_S) as silent:
+        for path, status in (("/health/live", 200), ("/health/ready", 503), ("/metrics", 401)):
+            c = http.client.HTTPSConnection("localhost", port, timeout=WAIT_S,
+                                            context=ssl.create_default_context(cafile=node.keys["tls.ca"]))
+            c.request("GET", path)
+            expect_equal(c.getresponse().status, status, path)
+            c.close()
+        expect_equal(silent.recv(100), b"", "what a silent client gets")
+    node.stop()
 
 
 def begin():
@@ -116,4 +134,4 @@ def majority_lost():
         expect_equal(ask(node, "/health/live")[0], 200, "live")
 
 
-main([begin, regions, follow, majority_lost])
+main([probed_over_tls, begin, regions, follow, majority_lost])

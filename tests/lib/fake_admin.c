@@ -201,7 +201,10 @@ static int fake_find(void *arg, const char *source, const void *id, size_t id_by
 }
 
 static uint64_t fake_first(void *arg) { return ((struct fake_admin *)arg)->first; }
-static uint64_t fake_history(void *arg) { return (void)arg, 0; }
+static uint64_t fake_history(void *arg)
+{
+    return atomic_load(&((struct fake_admin *)arg)->history);
+}
 
 static uint64_t fake_commit_index(void *arg)
 {

@@ -44,8 +44,9 @@ struct fake_admin {
     _Atomic uint64_t commit;
     _Atomic(struct wake *) watcher;
     _Atomic bool unbalanced, watch_fails, rot;
-    _Atomic bool refuse;                        /* every setting */
-    _Atomic bool query_hold;                    /* no query goes on, until it is told to stop */
+    _Atomic bool refuse;     /* every setting */
+    _Atomic bool query_hold; /* no query goes on, until it is told to stop */
+    _Atomic uint64_t history;
     _Atomic unsigned query_slices, query_stops; /* begun; told to stop */
     _Atomic unsigned reads;
     char set_key[64], set_value[128];

@@ -89,6 +89,23 @@ static void a_long_answer_has_each_event_once(void **state)
     assert_int_equal(end_of(x).events, BLOCKS * EVENTS);
 }
 
+/* The client reads nothing meanwhile, so no more than the first few slices can have run. */
+static void a_failover_between_two_slices_ends_the_answer(void **state)
+{
+    struct fixture *x = *state;
+    struct admin_request r = { .which = ADMIN_QUERY };
+
+    serve(x, true);
+    fill(x);
+    ask(x, &r);
+    until(&x->fake.query_slices, 2);
+    atomic_fetch_add(&x->fake.history, 1);
+    assert_true(take_events(x) < BLOCKS * EVENTS);
+    assert_int_equal(x->response.code, ESTALE);
+    ask(x, &r);
+    assert_int_equal(take_events(x), BLOCKS * EVENTS);
+}
+
 static void slow_readers_hold_nobody_up(void **state)
 {
     struct fixture *x = *state;
@@ -165,6 +182,7 @@ int main(void)
     cmocka_unit_test_setup_teardown(f, admin_fixture_setup, admin_fixture_teardown)
     const struct CMUnitTest tests[] = {
         QUERY_TEST(a_long_answer_has_each_event_once),
+        QUERY_TEST(a_failover_between_two_slices_ends_the_answer),
         QUERY_TEST(slow_readers_hold_nobody_up),
         QUERY_TEST(who_goes_away_ends_his_query),
         QUERY_TEST(a_refusal_is_a_sentence),

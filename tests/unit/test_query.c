@@ -444,7 +444,7 @@ static void a_growing_log_is_found_as_far_as_it_is_committed(void **state)
             parts_look_again(r->parts);
         }
         if (i == 100)
-            parts_forget(r->parts);
+            parts_follow(r->parts, 1);
     }
 }
 
@@ -478,7 +478,7 @@ static void what_lies_below_the_beginning_is_not_looked_for(void **state)
         if (i % 5 == 4)
             parts_look_again(r->parts);
         if (i == 10)
-            parts_forget(r->parts);
+            parts_follow(r->parts, 1);
         expect_events(r, &q, &s);
         expect_log_order(r, &q, &s);
         assert_null(parts_find(r->parts, gone->first));

@@ -104,6 +104,10 @@ static void limits_init(struct worker *w)
     if (listeners == 0 || getrlimit(RLIMIT_NOFILE, &limit) < 0)
         return;
     kept += workers * (2 * listeners + 4) + prefilter_descriptors(w->wc.prefilter);
+    /* Readers leave their worker, but keep their descriptors. */
+    kept += w->config->ingest.tcp.readers_max;
+    if (w->config->http.listen.port != 0)
+        kept += w->config->http.readers_max + CONFIG_HTTP_RESERVE;
     if (w->wc.http_tls != NULL) /* for HTTP/2: pipeline_http2.c */
         kept += limit.rlim_cur / 8;
     if (w->config->rules.enabled) /* for the targets of a quarter of their seats: bus/runner.h */

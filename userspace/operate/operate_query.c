@@ -41,7 +41,6 @@ static int on_query(void *arg, const sluice_v1_QueryRequest *request, uint64_t *
 {
     struct pipeline *p = arg;
     struct answer_from from = { .parts = p->parts, .stop = stop, .type_name = type_name };
-    uint64_t history = cluster_history(p->cluster);
     struct expiry expiry;
     int e;
 
@@ -52,8 +51,7 @@ static int on_query(void *arg, const sluice_v1_QueryRequest *request, uint64_t *
         return refuse(error, -EAGAIN,
                       "this node has no log open that is known as committed (see sluice status): "
                       "ask another");
-    if (atomic_exchange(&p->parts_history, history) != history)
-        parts_forget(p->parts);
+    parts_follow(p->parts, cluster_history(p->cluster));
     if (request->pattern[0] != '\0')
         (void)pipeline_type_names(p);
     from.last = *last;
@@ -64,10 +62,15 @@ static int on_query(void *arg, const sluice_v1_QueryRequest *request, uint64_t *
     if (e < 0 && cluster_first_index(p->cluster) > (expiry.first > 0 ? expiry.first : 1))
         return refuse(error, -ESTALE,
                       "the oldest events of the log were removed while they were read: ask again");
-    if (cluster_history(p->cluster) == history)
-        return e;
-    return refuse(error, -ESTALE,
-                  "a failover has cut the log of this node while it was read: ask again");
+    return e;
+}
+
+static void on_rest(void *arg)
+{
+    struct pipeline *p = arg;
+
+    committed_rest(p->committed);
+    parts_rest(p->parts, cluster_first_index(p->cluster));
 }
 
 /* A node that is alone is never behind. */
@@ -94,7 +97,7 @@ static int read_stored(struct pipeline *p, struct committed *committed,
     struct admin_record r;
     int e;
 
-    if (place.index <= cluster_commit_index(p->cluster) && p->parts_history == history &&
+    if (place.index <= cluster_commit_index(p->cluster) && parts_history(p->parts) == history &&
         fetch_one(fetched, p->parts, place.index, place.slot, ret, ret_epoch) == 0 &&
         cluster_history(p->cluster) == history)
         return 0;
@@ -131,6 +134,7 @@ static int on_read_one(void *arg, struct admin_place place, struct event_out *re
 void pipeline_query_source(struct admin_source *ret)
 {
     ret->query = on_query;
+    ret->rest = on_rest;
     ret->read_one = on_read_one;
     ret->lag_ns = on_lag;
     ret->type_names = pipeline_type_names;

@@ -86,10 +86,7 @@ static void tell_lag(struct backlog *b, uint64_t first, uint64_t now_ns,
 
 static void open_backlog(struct pipeline *p, struct backlog *b)
 {
-    uint64_t history = cluster_history(p->cluster);
-
-    if (atomic_exchange(&p->parts_history, history) != history)
-        parts_forget(p->parts);
+    parts_follow(p->parts, cluster_history(p->cluster));
     (void)backlog_open(b, p->parts, cluster_commit_index(p->cluster));
 }
 

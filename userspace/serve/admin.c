@@ -480,7 +480,7 @@ static int wait_ms(const struct admin *a, int timeout_ms, uint64_t now_ns)
     uint64_t commit = s->commit_index(s->arg), until = UINT64_MAX, ms;
     unsigned i;
 
-    if (atomic_load(&a->stop))
+    if (atomic_load(&a->stop) || queries_have_ended(&a->answerer))
         return 0;
     for (i = 0; i < a->connections; i++) {
         uint64_t deadline = connection_deadline_ns(a, a->connection[i]);
@@ -562,8 +562,11 @@ static void *admin_thread(void *arg)
     struct admin *a = arg;
 
     pthread_setname_np(pthread_self(), "admin");
-    while (!atomic_load(&a->stop))
-        admin_do_work(a, -1);
+    while (!atomic_load(&a->stop)) {
+        admin_do_work(a, LOG_READER_REST_MS);
+        if (a->answerer.source.rest != NULL)
+            a->answerer.source.rest(a->answerer.source.arg);
+    }
     return NULL;
 }
 

@@ -108,8 +108,10 @@ struct admin_source {
     uint64_t (*first_index)(void *arg);
     uint64_t (*commit_index)(void *arg);
     /* The number changes when records that were read may have been removed from the log
-     * (cluster_history()). */
+     * (cluster_history()). Any thread. */
     uint64_t (*history)(void *arg);
+    /* Called in each turn, and at least every LOG_READER_REST_MS; or NULL. */
+    void (*rest)(void *arg);
 
     /* From watch() on, w is woken whenever the commit index moves. 0 or a negative errno. */
     int (*watch)(void *arg, struct wake *w);

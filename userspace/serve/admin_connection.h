@@ -181,6 +181,8 @@ int query_work(struct admin_answerer *a, struct admin_connection *c);
 void query_leave(struct admin_connection *c);
 /* Joins the threads of slices that have ended, and frees the queries that nobody waits for. */
 void queries_reap(struct admin_answerer *a);
+/* Is there a slice to reap? */
+bool queries_have_ended(const struct admin_answerer *a);
 /* Ends all queries, when no connection waits any more. */
 void queries_end(struct admin_answerer *a);
 

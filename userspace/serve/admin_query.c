@@ -21,6 +21,7 @@
 
 #include "base/clock.h"
 #include "base/step_back.h"
+#include "serve/query_slice.h"
 
 #define SLICE_BYTES   (512u * 1024u)
 #define TIMEOUT_MS    60000u
@@ -32,8 +33,8 @@ struct admin_query {
     struct wake *wake;
     struct admin_answerer *answerer;
     sluice_v1_QueryRequest request; /* the part that was not sent yet */
-    uint64_t last;                  /* of the log, for all slices */
-    uint8_t *out;                   /* the slice fills it */
+    struct query_view view;
+    uint8_t *out; /* the slice fills it */
     size_t bytes, room;
     uint8_t *ready; /* of the slice before; it is sent from `at` on */
     size_t at, ready_bytes, ready_room;
@@ -154,14 +155,13 @@ static void *slice_main(void *arg)
     pthread_setname_np(pthread_self(), "sluice-query");
     if (q->request.log_order) /* a replay may read the whole log */
         step_back();
-    q->result =
-        q->source->query(q->source->arg, &q->request, &q->last, &q->stop, &sink, &result, q->error);
+    q->result = query_slice(q->source, &q->request, &q->view, &q->stop, &sink, &result, q->error);
     if (q->result < 0)
         q->more = false;
     account(q, &result, clock_monotonic_ns() - start_ns);
     if (q->result == 0 && !q->more)
         q->end.lag_ns = q->source->lag_ns(q->source->arg);
-    q->end.last_index = q->last;
+    q->end.last_index = q->view.last;
     atomic_store(&q->ended, true);
     wake_up(q->wake);
     return NULL;
@@ -331,6 +331,15 @@ void query_leave(struct admin_connection *c)
     }
     q->left = true;
     atomic_store(&q->stop, true);
+}
+
+bool queries_have_ended(const struct admin_answerer *a)
+{
+    for (unsigned i = 0; i < ADMIN_QUERIES_MAX; i++) {
+        if (a->query[i] != NULL && atomic_load(&a->query[i]->ended))
+            return true;
+    }
+    return false;
 }
 
 void queries_reap(struct admin_answerer *a)

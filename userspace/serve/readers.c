@@ -5,8 +5,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -15,11 +13,11 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/keep_alive.h"
 #include "serve/live_log.h"
 #include "serve/reader.h"
 
 #define TURN_MS    1000 /* a reader is sent its position that often */
-#define SILENT_S   60   /* a client's machine that has gone is noticed after that time */
 #define FIRST_POLL 1u   /* behind the entry for wake-ups */
 
 /* One thread and its readers. */
@@ -101,7 +99,7 @@ static void sleep_until_woken(struct serving *s)
             (struct pollfd){ .fd = reader_fd(s->reader[i]), .events = reader_events(s->reader[i]) };
     wake_prepare(&s->wake);
     if (is_idle(s))
-        (void)poll(s->poll, FIRST_POLL + s->n, s->n > 0 ? TURN_MS : -1);
+        (void)poll(s->poll, FIRST_POLL + s->n, s->n > 0 ? TURN_MS : LOG_READER_REST_MS);
     wake_done(&s->wake);
     wake_drain(&s->wake);
 }
@@ -111,6 +109,7 @@ static void *serving_main(void *arg)
     struct serving *s = arg;
 
     while (!atomic_load(&s->all->stop)) {
+        committed_rest(s->committed);
         take_given(s);
         if (!serve(s))
             sleep_until_woken(s);
@@ -227,17 +226,6 @@ void readers_close(struct readers *r)
         free(s->poll);
     }
     free(r);
-}
-
-/* Keepalives find a machine that has gone without a word, also while there is nothing to send. They
- * do not end a client that reads slowly, or not for an hour. */
-static void keep_alive(int fd)
-{
-    const int on = 1, idle_s = SILENT_S / 2, interval_s = SILENT_S / 6;
-
-    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
 }
 
 int readers_take(struct readers *r, int fd, struct tls *tls, int64_t until_s,

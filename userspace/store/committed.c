@@ -27,6 +27,7 @@ struct committed {
     const struct store *store;
     struct place place[PLACES];
     uint64_t history; /* of the log that they have read of */
+    uint64_t first;   /* they were told that it begins there */
     uint32_t chance;
     void *buf; /* LOG_RECORD_BYTES_MAX, for a search */
     char dir[];
@@ -73,6 +74,15 @@ void committed_close(struct committed *c)
     free(c);
 }
 
+void committed_rest(struct committed *c)
+{
+    uint64_t first = cluster_first_index(c->cluster);
+
+    for (unsigned i = 0; i < PLACES && first != c->first; i++)
+        log_reader_begin(c->place[i].reader, first);
+    c->first = first;
+}
+
 /* One that is at this record or right before it; or else an unused one, or any. (With the one that
  * was used longest ago, nobody would find a place again once more readers than PLACES take turns.)
  */
@@ -107,6 +117,7 @@ static int begin(struct committed *c, uint64_t history, uint64_t last, uint64_t 
     if (history != c->history)
         close_places(c);
     c->history = history;
+    committed_rest(c);
     p = find_place(c, index);
     if (p->reader == NULL)
         e = log_reader_open(&p->reader, c->dir);

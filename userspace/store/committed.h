@@ -26,6 +26,10 @@ int committed_open(struct committed **ret, struct cluster *cluster, const struct
                    const char *dir);
 void committed_close(struct committed *c); /* safe on NULL */
 
+/* Closes the files that retention removes. Reading does that, too; a thread that does not read
+ * calls this every LOG_READER_REST_MS. */
+void committed_rest(struct committed *c);
+
 /* The payload is valid until the next call. Returns 0, -EAGAIN if the record is not committed yet,
  * -ENOENT if it is older than the log, or the disk's error. */
 int committed_get(struct committed *c, uint64_t index, struct log_record *ret,

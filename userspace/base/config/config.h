@@ -124,6 +124,7 @@ struct config_peer {
 /* Admin connections beside those that follow the log (admin.connections_max), of the socket, and as
  * many over TLS: what waits for other nodes, a tap, and who only asks. */
 #define CONFIG_ADMIN_RESERVE 32u
+#define CONFIG_HTTP_RESERVE  32u /* connections beside http.readers_max, for short answers */
 
 struct config_admin {
     char socket[CONFIG_PATH_BYTES]; /* "": see config_admin_socket() */

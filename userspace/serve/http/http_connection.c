@@ -314,7 +314,11 @@ bool http_connection_read(struct http_connection *c, uint64_t now_ns)
             break;
     }
     c->broken |= c->eof;
-    if (!c->broken && now_ns >= c->since_ns + HTTP_REQUEST_MS_MAX * NS_PER_MS)
+    if (c->broken || now_ns < c->since_ns + HTTP_REQUEST_MS_MAX * NS_PER_MS)
+        return false;
+    if (c->tls != NULL && !tls_is_ready(c->tls)) /* nothing can be said to it */
+        c->broken = true;
+    else
         http_refuse(c, 408, "the request was not complete within %u s", HTTP_REQUEST_MS_MAX / 1000);
     return false;
 }

@@ -6,8 +6,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -16,11 +14,11 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/keep_alive.h"
 #include "serve/http/http_connection.h"
 #include "serve/http/route.h"
 
-#define TURN_MS    1000 /* time limits are looked at that often */
-#define SILENT_S   60   /* a client's machine that has gone is noticed after that time */
+#define TURN_MS    1000                      /* time limits are looked at that often */
 #define FIRST_POLL (2u + HTTP_LISTENERS_MAX) /* behind the entries for wake-ups and listeners */
 
 struct http_serve {
@@ -66,9 +64,11 @@ void http_serve_yield(struct http_serve *s)
 static void take_new(struct http_serve *s, int fd)
 {
     struct tls *tls = NULL;
+    int e = s->config.tls != NULL ? tls_new_memory(&tls, s->config.tls, true) : 0;
 
-    if ((s->config.tls != NULL && tls_new_memory(&tls, s->config.tls, true) < 0) ||
-        http_serve_take(s, fd, tls, "", 0) < 0) {
+    if (e == 0 && tls != NULL)
+        tls_take_strangers(tls); /* probes, and clients with a token */
+    if (e < 0 || http_serve_take(s, fd, tls, "", 0) < 0) {
         tls_free(tls);
         close(fd);
     }
@@ -178,7 +178,7 @@ static void sleep_until_woken(struct http_serve *s)
     if (follows)
         wake_prepare(&s->commits);
     if (is_idle(s))
-        (void)poll(s->poll, FIRST_POLL + s->n, s->n > 0 ? TURN_MS : -1);
+        (void)poll(s->poll, FIRST_POLL + s->n, s->n > 0 ? TURN_MS : LOG_READER_REST_MS);
     wake_done(&s->wake);
     wake_drain(&s->wake);
     if (follows) {
@@ -193,6 +193,8 @@ static void *serve_main(void *arg)
 
     pthread_setname_np(pthread_self(), "sluice-http");
     while (!atomic_load(&s->stop)) {
+        if (s->config.rest != NULL)
+            s->config.rest(s->config.source.arg);
         accept_some(s);
         take_given(s);
         if (!serve(s))
@@ -274,16 +276,6 @@ void http_serve_close(struct http_serve *s)
     free(s->given);
     free(s->poll);
     free(s);
-}
-
-/* Keepalives find a machine that has gone without a word, also while there is nothing to send. */
-static void keep_alive(int fd)
-{
-    const int on = 1, idle_s = SILENT_S / 2, interval_s = SILENT_S / 6;
-
-    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
 }
 
 int http_serve_take(struct http_serve *s, int fd, struct tls *tls, const void *bytes, size_t n)

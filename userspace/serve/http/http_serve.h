@@ -21,13 +21,14 @@
 #ifndef SLUICE_SERVE_HTTP_HTTP_SERVE_H
 #define SLUICE_SERVE_HTTP_HTTP_SERVE_H
 
+#include "base/config/config.h"
 #include "base/http/http_request.h"
 #include "base/tls/tls.h"
 #include "serve/admin.h"
 #include "serve/subscription.h"
 
 #define HTTP_READERS_MAX       4096u
-#define HTTP_SPARE_CONNECTIONS 32u
+#define HTTP_SPARE_CONNECTIONS CONFIG_HTTP_RESERVE
 #define HTTP_LISTENERS_MAX     64u
 
 struct http_serve;
@@ -45,6 +46,8 @@ struct http_serve_config {
      * settings: all are called on this server's threads. */
     struct admin_source source;
     struct subscription_log log; /* for this server's thread alone */
+    /* Called with source.arg in each turn, and at least every LOG_READER_REST_MS; or NULL. */
+    void (*rest)(void *arg);
     /* From watch() on, w is woken whenever the commit index moves. */
     int (*watch)(void *arg, struct wake *w);
     void (*unwatch)(void *arg, struct wake *w);

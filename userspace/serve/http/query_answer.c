@@ -22,6 +22,7 @@
 #include "event/event_json.h"
 #include "event/rows.h"
 #include "serve/http/parameters.h"
+#include "serve/query_slice.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
 #define PIECE_BYTES (512u << 10)
@@ -36,8 +37,8 @@ struct query_stream {
     const struct admin_source *source;
     enum http_format format;
     sluice_v1_QueryRequest request; /* what is not answered yet */
-    uint64_t last;                  /* of the log, for all slices */
-    FILE *out;                      /* the slice's rows */
+    struct query_view view;
+    FILE *out; /* the slice's rows */
     char *rows;
     size_t rows_bytes, rows_at;              /* of these, rows_at are sent */
     uint64_t sent;                           /* rows */
@@ -154,7 +155,7 @@ static void slice_run(struct http_slice *s)
         rows_head(q->out, rows_format(q), q->request.what);
     q->type_name = ask->type_names(ask->arg);
     q->result =
-        ask->query(ask->arg, &q->request, &q->last, &s->stop, &sink, &q->last_result, q->error);
+        query_slice(q->source, &q->request, &q->view, &s->stop, &sink, &q->last_result, q->error);
     if (fclose(q->out) != 0 && q->result == 0)
         q->result = -ENOMEM;
     account(q, clock_monotonic_ns() - start_ns);
@@ -255,7 +256,7 @@ static void finish(struct query_stream *q, struct http_connection *c)
              (size_t)snprintf(tail, sizeof tail,
                               "],\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64
                               "}\n",
-                              next, is_complete(q) ? "true" : "false", lag, q->last));
+                              next, is_complete(q) ? "true" : "false", lag, q->view.last));
     http_end(c);
 }
 

@@ -12,6 +12,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "base/keep_alive.h"
 #include "base/wake.h"
 #include "serve/http2/http2_connection.h"
 
@@ -180,6 +181,7 @@ int http2_serve_take(struct http2_serve *s, int fd, struct tls *tls, const struc
     if (atomic_fetch_add(&s->connections, 1) < 2 * s->config.connections_max)
         e = http2_connection_open(&c, fd, tls, from, bytes, n);
     if (e == 0) {
+        keep_alive(fd);
         pthread_mutex_lock(&s->lock);
         if (atomic_load(&s->stop)) {
             e = -ESHUTDOWN;

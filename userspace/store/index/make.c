@@ -122,6 +122,15 @@ static void take_owner(int dir, const struct sealed_segment *s, int file)
     sealed_close(&segment);
 }
 
+static bool is_removed(int dir, const struct sealed_segment *s)
+{
+    struct sealed_file segment;
+    int e = sealed_open(&segment, dir, s);
+
+    sealed_close(&segment);
+    return e == -ENOENT;
+}
+
 int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
 {
     char name[SEALED_NAME_BYTES], temporary[SEALED_NAME_BYTES + 8];
@@ -147,6 +156,8 @@ int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
         e = file_rename(dir, temporary, name);
     if (e < 0 && file >= 0)
         (void)file_remove(dir, temporary);
+    if (e == 0 && is_removed(dir, s)) /* meanwhile, so nobody else would remove the index */
+        (void)file_remove(dir, name);
     free(image);
     return e;
 }

@@ -24,10 +24,11 @@ struct parts {
     pthread_mutex_t lock;
     struct part **at;
     size_t n, room;
-    _Atomic bool stale;      /* the directory has to be read again */
-    _Atomic uint64_t first;  /* parts wholly below that record are not there */
-    struct sealed_walk tail; /* file -1: not open */
-    struct risk *risk;       /* the state of the risk score at tail's place; NULL: not known */
+    _Atomic bool stale;       /* the directory has to be read again */
+    _Atomic uint64_t first;   /* parts wholly below that record are not there */
+    _Atomic uint64_t history; /* of the log that they are of */
+    struct sealed_walk tail;  /* file -1: not open */
+    struct risk *risk;        /* the state of the risk score at tail's place; NULL: not known */
     bool torn;
 };
 
@@ -375,10 +376,28 @@ static int merge_tail(struct parts *p)
 
 /* --- for queries ------------------------------------------------------------------------------ */
 
+static void forget(struct parts *p)
+{
+    for (size_t i = 0; i < p->n; i++)
+        parts_put_one(p->at[i]);
+    p->n = 0;
+    sealed_walk_close(&p->tail);
+    p->stale = true;
+}
+
+/* The open end may have been removed: by retention, for the base of other nodes, or as entries that
+ * were never committed. Then it would never end, and hide all records that came later. */
+static void check_tail(struct parts *p)
+{
+    if (p->tail.file >= 0 && sealed_walk_is_gone(&p->tail, p->dir))
+        forget(p);
+}
+
 static int bring_up(struct parts *p, uint64_t last)
 {
     int e = 0;
 
+    check_tail(p);
     for (;;) {
         if (p->stale || p->tail.file < 0 || p->tail.ended)
             e = read_segments(p);
@@ -537,15 +556,27 @@ int parts_mend(struct parts *p, const struct part *part)
 
 void parts_begin(struct parts *p, uint64_t first) { p->first = first; }
 
-void parts_look_again(struct parts *p) { p->stale = true; }
-
-void parts_forget(struct parts *p)
+void parts_rest(struct parts *p, uint64_t first)
 {
-    pthread_mutex_lock(&p->lock);
-    for (size_t i = 0; i < p->n; i++)
-        parts_put_one(p->at[i]);
-    p->n = 0;
-    sealed_walk_close(&p->tail);
-    p->stale = true;
+    if (pthread_mutex_trylock(&p->lock) != 0)
+        return;
+    if (p->tail.segment.first < first)
+        check_tail(p);
     pthread_mutex_unlock(&p->lock);
 }
+
+void parts_look_again(struct parts *p) { p->stale = true; }
+
+void parts_follow(struct parts *p, uint64_t history)
+{
+    if (p->history >= history)
+        return;
+    pthread_mutex_lock(&p->lock);
+    if (p->history < history) {
+        forget(p);
+        p->history = history;
+    }
+    pthread_mutex_unlock(&p->lock);
+}
+
+uint64_t parts_history(const struct parts *p) { return p->history; }

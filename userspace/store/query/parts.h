@@ -46,6 +46,8 @@ bool parts_is_empty(const struct parts *p);
 
 /* The log begins with this record now, and segments below it may be removed. Any thread. */
 void parts_begin(struct parts *p, uint64_t first);
+/* Closes the open end if it begins below that record, and is removed. Never waits for queries. */
+void parts_rest(struct parts *p, uint64_t first);
 
 /* Some of the log, in its order. */
 struct part_list {
@@ -71,7 +73,8 @@ int parts_mend(struct parts *p, const struct part *part);
 
 /* Tells that there are other files, because an index was made. */
 void parts_look_again(struct parts *p);
-/* Tells that the log was cut, so all parts have to be read again. */
-void parts_forget(struct parts *p);
+/* Tells the log's history, which rises when it is cut. Then all parts are read again. */
+void parts_follow(struct parts *p, uint64_t history);
+uint64_t parts_history(const struct parts *p);
 
 #endif
