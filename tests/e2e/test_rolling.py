@@ -12,7 +12,8 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from recorder import Recorder, all_have_receipts, check_receipts, more_receipts, seeded
 from sluice_cluster import Cluster
-from sluice_node import BIN, ROOT, Stream, client_frame, expect, expect_equal, fields_of, main, places, trade, wire
+from sluice_node import (BIN, ROOT, Stream, client_frame, expect, expect_equal, fields_of, main, places, trade,
+                         wait_until, wire)
 
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
 seed, _ = seeded()

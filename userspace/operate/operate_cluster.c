@@ -343,7 +343,8 @@ static int do_change(struct pipeline *p, const sluice_v1_MembershipRequest *aske
     int e;
 
     cluster_status(p->cluster, &now);
-    if (now.leader == 0 && was_taken_out(p))
+    /* Also while it knows a leader: it may forget that one before it has asked. */
+    if (now.state != CLUSTER_LEADER && was_taken_out(p))
         return refuse(error, -EACCES,
                       "node %u is not a member of this cluster any more: ask another",
                       p->config->node.id);
