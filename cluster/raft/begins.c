@@ -20,11 +20,16 @@
 void begins_set(struct cluster *c, const sluice_v1_Begins *b, uint64_t entry)
 {
     static const sluice_v1_Begins none = sluice_v1_Begins_init_zero;
+    const uint64_t base = c->config.log.base.index;
 
     assert(b != NULL || entry == 0);
     c->engine->begins = entry > 0 ? *b : none;
     c->engine->begins_entry = entry;
-    atomic_store_explicit(&c->first_public, c->engine->begins.index, memory_order_release);
+    /* The entry that let a base's records go lies behind the base. Until a node that has adopted it
+     * gets that entry, its readers would go on in the removed files. */
+    atomic_store_explicit(&c->first_public,
+                          c->engine->begins.index > base ? c->engine->begins.index : base + 1,
+                          memory_order_release);
 }
 
 /* Two that were checked at the same time can come in any order, so the numbers never go back. */

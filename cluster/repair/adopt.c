@@ -29,6 +29,7 @@
 #include "cluster/repair/repair.h"
 
 #define PIECE_BYTES (512u << 10)
+#define ROOM_NS     (5 * NS_PER_S) /* until a full disk is tried again */
 
 struct base_post {
     uint64_t index;
@@ -208,8 +209,30 @@ int adopt_begin_there(struct cluster *c)
     return e < 0 ? e : 1;
 }
 
+static void wait_for_room(struct cluster *c, uint64_t now_ns)
+{
+    static struct report_limit limit;
+
+    c->fetch->adopt_after_ns = now_ns + ROOM_NS;
+    adopt_drop(c);
+    report_every(
+        &limit, 60 * NS_PER_S, REPORT_WARN, "disk_full",
+        "the disk has no room for the base of the other nodes' log, which this node needs");
+}
+
+/* For the ledger: events that this node has answered may be in entries that it never applies. If
+ * they lie behind the base, they are counted twice. */
+static void count_skipped(struct engine *g)
+{
+    const uint64_t counted = g->events_own + g->events_orphaned;
+    const uint64_t ahead = g->events_answered > counted ? g->events_answered - counted : 0;
+
+    g->events_own += ahead;
+    g->events_doubtful += ahead;
+}
+
 /* The node is far behind. */
-static int adopt_far(struct cluster *c)
+static int adopt_far(struct cluster *c, uint64_t now_ns)
 {
     const sluice_v1_Checkpoint *m = &c->fetch->adopt.state->message;
     uint8_t digest[SHA256_BYTES];
@@ -234,7 +257,15 @@ static int adopt_far(struct cluster *c)
         e = c->control->stand_down(c);
     if (e == -EAGAIN || e == -ENOSPC)
         return 0;
-    return e < 0 ? e : adopt_begin_there(c);
+    if (e == 0)
+        e = adopt_begin_there(c);
+    if (e > 0)
+        count_skipped(c->engine);
+    if (e != -ENOSPC)
+        return e;
+    wait_for_room(c, now_ns);
+    e = c->control->reopen(c);
+    return e < 0 ? e : 1;
 }
 
 /* Does the damaged log, which is not open, go on right behind that place, or end before it? */
@@ -273,8 +304,13 @@ static int adopt_damaged(struct cluster *c, uint64_t now_ns)
         return 0;
     }
     e = repair_raise_term(c, m->term);
-    if (e == 0)
-        e = adopt_begin_there(c);
+    if (e < 0)
+        return e;
+    e = adopt_begin_there(c);
+    if (e == -ENOSPC) {
+        wait_for_room(c, now_ns);
+        return 0;
+    }
     if (e > 0 && !c->repairing)
         c->repair->note[0] = '\0';
     return e;
@@ -285,14 +321,14 @@ int adopt_turn(struct cluster *c, uint64_t now_ns)
     struct adopt *a = &c->fetch->adopt;
     int e;
 
-    if (a->state == NULL)
+    if (a->state == NULL || now_ns < c->fetch->adopt_after_ns)
         return 0;
     if (c->repairing)
         return adopt_damaged(c, now_ns);
     if (c->fenced)
         return 0;
     if (c->fetching)
-        return adopt_far(c);
+        return adopt_far(c, now_ns);
     e = c->repair->active ? forget_take(c, a->state) : 0;
     if (e > 0)
         repair_log_cut(c);

@@ -163,7 +163,8 @@ int repair_segment(struct cluster *c, const struct log_damage *d)
     assert(d->first > 0 && !d->last);
     if (c->repairing || r->active || c->fetching)
         return -EBUSY;
-    if (d->to > c->applied_index || d->first >= log_segment_first(c->log))
+    if (d->to > c->applied_index || d->first >= log_segment_first(c->log) ||
+        d->first <= c->config.log.base.index) /* it is being removed */
         return -EAGAIN;
     r->peers = 0;
     if (c->environment.post == NULL || know_members(c) <= 1) {

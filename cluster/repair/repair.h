@@ -58,6 +58,7 @@ struct fetch {
     uint8_t *unpacked; /* PEER_POST_MAX */
 
     struct adopt adopt;
+    uint64_t adopt_after_ns; /* there was no room for a base */
 
     /* Others are. */
     struct fetch_request request[CLUSTER_MEMBERS_MAX];

@@ -23,6 +23,10 @@ static int setup(void **state)
     return 0;
 }
 
+static bool last_is_cut_off;
+
+static void settle(void) { regions_settle(1, last_is_cut_off ? FOUNDERS - 1 : FOUNDERS); }
+
 static void propose(unsigned at, sluice_v1_Begins b)
 {
     uint8_t bytes[sluice_v1_Begins_size];
@@ -33,7 +37,7 @@ static void propose(unsigned at, sluice_v1_Begins b)
     p = proposal_new(LOG_BEGINS, bytes, out.bytes_written);
     assert_non_null(p);
     assert_int_equal(propose_entry(regions_node[at].c, p), 0);
-    regions_settle(1, FOUNDERS);
+    settle();
 }
 
 static void assert_begins(uint64_t index, uint64_t clock_ns)
@@ -97,7 +101,7 @@ static void seal(unsigned at)
 
     assert_non_null(p);
     assert_int_equal(propose_entry(regions_node[at].c, p), 0);
-    regions_settle(1, FOUNDERS);
+    settle();
 }
 
 /* Makes a log of some segments, and returns the first index of the fourth one. */
@@ -280,6 +284,82 @@ static void a_node_that_was_away_gets_the_new_beginning(void **state)
     assert_begins(fourth + 1, 0);
 }
 
+/* Lets the last node fall behind the beginning of the others, while it runs. Returns their first
+ * index. */
+static uint64_t leave_behind(void)
+{
+    const unsigned away = FOUNDERS;
+    uint64_t fourth;
+    unsigned l;
+
+    regions_stop(away);
+    l = regions_leader_of(ANYWHERE);
+    regions_start(away);
+    regions_commit_block(l);
+    settle();
+    regions_node[away].starved = true;
+    regions_commit_block(away); /* it has a receipt, and never sees the entry */
+    regions_cut_off(away, last_is_cut_off = true);
+    regions_node[away].starved = false;
+    fourth = fill(l);
+    propose(l, (sluice_v1_Begins){ .index = fourth + 1 });
+    regions_commit_block(l);
+    seal(l);
+    for (unsigned ms = 0; log_first_index(regions_node[l].c->log) != fourth; ms++) {
+        assert_true(ms < WAIT_MS);
+        regions_turn();
+    }
+    regions_cut_off(away, last_is_cut_off = false);
+    return fourth;
+}
+
+/* Its readers must not go on in the removed files, whose last entries may never have been
+ * committed. The entry that tells of the beginning comes only later. */
+static void readers_hear_of_an_adopted_base_at_once(void **state)
+{
+    uint64_t first = leave_behind();
+    const struct cluster *c = regions_node[FOUNDERS].c;
+
+    (void)state;
+    for (unsigned ms = 0; cluster_commit_index(c) + 1 < first; ms++) {
+        assert_true(ms < WAIT_MS);
+        regions_turn();
+    }
+    assert_int_equal(c->engine->begins.index, 0);
+    assert_int_equal(cluster_first_index(c), first);
+    regions_settle(1, FOUNDERS);
+    assert_true(c->engine->events_answered > 0);
+    assert_int_equal(c->engine->events_own, c->engine->events_answered);
+}
+
+static const struct disk_ops *disk_with_room;
+static unsigned bases_refused;
+
+static int open_without_room(struct disk *d, const char *name, bool create)
+{
+    if (!create || strncmp(name, "base", 4) != 0)
+        return disk_with_room->open(d, name, create);
+    bases_refused++;
+    return -ENOSPC;
+}
+
+static void a_node_without_room_for_the_base_waits(void **state)
+{
+    uint64_t first = leave_behind();
+    struct disk *d = regions_node[FOUNDERS].disk;
+    struct disk_ops full = *d->ops;
+
+    (void)state;
+    disk_with_room = d->ops;
+    full.open = open_without_room;
+    d->ops = &full;
+    regions_pass_ms(12000);
+    d->ops = disk_with_room;
+    assert_in_range(bases_refused, 2, 3);
+    regions_settle(1, FOUNDERS);
+    assert_int_equal(log_first_index(regions_node[FOUNDERS].c->log), first);
+}
+
 struct run {
     uint64_t last, term;
 };
@@ -362,6 +442,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_new_node_begins_where_the_others_do, setup_with_a_new_one,
                                         regions_teardown),
         cmocka_unit_test_setup_teardown(a_node_that_was_away_gets_the_new_beginning, setup,
+                                        regions_teardown),
+        cmocka_unit_test_setup_teardown(readers_hear_of_an_adopted_base_at_once, setup,
+                                        regions_teardown),
+        cmocka_unit_test_setup_teardown(a_node_without_room_for_the_base_waits, setup,
                                         regions_teardown),
         cmocka_unit_test_setup_teardown(the_terms_of_a_base_say_where_two_logs_part, setup,
                                         regions_teardown),
