@@ -352,7 +352,8 @@ def test_forgotten():
     node.cli("log", "prune", "--before", str(begins), "--yes")
     expect_equal(position(node)["lagEvents"], 40, "events that are left")
     s, frame = read_named(node.port, name="prices", session=2)
-    expect_equal((frame.error.code, frame.error.position), (wire.ERROR_LOG_BEGINS_LATER, f"1-{begins - 1}-0"), frame)
+    expect_equal((frame.error.code, frame.error.position), (wire.ERROR_LOG_BEGINS_LATER, f"1-{begins - 1}-2047"),
+                 frame)
     expect(ids[24] in frame.error.message, frame.error.message)
     s.close()
     s, got = first_events(node, 3)

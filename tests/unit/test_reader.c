@@ -192,7 +192,7 @@ static void a_name_behind_the_beginning_is_told_once_and_continues_there(void **
     assert_true(has_block(&p, at[0]));
     leave(&p);
     begin_at(at[6]);
-    snprintf(before, sizeof before, "1-%" PRIu64 "-0", at[6] - 1);
+    snprintf(before, sizeof before, "1-%" PRIu64 "-2047", at[6] - 1);
     subscribe_when_free(&p, "prices", 2);
     assert_int_equal(frame_get_error(&error, &p.frame), 0);
     assert_int_equal(error.code, sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER);

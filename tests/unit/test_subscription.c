@@ -426,11 +426,16 @@ static void a_reader_is_told_where_the_log_begins(void **state)
     slow = subscribe(&q);
     fake.expiry.first = 9;
     assert_int_equal(subscription_open(&s, &fake_log, &q, &error), later);
-    assert_string_equal(error.position, "1-8-0");
+    assert_string_equal(error.position, "1-8-2047");
     assert_int_equal(subscription_fill(slow, &fake_log, 1, buf, sizeof buf, &bytes, &error), later);
-    assert_string_equal(error.position, "1-8-0");
+    assert_string_equal(error.position, "1-8-2047");
     subscription_close(slow);
+    strcpy(q.after, "1-8-0"); /* the record may have had more events */
+    assert_int_equal(subscription_open(&s, &fake_log, &q, &error), later);
     strcpy(q.after, error.position);
+    fake.expiry.first = 0; /* a node that has not heard of the beginning yet */
+    subscription_close(subscribe(&q));
+    fake.expiry.first = 9;
     for (unsigned i = 0; i < fake.events; i++)
         if (fake.event[i].index >= 9)
             wanted[n++] = &fake.event[i];

@@ -403,6 +403,10 @@ static void *scanner_main(void *arg)
     while (!atomic_load(&s->stop)) {
         const uint64_t last = cluster_commit_index(cluster);
 
+        for (unsigned i = 0; i < SCANNER_CURSORS; i++) {
+            if (s->cursor[i].log != NULL)
+                committed_rest(s->cursor[i].log);
+        }
         store_expiry(s->config->store, &s->expiry);
         for (uint32_t i = 0; i < s->n; i++) {
             if (s->reader[i].next < s->expiry.first)

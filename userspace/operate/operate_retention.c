@@ -307,6 +307,7 @@ int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
 
     if (request->confirm_clock)
         return confirm_clock(p, asker, ret, error);
+    parts_follow(p->parts, cluster_history(p->cluster));
     e = find_beginning(p, request, first, &before, error);
     if (e < 0)
         return e;

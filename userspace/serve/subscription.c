@@ -84,6 +84,9 @@ static bool is_behind(const struct ingestion_id *a, const struct ingestion_id *b
 
 /* --- places in the log ------------------------------------------------------------------------ */
 
+/* The slot of a position behind all events of its record, however many it has. */
+#define RECORD_END (BLOCK_EVENTS_MAX - 1)
+
 /* Finds the last place of a record: its last event, or 0 if it has none. */
 static int place_of(const struct subscription_log *log, uint64_t index, struct ingestion_id *ret)
 {
@@ -109,7 +112,7 @@ static int place_before(const struct subscription_log *log, uint64_t first,
 {
     int e = place_of(log, first, ret);
 
-    *ret = (struct ingestion_id){ .epoch = ret->epoch, .index = first - 1 };
+    *ret = (struct ingestion_id){ .epoch = ret->epoch, .index = first - 1, .slot = RECORD_END };
     return e;
 }
 
@@ -177,10 +180,12 @@ static unsigned check(const struct subscription_log *log, const struct ingestion
 
     if (first == 0 || log->last(log->arg) == 0)
         return fail_without_log(ret_error);
-    if (at->index < first) /* no event behind the one right before it is missing */
-        return at->index + 1 == first ? 0 : begins_later(log, first, ret_error);
+    if (at->index + 1 == first && (at->slot >= RECORD_END || at->index == 0))
+        return 0; /* no event behind it is missing */
+    if (at->index < first)
+        return begins_later(log, first, ret_error);
     e = at->index > log->last(log->arg) ? -EAGAIN : place_of(log, at->index, &there);
-    if (e == 0 && there.epoch == at->epoch && at->slot <= there.slot)
+    if (e == 0 && there.epoch == at->epoch && (at->slot <= there.slot || at->slot >= RECORD_END))
         return 0;
     if (e < 0 && e != -EAGAIN)
         return fail(ret_error, CODE(NOT_READY), "the log cannot be read now: %s", strerror(-e));
@@ -240,7 +245,8 @@ static void begin_behind(struct subscription *s, const struct subscription_log *
     s->at = s->begun = *at;
     s->epoch = at->epoch;
     s->epoch_from = 0;
-    s->next = at->index < first ? first : at->index;
+    /* Not `first`: if the beginning has moved since the check, the reader has to be told. */
+    s->next = at->index < first ? at->index + 1 : at->index;
     s->next_slot = at->index < first ? 0 : at->slot + 1;
 }
 
@@ -330,12 +336,14 @@ void subscription_begun(const struct subscription *s, struct ingestion_id *ret) 
 unsigned subscription_go_to(struct subscription *s, const struct subscription_log *log,
                             const struct ingestion_id *at, sluice_v1_Error *ret_error)
 {
-    struct ingestion_id record = { .epoch = at->epoch, .index = at->index };
+    struct ingestion_id record = *at;
     unsigned code;
 
     *ret_error = (sluice_v1_Error)sluice_v1_Error_init_zero;
     s->history = log->history(log->arg);
-    code = check(log, &record, ret_error); /* a slot behind the last one is the record's end */
+    if (at->index >= log->first(log->arg)) /* a slot behind the last one is the record's end */
+        record.slot = 0;
+    code = check(log, &record, ret_error);
     if (code == 0) {
         begin_behind(s, log, at);
         code = open_risk(s, log, ret_error);
