@@ -221,6 +221,23 @@ static int refuse_gap(struct copying *k)
                   k->from.at[0].first);
 }
 
+/* Does the copy end with the very record behind which the source begins? */
+static bool ends_at_base(struct copying *k)
+{
+    const struct log_origin *base = &k->base.at;
+    const struct record_header *h;
+    bool ret;
+
+    if (scan_open(&k->scan, k->c->to, &k->to.at[k->to.n - 1], true, k->buf) < 0)
+        return false;
+    while (scan_next(&k->scan, &h) == SCAN_RECORD) {
+    }
+    ret = k->scan.ended && k->scan.index == base->index + 1 &&
+          memcmp(k->scan.digest, base->digest, SHA256_BYTES) == 0;
+    scan_close(&k->scan);
+    return ret;
+}
+
 /* The copy is cut behind the last segment that begins in the same way in both logs. */
 static int find_begin(struct copying *k)
 {
@@ -243,9 +260,13 @@ static int find_begin(struct copying *k)
     if (e < 0)
         return refuse_disk(k, e, "the copy cannot be read");
     k->anew = keep == 0;
-    if (k->anew && !k->c->unfinished && k->to.n > 0 && k->to.at[0].first < k->from.at[0].first)
-        return refuse_gap(k);
-    if (k->anew)
+    if (k->anew && !k->c->unfinished && k->to.n > 0 && k->to.at[0].first < k->from.at[0].first) {
+        if (!ends_at_base(k))
+            return refuse_gap(k);
+        k->anew = false;
+        k->ret->other = 0;
+    }
+    if (keep == 0)
         k->begin = 0;
     k->ret->from = k->from.at[k->begin].first;
     k->ret->first = k->anew ? k->ret->from : k->to.at[0].first;
@@ -278,7 +299,8 @@ static int remove_others(struct copying *k)
     for (size_t i = k->to.n; e >= 0 && i > 0; i--) {
         const struct segment *s = &k->to.at[i - 1];
 
-        assert(k->anew || s->first >= k->ret->from);
+        if (!k->anew && s->first < k->ret->from) /* the copy ends where the source begins */
+            break;
         e = segment_index_remove(s, d);
         if (e < 0 || (!k->anew && s->first == k->ret->from))
             break; /* it is replaced */

@@ -435,7 +435,8 @@ static void found_round(struct found *f)
     found_next(f);
 }
 
-/* A node that has begun with a copied log is asked again: are these its members? */
+/* A node that has begun with a copied log, or has removed its first entry, is asked again: are
+ * these its members? */
 static int check_begun(struct found *f)
 {
     struct member member[CLUSTER_MEMBERS_MAX];
@@ -470,7 +471,9 @@ static void found_run(void *arg)
         f->done = true; /* it is working on the beginning that it was given */
         return;
     }
-    if (f->c->log != NULL && state_has_log_id(&f->c->state)) {
+    if (f->c->log != NULL &&
+        (state_has_log_id(&f->c->state) ||
+         (f->c->config.log.base.index > 0 && consensus_newest_members(f->c, member) > 1))) {
         f->result = check_begun(f);
         f->done = true;
         return;

@@ -113,8 +113,10 @@ int grow_turn(struct cluster *c, uint64_t now_ns)
     if (c->beginning->sealed < log_last_index(c->log))
         return seal(c);
     assert(log_at_segment_end(c->log) && log_persisted_index(c->log) == log_last_index(c->log));
-    e = c->control->stand_down(c);
-    if (e == -EAGAIN)
+    e = log_reserve_own(c->log, 0); /* the first entries need a new segment */
+    if (e == 0)
+        e = c->control->stand_down(c);
+    if (e == -EAGAIN || e == -ENOSPC)
         return 0;
     if (e == 0)
         e = consensus_take_over(c, c->config.bootstrap->members);

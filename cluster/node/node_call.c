@@ -159,6 +159,9 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
     node_tell_members(member, consensus_newest_members(c, member), ret->members,
                       &ret->members_count);
     change_tell_status(c, ret->change, sizeof ret->change);
+    if (c->state.copied && !log_has_room(c->log))
+        snprintf(ret->change, sizeof ret->change,
+                 "begin with the copied log: the disk of node %u is full", c->config.node);
     ret->still_ms = lag_still_ms(c);
     ret->lost_node = confirmed_lost_node(c);
 }

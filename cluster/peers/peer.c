@@ -141,8 +141,9 @@ void peers_reopened(struct peers *p)
 }
 
 /* A copied log begins with the members of the cluster that it comes from: with them nobody speaks.
- * A node that is still getting such a log knows itself as a member only by the later ones. Until
- * then it speaks to those that have introduced themselves. */
+ * The members of a base may have moved since. A node that is still getting such a log knows itself
+ * as a member only by the later ones. Until then it speaks to those that have introduced
+ * themselves. */
 static bool are_foreign(const struct cluster *c, const struct member *m, int n)
 {
 #ifdef PLANT_COPY_CALLS_OLD
@@ -153,7 +154,9 @@ static bool are_foreign(const struct cluster *c, const struct member *m, int n)
             memcmp(m[i].directory_id, c->state.directory_id, sizeof m[i].directory_id) == 0)
             return false;
     }
-    return state_has_log_id(&c->state);
+    return state_has_log_id(&c->state) ||
+           (c->config.log.base.index > 0 &&
+            c->engine->configuration_index <= c->config.log.base.index);
 }
 
 /* A node whose log is damaged, or whose engine stands still: by what it can read. */

@@ -30,6 +30,7 @@ WORK = tempfile.mkdtemp(prefix="sluice-e2e.", dir=os.environ.get("TMPDIR", "/tmp
 WAIT_S = 60.0
 MESSAGES = ("event", "wire", "rule", "entry", "node", "admin")
 SANITIZER = re.compile(r"(ERROR|WARNING): \w+Sanitizer|: runtime error: ")
+PASSING = (" in time", "no answer", "another node leads now", "does not have the log yet", "bring it back")
 nodes: list = []
 unawaited: dict = {}  # the processes of nodes, unless a test has waited for their end
 
@@ -326,6 +327,17 @@ class Node:
                 done.stderr[-2000:].decode(errors="replace")))
         return done
 
+    def insist(self, *args, text=None, also=()):
+        """Gives a command again, as an operator would, while it fails only because a node was slow or a leader has
+        changed. `also` has more words of such failures."""
+        def done():
+            answer = self.cli(*args, code=None, text=text)
+            last = answer.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+            expect(answer.returncode == 0 or any(words in last for words in PASSING + tuple(also)),
+                   "sluice", *args, "exit", answer.returncode, answer.stderr.decode(errors="replace")[-2000:])
+            return answer if answer.returncode == 0 else None
+        return wait_until(done, "sluice " + " ".join(args))
+
     def json(self, *args, code=0):
         return json.loads(self.cli(*args, "--json", code=code).stdout)
 
@@ -397,6 +409,15 @@ def frames(s):
                 raise Failed("the stream ends inside a frame")
             return
         data, start = data[start:] + more, 0
+
+
+def stored(port, events, **more):
+    """Sends a batch until it has a receipt, and returns that. A leader may change at any time on a busy machine."""
+    def receipt():
+        with Stream(port, **more) as s:
+            r = s.batch(events)
+        return r if r.refused == 0 else None
+    return wait_until(receipt, "the events are stored")
 
 
 class Stream:

@@ -30,11 +30,17 @@ def count(member, *options):
     return int(json.loads(member.cli("query", "--count", "--json", "--barrier", *options).stdout)["events"])
 
 
+def end_of(member):
+    """An index behind all events that have receipts, even if this node has just lost the lead."""
+    count(member)
+    return member.status().commit_index + 1
+
+
 def prune(leader, members, source="old", kept="new"):
     """Forgets all events of that source, and waits until the files are gone everywhere."""
-    place = leader.status().last_index + 1
+    place = end_of(leader)
     send(leader, kept)
-    leader.cli("log", "prune", "--before", str(place), "--yes")
+    leader.insist("log", "prune", "--before", str(place), "--yes")
     expect(count(leader, "--source", source) == 0, "forgotten events are found")
     expect(count(leader, "--source", kept) == EVENTS, "events are missing")
     for m in members:
@@ -55,10 +61,12 @@ def test_members_begin_together():
     send(cluster.leader(), "old")
     place = prune(cluster.leader(), cluster.running())
     away.start()
+    cluster.healthy()
+    cluster.init()  # again, although the entry that it has written is gone
     new = cluster.member(4)
     new.launch()
     wait_until(new.serves, "node 4 serves")
-    cluster.leader().cli("cluster", "add", cluster[4].place)
+    cluster.leader().insist("cluster", "add", cluster[4].place)
     cluster.healthy()
     cluster.together()
     for m in cluster:
@@ -90,7 +98,7 @@ def test_paused_node():
     prune(cluster.leader(others), others)
     paused.process.send_signal(signal.SIGCONT)
     cluster.together()
-    expect('"event":"base"' in paused.stderr(1000), "it has not taken the others' base:", paused.stderr())
+    wait_until(lambda: '"event":"base"' in paused.stderr(1000), "it has taken the others' base")
     expect(count(paused, "--source", "new") == EVENTS, "events are missing:", count(paused, "--source", "new"))
     cluster.stop()
 
@@ -126,7 +134,7 @@ def test_space_comes_back():
     for m in others:
         m.launch()
         wait_until(m.serves, "node %d serves" % m.number)
-    node.cli("cluster", "add", *(m.place for m in others))  # they fetch it
+    node.insist("cluster", "add", *(m.place for m in others))  # they fetch it
     expect(count(node) == EVENTS + 1 and len(list(node.tail())) == EVENTS + 1, "a query, and a tail")
     with urllib.request.urlopen("http://127.0.0.1:%d/subscribe?from=first&format=ndjson" % http, timeout=WAIT_S) as f:
         f.readline()
@@ -135,9 +143,9 @@ def test_space_comes_back():
         s.send(client_frame(4, wire.Subscribe(from_first=True).SerializeToString()))
         wait_until(lambda: s.next().events.events, "a subscription has events")
     send(node, "between")
-    place = node.status().last_index + 1
+    place = end_of(node)
     send(node, "new")
-    node.cli("log", "prune", "--before", str(place), "--yes")
+    node.insist("log", "prune", "--before", str(place), "--yes")
     for m in [node] + others:
         wait_until(lambda m=m: first_file(m) > 1 or send(node, "more", 2000), "%s removes segments" % m.home)
         try:
@@ -173,9 +181,35 @@ def test_copies():
     copy.stop()
 
 
+def test_backup_goes_on():
+    """a backup continues although the node has removed every segment that both had"""
+    node = Node("quiet", log__segment_age_s_max=1)
+    node.start()
+    send(node, "old", 100)
+    backup = os.path.join(WORK, "quiet-backup")
+    last = max(index for index, _, _ in node.tail()) + 1
+    wait_until(lambda: node.status().commit_index == last, "the segment is sealed")
+    node.cli("backup", backup)
+    send(node, "new", 100)
+    wait_until(lambda: node.status().commit_index > last, "the log goes on")
+    node.cli("log", "prune", "--before", str(last + 1), "--yes")
+    wait_until(lambda: first_file(node) == last + 1, "the old segments are removed")
+    expect(node.json("backup", backup)["copiedFrom"] == last + 1, "the backup goes on behind its end")
+    node.cli("backup", backup)
+    node.stop()
+    restored = backup + "-restored"
+    node.cli("restore", "--from", backup, "--to", restored, "--at", str(last), "--verify")
+    node.cli("log", "verify", backup)
+    for directory, events in ((backup, b"200\n"), (restored, b"100\n")):
+        expect(node.cli("query", "--dir", directory, "--count").stdout == events, "events in", directory)
+
+
 def test_growth():
     """a single node that has removed its first segments becomes one of three"""
     node = Node("grows", log__segment_bytes="1MiB")
+    node.start()
+    node.stop()
+    node.configure({**node.keys, "peer.listen": "127.0.0.1:%d" % free_port()})  # the base keeps this old address
     node.start()
     send(node, "old")
     prune(node, [node])
@@ -186,7 +220,7 @@ def test_growth():
     for m in others:
         m.launch()
         wait_until(m.serves, "node %d serves" % m.number)
-    node.cli("cluster", "add", *(m.place for m in others))
+    node.insist("cluster", "add", *(m.place for m in others))
     for m in others:
         expect(count(m, "--source", "new") == EVENTS, "node %d lacks events" % m.number)
         expect(first_file(m) > 1, "node %d has removed segments" % m.number)
@@ -239,4 +273,5 @@ def test_failover():
 
 
 if __name__ == "__main__":
-    main([test_members_begin_together, test_paused_node, test_space_comes_back, test_copies, test_growth, test_failover])
+    main([test_members_begin_together, test_paused_node, test_space_comes_back, test_copies, test_backup_goes_on,
+          test_growth, test_failover])

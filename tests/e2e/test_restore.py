@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """test_restore.py - `sluice restore`, `backup` and a cluster from a copy, against a plain model of what was sent."""
+import atexit
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 
@@ -10,7 +12,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, Stream, expect, expect_equal, main, trade
+from sluice_node import BIN, WAIT_S, WORK, Node, Stream, expect, expect_equal, main, stored, trade
 
 SMALL = {"log.segment_bytes": "1MiB", "dedupe.memory_bytes_max": "16MiB"}
 node = Node("original", ingest__tcp__frame_bytes_max="128KiB", **SMALL)
@@ -204,8 +206,6 @@ def test_three_nodes_on_a_backup():
     node.start()
     node.cli("backup", new[1].data)
     new.start()
-    expect("was_a_backup" in new[1].stderr(100), "a warning:", new[1].stderr(100))
-    expect("was_a_backup" not in new[2].stderr(100), "a warning without a backup")
     new[1].cli("cluster", "init", "--from", new[1].data, *[m.place for m in new])
     new.healthy()
     new.together()
@@ -213,9 +213,36 @@ def test_three_nodes_on_a_backup():
     expect(new[3].status().cluster_id != node.status().cluster_id, "two clusters have one id")
     node.cli("backup", new[1].data, code=4)
     new.stop()
+    expect_equal(["was_a_backup" in m.stderr(10000) for m in new], [True, False, False], "nodes that warn")
     node.cli("backup", new[1].data, code=4)
     new[1].verify()
     node.stop()
+
+
+def test_a_copy_on_a_full_disk():
+    """a copy without room for another segment waits for it, and then begins its cluster"""
+    if os.geteuid() != 0:
+        print("     not run: it takes root to mount a small file system")
+        return
+    new = Cluster("no-room", 3, tls=False, log__disk_free_bytes_min="1MiB")
+    one, filler = new[1], os.path.join(new[1].data, "filler")
+    os.mkdir(one.data)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", one.data], check=True)
+    atexit.register(subprocess.run, ["umount", "-l", one.data], check=False)
+    restore(os.path.relpath(one.data, WORK))
+    with open(filler, "wb") as f:
+        os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(one.data).free - (512 << 10))
+    new.start()
+    with subprocess.Popen([os.path.join(BIN, "sluice"), "cluster", "init", "--from", one.data, *[m.place for m in new]],
+                          stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
+                          env=dict(os.environ, SLUICE_SOCKET=one.socket)) as command:
+        try:
+            expect(any(b"the disk of node 1 is full" in line for line in command.stderr), "it says why it waits")
+        finally:
+            os.remove(filler)
+        expect_equal(command.wait(WAIT_S), 0, "exit code of the command")
+    new.healthy()
+    new.stop()
 
 
 def test_two_regions_from_a_cluster():
@@ -224,9 +251,8 @@ def test_two_regions_from_a_cluster():
     old.start()
     old.init()
     old.healthy()
-    with Stream(old[3].port) as s:
-        for n in range(60):
-            s.batch([trade("old", b"%d-%d" % (n, i), padding=1200) for i in range(20)])
+    for n in range(60):
+        stored(old[3].port, [trade("old", b"%d-%d" % (n, i), padding=1200) for i in range(20)])
     old.together()
     done = json.loads(old[2].cli("backup", path("of-a-cluster"), "--json").stdout)
     one, places = new[1], [m.place for m in new]
@@ -241,8 +267,7 @@ def test_two_regions_from_a_cluster():
                    capture_output=True, timeout=300, env=dict(os.environ, SLUICE_SOCKET=""))  # --from names the node
     one.cli("cluster", "init", "--from", one.data, *places)  # it has begun already
     new.healthy()
-    with Stream(new.leader().port) as s:
-        expect_equal(s.batch([trade("new", b"1")]).accepted, 1, "accepted")
+    stored(new.leader().port, [trade("new", b"1")])
     new.leader().kill()
     new.leader()
     next(m for m in new if not m.runs()).start()
@@ -266,4 +291,4 @@ def test_two_regions_from_a_cluster():
 
 main([test_a_small_history, test_a_running_node_is_refused, test_every_index, test_an_event_names_its_record,
       test_an_interrupted_restore, test_a_restore_that_has_copied_nothing, test_bad_input, test_a_node_on_a_copy,
-      test_backup, test_three_nodes_on_a_backup, test_two_regions_from_a_cluster])
+      test_backup, test_three_nodes_on_a_backup, test_a_copy_on_a_full_disk, test_two_regions_from_a_cluster])

@@ -197,7 +197,7 @@ static void a_name_behind_the_beginning_is_told_once_and_continues_there(void **
     assert_int_equal(frame_get_error(&error, &p.frame), 0);
     assert_int_equal(error.code, sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER);
     assert_string_equal(error.position, before);
-    assert_non_null(strstr(error.message, "has forgotten the events behind 0-0-0"));
+    assert_non_null(strstr(error.message, "has forgotten any events behind 0-0-0"));
     leave(&p);
     subscribe_when_free(&p, "prices", 3);
     assert_true(has_block(&p, at[6]) && !has_block(&p, at[5]));

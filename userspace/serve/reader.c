@@ -200,7 +200,7 @@ static bool begin_named(struct reader *r, const struct subscription_log *log)
         return true;
     if (error.code == sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER)
         snprintf(error.message, sizeof error.message,
-                 "the log has forgotten the events behind %" PRIu64 "-%" PRIu64 "-%" PRIu32
+                 "the log has forgotten any events behind %" PRIu64 "-%" PRIu64 "-%" PRIu32
                  ", where this subscription was: it continues behind %s",
                  at.epoch, at.index, at.slot, error.position);
     put_forgotten(r, log, &error);
