@@ -32,7 +32,7 @@ class Recorder(threading.Thread):
         self.receipts = {}   # id: (index, slot)
         self.duplicates = self.connects = self.last = self.longest = 0
         self.go = threading.Event()
-        self.end = False
+        self.end = self.finishes = False  # finishes: it sends again what has no receipt, although it may not go on
         self.error = None
 
     def run(self):
@@ -51,7 +51,7 @@ class Recorder(threading.Thread):
 
     def wanted(self):
         """Is there anything to connect for?"""
-        return self.go.is_set()
+        return self.go.is_set() or (self.finishes and bool(self.pending))
 
     def new_batch(self):
         ids = []
@@ -109,7 +109,11 @@ def more_receipts(recorders, n):
 
 def all_have_receipts(recorders):
     """Waits until nothing is without a receipt."""
+    for r in recorders:
+        r.finishes = True
     wait_until(lambda: receipts(recorders) and not any(r.pending for r in recorders), "everything has a receipt")
+    for r in recorders:
+        r.finishes = False
 
 
 def check_receipts(node, recorders, moved=False):

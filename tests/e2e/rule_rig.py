@@ -13,7 +13,8 @@ def put(node, name, source, target, *more, code=0, **keys):
             "retry": {"timeout": "1h", **keys.get("retry", {})}}
     if "alarm" in keys:
         del rule["pattern"]
-    return node.cli("rule", "set", name, "--file", "-", *more, text=json.dumps(rule).encode(), code=code)
+    args, text = ("rule", "set", name, "--file", "-", *more), json.dumps(rule).encode()
+    return node.insist(*args, text=text) if code == 0 else node.cli(*args, text=text, code=code)
 
 
 def send(node, source, numbers, padding=0):

@@ -616,7 +616,7 @@ def nats_tls():
 
 def nats_faults():
     """a message waits for the answer to its symbol's last one, and no silent server holds an attempt"""
-    got, failing = [], threading.Event()
+    got, hanging, failing = [], [], threading.Event()
 
     def stream(connection):
         """Names a server that nobody may reach. Fails the second message, and answers the others twice."""
@@ -639,7 +639,14 @@ def nats_faults():
 
     def no_handshake(connection):
         connection.sendall(b'INFO {"tls_required":true}\r\n')
+        if connection.recv(1):
+            hanging.append(connection)
         never(connection)
+
+    def is_refused():
+        """Each attempt has a target of its own, as after a pause."""
+        target({"nats": "tls://127.0.0.1:%d" % stuck.port, "subject": "a"})
+        return "too many earlier attempts" in send([Event()], "failed", ms=20)["error"]
 
     with Scripted(never) as unlisted, Scripted(stream) as server, Scripted(no_handshake) as stuck:
         target({"nats": "nats://127.0.0.1:%d" % server.port, "subject": "a.{{symbol}}"})
@@ -653,11 +660,8 @@ def nats_faults():
         expect_equal(unlisted.connections, [], "connections to a server that the rule does not name")
         target({"nats": "tls://127.0.0.1:%d" % stuck.port, "subject": "a"})
         ends_when_told(lambda: stuck.connections)
-        for attempt in range(LEFT_BEHIND_MAX + 1):  # each with a target of its own, as after a pause
-            target({"nats": "tls://127.0.0.1:%d" % stuck.port, "subject": "a"})
-            if "too many earlier attempts" in send([Event()], "failed", ms=20)["error"]:
-                break
-        expect(0 < attempt < LEFT_BEHIND_MAX, "attempts that were left behind:", attempt)
+        wait_until(is_refused, "no further attempt is left behind", 3 * WAIT_S)
+        expect(2 < len(hanging) <= LEFT_BEHIND_MAX, "handshakes that hang:", len(hanging))
     wait_until(lambda: "too many" not in send([Event()], "failed", ms=1000)["error"], "they end with the server")
 
 

@@ -60,6 +60,8 @@ class Run:
         self.sources += 1
         source, events = source or "s%d" % self.sources, events or chance.choice((10, 3000, 9000, 20000))
         leader = self.leader()
+        wait_until(lambda: leader.cli("query", "--count", "--barrier", code=None).returncode == 0,
+                   "the node has all events, even if it has just lost the lead")
         self.kept[source] = (leader.status().commit_index + 1, events)
         leader.cli("send", "--generate", str(events), "--source", source, "--address",
                    ",".join("127.0.0.1:%d" % m.port for m in self.present()))

@@ -77,12 +77,12 @@ def test_any_node():
     cluster.healthy()
     refusing.answer = 400
     patient = {"attempts": 1000, **QUICK}
-    cluster[5].cli("config", "set", "type.checked", "64")
+    cluster[5].insist("config", "set", "type.checked", "64")
     put(cluster[5], "first", "feed", {"webhook": hook.url, "batch": 7}, on_success={"log": "checked"}, concurrency=4,
         retry=patient, pattern={"type": ["trade"], "source": ["feed"]})
     put(cluster[2], "second", "sluice.rule.first", {"webhook": second.url, "batch": 100}, retry=patient)
-    cluster[3].cli("rule", "set", "picky", "--pattern", '{"source": ["feed"], "symbol": ["SYM3"]}', "--target",
-                   refusing.url)
+    cluster[3].insist("rule", "set", "picky", "--pattern", '{"source": ["feed"], "symbol": ["SYM3"]}', "--target",
+                      refusing.url)
     send(cluster[6], 10)
     settle(cluster[4])
     for node in cluster:
@@ -101,7 +101,7 @@ def test_leader_killed():
 def test_switchover():
     """the other region takes over in good order, and gives back"""
     for region, at in (("2", 4), ("1", 1)):
-        through(lambda r=region, n=at: cluster[n].cli("cluster", "switchover", "--to", r), cluster.leader)
+        through(lambda r=region, n=at: cluster[n].insist("cluster", "switchover", "--to", r), cluster.leader)
 
 
 def errors_until(node, state):
@@ -126,9 +126,9 @@ def test_alarms():
     """the example alarms count the errors of all nodes, have no data without events, and tell each change"""
     with open(os.path.join(ROOT, "deploy/rules/alarms.yaml"), encoding="utf-8") as f:
         text = f.read().replace("http://localhost:8080/alarms", alarms.url)
-    cluster[1].cli("rule", "set", "--file", "-", text=text.encode())
+    cluster[1].insist("rule", "set", "--file", "-", text=text.encode())
     expect_equal(reaches(cluster[1], "slow")["definition"]["alarm"], "latency > 5s in 5m, 3 times", "the example")
-    cluster[1].cli("rule", "set", "--file", "-", text=text.replace("5m", "1s").encode())
+    cluster[1].insist("rule", "set", "--file", "-", text=text.replace("5m", "1s").encode())
     reaches(cluster[2], "errors", state="ok")
     expect("no value" in wait_until(lambda: reaches(cluster[2], "slow", state="no data")["alarm"]["summary"],
                                     "a period ends"), "slow")
@@ -148,7 +148,8 @@ def test_failover():
     def lose_region():
         for n in (1, 2, 3):
             cluster[n].kill()
-        cluster[4].cli("cluster", "failover", "--to", "2", "--yes")
+        wait_until(lambda: cluster[4].cli("cluster", "failover", "--to", "2", "--yes", code=None).returncode == 0,
+                   "region 2 takes over")
     through(lose_region, cluster.leader)
     reaches(cluster[6], "down", state="alarm")
     # A node that answers late counts as down, too.
@@ -157,7 +158,7 @@ def test_failover():
     wait_until(lambda: any(e["symbol"] == "down" for e in alarms.events()), "the target is told")
     errors_until(cluster[6], "alarm")
     refusing.answer = 200
-    cluster[5].cli("deadletter", "redrive", "--all")
+    cluster[5].insist("deadletter", "redrive", "--all")
     reaches(cluster[5], "picky", deadLetters=0)
     for node in cluster.running():
         node.ledger()

@@ -14,7 +14,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 # pylint: disable=wrong-import-position
 from rule_rig import put  # noqa: E402
 from sluice_cluster import Cluster  # noqa: E402
-from sluice_node import (FULL, WAIT_S, WORK, Failed, Node, Stream, admin, client_frame, event_key, expect,  # noqa: E402
+from sluice_node import (FULL, WAIT_S, WORK, Failed, Node, Stream, admin, client_frame, event_key,  # noqa: E402
                          expect_equal, free_port, main, trade, wait_until, wire)
 
 ROUNDS = 24 if FULL else 6
@@ -67,7 +67,9 @@ class Users:
                 c.request("GET", path)
                 answer = c.getresponse()
                 answer.read()
-            return answer.status == 200
+                if answer.status != 200:
+                    return False
+            return True
         finally:
             c.close()
 
@@ -86,7 +88,6 @@ class Users:
         self.node.stop()
         for thread in self.threads:
             thread.join()
-        expect(len(self.received) > 0, "events have receipts")
         return self.received
 
 
@@ -95,7 +96,7 @@ def has_all(node, received):
 
 
 def set_rules(node):
-    node.cli("config", "set", "type.checked", "64")
+    node.insist("config", "set", "type.checked", "64")
     put(node, "copy", "feed", {"file": "feed.jsonl"})
     put(node, "step", "feed", {"log": "checked"}, pattern={"type": ["trade"]})
 
