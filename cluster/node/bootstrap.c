@@ -351,12 +351,53 @@ static int found_decide(struct found *f)
     return 0;
 }
 
+/* A node whose first entry does not name them is asked again: are these its members? */
+static int check_begun(struct found *f)
+{
+    struct member member[CLUSTER_MEMBERS_MAX];
+    sluice_v1_Bootstrap now = sluice_v1_Bootstrap_init_zero;
+
+    node_tell_members(member, consensus_newest_members(f->c, member), now.members,
+                      &now.members_count);
+    return found_matches(f, &now)
+               ? 0
+               : refuse(f->sentence, -EEXIST,
+                        "node %u already belongs to a cluster with other members",
+                        f->c->config.node);
+}
+
+/* A node that has removed its first entry cannot tell its beginning, and its cluster needs none.
+ * Returns false if there is no such node. */
+static bool found_is_late(struct found *f)
+{
+    for (unsigned i = 0; i < f->members; i++) {
+        const sluice_v1_NodeStatus *s = &f->status[i];
+
+        if (s->first_index <= 1)
+            continue;
+        if (f->c->log != NULL &&
+            memcmp(s->cluster_id, f->c->state.cluster_id, sizeof s->cluster_id) == 0)
+            f->result = check_begun(f);
+        else
+            f->result = refuse(f->sentence, -EEXIST,
+                               "node %u already belongs to a cluster; `sluice cluster add` there "
+                               "gives its log to other nodes",
+                               s->node);
+        return true;
+    }
+    return false;
+}
+
 static void found_round(struct found *f);
 
 static void found_next(struct found *f)
 {
     if (f->open > 0)
         return;
+    if (f->result == 0 && !f->telling && found_is_late(f)) {
+        found_end(f, f->result);
+        return;
+    }
     if (f->result == 0 && !f->telling) {
         f->result = found_decide(f);
         f->telling = true;
@@ -435,22 +476,6 @@ static void found_round(struct found *f)
     found_next(f);
 }
 
-/* A node that has begun with a copied log, or has removed its first entry, is asked again: are
- * these its members? */
-static int check_begun(struct found *f)
-{
-    struct member member[CLUSTER_MEMBERS_MAX];
-    sluice_v1_Bootstrap now = sluice_v1_Bootstrap_init_zero;
-
-    node_tell_members(member, consensus_newest_members(f->c, member), now.members,
-                      &now.members_count);
-    return found_matches(f, &now)
-               ? 0
-               : refuse(f->sentence, -EEXIST,
-                        "node %u already belongs to a cluster with other members",
-                        f->c->config.node);
-}
-
 static void found_run(void *arg)
 {
     struct member member[CLUSTER_MEMBERS_MAX];
@@ -471,9 +496,7 @@ static void found_run(void *arg)
         f->done = true; /* it is working on the beginning that it was given */
         return;
     }
-    if (f->c->log != NULL &&
-        (state_has_log_id(&f->c->state) ||
-         (f->c->config.log.base.index > 0 && consensus_newest_members(f->c, member) > 1))) {
+    if (f->c->log != NULL && state_has_log_id(&f->c->state)) {
         f->result = check_begun(f);
         f->done = true;
         return;

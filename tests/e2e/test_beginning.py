@@ -62,10 +62,12 @@ def test_members_begin_together():
     place = prune(cluster.leader(), cluster.running())
     away.start()
     cluster.healthy()
-    cluster.init()  # again, although the entry that it has written is gone
+    for m in cluster:
+        cluster.init(at=m.number)  # again, although the entry that it has written is gone
     new = cluster.member(4)
     new.launch()
     wait_until(new.serves, "node 4 serves")
+    expect(b"sluice cluster add" in cluster.init(at=4, code=4).stderr, "what a new node is told")
     cluster.leader().insist("cluster", "add", cluster[4].place)
     cluster.healthy()
     cluster.together()
