@@ -205,6 +205,7 @@ def test_a_cluster_on_a_backup():
     expect_equal({m.status().events for m in cluster}, {26 * 56}, "events")
     expect(one.status().cluster_id != node.status().cluster_id, "two clusters have one id")
     cluster.stop()
+    expect_equal(["was_a_backup" in m.stderr(10000) for m in cluster], [True, False, False], "nodes that warn")
     refused(node.cli("backup", one.data, code=4), "a node has been started")
     done = json.loads(restore(path("of-on-backup"), source=one.data).stdout)
     expect_equal(done["digest"], digest(one.data), "a restore has the new events, too")

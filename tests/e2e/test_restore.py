@@ -200,25 +200,6 @@ def test_backup():
     node.stop()
 
 
-def test_three_nodes_on_a_backup():
-    """a cluster begins on a backup itself, which says so and is no backup any more"""
-    new = Cluster("on-backup", 3, tls=False)
-    node.start()
-    node.cli("backup", new[1].data)
-    new.start()
-    new[1].cli("cluster", "init", "--from", new[1].data, *[m.place for m in new])
-    new.healthy()
-    new.together()
-    expect_equal(list(new[3].tail()), list(node.tail()), "the events of a node that began empty")
-    expect(new[3].status().cluster_id != node.status().cluster_id, "two clusters have one id")
-    node.cli("backup", new[1].data, code=4)
-    new.stop()
-    expect_equal(["was_a_backup" in m.stderr(10000) for m in new], [True, False, False], "nodes that warn")
-    node.cli("backup", new[1].data, code=4)
-    new[1].verify()
-    node.stop()
-
-
 def test_a_copy_on_a_full_disk():
     """a copy without room for another segment waits for it, and then begins its cluster"""
     if os.geteuid() != 0:
@@ -291,4 +272,4 @@ def test_two_regions_from_a_cluster():
 
 main([test_a_small_history, test_a_running_node_is_refused, test_every_index, test_an_event_names_its_record,
       test_an_interrupted_restore, test_a_restore_that_has_copied_nothing, test_bad_input, test_a_node_on_a_copy,
-      test_backup, test_three_nodes_on_a_backup, test_a_copy_on_a_full_disk, test_two_regions_from_a_cluster])
+      test_backup, test_a_copy_on_a_full_disk, test_two_regions_from_a_cluster])
