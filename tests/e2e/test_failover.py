@@ -346,7 +346,7 @@ def test_no_room_for_what_is_set_aside():
     asked(5, "rejoin")
     expect_equal(as_json(5, "reconcile")["accepted"], 5, "reconciled")
     all_well()
-    cluster[1].insist("cluster", "switchover", "--to", "1")
+    cluster[1].cli("cluster", "switchover", "--to", "1")
 
 
 def test_most_of_a_region_is_lost_for_good():

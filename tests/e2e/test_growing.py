@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from pages import commands_of
 from recorder import Recorder, all_have_receipts, check_receipts, more_receipts, seeded
 from sluice_cluster import Cluster
-from sluice_node import BIN, Stream, expect, expect_equal, main, stored, trade, wait_until, wire
+from sluice_node import BIN, Stream, expect, expect_equal, main, trade, wait_until, wire
 
 seed, chance = seeded()
 cluster = Cluster("growing", 7, second_region=4)
@@ -123,9 +123,9 @@ def test_six():
     add(4, 5, 6)
     cluster.healthy()
     expect_equal([m["voter"] for m in first.cluster_status()["members"]], [True] * 3 + [False] * 3, "voters")
-    expect_equal(stored(first.port, [trade("both", b"1", 1)], durability=wire.REGION).durability, wire.REGION,
-                 "durability")
-    first.insist("cluster", "switchover", "--to", "2")
+    with Stream(first.port, durability=wire.REGION) as s:
+        expect_equal(s.batch([trade("both", b"1", 1)]).durability, wire.REGION, "durability")
+    first.cli("cluster", "switchover", "--to", "2")
     more_receipts(recorders, 10)
 
 

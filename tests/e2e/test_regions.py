@@ -167,7 +167,7 @@ def test_switchover():
         more_receipts(recorders, 50)
         for r in recorders:
             r.longest = 0
-        done = cluster[asked].insist("cluster", "switchover", "--to", str(to))
+        done = cluster[asked].cli("cluster", "switchover", "--to", str(to))
         expect("region %d is the active one" % to in said(done), said(done))
         expect_equal([r["active"] for r in cluster[3].cluster_status()["regions"]], [to == 1, to == 2], "active")
         expect_equal(cluster.leader().number > 3, to == 2, "the leader's region")
@@ -175,7 +175,7 @@ def test_switchover():
         load(False)  # so that there is not too much to look through in the end
         print("     longest wait for a receipt: %s ms" %
               ", ".join("%.0f" % (r.longest * 1000) for r in recorders))
-    cluster[1].insist("cluster", "switchover", "--to", "2")  # again: it is done
+    cluster[1].cli("cluster", "switchover", "--to", "2")  # again: it is done
     load(False)
     all_have_receipts(recorders)
     cluster.healthy()
@@ -195,7 +195,7 @@ def test_switchover_with_the_dead():
     cluster[4].kill()  # a voter of the active region, 2: region 1 has two nodes left
     cluster.leader()
     cluster[1].start()
-    done = cluster[2].insist("cluster", "switchover", "--to", "1")
+    done = cluster[2].cli("cluster", "switchover", "--to", "1")
     expect("region 1 is the active one" in said(done), said(done))
     cluster[4].start()
     cluster.healthy()

@@ -12,8 +12,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from recorder import Recorder, all_have_receipts, check_receipts, more_receipts, seeded
 from sluice_cluster import Cluster
-from sluice_node import (BIN, ROOT, Stream, client_frame, expect, expect_equal, fields_of, main, places, trade,
-                         wait_until, wire)
+from sluice_node import BIN, ROOT, Stream, client_frame, expect, expect_equal, fields_of, main, places, trade, wire
 
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
 seed, _ = seeded()
@@ -67,11 +66,8 @@ def set_rule(member, code):
 
 def refuses_rules(member):
     """Nodes of the earlier release would refuse a log that has rules."""
-    def refused():
-        said = set_rule(member, 4).stderr
-        expect(b"earlier release" in said or b"no answer in time" in said, said)  # the latter on a busy machine
-        return b"earlier release" in said
-    wait_until(refused, "the rule is refused")
+    said = set_rule(member, 4).stderr
+    expect(b"earlier release" in said, said)
     expect_equal(member.json("rule", "list"), [], "rules")
 
 
