@@ -299,8 +299,10 @@ static int remove_others(struct copying *k)
     for (size_t i = k->to.n; e >= 0 && i > 0; i--) {
         const struct segment *s = &k->to.at[i - 1];
 
-        if (!k->anew && s->first < k->ret->from) /* the copy ends where the source begins */
+        if (!k->anew && s->first < k->ret->from) { /* the copy ends where the source begins */
+            assert(i == k->to.n && k->ret->from == k->base.at.index + 1);
             break;
+        }
         e = segment_index_remove(s, d);
         if (e < 0 || (!k->anew && s->first == k->ret->from))
             break; /* it is replaced */
