@@ -214,9 +214,9 @@ static void print_log(struct columns *t, const sluice_v1_LedgerResponse *l, bool
 {
     printf("\nlog\n");
     columns_init(t, "lrl", sep);
-    columns_text(t, "events that the log has taken");
+    columns_text(t, "events in the log");
     columns_number(t, l->log_events);
-    columns_text(t, "%s", "");
+    columns_text(t, "%s", "including any that were removed");
     columns_text(t, "of those from earlier runs");
     columns_number(t, l->log_events_before);
     columns_text(t, "%s", "");

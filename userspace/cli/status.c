@@ -232,7 +232,7 @@ static void row_log(struct columns *t, const sluice_v1_StatusResponse *s)
                  columns_number_text(c, s->checkpoint_index, sep));
     columns_text(t, "events");
     columns_text(t, "%s%s", columns_number_text(a, s->events, sep),
-                 s->first_index > 1 ? ", including those that were removed" : "");
+                 s->first_index > 1 ? " (including those that were removed)" : "");
     columns_text(t, "disk");
     columns_text(t, "%s of log, %s free%s", cli_bytes(x, s->log_bytes),
                  cli_bytes(y, s->disk_free_bytes),
