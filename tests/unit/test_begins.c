@@ -260,6 +260,21 @@ static void a_new_node_begins_where_the_others_do(void **state)
     regions_settle(1, FOUNDERS + 1);
 }
 
+/* As prune(), but waits for the leader alone. */
+static uint64_t prune_at(unsigned l)
+{
+    uint64_t fourth = fill(l);
+
+    propose(l, (sluice_v1_Begins){ .index = fourth + 1 });
+    regions_commit_block(l);
+    seal(l);
+    for (unsigned ms = 0; log_first_index(regions_node[l].c->log) != fourth; ms++) {
+        assert_true(ms < WAIT_MS);
+        regions_turn();
+    }
+    return fourth;
+}
+
 static void a_node_that_was_away_gets_the_new_beginning(void **state)
 {
     unsigned l = regions_leader_of(ANYWHERE), away = l == 2 ? 3 : 2;
@@ -269,14 +284,7 @@ static void a_node_that_was_away_gets_the_new_beginning(void **state)
     regions_commit_block(l);
     regions_settle(1, FOUNDERS);
     regions_stop(away);
-    fourth = fill(l);
-    propose(l, (sluice_v1_Begins){ .index = fourth + 1 });
-    regions_commit_block(l);
-    seal(l);
-    for (unsigned ms = 0; log_first_index(regions_node[l].c->log) != fourth; ms++) {
-        assert_true(ms < WAIT_MS);
-        regions_turn();
-    }
+    fourth = prune_at(l);
     regions_start(away);
     regions_commit_block(regions_leader_of(ANYWHERE));
     regions_settle(1, FOUNDERS);
@@ -301,14 +309,7 @@ static uint64_t leave_behind(void)
     regions_commit_block(away); /* it has a receipt, and never sees the entry */
     regions_cut_off(away, last_is_cut_off = true);
     regions_node[away].starved = false;
-    fourth = fill(l);
-    propose(l, (sluice_v1_Begins){ .index = fourth + 1 });
-    regions_commit_block(l);
-    seal(l);
-    for (unsigned ms = 0; log_first_index(regions_node[l].c->log) != fourth; ms++) {
-        assert_true(ms < WAIT_MS);
-        regions_turn();
-    }
+    fourth = prune_at(l);
     regions_cut_off(away, last_is_cut_off = false);
     return fourth;
 }
