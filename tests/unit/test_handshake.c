@@ -382,7 +382,7 @@ static void all_three_frames_arrive_as_they_were_sent(void **state)
         assert_int_equal(handshake_put_refusal(buf, cap, 1, &refusal), -ENOBUFS);
 }
 
-/* Version 9 may have more fields: they are behind ours, which have kept their places. */
+/* A later version may have more fields: they are behind ours, which have kept their places. */
 static void a_hello_of_a_later_version_is_understood(void **state)
 {
     struct peer_decoder d;

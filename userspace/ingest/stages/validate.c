@@ -51,7 +51,8 @@ static bool size_valid(uint64_t size) { return size <= INT64_MAX; }
 static bool trade_valid(const sluice_v1_Trade *t)
 {
     return t->price_scale <= SCALE_MAX && t->size_scale <= SCALE_MAX && price_valid(t->price) &&
-           size_valid(t->size) && t->aggressor <= sluice_v1_Side_SELL;
+           size_valid(t->size) && t->aggressor <= sluice_v1_Side_SELL && t->cancels[0] == 0 &&
+           t->corrects[0] == 0;
 }
 
 static bool quote_valid(const sluice_v1_Quote *q)

@@ -1,0 +1,14 @@
+/*
+ * event_bounds.h - the limits of an event's fields, for code that keeps such a value outside of
+ * nanopb's structs. A text's limit does not count its NUL.
+ */
+#ifndef SLUICE_BASE_PROTOBUF_EVENT_BOUNDS_H
+#define SLUICE_BASE_PROTOBUF_EVENT_BOUNDS_H
+
+#define EVENT_SYMBOL_BYTES_MAX   80u
+#define EVENT_TRADE_ID_BYTES_MAX 64u /* also of Trade.cancels and Trade.corrects */
+#define EVENT_VENUE_BYTES_MAX    32u
+#define EVENT_CURRENCY_BYTES_MAX 16u
+#define EVENT_LEVELS_MAX         1000u /* on each side of an order book */
+
+#endif
