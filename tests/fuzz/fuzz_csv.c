@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     FILE *in = fmemopen((void *)(uintptr_t)data, bytes, "r");
 
     assert(in);
-    rc = read_csv_init(&r, in, &options);
+    rc = read_csv_init(&r, &(struct input){ .file = in }, &options);
     assert(rc == 0 || (rc == -EINVAL && strncmp(r.error, "line ", 5) == 0) ||
            (rc == -EILSEQ && r.error[0]));
     while (rc == 0) {

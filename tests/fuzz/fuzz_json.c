@@ -68,7 +68,7 @@ static void file_read(const uint8_t *data, size_t bytes)
     FILE *in = fmemopen((void *)(uintptr_t)data, bytes, "r");
     int rc;
 
-    assert(in && read_json_init(&r, in) == 0);
+    assert(in && read_json_init(&r, &(struct input){ .file = in }) == 0);
     while ((rc = read_json_next(&r, &f)) != 0) {
         events++;
         assert(events <= bytes + 1);

@@ -30,7 +30,7 @@ void table_begin(struct table_reader *t, const char *text, size_t bytes, ...)
     t->in = fmemopen((void *)(uintptr_t)text, bytes, "r");
     assert_non_null(t->in);
     t->form.time_unit = FORM_TIME_NS;
-    t->begun = read_csv_init(&t->csv, t->in, &options);
+    t->begun = read_csv_init(&t->csv, &(struct input){ .file = t->in }, &options);
 }
 
 void table_end(struct table_reader *t)

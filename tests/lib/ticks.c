@@ -27,7 +27,7 @@ static void read_table(struct ticks *ret, FILE *in)
 {
     static struct read_csv r;
     static struct form f;
-    int e = read_csv_init(&r, in, NULL);
+    int e = read_csv_init(&r, &(struct input){ .file = in }, NULL);
 
     *ret = (struct ticks){ 0 };
     while (e >= 0 && (e = read_csv_next(&r, &f)) == 1)

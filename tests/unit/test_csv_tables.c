@@ -605,7 +605,7 @@ static void a_pipe_that_ends_within_a_row_keeps_it_back(void **state)
             close(fd[1]);
             FILE *in = fdopen(fd[0], "r");
 
-            assert_int_equal(read_csv_init(&csv, in, &options), 0);
+            assert_int_equal(read_csv_init(&csv, &(struct input){ .file = in }, &options), 0);
             assert_int_equal(read_csv_next(&csv, &form), 1);
             assert_int_equal(read_csv_next(&csv, &form), taken || i > 0 ? 1 : -EINVAL);
             if (!taken && i == 0)

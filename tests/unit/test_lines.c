@@ -24,13 +24,13 @@ static void begin_bytes(const void *text, size_t bytes)
     FILE *in = fmemopen((void *)(uintptr_t)text, bytes, "r");
 
     assert_non_null(in);
-    assert_int_equal(lines_init(&lines, in, LINE_BYTES_MAX), 0);
+    assert_int_equal(lines_init(&lines, &(struct input){ .file = in }, LINE_BYTES_MAX), 0);
 }
 
 static void end(void)
 {
     lines_fini(&lines);
-    fclose(lines.in);
+    fclose(lines.in.file);
 }
 
 static void next(const char *text)
@@ -199,7 +199,7 @@ static void a_pipe_gives_each_line_when_it_is_there(void **state)
     FILE *in = fdopen(fd[0], "r");
 
     assert_non_null(in);
-    assert_int_equal(lines_init(&lines, in, LINE_BYTES_MAX), 0);
+    assert_int_equal(lines_init(&lines, &(struct input){ .file = in }, LINE_BYTES_MAX), 0);
     assert_false(lines_ready(&lines));
     assert_int_equal(write(fd[1], "one\ntw", 6), 6);
     assert_true(lines_ready(&lines));

@@ -20,7 +20,7 @@ static int begin(const char *text)
 {
     in = fmemopen((void *)(uintptr_t)text, strlen(text), "r");
     assert_non_null(in);
-    return read_csv_init(&reader, in, NULL);
+    return read_csv_init(&reader, &(struct input){ .file = in }, NULL);
 }
 
 static void end(void)
@@ -168,7 +168,7 @@ static void a_nul_behind_a_quote_ends_no_row(void **state)
 
     in = fmemopen((void *)(uintptr_t)csv, sizeof(csv) - 1, "r");
     assert_non_null(in);
-    assert_int_equal(read_csv_init(&reader, in, NULL), 0);
+    assert_int_equal(read_csv_init(&reader, &(struct input){ .file = in }, NULL), 0);
     next(-EINVAL);
     error_says("text behind a closing quote");
     next(0);

@@ -232,7 +232,7 @@ static void lines_are_counted_and_reading_goes_on_behind_a_bad_one(void **state)
     FILE *in = fmemopen((void *)(uintptr_t)text, sizeof(text) - 1, "r");
     struct read_json r;
 
-    assert_int_equal(read_json_init(&r, in), 0);
+    assert_int_equal(read_json_init(&r, &(struct input){ .file = in }), 0);
     assert_int_equal(read_json_next(&r, &form), 1);
     assert_int_equal(read_json_next(&r, &form), -EINVAL);
     assert_non_null(strstr(r.error, "line 4: not JSON"));
@@ -250,7 +250,7 @@ static void holds(const char *text, const int *wanted, size_t n, const char *err
     struct read_json r;
     int rc = 1;
 
-    assert_int_equal(read_json_init(&r, in), 0);
+    assert_int_equal(read_json_init(&r, &(struct input){ .file = in }), 0);
     for (size_t i = 0; i <= n; i++) {
         rc = read_json_next(&r, &form);
         int got = rc > 0 ? (int)form.event.type : rc == 0 ? 0 : -1;
@@ -325,7 +325,7 @@ static void a_line_too_long_is_an_error_of_its_own(void **state)
     memcpy(text + bytes, "\n{\"type\":66}\n", 12);
     FILE *in = fmemopen(text, bytes + 12, "r");
 
-    assert_int_equal(read_json_init(&r, in), 0);
+    assert_int_equal(read_json_init(&r, &(struct input){ .file = in }), 0);
     assert_int_equal(read_json_next(&r, &form), -EINVAL);
     assert_non_null(strstr(r.error, "line 1: longer"));
     assert_int_equal(read_json_next(&r, &form), 1);
@@ -348,7 +348,7 @@ static void complete_events_go_straight_to_protobuf_wherever_they_stand(void **s
     struct read_json r;
     uint8_t event[1024];
 
-    assert_int_equal(read_json_init(&r, in), 0);
+    assert_int_equal(read_json_init(&r, &(struct input){ .file = in }), 0);
     quick_json_source_set(r.quick, "given");
     r.to = event;
     r.cap = sizeof event;

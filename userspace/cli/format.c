@@ -241,7 +241,8 @@ static int format_test(const struct format_options *o)
     if (rc == CLI_OK && (in = strcmp(path, "-") == 0 ? stdin : fopen(path, "re")) == NULL)
         rc = cli_error(CLI_USAGE, "%s: %s", path, strerror(errno));
     if (rc == CLI_OK)
-        rc = mapped_file_open(f, m, in, o->csv || mapping_is_for_csv(m)) < 0
+        rc = mapped_file_open(f, m, &(struct input){ .file = in },
+                              o->csv || mapping_is_for_csv(m)) < 0
                  ? cli_error(CLI_NEGATIVE, "%s: %s", path, f->error)
                  : body_test(f, path);
     type_names_from(NULL);

@@ -15,9 +15,9 @@
 
 #define READ_BYTES 65536u /* at once; UTF-16 a third less, since it grows by half */
 
-int lines_init(struct lines *l, FILE *in, size_t bytes_max)
+int lines_init(struct lines *l, const struct input *in, size_t bytes_max)
 {
-    *l = (struct lines){ .in = in, .bytes_max = bytes_max, .number = 1 };
+    *l = (struct lines){ .in = *in, .bytes_max = bytes_max, .number = 1 };
     l->room = bytes_max + 2 * READ_BYTES;
     l->text = malloc(l->room);
     l->raw = malloc(READ_BYTES);
@@ -37,14 +37,16 @@ void lines_fini(struct lines *l)
 /* Reads the bytes that are there, and waits only if there are none. Returns 0 at the end. */
 static ssize_t some_read(struct lines *l, void *ret, size_t bytes_max)
 {
-    int fd = fileno(l->in);
+    FILE *file = l->in.file;
     ssize_t n;
 
-    if (fd >= 0) {
-        n = read(fd, ret, bytes_max);
+    if (file == NULL) {
+        n = l->in.read(l->in.arg, ret, bytes_max);
+    } else if (fileno(file) >= 0) {
+        n = read(fileno(file), ret, bytes_max);
     } else {
-        n = (ssize_t)fread(ret, 1, bytes_max, l->in);
-        if (n == 0 && ferror(l->in))
+        n = (ssize_t)fread(ret, 1, bytes_max, file);
+        if (n == 0 && ferror(file))
             n = -1;
     }
     l->input_ended |= n == 0;
@@ -234,13 +236,18 @@ void lines_take(struct lines *l, size_t next, uint64_t count)
 
 void lines_take_long(struct lines *l) { l->in_long = true; }
 
+static bool input_is_ready(const struct input *in)
+{
+    struct pollfd p = { .fd = in->file != NULL ? fileno(in->file) : -1, .events = POLLIN };
+
+    return in->file == NULL ? in->ready(in->arg) : p.fd < 0 || poll(&p, 1, 0) != 0;
+}
+
 bool lines_ready(struct lines *l)
 {
-    struct pollfd p = { .fd = fileno(l->in), .events = POLLIN };
-
     while (!l->input_ended && l->end - l->begin <= l->bytes_max &&
            (l->end == l->begin || !line_end(l, l->text + l->begin, l->text + l->end))) {
-        if (p.fd >= 0 && poll(&p, 1, 0) == 0)
+        if (!input_is_ready(&l->in))
             return false;
         if (fill(l) < 0)
             break; /* lines_look() comes upon it, too */

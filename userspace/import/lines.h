@@ -22,6 +22,7 @@
 #include <stdio.h>
 
 #include "base/encoding.h"
+#include "import/input.h"
 
 struct line {
     const char *text; /* until the next call, without its end */
@@ -31,7 +32,7 @@ struct line {
 };
 
 struct lines {
-    FILE *in; /* borrowed; only its descriptor is read, where it has one */
+    struct input in;
     char *text;
     size_t begin, end, room; /* of text */
     size_t bytes_max;
@@ -44,7 +45,7 @@ struct lines {
 };
 
 /* bytes_max: of the lines that are looked at together. 0 or -ENOMEM; lines_fini() is due. */
-int lines_init(struct lines *l, FILE *in, size_t bytes_max);
+int lines_init(struct lines *l, const struct input *in, size_t bytes_max);
 void lines_fini(struct lines *l);
 
 /* The line that begins `from` bytes behind what was taken. 1, 0 when there is none, or an error. */

@@ -52,7 +52,8 @@ static int failed(struct mapped_file *f, int e)
                      e == -EINVAL || e == -EILSEQ ? sentence : strerror(-e));
 }
 
-int mapped_file_open(struct mapped_file *f, const struct mapping *m, FILE *in, bool is_csv)
+int mapped_file_open(struct mapped_file *f, const struct mapping *m, const struct input *in,
+                     bool is_csv)
 {
     int e = mapper_open(&f->mapper);
 

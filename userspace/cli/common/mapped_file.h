@@ -29,7 +29,8 @@ struct mapped_file {
 };
 
 /* f is zeroed before. Returns 0, or a negative errno with f->error. */
-int mapped_file_open(struct mapped_file *f, const struct mapping *m, FILE *in, bool is_csv);
+int mapped_file_open(struct mapped_file *f, const struct mapping *m, const struct input *in,
+                     bool is_csv);
 void mapped_file_close(struct mapped_file *f); /* safe on a zeroed one */
 /* Returns the bytes of the next event, 0 at the end, or a negative errno with f->error. After
  * -EINVAL, the next call goes on with the next event. */

@@ -56,13 +56,13 @@ int send_events_open(struct send_events *e, const struct send_options *o)
     if (rc || o->format) /* the server may have the mapping */
         return rc;
     if (o->from == SEND_FROM_JSON) {
-        rc = read_json_init(&e->json, e->file);
+        rc = read_json_init(&e->json, &(struct input){ .file = e->file });
         if (rc < 0)
             fprintf(stderr, "sluice send: %s\n", strerror(-rc));
         else if (o->source)
             quick_json_source_set(e->json.quick, o->source);
     } else {
-        rc = read_csv_init(&e->csv, e->file, &o->table);
+        rc = read_csv_init(&e->csv, &(struct input){ .file = e->file }, &o->table);
         if (rc < 0 && send_is_interrupted())
             fprintf(stderr, "sluice send: interrupted before any event was sent\n");
         else if (rc < 0)

@@ -62,7 +62,8 @@ int send_format_open(struct send_events *e, struct send_tcp *t)
         .type_of = e->form.type_of,
         .type_arg = e->form.type_arg,
     };
-    if (mapped_file_open(e->mapped, e->mapping, e->file, o->from == SEND_FROM_CSV) < 0)
+    if (mapped_file_open(e->mapped, e->mapping, &(struct input){ .file = e->file },
+                         o->from == SEND_FROM_CSV) < 0)
         return cli_error(SEND_BAD_INPUT, "%s: %s", o->file, e->mapped->error);
     e->mapped->rows.row.unended_last |= o->table.unended_last;
     return 0;

@@ -12,17 +12,18 @@
 
 #include "base/utf8.h"
 
-int csv_row_init(struct csv_row *r, FILE *in, char *error, size_t error_bytes_max)
+int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t error_bytes_max)
 {
     struct stat s;
-    int fd = fileno(in);
+    int fd = in->file != NULL ? fileno(in->file) : -1;
 
     *r = (struct csv_row){ .separator = ',',
                            .error = error,
                            .error_bytes_max = error_bytes_max,
                            .text = malloc(CSV_ROW_BYTES_MAX + 1) };
     /* A file ends where its writer ended; a pipe, too, where its writer was stopped. */
-    r->unended_last = fd < 0 || (fstat(fd, &s) == 0 && S_ISREG(s.st_mode));
+    r->unended_last =
+        in->file == NULL ? in->is_whole : fd < 0 || (fstat(fd, &s) == 0 && S_ISREG(s.st_mode));
     int rc = lines_init(&r->lines, in, CSV_ROW_BYTES_MAX);
 
     return r->text ? rc : -ENOMEM;

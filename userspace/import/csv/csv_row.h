@@ -57,7 +57,7 @@ struct csv_row {
     size_t error_bytes_max;
 };
 
-int csv_row_init(struct csv_row *r, FILE *in, char *error, size_t error_bytes_max);
+int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t error_bytes_max);
 void csv_row_fini(struct csv_row *r);
 
 /* 1: a row; 0: the end; or an error. */

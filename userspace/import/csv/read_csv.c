@@ -210,7 +210,7 @@ static int ids_init(struct read_csv *r)
     return r->ids ? row_ids_init(r->ids) : -ENOMEM;
 }
 
-int read_csv_init(struct read_csv *r, FILE *in, const struct table_options *options)
+int read_csv_init(struct read_csv *r, const struct input *in, const struct table_options *options)
 {
     memset(r, 0, sizeof(*r));
     if (options)

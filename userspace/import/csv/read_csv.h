@@ -46,7 +46,7 @@ struct read_csv {
 
 /* Reads the header. options may be NULL; their texts are borrowed. -EINVAL: error says what is
  * wrong; read_csv_fini() is due all the same. */
-int read_csv_init(struct read_csv *r, FILE *in, const struct table_options *options);
+int read_csv_init(struct read_csv *r, const struct input *in, const struct table_options *options);
 void read_csv_fini(struct read_csv *r);
 /* 1: an event is in f; 0: the end; -EINVAL: see above; -EILSEQ: the rest is no such table, and
  * error says why; -EIO. */

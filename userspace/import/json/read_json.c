@@ -33,7 +33,7 @@ static int strict_read(void *arg, struct form *f, const char *text, size_t bytes
     return r->written > 0 ? 0 : json_event_read(f, text, bytes);
 }
 
-int read_json_init(struct read_json *r, FILE *in)
+int read_json_init(struct read_json *r, const struct input *in)
 {
     *r = (struct read_json){ .read = strict_read, .read_arg = r };
     if (lines_init(&r->lines, in, JSON_LINE_BYTES_MAX - 1) == 0 && quick_json_open(&r->quick) == 0)

@@ -35,7 +35,7 @@ struct read_json {
     char error[FORM_ERROR_BYTES_MAX + 64];
 };
 
-int read_json_init(struct read_json *r, FILE *in);
+int read_json_init(struct read_json *r, const struct input *in);
 void read_json_fini(struct read_json *r);
 /* 1: an event is in f; 0: the end; -EINVAL: see above; -EILSEQ: the input is no text, and error
  * says what it is; -EIO. */

@@ -63,14 +63,14 @@ static int header_read(struct mapping_rows *r)
     return 0;
 }
 
-int mapping_rows_open(struct mapping_rows *r, const struct mapping *m, FILE *in)
+int mapping_rows_open(struct mapping_rows *r, const struct mapping *m, const struct input *in)
 {
     int e;
 
     *r = (struct mapping_rows){ .object = malloc(MAPPER_OBJECT_BYTES_MAX) };
     if (csv_row_init(&r->row, in, r->error, sizeof r->error) < 0 || r->object == NULL)
         return -ENOMEM;
-    r->row.separator = m->separator;
+    r->row.separator = in->separator != 0 ? in->separator : m->separator;
     for (const struct yaml_node *n = m->columns != NULL ? m->columns->first : NULL;
          n != NULL && r->columns < CSV_COLUMNS_MAX; n = n->next)
         r->name[r->columns++] = n->text;

@@ -24,7 +24,7 @@ struct mapping_rows {
 };
 
 /* Reads the header, if the table has one. mapping_rows_close() is due in any case. */
-int mapping_rows_open(struct mapping_rows *r, const struct mapping *m, FILE *in);
+int mapping_rows_open(struct mapping_rows *r, const struct mapping *m, const struct input *in);
 void mapping_rows_close(struct mapping_rows *r);
 /* Returns 1 with the next object, 0 at the end, or an error. After -EINVAL it goes on. */
 int mapping_rows_next(struct mapping_rows *r);

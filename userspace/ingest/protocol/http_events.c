@@ -257,7 +257,8 @@ static bool table_read(struct reading *x, const uint8_t *body, size_t bytes)
 {
     FILE *in = fmemopen((void *)(uintptr_t)body, bytes, "r");
     struct mapping_rows rows = { 0 };
-    int rc = in != NULL ? mapping_rows_open(&rows, x->mapping, in) : -ENOMEM;
+    int rc =
+        in != NULL ? mapping_rows_open(&rows, x->mapping, &(struct input){ .file = in }) : -ENOMEM;
 
     while (rc >= 0 && (rc = mapping_rows_next(&rows)) > 0 &&
            object_map(x, rows.object, rows.object_bytes, NULL))

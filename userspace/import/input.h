@@ -1,0 +1,29 @@
+/*
+ * input.h - where a reader gets its bytes, and what is known about their layout beforehand.
+ *
+ * For a plain stream, `&(struct input){ .file = f }` is enough. import/file/ fills in the rest.
+ * Readers copy the struct, and borrow what it points to.
+ */
+#ifndef SLUICE_IMPORT_INPUT_H
+#define SLUICE_IMPORT_INPUT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/types.h>
+
+struct input {
+    FILE *file; /* only its descriptor is read, if it has one; NULL: the two functions */
+    /* Returns the bytes that are there, and waits only if there are none. 0 is the end. */
+    ssize_t (*read)(void *arg, void *to, size_t bytes_max);
+    bool (*ready)(void *arg); /* false: read() may take long */
+    void *arg;
+    bool is_whole; /* with the functions: it ends where its writer ended, as a pipe may not */
+
+    char separator;       /* of a table; 0: the reader finds it */
+    uint32_t title_lines; /* stand above the table */
+    const char *list;     /* the JSON is an object, and this member lists the events; or NULL */
+    const char *outer;    /* the other members of that object, as an object; or NULL */
+};
+
+#endif
