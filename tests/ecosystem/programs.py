@@ -38,3 +38,23 @@ def from_npm(name, *packages):
     home = os.path.join(HOME, name)
     command = ["npm", "install", "--prefix", home, "--ignore-scripts", "--no-audit", "--no-fund", *packages]
     return os.path.join(install(home, packages, command), "node_modules")
+
+
+def python():
+    """The interpreter that analysts have, with pyiceberg, pyarrow, Polars, pandas, DuckDB and matplotlib."""
+    return os.path.join(from_conda("python", "python=3.13", "pyiceberg=0.11.1", "pyarrow=25", "polars=1.44",
+                                   "pandas=3.0", "python-duckdb=1.5.1", "matplotlib-base", "pip"), "python")
+
+
+def minio():
+    return os.path.join(from_conda("minio", "minio-server"), "minio")
+
+
+def trino():
+    """The environment that has Trino in opt/trino-server, and its Java."""
+    return os.path.dirname(from_conda("trino", "trino-server=434"))
+
+
+def chdb():
+    """The node_modules that has ClickHouse as a library."""
+    return from_npm("chdb", "chdb@3.4.0")
