@@ -1,0 +1,178 @@
+/*
+ * column_batch.c - the memory of a batch's vectors, and their nulls.
+ */
+#include "table/columns/column_batch.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define ROOM_MIN 256u
+
+static bool resize(void *array_at, size_t bytes)
+{
+    void *array;
+
+    memcpy(&array, array_at, sizeof array);
+    /* cppcheck-suppress memleakOnRealloc ; `array` is a copy, and the caller keeps its pointer */
+    array = realloc(array, bytes);
+    if (array != NULL)
+        memcpy(array_at, &array, sizeof array);
+    /* cppcheck-suppress memleak ; it was copied into the caller's variable */
+    return array != NULL;
+}
+
+static bool grow(struct column_vector *v, uint32_t row)
+{
+    size_t room = MAX(v->room, ROOM_MIN);
+
+    while (room <= row)
+        room *= 2;
+    if (room > INT32_MAX || !resize(&v->valid, room / 8) ||
+        !resize(&v->values, (room + 1) * column_width(v->column->type)))
+        return false;
+    memset(v->valid + v->room / 8, 0xff, (room - v->room) / 8);
+    if (v->room == 0)
+        *(uint32_t *)v->values = 0;
+    v->room = (uint32_t)room;
+    return true;
+}
+
+bool column_grow_text(struct column_vector *v, size_t bytes)
+{
+    const size_t room = MAX(2 * bytes, ROOM_MIN);
+
+    if (bytes > INT32_MAX || !resize(&v->text, room + COLUMN_SLACK_BYTES)) {
+        v->failed = true;
+        return false;
+    }
+    v->text_room = room;
+    return true;
+}
+
+static void clear_bits(uint8_t *bits, uint32_t from, uint32_t to)
+{
+    for (; from < to && from % 8 != 0; from++)
+        bits[from / 8] &= (uint8_t) ~(1u << from % 8);
+    for (; to > from && to % 8 != 0; to--)
+        bits[(to - 1) / 8] &= (uint8_t) ~(1u << (to - 1) % 8);
+    if (from < to)
+        memset(bits + from / 8, 0, (to - from) / 8);
+}
+
+/* Makes the rows before `row` null that have no value yet, and makes room for that one. */
+bool column_pad(struct column_vector *v, uint32_t row)
+{
+    const uint32_t from = v->length;
+    const size_t width = column_width(v->column->type);
+
+    assert(row >= from);
+    if (row >= v->room && !grow(v, row)) {
+        v->failed = true;
+        return false;
+    }
+    clear_bits(v->valid, from, row);
+    if (column_has_offsets(v->column->type)) {
+        uint32_t *offset = v->values;
+        const uint32_t last = offset[from];
+
+        if (last == 0)
+            memset(offset + from + 1, 0, (row - from) * width);
+        for (size_t i = from + 1; last != 0 && i <= row; i++)
+            offset[i] = last;
+    } else {
+        memset((uint8_t *)v->values + from * width, 0, (row - from) * width);
+    }
+    v->nulls += row - from;
+    v->length = row;
+    return true;
+}
+
+int column_batch_init(struct column_batch *b, const struct column_schema *schema)
+{
+    *b = (struct column_batch){ .schema = *schema };
+    for (unsigned i = 0; i < schema->columns; i++) {
+        const struct column *c = schema->column[i];
+        struct column_vector *v = &b->vector[i];
+
+        v->column = c;
+        if (c->children > 0 && (v->child = calloc(c->children, sizeof *v->child)) == NULL)
+            return -ENOMEM;
+        for (unsigned k = 0; k < c->children; k++)
+            v->child[k].column = &c->child[k];
+    }
+    return 0;
+}
+
+static void vector_fini(struct column_vector *v)
+{
+    for (unsigned k = 0; v->child != NULL && k < v->column->children; k++)
+        vector_fini(&v->child[k]);
+    free(v->child);
+    free(v->valid);
+    free(v->values);
+    free(v->text);
+}
+
+void column_batch_fini(struct column_batch *b)
+{
+    for (unsigned i = 0; i < b->schema.columns; i++)
+        vector_fini(&b->vector[i]);
+}
+
+static bool vector_end(struct column_vector *v, uint32_t rows)
+{
+    const enum column_type type = v->column->type;
+    bool ok = !v->failed && ((v->length == rows && v->room > 0) || column_pad(v, rows));
+
+    if (ok && v->text == NULL && (type == COLUMN_TEXT || type == COLUMN_BINARY))
+        ok = column_grow_text(v, 0);
+    for (unsigned k = 0; ok && k < v->column->children; k++)
+        ok = vector_end(&v->child[k], v->child->length);
+    return ok;
+}
+
+int column_batch_end(struct column_batch *b)
+{
+    for (unsigned i = 0; i < b->schema.columns; i++)
+        if (!vector_end(&b->vector[i], b->rows))
+            return -ENOMEM;
+    return 0;
+}
+
+static void vector_clear(struct column_vector *v)
+{
+    if (v->nulls > 0)
+        memset(v->valid, 0xff, (v->length + 7) / 8);
+    v->length = v->nulls = 0;
+    for (unsigned k = 0; k < v->column->children; k++)
+        vector_clear(&v->child[k]);
+}
+
+void column_batch_clear(struct column_batch *b)
+{
+    for (unsigned i = 0; i < b->schema.columns; i++)
+        vector_clear(&b->vector[i]);
+    b->rows = 0;
+}
+
+static size_t vector_bytes(const struct column_vector *v, uint32_t rows)
+{
+    size_t bytes = (size_t)rows * column_width(v->column->type);
+
+    if (v->text != NULL)
+        bytes += ((const uint32_t *)v->values)[v->length];
+    for (unsigned k = 0; k < v->column->children; k++)
+        bytes += vector_bytes(&v->child[k], v->child->length);
+    return bytes;
+}
+
+size_t column_batch_bytes(const struct column_batch *b)
+{
+    size_t bytes = 0;
+
+    for (unsigned i = 0; i < b->schema.columns; i++)
+        bytes += vector_bytes(&b->vector[i], b->rows);
+    return bytes;
+}
