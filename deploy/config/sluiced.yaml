@@ -383,6 +383,27 @@ archive:
     # archive fetch` before they can be read.
     class: GLACIER_IR
 
+table:
+  # Where the leader keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory
+  # that all nodes share. It may be archive.url, and is reached with the archive's endpoint
+  # and credentials. Empty: no table.
+  url: ""
+  # The table's name. Clusters that share a table.url need different names.
+  name: events
+  # An event is in the table after this time at most. Allowed: 1 to 86400.
+  delay_s_max: 300
+  # The files of a past day are merged when it has had no new event for this time. Allowed: 1
+  # to 2592000.
+  compact_after_s: 3600
+  # Replaced snapshots and files stay for this time, so that running queries can finish.
+  # Allowed: 1 to 2592000.
+  snapshot_age_s_max: 3600
+  # The leader's memory for sorting events. More memory gives larger files. Allowed: 4MiB to
+  # 4GiB.
+  memory_bytes_max: 512MiB
+  # Keep a table although encryption is configured. Sluice does not encrypt the table.
+  clear_text: false
+
 encryption:
   # File with the keys for packs and uploads: on each line an id, and 32 bytes in hex. The
   # last key encrypts. It is read again each minute. Empty: no encryption.

@@ -325,13 +325,19 @@ static int check_trace(struct walk *w)
     return 0;
 }
 
+static bool is_s3(const char *url) { return strncmp(url, "s3://", 5) == 0; }
+
+static bool is_bucket_url(const char *url)
+{
+    return strstr(url, "://") == NULL || is_s3(url) || strncmp(url, "file:///", 8) == 0;
+}
+
 static int check_archive(struct walk *w)
 {
     const struct config_bucket *b = &w->c->archive.bucket;
     const bool is_plain = strncmp(b->endpoint, "http://", 7) == 0;
 
-    if (strstr(b->url, "://") != NULL && strncmp(b->url, "s3://", 5) != 0 &&
-        strncmp(b->url, "file:///", 8) != 0)
+    if (!is_bucket_url(b->url))
         return broken(w, "archive.url", "archive.url must be s3://BUCKET/PREFIX, or a directory");
     if (b->endpoint[0] != '\0' && !is_plain && strncmp(b->endpoint, "https://", 8) != 0)
         return broken(w, "archive.endpoint",
@@ -343,7 +349,7 @@ static int check_archive(struct walk *w)
     if (b->kms_key[0] != '\0' && b->sse != CONFIG_SSE_KMS)
         return broken(w, "archive.sse.kms_key", "archive.sse.kms_key needs archive.sse.mode: kms");
     if ((b->lock != CONFIG_LOCK_OFF || b->sse >= CONFIG_SSE_S3) && b->url[0] != '\0' &&
-        strncmp(b->url, "s3://", 5) != 0)
+        !is_s3(b->url))
         return broken(w, b->lock != CONFIG_LOCK_OFF ? "archive.lock.mode" : "archive.sse.mode",
                       "Object Lock and server-side encryption need an archive.url with s3://");
     if (b->cold.days != 0 && b->cold.days <= b->cool.days)
@@ -354,6 +360,38 @@ static int check_archive(struct walk *w)
         return broken(w, "encryption.keys_command",
                       "give encryption.keys_file or encryption.keys_command, but not both");
     return 0;
+}
+
+static int check_table(struct walk *w)
+{
+    const struct config_table *t = &w->c->table;
+    const size_t name_bytes = strspn(t->name, "abcdefghijklmnopqrstuvwxyz0123456789_");
+    const bool has_keys =
+        w->c->encryption.keys_file[0] != '\0' || w->c->encryption.keys_command[0] != '\0';
+
+    if (!is_bucket_url(t->url))
+        return broken(w, "table.url", "table.url must be s3://BUCKET/PREFIX, or a directory");
+    if (t->name[0] < 'a' || t->name[name_bytes] != '\0' || name_bytes > 32)
+        return broken(w, "table.name",
+                      "table.name must begin with a small letter, and have at most 32 small "
+                      "letters, digits and \"_\"");
+    if (strcmp(t->name, "packs") == 0 || strcmp(t->name, "catalog") == 0 ||
+        strcmp(t->name, "probe") == 0 || strcmp(t->name, "encrypted") == 0)
+        return broken(w, "table.name", "table.name cannot be \"%s\": an archive uses that name",
+                      t->name);
+    if (t->url[0] != '\0' && has_keys && !t->clear_text)
+        return broken(w, "table.url",
+                      "the packs are encrypted, but the table would have all events in clear text: "
+                      "set table.clear_text: true to accept that");
+    return 0;
+}
+
+void config_table_bucket(const struct config *c, struct config_bucket *ret)
+{
+    *ret = c->archive.bucket;
+    memcpy(ret->url, c->table.url, sizeof ret->url);
+    ret->lock = CONFIG_LOCK_OFF;
+    ret->cool.days = ret->cold.days = 0;
 }
 
 static int check_powers(struct walk *w)
@@ -431,6 +469,8 @@ static int check_relations(struct walk *w)
         error = check_trace(w);
     if (error == 0)
         error = check_archive(w);
+    if (error == 0)
+        error = check_table(w);
     if (error == 0)
         error = check_feeds(w);
     return error != 0 ? error : check_listening(w);

@@ -295,6 +295,14 @@ struct config_archive {
     uint64_t pack_bytes, cache_bytes_max;
 };
 
+struct config_table {
+    char url[CONFIG_BUCKET_TEXT_BYTES]; /* "": there is no table */
+    char name[CONFIG_NAME_BYTES];
+    uint32_t delay_s_max, compact_after_s, snapshot_age_s_max;
+    uint64_t memory_bytes_max;
+    bool clear_text;
+};
+
 struct config {
     char environment[CONFIG_NAME_BYTES]; /* "": it has no name */
     struct config_node node;
@@ -312,6 +320,7 @@ struct config {
     struct config_pipeline pipeline;
     struct config_log log;
     struct config_archive archive;
+    struct config_table table;
     struct {
         char keys_file[CONFIG_PATH_BYTES], keys_command[CONFIG_PATH_BYTES]; /* one at most */
     } encryption;
@@ -341,6 +350,9 @@ int config_init_defaults(struct config *c);
  * negative errno of opening or reading it. error then says what is wrong and where. c needs
  * config_fini() in every case. */
 int config_load(const char *file, struct config *c, char error[CONFIG_ERROR_BYTES]);
+
+/* The table's bucket: table.url, in the store and with the credentials of the archive. */
+void config_table_bucket(const struct config *c, struct config_bucket *ret);
 
 /* The same from memory; file is the name that errors show. */
 int config_parse(const char *file, const char *text, size_t bytes, struct config *c,

@@ -370,6 +370,23 @@ const struct config_key config_keys[] = {
       "That storage class. Packs in GLACIER and DEEP_ARCHIVE must be thawed with `sluice archive "
       "fetch` before they can be read." },
 
+    { "table.url", TYPE_PATH, AT(table.url), NONE, "",
+      "Where the leader keeps an Iceberg table of all events: s3://BUCKET/PREFIX, or a directory "
+      "that all nodes share. It may be archive.url, and is reached with the archive's endpoint and "
+      "credentials. Empty: no table." },
+    { "table.name", TYPE_NAME, AT(table.name), NONE, "events",
+      "The table's name. Clusters that share a table.url need different names." },
+    { "table.delay_s_max", TYPE_NUMBER, AT(table.delay_s_max), 1, 86400, "300",
+      "An event is in the table after this time at most." },
+    { "table.compact_after_s", TYPE_NUMBER, AT(table.compact_after_s), 1, 30 * 86400, "3600",
+      "The files of a past day are merged when it has had no new event for this time." },
+    { "table.snapshot_age_s_max", TYPE_NUMBER, AT(table.snapshot_age_s_max), 1, 30 * 86400, "3600",
+      "Replaced snapshots and files stay for this time, so that running queries can finish." },
+    { "table.memory_bytes_max", TYPE_SIZE, AT(table.memory_bytes_max), 4 * MiB, 4 * GiB, "512MiB",
+      "The leader's memory for sorting events. More memory gives larger files." },
+    { "table.clear_text", TYPE_BOOL, AT(table.clear_text), NONE, "false",
+      "Keep a table although encryption is configured. Sluice does not encrypt the table." },
+
     { "encryption.keys_file", TYPE_PATH, AT(encryption.keys_file), NONE, "",
       "File with the keys for packs and uploads: on each line an id, and 32 bytes in hex. The last "
       "key encrypts. It is read again each minute. Empty: no encryption." },

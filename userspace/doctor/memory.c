@@ -77,6 +77,11 @@ static uint64_t archive_bytes(const struct config *c)
     return a->bucket.url[0] != '\0' ? a->cache_bytes_max + a->pack_bytes : 0;
 }
 
+static uint64_t table_bytes(const struct config *c)
+{
+    return c->table.url[0] != '\0' ? c->table.memory_bytes_max : 0;
+}
+
 /* All that does not belong to dedupe. */
 static uint64_t rest_bytes(const struct config *c, uint64_t limit, uint32_t blocks,
                            uint64_t segment_bytes)
@@ -84,7 +89,7 @@ static uint64_t rest_bytes(const struct config *c, uint64_t limit, uint32_t bloc
     return BASE_FULL_BYTES + INDEX_TIMES * segment_bytes +
            (c->peer.listen.port != 0 ? BASE_CLUSTER_BYTES : 0) + xdp_bytes(c, limit) +
            feeds_bytes(c) + blocks_bytes(c, blocks) + config_workers(c) * WORKER_FULL_BYTES +
-           archive_bytes(c);
+           archive_bytes(c) + table_bytes(c);
 }
 
 void memory_need(const struct config *c, uint64_t limit, struct memory_need *ret)
