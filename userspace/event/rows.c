@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/output/formula_guard.h"
 #include "base/text.h"
+#include "event/bar_columns.h"
 #include "event/event_json.h"
 #include "proto/event.pb.h"
 
@@ -263,27 +264,29 @@ int rows_count(FILE *out, enum rows_format format, sluice_v1_QueryRequest_What w
 
 /* --- bars ------------------------------------------------------------------------------------- */
 
-int rows_bar(FILE *out, enum rows_format format, const sluice_v1_QueryBar *bar)
+int rows_bar(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *request,
+             const sluice_v1_QueryBar *bar)
 {
-    const char *const number[] = { bar->open, bar->high, bar->low, bar->close, bar->volume };
-    static const char *const name[] = { "open", "high", "low", "close", "volume" };
-    char time[TEXT_TIME_BYTES_MAX];
+    const struct bar_column *column[BAR_COLUMNS_MAX];
+    const unsigned n = bar_columns(request, column);
+    char made[TEXT_TIME_BYTES_MAX];
 
-    text_time_put(time, bar->time_ns);
-    strcpy(time + 16, "Z");
-    if (is_json(format)) {
-        fprintf(out, "{\"time\":\"%s\", \"symbol\":", time);
-        text_json_print(out, bar->symbol);
-        for (unsigned i = 0; i < 5; i++)
-            fprintf(out, ", \"%s\":%s", name[i], number[i]);
-        fprintf(out, ", \"trades\":%" PRIu64 "}\n", bar->trades);
-        return written(out);
+    for (unsigned i = 0; i < n; i++) {
+        const char *text = bar_column_text(made, column[i], request, bar);
+        const bool is_text = column[i]->kind == BAR_TIME || column[i]->kind == BAR_TEXT;
+
+        if (is_json(format))
+            fprintf(out, "%s\"%s\":", i == 0 ? "{" : ", ", column[i]->name);
+        else if (i > 0)
+            fputc(',', out);
+        if (!is_text)
+            fputs(is_json(format) && text[0] == '\0' ? "null" : text, out);
+        else if (is_json(format))
+            text_json_print(out, text);
+        else
+            csv_text(out, format, text, strlen(text));
     }
-    fprintf(out, "%s,", time);
-    csv_text(out, format, bar->symbol, strlen(bar->symbol));
-    for (unsigned i = 0; i < 5; i++)
-        fprintf(out, ",%s", number[i]);
-    fprintf(out, ",%" PRIu64 "\n", bar->trades);
+    fputs(is_json(format) ? "}\n" : "\n", out);
     return written(out);
 }
 
@@ -300,8 +303,18 @@ static void head_of_events(FILE *out)
     fputc('\n', out);
 }
 
-void rows_head(FILE *out, enum rows_format format, sluice_v1_QueryRequest_What what)
+static void head_of_bars(FILE *out, const sluice_v1_QueryRequest *request)
 {
+    const struct bar_column *column[BAR_COLUMNS_MAX];
+    const unsigned n = bar_columns(request, column);
+
+    for (unsigned i = 0; i < n; i++)
+        fprintf(out, "%s%c", column[i]->name, i + 1 < n ? ',' : '\n');
+}
+
+void rows_head(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *request)
+{
+    const sluice_v1_QueryRequest_What what = request->what;
     const char *group = rows_group_name(what);
 
     if (is_json(format))
@@ -309,7 +322,7 @@ void rows_head(FILE *out, enum rows_format format, sluice_v1_QueryRequest_What w
     if (what == sluice_v1_QueryRequest_What_EVENTS)
         head_of_events(out);
     else if (what == sluice_v1_QueryRequest_What_BARS)
-        fputs("time,symbol,open,high,low,close,volume,trades\n", out);
+        head_of_bars(out, request);
     else
         fprintf(out, "%s%sevents\n", group != NULL ? group : "", group != NULL ? "," : "");
 }

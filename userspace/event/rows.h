@@ -23,7 +23,7 @@
 enum rows_format { ROWS_JSON, ROWS_CSV, ROWS_CSV_VERBATIM, ROWS_ENVELOPE, ROWS_ORIGINAL };
 
 /* The names of the columns, if the format has such a line. */
-void rows_head(FILE *out, enum rows_format format, sluice_v1_QueryRequest_What what);
+void rows_head(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *request);
 
 /* Writes an event with its enrichment, which may be in separate memory (enrichment_bytes 0: it is
  * not). */
@@ -32,7 +32,8 @@ int rows_event(FILE *out, enum rows_format format, const void *event, size_t eve
                const char *(*type_name)(unsigned type));
 int rows_count(FILE *out, enum rows_format format, sluice_v1_QueryRequest_What what,
                const sluice_v1_QueryCount *count, const char *(*type_name)(unsigned type));
-int rows_bar(FILE *out, enum rows_format format, const sluice_v1_QueryBar *bar);
+int rows_bar(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *request,
+             const sluice_v1_QueryBar *bar);
 
 /* What the counts are grouped by: "symbol"; NULL: by nothing. */
 const char *rows_group_name(sluice_v1_QueryRequest_What what);

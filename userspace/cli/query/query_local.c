@@ -33,7 +33,9 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
 
 static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
 {
-    return query_print_bar(((const struct query_options *)arg)->format, bar);
+    const struct query_options *o = arg;
+
+    return query_print_bar(o->format, &o->request, bar);
 }
 
 /* A bucket's records would have to be downloaded for this. */
@@ -73,7 +75,7 @@ int query_local(struct query_options *o)
         return cli_error(CLI_REFUSED, "%s: there is no log", log);
     }
     if (o->event == NULL)
-        query_print_head(o->format, o->request.what);
+        query_print_head(o->format, &o->request);
     /* Entries that are added during the query do not count. */
     e = parts_find_time(from.parts, UINT64_MAX, UINT64_MAX, &o->last);
     if (e == 0)

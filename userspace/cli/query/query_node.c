@@ -67,7 +67,9 @@ static int take(const struct query_options *o, const struct admin_response *r,
     case ADMIN_BODY_QUERY_BAR:
         if (!decode(r, sluice_v1_QueryBar_fields, &bar))
             return -EBADMSG;
-        return begins_a_day(o->bar_zone, bar.time_ns) ? query_print_bar(o->format, &bar) : -EDOM;
+        return begins_a_day(o->bar_zone, bar.time_ns)
+                   ? query_print_bar(o->format, &o->request, &bar)
+                   : -EDOM;
     case ADMIN_BODY_QUERY_END:
         return decode(r, sluice_v1_QueryEnd_fields, end) ? 0 : -EBADMSG;
     default:
@@ -97,7 +99,7 @@ static int on_response(void *arg, const struct admin_response *response)
     struct reading *r = arg;
 
     if (!r->begun && r->o->event == NULL)
-        query_print_head(r->o->format, r->o->request.what);
+        query_print_head(r->o->format, &r->o->request);
     r->begun = true;
     r->result = take(r->o, response, &r->end);
     return r->result == 0 ? CLI_OK : CLI_REFUSED; /* query_node() looks at the result */

@@ -3,6 +3,7 @@
  */
 #include "cli/query/query_print.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
@@ -12,6 +13,7 @@
 #include "base/text.h"
 #include "cli/print/print_event.h"
 #include "cli/query/query_chart.h"
+#include "event/bar_columns.h"
 #include "event/rows.h"
 
 static int printed(void) { return ferror(stdout) ? -EIO : 0; }
@@ -76,31 +78,50 @@ int query_print_count(enum query_format format, sluice_v1_QueryRequest_What what
     return printed();
 }
 
-int query_print_bar(enum query_format format, const sluice_v1_QueryBar *bar)
+/* Prints a line of the table: a bar, or without one the names of the columns. */
+static void line_bar(const sluice_v1_QueryRequest *request, const sluice_v1_QueryBar *bar)
 {
-    const char *const number[] = { bar->open, bar->high, bar->low, bar->close, bar->volume };
-    size_t bytes = strlen(bar->symbol);
-    char time[TEXT_TIME_BYTES_MAX];
+    const struct bar_column *column[BAR_COLUMNS_MAX];
+    const unsigned n = bar_columns(request, column);
 
+    for (unsigned i = 0; i < n; i++) {
+        const struct bar_column *c = column[i];
+        char made[TEXT_TIME_BYTES_MAX] = "";
+        const char *text = bar != NULL ? bar_column_text(made, c, request, bar) : made;
+
+        for (size_t k = 0; bar == NULL && c->name[k] != '\0'; k++)
+            made[k] = (char)toupper((unsigned char)c->name[k]);
+        if (c->kind == BAR_TIME) {
+            printf("%-*s ", request->bar_seconds % 60 != 0 ? 20 : 17, text);
+        } else if (c->kind == BAR_TEXT) {
+            text_plain_print(stdout, text, strlen(text));
+            printf("%*s", strlen(text) < 8 ? (int)(8 - strlen(text)) : 0, "");
+        } else {
+            printf(" %*s",
+                   c->kind == BAR_COUNT ? 8
+                   : c->is_quotient     ? 24
+                                        : 12,
+                   text[0] ? text : "-");
+        }
+    }
+    putchar('\n');
+}
+
+int query_print_bar(enum query_format format, const sluice_v1_QueryRequest *request,
+                    const sluice_v1_QueryBar *bar)
+{
     if (format == QUERY_CHART)
-        return query_chart_add(bar);
+        return bar->open[0] != '\0' ? query_chart_add(bar) : 0;
     if (is_rows(format))
-        return rows_bar(stdout, rows(format), bar);
-    text_time_put(time, bar->time_ns);
-    printf("%.16sZ ", time);
-    text_plain_print(stdout, bar->symbol, bytes);
-    printf("%*s", bytes < 8 ? (int)(8 - bytes) : 0, "");
-    for (unsigned i = 0; i < 5; i++)
-        printf(" %12s", number[i]);
-    printf(" %8" PRIu64 "\n", bar->trades);
+        return rows_bar(stdout, rows(format), request, bar);
+    line_bar(request, bar);
     return printed();
 }
 
-void query_print_head(enum query_format format, sluice_v1_QueryRequest_What what)
+void query_print_head(enum query_format format, const sluice_v1_QueryRequest *request)
 {
-    if (what == sluice_v1_QueryRequest_What_BARS && format == QUERY_TABLE)
-        printf("%-17s %-8s %12s %12s %12s %12s %12s %8s\n", "TIME", "SYMBOL", "OPEN", "HIGH", "LOW",
-               "CLOSE", "VOLUME", "TRADES");
+    if (request->what == sluice_v1_QueryRequest_What_BARS && format == QUERY_TABLE)
+        line_bar(request, NULL);
     if (is_rows(format))
-        rows_head(stdout, rows(format), what);
+        rows_head(stdout, rows(format), request);
 }

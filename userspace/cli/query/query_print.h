@@ -26,7 +26,7 @@ enum query_format {
 };
 
 /* Prints the names of the columns before the first row, if the format has such a line. */
-void query_print_head(enum query_format format, sluice_v1_QueryRequest_What what);
+void query_print_head(enum query_format format, const sluice_v1_QueryRequest *request);
 
 /* Prints an event with its enrichment, which may be in separate memory (enrichment_bytes 0: it is
  * not). */
@@ -35,6 +35,7 @@ int query_print_event(enum query_format format, const uint8_t *event, size_t eve
                       const char *(*type_name)(unsigned type));
 int query_print_count(enum query_format format, sluice_v1_QueryRequest_What what,
                       const sluice_v1_QueryCount *count, const char *(*type_name)(unsigned type));
-int query_print_bar(enum query_format format, const sluice_v1_QueryBar *bar);
+int query_print_bar(enum query_format format, const sluice_v1_QueryRequest *request,
+                    const sluice_v1_QueryBar *bar);
 
 #endif

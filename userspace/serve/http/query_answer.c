@@ -89,7 +89,7 @@ static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
     struct query_stream *q = arg;
 
     begin_row(q);
-    return rows_bar(q->out, rows_format(q), bar);
+    return rows_bar(q->out, rows_format(q), &q->query.request, bar);
 }
 
 static void slice_run(struct task *t)
@@ -105,7 +105,7 @@ static void slice_run(struct task *t)
         return;
     }
     if (!q->begun)
-        rows_head(q->out, rows_format(q), q->query.request.what);
+        rows_head(q->out, rows_format(q), &q->query.request);
     q->type_name = ask->log.type_names(ask->log.arg);
     live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
     if (fclose(q->out) != 0 && q->query.result == 0)
