@@ -61,6 +61,12 @@ int bucket_create(struct bucket *b, struct bucket_call *c, struct bucket_object 
     return b->kind->write(b, c, o, data, false);
 }
 
+int bucket_replace(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
+                   const void *data)
+{
+    return b->kind->write(b, c, o, data, true);
+}
+
 int bucket_stat(struct bucket *b, struct bucket_call *c, struct bucket_object *o)
 {
     return b->kind->stat(b, c, o);

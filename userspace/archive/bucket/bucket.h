@@ -67,6 +67,9 @@ int bucket_probe(struct bucket *b, struct bucket_call *c, struct bucket_features
 /* Writes o->bytes bytes as o->name, unless it exists. Sets o->version. */
 int bucket_create(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                   const void *data);
+/* The same, whether it exists or not. A reader gets the old object or the new one, whole. */
+int bucket_replace(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
+                   const void *data);
 
 /* Fills in the rest of o from its name, and its version if it has one. */
 int bucket_stat(struct bucket *b, struct bucket_call *c, struct bucket_object *o);

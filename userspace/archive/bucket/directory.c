@@ -61,6 +61,21 @@ static int make_directory(const char *path)
     return file_sync_path(AT_FDCWD, parent);
 }
 
+/* Makes the folders that an object's name has. The bucket's own directory may be a mount that is
+ * away, so only an object directly in it makes that. */
+static int make_folders(const struct bucket *b, char *folder)
+{
+    char *slash = strchr(folder + strlen(b->config.url), '/');
+    int e = 0;
+
+    while (e == 0 && slash != NULL && (slash = strchr(slash + 1, '/')) != NULL) {
+        *slash = '\0';
+        e = make_directory(folder);
+        *slash = '/';
+    }
+    return e ?: make_directory(folder);
+}
+
 /* NFS has links but no such renames, and SMB the other way round. */
 static int rename_unless_exists(const char *from, const char *to)
 {
@@ -79,7 +94,7 @@ static int directory_write(struct bucket *b, struct bucket_call *c, struct bucke
     *strrchr(path_of(b, o->name, folder), '/') = '\0';
     snprintf(temporary, sizeof temporary, "%s/" TEMPORARY "%08" PRIx32 "%08" PRIx32, folder,
              arc4random(), arc4random());
-    e = make_directory(folder);
+    e = make_folders(b, folder);
     fd = e < 0 ? e : file_create(AT_FDCWD, temporary);
     if (fd < 0)
         return fail(c, fd == -ENOENT ? -ENODEV : fd, "write to", folder);

@@ -1,0 +1,226 @@
+/*
+ * metadata.c - makes, checks and changes the JSON that describes a table.
+ */
+#include "table/iceberg/metadata.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <xxhash.h>
+
+#include "base/clock.h"
+#include "base/text_fault.h"
+
+#define FORMAT   "1"
+#define CHECKSUM "sluice.checksum"
+
+#define REFUSE(code, ...) text_fail(why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
+
+/* 0 if there is no such column. */
+static int field_id(const json_t *schema, const char *name, const char *type)
+{
+    const json_t *field;
+    size_t i;
+
+    json_array_foreach(json_object_get(schema, "fields"), i, field)
+    {
+        if (strcmp(iceberg_text(field, "name"), name) == 0 &&
+            strcmp(iceberg_text(field, "type"), type) == 0)
+            return (int)iceberg_number(field, "id");
+    }
+    return 0;
+}
+
+/* Of a type or a field, with all that is nested in it. */
+static int64_t highest_id(const json_t *type)
+{
+    static const char *const ids[] = { "id", "element-id", "key-id", "value-id" };
+    static const char *const parts[] = { "type", "element", "key", "value" };
+    const json_t *fields = json_object_get(type, "fields");
+    int64_t highest = 0;
+
+    for (size_t i = 0; json_is_object(type) && i < 4; i++) {
+        const int64_t own = iceberg_number(type, ids[i]);
+        const int64_t inner = highest_id(json_object_get(type, parts[i]));
+
+        highest = MAX(highest, MAX(own, inner));
+    }
+    for (size_t i = 0; i < json_array_size(fields); i++) {
+        const int64_t inner = highest_id(json_array_get(fields, i));
+
+        highest = MAX(highest, inner);
+    }
+    return highest;
+}
+
+static json_t *sort_field(int id)
+{
+    return json_pack("{ss si ss ss}", "transform", "identity", "source-id", id, "direction", "asc",
+                     "null-order", "nulls-first");
+}
+
+int iceberg_metadata_make(json_t **ret, const struct iceberg_config *config,
+                          struct iceberg_layout *l)
+{
+    json_t *schema = json_loads(config->schema, 0, NULL);
+
+    l->time = field_id(schema, "time", "timestamptz");
+    l->time_ns = field_id(schema, "time_ns", "long");
+    l->type = field_id(schema, "type", "string");
+    l->symbol = field_id(schema, "symbol", "string");
+    l->index = config->index_column != NULL ? field_id(schema, config->index_column, "long") : 0;
+    if (l->time == 0 || l->time_ns == 0 || l->type == 0 || l->symbol == 0 ||
+        (l->index == 0 && config->index_column != NULL) ||
+        json_object_set_new(schema, "schema-id", json_integer(0)) < 0) {
+        json_decref(schema);
+        return -EINVAL;
+    }
+    /* clang-format off */
+    *ret = json_pack("{si ss+ si sI si s[o] si s[{si s[{ss ss si si} {ss ss si si}]}] si"
+                     " si s[{si s[oo]}] s{ss ss ss ss} s[] s[] s[]}",
+        "format-version", 2,
+        "location", l->root, config->name,
+        "last-sequence-number", 0,
+        "last-column-id", (json_int_t)highest_id(schema),
+        "current-schema-id", 0,
+        "schemas", schema,
+        "default-spec-id", 0,
+        "partition-specs", "spec-id", 0, "fields",
+            "name", "time_day", "transform", "day", "source-id", l->time, "field-id", 1000,
+            "name", "type", "transform", "identity", "source-id", l->type, "field-id", 1001,
+        "last-partition-id", 1001,
+        "default-sort-order-id", 1,
+        "sort-orders", "order-id", 1, "fields", sort_field(l->symbol), sort_field(l->time),
+        "properties",
+            "sluice.format", FORMAT, "sluice.owner", config->owner,
+            "write.parquet.compression-codec", "zstd",
+            "gc.enabled", "false", /* Spark and Trino then refuse to remove files */
+        "snapshots", "snapshot-log", "metadata-log");
+    /* clang-format on */
+    return *ret != NULL ? 0 : -ENOMEM;
+}
+
+static json_t *random_uuid(void)
+{
+    return json_sprintf("%08x-%04x-4%03x-%04x-%04x%08x", arc4random(), arc4random() & 0xffff,
+                        arc4random() & 0xfff, 0x8000 | (arc4random() & 0x3fff),
+                        arc4random() & 0xffff, arc4random());
+}
+
+/* Engines refuse a table whose times go backwards, and a new leader has another clock. */
+json_t *iceberg_metadata_next(const json_t *m, bool is_new)
+{
+    const int64_t now = (int64_t)(clock_unix_ns() / NS_PER_MS);
+    const int64_t last = iceberg_number(m, "last-updated-ms");
+    json_t *next = json_deep_copy(m);
+
+    if (json_object_set_new(next, "last-updated-ms", json_integer(MAX(now, last))) == 0 &&
+        (!is_new || json_object_set_new(next, "table-uuid", random_uuid()) == 0))
+        return next;
+    json_decref(next);
+    return NULL;
+}
+
+static int seal(json_t *m)
+{
+    json_t *properties = json_object_get(m, "properties"), *checksum;
+    char *text;
+
+    json_object_del(properties, CHECKSUM);
+    text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
+    if (text == NULL)
+        return -ENOMEM;
+    checksum = json_sprintf("%016" PRIx64, (uint64_t)XXH3_64bits(text, strlen(text)));
+    free(text);
+    return json_object_set_new(properties, CHECKSUM, checksum) < 0 ? -ENOMEM : 0;
+}
+
+char *iceberg_metadata_print(json_t *m)
+{
+    return seal(m) == 0 ? json_dumps(m, JSON_COMPACT) : NULL;
+}
+
+static bool differs(const json_t *a, const json_t *b, const char *key)
+{
+    return !json_equal(json_object_get(a, key), json_object_get(b, key));
+}
+
+/* Only for the message. Another program may write the same things in other words, so the deeper
+ * parts are compared by their ids. */
+static const char *foreign_change(const json_t *m, const json_t *empty)
+{
+    for (size_t i = 0; i < iceberg_snapshots(m); i++) {
+        const json_t *summary = json_object_get(iceberg_snapshot(m, i), "summary");
+
+        if (strcmp(iceberg_text(summary, "engine-name"), "sluice") != 0)
+            return atoll(iceberg_text(summary, "total-delete-files")) > 0
+                       ? "has added delete files to"
+                       : "has committed a snapshot to";
+    }
+    if (differs(m, empty, "current-schema-id"))
+        return "has changed the schema of";
+    return differs(m, empty, "default-spec-id") ? "has changed the partitioning of"
+                                                : "has changed the metadata of";
+}
+
+int iceberg_metadata_check(json_t *m, const json_t *empty, char why[BUCKET_WHY_BYTES])
+{
+    const json_t *properties = json_object_get(m, "properties");
+    const json_t *expected = json_object_get(empty, "properties");
+    const char *location = iceberg_text(empty, "location");
+    char checksum[32];
+
+    if (json_object_get(properties, "sluice.owner") == NULL)
+        return REFUSE(-EPERM, "%s is a table that Sluice did not make", location);
+    if (differs(properties, expected, "sluice.owner"))
+        return REFUSE(-EPERM, "the table %s belongs to another cluster (%.64s)", location,
+                      iceberg_text(properties, "sluice.owner"));
+    snprintf(checksum, sizeof checksum, "%s", iceberg_text(properties, CHECKSUM));
+    if (seal(m) < 0)
+        return REFUSE(-ENOMEM, "there is no memory for the table");
+    if (strcmp(checksum, iceberg_text(properties, CHECKSUM)) != 0)
+        return REFUSE(-EUCLEAN, "another program %s the table %s", foreign_change(m, empty),
+                      location);
+    if (differs(m, empty, "location"))
+        return REFUSE(-EUCLEAN, "the table %s was written as %.200s, and its paths lead there",
+                      location, iceberg_text(m, "location"));
+    if (differs(properties, expected, "sluice.format") || differs(m, empty, "schemas"))
+        return REFUSE(-EUCLEAN, "the table %s has the format or the columns of another release",
+                      location);
+    return 0;
+}
+
+int iceberg_metadata_add(json_t *m, int64_t id, int64_t sequence, const char *manifest_list,
+                         json_t *summary)
+{
+    json_t *parent = json_object_get(iceberg_current(m), "snapshot-id");
+    const json_int_t now = iceberg_number(m, "last-updated-ms"), n = sequence, i = id;
+    json_t *snapshot = json_pack("{sI sO* sI sI ss so si}", "snapshot-id", i, "parent-snapshot-id",
+                                 parent, "sequence-number", n, "timestamp-ms", now, "manifest-list",
+                                 manifest_list, "summary", summary, "schema-id", 0);
+
+    if (json_array_append_new(json_object_get(m, "snapshots"), snapshot) < 0 ||
+        json_array_append_new(json_object_get(m, "snapshot-log"),
+                              json_pack("{sI sI}", "snapshot-id", i, "timestamp-ms", now)) < 0 ||
+        json_object_update_new(m, json_pack("{sI sI s{s{sI ss}}}", "current-snapshot-id", i,
+                                            "last-sequence-number", n, "refs", "main",
+                                            "snapshot-id", i, "type", "branch")) < 0)
+        return -ENOMEM;
+    return 0;
+}
+
+size_t iceberg_metadata_expire(json_t *m, uint64_t keep_ms)
+{
+    const uint64_t now = (uint64_t)iceberg_number(m, "last-updated-ms");
+    size_t expired = 0;
+
+    for (; iceberg_snapshots(m) > 1; expired++) {
+        const uint64_t replaced = (uint64_t)iceberg_number(iceberg_snapshot(m, 1), "timestamp-ms");
+
+        if (iceberg_snapshots(m) <= ICEBERG_SNAPSHOTS_MAX && now - replaced < keep_ms)
+            break;
+        json_array_remove(json_object_get(m, "snapshots"), 0);
+        json_array_remove(json_object_get(m, "snapshot-log"), 0);
+    }
+    return expired;
+}

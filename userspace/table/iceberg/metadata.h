@@ -1,0 +1,67 @@
+/*
+ * metadata.h - a table's vN.metadata.json, as a tree of jansson. Three properties are Sluice's:
+ *
+ *   sluice.format    1
+ *   sluice.owner     the cluster that writes the table
+ *   sluice.checksum  XXH3 of all the rest, written compactly with sorted keys
+ *
+ * Other programs keep properties that they do not know, so every change of theirs shows in the
+ * checksum: a snapshot, delete files, a column, a partition spec, a branch.
+ *
+ * Thread:  any.
+ * Errors:  NULL or -ENOMEM without memory.
+ */
+#ifndef SLUICE_TABLE_ICEBERG_METADATA_H
+#define SLUICE_TABLE_ICEBERG_METADATA_H
+
+#include <jansson.h>
+
+#include "table/iceberg/manifest.h"
+
+/* The metadata of an empty table. Sets the field ids of l, whose root is set. -EINVAL: the schema
+ * lacks a column that iceberg.h names. */
+int iceberg_metadata_make(json_t **ret, const struct iceberg_config *config,
+                          struct iceberg_layout *l);
+/* A copy that may be changed. If `is_new`, it has a UUID of its own. Its time is now, but never
+ * before the time that it had. */
+json_t *iceberg_metadata_next(const json_t *m, bool is_new);
+/* Is m as Sluice wrote it, for the table of which `empty` is the beginning? Returns 0, or -EPERM or
+ * -EUCLEAN and a sentence. */
+int iceberg_metadata_check(json_t *m, const json_t *empty, char why[BUCKET_WHY_BYTES]);
+/* Sets the checksum, and returns the text, for free(). */
+char *iceberg_metadata_print(json_t *m);
+
+/* Makes a snapshot the current one. Takes the summary. */
+int iceberg_metadata_add(json_t *m, int64_t id, int64_t sequence, const char *manifest_list,
+                         json_t *summary);
+/* Drops old snapshots, but never the current one. Returns how many. */
+size_t iceberg_metadata_expire(json_t *m, uint64_t keep_ms);
+
+/* The snapshots are in the order of their commits. All of these take NULL. */
+static inline size_t iceberg_snapshots(const json_t *m)
+{
+    return json_array_size(json_object_get(m, "snapshots"));
+}
+
+static inline json_t *iceberg_snapshot(const json_t *m, size_t i)
+{
+    return json_array_get(json_object_get(m, "snapshots"), i);
+}
+
+static inline json_t *iceberg_current(const json_t *m)
+{
+    return iceberg_snapshot(m, iceberg_snapshots(m) - 1);
+}
+
+static inline int64_t iceberg_number(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+/* "" if there is none. */
+static inline const char *iceberg_text(const json_t *object, const char *key)
+{
+    return json_string_value(json_object_get(object, key)) ?: "";
+}
+
+#endif

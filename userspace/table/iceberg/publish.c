@@ -1,0 +1,122 @@
+/*
+ * publish.c - makes metadata the table's next version, among writers that may all believe that they
+ * lead.
+ *
+ * Only one of them can create vN.metadata.json. But old versions are removed, so a writer that has
+ * slept could create a number a second time. The newest version is never removed, and readers take
+ * the highest number. So a writer lists the versions before it creates one, and again afterwards:
+ * its commit counts only if that is the highest. Only then does it write the hint.
+ */
+#include "table/iceberg/iceberg_private.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define HINT_ATTEMPTS 4
+#define REMOVALS_MAX  4 /* in one commit */
+
+static int stale(const struct iceberg *t, struct bucket_call *c)
+{
+    return ICEBERG_FAIL(c, -ESTALE, "another writer has committed to the table %s%s",
+                        t->layout.root, t->name);
+}
+
+int iceberg_expect_newest(struct iceberg *t, struct bucket_call *c, uint64_t version,
+                          struct warehouse_versions *ret)
+{
+    const int e = warehouse_versions(t->bucket, c, t->name, ret);
+
+    return e == 0 && ret->newest != version ? stale(t, c) : e;
+}
+
+static int create_version(struct iceberg *t, struct bucket_call *c, const char *text,
+                          struct warehouse_versions *ret)
+{
+    struct bucket_object o = { .bytes = strlen(text) };
+    char why[BUCKET_WHY_BYTES];
+    void *found = NULL;
+    size_t bytes = 0;
+    int e;
+
+    iceberg_version_name(o.name, t->name, t->version + 1);
+    e = bucket_create(t->bucket, c, &o, text);
+    if (e == -EEXIST) { /* perhaps from an attempt of ours whose answer was lost */
+        e = warehouse_read(t->bucket, c, o.name, &found, &bytes);
+        if (e == 0 && (bytes != o.bytes || memcmp(found, text, bytes) != 0))
+            e = stale(t, c);
+        free(found);
+    }
+    e = e ?: iceberg_expect_newest(t, c, t->version + 1, ret);
+    if (e == 0 || e == -ESTALE || e == -ECANCELED)
+        return e;
+    strcpy(why, c->why);
+    return ICEBERG_FAIL(c, -EINPROGRESS, "the commit may have been made or not: %s", why);
+}
+
+/* A writer that was held up may overwrite a newer hint, so it looks again afterwards. */
+static int write_hint(struct iceberg *t, struct bucket_call *c)
+{
+    struct warehouse_versions v = { .newest = t->version };
+    uint64_t written = 0;
+    int e = 0;
+
+    for (int i = 0; e == 0 && v.newest > written && i < HINT_ATTEMPTS; i++) {
+        struct bucket_object o = { 0 };
+        char text[24];
+
+        written = v.newest;
+        snprintf(o.name, sizeof o.name, "%s/metadata/version-hint.text", t->name);
+        /* pyiceberg takes a newline for a part of the number. */
+        o.bytes = (uint64_t)snprintf(text, sizeof text, "%" PRIu64, written);
+        e = bucket_replace(t->bucket, c, &o, text) ?: warehouse_versions(t->bucket, c, t->name, &v);
+    }
+    return e;
+}
+
+/* A failure does no harm to the table, and the next commit tries again. */
+static void remove_old_versions(struct iceberg *t, const struct bucket_call *c, uint64_t oldest)
+{
+    struct bucket_call once = { .stop = c->stop, .attempts = 1 };
+    char name[BUCKET_NAME_BYTES];
+
+    for (uint64_t n = oldest; n < oldest + REMOVALS_MAX && n + ICEBERG_VERSIONS_KEPT <= t->version;
+         n++) {
+        iceberg_version_name(name, t->name, n);
+        if (warehouse_remove(t->bucket, &once, name) < 0)
+            return;
+    }
+}
+
+static int mark(struct iceberg *t, struct bucket_call *c)
+{
+    char name[BUCKET_NAME_BYTES];
+
+    snprintf(name, sizeof name, ICEBERG_MARKERS "%s", t->name);
+    return warehouse_write(t->bucket, c, name, t->name, strlen(t->name));
+}
+
+int iceberg_publish(struct iceberg *t, struct bucket_call *c, json_t *next)
+{
+    char *text = iceberg_metadata_print(next);
+    struct warehouse_versions v;
+    int e = text != NULL ? 0 : ICEBERG_NO_MEMORY(c);
+
+    if (e == 0 && t->standing != ICEBERG_AUTHOR)
+        e = mark(t, c);
+    e = e ?: iceberg_expect_newest(t, c, t->version, &v) ?: create_version(t, c, text, &v);
+    free(text);
+    t->standing = ICEBERG_UNKNOWN;
+    if (e < 0) {
+        json_decref(next);
+        return e;
+    }
+    json_decref(t->metadata);
+    t->metadata = next;
+    t->version++;
+    e = write_hint(t, c);
+    if (e < 0)
+        return e;
+    t->standing = ICEBERG_AUTHOR;
+    remove_old_versions(t, c, v.oldest);
+    return 0;
+}
