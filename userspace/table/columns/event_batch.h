@@ -1,0 +1,39 @@
+/*
+ * event_batch.h - turns stored events into the rows of a batch.
+ *
+ * A value that its column cannot hold is rounded, null, or made UTF-8, and the event's bytes go into `raw`.
+ *
+ * Thread:  one owner.
+ * Memory:  that of the batch (column_batch.h). Events are copied.
+ * Errors:  -EBADMSG: the bytes are no event, and the batch can only be closed. The writers report
+ *          a lack of memory.
+ */
+#ifndef SLUICE_TABLE_COLUMNS_EVENT_BATCH_H
+#define SLUICE_TABLE_COLUMNS_EVENT_BATCH_H
+
+#include "store/event_out.h"
+#include "table/columns/column_batch.h"
+#include "table/columns/event_columns.h"
+
+struct event_batch;
+
+/* The schema has columns of event_columns.h, and is copied. With groups_others, all types that
+ * Sluice does not know are `_other` in `type`, so that the column can be a partition's. */
+int event_batch_open(struct event_batch **ret, const struct column_schema *schema,
+                     bool groups_others);
+/* b may be NULL. */
+void event_batch_close(struct event_batch *b);
+
+/* Adds a row. Of an event_out only the event and the enrichment are read, which may also be in the
+ * event's bytes. quote fills the columns of a quote in the row of a trade, and may be NULL.
+ * type_name is as for event_view_init(). Returns 0, or 1 if a decimal was rounded. */
+int event_batch_add(struct event_batch *b, const struct event_out *event,
+                    const struct event_out *quote, const char *(*type_name)(unsigned type));
+
+/* Its rows, to be written and then cleared. */
+struct column_batch *event_batch_rows(struct event_batch *b);
+
+/* Can an event of the type with this number have a value in that column? */
+bool event_batch_fills(enum event_column column, unsigned type);
+
+#endif

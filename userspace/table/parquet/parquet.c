@@ -1,0 +1,393 @@
+/*
+ * parquet.c - the frame of a Parquet file, and its footer.
+ *
+ *   "PAR1" | row groups: a chunk of pages for each column | FileMetaData | its length | "PAR1"
+ *
+ * The numbers of fields and of their values are those of parquet.thrift in Parquet's specification.
+ */
+#include "table/parquet/parquet.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "table/parquet/parquet_chunk.h"
+#include "table/parquet/thrift.h"
+
+#define MAGIC      "PAR1"
+#define LEAVES_MAX (3 * COLUMNS_MAX)
+#define CODEC_ZSTD 6
+
+enum repetition { REQUIRED, OPTIONAL, REPEATED };
+
+/* Old readers know the converted type, and new ones the logical one. -1: there is none. */
+static const struct {
+    int8_t physical, converted, logical;
+} types[] = {
+    [COLUMN_BOOL] = { 0, -1, -1 },   [COLUMN_INT] = { 1, -1, -1 },   [COLUMN_LONG] = { 2, -1, -1 },
+    [COLUMN_TIME] = { 2, 10, 8 },    [COLUMN_DECIMAL] = { 7, 5, 5 }, [COLUMN_TEXT] = { 6, 0, 1 },
+    [COLUMN_BINARY] = { 6, -1, -1 }, [COLUMN_LIST] = { -1, 3, 3 },   [COLUMN_MAP] = { -1, 1, 2 },
+};
+
+/* A value as in a vector, copied. */
+struct kept {
+    _Alignas(16) uint8_t data[PARQUET_BOUND_BYTES];
+    uint32_t bytes;
+};
+
+struct parquet {
+    struct column_schema schema;
+    struct column_sink sink;
+    struct parquet_encoder *encoder;
+    struct thrift groups; /* the entries of the footer's list */
+    struct parquet_summary summary;
+    uint64_t *group_offset;
+    size_t group_room;
+    struct parquet_column_summary leaf[LEAVES_MAX];
+    struct kept lower[LEAVES_MAX], upper[LEAVES_MAX];
+};
+
+static unsigned leaves_of(const struct column *c) { return c->children > 0 ? c->children : 1; }
+
+static int write_counted(void *arg, const void *data, size_t bytes)
+{
+    struct parquet *p = arg;
+
+    p->summary.bytes += bytes;
+    return p->sink.write(p->sink.arg, data, bytes);
+}
+
+int parquet_open(struct parquet **ret, const struct column_schema *schema, struct column_sink sink)
+{
+    struct parquet *p = calloc(1, sizeof *p);
+
+    assert(!schema->nanoseconds);
+    if (p == NULL ||
+        parquet_encoder_open(&p->encoder, (struct column_sink){ write_counted, p }) < 0) {
+        free(p);
+        return -ENOMEM;
+    }
+    p->schema = *schema;
+    p->sink = sink;
+    p->summary.column = p->leaf;
+    for (unsigned i = 0; i < schema->columns; i++) {
+        const struct column *c = schema->column[i];
+
+        for (unsigned k = 0; k < leaves_of(c); k++) {
+            assert(p->summary.columns < LEAVES_MAX);
+            p->leaf[p->summary.columns].id = c->children > 0 ? c->child[k].id : c->id;
+            p->leaf[p->summary.columns++].is_child = c->children > 0;
+        }
+    }
+    *ret = p;
+    return 0;
+}
+
+void parquet_close(struct parquet *p)
+{
+    if (p == NULL)
+        return;
+    parquet_encoder_close(p->encoder);
+    free(p->groups.out.data);
+    free(p->group_offset);
+    free(p);
+}
+
+const struct parquet_summary *parquet_summary(const struct parquet *p) { return &p->summary; }
+
+/* --- bounds ----------------------------------------------------------------------------------- */
+
+static bool has_bounds(const struct parquet_chunk *c)
+{
+    return c->values > c->nulls && c->lower.bytes <= PARQUET_BOUND_BYTES &&
+           c->upper.bytes <= PARQUET_BOUND_BYTES;
+}
+
+/* Parquet and Iceberg differ only in decimals, which Iceberg has in the fewest bytes. */
+static struct parquet_bound bound_of(enum column_type type, struct parquet_value v, bool is_short)
+{
+    struct parquet_bound b = { .bytes = v.bytes };
+
+    if (type != COLUMN_DECIMAL) {
+        memcpy(b.data, v.data, v.bytes);
+        return b;
+    }
+    while (is_short && b.bytes > 1 &&
+           (int8_t)v.data[b.bytes - 1] == (int8_t)v.data[b.bytes - 2] >> 7)
+        b.bytes--;
+    for (uint32_t i = 0; i < b.bytes; i++)
+        b.data[i] = v.data[b.bytes - 1 - i];
+    return b;
+}
+
+static struct parquet_value value_of(const struct kept *k)
+{
+    return (struct parquet_value){ k->data, k->bytes };
+}
+
+static void keep(struct kept *k, struct parquet_bound *bound, enum column_type type,
+                 struct parquet_value v)
+{
+    k->bytes = v.bytes;
+    memcpy(k->data, v.data, v.bytes);
+    *bound = bound_of(type, v, true);
+}
+
+static void sum_up(struct parquet *p, unsigned leaf, enum column_type type,
+                   const struct parquet_chunk *c)
+{
+    struct parquet_column_summary *s = &p->leaf[leaf];
+    const bool is_first = s->values == s->nulls;
+
+    s->bytes += c->bytes;
+    s->values += c->values;
+    s->nulls += c->nulls;
+    if (c->values == c->nulls)
+        return;
+    s->has_bounds = (is_first || s->has_bounds) && has_bounds(c);
+    if (!s->has_bounds)
+        return;
+    if (is_first || parquet_value_is_less(type, c->lower, value_of(&p->lower[leaf])))
+        keep(&p->lower[leaf], &s->lower, type, c->lower);
+    if (is_first || parquet_value_is_less(type, value_of(&p->upper[leaf]), c->upper))
+        keep(&p->upper[leaf], &s->upper, type, c->upper);
+}
+
+/* --- row groups ------------------------------------------------------------------------------- */
+
+static const char *repeated_name(const struct column *c)
+{
+    return c->type == COLUMN_LIST ? "list" : "key_value";
+}
+
+static void put_path(struct thrift *t, const struct column *parent, const struct column *c)
+{
+    thrift_list(t, 3, THRIFT_BINARY, parent == NULL ? 1 : parent->type == COLUMN_MAP ? 3 : 4);
+    if (parent != NULL) {
+        thrift_text(t, 0, parent->name);
+        thrift_text(t, 0, repeated_name(parent));
+        if (parent->type == COLUMN_LIST)
+            thrift_text(t, 0, "element");
+    }
+    thrift_text(t, 0, c->name);
+}
+
+static void put_statistics(struct thrift *t, enum column_type type, const struct parquet_chunk *c)
+{
+    thrift_struct(t, 12);
+    thrift_i64(t, 3, c->nulls);
+    if (has_bounds(c)) {
+        const struct parquet_bound lower = bound_of(type, c->lower, false);
+        const struct parquet_bound upper = bound_of(type, c->upper, false);
+
+        thrift_binary(t, 5, upper.data, upper.bytes);
+        thrift_binary(t, 6, lower.data, lower.bytes);
+    }
+    thrift_end(t);
+}
+
+/* With these a reader knows that the dictionary has all values, and can skip the chunk by it. */
+static void put_page_count(struct thrift *t, int type, int encoding, uint32_t pages)
+{
+    thrift_struct(t, 0); /* PageEncodingStats */
+    thrift_i32(t, 1, type);
+    thrift_i32(t, 2, encoding);
+    thrift_i32(t, 3, (int32_t)pages);
+    thrift_end(t);
+}
+
+static void put_chunk(struct thrift *t, const struct column *parent, const struct column *column,
+                      uint64_t offset, const struct parquet_chunk *c)
+{
+    const bool has_dictionary = c->dictionary_bytes > 0;
+
+    thrift_struct(t, 0); /* ColumnChunk */
+    thrift_i64(t, 2, 0);
+    thrift_struct(t, 3); /* ColumnMetaData */
+    thrift_i32(t, 1, types[column->type].physical);
+    thrift_list(t, 2, THRIFT_I32, 2 + has_dictionary);
+    thrift_i32(t, 0, PARQUET_PLAIN);
+    thrift_i32(t, 0, PARQUET_RLE);
+    if (has_dictionary)
+        thrift_i32(t, 0, PARQUET_RLE_DICTIONARY);
+    put_path(t, parent, column);
+    thrift_i32(t, 4, CODEC_ZSTD);
+    thrift_i64(t, 5, c->values);
+    thrift_i64(t, 6, c->plain_bytes);
+    thrift_i64(t, 7, c->bytes);
+    thrift_i64(t, 9, offset + c->dictionary_bytes);
+    if (has_dictionary)
+        thrift_i64(t, 11, offset);
+    put_statistics(t, column->type, c);
+    if (has_dictionary) {
+        thrift_list(t, 13, THRIFT_STRUCT, 2);
+        put_page_count(t, PARQUET_DICTIONARY_PAGE, PARQUET_PLAIN, 1);
+        put_page_count(t, PARQUET_DATA_PAGE, PARQUET_RLE_DICTIONARY, c->data_pages);
+    }
+    thrift_end(t);
+    thrift_end(t);
+}
+
+static int write_group(struct parquet *p, const struct column_batch *b)
+{
+    const uint64_t begin = p->summary.bytes;
+    struct thrift *t = &p->groups;
+    uint64_t plain_bytes = 0;
+
+    thrift_struct(t, 0); /* RowGroup */
+    thrift_list(t, 1, THRIFT_STRUCT, p->summary.columns);
+    for (unsigned i = 0, leaf = 0; i < b->schema.columns; i++) {
+        const struct column_vector *parent = b->vector[i].child != NULL ? &b->vector[i] : NULL;
+
+        for (unsigned k = 0; k < leaves_of(b->vector[i].column); k++, leaf++) {
+            const struct column_vector *v = parent != NULL ? &parent->child[k] : &b->vector[i];
+            const uint64_t offset = p->summary.bytes;
+            struct parquet_chunk c;
+            const int e = parquet_chunk_write(p->encoder, parent, v, &c);
+
+            if (e < 0)
+                return e;
+            put_chunk(t, parent != NULL ? parent->column : NULL, v->column, offset, &c);
+            sum_up(p, leaf, v->column->type, &c);
+            plain_bytes += c.plain_bytes;
+        }
+    }
+    thrift_i64(t, 2, plain_bytes);
+    thrift_i64(t, 3, b->rows);
+    thrift_i64(t, 5, begin);
+    thrift_i64(t, 6, p->summary.bytes - begin);
+    thrift_end(t);
+    p->group_offset[p->summary.groups++] = begin;
+    p->summary.rows += b->rows;
+    return t->out.failed ? -ENOMEM : 0;
+}
+
+static int begin_file(struct parquet *p)
+{
+    return p->summary.bytes == 0 ? write_counted(p, MAGIC, strlen(MAGIC)) : 0;
+}
+
+int parquet_write(struct parquet *p, struct column_batch *b)
+{
+    int e;
+
+    assert(b->schema.columns == p->schema.columns);
+    if (b->rows == 0)
+        return 0;
+    if (column_batch_end(b) < 0 ||
+        !ALLOC_GROW(p->group_offset, p->group_room, p->summary.groups + 1))
+        return -ENOMEM;
+    p->summary.group_offset = p->group_offset;
+    e = begin_file(p);
+    if (e == 0)
+        e = write_group(p, b);
+    column_batch_clear(b);
+    return e;
+}
+
+/* --- the footer ------------------------------------------------------------------------------- */
+
+static void put_logical_type(struct thrift *t, enum column_type type, unsigned decimals)
+{
+    thrift_struct(t, 10);
+    thrift_struct(t, (unsigned)types[type].logical);
+    if (type == COLUMN_DECIMAL) {
+        thrift_i32(t, 1, (int32_t)decimals);
+        thrift_i32(t, 2, COLUMN_PRECISION);
+    } else if (type == COLUMN_TIME) {
+        thrift_true(t, 1);   /* isAdjustedToUTC */
+        thrift_struct(t, 2); /* unit */
+        thrift_struct(t, 2); /* MICROS */
+        thrift_end(t);
+        thrift_end(t);
+    }
+    thrift_end(t);
+    thrift_end(t);
+}
+
+/* A group without a type. id 0: it has none. */
+static void put_group(struct thrift *t, const char *name, enum repetition repetition,
+                      unsigned children, int32_t id)
+{
+    thrift_struct(t, 0); /* SchemaElement */
+    thrift_i32(t, 3, repetition);
+    thrift_text(t, 4, name);
+    thrift_i32(t, 5, (int32_t)children);
+    if (id != 0)
+        thrift_i32(t, 9, id);
+    thrift_end(t);
+}
+
+static void put_column(struct thrift *t, const struct column *c, unsigned decimals)
+{
+    thrift_struct(t, 0); /* SchemaElement */
+    if (c->children == 0)
+        thrift_i32(t, 1, types[c->type].physical);
+    if (c->type == COLUMN_DECIMAL)
+        thrift_i32(t, 2, (int32_t)column_width(c->type));
+    thrift_i32(t, 3, c->required ? REQUIRED : OPTIONAL);
+    thrift_text(t, 4, c->name);
+    if (c->children > 0)
+        thrift_i32(t, 5, 1);
+    if (types[c->type].converted >= 0)
+        thrift_i32(t, 6, types[c->type].converted);
+    if (c->type == COLUMN_DECIMAL) {
+        thrift_i32(t, 7, (int32_t)decimals);
+        thrift_i32(t, 8, COLUMN_PRECISION);
+    }
+    thrift_i32(t, 9, c->id);
+    if (types[c->type].logical >= 0)
+        put_logical_type(t, c->type, decimals);
+    thrift_end(t);
+    if (c->children > 0)
+        put_group(t, repeated_name(c), REPEATED, c->type == COLUMN_LIST ? 1 : c->children, 0);
+    if (c->type == COLUMN_LIST)
+        put_group(t, "element", REQUIRED, c->children, c->element_id);
+    for (unsigned k = 0; k < c->children; k++)
+        put_column(t, &c->child[k], decimals);
+}
+
+static void put_footer(struct thrift *t, const struct parquet *p)
+{
+    const struct column_schema *s = &p->schema;
+    size_t elements = 1 + p->summary.columns;
+
+    for (unsigned i = 0; i < s->columns; i++)
+        elements += s->column[i]->type == COLUMN_LIST  ? 3
+                    : s->column[i]->type == COLUMN_MAP ? 2
+                                                       : 0;
+    thrift_struct(t, 0); /* FileMetaData */
+    thrift_i32(t, 1, 1);
+    thrift_list(t, 2, THRIFT_STRUCT, elements);
+    put_group(t, "schema", REQUIRED, s->columns, 0);
+    for (unsigned i = 0; i < s->columns; i++)
+        put_column(t, s->column[i], s->decimals);
+    thrift_i64(t, 3, p->summary.rows);
+    thrift_list(t, 4, THRIFT_STRUCT, p->summary.groups);
+    out_buffer_put(&t->out, p->groups.out.data, p->groups.out.bytes);
+    thrift_text(t, 6, "sluice");
+    /* Without the order of each column, readers do not trust its bounds. */
+    thrift_list(t, 7, THRIFT_STRUCT, p->summary.columns);
+    for (unsigned i = 0; i < p->summary.columns; i++) {
+        thrift_struct(t, 0);
+        thrift_struct(t, 1); /* TYPE_ORDER */
+        thrift_end(t);
+        thrift_end(t);
+    }
+    thrift_end(t);
+}
+
+int parquet_finish(struct parquet *p)
+{
+    struct thrift t = { 0 };
+    uint32_t bytes;
+    int e = begin_file(p);
+
+    put_footer(&t, p);
+    bytes = (uint32_t)t.out.bytes;
+    out_buffer_put(&t.out, &bytes, sizeof bytes);
+    out_buffer_put(&t.out, MAGIC, strlen(MAGIC));
+    if (e == 0)
+        e = t.out.failed ? -ENOMEM : write_counted(p, t.out.data, t.out.bytes);
+    free(t.out.data);
+    return e;
+}

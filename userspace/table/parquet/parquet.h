@@ -1,0 +1,63 @@
+/*
+ * parquet.h - writes an Apache Parquet file, with one row group for each batch.
+ *
+ * It has field ids and statistics, and PLAIN or dictionary pages under zstd, which every reader
+ * knows. The sink gets the bytes in their order. A file that is not finished has no footer, so no
+ * reader takes it for whole.
+ *
+ * Thread:  one owner.
+ * Memory:  about 5 MiB, and up to 6 KiB for each row group until the footer is written.
+ * Errors:  -ENOMEM, or those of the sink. After an error the writer can only be closed.
+ */
+#ifndef SLUICE_TABLE_PARQUET_PARQUET_H
+#define SLUICE_TABLE_PARQUET_PARQUET_H
+
+#include "table/columns/column_batch.h"
+
+/* A good size for a row group: end the batch at the first of these. */
+#define PARQUET_GROUP_ROWS  (128u << 10)
+#define PARQUET_GROUP_BYTES (48u << 20)
+
+#define PARQUET_BOUND_BYTES 128u
+
+/* In Iceberg's form for single values: a boolean is one byte, an int, long or time is
+ * little-endian, a decimal is big-endian in the fewest bytes, and text is as it is. */
+struct parquet_bound {
+    uint32_t bytes;
+    uint8_t data[PARQUET_BOUND_BYTES];
+};
+
+/* What the file has in a column that has no children. */
+struct parquet_column_summary {
+    int32_t id;
+    bool is_child;          /* of a list or a map */
+    uint64_t bytes;         /* in the file */
+    uint64_t values, nulls; /* `values` includes the nulls */
+    bool has_bounds;        /* false: all values are null, or a bound is too long */
+    struct parquet_bound lower, upper;
+};
+
+struct parquet_summary {
+    uint64_t bytes, rows;
+    const struct parquet_column_summary *column;
+    unsigned columns;
+    const uint64_t *group_offset; /* where each row group begins */
+    size_t groups;
+};
+
+struct parquet;
+
+/* Copies the schema, which has microseconds. Writes nothing yet. */
+int parquet_open(struct parquet **ret, const struct column_schema *schema, struct column_sink sink);
+/* p may be NULL. */
+void parquet_close(struct parquet *p);
+
+/* Writes the batch, which has the same schema, and clears it. An empty one writes nothing. */
+int parquet_write(struct parquet *p, struct column_batch *b);
+/* Writes the footer. */
+int parquet_finish(struct parquet *p);
+
+/* What has been written so far. It is borrowed from the writer. */
+const struct parquet_summary *parquet_summary(const struct parquet *p);
+
+#endif

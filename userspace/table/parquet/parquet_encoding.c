@@ -1,0 +1,204 @@
+/*
+ * parquet_encoding.c - encodes values as the page "Encodings" of Parquet's specification says.
+ */
+#include "table/parquet/parquet_encoding.h"
+
+#include <sys/param.h>
+#include <xxhash.h>
+
+#include "base/protobuf/short_text.h"
+#include "base/protobuf/wire.h"
+
+#define RUN_MIN              32u /* zstd does better with shorter runs than the hybrid does */
+#define DICTIONARY_BYTES_MAX (1u << 20)
+#define SAMPLE               4096u /* if these are nearly all different, so are the rest */
+#define PROBES_MAX           64u   /* values that were made to collide get no dictionary */
+
+/* --- PLAIN ------------------------------------------------------------------------------------ */
+
+static uint8_t *put_booleans(uint8_t *to, const bool *value, const uint32_t *at, size_t n)
+{
+    memset(to, 0, (n + 7) / 8);
+    for (size_t i = 0; i < n; i++)
+        to[i / 8] |= (uint8_t)(value[at[i]] << i % 8);
+    return to + (n + 7) / 8;
+}
+
+static uint8_t *put_texts(uint8_t *to, const struct column_vector *v, const uint32_t *at, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const struct parquet_value text = parquet_value_at(v, 0, at[i]);
+
+        memcpy(to, &text.bytes, 4);
+        short_copy(to + 4, text.data, text.bytes);
+        to += 4 + text.bytes;
+    }
+    return to;
+}
+
+/* Decimals are big-endian. */
+static uint8_t *put_decimals(uint8_t *to, const __int128 *value, const uint32_t *at, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t half[2] = { __builtin_bswap64((uint64_t)(value[at[i]] >> 64)),
+                                   __builtin_bswap64((uint64_t)value[at[i]]) };
+
+        to = mempcpy(to, half, sizeof half);
+    }
+    return to;
+}
+
+void parquet_put_plain(struct out_buffer *out, const struct column_vector *v, const uint32_t *at,
+                       size_t n)
+{
+    const enum column_type type = v->column->type;
+    size_t bytes = n * column_width(type);
+    uint8_t *to;
+
+    for (size_t i = 0; column_has_offsets(type) && i < n; i++)
+        bytes += parquet_value_at(v, 0, at[i]).bytes;
+    to = out_buffer_room(out, bytes);
+    if (to == NULL)
+        return;
+    if (type == COLUMN_BOOL)
+        to = put_booleans(to, v->values, at, n);
+    else if (type == COLUMN_DECIMAL)
+        to = put_decimals(to, v->values, at, n);
+    else if (column_has_offsets(type))
+        to = put_texts(to, v, at, n);
+    else if (type == COLUMN_INT)
+        for (size_t i = 0; i < n; i++)
+            to = mempcpy(to, (const int32_t *)v->values + at[i], 4);
+    else
+        for (size_t i = 0; i < n; i++)
+            to = mempcpy(to, (const int64_t *)v->values + at[i], 8);
+    out_buffer_end_at(out, to);
+}
+
+/* --- runs and packed bits --------------------------------------------------------------------- */
+
+static uint8_t *put_run(uint8_t *to, uint16_t number, size_t n, unsigned bits)
+{
+    return mempcpy(wire_put_varint(to, n << 1), &number, (bits + 7) / 8);
+}
+
+/* In groups of eight. Only the last group of a page may be filled up with zeros. */
+static uint8_t *put_packed(uint8_t *to, const uint16_t *number, size_t n, unsigned bits)
+{
+    if (n > 0)
+        to = wire_put_varint(to, (n + 7) / 8 << 1 | 1);
+    for (size_t i = 0; i < n; i += 8, to += bits) {
+        unsigned __int128 group = 0;
+
+        for (size_t k = MIN(n, i + 8); k > i; k--)
+            group = group << bits | number[k - 1];
+        memcpy(to, &group, sizeof group);
+    }
+    return to;
+}
+
+void parquet_put_hybrid(struct out_buffer *out, const uint16_t *number, size_t n, unsigned bits)
+{
+    uint8_t *to = out_buffer_room(out, 3 * n + 64);
+    size_t done = 0, at = 0;
+
+    assert(bits >= 1 && bits <= 16);
+    if (to == NULL)
+        return;
+    while (at < n) {
+        size_t end = at + 1;
+
+        while (end < n && number[end] == number[at])
+            end++;
+        if (end - at < RUN_MIN) {
+            at += 8;
+            continue;
+        }
+        to = put_run(put_packed(to, number + done, at - done, bits), number[at], end - at, bits);
+        done = at = end;
+    }
+    out_buffer_end_at(out, put_packed(to, number + done, n - done, bits));
+}
+
+void parquet_put_run(struct out_buffer *out, uint8_t number, size_t n)
+{
+    uint8_t run[16];
+
+    out_buffer_put(out, run, (size_t)(put_run(run, number, n, 8) - run));
+}
+
+/* --- dictionaries ----------------------------------------------------------------------------- */
+
+static inline bool is_same(struct parquet_value a, struct parquet_value b)
+{
+    return a.bytes == b.bytes && memcmp(a.data, b.data, a.bytes) == 0;
+}
+
+static inline uint32_t hash_of(struct parquet_value v, unsigned width)
+{
+    uint64_t word = 0;
+
+    if (width == 0)
+        return (uint32_t)XXH3_64bits(v.data, v.bytes);
+    memcpy(&word, v.data, MIN(width, sizeof word));
+    word *= 0x9e3779b97f4a7c15u;
+    return (uint32_t)((word ^ word >> 32) * 0x9e3779b97f4a7c15u >> 32);
+}
+
+/* It is compiled for each width, so that values are compared without a call. */
+__attribute__((always_inline)) static inline bool
+dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, unsigned width,
+                const uint32_t *at, size_t n, uint16_t *ret_index)
+{
+    const uint32_t entries_max = (uint32_t)MIN(n / 2, PARQUET_DICTIONARY_MAX);
+    uint32_t slots = 16;
+    size_t bytes = 0;
+
+    while (slots < 2 * entries_max)
+        slots *= 2;
+    memset(d->slot, 0, slots * sizeof *d->slot);
+    d->entries = 0;
+    for (size_t i = 0; i < n; i++) {
+        const struct parquet_value value = parquet_value_at(v, width, at[i]);
+        uint32_t slot, entry, probes = 0;
+
+        if (i > 0 && is_same(value, parquet_value_at(v, width, at[i - 1]))) {
+            ret_index[i] = ret_index[i - 1];
+            continue;
+        }
+        slot = hash_of(value, width) & (slots - 1);
+        while ((entry = d->slot[slot]) != 0 &&
+               !is_same(value, parquet_value_at(v, width, d->at[entry - 1]))) {
+            slot = (slot + 1) & (slots - 1);
+            if (++probes > PROBES_MAX)
+                return false;
+        }
+        if (entry == 0) {
+            bytes += value.bytes;
+            if (d->entries == entries_max || bytes > DICTIONARY_BYTES_MAX ||
+                (d->entries == SAMPLE && i < SAMPLE + SAMPLE / 16))
+                return false;
+            d->at[d->entries] = at[i];
+            entry = d->slot[slot] = ++d->entries;
+        }
+        ret_index[i] = (uint16_t)(entry - 1);
+    }
+    return n > 0;
+}
+
+bool parquet_dictionary_make(struct parquet_dictionary *d, const struct column_vector *v,
+                             const uint32_t *at, size_t n, uint16_t *ret_index)
+{
+    switch (parquet_width(v->column->type)) {
+    case 0:
+        return dictionary_make(d, v, 0, at, n, ret_index);
+    case 4:
+        return dictionary_make(d, v, 4, at, n, ret_index);
+    case 8:
+        return dictionary_make(d, v, 8, at, n, ret_index);
+    case 16:
+        return dictionary_make(d, v, 16, at, n, ret_index);
+    default:
+        return false; /* booleans have none */
+    }
+}
