@@ -259,7 +259,7 @@ def test_described():
         return None
 
     for path, methods in api["paths"].items():
-        if "get" not in methods:
+        if "get" not in methods or path.startswith("/iceberg/"):  # see test_catalog.py
             continue
         operation = methods["get"]
         parameters = [find(p) for p in operation["parameters"]]

@@ -11,7 +11,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "archive/bucket/bucket.h"
 #include "base/clock.h"
+#include "base/text_fault.h"
 #include "daemon/answer/operate.h"
 #include "ingest/transport/endpoint.h"
 #include "net/http/http_bearer.h"
@@ -23,6 +25,7 @@ struct pipeline_http {
     _Atomic(struct http_serve *) server; /* NULL: not yet */
     struct committed *committed;         /* for the server's thread */
     struct auth_view *auth;              /* the same; NULL: there are no tokens */
+    struct bucket *warehouse;            /* for the catalog; NULL: there is no table */
 };
 
 /* --- who may read ----------------------------------------------------------------------------- */
@@ -73,6 +76,17 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
 
 /* --- start and stop --------------------------------------------------------------------------- */
 
+static int open_warehouse(struct pipeline_http *h, const struct config *config, char error[256])
+{
+    struct config_bucket bucket;
+    char why[BUCKET_WHY_BYTES];
+    int e;
+
+    config_table_bucket(config, &bucket);
+    e = bucket.url[0] != '\0' ? bucket_open(&h->warehouse, &bucket, why) : 0;
+    return e < 0 ? text_fail(error, 256, e, "table.url: %s", why) : 0;
+}
+
 int pipeline_http_start(struct pipeline *p, char error[256])
 {
     struct http_serve_config config = {
@@ -96,11 +110,12 @@ int pipeline_http_start(struct pipeline *p, char error[256])
         if (fd >= 0)
             config.listener[config.listeners++] = fd;
     }
-    e = auth_view_open(&h->auth, p->auth);
+    e = open_warehouse(h, p->config, error) ?: auth_view_open(&h->auth, p->auth);
     if (e == 0)
         e = committed_open_shared(&h->committed, p->cluster, p->store, p->log_dir);
     if (e < 0)
         return e;
+    config.warehouse = h->warehouse;
     pipeline_admin_source(p, h->committed, &config.source);
     /* A search in the log for older changes would hold up all other answers. */
     config.source.settings = pipeline_recent_settings;
@@ -149,6 +164,7 @@ void pipeline_http_close(struct pipeline *p)
     http_serve_close(atomic_load(&h->server));
     committed_close(h->committed);
     auth_view_close(h->auth);
+    bucket_close(h->warehouse);
     free(h);
     atomic_store(&p->http, NULL);
 }

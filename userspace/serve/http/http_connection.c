@@ -132,7 +132,8 @@ void http_answer(struct http_connection *c, unsigned status, const char *type, c
 {
     struct http_head h = head_begin(c, status, type);
 
-    http_head_length(&h, bytes);
+    if (status != 204)
+        http_head_length(&h, bytes);
     head_end(c, &h);
     if (!c->is_head)
         put(c, body, bytes);

@@ -31,6 +31,7 @@
 #define HTTP_SPARE_CONNECTIONS CONFIG_HTTP_RESERVE
 #define HTTP_LISTENERS_MAX     64u
 
+struct bucket;
 struct http_serve;
 
 /* The decision about a client. */
@@ -53,6 +54,7 @@ struct http_serve_config {
     void (*authorize)(void *arg, const struct http_request *request, int fd, const struct tls *tls,
                       struct http_access *ret);
     void *authorize_arg;
+    struct bucket *warehouse; /* of the Iceberg catalog; borrowed. NULL: there is no catalog */
 };
 
 /* Starts the thread. Copies config. Returns 0 or a negative errno. */

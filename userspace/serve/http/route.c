@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "event/event_json.h"
+#include "serve/http/catalog_answer.h"
 #include "serve/http/openapi.h"
 #include "serve/http/page.h"
 #include "serve/http/parameters.h"
@@ -184,6 +185,7 @@ static const struct route {
     { "/events/", answer_event, false, false },
     { "/bars", http_answer_bars, false, true },
     { "/subscribe", http_answer_subscribe, false, true },
+    { HTTP_CATALOG_PATH "/", http_answer_catalog, false, true },
 };
 
 static const struct route *find_route(struct http_text path)
@@ -217,12 +219,14 @@ void http_route(struct http_answerer *a, struct http_connection *c)
         http_refuse(c, 503, NOT_YET);
     else if (route == NULL)
         http_refuse(c, 404, "there is nothing at this path: /openapi.json describes what there is");
+    else if (route->answer == http_answer_catalog) /* its refusals have another form */
+        route->answer(a, c);
     else if (c->access.status != 0)
         http_refuse(c, c->access.status, "%s", c->access.error);
     else if (c->request.method != METHOD_GET && !c->is_head)
         http_refuse(c, 405, "this path is only for GET and HEAD");
     else if (route->is_stream && a->readers >= config->readers_max)
-        http_refuse(c, 503, "http.readers_max is reached: try again later, or another node");
+        http_refuse(c, 503, HTTP_READERS_REACHED);
     else
         route->answer(a, c);
 }

@@ -11,6 +11,8 @@
 #include "serve/task.h"
 #include "store/follow/position.h"
 
+#define HTTP_READERS_REACHED "http.readers_max is reached: try again later, or another node"
+
 /* What all answers may use. */
 struct http_answerer {
     const struct http_serve_config *config;

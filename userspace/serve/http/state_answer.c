@@ -12,6 +12,7 @@
 #include "net/admin_frame.h"
 #include "serve/cluster/state.h"
 #include "serve/http/parameters.h"
+#include "serve/http/task_answer.h"
 #include "store/gaps/gaps_json.h"
 #include "telemetry/refusals.h"
 
@@ -19,21 +20,13 @@
 
 /* --- the cluster ------------------------------------------------------------------------------ */
 
-struct cluster_stream {
-    struct task task; /* first: this is what task.h frees */
-    struct http_stream stream;
+struct cluster_request {
+    struct task_answer base;
     const struct admin_source *source;
-    bool begun;
     union admin_operation_answer answer;
     char *text; /* NULL: there is none */
     char error[ADMIN_ERROR_BYTES];
 };
-
-static struct cluster_stream *of(const struct http_stream *s)
-{
-    return (struct cluster_stream *)((char *)(uintptr_t)s -
-                                     offsetof(struct cluster_stream, stream));
-}
 
 static char *write_status(const sluice_v1_ClusterStatusResponse *s)
 {
@@ -51,7 +44,7 @@ static char *write_status(const sluice_v1_ClusterStatusResponse *s)
 
 static void cluster_run(struct task *t)
 {
-    struct cluster_stream *q = (struct cluster_stream *)t;
+    struct cluster_request *q = (struct cluster_request *)t;
     const struct admin_request request = { .which = ADMIN_CLUSTER_STATUS };
     const struct admin_asker asker = { .name = "" };
     int e = q->source->operate(q->source->arg, &request, &asker, &q->answer, q->error);
@@ -64,57 +57,34 @@ static void cluster_run(struct task *t)
 
 static void cluster_free(struct task *t)
 {
-    struct cluster_stream *q = (struct cluster_stream *)t;
+    struct cluster_request *q = (struct cluster_request *)t;
 
     free(q->text);
     free(q);
 }
 
-static bool cluster_is_due(const struct http_stream *s, uint64_t now_ns)
+static void cluster_finish(struct task_answer *t, struct http_connection *c)
 {
-    const struct cluster_stream *q = of(s);
+    const struct cluster_request *q = (struct cluster_request *)t;
 
-    (void)now_ns;
-    return !task_runs(&q->task) && (q->begun || task_may_start(&q->task));
-}
-
-static void cluster_work(struct http_stream *s, struct http_connection *c, uint64_t now_ns)
-{
-    struct cluster_stream *q = of(s);
-
-    if (!cluster_is_due(s, now_ns))
-        return;
-    if (!q->begun) {
-        q->begun = task_start(&q->task) == 0;
-        if (!q->begun)
-            http_refuse(c, 503, "no thread for the request");
-        return;
-    }
     if (q->text != NULL)
         http_answer(c, 200, JSON_TYPE, q->text, strlen(q->text));
     else
         http_refuse(c, 503, "%s", q->error[0] != '\0' ? q->error : "no memory");
 }
 
-static void cluster_close(struct http_stream *s) { task_leave(&of(s)->task); }
-
 void http_answer_cluster(struct http_answerer *a, struct http_connection *c)
 {
-    static const struct http_stream_kind kind = {
-        .work = cluster_work,
-        .is_due = cluster_is_due,
-        .close = cluster_close,
-    };
-    struct cluster_stream *q = calloc(1, sizeof *q);
+    struct cluster_request *q = calloc(1, sizeof *q);
 
     if (q == NULL) {
         http_refuse(c, 503, "no memory");
         return;
     }
-    q->task = (struct task){ .all = &a->tasks, .run = cluster_run, .free = cluster_free };
-    q->stream.kind = &kind;
+    q->base.task = (struct task){ .run = cluster_run, .free = cluster_free };
+    q->base.finish = cluster_finish;
     q->source = &a->config->source;
-    http_begin(c, &q->stream);
+    http_answer_by_task(a, c, &q->base);
 }
 
 /* --- the settings ----------------------------------------------------------------------------- */
