@@ -29,7 +29,7 @@
 #define CLUSTER_ELECTION_MS   300u
 #define CLUSTER_TRAILING      65536u /* costs no memory */
 #define CLUSTER_FORWARD_MS    5000u  /* until a block without a leader's word is refused */
-#define CLUSTER_SETTINGS_MAX  1014u  /* in a checkpoint */
+#define CLUSTER_SETTINGS_MAX  1020u  /* in a checkpoint */
 #define CLUSTER_POSITIONS_MAX 1000u  /* in a checkpoint, and of named subscriptions in all */
 #define CLUSTER_LOOKUPS_MAX   32u    /* blocks that the app may have at once: cluster_app.admit */
 
@@ -89,6 +89,7 @@ struct cluster_common {
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
     _Atomic uint16_t old_member; /* one that is not known to speak PEER_VERSION_FLOWS, or 0 */
+    _Atomic uint16_t member_without_bars; /* the same for PEER_VERSION_BARS */
     _Atomic bool
         takes_ranges; /* all members are known to speak PEER_VERSION_GAPS; with peering only */
 };

@@ -50,14 +50,11 @@ const char *node_newcomer(const struct cluster *c, uint32_t node, const char *pl
         (c->engine->positions_index != 0 || c->engine->genesis.retention_days != 0 ||
          (c->peers != NULL && peers_lacking(c->peers, PEER_VERSION_POSITIONS) == 0)))
         return older;
-    /* The same holds for mappings, flows and packs. */
-    if (s->peer_version < PEER_VERSION_FLOWS && c->peers != NULL &&
-        peers_lacking(c->peers, PEER_VERSION_FLOWS) == 0)
-        return older;
-    /* And for blocks with ranges. */
-    if (s->peer_version < PEER_VERSION_GAPS && c->peers != NULL &&
-        peers_lacking(c->peers, PEER_VERSION_GAPS) == 0)
-        return older;
+    /* The same holds for all that came with mappings, flows and packs, and after them. */
+    for (uint16_t version = PEER_VERSION_FLOWS; version <= PEER_VERSION_BARS; version++) {
+        if (s->peer_version < version && c->peers != NULL && peers_lacking(c->peers, version) == 0)
+            return older;
+    }
     if (!node_address(place, s, address) || member_parse(address, ret) != NULL)
         return "the address is not HOST:PORT";
     ret->node = (uint16_t)node;

@@ -44,9 +44,10 @@ def levels(side):
 
 
 def trade(t):
-    return "%d %d %d %d %s %s %d %s %d %s %d" % (
+    return "%d %d %d %d %s %s %d %s %d %s %s %s %d" % (
         t.price, t.price_scale, t.size, t.size_scale, text(t.venue), text(t.conditions),
-        t.sequence, text(t.trade_id), t.aggressor, text(t.currency), t.venue_timestamp_ns,
+        t.sequence, text(t.trade_id), t.aggressor, text(t.currency), text(t.cancels),
+        text(t.corrects), t.venue_timestamp_ns,
     )  # fmt: skip
 
 
@@ -65,11 +66,19 @@ def orderbook(b):
     )  # fmt: skip
 
 
+def bar(b):
+    return "%d %d %d %d %d %d %d %s %s %d %d %d" % (
+        b.open, b.high, b.low, b.close, b.price_scale, b.volume, b.size_scale, text(b.venue),
+        text(b.currency), b.length_ns, b.trades, b.vwap,
+    )  # fmt: skip
+
+
 DETAIL = {
     None: lambda e: "none",
     "trade": lambda e: "trade " + trade(e.trade),
     "quote": lambda e: "quote " + quote(e.quote),
     "orderbook": lambda e: "orderbook " + orderbook(e.orderbook),
+    "bar": lambda e: "bar " + bar(e.bar),
     "custom": lambda e: "custom " + text(e.custom.schema),
 }
 

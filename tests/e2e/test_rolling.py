@@ -330,7 +330,7 @@ def test_any_bytes_in_the_field_extra():
                       ("tail", "--from", "first", "--no-follow", "--json")):
             said = node.cli(*words).stdout
             expect(said.count(b"\n") == len(fields) and b"extra" not in said, words, said)
-        expect_equal(node.cli("query", "--format", "csv").stdout.count(b",,,,\n"), len(fields), "rows")
+        expect_equal(node.cli("query", "--format", "csv").stdout.count(b"," * 14 + b"\n"), len(fields), "rows")
 
 
 def test_d02f2c5():

@@ -209,7 +209,7 @@ def price():
 
 
 def any_event(n, row):
-    e = ev.Event(type=(1, 2, 3, 64)[n % 4], source=text(8) + "s", symbol=text(32), timestamp_ns=time.time_ns(),
+    e = ev.Event(type=(1, 2, 3, 4, 64)[n % 5], source=text(8) + "s", symbol=text(80), timestamp_ns=time.time_ns(),
                  id=chance.choice([text(16).encode(), chance.randbytes(3)]) + b"%d" % n + text(4).encode(),
                  traceparent=chance.randbytes(chance.choice([0, 25])))
     for _ in range(chance.choice([0, 0, 1, 16])):
@@ -217,11 +217,11 @@ def any_event(n, row):
     if e.type == 64:
         bodies = [text(99).encode(), chance.randbytes(9), b"\xfb\xff", b"a\0b", b"hex:00",
                   b"first\n" + row + b"last", b"", None]
-        body = bodies[n // 4 % len(bodies)]
+        body = bodies[n // 5 % len(bodies)]
         if body is not None:
             e.custom.body, e.custom.schema = body, chance.choice(["", text(64)])
         return e
-    detail = {1: e.trade, 2: e.quote, 3: e.orderbook}[e.type]
+    detail = {1: e.trade, 2: e.quote, 3: e.orderbook, 4: e.bar}[e.type]
     detail.price_scale, detail.size_scale = chance.randint(0, 18), chance.randint(0, 18)
     for f in detail.DESCRIPTOR.fields:
         if f.type == f.TYPE_STRING:
@@ -233,6 +233,13 @@ def any_event(n, row):
                 getattr(detail, f.name).add(price=price(), size=abs(price()), orders=chance.choice([0, 7]))
         elif f.name == "aggressor":
             detail.aggressor = chance.randint(0, 2)
+    if e.type == ev.TRADE:
+        for name in chance.sample(["cancels", "corrects"], chance.randint(1, 2)):
+            e.trade.ClearField(name)
+    if e.type == ev.BAR:
+        e.bar.low, e.bar.high = sorted([price(), price()])
+        e.bar.open, e.bar.close, e.bar.vwap = price(), price(), price()
+        e.bar.volume, e.bar.trades, e.bar.length_ns = abs(price()), abs(price()), abs(price()) or 1
     return e
 
 

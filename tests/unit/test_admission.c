@@ -306,7 +306,7 @@ static void fresh_settings_accept_what_is_built_in(void **state)
     (void)state;
     make();
     for (unsigned t = 0; t < POLICY_TYPES; t++) {
-        bool built_in = t >= 1 && t <= 3;
+        bool built_in = t >= 1 && t <= SETTINGS_BAR;
 
         assert_int_equal(type(POLICY_ACTIVE, t)->action,
                          built_in || t == SETTINGS_OTHER ? POLICY_ACCEPT : POLICY_UNKNOWN);

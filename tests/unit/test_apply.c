@@ -182,7 +182,7 @@ static void a_setting_is_applied_once_whether_a_checkpoint_has_it_or_not(void **
 /* Makes as many lines as there can be; the values are such as differ from every default. */
 static void fill_settings(struct settings *s)
 {
-    static const char *const types[] = { "trade", "quote", "orderbook", "_other" };
+    static const char *const types[] = { "trade", "quote", "orderbook", "bar", "_other" };
     static const char *const numbers[] = { "limit.source_per_s", "limit.source_burst",
                                            "limit.syn_per_s",    "limit.syn_burst",
                                            "skew.past_ms",       "skew.future_ms",
@@ -190,12 +190,12 @@ static void fill_settings(struct settings *s)
     char key[SETTINGS_KEY_BYTES], value[32];
 
     for (unsigned i = 0; i < SETTINGS_TYPES_SET; i++) {
-        snprintf(value, sizeof value, "%u", i + 60);
-        snprintf(key, sizeof key, "type.the_longest_name_of_a_type_%u", i + 60);
-        if (i >= 4)
+        snprintf(value, sizeof value, "%u", i + 59);
+        snprintf(key, sizeof key, "type.the_longest_name_of_a_type_%u", i + 59);
+        if (i >= 5)
             settings_takes(s, key, value);
         for (unsigned shadow = 0; shadow < 2; shadow++) {
-            const char *type = i < 4 ? types[i] : value, *before = shadow ? "shadow." : "";
+            const char *type = i < 5 ? types[i] : value, *before = shadow ? "shadow." : "";
 
             snprintf(key, sizeof key, "%sclass.%s", before, type);
             settings_takes(s, key, i < 3 ? "3" : "0");

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <errno.h>
 #include <pb_decode.h>
+#include <pb_encode.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,6 +20,7 @@
 
 #define REASON(name) sluice_v1_Reason_##name
 #define BYTES(text)  (const uint8_t *)(text), sizeof(text) - 1
+#define X16          "XXXXXXXXXXXXXXXX"
 #define DECODE(text) line_decode(l, BYTES(text))
 #define SLICE_IS(s, text)                                                                          \
     do {                                                                                           \
@@ -50,6 +52,18 @@ static uint8_t *exact(const void *data, size_t bytes)
     return p;
 }
 
+/* Decode leaves the room after a text alone, so structs are compared by what they encode to. */
+static void same_message(const pb_msgdesc_t *fields, const void *a, const void *b)
+{
+    uint8_t x[1024], y[1024];
+    pb_ostream_t one = pb_ostream_from_buffer(x, sizeof x),
+                 two = pb_ostream_from_buffer(y, sizeof y);
+
+    assert_true(pb_encode(&one, fields, a) && pb_encode(&two, fields, b));
+    assert_int_equal(one.bytes_written, two.bytes_written);
+    assert_memory_equal(x, y, one.bytes_written);
+}
+
 static void detail_is_what_nanopb_reads(const struct event *ev, const uint8_t *data, size_t bytes)
 {
     static sluice_v1_Event e;
@@ -72,14 +86,12 @@ static void detail_is_what_nanopb_reads(const struct event *ev, const uint8_t *d
         assert_memory_equal(ev->attribute_value[i].data, e.attributes[i].value,
                             strlen(e.attributes[i].value));
     }
-    /* The structs hold no padding that decode leaves alone: it clears all of them first, as nanopb
-     * does with e. */
     switch (ev->detail) {
     case sluice_v1_Event_trade_tag:
-        assert_memory_equal(&ev->trade, &e.detail.trade, sizeof ev->trade);
+        same_message(sluice_v1_Trade_fields, &ev->trade, &e.detail.trade);
         break;
     case sluice_v1_Event_quote_tag:
-        assert_memory_equal(&ev->quote, &e.detail.quote, sizeof ev->quote);
+        same_message(sluice_v1_Quote_fields, &ev->quote, &e.detail.quote);
         break;
     case sluice_v1_Event_orderbook_tag:
         assert_int_equal(ev->orderbook.bids_count, e.detail.orderbook.bids_count);
@@ -306,7 +318,7 @@ static void every_bound_is_met_exactly(void **state)
     static const struct {
         uint8_t field;
         size_t max;
-    } bound[] = { { 2, 64 }, { 3, 64 }, { 5, 32 }, { 11, 25 } };
+    } bound[] = { { 2, 64 }, { 3, 64 }, { 5, 80 }, { 11, 25 } };
     char head[4] = { 0x08, 0x01 };
 
     for (size_t i = 0; i < sizeof bound / sizeof bound[0]; i++) {
@@ -320,7 +332,7 @@ static void every_bound_is_met_exactly(void **state)
 /* An event with `n` order book levels, or `n` attributes with different keys. */
 static unsigned decode_repeated(struct line *l, bool attributes, unsigned n)
 {
-    uint8_t buf[2048] = { 0x08, 0x03, 0x42 };
+    uint8_t buf[8192] = { 0x08, 0x03, 0x42 };
     size_t at = attributes ? 2 : 5;
 
     for (unsigned i = 0; i < n; i++) {
@@ -341,10 +353,10 @@ static void lists_hold_as_many_as_their_bound_and_no_more(void **state)
 {
     struct line *l = *state;
 
-    assert_int_equal(decode_repeated(l, false, 50), REASON(REASON_NONE));
-    assert_int_equal(l->ev[0].orderbook.asks_count, 50);
-    assert_int_equal(l->ev[0].orderbook.asks[49].size, 7);
-    assert_int_equal(decode_repeated(l, false, 51), REASON(DECODE_BOUNDS));
+    assert_int_equal(decode_repeated(l, false, 1000), REASON(REASON_NONE));
+    assert_int_equal(l->ev[0].orderbook.asks_count, 1000);
+    assert_int_equal(l->ev[0].orderbook.asks[999].size, 7);
+    assert_int_equal(decode_repeated(l, false, 1001), REASON(DECODE_BOUNDS));
     assert_int_equal(decode_repeated(l, true, 16), REASON(REASON_NONE));
     assert_int_equal(l->ev[0].attributes, 16);
     assert_int_equal(decode_repeated(l, true, 17), REASON(DECODE_BOUNDS));
@@ -357,10 +369,10 @@ static void strings_and_bodies_inside_have_bounds_too(void **state)
     struct sample s = { .type = SAMPLE_CUSTOM };
     size_t bytes = sample_event(buf, sizeof buf, &s);
 
-    assert_int_equal(DECODE("\x08\x01\x32\x0a\x2a\x08XXXXXXXX"), REASON(REASON_NONE));
-    assert_int_equal(DECODE("\x08\x01\x32\x0b\x2a\x09XXXXXXXXX"), REASON(DECODE_BOUNDS));
-    assert_int_equal(DECODE("\x08\x01\x32\x06\x52\x04XXXX"), REASON(REASON_NONE));
-    assert_int_equal(DECODE("\x08\x01\x32\x07\x52\x05XXXXX"), REASON(DECODE_BOUNDS));
+    assert_int_equal(DECODE("\x08\x01\x32\x22\x2a\x20" X16 X16), REASON(REASON_NONE));
+    assert_int_equal(DECODE("\x08\x01\x32\x23\x2a\x21X" X16 X16), REASON(DECODE_BOUNDS));
+    assert_int_equal(DECODE("\x08\x01\x32\x12\x52\x10" X16), REASON(REASON_NONE));
+    assert_int_equal(DECODE("\x08\x01\x32\x13\x52\x11X" X16), REASON(DECODE_BOUNDS));
     /* Three length fields (event, detail, body) grow from one to three bytes: detail and body. */
     for (size_t body = 16380; body <= 16388; body++) {
         size_t at = 0;

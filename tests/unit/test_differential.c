@@ -120,9 +120,12 @@ static void detail_make(struct edit *e, const char *fields)
 
 static void fields_make(struct edit *e)
 {
-    static const char *const fields[] = { "nnnnssnsnsf", "nnnnnnsssnsf", "llnnsnnsf", "ss" };
+    static const char *const fields[] = { "nnnnssnsnsfss", "nnnnnnsssnsf", "llnnsnnsf", "ss",
+                                          "nnnnnnnnnnss" };
     static struct edit inner;
-    unsigned detail = (unsigned)below(4), type = detail < 3 ? detail + 1 : SAMPLE_CUSTOM;
+    unsigned detail = (unsigned)below(5), type = detail < 3    ? detail + 1
+                                                 : detail == 3 ? SAMPLE_CUSTOM
+                                                               : sluice_v1_EventType_BAR;
 
     e->bytes = 0;
     edit_number(e, 1, below(12) == 0 ? number() : type);
@@ -133,7 +136,7 @@ static void fields_make(struct edit *e)
     if (below(2) == 0)
         text_add(e, 5);
     detail_make(&inner, fields[detail]);
-    edit_message(e, detail + 6, &inner);
+    edit_message(e, detail < 4 ? detail + 6 : sluice_v1_Event_bar_tag, &inner);
     for (uint64_t n = below(3); n > 0; n--) {
         detail_make(&inner, "ss");
         edit_message(e, 10, &inner);
@@ -214,7 +217,16 @@ static char *trade_print(char *to, const sluice_v1_Trade *t)
     to += sprintf(to, "%" PRIu64 " ", t->sequence);
     to = word(to, t->trade_id);
     to = word(to + sprintf(to, "%d ", (int)t->aggressor), t->currency);
+    to = word(word(to, t->cancels), t->corrects);
     return to + sprintf(to, "%" PRIu64, t->venue_timestamp_ns);
+}
+
+static char *bar_print(char *to, const sluice_v1_Bar *b)
+{
+    to += sprintf(to, "bar %" PRId64 " %" PRId64 " %" PRId64 " %" PRId64 " %u %" PRIu64 " %u ",
+                  b->open, b->high, b->low, b->close, b->price_scale, b->volume, b->size_scale);
+    to = word(word(to, b->venue), b->currency);
+    return to + sprintf(to, "%" PRIu64 " %" PRIu64 " %" PRId64, b->length_ns, b->trades, b->vwap);
 }
 
 static char *quote_print(char *to, const sluice_v1_Quote *q)
@@ -254,6 +266,8 @@ static char *detail_print(char *to, const struct event *ev)
         return quote_print(to, &ev->quote);
     case sluice_v1_Event_orderbook_tag:
         return orderbook_print(to, &ev->orderbook);
+    case sluice_v1_Event_bar_tag:
+        return bar_print(to, &ev->bar);
     case sluice_v1_Event_custom_tag:
         to += sprintf(to, "custom ");
         return hex(to, ev->schema.data, ev->schema.bytes);

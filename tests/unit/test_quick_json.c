@@ -423,7 +423,7 @@ static void everything_else_is_for_the_other_reader(void **state)
         "{\"type\":\"trade\",\"price\":1,\"source\":\"\\",
         "{\"type\":\"trade\",\"price\":1,\"source\":\"a\nb\"}",
         "{\"type\":\"trade\",\"price\":1,\"source\":\"\xff\"}",
-        "{\"type\":\"trade\",\"price\":1,\"venue\":\"123456789\"}",
+        "{\"type\":\"trade\",\"price\":1,\"venue\":\"123456789012345678901234567890123\"}",
         "{\"type\":\"trade\",\"price\":1,\"timestamp\":17}",
         "{\"type\":\"trade\",\"price\":1,\"attributes\":{\"a\":\"b\",\"a\":\"c\"}}",
         "{\"trade\":{\"price\":1.5,\"priceScale\":2}}",

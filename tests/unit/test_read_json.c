@@ -117,10 +117,10 @@ static void books_take_levels_of_one_scale(void **state)
     assert_int_equal(b->bids[1].size, 0);
     assert_int_equal(b->asks[0].price, 225);
     assert_true(b->is_snapshot);
-    for (int i = 0; i < 51; i++)
+    for (int i = 0; i < 1001; i++)
         strcat(line, i ? ",{}" : "{}");
     strcat(line, "]}}");
-    refuses(line, "50 levels");
+    refuses(line, "1000 levels");
 }
 
 static void bytes_are_base64_hex_or_text(void **state)

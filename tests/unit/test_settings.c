@@ -121,7 +121,7 @@ static void defaults_are_as_documented(void **state)
     for (uint32_t t = 0; t < SETTINGS_TYPES; t++) {
         const struct settings_admit *a = &s.policy.type[t];
 
-        assert_int_equal(s.known[t], (t >= 1 && t <= 3) || t == SETTINGS_OTHER);
+        assert_int_equal(s.known[t], (t >= 1 && t <= SETTINGS_BAR) || t == SETTINGS_OTHER);
         assert_int_equal(a->class, t >= 1 && t <= 3 ? t - 1 : 3);
         assert_true(a->action == SETTINGS_ACCEPT && a->number == 0 && a->burst == 0);
     }
@@ -373,6 +373,7 @@ static void fill_durability(void)
     takes("durability.trade", "region");
     takes("durability.quote", "region");
     takes("durability.orderbook", "region");
+    takes("durability.bar", "region");
     takes("durability._other", "region");
     for (uint32_t t = 64; t < SETTINGS_TYPES; t++) {
         snprintf(key, sizeof key, "durability.%u", t);
@@ -387,6 +388,7 @@ static void fill_retention(void)
     takes("retention.days.trade", "0");
     takes("retention.days.quote", "36500");
     takes("retention.days.orderbook", "7");
+    takes("retention.days.bar", "7");
     takes("retention.days._other", "7");
     for (uint32_t t = 64; t < SETTINGS_TYPES; t++) {
         snprintf(key, sizeof key, "retention.days.%u", t);
@@ -396,10 +398,10 @@ static void fill_retention(void)
 
 static void fill_types(const char *before, const char *class, const char *admit)
 {
-    static const char *const built_in[] = { "trade", "quote", "orderbook", "_other" };
+    static const char *const built_in[] = { "trade", "quote", "orderbook", "bar", "_other" };
     char key[SETTINGS_KEY_BYTES];
 
-    for (uint32_t i = 0; i < 4; i++) {
+    for (uint32_t i = 0; i < 5; i++) {
         snprintf(key, sizeof key, "%sclass.%s", before, built_in[i]);
         takes(key, class);
         snprintf(key, sizeof key, "%sadmit.%s", before, built_in[i]);
@@ -454,19 +456,47 @@ static void as_many_lines_as_there_can_be_build_the_same_settings_again(void **s
 static void the_list_of_defaults_is_short_and_says_so(void **state)
 {
     static const char *const keys[] = {
-        "class.trade",        "class.quote",          "class.orderbook",
-        "class._other",       "admit.trade",          "admit.quote",
-        "admit.orderbook",    "admit._other",         "skew.past_ms",
-        "skew.future_ms",     "event.bytes_max",      "durability.trade",
-        "durability.quote",   "durability.orderbook", "durability._other",
-        "region.unreachable", "region.wait_ms",       "region.stop_after_s",
-        "ingest.paused",      "risk.memory_events",   "risk.price",
-        "risk.size",          "risk.spread",          "risk.book",
-        "retention.days",     "retention.bytes",      "retention.disk_percent",
-        "log.packs",          "gaps.producers",       "gaps.wait_ms",
-        "envelope.source",    "envelope.detail_type", "envelope.account",
-        "envelope.region",    "limit.source_per_s",   "limit.source_burst",
-        "limit.syn_per_s",    "limit.syn_burst",
+        "class.trade",
+        "class.quote",
+        "class.orderbook",
+        "class.bar",
+        "class._other",
+        "admit.trade",
+        "admit.quote",
+        "admit.orderbook",
+        "admit.bar",
+        "admit._other",
+        "skew.past_ms",
+        "skew.future_ms",
+        "event.bytes_max",
+        "durability.trade",
+        "durability.quote",
+        "durability.orderbook",
+        "durability.bar",
+        "durability._other",
+        "region.unreachable",
+        "region.wait_ms",
+        "region.stop_after_s",
+        "ingest.paused",
+        "risk.memory_events",
+        "risk.price",
+        "risk.size",
+        "risk.spread",
+        "risk.book",
+        "retention.days",
+        "retention.bytes",
+        "retention.disk_percent",
+        "log.packs",
+        "gaps.producers",
+        "gaps.wait_ms",
+        "envelope.source",
+        "envelope.detail_type",
+        "envelope.account",
+        "envelope.region",
+        "limit.source_per_s",
+        "limit.source_burst",
+        "limit.syn_per_s",
+        "limit.syn_burst",
     };
     const struct settings_lines *l = settings_lines(&s);
 
@@ -475,8 +505,8 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         assert_string_equal(l->at[i].key, keys[i]);
         assert_string_equal(l->at[i].value, l->at[i].value_default);
     }
-    assert_string_equal(l->at[10].value, "16384");
-    assert_string_equal(l->at[35].value, "1000");
+    assert_string_equal(l->at[12].value, "16384");
+    assert_string_equal(l->at[38].value, "1000");
 }
 
 static void values_are_listed_in_one_form(void **state)

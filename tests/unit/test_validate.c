@@ -76,9 +76,9 @@ static void a_type_must_be_known_and_admitted(void **state)
     detail.bytes = 0;
     for (unsigned type = 0; type < 128; type++) {
         event_begin(type, type >= 1 && type <= 3 ? type + 5 : 0);
-        assert_int_equal(check(l), (type >= 1 && type <= 3) || type == SAMPLE_CUSTOM
-                                       ? NONE
-                                       : REASON(TYPE_UNKNOWN));
+        assert_int_equal(check(l), (type >= 1 && type <= 3) || type == SAMPLE_CUSTOM ? NONE
+                                   : type == SETTINGS_BAR ? REASON(TYPE_DETAIL_MISMATCH)
+                                                          : REASON(TYPE_UNKNOWN));
     }
     line_set(l, "admit.quote", "drop");
     assert_int_equal(check_detail(l, 2), REASON(TYPE_NOT_ADMITTED));

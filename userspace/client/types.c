@@ -27,8 +27,12 @@ int sluice_type(struct sluice_client *c, const char *name)
     for (int i = 1; i < (int)(sizeof(built_in) / sizeof(built_in[0])); i++)
         if (strcasecmp(built_in[i], name) == 0)
             return i;
+    if (strcasecmp(name, "_bar") == 0)
+        return sluice_v1_EventType_BAR;
     pthread_mutex_lock(&c->mutex);
     rc = c->stats.connects > 0 ? -ENOENT : -ENOTCONN;
+    if (rc == -ENOENT && strcasecmp(name, "bar") == 0) /* unless a user's type has that name */
+        rc = sluice_v1_EventType_BAR;
     for (uint32_t i = 0; i < c->types; i++)
         if (c->type[i].type <= EVENT_TYPE_MAX && strcasecmp(c->type[i].name, name) == 0)
             rc = (int)c->type[i].type;

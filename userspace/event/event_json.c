@@ -6,12 +6,14 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/protobuf/event_bounds.h"
 #include "base/text.h"
 #include "event/event_envelope.h"
 
 /* A control character takes six bytes, and an event has at most 60,000. Only levels and short
- * members grow more than that. */
-_Static_assert(6 * 60000 + 100 * 100 + 16384 <= EVENT_JSON_BYTES_MAX, "the longest event has room");
+ * members grow more than that: a level of 6 bytes becomes 59 at most. */
+_Static_assert(6 * 60000 + 2 * EVENT_LEVELS_MAX * 24 + 16384 <= EVENT_JSON_BYTES_MAX,
+               "the longest event has room");
 
 const char *const event_shape_name[EVENT_SHAPES + 1] = { "event", "envelope", "original" };
 

@@ -4,7 +4,7 @@
  * The names are those of event.proto in lowerCamelCase. A time has no Ns at its end, as it is a
  * text; a price and a size have their scales in them. Members at their default are left out, if no
  * event can mean that default. So is an empty side of a quote, which protobuf has as price 0 and
- * size 0.
+ * size 0, and a price or size that a cancel does not give.
  */
 #include <assert.h>
 #include <errno.h>
@@ -46,8 +46,9 @@ struct member {
     const char *name;
     uint8_t name_bytes, kind;
     uint8_t top, enrichment;
-    uint8_t trade, quote, orderbook, custom;
-    uint8_t other; /* of a quote's side: its size for its price, and the other way round */
+    uint8_t trade, quote, orderbook, custom, bar;
+    uint8_t other; /* the member is left out if it and this field are both 0 */
+    bool is_appended;
 };
 
 #define TOP(field)         .top = sluice_v1_Event_##field##_tag
@@ -56,6 +57,7 @@ struct member {
 #define QUOTE(field)       .quote = sluice_v1_Quote_##field##_tag
 #define ORDERBOOK(field)   .orderbook = sluice_v1_OrderBook_##field##_tag
 #define CUSTOM(field)      .custom = sluice_v1_Custom_##field##_tag
+#define BAR(field)         .bar = sluice_v1_Bar_##field##_tag
 #define OTHER(field)       .other = sluice_v1_Quote_##field##_tag
 #define MEMBER(name, kind) name, sizeof(name) - 1, KIND_##kind
 
@@ -75,13 +77,24 @@ static const struct member members[] = {
     { MEMBER("bids", LEVELS), ORDERBOOK(bids) },
     { MEMBER("asks", LEVELS), ORDERBOOK(asks) },
     { MEMBER("isSnapshot", FLAG), ORDERBOOK(is_snapshot) },
-    { MEMBER("currency", TEXT), TRADE(currency), QUOTE(currency), ORDERBOOK(currency) },
-    { MEMBER("venue", TEXT), TRADE(venue), ORDERBOOK(venue) },
+    { MEMBER("open", PRICE), BAR(open), .is_appended = true },
+    { MEMBER("high", PRICE), BAR(high), .is_appended = true },
+    { MEMBER("low", PRICE), BAR(low), .is_appended = true },
+    { MEMBER("close", PRICE), BAR(close), .is_appended = true },
+    { MEMBER("volume", SIZE), BAR(volume), .is_appended = true },
+    { MEMBER("lengthNs", COUNT), BAR(length_ns), .is_appended = true },
+    { MEMBER("trades", COUNT), BAR(trades), .is_appended = true },
+    { MEMBER("vwap", PRICE), BAR(vwap), .other = sluice_v1_Bar_vwap_tag, .is_appended = true },
+    { MEMBER("currency", TEXT), TRADE(currency), QUOTE(currency), ORDERBOOK(currency),
+      BAR(currency) },
+    { MEMBER("venue", TEXT), TRADE(venue), ORDERBOOK(venue), BAR(venue) },
     { MEMBER("bidVenue", TEXT), QUOTE(bid_venue) },
     { MEMBER("askVenue", TEXT), QUOTE(ask_venue) },
     { MEMBER("conditions", TEXT), TRADE(conditions), QUOTE(conditions) },
     { MEMBER("aggressor", SIDE), TRADE(aggressor) },
     { MEMBER("tradeId", TEXT), TRADE(trade_id) },
+    { MEMBER("cancels", TEXT), TRADE(cancels), .is_appended = true },
+    { MEMBER("corrects", TEXT), TRADE(corrects), .is_appended = true },
     { MEMBER("sequence", COUNT), TRADE(sequence), QUOTE(sequence), ORDERBOOK(sequence) },
     { MEMBER("venueTimestamp", TIME), TRADE(venue_timestamp_ns), QUOTE(venue_timestamp_ns),
       ORDERBOOK(venue_timestamp_ns) },
@@ -183,6 +196,12 @@ bool event_member_is_extra(unsigned member)
     return members[member].top == sluice_v1_Event_extra_tag;
 }
 
+bool event_member_is_appended(unsigned member)
+{
+    assert(member < event_members());
+    return members[member].is_appended;
+}
+
 /* The log takes no event with the detail of another type. */
 bool event_member_is_of_type(unsigned member, const char *type)
 {
@@ -191,10 +210,11 @@ bool event_member_is_of_type(unsigned member, const char *type)
     assert(member < event_members());
     if (m->top != 0 || m->enrichment != 0)
         return true;
-    return (strcmp(type, "trade") == 0       ? m->trade
-            : strcmp(type, "quote") == 0     ? m->quote
-            : strcmp(type, "orderbook") == 0 ? m->orderbook
-                                             : m->custom) != 0;
+    return (strcmp(type, "trade") == 0          ? m->trade
+            : strcmp(type, "quote") == 0        ? m->quote
+            : strcmp(type, "orderbook") == 0    ? m->orderbook
+            : strcmp(type, EXTRA_BAR_NAME) == 0 ? m->bar
+                                                : m->custom) != 0;
 }
 
 /* --- values that are made --------------------------------------------------------------------- */
@@ -327,6 +347,7 @@ static struct value type(struct event_view *v, uint64_t number)
         [sluice_v1_EventType_TRADE] = { VALUE_TEXT, sizeof "trade" - 1, "trade" },
         [sluice_v1_EventType_QUOTE] = { VALUE_TEXT, sizeof "quote" - 1, "quote" },
         [sluice_v1_EventType_ORDERBOOK] = { VALUE_TEXT, sizeof "orderbook" - 1, "orderbook" },
+        [sluice_v1_EventType_BAR] = { VALUE_TEXT, sizeof "bar" - 1, "bar" },
     };
     const char *own = NULL;
 
@@ -374,6 +395,7 @@ static inline const struct event_field *fields_of(struct event_view *v, const st
                   : v->detail == sluice_v1_Event_quote_tag     ? m->quote
                   : v->detail == sluice_v1_Event_orderbook_tag ? m->orderbook
                   : v->detail == sluice_v1_Event_custom_tag    ? m->custom
+                  : v->detail == sluice_v1_Event_bar_tag       ? m->bar
                                                                : 0;
     return *ret_number != 0 ? event_detail(v) : NULL;
 }
@@ -387,9 +409,10 @@ static uint64_t scale_of(const struct event_view *v, bool of_price)
                                         sluice_v1_Quote_price_scale_tag },
         [sluice_v1_Event_orderbook_tag] = { sluice_v1_OrderBook_size_scale_tag,
                                             sluice_v1_OrderBook_price_scale_tag },
+        [sluice_v1_Event_bar_tag] = { sluice_v1_Bar_size_scale_tag, sluice_v1_Bar_price_scale_tag },
     };
 
-    assert(v->detail_is_read && v->detail <= sluice_v1_Event_orderbook_tag);
+    assert(v->detail_is_read && v->detail <= sluice_v1_Event_bar_tag);
     return v->in[number[v->detail][of_price]].number;
 }
 
@@ -405,7 +428,9 @@ bool event_number(struct event_view *v, unsigned member, struct event_number *re
     if (number == 0)
         return false;
     n = fields[number].number;
-    if (n == 0 && (m->kind == KIND_COUNT || (m->other != 0 && fields[m->other].number == 0)))
+    if (n == 0 && (m->kind == KIND_COUNT || (m->other != 0 && fields[m->other].number == 0) ||
+                   (m->trade != 0 && fields[sluice_v1_Trade_cancels_tag].data != NULL &&
+                    fields[sluice_v1_Trade_cancels_tag].number > 0)))
         return false;
     switch (m->kind) {
     case KIND_PRICE:

@@ -11,7 +11,7 @@
 #include "proto/event.pb.h"
 
 _Static_assert(sluice_v1_Event_enrichment_tag < EVENT_TOP_FIELDS, "the last field of Event");
-_Static_assert(sluice_v1_Quote_venue_timestamp_ns_tag < EVENT_DETAIL_FIELDS, "the longest detail");
+_Static_assert(sluice_v1_Trade_corrects_tag < EVENT_DETAIL_FIELDS, "the longest detail");
 _Static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last field");
 
 /* Reads a field; of one that is there twice the last counts, as protobuf has it. */
@@ -131,6 +131,10 @@ int event_view_init(struct event_view *v, const void *event, size_t event_bytes,
         return -EBADMSG;
     for (uint32_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_custom_tag; tag++)
         v->detail = v->top[tag].data != NULL ? tag : v->detail;
+    /* Earlier releases stored any bytes under that number, but no event of that type. */
+    if (v->top[sluice_v1_Event_bar_tag].data != NULL &&
+        v->top[sluice_v1_Event_type_tag].number == sluice_v1_EventType_BAR)
+        v->detail = sluice_v1_Event_bar_tag;
     return 0;
 }
 

@@ -28,7 +28,7 @@ struct event_field {
     const uint8_t *data; /* NULL: it is a number, or absent */
 };
 
-enum { EVENT_TOP_FIELDS = 16, EVENT_DETAIL_FIELDS = 13, EVENT_ENRICHMENT_FIELDS = 9 };
+enum { EVENT_TOP_FIELDS = 16, EVENT_DETAIL_FIELDS = 14, EVENT_ENRICHMENT_FIELDS = 9 };
 
 struct event_view {
     const uint8_t *event;
@@ -71,7 +71,10 @@ const char *const *event_member_words(unsigned member);
 bool event_member_is_enrichment(unsigned member);
 /* Is it part of Event.extra? */
 bool event_member_is_extra(unsigned member);
-/* Can a stored event of the type with this name have it? */
+/* Does its column come after all others? Members of bars, cancels and corrections do. */
+bool event_member_is_appended(unsigned member);
+/* Can a stored event of the type with this name have it? "bar" stands for a user's type here, and
+ * EXTRA_BAR_NAME for the built-in one. */
 bool event_member_is_of_type(unsigned member, const char *type);
 
 /* Its text is valid until the next call. A list or an object is read by a walk, unless it has

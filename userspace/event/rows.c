@@ -10,12 +10,13 @@
 
 #include "base/clock.h"
 #include "base/output/formula_guard.h"
+#include "base/protobuf/event_bounds.h"
 #include "base/text.h"
 #include "event/bar_columns.h"
 #include "event/event_json.h"
 #include "proto/event.pb.h"
 
-#define LIST_BYTES_MAX 20480u /* of a side of a book, or of all attributes as JSON */
+#define LIST_BYTES_MAX (EVENT_LEVELS_MAX * 56u) /* of the levels of a side, or of attributes */
 #define MINUTE_NS      (60 * NS_PER_S)
 
 static bool is_json(enum rows_format format)
@@ -49,15 +50,16 @@ static void csv_text(FILE *out, enum rows_format format, const char *text, size_
 
 /* --- events ----------------------------------------------------------------------------------- */
 
-/* The columns are in this order, with `verbatim` before the last group. Later additions come last,
+/* The columns are in this order, with `verbatim` before GROUP_EXTRA. Later additions come last,
  * where they move no column that a program finds by its number. */
-enum group { GROUP_PLAIN, GROUP_NESTED, GROUP_EXTRA };
+enum group { GROUP_PLAIN, GROUP_NESTED, GROUP_EXTRA, GROUP_APPENDED };
 
 static enum group group_of(unsigned member)
 {
     const enum value_kind kind = event_member_kind(member);
 
-    return event_member_is_extra(member)                ? GROUP_EXTRA
+    return event_member_is_appended(member)             ? GROUP_APPENDED
+           : event_member_is_extra(member)              ? GROUP_EXTRA
            : kind == VALUE_LIST || kind == VALUE_OBJECT ? GROUP_NESTED
                                                         : GROUP_PLAIN;
 }
@@ -134,26 +136,40 @@ static bool is_empty_body(const struct event_view *view, unsigned member)
            strcmp(event_member_name(member), "body") == 0;
 }
 
+static bool text_looks_guarded(struct value v)
+{
+    return v.kind == VALUE_TEXT && formula_has_guard(v.text, v.bytes);
+}
+
+/* Writes a cell without its comma. Returns whether its text looks guarded. */
+static bool csv_plain(FILE *out, enum rows_format format, struct event_view *view, unsigned member)
+{
+    const struct value v = event_value(view, member);
+
+    if (v.kind == VALUE_TEXT)
+        csv_text(out, format, v.text, v.bytes);
+    else if (v.kind == VALUE_NUMBER)
+        fwrite(v.text, 1, v.bytes, out);
+    else if (v.kind == VALUE_TRUE || v.kind == VALUE_FALSE)
+        fputs(v.kind == VALUE_TRUE ? "true" : "false", out);
+    else if (is_empty_body(view, member))
+        fputs("\"\"", out);
+    return text_looks_guarded(v);
+}
+
 static int csv_event(FILE *out, enum rows_format format, struct event_view *view)
 {
     bool looks_guarded = false;
     int e = 0;
 
     for (unsigned i = 0; i < event_members(); i++) {
-        if (group_of(i) != GROUP_PLAIN)
-            continue;
-        struct value v = event_value(view, i);
+        const enum group group = group_of(i);
 
-        if (v.kind == VALUE_TEXT) {
-            csv_text(out, format, v.text, v.bytes);
-            looks_guarded |= formula_has_guard(v.text, v.bytes);
-        } else if (v.kind == VALUE_NUMBER) {
-            fwrite(v.text, 1, v.bytes, out);
-        } else if (v.kind == VALUE_TRUE || v.kind == VALUE_FALSE) {
-            fputs(v.kind == VALUE_TRUE ? "true" : "false", out);
-        } else if (is_empty_body(view, i)) {
-            fputs("\"\"", out);
-        }
+        if (group == GROUP_APPENDED && format == ROWS_CSV_VERBATIM)
+            looks_guarded |= text_looks_guarded(event_value(view, i));
+        if (group != GROUP_PLAIN)
+            continue;
+        looks_guarded |= csv_plain(out, format, view, i);
         fputc(',', out);
     }
     for (unsigned i = 0; e == 0 && i < event_members(); i++) {
@@ -167,6 +183,12 @@ static int csv_event(FILE *out, enum rows_format format, struct event_view *view
     for (unsigned i = 0; e == 0 && i < event_members(); i++) {
         if (group_of(i) == GROUP_EXTRA)
             e = csv_extra(out, format, event_value(view, i));
+    }
+    for (unsigned i = 0; e == 0 && i < event_members(); i++) {
+        if (!event_member_is_appended(i))
+            continue;
+        fputc(',', out);
+        csv_plain(out, format, view, i);
     }
     fputc('\n', out);
     return e < 0 ? e : written(out);
@@ -210,8 +232,8 @@ const char *rows_group_name(sluice_v1_QueryRequest_What what)
 /* Returns the type's name as in events as JSON. */
 static void put_type(char ret[32], unsigned type, const char *(*type_name)(unsigned type))
 {
-    static const char *const own[] = { "0", "trade", "quote", "orderbook" };
-    const char *name = type < 4                            ? own[type]
+    static const char *const own[] = { "0", "trade", "quote", "orderbook", "bar" };
+    const char *name = type <= sluice_v1_EventType_BAR     ? own[type]
                        : type == sluice_v1_EventType_OTHER ? EXTRA_OTHER_NAME
                        : type_name != NULL                 ? type_name(type)
                                                            : NULL;
@@ -294,11 +316,11 @@ int rows_bar(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *r
 
 static void head_of_events(FILE *out)
 {
-    for (enum group group = GROUP_PLAIN; group <= GROUP_EXTRA; group++) {
+    for (enum group group = GROUP_PLAIN; group <= GROUP_APPENDED; group++) {
         fputs(group == GROUP_EXTRA ? "verbatim" : "", out);
         for (unsigned i = 0; i < event_members(); i++)
             if (group_of(i) == group)
-                fprintf(out, group == GROUP_EXTRA ? ",%s" : "%s,", event_member_name(i));
+                fprintf(out, group >= GROUP_EXTRA ? ",%s" : "%s,", event_member_name(i));
     }
     fputc('\n', out);
 }

@@ -29,6 +29,7 @@ TABLE(trade, sluice_v1_Trade);
 TABLE(quote, sluice_v1_Quote);
 TABLE(orderbook, sluice_v1_OrderBook);
 TABLE(level, sluice_v1_Level);
+TABLE(bar, sluice_v1_Bar);
 TABLE(custom, sluice_v1_Custom);
 TABLE(enrichment, sluice_v1_Enrichment);
 
@@ -46,12 +47,16 @@ static const struct form_field event_fields[] = {
 const struct form_message form_event = { "event", event_fields,
                                          sizeof(event_fields) / sizeof(event_fields[0]) };
 
-static const char *const type_names[] = { "EVENT_TYPE_UNSPECIFIED", "TRADE", "QUOTE", "ORDERBOOK" };
+/* It is kept in form.length until form_finish(). */
+static const struct form_field bar_length = { "length", FORM_STRING, 0, FORM_LENGTH_BYTES_MAX + 1 };
+
+static const char *const type_names[] = { "EVENT_TYPE_UNSPECIFIED", "TRADE", "QUOTE", "ORDERBOOK",
+                                          "BAR" };
 static const char *const side_names[] = { "SIDE_UNSPECIFIED", "BUY", "SELL" };
 static const char *const session_names[] = { "SESSION_UNSPECIFIED", "CLOSED", "PRE_MARKET",
                                              "REGULAR", "POST_MARKET" };
 
-_Static_assert(sizeof(type_names) / sizeof(type_names[0]) == sluice_v1_EventType_ORDERBOOK + 1, "");
+_Static_assert(sizeof(type_names) / sizeof(type_names[0]) == sluice_v1_EventType_BAR + 1, "");
 _Static_assert(sizeof(side_names) / sizeof(side_names[0]) == _sluice_v1_Side_ARRAYSIZE, "");
 _Static_assert(sizeof(session_names) / sizeof(session_names[0]) == _sluice_v1_Session_ARRAYSIZE,
                "");
@@ -93,6 +98,8 @@ const struct form_message *form_detail(pb_size_t tag)
         return &form_orderbook;
     case sluice_v1_Event_custom_tag:
         return &form_custom;
+    case sluice_v1_Event_bar_tag:
+        return &form_bar;
     default:
         return NULL;
     }
@@ -103,7 +110,7 @@ pb_size_t form_detail_tag(const char *name)
     for (pb_size_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_custom_tag; tag++)
         if (*form_detail(tag)->name == *name && strcmp(form_detail(tag)->name, name) == 0)
             return tag;
-    return 0;
+    return strcmp(name, form_bar.name) == 0 ? sluice_v1_Event_bar_tag : 0;
 }
 
 pb_size_t form_detail_of_type(unsigned type)
@@ -115,6 +122,8 @@ pb_size_t form_detail_of_type(unsigned type)
         return sluice_v1_Event_quote_tag;
     case sluice_v1_EventType_ORDERBOOK:
         return sluice_v1_Event_orderbook_tag;
+    case sluice_v1_EventType_BAR:
+        return sluice_v1_Event_bar_tag;
     default:
         return type >= 64 && type <= 127 ? sluice_v1_Event_custom_tag : 0;
     }
@@ -152,6 +161,8 @@ const struct form_field *form_find(const struct form_message *m, const char *nam
 {
     if (m == &form_event && strcmp(name, "timestamp") == 0)
         name = "timestamp_ns";
+    if (m == &form_bar && strcmp(name, bar_length.name) == 0)
+        return &bar_length;
     for (size_t i = 0; i < m->fields; i++) {
         const char *snake = m->field[i].name;
 
@@ -165,18 +176,35 @@ bool form_is_size(const struct form_field *f)
 {
     size_t bytes = strlen(f->name);
 
-    return f->kind == FORM_UINT64 && bytes >= 4 && strcmp(f->name + bytes - 4, "size") == 0;
+    return f->kind == FORM_UINT64 && ((bytes >= 4 && strcmp(f->name + bytes - 4, "size") == 0) ||
+                                      strcmp(f->name, "volume") == 0);
 }
 
 /* --- one field ------------------------------------------------------------------------------ */
 
+/* Leaves out the levels, the body and the attributes, which are valid only up to their counts. */
+static void event_clear(sluice_v1_Event *e)
+{
+    sluice_v1_OrderBook *book = &e->detail.orderbook;
+
+    _Static_assert(sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Quote) &&
+                       sizeof(sluice_v1_Trade) >= sizeof(sluice_v1_Bar) &&
+                       sizeof(sluice_v1_Trade) >= offsetof(sluice_v1_Custom, body.bytes),
+                   "a trade covers them");
+    memset(e, 0, offsetof(sluice_v1_Event, detail) + sizeof e->detail.trade);
+    book->asks_count = 0;
+    memset(&book->price_scale, 0, sizeof *book - offsetof(sluice_v1_OrderBook, price_scale));
+    e->attributes_count = 0;
+    memset(&e->traceparent, 0, sizeof *e - offsetof(sluice_v1_Event, traceparent));
+}
+
 void form_reset(struct form *f)
 {
-    f->event = (sluice_v1_Event)sluice_v1_Event_init_zero;
+    event_clear(&f->event);
     f->extra = (struct event_extra){ 0 };
     f->extra_bytes = f->decimals = 0;
     f->price_scale_given = f->size_scale_given = false;
-    f->pointed[0][0] = f->pointed[1][0] = '\0';
+    f->pointed[0][0] = f->pointed[1][0] = f->length[0] = '\0';
     f->printed = f->scaled = f->ambiguous = f->uuid = false;
     f->error[0] = '\0';
 }
@@ -230,6 +258,8 @@ static int own_type(const struct form *f, const char *text, size_t bytes)
 {
     char name[FORM_NAME_BYTES_MAX];
 
+    if (bytes == strlen(EXTRA_BAR_NAME) && memcmp(text, EXTRA_BAR_NAME, bytes) == 0)
+        return sluice_v1_EventType_BAR;
     if (!f->type_of || bytes >= sizeof(name) || memchr(text, '\0', bytes))
         return -ENOENT;
     memcpy(name, text, bytes);
@@ -245,6 +275,18 @@ static bool is_type_number(const char *text, size_t bytes)
            form_detail_of_type((unsigned)number) != 0;
 }
 
+/* "bar" may be the name of a user's type. With the producer's whole object, it is only a name
+ * unless a bar follows: form_finish() decides. */
+static int bar_type_set(struct form *f, const char *text, size_t bytes)
+{
+    const int own = own_type(f, text, bytes);
+
+    if (own < 64 && f->extra.is_whole && form_other_set(f, text, bytes) < 0)
+        return -EINVAL;
+    f->event.type = own >= 64 ? (sluice_v1_EventType)own : sluice_v1_EventType_BAR;
+    return 0;
+}
+
 static int enum_set(struct form *f, const struct form_field *field, void *at, const char *text,
                     size_t bytes)
 {
@@ -254,6 +296,8 @@ static int enum_set(struct form *f, const struct form_field *field, void *at, co
 
     for (unsigned i = 0; i < n; i++)
         if (strlen(names[i]) == bytes && strncasecmp(names[i], text, bytes) == 0) {
+            if (names == type_names && i == sluice_v1_EventType_BAR)
+                return bar_type_set(f, text, bytes);
             memcpy(at, &i, sizeof(i));
             return 0;
         }
@@ -358,7 +402,7 @@ int form_set(struct form *f, const struct form_field *field, void *message, cons
     case FORM_UINT32:
         return integer_set(f, field, at, text, bytes);
     case FORM_STRING:
-        return string_set(f, field, at, text, bytes);
+        return string_set(f, field, field == &bar_length ? f->length : at, text, bytes);
     case FORM_BYTES:
         return bytes_set(f, field, at, text, bytes);
     case FORM_UENUM:
@@ -397,9 +441,10 @@ sluice_v1_Level *form_level_add(struct form *f, pb_size_t side)
 
     assert(f->event.which_detail == sluice_v1_Event_orderbook_tag);
     if (*n == sizeof(book->bids) / sizeof(book->bids[0])) {
-        form_fail(f, "has more than 50 levels on one side");
+        form_fail(f, "has more than %u levels on one side", EVENT_LEVELS_MAX);
         return NULL;
     }
+    level[*n] = (sluice_v1_Level)sluice_v1_Level_init_zero;
     return &level[(*n)++];
 }
 
@@ -459,20 +504,48 @@ int form_other_set(struct form *f, const char *name, size_t bytes)
 
 /* --- the whole ------------------------------------------------------------------------------ */
 
+static int bar_finish(struct form *f)
+{
+    sluice_v1_Bar *b = &f->event.detail.bar;
+
+    if (f->length[0] != '\0' && b->length_ns != 0)
+        return form_fail(f, "has both length and length_ns");
+    if (f->length[0] != '\0' &&
+        (b->length_ns = form_length_ns(f->length, strlen(f->length), f->event.timestamp_ns)) == 0)
+        return form_fail(f, "length: \"%s\" " FORM_NO_LENGTH, f->length);
+    if (b->length_ns == 0)
+        return form_fail(f, "is a bar without a length (such as \"length\": \"1m\")");
+    return b->high < b->low ? form_fail(f, "is a bar whose high is below its low") : 0;
+}
+
 int form_finish(struct form *f)
 {
-    static const unsigned type_of_detail[sluice_v1_Event_custom_tag] = {
+    static const unsigned type_of_detail[] = {
+        [sluice_v1_Event_bar_tag] = sluice_v1_EventType_BAR,
         [sluice_v1_Event_trade_tag] = sluice_v1_EventType_TRADE,
         [sluice_v1_Event_quote_tag] = sluice_v1_EventType_QUOTE,
         [sluice_v1_Event_orderbook_tag] = sluice_v1_EventType_ORDERBOOK,
     };
 
-    if (form_numbers_finish(f) < 0)
+    if (f->event.type == sluice_v1_EventType_BAR && f->extra.type != NULL) {
+        if (f->event.which_detail == 0) {
+            f->event.type = sluice_v1_EventType_OTHER;
+        } else {
+            f->extra.type = NULL;
+            f->extra.type_bytes = 0;
+        }
+    }
+    if (form_numbers_finish(f) < 0 ||
+        (f->event.which_detail == sluice_v1_Event_bar_tag && bar_finish(f) < 0))
         return -EINVAL;
-    if (f->event.type == 0 && f->event.which_detail < sluice_v1_Event_custom_tag)
+    if (f->event.type == 0)
         f->event.type = type_of_detail[f->event.which_detail];
     if (f->event.type == 0)
         return form_fail(f, "has no type");
+    if (f->event.which_detail == sluice_v1_Event_bar_tag &&
+        f->event.type != sluice_v1_EventType_BAR)
+        return form_fail(
+            f, "has a bar, and another type (the built-in one is also called " EXTRA_BAR_NAME ")");
     if (f->extra.json.at == NULL && (f->extra.is_whole || f->extra.envelope.at != NULL))
         return form_fail(f, "has extraIsWhole or an envelope, but no extra");
     return 0;

@@ -6,9 +6,11 @@
  *   event_form.c    the tables, enums, strings, bytes and ids
  *   event_number.c  prices and sizes, with and without a scale
  *   event_time.c    times and their units
+ *   event_length.c  the length of a bar
  *   undefined.c     what stands for "there is none"
  * Thread:  one form, one thread.
- * Memory:  a form is about 95 KiB, most of it touched only for `extra`; nothing is allocated.
+ * Memory:  a form is about 250 KiB, most of it touched only for `extra` and deep order books;
+ *          nothing is allocated.
  * Errors:  -EINVAL and form.error, which says which field and what is wrong with it.
  */
 #ifndef SLUICE_IMPORT_EVENT_FORM_H
@@ -20,14 +22,16 @@
 #include <sys/types.h>
 
 #include "base/json/json_check.h"
+#include "base/protobuf/event_bounds.h"
 #include "base/protobuf/event_extra.h"
 #include "base/text_fault.h"
 #include "proto/event.pb.h"
 
-#define FORM_DECIMALS_MAX    200u /* an order book of 50 levels a side */
-#define FORM_ERROR_BYTES_MAX 512u
-#define FORM_NAME_BYTES_MAX  40u
-#define FORM_SHOWN_BYTES_MAX 40u /* of a text that an error quotes */
+#define FORM_DECIMALS_MAX     (4 * EVENT_LEVELS_MAX)
+#define FORM_LENGTH_BYTES_MAX 16u
+#define FORM_ERROR_BYTES_MAX  512u
+#define FORM_NAME_BYTES_MAX   40u
+#define FORM_SHOWN_BYTES_MAX  40u /* of a text that an error quotes */
 
 enum form_kind {
     FORM_SINT64, /* a price */
@@ -55,7 +59,7 @@ struct form_message {
 
 extern const struct form_message form_event; /* what is neither detail, attributes nor enrichment */
 extern const struct form_message form_trade, form_quote, form_orderbook, form_level, form_custom;
-extern const struct form_message form_enrichment;
+extern const struct form_message form_bar, form_enrichment;
 
 /* The message of a detail's tag, or NULL. */
 const struct form_message *form_detail(pb_size_t tag);
@@ -63,7 +67,8 @@ const struct form_message *form_detail(pb_size_t tag);
 pb_size_t form_detail_tag(const char *name);
 /* The detail that a type asks for: users' own types have Custom. 0 if none. */
 pb_size_t form_detail_of_type(unsigned type);
-/* name is snake_case or lowerCamelCase; "timestamp" is timestamp_ns. NULL if there is none. */
+/* name is snake_case or lowerCamelCase; "timestamp" is timestamp_ns, and a bar's "length" is
+ * length_ns with a unit. NULL if there is none. */
 const struct form_field *form_find(const struct form_message *m, const char *name);
 /* lowerCamelCase of snake_case. */
 void form_camel(char ret[FORM_NAME_BYTES_MAX], const char *snake);
@@ -103,6 +108,7 @@ struct form {
     uint32_t extra_bytes;
     struct form_decimal decimal[FORM_DECIMALS_MAX];
     unsigned decimals;
+    char length[FORM_LENGTH_BYTES_MAX + 1]; /* of a bar; months depend on its timestamp */
     bool price_scale_given, size_scale_given;
     char pointed[2][FORM_SHOWN_BYTES_MAX + 1]; /* the first size and price with a point, as text */
     bool printed;   /* the text is what we print of an event in the log: absent is 0, and what

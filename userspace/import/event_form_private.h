@@ -16,6 +16,11 @@ int form_number_set(struct form *f, const struct form_field *field, void *at, co
 /* All prices and sizes are there: into the event with them. */
 int form_numbers_finish(struct form *f);
 
+/* event_length.c: the nanoseconds of a number with a unit, for a bar that begins at this time.
+ * Returns 0 if the text is no length. */
+#define FORM_NO_LENGTH "is not a length such as 1s, 5m, 1h, 1d, 1w or 1mo"
+uint64_t form_length_ns(const char *text, size_t bytes, uint64_t begin_ns);
+
 /* event_time.c */
 int form_time_set(struct form *f, const struct form_field *field, uint64_t *at, const char *text,
                   size_t bytes);

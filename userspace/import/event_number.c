@@ -8,8 +8,9 @@
  * is, of 187 nobody knows. So the first number with a point beside a scale ends the run, unless the
  * user says which is meant (form.numbers).
  *
- * A price that is not there never becomes 0. A trade and a level need one; a quote needs one of
- * its two sides, and has the other one empty, with price and size 0, as protobuf has it.
+ * A price that is not there never becomes 0. A level needs one, and so does a trade that is no
+ * cancel; a bar needs four; a quote needs one of its two sides, and has the other one empty, with
+ * price and size 0, as protobuf has it.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -147,6 +148,16 @@ static int book_check(struct form *f)
     return 0;
 }
 
+static int bar_check(struct form *f)
+{
+    const sluice_v1_Bar *b = &f->event.detail.bar;
+
+    if (!number_of(f, &b->open) || !number_of(f, &b->high) || !number_of(f, &b->low) ||
+        !number_of(f, &b->close))
+        return form_fail(f, "is a bar, and needs open, high, low and close");
+    return 0;
+}
+
 static int prices_check(struct form *f)
 {
     pb_size_t detail = f->event.which_detail;
@@ -157,7 +168,11 @@ static int prices_check(struct form *f)
         detail = form_detail_of_type((unsigned)f->event.type);
     switch (detail) {
     case sluice_v1_Event_trade_tag:
+        if (f->event.detail.trade.cancels[0] != '\0')
+            return 0;
         return number_of(f, &f->event.detail.trade.price) ? 0 : form_fail(f, "has no price");
+    case sluice_v1_Event_bar_tag:
+        return bar_check(f);
     case sluice_v1_Event_quote_tag:
         return quote_check(f);
     case sluice_v1_Event_orderbook_tag:
@@ -286,6 +301,10 @@ int form_numbers_finish(struct form *f)
     case sluice_v1_Event_orderbook_tag:
         price_scale = &f->event.detail.orderbook.price_scale;
         size_scale = &f->event.detail.orderbook.size_scale;
+        break;
+    case sluice_v1_Event_bar_tag:
+        price_scale = &f->event.detail.bar.price_scale;
+        size_scale = &f->event.detail.bar.size_scale;
         break;
     default:
         return 0;

@@ -372,6 +372,8 @@ static void turn(struct worker *w)
     w->stages.late_before_ns = late_before_ns(w);
     w->stages.old_member =
         atomic_load_explicit(&cluster_common(w->link)->old_member, memory_order_relaxed);
+    w->stages.member_without_bars =
+        atomic_load_explicit(&cluster_common(w->link)->member_without_bars, memory_order_relaxed);
     control(w);
     watch_flood(w);
     (void)blocks_collect(w);

@@ -13,12 +13,13 @@ static bool object_may_match(const struct pattern_object *o, const char *type);
 static bool is_built_in(const char *type)
 {
     return strcmp(type, "trade") == 0 || strcmp(type, "quote") == 0 ||
-           strcmp(type, "orderbook") == 0;
+           strcmp(type, "orderbook") == 0 || strcmp(type, EXTRA_BAR_NAME) == 0;
 }
 
 static bool field_may_match(const struct pattern_field *f, const char *type)
 {
-    const struct value name = { VALUE_TEXT, (uint32_t)strlen(type), type };
+    const char *shown = strcmp(type, EXTRA_BAR_NAME) == 0 ? "bar" : type;
+    const struct value name = { VALUE_TEXT, (uint32_t)strlen(shown), shown };
     const bool is_other = strcmp(type, EXTRA_OTHER_NAME) == 0; /* it stands for any other name */
 
     if (f->object != NULL)

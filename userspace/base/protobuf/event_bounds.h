@@ -11,4 +11,11 @@
 #define EVENT_CURRENCY_BYTES_MAX 16u
 #define EVENT_LEVELS_MAX         1000u /* on each side of an order book */
 
+/* The limits before PEER_VERSION_BARS. A cluster keeps to them while it has such a member. */
+#define EVENT_OLD_SYMBOL_BYTES_MAX   32u
+#define EVENT_OLD_TRADE_ID_BYTES_MAX 32u
+#define EVENT_OLD_VENUE_BYTES_MAX    8u
+#define EVENT_OLD_CURRENCY_BYTES_MAX 4u
+#define EVENT_OLD_LEVELS_MAX         50u
+
 #endif

@@ -19,6 +19,9 @@
 /* The name of the type OTHER in settings, counts and the ledger. No name that users give to a type
  * begins with an underscore. */
 #define EXTRA_OTHER_NAME "_other"
+/* Users could give the name "bar" to a type before it was built in, and still can. This name always
+ * means the type BAR. */
+#define EXTRA_BAR_NAME "_bar"
 
 struct event_extra {
     struct json_slice json, envelope; /* objects; `at` is NULL if there is none */

@@ -55,6 +55,8 @@ static const uint8_t trade_kind[] = {
     [TAG(Trade, aggressor)] = KIND_NUMBER,
     [TAG(Trade, currency)] = KIND_TEXT,
     [TAG(Trade, venue_timestamp_ns)] = KIND_FIXED,
+    [TAG(Trade, cancels)] = KIND_TEXT,
+    [TAG(Trade, corrects)] = KIND_TEXT,
 };
 
 static const uint8_t quote_kind[] = {
@@ -76,6 +78,21 @@ static const uint8_t orderbook_kind[] = {
     [TAG(OrderBook, is_snapshot)] = KIND_BOOL,
     [TAG(OrderBook, currency)] = KIND_TEXT,
     [TAG(OrderBook, venue_timestamp_ns)] = KIND_FIXED,
+};
+
+static const uint8_t bar_kind[] = {
+    [TAG(Bar, open)] = KIND_PRICE,
+    [TAG(Bar, high)] = KIND_PRICE,
+    [TAG(Bar, low)] = KIND_PRICE,
+    [TAG(Bar, close)] = KIND_PRICE,
+    [TAG(Bar, price_scale)] = KIND_PRICE_SCALE,
+    [TAG(Bar, volume)] = KIND_SIZE,
+    [TAG(Bar, size_scale)] = KIND_SIZE_SCALE,
+    [TAG(Bar, length_ns)] = KIND_NUMBER,
+    [TAG(Bar, trades)] = KIND_NUMBER,
+    [TAG(Bar, vwap)] = KIND_PRICE,
+    [TAG(Bar, venue)] = KIND_TEXT,
+    [TAG(Bar, currency)] = KIND_TEXT,
 };
 
 static const uint8_t level_kind[] = {
@@ -114,6 +131,7 @@ static const struct message detail_message[] = {
     [TAG(Event, quote)] = MESSAGE(quote),
     [TAG(Event, orderbook)] = MESSAGE(orderbook),
     [TAG(Event, custom)] = MESSAGE(custom),
+    [TAG(Event, bar)] = MESSAGE(bar),
 };
 #define DETAILS (sizeof detail_message / sizeof *detail_message)
 
@@ -381,7 +399,8 @@ static int compare_values(const void *left, const void *right)
 static bool event_field_read(struct event_meaning *m, uint32_t number, unsigned type,
                              struct wire *w)
 {
-    bool is_detail = number < DETAILS && detail_message[number].fields > 0;
+    bool is_detail = number < DETAILS && detail_message[number].fields > 0 &&
+                     (number != TAG(Event, bar) || m->is_bar);
     struct scaled none = { .price_scale = 0 };
     uint32_t n = m->n;
 
@@ -406,6 +425,18 @@ static bool event_field_read(struct event_meaning *m, uint32_t number, unsigned 
     return true;
 }
 
+static bool is_bar(struct wire w)
+{
+    uint32_t number;
+    uint64_t value;
+
+    while (wire_next_varint(&w, &number, &value)) {
+        if (number == TAG(Event, type))
+            return value == sluice_v1_EventType_BAR;
+    }
+    return false;
+}
+
 int event_meaning_read(struct event_meaning *ret, const void *event, size_t bytes)
 {
     struct wire w = wire_init(event, bytes);
@@ -417,6 +448,7 @@ int event_meaning_read(struct event_meaning *ret, const void *event, size_t byte
     ret->source = ret->id = (struct meaning_text){ 0 };
     ret->extra = (struct event_extra){ 0 };
     ret->has_extra = event_extra_of(&ret->extra, event, bytes);
+    ret->is_bar = is_bar(w);
     ret->n = 0;
     while (wire_left(&w) > 0) {
         if (!wire_tag(&w, &number, &type) || !event_field_read(ret, number, type, &w))

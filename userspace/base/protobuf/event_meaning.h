@@ -49,6 +49,7 @@ struct event_meaning {
     struct meaning_text source, id;
     struct event_extra extra; /* its JSON is not on the list */
     bool has_extra;           /* else any bytes there are an unknown field */
+    bool is_bar;              /* the same for the field of a bar */
     uint32_t n;
     struct meaning_value value[EVENT_MEANING_BYTES_MAX / 2]; /* a field takes two bytes at least */
 };

@@ -12,17 +12,41 @@
 
 #include <pb_decode.h>
 
+#include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "import/event_form.h"
 #include "proto/event.pb.h"
 
+/* Copies the event. Earlier releases stored any bytes under the number of the field `bar`, so that
+ * is left out unless the type is BAR. Returns the bytes of the copy. */
+static size_t known_copy(uint8_t *to, const uint8_t *event, size_t bytes)
+{
+    struct wire w = wire_init(event, bytes), first = w;
+    const uint8_t *from = w.at;
+    uint32_t number = 0;
+    uint64_t type = 0;
+    uint8_t *at = to;
+    unsigned wire;
+
+    while (number != sluice_v1_Event_type_tag && wire_next_varint(&first, &number, &type))
+        continue;
+    if (number != sluice_v1_Event_type_tag || type != sluice_v1_EventType_BAR) {
+        for (; wire_left(&w) > 0 && wire_tag(&w, &number, &wire) && wire_skip(&w, wire);
+             from = w.at)
+            at = number != sluice_v1_Event_bar_tag ? mempcpy(at, from, (size_t)(w.at - from)) : at;
+    }
+    return (size_t)((uint8_t *)mempcpy(at, from, (size_t)(w.end - from)) - to);
+}
+
 static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t bytes)
 {
-    pb_istream_t in = pb_istream_from_buffer(event, bytes);
-    sluice_v1_Event *e = calloc(1, sizeof(*e)); /* pb_decode() would call a stray callback */
+    sluice_v1_Event *e = malloc(sizeof(*e) + bytes);
+    pb_istream_t in;
 
     if (!e)
         return -ENOMEM;
+    e->extra = (pb_callback_t){ 0 }; /* pb_decode() clears all else */
+    in = pb_istream_from_buffer((uint8_t *)(e + 1), known_copy((uint8_t *)(e + 1), event, bytes));
     if (!pb_decode(&in, sluice_v1_Event_fields, e)) {
         free(e);
         return -EBADMSG;
@@ -309,6 +333,26 @@ static void side_print(FILE *out, const char *name, const sluice_v1_Level *level
     pair_print(out, level->price, book->price_scale, level->size, book->size_scale);
 }
 
+static void bar_print(FILE *out, const sluice_v1_Bar *b)
+{
+    static const char *const name[] = { " open ", " high ", " low ", " close " };
+    const int64_t price[] = { b->open, b->high, b->low, b->close };
+
+    for (unsigned i = 0; i < 4; i++) {
+        fputs(name[i], out);
+        price_print(out, price[i], b->price_scale);
+    }
+    fputs(" volume ", out);
+    decimal_print(out, false, b->volume, b->size_scale);
+    fprintf(out, " in %.12g s", (double)b->length_ns / 1e9);
+}
+
+static void word_print(FILE *out, const char *before, const char *text)
+{
+    fputs(text[0] ? before : "", out);
+    text_plain_print(out, text, strlen(text));
+}
+
 static void detail_text(FILE *out, const sluice_v1_Event *e)
 {
     const sluice_v1_Trade *t = &e->detail.trade;
@@ -317,12 +361,17 @@ static void detail_text(FILE *out, const sluice_v1_Event *e)
 
     switch (e->which_detail) {
     case sluice_v1_Event_trade_tag:
-        putc(' ', out);
-        pair_print(out, t->price, t->price_scale, t->size, t->size_scale);
-        fputs(t->currency[0] ? " " : "", out);
-        text_plain_print(out, t->currency, strlen(t->currency));
-        fputs(t->venue[0] ? " at " : "", out);
-        text_plain_print(out, t->venue, strlen(t->venue));
+        if (t->cancels[0] == '\0' || t->price != 0 || t->size != 0) {
+            putc(' ', out);
+            pair_print(out, t->price, t->price_scale, t->size, t->size_scale);
+        }
+        word_print(out, " ", t->currency);
+        word_print(out, " at ", t->venue);
+        word_print(out, " cancels ", t->cancels);
+        word_print(out, " corrects ", t->corrects);
+        break;
+    case sluice_v1_Event_bar_tag:
+        bar_print(out, &e->detail.bar);
         break;
     case sluice_v1_Event_quote_tag:
         fputs(" bid ", out);

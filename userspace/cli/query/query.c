@@ -37,7 +37,7 @@ static const struct flag flags[] = {
       "of this symbol; --symbol, --source and --type may be repeated" },
     { "source", "SOURCE", FLAG_CALL(request, query_take_source), "from this source" },
     { "type", "TYPE", FLAG_CALL_ALL(query_take_type),
-      "of this type: trade, quote, orderbook, or a name or number of your own" },
+      "of this type: trade, quote, orderbook, bar, or a name or number of your own" },
     { "from", "TIME", FLAG_TEXT(from), "at this time or later" },
     { "to", "TIME", FLAG_TEXT(to), "before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(zone),

@@ -103,12 +103,10 @@ static int on_other(void *found, const struct event_out *event)
     return 0;
 }
 
-/* Takes a name for that of an unknown type if the node expects such types, or the directory has
- * them. Anywhere else, it is a mistake. */
-static int read_other_type(struct query_options *o, const char *name)
+/* Does the node expect events of unknown types, or has the directory some? */
+static int find_other_types(struct query_options *o, bool *ret)
 {
-    sluice_v1_QueryRequest *r = &o->request;
-    bool found = r->other_types_count > 0;
+    bool found = o->request.other_types_count > 0;
     int rc = CLI_OK;
 
     if (!found && o->dir == NULL) {
@@ -131,14 +129,43 @@ static int read_other_type(struct query_options *o, const char *name)
         rc = query_local(probe);
         free(probe);
     }
+    *ret = found;
+    return rc;
+}
+
+/* Takes a name for that of an unknown type where there are such. Anywhere else, it is a mistake. */
+static int read_other_type(struct query_options *o, const char *name)
+{
+    sluice_v1_QueryRequest *r = &o->request;
+    bool found;
+    const int rc = find_other_types(o, &found);
+
     if (rc != CLI_OK)
         return rc;
     if (!found || name[0] == '\0' || strlen(name) >= sizeof r->other_types[0])
-        return cli_usage("there is no event type '%.60s'; write trade, quote, orderbook, or the "
-                         "%s of a type of your own",
-                         name, o->dir != NULL ? "number" : "name or number");
+        return cli_usage(
+            "there is no event type '%.60s'; write trade, quote, orderbook, bar, or the "
+            "%s of a type of your own",
+            name, o->dir != NULL ? "number" : "name or number");
     strcpy(r->other_types[r->other_types_count++], name);
     return CLI_OK;
+}
+
+/* Events of an unknown type may be called "bar", too. */
+static int add_other_bars(struct query_options *o, const char *name)
+{
+    sluice_v1_QueryRequest *r = &o->request;
+    bool found = false;
+    int rc = CLI_OK;
+
+    if (r->what != sluice_v1_QueryRequest_What_BARS && o->format != QUERY_CHART &&
+        r->types_count + o->types < sizeof r->types / sizeof r->types[0])
+        rc = find_other_types(o, &found);
+    if (found) {
+        strcpy(r->other_types[r->other_types_count++], name);
+        r->types[r->types_count++] = sluice_v1_EventType_OTHER;
+    }
+    return rc;
 }
 
 static int read_types(struct query_options *o)
@@ -158,7 +185,8 @@ static int read_types(struct query_options *o)
         type = settings_type(settings, name);
         if (type < 0 && cli_number(name, SETTINGS_TYPES - 1, &number))
             type = (int)number;
-        if (type < 0 && o->dir == NULL) { /* it may be a name from the settings */
+        if ((type < 0 || strcmp(name, "bar") == 0) &&
+            o->dir == NULL) { /* the settings may name it */
             rc = type_names_fetch(&o->common, settings);
             type = settings_type(settings, name);
         }
@@ -166,6 +194,8 @@ static int read_types(struct query_options *o)
         if (rc == CLI_OK && type < 0)
             rc = read_other_type(o, o->type[i]);
         r->types[r->types_count++] = type < 0 ? sluice_v1_EventType_OTHER : (uint32_t)type;
+        if (rc == CLI_OK && type == sluice_v1_EventType_BAR && strcmp(name, "bar") == 0)
+            rc = add_other_bars(o, o->type[i]);
     }
     if (all_others)
         r->other_types_count = 0;

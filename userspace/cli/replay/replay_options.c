@@ -48,7 +48,7 @@ static const struct flag flags[] = {
       "of this symbol; --symbol, --source and --type may be repeated" },
     { "source", "SOURCE", FLAG_CALL(query.request, query_take_source), "from this source" },
     { "type", "TYPE", FLAG_CALL(query, query_take_type),
-      "of this type: trade, quote, orderbook, or a name or number of your own" },
+      "of this type: trade, quote, orderbook, bar, or a name or number of your own" },
     { "where", "PATTERN", FLAG_TEXT(query.where),
       "events that match this pattern: a file, or JSON (docs/patterns.md)" },
     { "after", "ID", FLAG_TEXT(query.after), "continue after the event with this id" },

@@ -43,10 +43,10 @@ struct suggestion {
 int suggest_ask(struct suggestion *s);
 int suggest_print(const struct suggestion *s);
 
-/* Does the node know the type, or has its log such events? Most logs never have one of OTHER. */
+/* Does the node know the type, or has its log such events? Most logs have no bar and no OTHER. */
 static inline bool suggest_has_type(const struct suggestion *s, unsigned type)
 {
-    return (s->settings.known[type] && type != SETTINGS_OTHER) ||
+    return (s->settings.known[type] && type != SETTINGS_OTHER && type != SETTINGS_BAR) ||
            s->type[type].events + s->type[type].by_rules > 0;
 }
 

@@ -52,7 +52,7 @@ static int wishes_add(struct suggestion *s, const struct pattern *p, const char 
         if (last != NULL && strcmp(last, name) == 0)
             continue;
         if (((needs_history && i < SETTINGS_CUSTOM_MIN) ||
-             pattern_may_match_type(p, s->type[i].name)) &&
+             pattern_may_match_type(p, i == SETTINGS_BAR ? EXTRA_BAR_NAME : s->type[i].name)) &&
             json_array_append_new(names, json_string(name)) < 0)
             return cli_error(CLI_REFUSED, "no memory");
     }

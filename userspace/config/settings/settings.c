@@ -13,7 +13,9 @@
 #include "base/protobuf/event_extra.h"
 #include "base/text.h"
 
-static const char *const built_in[] = { [1] = "trade", [2] = "quote", [3] = "orderbook" };
+static const char *const built_in[] = {
+    [1] = "trade", [2] = "quote", [3] = "orderbook", [SETTINGS_BAR] = "bar"
+};
 #define BUILT_IN_N (sizeof built_in / sizeof *built_in)
 
 uint8_t settings_class_default(uint32_t type)
@@ -45,8 +47,16 @@ static bool is_name(const char *s)
            strspn(s, "abcdefghijklmnopqrstuvwxyz0123456789_") == bytes;
 }
 
+static void name_set(struct settings *s, uint32_t type, const char *name)
+{
+    memset(s->name[type], 0, SETTINGS_NAME_BYTES);
+    memcpy(s->name[type], name, strlen(name));
+}
+
 static int named_type(const struct settings *s, const char *name)
 {
+    if (strcmp(name, EXTRA_BAR_NAME) == 0)
+        return SETTINGS_BAR;
     for (uint32_t t = 1; t < SETTINGS_TYPES; t++)
         if (s->known[t] && strcmp(s->name[t], name) == 0)
             return (int)t;
@@ -69,6 +79,7 @@ static int set_type(struct settings *s, const struct settings_family *f,
                     const struct settings_change *c)
 {
     const char *name = c->rest;
+    const bool is_bar = strcmp(name, built_in[SETTINGS_BAR]) == 0;
     uint64_t number;
     int now;
 
@@ -78,13 +89,17 @@ static int set_type(struct settings *s, const struct settings_family *f,
                       "letter, not \"%.40s\"",
                       SETTINGS_NAME_BYTES - 1, name);
     now = named_type(s, name);
+    if (now == SETTINGS_BAR) /* it yields its name to a user's type */
+        now = -ENOENT;
     if (now > 0 && now < (int)SETTINGS_CUSTOM_MIN)
         return REFUSE(c->error, "%s is built in and keeps its number %d", name, now);
     if (*c->value == '\0') {
         if (now < 0)
             return REFUSE(c->error, "there is no type named %s", name);
         s->known[now] = 0;
-        memset(s->name[now], 0, SETTINGS_NAME_BYTES);
+        name_set(s, (uint32_t)now, "");
+        if (is_bar)
+            name_set(s, SETTINGS_BAR, name);
         return 0;
     }
     if (!settings_read_number(c->value, &number) || number < SETTINGS_CUSTOM_MIN ||
@@ -98,8 +113,9 @@ static int set_type(struct settings *s, const struct settings_family *f,
                       now);
     assert(number >= SETTINGS_CUSTOM_MIN && number < SETTINGS_TYPES);
     s->known[number] = 1;
-    memset(s->name[number], 0, SETTINGS_NAME_BYTES);
-    memcpy(s->name[number], name, strlen(name));
+    name_set(s, (uint32_t)number, name);
+    if (is_bar)
+        name_set(s, SETTINGS_BAR, EXTRA_BAR_NAME);
     return 0;
 }
 
@@ -116,7 +132,7 @@ int settings_find_type(const struct settings *s, const struct settings_change *c
         return (int)number;
     return REFUSE(c->error,
                   "%s: there is no type of that name; known are trade, quote, "
-                  "orderbook, the names given by type.NAME, and the numbers %u to %u",
+                  "orderbook, bar, the names given by type.NAME, and the numbers %u to %u",
                   c->key, SETTINGS_CUSTOM_MIN, SETTINGS_TYPES - 1);
 }
 
@@ -258,7 +274,7 @@ static const struct settings_family families[] = {
     POLICY(admit),
     NUMBER("skew.past_ms", skew_past_ms, 0, 366ull * 86400 * 1000, 7ull * 86400 * 1000),
     NUMBER("skew.future_ms", skew_future_ms, 0, 86400ull * 1000, 5000),
-    NUMBER("event.bytes_max", event_bytes_max, 256, 65535, 16384),
+    NUMBER("event.bytes_max", event_bytes_max, 256, 65535, SETTINGS_EVENT_BYTES_DEFAULT),
     { .prefix = "durability.", .set = settings_set_durability, .list = settings_list_durability },
     { .prefix = "region.unreachable",
       .set = settings_set_unreachable,

@@ -3,7 +3,7 @@
  *
  *   type.<name>          64..127          gives a custom event type a name
  *   class.<type>         0..3             0 is dropped last when there is too much; trade 0, quote
- *                                         1, orderbook 2, custom types 3
+ *                                         1, orderbook 2, all others 3
  *   admit.<type>         accept           accept
  *                        drop
  *                        sample N         one in N is taken; N 2..1000000
@@ -54,7 +54,7 @@
  *   shadow               promote          puts all of these in force at once
  *                        discard          drops them
  *
- * <type> is trade, quote, orderbook, _other (all events of unknown types), a name from type.<name>,
+ * <type> is trade, quote, orderbook, bar, _other (all events of unknown types), a name from type.<name>,
  * or a number 64..127. <network> is an
  * IPv4 or IPv6 address with or without /bits; of those that hold a source the one with most bits
  * counts, and an IPv6 network holds no IPv4 source. At most SETTINGS_SOURCES_MAX networks are
@@ -75,17 +75,19 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define SETTINGS_TYPES       128u
-#define SETTINGS_OTHER       63u /* OTHER of event.proto */
-#define SETTINGS_CUSTOM_MIN  64u
-#define SETTINGS_NAME_BYTES  32u /* of a type, with its NUL */
-#define SETTINGS_KEY_BYTES   64u /* Setting.key of proto/entry.options, with its NUL */
-#define SETTINGS_VALUE_BYTES 128u
-#define SETTINGS_ERROR_BYTES 480u
-#define SETTINGS_CLASSES     4u
-#define SETTINGS_SOURCES_MAX 256u
-#define SETTINGS_LIMITS      4u
-#define SETTINGS_DAYS_MAX    36500u
+#define SETTINGS_TYPES               128u
+#define SETTINGS_EVENT_BYTES_DEFAULT 16384u
+#define SETTINGS_BAR                 4u  /* BAR of event.proto */
+#define SETTINGS_OTHER               63u /* OTHER of event.proto */
+#define SETTINGS_CUSTOM_MIN          64u
+#define SETTINGS_NAME_BYTES          32u /* of a type, with its NUL */
+#define SETTINGS_KEY_BYTES           64u /* Setting.key of proto/entry.options, with its NUL */
+#define SETTINGS_VALUE_BYTES         128u
+#define SETTINGS_ERROR_BYTES         480u
+#define SETTINGS_CLASSES             4u
+#define SETTINGS_SOURCES_MAX         256u
+#define SETTINGS_LIMITS              4u
+#define SETTINGS_DAYS_MAX            36500u
 
 enum settings_durability { SETTINGS_QUORUM, SETTINGS_REGION };
 enum settings_unreachable { SETTINGS_REGION_WAIT, SETTINGS_REGION_FAIL, SETTINGS_REGION_DEGRADE };
@@ -187,9 +189,9 @@ struct setting_line {
     char value_default[SETTINGS_VALUE_BYTES]; /* "" where there is a line only for what is set */
 };
 
-/* 68 types: the built-in ones and those from SETTINGS_CUSTOM_MIN on. A network may be both in force
+/* 69 types: the built-in ones and those from SETTINGS_CUSTOM_MIN on. A network may be both in force
  * and in the shadow. */
-#define SETTINGS_TYPES_SET (4u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
+#define SETTINGS_TYPES_SET (5u + SETTINGS_TYPES - SETTINGS_CUSTOM_MIN)
 #define SETTINGS_LINES_MAX                                                                         \
     ((SETTINGS_TYPES - SETTINGS_CUSTOM_MIN) + 22u + 2u * SETTINGS_TYPES_SET +                      \
      2u * (2u * SETTINGS_TYPES_SET + SETTINGS_LIMITS + SETTINGS_SOURCES_MAX))

@@ -675,6 +675,24 @@ static bool has_effect(struct settings_call *call, uint64_t index)
     return call->n > 0 && call->history[0].index > index; /* it is among those that came before */
 }
 
+/* A node that does not know bars would skip a setting for them, for good. */
+static int check_bar_setting(const struct settings_call *call, const char *key,
+                             char sentence[LOG_ERROR_BYTES])
+{
+    const char *dot = strrchr(key, '.');
+    int node;
+
+    if (dot == NULL || strncmp(key, "type.", 5) == 0 || strstr(dot, "bar") == NULL ||
+        settings_type(&call->settings, dot + 1) != SETTINGS_BAR ||
+        (node = cluster_lacking(call->p->cluster, PEER_VERSION_BARS)) == 0)
+        return 0;
+    if (node < 0)
+        return node;
+    snprintf(sentence, LOG_ERROR_BYTES,
+             "node %d does not answer, or has an earlier release, which does not know bars", node);
+    return -EOPNOTSUPP;
+}
+
 static int64_t set(struct settings_call *call, const sluice_v1_Setting *change,
                    char sentence[LOG_ERROR_BYTES])
 {
@@ -683,6 +701,8 @@ static int64_t set(struct settings_call *call, const sluice_v1_Setting *change,
     _Static_assert(LOG_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "for both");
     if (index == 0)
         index = settings_check(&call->settings, change->key, change->value, sentence);
+    if (index == 0)
+        index = check_bar_setting(call, change->key, sentence);
     if (index == 0)
         index = cluster_propose_setting(call->p->cluster, change, sentence);
     if (index <= 0 || has_effect(call, (uint64_t)index))

@@ -74,7 +74,9 @@ static bool name_is(const char *a, size_t a_bytes, const char *b, size_t b_bytes
 /* A time's name needs no unit: the reader knows it. */
 static const struct form_field *field_find(const struct form_message *m, const char *name)
 {
-    for (size_t i = 0; i < m->fields; i++) {
+    if (m == &form_bar && name_is("length", 6, name, strlen(name)))
+        return form_find(m, "length");
+    for (size_t i = 0; m != NULL && i < m->fields; i++) {
         size_t bytes = strlen(m->field[i].name);
 
         if (name_is(m->field[i].name, bytes, name, strlen(name)) ||
@@ -380,6 +382,27 @@ static int export_add(struct csv_header *h, struct csv_row *row, unsigned cell)
     return append(h, row, c);
 }
 
+static bool is_only_of_bars(const struct csv_column *c)
+{
+    return c->event == NULL && c->detail[0] == NULL && c->detail[CSV_DETAILS - 1] != NULL;
+}
+
+/* Tables of trades have an open, a close or a volume, too, but no length beside them. */
+static bool has_bars(const struct csv_row *row, const struct table_options *o)
+{
+    bool close = false, length = false;
+
+    for (unsigned i = 0; i < row->cells + o->maps; i++) {
+        const char *name = i < row->cells ? cell_name(row, i) : o->map[i - row->cells].field;
+        const struct form_field *f = field_find(&form_bar, name);
+
+        close |= f != NULL && strcmp(f->name, "close") == 0;
+        length |= f != NULL && strncmp(f->name, "length", 6) == 0;
+    }
+    return (close && length) ||
+           (o->rest == TABLE_REST_REFUSE && o->type && strcasecmp(o->type, "bar") == 0);
+}
+
 /* Takes one column by the maps that are about it, else by its own name. 1: it is refused. */
 static int column_take(struct csv_header *h, struct csv_row *row, unsigned cell,
                        const struct table_options *o)
@@ -399,7 +422,7 @@ static int column_take(struct csv_header *h, struct csv_row *row, unsigned cell,
     }
     if (mapped)
         return 0;
-    if (field_take(&known, name))
+    if (field_take(&known, name) && (h->has_bars || !is_only_of_bars(&known)))
         return column_add(h, row, cell, name);
     int rc = h->is_export ? export_add(h, row, cell) : 1;
 
@@ -573,6 +596,7 @@ static int columns_take(struct csv_header *h, struct csv_row *row, const struct 
     unsigned known = names_known(row, o);
 
     h->is_export = is_export(row);
+    h->has_bars = has_bars(row, o);
     h->text = names_copy(row);
     if (!h->text)
         return -ENOMEM;

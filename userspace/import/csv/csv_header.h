@@ -19,7 +19,7 @@
 #include "import/csv/table_options.h"
 #include "import/event_form.h"
 
-#define CSV_DETAILS (sluice_v1_Event_custom_tag - sluice_v1_Event_trade_tag + 1)
+#define CSV_DETAILS (sluice_v1_Event_bar_tag - sluice_v1_Event_trade_tag + 1)
 
 /* How a cell is to be read before it is one of the field. */
 enum csv_words {
@@ -54,6 +54,7 @@ struct csv_header {
     unsigned columns;
     unsigned cells, cells_min; /* of a row; behind the last name nothing has to be */
     bool has_type, has_day;
+    bool has_bars;     /* else columns such as `volume` are no fields */
     bool is_export;    /* Sluice has written the table: event/rows.h */
     int verbatim_cell; /* of an export: says that no text of the row has a guard; -1: none */
     char *text;        /* all names, each terminated */

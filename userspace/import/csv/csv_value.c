@@ -278,7 +278,6 @@ static int levels_take(struct csv_values *v, struct form *f, pb_size_t side, con
 
         if (!level)
             return -EINVAL;
-        *level = (sluice_v1_Level)sluice_v1_Level_init_zero;
         for (size_t i = 0; i < form_level.fields && used <= bytes; i++) {
             size_t part = 0;
 

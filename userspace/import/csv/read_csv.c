@@ -139,7 +139,7 @@ static void notices_add(struct read_csv *r)
 
     if (r->options.symbol && strcmp(r->options.symbol, e->symbol) != 0)
         r->values.notices |= CSV_NOTICE_OTHER_SYMBOL;
-    if (e->type == sluice_v1_EventType_TRADE && !r->has_size)
+    if (e->type == sluice_v1_EventType_TRADE && !r->has_size && !e->detail.trade.cancels[0])
         r->values.notices |= CSV_NOTICE_NO_SIZE;
     if (e->type == sluice_v1_EventType_QUOTE &&
         ((q->bid_price != 0 && !r->has_bid_size) || (q->ask_price != 0 && !r->has_ask_size)))

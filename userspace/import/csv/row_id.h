@@ -22,9 +22,9 @@
 
 struct row_ids {
     struct row_seen *now,
-        *before;      /* two tables of rows: the older one is dropped when one is full */
-    size_t n;         /* in now */
-    char text[32768]; /* what the event says */
+        *before;       /* two tables of rows: the older one is dropped when one is full */
+    size_t n;          /* in now */
+    char text[262144]; /* what the event says */
 };
 
 /* 0 or -ENOMEM. row_ids_fini() is due in any case. */

@@ -77,9 +77,12 @@ static int fields_take(struct form *f, const struct json_tree *t, const struct f
 static int once_check(struct form *f, const struct form_message *m, const struct form_field *field,
                       uint32_t *seen)
 {
-    uint32_t bit = UINT32_C(1) << (field - m->field);
+    uint32_t bit;
 
     assert(m->fields <= 32);
+    if (m == &form_bar && strcmp(field->name, "length") == 0) /* it is not in the table */
+        return 0;
+    bit = UINT32_C(1) << (field - m->field);
     if (*seen & bit)
         return form_fail(f, "%s: is there twice, under two names", field->name);
     *seen |= bit;
@@ -99,7 +102,6 @@ static int levels_take(struct form *f, const struct json_tree *t, const char *na
 
         if (!level)
             return -EINVAL;
-        *level = (sluice_v1_Level)sluice_v1_Level_init_zero;
         if (fields_take(f, t, &form_level, level, entry) < 0)
             return -EINVAL;
     }
@@ -205,7 +207,7 @@ static bool is_flat(const struct json_tree *t, const struct json_node *object)
         if (form_detail_tag(name) || strcmp(name, "enrichment") == 0)
             return false;
         flat = flat || is_added(name);
-        for (pb_size_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_custom_tag; tag++)
+        for (pb_size_t tag = sluice_v1_Event_trade_tag; tag <= sluice_v1_Event_bar_tag; tag++)
             flat = flat || flat_find(form_detail(tag), name);
     }
     /* Both forms have `extra`, and only protobuf's mapping needs this name for the time. */

@@ -500,6 +500,8 @@ static bool top_value_read(struct quick_json *q, unsigned m)
         return detail_read(q, (pb_size_t)(sluice_v1_Event_trade_tag + m - TRADE));
     case CUSTOM:
         return detail_read(q, sluice_v1_Event_custom_tag);
+    case BAR:
+        return detail_read(q, sluice_v1_Event_bar_tag);
     case BODY_BASE64:
         return text_read(q, &q->body_base64);
     case ENRICHMENT: /* an escape might put a NUL into a name */

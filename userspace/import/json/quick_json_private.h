@@ -24,6 +24,8 @@ enum member {
     QUOTE,
     ORDERBOOK,
 
+    CANCELS, /* before the price, which a cancel does not need */
+    CORRECTS,
     PRICE,
     SIZE,
     ORDERS,
@@ -31,6 +33,15 @@ enum member {
     BID_SIZE,
     ASK_PRICE,
     ASK_SIZE,
+    OPEN,
+    HIGH,
+    LOW,
+    CLOSE,
+    VOLUME,
+    VWAP,
+    LENGTH, /* a text with a unit, of which quick_json_bar() makes LENGTH_NS */
+    LENGTH_NS,
+    TRADES,
     PRICE_SCALE,
     SIZE_SCALE,
     VENUE,
@@ -52,6 +63,7 @@ enum member {
     /* Mappings do not have the others. */
     BODY_BASE64 = MEMBERS,
     CUSTOM,
+    BAR,
     ENRICHMENT,
     EXTRA_IS_WHOLE,
     ENVELOPE,
@@ -65,11 +77,12 @@ enum place { TOP = 1, FLAT = 2, NESTED = 4, LEVEL = 8 };
 
 #define BIT(member) (UINT64_C(1) << (member))
 
-#define PRICES (BIT(PRICE) | BIT(BID_PRICE) | BIT(ASK_PRICE))
-#define SIZES  (BIT(SIZE) | BIT(BID_SIZE) | BIT(ASK_SIZE))
+#define OHLC   (BIT(OPEN) | BIT(HIGH) | BIT(LOW) | BIT(CLOSE))
+#define PRICES (BIT(PRICE) | BIT(BID_PRICE) | BIT(ASK_PRICE) | OHLC | BIT(VWAP))
+#define SIZES  (BIT(SIZE) | BIT(BID_SIZE) | BIT(ASK_SIZE) | BIT(VOLUME))
 
-#define OF_DETAILS (BIT(BODY_BASE64 + 1) - BIT(PRICE))
-#define DETAILS    (BIT(TRADE) | BIT(QUOTE) | BIT(ORDERBOOK) | BIT(CUSTOM))
+#define OF_DETAILS (BIT(BODY_BASE64 + 1) - BIT(CANCELS))
+#define DETAILS    (BIT(TRADE) | BIT(QUOTE) | BIT(ORDERBOOK) | BIT(CUSTOM) | BIT(BAR))
 #define ADDED      (BIT(ALL_MEMBERS) - BIT(INGESTION_ID))
 
 enum kind { TEXT, DECIMAL, WHOLE, TIME, SIDE, SWITCH, LEVELS };
@@ -81,7 +94,7 @@ extern const uint16_t quick_text_bytes_max[MEMBERS];
 #define LEVELS_MAX           (sizeof((sluice_v1_OrderBook *)0)->bids / sizeof(sluice_v1_Level))
 #define ATTRIBUTES_MAX                                                                             \
     (sizeof((sluice_v1_Event *)0)->attributes / sizeof(sluice_v1_Event_AttributesEntry))
-#define DETAIL_BYTES_MAX 20480u /* the longest body, or two full sides */
+#define DETAIL_BYTES_MAX 59392u /* two full sides, with 29 bytes for a level */
 
 struct text {
     const char *at;
@@ -99,8 +112,8 @@ struct level {
     uint32_t orders;
 };
 
-#define SLOT_BITS 9u /* of the table by which names are found */
-#define NAMES_MAX 80u
+#define SLOT_BITS 10u /* of the table by which names are found */
+#define NAMES_MAX 88u
 
 struct quick_name {
     uint64_t head; /* its first eight characters */
@@ -182,7 +195,7 @@ bool quick_rare_type(struct quick_json *q, struct event_extra *extra);
 bool quick_rare_extra(struct quick_json *q, struct event_extra *ret);
 
 /* Lists the prices or the sizes of the event. Returns how many there are. */
-#define QUICK_DECIMALS_MAX (3 + 2 * LEVELS_MAX)
+#define QUICK_DECIMALS_MAX (8 + 2 * LEVELS_MAX)
 unsigned quick_json_decimals(struct quick_json *q, bool prices,
                              struct decimal *ret[QUICK_DECIMALS_MAX]);
 
@@ -196,6 +209,8 @@ size_t quick_json_put(struct quick_json *q, const char *id, size_t id_bytes, uin
  * wrote, or 0 for a wrong traceparent. It takes the id from q->id, and needs no detail. */
 #define QUICK_EVENT_BYTES_MAX (DETAIL_BYTES_MAX + 4096u)
 bool quick_json_scale(struct quick_json *q);
+/* Between the two steps, for a bar. Returns NULL, or a sentence that says what is wrong. */
+const char *quick_json_bar(struct quick_json *q);
 size_t quick_json_write(struct quick_json *q, uint8_t *to);
 
 #endif

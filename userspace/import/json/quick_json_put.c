@@ -9,18 +9,22 @@
 #include "base/decimal.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
+#include "import/event_form_private.h"
 #include "import/json/quick_json_private.h"
 
 /* Field n + 1 of a detail. */
-static const uint8_t trade_fields[] = { PRICE,     PRICE_SCALE, SIZE,           SIZE_SCALE,
-                                        VENUE,     CONDITIONS,  SEQUENCE,       TRADE_ID,
-                                        AGGRESSOR, CURRENCY,    VENUE_TIMESTAMP };
+static const uint8_t trade_fields[] = {
+    PRICE,    PRICE_SCALE, SIZE,     SIZE_SCALE,      VENUE,   CONDITIONS, SEQUENCE,
+    TRADE_ID, AGGRESSOR,   CURRENCY, VENUE_TIMESTAMP, CANCELS, CORRECTS
+};
 static const uint8_t quote_fields[] = { BID_PRICE,   BID_SIZE,   ASK_PRICE, ASK_SIZE,
                                         PRICE_SCALE, SIZE_SCALE, BID_VENUE, ASK_VENUE,
                                         CONDITIONS,  SEQUENCE,   CURRENCY,  VENUE_TIMESTAMP };
 static const uint8_t orderbook_fields[] = { BIDS,        ASKS,     PRICE_SCALE,
                                             SIZE_SCALE,  VENUE,    SEQUENCE,
                                             IS_SNAPSHOT, CURRENCY, VENUE_TIMESTAMP };
+static const uint8_t bar_fields[] = { OPEN,       HIGH,      LOW,    CLOSE, PRICE_SCALE, VOLUME,
+                                      SIZE_SCALE, LENGTH_NS, TRADES, VWAP,  VENUE,       CURRENCY };
 static const uint8_t custom_fields[] = { SCHEMA, BODY };
 
 static const struct detail {
@@ -31,6 +35,7 @@ static const struct detail {
     [sluice_v1_Event_quote_tag] = { quote_fields, sizeof quote_fields },
     [sluice_v1_Event_orderbook_tag] = { orderbook_fields, sizeof orderbook_fields },
     [sluice_v1_Event_custom_tag] = { custom_fields, sizeof custom_fields },
+    [sluice_v1_Event_bar_tag] = { bar_fields, sizeof bar_fields },
 };
 
 static bool has(const struct quick_json *q, unsigned m) { return (q->seen & BIT(m)) != 0; }
@@ -79,7 +84,9 @@ static bool type_find(struct quick_json *q, struct event_extra *extra)
 
     if (!has(q, TYPE)) {
         if (q->type == 0 && q->detail != 0 && q->detail != sluice_v1_Event_custom_tag)
-            q->type = sluice_v1_EventType_TRADE + q->detail - sluice_v1_Event_trade_tag;
+            q->type = q->detail == sluice_v1_Event_bar_tag
+                          ? sluice_v1_EventType_BAR
+                          : sluice_v1_EventType_TRADE + q->detail - sluice_v1_Event_trade_tag;
         return q->type != 0;
     }
     for (unsigned i = 0; i < sizeof known / sizeof known[0]; i++) {
@@ -110,19 +117,23 @@ static bool detail_find(struct quick_json *q, bool is_whole)
     if (q->detail == 0)
         return named == 0 &&
                (q->printed || is_whole ||
-                (of_type != sluice_v1_Event_trade_tag && of_type != sluice_v1_Event_quote_tag));
+                (of_type != sluice_v1_Event_trade_tag && of_type != sluice_v1_Event_quote_tag &&
+                 of_type != sluice_v1_Event_bar_tag));
     for (uint32_t i = 0; i < details[q->detail].fields; i++)
         allowed |= BIT(details[q->detail].field[i]);
     if (q->detail == sluice_v1_Event_custom_tag && !has(q, BODY))
         allowed |= BIT(BODY_BASE64);
+    if (q->detail == sluice_v1_Event_bar_tag)
+        allowed |= BIT(LENGTH);
     if ((named & ~allowed) != 0)
         return false;
     q->seen &= ~q->undefined;
     if (q->printed || q->detail > sluice_v1_Event_quote_tag)
         return true;
-    return (q->seen & PRICES) != 0 &&
-           (q->detail == sluice_v1_Event_trade_tag ||
-            (side_is_right(q, BID_PRICE, BID_SIZE) && side_is_right(q, ASK_PRICE, ASK_SIZE)));
+    if (q->detail == sluice_v1_Event_trade_tag)
+        return has(q, PRICE) || (has(q, CANCELS) && q->text[CANCELS].bytes > 0);
+    return (q->seen & PRICES) != 0 && side_is_right(q, BID_PRICE, BID_SIZE) &&
+           side_is_right(q, ASK_PRICE, ASK_SIZE);
 }
 
 /* --- scales --------------------------------------------------------------------------------- */
@@ -322,6 +333,28 @@ bool quick_json_scale(struct quick_json *q)
     return scales_apply(q, PRICE_SCALE, false) && scales_apply(q, SIZE_SCALE, false);
 }
 
+static int64_t price_of(const struct decimal *d)
+{
+    return d->negative ? -(int64_t)d->digits : (int64_t)d->digits;
+}
+
+const char *quick_json_bar(struct quick_json *q)
+{
+    uint64_t *ns = &q->number[LENGTH_NS];
+
+    if ((q->seen & OHLC) != OHLC)
+        return "a bar needs open, high, low and close";
+    if (price_of(&q->decimal[HIGH]) < price_of(&q->decimal[LOW]))
+        return "the bar's high is below its low";
+    if (has(q, LENGTH) == has(q, LENGTH_NS))
+        return "a bar needs either length or length_ns";
+    if (has(q, LENGTH))
+        *ns = form_length_ns(q->text[LENGTH].at, q->text[LENGTH].bytes,
+                             has(q, TIMESTAMP) ? q->number[TIMESTAMP] : 0);
+    q->seen |= BIT(LENGTH_NS);
+    return *ns != 0 ? NULL : "the bar's length " FORM_NO_LENGTH;
+}
+
 size_t quick_json_write(struct quick_json *q, uint8_t *to)
 {
     uint8_t trace[TEXT_TRACEPARENT_BYTES], *at = to;
@@ -368,6 +401,9 @@ size_t quick_json_put(struct quick_json *q, const char *id, size_t id_bytes, uin
     if (q->detail == sluice_v1_Event_custom_tag
             ? !body_find(q)
             : !scales_apply(q, PRICE_SCALE, true) || !scales_apply(q, SIZE_SCALE, true))
+        return 0;
+    if (q->detail == sluice_v1_Event_bar_tag &&
+        (q->type != sluice_v1_EventType_BAR || extra.type != NULL || quick_json_bar(q) != NULL))
         return 0;
     if (!has(q, SOURCE) || q->text[SOURCE].bytes == 0)
         q->text[SOURCE] = q->source;

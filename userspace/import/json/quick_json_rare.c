@@ -31,9 +31,9 @@ bool quick_rare_decimal(struct quick_json *q, unsigned m, struct text t, struct 
 
     f->decimals = 0;
     f->pointed[0][0] = f->pointed[1][0] = '.'; /* no sentence is wanted */
-    f->event.which_detail = ret != &q->decimal[m]     ? sluice_v1_Event_orderbook_tag
-                            : m == PRICE || m == SIZE ? sluice_v1_Event_trade_tag
-                                                      : sluice_v1_Event_quote_tag;
+    f->event.which_detail = ret != &q->decimal[m]             ? sluice_v1_Event_orderbook_tag
+                            : m >= BID_PRICE && m <= ASK_SIZE ? sluice_v1_Event_quote_tag
+                                                              : sluice_v1_Event_trade_tag;
     if (!field_set(f, &form_level, (BIT(m) & PRICES) != 0 ? "price" : "size", t))
         return false;
     *ret = (struct decimal){ d->digits, (uint8_t)d->scale, d->negative, d->point };
@@ -94,7 +94,7 @@ bool quick_rare_type(struct quick_json *q, struct event_extra *extra)
         return false;
     *extra = f->extra;
     q->type = f->event.type;
-    return q->type != 0;
+    return q->type != 0 && (q->type != sluice_v1_EventType_BAR || extra->type == NULL);
 }
 
 bool quick_rare_extra(struct quick_json *q, struct event_extra *ret)

@@ -301,11 +301,18 @@ static uint32_t type_number(const struct mapper *x, struct text v)
     if (text_uint64(v.at, v.bytes, &number) == 0)
         return !x->mapping->stores_invalid && number >= OWN_TYPE_MIN && number <= INT8_MAX ? number
                                                                                            : 0;
-    if (c->type_of == NULL || v.bytes >= sizeof name || memchr(v.at, '\0', v.bytes) != NULL)
+    if (v.bytes >= sizeof name || memchr(v.at, '\0', v.bytes) != NULL)
         return 0;
     *(char *)mempcpy(name, v.at, v.bytes) = '\0';
-    own = c->type_of(c->type_arg, name);
-    return own >= OWN_TYPE_MIN ? (uint32_t)own : 0;
+    own = c->type_of != NULL ? c->type_of(c->type_arg, name) : -ENOENT;
+    if (own >= OWN_TYPE_MIN)
+        return (uint32_t)own;
+    /* A mapping that makes no bars may still store objects that are called so. */
+    if (x->mapping->stores_invalid && !x->mapping->has_bars)
+        return 0;
+    return strcasecmp(name, "bar") == 0 || strcmp(name, EXTRA_BAR_NAME) == 0
+               ? sluice_v1_EventType_BAR
+               : 0;
 }
 
 static bool has_type_member(const struct mapper *x, const struct mapping_field *f)
@@ -384,12 +391,13 @@ static int snapshot_check(struct mapper *x)
 static int detail_finish(struct mapper *x)
 {
     struct quick_json *q = &x->event;
+    const char *fault;
 
     if (q->detail == sluice_v1_Event_custom_tag && (q->seen & (BIT(SCHEMA) | BIT(BODY))) == 0)
         q->detail = 0;
     if (q->detail == 0 || q->detail == sluice_v1_Event_custom_tag)
         return 0;
-    if (q->detail == sluice_v1_Event_trade_tag && (q->seen & BIT(PRICE)) == 0)
+    if (q->detail == sluice_v1_Event_trade_tag && (q->seen & (BIT(PRICE) | BIT(CANCELS))) == 0)
         return mapper_refuse(x, "", "the trade has no price");
     if (q->detail == sluice_v1_Event_quote_tag && quote_check(x) < 0)
         return -EINVAL;
@@ -403,6 +411,8 @@ static int detail_finish(struct mapper *x)
             "a price or size is too large for the decimals of the numbers beside "
             "it%s",
             x->mapping->rounds ? "" : "; a mapping with precision: round takes decimals away");
+    if (q->detail == sluice_v1_Event_bar_tag && (fault = quick_json_bar(q)) != NULL)
+        return mapper_refuse(x, "", "%s", fault);
     return (q->seen & BIT(IS_SNAPSHOT)) != 0 && q->number[IS_SNAPSHOT] != 0 ? snapshot_check(x) : 0;
 }
 

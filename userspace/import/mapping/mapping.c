@@ -15,6 +15,7 @@
 #define IN_QUOTE  (1u << (sluice_v1_Event_quote_tag - sluice_v1_Event_trade_tag))
 #define IN_BOOK   (1u << (sluice_v1_Event_orderbook_tag - sluice_v1_Event_trade_tag))
 #define IN_CUSTOM (1u << (sluice_v1_Event_custom_tag - sluice_v1_Event_trade_tag))
+#define IN_BAR    (1u << (sluice_v1_Event_bar_tag - sluice_v1_Event_trade_tag))
 #define IN_MARKET (IN_TRADE | IN_QUOTE | IN_BOOK)
 
 #define ATTRIBUTE "attributes."
@@ -33,6 +34,17 @@ static const char *const field_names[MEMBERS] = {
     [BID_SIZE] = "bid_size",
     [ASK_PRICE] = "ask_price",
     [ASK_SIZE] = "ask_size",
+    [OPEN] = "open",
+    [HIGH] = "high",
+    [LOW] = "low",
+    [CLOSE] = "close",
+    [VOLUME] = "volume",
+    [VWAP] = "vwap",
+    [LENGTH] = "length",
+    [LENGTH_NS] = "length_ns",
+    [TRADES] = "trades",
+    [CANCELS] = "cancels",
+    [CORRECTS] = "corrects",
     [VENUE] = "venue",
     [BID_VENUE] = "bid_venue",
     [ASK_VENUE] = "ask_venue",
@@ -50,13 +62,37 @@ static const char *const field_names[MEMBERS] = {
 };
 
 static const uint8_t field_details[MEMBERS] = {
-    [PRICE] = IN_TRADE,     [SIZE] = IN_TRADE,      [BID_PRICE] = IN_QUOTE,
-    [BID_SIZE] = IN_QUOTE,  [ASK_PRICE] = IN_QUOTE, [ASK_SIZE] = IN_QUOTE,
-    [BID_VENUE] = IN_QUOTE, [ASK_VENUE] = IN_QUOTE, [VENUE] = IN_TRADE | IN_BOOK,
-    [SEQUENCE] = IN_MARKET, [TRADE_ID] = IN_TRADE,  [CONDITIONS] = IN_TRADE | IN_QUOTE,
-    [AGGRESSOR] = IN_TRADE, [CURRENCY] = IN_MARKET, [VENUE_TIMESTAMP] = IN_MARKET,
-    [BIDS] = IN_BOOK,       [ASKS] = IN_BOOK,       [IS_SNAPSHOT] = IN_BOOK,
-    [SCHEMA] = IN_CUSTOM,   [BODY] = IN_CUSTOM,
+    [PRICE] = IN_TRADE,
+    [SIZE] = IN_TRADE,
+    [BID_PRICE] = IN_QUOTE,
+    [BID_SIZE] = IN_QUOTE,
+    [ASK_PRICE] = IN_QUOTE,
+    [ASK_SIZE] = IN_QUOTE,
+    [BID_VENUE] = IN_QUOTE,
+    [ASK_VENUE] = IN_QUOTE,
+    [VENUE] = IN_TRADE | IN_BOOK | IN_BAR,
+    [SEQUENCE] = IN_MARKET,
+    [TRADE_ID] = IN_TRADE,
+    [CONDITIONS] = IN_TRADE | IN_QUOTE,
+    [AGGRESSOR] = IN_TRADE,
+    [CURRENCY] = IN_MARKET | IN_BAR,
+    [VENUE_TIMESTAMP] = IN_MARKET,
+    [BIDS] = IN_BOOK,
+    [ASKS] = IN_BOOK,
+    [IS_SNAPSHOT] = IN_BOOK,
+    [SCHEMA] = IN_CUSTOM,
+    [BODY] = IN_CUSTOM,
+    [CANCELS] = IN_TRADE,
+    [CORRECTS] = IN_TRADE,
+    [OPEN] = IN_BAR,
+    [HIGH] = IN_BAR,
+    [LOW] = IN_BAR,
+    [CLOSE] = IN_BAR,
+    [VOLUME] = IN_BAR,
+    [VWAP] = IN_BAR,
+    [LENGTH] = IN_BAR,
+    [LENGTH_NS] = IN_BAR,
+    [TRADES] = IN_BAR,
 };
 
 struct compiler {
@@ -481,6 +517,7 @@ static int fields_read(struct compiler *c, const struct yaml_node *fields)
             return REFUSE_KEY(c, n,
                               "an event has at most 16 attributes, with keys of 1 to 32 bytes");
         m->fields++;
+        m->has_bars |= member == CLOSE;
         field_init(f, (enum member)member, name);
         if ((quick_kind[member] == LEVELS && levels_init(c, f) < 0) ||
             field_read(c, f, n, c->within) < 0)

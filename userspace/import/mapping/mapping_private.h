@@ -9,7 +9,7 @@
 #include "import/json/quick_json_private.h"
 #include "import/mapping/mapper.h"
 
-#define MAPPING_FIELDS_MAX 48u
+#define MAPPING_FIELDS_MAX 64u
 #define MAPPING_PATHS_MAX  512u
 #define MAPPING_STEPS_MAX  1024u
 #define MAPPING_PARTS_MAX  16u /* of a join or a digest */
@@ -56,9 +56,10 @@ struct mapping_field {
 /* A size is required if its price is among the members `seen`. */
 static inline bool mapping_field_is_required(const struct mapping_field *f, uint64_t seen)
 {
-    const uint64_t always = BIT(SOURCE) | BIT(ID) | BIT(TIMESTAMP) | BIT(PRICE);
+    const uint64_t always = BIT(SOURCE) | BIT(ID) | BIT(TIMESTAMP) | BIT(OPEN) |
+                            ((seen & BIT(CANCELS)) == 0 ? BIT(PRICE) : 0);
 
-    _Static_assert(PRICES << 1 == SIZES, "each size follows its price");
+    _Static_assert((PRICES << 1 & SIZES) == SIZES, "each size follows its price");
     return !f->optional && !f->arrival && (BIT(f->member) & (always | (seen & PRICES) << 1)) != 0;
 }
 
@@ -71,6 +72,7 @@ struct mapping {
     enum mapping_input input;
     enum mapping_rest rest;
     bool stores_invalid; /* as an event of another type */
+    bool has_bars;       /* it has the field `close` */
     bool rounds;         /* prices and sizes lose the decimals that do not fit */
     char separator;
     const struct yaml_node *columns; /* NULL: a table has a header */

@@ -282,7 +282,7 @@ int mapper_value_set(struct mapper *x, const struct mapping_field *f, const char
     int rc;
 
     if (level == NULL) {
-        rc = field_read(&r);
+        rc = f->member == CANCELS && value.bytes == 0 ? 0 : field_read(&r);
         x->event.seen |= rc > 0 ? BIT(f->member) : 0;
         return rc;
     }

@@ -267,8 +267,14 @@ static void long_event_find(const struct worker *w, struct http_exchange *x, uin
 
     x->long_event = 0;
     for (uint32_t i = 0; i < n && x->long_event == 0; i++) {
-        x->long_bytes = w->blocks->slices[i].bytes;
-        x->long_event = x->long_bytes > bytes_max ? i + 1 : 0;
+        const struct slice event = w->blocks->slices[i];
+
+        x->long_bytes = event.bytes;
+        /* An order book may be longer: see event_bytes_allowed(). */
+        if (event.bytes > bytes_max &&
+            (event.bytes > EVENT_BYTES_MAX || bytes_max < SETTINGS_EVENT_BYTES_DEFAULT ||
+             event_peek_type(event.data, event.bytes) != sluice_v1_EventType_ORDERBOOK))
+            x->long_event = i + 1;
     }
 }
 

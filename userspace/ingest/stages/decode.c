@@ -2,7 +2,7 @@
  * decode.c - first stage: from the bytes of an Event to struct event, without copying.
  *
  * One pass over the wire format. Strings and bytes of the top level become slices of the receive
- * buffer with their exact lengths; a trade, quote or order book is stored into nanopb's generated
+ * buffer with their exact lengths; a trade, quote, order book or bar is stored into nanopb's generated
  * struct, by tables made at compile time from nanopb's field lists, so that types and bounds are
  * those of event.options. pb_decode() itself cannot be used: it cuts strings at a NUL, takes a
  * singular field twice, does not check UTF-8, and tells malformed from too long only by a message.
@@ -23,6 +23,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/protobuf/event_bounds.h"
 #include "base/protobuf/short_text.h"
 #include "base/protobuf/wire.h"
 #include "ingest/stages/admission.h"
@@ -95,6 +96,15 @@ MESSAGE(level, sluice_v1_Level);
 MESSAGE(trade, sluice_v1_Trade);
 MESSAGE(quote, sluice_v1_Quote);
 MESSAGE(orderbook, sluice_v1_OrderBook);
+MESSAGE(bar, sluice_v1_Bar);
+
+_Static_assert(sizeof MEMBER(sluice_v1_Event, symbol) == EVENT_SYMBOL_BYTES_MAX + 1 &&
+                   sizeof MEMBER(sluice_v1_Trade, trade_id) == EVENT_TRADE_ID_BYTES_MAX + 1 &&
+                   sizeof MEMBER(sluice_v1_Trade, venue) == EVENT_VENUE_BYTES_MAX + 1 &&
+                   sizeof MEMBER(sluice_v1_Trade, currency) == EVENT_CURRENCY_BYTES_MAX + 1 &&
+                   sizeof MEMBER(sluice_v1_OrderBook, bids) ==
+                       EVENT_LEVELS_MAX * sizeof(sluice_v1_Level),
+               "event_bounds.h agrees with event.options");
 
 /* --- the cursor ----------------------------------------------------------------------------- */
 
@@ -156,6 +166,7 @@ INLINE unsigned string_decode(const struct field *f, struct wire *w, uint8_t *ou
     if (!short_text_valid(text.data, text.bytes))
         return REASON(UTF8_INVALID);
     short_copy(out + f->offset, text.data, text.bytes);
+    out[f->offset + text.bytes] = '\0';
     return REASON(REASON_NONE);
 }
 
@@ -259,10 +270,17 @@ INLINE unsigned message_decode(const struct message *m, struct wire w, uint8_t *
 {
     uint32_t seen = 0;
 
-    /* In pieces, because gcc clears more than 64 bytes with `rep stos`, which is slow to start. */
-#pragma GCC unroll 4
-    for (uint32_t at = 0; at < m->bytes; at += 64)
-        memset(out + at, 0, m->bytes - at < 64 ? m->bytes - at : 64);
+    /* Most of the struct is room for levels and long texts, which is left as it is. */
+#pragma GCC unroll 16
+    for (uint32_t number = 1; number < m->fields; number++) {
+        const struct field *f = &m->field[number];
+
+        if (f->kind == KIND_MESSAGE)
+            memset(out + f->count_offset, 0, sizeof(pb_size_t));
+        else
+            memset(out + f->offset, 0,
+                   f->bytes < EVENT_ZEROED_BYTES ? f->bytes : EVENT_ZEROED_BYTES);
+    }
 #pragma GCC unroll 16
     for (uint32_t number = 1; number < m->fields; number++) {
         const struct field *f = &m->field[number];
@@ -298,6 +316,11 @@ static unsigned quote_read(struct wire w, sluice_v1_Quote *out)
 static unsigned orderbook_read(struct wire w, sluice_v1_OrderBook *out)
 {
     return message_decode(&orderbook_message, w, (uint8_t *)out);
+}
+
+static unsigned bar_read(struct wire w, sluice_v1_Bar *out)
+{
+    return message_decode(&bar_message, w, (uint8_t *)out);
 }
 
 /* A message of two length-delimited fields, 1 and 2: Custom, and an entry of a map. */
@@ -358,6 +381,8 @@ INLINE unsigned detail_decode(struct event *ev, uint32_t number, struct wire *w)
         return quote_read(wire_init(body.data, body.bytes), &ev->quote);
     case sluice_v1_Event_orderbook_tag:
         return orderbook_read(wire_init(body.data, body.bytes), &ev->orderbook);
+    case sluice_v1_Event_bar_tag:
+        return bar_read(wire_init(body.data, body.bytes), &ev->bar);
     default:
         return custom_decode(ev, wire_init(body.data, body.bytes));
     }
@@ -455,6 +480,7 @@ static const uint8_t event_wire[16] = {
     [sluice_v1_Event_attributes_tag] = WIRE_LENGTH + 1,
     [sluice_v1_Event_traceparent_tag] = WIRE_LENGTH + 1,
     [sluice_v1_Event_extra_tag] = WIRE_LENGTH + 1,
+    [sluice_v1_Event_bar_tag] = WIRE_LENGTH + 1,
     [sluice_v1_Event_enrichment_tag] = WIRE_LENGTH + 1,
 };
 

@@ -17,7 +17,7 @@
 #include "ingest/stages/stages.h"
 
 /* The session at the event's own time, by the calendar of its venue. Custom events have no known
- * venue, so they have no session. */
+ * venue, and a bar may span several sessions, so they have none. */
 static uint8_t session_of(struct calendars *c, const struct event *ev)
 {
     const char *venue;
@@ -36,8 +36,8 @@ static uint8_t session_of(struct calendars *c, const struct event *ev)
     default:
         return SESSION_NONE;
     }
-    /* decode has filled the rest of the venue with zeros, and they do not change the answer. */
-    i = calendar_of_venue(c->set, venue, sizeof ev->trade.venue - 1);
+    /* Zeros after the venue do not change the answer. No calendar names one of over 8 bytes. */
+    i = venue[8] == 0 ? calendar_of_venue(c->set, venue, 8) : 0;
     assert(i < c->set->n);
     return (uint8_t)calendar_session_at(c->set->calendar[i], &c->cursor[i], ev->timestamp_ns);
 }

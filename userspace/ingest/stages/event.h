@@ -22,6 +22,7 @@
 #define EVENTS_RUN_MAX       32u
 #define EVENT_BYTES_MAX      60000u /* so that it fits block_desc.bytes with an assigned id */
 #define EVENT_ATTRIBUTES_MAX 16u
+#define EVENT_ZEROED_BYTES   16u /* a detail's shorter text is filled up to so many with zeros */
 
 #define REASON(name) sluice_v1_Reason_##name
 
@@ -55,13 +56,15 @@ struct event {
     pb_size_t detail; /* tag of the detail, 0 if none */
     uint64_t timestamp_ns;
     struct slice source, id, symbol, traceparent, extra;
+    struct slice attribute_key[EVENT_ATTRIBUTES_MAX], attribute_value[EVENT_ATTRIBUTES_MAX];
+    /* Only the levels and the characters that the event has are written. */
     union {
         sluice_v1_Trade trade;
         sluice_v1_Quote quote;
         sluice_v1_OrderBook orderbook;
+        sluice_v1_Bar bar;
         struct slice schema; /* Custom */
     };
-    struct slice attribute_key[EVENT_ATTRIBUTES_MAX], attribute_value[EVENT_ATTRIBUTES_MAX];
 };
 
 struct admission;  /* admission.h */
@@ -89,16 +92,17 @@ struct stages {
     uint64_t id_counter;
     const struct key128 *feed_hash; /* not NULL: assigned ids follow from this hash instead */
     struct calendars *calendars;
-    bool region_stops;       /* refuses all: the other region is out of reach for too long */
-    bool region_fails;       /* events that need both regions are refused now ... */
-    bool region_wanted;      /* ... and all these events need them, whatever their types */
-    uint16_t old_member;     /* a node that may not know Event.extra, or 0 */
-    bool extra_is_checked;   /* a mapper has written the events, and has checked their JSON */
-    bool history;            /* an operator loads past events: skew.past_ms does not count */
-    bool is_retry;           /* these events get DESC_RETRY */
-    uint64_t late_before_ns; /* an event up to this timestamp is late: see late.c ... */
-    bool late;               /* ... and there was one since this was last set to false */
-    struct block *open;      /* batch fills it; the caller makes sure that a run's events fit */
+    bool region_stops;            /* refuses all: the other region is out of reach for too long */
+    bool region_fails;            /* events that need both regions are refused now ... */
+    bool region_wanted;           /* ... and all these events need them, whatever their types */
+    uint16_t old_member;          /* a node that may not know Event.extra, or 0 */
+    uint16_t member_without_bars; /* one that may not take event_recent_part(), or 0 */
+    bool extra_is_checked;        /* a mapper has written the events, and has checked their JSON */
+    bool history;                 /* an operator loads past events: skew.past_ms does not count */
+    bool is_retry;                /* these events get DESC_RETRY */
+    uint64_t late_before_ns;      /* an event up to this timestamp is late: see late.c ... */
+    bool late;                    /* ... and there was one since this was last set to false */
+    struct block *open; /* batch fills it; the caller makes sure that a run's events fit */
 };
 
 enum stage { STAGE_DECODE, STAGE_VALIDATE, STAGE_ENRICH, STAGE_BATCH, STAGE_N };
@@ -107,6 +111,12 @@ enum stage { STAGE_DECODE, STAGE_VALIDATE, STAGE_ENRICH, STAGE_BATCH, STAGE_N };
  * STOPPING, REGION_UNREACHABLE and STAGE_TIMEOUT, as refused. decode has counted it as decoded
  * before. */
 void event_refuse(struct stages *s, struct event *ev, unsigned reason);
+
+/* The part of a decoded event that nodes before PEER_VERSION_BARS do not know, or NULL. */
+const char *event_recent_part(const struct event *ev);
+
+/* The most bytes that a decoded event may have with these settings. */
+uint32_t event_bytes_allowed(const struct settings *c, const struct event *ev);
 
 /* True while the stage that began at start_ns (monotonic) may continue: until its limit by that
  * clock, and then for the same time again in its thread's processor time. With a limit of 0 it

@@ -3,7 +3,7 @@
  *
  * Rules, and why:
  *   type         built in or named by the settings, and admitted by them.
- *   detail       TRADE, QUOTE and ORDERBOOK carry theirs; a user's type carries Custom or nothing.
+ *   detail       The built-in types carry theirs; a user's type carries Custom or nothing.
  *   extra        as event.proto says, and only when all members of the cluster know it. With the
  *                producer's whole object, the detail may be missing, and the type may be OTHER.
  *   source       1..64 bytes: with the id it is the event's identity.
@@ -20,8 +20,12 @@
  *   aggressor    one that we know.
  *   order book a snapshot's levels are strictly ordered, best first, and each has a size. Other
  *                books are sets of changes, in any order. Crossed books are real.
+ *   trade        cancels another one, or corrects one, or neither.
+ *   bar          has a length, and its high is not below its low. Open and close may lie outside:
+ *                vendors take them from auctions and settlements.
  *   enrichment   absent, because only Sluice sets it.
- *   bytes        at most event.bytes_max.
+ *   bytes        at most event.bytes_max; a deep order book may have more.
+ *   upgrade      nothing in it that a member of the cluster may not know.
  *   sender       one that may write this source, within its rate: auth.identities_file.
  *
  * Thread:  the worker of the struct stages.
@@ -34,6 +38,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_bounds.h"
 #include "base/protobuf/event_extra.h"
 #include "base/protobuf/short_text.h"
 #include "base/utf8.h"
@@ -51,8 +56,8 @@ static bool size_valid(uint64_t size) { return size <= INT64_MAX; }
 static bool trade_valid(const sluice_v1_Trade *t)
 {
     return t->price_scale <= SCALE_MAX && t->size_scale <= SCALE_MAX && price_valid(t->price) &&
-           size_valid(t->size) && t->aggressor <= sluice_v1_Side_SELL && t->cancels[0] == 0 &&
-           t->corrects[0] == 0;
+           size_valid(t->size) && t->aggressor <= sluice_v1_Side_SELL &&
+           (t->cancels[0] == 0 || t->corrects[0] == 0);
 }
 
 static bool quote_valid(const sluice_v1_Quote *q)
@@ -85,9 +90,66 @@ static bool orderbook_valid(const sluice_v1_OrderBook *b)
            levels_valid(b->asks, b->asks_count, b->is_snapshot, false);
 }
 
+static bool bar_valid(const sluice_v1_Bar *b)
+{
+    return b->price_scale <= SCALE_MAX && b->size_scale <= SCALE_MAX && price_valid(b->open) &&
+           price_valid(b->low) && price_valid(b->close) && price_valid(b->vwap) &&
+           b->high >= b->low && size_valid(b->volume) && size_valid(b->trades) &&
+           b->length_ns > 0 && size_valid(b->length_ns);
+}
+
+static bool is_deep_book(const struct event *ev)
+{
+    return ev->detail == sluice_v1_Event_orderbook_tag &&
+           (ev->orderbook.bids_count > EVENT_OLD_LEVELS_MAX ||
+            ev->orderbook.asks_count > EVENT_OLD_LEVELS_MAX);
+}
+
+/* An operator who has lowered the limit wants no large events at all. */
+uint32_t event_bytes_allowed(const struct settings *c, const struct event *ev)
+{
+    if (c->event_bytes_max > EVENT_BYTES_MAX ||
+        (c->event_bytes_max >= SETTINGS_EVENT_BYTES_DEFAULT && is_deep_book(ev)))
+        return EVENT_BYTES_MAX;
+    return c->event_bytes_max;
+}
+
+static const char *recent_text(const char *venue, const char *currency)
+{
+    return strlen(venue) > EVENT_OLD_VENUE_BYTES_MAX         ? "a venue of more than 8 bytes"
+           : strlen(currency) > EVENT_OLD_CURRENCY_BYTES_MAX ? "a currency of more than 4 bytes"
+                                                             : NULL;
+}
+
+const char *event_recent_part(const struct event *ev)
+{
+    const sluice_v1_Quote *q = &ev->quote;
+
+    if (ev->type == sluice_v1_EventType_BAR)
+        return "a bar";
+    if (ev->symbol.bytes > EVENT_OLD_SYMBOL_BYTES_MAX)
+        return "a symbol of more than 32 bytes";
+    switch (ev->detail) {
+    case sluice_v1_Event_trade_tag:
+        if (ev->trade.cancels[0] != 0 || ev->trade.corrects[0] != 0)
+            return "a cancel or a correction";
+        if (strlen(ev->trade.trade_id) > EVENT_OLD_TRADE_ID_BYTES_MAX)
+            return "a trade id of more than 32 bytes";
+        return recent_text(ev->trade.venue, ev->trade.currency);
+    case sluice_v1_Event_quote_tag:
+        return recent_text(
+            strlen(q->bid_venue) > strlen(q->ask_venue) ? q->bid_venue : q->ask_venue, q->currency);
+    case sluice_v1_Event_orderbook_tag:
+        return is_deep_book(ev) ? "an order book of more than 50 levels a side"
+                                : recent_text(ev->orderbook.venue, ev->orderbook.currency);
+    default:
+        return NULL;
+    }
+}
+
 static inline bool slice_utf8(const struct slice *s) { return short_text_valid(s->data, s->bytes); }
 
-/* decode has already checked the strings of trades, quotes and order books. */
+/* decode has already checked the strings of the built-in details. */
 static bool strings_valid(const struct event *ev)
 {
     if (!slice_utf8(&ev->source) || !slice_utf8(&ev->symbol))
@@ -108,6 +170,8 @@ static inline bool detail_matches(const struct event *ev)
         return ev->detail == sluice_v1_Event_quote_tag;
     case sluice_v1_EventType_ORDERBOOK:
         return ev->detail == sluice_v1_Event_orderbook_tag;
+    case sluice_v1_EventType_BAR:
+        return ev->detail == sluice_v1_Event_bar_tag;
     case sluice_v1_EventType_OTHER:
         return false;
     default:
@@ -159,6 +223,8 @@ static bool detail_valid(const struct event *ev)
         return quote_valid(&ev->quote);
     case sluice_v1_Event_orderbook_tag:
         return orderbook_valid(&ev->orderbook);
+    case sluice_v1_Event_bar_tag:
+        return bar_valid(&ev->bar);
     default:
         return true;
     }
@@ -190,7 +256,7 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
 
     if (ev->type == 0 || !c->known[ev->type])
         return REASON(TYPE_UNKNOWN);
-    if (ev->raw.bytes > c->event_bytes_max)
+    if (ev->raw.bytes > c->event_bytes_max && ev->raw.bytes > event_bytes_allowed(c, ev))
         return REASON(DECODE_BOUNDS);
     if (ev->enriched)
         return REASON(ENRICHMENT_PRESENT);
@@ -211,6 +277,8 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
         return REASON(VALUE_OUT_OF_RANGE);
     if (!detail_valid(ev))
         return REASON(VALUE_OUT_OF_RANGE);
+    if (s->member_without_bars != 0 && event_recent_part(ev) != NULL)
+        return REASON(UPGRADE_UNFINISHED);
     return timestamp_check(c, ev, s->history);
 }
 

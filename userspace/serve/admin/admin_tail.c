@@ -94,7 +94,8 @@ static enum follow_code start(struct follower *f, const struct record_source *lo
     return follower_start_after(f, log, &after, ret_fault);
 }
 
-_Static_assert(sizeof((sluice_v1_TailRequest *)0)->symbols / 33 < QUERY_NAMES_MAX + 1 &&
+_Static_assert(sizeof((sluice_v1_TailRequest *)0)->symbols / (EVENT_SYMBOL_BYTES_MAX + 1) <
+                       QUERY_NAMES_MAX + 1 &&
                    sizeof((sluice_v1_TailRequest *)0)->sources / 65 < QUERY_NAMES_MAX,
                "a query takes all");
 

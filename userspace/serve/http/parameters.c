@@ -102,6 +102,14 @@ static int take_type(struct reading *r, const char *value)
         if (name != NULL && strcasecmp(name, value) == 0)
             break;
     }
+    if (type == LEDGER_TYPES &&
+        (strcasecmp(value, "bar") == 0 || strcmp(value, EXTRA_BAR_NAME) == 0)) {
+        q->types[q->types_count++] = sluice_v1_EventType_BAR;
+        /* Events of an unknown type may have that name, too. */
+        if (*value == '_' || !r->from->expects_other_types ||
+            q->types_count == COUNT_OF(q->types) || q->what == sluice_v1_QueryRequest_What_BARS)
+            return 0;
+    }
     if (type == LEDGER_TYPES) {
         const bool is_number = text_uint64(value, strlen(value), &number) == 0;
 

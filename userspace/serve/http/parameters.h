@@ -21,7 +21,7 @@
 #define PARAMETERS_ERROR_BYTES 400u
 #define PARAMETERS_LIMIT       1000u /* events in a page of JSON, without `limit` */
 
-#define PARAMETERS_TYPES "trade, quote, orderbook, or the name or number of a type of your own"
+#define PARAMETERS_TYPES "trade, quote, orderbook, bar, or the name or number of a type of your own"
 
 enum http_format { FORMAT_ANY, FORMAT_JSON, FORMAT_NDJSON, FORMAT_CSV, FORMAT_SSE };
 
@@ -32,6 +32,7 @@ struct parameters_from {
     const char *(*type_name)(unsigned type);
     uint64_t now_ns;
     enum http_format accepted;
+    bool expects_other_types;
 };
 
 /* How the answer is written. */

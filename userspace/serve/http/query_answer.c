@@ -308,7 +308,9 @@ static void answer(struct http_answerer *a, struct http_connection *c, bool bars
 {
     const struct admin_source *ask = &a->config->source;
     const struct parameters_from from = { c->request.query, ask->log.type_names(ask->log.arg),
-                                          clock_unix_ns(), accepted(c) };
+                                          clock_unix_ns(), accepted(c),
+                                          ask->expects_other_types != NULL &&
+                                              ask->expects_other_types(ask->arg) };
     struct query_stream *q = calloc(1, sizeof *q);
     char error[PARAMETERS_ERROR_BYTES];
 
@@ -322,8 +324,7 @@ static void answer(struct http_answerer *a, struct http_connection *c, bool bars
         return;
     }
     /* Where nobody expects events of unknown types, such a name is a mistake. */
-    if (q->query.request.other_types_count > 0 &&
-        (ask->expects_other_types == NULL || !ask->expects_other_types(ask->arg))) {
+    if (q->query.request.other_types_count > 0 && !from.expects_other_types) {
         http_refuse(c, 400, "type takes " PARAMETERS_TYPES);
         free(q);
         return;

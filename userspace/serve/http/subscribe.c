@@ -278,7 +278,9 @@ static void open_subscription(struct http_answerer *a, struct http_connection *c
 
 void http_answer_subscribe(struct http_answerer *a, struct http_connection *c)
 {
-    const struct parameters_from from = { c->request.query, NULL, clock_unix_ns(), FORMAT_ANY };
+    const struct parameters_from from = { .query = c->request.query,
+                                          .now_ns = clock_unix_ns(),
+                                          .accepted = FORMAT_ANY };
     sluice_v1_Subscribe *request = malloc(sizeof *request);
     struct follower *f = calloc(1, sizeof *f);
     char error[PARAMETERS_ERROR_BYTES];

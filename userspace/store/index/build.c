@@ -65,7 +65,7 @@ struct index_build {
     /* Used while lists are written: */
     uint32_t *count;   /* events of each kind in the current minute */
     uint32_t *touched; /* the kinds whose count is not 0 */
-    uint32_t touched_n;
+    uint32_t touched_n, long_symbols;
 };
 
 int index_build_open(struct index_build **ret, uint64_t epoch, uint64_t first)
@@ -556,6 +556,37 @@ static int write_bars(struct index_build *b, const struct item *item, size_t n,
     return e == 0 && bar.trades > 0 ? write_bar(b, &bar, row, &before) : e;
 }
 
+_Static_assert(INDEX_SYMBOL_BYTES <= NAMES_BYTES_MAX, "a name has room");
+
+static int write_symbol(struct index_build *b, const struct index_symbol *symbol)
+{
+    struct index_symbol_row row;
+
+    memcpy(row.name, symbol->name, sizeof row.name);
+    memcpy(row.rest, (const char *)symbol + offsetof(struct index_symbol, events_at),
+           sizeof row.rest);
+    if (symbol->name_bytes > sizeof row.name)
+        row.longer.end_row = b->symbols.n + 2 + b->long_symbols++;
+    return pages_row(&b->section[SECTION_SYMBOLS], &row, sizeof row);
+}
+
+static int write_name_ends(struct index_build *b, const struct ranked *ranked)
+{
+    const struct index_symbol_row *row = NULL;
+    int e = 0;
+
+    for (uint32_t r = 0; e == 0 && r < b->symbols.n; r++) {
+        const struct name *name = ranked[r].name;
+        char end[sizeof *row] = { 0 };
+
+        if (name->bytes <= sizeof row->name)
+            continue;
+        memcpy(end, name->text + sizeof row->longer.head, name->bytes - sizeof row->longer.head);
+        e = pages_row(&b->section[SECTION_SYMBOLS], end, sizeof end);
+    }
+    return e;
+}
+
 /* Writes a row, and the lists that it leads to. name: NULL for the row of all symbols. */
 static int write_list(struct index_build *b, const struct item *item, size_t n,
                       const struct name *name)
@@ -571,7 +602,7 @@ static int write_list(struct index_build *b, const struct item *item, size_t n,
         row.name_bytes = name->bytes;
         find_scales(item, n, &row);
     }
-    e = pages_row(&b->section[SECTION_SYMBOLS], &row, sizeof row);
+    e = write_symbol(b, &row);
     if (e == 0)
         e = write_events(b, item, n, name == NULL);
     if (e == 0)
@@ -605,12 +636,15 @@ static int write_lists(struct index_build *b)
     if (ranked == NULL)
         return -ENOMEM;
     rank_symbols(b, ranked);
+    b->long_symbols = 0;
     e = write_list(b, b->item, b->n, NULL);
     sort_by_symbol(b, ranked, b->row); /* only the list of all needs the rows */
     for (uint32_t r = 0; e == 0 && r < symbols; item += ranked[r++].name->uses)
         e = write_list(b, item, ranked[r].name->uses, ranked[r].name);
+    e = e ?: write_list(b, NULL, 0, NULL);
+    e = e ?: write_name_ends(b, ranked);
     free(ranked);
-    return e == 0 ? write_list(b, NULL, 0, NULL) : e;
+    return e;
 }
 
 static int write_kinds(struct index_build *b)

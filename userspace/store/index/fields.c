@@ -8,17 +8,28 @@
 #include "proto/event.pb.h"
 #include "store/index/format.h"
 
-void index_fields_numbers(uint64_t ret[FIELDS_NUMBERS], const uint8_t *data, uint32_t bytes)
+uint32_t index_fields_numbers(uint64_t ret[FIELDS_NUMBERS], const uint8_t *data, uint32_t bytes)
 {
     struct wire w = wire_init(data, bytes);
-    uint32_t field;
+    uint32_t field, texts = 0;
+    unsigned type;
     uint64_t v;
 
     memset(ret, 0, FIELDS_NUMBERS * sizeof *ret);
-    while (wire_next_varint(&w, &field, &v)) {
-        if (field < FIELDS_NUMBERS)
+    while (wire_left(&w) > 0 && wire_tag(&w, &field, &type)) {
+        if (type != WIRE_VARINT && type != WIRE_LENGTH) {
+            if (!wire_skip(&w, type))
+                break;
+        } else if (!wire_varint(&w, &v) || (type == WIRE_LENGTH && v > wire_left(&w))) {
+            break;
+        } else if (type == WIRE_LENGTH) {
+            w.at += v;
+            texts |= v > 0 && field < 32 ? 1u << field : 0;
+        } else if (field < FIELDS_NUMBERS) {
             ret[field] = v;
+        }
     }
+    return texts;
 }
 
 /* Takes the next field if it is this one, and has less than 128 bytes. */
@@ -90,6 +101,7 @@ static uint32_t at_most(uint32_t bytes, uint32_t max) { return bytes < max ? byt
 void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t bytes)
 {
     struct wire w = wire_init(event, bytes);
+    uint32_t texts = 0;
 
     ret->source = ret->symbol = ret->id = w.at;
     ret->source_bytes = ret->symbol_bytes = ret->id_bytes = ret->which = 0;
@@ -98,9 +110,12 @@ void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t by
         read_rest(ret, w);
     ret->source_bytes = at_most(ret->source_bytes, INDEX_SOURCE_BYTES);
     ret->symbol_bytes = at_most(ret->symbol_bytes, INDEX_SYMBOL_BYTES);
-    ret->has_trade = ret->which == sluice_v1_Event_trade_tag;
-    if (ret->has_trade || ret->which == sluice_v1_Event_quote_tag)
-        index_fields_numbers(ret->number, ret->detail, ret->detail_bytes);
+    if (ret->which == sluice_v1_Event_trade_tag || ret->which == sluice_v1_Event_quote_tag)
+        texts = index_fields_numbers(ret->number, ret->detail, ret->detail_bytes);
+    ret->amends =
+        ret->which == sluice_v1_Event_trade_tag &&
+        (texts & (1u << sluice_v1_Trade_cancels_tag | 1u << sluice_v1_Trade_corrects_tag)) != 0;
+    ret->has_trade = ret->which == sluice_v1_Event_trade_tag && !ret->amends;
     if (!ret->has_trade)
         return;
     ret->price = wire_unzigzag(ret->number[sluice_v1_Trade_price_tag]);

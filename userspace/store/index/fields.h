@@ -25,7 +25,8 @@ struct index_fields {
     const uint8_t *detail;
     uint32_t detail_bytes;
     uint64_t number[FIELDS_NUMBERS]; /* a trade's or quote's varints, by field */
-    bool has_trade;                  /* the rest is its */
+    bool amends;                     /* it is a trade that cancels or corrects another one */
+    bool has_trade;                  /* it is any other trade; the rest is its */
     int64_t price;
     uint64_t size;
     uint32_t price_scale, size_scale;
@@ -33,7 +34,8 @@ struct index_fields {
 
 void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t bytes);
 
-/* Reads the varints among the first fields of any message. */
-void index_fields_numbers(uint64_t ret[FIELDS_NUMBERS], const uint8_t *data, uint32_t bytes);
+/* Reads the varints among the first fields of any message. Returns a bit for the number of each
+ * text that is not empty. */
+uint32_t index_fields_numbers(uint64_t ret[FIELDS_NUMBERS], const uint8_t *data, uint32_t bytes);
 
 #endif

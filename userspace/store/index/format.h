@@ -15,7 +15,8 @@
  *            they have in common
  *   kinds    a row for each (type, source) that occurs, in the order in which they appear
  *   symbols  a row for each symbol, sorted by name, between one for all symbols together and one
- *            that only ends the last list. A row says where its lists begin in the next three:
+ *            that only ends the last list. After them, a row with the end of each name of more
+ *            than 32 bytes. A symbol's row says where its lists begin in the next three:
  *   events   each event twice: in the list of all, and in that of its symbol; sorted by time, then
  *            by place in the log
  *   counts   events by minute and kind
@@ -59,6 +60,7 @@
 #include <stdint.h>
 
 #include "base/hash.h"
+#include "base/protobuf/event_bounds.h"
 #include "cluster/log/block.h"
 
 #define INDEX_MAGIC         0x5844494543554c53ull /* "SLUCEIDX" */
@@ -66,7 +68,7 @@
 #define INDEX_VERSION       4u
 #define INDEX_PAGE_BYTES    4096u
 #define INDEX_ROOM          4088u
-#define INDEX_SYMBOL_BYTES  32u
+#define INDEX_SYMBOL_BYTES  EVENT_SYMBOL_BYTES_MAX
 #define INDEX_SOURCE_BYTES  64u
 #define INDEX_SECTIONS_MAX  16u
 #define INDEX_PAGES_MAX     (1u << 28)
@@ -133,12 +135,24 @@ _Static_assert(sizeof(struct index_kind) == 80, "stored");
 
 /* A place in a section: page of the section * 4096 + offset in it. */
 struct index_symbol {
-    char name[INDEX_SYMBOL_BYTES]; /* not terminated */
+    char name[INDEX_SYMBOL_BYTES]; /* not terminated, zeros after it */
     uint64_t events_at, counts_at, bars_at;
     uint32_t events;
     uint8_t name_bytes, price_scale, size_scale, zero;
 };
-_Static_assert(sizeof(struct index_symbol) == 64, "stored");
+
+/* The same as it is stored. Readers from before the longer names refuse a row that has one. */
+struct index_symbol_row {
+    union {
+        char name[32];
+        struct {
+            char head[28];
+            uint32_t end_row; /* has the other bytes */
+        } longer;
+    };
+    uint8_t rest[sizeof(struct index_symbol) - offsetof(struct index_symbol, events_at)];
+};
+_Static_assert(sizeof(struct index_symbol_row) == 64 && INDEX_SYMBOL_BYTES <= 28 + 64, "stored");
 
 #define INDEX_EVENT_BYTES_MAX 32u              /* varints of 19 and 10 bytes; without its copy */
 #define INDEX_COPIES_BYTES    16384u           /* of a list in a page, as copy_room() counts them */

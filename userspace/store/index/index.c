@@ -45,7 +45,7 @@ static bool header_is_good(const struct index_header *h, uint64_t file_bytes)
             (h->next - h->first <= rows_room(h, SECTION_RECORDS, sizeof(struct index_record)) &&
              h->events <= rows_room(h, SECTION_SCORES, 1))) &&
            h->kinds <= rows_room(h, SECTION_KINDS, sizeof(struct index_kind)) &&
-           h->symbols + 2ull <= rows_room(h, SECTION_SYMBOLS, sizeof(struct index_symbol)) &&
+           h->symbols + 2ull <= rows_room(h, SECTION_SYMBOLS, sizeof(struct index_symbol_row)) &&
            h->section[SECTION_TIMES].pages >= (h->section[SECTION_EVENTS].pages + 510u) / 511u &&
            h->time_min <= h->time_max && index_low_bits(h) < 64;
 }
@@ -248,13 +248,32 @@ int index_get_kind(const struct index *x, uint32_t number, struct index_kind *re
     return e == 0 && ret->source_bytes > sizeof ret->source ? -EILSEQ : e;
 }
 
+static int get_symbol(const struct index *x, struct index_cache *cache, uint32_t number,
+                      struct index_symbol *ret)
+{
+    const size_t head = sizeof((struct index_symbol_row *)0)->longer.head;
+    struct index_symbol_row row;
+    char end[sizeof row];
+    int e = get_row_next(x, cache, SECTION_SYMBOLS, number, sizeof row, &row);
+
+    if (e < 0)
+        return e;
+    memset(mempcpy(ret->name, row.name, sizeof row.name), 0, sizeof ret->name - sizeof row.name);
+    memcpy((char *)ret + offsetof(struct index_symbol, events_at), row.rest, sizeof row.rest);
+    if (ret->name_bytes <= sizeof row.name)
+        return 0;
+    e = get_row_next(x, cache, SECTION_SYMBOLS, row.longer.end_row, sizeof end, end);
+    if (e == 0)
+        memcpy(ret->name + head, end, sizeof ret->name - head);
+    return e;
+}
+
 int index_get_symbol_next(const struct index *x, struct index_cache *cache, uint32_t number,
                           struct index_symbol *ret)
 {
-    int e = x->totals != NULL ? totals_get_symbol(x, number, ret)
-            : number < x->header.symbols + 2ull
-                ? get_row_next(x, cache, SECTION_SYMBOLS, number, sizeof *ret, ret)
-                : -EILSEQ;
+    int e = x->totals != NULL                   ? totals_get_symbol(x, number, ret)
+            : number < x->header.symbols + 2ull ? get_symbol(x, cache, number, ret)
+                                                : -EILSEQ;
 
     if (e < 0)
         return e;

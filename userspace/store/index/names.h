@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#define NAMES_BYTES_MAX 64u
+#define NAMES_BYTES_MAX 96u /* a symbol, its length and a time */
 
 struct name {
     uint32_t hash;

@@ -26,7 +26,7 @@
 #define QUERY_GROUPS_MAX 1000000u
 
 struct query_name {
-    char text[INDEX_SOURCE_BYTES + 1];
+    char text[INDEX_SYMBOL_BYTES + 1]; /* a source is shorter */
 };
 
 struct query_place {

@@ -8,6 +8,7 @@
 #include <pb_decode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/alloc.h"
 #include "cluster/log/block.h"
@@ -254,8 +255,8 @@ int risk_take_event(struct risk *r, const struct index_fields *f)
 {
     const uint8_t *name = f->symbol;
     struct risk_sight sight;
-    uint32_t name_bytes = f->symbol_bytes < RISK_SYMBOL_BYTES ? f->symbol_bytes : RISK_SYMBOL_BYTES,
-             hash;
+    uint32_t name_bytes = f->symbol_bytes, hash;
+    uint8_t digest[1 + sizeof(XXH128_hash_t)];
     struct known *k;
     unsigned score;
     bool is_known;
@@ -263,6 +264,15 @@ int risk_take_event(struct risk *r, const struct index_fields *f)
     risk_sight_of(&sight, f);
     if (name_bytes == 0 || (!sight.has_price && !sight.has_sides))
         return 0;
+    /* A long symbol goes by its hash, after a NUL, which no symbol has. */
+    if (name_bytes > RISK_SYMBOL_BYTES) {
+        const XXH128_hash_t all = XXH3_128bits(name, name_bytes);
+
+        digest[0] = 0;
+        memcpy(digest + 1, &all, sizeof all);
+        name = digest;
+        name_bytes = sizeof digest;
+    }
     hash = hash_name(name, name_bytes);
     k = find(r, name, name_bytes, hash);
     if (k == NULL)

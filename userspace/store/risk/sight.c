@@ -106,7 +106,7 @@ static void see_book(struct risk_sight *s, const uint8_t *data, uint32_t bytes)
 void risk_sight_of(struct risk_sight *ret, const struct index_fields *f)
 {
     *ret = (struct risk_sight){ 0 };
-    if (f->which == sluice_v1_Event_trade_tag)
+    if (f->has_trade)
         see_trade(ret, f->number);
     else if (f->which == sluice_v1_Event_quote_tag)
         see_quote(ret, f->number);
