@@ -13,11 +13,6 @@
 #include "archive/bucket/bucket_kind.h"
 #include "table/iceberg/iceberg_private.h"
 
-#define SCHEMA_WITH(more)                                                                          \
-    "{\"type\":\"struct\",\"fields\":[{\"id\":1,\"name\":\"time\",\"type\":\"timestamptz\"},"      \
-    "{\"id\":2,\"name\":\"time_ns\",\"type\":\"long\"},{\"id\":3,\"name\":\"type\",\"type\":"      \
-    "\"string\"},{\"id\":4,\"name\":\"symbol\",\"type\":\"string\"},{\"id\":5,\"name\":\"index\"," \
-    "\"type\":\"long\"}" more "]}"
 #define HOUR_MS 3600000u
 #define HINT    "t/metadata/version-hint.text"
 
@@ -94,9 +89,9 @@ static const struct bucket_kind memory = { .write = memory_write,
                                            .remove = memory_remove };
 static struct bucket bucket = { &memory, .config.url = "s3://lake" };
 
-static struct iceberg *open_table(struct bucket *in, const char *owner, const char *schema)
+static struct iceberg *open_table(struct bucket *in, const char *owner)
 {
-    const struct iceberg_config config = { in, "t", owner, schema, "index" };
+    const struct iceberg_config config = { in, "t", owner };
     struct iceberg *t;
 
     assert_int_equal(iceberg_open(&t, &config, call.why), 0);
@@ -106,8 +101,8 @@ static struct iceberg *open_table(struct bucket *in, const char *owner, const ch
 static int begin(void **state)
 {
     objects = json_object();
-    a = open_table(&bucket, "us", SCHEMA_WITH(""));
-    b = open_table(&bucket, "us", SCHEMA_WITH(""));
+    a = open_table(&bucket, "us");
+    b = open_table(&bucket, "us");
     return iceberg_load(a, &call) ?: iceberg_load(b, &call);
 }
 
@@ -124,14 +119,13 @@ static struct iceberg_file described(unsigned n)
     struct iceberg_file f;
 
     memset(&f, 0, sizeof f);
-    f.rows = f.index_min = 1 + n;
-    f.index_max = 2 * f.rows;
+    f.rows = 1 + n;
     f.bytes = 1 + n % 4;
     f.time_ns_min = (20000 + n / 50) * ICEBERG_DAY_NS + n;
     f.time_ns_max = (20001 + n / 50) * ICEBERG_DAY_NS - 1;
     f.null_symbols = n % 2;
     f.level = (uint8_t)n;
-    strcpy(f.type, n % 3 ? "trade" : "_other");
+    strcpy(f.type, n % 3 ? "trade" : "a_type_with_the_longest_name_31");
     strcpy(f.symbol_min, n % 5 ? "A" : "");
     strcpy(f.symbol_max, n % 7 ? "Zürich" : "");
     f.symbol_min[0] = f.symbol_max[0] != '\0' ? f.symbol_min[0] : '\0';
@@ -404,15 +398,14 @@ static void test_changes_of_other_programs_are_refused(void **state)
 
 static void test_another_owner_schema_or_place_is_refused(void **state)
 {
-    const char *wider = SCHEMA_WITH(",{\"id\":6,\"name\":\"l\",\"type\":{\"element-id\":77}}");
     struct bucket moved = { &memory, .config.url = "/mnt/lake" };
-    struct iceberg *t[] = { open_table(&bucket, "them", SCHEMA_WITH("")),
-                            open_table(&bucket, "them", wider), open_table(&moved, "them", wider) };
+    struct iceberg *t[] = { open_table(&bucket, "them"), open_table(&bucket, "them"),
+                            open_table(&moved, "them") };
 
     assert_int_equal(append(a, "a", 0), 0);
     expect_refusal(t[0], -EPERM, "another cluster (us)");
+    json_array_append_new(json_object_get(t[1]->empty, "schemas"), json_object());
     expect_refusal(t[1], -EUCLEAN, "another release");
-    assert_int_equal(iceberg_number(t[1]->metadata, "last-column-id"), 77);
     expect_refusal(t[2], -EUCLEAN, "file:///mnt/lake/t was written as s3://lake/t");
     for (int i = 0; i < 3; i++)
         iceberg_close(t[i]);

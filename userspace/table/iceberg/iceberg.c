@@ -6,11 +6,15 @@
 #include "base/alloc.h"
 #include "base/utf8.h"
 
+static const json_t *first_of(const json_t *metadata, const char *list)
+{
+    return json_array_get(json_object_get(metadata, list), 0);
+}
+
 int iceberg_open(struct iceberg **ret, const struct iceberg_config *config,
                  char why[BUCKET_WHY_BYTES])
 {
     struct iceberg *t;
-    int e;
 
     if (!iceberg_name_is_valid(config->name))
         return text_refuse(why, BUCKET_WHY_BYTES,
@@ -23,21 +27,15 @@ int iceberg_open(struct iceberg **ret, const struct iceberg_config *config,
     t->bucket = config->bucket;
     strcpy(t->name, config->name);
     warehouse_root(t->bucket, t->layout.root);
-    e = iceberg_metadata_make(&t->empty, config, &t->layout);
-    if (e == 0) {
-        const json_t *spec = json_array_get(json_object_get(t->empty, "partition-specs"), 0);
-
-        t->layout.schema =
-            json_dumps(json_array_get(json_object_get(t->empty, "schemas"), 0), JSON_COMPACT);
-        t->layout.spec = json_dumps(json_object_get(spec, "fields"), JSON_COMPACT);
-        t->pending = json_object();
-        e = t->layout.schema != NULL && t->layout.spec != NULL && t->pending != NULL ? 0 : -ENOMEM;
-    }
-    if (e < 0) {
+    t->empty = iceberg_metadata_make(config, t->layout.root);
+    t->layout.schema = json_dumps(first_of(t->empty, "schemas"), JSON_COMPACT);
+    t->layout.spec =
+        json_dumps(json_object_get(first_of(t->empty, "partition-specs"), "fields"), JSON_COMPACT);
+    t->pending = json_object();
+    if (t->layout.schema == NULL || t->layout.spec == NULL || t->pending == NULL) {
         iceberg_close(t);
-        return text_fail(why, BUCKET_WHY_BYTES, e, "%s",
-                         e == -EINVAL ? "the table's schema lacks a column"
-                                      : "the table's URL is not UTF-8, or there is no memory");
+        return text_fail(why, BUCKET_WHY_BYTES, -ENOMEM,
+                         "the table's URL is not UTF-8, or there is no memory");
     }
     *ret = t;
     return 0;
@@ -205,8 +203,8 @@ int iceberg_write(struct iceberg *t, struct bucket_call *c, struct iceberg_file 
         return e;
     f->day = (int32_t)(f->time_ns_min / ICEBERG_DAY_NS);
     if (f->rows == 0 || f->null_symbols > f->rows || f->time_ns_min > f->time_ns_max ||
-        f->time_ns_max / ICEBERG_DAY_NS != (uint64_t)f->day || f->index_min > f->index_max ||
-        !is_bound(f->symbol_min) || !is_bound(f->symbol_max) ||
+        f->time_ns_max / ICEBERG_DAY_NS != (uint64_t)f->day || !is_bound(f->symbol_min) ||
+        !is_bound(f->symbol_max) ||
         (f->symbol_max[0] != '\0' && strcmp(f->symbol_min, f->symbol_max) > 0) ||
         !iceberg_data_name(f, t->name, t->version))
         return ICEBERG_FAIL(c, -EINVAL, "a file for the table %s is described wrongly", t->name);

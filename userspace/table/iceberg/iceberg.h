@@ -1,7 +1,7 @@
 /*
  * iceberg.h - an Apache Iceberg table (format version 2) in a bucket or a directory, for its one
- * writer. It is partitioned by day(time) and type, and its files are sorted by symbol and time.
- * Several tables share a bucket's URL:
+ * writer. It has the columns of event_columns_of_table(), is partitioned by day(time) and type, and
+ * its files are sorted by symbol and time. Several tables share a bucket's URL:
  *
  *   _tables/NAME                           marks a table, so that a catalog can list it
  *   NAME/metadata/vN.metadata.json         version N; creating it is the commit
@@ -31,7 +31,7 @@
 #define ICEBERG_NAMESPACE     "sluice"
 #define ICEBERG_NOTE_BYTES    48u
 #define ICEBERG_NAME_MAX      32u
-#define ICEBERG_TYPE_BYTES    16u
+#define ICEBERG_TYPE_BYTES    32u
 #define ICEBERG_SYMBOL_BYTES  81u
 #define ICEBERG_SNAPSHOTS_MAX 256u
 
@@ -41,10 +41,6 @@ struct iceberg_config {
     struct bucket *bucket; /* borrowed; the caller has probed it before the first write */
     const char *name;      /* see iceberg_name_is_valid() */
     const char *owner;     /* tells this cluster from others */
-    /* Iceberg's JSON, {"type":"struct","fields":[...]}, with the columns time (timestamptz), type
-     * and symbol (string), and time_ns (long). */
-    const char *schema;
-    const char *index_column; /* the long column that has the index in the log; may be NULL */
 };
 
 struct iceberg_file {
@@ -52,7 +48,6 @@ struct iceberg_file {
     char type[ICEBERG_TYPE_BYTES]; /* the value of the column: letters, digits and _ */
     uint64_t rows, bytes;
     uint64_t time_ns_min, time_ns_max;
-    uint64_t index_min, index_max;
     /* In the order of memcmp(), and UTF-8. If symbol_max is "", the file has no such bounds. */
     char symbol_min[ICEBERG_SYMBOL_BYTES], symbol_max[ICEBERG_SYMBOL_BYTES];
     uint64_t null_symbols; /* rows in which the symbol is null */

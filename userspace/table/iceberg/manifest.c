@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "table/columns/event_columns.h"
 #include "table/iceberg/names.h"
 
 #define PATH_BYTES (ICEBERG_ROOT_BYTES + BUCKET_NAME_BYTES)
@@ -124,33 +125,32 @@ static void take_number(struct avro_reader *r, void *ret, size_t bytes)
 /* --- manifests -------------------------------------------------------------------------------- */
 
 /* ClickHouse uses a column's bounds only if it knows that the column has no nulls. */
-static void put_counts(struct avro_writer *w, const struct iceberg_layout *l,
-                       const struct iceberg_file *f, bool of_nulls)
+static void put_counts(struct avro_writer *w, const struct iceberg_file *f, bool of_nulls)
 {
-    const int id[] = { l->symbol, l->time, l->type, l->time_ns };
+    const int id[] = { EVENT_COLUMN_SYMBOL, EVENT_COLUMN_TIME, EVENT_COLUMN_TYPE,
+                       EVENT_COLUMN_TIME_NS };
     const int ids = f->time_ns_max <= INT64_MAX ? 4 : 3;
 
     put_optional(w, ids);
     for (int i = 0; i < ids; i++) {
         avro_put_long(w, id[i]);
-        avro_put_long(w, (int64_t)(!of_nulls ? f->rows : id[i] == l->symbol ? f->null_symbols : 0));
+        avro_put_long(w, (int64_t)(!of_nulls ? f->rows : i == 0 ? f->null_symbols : 0));
     }
     avro_put_long(w, 0);
 }
 
-static void take_counts(struct avro_reader *r, const struct iceberg_layout *l, uint64_t *ret_symbol)
+static void take_counts(struct avro_reader *r, uint64_t *ret_symbol)
 {
     for (int64_t n = take_optional(r); n > 0 && !r->has_failed; n--) {
         const int64_t id = avro_long(r), count = avro_long(r);
 
-        if (id == l->symbol)
+        if (id == EVENT_COLUMN_SYMBOL)
             *ret_symbol = (uint64_t)count;
     }
     avro_expect(r, 0);
 }
 
-static void put_bounds(struct avro_writer *w, const struct iceberg_layout *l,
-                       const struct iceberg_file *f, bool upper)
+static void put_bounds(struct avro_writer *w, const struct iceberg_file *f, bool upper)
 {
     const uint64_t ns = upper ? f->time_ns_max : f->time_ns_min, us = ns / 1000;
     const char *symbol = upper ? f->symbol_max : f->symbol_min;
@@ -159,11 +159,10 @@ static void put_bounds(struct avro_writer *w, const struct iceberg_layout *l,
         const void *value;
         size_t bytes;
     } bound[] = {
-        { l->time, &us, sizeof us },
-        { f->time_ns_max <= INT64_MAX ? l->time_ns : 0, &ns, sizeof ns },
-        { l->type, f->type, strlen(f->type) },
-        { f->symbol_max[0] != '\0' ? l->symbol : 0, symbol, strlen(symbol) },
-        { l->index, upper ? &f->index_max : &f->index_min, sizeof f->index_min },
+        { EVENT_COLUMN_TIME, &us, sizeof us },
+        { f->time_ns_max <= INT64_MAX ? EVENT_COLUMN_TIME_NS : 0, &ns, sizeof ns },
+        { EVENT_COLUMN_TYPE, f->type, strlen(f->type) },
+        { f->symbol_max[0] != '\0' ? EVENT_COLUMN_SYMBOL : 0, symbol, strlen(symbol) },
     };
     const size_t bounds = sizeof bound / sizeof bound[0];
     int64_t present = 0;
@@ -180,21 +179,19 @@ static void put_bounds(struct avro_writer *w, const struct iceberg_layout *l,
     avro_put_long(w, 0);
 }
 
-static void take_bounds(struct avro_reader *r, const struct iceberg_layout *l,
-                        struct iceberg_file *f, bool upper)
+static void take_bounds(struct avro_reader *r, struct iceberg_file *f, bool upper)
 {
     uint64_t *ns = upper ? &f->time_ns_max : &f->time_ns_min;
 
     for (int64_t n = take_optional(r); n > 0 && !r->has_failed; n--) {
         const int64_t id = avro_long(r);
 
-        if (id == l->time || id == l->time_ns) { /* the exact one comes second */
+        if (id == EVENT_COLUMN_TIME ||
+            id == EVENT_COLUMN_TIME_NS) { /* the exact one comes second */
             take_number(r, ns, sizeof *ns);
-            *ns *= id == l->time ? 1000 : 1;
-        } else if (id == l->symbol) {
+            *ns *= id == EVENT_COLUMN_TIME ? 1000 : 1;
+        } else if (id == EVENT_COLUMN_SYMBOL) {
             avro_text(r, upper ? f->symbol_max : f->symbol_min, ICEBERG_SYMBOL_BYTES);
-        } else if (id == l->index) {
-            take_number(r, upper ? &f->index_max : &f->index_min, sizeof f->index_min);
         } else {
             (void)avro_bytes(r);
         }
@@ -219,10 +216,10 @@ static void put_entry(struct avro_writer *w, const struct iceberg_layout *l,
     avro_put_text(w, f->type);
     avro_put_long(w, (int64_t)f->rows);
     avro_put_long(w, (int64_t)f->bytes);
-    put_counts(w, l, f, false);
-    put_counts(w, l, f, true);
-    put_bounds(w, l, f, false);
-    put_bounds(w, l, f, true);
+    put_counts(w, f, false);
+    put_counts(w, f, true);
+    put_bounds(w, f, false);
+    put_bounds(w, f, true);
     put_optional(w, 1); /* the sort order */
 }
 
@@ -243,10 +240,10 @@ static int64_t take_entry(struct avro_reader *r, const struct iceberg_layout *l,
     avro_text(r, f->type, sizeof f->type);
     f->rows = (uint64_t)avro_long(r);
     f->bytes = (uint64_t)avro_long(r);
-    take_counts(r, l, &f->null_symbols);
-    take_counts(r, l, &f->null_symbols); /* the counts of nulls come second */
-    take_bounds(r, l, f, false);
-    take_bounds(r, l, f, true);
+    take_counts(r, &f->null_symbols);
+    take_counts(r, &f->null_symbols); /* the counts of nulls come second */
+    take_bounds(r, f, false);
+    take_bounds(r, f, true);
     (void)take_optional(r);
     f->day = (int32_t)(f->time_ns_max / ICEBERG_DAY_NS);
     r->has_failed |=

@@ -22,7 +22,6 @@
 struct iceberg_layout {
     char root[ICEBERG_ROOT_BYTES]; /* before a name in the bucket, this makes an absolute path */
     const char *schema, *spec;     /* JSON: the schema, and the fields of the partition spec */
-    int time, time_ns, type, symbol, index; /* field ids; index may be 0 */
 };
 
 enum iceberg_status { ICEBERG_EXISTING, ICEBERG_ADDED, ICEBERG_DELETED, ICEBERG_STATUSES };

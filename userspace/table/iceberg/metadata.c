@@ -5,52 +5,61 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/text_fault.h"
+#include "table/columns/event_columns.h"
 
 #define FORMAT   "1"
 #define CHECKSUM "sluice.checksum"
 
 #define REFUSE(code, ...) text_fail(why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
-/* 0 if there is no such column. */
-static int field_id(const json_t *schema, const char *name, const char *type)
-{
-    const json_t *field;
-    size_t i;
+static json_t *struct_type(const struct column *const *column, unsigned columns);
 
-    json_array_foreach(json_object_get(schema, "fields"), i, field)
-    {
-        if (strcmp(iceberg_text(field, "name"), name) == 0 &&
-            strcmp(iceberg_text(field, "type"), type) == 0)
-            return (int)iceberg_number(field, "id");
+static json_t *type_of(const struct column *c)
+{
+    static const char *const name[] = {
+        [COLUMN_BOOL] = "boolean",     [COLUMN_INT] = "int",     [COLUMN_LONG] = "long",
+        [COLUMN_TIME] = "timestamptz", [COLUMN_TEXT] = "string", [COLUMN_BINARY] = "binary",
+    };
+    const struct column *child[COLUMNS_MAX];
+
+    switch (c->type) {
+    case COLUMN_DECIMAL:
+        return json_sprintf("decimal(%u, %u)", COLUMN_PRECISION, COLUMN_DECIMALS);
+    case COLUMN_LIST:
+        for (unsigned i = 0; i < c->children; i++)
+            child[i] = &c->child[i];
+        return json_pack("{ss si so sb}", "type", "list", "element-id", c->element_id, "element",
+                         struct_type(child, c->children), "element-required", true);
+    case COLUMN_MAP:
+        return json_pack("{ss si so si so sb}", "type", "map", "key-id", c->child[0].id, "key",
+                         type_of(&c->child[0]), "value-id", c->child[1].id, "value",
+                         type_of(&c->child[1]), "value-required", c->child[1].required);
+    default:
+        return json_string(name[c->type]);
     }
-    return 0;
 }
 
-/* Of a type or a field, with all that is nested in it. */
-static int64_t highest_id(const json_t *type)
+static json_t *struct_type(const struct column *const *column, unsigned columns)
 {
-    static const char *const ids[] = { "id", "element-id", "key-id", "value-id" };
-    static const char *const parts[] = { "type", "element", "key", "value" };
-    const json_t *fields = json_object_get(type, "fields");
-    int64_t highest = 0;
+    json_t *fields = json_array();
+    int e = 0;
 
-    for (size_t i = 0; json_is_object(type) && i < 4; i++) {
-        const int64_t own = iceberg_number(type, ids[i]);
-        const int64_t inner = highest_id(json_object_get(type, parts[i]));
+    for (unsigned i = 0; i < columns; i++) {
+        const struct column *c = column[i];
 
-        highest = MAX(highest, MAX(own, inner));
+        e |= json_array_append_new(fields, json_pack("{si ss sb so}", "id", c->id, "name", c->name,
+                                                     "required", c->required, "type", type_of(c)));
     }
-    for (size_t i = 0; i < json_array_size(fields); i++) {
-        const int64_t inner = highest_id(json_array_get(fields, i));
-
-        highest = MAX(highest, inner);
-    }
-    return highest;
+    if (e == 0)
+        return json_pack("{ss so}", "type", "struct", "fields", fields);
+    json_decref(fields);
+    return NULL;
 }
 
 static json_t *sort_field(int id)
@@ -59,45 +68,42 @@ static json_t *sort_field(int id)
                      "null-order", "nulls-first");
 }
 
-int iceberg_metadata_make(json_t **ret, const struct iceberg_config *config,
-                          struct iceberg_layout *l)
+json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *root)
 {
-    json_t *schema = json_loads(config->schema, 0, NULL);
+    struct column_schema columns;
+    json_t *schema;
 
-    l->time = field_id(schema, "time", "timestamptz");
-    l->time_ns = field_id(schema, "time_ns", "long");
-    l->type = field_id(schema, "type", "string");
-    l->symbol = field_id(schema, "symbol", "string");
-    l->index = config->index_column != NULL ? field_id(schema, config->index_column, "long") : 0;
-    if (l->time == 0 || l->time_ns == 0 || l->type == 0 || l->symbol == 0 ||
-        (l->index == 0 && config->index_column != NULL) ||
-        json_object_set_new(schema, "schema-id", json_integer(0)) < 0) {
+    event_columns_of_table(&columns);
+    schema = struct_type(columns.column, columns.columns);
+    if (json_object_set_new(schema, "schema-id", json_integer(0)) < 0) {
         json_decref(schema);
-        return -EINVAL;
+        return NULL;
     }
     /* clang-format off */
-    *ret = json_pack("{si ss+ si sI si s[o] si s[{si s[{ss ss si si} {ss ss si si}]}] si"
+    return json_pack("{si ss+ si si si s[o] si s[{si s[{ss ss si si} {ss ss si si}]}] si"
                      " si s[{si s[oo]}] s{ss ss ss ss} s[] s[] s[]}",
         "format-version", 2,
-        "location", l->root, config->name,
+        "location", root, config->name,
         "last-sequence-number", 0,
-        "last-column-id", (json_int_t)highest_id(schema),
+        "last-column-id", EVENT_COLUMN_ID_MAX,
         "current-schema-id", 0,
         "schemas", schema,
         "default-spec-id", 0,
         "partition-specs", "spec-id", 0, "fields",
-            "name", "time_day", "transform", "day", "source-id", l->time, "field-id", 1000,
-            "name", "type", "transform", "identity", "source-id", l->type, "field-id", 1001,
+            "name", "time_day", "transform", "day", "field-id", 1000,
+                "source-id", EVENT_COLUMN_TIME,
+            "name", "type", "transform", "identity", "field-id", 1001,
+                "source-id", EVENT_COLUMN_TYPE,
         "last-partition-id", 1001,
         "default-sort-order-id", 1,
-        "sort-orders", "order-id", 1, "fields", sort_field(l->symbol), sort_field(l->time),
+        "sort-orders", "order-id", 1, "fields",
+            sort_field(EVENT_COLUMN_SYMBOL), sort_field(EVENT_COLUMN_TIME),
         "properties",
             "sluice.format", FORMAT, "sluice.owner", config->owner,
             "write.parquet.compression-codec", "zstd",
             "gc.enabled", "false", /* Spark and Trino then refuse to remove files */
         "snapshots", "snapshot-log", "metadata-log");
     /* clang-format on */
-    return *ret != NULL ? 0 : -ENOMEM;
 }
 
 static json_t *random_uuid(void)

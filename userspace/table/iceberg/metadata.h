@@ -16,12 +16,10 @@
 
 #include <jansson.h>
 
-#include "table/iceberg/manifest.h"
+#include "table/iceberg/iceberg.h"
 
-/* The metadata of an empty table. Sets the field ids of l, whose root is set. -EINVAL: the schema
- * lacks a column that iceberg.h names. */
-int iceberg_metadata_make(json_t **ret, const struct iceberg_config *config,
-                          struct iceberg_layout *l);
+/* The metadata of an empty table. `root` is that of struct iceberg_layout. */
+json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *root);
 /* A copy that may be changed. If `is_new`, it has a UUID of its own. Its time is now, but never
  * before the time that it had. */
 json_t *iceberg_metadata_next(const json_t *m, bool is_new);

@@ -79,7 +79,7 @@ static void put_partition(char ret[64], const struct iceberg_file *f)
     int32_t year, month, day;
 
     date_from_days(f->day, &year, &month, &day);
-    snprintf(ret, 64, "/data/%04d-%02d-%02d-%s-", year, month, day, f->type);
+    snprintf(ret, 64, "/data/%04d-%02d-%02d-%.15s-", year, month, day, f->type);
 }
 
 bool iceberg_data_name(struct iceberg_file *f, const char *table, uint64_t version)

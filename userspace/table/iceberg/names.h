@@ -6,7 +6,7 @@
  *   NAME/data/YYYY-MM-DD-TYPE-LEVEL-NOTE-vN-RANDOM.parquet
  *
  * In the last three, N is the version that the writer had when it wrote the file. HASH is the XXH3
- * of the contents. Any thread; nothing is allocated.
+ * of the contents. TYPE is cut after 15 characters. Any thread; nothing is allocated.
  */
 #ifndef SLUICE_TABLE_ICEBERG_NAMES_H
 #define SLUICE_TABLE_ICEBERG_NAMES_H
