@@ -76,7 +76,7 @@ UNIT      := $(patsubst tests/unit/%.c,$(OUT)/unit/%,$(wildcard tests/unit/test_
 FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-release bench-peers check-full check-netns install deb cross tidy lint clean
+.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-release bench-peers check-full check-netns install deb wheel cross tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -359,6 +359,9 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 deb: ## build Debian packages into build/deb, checked by lintian
 	@deploy/deps.sh deb
 	@deploy/debian/make.sh
+
+wheel: ## build the Python package into build/wheel
+	@/usr/bin/python3 -B userspace/python/backend.py build/wheel
 
 cross: ## build for arm64, and run that in an emulator
 	@deploy/cross.sh

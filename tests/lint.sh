@@ -24,6 +24,7 @@ mypy_folders() {
   for folder in $(git ls-files '*.py' | xargs -n 1 dirname | sort -u); do
     case $folder in
       tests/e2e | tests/netns | tests/ecosystem) mypy --no-error-summary "$folder"/*.py ;;
+      userspace/python*) mypy --no-error-summary --strict "$folder"/*.py ;;
       *) mypy --no-error-summary --disallow-untyped-defs --follow-imports=silent "$folder"/*.py ;;
     esac || all=1
   done

@@ -1,0 +1,316 @@
+"""test_python.py - the parts of the Python package that need only the standard library, against real nodes.
+
+tests/ecosystem/test_wheel.py installs the wheel, and tests DataFrames, queries and a failover.
+"""
+import asyncio
+import itertools
+import json
+import os
+import pathlib
+import pty
+import random
+import re
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+
+import pytest
+
+import sluice
+from sluice_cluster import Cluster, Pki
+from sluice_node import ROOT, WAIT_S, WORK, Node, at_end, ev, free_port, wait_until, wire
+
+NOW = time.time_ns() - 10 ** 9
+PACKAGE = os.path.join(ROOT, "userspace", "python")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node, client
+    node = Node("python", log__segment_bytes="1MiB")
+    node.start()
+    node.set("type.news", "64")
+    client = connect(node)
+
+
+def connect(*nodes, **options):
+    made = sluice.Client(["127.0.0.1:%d" % n.port for n in nodes], **options)
+    at_end(made.close)
+    return made
+
+
+def trades(n, first=0):
+    return [{"id": i, "time": NOW + i, "symbol": "AAPL", "price": 187.5, "size": 100} for i in range(first, first + n)]
+
+
+def stored(source, of=None):
+    return list((of or client).subscribe(where={"source": [source]}, start="first", end="now"))
+
+
+def ids(events, n=None):
+    return [int(e.id) for e in itertools.islice(events, n)]
+
+
+def test_members():
+    """every member arrives as the node's own JSON shows it, comes back equal, and is a duplicate when sent again"""
+    events = [sluice.Event(time_ns=NOW + i, source="all", symbol="ÄPL", **members) for i, members in enumerate([
+        dict(type="trade", id="T", price=Decimal("-0.000000000000000125"), size=Decimal("9223372036854775806"),
+             venue="XNAS", conditions="@ FT", sequence=2 ** 64 - 1, trade_id="5", aggressor="sell", currency="USD",
+             venue_timestamp_ns=NOW - 1, attributes={"desk": "zürich", "empty": ""},
+             traceparent="00-" + "ab" * 16 + "-" + "cd" * 8 + "-01", extra={"fee": Decimal("1.25e-30"), "a": [None]}),
+        dict(type="quote", id="hex:00ff", ask_price=Decimal("187.51"), ask_size=Decimal("0.5"), ask_venue="BATS"),
+        dict(type="orderbook", id="B", bids=[sluice.Level(Decimal("187.4"), Decimal(100), 4),
+                                             sluice.Level(Decimal("187.39"), Decimal(0))], asks=[], is_snapshot=False),
+        dict(type="news", id="N", schema="news.v1", body=b"\xff\x00"),
+        dict(type="heartbeat", id="H", extra={"n": 17}, extra_is_whole=True, envelope={"source": "app"})])]
+    assert client.send(events) == sluice.SendResult(accepted=5)
+    back = stored("all")
+    for sent, got, line in zip(events, back, node.cli("query", "--source", "all", "--json").stdout.splitlines(),
+                               strict=True):
+        assert got.to_dict().items() >= sent.to_dict().items()
+        shown = {re.sub("[A-Z]", lambda m: "_" + m[0].lower(), name): value
+                 for name, value in json.loads(line, parse_float=Decimal).items()}
+        for name in shown.keys() - {"timestamp", "venue_timestamp", "receive_time", "record_time", "latency_ms", "risk",
+                                    "bids", "asks", "body_base64"}:
+            assert getattr(got, name) == shown[name], name
+        assert client.send(json.loads(line, parse_float=Decimal)).duplicates == 1
+    assert client.send(back) == sluice.SendResult(duplicates=5)
+    assert back[0].time == datetime.fromtimestamp(NOW // 10 ** 9, timezone.utc) + timedelta(0, 0, NOW // 1000 % 10 ** 6)
+
+
+def test_definitions():
+    """the package's numbers are those of the .proto files, and its version is Sluice's"""
+    from sluice import _event, _send
+    for name, detail in {**_event.DETAILS, "custom": _event.CUSTOM}.items():
+        field = ev.Event.DESCRIPTOR.fields_by_name[name]
+        assert field.number == detail.field and (name == "custom" or ev.EventType.Value(name.upper()) == detail.type)
+        assert {f.number: f.name for f in field.message_type.fields} == dict(enumerate(detail.names, 1))
+    assert all(wire.Reason.Name(number) == name for number, (name, _) in _send.REASONS.items())
+    assert '"%s"' % sluice.__version__ in pathlib.Path(ROOT, "userspace/client/sluice.h").read_text()
+
+
+def test_floats():
+    """a float is the decimal of at most 15 digits that is nearest to it"""
+    meant = [Decimal(random.randrange(1, 10 ** random.randint(1, 15))).scaleb(-random.randint(0, 18))
+             for _ in range(500)] + [Decimal("999.999999999999"), Decimal("0.001"), Decimal("1e18")]
+    prices = [float(price) for price in meant] + [0.1 + 0.2, 0.00041299999999999996, -1 / 3]
+    client.send([trade | {"price": price} for trade, price in zip(trades(600), prices)], source="floats")
+    assert [e.price for e in stored("floats")] == meant + [Decimal("0.3"), Decimal("0.000413"),
+                                                           Decimal("-0.333333333333333")]
+
+
+def test_times():
+    """each way to write a time gives the same nanosecond"""
+    clock = datetime(2013, 10, 8, 9, 30, 0, 123456)
+    times = ["2013-10-08T13:30:00.123456Z", "2013-10-08 09:30:00.123456000-04:00", "2013-10-08 09:30:00.123456", clock,
+             clock.replace(hour=15, tzinfo=timezone(timedelta(hours=2))), 1381239000123456000]
+    client.send([trade | {"time": t} for trade, t in zip(trades(6), times)], source="times", history=True,
+                time_zone="America/New_York")
+    assert [e.time_ns for e in stored("times")] == [1381239000123456000] * 6
+    for twice_or_never in "2013-11-03 01:30", "2013-03-10 02:30":
+        with pytest.raises(sluice.RefusedError, match="clocks change"):
+            client.send(trades(1)[0] | {"time": twice_or_never}, source="times", time_zone="America/New_York")
+
+
+def test_refusals():
+    """the good rows are stored, and each other one is named with its reason"""
+    bad = [({"price": float("nan")}, "price is missing or NaN"), ({"price": float("inf")}, "price: inf is out of"),
+           ({"price": 1e-30}, "would become 0"), ({"price": Decimal("1e-19")}, "out of range"),
+           ({"price": "1.0000000000000000001"}, "more than 18 decimals"), ({"price": 2 ** 63 - 1}, "too many digits"),
+           ({"price": "abc"}, "no number"), ({"price": True}, "no number"), ({"size": -1}, "negative"),
+           ({"size": None}, "size is missing"), ({"time": None}, "time is missing"), ({"sequence": 1.5}, "whole"),
+           ({"time": datetime.now()}, "no time zone"), ({"time": NOW // 10 ** 6}, "nanoseconds"),
+           ({"time": time.time()}, "nanoseconds"), ({"symbol": "\udcff"}, "symbol: "), ({"prize": 1}, "unknown col"),
+           ({"bid_size": 1}, "a trade has no bid_size"), ({"type": "trad"}, "not known"), ({"aggressor": "x"}, "buy"),
+           ({"type": "quote", "price": None, "size": None, "ask_price": 1, "bid_size": 1}, "bid_price is missing"),
+           ({"time": NOW - 10 ** 17}, "TIMESTAMP_PAST"), ({"time": NOW + 10 ** 15}, "TIMESTAMP_FUTURE"),
+           ({"symbol": "x" * 999}, "DECODE_BOUNDS"), ({"symbol": "x" * 99999}, "DECODE_BOUNDS"),
+           ({"id": 0, "size": 7}, "ID_CONFLICT")]
+    rows = trades(3000)
+    for i, (change, _) in enumerate(bad):
+        rows[100 * i + 1] |= change
+    with pytest.raises(sluice.RefusedError, match="row 1: price is missing(.|\n)*history=True") as raised:
+        client.send(rows, source="bad", type="trade")
+    result = raised.value.result
+    assert (result.accepted, result.refused, len(stored("bad"))) == (3000 - len(bad), len(bad), 3000 - len(bad))
+    for i, (refusal, (_, words)) in enumerate(zip(result.refusals, bad, strict=True)):
+        assert refusal.row == 100 * i + 1 and words in refusal.message + refusal.reason
+    assert client.send(rows[1], source="bad", check=False).refused == 1
+    with pytest.raises(sluice.DataError, match="row 1 is a tuple"):
+        client.send([rows[0], (1, 2)], source="bad")
+
+
+def test_rows_without_ids():
+    """equal rows of one call are different events, and a second call finds them all, unless ids are random"""
+    rows = [{"time": NOW, "price": price, "size": 1} for price in (1.5, 1.5, 2, 1.5)]
+    assert client.send(rows, source="nameless") == sluice.SendResult(accepted=4)
+    respelled = [{"Size": "1.0", "timestamp": NOW, "price": Decimal(row["price"])} for row in reversed(rows)]
+    assert client.send(respelled, source="nameless") == sluice.SendResult(duplicates=4)
+    assert [client.send(rows, source="nameless", ids="random").accepted for _ in range(2)] == [4, 4]
+
+
+def test_acknowledgements():
+    """a new run begins with the event at which the last one left its loop"""
+    client.send(trades(10), source="named")
+    wanted = dict(name="prices", where={"source": ["named"]}, start="first")
+    with pytest.raises(ZeroDivisionError):
+        for event in client.subscribe(**wanted):
+            1 / (int(event.id) - 4)
+    subscription, seen = client.subscribe(**wanted), []
+    for event in subscription:
+        seen.append(int(event.id))
+        if len(seen) == 1:
+            with pytest.raises(sluice.InUseError, match="prices is in use"):
+                next(iter(connect(node, timeout=0.1).subscribe(**wanted)))
+        if len(seen) == 3:
+            subscription.close()
+    assert seen == [4, 5, 6]
+
+    async def rest():
+        return [int(event.id) async for event in client.subscribe(**wanted, end="now")]
+    assert asyncio.run(rest()) == [7, 8, 9]
+    wait_until(lambda: node.json("subscription", "list")[0]["lagEvents"] == 0, "all is acknowledged")
+
+
+def test_cancel():
+    """a task that waits for events leaves the event loop free, and can be cancelled without losing one"""
+    async def run():
+        subscription, got = client.subscribe(where={"source": ["async"]}, start="first"), asyncio.Queue()
+
+        async def follow():
+            async for event in subscription:
+                got.put_nowait(int(event.id))
+        for i in range(2):
+            task = asyncio.create_task(follow())
+            await asyncio.to_thread(client.send, trades(1, i), source="async")
+            assert await asyncio.wait_for(got.get(), WAIT_S) == i
+            task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+    asyncio.run(run())
+
+
+def test_killed_leader():
+    """a sender and a reader go on at another node, and each event is stored and read once"""
+    cluster = Cluster("three", tls=False)
+    cluster.start()
+    cluster.init()
+    leader = cluster.leader()
+    nodes = [leader] + [n for n in cluster if n is not leader]
+
+    def rows():
+        for i in range(6000):
+            if i == 5000:
+                leader.kill()
+            yield {"time": NOW + i // 2, "price": 1, "size": 1}
+    connect(*nodes).send(trades(1), source="first")
+    events = iter(connect(*nodes).subscribe("follower", start="first"))
+    assert next(events).source == "first"
+    result = connect(*nodes).send(rows(), source="nameless")
+    assert (result.accepted + result.duplicates, result.refused) == (6000, 0)
+    connect(*nodes).send(trades(1), source="last")
+    got = list(itertools.takewhile(lambda event: event.source != "last", events))
+    assert sorted(e.time_ns - NOW for e in got) == [i // 2 for i in range(6000)]
+    events.close()
+    cluster.stop()
+
+
+def test_tls_and_tokens():
+    """each wrong credential has an error that names it"""
+    pki, tokens = Pki("pki"), pathlib.Path(WORK, "tokens")
+    tokens.write_text("0123456789abcdef\n")
+    admin, token = pki.client("admin", "ann"), {"token_file": tokens}
+    with Node("tls", ingest__tcp__tls="true", ingest__tcp__tokens_file=tokens,
+              **{"tls__" + k: v for k, v in pki.node(1, "node1.example.org").items()}) as secure:
+        assert connect(secure, **admin, **token).send(trades(3000), source="tls").accepted == 3000
+        assert ids(stored("tls", connect(secure, **admin, **token))) == list(range(3000))
+        for options, error, words in (
+                (admin | {"token": "wrong"}, sluice.AccessError, "token"), (token, sluice.TLSError, "TLS"),
+                (pki.client("reader", "bob") | token, sluice.AccessError, "send"),
+                (admin | {"token_file": "/nowhere"}, sluice.AccessError, "nowhere"),
+                (admin | {"ca": Pki("other").files("")["ca"]}, sluice.TLSError, "verify failed"),
+                (admin | {"key": "/nowhere"}, sluice.TLSError, "nowhere")):
+            with pytest.raises(error, match=words):
+                connect(secure, **options).send(trades(1), source="tls")
+
+
+def test_clear_text(monkeypatch):
+    """a token does not leave the machine without TLS, unless the user allows it"""
+    real = socket.create_connection
+    monkeypatch.setattr(socket, "create_connection", lambda _, timeout: real(("127.0.0.1", node.port), timeout))
+    with pytest.raises(sluice.AccessError, match="clear text"):
+        sluice.Client("node1.example.org", token="secret").send([])
+    with sluice.Client("node1.example.org", token="secret", insecure=True) as allowed:
+        assert allowed.send(trades(1), source="clear").accepted == 1
+
+
+def test_no_answer():
+    """a wrong address fails at once, and a cluster that takes nothing after `retry`"""
+    with pytest.raises(sluice.UnavailableError, match="no node answers.*refused"):
+        sluice.Client("127.0.0.1:%d" % free_port()).send([])
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(sluice.UnavailableError, match="no answer"):
+        sluice.Client("127.0.0.1:%d" % silent.getsockname()[1], timeout=0.05).send([])
+    with pytest.raises(sluice.RequestError, match="HOST:PORT"):
+        sluice.Client("http://127.0.0.1:%d" % free_port()).send([])
+    with pytest.raises(sluice.RequestError, match="pattern"):
+        list(client.subscribe(where={"symbol": "AAPL"}))
+    node.cli("cluster", "pause")
+    with pytest.raises(sluice.UnavailableError, match="paused.* 0 rows are done"):
+        connect(node, retry=0.05).send(trades(1), source="paused")
+    node.cli("cluster", "resume")
+
+
+def test_progress_and_interrupt():
+    """a terminal shows why the work stands still, a pipe shows nothing, and Ctrl-C ends both"""
+    node.cli("cluster", "pause")
+    program = "import sluice; sluice.Client('127.0.0.1:%d', retry=60).send(%r, source='x')" % (node.port, trades(2))
+    screen, terminal = pty.openpty()
+    piped, shown = (subprocess.Popen([sys.executable, "-SBc", program], cwd=PACKAGE, stderr=to)
+                    for to in (subprocess.PIPE, terminal))
+    os.close(terminal)
+    text = b""
+    while text.count(b"waiting: an operator has paused") < 3:
+        text += os.read(screen, 999)
+    assert text.startswith(b"\rsent 0 of 2 rows in ")
+    for process in piped, shown:
+        process.send_signal(signal.SIGINT)
+        assert process.wait(WAIT_S) == -signal.SIGINT
+    assert piped.communicate()[1].startswith(b"Traceback")
+    os.close(screen)
+    node.cli("cluster", "resume")
+
+
+def test_imports():
+    """a missing library is named with the command that installs it, and protoc's sluice.v1 stays visible"""
+    pathlib.Path(WORK, "own/sluice/v1").mkdir(parents=True)
+    pathlib.Path(WORK, "own/sluice/v1/wire_pb2.py").touch()
+    done = subprocess.run([sys.executable, "-SBc", "from sluice.v1 import wire_pb2; import sluice; "
+                           "sluice.Client().query().to_pandas()"], cwd=os.path.join(WORK, "own"),
+                          env={"PYTHONPATH": PACKAGE}, capture_output=True, text=True, check=False)
+    assert done.stderr.endswith("to_pandas() needs pyarrow, pandas: pip install pyarrow pandas\n")
+
+
+def test_restart_and_retention():
+    """a loop outlives a restart of its node, and raises if retention has removed events that it wanted"""
+    client.send(trades(2), source="kept")
+    subscription = client.subscribe(where={"source": ["kept"]}, start="first")
+    events = iter(subscription)
+    assert ids(events, 2) == [0, 1]
+    node.stop()
+    restart = threading.Thread(target=node.start)
+    restart.start()
+    client.send(trades(1, 2), source="kept")
+    restart.join()
+    assert ids(events, 1) == [2]
+    events.close()
+    for first in 3, 4:
+        client.send(trades(1, first), source="kept")
+    node.cli("log", "prune", "--before", stored("kept")[-1].ingestion_id.split("-")[1], "--yes")
+    with pytest.raises(sluice.RetentionError) as raised:
+        ids(subscription, 1)
+    assert subscription.position == raised.value.position and ids(subscription, 1) == [4]

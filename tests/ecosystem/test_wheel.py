@@ -1,0 +1,104 @@
+"""test_wheel.py - the wheel, installed outside the checkout beside pandas and Polars, against nodes with TLS and
+tokens. The cases that run in that Python are in python_cases.py.
+"""
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+import programs
+from sluice_cluster import Cluster, Pki
+from sluice_node import ROOT, WORK, Node, at_end, free_port, wait_until
+
+PYTHON, TOKENS = os.path.join(WORK, "venv/bin/python"), pathlib.Path(WORK, "tokens")
+SECURE = dict(ingest__tcp__tls="true", http__tls="true", ingest__tcp__tokens_file=TOKENS)
+
+
+def run(*command, where=WORK):
+    done = subprocess.run(command, cwd=where, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global analyst
+    run(programs.python(), "-m", "venv", "--system-site-packages", "--without-pip", "venv")
+    wheel = run("make", "-s", "--no-print-directory", "wheel", where=ROOT).strip()
+    run(PYTHON, "-m", "pip", "install", "--no-index", os.path.join(ROOT, wheel))
+    TOKENS.write_text("0123456789abcdef\n")
+    pki = Pki("pki")
+    node = Node("secure", http__listen="127.0.0.1:%d" % free_port(), **SECURE,
+                **{"tls__" + k: v for k, v in pki.node(1).items()})
+    node.start()
+    node.set("type.news", "64")
+    analyst = Analyst([node], pki)
+
+
+class Analyst:
+    def __init__(self, nodes, pki):
+        self.nodes = nodes
+        addresses = ["127.0.0.1:%d,https://%s" % (n.port, n.keys["http.listen"]) for n in nodes]
+        options = pki.client("admin", "ann") | {"token_file": str(TOKENS), "addresses": addresses}
+        script = os.path.join(ROOT, "tests/ecosystem/python_cases.py")
+        self.process = subprocess.Popen([PYTHON, "-B", script, json.dumps(options)], cwd=WORK, text=True, bufsize=1,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        at_end(self.process.wait)
+        at_end(self.process.kill)
+
+    def run(self, case, **actions):
+        """The case may ask for the actions."""
+        print(case, file=self.process.stdin)
+        while (answer := self.process.stdout.readline().strip()).replace(" ", "_") in actions:
+            actions[answer.replace(" ", "_")]()
+            print(file=self.process.stdin)
+        if answer != "passed":
+            pytest.fail(json.loads(answer or '"python_cases.py has ended"'), False)
+
+
+def test_git_url():
+    """pip installs the package from a git URL without an index, and a type checker finds its types"""
+    shutil.copytree(os.path.join(ROOT, "userspace/python"), os.path.join(WORK, "clone/userspace/python"))
+    for words in "init", "add .", "-c user.name=a -c user.email=a@example.org commit -m all":
+        run("git", "-C", "clone", *words.split())
+    run(PYTHON, "-m", "pip", "install", "--no-index", "--target", "target",
+        "git+file://%s/clone#subdirectory=userspace/python" % WORK)
+    assert run("/usr/bin/python3", "-Sc", "import sluice; print(sluice.Client)", where=os.path.join(WORK, "target"))
+    assert os.path.exists(os.path.join(WORK, "target/sluice/py.typed"))
+
+
+@pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file"])
+def test_case(case):
+    analyst.run(case)
+
+
+def test_failures():
+    """one call of send, and one subscription, go through a killed leader and a failover that loses events"""
+    cluster = Cluster("six", 0, second_region=4, **SECURE)
+    for number in range(1, 7):
+        cluster.settings["http__listen"] = "127.0.0.1:%d" % free_port()
+        cluster.member(number)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    leader, standbys = cluster.leader(), [cluster[n] for n in (4, 5, 6)]
+
+    def stop_the_other_region():
+        cluster.together()
+        for node in standbys:
+            node.kill()
+
+    def fail_over():
+        for node in cluster.running():
+            node.kill()
+        for node in standbys:
+            node.launch()
+            wait_until(node.answers, "it answers")
+        cluster[4].insist("cluster", "failover", "--to", "2", "--yes", also=("answer",))
+    Analyst([leader] + [n for n in cluster if n is not leader], cluster.pki).run(
+        "through_failures", kill_the_leader=leader.kill, stop_the_other_region=stop_the_other_region,
+        fail_over=fail_over)
+    cluster.stop()

@@ -1,0 +1,29 @@
+"""Send, query and follow the market-data events of a Sluice cluster.
+
+    client = sluice.Client("localhost")
+    client.send(frame, source="my-feed")
+    trades = client.query(symbol="AAPL", type="trade").to_pandas()
+    for event in client.subscribe(name="prices"):
+        print(event.symbol, event.price)
+
+The manual is docs/python.md.
+"""
+import pkgutil
+
+from ._answer import Answer
+from ._client import Client
+from ._errors import (AccessError, DataError, Error, GapWarning, IncompleteError, InUseError, PrecisionWarning, Refusal,
+                      RefusedError, RequestError, RetentionError, RollbackError, SendResult, TLSError, UnavailableError)
+from ._event import Event, Level
+from ._subscription import Subscription
+
+__version__ = "0.1.0"
+__all__ = ["AccessError", "Answer", "Client", "DataError", "Error", "Event", "GapWarning", "IncompleteError",
+           "InUseError", "Level", "PrecisionWarning", "Refusal", "RefusedError", "RequestError", "RetentionError",
+           "RollbackError", "SendResult", "Subscription", "TLSError", "UnavailableError"]
+
+# protoc writes a program's own classes to sluice.v1, which this package must not hide.
+__path__ = pkgutil.extend_path(__path__, __name__)
+
+for _name in __all__:  # tracebacks and help() show the public names
+    globals()[_name].__module__ = __name__

@@ -1,0 +1,197 @@
+"""The calls that a program makes: they check their arguments, and leave the work to the other modules."""
+import os
+import pathlib
+import time
+import zoneinfo
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import date, datetime, timedelta
+from typing import Any, Literal
+
+from . import _protobuf as pb, _values as values
+from ._answer import Answer
+from ._errors import RequestError, SendResult
+from ._event import EPOCH
+from ._network import Cluster, Connection, Path
+from ._progress import Progress
+from ._rows import Rules
+from ._send import QUORUM, REGION, Sender, length
+from ._subscription import Subscription
+
+Names = str | Iterable[str] | None
+Time = str | datetime | date | int | None
+Pattern = str | Mapping[str, Any] | None
+RANGE = {"start": "from", "end": "to"}
+REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
+
+
+class Client:
+    """A client of one cluster. It connects when it is used, and threads may share it.
+
+    addresses   Of any nodes: `HOST` or `HOST:PORT` for sending and subscribing, and `http(s)://HOST:PORT` for queries.
+                An address at the default port, 7400 or 7480, stands for both.
+    token       A token, or a function that gives the current one. `token_file` is read for each connection.
+    ca          The cluster's CA. It switches TLS on, and so does `cert`, the client's certificate, with its `key`.
+    insecure    Allows a token to travel in clear text beyond this machine.
+    timeout     After so many seconds of silence, the client tries the next node.
+    retry       After so many seconds without progress, it gives up.
+    progress    Shows long work on stderr. The default is to do so in a terminal and in a notebook.
+    """
+
+    def __init__(self, *addresses: str | Sequence[str], token: str | Callable[[], str] | None = None,
+                 token_file: Path | None = None, ca: Path | None = None, cert: Path | None = None,
+                 key: Path | None = None, insecure: bool = False, timeout: float = 15.0, retry: float = 120.0,
+                 progress: bool | None = None) -> None:
+        self._idle: dict[tuple[int, bool], Connection] = {}  # by process, since a fork must not share them
+        if token is not None and token_file is not None:
+            raise RequestError("give either token or token_file")
+        if not (timeout > 0 and retry >= 0):
+            raise RequestError("timeout must be above 0, and retry at least 0")
+        listed = [address for given in addresses for address in ([given] if isinstance(given, str) else given)]
+        self._cluster = Cluster(listed or ["localhost"], pathlib.Path(token_file).read_text if token_file else token,
+                                ca, cert, key, insecure, timeout, retry)
+        self._progress = progress
+
+    def close(self) -> None:
+        """Closes the connections that are kept for the next `send`. The client stays usable."""
+        while self._idle:
+            self._idle.popitem()[1].close()
+
+    __del__ = close
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def send(self, data: object, *, source: str | None = None, symbol: str | None = None, type: str | None = None,
+             time_zone: str | None = None, rename: Mapping[str, str] | None = None,
+             other_columns: Literal["refuse", "skip", "keep"] = "refuse", ids: Literal["content", "random"] = "content",
+             durability: Literal["quorum", "region"] = "quorum", history: bool = False,
+             check: bool = True) -> SendResult:
+        """Stores rows as events, and returns when each has its receipt.
+
+        data            A dict, an Event, a pandas or Polars DataFrame, Arrow data, the path of a Parquet file, or an
+                        iterable of these.
+        source, symbol, type
+                        The values for rows that have none.
+        time_zone       The zone of times that have none.
+        rename          The names of members, by the names of columns.
+        other_columns   Unknown columns are refused, skipped, or kept as attributes.
+        ids             A row without an id gets one from its "content", so that it is a duplicate when it is sent
+                        again. With "random", each call stores its rows anew.
+        durability      With "region", a receipt waits for both regions.
+        history         Allows events of any age. This is for admins.
+        check           Raises RefusedError at the end if rows were refused.
+        """
+        for given, choices in ((other_columns, ("refuse", "skip", "keep")), (ids, ("content", "random")),
+                               (durability, ("quorum", "region"))):
+            if given not in choices:
+                raise RequestError(f"{given!r} is none of {', '.join(choices)}")
+        try:
+            zone = zoneinfo.ZoneInfo(str(time_zone)) if time_zone else None
+        except (LookupError, ValueError):
+            raise RequestError(f"{time_zone!r} is no time zone like UTC or America/New_York") from None
+        defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
+        rules = Rules(defaults, rename or {}, other_columns, zone, ids == "random")
+        with Progress("sent", self._progress, length(data)) as progress:
+            kept = self._idle.pop((os.getpid(), history), None)
+            if kept and time.monotonic() - kept.opened > REUSE_S:
+                kept.close()
+                kept = None
+            sender = Sender(self._cluster, kept, history, REGION if durability == "region" else QUORUM, progress)
+            try:
+                result = sender.send(data, rules, check)
+                if (used := sender.connection) and used is self._idle.setdefault((os.getpid(), history), used):
+                    sender.connection = None
+                return result
+            finally:
+                if sender.connection:
+                    sender.connection.close()
+
+    def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
+                  end: Time = None, share: int = 0, shares: int = 0) -> Subscription:
+        """The events that match a pattern, as they are committed.
+
+        name            The cluster keeps the position under this name, so `start` and `after` count only once.
+        start, end      "first" or "now", or a time at which the log accepted events. By default, the subscription
+                        begins when its loop does, and has no end.
+        after           A position or an ingestion id to continue after.
+        share, shares   Takes this share of the symbols, counted from 0.
+        """
+        def moment(given: Time, word: str, field: int) -> bytes:
+            try:
+                return pb.number(field + 1, True) if given == word else pb.fixed(
+                    field, 0 if given is None else values.nanoseconds(given, None))
+            except ValueError as e:
+                raise RequestError(str(e).removesuffix(": give time_zone=")) from None
+
+        if min(share, shares) < 0 or (after and start):
+            raise RequestError("give either start or after" if after and start else "a share cannot be negative")
+        request = pb.text(1, pattern(where)) + moment(end, "now", 5) + pb.number(7, share) + pb.number(8, shares)
+        return Subscription(self._cluster, name or "", request, moment(None if start == "now" else start, "first", 3),
+                            after or "")
+
+    def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
+              end: Time = None, where: Pattern = None, columns: Names = None, limit: int | None = None,
+              with_quote: bool = False, **options: object) -> Answer:
+        """The events from `start` on and before `end`, in the order of their times.
+
+        `with_quote` gives each trade with the quote that was in force. `options` are the other ones of
+        docs/query.md, such as `time_zone="UTC"`, `order="newest"` or `group_by="symbol"`.
+        """
+        return self._ask("/events", options, symbol=symbol, type=type, source=source, start=start, end=end, where=where,
+                         columns=columns, limit=limit, with_quote=with_quote)
+
+    def bars(self, symbol: Names = None, length: str | timedelta = "1m", *, start: Time = None, end: Time = None,
+             **options: object) -> Answer:
+        """Bars of this length. `options` are those of `sluice query --bars`, with `_` for `-`."""
+        return self._ask("/bars", options, symbol=symbol, length=length, start=start, end=end)
+
+    def latest(self, symbol: Names = None, *, as_of: Time = None, **options: object) -> Answer:
+        """The last trade and the last quote of each symbol, now or at a time."""
+        return self._ask("/latest", options, symbol=symbol, as_of=as_of)
+
+    def book(self, symbol: str, at: Time = None, *, depth: int | None = None, **options: object) -> Answer:
+        """The order book, now or at a time, as one row with `bids` and `asks`. A doubtful one gives a GapWarning."""
+        return self._ask("/book", options, symbol=symbol, at=at, depth=depth)
+
+    def _ask(self, path: str, options: Mapping[str, object], **named: object) -> Answer:
+        given = {**options, **named}
+        return Answer(self._cluster, path, list(parameters(given, "time_zone" in given)), self._progress)
+
+
+def pattern(where: Pattern) -> str:
+    return where or "" if where is None or isinstance(where, str) else values.to_json(where)
+
+
+def parameters(given: Mapping[str, Any], has_zone: bool) -> Iterator[tuple[str, str]]:
+    for name, value in given.items():
+        if value is None or value is False:
+            continue
+        if name == "where":
+            value = pattern(value)
+        elif name in ("start", "end", "at", "as_of"):
+            value = time_text(name, value, has_zone)
+        elif isinstance(value, timedelta):
+            value = f"{value.total_seconds():g}s" if value % timedelta(minutes=1) else f"{value // timedelta(0, 60)}m"
+        items = [value] if isinstance(value, str) or not isinstance(value, Iterable) else list(value)
+        if not items:  # the node would take that for all
+            raise RequestError(f"{name} is an empty list")
+        for item in [",".join(items)] if name == "columns" else items:
+            yield RANGE.get(name, name.replace("_", "-")), "true" if item is True else str(item)
+
+
+def time_text(name: str, value: Any, has_zone: bool) -> str:
+    """The node reads texts and dates, and times without a zone if the call names one."""
+    if isinstance(value, str) or type(value) is date:
+        return str(value)
+    if has_zone and isinstance(value, datetime) and value.tzinfo is None:
+        return value.isoformat(" ")
+    if name == "as_of" and isinstance(value, int) and value < values.EARLIEST_NS:  # an index of the log
+        return str(value)
+    try:
+        seconds, nanos = divmod(values.nanoseconds(value, None), 10 ** 9)
+    except ValueError as e:
+        raise RequestError(f"{name}: {e}") from None
+    return f"{EPOCH + timedelta(seconds=seconds):%Y-%m-%dT%H:%M:%S}.{nanos:09}Z"

@@ -1,0 +1,88 @@
+"""The exceptions and warnings of the package, and the result of sending, which one of them carries."""
+import importlib
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+
+class Refusal(NamedTuple):
+    """A row that is not in the log. `row` counts from 0, as `iloc` does."""
+    row: int
+    reason: str
+    message: str
+
+
+@dataclass
+class SendResult:
+    """The fate of the rows of one call of `send`. `refusals` lists at most 100,000 of the refused ones."""
+    accepted: int = 0
+    duplicates: int = 0
+    refused: int = 0
+    degraded: int = 0  # stored only in the active region, although both were asked for; the settings allow that
+    refusals: list[Refusal] = field(default_factory=list, repr=False)
+
+
+class Error(Exception):
+    """The base of all errors of this package."""
+
+
+class UnavailableError(Error, ConnectionError):
+    """No node answered, or none could do the work in time."""
+
+
+class TLSError(Error):
+    """A certificate or key is unusable, or one side does not trust the other."""
+
+
+class AccessError(Error):
+    """The token or the certificate is missing or wrong, or does not permit this."""
+
+
+class RequestError(Error, ValueError):
+    """An argument is wrong, such as a time, a pattern or an address."""
+
+
+class DataError(Error, ValueError):
+    """The data cannot be read as events."""
+
+
+class IncompleteError(Error):
+    """An answer broke off before its end."""
+
+
+class InUseError(Error):
+    """Another program reads the subscription with this name."""
+
+
+class RefusedError(Error):
+    """Some rows were refused, and all others are stored. `result.refusals` says which, and why."""
+    result: SendResult
+
+
+class RollbackError(Error):
+    """A forced failover or a restore has removed the events after `position` from the log."""
+    position = ""
+
+
+class RetentionError(Error):
+    """Retention has removed events that the subscription wanted. The remaining ones follow `position`."""
+    position = ""
+
+
+class GapWarning(UserWarning):
+    """Events may be missing from an answer, because the feed had a gap."""
+
+
+class PrecisionWarning(UserWarning):
+    """A float cannot hold all digits of a number."""
+
+
+def require(purpose: str, *modules: str) -> None:
+    """Imports the modules, or says what to install."""
+    missing = []
+    for module in modules:
+        try:
+            importlib.import_module(module)
+        except ModuleNotFoundError:
+            missing.append(module)
+    if missing:
+        raise ModuleNotFoundError(f"{purpose} needs {', '.join(missing)}: pip install {' '.join(missing)}")

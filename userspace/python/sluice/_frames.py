@@ -1,0 +1,334 @@
+"""Turns DataFrames, Arrow data and Parquet files into events, a whole column at a time.
+
+Each field becomes an array with its bytes for each row, and Arrow joins them. A row that is unusual or invalid is
+left to _rows.py, which has the rules and the messages.
+"""
+import os
+import re
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from . import _protobuf as pb, _rows as rows, _values as values
+from ._errors import DataError, Refusal
+from ._event import DETAILS, KINDS, TYPE_NAMES
+
+Array = Any  # of Arrow or of numpy
+SLICE_ROWS = 16384
+TENS = 10 ** np.arange(values.SCALE_MAX + 1, dtype=np.int64)
+UNITS = {"s": 10 ** 9, "ms": 10 ** 6, "us": 1000, "ns": 1}
+INDEX = re.compile(r"__index_level_\d+__")  # pandas writes an index without a name so
+RARE = ("bids asks is_snapshot schema body body_base64 other_type attributes traceparent extra extra_is_whole "
+        "envelope timestamp_assigned cancels raw").split()
+
+
+# --- the sources of rows ---------------------------------------------------------------------------------------------
+
+def from_pandas(frame: Any, rules: rows.Rules) -> Any:
+    columns = list(frame.items())
+    for level, name in enumerate(frame.index.names):
+        index = frame.index.get_level_values(level)
+        if name not in frame.columns and (name is not None or index.dtype.kind == "M"):
+            columns.append((f"__index_level_{level}__" if name is None else name, index))
+    members = find_members([name for name, _ in columns], [column.dtype.kind == "M" for _, column in columns], rules)
+    arrays = {}
+    for member, at in members.items():
+        name, column = columns[at]
+        try:
+            if member in ("extra", "envelope"):  # Arrow would give all rows the same members
+                column = [None if values.is_missing(v) else rows.json_bytes(v) for v in column]
+            elif member in ("bids", "asks") and column.dtype == object:  # and all parts of a level the same type
+                column = [None if values.is_missing(v) else [level_texts(level) for level in v] for v in column]
+            arrays[member] = pa.array(column, from_pandas=True)
+        except (pa.ArrowException, ValueError, TypeError, LookupError, OverflowError) as e:
+            raise DataError(f"the column {name!r} cannot be read: {e}") from None
+    return pa.table(arrays)
+
+
+def level_texts(level: Any) -> list[str | None]:
+    parts = (level["price"], level["size"], level.get("orders")) if isinstance(level, dict) else level
+    return [None if values.is_missing(part) else "{}e-{}".format(*values.scaled(part)).removesuffix("e-0")
+            for part in parts]
+
+
+def find_members(names: list[Any], is_time: list[bool], rules: rows.Rules) -> dict[str, int]:
+    """An index without a name counts only if it has times, and no column does."""
+    named = [at for at, name in enumerate(names) if not INDEX.fullmatch(str(name))]
+    members = {member: named[at] for member, at in rules.members(tuple(names[at] for at in named)).items()}
+    for at in range(len(names)):
+        if at not in named and is_time[at]:
+            members.setdefault("time_ns", at)
+    given = members.keys() | rules.defaults.keys() | ({"type"} if rules.default_type(members) else set())
+    for member, hint in ("time_ns", 'rename={"COLUMN": "time"}'), ("source", "source="), ("type", "type="):
+        if member not in given:
+            raise DataError(f"there is no column {member.removesuffix('_ns')!r}: give {hint}")
+    return members
+
+
+def tables(data: Any, rules: rows.Rules) -> Iterator[Any]:
+    """Slices of the data, whose columns have the names of members."""
+    library = type(data).__module__.partition(".")[0]
+    if any(base.__module__.startswith("pandas") for base in type(data).__mro__):
+        if not hasattr(data, "columns"):
+            raise DataError("a Series is no table: send a DataFrame, or series.to_dict()")
+        yield from from_pandas(data, rules).to_batches(SLICE_ROWS)
+        return
+    if isinstance(data, (str, os.PathLike)):
+        batches = parquet(data).iter_batches(SLICE_ROWS, use_threads=False)
+    elif library == "polars":
+        batches = (data.collect() if hasattr(data, "collect") else data).to_arrow().to_batches(SLICE_ROWS)
+    else:
+        batches = pa.RecordBatchReader.from_stream(data)
+    for batch in batches:
+        members = find_members(batch.schema.names, [pa.types.is_timestamp(t) for t in batch.schema.types], rules)
+        batch = pa.record_batch([batch.column(at) for at in members.values()], names=list(members))
+        yield from (batch.slice(at, SLICE_ROWS) for at in range(0, len(batch), SLICE_ROWS))
+
+
+def parquet(path: Any) -> Any:
+    import pyarrow.parquet
+    try:
+        return pyarrow.parquet.ParquetFile(os.fspath(path), buffer_size=1 << 20, pre_buffer=False)
+    except pa.ArrowInvalid as e:
+        raise DataError(f"{path} is no Parquet file; `sluice send` takes CSV and JSON ({e})") from None
+
+
+def plain(column: Array, member: str, rules: rows.Rules) -> Array:
+    """The column in one of few types: times as nanoseconds, categories as their values, and NaN as null."""
+    if pa.types.is_dictionary(column.type):
+        column = pc.take(plain(column.dictionary, member, rules), column.indices)
+    if pa.types.is_timestamp(column.type) and KINDS.get(member) == "time":
+        if column.type.tz is None and rules.zone is None and column.null_count < len(column):
+            raise DataError(f"the times in {member.removesuffix('_ns')!r} have no time zone: give time_zone=, "
+                            'such as "UTC" or "America/New_York"')
+        try:
+            if column.type.tz is None and rules.zone:
+                column = pc.assume_timezone(column, str(rules.zone))
+            return pc.multiply_checked(column.cast(pa.int64()), UNITS[column.type.unit])
+        except pa.ArrowInvalid as e:
+            raise DataError(f"the times in {member.removesuffix('_ns')!r} cannot be read: {e}") from None
+    if column.type in (pa.float16(), pa.float32()):
+        column = column.cast(pa.float32()).cast(pa.string()).cast(pa.float64())
+    if column.type == pa.float64():
+        return pc.if_else(pc.is_nan(column), None, column)
+    is_text = str(column.type) in ("large_string", "string_view") or pa.types.is_temporal(column.type)
+    return column.cast(pa.string()) if is_text else column
+
+
+# --- protobuf, for all rows at once ----------------------------------------------------------------------------------
+
+def binary(cells: Array, lengths: Array) -> Array:
+    """The first bytes of each row of a matrix."""
+    offsets = np.zeros(len(cells) + 1, np.int32)
+    np.cumsum(lengths, out=offsets[1:])
+    data = cells[np.arange(cells.shape[1], dtype=np.uint8) < lengths[:, None]]
+    return pa.Array.from_buffers(pa.binary(), len(cells), [None, pa.py_buffer(offsets), pa.py_buffer(data)])
+
+
+def varints(tag: int, numbers: Array, with_zeros: bool = False) -> Array:
+    rest = numbers.astype(np.uint64)
+    cells = np.full((len(rest), 1 + len(pb.varint(int(rest.max())))), tag, np.uint8)
+    lengths = ((rest != 0) | with_zeros).astype(np.uint8) * 2
+    for at in range(1, cells.shape[1]):
+        more = (rest > 127).view(np.uint8)
+        cells[:, at] = rest.astype(np.uint8) | more << 7
+        lengths += more
+        rest >>= np.uint64(7)
+    return binary(cells, lengths)
+
+
+def fixed(field: int, numbers: Array) -> Array:
+    cells = np.full((len(numbers), 9), field << 3 | 1, np.uint8)
+    cells[:, 1:] = numbers.astype("<u8").view(np.uint8).reshape(-1, 8)
+    return binary(cells, (numbers != 0).astype(np.uint8) * 9)
+
+
+def join(*parts: Array) -> Array:
+    return pc.binary_join_element_wise(*parts, b"")
+
+
+def delimited(field: int, data: Array, with_empty: bool = False) -> Array:
+    return join(varints(field << 3 | 2, pc.binary_length(data).to_numpy(), with_empty), data)
+
+
+def decimal_words(column: Array) -> tuple[Array, Array]:
+    """The low halves of a decimal128's values, and for each whether that is all of it."""
+    words = np.frombuffer(column.buffers()[1], np.int64, 2 * len(column), 16 * column.offset)
+    return words[::2], words[1::2] == words[::2] >> 63
+
+
+def mask(condition: Array) -> Array:
+    return pc.fill_null(condition, False).to_numpy(zero_copy_only=False)
+
+
+class Columns:
+    """Writes the columns of some rows. `unusual` marks the rows whose bytes do not count."""
+
+    def __init__(self, columns: dict[str, Array], n: int, rules: rows.Rules) -> None:
+        self.n, self.rules, self.unusual = n, rules, np.zeros(n, bool)
+        self.columns = {name: column for name, column in columns.items() if column.null_count < n}
+
+    def has(self, name: str) -> Array:
+        return mask(self.columns[name].is_valid()) if name in self.columns else np.zeros(self.n, bool)
+
+    def each(self, name: str, read: Callable[[Any], Any], missing: Any, kind: Any) -> Array:
+        """Calls `read` once for each distinct value."""
+        if name not in self.columns:
+            return pa.repeat(pa.scalar(missing, kind), self.n)
+        if pa.types.is_nested(self.columns[name].type):
+            raise DataError(f"the column {name!r} cannot be of the type {self.columns[name].type}")
+        encoded = pc.dictionary_encode(self.columns[name], null_encoding="encode")
+        results = []
+        for value in encoded.dictionary.to_pylist():
+            try:
+                results.append(missing if values.is_missing(value) else read(value))
+            except (ValueError, TypeError, ArithmeticError):
+                results.append(None)
+        out = pa.array(results, kind).take(encoded.indices)
+        self.unusual |= mask(out.is_null())
+        return pc.fill_null(out, pa.scalar(missing, kind))
+
+    def texts(self, name: str, read: Callable[[Any], bytes] = values.text) -> Array:
+        column = self.columns.get(name)
+        if column is not None and pa.types.is_integer(column.type):
+            column = column.cast(pa.string())
+        if column is None or column.type != pa.string() or (
+                name == "id" and pc.any(pc.match_substring_regex(column, "^(hex|text|base64):")).as_py()):
+            out = self.each(name, read, b"", pa.binary())
+        else:
+            out = pc.fill_null(column.cast(pa.binary()), b"")
+        return pc.if_else(pc.equal(out, b""), default.encode(), out) if (
+            default := self.rules.defaults.get(name)) else out
+
+    def integers(self, name: str, least: int, read: Callable[[Any], int]) -> Array:
+        column = self.columns.get(name)
+        if column is None or not pa.types.is_integer(column.type):
+            return self.each(name, read, 0, pa.uint64()).to_numpy()
+        numbers = pc.fill_null(column, 0).to_numpy().astype(np.int64)
+        self.unusual |= self.has(name) & (numbers < least)
+        return numbers
+
+    def times(self, name: str) -> Array:
+        return self.integers(name, values.EARLIEST_NS, lambda value: values.nanoseconds(value, self.rules.zone))
+
+    def scaled(self, name: str) -> tuple[Array, Array]:
+        """As values.scaled(). A missing number is 0."""
+        column, given = self.columns.get(name), self.has(name)
+        if column is None:
+            return np.zeros(self.n, np.int64), np.zeros(self.n, np.int64)
+        if pa.types.is_signed_integer(column.type):
+            return pc.fill_null(column, 0).to_numpy().astype(np.int64), np.zeros(self.n, np.int64)
+        if column.type == pa.float64():
+            floats = pc.fill_null(column, 0.0).to_numpy()
+            fits = np.abs(floats) < 2.0 ** 62
+            scale = values.SCALE_MAX - np.searchsorted(values.POWERS, np.abs(floats), "right")
+            digits = np.rint(np.where(fits, floats, 0) * TENS[scale]).astype(np.int64)
+            self.unusual |= (digits == 0) & (floats != 0)
+        elif pa.types.is_decimal128(column.type) and 0 <= column.type.scale <= values.SCALE_MAX and (
+                (words := decimal_words(column))[1] | ~given).all():
+            digits, scale = words[0] * given, np.full(self.n, column.type.scale)
+        else:
+            pairs = self.each(name, values.scaled_to_fit, (0, -1), pa.list_(pa.int64())).flatten().to_numpy()
+            self.unusual |= given & (pairs[1::2] < 0)
+            return pairs[::2], np.maximum(pairs[1::2], 0)
+        for zeros in 16, 8, 4, 2, 1:
+            fewer = digits // TENS[zeros]
+            strip = (scale >= zeros) & (fewer * TENS[zeros] == digits)
+            digits, scale = np.where(strip, fewer, digits), scale - strip * zeros
+        return digits, scale
+
+    def detail(self, kind: str) -> Array:
+        names = DETAILS[kind].names
+        numbers = {name: self.scaled(name) for name in names if KINDS.get(name) in ("price", "size")}
+        scale = {of: np.max([n[1] for name, n in numbers.items() if KINDS[name] == of], 0) for of in ("price", "size")}
+        for name in rows.NEEDED.get(kind, ()):
+            self.unusual |= ~self.has(name)
+        if kind == "quote":
+            bid, ask = self.has("bid_price"), self.has("ask_price")
+            self.unusual |= ~(bid | ask) | ~bid & (numbers["bid_size"][0] != 0) | ~ask & (numbers["ask_size"][0] != 0)
+        for name in self.columns.keys() & rows.DETAIL_MEMBERS - set(names):
+            self.unusual |= self.has(name) & ~self.has("ingestion_id")
+        parts = []
+        for field, name in enumerate(names, 1):
+            of = KINDS.get(name)
+            if of == "scale":
+                parts.append(varints(field << 3, scale[name.removesuffix("_scale")]))
+            elif name not in self.columns:
+                continue
+            elif of in ("price", "size"):
+                digits, factor = numbers[name][0], TENS[scale[of] - numbers[name][1]]
+                self.unusual |= (np.abs(digits * 1.0) * factor >= 2.0 ** 62) | (digits < 0) & (of == "size")
+                digits = digits * factor
+                parts.append(varints(field << 3, digits << 1 ^ digits >> 63 if of == "price" else digits))
+            elif of == "count":
+                counts = self.integers(name, 0, values.count)
+                self.unusual |= (counts == 0) & (name == "length_ns")
+                parts.append(varints(field << 3, counts))
+            elif of == "time":
+                parts.append(fixed(field, self.times(name)))
+            elif of == "side":
+                parts.append(varints(field << 3, self.each(name, rows.side, 0, pa.int64()).to_numpy()))
+            else:
+                parts.append(delimited(field, self.texts(name)))
+        return delimited(DETAILS[kind].field, join(*parts), True)
+
+    def details(self, types: Array) -> Array:
+        out = pa.repeat(pa.scalar(b""), self.n)
+        for number in np.unique(types):
+            chosen = types == number
+            if TYPE_NAMES.get(number) not in ("trade", "quote", "bar"):
+                self.unusual |= chosen
+            elif chosen.all():
+                return self.detail(TYPE_NAMES[number])
+            else:
+                part = Columns({name: c.filter(chosen) for name, c in self.columns.items()}, chosen.sum(), self.rules)
+                out = pc.replace_with_mask(out, pa.array(chosen), part.detail(TYPE_NAMES[number]))
+                self.unusual[chosen] |= part.unusual
+        return out
+
+    def encode(self) -> list[Array]:
+        """As rows.encode()."""
+        def type_number(name: Any) -> int:
+            return rows.type_number(values.text(name).decode(), {})
+
+        default = self.rules.default_type(self.columns)
+        types = self.each("type", type_number, type_number(default or 0), pa.int64()).to_numpy()
+        source, times = self.texts("source"), self.times("time_ns")
+        self.unusual |= (times == 0) | mask(pc.equal(source, b""))
+        for name in self.columns.keys() & RARE:
+            column = self.columns[name]
+            self.unusual |= mask(column if column.type == pa.bool_() else column.is_valid())
+        rest = [fixed(4, times), delimited(5, self.texts("symbol")), self.details(types)]
+        for name in sorted(name for name in self.columns if name.startswith(rows.ATTRIBUTE)):
+            key = name.removeprefix(rows.ATTRIBUTE)
+            rest.append(self.each(name, lambda value: rows.attribute(key, value), b"", pa.binary()))
+        return [join(varints(1 << 3, types), delimited(2, source)), self.texts("id", rows.id_bytes), join(*rest)]
+
+
+def encode_table(table: Any, first_row: int, rules: rows.Rules) -> rows.Chunk:
+    columns = Columns({name: plain(table.column(name), name, rules) for name in table.schema.names}, len(table), rules)
+    parts = columns.encode()
+    numbers, invalid = np.arange(first_row, first_row + len(table)), []
+    if columns.unusual.any():
+        encoded: list[tuple[bytes | None, ...]] = []
+        cells = {name: column.filter(columns.unusual).to_pylist() for name, column in columns.columns.items()}
+        for at, number in enumerate(numbers[columns.unusual].tolist()):
+            try:
+                encoded.append(rows.encode({name: column[at] for name, column in cells.items()}, rules))
+            except ValueError as e:
+                encoded.append((None, None, None))
+                invalid.append(Refusal(number, "INVALID", str(e)))
+        parts = [pc.replace_with_mask(part, pa.array(columns.unusual), pa.array(slow, pa.binary()))
+                 for part, slow in zip(parts, zip(*encoded))]
+        numbers, parts = numbers[mask(parts[0].is_valid())], [part.drop_null() for part in parts]
+    head, ids, rest = parts
+    if len(head) == 0:
+        return rows.Chunk([], [], invalid)
+    if pc.any(nameless := pc.equal(ids, b"")).as_py():
+        made = rules.ids(join(head, rest).filter(nameless).to_numpy(zero_copy_only=False).tolist())
+        ids = pc.replace_with_mask(ids, nameless, pa.array(made, pa.binary()))
+    events = delimited(1, join(head, delimited(3, ids), rest))
+    return rows.Chunk(numbers.tolist(), events.to_numpy(zero_copy_only=False).tolist(), invalid)

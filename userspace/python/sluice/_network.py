@@ -1,0 +1,272 @@
+"""The addresses of a cluster, the credentials for it, and a connection to a node's port for events.
+
+A failure that another attempt may mend is an OSError. All others are errors of this package.
+"""
+import contextlib
+import ipaddress
+import logging
+import os
+import random
+import selectors
+import socket
+import ssl
+import time
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple, TypeVar
+from urllib.parse import urlsplit
+
+from . import _protobuf as pb
+from ._errors import (AccessError, Error, InUseError, RequestError, RetentionError, RollbackError, TLSError,
+                      UnavailableError)
+
+T = TypeVar("T")
+Path = str | os.PathLike[str]
+EVENTS_PORT, HTTP_PORT = 7400, 7480
+CONNECT_S = 5.0
+FRAME_BYTES_MAX = 1 << 24
+# By the ErrorCode of proto/wire.proto. After any other code, the client connects again.
+ERRORS: dict[int, type[Error]] = {
+    1: RequestError, 2: RequestError, 4: RequestError, 5: AccessError, 10: AccessError, 11: TLSError, 12: AccessError,
+    13: RequestError, 14: RequestError, 15: RollbackError, 16: RetentionError, 18: AccessError, 20: InUseError}
+log = logging.getLogger("sluice")
+
+
+class Address(NamedTuple):
+    host: str
+    port: int
+    tls: bool
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    def is_loopback(self) -> bool:
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return self.host == "localhost"
+
+
+class Port:
+    """One port of all nodes. The first address is the one in use."""
+
+    def __init__(self, addresses: list[Address], example: str) -> None:
+        self.addresses, self.example = addresses, example
+        self.has_answered = False
+
+    def leave(self, address: Address) -> None:
+        self.addresses = sorted(self.addresses, key=address.__eq__)
+
+    def first(self, attempt: Callable[[Address], T]) -> T:
+        """Tries each address once. A refusal is final only if no other address may still work."""
+        if not self.addresses:
+            raise RequestError(f"this needs another port of the node: give Client its address, too, as {self.example}")
+        failures: dict[Address, Exception] = {}
+        for address in self.addresses:
+            try:
+                result = attempt(address)
+                self.has_answered = True
+                return result
+            except ssl.SSLError as e:
+                failures[address] = e if isinstance(e, ssl.SSLEOFError) else TLSError(f"TLS failed: {e}")
+            except (OSError, AccessError, TLSError) as e:
+                failures[address] = e
+            self.leave(address)
+        self.has_answered |= any(isinstance(e, UnavailableError) for e in failures.values())
+        final = [type(e) for e in failures.values() if not isinstance(e, OSError)]
+        kind = final[0] if len(final) == len(failures) or (final and not self.has_answered) else UnavailableError
+        raise kind("; ".join(f"{address}: {e}" for address, e in failures.items()))
+
+
+class Patience:
+    """Pauses between attempts, and gives up after so many seconds without progress."""
+
+    def __init__(self, port: Port, seconds: float) -> None:
+        self.port, self.seconds = port, seconds
+        self.reset()
+
+    def reset(self) -> None:
+        self.since: float | None = None
+        self.pause_s = 0.01
+
+    def wait(self, why: object) -> float:
+        """Returns for how long the attempts have failed."""
+        if not self.port.has_answered:  # most likely the address is wrong, which the user wants to hear at once
+            raise UnavailableError(f"no node answers: {why}") from None
+        if self.since is None:
+            self.since = time.monotonic()
+            log.info("trying again: %s", why)
+        waited = time.monotonic() - self.since
+        if waited >= self.seconds:
+            raise UnavailableError(f"gave up after {waited:.0f} s: {why}") from None
+        time.sleep(self.pause_s * random.uniform(0.5, 1))
+        self.pause_s = min(self.pause_s * 2, 0.5)
+        return waited
+
+
+def parse(addresses: Iterable[str], tls: bool) -> tuple[Port, Port]:
+    """The ports for events and for HTTP. An address at a default port stands for the other default port, too."""
+    events: list[Address] = []
+    http: list[Address] = []
+    for text in (part.strip() for address in addresses for part in address.split(",")):
+        try:
+            url = urlsplit(text if "://" in text else "//" + text)
+            port = url.port
+            if not url.hostname or url.scheme not in ("", "tcp", "http", "https") or url.path.strip("/") or "@" in text:
+                raise ValueError
+        except ValueError:
+            raise RequestError("an address is HOST, HOST:PORT, tcp://HOST:PORT or http(s)://HOST:PORT") from None
+        if url.scheme.startswith("http"):
+            http.append(Address(url.hostname, port or HTTP_PORT, url.scheme == "https"))
+        else:
+            events.append(Address(url.hostname, port or EVENTS_PORT, tls and not url.scheme))
+    return (Port(events or [a._replace(port=EVENTS_PORT) for a in http if a.port == HTTP_PORT], "HOST:PORT"),
+            Port(http or [a._replace(port=HTTP_PORT) for a in events if a.port == EVENTS_PORT], "http://HOST:PORT"))
+
+
+class Cluster:
+    """All that a client needs to reach the nodes."""
+
+    def __init__(self, addresses: Iterable[str], token: str | Callable[[], str] | None, ca: Path | None,
+                 cert: Path | None, key: Path | None, insecure: bool, timeout: float, retry: float) -> None:
+        self.events, self.http = parse(addresses, bool(ca or cert))
+        self.get_token, self.insecure, self.timeout, self.retry = token, insecure, timeout, retry
+        self.ca, self.cert, self.key = ca, cert, key
+
+    def token(self, address: Address) -> str:
+        if self.get_token is None:
+            return ""
+        if not (address.tls or address.is_loopback() or self.insecure):
+            raise AccessError("the token would travel in clear text: use TLS (ca=...), or allow it with insecure=True")
+        try:
+            token = (self.get_token() if callable(self.get_token) else self.get_token).strip()
+        except OSError as e:
+            raise AccessError(f"cannot get the token: {e}") from None
+        if not token.isascii() or not token.isprintable():
+            raise AccessError("a token is one line of ASCII")
+        return token
+
+    def connect(self, address: Address, by_role: bool) -> socket.socket:
+        """With `by_role`, the cluster's own CA vouches for a node by its role, and not by its host name."""
+        by_role = by_role and self.ca is not None
+        context = self.context(by_role) if address.tls else None
+        s = socket.create_connection((address.host, address.port), min(self.timeout, CONNECT_S))
+        s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if context:
+            s = context.wrap_socket(s, server_hostname=address.host)
+            names: Any = (s.getpeercert() or {}).get("subjectAltName", ())
+            if by_role and not any(kind == "URI" and name.startswith("urn:sluice:node:") for kind, name in names):
+                s.close()
+                raise TLSError("the server's certificate is not that of a node")
+        s.settimeout(self.timeout)
+        return s
+
+    def context(self, by_role: bool) -> ssl.SSLContext:
+        """The files are read for each connection, so that they can be renewed."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = not by_role
+        try:
+            if self.ca:
+                context.load_verify_locations(self.ca)
+            else:
+                context.load_default_certs()
+            if self.cert:
+                context.load_cert_chain(self.cert, self.key)
+        except OSError as e:
+            raise TLSError(f"cannot load ca={self.ca}, cert={self.cert}, key={self.key}: {e}") from None
+        return context
+
+
+class Connection:
+    """Frames to and from a node. It reads while it writes, so that neither side waits for the other for ever."""
+
+    def __init__(self, cluster: Cluster, address: Address, history: bool = False, reads: bool = False) -> None:
+        token = cluster.token(address)
+        self.address, self.opened = address, time.monotonic()
+        self.input, self.output = bytearray(), bytearray()
+        self.socket = cluster.connect(address, by_role=True)
+        self.socket.setblocking(False)
+        self.selector = selectors.DefaultSelector()
+        self.selector.register(self.socket, selectors.EVENT_READ)
+        try:
+            self.send(1, pb.number(1, 1) + pb.text(2, "python") + pb.text(3, token) + pb.number(4, history)
+                      + pb.number(5, True) + pb.number(6, reads))
+            welcome = self.receive(1, min(cluster.timeout, CONNECT_S))
+            if welcome is None:
+                raise TimeoutError("no answer; is this the port for events? An HTTP port is written http://HOST:PORT")
+        except BaseException:
+            self.close()
+            raise
+        self.frame_bytes_max: int = dict(welcome)[4]
+        self.batch_events_max: int = dict(welcome)[5]
+        names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
+        self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
+
+    def close(self) -> None:
+        self.selector.close()
+        self.socket.close()
+
+    def finish(self, seconds: float) -> None:
+        """Lets the node read all that was sent: a socket that is closed with unread input resets its connection."""
+        until = time.monotonic() + seconds
+        with contextlib.suppress(OSError):
+            self.socket.settimeout(seconds)
+            if self.output:
+                self.socket.sendall(self.output)
+            self.socket.shutdown(socket.SHUT_WR)
+            while time.monotonic() < until and self.socket.recv(1 << 18):
+                pass
+
+    def send(self, field: int, body: bytes) -> None:
+        """Queues a ClientFrame, and never waits."""
+        frame = pb.message(field, body)
+        self.output += pb.varint(len(frame)) + frame
+        self.flush()
+
+    def flush(self) -> None:
+        with contextlib.suppress(OSError):  # if the connection has ended, reading will tell why
+            while self.output:
+                del self.output[:self.socket.send(self.output)]
+
+    def receive(self, field: int, seconds: float) -> list[tuple[int, Any]] | None:
+        """The fields of the next ServerFrame of this kind, or None if the node was silent for so long."""
+        try:
+            while (frame := self.frame(seconds)) is not None:
+                body = dict(pb.fields(frame))
+                if field in body:
+                    return pb.fields(body[field])
+                if 3 in body:
+                    raise error_of(dict(pb.fields(body[3])))
+        except (Error, OSError):
+            raise
+        except (ValueError, TypeError):
+            raise ConnectionError("this is no port for events; an HTTP port is written http://HOST:PORT") from None
+        return None
+
+    def frame(self, seconds: float) -> bytes | None:
+        while True:
+            with contextlib.suppress(IndexError):
+                size, at = pb.read_varint(self.input, 0)
+                if size > FRAME_BYTES_MAX:
+                    raise ValueError
+                if at + size <= len(self.input):
+                    frame = bytes(self.input[at:at + size])
+                    del self.input[:at + size]
+                    return frame
+            self.flush()
+            try:
+                data = self.socket.recv(1 << 18)
+            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                self.selector.modify(self.socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if self.output else 0))
+                if not self.selector.select(seconds):
+                    return None
+                continue
+            if not data:
+                raise ConnectionError("the node has closed the connection")
+            self.input += data
+
+
+def error_of(fields: dict[int, Any]) -> Error:
+    error = ERRORS.get(fields.get(1, 0), UnavailableError)(fields.get(2, b"").decode(errors="replace"))
+    if isinstance(error, (RollbackError, RetentionError)):
+        error.position = fields.get(4, b"").decode()
+    return error

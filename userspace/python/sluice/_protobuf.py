@@ -1,0 +1,78 @@
+"""The part of protobuf's wire format that proto/event.proto and proto/wire.proto use.
+
+Writers leave out a field that has its default value. Readers raise ValueError for bytes that are no message.
+"""
+from typing import Any
+
+_SHORT = [bytes([n]) for n in range(128)]
+
+
+def varint(n: int) -> bytes:
+    if n < 128:
+        return _SHORT[n]
+    out = bytearray()
+    while n > 127:
+        out.append(n & 127 | 128)
+        n >>= 7
+    out.append(n)
+    return bytes(out)
+
+
+def number(field: int, value: int) -> bytes:
+    return varint(field << 3) + varint(value) if value else b""
+
+
+def signed(field: int, value: int) -> bytes:
+    return number(field, value << 1 ^ value >> 63)
+
+
+def fixed(field: int, value: int) -> bytes:
+    return varint(field << 3 | 1) + value.to_bytes(8, "little") if value else b""
+
+
+def message(field: int, data: bytes) -> bytes:
+    return varint(field << 3 | 2) + varint(len(data)) + data
+
+
+def text(field: int, value: str | bytes) -> bytes:
+    return message(field, value.encode() if isinstance(value, str) else value) if value else b""
+
+
+def read_varint(data: bytes | bytearray, at: int) -> tuple[int, int]:
+    """The value, and the offset after it. Raises IndexError if the data ends before it does."""
+    value = 0
+    for shift in range(0, 70, 7):
+        byte = data[at]
+        at += 1
+        value |= (byte & 127) << shift
+        if byte < 128:
+            return value, at
+    raise ValueError("a varint is too long")
+
+
+def fields(data: bytes) -> list[tuple[int, Any]]:
+    """The numbers and values of a message's fields. A value is an int or bytes."""
+    out: list[tuple[int, Any]] = []
+    at, end = 0, len(data)
+    try:
+        while at < end:
+            tag, at = (data[at], at + 1) if data[at] < 128 else read_varint(data, at)
+            kind = tag & 7
+            if kind in (1, 5):
+                size = 8 if kind == 1 else 4
+                out.append((tag >> 3, int.from_bytes(data[at:at + size], "little")))
+                at += size
+                continue
+            value, at = (data[at], at + 1) if data[at] < 128 else read_varint(data, at)
+            if kind == 0:
+                out.append((tag >> 3, value))
+            elif kind == 2:
+                out.append((tag >> 3, data[at:at + value]))
+                at += value
+            else:
+                raise ValueError("a field has an unknown wire type")
+    except IndexError:
+        at = end + 1
+    if at > end:
+        raise ValueError("a message is cut off")
+    return out

@@ -1,0 +1,261 @@
+"""Turns one row into an event of proto/event.proto, and makes ids for rows that have none.
+
+All rules for rows are here. _frames.py is a faster way for usual rows, which must give the same bytes.
+"""
+import base64
+import dataclasses
+import functools
+import hashlib
+import re
+import secrets
+from collections.abc import Callable, Iterable, Mapping
+from datetime import tzinfo
+from typing import Any, NamedTuple
+
+from . import _protobuf as pb, _values as values
+from ._errors import DataError, Refusal
+from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, read_event
+
+ATTRIBUTE = "attributes."
+# Sluice adds these, so they are not sent. A row with an ingestion id is taken as a copy of a stored event.
+ADDED = ("receive_time receive_time_ns record_time record_time_ns latency_ms session node region id_assigned risk "
+         "quote_time quote_time_ns").split()
+MEMBERS = [field.name for field in dataclasses.fields(Event)] + ["body_base64", "other_type", "raw"] + ADDED
+TIMES = {"time": "time_ns", "timestamp": "time_ns", "timestampns": "time_ns", "venuetimestamp": "venue_timestamp_ns"}
+SPELLINGS = {name.replace("_", ""): name for name in MEMBERS} | TIMES
+DETAIL_MEMBERS = {name for detail in (*DETAILS.values(), CUSTOM) for name in detail.names}
+TELLTALES = {"price": "trade", "cancels": "trade", "bid_price": "quote", "ask_price": "quote", "bids": "orderbook",
+             "asks": "orderbook", "open": "bar"}
+NEEDED = {"trade": ("price", "size"), "bar": ("open", "high", "low", "close", "length_ns")}
+SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
+ID_DISTANCE = 1 << 18
+
+
+class Chunk(NamedTuple):
+    """Events as fields of an EventBatch, with the numbers of their rows, and the rows that are no events."""
+    rows: list[int]
+    events: list[bytes]
+    invalid: list[Refusal]
+
+
+@dataclasses.dataclass(eq=False)
+class Rules:
+    """The options of one call of `send`."""
+    defaults: dict[str, str]
+    rename: Mapping[str, str]
+    other_columns: str
+    zone: tzinfo | None
+    random_ids: bool
+    own_types: Mapping[str, int] = dataclasses.field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.salt = secrets.token_bytes(16) if self.random_ids else b""
+        self.members = functools.lru_cache(256)(self.find_members)
+        self.rewind()
+
+    def rewind(self) -> None:
+        self.recent: dict[str, int] = {}
+        self.older: dict[str, int] = {}
+
+    def find_members(self, columns: tuple[Any, ...]) -> dict[str, int]:
+        """For each member, the place of its column."""
+        found: dict[str, int] = {}
+        unknown = []
+        for at, column in enumerate(columns):
+            name = self.rename.get(column, str(column))
+            member = name if name.startswith(ATTRIBUTE) else SPELLINGS.get(re.sub("[ _-]", "", name.lower()))
+            if member is None and self.other_columns == "keep":
+                member = ATTRIBUTE + name
+            if member is None:
+                unknown.append(name)
+            elif member in found:
+                exact = [i for i in (found[member], at) if str(columns[i]).lower().endswith("ns")]
+                if KINDS.get(member) == "time" and len(exact) == 1:
+                    found[member] = exact[0]  # the other one has only microseconds
+                else:
+                    raise DataError(f"the columns {columns[found[member]]!r} and {column!r} mean the same")
+            elif member not in ADDED:
+                found[member] = at
+        if unknown and self.other_columns != "skip":
+            raise DataError(f"unknown columns: {', '.join(unknown)}. Say what they are with rename={{...}}, or give "
+                            'other_columns="skip", or "keep" to store them as attributes')
+        return found
+
+    def default_type(self, members: Iterable[str]) -> str | None:
+        types = {TELLTALES[member] for member in members if member in TELLTALES}
+        return self.defaults.get("type") or (types.pop() if len(types) == 1 else None)
+
+    def ids(self, contents: Iterable[bytes]) -> list[str]:
+        """A hash of the contents. Equal rows are numbered, so that each is an event of its own."""
+        out, recent, older, salt, digest = [], self.recent, self.older, self.salt, hashlib.blake2s
+        for content in contents:
+            key = digest(salt + content).hexdigest()[:20]
+            n = recent[key] if key in recent else older.get(key, 0)
+            recent[key] = n + 1
+            out.append(f"{key}-{n}" if n else key)
+            if len(recent) == ID_DISTANCE:
+                self.recent, self.older = {}, recent
+                recent, older = self.recent, self.older
+        return out
+
+
+def read(row: Mapping[str, Any], name: str, reader: Callable[..., Any], *more: Any) -> Any:
+    """The value of a member, or None. An error gets the member's name."""
+    try:
+        return reader(row[name], *more) if name in row else None
+    except (ValueError, TypeError, ArithmeticError, LookupError, AttributeError) as e:
+        raise ValueError(f"{name.removesuffix('_ns')}: {e}") from None
+
+
+def id_bytes(value: Any) -> bytes:
+    if isinstance(value, bytes):
+        return value
+    ident = values.text(str(value) if type(value).__name__ == "UUID" else value)
+    if ident.startswith(b"hex:"):
+        return bytes.fromhex(ident[4:].decode())
+    return base64.b64decode(ident[7:], validate=True) if ident.startswith(b"base64:") else ident.removeprefix(b"text:")
+
+
+def side(value: Any) -> int:
+    if (number := SIDES.get(values.text(value).decode().lower())) is None:
+        raise ValueError(f"{value!r} is neither buy nor sell")
+    return number
+
+
+def levels(given: Iterable[Any]) -> list[tuple[tuple[int, int], tuple[int, int], int]]:
+    out = []
+    for level in given:
+        if isinstance(level, Mapping):
+            level = level["price"], level["size"], level.get("orders")
+        if isinstance(level, str) or len(level) not in (2, 3):
+            raise ValueError("a level is (price, size) or (price, size, orders)")
+        orders = 0 if len(level) == 2 or values.is_missing(level[2]) else values.count(level[2])
+        out.append((values.scaled(level[0]), values.scaled(level[1]), orders))
+    return out
+
+
+def attribute(key: Any, value: Any) -> bytes:
+    if values.is_missing(value) and not isinstance(value, str):
+        return b""
+    written = values.text(value if isinstance(value, (str, bytes)) else str(value))
+    return pb.message(10, pb.text(1, values.text(key)) + pb.text(2, written))
+
+
+def attribute_pairs(given: Any) -> dict[str, Any]:
+    """Arrow has a map as a list of pairs, and Polars as a list of keys and values."""
+    if isinstance(given, Mapping):
+        return {str(key): value for key, value in given.items()}
+    return dict((pair["key"], pair["value"]) if isinstance(pair, Mapping) else pair for pair in given)
+
+
+def trace_bytes(value: str) -> bytes:
+    return bytes.fromhex(value.removeprefix("00-").replace("-", ""))
+
+
+def json_bytes(value: Any) -> bytes:
+    return values.text(value if isinstance(value, (str, bytes)) else values.to_json(value))
+
+
+def check_prices(row: Mapping[str, Any], kind: str) -> None:
+    """A missing price never becomes 0."""
+    needed = () if "cancels" in row else NEEDED.get(kind, ())
+    if kind == "quote":
+        needed = tuple(f"{of}_price" for of in ("bid", "ask") if (read(row, f"{of}_size", values.scaled) or [0])[0])
+        if not {"bid_price", "ask_price", "ingestion_id"} & row.keys():
+            raise ValueError("a quote needs bid_price or ask_price")
+    if missing := [name for name in needed if name not in row]:
+        raise ValueError(f"{missing[0]} is missing or NaN")
+
+
+def detail_bytes(row: Mapping[str, Any], detail: Detail, zone: tzinfo | None) -> bytes:
+    numbers = {name: read(row, name, levels if KINDS[name] == "levels" else values.scaled)
+               for name in detail.names if name in row and KINDS.get(name) in ("price", "size", "levels")}
+    book = numbers.get("bids", []) + numbers.get("asks", [])
+    scale = {kind: max([n[1] for name, n in numbers.items() if KINDS[name] == kind] + [level[i][1] for level in book],
+                       default=0) for i, kind in enumerate(("price", "size"))}
+
+    def levels_bytes(given: list[Any], field: int) -> bytes:
+        return b"".join(pb.message(field, pb.signed(1, values.rescaled(price, scale["price"], True))
+                                   + pb.number(2, values.rescaled(size, scale["size"], False)) + pb.number(3, orders))
+                        for price, size, orders in given)
+
+    out = b""
+    for field, name in enumerate(detail.names, 1):
+        kind = KINDS.get(name)
+        if kind == "scale":
+            out += pb.number(field, scale[name.removesuffix("_scale")])
+        elif name not in row:
+            continue
+        elif kind == "price":
+            out += pb.signed(field, read(numbers, name, values.rescaled, scale[kind], True))
+        elif kind == "size":
+            out += pb.number(field, read(numbers, name, values.rescaled, scale[kind], False))
+        elif kind == "levels":
+            out += read(numbers, name, levels_bytes, field)
+        else:
+            out += read(row, name, plain_field, field, kind, zone)
+    return pb.message(detail.field, out)
+
+
+def plain_field(value: Any, field: int, kind: str | None, zone: tzinfo | None) -> bytes:
+    if kind == "time":
+        return pb.fixed(field, values.nanoseconds(value, zone))
+    if kind in ("count", "side", "flag"):
+        return pb.number(field, (values.count if kind == "count" else side if kind == "side" else values.flag)(value))
+    return pb.text(field, value if kind == "bytes" and isinstance(value, bytes) else values.text(value))
+
+
+def type_number(name: str, own_types: Mapping[str, int]) -> int:
+    if name.lower() in DETAILS:
+        return DETAILS[name.lower()].type
+    return int(name) if name.isdigit() else own_types.get(name.lower(), OTHER)
+
+
+def encode(given: Mapping[str, Any], rules: Rules) -> tuple[bytes, bytes, bytes]:
+    """The fields before the id, the id, and the fields after it. `given` has the names of members."""
+    row: dict[str, Any] = rules.defaults | {name: v for name, v in given.items() if not values.is_missing(v)}
+    if "raw" in row:  # a copy whose numbers its columns could not hold
+        stored = read(row, "raw", read_event, {}).to_dict()
+        row |= {name: stored[name] for name in KINDS if name in stored}
+    if "body_base64" in row:
+        row["body"] = read(row, "body_base64", base64.b64decode)
+    row["type"] = row.get("other_type", row.get("type")) or rules.default_type(given) or rules.default_type(row)
+    for name in "type", "source", "time_ns":
+        if row.get(name) is None:
+            raise ValueError(f"{name.removesuffix('_ns')} is missing")
+    type_name, is_whole = read(row, "type", values.text).decode(), read(row, "extra_is_whole", values.flag)
+    number = type_number(type_name, rules.own_types)
+    if number == OTHER and not is_whole:
+        raise ValueError(f"the type {type_name!r} is not known")
+    kind = TYPE_NAMES.get(number, "")
+    detail = DETAILS.get(kind, CUSTOM)
+    foreign = row.keys() & DETAIL_MEMBERS - set(detail.names)
+    if foreign and "ingestion_id" not in row:  # a copy of a trade may come with its quote
+        raise ValueError(f"a {type_name} has no {min(foreign)}")
+    rest = read(row, "time_ns", plain_field, 4, "time", rules.zone) + pb.text(5, read(row, "symbol", values.text))
+    if row.keys() & set(detail.names) or (kind and not is_whole):
+        check_prices(row, kind)
+        rest += detail_bytes(row, detail, rules.zone)
+    pairs = read(row, "attributes", attribute_pairs) or {}
+    pairs |= {name.removeprefix(ATTRIBUTE): value for name, value in row.items() if name.startswith(ATTRIBUTE)}
+    rest += b"".join(attribute(key, pairs[key]) for key in sorted(pairs))
+    rest += pb.text(11, read(row, "traceparent", trace_bytes))
+    rest += pb.text(12, pb.text(1, read(row, "extra", json_bytes)) + pb.number(2, is_whole)
+                    + pb.text(3, type_name if number == OTHER else "") + pb.text(4, read(row, "envelope", json_bytes))
+                    + pb.number(5, read(row, "timestamp_assigned", values.flag)))
+    return pb.number(1, number) + pb.text(2, read(row, "source", values.text)), read(row, "id", id_bytes) or b"", rest
+
+
+def encode_events(events: Iterable[Event | Mapping[str, Any]], first_row: int, rules: Rules) -> Chunk:
+    chunk = Chunk([], [], [])
+    for number, event in enumerate(events, first_row):
+        given = event.to_dict() if isinstance(event, Event) else event
+        cells = list(given.values())
+        try:
+            head, ident, rest = encode({name: cells[at] for name, at in rules.members(tuple(given)).items()}, rules)
+        except ValueError as e:
+            chunk.invalid.append(Refusal(number, "INVALID", str(e)))
+            continue
+        chunk.rows.append(number)
+        chunk.events.append(pb.message(1, head + pb.text(3, ident or rules.ids([head + rest])[0]) + rest))
+    return chunk

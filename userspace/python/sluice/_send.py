@@ -1,0 +1,244 @@
+"""Sends events in batches, and sends them again until each has a receipt.
+
+Every event has an id, so sending it again is harmless. After a failure nothing new is sent until all receipts are in,
+and then the oldest events go first.
+"""
+import bisect
+import collections
+import itertools
+import os
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from . import _protobuf as pb
+from ._errors import DataError, Refusal, RefusedError, RollbackError, SendResult, UnavailableError, require
+from ._event import Event
+from ._network import Cluster, Connection, Patience
+from ._progress import Progress
+from ._rows import Chunk, Rules, encode_events
+
+WINDOW = 32  # batches without a receipt
+LINGER_S = 0.1  # of a slow iterator, a batch takes the events of so long
+REFUSALS_MAX = 100_000
+STRAY_S = 1.0  # a node that takes nothing for so long is left for the next one
+QUORUM, REGION, DEGRADED = 1, 2, 3
+DUPLICATE, BATCH_TOO_LARGE = 100, 18
+# By the Reason of proto/wire.proto.
+PASSING = {14: "the node is overloaded", 15: "the disk is full", 16: "the node is stopping",
+           17: "the node is too slow", 22: "the node knows no leader", 23: "the other region does not confirm",
+           24: "an operator has paused the cluster", 26: "this sender's rate limit is reached",
+           28: "a member of the cluster is too old for these events"}
+REASONS = {
+    1: ("DECODE_MALFORMED", "the node cannot read the event"),
+    2: ("DECODE_BOUNDS", "a field or the whole event is too long; see docs/limits.md"),
+    3: ("TYPE_UNKNOWN", "the cluster does not know this type"),
+    4: ("TYPE_NOT_ADMITTED", "the settings refuse this type"),
+    5: ("TYPE_DETAIL_MISMATCH", "the members are not those of this type"),
+    7: ("UTF8_INVALID", "a text is not UTF-8"),
+    8: ("TIMESTAMP_MISSING", "the time is 0"),
+    9: ("TIMESTAMP_PAST", "the event is older than the setting skew.past_ms allows; history=True loads the past"),
+    10: ("TIMESTAMP_FUTURE", "the time is in the future; is its zone right?"),
+    11: ("VALUE_OUT_OF_RANGE", "a price, a size or another value is outside its range"),
+    13: ("ID_CONFLICT", "a different event with this source and id is already stored"),
+    18: ("BATCH_TOO_LARGE", "the event is too large for a batch"),
+    20: ("SAMPLED_OUT", "the settings keep only a sample of this type"),
+    21: ("RATE_LIMITED", "the rate limit of this type is reached"),
+    25: ("SOURCE_NOT_PERMITTED", "this sender may not write to this source"),
+    27: ("EXTRA_INVALID", "extra or envelope is not a valid JSON object"),
+}
+
+
+class Batch(NamedTuple):
+    rows: list[int]
+    events: list[bytes]
+
+
+def is_event(data: Any) -> bool:
+    return isinstance(data, (Event, Mapping))
+
+
+def is_table(data: Any) -> bool:
+    return isinstance(data, (str, os.PathLike)) or any(
+        hasattr(type(data), mark) for mark in ("__arrow_c_stream__", "iloc", "collect_schema"))
+
+
+def chunks(data: Any, rules: Rules) -> Iterator[Chunk]:
+    row = 0
+    if not (is_event(data) or is_table(data) or isinstance(data, Iterable)):
+        raise DataError(f"a {type(data).__name__} is neither an event, nor a table, nor an iterable of these")
+    for are_events, items in itertools.groupby([data] if is_event(data) or is_table(data) else data, is_event):
+        if are_events:
+            while (chunk := encode_events(for_a_moment(items), row, rules)).rows or chunk.invalid:
+                row += len(chunk.rows) + len(chunk.invalid)
+                yield chunk
+            continue
+        for item in items:
+            if not is_table(item):
+                raise DataError(f"row {row} is a {type(item).__name__}, and neither a dict, an Event nor a table")
+            require("sending a table", "pyarrow", "numpy")
+            from . import _frames
+            for table in _frames.tables(item, rules):
+                if len(table):
+                    yield _frames.encode_table(table, row, rules)
+                row += len(table)
+
+
+def for_a_moment(events: Iterator[Any]) -> Iterator[Any]:
+    until = time.monotonic() + LINGER_S
+    for event in itertools.islice(events, 4096):
+        yield event
+        if time.monotonic() > until:
+            return
+
+
+def length(data: Any) -> int | None:
+    if isinstance(data, (str, os.PathLike)):
+        require("sending a Parquet file", "pyarrow", "numpy")
+        from . import _frames
+        return int(_frames.parquet(data).metadata.num_rows)
+    is_flat = is_table(data) or (isinstance(data, (list, tuple)) and all(map(is_event, data[:1])))
+    return len(data) if is_flat and hasattr(data, "__len__") else None
+
+
+class Sender:
+    """One call of `send`. The caller takes or closes `connection` afterwards."""
+
+    def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int,
+                 progress: Progress) -> None:
+        self.cluster, self.connection, self.progress = cluster, connection, progress
+        self.history, self.durability = history, durability
+        self.patience = Patience(cluster.events, cluster.retry)
+        self.waiting: collections.deque[Batch] = collections.deque()
+        self.sent: dict[int, Batch] = {}
+        self.requests = itertools.count(1)
+        self.trouble: object = None  # why batches must be sent again
+        self.stray_s = STRAY_S
+        self.result = SendResult()
+        self.epoch = self.epoch_at_risk = 0  # the latest one, and the first with a receipt from only one region
+
+    def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
+        while True:
+            self.result, self.epoch_at_risk = SendResult(), 0
+            rules.rewind()
+            try:
+                self.run(data, rules)
+            except UnavailableError as e:
+                raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
+            if self.epoch_at_risk in (0, self.epoch):
+                break
+            if hasattr(data, "__next__") or hasattr(data, "read_next_batch"):
+                raise RollbackError("the other region has taken over, and may lack rows that had a receipt: send all "
+                                    'rows again, or use durability="region"')
+        result = self.result
+        result.refusals.sort()
+        if check and result.refused:
+            first = {refusal.reason: refusal for refusal in reversed(result.refusals)}
+            shown = sorted({*result.refusals[:3], *first.values()})
+            error = RefusedError(f"{result.refused:,} of {self.done():,} rows were refused, and the others are stored"
+                                 + "".join(f"\n  row {row}: {message} ({reason})" for row, reason, message in shown))
+            error.result = result
+            raise error
+        return result
+
+    def done(self) -> int:
+        return self.result.accepted + self.result.duplicates + self.result.refused
+
+    def run(self, data: Any, rules: Rules) -> None:
+        while not (connection := self.connection):
+            self.step(True)
+        rules.own_types = {name.lower(): number for number, name in connection.types.items()}
+        for chunk in chunks(data, rules):
+            for refusal in chunk.invalid:
+                self.refuse(*refusal)
+            ends = [0, *itertools.accumulate(map(len, chunk.events))]
+            at, room = 0, connection.frame_bytes_max - 32
+            while at < len(chunk.events):
+                end = min(bisect.bisect_right(ends, ends[at] + room) - 1, at + connection.batch_events_max)
+                if end == at:
+                    self.refuse(chunk.rows[at], *REASONS[2])
+                else:
+                    self.waiting.append(Batch(chunk.rows[at:end], chunk.events[at:end]))
+                at = max(end, at + 1)
+            is_small = len(chunk.rows) < connection.batch_events_max  # the next one may be long in coming
+            while self.waiting or (self.sent and is_small):
+                self.step(is_small)
+        while self.waiting or self.sent:
+            self.step(True)
+
+    def step(self, wait: bool) -> None:
+        """Connects, sends what it may, and takes a receipt if it has to `wait` or cannot send all."""
+        if self.trouble and not self.sent:
+            self.pause()
+        try:
+            if not self.connection:
+                self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
+            while self.waiting and len(self.sent) < WINDOW and not self.trouble:
+                request = next(self.requests)
+                batch = self.sent[request] = self.waiting.popleft()
+                self.connection.send(2, pb.number(1, request) + pb.message(2, b"".join(batch.events))
+                                     + pb.number(3, self.durability))
+            if self.sent and (wait or self.waiting):
+                receipt = self.connection.receive(2, self.cluster.timeout)
+                if receipt is None:
+                    raise TimeoutError(f"no receipt within {self.cluster.timeout:g} s")
+                self.take(receipt)
+        except OSError as e:
+            self.trouble = f"{self.connection.address}: {e}" if self.connection else e
+            self.waiting.extend(self.sent.values())
+            self.sent.clear()
+            self.leave()
+
+    def pause(self) -> None:
+        self.progress.update(self.done(), f"waiting: {self.trouble}")
+        waited = self.patience.wait(self.trouble)
+        if waited >= self.stray_s:
+            self.stray_s = waited + STRAY_S
+            self.leave()
+        self.waiting = collections.deque(sorted(self.waiting))
+        self.trouble = None
+
+    def leave(self) -> None:
+        if self.connection:
+            self.cluster.events.leave(self.connection.address)
+            self.connection.close()
+        self.connection = None
+
+    def take(self, fields: list[tuple[int, Any]]) -> None:
+        receipt = dict(fields)
+        batch, again = self.sent.pop(receipt[1]), Batch([], [])
+        exceptions = [dict(pb.fields(value)) for field, value in fields if field == 11] if receipt.get(9) else []
+        reasons = {exception.get(1, 0): exception[2] for exception in exceptions if exception[2] != DUPLICATE}
+        if len(reasons) < receipt.get(9, 0):  # one exception stands for the whole batch
+            reasons = dict.fromkeys(range(len(batch.rows)), reasons[0])
+        if reasons.get(0) == BATCH_TOO_LARGE and (half := len(batch.rows) // 2):
+            self.waiting.extendleft(Batch(batch.rows[part], batch.events[part])
+                                    for part in (slice(half, None), slice(half)))
+            return
+        for at, reason in reasons.items():
+            if reason in PASSING:
+                again.rows.append(batch.rows[at])
+                again.events.append(batch.events[at])
+                self.trouble = PASSING[reason]
+            else:
+                self.refuse(batch.rows[at], *REASONS.get(reason, (f"REASON_{reason}", "the node refuses the event")))
+        if again.rows:
+            self.waiting.append(again)
+        if len(again.rows) < len(batch.rows):
+            self.patience.reset()
+            self.stray_s = STRAY_S
+        stored = receipt.get(7, 0) + receipt.get(8, 0)
+        self.result.accepted += receipt.get(7, 0)
+        self.result.duplicates += receipt.get(8, 0)
+        self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
+        if stored and (epoch := receipt.get(2, 0)):
+            self.epoch = max(self.epoch, epoch)
+            if receipt.get(6) != REGION:
+                self.epoch_at_risk = min(self.epoch_at_risk or epoch, epoch)
+        if not self.trouble:
+            self.progress.update(self.done())
+
+    def refuse(self, row: int, reason: str, message: str) -> None:
+        self.result.refused += 1
+        if len(self.result.refusals) < REFUSALS_MAX:
+            self.result.refusals.append(Refusal(row, reason, message))

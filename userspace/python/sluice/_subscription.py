@@ -1,0 +1,133 @@
+"""Follows the log over the port for events, as docs/subscriptions.md describes it."""
+import asyncio
+import concurrent.futures
+import math
+import secrets
+import time
+from collections.abc import AsyncIterator, Iterator
+
+from . import _protobuf as pb
+from ._errors import InUseError, RetentionError, RollbackError
+from ._event import Event, read_event
+from ._network import Cluster, Connection, Patience, log
+
+POLL_S = 0.25  # so soon a loop notices close(), and its thread that it was cancelled
+ACK_S = 0.1
+FINISH_S = 2.0
+
+
+class Subscription:
+    """Events in the order of the log, for `for` and `async for`.
+
+    The loop has finished with an event when it asks for the next one. `position` is the place after the last such
+    event, and another loop over the same subscription continues there.
+    """
+
+    def __init__(self, cluster: Cluster, name: str, request: bytes, start: bytes, after: str) -> None:
+        self.position = after
+        self._cluster, self._name, self._start = cluster, name, start
+        self._request = request + (pb.text(9, name) + pb.fixed(10, secrets.randbits(64) | 1) if name else b"")
+        self._is_closed = False
+
+    def close(self) -> None:
+        """Ends the loop when it has finished with its current event. Any thread may call this."""
+        self._is_closed = True
+
+    def __iter__(self) -> Iterator[Event]:
+        reader = Reader(self)
+        try:
+            while reader.goes_on():
+                yield from reader.deliver(*reader.poll())
+        finally:
+            reader.close()
+
+    async def __aiter__(self) -> AsyncIterator[Event]:
+        reader = Reader(self)
+        thread = concurrent.futures.ThreadPoolExecutor(1, "sluice")  # one, so that close() comes after a poll()
+        try:
+            while reader.goes_on():
+                for event in reader.deliver(*await asyncio.wrap_future(thread.submit(reader.poll))):
+                    yield event
+        finally:
+            closed = thread.submit(reader.close)
+            thread.shutdown(wait=False)
+            await asyncio.shield(asyncio.wrap_future(closed))
+
+
+class Reader:
+    """The connections of one loop. Only poll() and close() wait."""
+
+    def __init__(self, subscription: Subscription) -> None:
+        self.of, self.cluster = subscription, subscription._cluster
+        self.connection: Connection | None = None
+        self.patience = Patience(self.cluster.events, self.cluster.retry)
+        self.heard = self.acked_at = self.in_use_since = 0.0
+        self.acked: str | None = None  # on this connection; None before its first frame
+        self.has_begun = self.has_ended = False
+
+    def goes_on(self) -> bool:
+        return not (self.has_ended or self.of._is_closed)
+
+    def poll(self) -> tuple[list[Event], str]:
+        """The events of the next frame, and the position after them; nothing if none comes soon."""
+        try:
+            if not self.connection:
+                self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
+                self.connection.send(4, self.of._request + (pb.text(2, self.of.position) or self.of._start))
+                self.heard, self.acked = time.monotonic(), None
+            frame = self.connection.receive(5, POLL_S)
+            if frame is not None:
+                self.heard, self.has_begun, self.has_ended = time.monotonic(), True, bool(dict(frame).get(3))
+                self.patience, self.in_use_since = Patience(self.cluster.events, math.inf), 0.0
+                types, self.acked = self.connection.types, self.acked or ""
+                return [read_event(data, types) for field, data in frame if field == 1], dict(frame)[2].decode()
+            if time.monotonic() - self.heard > self.cluster.timeout:  # a quiet log and a hanging node look the same
+                if not self.has_begun:
+                    raise TimeoutError("the node does not answer")
+                self.leave()
+        except (RollbackError, RetentionError) as e:
+            self.leave()
+            self.of.position = e.position
+            raise
+        except InUseError:  # the name of a program that has ended becomes free after a moment
+            self.leave()
+            self.in_use_since = self.in_use_since or time.monotonic()
+            if time.monotonic() - self.in_use_since > self.cluster.timeout:
+                raise
+            time.sleep(POLL_S)
+        except OSError as e:
+            if self.has_begun and self.patience.since is None:
+                log.warning("the subscription connects again: %s", e)
+            self.leave()
+            self.patience.wait(e)
+        return [], ""
+
+    def deliver(self, events: list[Event], position: str) -> Iterator[Event]:
+        for event in events:
+            yield event
+            self.of.position = event.ingestion_id or self.of.position
+            if self.of._is_closed:
+                return
+            if time.monotonic() - self.acked_at > ACK_S:
+                self.acknowledge()
+        self.of.position = position or self.of.position
+        self.acknowledge()
+
+    def acknowledge(self) -> None:
+        self.acked_at = time.monotonic()
+        if self.connection and self.of._name and self.acked not in (None, self.of.position):
+            self.acked = self.of.position
+            self.connection.send(5, pb.text(1, self.of.position))
+
+    def leave(self) -> None:
+        if self.connection:
+            self.cluster.events.leave(self.connection.address)
+            self.connection.close()
+        self.connection = None
+
+    def close(self) -> None:
+        if self.connection:
+            if self.of._name:
+                self.acknowledge()
+                self.connection.finish(FINISH_S)
+            self.connection.close()

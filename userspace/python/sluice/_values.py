@@ -1,0 +1,129 @@
+"""Reads Python's values as the numbers, times and texts of an event. A value that is none raises ValueError."""
+import bisect
+import json
+import math
+import numbers
+import re
+from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone, tzinfo
+from decimal import Decimal, InvalidOperation
+from typing import Any
+
+from ._event import EPOCH
+
+DIGITS_MAX = 2 ** 63 - 2  # feeds write the next number for "no price"
+SCALE_MAX = 18
+# A float from POWERS[i] on has 15 significant digits with 17 - i decimals.
+POWERS = [float(f"1e{n}") for n in range(-3, 15)]
+EARLIEST_NS = 365 * 86400 * 10 ** 9
+TIME = re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d)?)(?:(?<=:\d\d:\d\d)\.(\d{1,9}))? ?(Z|[+-]\d\d:?\d\d)?")
+
+
+def is_missing(value: Any) -> bool:
+    """None, an empty text, and the NaN, NaT and NA of Python, numpy and pandas."""
+    if isinstance(value, (str, int)):
+        return value == ""
+    return value is None or type(value).__name__ == "NAType" or (not hasattr(value, "__len__") and value != value)
+
+
+def scaled(value: Any) -> tuple[int, int]:
+    """The digits and the scale of a number, without zeros after the point. _frames.py does the same for columns."""
+    if type(value).__name__ in ("float32", "float16"):
+        value = float(str(value))
+    if isinstance(value, float) and math.isfinite(value):
+        scale = SCALE_MAX - bisect.bisect_right(POWERS, abs(value))
+        digits = round(value * float(10 ** scale))
+        if value and not digits:
+            raise ValueError(f"{value} would become 0")
+    else:
+        try:
+            if isinstance(value, bool):
+                raise TypeError
+            number = Decimal(int(value) if isinstance(value, numbers.Integral) else value)
+        except (InvalidOperation, TypeError):
+            raise ValueError(f"{value!r} is no number") from None
+        if not number.is_finite() or (number and not -SCALE_MAX <= number.adjusted() < 19):
+            raise ValueError(f"{value} is out of range")
+        numerator, denominator = number.as_integer_ratio()
+        (digits, rest), scale = divmod(numerator * 10 ** SCALE_MAX, denominator), SCALE_MAX
+        if rest:
+            raise ValueError(f"{value} has more than {SCALE_MAX} decimals")
+    for zeros in 16, 8, 4, 2, 1:
+        if scale >= zeros and digits % 10 ** zeros == 0:
+            digits, scale = digits // 10 ** zeros, scale - zeros
+    return digits, scale
+
+
+def scaled_to_fit(value: Any) -> tuple[int, int]:
+    number = scaled(value)
+    return rescaled(number, number[1], True), number[1]
+
+
+def rescaled(number: tuple[int, int], scale: int, may_be_negative: bool) -> int:
+    digits: int = number[0] * 10 ** (scale - number[1])
+    if abs(digits) > DIGITS_MAX:
+        raise ValueError(f"with {scale} decimals, it has too many digits")
+    if digits < 0 and not may_be_negative:
+        raise ValueError("a size cannot be negative")
+    return digits
+
+
+def count(value: Any) -> int:
+    if isinstance(value, float) and abs(value) >= 2 ** 53:
+        raise ValueError(f"the float {value} has lost digits")
+    if isinstance(value, bool) or (not isinstance(value, str) and value % 1) or not 0 <= int(value) < 2 ** 64:
+        raise ValueError(f"{value!r} is no whole number from 0 on")
+    return int(value)
+
+
+def flag(value: Any) -> bool:
+    if value not in (None, False, True):
+        raise ValueError(f"{value!r} is neither True nor False")
+    return bool(value)
+
+
+def text(value: Any) -> bytes:
+    """A whole number is its digits, also as a float: pandas makes floats of a column with gaps."""
+    if isinstance(value, float) and value.is_integer() and abs(value) < 2 ** 53:
+        value = int(value)
+    if isinstance(value, bytes):
+        value = value.decode()
+    if not isinstance(value, (str, numbers.Integral)):
+        raise ValueError(f"{value!r} is no text")
+    return (value if isinstance(value, str) else str(value)).encode()
+
+
+def nanoseconds(value: Any, zone: tzinfo | None) -> int:
+    nanos = getattr(value, "nanosecond", 0)
+    if type(value).__name__ == "datetime64":
+        value = str(value.astype("datetime64[ns]"))
+    if isinstance(value, str) and not value.isdigit():
+        if not (parts := TIME.fullmatch(value)):
+            raise ValueError(f"{value!r} is no time like 2026-12-21T14:30:00.5Z")
+        offset = "+00:00" if parts[3] == "Z" else f"{parts[3][:3]}:{parts[3][-2:]}" if parts[3] else ""
+        value, nanos = datetime.fromisoformat(parts[1] + offset), int((parts[2] or "").ljust(9, "0"))
+    if isinstance(value, datetime):
+        shift, clock = value.utcoffset(), datetime.combine(value.date(), value.time())
+        if shift is None:
+            if zone is None:
+                raise ValueError(f"{value} has no time zone: give time_zone=")
+            shift = zone.utcoffset(clock.replace(fold=0))
+            if shift is None or shift != zone.utcoffset(clock.replace(fold=1)):
+                raise ValueError(f"{value} is ambiguous or skipped in {zone}, because the clocks change")
+        value = (clock.replace(tzinfo=timezone.utc) - shift - EPOCH) // timedelta(microseconds=1) * 1000 + nanos
+    elif not isinstance(value, (str, numbers.Integral)) or int(value) < EARLIEST_NS:
+        raise ValueError(f"{value!r} is no time; a number must be an int, and count nanoseconds since 1970")
+    if not 0 <= int(value) < 2 ** 63:
+        raise ValueError("the time is not between 1970 and 2262")
+    return int(value)
+
+
+def to_json(value: Any) -> str:
+    """As json.dumps, but a Decimal keeps its digits."""
+    if isinstance(value, Mapping):
+        return "{" + ",".join(f"{to_json(str(key))}:{to_json(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, (list, tuple, set)):
+        return "[" + ",".join(map(to_json, value)) + "]"
+    if hasattr(value, "tolist"):
+        return to_json(value.tolist())
+    return str(value) if isinstance(value, Decimal) else json.dumps(value, allow_nan=False, ensure_ascii=False)
