@@ -225,6 +225,7 @@ def test_described():
                 "as-of": "9999999",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
+                "columns": "time", "decimals": 18,
                 "after": get("/events?limit=1")["next"]}
 
     def find(x):
@@ -273,10 +274,12 @@ def test_described():
             for kind, content in operation["responses"]["200"]["content"].items():
                 if "format=" in query and kind != "application/json":
                     continue
+                if "decimals=" in query and "apache" not in kind or "shape=" in query and "apache" in kind:
+                    continue
                 body, headers = ask(url, Accept=kind)
                 if "format=" not in query:
                     expect_equal(headers["Content-Type"].split(";")[0], kind, "the type of " + url)
-                if headers["Content-Type"] == "application/json":
+                if headers["Content-Type"] == "application/json" and "columns=" not in query:
                     check(json.loads(body), content["schema"], url)
         if parameters and "{" not in path:
             check(get(target + "?nonsense=1", 400), operation["responses"]["400"] and

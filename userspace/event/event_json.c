@@ -122,6 +122,17 @@ static void put_attributes(struct out *o, struct event_view *v, unsigned member)
     put(o, "}", 1);
 }
 
+static inline void put_member(struct out *o, struct event_view *v, unsigned member,
+                              const struct value *value)
+{
+    if (value->kind == VALUE_LIST)
+        put_levels(o, v, member);
+    else if (value->kind == VALUE_OBJECT && value->text == NULL)
+        put_attributes(o, v, member);
+    else
+        put_value(o, value);
+}
+
 static void put_flat(struct out *o, struct event_view *v)
 {
     bool first = true;
@@ -133,12 +144,7 @@ static void put_flat(struct out *o, struct event_view *v)
         if (value.kind == VALUE_NONE)
             continue;
         put_own_name(o, event_member_name(m), &first);
-        if (value.kind == VALUE_LIST)
-            put_levels(o, v, m);
-        else if (value.kind == VALUE_OBJECT && value.text == NULL)
-            put_attributes(o, v, m);
-        else
-            put_value(o, &value);
+        put_member(o, v, m, &value);
     }
     put(o, "}", 1);
 }
@@ -212,6 +218,16 @@ ssize_t event_shape_put(char *ret, size_t bytes_max, struct event_view *v, enum 
 ssize_t event_json_put(char *ret, size_t bytes_max, struct event_view *v)
 {
     return event_shape_put(ret, bytes_max, v, EVENT_SHAPE_FLAT);
+}
+
+ssize_t event_member_put(char *ret, size_t bytes_max, struct event_view *v, unsigned member)
+{
+    struct out o = { .at = ret, .end = ret + bytes_max };
+    const struct value value = event_value(v, member);
+
+    if (value.kind != VALUE_NONE)
+        put_member(&o, v, member, &value);
+    return v->is_bad ? -EBADMSG : o.is_full ? -EMSGSIZE : o.at - ret;
 }
 
 int event_json_print(FILE *out, enum event_shape shape, const void *event, size_t event_bytes,

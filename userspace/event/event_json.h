@@ -22,6 +22,9 @@
 /* Returns how many bytes, without a newline or a terminator. */
 ssize_t event_json_put(char *ret, size_t bytes_max, struct event_view *v);
 
+/* The same for the value of one member. Returns 0 if the event has none. */
+ssize_t event_member_put(char *ret, size_t bytes_max, struct event_view *v, unsigned member);
+
 enum event_shape {
     EVENT_SHAPE_FLAT,     /* as event_json_put() writes it */
     EVENT_SHAPE_ENVELOPE, /* in EventBridge's envelope */

@@ -48,6 +48,24 @@ static void csv_text(FILE *out, enum rows_format format, const char *text, size_
         fputc('"', out);
 }
 
+/* Writes a cell of a count or a bar. An empty number has no value. */
+static void put_cell(FILE *out, enum rows_format format, const struct rows_columns *columns,
+                     unsigned i, const char *text, bool is_number)
+{
+    if (is_json(format))
+        fprintf(out, "%s\"%s\":", i == 0 ? "{" : ", ", columns->name[i]);
+    else if (i > 0)
+        fputc(',', out);
+    if (is_number)
+        fputs(is_json(format) && text[0] == '\0' ? "null" : text, out);
+    else if (is_json(format))
+        text_json_print(out, text);
+    else
+        csv_text(out, format, text, strlen(text));
+    if (i + 1 == columns->n)
+        fputs(is_json(format) ? "}\n" : "\n", out);
+}
+
 /* --- events ----------------------------------------------------------------------------------- */
 
 /* The columns are in this order, with `verbatim` before GROUP_EXTRA. Later additions come last,
@@ -112,13 +130,13 @@ static int csv_attributes(FILE *out, enum rows_format format, struct event_view 
     return 0;
 }
 
-/* Writes a comma, and a flag or a JSON object. */
+/* Writes a flag or a JSON object. */
 static int csv_extra(FILE *out, enum rows_format format, struct value v)
 {
     char text[EVENT_JSON_BYTES_MAX];
     const char *end;
 
-    fputs(v.kind == VALUE_TRUE ? ",true" : ",", out);
+    fputs(v.kind == VALUE_TRUE ? "true" : "", out);
     if (v.kind != VALUE_OBJECT)
         return 0;
     end = json_compact(text, text + sizeof text, json_slice_of(v));
@@ -181,8 +199,10 @@ static int csv_event(FILE *out, enum rows_format format, struct event_view *view
     }
     fputs(format == ROWS_CSV_VERBATIM && looks_guarded ? "true" : "", out);
     for (unsigned i = 0; e == 0 && i < event_members(); i++) {
-        if (group_of(i) == GROUP_EXTRA)
-            e = csv_extra(out, format, event_value(view, i));
+        if (group_of(i) != GROUP_EXTRA)
+            continue;
+        fputc(',', out);
+        e = csv_extra(out, format, event_value(view, i));
     }
     for (unsigned i = 0; e == 0 && i < event_members(); i++) {
         if (!event_member_is_appended(i))
@@ -194,21 +214,82 @@ static int csv_event(FILE *out, enum rows_format format, struct event_view *view
     return e < 0 ? e : written(out);
 }
 
-int rows_event(FILE *out, enum rows_format format, const void *event, size_t event_bytes,
-               const void *enrichment, size_t enrichment_bytes,
-               const char *(*type_name)(unsigned type))
+/* Programs skip an empty line, so a row with one empty cell has quotes. */
+static bool is_empty_row(const struct rows_columns *columns, struct event_view *view)
+{
+    const unsigned member = columns->at[0];
+    struct event_walk walk;
+
+    if (columns->n > 1 || is_empty_body(view, member))
+        return false;
+    if (event_value(view, member).kind != VALUE_LIST)
+        return event_value(view, member).kind == VALUE_NONE;
+    event_walk_init(&walk, view, member);
+    return !event_walk_next(&walk, view);
+}
+
+static int csv_chosen(FILE *out, enum rows_format format, const struct rows_columns *columns,
+                      struct event_view *view)
+{
+    int e = 0;
+
+    fputs(is_empty_row(columns, view) ? "\"\"" : "", out);
+    for (unsigned i = 0; e == 0 && i < columns->n; i++) {
+        const unsigned member = columns->at[i];
+
+        if (group_of(member) == GROUP_EXTRA)
+            e = csv_extra(out, format, event_value(view, member));
+        else if (group_of(member) != GROUP_NESTED)
+            csv_plain(out, format, view, member);
+        else if (event_member_kind(member) == VALUE_LIST)
+            e = csv_levels(out, format, view, member);
+        else
+            e = csv_attributes(out, format, view, member);
+        fputc(i + 1 < columns->n ? ',' : '\n', out);
+    }
+    return e < 0 ? e : written(out);
+}
+
+/* As in the whole event, a member without a value is left out. */
+static int json_chosen(FILE *out, const struct rows_columns *columns, struct event_view *view)
+{
+    char text[EVENT_JSON_BYTES_MAX];
+    const char *comma = "";
+
+    fputc('{', out);
+    for (unsigned i = 0; i < columns->n; i++) {
+        const ssize_t n = event_member_put(text, sizeof text, view, columns->at[i]);
+
+        if (n < 0)
+            return (int)n;
+        if (n == 0)
+            continue;
+        fprintf(out, "%s\"%s\":%.*s", comma, columns->name[i], (int)n, text);
+        comma = ",";
+    }
+    fputs("}\n", out);
+    return written(out);
+}
+
+int rows_event(FILE *out, enum rows_format format, const struct rows_columns *columns,
+               const void *event, size_t event_bytes, const void *enrichment,
+               size_t enrichment_bytes, const char *(*type_name)(unsigned type))
 {
     struct event_view view;
     int e;
 
-    if (is_json(format))
+    if (is_json(format) && columns->n == 0)
         return event_json_print(out,
                                 format == ROWS_ENVELOPE   ? EVENT_SHAPE_ENVELOPE
                                 : format == ROWS_ORIGINAL ? EVENT_SHAPE_ORIGINAL
                                                           : EVENT_SHAPE_FLAT,
                                 event, event_bytes, enrichment, enrichment_bytes, type_name);
     e = event_view_init(&view, event, event_bytes, enrichment, enrichment_bytes, type_name);
-    return e == 0 ? csv_event(out, format, &view) : e;
+    if (e < 0)
+        return e;
+    return is_json(format)  ? json_chosen(out, columns, &view)
+           : columns->n > 0 ? csv_chosen(out, format, columns, &view)
+                            : csv_event(out, format, &view);
 }
 
 /* --- counts ----------------------------------------------------------------------------------- */
@@ -259,56 +340,37 @@ const char *rows_group(char ret[ROWS_GROUP_BYTES], sluice_v1_QueryRequest_What w
     return ret;
 }
 
-int rows_count(FILE *out, enum rows_format format, sluice_v1_QueryRequest_What what,
-               const sluice_v1_QueryCount *count, const char *(*type_name)(unsigned type))
+int rows_count(FILE *out, enum rows_format format, const struct rows_columns *columns,
+               sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
+               const char *(*type_name)(unsigned type))
 {
-    const char *name = rows_group_name(what), *group;
-    char made[ROWS_GROUP_BYTES];
+    char made[ROWS_GROUP_BYTES], events[24];
+    const char *group = rows_group(made, what, count, type_name);
 
-    group = rows_group(made, what, count, type_name);
-    if (is_json(format)) {
-        fputc('{', out);
-        if (name != NULL) {
-            fprintf(out, "\"%s\":", name);
-            text_json_print(out, group);
-            fputs(", ", out);
-        }
-        fprintf(out, "\"events\":%" PRIu64 "}\n", count->events);
-    } else {
-        if (name != NULL) {
-            csv_text(out, format, group, strlen(group));
-            fputc(',', out);
-        }
-        fprintf(out, "%" PRIu64 "\n", count->events);
+    *text_uint64_put(events, count->events) = '\0';
+    for (unsigned i = 0; i < columns->n; i++) {
+        const bool is_number = columns->at[i] == ROWS_COUNT_EVENTS;
+
+        put_cell(out, format, columns, i, is_number ? events : group, is_number);
     }
     return written(out);
 }
 
 /* --- bars ------------------------------------------------------------------------------------- */
 
-int rows_bar(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *request,
-             const sluice_v1_QueryBar *bar)
+int rows_bar(FILE *out, enum rows_format format, const struct rows_columns *columns,
+             const sluice_v1_QueryRequest *request, const sluice_v1_QueryBar *bar)
 {
-    const struct bar_column *column[BAR_COLUMNS_MAX];
-    const unsigned n = bar_columns(request, column);
+    const struct bar_column *all[BAR_COLUMNS_MAX];
     char made[TEXT_TIME_BYTES_MAX];
 
-    for (unsigned i = 0; i < n; i++) {
-        const char *text = bar_column_text(made, column[i], request, bar);
-        const bool is_text = column[i]->kind == BAR_TIME || column[i]->kind == BAR_TEXT;
+    (void)bar_columns(request, all);
+    for (unsigned i = 0; i < columns->n; i++) {
+        const struct bar_column *c = all[columns->at[i]];
 
-        if (is_json(format))
-            fprintf(out, "%s\"%s\":", i == 0 ? "{" : ", ", column[i]->name);
-        else if (i > 0)
-            fputc(',', out);
-        if (!is_text)
-            fputs(is_json(format) && text[0] == '\0' ? "null" : text, out);
-        else if (is_json(format))
-            text_json_print(out, text);
-        else
-            csv_text(out, format, text, strlen(text));
+        put_cell(out, format, columns, i, bar_column_text(made, c, request, bar),
+                 c->kind != BAR_TIME && c->kind != BAR_TEXT);
     }
-    fputs(is_json(format) ? "}\n" : "\n", out);
     return written(out);
 }
 
@@ -325,26 +387,12 @@ static void head_of_events(FILE *out)
     fputc('\n', out);
 }
 
-static void head_of_bars(FILE *out, const sluice_v1_QueryRequest *request)
+void rows_head(FILE *out, enum rows_format format, const struct rows_columns *columns)
 {
-    const struct bar_column *column[BAR_COLUMNS_MAX];
-    const unsigned n = bar_columns(request, column);
-
-    for (unsigned i = 0; i < n; i++)
-        fprintf(out, "%s%c", column[i]->name, i + 1 < n ? ',' : '\n');
-}
-
-void rows_head(FILE *out, enum rows_format format, const sluice_v1_QueryRequest *request)
-{
-    const sluice_v1_QueryRequest_What what = request->what;
-    const char *group = rows_group_name(what);
-
     if (is_json(format))
         return;
-    if (what == sluice_v1_QueryRequest_What_EVENTS)
+    if (columns->n == 0)
         head_of_events(out);
-    else if (what == sluice_v1_QueryRequest_What_BARS)
-        head_of_bars(out, request);
-    else
-        fprintf(out, "%s%sevents\n", group != NULL ? group : "", group != NULL ? "," : "");
+    for (unsigned i = 0; i < columns->n; i++)
+        fprintf(out, "%s%c", columns->name[i], i + 1 < columns->n ? ',' : '\n');
 }

@@ -7,6 +7,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "cli/query/query_chart.h"
@@ -25,6 +26,7 @@ static const char examples[] =
     "  sluice query --from yesterday --group-by symbol --limit 10\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 5m --format csv\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 1m --format chart\n"
+    "  sluice query --type trade --from yesterday --format parquet > trades.parquet\n"
     "  sluice query --dir /mnt/copy --group-by type\n"
     "\n"
     "Exit codes: 0 ok, 1 the answer is incomplete, 2 usage, 3 cannot reach the daemon,\n"
@@ -64,8 +66,14 @@ static const struct flag flags[] = {
     { "bars", "LENGTH",
       FLAG_CALL(request, query_take_bars, .takes = "a length like 1m, 5m, 1h or 1d"),
       "open, high, low, close and volume of trades: 1m, 5m, 1h, 1d" },
-    { "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart"),
-      "table, json or csv; for bars also chart; --json is --format json" },
+    { "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart|parquet|arrow"),
+      "table, json, csv, parquet or arrow; for bars also chart;\n"
+      "--json is --format json" },
+    { "columns", "NAMES", FLAG_TEXT(columns),
+      "only these columns, like time,symbol,price (docs/export.md)" },
+    { "decimals", "N", FLAG_NUMBER(decimals, 0, 18),
+      "in Parquet and Arrow, round prices and sizes to N decimals (default: 9);\n"
+      "18 are always exact" },
     { "shape", "SHAPE", FLAG_CHOICE(shape, "event|envelope|original"),
       "print events as JSON in EventBridge's envelope, or as the producer's\n"
       "original object (default: event)" },
@@ -75,7 +83,7 @@ static const struct flag flags[] = {
     { .help = "\n"
               "Limits:" },
     { "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"),
-      "end after S seconds (default: 60)" },
+      "end after S seconds (default: 60; a day for Parquet and Arrow)" },
     { "scan-max", "N", FLAG_NUMBER(request.scan_max, 1, UINT64_MAX), "end after reading N events" },
     { .help = "\n"
               "Where:" },
@@ -95,11 +103,19 @@ static const struct command_line command = {
 
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
 {
+    const int e = o->export != NULL ? export_end(o->export, !end->late && !end->full) : 0;
     int rc;
 
     if (o->format == QUERY_CHART)
         (void)query_chart_end(); /* cli_finish() prints what is wrong */
     rc = cli_finish(CLI_OK);
+    if (rc == CLI_OK && e < 0)
+        return cli_error(CLI_REFUSED, "the output cannot be written: %s", strerror(-e));
+    if (o->export != NULL && export_rounded(o->export) > 0)
+        fprintf(stderr,
+                "sluice: events with a rounded price or size: %" PRIu64
+                " (--decimals 18 keeps all digits)\n",
+                export_rounded(o->export));
     if (rc == CLI_OK && end->events == 0 && o->event == NULL && o->format == QUERY_TABLE &&
         o->request.what != sluice_v1_QueryRequest_What_COUNT && isatty(STDOUT_FILENO))
         fputs("there are no such events\n", stderr); /* for people; programs see that */
@@ -115,7 +131,8 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
         return rc;
     return cli_error(CLI_NEGATIVE, "ended by --%s after a look at %" PRIu64 " events; %s",
                      end->late ? "timeout" : "scan-max", end->scanned,
-                     o->request.what == sluice_v1_QueryRequest_What_EVENTS
+                     o->format != QUERY_PARQUET &&
+                             o->request.what == sluice_v1_QueryRequest_What_EVENTS
                          ? "to go on, give the id of the last event with --after"
                          : "ask for a shorter time, or allow more");
 }
@@ -132,12 +149,17 @@ int query_main(int argc, char **argv)
             command_line_given(w, "bars") >
         1)
         return cli_usage("give one of --count, --group-by and --bars, and only once");
+    if (!command_line_given(w, "timeout") && (o.format == QUERY_PARQUET || o.format == QUERY_ARROW))
+        o.timeout_s = 86400; /* a part of such a file is of no use */
     o.request.timeout_ms = o.timeout_s * 1000;
     rc = query_options_end(&o);
+    if (rc == CLI_OK)
+        rc = query_print_open(&o);
     if (rc == CLI_OK && o.shape == EVENT_SHAPE_ENVELOPE && o.dir == NULL)
         rc = type_names_envelope(&o.common);
     if (rc == CLI_OK)
         rc = o.dir != NULL ? query_local(&o) : query_node(&o);
+    export_close(o.export);
     zone_close(o.bar_zone);
     return rc;
 }

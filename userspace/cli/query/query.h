@@ -24,6 +24,9 @@ struct query_options {
     enum event_shape shape;
     enum { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER } order;
     bool verbatim;
+    const char *columns;
+    uint32_t decimals;
+    struct export *export; /* owned; NULL: the format is for people */
     sluice_v1_QueryRequest request;
     /* Gets the events instead of stdout. Returns 0, 1 to end, or a negative errno. NULL: stdout. */
     int (*event)(void *arg, const struct event_out *event);

@@ -20,23 +20,15 @@ static int on_event(void *arg, const struct event_out *event)
 
     if (o->event != NULL)
         return o->event(o->arg, event);
-    return query_print_event(o->format, event->event, event->event_bytes, event->enrichment,
-                             event->enrichment_bytes, NULL);
+    return query_print_event(o, event, NULL);
 }
 
 static int on_count(void *arg, const sluice_v1_QueryCount *count)
 {
-    const struct query_options *o = arg;
-
-    return query_print_count(o->format, o->request.what, count, NULL);
+    return query_print_count(arg, count, NULL);
 }
 
-static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
-{
-    const struct query_options *o = arg;
-
-    return query_print_bar(o->format, &o->request, bar);
-}
+static int on_bar(void *arg, const sluice_v1_QueryBar *bar) { return query_print_bar(arg, bar); }
 
 /* A bucket's records would have to be downloaded for this. */
 static uint32_t count_gaps(const struct query_options *o, const char *log)
@@ -74,8 +66,10 @@ int query_local(struct query_options *o)
         parts_close(from.parts);
         return cli_error(CLI_REFUSED, "%s: there is no log", log);
     }
-    if (o->event == NULL)
-        query_print_head(o->format, &o->request);
+    if (o->event == NULL && (e = query_print_head(o)) < 0) {
+        parts_close(from.parts);
+        return cli_error(CLI_REFUSED, "the output cannot be written: %s", strerror(-e));
+    }
     /* Entries that are added during the query do not count. */
     e = parts_find_time(from.parts, UINT64_MAX, UINT64_MAX, &o->last);
     if (e == 0)
@@ -83,7 +77,7 @@ int query_local(struct query_options *o)
     e = query_answer(&from, &o->request, &sink, &result, error);
     parts_close(from.parts);
     if (e < 0)
-        return cli_error(e == -EIO ? CLI_REFUSED : CLI_NEGATIVE, "%s", error);
+        return cli_error(e == -EIO ? CLI_REFUSED : CLI_NEGATIVE, "%s", query_print_error(o, error));
     end = (sluice_v1_QueryEnd){ .events = result.events,
                                 .scanned = result.events_read,
                                 .late = result.late,

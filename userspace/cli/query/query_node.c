@@ -34,7 +34,7 @@ static int give_event(const struct query_options *o, const struct admin_event *e
     if (e->enrichment_bytes > sizeof out.enrichment)
         return -EBADMSG;
     memcpy(out.enrichment, e->event + out.event_bytes, e->enrichment_bytes);
-    return o->event(o->arg, &out);
+    return o->event != NULL ? o->event(o->arg, &out) : query_print_event(o, &out, type_name);
 }
 
 /* A node of an earlier release ignores the zone of bars, and `local` may be another zone there. */
@@ -57,19 +57,15 @@ static int take(const struct query_options *o, const struct admin_response *r,
     case ADMIN_BODY_EVENT:
         if (admin_event_decode(&e, r->body, r->body_bytes) < 0)
             return -EBADMSG;
-        if (o->event != NULL)
-            return give_event(o, &e);
-        return query_print_event(o->format, e.event, e.event_bytes, NULL, 0, type_name);
+        return give_event(o, &e);
     case ADMIN_BODY_QUERY_COUNT:
         if (!decode(r, sluice_v1_QueryCount_fields, &count))
             return -EBADMSG;
-        return query_print_count(o->format, o->request.what, &count, type_name);
+        return query_print_count(o, &count, type_name);
     case ADMIN_BODY_QUERY_BAR:
         if (!decode(r, sluice_v1_QueryBar_fields, &bar))
             return -EBADMSG;
-        return begins_a_day(o->bar_zone, bar.time_ns)
-                   ? query_print_bar(o->format, &o->request, &bar)
-                   : -EDOM;
+        return begins_a_day(o->bar_zone, bar.time_ns) ? query_print_bar(o, &bar) : -EDOM;
     case ADMIN_BODY_QUERY_END:
         return decode(r, sluice_v1_QueryEnd_fields, end) ? 0 : -EBADMSG;
     default:
@@ -99,9 +95,10 @@ static int on_response(void *arg, const struct admin_response *response)
     struct reading *r = arg;
 
     if (!r->begun && r->o->event == NULL)
-        query_print_head(r->o->format, &r->o->request);
+        r->result = query_print_head(r->o);
     r->begun = true;
-    r->result = take(r->o, response, &r->end);
+    if (r->result == 0)
+        r->result = take(r->o, response, &r->end);
     return r->result == 0 ? CLI_OK : CLI_REFUSED; /* query_node() looks at the result */
 }
 
@@ -127,7 +124,8 @@ int query_node(struct query_options *o)
                          o->zone);
     if (r.result < 0)
         return r.result == -EBADMSG ? cli_unreadable()
-                                    : cli_error(CLI_REFUSED, "%s", strerror(-r.result));
+                                    : cli_error(r.result == -ERANGE ? CLI_NEGATIVE : CLI_REFUSED,
+                                                "%s", query_print_error(o, strerror(-r.result)));
     o->last = r.end.last_index;
     o->events = r.end.events;
     if (rc == CLI_OK)

@@ -1,5 +1,5 @@
 /*
- * query_print.c - see query_print.h.
+ * query_print.c - prints the table for people itself, and leaves the other formats to an export.
  */
 #include "cli/query/query_print.h"
 
@@ -9,9 +9,11 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/text.h"
 #include "cli/print/print_event.h"
+#include "cli/query/query.h"
 #include "cli/query/query_chart.h"
 #include "event/bar_columns.h"
 #include "event/rows.h"
@@ -27,46 +29,70 @@ static enum rows_format rows(enum query_format format)
                                           : ROWS_JSON;
 }
 
-static bool is_rows(enum query_format format)
+int query_print_open(struct query_options *o)
 {
-    return format != QUERY_TABLE && format != QUERY_CHART;
+    const struct export_options options = {
+        .format = o->format == QUERY_PARQUET ? EXPORT_PARQUET
+                  : o->format == QUERY_ARROW ? EXPORT_ARROW
+                                             : EXPORT_TEXT,
+        .text = rows(o->format),
+        .columns = o->columns,
+        .has_decimals = command_line_given(&o->common.words, "decimals"),
+        .decimals = o->decimals,
+    };
+    char error[EXPORT_ERROR_BYTES];
+
+    if (o->format == QUERY_TABLE || o->format == QUERY_CHART)
+        return options.has_decimals ? cli_usage("--decimals is for --format parquet or arrow")
+               : o->columns != NULL
+                   ? cli_usage("--columns is for --format json, csv, parquet or arrow")
+                   : CLI_OK;
+    if (options.format != EXPORT_TEXT && isatty(STDOUT_FILENO))
+        return cli_usage(
+            "this format is binary: send it to a file or a program, as with > events.%s",
+            o->format == QUERY_PARQUET ? "parquet" : "arrows");
+    return export_open(&o->export, &options, &o->request, stdout, error) < 0
+               ? cli_usage("%s", error)
+               : CLI_OK;
+}
+
+const char *query_print_error(const struct query_options *o, const char *otherwise)
+{
+    return o->export != NULL && export_error(o->export)[0] != '\0' ? export_error(o->export)
+                                                                   : otherwise;
 }
 
 /* print_event.h needs one piece of memory. */
-static int line_event(const uint8_t *event, size_t event_bytes, const uint8_t *enrichment,
-                      size_t enrichment_bytes, const char *(*type_name)(unsigned type))
+static int line_event(const struct event_out *event, const char *(*type_name)(unsigned type))
 {
     static uint8_t whole[UINT16_MAX + 256];
 
-    if (event_bytes + enrichment_bytes > sizeof whole)
+    if (event_out_bytes(event) > sizeof whole)
         return -EBADMSG;
-    memcpy(whole, event, event_bytes);
-    if (enrichment_bytes > 0)
-        memcpy(whole + event_bytes, enrichment, enrichment_bytes);
-    return event_print_named(stdout, whole, event_bytes + enrichment_bytes, type_name);
+    event_out_write(event, whole);
+    return event_print_named(stdout, whole, event_out_bytes(event), type_name);
 }
 
-int query_print_event(enum query_format format, const uint8_t *event, size_t event_bytes,
-                      const uint8_t *enrichment, size_t enrichment_bytes,
+int query_print_event(const struct query_options *o, const struct event_out *event,
                       const char *(*type_name)(unsigned type))
 {
     int e;
 
-    if (is_rows(format))
-        return rows_event(stdout, rows(format), event, event_bytes, enrichment, enrichment_bytes,
-                          type_name);
-    e = line_event(event, event_bytes, enrichment, enrichment_bytes, type_name);
+    if (o->export != NULL)
+        return export_event(o->export, event, NULL, type_name);
+    e = line_event(event, type_name);
     return e < 0 ? e : printed();
 }
 
-int query_print_count(enum query_format format, sluice_v1_QueryRequest_What what,
-                      const sluice_v1_QueryCount *count, const char *(*type_name)(unsigned type))
+int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,
+                      const char *(*type_name)(unsigned type))
 {
+    const sluice_v1_QueryRequest_What what = o->request.what;
     char made[ROWS_GROUP_BYTES];
     const char *group;
 
-    if (is_rows(format))
-        return rows_count(stdout, rows(format), what, count, type_name);
+    if (o->export != NULL)
+        return export_count(o->export, count, type_name);
     if (rows_group_name(what) == NULL) {
         printf("%" PRIu64 "\n", count->events);
         return printed();
@@ -107,21 +133,19 @@ static void line_bar(const sluice_v1_QueryRequest *request, const sluice_v1_Quer
     putchar('\n');
 }
 
-int query_print_bar(enum query_format format, const sluice_v1_QueryRequest *request,
-                    const sluice_v1_QueryBar *bar)
+int query_print_bar(const struct query_options *o, const sluice_v1_QueryBar *bar)
 {
-    if (format == QUERY_CHART)
+    if (o->format == QUERY_CHART)
         return bar->open[0] != '\0' ? query_chart_add(bar) : 0;
-    if (is_rows(format))
-        return rows_bar(stdout, rows(format), request, bar);
-    line_bar(request, bar);
+    if (o->export != NULL)
+        return export_bar(o->export, bar);
+    line_bar(&o->request, bar);
     return printed();
 }
 
-void query_print_head(enum query_format format, const sluice_v1_QueryRequest *request)
+int query_print_head(const struct query_options *o)
 {
-    if (request->what == sluice_v1_QueryRequest_What_BARS && format == QUERY_TABLE)
-        line_bar(request, NULL);
-    if (is_rows(format))
-        rows_head(stdout, rows(format), request);
+    if (o->request.what == sluice_v1_QueryRequest_What_BARS && o->format == QUERY_TABLE)
+        line_bar(&o->request, NULL);
+    return o->export != NULL ? export_begin(o->export) : 0;
 }

@@ -1,5 +1,5 @@
 /*
- * query_print.h - prints the results of `sluice query` as lines to read, JSON lines, or CSV.
+ * query_print.h - prints the results of `sluice query` as lines to read, or in a format for programs.
  *
  * Text of events stays text: in a terminal control characters become question marks, in JSON they
  * are escaped, and in CSV a cell that a spreadsheet would take for a formula begins with an
@@ -13,29 +13,35 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "proto/admin.pb.h"
+#include "table/export/export.h"
+
+struct query_options;
 
 enum query_format {
     QUERY_TABLE,
     QUERY_JSON,
     QUERY_CSV,
     QUERY_CHART,
+    QUERY_PARQUET,
+    QUERY_ARROW,
     QUERY_CSV_VERBATIM,
     QUERY_ENVELOPE,
     QUERY_ORIGINAL
 };
 
-/* Prints the names of the columns before the first row, if the format has such a line. */
-void query_print_head(enum query_format format, const sluice_v1_QueryRequest *request);
+/* Checks the options of the output, and opens o->export if the format needs it. Returns CLI_OK, or
+ * an exit code after an error message. */
+int query_print_open(struct query_options *o);
 
-/* Prints an event with its enrichment, which may be in separate memory (enrichment_bytes 0: it is
- * not). */
-int query_print_event(enum query_format format, const uint8_t *event, size_t event_bytes,
-                      const uint8_t *enrichment, size_t enrichment_bytes,
+/* Prints what comes before the first row. */
+int query_print_head(const struct query_options *o);
+int query_print_event(const struct query_options *o, const struct event_out *event,
                       const char *(*type_name)(unsigned type));
-int query_print_count(enum query_format format, sluice_v1_QueryRequest_What what,
-                      const sluice_v1_QueryCount *count, const char *(*type_name)(unsigned type));
-int query_print_bar(enum query_format format, const sluice_v1_QueryRequest *request,
-                    const sluice_v1_QueryBar *bar);
+int query_print_count(const struct query_options *o, const sluice_v1_QueryCount *count,
+                      const char *(*type_name)(unsigned type));
+int query_print_bar(const struct query_options *o, const sluice_v1_QueryBar *bar);
+
+/* The sentence for an error of these functions, or `otherwise` if there is none. */
+const char *query_print_error(const struct query_options *o, const char *otherwise);
 
 #endif

@@ -183,7 +183,9 @@ static int take_choice(struct reading *r, const char *value)
 {
     static const char *const orders[] = { "oldest", "newest", "log", NULL };
     static const char *const groups[] = { "type", "symbol", "source", "minute", NULL };
-    static const char *const formats[] = { "json", "ndjson", "csv", "sse", NULL };
+    static const char *const formats[] = {
+        "json", "ndjson", "csv", "sse", "parquet", "arrow", NULL
+    };
     int i;
 
     if (strcmp(r->name, "order") == 0) {
@@ -199,15 +201,36 @@ static int take_choice(struct reading *r, const char *value)
             i = take_what(r,
                           (sluice_v1_QueryRequest_What)(sluice_v1_QueryRequest_What_BY_TYPE + i));
     } else {
-        i = take_word(r, value, formats,
-                      r->query != NULL ? "json, ndjson or csv" : "sse or ndjson");
+        const char *known =
+            r->query != NULL ? "json, ndjson, csv, parquet or arrow" : "sse or ndjson";
+
+        i = take_word(r, value, formats, known);
         r->output->format = i >= 0 ? (enum http_format)(FORMAT_JSON + i) : FORMAT_ANY;
         if (i >= 0 && (r->query != NULL
                            ? r->output->format == FORMAT_SSE
                            : r->output->format != FORMAT_SSE && r->output->format != FORMAT_NDJSON))
-            return takes(r, r->query != NULL ? "json, ndjson or csv" : "sse or ndjson");
+            return takes(r, known);
     }
     return i < 0 ? i : 0;
+}
+
+static int take_columns(struct reading *r, const char *value)
+{
+    if (r->output->has_columns)
+        return REFUSE(r->error, "give columns once, with commas between the names");
+    r->output->has_columns = true;
+    return take_text(r, r->output->columns, sizeof r->output->columns, value);
+}
+
+static int take_decimals(struct reading *r, const char *value)
+{
+    uint64_t n;
+
+    if (take_number(r, value, EVENT_SCALE_MAX, &n) < 0)
+        return takes(r, "a number from 0 to 18");
+    r->output->has_decimals = true;
+    r->output->decimals = (unsigned)n;
+    return 0;
 }
 
 static int take_limits(struct reading *r, const char *value)
@@ -291,6 +314,8 @@ static const struct parameter {
     { "group-by", QUERY, take_choice },
     { "after", QUERY | SUBSCRIBE, take_after },
     { "format", QUERY | BARS | SUBSCRIBE, take_choice },
+    { "columns", QUERY | BARS, take_columns },
+    { "decimals", QUERY | BARS, take_decimals },
     { "shape", QUERY | SUBSCRIBE, take_choice },
     { "length", BARS, take_length },
     { "producer", GAPS, take_gaps },
@@ -401,7 +426,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
         snprintf(ret->bar_zone, sizeof ret->bar_zone, "%s", r.zone);
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
-    is_export = events && (ret_output->format == FORMAT_CSV || ret_output->format == FORMAT_NDJSON);
+    is_export = events && ret_output->format > FORMAT_JSON;
     if (events && !is_export && !r.has_limit)
         ret->limit = PARAMETERS_LIMIT;
     if (ret->timeout_ms == 0)
@@ -409,7 +434,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
     if (e == 0 && !events && (ret->after_index != 0 || ret->newest_first || ret->log_order))
         e = REFUSE(error, "after and order are for events, not for counts");
     if (e == 0 && ret_output->shape != EVENT_SHAPE_FLAT &&
-        (!events || ret_output->format == FORMAT_CSV))
+        (!events || ret_output->format > FORMAT_NDJSON))
         e = REFUSE(error, "shape is for events as JSON");
     return e;
 }

@@ -16,14 +16,22 @@
 #include "net/http/http_request.h"
 #include "proto/admin.pb.h"
 #include "proto/wire.pb.h"
-#include "store/event_out.h"
+#include "table/export/export.h"
 
 #define PARAMETERS_ERROR_BYTES 400u
 #define PARAMETERS_LIMIT       1000u /* events in a page of JSON, without `limit` */
 
 #define PARAMETERS_TYPES "trade, quote, orderbook, bar, or the name or number of a type of your own"
 
-enum http_format { FORMAT_ANY, FORMAT_JSON, FORMAT_NDJSON, FORMAT_CSV, FORMAT_SSE };
+enum http_format {
+    FORMAT_ANY,
+    FORMAT_JSON,
+    FORMAT_NDJSON,
+    FORMAT_CSV,
+    FORMAT_SSE,
+    FORMAT_PARQUET,
+    FORMAT_ARROW
+};
 
 /* type_name: of the users' own types. now_ns: Unix time, for "15m ago". accepted: the
  * format of a query's answer if no parameter names one. */
@@ -40,6 +48,9 @@ struct http_output {
     enum http_format format;
     enum event_shape shape;
     bool verbatim; /* CSV has no guard for spreadsheets */
+    bool has_columns, has_decimals;
+    unsigned decimals;
+    char columns[EXPORT_COLUMNS_BYTES];
 };
 
 /* bars: of /bars. A type that is not known is taken for the name of an unknown type. */

@@ -6,8 +6,10 @@
  *   NDJSON    rows
  *   CSV       names of the columns, rows
  *
- * Rows that follow each other cannot say that some are missing, so an answer of these two forms
- * that could not be completed ends with a reset, which HTTP clients report as an error.
+ * Parquet and Arrow come in whole row groups and record batches, so their slices are larger.
+ *
+ * Only JSON can say that rows are missing, so an answer of another form that could not be completed
+ * ends with a reset, which HTTP clients report as an error.
  */
 #include "serve/http/query_answer.h"
 
@@ -15,16 +17,17 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/byte_range.h"
 #include "base/clock.h"
-#include "event/event_json.h"
-#include "event/rows.h"
 #include "serve/http/parameters.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
 #define PIECE_BYTES (768u << 10)
 
-_Static_assert(SLICE_BYTES + EVENT_JSON_BYTES_MAX + 1024 < PIECE_BYTES, "a slice is one piece");
+#define TYPE_PARQUET "application/vnd.apache.parquet"
+#define TYPE_ARROW   "application/vnd.apache.arrow.stream"
 
 struct query_stream {
     struct task task; /* first: this is what task.h frees */
@@ -32,9 +35,13 @@ struct query_stream {
     const struct admin_source *source;
     struct http_output output;
     struct live_query query;
-    FILE *out; /* the slice's rows */
-    char *rows;
-    size_t rows_bytes, rows_at;              /* of these, rows_at are sent */
+    struct export *export;
+    FILE *out; /* appends to `rows` */
+    struct byte_buffer rows;
+    bool has_slice; /* `rows` is for the server, once the task has ended */
+    /* While a task runs, the server only uses these two: the slice before, and how much is sent. */
+    struct byte_buffer ready;
+    size_t ready_at;
     uint64_t sent;                           /* rows */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
     uint32_t gaps;
@@ -48,13 +55,17 @@ static struct query_stream *of(const struct http_stream *s)
 
 /* --- a slice's thread ------------------------------------------------------------------------- */
 
-static enum rows_format rows_format(const struct query_stream *q)
+static ssize_t append_rows(void *arg, const char *data, size_t bytes)
 {
-    if (q->output.shape != EVENT_SHAPE_FLAT)
-        return q->output.shape == EVENT_SHAPE_ENVELOPE ? ROWS_ENVELOPE : ROWS_ORIGINAL;
-    return q->output.format != FORMAT_CSV ? ROWS_JSON
-           : q->output.verbatim           ? ROWS_CSV_VERBATIM
-                                          : ROWS_CSV;
+    struct byte_buffer *rows = arg;
+    const struct byte_sink sink = byte_sink_memory(rows);
+
+    return sink.write(sink.arg, data, bytes, rows->bytes) < 0 ? 0 : (ssize_t)bytes;
+}
+
+static bool is_complete(const struct query_stream *q)
+{
+    return !q->query.end.late && !q->query.end.full;
 }
 
 /* Separates the rows of a JSON array. */
@@ -71,9 +82,8 @@ static int on_event(void *arg, const struct event_out *event)
     int e;
 
     begin_row(q);
-    e = rows_event(q->out, rows_format(q), event->event, event->event_bytes, event->enrichment,
-                   event->enrichment_bytes, q->type_name);
-    return e < 0 ? e : ftello(q->out) >= (off_t)SLICE_BYTES;
+    e = export_event(q->export, event, NULL, q->type_name);
+    return e < 0 ? e : q->rows.bytes >= SLICE_BYTES;
 }
 
 static int on_count(void *arg, const sluice_v1_QueryCount *count)
@@ -81,7 +91,7 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
     struct query_stream *q = arg;
 
     begin_row(q);
-    return rows_count(q->out, rows_format(q), q->query.request.what, count, q->type_name);
+    return export_count(q->export, count, q->type_name);
 }
 
 static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
@@ -89,7 +99,7 @@ static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
     struct query_stream *q = arg;
 
     begin_row(q);
-    return rows_bar(q->out, rows_format(q), &q->query.request, bar);
+    return export_bar(q->export, bar);
 }
 
 static void slice_run(struct task *t)
@@ -98,18 +108,17 @@ static void slice_run(struct task *t)
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
     const struct admin_source *ask = q->source;
     const uint64_t from_ns = q->query.request.from_ns, to_ns = q->query.request.to_ns;
+    int e = q->begun ? 0 : export_begin(q->export);
 
-    q->out = open_memstream(&q->rows, &q->rows_bytes);
-    if (q->out == NULL) {
-        q->query.result = -ENOMEM;
-        return;
-    }
-    if (!q->begun)
-        rows_head(q->out, rows_format(q), &q->query.request);
     q->type_name = ask->log.type_names(ask->log.arg);
-    live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
-    if (fclose(q->out) != 0 && q->query.result == 0)
+    if (e == 0)
+        live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
+    if (e == 0 && q->query.result == 0 && !q->query.more)
+        e = export_end(q->export, is_complete(q));
+    if (e < 0 || fflush(q->out) != 0 || ferror(q->out))
         q->query.result = -ENOMEM;
+    if (export_error(q->export)[0] != '\0')
+        snprintf(q->query.error, sizeof q->query.error, "%s", export_error(q->export));
     if (!q->begun && !q->query.is_get && ask->gaps_during != NULL)
         q->gaps = ask->gaps_during(ask->arg, from_ns, to_ns);
     if (!q->query.more)
@@ -120,7 +129,11 @@ static void slice_free(struct task *t)
 {
     struct query_stream *q = (struct query_stream *)t;
 
-    free(q->rows);
+    export_close(q->export);
+    if (q->out != NULL)
+        fclose(q->out);
+    free(q->rows.data);
+    free(q->ready.data);
     free(q);
 }
 
@@ -128,9 +141,11 @@ static void slice_free(struct task *t)
 
 static const char *media_type(enum http_format format)
 {
-    return format == FORMAT_CSV      ? "text/csv; charset=utf-8; header=present"
-           : format == FORMAT_NDJSON ? "application/x-ndjson"
-                                     : "application/json";
+    return format == FORMAT_CSV       ? "text/csv; charset=utf-8; header=present"
+           : format == FORMAT_NDJSON  ? "application/x-ndjson"
+           : format == FORMAT_PARQUET ? TYPE_PARQUET
+           : format == FORMAT_ARROW   ? TYPE_ARROW
+                                      : "application/json";
 }
 
 static const char *rows_name(const struct query_stream *q)
@@ -140,11 +155,6 @@ static const char *rows_name(const struct query_stream *q)
                                                                        : "counts";
 }
 
-static bool is_complete(const struct query_stream *q)
-{
-    return !q->query.end.late && !q->query.end.full;
-}
-
 static void refuse(struct query_stream *q, struct http_connection *c)
 {
     const char *why = q->query.error[0] != '\0' ? q->query.error : strerror(-q->query.result);
@@ -152,6 +162,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
     switch (q->query.result) {
     case -EINVAL:
     case -E2BIG:
+    case -ERANGE:
         http_refuse(c, 400, "%s", why);
         break;
     case -ENOENT:
@@ -174,7 +185,8 @@ static bool begin(struct query_stream *q, struct http_connection *c)
         refuse(q, c);
         return false;
     }
-    if (q->query.request.what != sluice_v1_QueryRequest_What_EVENTS && !is_complete(q)) {
+    if (!is_complete(q) && (q->query.request.what != sluice_v1_QueryRequest_What_EVENTS ||
+                            q->output.format >= FORMAT_PARQUET)) {
         http_refuse(c, 503, "the query was ended by %s; ask for less, or allow more",
                     q->query.end.late ? "timeout" : "scan-max");
         return false;
@@ -215,45 +227,55 @@ static void finish(struct query_stream *q, struct http_connection *c)
     http_end(c);
 }
 
-/* Sends a piece of the slice that has ended. Returns true when the next slice can begin. */
-static bool send_rows(struct query_stream *q, struct http_connection *c)
+/* Does the next slice wait to be made? */
+static bool wants_task(const struct query_stream *q)
 {
-    size_t n;
+    return !q->has_slice && (!q->begun || (q->query.result == 0 && q->query.more));
+}
 
-    if (!q->begun && !begin(q, c))
-        return false;
-    n = q->rows_bytes - q->rows_at < PIECE_BYTES ? q->rows_bytes - q->rows_at : PIECE_BYTES;
-    http_put(c, q->rows + q->rows_at, n);
-    q->rows_at += n;
-    if (q->rows_at < q->rows_bytes)
-        return false;
-    free(q->rows);
-    q->rows = NULL;
-    q->rows_at = q->rows_bytes = 0;
-    if (q->query.result < 0)
-        http_abort(c);
-    else if (!q->query.more)
-        finish(q, c);
-    return q->query.result == 0 && q->query.more;
+/* Takes the rows of the slice that has ended, and gives the next slice the other buffer. */
+static void turn_over(struct query_stream *q)
+{
+    const struct byte_buffer sent = { .data = q->ready.data, .room = q->ready.room };
+
+    q->ready = q->rows;
+    q->rows = sent;
+    q->ready_at = 0;
+    q->has_slice = false;
 }
 
 static void query_work(struct http_stream *s, struct http_connection *c, uint64_t now_ns)
 {
     struct query_stream *q = of(s);
-    int e;
+    size_t n;
 
     (void)now_ns;
-    if (q->rows != NULL || q->query.result < 0) {
-        if (!send_rows(q, c))
+    if (q->has_slice && q->ready_at == q->ready.bytes && !task_runs(&q->task)) {
+        turn_over(q);
+        if (!q->begun && !begin(q, c))
             return;
     }
-    if (!task_may_start(&q->task))
+    if (wants_task(q) && task_may_start(&q->task)) {
+        const int e = task_start(&q->task);
+
+        if (e < 0 && !q->begun) {
+            http_refuse(c, 503, "no thread for the query: %s", strerror(-e));
+            return;
+        }
+        if (e < 0)
+            q->query.result = e;
+        q->has_slice = e == 0;
+    }
+    n = MIN(q->ready.bytes - q->ready_at, PIECE_BYTES);
+    if (n > 0)
+        http_put(c, q->ready.data + q->ready_at, n);
+    q->ready_at += n;
+    if (q->ready_at < q->ready.bytes || q->has_slice || wants_task(q))
         return;
-    e = task_start(&q->task);
-    if (e < 0 && !q->begun)
-        http_refuse(c, 503, "no thread for the query: %s", strerror(-e));
-    else if (e < 0)
+    if (q->query.result < 0)
         http_abort(c);
+    else
+        finish(q, c);
 }
 
 static bool query_is_due(const struct http_stream *s, uint64_t now_ns)
@@ -261,8 +283,8 @@ static bool query_is_due(const struct http_stream *s, uint64_t now_ns)
     const struct query_stream *q = of(s);
 
     (void)now_ns;
-    return !task_runs(&q->task) &&
-           (q->rows != NULL || q->query.result < 0 || task_may_start(&q->task));
+    return q->ready_at < q->ready.bytes ||
+           (q->has_slice ? !task_runs(&q->task) : task_may_start(&q->task));
 }
 
 static void query_close(struct http_stream *s) { task_leave(&of(s)->task); }
@@ -277,11 +299,43 @@ static enum http_format accepted(const struct http_connection *c)
 {
     return http_accepts(c, "application/x-ndjson") ? FORMAT_NDJSON
            : http_accepts(c, "text/csv")           ? FORMAT_CSV
+           : http_accepts(c, TYPE_ARROW)           ? FORMAT_ARROW
+           : http_accepts(c, TYPE_PARQUET)         ? FORMAT_PARQUET
                                                    : FORMAT_JSON;
 }
 
+static struct export_options export_options_of(const struct http_output *o)
+{
+    return (struct export_options){
+        .format = o->format == FORMAT_PARQUET ? EXPORT_PARQUET
+                  : o->format == FORMAT_ARROW ? EXPORT_ARROW
+                                              : EXPORT_TEXT,
+        .text = o->shape == EVENT_SHAPE_ENVELOPE   ? ROWS_ENVELOPE
+                : o->shape == EVENT_SHAPE_ORIGINAL ? ROWS_ORIGINAL
+                : o->format != FORMAT_CSV          ? ROWS_JSON
+                : o->verbatim                      ? ROWS_CSV_VERBATIM
+                                                   : ROWS_CSV,
+        .columns = o->has_columns ? o->columns : NULL,
+        .has_decimals = o->has_decimals,
+        .decimals = o->decimals,
+    };
+}
+
+/* Takes q. */
 static void begin_stream(struct http_answerer *a, struct http_connection *c, struct query_stream *q)
 {
+    const struct export_options options = export_options_of(&q->output);
+    char error[EXPORT_ERROR_BYTES] = "no memory for the query";
+    int e = -ENOMEM;
+
+    q->out = fopencookie(&q->rows, "w", (cookie_io_functions_t){ .write = append_rows });
+    if (q->out != NULL)
+        e = export_open(&q->export, &options, &q->query.request, q->out, error);
+    if (e < 0) {
+        http_refuse(c, e == -EINVAL ? 400 : 503, "%s", error);
+        slice_free(&q->task);
+        return;
+    }
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
     q->stream.kind = &query_kind;
     q->source = &a->config->source;

@@ -11,8 +11,8 @@
 
 #define RUN_MIN              32u /* zstd does better with shorter runs than the hybrid does */
 #define DICTIONARY_BYTES_MAX (1u << 20)
-#define SAMPLE               4096u /* if these are nearly all different, so are the rest */
-#define PROBES_MAX           64u   /* values that were made to collide get no dictionary */
+#define REPEATS_MIN          16u /* if values repeat less often, zstd does better without a dictionary */
+#define PROBES_MAX           64u /* values that were made to collide get no dictionary */
 
 /* --- PLAIN ------------------------------------------------------------------------------------ */
 
@@ -150,7 +150,8 @@ __attribute__((always_inline)) static inline bool
 dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, unsigned width,
                 const uint32_t *at, size_t n, uint16_t *ret_index)
 {
-    const uint32_t entries_max = (uint32_t)MIN(n / 2, PARQUET_DICTIONARY_MAX);
+    const uint32_t entries_max =
+        (uint32_t)MIN(MAX(n / REPEATS_MIN, MIN(n / 2, 256)), PARQUET_DICTIONARY_MAX);
     uint32_t slots = 16;
     size_t bytes = 0;
 
@@ -175,8 +176,7 @@ dictionary_make(struct parquet_dictionary *d, const struct column_vector *v, uns
         }
         if (entry == 0) {
             bytes += value.bytes;
-            if (d->entries == entries_max || bytes > DICTIONARY_BYTES_MAX ||
-                (d->entries == SAMPLE && i < SAMPLE + SAMPLE / 16))
+            if (d->entries == entries_max || bytes > DICTIONARY_BYTES_MAX)
                 return false;
             d->at[d->entries] = at[i];
             entry = d->slot[slot] = ++d->entries;

@@ -10,7 +10,7 @@
 #include "table/columns/out_buffer.h"
 #include "table/columns/column_batch.h"
 
-#define PARQUET_DICTIONARY_MAX (64u << 10)
+#define PARQUET_DICTIONARY_MAX (16u << 10)
 
 /* A value as it is in a vector. */
 struct parquet_value {

@@ -1,0 +1,75 @@
+/*
+ * flatbuffer.c - lays out tables, vectors and strings, each aligned to eight bytes.
+ *
+ *   vtable:  its bytes | the table's bytes | the offset of each field, or 0     (16 bits each)
+ *   table:   the distance back to its vtable | padding | fields
+ *   vector:  the number of entries | entries
+ */
+#include "table/arrow/flatbuffer.h"
+
+static void put_zeros(struct out_buffer *b, size_t bytes)
+{
+    uint8_t *to = out_buffer_room(b, bytes);
+
+    if (to != NULL)
+        out_buffer_end_at(b, (uint8_t *)memset(to, 0, bytes) + bytes);
+}
+
+static void put_16(struct out_buffer *b, size_t value)
+{
+    out_buffer_put(b, &(uint16_t){ (uint16_t)value }, 2);
+}
+
+/* Lets the reference at `from` point to what is written next. */
+static void refer(struct out_buffer *b, size_t from)
+{
+    if (!b->failed)
+        memcpy(b->data + from, &(uint32_t){ (uint32_t)(b->bytes - from) }, 4);
+}
+
+void flatbuffer_pad(struct out_buffer *b, size_t unit, size_t rest)
+{
+    put_zeros(b, (unit + rest - b->bytes % unit) % unit);
+}
+
+void flatbuffer_begin(struct out_buffer *b) { put_zeros(b, 4); }
+
+size_t flatbuffer_table(struct out_buffer *b, size_t from, const uint64_t *field, unsigned fields)
+{
+    size_t vtable, table;
+
+    flatbuffer_pad(b, 2, 0);
+    vtable = b->bytes;
+    put_16(b, 4 + 2 * fields);
+    put_16(b, flatbuffer_field(0, fields));
+    for (unsigned i = 0; i < fields; i++)
+        put_16(b, field[i] != FLATBUFFER_ABSENT ? flatbuffer_field(0, i) : 0);
+    flatbuffer_pad(b, 8, 0);
+    table = b->bytes;
+    refer(b, from);
+    out_buffer_put(b, &(uint64_t){ table - vtable }, 8);
+    out_buffer_put(b, field, fields * sizeof *field);
+    return table;
+}
+
+size_t flatbuffer_vector(struct out_buffer *b, size_t from, const void *data, size_t n,
+                         size_t entry_bytes)
+{
+    size_t first;
+
+    flatbuffer_pad(b, 8, 4);
+    refer(b, from);
+    out_buffer_put(b, &(uint32_t){ (uint32_t)n }, 4);
+    first = b->bytes;
+    if (data != NULL)
+        out_buffer_put(b, data, n * entry_bytes);
+    else
+        put_zeros(b, n * entry_bytes);
+    return first;
+}
+
+void flatbuffer_string(struct out_buffer *b, size_t from, const char *text)
+{
+    (void)flatbuffer_vector(b, from, text, strlen(text), 1);
+    put_zeros(b, 1);
+}

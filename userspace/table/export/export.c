@@ -1,0 +1,271 @@
+/*
+ * export.c - passes the rows of an answer to the writer of text, or collects them in batches for
+ * the writers of Parquet and Arrow.
+ */
+#include "table/export/export.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/text_fault.h"
+#include "event/bar_columns.h"
+#include "table/arrow/arrow.h"
+#include "table/columns/column_value.h"
+#include "table/columns/event_batch.h"
+#include "table/export/export_columns.h"
+#include "table/parquet/parquet.h"
+
+/* A node has one batch for each reader, so they are smaller than the row groups of a table. */
+#define GROUP_ROWS   (64u << 10)
+#define GROUP_BYTES  (16u << 20)
+#define RECORD_ROWS  (32u << 10)
+#define RECORD_BYTES (4u << 20)
+#define ROWS_UNSEEN  32u /* the size of a batch is looked at after so many rows */
+
+struct export
+{
+    struct export_options options;
+    const sluice_v1_QueryRequest *request;
+    FILE *out;
+    struct export_columns columns;
+    const struct rows_columns *chosen; /* of `columns` */
+    struct column column[COLUMNS_MAX];
+    struct column_batch *batch; /* that of `events`, or `own` */
+    struct event_batch *events;
+    struct column_batch own;
+    struct parquet *parquet;
+    bool may_round; /* it was asked for, or `raw` shows it */
+    uint64_t rounded;
+    char error[EXPORT_ERROR_BYTES];
+};
+
+static int write_out(void *out, const void *data, size_t bytes)
+{
+    return fwrite(data, 1, bytes, out) == bytes ? 0 : -EIO;
+}
+
+static struct column_sink sink_of(const struct export *x)
+{
+    return (struct column_sink){ write_out, x->out };
+}
+
+static struct column describe(const sluice_v1_QueryRequest *r, unsigned at)
+{
+    static const enum column_type of_bar[] = { [BAR_TIME] = COLUMN_TIME,
+                                               [BAR_TEXT] = COLUMN_TEXT,
+                                               [BAR_DECIMAL] = COLUMN_DECIMAL,
+                                               [BAR_COUNT] = COLUMN_LONG };
+    const struct bar_column *bar[BAR_COLUMNS_MAX];
+    struct column c = { .id = (int32_t)at + 1 };
+
+    if (r->what == sluice_v1_QueryRequest_What_BARS) {
+        (void)bar_columns(r, bar);
+        c.type = of_bar[bar[at]->kind];
+    } else if (rows_are_counts(r)) {
+        c.type = at == ROWS_COUNT_EVENTS                            ? COLUMN_LONG
+                 : r->what == sluice_v1_QueryRequest_What_BY_MINUTE ? COLUMN_TIME
+                                                                    : COLUMN_TEXT;
+    } else {
+        c = *event_column(at);
+    }
+    return c;
+}
+
+static int open_batch(struct export *x)
+{
+    const sluice_v1_QueryRequest *r = x->request;
+    const struct export_options *o = &x->options;
+    struct column_schema schema = { .columns = x->chosen->n,
+                                    .decimals = o->has_decimals ? o->decimals : COLUMN_DECIMALS,
+                                    .nanoseconds = o->format == EXPORT_ARROW };
+    int e;
+
+    for (unsigned i = 0; i < schema.columns; i++) {
+        x->column[i] = describe(r, x->chosen->at[i]);
+        x->column[i].name = x->chosen->name[i];
+        schema.column[i] = &x->column[i];
+        x->may_round |= x->column[i].type == COLUMN_BINARY;
+    }
+    x->may_round |= o->has_decimals;
+    if (r->what == sluice_v1_QueryRequest_What_BARS || rows_are_counts(r))
+        e = column_batch_init(x->batch = &x->own, &schema);
+    else if ((e = event_batch_open(&x->events, &schema, false)) == 0)
+        x->batch = event_batch_rows(x->events);
+    return e == 0 && o->format == EXPORT_PARQUET ? parquet_open(&x->parquet, &schema, sink_of(x))
+                                                 : e;
+}
+
+int export_open(struct export **ret, const struct export_options *options,
+                sluice_v1_QueryRequest *request, FILE *out, char error[EXPORT_ERROR_BYTES])
+{
+    struct export *x;
+    int e;
+
+    assert(options->decimals <= DECIMAL_SCALE_MAX);
+    if (options->has_decimals && options->format == EXPORT_TEXT)
+        return text_refuse(
+            error, EXPORT_ERROR_BYTES,
+            "decimals are for Parquet and Arrow; the other formats have all of them");
+    snprintf(error, EXPORT_ERROR_BYTES, "no memory for the answer");
+    x = calloc(1, sizeof *x);
+    if (x == NULL)
+        return -ENOMEM;
+    x->options = *options;
+    x->request = request;
+    x->out = out;
+    e = export_columns_find(&x->columns, options, request, error);
+    x->chosen = &x->columns.chosen;
+    if (e == 0 && options->format != EXPORT_TEXT)
+        e = open_batch(x);
+    if (e < 0)
+        export_close(x);
+    else
+        *ret = x;
+    return e;
+}
+
+void export_close(struct export *x)
+{
+    if (x == NULL)
+        return;
+    parquet_close(x->parquet);
+    event_batch_close(x->events);
+    column_batch_fini(&x->own);
+    free(x);
+}
+
+const char *export_error(const struct export *x) { return x->error; }
+
+uint64_t export_rounded(const struct export *x) { return x->rounded; }
+
+/* --- batches ---------------------------------------------------------------------------------- */
+
+int export_begin(struct export *x)
+{
+    if (x->options.format == EXPORT_TEXT)
+        rows_head(x->out, x->options.text, x->chosen);
+    return x->options.format == EXPORT_ARROW ? arrow_begin(sink_of(x), &x->batch->schema) : 0;
+}
+
+static int write_batch(struct export *x)
+{
+    return x->parquet != NULL ? parquet_write(x->parquet, x->batch)
+                              : arrow_write(sink_of(x), x->batch);
+}
+
+static int write_if_full(struct export *x)
+{
+    const uint32_t rows = x->batch->rows;
+
+    if (rows % ROWS_UNSEEN != 0)
+        return 0;
+    return rows >= (x->parquet != NULL ? GROUP_ROWS : RECORD_ROWS) ||
+                   column_batch_bytes(x->batch) >= (x->parquet != NULL ? GROUP_BYTES : RECORD_BYTES)
+               ? write_batch(x)
+               : 0;
+}
+
+int export_end(struct export *x, bool is_complete)
+{
+    if (x->options.format == EXPORT_TEXT || (x->parquet != NULL && !is_complete))
+        return 0;
+    if (!is_complete)
+        return write_batch(x); /* a reader of Arrow can use the rows before the error */
+    return write_batch(x)
+               ?: x->parquet != NULL ? parquet_finish(x->parquet)
+                                     : arrow_finish(sink_of(x));
+}
+
+/* --- rows ------------------------------------------------------------------------------------- */
+
+static int refuse_rounding(struct export *x)
+{
+    return text_fail(x->error, sizeof x->error, -ERANGE,
+                     "a price or size has more than %u decimals: set `decimals` to %u to get it "
+                     "exactly, or to fewer to have it rounded",
+                     COLUMN_DECIMALS, DECIMAL_SCALE_MAX);
+}
+
+int export_event(struct export *x, const struct event_out *event, const struct event_out *quote,
+                 const char *(*type_name)(unsigned type))
+{
+    int e;
+
+    if (x->options.format == EXPORT_TEXT)
+        return rows_event(x->out, x->options.text, x->chosen, event->event, event->event_bytes,
+                          event->enrichment, event->enrichment_bytes, type_name);
+    e = event_batch_add(x->events, event, quote, type_name);
+    if (e > 0 && !x->may_round)
+        return refuse_rounding(x);
+    x->rounded += e > 0;
+    return e < 0 ? e : write_if_full(x);
+}
+
+int export_count(struct export *x, const sluice_v1_QueryCount *count,
+                 const char *(*type_name)(unsigned type))
+{
+    struct column_batch *b = x->batch;
+    char made[ROWS_GROUP_BYTES];
+    const char *group;
+
+    if (x->options.format == EXPORT_TEXT)
+        return rows_count(x->out, x->options.text, x->chosen, x->request->what, count, type_name);
+    for (struct column_vector *v = b->vector; v < b->vector + b->schema.columns; v++) {
+        if (v->column->type == COLUMN_LONG)
+            column_put_long(v, b->rows, (int64_t)count->events);
+        else if (v->column->type == COLUMN_TIME)
+            (void)column_put_time(b, v, count->minute * 60 * NS_PER_S);
+        else if ((group = rows_group(made, x->request->what, count, type_name))[0] != '\0')
+            (void)column_put_any_text(v, b->rows, group, strlen(group));
+    }
+    b->rows++;
+    return write_if_full(x);
+}
+
+static int put_bar_decimal(struct export *x, struct column_vector *v, const struct bar_column *c,
+                           const char *text)
+{
+    bool rounded = false;
+    __int128 value;
+    const int e = column_decimal_read(text, x->batch->schema.decimals, &value, &rounded);
+
+    if (e == -ERANGE)
+        return text_fail(x->error, sizeof x->error, e,
+                         "a bar's %s is %s, and has more than %u digits with %u decimals: set "
+                         "`decimals` to fewer",
+                         c->name, text, COLUMN_PRECISION, x->batch->schema.decimals);
+    if (rounded && !c->is_quotient && !x->may_round)
+        return refuse_rounding(x);
+    if (e == 0)
+        column_put_decimal(v, x->batch->rows, value);
+    return e;
+}
+
+int export_bar(struct export *x, const sluice_v1_QueryBar *bar)
+{
+    const struct bar_column *all[BAR_COLUMNS_MAX];
+    struct column_batch *b = x->batch;
+    int e = 0;
+
+    if (x->options.format == EXPORT_TEXT)
+        return rows_bar(x->out, x->options.text, x->chosen, x->request, bar);
+    (void)bar_columns(x->request, all);
+    for (unsigned i = 0; e == 0 && i < b->schema.columns; i++) {
+        const struct bar_column *c = all[x->chosen->at[i]];
+        const char *cell = (const char *)bar + c->offset;
+        uint64_t number;
+
+        memcpy(&number, cell, sizeof number);
+        if (c->kind == BAR_TIME)
+            (void)column_put_time(b, &b->vector[i], number);
+        else if (c->kind == BAR_COUNT)
+            column_put_long(&b->vector[i], b->rows, (int64_t)number);
+        else if (c->kind == BAR_TEXT)
+            (void)column_put_any_text(&b->vector[i], b->rows, cell, strlen(cell));
+        else if (cell[0] != '\0')
+            e = put_bar_decimal(x, &b->vector[i], c, cell);
+    }
+    b->rows++;
+    return e < 0 ? e : write_if_full(x);
+}

@@ -1,0 +1,54 @@
+/*
+ * export.h - writes the answer to a query as JSON, CSV, Parquet or Arrow, with the columns that
+ * were asked for. `sluice query` and the HTTP server both use it.
+ *
+ * Thread:  one at a time.
+ * Memory:  for Parquet one row group, and for Arrow one record batch.
+ * Errors:  a negative errno. export_error() may have a sentence for it.
+ */
+#ifndef SLUICE_TABLE_EXPORT_EXPORT_H
+#define SLUICE_TABLE_EXPORT_EXPORT_H
+
+#include "event/rows.h"
+#include "store/event_out.h"
+
+#define EXPORT_ERROR_BYTES   400u
+#define EXPORT_COLUMNS_BYTES 2048u
+
+enum export_format { EXPORT_TEXT, EXPORT_PARQUET, EXPORT_ARROW };
+
+struct export_options {
+    enum export_format format;
+    enum rows_format text; /* with EXPORT_TEXT */
+    const char *columns;   /* names with commas between them; NULL: the usual ones */
+    bool has_decimals;     /* the user has asked for so many, and so for rounding */
+    unsigned decimals;
+};
+
+struct export;
+
+/* Borrows the request, and adds to it what the columns need. Writes nothing yet. -EINVAL: the
+ * options are wrong, and `error` says why. */
+int export_open(struct export **ret, const struct export_options *options,
+                sluice_v1_QueryRequest *request, FILE *out, char error[EXPORT_ERROR_BYTES]);
+/* x may be NULL. */
+void export_close(struct export *x);
+
+/* Writes what comes before the first row. */
+int export_begin(struct export *x);
+/* quote is the one in force at a trade, or NULL. */
+int export_event(struct export *x, const struct event_out *event, const struct event_out *quote,
+                 const char *(*type_name)(unsigned type));
+int export_count(struct export *x, const sluice_v1_QueryCount *count,
+                 const char *(*type_name)(unsigned type));
+int export_bar(struct export *x, const sluice_v1_QueryBar *bar);
+/* Parquet and Arrow get their end only if the answer is complete, so that no reader takes a part
+ * of it for the whole. */
+int export_end(struct export *x, bool is_complete);
+
+/* Why the last call has failed, or "" if its errno says it. */
+const char *export_error(const struct export *x);
+/* The number of events with a rounded value. */
+uint64_t export_rounded(const struct export *x);
+
+#endif

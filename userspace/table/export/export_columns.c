@@ -1,0 +1,187 @@
+/*
+ * export_columns.c - lists the columns that an answer can have, and looks names up among them.
+ */
+#include "table/export/export_columns.h"
+
+#include <ctype.h>
+
+#include "base/distance.h"
+#include "base/text_fault.h"
+#include "event/bar_columns.h"
+#include "event/event_view.h"
+#include "table/columns/event_batch.h"
+
+#define NAME_BYTES 48u
+
+#define REFUSE(error, ...) text_refuse(error, EXPORT_ERROR_BYTES, __VA_ARGS__)
+
+_Static_assert(EVENT_COLUMNS_END <= ROWS_COLUMNS_MAX && ROWS_COLUMNS_MAX <= COLUMNS_MAX, "all fit");
+
+static void add(struct rows_columns *list, unsigned at, const char *name)
+{
+    assert(list->n < ROWS_COLUMNS_MAX);
+    list->at[list->n] = (uint8_t)at;
+    list->name[list->n++] = name;
+}
+
+static bool is_of_quote(enum event_column id)
+{
+    return id == EVENT_COLUMN_QUOTE_TIME || id == EVENT_COLUMN_QUOTE_TIME_NS;
+}
+
+static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, bool is_text)
+{
+    const struct bar_column *bar[BAR_COLUMNS_MAX];
+
+    ret->n = 0;
+    if (r->what == sluice_v1_QueryRequest_What_BARS) {
+        for (unsigned i = 0, n = bar_columns(r, bar); i < n; i++)
+            add(ret, i, bar[i]->name);
+    } else if (rows_are_counts(r)) {
+        if (rows_group_name(r->what) != NULL)
+            add(ret, ROWS_COUNT_GROUP, rows_group_name(r->what));
+        add(ret, ROWS_COUNT_EVENTS, "events");
+    } else if (is_text) {
+        for (unsigned i = 0; i < event_members(); i++)
+            add(ret, i, event_member_name(i));
+    } else {
+        for (enum event_column id = EVENT_COLUMN_TIME; id < EVENT_COLUMNS_END; id++)
+            if (!is_of_quote(id))
+                add(ret, id, event_column(id)->name);
+    }
+}
+
+/* --- the usual ones --------------------------------------------------------------------------- */
+
+/* A long after a time has its nanoseconds, which the times of Arrow have themselves. */
+static bool repeats_a_time(enum event_column id)
+{
+    return event_column(id)->type == COLUMN_LONG && event_column(id - 1)->type == COLUMN_TIME;
+}
+
+static bool is_usual(enum event_column id, const sluice_v1_QueryRequest *r,
+                     enum export_format format)
+{
+    bool is_filled = r->types_count == 0;
+
+    for (pb_size_t i = 0; i < r->types_count; i++)
+        is_filled |= event_batch_fills(id, r->types[i]);
+    return is_filled && !(format == EXPORT_ARROW && repeats_a_time(id));
+}
+
+static void choose_usual(struct rows_columns *ret, const sluice_v1_QueryRequest *r,
+                         enum export_format format)
+{
+    const bool are_events = r->what != sluice_v1_QueryRequest_What_BARS && !rows_are_counts(r);
+    struct rows_columns all;
+
+    list_all(&all, r, false);
+    for (unsigned i = 0; i < all.n; i++)
+        if (!are_events || (format != EXPORT_TEXT && is_usual(all.at[i], r, format)))
+            add(ret, all.at[i], all.name[i]);
+}
+
+/* --- by name ---------------------------------------------------------------------------------- */
+
+/* The spelling in which names are compared. JSON's `timestamp` is the table's `time`. */
+static const char *plain_name(char ret[NAME_BYTES], const char *name)
+{
+    size_t n = 0;
+
+    for (; *name != '\0' && n < NAME_BYTES - 1; name++)
+        if (*name != '_')
+            ret[n++] = (char)tolower((unsigned char)*name);
+    ret[n] = '\0';
+    return strcmp(ret, "timestamp") == 0     ? "time"
+           : strcmp(ret, "timestampns") == 0 ? "timens"
+                                             : ret;
+}
+
+/* Returns the place of the name that is most like this one. */
+static unsigned nearest(const struct rows_columns *all, const char *name, uint32_t *ret_distance)
+{
+    char a[NAME_BYTES], b[NAME_BYTES];
+    const char *wanted = plain_name(a, name);
+    uint32_t least = UINT32_MAX;
+    unsigned best = 0;
+
+    *ret_distance = UINT32_MAX;
+    for (unsigned i = 0; i < all->n; i++) {
+        const char *known = plain_name(b, all->name[i]);
+        uint32_t distance = name_distance(wanted, known);
+
+        *ret_distance = distance < *ret_distance ? distance : *ret_distance;
+        if (distance > 0 && strcmp(known, "time") == 0 &&
+            name_distance(wanted, "timestamp") < distance)
+            distance = name_distance(wanted, "timestamp");
+        if (distance < least) {
+            least = distance;
+            best = i;
+        }
+    }
+    return best;
+}
+
+static int refuse_unknown(const char *name, const char *like, const sluice_v1_QueryRequest *r,
+                          bool is_text, char error[EXPORT_ERROR_BYTES])
+{
+    struct rows_columns others;
+    uint32_t distance;
+
+    list_all(&others, r, !is_text);
+    (void)nearest(&others, name, &distance);
+    if (distance == 0)
+        return REFUSE(error, "only %s have the column '%s'",
+                      is_text ? "Parquet and Arrow" : "JSON and CSV", name);
+    return REFUSE(error, "there is no column '%s'; did you mean '%s'?", name, like);
+}
+
+static int choose(struct rows_columns *chosen, const char *name, sluice_v1_QueryRequest *r,
+                  bool is_text, char error[EXPORT_ERROR_BYTES])
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+    struct rows_columns all;
+    uint32_t distance;
+    unsigned i;
+
+    if (name[0] == '\0' || strlen(name) >= NAME_BYTES || name[strspn(name, letters)] != '\0')
+        return REFUSE(error, "columns are names with commas between them, like time,symbol,price");
+    r->bar_vwap |= r->what == sluice_v1_QueryRequest_What_BARS && strcasecmp(name, "vwap") == 0;
+    list_all(&all, r, is_text);
+    i = nearest(&all, name, &distance);
+    if (distance > 0)
+        return refuse_unknown(name, all.name[i], r, is_text, error);
+    if (memchr(chosen->at, all.at[i], chosen->n) != NULL)
+        return REFUSE(error, "the column '%s' is named twice", name);
+    add(chosen, all.at[i], name);
+    return 0;
+}
+
+static const char *without_blanks(char *name)
+{
+    for (size_t n = strlen(name); n > 0 && name[n - 1] == ' ';)
+        name[--n] = '\0';
+    return name + strspn(name, " ");
+}
+
+int export_columns_find(struct export_columns *ret, const struct export_options *options,
+                        sluice_v1_QueryRequest *request, char error[EXPORT_ERROR_BYTES])
+{
+    const bool is_text = options->format == EXPORT_TEXT;
+    char *rest = ret->names;
+    int e = 0;
+
+    ret->chosen.n = 0;
+    if (options->columns == NULL) {
+        choose_usual(&ret->chosen, request, options->format);
+        return 0;
+    }
+    if (is_text && (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
+        return REFUSE(error, "columns cannot be chosen together with a shape");
+    if (strlen(options->columns) >= sizeof ret->names)
+        return REFUSE(error, "the list of columns has at most %zu bytes", sizeof ret->names - 1);
+    strcpy(ret->names, options->columns);
+    while (e == 0 && rest != NULL)
+        e = choose(&ret->chosen, without_blanks(strsep(&rest, ",")), request, is_text, error);
+    return e;
+}

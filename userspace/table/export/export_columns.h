@@ -1,0 +1,24 @@
+/*
+ * export_columns.h - finds the columns of an answer: those that the user names, or the usual ones.
+ *
+ * Case and underscores make no difference in a name, so bid_price and bidPrice are the same in
+ * every format. A column is called as the user has spelled it.
+ *
+ * Thread:  any.  Errors:  -EINVAL with a sentence.
+ */
+#ifndef SLUICE_TABLE_EXPORT_EXPORT_COLUMNS_H
+#define SLUICE_TABLE_EXPORT_EXPORT_COLUMNS_H
+
+#include "table/export/export.h"
+
+struct export_columns {
+    /* For events as Parquet or Arrow, `at` is an enum event_column. */
+    struct rows_columns chosen;
+    char names[EXPORT_COLUMNS_BYTES];
+};
+
+/* For events as text without options->columns, none are chosen. */
+int export_columns_find(struct export_columns *ret, const struct export_options *options,
+                        sluice_v1_QueryRequest *request, char error[EXPORT_ERROR_BYTES]);
+
+#endif
