@@ -16,8 +16,10 @@
 /* As memcpy(). */
 static inline void short_copy(uint8_t *to, const uint8_t *from, size_t bytes)
 {
-    if (bytes > 16) {
-        memcpy(to, from, bytes);
+    if (bytes >= 16) {
+        for (size_t at = 0; at + 16 < bytes; at += 16)
+            memcpy(to + at, from + at, 16);
+        memcpy(to + bytes - 16, from + bytes - 16, 16);
     } else if (bytes >= 8) {
         memcpy(to, from, 8);
         memcpy(to + bytes - 8, from + bytes - 8, 8);

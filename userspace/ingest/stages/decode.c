@@ -159,14 +159,19 @@ static unsigned level_read(struct wire w, uint8_t *out);
 INLINE unsigned string_decode(const struct field *f, struct wire *w, uint8_t *out)
 {
     struct slice text;
-    unsigned reason = slice_decode(w, f->bytes - 1u, &text);
 
-    if (reason != REASON(REASON_NONE))
-        return reason;
+    assert(f->bytes >= EVENT_ZEROED_BYTES);
+    if (slice_decode(w, UINT32_MAX, &text) != REASON(REASON_NONE))
+        return REASON(DECODE_MALFORMED);
+    /* A shorter one fits every field, and is terminated by the zeros that are there. */
+    if (text.bytes >= EVENT_ZEROED_BYTES) {
+        if (text.bytes >= f->bytes)
+            return REASON(DECODE_BOUNDS);
+        out[f->offset + text.bytes] = '\0';
+    }
     if (!short_text_valid(text.data, text.bytes))
         return REASON(UTF8_INVALID);
     short_copy(out + f->offset, text.data, text.bytes);
-    out[f->offset + text.bytes] = '\0';
     return REASON(REASON_NONE);
 }
 

@@ -90,7 +90,7 @@ static bool orderbook_valid(const sluice_v1_OrderBook *b)
            levels_valid(b->asks, b->asks_count, b->is_snapshot, false);
 }
 
-static bool bar_valid(const sluice_v1_Bar *b)
+__attribute__((noinline)) static bool bar_valid(const sluice_v1_Bar *b)
 {
     return b->price_scale <= SCALE_MAX && b->size_scale <= SCALE_MAX && price_valid(b->open) &&
            price_valid(b->low) && price_valid(b->close) && price_valid(b->vwap) &&
@@ -147,7 +147,10 @@ const char *event_recent_part(const struct event *ev)
     }
 }
 
-static inline bool slice_utf8(const struct slice *s) { return short_text_valid(s->data, s->bytes); }
+__attribute__((always_inline)) static inline bool slice_utf8(const struct slice *s)
+{
+    return short_text_valid(s->data, s->bytes);
+}
 
 /* decode has already checked the strings of the built-in details. */
 static bool strings_valid(const struct event *ev)
