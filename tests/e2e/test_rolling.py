@@ -6,6 +6,7 @@ import contextlib
 import os
 import pathlib
 import subprocess
+import time
 
 import pytest
 
@@ -314,11 +315,35 @@ def refuses_extra(member):
     expect(b"node 1 does not answer, or has an earlier release" in said, said)
 
 
+def with_recent_parts(member, turn):
+    """The reasons for which bars, cancels, corrections and longer values are refused. 0: the event is taken."""
+    parts = [{"type": ev.BAR, "bar": {"length_ns": 1}}, {"symbol": "S" * 33}, {"trade": {"cancels": "1"}},
+             {"trade": {"corrects": "1"}}, {"trade": {"trade_id": "7" * 33}}, {"trade": {"venue": "NYSE ARCA"}},
+             {"trade": {"currency": "FDUSD"}}, {"type": ev.QUOTE, "quote": {"ask_venue": "NYSE ARCA"}},
+             {"type": ev.ORDERBOOK, "orderbook": {"asks": [{"price": 1}] * 51}}]
+    events = [ev.Event.FromString(trade("recent", b"%d-%d" % (turn, n))) for n in range(len(parts))]
+    for e, part in zip(events, parts):
+        e.MergeFrom(ev.Event(**part))
+    with member.stream() as s:
+        refused = [x.reason for x in s.batch([e.SerializeToString() for e in events]).exceptions]
+    return set(refused + [0] * (len(parts) - len(refused)))
+
+
+def refuses_recent_parts(member):
+    expect_equal(with_recent_parts(member, 0), {wire.UPGRADE_UNFINISHED}, "the reason")
+    said = [r["message"] for r in member.ledger()["refusals"] if r["source"] == "recent"]
+    expect(said and all("node 1 does not answer, or has an earlier release" in m for m in said), said)
+    for key, value in ("admit.bar", "drop"), ("shadow.class._bar", "0"), ("retention.days.bar", "1"):
+        expect(b"node 1" in member.cli("config", "set", key, value, code=4).stderr, key)
+    for key, value in ("type.bar", "65"), ("class.bar", "0"):  # a user's type, which all nodes know
+        member.insist("config", "set", key, value)
+
+
 def test_any_bytes_in_the_field_extra():
-    """d02f2c5 stored the field as an unknown one, so readers take what is no valid Extra for none"""
+    """d02f2c5 stored `extra` and `bar` as unknown fields, so readers take what is no valid one for none"""
     fields = [b"\x60\x01", b"\x61" + bytes(8), b"\x65" + bytes(4), field(12, b""), field(12, b"\xff\xff"),
               field(12, field(1, b'{"a":')), field(12, field(1, b'{"\xff":1}') + b"\x10\x01"),
-              field(12, b"\x10\x01")]
+              field(12, b"\x10\x01"), b"\x68\x01", field(13, b"\xff"), field(13, b"\x08\x02")]
     node = Node("any-bytes")
     node.binaries = earlier("d02f2c5")
     with node:
@@ -329,7 +354,7 @@ def test_any_bytes_in_the_field_extra():
                       ("query", "--shape", "original"), ("query", "--where", '{"extra": {"a": [{"exists": false}]}}'),
                       ("tail", "--from", "first", "--no-follow", "--json")):
             said = node.cli(*words).stdout
-            expect(said.count(b"\n") == len(fields) and b"extra" not in said, words, said)
+            expect(said.count(b"\n") == len(fields) and b"extra" not in said and b"open" not in said, words, said)
         expect_equal(node.cli("query", "--format", "csv").stdout.count(b"," * 14 + b"\n"), len(fields), "rows")
 
 
@@ -350,12 +375,14 @@ def test_d02f2c5():
         work(cluster, 2, leader=one, other=two)
         expect(b"the key ehlo needs all nodes" in set_greeting(two, 4).stderr, "a new key of a rule")
         refuses_extra(two)
+        refuses_recent_parts(two)
         expect(b"node 1" in two.cli("config", "set", "log.packs", "on", code=4).stderr, "packs need all nodes")
         expect(b"node 1" in two.cli("config", "set", "gaps.producers", "*", code=4).stderr, "gaps need all nodes")
         upgrade(cluster, recorders, one)
         first = work(cluster, 3, leader=two, other=one)
         set_greeting(one, 0)
         wait_until(lambda: not with_extra(two), "an event with unknown members is taken")
+        wait_until(lambda: with_recent_parts(two, time.time_ns()) == {0}, "bars and longer values are taken")
     for m in cluster:
         check_receipts(m, recorders, first=first)
         m.ledger()

@@ -119,6 +119,19 @@ const tests = {
     assert.deepEqual(new Set(await texts('#events td:nth-child(3)')), new Set(['AAPL']))
     await fits('one')
   },
+  async 'a symbol that has only stored bars gets a chart of them'() {
+    await node.post(Array.from({ length: 9 }, (_, i) => ({
+      type: 'bar', source: 'vendor', id: 'B-' + i, symbol: 'KO', length: '1m', open: 60, high: 62 + i, low: 59, close: 61, volume: 7,
+      timestamp: new Date((Math.floor(Date.now() / 300000) * 5 - 10 + i) * 60000).toISOString()
+    })))
+    await page.locator('[name=symbol]').fill('KO')
+    await page.keyboard.press('Enter')
+    await sees('#events tr', 'barKO617vendor')
+    assert.equal(await page.locator('#bars .volume').count(), 9)
+    await page.locator('[name=symbol]').fill('AAPL')
+    await page.keyboard.press('Enter')
+    await page.locator('#bars .volume').nth(59).waitFor()
+  },
   async 'a command is copied, and keeps the focus while the page renews itself'() {
     await page.getByRole('button', { name: 'Copy: sluice doctor' }).focus()
     await page.evaluate('refreshSlowly()')

@@ -13,13 +13,18 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/clock.h"
+#include "base/decimal.h"
 #include "base/text.h"
+#include "event/event_view.h"
+#include "proto/event.pb.h"
 
 #define ROWS        16
 #define VOLUME_ROWS 3
 #define COLUMNS_MIN 20
 #define COLUMNS_STD 80
-#define TIME_BYTES  5 /* 14:30 */
+#define TIME_BYTES  5 /* 14:30, or 12-24 */
+#define DAY_NS      (86400 * 1e9)
 
 struct candle {
     uint64_t time_ns;
@@ -31,6 +36,17 @@ static struct {
     struct candle *at;
     size_t n, room;
 } chart;
+
+struct stored_bar {
+    char symbol[sizeof chart.symbol];
+    double length_ns;
+    struct candle candle;
+};
+
+static struct {
+    struct stored_bar *at;
+    size_t n, room;
+} stored;
 
 /* The characters of a chart. */
 struct pens {
@@ -176,6 +192,9 @@ static void draw_volume(const struct pens *p, double most, int width)
 
 static void draw_times(const struct pens *p, int width)
 {
+    /* Labels that are a day or more apart show the date. */
+    const bool are_days =
+        chart.at[chart.n - 1].time_ns - chart.at[0].time_ns > chart.n * 7200 * NS_PER_S;
     char time[TEXT_TIME_BYTES_MAX];
 
     printf("%*s %s", width, "", p->corner);
@@ -186,7 +205,7 @@ static void draw_times(const struct pens *p, int width)
         if (i % 12 != 0 || (i > 0 && chart.n - i < TIME_BYTES))
             continue;
         text_time_put(time, chart.at[i].time_ns);
-        printf("%*s%.*s", i > 0 ? 12 - TIME_BYTES : 0, "", TIME_BYTES, time + 11);
+        printf("%*s%.*s", i > 0 ? 12 - TIME_BYTES : 0, "", TIME_BYTES, time + (are_days ? 5 : 11));
     }
     putchar('\n');
 }
@@ -215,31 +234,96 @@ static void draw(void)
     draw_times(p, width);
 }
 
-int query_chart_end(void)
+/* begins: it is the first one of another chart. */
+static int add(const char *symbol, struct candle candle, bool begins)
 {
-    if (chart.n > 0)
+    if (chart.n > 0 && begins) {
         draw();
-    else
-        puts("no trades");
-    chart.n = 0;
+        putchar('\n');
+        chart.n = 0;
+    }
+    if (!ALLOC_GROW(chart.at, chart.room, chart.n + 1))
+        return -ENOMEM;
+    strcpy(chart.symbol, symbol);
+    chart.at[chart.n++] = candle;
     return ferror(stdout) ? -EIO : 0;
 }
 
 int query_chart_add(const sluice_v1_QueryBar *bar)
 {
-    if (chart.n > 0 && strcmp(chart.symbol, bar->symbol) != 0) {
-        if (query_chart_end() < 0)
-            return -EIO;
-        putchar('\n');
-    }
-    if (!ALLOC_GROW(chart.at, chart.room, chart.n + 1))
+    return add(bar->symbol,
+               (struct candle){ .time_ns = bar->time_ns,
+                                .open = strtod(bar->open, NULL),
+                                .high = strtod(bar->high, NULL),
+                                .low = strtod(bar->low, NULL),
+                                .close = strtod(bar->close, NULL),
+                                .volume = strtod(bar->volume, NULL) },
+               strcmp(chart.symbol, bar->symbol) != 0);
+}
+
+static double number_of(struct event_view *v, const char *name)
+{
+    struct event_number n;
+
+    if (!event_number(v, (unsigned)event_member_find(name, strlen(name)), &n) ||
+        n.scale > DECIMAL_SCALE_MAX)
+        return 0;
+    return (n.negative ? -1.0 : 1.0) * (double)n.digits / (double)decimal_power((unsigned)n.scale);
+}
+
+int query_chart_add_stored(const uint8_t *event, size_t bytes)
+{
+    const struct event_field *symbol;
+    struct stored_bar *bar;
+    struct event_view v;
+
+    if (event_view_init(&v, event, bytes, NULL, 0, NULL) < 0)
+        return -EBADMSG;
+    if (v.detail != sluice_v1_Event_bar_tag)
+        return 0;
+    if (!ALLOC_GROW(stored.at, stored.room, stored.n + 1))
         return -ENOMEM;
-    strcpy(chart.symbol, bar->symbol);
-    chart.at[chart.n++] = (struct candle){ .time_ns = bar->time_ns,
-                                           .open = strtod(bar->open, NULL),
-                                           .high = strtod(bar->high, NULL),
-                                           .low = strtod(bar->low, NULL),
-                                           .close = strtod(bar->close, NULL),
-                                           .volume = strtod(bar->volume, NULL) };
+    bar = &stored.at[stored.n++];
+    *bar = (struct stored_bar){ .length_ns = number_of(&v, "lengthNs"),
+                                .candle = { v.top[sluice_v1_Event_timestamp_ns_tag].number,
+                                            number_of(&v, "open"), number_of(&v, "high"),
+                                            number_of(&v, "low"), number_of(&v, "close"),
+                                            number_of(&v, "volume") } };
+    if (bar->length_ns >= 28 * DAY_NS && bar->length_ns <= 31 * DAY_NS) /* all months are alike */
+        bar->length_ns = 31 * DAY_NS;
+    symbol = &v.top[sluice_v1_Event_symbol_tag];
+    if (symbol->data != NULL)
+        snprintf(bar->symbol, sizeof bar->symbol, "%.*s", (int)symbol->number, symbol->data);
     return 0;
+}
+
+static int by_chart(const struct stored_bar *a, const struct stored_bar *b)
+{
+    return strcmp(a->symbol, b->symbol)
+               ?: (a->length_ns > b->length_ns) - (a->length_ns < b->length_ns);
+}
+
+static int by_chart_and_time(const void *left, const void *right)
+{
+    const struct stored_bar *a = left, *b = right;
+
+    return by_chart(a, b)
+               ?: (a->candle.time_ns > b->candle.time_ns) - (a->candle.time_ns < b->candle.time_ns);
+}
+
+int query_chart_end(void)
+{
+    int e = 0;
+
+    if (stored.n > 0)
+        qsort(stored.at, stored.n, sizeof *stored.at, by_chart_and_time);
+    for (size_t i = 0; e == 0 && i < stored.n; i++)
+        e = add(stored.at[i].symbol, stored.at[i].candle,
+                i > 0 && by_chart(&stored.at[i - 1], &stored.at[i]) != 0);
+    if (chart.n > 0)
+        draw();
+    else
+        puts("no trades");
+    chart.n = stored.n = 0;
+    return ferror(stdout) ? -EIO : e;
 }

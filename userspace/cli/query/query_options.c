@@ -263,8 +263,6 @@ int query_options_end(struct query_options *o)
         return cli_usage("--verbatim is for --format csv");
     if (o->verbatim)
         o->format = QUERY_CSV_VERBATIM;
-    if (o->format == QUERY_CHART && r->what != sluice_v1_QueryRequest_What_BARS)
-        return cli_usage("--format chart is for --bars");
     if (!events && (o->after != NULL || r->newest_first || r->log_order))
         return cli_usage("--after and --order are for events, not for counts and bars");
     if (o->after != NULL && ingestion_id_parse(&id, o->after) < 0)
@@ -281,6 +279,9 @@ int query_options_end(struct query_options *o)
     rc = read_times(o);
     if (rc == CLI_OK)
         rc = read_types(o);
+    if (rc == CLI_OK && o->format == QUERY_CHART && r->what != sluice_v1_QueryRequest_What_BARS &&
+        !(events && r->types_count == 1 && r->types[0] == sluice_v1_EventType_BAR))
+        rc = cli_usage("--format chart is for --bars, and for --type bar");
     for (pb_size_t i = 0;
          rc == CLI_OK && r->what == sluice_v1_QueryRequest_What_BARS && i < r->types_count; i++)
         if (r->types[i] != sluice_v1_EventType_TRADE)

@@ -80,6 +80,8 @@ int query_print_event(const struct query_options *o, const struct event_out *eve
 
     if (o->export != NULL)
         return export_event(o->export, event, NULL, type_name);
+    if (o->format == QUERY_CHART)
+        return query_chart_add_stored(event->event, event->event_bytes);
     e = line_event(event, type_name);
     return e < 0 ? e : printed();
 }

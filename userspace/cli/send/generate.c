@@ -49,7 +49,7 @@ struct generate {
     struct generate_options options;
     char source[65];
     uint32_t shares;
-    sluice_v1_Event event; /* only what this event has is set: clearing all of it would be 20 KiB */
+    sluice_v1_Event event; /* only what this event has is set: clearing all of it would be 50 KiB */
 };
 
 static const char *const venues[] = {
@@ -85,29 +85,30 @@ void generate_options_init(struct generate_options *o)
 
 int generate_parse_mix(struct generate_options *o, const char *text)
 {
-    static const char *const names[] = { "trade", "quote", "book", "custom" };
-    uint32_t share[4] = { 0 };
+    static const char *const names[] = { "trade", "quote", "book", "custom", "bar" };
+    uint32_t share[5] = { 0 };
 
     while (*text) {
         size_t bytes = strcspn(text, ","), name = strcspn(text, ":,");
         uint64_t value = 1;
         unsigned i = 0;
 
-        while (i < 4 && (strlen(names[i]) != name || memcmp(names[i], text, name) != 0))
+        while (i < 5 && (strlen(names[i]) != name || memcmp(names[i], text, name) != 0))
             i++;
-        if (i == 4 ||
+        if (i == 5 ||
             (name < bytes && text_uint64(text + name + 1, bytes - name - 1, &value) < 0) ||
             value > 1000000)
             return -EINVAL;
         share[i] = (uint32_t)value;
         text += bytes + (text[bytes] == ',');
     }
-    if (share[0] + share[1] + share[2] + share[3] == 0)
+    if (share[0] + share[1] + share[2] + share[3] + share[4] == 0)
         return -EINVAL;
     o->trades = share[0];
     o->quotes = share[1];
     o->books = share[2];
     o->customs = share[3];
+    o->bars = share[4];
     return 0;
 }
 
@@ -123,7 +124,8 @@ int generate_open(struct generate **ret, const struct generate_options *options)
     if (!g)
         return -ENOMEM;
     g->options = *options;
-    g->shares = options->trades + options->quotes + options->books + options->customs;
+    g->shares =
+        options->trades + options->quotes + options->books + options->customs + options->bars;
     if (g->shares == 0) {
         free(g);
         return -EINVAL;
@@ -253,6 +255,22 @@ static void book_make(struct generate *g, uint64_t n, const struct market *m)
     strcpy(b->currency, "USD");
 }
 
+static void bar_make(struct generate *g, uint64_t n, const struct market *m)
+{
+    const bool rises = draw(g, DRAW_TYPE, n, 1) & 1;
+
+    g->event.which_detail = sluice_v1_Event_bar_tag;
+    g->event.detail.bar =
+        (sluice_v1_Bar){ .open = TICK * (rises ? m->bid : m->ask),
+                         .high = TICK * (m->ask + (int64_t)(draw(g, DRAW_LEVEL, n, 0) % 5)),
+                         .low = TICK * (m->bid - (int64_t)(draw(g, DRAW_LEVEL, n, 1) % 5)),
+                         .close = TICK * (rises ? m->ask : m->bid),
+                         .price_scale = PRICE_SCALE,
+                         .volume = lots(g, n, 0),
+                         .length_ns = NS_PER_S,
+                         .currency = "USD" };
+}
+
 static void custom_make(struct generate *g, uint64_t n)
 {
     sluice_v1_Custom *c = &g->event.detail.custom;
@@ -278,6 +296,9 @@ static void detail_make(struct generate *g, uint64_t n, const struct market *m)
     } else if (pick < o->trades + o->quotes + o->books) {
         g->event.type = sluice_v1_EventType_ORDERBOOK;
         book_make(g, n, m);
+    } else if (pick >= g->shares - o->bars) {
+        g->event.type = sluice_v1_EventType_BAR;
+        bar_make(g, n, m);
     } else {
         memcpy(&g->event.type, &o->custom_type, sizeof(o->custom_type));
         custom_make(g, n);

@@ -27,14 +27,14 @@ struct generate_options {
     uint64_t time_from_ns; /* 0: now; else event n is at time_from_ns + n microseconds */
     uint32_t event_bytes;  /* 0: any size; otherwise, every event has exactly this size */
     uint32_t symbols;      /* 1 to GENERATE_SYMBOLS_MAX */
-    uint32_t trades, quotes, books, customs; /* the mix, as shares of their sum */
-    uint32_t custom_type;                    /* 64 to 127 */
+    uint32_t trades, quotes, books, customs, bars; /* the mix, as shares of their sum */
+    uint32_t custom_type;                          /* 64 to 127 */
     int without_ids;
 };
 
 /* The defaults: source "generate", 100 symbols, 30 trades to 60 quotes to 10 books. */
 void generate_options_init(struct generate_options *o);
-/* Reads "trade:3,quote:6,book:1,custom:1" into o's mix. Types that are not named get no share. */
+/* Reads "trade:3,quote:6,book:1,custom:1,bar:1" into o's mix. Types that are not named get no share. */
 int generate_parse_mix(struct generate_options *o, const char *text);
 
 struct generate;

@@ -185,7 +185,7 @@ static const struct flag flags[] = {
     { .help = "\n"
               "For generated events (the same options make the same events):" },
     { "types", "MIX", FLAG_CALL(generate, take_mix, .takes = "shares like trade:3,quote:6"),
-      "their shares, for example trade:30,quote:60,book:10,custom:5" },
+      "their shares, for example trade:30,quote:60,book:10,bar:1,custom:5" },
     { "custom-type", "TYPE", FLAG_CALL_ALL(take_custom_type, .takes = "64 to 127, or a name"),
       "the type of custom events: 64 to 127 (default 64), or over TCP its\n"
       "name" },

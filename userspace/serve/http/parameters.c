@@ -99,7 +99,7 @@ static int take_type(struct reading *r, const char *value)
     for (; type >= COUNT_OF(own) && type < LEDGER_TYPES; type++) {
         const char *name = r->from->type_name != NULL ? r->from->type_name(type) : NULL;
 
-        if (name != NULL && strcasecmp(name, value) == 0)
+        if (name != NULL && type != sluice_v1_EventType_BAR && strcasecmp(name, value) == 0)
             break;
     }
     if (type == LEDGER_TYPES &&

@@ -174,7 +174,7 @@ static int give_bar(const struct answer_sink *sink, const struct query_bar *bar)
     };
     char text[DECIMAL_TEXT_BYTES];
 
-    snprintf(m.symbol, sizeof m.symbol, "%.32s", bar->symbol.text);
+    snprintf(m.symbol, sizeof m.symbol, "%s", bar->symbol.text);
     for (unsigned i = 0; i < 4; i++)
         snprintf(prices[i].to, sizeof m.open, "%.47s", decimal_price_text(text, prices[i].price));
     snprintf(m.volume, sizeof m.volume, "%s", decimal_sum_text(text, &bar->volume));

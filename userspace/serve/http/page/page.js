@@ -376,8 +376,8 @@ const BARS_MAX = 120
 const BUSY_PER_S = 5000
 const MINUTES = { '1m': 1, '5m': 5, '1h': 60, '1d': 1440 }
 const sides = (bid, ask) => (bid === undefined && ask === undefined ? '' : `${bid ?? '–'} / ${ask ?? '–'}`)
-const price = e => e.price ?? sides(e.bidPrice ?? e.bids?.[0]?.price, e.askPrice ?? e.asks?.[0]?.price)
-const size = e => e.size ?? sides(e.bidSize ?? e.bids?.[0]?.size, e.askSize ?? e.asks?.[0]?.size)
+const price = e => e.price ?? e.close ?? (e.cancels && `cancels ${e.cancels}`) ?? sides(e.bidPrice ?? e.bids?.[0]?.price, e.askPrice ?? e.asks?.[0]?.price)
+const size = e => e.size ?? e.volume ?? sides(e.bidSize ?? e.bids?.[0]?.size, e.askSize ?? e.asks?.[0]?.size)
 const moment = time => time.slice(time.startsWith(new Date().toISOString().slice(0, 10)) ? 11 : 0, 23).replace('T', ' ')
 const minute = time => time.slice(0, 16).replace('T', ' ')
 
@@ -407,7 +407,7 @@ function showBars(bars) {
       const x = (i + 0.5) * step, kind = b.close >= b.open ? 'up' : 'down', tall = 45 * b.volume / most
       const candle = shape('rect', { class: kind, x: x - body / 2, y: y(Math.max(b.open, b.close)), width: body,
         height: Math.max(1, Math.abs(y(b.open) - y(b.close))) })
-      candle.append(shape('title', {}, `${minute(b.time)}: ${b.open} to ${b.close}, ${b.trades} trades, volume ${b.volume}`))
+      candle.append(shape('title', {}, `${minute(b.time)}: ${b.open} to ${b.close}, ${b.trades ? `${b.trades} trades, ` : ''}volume ${b.volume}`))
       return [shape('line', { class: kind, x1: x, x2: x, y1: y(b.high), y2: y(b.low) }), candle,
         shape('rect', { class: 'volume', x: x - body / 2, y: bottom - tall, width: body, height: tall })]
     }),
@@ -415,6 +415,14 @@ function showBars(bars) {
     shape('text', { x: right + 6, y: bottom }, 'volume'),
     shape('text', { x: 0, y: height - 4 }, minute(bars[0].time)),
     shape('text', { x: right, y: height - 4, 'text-anchor': 'end' }, minute(bars.at(-1).time)))
+}
+
+// The newest stored bars that are as long as this one. Months differ by up to a tenth.
+async function storedBars(newest, form) {
+  const filter = new URLSearchParams([...form].filter(([key, value]) => value !== '' && key !== 'type' && key !== 'length'))
+  const { events } = await json(`/events?limit=${10 * BARS_MAX}&order=newest&type=_bar&${filter}`)
+  return events.filter(e => Math.abs(e.lengthNs / newest.lengthNs - 1) < 0.11).slice(0, BARS_MAX)
+    .map(e => ({ ...e, time: e.timestamp })).reverse()
 }
 
 // The bars that end with this event. A query for all of them would read the whole log.
@@ -450,7 +458,7 @@ async function find() {
     if (filter.size === 0 && isBusy()) events = await sample()
     if (events.length > 0) order = 'These are a sample of the newest.'
     else ({ events, gaps = 0 } = await json(`/events?limit=${ROWS}&order=newest&${filter}`))
-    if (form.get('symbol') !== '' && events.length > 0) bars = await barsUntil(events[0], form)
+    if (form.get('symbol') !== '' && events.length > 0) bars = await (events[0].lengthNs ? storedBars : barsUntil)(events[0], form)
   } catch (error) {
     problem = reason(error)
   }
