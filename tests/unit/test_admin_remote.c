@@ -144,6 +144,7 @@ static const struct {
     { ADMIN_ARCHIVE, false },
     { ADMIN_GAPS, true },
     { ADMIN_GAPS_ACCEPT, false },
+    { ADMIN_TABLE, false },
 };
 
 #define BRIEF_S  8 /* a slow machine must have connected by then */

@@ -1,187 +1,649 @@
 /*
- * test_table.c - the dedupe index's table against a plain list: what is not written yet is always
- * there, what was dropped is known to be, and a walk meets the entries in order.
+ * test_table.c - the table's writer, with a log in memory, a directory as the bucket, and a clock
+ * of its own. The bucket fails when a test says so.
  */
+#include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
-#include <setjmp.h>
 #include <stdint.h>
+
 #include <cmocka.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <unistd.h>
 
-#include <stdlib.h>
-#include <string.h>
+#include "archive/bucket/bucket_kind.h"
+#include "base/clock.h"
+#include "base/report.h"
+#include "cluster/cluster.h"
+#include "table/plan.h"
+#include "table/verify.h"
+#include "table/writer.h"
+#include "tests/lib/event_log.h"
+#include "tests/lib/pack_rig.h"
 
-#include "store/dedupe/table.h"
+#define DAY_NS   EXPIRY_DAY_NS
+#define TODAY    20000
+#define BEGIN_NS (TODAY * DAY_NS + DAY_NS / 2)
+#define TRADE    1u
+#define QUOTE    2u
 
-#define ENTRIES_MAX 6000u
-#define NOW         (1000ull << 40)
+static struct {
+    char dir[64];
+    struct chain chain;
+    uint64_t history, epoch;
+    uint64_t reads, unreadable;
+    struct expiry expiry;
+    const char *own_type;
+    struct config_table table;
+    struct site site;
+    struct writer *writer;
+    uint64_t now_ns; /* for both clocks */
 
-static uint64_t seed;
-static struct entry list[ENTRIES_MAX]; /* in the order of their indexes */
-static size_t listed;
+    unsigned calls, fail_at; /* of the bucket; 0: none fails */
+    bool fails_late;         /* the call is carried out, but its answer is lost */
+    bool is_full;
+} t;
 
-static uint64_t draw(uint64_t below)
+/* --- the log ---------------------------------------------------------------------------------- */
+
+static int log_get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
-    uint64_t z = (seed += 0x9e3779b97f4a7c15ull);
-
-    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9ull;
-    z = (z ^ (z >> 27)) * 0x94d049bb133111ebull;
-    return (z ^ (z >> 31)) % below;
+    if (index > t.chain.n || index == t.unreadable)
+        return index > t.chain.n ? -EAGAIN : -EILSEQ;
+    t.reads++;
+    *ret = t.chain.at[index - 1].record;
+    *ret_payload = t.chain.at[index - 1].payload;
+    return 0;
 }
 
-/* Mostly of now; some late, some of the future. */
-static uint64_t draw_time(uint64_t index)
-{
-    uint64_t kind = draw(20);
+static void log_expiry(void *arg, struct expiry *ret) { *ret = t.expiry; }
+static uint64_t log_first(void *arg) { return t.expiry.first ?: 1; }
+static uint64_t log_last(void *arg) { return t.chain.n; }
+static uint64_t log_history(void *arg) { return t.history; }
+static const char *type_name(unsigned type) { return t.own_type; }
+static type_name_fn log_type_names(void *arg) { return type_name; }
 
-    if (kind == 0)
-        return NOW - draw(NOW / 2);
-    if (kind == 1)
-        return NOW + index * 100 + draw(100000);
-    return NOW + index * 100 + draw(300);
+static int no_scores(struct risk_lookup *l, const struct log_record *record, const void *payload,
+                     uint8_t *scores)
+{
+    memset(scores, RISK_UNKNOWN, BLOCK_EVENTS_MAX);
+    return 0;
 }
 
-static const struct entry *find(const struct table *t, const struct entry *e, bool *ret_dropped)
-{
-    const struct entry *at = table_find(t, &e->key, e->timestamp_ns, ret_dropped);
+static void keep_lookup(struct risk_lookup *l) {}
 
-    return at != NULL && at->timestamp_ns == e->timestamp_ns ? at : NULL;
+static int log_risk(void *arg, uint64_t index, struct risk **ret)
+{
+    static struct risk_lookup lookup = { no_scores, keep_lookup };
+
+    return risk_open_lookup(ret, index, &lookup);
 }
 
-static void check(const struct table *t)
-{
-    for (size_t i = 0; i < listed; i++) {
-        bool dropped;
-        const struct entry *at = find(t, &list[i], &dropped);
+static const struct record_source source = { .get = log_get,
+                                             .expiry = log_expiry,
+                                             .first = log_first,
+                                             .last = log_last,
+                                             .history = log_history,
+                                             .risk = log_risk,
+                                             .type_names = log_type_names };
 
-        if (at != NULL) {
-            assert_memory_equal(at, &list[i], sizeof *at);
-            continue;
+static void add_other_record(void)
+{
+    t.chain.time_ns = t.now_ns;
+    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | 1;
+    chain_add(&t.chain, LOG_SEAL, "", 0);
+}
+
+/* So many events for each of `days` days, up to the one that lies `ago` days back. */
+static void add(unsigned type, unsigned events, unsigned ago, unsigned days)
+{
+    t.chain.time_ns = t.now_ns;
+    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | 1;
+    for (unsigned i = 0; i < events * days; i++) {
+        const uint64_t time_ns = BEGIN_NS - (ago + i % days) * DAY_NS - i;
+        const struct event_log_event e = {
+            type, "feed", "id", i % 3 ? "B" : "A", time_ns, .size = 1
+        };
+        uint8_t event[512];
+
+        chain_add_event(&t.chain, event, event_log_encode(event, &e), t.now_ns);
+    }
+    chain_flush(&t.chain);
+}
+
+static void fail_over(uint64_t kept)
+{
+    while (t.chain.n > kept)
+        free((void *)t.chain.at[--t.chain.n].payload);
+    t.history++;
+    t.epoch++;
+    add_other_record();
+}
+
+static void expire(unsigned type, uint64_t since_ns)
+{
+    t.expiry.since_ns[type] = since_ns;
+    t.expiry.since_ns_max = UINT64_MAX;
+}
+
+/* --- the bucket ------------------------------------------------------------------------------- */
+
+#define MAY_FAIL(call)                                                                             \
+    ({                                                                                             \
+        const bool fails = ++t.calls == t.fail_at;                                                 \
+        const int e = fails && !t.fails_late ? 0 : bucket_directory.call;                          \
+        fails ? BUCKET_FAIL(c, -EIO, "the bucket is away") : e;                                    \
+    })
+
+static int faulty_write(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
+                        const void *data, bool replaces)
+{
+    return t.is_full ? BUCKET_FAIL(c, -ENOSPC, "the bucket is full")
+                     : MAY_FAIL(write(b, c, o, data, replaces));
+}
+
+static int faulty_list(struct bucket *b, struct bucket_call *c, const struct bucket_listing *l)
+{
+    return MAY_FAIL(list(b, c, l));
+}
+
+static int faulty_remove(struct bucket *b, struct bucket_call *c, const struct bucket_object *o)
+{
+    return MAY_FAIL(remove(b, c, o));
+}
+
+static int remove_one(const char *path, const struct stat *st, int flag, struct FTW *ftw)
+{
+    return remove(path);
+}
+
+static const char *path_of(const char *name)
+{
+    static char path[256];
+
+    snprintf(path, sizeof path, "%s/%s", t.dir, name);
+    return path;
+}
+
+/* --- the writer ------------------------------------------------------------------------------- */
+
+static struct writer *open_writer(void)
+{
+    char why[BUCKET_WHY_BYTES];
+    struct writer *w;
+
+    assert_int_equal(writer_open(&w, &t.site, why), 0);
+    return w;
+}
+
+static void restart(void)
+{
+    writer_close(t.writer);
+    t.writer = open_writer();
+}
+
+static int begin(void **state)
+{
+    static struct bucket_kind faulty;
+    struct config_bucket bucket = { .url = "" };
+    char why[BUCKET_WHY_BYTES];
+
+    t = (typeof(t)){ .epoch = 1,
+                     .now_ns = BEGIN_NS,
+                     .table = { .name = "events",
+                                .delay_s_max = 60,
+                                .compact_after_s = 3600,
+                                .snapshot_age_s_max = 3600,
+                                .memory_bytes_max = 1 << 20 },
+                     .site = { &t.table, NULL, "ours", &source } };
+    strcpy(t.dir, access("/dev/shm", W_OK) == 0 ? "/dev/shm/sluice-XXXXXX" : "/tmp/sluice-XXXXXX");
+    assert_non_null(mkdtemp(t.dir));
+    strcpy(bucket.url, t.dir);
+    assert_int_equal(bucket_open(&t.site.bucket, &bucket, why), 0);
+    faulty = bucket_directory;
+    faulty.write = faulty_write;
+    faulty.list = faulty_list;
+    faulty.remove = faulty_remove;
+    t.site.bucket->kind = &faulty;
+    add_other_record();
+    t.writer = open_writer();
+    return 0;
+}
+
+static int end(void **state)
+{
+    writer_close(t.writer);
+    bucket_close(t.site.bucket);
+    chain_fini(&t.chain);
+    return nftw(t.dir, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+}
+
+static bool step(struct writer *w, uint64_t epoch)
+{
+    return writer_step(w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, false });
+}
+
+static void run(unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++, t.now_ns += NS_PER_S) {
+        while (step(t.writer, t.epoch)) {
         }
-        assert_true(entry_index(&list[i]) <= t->covered);
-        assert_true(dropped);
-        assert_true(list[i].timestamp_ns <= t->dropped_ns);
-        assert_true(entry_index(&list[i]) <= t->dropped_index);
     }
 }
 
-/* What the other thread reads is what the list has of those indexes, in order. */
-static void check_read(const struct table *t, uint64_t above, uint64_t to)
+static void skip_hours(unsigned hours)
 {
-    static struct entry stash[TABLE_STASH], read[TABLE_SCAN_MAX];
-    size_t stashed = table_read_stash(t, above, to, stash), at = 0, n = 0, want = 0;
-    struct entry before = { .place = 0 };
+    t.now_ns += hours * 3600 * NS_PER_S;
+    run(5);
+}
 
-    for (uint64_t b = 0; b < t->buckets; b++) {
-        size_t of_bucket = table_read(t, b, above, to, stash, stashed, &at, read);
+static const struct writer_figures *figures(void) { return writer_figures(t.writer); }
 
-        for (size_t i = 0; i < of_bucket; i++) {
-            assert_true(n == 0 || entry_compare(&before, &read[i]) < 0);
-            before = read[i];
-            n++;
-        }
+static void request_rebuild(void)
+{
+    struct bucket_call c = { 0 };
+
+    assert_int_equal(site_request_rebuild(&t.site, &c), 0);
+}
+
+static const sluice_v1_TableVerification *verified(void)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static sluice_v1_TableVerification v;
+
+    v = (sluice_v1_TableVerification){ 0 };
+    table_verify(&t.site, &lock, &v);
+    assert_string_equal(v.error, "");
+    return &v;
+}
+
+static void assert_table(uint64_t rows)
+{
+    const sluice_v1_TableVerification *v = verified();
+
+    assert_string_equal(v->difference[0], "");
+    assert_int_equal(v->rows, rows);
+    assert_string_equal(figures()->problem, "");
+}
+
+static void assert_has(const char *text, const char *words)
+{
+    if (strstr(text, words) == NULL)
+        fail_msg("\"%s\" lacks \"%s\"", text, words);
+}
+
+/* --- appending -------------------------------------------------------------------------------- */
+
+static void events_are_committed_in_time_and_nothing_else_is(void **state)
+{
+    run(1);
+    assert_table(0);
+    add(TRADE, 10, 0, 2);
+    run(20);
+    add(QUOTE, 10, 0, 1);
+    assert_int_equal(figures()->state.rows, 0);
+    run(15);
+    assert_table(30);
+    assert_int_equal(figures()->state.files, 3);
+    assert_int_equal(figures()->commits, 2);
+    add_other_record();
+    restart();
+    run(200);
+    assert_int_equal(figures()->commits, 0);
+    assert_table(30);
+}
+
+static void history_that_exceeds_the_memory_ends_in_one_file_a_day(void **state)
+{
+    for (unsigned i = 0; i < 3; i++)
+        add(TRADE, 60, 1, 40);
+    run(35);
+    assert_table(7200);
+    assert_true(figures()->state.files > 80);
+    skip_hours(1);
+    assert_table(7200);
+    assert_int_equal(figures()->state.files, 40);
+}
+
+static void a_day_that_goes_on_keeps_few_files(void **state)
+{
+    for (unsigned i = 0; i < 50; i++) {
+        add(TRADE, 3, 0, 1);
+        run(32);
+        assert_true(figures()->state.files <= TABLE_MERGE_FILES + 2);
     }
-    assert_int_equal(at, stashed);
-    for (size_t i = 0; i < listed; i++)
-        want += entry_index(&list[i]) > above && entry_index(&list[i]) <= to;
-    assert_int_equal(n, want);
+    assert_table(150);
 }
 
-static void add(struct table *t, uint64_t index)
+static void compaction_reads_only_the_records_of_its_files(void **state)
 {
-    struct entry e = { .key = { draw(UINT64_MAX), draw(UINT64_MAX) }, .content = draw(99) };
-
-    if (listed > 0 && draw(10) == 0)
-        e.key = list[draw(listed)].key; /* the same id at another time */
-    e.timestamp_ns = draw_time(index);
-    e.place = entry_place(index, 0);
-    for (size_t i = 0; i < listed; i++)
-        if (entry_compare(&list[i], &e) == 0)
-            return;
-    if (draw(4) == 0 || !table_put_unknown(t, &e))
-        table_put(t, &e);
-    list[listed++] = e;
+    add(TRADE, 5, 3, 1);
+    run(32);
+    for (unsigned i = 0; i < 500; i++)
+        add_other_record();
+    add(TRADE, 1, 3, 1);
+    run(32);
+    t.reads = 0;
+    skip_hours(1);
+    assert_in_range(t.reads, 2, 40);
+    assert_int_equal(figures()->state.files, 1);
+    assert_table(6);
 }
 
-/* Entries come, some of the last ones are withdrawn, and now and then most are written. */
-static void campaign(uint64_t buckets, unsigned steps, unsigned write_every)
+static void a_record_that_cannot_be_read_holds_up_only_its_own_files(void **state)
 {
-    struct table t;
-    uint64_t index = 0;
-
-    listed = 0;
-    assert_int_equal(table_init(&t, buckets), 0);
-    for (unsigned i = 0; i < steps; i++) {
-        add(&t, ++index);
-        if (draw(10) == 0 && entry_index(&list[listed - 1]) > t.covered) {
-            struct entry other = list[--listed];
-
-            other.place++;
-            assert_false(table_remove(&t, &other)); /* the event, but at another place */
-            assert_true(table_remove(&t, &list[listed]));
-            assert_false(table_remove(&t, &list[listed]));
-        }
-        if (i % write_every == write_every - 1) {
-            uint64_t to = index - draw(write_every / 4 + 1);
-
-            check_read(&t, t.covered, to);
-            table_cover(&t, to);
-            check(&t);
-        }
+    for (unsigned i = 0; i < 4; i++) {
+        add(TRADE, 5, 1 + i / 2, 1);
+        run(32);
     }
-    check(&t);
-    table_cover(&t, index);
-    check(&t);
-    assert_int_equal(t.stash_used, 0);
-    assert_true(table_fits(&t, TABLE_STASH));
-    table_fini(&t);
+    t.unreadable = 2;
+    skip_hours(1);
+    assert_int_equal(figures()->state.files, 3);
+    t.unreadable = 0;
+    skip_hours(1);
+    assert_int_equal(figures()->state.files, 2);
+    assert_table(20);
 }
 
-static void what_is_not_written_is_there_and_the_rest_is_there_or_known_to_be_dropped(void **state)
+/* --- faults ----------------------------------------------------------------------------------- */
+
+/* Appends, a compaction, a failover and retention. */
+static void live_through_everything(void)
 {
-    for (seed = 1; seed <= 10; seed++)
-        campaign(1 + draw(20), 1000, 20 + (unsigned)draw(100));
+    add(TRADE, 2, 1, 1);
+    run(32);
+    add(TRADE, 3, 1, 1);
+    run(32);
+    skip_hours(1);
+    add(QUOTE, 1, 0, 1);
+    fail_over(2);
+    add(QUOTE, 7, 0, 1);
+    run(32);
+    expire(TRADE, BEGIN_NS + NS_PER_S);
+    run(32);
 }
 
-static void more_than_a_bucket_holds_goes_to_the_stash_and_comes_back(void **state)
+static void any_call_of_the_bucket_may_fail_before_or_after_its_work(void **state)
 {
-    seed = 77;
-    campaign(1, 2000, 500);
-    campaign(7, 4000, 1900);
-}
+    unsigned calls;
 
-/* An event of the future leaves last, and one that is late does not push out those of now. */
-static void the_earliest_event_that_is_written_leaves_first(void **state)
-{
-    struct table t;
-    bool dropped;
-    struct entry e = { .content = 1 }, last;
-
-    assert_int_equal(table_init(&t, 1), 0);
-    for (uint64_t i = 1; i <= BUCKET_ENTRIES; i++) {
-        e = (struct entry){ { i, i }, entry_place(i, 0), 1, i == 3 ? 9000 : 100 * i };
-        table_put(&t, &e);
+    live_through_everything();
+    calls = t.calls;
+    assert_true(calls > 50);
+    for (unsigned at = 2; at <= 2 * calls + 1; at++) {
+        assert_int_equal(end(state) ?: begin(state), 0);
+        t.fail_at = at / 2;
+        t.fails_late = at % 2;
+        live_through_everything();
+        t.fail_at = 0;
+        if (verified()->rows != 7 || figures()->problem[0] != '\0')
+            fail_msg("call %u, %s: %s", at / 2, t.fails_late ? "late" : "early",
+                     figures()->problem);
+        assert_table(7);
     }
-    table_cover(&t, BUCKET_ENTRIES);
-    for (uint64_t i = 0; i < BUCKET_ENTRIES - 1; i++) {
-        last = (struct entry){ { 50 + i, 1 }, entry_place(50 + i, 0), 1, 5 + i };
-        table_put(&t, &last);
-        assert_non_null(find(&t, &last, &dropped)); /* late, but not written */
-        assert_int_equal(t.dropped_ns, 100 * (i + 1 + (i >= 2)));
+}
+
+static void a_full_bucket_is_a_problem_until_it_has_room(void **state)
+{
+    run(1);
+    t.is_full = true;
+    add(TRADE, 10, 0, 1);
+    run(200);
+    assert_has(figures()->problem, "the bucket is full");
+    assert_in_range(figures()->failures, 10, 30);
+    t.is_full = false;
+    run(15);
+    assert_table(10);
+}
+
+static void two_leaders_at_once_write_each_event_once(void **state)
+{
+    struct writer *deposed = open_writer();
+
+    t.table.delay_s_max = t.table.compact_after_s = 2;
+    t.table.snapshot_age_s_max = 0;
+    srandom(1);
+    for (unsigned i = 0; i < 300; i++, t.now_ns += NS_PER_S / 4) {
+        if (i % 10 == 0)
+            add(TRADE, 2, 1, 2);
+        (void)step(random() % 2 ? deposed : t.writer, 1);
     }
-    e = (struct entry){ { 3, 3 }, 0, 1, 9000 };
-    assert_non_null(find(&t, &e, &dropped));
-    assert_false(dropped);
-    table_fini(&t);
+    assert_true(writer_figures(deposed)->commits > 0 && figures()->commits > 0);
+    writer_close(deposed);
+    run(25);
+    assert_table(120);
+}
+
+static void a_failover_takes_rows_back_and_stops_the_old_leader(void **state)
+{
+    struct writer *old;
+
+    add(TRADE, 10, 0, 1);
+    add(TRADE, 20, 0, 2);
+    run(32);
+    old = t.writer;
+    t.writer = open_writer();
+    fail_over(2);
+    assert_has(verified()->difference[0], "a failover has cut");
+    run(1);
+    assert_table(10);
+    add(TRADE, 20, 0, 2);
+    for (unsigned i = 0; i < 40; i++, t.now_ns += NS_PER_S)
+        (void)step(old, 1);
+    assert_has(writer_figures(old)->problem, "a leader of epoch 2 writes the table");
+    writer_close(old);
+    assert_table(10);
+    run(2);
+    assert_table(50);
+}
+
+static void another_cluster_gets_the_table_only_by_a_rebuild(void **state)
+{
+    add(TRADE, 10, 0, 1);
+    run(32);
+    t.site.owner = "restored";
+    add(TRADE, 5, 0, 1);
+    restart();
+    run(40);
+    assert_has(figures()->problem, "give this cluster another table.name");
+    assert_int_equal(figures()->commits, 0);
+    request_rebuild();
+    run(12);
+    assert_table(15);
+    assert_int_equal(site_has_request(&t.site, &(struct bucket_call){ 0 }), 0);
+}
+
+static void a_table_that_has_vanished_is_made_again_only_on_request(void **state)
+{
+    add(TRADE, 10, 0, 1);
+    run(32);
+    assert_int_equal(nftw(path_of("events"), remove_one, 8, FTW_DEPTH | FTW_PHYS), 0);
+    run(15);
+    assert_has(figures()->problem, "had the table, and has none now");
+    assert_has(verified()->difference[0], "there is no table");
+    request_rebuild();
+    run(12);
+    assert_table(10);
+}
+
+static void appends_go_on_during_a_rebuild_and_readers_see_a_whole_table(void **state)
+{
+    uint64_t rows = 9000, commits;
+
+    t.table.delay_s_max = 2;
+    add(TRADE, 3000, 0, 3);
+    run(3);
+    request_rebuild();
+    commits = figures()->commits;
+    do {
+        t.now_ns += NS_PER_S;
+        (void)step(t.writer, 1);
+        assert_in_range(figures()->state.rows, 9000, rows);
+        add(QUOTE, 1, 0, 1);
+        rows++;
+    } while (site_has_request(&t.site, &(struct bucket_call){ 0 }));
+    assert_true(figures()->commits > commits + 1);
+    run(3);
+    assert_table(rows);
+}
+
+static void verify_names_files_that_are_missing_cut_or_changed(void **state)
+{
+    struct iceberg_state s;
+    const sluice_v1_TableVerification *v;
+    int fd;
+
+    add(TRADE, 10, 0, 3);
+    run(32);
+    s = figures()->state;
+    assert_int_equal(unlink(path_of(s.file[0].name)) ?: truncate(path_of(s.file[1].name), 9), 0);
+    fd = open(path_of(s.file[2].name), O_WRONLY);
+    assert_int_equal(pwrite(fd, "x", 1, 0), 1);
+    close(fd);
+    v = verified();
+    assert_int_equal(v->differences, 3);
+    assert_has(v->difference[0], "2024-10-02 trade: ");
+    assert_has(v->difference[0], "is missing");
+    assert_has(v->difference[1], "has 9 bytes in place of");
+    assert_has(v->difference[2], "checksum");
+    skip_hours(1);
+    assert_has(figures()->problem, "sluice table rebuild");
+    request_rebuild();
+    run(25);
+    assert_table(30);
+}
+
+static void verify_names_days_whose_counts_differ(void **state)
+{
+    const sluice_v1_TableVerification *v;
+
+    add(TRADE, 10, 0, 1);
+    run(32);
+    free((void *)t.chain.at[--t.chain.n].payload);
+    add(TRADE, 4, 0, 2);
+    v = verified();
+    assert_int_equal(v->differences, 2);
+    assert_has(v->difference[0], "has 10 rows, but the log has 4 events");
+    assert_string_equal(v->difference[1],
+                        "2024-10-03 trade: 4 events from index 2 on are in no file");
+}
+
+/* --- retention and names ---------------------------------------------------------------------- */
+
+static void retention_removes_the_files_of_a_type_and_a_longer_one_brings_them_back(void **state)
+{
+    add(TRADE, 10, 0, 1);
+    add(QUOTE, 20, 0, 1);
+    run(32);
+    expire(QUOTE, t.now_ns);
+    run(2);
+    assert_table(10);
+    restart();
+    expire(QUOTE, 0);
+    run(2);
+    assert_table(30);
+    run(100);
+    assert_int_equal(figures()->commits, 1);
+}
+
+static void expired_rows_leave_a_file_after_a_day_and_pruned_ones_at_once(void **state)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        add(TRADE, 10, 5, 1);
+        run(32);
+        skip_hours(48);
+    }
+    assert_int_equal(figures()->state.files, 1);
+    expire(TRADE, BEGIN_NS + DAY_NS);
+    run(2);
+    assert_table(30);
+    expire(TRADE, BEGIN_NS + TABLE_EXPIRED_NS + NS_PER_S);
+    run(2);
+    assert_table(20);
+    t.expiry.first = 4;
+    run(2);
+    assert_table(10);
+}
+
+static void retention_that_overtakes_the_writer_is_counted(void **state)
+{
+    add(TRADE, 10, 0, 1);
+    run(32);
+    for (unsigned i = 0; i < 3; i++)
+        add(TRADE, 5, 0, 1);
+    t.expiry.first = 5;
+    restart();
+    run(32);
+    assert_table(5);
+    assert_int_equal(figures()->overtaken, 2);
+}
+
+static void files_follow_the_name_of_their_type(void **state)
+{
+    add(64, 10, 0, 1);
+    run(32);
+    assert_string_equal(figures()->state.file[0].type, "64");
+    t.own_type = "a_name_of_all_the_31_characters";
+    run(2);
+    assert_string_equal(figures()->state.file[0].type, t.own_type);
+    assert_table(10);
+}
+
+/* --- the plan --------------------------------------------------------------------------------- */
+
+/* How many of a finished day's files are chosen? All but the last one are compacted. */
+static size_t chosen(const uint64_t *rows, size_t n, uint64_t memory_bytes)
+{
+    struct data_file at[8];
+    struct data_files selection = { 0 };
+    const struct table_facts facts = { &(struct data_files){ at, n, n }, &(struct expiry){ 0 },
+                                       BEGIN_NS, .memory_bytes = memory_bytes };
+
+    for (size_t i = 0; i < n; i++)
+        at[i] = (struct data_file){
+            TODAY - 1,     TRADE,           i + 1 < n ? DATA_COMPACTED : 0, .first = i + 1,
+            .last = i + 1, .rows = rows[i], .memory_bytes = rows[i]
+        };
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    n = selection.n;
+    data_files_fini(&selection);
+    return n;
+}
+
+static void a_large_day_is_written_again_only_for_many_late_events(void **state)
+{
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 1 }, 2, UINT64_MAX), 0);
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 50, 1 }, 3, UINT64_MAX), 2);
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, UINT64_MAX), 3);
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, 1000000), 2);
 }
 
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_is_not_written_is_there_and_the_rest_is_there_or_known_to_be_dropped),
-        cmocka_unit_test(more_than_a_bucket_holds_goes_to_the_stash_and_comes_back),
-        cmocka_unit_test(the_earliest_event_that_is_written_leaves_first),
+        TEST(events_are_committed_in_time_and_nothing_else_is),
+        TEST(history_that_exceeds_the_memory_ends_in_one_file_a_day),
+        TEST(a_day_that_goes_on_keeps_few_files),
+        TEST(compaction_reads_only_the_records_of_its_files),
+        TEST(a_record_that_cannot_be_read_holds_up_only_its_own_files),
+        TEST(any_call_of_the_bucket_may_fail_before_or_after_its_work),
+        TEST(a_full_bucket_is_a_problem_until_it_has_room),
+        TEST(two_leaders_at_once_write_each_event_once),
+        TEST(a_failover_takes_rows_back_and_stops_the_old_leader),
+        TEST(another_cluster_gets_the_table_only_by_a_rebuild),
+        TEST(a_table_that_has_vanished_is_made_again_only_on_request),
+        TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
+        TEST(verify_names_files_that_are_missing_cut_or_changed),
+        TEST(verify_names_days_whose_counts_differ),
+        TEST(retention_removes_the_files_of_a_type_and_a_longer_one_brings_them_back),
+        TEST(expired_rows_leave_a_file_after_a_day_and_pruned_ones_at_once),
+        TEST(retention_that_overtakes_the_writer_is_counted),
+        TEST(files_follow_the_name_of_their_type),
+        cmocka_unit_test(a_large_day_is_written_again_only_for_many_late_events),
     };
 
+    report_init(REPORT_ERROR, REPORT_TEXT, STDERR_FILENO);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,6 +41,7 @@ static const struct command {
     { "index", index_main, "checks or rebuilds the files by which queries find events" },
     { "log", log_main, "checks a log on disk; lists operators' commands and removed events" },
     { "archive", archive_main, "shows, verifies and fetches the packs in the bucket" },
+    { "table", table_main, "shows, verifies and rebuilds the Iceberg table of all events" },
     { "backup", backup_main, "copies the log of a running node, and later only new events" },
     { "restore", restore_main, "makes a data directory as it was at any earlier moment" },
     { "bench", bench_main, "sends a quick load to a running daemon, and measures latencies" },

@@ -11,6 +11,7 @@
 
 #include "base/hex.h"
 #include "cli/archive/archive_status.h"
+#include "cli/table/table_status.h"
 #include "cli/print/columns.h"
 #include "cli/print/feed_lines.h"
 #include "cli/print/view.h"
@@ -139,6 +140,8 @@ static json_t *status_json(const void *answer)
     json_object_set_new(o, "retention", retention_json(&s->retention));
     if (s->has_archive)
         json_object_set_new(o, "archive", archive_status_json(&s->archive));
+    if (s->has_table)
+        json_object_set_new(o, "table", table_status_json(&s->table));
     if (s->has_rules)
         json_object_set_new(o, "rules", rules_json(&s->rules));
     if (s->has_gaps)
@@ -346,6 +349,8 @@ static void print_text(const void *answer)
     row_retention(t, s);
     if (s->has_archive)
         archive_status_rows(t, &s->archive, false);
+    if (s->has_table)
+        table_status_rows(t, &s->table, false);
     if (s->has_rules)
         row_rules(t, &s->rules);
     if (s->has_gaps)

@@ -28,6 +28,7 @@
  *             admin/admin_query.c        query    queries               events, counts, bars
  *             http/http_serve.c          http     HTTP requests         figures, events
  *   deliver   deliver/bus.h: its own map rules    committed records     events for other systems
+ *   table     table/writer.c             table    committed records     Parquet files, snapshots
  *   gaps      pipeline_gaps.c            gaps     numbers of batches    records of gaps
  *   keep      pipeline_keeper.c          keeper   ledgers               the ledger file
  *             pipeline_policy.c          keeper   settings              the policy in the driver
@@ -229,6 +230,11 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir);
     if (e == 0)
         e = indexer_start(&p->indexer, p->log_dir);
+    if (e == 0 && f->table.url[0] != '\0')
+        e = table_start(
+            &p->table,
+            &(struct table_config){ f, p->cluster, p->store, p->log_dir, pipeline_type_names, p },
+            error);
     return e == 0 ? parts_open(&p->parts, p->log_dir, true) : e;
 }
 
@@ -341,7 +347,8 @@ static int drop_privileges(struct pipeline *p)
     config_admin_socket(p->config, admin);
     keep.files = privileges_opens(p->config->data.dir) || privileges_opens(p->log_dir) ||
                  privileges_opens(p->dedupe_dir) || privileges_opens(dirname(admin)) ||
-                 privileges_opens(p->config->rules.files_dir) || privileges_opens(bucket->url);
+                 privileges_opens(p->config->rules.files_dir) || privileges_opens(bucket->url) ||
+                 privileges_opens(p->config->table.url);
     /* They are read again when they change. */
     keep.read = privileges_reads(tls->ca) || privileges_reads(tls->cert) ||
                 privileges_reads(tls->key) || privileges_reads(p->config->ingest.tcp.tokens_file) ||
@@ -551,6 +558,7 @@ static void end_askers(struct pipeline *p)
     pipeline_gaps_stop(p);
     cluster_interrupt(p->cluster);
     archiver_stop(p->archiver);
+    table_stop(p->table);
     admin_close(p->admin);
     keeper_end(p);
     indexer_stop(p->indexer);
@@ -583,6 +591,7 @@ void pipeline_stop(struct pipeline *p)
     end_askers(p);
     end_ingest(p);
     archiver_close(p->archiver);
+    table_close(p->table);
     parts_close(p->parts);
     cluster_stop(p->cluster);
     for (unsigned i = 0; i < p->workers; i++)

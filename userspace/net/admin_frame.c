@@ -92,6 +92,7 @@ static const pb_msgdesc_t *request_fields(uint32_t which)
         [ADMIN_ARCHIVE] = sluice_v1_ArchiveRequest_fields,
         [ADMIN_GAPS] = sluice_v1_GapsRequest_fields,
         [ADMIN_GAPS_ACCEPT] = sluice_v1_GapsAcceptRequest_fields,
+        [ADMIN_TABLE] = sluice_v1_TableRequest_fields,
     };
 
     return which < sizeof fields / sizeof *fields ? fields[which] : NULL;

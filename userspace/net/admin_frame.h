@@ -52,8 +52,9 @@ enum admin_request_body {
     ADMIN_ARCHIVE = 22,
     ADMIN_GAPS = 23,
     ADMIN_GAPS_ACCEPT = 24,
+    ADMIN_TABLE = 25,
 };
-#define ADMIN_REQUEST_BODY_MAX ADMIN_GAPS_ACCEPT
+#define ADMIN_REQUEST_BODY_MAX ADMIN_TABLE
 
 /* Field numbers of AdminResponse. */
 enum admin_response_body {
@@ -78,8 +79,9 @@ enum admin_response_body {
     ADMIN_BODY_RULE = 21,
     ADMIN_BODY_ARCHIVE = 22,
     ADMIN_BODY_GAPS = 23,
+    ADMIN_BODY_TABLE = 24,
 };
-#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_GAPS
+#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_TABLE
 
 struct admin_request {
     enum admin_request_body which;
@@ -107,6 +109,7 @@ struct admin_request {
         sluice_v1_ArchiveRequest archive;
         sluice_v1_GapsRequest gaps;
         sluice_v1_GapsAcceptRequest gaps_accept;
+        sluice_v1_TableRequest table;
     };
 };
 

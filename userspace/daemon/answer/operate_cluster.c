@@ -671,6 +671,9 @@ int pipeline_operate(void *arg, const struct admin_request *request,
         return pipeline_prune(p, &request->prune, asker, &ret->prune, error);
     case ADMIN_ARCHIVE:
         return pipeline_archive(p, &request->archive, &ret->archive, error);
+    case ADMIN_TABLE:
+        return p->table != NULL ? table_answer(p->table, &request->table, &ret->table, error)
+                                : refuse(error, -ENOTSUP, "this node has no table: set table.url");
     case ADMIN_GAPS:
         return pipeline_gaps(p, &request->gaps, &ret->gaps, error);
     case ADMIN_GAPS_ACCEPT:

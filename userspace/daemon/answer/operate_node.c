@@ -346,6 +346,9 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     pipeline_endpoints(p, r);
     retention_status(p, r);
     pipeline_archive_status(p, r);
+    r->has_table = p->table != NULL;
+    if (r->has_table)
+        table_status(p->table, &r->table);
     pipeline_rules_status(p, r);
     add_gaps(p, r);
     status_workers(p, r);

@@ -23,6 +23,7 @@
 #include "store/index/indexer.h"
 #include "store/committed.h"
 #include "store/retention/plan.h"
+#include "table/table.h"
 
 #define FULL_DISK_S         3u /* between two looks at whether a follower is stuck on a full disk */
 #define RETENTION_S         60u /* between two looks at what the log does not keep */
@@ -54,6 +55,7 @@ struct pipeline {
     struct indexer *indexer;
     struct archive_access *access;
     struct archiver *archiver; /* NULL: there is no bucket */
+    struct table *table;       /* NULL: there is no table.url */
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
     struct cluster_peering peering;

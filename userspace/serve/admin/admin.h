@@ -69,6 +69,7 @@ union admin_operation_answer {
     sluice_v1_PruneResponse prune;
     sluice_v1_ArchiveResponse archive;
     sluice_v1_GapsResponse gaps;
+    sluice_v1_TableResponse table;
 };
 
 /* The questions that the server asks the daemon, on the server's thread except for operate(). All
@@ -121,7 +122,7 @@ struct admin_source {
 
     /* Answers requests that may take long, because other nodes are asked: setting_set,
      * cluster_status, cluster_init, cluster_change, recovery, read_point, subscriptions,
-     * subscription_set, prune, rule, archive, gaps, gaps_accept. On a thread of its own, several at
+     * subscription_set, prune, rule, archive, gaps, gaps_accept, table. On a thread of its own, several at
      * a time. Fills in the request's member of a zeroed answer. Returns 0, or a negative errno with
      * a sentence in error. */
     int (*operate)(void *arg, const struct admin_request *request, const struct admin_asker *asker,

@@ -207,6 +207,10 @@ static void send_answer(struct admin_connection *c, const struct admin_operation
         connection_reply(c, true, ADMIN_BODY_ARCHIVE, sluice_v1_ArchiveResponse_fields,
                          &o->answer.archive);
         break;
+    case ADMIN_TABLE:
+        connection_reply(c, true, ADMIN_BODY_TABLE, sluice_v1_TableResponse_fields,
+                         &o->answer.table);
+        break;
     case ADMIN_GAPS:
     case ADMIN_GAPS_ACCEPT:
         connection_reply(c, true, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, &o->answer.gaps);

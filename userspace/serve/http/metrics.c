@@ -243,6 +243,38 @@ static void put_archive(struct writer *w, const sluice_v1_ArchiveStatus *s)
         s->failures);
 }
 
+/* The node that writes the table has its figures. */
+static void put_table(struct writer *w, const sluice_v1_TableStatus *s)
+{
+    const struct {
+        const char *name, *help;
+        uint64_t value;
+    } size[] = {
+        { "table_rows", "Rows of the table; only the leader has them.", s->rows },
+        { "table_files", "Data files of the table; only the leader has them.", s->files },
+        { "table_size_bytes", "Size of the table's data files; only the leader has it.", s->bytes },
+    };
+
+    for (size_t i = 0; i < sizeof size / sizeof *size; i++) {
+        family(w, GAUGE, size[i].name, size[i].help);
+        if (s->is_loaded)
+            sample(w, NULL, "", size[i].value);
+    }
+    family(w, GAUGE, "table_behind_seconds",
+           "Age of the oldest event that the table lacks; only the leader has it.");
+    if (s->is_loaded)
+        sample_seconds(w, NULL, "", s->behind_ns);
+    one(w, GAUGE, "table_problem", "1 if the table's writer has a problem, or is too far behind.",
+        s->problem[0] != '\0');
+    one(w, COUNTER, "table_commits", "Snapshots that this node has committed.", s->commits);
+    one(w, COUNTER, "table_written_bytes", "Bytes of data files that this node has written.",
+        s->written_bytes);
+    one(w, COUNTER, "table_failures", "Steps of the writer that failed, and were tried again.",
+        s->failures);
+    one(w, COUNTER, "table_overtaken_entries",
+        "Entries that retention removed before the table had their events.", s->overtaken_entries);
+}
+
 static void put_dedupe(struct writer *w, const sluice_v1_StatusResponse *s)
 {
     one(w, GAUGE, "dedupe_keys", "Event ids in the duplicate index.", s->dedupe_keys);
@@ -684,6 +716,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_cluster(&w, &m->status);
     put_log(&w, &m->status);
     put_archive(&w, &m->status.archive);
+    put_table(&w, &m->status.table);
     put_dedupe(&w, &m->status);
     put_workers(&w, m);
     put_subscriptions(&w, m);

@@ -1,0 +1,225 @@
+/*
+ * table.c - `sluice table`: shows the Iceberg table, and has the node verify or rebuild it. The
+ * command only asks how far the work is, so that work goes on if the command is ended.
+ */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "cli/common/subcommand.h"
+#include "cli/table/table_status.h"
+
+#define POLL_MS_MIN 50
+#define POLL_MS_MAX 2000
+#define PROGRESS_NS (5 * NS_PER_S)
+#define STUCK_NS    (20 * NS_PER_S) /* that a problem may last while nothing moves */
+
+#define KIND(name) sluice_v1_TableRequest_Kind_##name
+
+static const char about[] =
+    "sluice table status   shows the size of the Iceberg table, and how far it is behind\n"
+    "sluice table verify   reads all its files, and compares their rows with the log\n"
+    "sluice table rebuild  makes it again from the log; readers see the old one until then\n"
+    "\n"
+    "Any node with a table.url answers, and the leader writes. A rebuild replaces whatever has "
+    "the\n"
+    "table's name, also the table of another cluster. Exit code 1 if the status has a problem, or\n"
+    "the table differs from the log.\n";
+
+static const char examples[] =
+    "Examples:\n"
+    "  sluice send trades.csv && sluice table status --wait\n"
+    "  sluice table verify --json | jq -r '.differences[]'\n" CLI_EXIT_HELP;
+
+struct table_options {
+    struct cli_options common;
+    bool wait, no_wait;
+};
+
+#define FLAG_STRUCT struct table_options
+static const struct flag flags[] = {
+    { .help = "Options:" },
+    { "wait", NULL, FLAG_BOOL(wait), "with status: wait until the table has the events up to now" },
+    { "no-wait", NULL, FLAG_BOOL(no_wait), "with rebuild: return when the request is stored" },
+    { .name = NULL },
+};
+
+static const struct command_line command = {
+    .name = "table",
+    .about = about,
+    .flags = { flags, CLI_FLAGS },
+    .more = examples,
+    .arguments = true,
+};
+
+struct asking {
+    const struct table_options *options;
+    sluice_v1_TableResponse answer;
+    int poll_ms;
+    uint64_t progress_ns;
+    uint64_t moved, moved_ns; /* a figure that grows with the work, and when it last did */
+};
+
+static int take_response(void *ret, const struct admin_response *r)
+{
+    return cli_decode(r, ADMIN_BODY_TABLE, sluice_v1_TableResponse_fields, ret);
+}
+
+static int ask(struct asking *a, sluice_v1_TableRequest_Kind kind)
+{
+    const struct admin_request q = { .which = ADMIN_TABLE, .table = { kind } };
+
+    return cli_answers(&a->options->common, &q, -1, take_response, &a->answer);
+}
+
+static int ask_again(struct asking *a)
+{
+    (void)poll(NULL, 0, a->poll_ms);
+    a->poll_ms = a->poll_ms < POLL_MS_MAX ? a->poll_ms * 5 / 4 : POLL_MS_MAX;
+    return ask(a, KIND(STATUS));
+}
+
+static bool shows_progress(struct asking *a)
+{
+    if (clock_monotonic_ns() < a->progress_ns)
+        return false;
+    a->progress_ns = clock_monotonic_ns() + PROGRESS_NS;
+    return true;
+}
+
+/* Waiting ends when a problem lasts, and the writer gets no further. */
+static bool is_stuck(struct asking *a)
+{
+    const sluice_v1_TableStatus *s = &a->answer.status;
+    const uint64_t moved = s->index + s->rebuild_index;
+
+    if (s->problem[0] == '\0' || moved != a->moved)
+        a->moved_ns = clock_monotonic_ns();
+    a->moved = moved;
+    return clock_monotonic_ns() > a->moved_ns + STUCK_NS;
+}
+
+static int print_status(const struct asking *a, bool is_good)
+{
+    const int rc = is_good ? CLI_OK : CLI_NEGATIVE;
+    struct columns *t;
+
+    if (a->options->common.json)
+        return cli_print_json(table_status_json(&a->answer.status), rc);
+    t = cli_alloc(sizeof *t);
+    columns_init(t, "ll", isatty(STDOUT_FILENO));
+    table_status_rows(t, &a->answer.status, true);
+    columns_print(t, stdout, 0);
+    free(t);
+    return cli_finish(rc);
+}
+
+/* Events that come while it waits do not count: the first answer says which ones do. */
+static int status(struct asking *a)
+{
+    const sluice_v1_TableStatus *s = &a->answer.status;
+    uint64_t wanted = UINT64_MAX;
+    int rc = ask(a, KIND(STATUS));
+
+    while (rc == CLI_OK && a->options->wait && !is_stuck(a)) {
+        if (s->is_loaded && s->problem[0] == '\0' && (s->behind_entries == 0 || s->index >= wanted))
+            break;
+        if (wanted == UINT64_MAX && s->is_loaded && s->version > 0 && s->problem[0] == '\0')
+            wanted = s->index + s->behind_entries;
+        rc = ask_again(a);
+    }
+    return rc ?: print_status(a, s->problem[0] == '\0');
+}
+
+static int rebuild(struct asking *a)
+{
+    const sluice_v1_TableStatus *s = &a->answer.status;
+    int rc = ask(a, KIND(REBUILD));
+
+    if (a->options->no_wait)
+        return rc ?: print_status(a, true);
+    while (rc == CLI_OK && (s->rebuilds || s->problem[0] != '\0') && !is_stuck(a)) {
+        if (shows_progress(a) && s->rebuild_index > 0)
+            fprintf(stderr, "at record %" PRIu64 "\n", s->rebuild_index);
+        rc = ask_again(a);
+    }
+    if (rc == CLI_OK && s->rebuilds)
+        (void)cli_error(CLI_NEGATIVE, "the rebuild has not finished, and the leader keeps at it");
+    return rc ?: print_status(a, s->problem[0] == '\0');
+}
+
+static json_t *verification_json(const sluice_v1_TableVerification *v)
+{
+    json_t *list = json_array();
+
+    for (pb_size_t i = 0; i < v->difference_count; i++)
+        json_array_append_new(list, json_string(v->difference[i]));
+    return json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:o}", "equal", v->differences == 0, "version",
+                     (json_int_t)v->version, "index", (json_int_t)v->index, "files",
+                     (json_int_t)v->files, "rows", (json_int_t)v->rows, "differenceCount",
+                     (json_int_t)v->differences, "differences", list);
+}
+
+static int verify(struct asking *a)
+{
+    const sluice_v1_TableVerification *v = &a->answer.verification;
+    int rc = ask(a, KIND(VERIFY));
+
+    while (rc == CLI_OK && v->is_running) {
+        if (shows_progress(a))
+            fprintf(stderr, "%" PRIu64 " of %" PRIu64 " files, record %" PRIu64 " of %" PRIu64 "\n",
+                    v->files_done, v->files, v->index_done, v->index);
+        rc = ask_again(a);
+    }
+    if (rc != CLI_OK)
+        return rc;
+    if (v->error[0] != '\0' || (v->version == 0 && v->differences == 0))
+        return cli_error(CLI_REFUSED, "the table could not be verified: %s",
+                         v->error[0] != '\0' ? v->error : "the node has restarted");
+    rc = v->differences == 0 ? CLI_OK : CLI_NEGATIVE;
+    if (a->options->common.json)
+        return cli_print_json(verification_json(v), rc);
+    for (pb_size_t i = 0; i < v->difference_count; i++)
+        puts(v->difference[i]);
+    if (rc == CLI_OK)
+        printf("the table equals the log up to record %" PRIu64 ": %" PRIu64 " rows in %" PRIu64
+               " files\n",
+               v->index, v->rows, v->files);
+    else
+        printf("differences: %" PRIu64 "; `sluice table rebuild` makes the table again\n",
+               v->differences);
+    return cli_finish(rc);
+}
+
+static const struct table_command {
+    struct subcommand is;
+    int (*run)(struct asking *a);
+} commands[] = {
+    { { "status", "wait", 0, 0, "no argument" }, status },
+    { { "verify", "", 0, 0, "no argument" }, verify },
+    { { "rebuild", "no-wait", 0, 0, "no argument" }, rebuild },
+};
+
+int table_main(int argc, char **argv)
+{
+    struct table_options o = { 0 };
+    const struct table_command *c;
+    struct asking *a;
+    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+
+    if (rc >= 0)
+        return rc;
+    c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
+    if (c == NULL)
+        return CLI_USAGE;
+    a = cli_alloc(sizeof *a);
+    a->options = &o;
+    a->poll_ms = POLL_MS_MIN;
+    a->moved_ns = clock_monotonic_ns();
+    a->progress_ns = a->moved_ns + PROGRESS_NS;
+    rc = c->run(a);
+    free(a);
+    return rc;
+}

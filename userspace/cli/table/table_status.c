@@ -1,0 +1,76 @@
+/*
+ * table_status.c - prints how large the table is, and how far it is behind the log.
+ */
+#include "cli/table/table_status.h"
+
+#include <inttypes.h>
+
+#include "base/clock.h"
+
+#define NUMBER(name, n) name, (json_int_t)(n)
+
+json_t *table_status_json(const sluice_v1_TableStatus *s)
+{
+    json_t *o = json_pack("{s:s, s:s, s:I, s:b, s:I, s:I, s:I, s:I}", "location", s->location,
+                          "problem", s->problem, NUMBER("writer", s->writer), "rebuilding",
+                          s->rebuilds, NUMBER("commits", s->commits),
+                          NUMBER("writtenBytes", s->written_bytes), NUMBER("failures", s->failures),
+                          NUMBER("overtakenEntries", s->overtaken_entries));
+
+    if (s->is_loaded)
+        json_object_update_new(o, json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+                                            NUMBER("version", s->version), NUMBER("rows", s->rows),
+                                            NUMBER("files", s->files), NUMBER("bytes", s->bytes),
+                                            NUMBER("snapshots", s->snapshots),
+                                            NUMBER("epoch", s->epoch), NUMBER("index", s->index),
+                                            NUMBER("behindEntries", s->behind_entries),
+                                            NUMBER("behindNs", s->behind_ns)));
+    if (s->is_loaded && s->committed_ns != 0)
+        json_object_set_new(o, "committedTimeNs", json_integer((json_int_t)s->committed_ns));
+    return o;
+}
+
+static void detail_rows(struct columns *t, const sluice_v1_TableStatus *s)
+{
+    char n[COLUMNS_NUMBER_BYTES], time[CLI_TIME_BYTES];
+
+    if (s->is_loaded && s->version > 0) {
+        columns_text(t, "up to");
+        columns_text(t, "record %s of epoch %" PRIu64,
+                     columns_number_text(n, s->index, t->separators), s->epoch);
+        columns_text(t, "committed");
+        columns_text(t, "%s, as version %" PRIu64 " with %" PRIu64 " snapshots",
+                     cli_time(time, s->committed_ns), s->version, s->snapshots);
+    }
+    columns_text(t, "writer");
+    columns_text(t, s->writer != 0 ? "node %" PRIu32 : "none: there is no leader", s->writer);
+}
+
+void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool details)
+{
+    char rows[COLUMNS_NUMBER_BYTES], bytes[CLI_BYTES_BYTES], lag[48] = "up to date";
+
+    columns_text(t, "table");
+    if (s->behind_entries > 0)
+        snprintf(lag, sizeof lag, "%.1f s behind", (double)s->behind_ns / NS_PER_S);
+    if (!s->is_loaded)
+        columns_text(t, "%s%s", s->location, details ? "" : ": see sluice table status");
+    else if (s->version == 0)
+        columns_text(t, "%s: not made yet", s->location);
+    else
+        columns_text(t, "%s: %s rows, %s in %" PRIu64 " files, %s", s->location,
+                     columns_number_text(rows, s->rows, t->separators), cli_bytes(bytes, s->bytes),
+                     s->files, lag);
+    if (details)
+        detail_rows(t, s);
+    if (s->rebuilds)
+        columns_pair(t, "note", "the table is being rebuilt");
+    if (s->overtaken_entries > 0) {
+        columns_text(t, "note");
+        columns_text(t,
+                     "retention has removed %" PRIu64 " entries before the table had their events",
+                     s->overtaken_entries);
+    }
+    if (s->problem[0] != '\0')
+        columns_pair(t, "problem", s->problem);
+}

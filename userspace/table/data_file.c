@@ -1,0 +1,163 @@
+/*
+ * data_file.c - writes and reads the notes of data files, and finds a file in their list.
+ */
+#include "table/data_file.h"
+
+#include <stdio.h>
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/text_fault.h"
+
+#define FORMAT 1u
+
+enum { AT_FORMAT, AT_TYPE, AT_CHECKSUM, AT_KIB, AT_TIME, AT_SECONDS, AT_FIRST, AT_RECORDS, FIELDS };
+static const unsigned width[FIELDS] = { 1, 2, 7, 5, 7, 6, 9, 9 };
+static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
+
+_Static_assert(ICEBERG_NOTE_BYTES > 46, "the sum of the widths");
+_Static_assert(ICEBERG_TYPE_BYTES >= SETTINGS_NAME_BYTES, "a user's own type fits");
+
+void data_type_name(char ret[ICEBERG_TYPE_BYTES], uint8_t type, type_name_fn names)
+{
+    static const char *const built_in[SETTINGS_CUSTOM_MIN] = {
+        [1] = "trade", "quote", "orderbook", "bar", [SETTINGS_OTHER] = "_other"
+    };
+    const char *name = type < SETTINGS_CUSTOM_MIN ? built_in[type] : names(type);
+
+    if (name != NULL)
+        snprintf(ret, ICEBERG_TYPE_BYTES, "%s", name);
+    else
+        snprintf(ret, ICEBERG_TYPE_BYTES, "%u", type);
+}
+
+void data_file_note(const struct data_file *f, char ret[ICEBERG_NOTE_BYTES])
+{
+    uint64_t field[FIELDS] = {
+        FORMAT,
+        f->type,
+        f->checksum,
+        (f->memory_bytes + 1023) / 1024,
+        f->first_ns / NS_PER_S,
+        f->last_ns / NS_PER_S - f->first_ns / NS_PER_S,
+        f->first,
+        f->last - f->first,
+    };
+
+    for (unsigned i = 0; i < FIELDS; ret += width[i++]) {
+        for (unsigned at = width[i]; at-- > 0; field[i] /= 36)
+            ret[at] = digits[field[i] % 36];
+    }
+    *ret = '\0';
+}
+
+static bool read_note(struct data_file *ret, const struct iceberg_file *stored)
+{
+    const char *note = stored->note;
+    uint64_t field[FIELDS] = { 0 };
+
+    for (unsigned i = 0; i < FIELDS; i++) {
+        for (unsigned at = 0; at < width[i]; at++) {
+            const char *digit = memchr(digits, *note++, 36);
+
+            if (digit == NULL)
+                return false;
+            field[i] = field[i] * 36 + (uint64_t)(digit - digits);
+        }
+    }
+    *ret = (struct data_file){
+        .day = stored->day,
+        .type = (uint8_t)field[AT_TYPE],
+        .level = stored->level,
+        .checksum = (uint32_t)field[AT_CHECKSUM],
+        .first = field[AT_FIRST],
+        .last = field[AT_FIRST] + field[AT_RECORDS],
+        .first_ns = field[AT_TIME] * NS_PER_S,
+        .last_ns = (field[AT_TIME] + field[AT_SECONDS] + 1) * NS_PER_S - 1,
+        .rows = stored->rows,
+        .memory_bytes = field[AT_KIB] * 1024,
+        .stored = stored,
+    };
+    return *note == '\0' && field[AT_FORMAT] == FORMAT && field[AT_TYPE] < SETTINGS_TYPES;
+}
+
+static int compare(const struct data_file *f, int32_t day, uint8_t type, uint64_t index)
+{
+    if (f->day != day)
+        return f->day < day ? -1 : 1;
+    if (f->type != type)
+        return f->type < type ? -1 : 1;
+    return (f->first > index) - (f->first < index);
+}
+
+static int by_place(const void *a, const void *b)
+{
+    const struct data_file *other = b;
+
+    return compare(a, other->day, other->type, other->first);
+}
+
+int data_files_read(struct data_files *files, const struct iceberg *table, struct bucket_call *c)
+{
+    const struct iceberg_state s = iceberg_state(table);
+
+    files->n = 0;
+    if (!ALLOC_GROW(files->at, files->room, s.files + 1))
+        return text_fail(c->why, sizeof c->why, -ENOMEM,
+                         "there is no memory for the table's files");
+    for (size_t i = 0; i < s.files; i++) {
+        if (!read_note(&files->at[i], &s.file[i]))
+            return text_fail(c->why, sizeof c->why, -EUCLEAN,
+                             "%s was not written by this release of Sluice", s.file[i].name);
+    }
+    files->n = s.files;
+    qsort(files->at, files->n, sizeof *files->at, by_place);
+    return 0;
+}
+
+void data_files_check_names(struct data_files *files, type_name_fn names)
+{
+    char name[ICEBERG_TYPE_BYTES];
+
+    for (size_t i = 0; i < files->n; i++) {
+        struct data_file *f = &files->at[i];
+
+        if (f->type < SETTINGS_CUSTOM_MIN)
+            continue;
+        data_type_name(name, f->type, names);
+        f->is_misnamed = strcmp(name, f->stored->type) != 0;
+    }
+}
+
+int data_files_add(struct data_files *files, const struct data_file *f)
+{
+    if (!ALLOC_GROW(files->at, files->room, files->n + 1))
+        return -ENOMEM;
+    files->at[files->n] = *f;
+    files->at[files->n++].stored = NULL;
+    return 0;
+}
+
+void data_files_fini(struct data_files *files)
+{
+    free(files->at);
+    *files = (struct data_files){ 0 };
+}
+
+struct data_file *data_files_find(const struct data_files *files, int32_t day, uint8_t type,
+                                  uint64_t index)
+{
+    size_t low = 0, high = files->n;
+    struct data_file *f;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (compare(&files->at[middle], day, type, index) <= 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    f = low > 0 ? &files->at[low - 1] : NULL;
+    return f != NULL && f->day == day && f->type == type && index <= f->last ? f : NULL;
+}

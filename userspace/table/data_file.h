@@ -1,0 +1,71 @@
+/*
+ * data_file.h - what the writer knows about a data file without reading it.
+ *
+ * A file has all events of one day and type from a range of records, except those that retention
+ * had removed when it was written. The ranges of one day and type never overlap. So any file can be
+ * written again from the log, and the node needs no reader for Parquet.
+ *
+ * The facts are kept in the note, which is a part of the file's name. Each is a number in base 36:
+ *
+ *   0        1      3          10           15        22        28      37        46
+ *   | format | type | checksum | memory KiB | first s | + seconds | first | + records |
+ *
+ * Thread:  any; nothing is shared.
+ */
+#ifndef SLUICE_TABLE_DATA_FILE_H
+#define SLUICE_TABLE_DATA_FILE_H
+
+#include "store/retention/expiry.h"
+#include "table/iceberg/iceberg.h"
+
+enum data_level {
+    DATA_APPENDED,
+    DATA_MERGED,    /* while its day still had new events */
+    DATA_COMPACTED, /* after that */
+};
+
+struct data_file {
+    int32_t day; /* of the events' timestamps, in UTC */
+    uint8_t type, level;
+    bool is_misnamed;           /* its type has another name now */
+    uint32_t checksum;          /* CRC-32C */
+    uint64_t first, last;       /* records */
+    uint64_t first_ns, last_ns; /* when the log took them, rounded outwards to seconds */
+    uint64_t rows;
+    uint64_t memory_bytes;             /* that its rows take in a sorter */
+    const struct iceberg_file *stored; /* borrowed from the state; NULL in a selection */
+};
+
+/* In the order of day, type and first record. */
+struct data_files {
+    struct data_file *at;
+    size_t n, room;
+};
+
+typedef const char *(*type_name_fn)(unsigned type);
+
+static inline int32_t data_day(uint64_t time_ns) { return (int32_t)(time_ns / EXPIRY_DAY_NS); }
+
+static inline bool data_same_partition(const struct data_file *a, const struct data_file *b)
+{
+    return a->day == b->day && a->type == b->type;
+}
+
+/* The value of the column `type`. */
+void data_type_name(char ret[ICEBERG_TYPE_BYTES], uint8_t type, type_name_fn names);
+
+void data_file_note(const struct data_file *f, char ret[ICEBERG_NOTE_BYTES]);
+
+/* Lists the table's files. Returns 0, -ENOMEM, or -EUCLEAN if one is not the writer's. */
+int data_files_read(struct data_files *files, const struct iceberg *table, struct bucket_call *c);
+void data_files_check_names(struct data_files *files, type_name_fn names);
+
+/* Appends a copy, which borrows nothing. Returns 0 or -ENOMEM. */
+int data_files_add(struct data_files *files, const struct data_file *f);
+void data_files_fini(struct data_files *files);
+
+/* The file for an event of this record, or NULL. */
+struct data_file *data_files_find(const struct data_files *files, int32_t day, uint8_t type,
+                                  uint64_t index);
+
+#endif

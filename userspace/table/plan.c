@@ -1,0 +1,100 @@
+/*
+ * plan.c - the rules for compaction and retention, for one day and type at a time.
+ */
+#include "table/plan.h"
+
+#include <errno.h>
+
+#define LATE_SHARE 4u /* a compacted file is merged with later ones that add a quarter to it */
+
+struct choice {
+    const struct data_file *from, *end;
+    uint64_t memory_bytes;
+    uint8_t level;
+};
+
+bool table_plan_is_whole(const struct data_file *f, const struct expiry *x)
+{
+    return expiry_sees(x, f->first, f->first_ns, f->type);
+}
+
+bool table_plan_is_gone(const struct data_file *f, const struct expiry *x)
+{
+    return !expiry_sees(x, f->last, f->last_ns, f->type);
+}
+
+static bool is_outdated(const struct table_facts *t, const struct data_file *f)
+{
+    const uint64_t since_ns = t->expiry->since_ns[f->type];
+
+    if (f->is_misnamed)
+        return true;
+    if (f->first_ns < since_ns)
+        return f->first_ns + TABLE_EXPIRED_NS < since_ns;
+    return f->first < t->expiry->first && t->may_trim;
+}
+
+/* Is the file worth writing again, to be joined with so many later rows? */
+static bool joins(const struct data_file *f, uint8_t level, uint64_t later_rows)
+{
+    if (f->level < level)
+        return true;
+    if (level == DATA_MERGED)
+        return f->rows <= later_rows;
+    return f->rows <= LATE_SHARE * later_rows ||
+           (f->rows <= TABLE_SMALL && f->last - f->first <= TABLE_SMALL);
+}
+
+static struct choice choose(const struct table_facts *t, const struct data_file *from,
+                            const struct data_file *end)
+{
+    const bool is_finished =
+        from->day < data_day(t->now_ns) && end[-1].last_ns + t->compact_after_ns <= t->now_ns;
+    const uint8_t level = is_finished ? DATA_COMPACTED : DATA_MERGED;
+
+    while (from < end && from->first <= t->unreadable)
+        from++;
+    for (const struct data_file *f = from; f < end; f++) {
+        if (is_outdated(t, f))
+            return (struct choice){ f, f + 1, f->memory_bytes, f->level };
+    }
+    while (from < end) {
+        struct choice c = { end - 1, end, end[-1].memory_bytes, level };
+
+        for (uint64_t rows = c.from->rows;
+             c.from > from && joins(c.from - 1, level, rows) &&
+             c.memory_bytes + c.from[-1].memory_bytes <= t->memory_bytes;
+             rows += c.from->rows)
+            c.memory_bytes += (--c.from)->memory_bytes;
+        if (c.end - c.from >= (is_finished ? 2 : TABLE_MERGE_FILES))
+            return c;
+        end = c.from;
+    }
+    return (struct choice){ NULL };
+}
+
+int table_plan(const struct table_facts *t, struct data_files *ret)
+{
+    uint64_t memory_bytes = 0;
+    int is_partial = 0;
+
+    for (size_t i = 0, end = 0; i < t->files->n; i = end) {
+        const struct data_file *at = t->files->at;
+        struct choice c;
+
+        while (end < t->files->n && data_same_partition(&at[i], &at[end]))
+            end++;
+        c = choose(t, at + i, at + end);
+        if (c.from != NULL && ret->n > 0 && memory_bytes + c.memory_bytes > t->memory_bytes) {
+            is_partial = 1;
+            continue;
+        }
+        memory_bytes += c.memory_bytes;
+        for (const struct data_file *f = c.from; f != c.end; f++) {
+            if (data_files_add(ret, f) < 0)
+                return -ENOMEM;
+            ret->at[ret->n - 1].level = c.level;
+        }
+    }
+    return is_partial;
+}

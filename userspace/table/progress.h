@@ -1,0 +1,56 @@
+/*
+ * progress.h - the writer's state, which each commit puts into the summary of its snapshot. A new
+ * leader needs nothing else, so rows and position cannot come apart.
+ *
+ *   sluice.position      EPOCH-INDEX: the table has the events up to the end of this record
+ *   sluice.writer-epoch  a leader of an earlier epoch must not write any more
+ *   sluice.pruned        rows in front of this record were left out before they had expired
+ *   sluice.expired       TYPE:INDEX:NS, for each type the last row that was left out for its age
+ *
+ * Thread:  any; nothing is shared.
+ */
+#ifndef SLUICE_TABLE_PROGRESS_H
+#define SLUICE_TABLE_PROGRESS_H
+
+#include "store/follow/position.h"
+#include "table/data_file.h"
+
+#define PROGRESS_PROPERTIES 4u
+
+/* The rows that the table lacks because of retention. */
+struct removed {
+    uint64_t pruned;
+    struct {
+        uint64_t index, record_ns;
+    } expired[SETTINGS_TYPES];
+};
+
+struct progress {
+    struct ingestion_id at; /* index 0: in front of the log */
+    uint64_t writer_epoch;
+    struct removed removed;
+};
+
+struct progress_text {
+    struct iceberg_property property[PROGRESS_PROPERTIES];
+    char position[48], epoch[24], pruned[24], expired[SETTINGS_TYPES * 46];
+};
+
+/* Notes rows up to this one, which x does not see. */
+void removed_note(struct removed *r, const struct expiry *x, uint8_t type, uint64_t index,
+                  uint64_t record_ns);
+void removed_add(struct removed *r, const struct removed *more);
+/* Do readers see some of them again, because retention is longer now? */
+bool removed_is_back(const struct removed *r, const struct expiry *x);
+
+void progress_write(const struct progress *p, struct progress_text *ret);
+/* Loads the table, its progress and its files. Errors are those of iceberg.h. */
+int progress_load(struct iceberg *table, struct bucket_call *c, struct progress *ret,
+                  struct data_files *files);
+
+/* How far a table with this position is behind the log's last event. *ret_since_ns: when the log
+ * took the first event that the table lacks, or 0. Returns 0 or a negative errno. */
+int progress_lag(const struct ingestion_id *at, const struct record_source *log,
+                 struct last_event *memo, uint64_t *ret_entries, uint64_t *ret_since_ns);
+
+#endif

@@ -1,0 +1,178 @@
+/*
+ * scan.c - takes records from the follower into a sorter, and the sorter's files to the bucket.
+ */
+#include "table/scan.h"
+
+#include <errno.h>
+
+#include "base/alloc.h"
+#include "base/text_fault.h"
+#include "cluster/cluster.h"
+
+#define STEP_RECORDS 1024u
+#define STEP_BYTES   (4u << 20)
+#define SKIP_RECORDS 16u /* fewer are read, because a jump has to find the risk scores again */
+
+#define FAIL(c, e, ...) text_fail((c)->call->why, sizeof(c)->call->why, e, __VA_ARGS__)
+
+struct record_range {
+    uint64_t first, last;
+};
+
+static int by_first(const void *x, const void *y)
+{
+    const struct record_range *a = x, *b = y;
+
+    return (a->first > b->first) - (a->first < b->first);
+}
+
+void scan_fini(struct scan *s)
+{
+    follower_fini(&s->follower);
+    sorter_clear(&s->sorter);
+    data_files_fini(&s->selection);
+    free(s->range);
+    free(s->written);
+    memset(s, 0, sizeof *s);
+}
+
+int scan_begin(struct scan *s, const struct record_source *log, uint64_t first, uint64_t last,
+               size_t memory_bytes, struct data_files *selection)
+{
+    scan_fini(s);
+    s->sorter.bytes_max = memory_bytes;
+    s->follower.last = last;
+    follower_seek(&s->follower, log, first);
+    if (selection == NULL)
+        return 0;
+    s->selection = *selection;
+    *selection = (struct data_files){ 0 };
+    s->range = calloc(s->selection.n + 1, sizeof *s->range);
+    if (s->range == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < s->selection.n; i++)
+        s->range[i] = (struct record_range){ s->selection.at[i].first, s->selection.at[i].last };
+    qsort(s->range, s->selection.n, sizeof *s->range, by_first);
+    s->range[s->selection.n] = (struct record_range){ last + 1, UINT64_MAX };
+    follower_seek(&s->follower, log, s->range[0].first);
+    return 0;
+}
+
+static bool has_read_all(const struct scan *s) { return s->follower.next > s->follower.last; }
+
+bool scan_is_done(const struct scan *s) { return has_read_all(s) && s->sorter.rows == 0; }
+
+/* Moves past the records that no chosen file has, and those that retention has removed. */
+static void skip(struct scan *s, const struct scan_context *c)
+{
+    struct follower *f = &s->follower;
+    const struct expiry *x = &c->expiry;
+
+    while (s->range != NULL && s->range[s->next_range].last < f->next)
+        s->next_range++;
+    if (s->range != NULL && s->range[s->next_range].first > f->next + SKIP_RECORDS)
+        follower_seek(f, c->log, s->range[s->next_range].first);
+    if (f->next >= x->first || has_read_all(s))
+        return;
+    if (!expiry_has_pruned_none(x, f->next, 0)) {
+        s->overtaken += x->first - f->next;
+        s->removed.pruned = x->first;
+    }
+    follower_seek(f, c->log, x->first);
+}
+
+static int take_events(struct scan *s, const struct scan_context *c)
+{
+    const struct follower *f = &s->follower;
+    struct event_out event;
+
+    s->first_ns = s->first_ns ?: f->record.time_ns;
+    for (uint32_t slot = 0; slot < f->view.header->events; slot++) {
+        const struct block_desc *d = &f->view.desc[slot];
+
+        if (s->range != NULL &&
+            data_files_find(&s->selection, data_day(d->timestamp_ns), d->type, f->next) == NULL)
+            continue;
+        if (!expiry_sees(&c->expiry, f->next, f->record.time_ns, d->type)) {
+            removed_note(&s->removed, &c->expiry, d->type, f->next, f->record.time_ns);
+            continue;
+        }
+        event_out_init(&event, &f->record, &f->view, slot);
+        follower_add_risk(f, &event);
+        if (sorter_add(&s->sorter, &event, d->type) < 0)
+            return FAIL(c, -ENOMEM, "there is no memory to sort the events");
+    }
+    return 0;
+}
+
+/* Returns 1 if it has got further. */
+static int read_record(struct scan *s, const struct scan_context *c)
+{
+    struct follower *f = &s->follower;
+    struct follow_fault fault;
+    int e;
+
+    skip(s, c);
+    if (has_read_all(s) || f->next > c->log->last(c->log->arg))
+        return 0;
+    e = follower_open_risk(f, c->log);
+    if (e < 0) {
+        fault_no_risk(&fault, e);
+        return FAIL(c, e, "%s", fault.message);
+    }
+    e = follower_read(f, c->log);
+    if (e < 0) {
+        fault_unreadable(&fault, f->next, e);
+        return FAIL(c, e, "%s", fault.message);
+    }
+    if (e != FOLLOWER_READ)
+        return e == FOLLOWER_CATCHES_UP;
+    e = f->record.type == LOG_EVENTS ? take_events(s, c) : 0;
+    if (e < 0)
+        return e;
+    s->at = (struct ingestion_id){ f->record.term >> CLUSTER_EPOCH_SHIFT, f->next,
+                                   POSITION_RECORD_END };
+    follower_pass(f);
+    return 1;
+}
+
+static int write_file(struct scan *s, struct scan_context *c)
+{
+    const struct data_file *chosen;
+    struct sorter_file file;
+    int e = ALLOC_GROW(s->written, s->written_room, s->written_n + 1) ? 0 : -ENOMEM;
+
+    e = e ?: sorter_seal(&s->sorter) ?: sorter_make_file(&s->sorter, c->names, &file);
+    if (e < 0)
+        return FAIL(c, e, "a Parquet file cannot be made: %s", strerror(-e));
+    chosen = data_files_find(&s->selection, file.facts.day, file.facts.type, file.facts.first);
+    file.described.level = chosen != NULL ? chosen->level : DATA_APPENDED;
+    data_file_note(&file.facts, file.described.note);
+    e = iceberg_write(c->table, c->call, &file.described, file.data);
+    free(file.data);
+    if (e < 0)
+        return e;
+    s->written[s->written_n++] = file.described;
+    s->rows += file.described.rows;
+    c->written_bytes += file.described.bytes;
+    sorter_pass(&s->sorter, &file);
+    return 1;
+}
+
+int scan_step(struct scan *s, struct scan_context *c)
+{
+    size_t bytes = 0;
+
+    if (s->sorter.rows > 0 &&
+        (sorter_is_sealed(&s->sorter) || sorter_is_full(&s->sorter) || has_read_all(s)))
+        return write_file(s, c);
+    for (unsigned n = 0; n < STEP_RECORDS && bytes < STEP_BYTES && !sorter_is_full(&s->sorter);
+         n++) {
+        const int e = read_record(s, c);
+
+        if (e <= 0)
+            return e < 0 ? e : has_read_all(s);
+        bytes += s->follower.record.payload_bytes;
+    }
+    return 1;
+}

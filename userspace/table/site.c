@@ -1,0 +1,71 @@
+/*
+ * site.c - opens the table, and handles the requests for a rebuild.
+ */
+#include "table/site.h"
+
+#include <errno.h>
+
+#include "table/iceberg/names.h"
+
+int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES])
+{
+    return iceberg_open(
+        ret, &(struct iceberg_config){ site->bucket, site->table->name, site->owner }, why);
+}
+
+static int exists(const struct site *site, struct bucket_call *c, struct bucket_object o)
+{
+    const int e = bucket_stat(site->bucket, c, &o);
+
+    return e == -ENOENT ? 0 : e ?: 1;
+}
+
+int site_has_changed(const struct site *site, struct bucket_call *c, uint64_t version)
+{
+    struct bucket_object own = { 0 }, next = { 0 };
+    int e;
+
+    iceberg_version_name(own.name, site->table->name, version);
+    iceberg_version_name(next.name, site->table->name, version + 1);
+    e = exists(site, c, own);
+    return e > 0 ? exists(site, c, next) : e ?: 1;
+}
+
+static struct bucket_object request_of(const struct site *site)
+{
+    struct bucket_object o = { .bytes = 1 };
+
+    snprintf(o.name, sizeof o.name, "%s/rebuild-%.32s", site->table->name, site->owner);
+    return o;
+}
+
+int site_request_rebuild(const struct site *site, struct bucket_call *c)
+{
+    struct bucket_object o = request_of(site);
+    struct bucket_features features;
+    const int e =
+        bucket_probe(site->bucket, c, &features) ?: bucket_create(site->bucket, c, &o, "\n");
+
+    return e == -EEXIST ? 0 : e;
+}
+
+int site_has_request(const struct site *site, struct bucket_call *c)
+{
+    return exists(site, c, request_of(site));
+}
+
+int site_remove_request(const struct site *site, struct bucket_call *c)
+{
+    const struct bucket_object o = request_of(site);
+
+    return bucket_remove(site->bucket, c, &o);
+}
+
+void site_explain(char ret[SITE_PROBLEM_BYTES], int error, const char *why)
+{
+    snprintf(ret, SITE_PROBLEM_BYTES, "%s%s", why,
+             error == -EUCLEAN ? "; `sluice table rebuild` replaces the table with the log's events"
+             : error == -EPERM ? "; give this cluster another table.name, or let `sluice table "
+                                 "rebuild` replace the table with this cluster's events"
+                               : "");
+}

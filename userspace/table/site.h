@@ -1,0 +1,38 @@
+/*
+ * site.h - where a cluster's table is, and what any of its nodes may do there.
+ *
+ * A request for a rebuild is the object NAME/rebuild-CLUSTER, which the leader removes when it is
+ * done. So any node can take the request, and it outlasts the leader.
+ *
+ * Thread:  any that may wait.
+ * Errors:  those of bucket.h. Questions are answered with 1 or 0.
+ */
+#ifndef SLUICE_TABLE_SITE_H
+#define SLUICE_TABLE_SITE_H
+
+#include "config/config.h"
+#include "store/follow/source.h"
+#include "table/iceberg/iceberg.h"
+
+#define SITE_PROBLEM_BYTES 768u
+
+struct site {
+    const struct config_table *table;
+    struct bucket *bucket;
+    const char *owner; /* the cluster's id, as text */
+    const struct record_source *log;
+    const _Atomic bool *stop; /* ends the wait for the bucket; may be NULL */
+};
+
+int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES]);
+/* Has this version gone, or is there a newer one? This costs less than a load. */
+int site_has_changed(const struct site *site, struct bucket_call *c, uint64_t version);
+
+int site_request_rebuild(const struct site *site, struct bucket_call *c);
+int site_has_request(const struct site *site, struct bucket_call *c);
+int site_remove_request(const struct site *site, struct bucket_call *c);
+
+/* The sentence for an error of progress_load(), with the way out. */
+void site_explain(char ret[SITE_PROBLEM_BYTES], int error, const char *why);
+
+#endif

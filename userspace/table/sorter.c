@@ -1,0 +1,316 @@
+/*
+ * sorter.c - sorts by counting: events are grouped into series as they come, only the series are
+ * compared by symbol, and a series is sorted by time only if it came out of order.
+ */
+#include "table/sorter.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "base/alloc.h"
+#include "table/columns/event_batch.h"
+#include "table/columns/event_columns.h"
+#include "table/parquet/parquet.h"
+
+struct row {
+    uint64_t time_ns;
+    uint32_t series;
+    uint16_t event_bytes, enrichment_bytes;
+    uint8_t bytes[];
+};
+
+struct sorted_row {
+    uint64_t time_ns;
+    const struct row *row;
+};
+
+struct series {
+    const uint8_t *symbol; /* in its first row */
+    uint32_t symbol_bytes, hash;
+    int32_t day;
+    uint32_t type;
+    uint32_t rows, end; /* in `order` */
+    uint64_t first, last, first_ns, last_ns, row_bytes;
+};
+
+#define SERIES_BYTES (2 * sizeof(struct series) + 4 * sizeof(uint32_t)) /* both arrays double */
+#define RECORD_BYTES_MAX                                                                           \
+    (BLOCK_BYTES_MAX + BLOCK_EVENTS_MAX * (sizeof(struct row) + EVENT_OUT_ENRICHMENT_MAX + 8))
+#define PREFETCH_ROWS 8u
+#define MEASURE_ROWS  256u /* between two looks at the size of a row group */
+
+static size_t row_bytes(const struct row *r)
+{
+    return (sizeof *r + r->event_bytes + r->enrichment_bytes + 7) & ~(size_t)7;
+}
+
+void sorter_clear(struct sorter *s)
+{
+    alloc_unmap(s->arena, s->bytes_max + RECORD_BYTES_MAX);
+    free(s->series);
+    free(s->slot);
+    free(s->order);
+    *s = (struct sorter){ .bytes_max = s->bytes_max };
+}
+
+bool sorter_is_full(const struct sorter *s)
+{
+    return s->arena_bytes + s->rows * sizeof *s->order + s->series_n * SERIES_BYTES >= s->bytes_max;
+}
+
+/* --- filling ---------------------------------------------------------------------------------- */
+
+static int make_room(struct sorter *s)
+{
+    if (s->arena == NULL) {
+        s->arena = alloc_map(s->bytes_max + RECORD_BYTES_MAX, MAP_NORESERVE);
+        if (s->arena == NULL)
+            return -ENOMEM;
+        (void)madvise(s->arena, s->bytes_max, MADV_HUGEPAGE);
+        arc4random_buf(s->hash_key, sizeof s->hash_key);
+    }
+    if (2 * s->series_n >= s->slots) {
+        const size_t slots = s->slots > 0 ? 2 * s->slots : 64;
+        uint32_t *slot = calloc(slots, sizeof *slot);
+
+        if (slot == NULL)
+            return -ENOMEM;
+        for (size_t i = 0, at; i < s->series_n; slot[at & (slots - 1)] = (uint32_t)++i) {
+            for (at = s->series[i].hash; slot[at & (slots - 1)] != 0; at++) {
+            }
+        }
+        free(s->slot);
+        s->slot = slot;
+        s->slots = slots;
+    }
+    return ALLOC_GROW(s->series, s->series_room, s->series_n + 1) ? 0 : -ENOMEM;
+}
+
+static int by_name(const void *x, const void *y)
+{
+    const struct series *a = x, *b = y;
+    const uint32_t common = a->symbol_bytes < b->symbol_bytes ? a->symbol_bytes : b->symbol_bytes;
+
+    if (a->day != b->day)
+        return a->day < b->day ? -1 : 1;
+    if (a->type != b->type)
+        return a->type < b->type ? -1 : 1;
+    return memcmp(a->symbol, b->symbol, common) ?: (int)a->symbol_bytes - (int)b->symbol_bytes;
+}
+
+/* Adds it if it is new. */
+static struct series *find_series(struct sorter *s, const struct series *like)
+{
+    for (size_t at = like->hash;; at++) {
+        uint32_t *slot = &s->slot[at & (s->slots - 1)];
+
+        if (*slot == 0) {
+            s->series[s->series_n] = *like;
+            *slot = (uint32_t)++s->series_n;
+        }
+        if (s->series[*slot - 1].hash == like->hash && by_name(&s->series[*slot - 1], like) == 0)
+            return &s->series[*slot - 1];
+    }
+}
+
+int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type)
+{
+    struct series like = { .day = data_day(event->time_ns),
+                           .type = type,
+                           .first = event->index,
+                           .first_ns = event->record_ns },
+                  *series;
+    struct event_names names;
+    struct row *r;
+
+    if (make_room(s) < 0)
+        return -ENOMEM;
+    assert(!sorter_is_sealed(s) &&
+           s->arena_bytes + sizeof *r + event_out_bytes(event) <= s->bytes_max + RECORD_BYTES_MAX);
+    r = (struct row *)(s->arena + s->arena_bytes);
+    *r = (struct row){ event->time_ns, 0, (uint16_t)event->event_bytes,
+                       (uint16_t)event->enrichment_bytes };
+    event_out_write(event, r->bytes);
+    (void)event_names_find(&names, r->bytes, r->event_bytes);
+    like.symbol = names.symbol != NULL ? names.symbol : r->bytes;
+    like.symbol_bytes = names.symbol_bytes;
+    like.hash = (uint32_t)hash_content(s->hash_key, like.symbol, like.symbol_bytes) +
+                ((uint32_t)like.day * BLOCK_TYPES + type) * 0x9e3779b1u;
+    like.hash ^= like.hash >> 16;
+    series = find_series(s, &like);
+    series->rows++;
+    series->last = event->index;
+    series->last_ns = event->record_ns;
+    series->row_bytes += row_bytes(r);
+    r->series = (uint32_t)(series - s->series);
+    s->arena_bytes += row_bytes(r);
+    s->rows++;
+    return 0;
+}
+
+/* --- sorting ---------------------------------------------------------------------------------- */
+
+static int by_time(const void *x, const void *y)
+{
+    const struct sorted_row *a = x, *b = y;
+
+    if (a->time_ns != b->time_ns)
+        return a->time_ns < b->time_ns ? -1 : 1;
+    return (a->row > b->row) - (a->row < b->row);
+}
+
+static void sort_series(struct sorted_row *row, size_t rows)
+{
+    for (size_t i = 1; i < rows; i++) {
+        if (row[i].time_ns < row[i - 1].time_ns) {
+            qsort(row, rows, sizeof *row, by_time);
+            return;
+        }
+    }
+}
+
+int sorter_seal(struct sorter *s)
+{
+    uint32_t end = 0;
+
+    if (s->rows == 0 || sorter_is_sealed(s))
+        return 0;
+    s->order = alloc_large(s->rows * sizeof *s->order);
+    if (s->order == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < s->series_n; i++) {
+        s->series[i].end = end;
+        end += s->series[i].rows;
+    }
+    for (size_t at = 0; at < s->arena_bytes;) {
+        const struct row *r = (const struct row *)(s->arena + at);
+
+        s->order[s->series[r->series].end++] = (struct sorted_row){ r->time_ns, r };
+        at += row_bytes(r);
+    }
+    for (size_t i = 0; i < s->series_n; i++)
+        sort_series(s->order + s->series[i].end - s->series[i].rows, s->series[i].rows);
+    qsort(s->series, s->series_n, sizeof *s->series, by_name);
+    return 0;
+}
+
+/* --- files ------------------------------------------------------------------------------------ */
+
+static uint64_t lower(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static uint64_t higher(uint64_t a, uint64_t b) { return a > b ? a : b; }
+
+static int collect(void *arg, const void *data, size_t bytes)
+{
+    struct sorter_file *f = arg;
+
+    if (!ALLOC_GROW(f->data, f->room, f->described.bytes + bytes + 1))
+        return -ENOMEM;
+    memcpy(f->data + f->described.bytes, data, bytes);
+    f->described.bytes += bytes;
+    return 0;
+}
+
+static void count_series(struct sorter_file *f, const struct series *series,
+                         const struct sorted_row *row)
+{
+    f->facts.first = lower(f->facts.first, series->first);
+    f->facts.last = higher(f->facts.last, series->last);
+    f->facts.first_ns = lower(f->facts.first_ns, series->first_ns);
+    f->facts.last_ns = higher(f->facts.last_ns, series->last_ns);
+    f->facts.memory_bytes += series->row_bytes + series->rows * sizeof *row + SERIES_BYTES;
+    f->described.rows = f->facts.rows += series->rows;
+    f->described.time_ns_min = lower(f->described.time_ns_min, row[0].time_ns);
+    f->described.time_ns_max = higher(f->described.time_ns_max, row[series->rows - 1].time_ns);
+}
+
+static int write_rows(struct parquet *p, struct event_batch *b, const struct sorted_row *row,
+                      size_t rows, type_name_fn names)
+{
+    struct column_batch *group = event_batch_rows(b);
+    struct event_out event = { 0 };
+    int e = 0;
+
+    for (size_t i = 0; e >= 0 && i < rows; i++) {
+        const struct row *r = row[i].row;
+
+        for (size_t at = 0; at < 192 && i + PREFETCH_ROWS < rows; at += 64)
+            __builtin_prefetch((const uint8_t *)row[i + PREFETCH_ROWS].row + at);
+        event.event = r->bytes;
+        event.event_bytes = r->event_bytes;
+        event.enrichment_bytes = r->enrichment_bytes;
+        memcpy(event.enrichment, r->bytes + r->event_bytes, r->enrichment_bytes);
+        e = event_batch_add(b, &event, NULL, names);
+        if (e >= 0 && group->rows % MEASURE_ROWS == 0 &&
+            (group->rows >= PARQUET_GROUP_ROWS || column_batch_bytes(group) >= PARQUET_GROUP_BYTES))
+            e = parquet_write(p, group);
+    }
+    return e < 0 ? e : 0;
+}
+
+static bool copy_bound(char ret[ICEBERG_SYMBOL_BYTES], const struct parquet_bound *b)
+{
+    if (b->bytes >= ICEBERG_SYMBOL_BYTES || memchr(b->data, 0, b->bytes) != NULL)
+        return false;
+    memcpy(ret, b->data, b->bytes);
+    return true;
+}
+
+/* The bounds are those of the column, which need not have a symbol's bytes as they came. */
+static void describe_symbols(struct iceberg_file *f, const struct parquet_summary *summary)
+{
+    for (unsigned i = 0; i < summary->columns; i++) {
+        const struct parquet_column_summary *c = &summary->column[i];
+
+        if (c->id != EVENT_COLUMN_SYMBOL)
+            continue;
+        f->null_symbols = c->nulls;
+        if (c->has_bounds && copy_bound(f->symbol_min, &c->lower))
+            (void)copy_bound(f->symbol_max, &c->upper);
+    }
+}
+
+int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_file *ret)
+{
+    const struct series *series = &s->series[s->next], *end = s->series + s->series_n;
+    struct sorter_file f = {
+        .facts = { series->day, (uint8_t)series->type, .first = UINT64_MAX,
+                   .first_ns = UINT64_MAX },
+        .described = { .time_ns_min = UINT64_MAX },
+    };
+    struct column_schema schema;
+    struct event_batch *b = NULL;
+    struct parquet *p = NULL;
+    int e;
+
+    assert(sorter_is_sealed(s));
+    event_columns_of_table(&schema);
+    e = event_batch_open(&b, &schema, true)
+            ?: parquet_open(&p, &schema, (struct column_sink){ collect, &f });
+    for (; e == 0 && series < end && series->day == f.facts.day && series->type == f.facts.type;
+         series++) {
+        const struct sorted_row *row = s->order + series->end - series->rows;
+
+        count_series(&f, series, row);
+        e = write_rows(p, b, row, series->rows, names);
+    }
+    e = e ?: parquet_write(p, event_batch_rows(b)) ?: parquet_finish(p);
+    if (e == 0) {
+        describe_symbols(&f.described, parquet_summary(p));
+        data_type_name(f.described.type, f.facts.type, names);
+        f.facts.checksum = crc32c(0, f.data, f.described.bytes);
+        f.series_end = (size_t)(series - s->series);
+        *ret = f;
+    } else {
+        free(f.data);
+    }
+    parquet_close(p);
+    event_batch_close(b);
+    return e;
+}
+
+void sorter_pass(struct sorter *s, const struct sorter_file *made)
+{
+    s->next = made->series_end;
+    if (s->next == s->series_n)
+        sorter_clear(s);
+}

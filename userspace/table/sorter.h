@@ -1,0 +1,57 @@
+/*
+ * sorter.h - collects events in memory, and turns them into one Parquet file for each day and type,
+ * sorted by symbol and time. Events with equal times keep the order of the log.
+ *
+ * It is filled, sealed, and then emptied file by file. The number of days does not matter for its
+ * memory: all of them share one arena.
+ *
+ * Thread:  one owner.
+ * Memory:  bytes_max and one more record, and one file while that is made. None while it is empty.
+ * Errors:  -ENOMEM, or those of table/columns/event_batch.h.
+ */
+#ifndef SLUICE_TABLE_SORTER_H
+#define SLUICE_TABLE_SORTER_H
+
+#include "base/hash.h"
+#include "table/data_file.h"
+
+/* Zeroed, with bytes_max, it is empty. */
+struct sorter {
+    size_t bytes_max;
+
+    uint8_t *arena; /* the rows, in the order of the log */
+    size_t arena_bytes, rows;
+    struct series *series; /* one for each day, type and symbol */
+    size_t series_n, series_room;
+    uint32_t *slot; /* a hash table of the series: their places + 1 */
+    size_t slots;
+    uint8_t hash_key[HASH_KEY_BYTES];
+
+    struct sorted_row *order; /* NULL: not sealed */
+    size_t next;              /* the first series of the next file */
+};
+
+struct sorter_file {
+    struct data_file facts;
+    struct iceberg_file described; /* for iceberg_write(), but without level and note */
+    uint8_t *data;                 /* the caller frees it */
+    size_t room, series_end;
+};
+
+void sorter_clear(struct sorter *s);
+
+/* Copies the event. */
+int sorter_add(struct sorter *s, const struct event_out *event, uint8_t type);
+/* To be asked after each record. A full sorter takes no further one. */
+bool sorter_is_full(const struct sorter *s);
+
+/* Does nothing if it is empty. */
+int sorter_seal(struct sorter *s);
+static inline bool sorter_is_sealed(const struct sorter *s) { return s->order != NULL; }
+
+/* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which clears the
+ * sorter after the last one. */
+int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_file *ret);
+void sorter_pass(struct sorter *s, const struct sorter_file *made);
+
+#endif

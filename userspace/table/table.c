@@ -1,0 +1,335 @@
+/*
+ * table.c - runs the writer while the node leads, publishes its figures, and answers requests.
+ */
+#include "table/table.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "base/report.h"
+#include "base/text.h"
+#include "base/text_fault.h"
+#include "base/thread.h"
+#include "table/verify.h"
+
+#define NICENESS 10 /* unlike step_back(): a busy machine must keep table.delay_s_max */
+#define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at an idle log */
+#define LATE_NS  (30 * NS_PER_S)   /* beyond table.delay_s_max: the lag is a problem */
+
+struct table {
+    struct table_config config;
+    struct bucket *bucket;
+    struct thread thread, verifier;
+    _Atomic bool is_asked;
+
+    /* With thread.lock. */
+    char owner[33]; /* "": the node belongs to no cluster yet */
+    uint16_t leader;
+    struct writer_figures figures;
+    uint64_t behind_entries, behind_since_ns;
+    sluice_v1_TableVerification verification;
+};
+
+/* What one thread needs to read the log and the table. */
+struct access {
+    struct committed *committed;
+    struct record_source log;
+    struct site site;
+    struct last_event last_event;
+};
+
+static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYTES])
+{
+    const struct table_config *c = &t->config;
+    int e;
+
+    *a = (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
+                                    &t->thread.stop } };
+    e = committed_open(&a->committed, c->cluster, c->store, c->log_dir);
+    if (e < 0)
+        return text_fail(why, BUCKET_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));
+    a->log = committed_source(a->committed, c->type_names, c->type_names_arg);
+    return 0;
+}
+
+/* --- the writer's thread ---------------------------------------------------------------------- */
+
+/* Returns whether the node leads, and has applied all that earlier leaders committed. */
+static bool look_at_cluster(struct table *t, struct writer_moment *moment)
+{
+    struct cluster *cluster = t->config.cluster;
+    struct cluster_status status;
+    struct cluster_tiers tiers = { 0 };
+
+    moment->history = cluster_history(cluster);
+    cluster_status(cluster, &status);
+    moment->epoch = status.epoch;
+    if (status.state == CLUSTER_LEADER)
+        (void)cluster_tiers(cluster, &tiers);
+    pthread_mutex_lock(&t->thread.lock);
+    t->leader = status.leader;
+    if (t->owner[0] == '\0' && status.commit_index > 0)
+        text_hex_put(t->owner, status.cluster_id, sizeof status.cluster_id);
+    pthread_mutex_unlock(&t->thread.lock);
+    return tiers.open && tiers.leads && t->owner[0] != '\0';
+}
+
+static void publish(struct table *t, struct writer *w, struct access *a)
+{
+    const struct writer_figures *f = writer_figures(w);
+    uint64_t entries = t->behind_entries, since_ns = t->behind_since_ns;
+
+    /* While it is behind, the log is read for that only after a commit. */
+    if (f->is_loaded && (entries == 0 || !position_is_same(&f->at, &t->figures.at)))
+        (void)progress_lag(&f->at, &a->log, &a->last_event, &entries, &since_ns);
+    else if (f->is_loaded)
+        entries = a->log.last(a->log.arg) - f->at.index;
+    pthread_mutex_lock(&t->thread.lock);
+    t->figures = *f;
+    t->behind_entries = f->is_loaded ? entries : 0;
+    t->behind_since_ns = f->is_loaded ? since_ns : 0;
+    pthread_mutex_unlock(&t->thread.lock);
+}
+
+/* Takes steps until the next look at the cluster. Returns whether there is more to do. */
+static bool write_table(struct table *t, struct writer *w, struct writer_moment *moment)
+{
+    const uint64_t end_ns = clock_monotonic_ns() + LOOK_NS;
+    bool is_busy;
+
+    do {
+        moment->now_ns = clock_monotonic_ns();
+        moment->unix_ns = clock_unix_ns();
+        moment->is_asked = atomic_exchange(&t->is_asked, false);
+        is_busy = writer_step(w, moment);
+    } while (is_busy && clock_monotonic_ns() < end_ns && !thread_stops(&t->thread));
+    return is_busy;
+}
+
+static void run(void *arg)
+{
+    struct table *t = arg;
+    struct writer_moment moment;
+    struct writer *w = NULL;
+    struct access a = { NULL };
+    char why[BUCKET_WHY_BYTES];
+    bool is_busy = false;
+
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
+    do {
+        const bool leads = look_at_cluster(t, &moment);
+
+        if (leads && w == NULL &&
+            (access_open(&a, t, why) < 0 || writer_open(&w, &a.site, why) < 0)) {
+            committed_close(a.committed);
+            a.committed = NULL;
+            pthread_mutex_lock(&t->thread.lock);
+            strcpy(t->figures.problem, why);
+            pthread_mutex_unlock(&t->thread.lock);
+        }
+        if (w == NULL)
+            continue;
+        is_busy = leads && write_table(t, w, &moment);
+        if (!leads)
+            writer_resign(w);
+        publish(t, w, &a);
+        committed_rest(a.committed);
+    } while (thread_sleep_until(&t->thread, is_busy ? 0 : clock_monotonic_ns() + LOOK_NS));
+    writer_close(w);
+    committed_close(a.committed);
+}
+
+/* --- the status ------------------------------------------------------------------------------- */
+
+static void put_state(sluice_v1_TableStatus *s, const struct iceberg_state *state,
+                      const struct ingestion_id *at)
+{
+    s->is_loaded = true;
+    s->version = state->version;
+    s->rows = state->rows;
+    s->files = state->files;
+    s->bytes = state->bytes;
+    s->snapshots = state->snapshots;
+    s->committed_ns = state->committed_ms * NS_PER_MS;
+    s->epoch = at->epoch;
+    s->index = at->index;
+}
+
+static void put_lag(const struct table *t, sluice_v1_TableStatus *s, uint64_t entries,
+                    uint64_t since_ns)
+{
+    const uint32_t delay_s = t->config.config->table.delay_s_max;
+    const uint64_t now_ns = clock_unix_ns();
+
+    s->behind_entries = entries;
+    s->behind_ns = since_ns != 0 && now_ns > since_ns ? now_ns - since_ns : 0;
+    if (s->problem[0] == '\0' && s->behind_ns > delay_s * NS_PER_S + LATE_NS)
+        snprintf(s->problem, sizeof s->problem,
+                 "the table lacks events from %llu s ago, and table.delay_s_max is %u: the leader "
+                 "is catching up, cannot write it, or has no table.url",
+                 s->behind_ns / NS_PER_S, delay_s);
+}
+
+/* With the lock. */
+static void put_writer(const struct table *t, sluice_v1_TableStatus *s)
+{
+    const struct writer_figures *f = &t->figures;
+    const char *url = bucket_url(t->bucket);
+
+    *s = (sluice_v1_TableStatus){ .writer = t->leader,
+                                  .rebuilds = f->rebuild_index > 0,
+                                  .rebuild_index = f->rebuild_index,
+                                  .commits = f->commits,
+                                  .written_bytes = f->written_bytes,
+                                  .failures = f->failures,
+                                  .overtaken_entries = f->overtaken };
+    snprintf(s->location, sizeof s->location, "%s/%s", url, t->config.config->table.name);
+    strcpy(s->problem, f->problem);
+    if (f->is_loaded)
+        put_state(s, &f->state, &f->at);
+}
+
+void table_status(struct table *t, sluice_v1_TableStatus *ret)
+{
+    pthread_mutex_lock(&t->thread.lock);
+    put_writer(t, ret);
+    put_lag(t, ret, t->behind_entries, t->behind_since_ns);
+    pthread_mutex_unlock(&t->thread.lock);
+}
+
+/* --- requests --------------------------------------------------------------------------------- */
+
+/* Reads the figures from the bucket, so that all nodes give the same ones. */
+static int look_at_table(struct table *t, struct access *a, struct bucket_call *c,
+                         sluice_v1_TableStatus *s)
+{
+    struct data_files files = { 0 };
+    struct iceberg *table = NULL;
+    struct follow_fault fault;
+    struct progress p;
+    uint64_t entries = 0, since_ns = 0;
+    int e = site_has_request(&a->site, c);
+
+    s->rebuilds |= e > 0;
+    s->is_loaded = false;
+    e = e < 0 ? e : site_open_table(&table, &a->site, c->why);
+    e = e ?: progress_load(table, c, &p, &files);
+    if (e == 0) {
+        const struct iceberg_state state = iceberg_state(table);
+        const enum follow_code code =
+            p.at.index > 0 ? position_check(&a->log, &p.at, &fault) : FOLLOW_OK;
+
+        put_state(s, &state, &p.at);
+        e = progress_lag(&p.at, &a->log, &a->last_event, &entries, &since_ns);
+        if (e < 0)
+            text_fail(c->why, sizeof c->why, e, "this node cannot read its log now");
+        if (e < 0 || state.version == 0 || (code != FOLLOW_OK && code != FOLLOW_AHEAD))
+            entries = entries ?: 1;
+        if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_INVALID) && s->problem[0] == '\0')
+            strcpy(s->problem, "the table still has rows that a failover has cut from the log");
+        put_lag(t, s, entries, since_ns);
+    }
+    data_files_fini(&files);
+    iceberg_close(table);
+    return e;
+}
+
+static void run_verifier(void *arg)
+{
+    struct table *t = arg;
+    char why[BUCKET_WHY_BYTES];
+    struct access a;
+
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
+    if (access_open(&a, t, why) == 0) {
+        table_verify(&a.site, &t->thread.lock, &t->verification);
+    } else {
+        pthread_mutex_lock(&t->thread.lock);
+        strcpy(t->verification.error, why);
+        t->verification.is_running = false;
+        pthread_mutex_unlock(&t->thread.lock);
+    }
+    committed_close(a.committed);
+}
+
+/* With the lock, which a verifier that has finished does not take again. */
+static int begin_verification(struct table *t, char why[BUCKET_WHY_BYTES])
+{
+    int e;
+
+    if (t->verification.is_running)
+        return 0;
+    thread_join(&t->verifier);
+    t->verification = (sluice_v1_TableVerification){ 0 };
+    e = thread_stops(&t->thread) ? -ESHUTDOWN
+                                 : thread_start(&t->verifier, "sluice-verify", run_verifier, t);
+    t->verification.is_running = e == 0;
+    return e < 0 ? text_fail(why, BUCKET_WHY_BYTES, e, "cannot verify: %s", strerror(-e)) : 0;
+}
+
+int table_answer(struct table *t, const sluice_v1_TableRequest *request,
+                 sluice_v1_TableResponse *ret, char why[BUCKET_WHY_BYTES])
+{
+    struct bucket_call c = { .stop = &t->thread.stop, .attempts = 1 };
+    struct access a = { NULL };
+    int e = 0;
+
+    pthread_mutex_lock(&t->thread.lock);
+    if (t->owner[0] == '\0')
+        e = text_fail(why, BUCKET_WHY_BYTES, -EAGAIN, "this node has no log yet: ask again");
+    else if (request->kind == sluice_v1_TableRequest_Kind_VERIFY)
+        e = begin_verification(t, why);
+    *ret = (sluice_v1_TableResponse){ .has_status = true, .has_verification = true };
+    ret->verification = t->verification;
+    put_writer(t, &ret->status);
+    pthread_mutex_unlock(&t->thread.lock);
+    if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)
+        return e;
+    e = access_open(&a, t, why);
+    if (e == 0 && request->kind == sluice_v1_TableRequest_Kind_REBUILD) {
+        e = site_request_rebuild(&a.site, &c);
+        strcpy(why, c.why);
+        ret->status.rebuilds = t->is_asked = true;
+    } else if (e == 0) {
+        const int looked = look_at_table(t, &a, &c, &ret->status);
+
+        if (looked < 0)
+            site_explain(ret->status.problem, looked, c.why);
+    }
+    committed_close(a.committed);
+    return e;
+}
+
+/* --- start and stop --------------------------------------------------------------------------- */
+
+int table_start(struct table **ret, const struct table_config *config, char why[BUCKET_WHY_BYTES])
+{
+    struct table *t = calloc(1, sizeof *t);
+    struct config_bucket bucket;
+
+    if (t == NULL)
+        return -ENOMEM;
+    t->config = *config;
+    *ret = t;
+    config_table_bucket(config->config, &bucket);
+    return bucket_open(&t->bucket, &bucket, why)
+               ?: thread_start(&t->thread, "sluice-table", run, t);
+}
+
+void table_stop(struct table *t)
+{
+    if (t == NULL)
+        return;
+    thread_stop(&t->thread, NULL);
+    thread_join(&t->verifier);
+}
+
+void table_close(struct table *t)
+{
+    if (t == NULL)
+        return;
+    table_stop(t);
+    bucket_close(t->bucket);
+    free(t);
+}

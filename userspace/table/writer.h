@@ -1,0 +1,49 @@
+/*
+ * writer.h - keeps the table equal to the log, step by step, while its node leads.
+ *
+ * One scan appends new events. Beside it runs one job at most, which replaces files: it compacts or
+ * trims them, takes back what a failover has cut from the log, or rebuilds the table. Each change
+ * is one commit. If its outcome is in doubt, the writer forgets everything and loads the table.
+ *
+ * It has no thread and no clock: the caller passes in the time, and who leads.
+ *
+ * Thread:  one owner, which may wait for the disk and the bucket.
+ * Memory:  table.memory_bytes_max, and about 500 bytes for each file of the table.
+ * Errors:  none for the caller. The figures have a sentence, and the writer tries again.
+ */
+#ifndef SLUICE_TABLE_WRITER_H
+#define SLUICE_TABLE_WRITER_H
+
+#include "table/progress.h"
+#include "table/site.h"
+
+struct writer;
+
+struct writer_moment {
+    uint64_t now_ns, unix_ns;
+    uint64_t epoch;   /* in which the node leads */
+    uint64_t history; /* of the log, read before the epoch */
+    bool is_asked;    /* a request for a rebuild may just have been stored */
+};
+
+struct writer_figures {
+    struct iceberg_state state; /* its pointers are valid until the next step */
+    struct ingestion_id at;
+    bool is_loaded; /* the two above are known */
+    uint64_t rebuild_index;
+    uint64_t commits, written_bytes, failures, overtaken;
+    char problem[SITE_PROBLEM_BYTES];
+};
+
+/* Borrows all of the site, and asks the bucket nothing. */
+int writer_open(struct writer **ret, const struct site *site, char why[BUCKET_WHY_BYTES]);
+void writer_close(struct writer *w); /* safe on NULL */
+
+/* Returns true if the next step should follow at once. */
+bool writer_step(struct writer *w, const struct writer_moment *moment);
+/* The node does not lead any more: frees the memory of all work that is not committed. */
+void writer_resign(struct writer *w);
+
+const struct writer_figures *writer_figures(struct writer *w);
+
+#endif
