@@ -59,7 +59,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(e < 0 || subscribe.after[0] == '\0' ||
                ingestion_id_parse(&place, subscribe.after) == 0);
     } else {
-        e = parameters_query(&query, &output, &from, data[0] == 'b', error);
+        e = parameters_query(&query, &output, &from,
+                             data[0] == 'b'   ? ROUTE_BARS
+                             : data[0] == 'l' ? ROUTE_LATEST
+                             : data[0] == 'o' ? ROUTE_BOOK
+                                              : ROUTE_EVENTS,
+                             error);
         if (e == 0)
             check_query(&query, output.format, data[0] == 'b');
     }

@@ -30,6 +30,7 @@ static const struct command {
     { "format", format_main, "sets and tries the mappings that read others' JSON and tables" },
     { "tail", tail_main, "prints committed events, old ones and new ones" },
     { "query", query_main, "finds and counts events by time, symbol, type, source or pattern" },
+    { "book", book_main, "rebuilds the order book of a symbol at a moment" },
     { "replay", replay_main, "sends old events again, at their original pace or faster" },
     { "subscription", subscription_main, "shows and moves the positions of named subscriptions" },
     { "rule", rule_main, "sets and shows the rules that deliver events, and alarms" },

@@ -215,9 +215,10 @@ static int csv_event(FILE *out, enum rows_format format, struct event_view *view
 }
 
 /* Programs skip an empty line, so a row with one empty cell has quotes. */
-static bool is_empty_row(const struct rows_columns *columns, struct event_view *view)
+static bool is_empty_row(const struct rows_columns *columns, struct event_view views[2])
 {
-    const unsigned member = columns->at[0];
+    struct event_view *view = &views[columns->at[0] / ROWS_OF_QUOTE];
+    const unsigned member = columns->at[0] % ROWS_OF_QUOTE;
     struct event_walk walk;
 
     if (columns->n > 1 || is_empty_body(view, member))
@@ -229,13 +230,14 @@ static bool is_empty_row(const struct rows_columns *columns, struct event_view *
 }
 
 static int csv_chosen(FILE *out, enum rows_format format, const struct rows_columns *columns,
-                      struct event_view *view)
+                      struct event_view views[2])
 {
     int e = 0;
 
-    fputs(is_empty_row(columns, view) ? "\"\"" : "", out);
+    fputs(is_empty_row(columns, views) ? "\"\"" : "", out);
     for (unsigned i = 0; e == 0 && i < columns->n; i++) {
-        const unsigned member = columns->at[i];
+        struct event_view *view = &views[columns->at[i] / ROWS_OF_QUOTE];
+        const unsigned member = columns->at[i] % ROWS_OF_QUOTE;
 
         if (group_of(member) == GROUP_EXTRA)
             e = csv_extra(out, format, event_value(view, member));
@@ -251,14 +253,16 @@ static int csv_chosen(FILE *out, enum rows_format format, const struct rows_colu
 }
 
 /* As in the whole event, a member without a value is left out. */
-static int json_chosen(FILE *out, const struct rows_columns *columns, struct event_view *view)
+static int json_chosen(FILE *out, const struct rows_columns *columns, struct event_view views[2])
 {
     char text[EVENT_JSON_BYTES_MAX];
     const char *comma = "";
 
     fputc('{', out);
     for (unsigned i = 0; i < columns->n; i++) {
-        const ssize_t n = event_member_put(text, sizeof text, view, columns->at[i]);
+        const ssize_t n =
+            event_member_put(text, sizeof text, &views[columns->at[i] / ROWS_OF_QUOTE],
+                             columns->at[i] % ROWS_OF_QUOTE);
 
         if (n < 0)
             return (int)n;
@@ -273,9 +277,10 @@ static int json_chosen(FILE *out, const struct rows_columns *columns, struct eve
 
 int rows_event(FILE *out, enum rows_format format, const struct rows_columns *columns,
                const void *event, size_t event_bytes, const void *enrichment,
-               size_t enrichment_bytes, const char *(*type_name)(unsigned type))
+               size_t enrichment_bytes, const void *quote, size_t quote_bytes,
+               const char *(*type_name)(unsigned type))
 {
-    struct event_view view;
+    struct event_view views[2]; /* the event and its quote */
     int e;
 
     if (is_json(format) && columns->n == 0)
@@ -284,12 +289,13 @@ int rows_event(FILE *out, enum rows_format format, const struct rows_columns *co
                                 : format == ROWS_ORIGINAL ? EVENT_SHAPE_ORIGINAL
                                                           : EVENT_SHAPE_FLAT,
                                 event, event_bytes, enrichment, enrichment_bytes, type_name);
-    e = event_view_init(&view, event, event_bytes, enrichment, enrichment_bytes, type_name);
+    e = event_view_init(&views[0], event, event_bytes, enrichment, enrichment_bytes, type_name)
+            ?: event_view_init(&views[1], quote, quote_bytes, NULL, 0, NULL);
     if (e < 0)
         return e;
-    return is_json(format)  ? json_chosen(out, columns, &view)
-           : columns->n > 0 ? csv_chosen(out, format, columns, &view)
-                            : csv_event(out, format, &view);
+    return is_json(format)  ? json_chosen(out, columns, views)
+           : columns->n > 0 ? csv_chosen(out, format, columns, views)
+                            : csv_event(out, format, views);
 }
 
 /* --- counts ----------------------------------------------------------------------------------- */

@@ -20,6 +20,7 @@
 
 #define ROWS_GROUP_BYTES 40u
 #define ROWS_COLUMNS_MAX 96u
+#define ROWS_OF_QUOTE    128u /* added to a member's number: it is that of a trade's quote */
 
 /* The last two are JSON with the events in another shape: see event_json.h. */
 enum rows_format { ROWS_JSON, ROWS_CSV, ROWS_CSV_VERBATIM, ROWS_ENVELOPE, ROWS_ORIGINAL };
@@ -45,10 +46,11 @@ static inline bool rows_are_counts(const sluice_v1_QueryRequest *r)
 void rows_head(FILE *out, enum rows_format format, const struct rows_columns *columns);
 
 /* Writes an event with its enrichment, which may be in separate memory (enrichment_bytes 0: it is
- * not). */
+ * not). quote: the bytes for columns with ROWS_OF_QUOTE; there may be none. */
 int rows_event(FILE *out, enum rows_format format, const struct rows_columns *columns,
                const void *event, size_t event_bytes, const void *enrichment,
-               size_t enrichment_bytes, const char *(*type_name)(unsigned type));
+               size_t enrichment_bytes, const void *quote, size_t quote_bytes,
+               const char *(*type_name)(unsigned type));
 int rows_count(FILE *out, enum rows_format format, const struct rows_columns *columns,
                sluice_v1_QueryRequest_What what, const sluice_v1_QueryCount *count,
                const char *(*type_name)(unsigned type));

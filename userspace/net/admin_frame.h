@@ -26,6 +26,9 @@
 /* The longest request that admin_request_encode() makes: a query with a pattern. */
 #define ADMIN_REQUEST_ENCODED_MAX (sluice_v1_QueryRequest_size + 16u)
 
+/* QueryRequest.what on the wire, if the request has `market`. */
+#define ADMIN_QUERY_WHAT_MARKET ((sluice_v1_QueryRequest_What)7)
+
 /* Field numbers of AdminRequest. */
 enum admin_request_body {
     ADMIN_STATUS = 1,

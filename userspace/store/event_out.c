@@ -51,6 +51,7 @@ void event_out_make(struct event_out *ret, const struct log_record *record,
     ret->enrichment_bytes = (uint32_t)(to - ret->enrichment);
     assert(ret->enrichment_bytes <= sizeof ret->enrichment && to - from < 128);
     ret->event = event;
+    ret->quote = NULL;
     ret->time_ns = d->timestamp_ns;
     ret->epoch = record->term >> CLUSTER_EPOCH_SHIFT;
     ret->index = record->index;

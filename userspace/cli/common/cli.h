@@ -63,6 +63,7 @@ int doctor_main(int argc, char **argv);
 int top_main(int argc, char **argv);
 int endpoints_main(int argc, char **argv);
 int ledger_main(int argc, char **argv);
+int book_main(int argc, char **argv);
 int gaps_main(int argc, char **argv);
 int get_main(int argc, char **argv);
 int tail_main(int argc, char **argv);

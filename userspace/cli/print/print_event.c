@@ -406,7 +406,8 @@ int event_print_text(FILE *out, const uint8_t *event, size_t bytes)
     return event_print_named(out, event, bytes, NULL);
 }
 
-int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
+/* quote may be NULL. */
+static int line_print(FILE *out, const uint8_t *event, size_t bytes, const sluice_v1_Event *quote,
                       const char *(*type_name)(unsigned type))
 {
     char time[TEXT_TIME_BYTES_MAX];
@@ -441,6 +442,11 @@ int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
     putc(' ', out);
     text_plain_print(out, e->symbol[0] ? e->symbol : "-", e->symbol[0] ? strlen(e->symbol) : 1);
     detail_text(out, e);
+    if (quote != NULL) {
+        detail_text(out, quote);
+        text_time_put(time, quote->timestamp_ns);
+        fprintf(out, " since %s", time);
+    }
     if (e->enrichment.has_risk)
         fprintf(out, " risk %u", (unsigned)e->enrichment.risk.score);
     if (extra.json.at != NULL)
@@ -448,4 +454,23 @@ int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
     putc('\n', out);
     free(e);
     return ferror(out) ? -EIO : 0;
+}
+
+int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
+                      const char *(*type_name)(unsigned type))
+{
+    return line_print(out, event, bytes, NULL, type_name);
+}
+
+int event_print_with_quote(FILE *out, const uint8_t *trade, size_t bytes, const uint8_t *quote,
+                           size_t quote_bytes)
+{
+    sluice_v1_Event *q;
+    int rc = event_decode(&q, quote, quote_bytes);
+
+    if (rc < 0)
+        return rc;
+    rc = line_print(out, trade, bytes, q, NULL);
+    free(q);
+    return rc;
 }

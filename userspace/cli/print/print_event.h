@@ -23,6 +23,9 @@ int event_print_text(FILE *out, const uint8_t *event, size_t bytes);
 /* The same. A type that is not built in is printed as type_name(type), if that is not NULL. */
 int event_print_named(FILE *out, const uint8_t *event, size_t bytes,
                       const char *(*type_name)(unsigned type));
+/* The line of a trade, with the sides and the time of its quote. */
+int event_print_with_quote(FILE *out, const uint8_t *trade, size_t bytes, const uint8_t *quote,
+                           size_t quote_bytes);
 
 /* An event's own id: as it is if it is printable ASCII without blanks, or else as hex:... */
 void event_print_id(FILE *out, const uint8_t *id, size_t bytes);

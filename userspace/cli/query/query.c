@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/query/query_chart.h"
+#include "store/market/market.h"
 
 static const char about[] = "sluice query [options]\n"
                             "\n"
@@ -66,6 +67,11 @@ static const struct flag flags[] = {
     { "bars", "LENGTH",
       FLAG_CALL(request, query_take_bars, .takes = "a length like 1m, 5m, 1h or 1d"),
       "open, high, low, close and volume of trades: 1m, 5m, 1h, 1d" },
+    { "latest", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_LATEST),
+      "the last trade and quote of each symbol; with --as-of TIME, those of\n"
+      "that moment" },
+    { "with-quote", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE),
+      "trades, each with the quote that was in force" },
     { "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart|parquet|arrow"),
       "table, json, csv, parquet or arrow; for bars also chart;\n"
       "--json is --format json" },
@@ -131,8 +137,7 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
         return rc;
     return cli_error(CLI_NEGATIVE, "ended by --%s after a look at %" PRIu64 " events; %s",
                      end->late ? "timeout" : "scan-max", end->scanned,
-                     o->format != QUERY_PARQUET &&
-                             o->request.what == sluice_v1_QueryRequest_What_EVENTS
+                     o->format != QUERY_PARQUET && market_can_continue(&o->request)
                          ? "to go on, give the id of the last event with --after"
                          : "ask for a shorter time, or allow more");
 }
@@ -149,8 +154,11 @@ int query_main(int argc, char **argv)
             command_line_given(w, "bars") >
         1)
         return cli_usage("give one of --count, --group-by and --bars, and only once");
+    if (command_line_given(w, "latest") && command_line_given(w, "with-quote"))
+        return cli_usage("give one of --latest and --with-quote");
     if (!command_line_given(w, "timeout") && (o.format == QUERY_PARQUET || o.format == QUERY_ARROW))
         o.timeout_s = 86400; /* a part of such a file is of no use */
+    o.has_decimals = command_line_given(w, "decimals");
     o.request.timeout_ms = o.timeout_s * 1000;
     rc = query_options_end(&o);
     if (rc == CLI_OK)

@@ -23,7 +23,7 @@ struct query_options {
     enum query_format format;
     enum event_shape shape;
     enum { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER } order;
-    bool verbatim;
+    bool verbatim, has_decimals;
     const char *columns;
     uint32_t decimals;
     struct export *export; /* owned; NULL: the format is for people */

@@ -10,8 +10,19 @@
 #include "base/clock.h"
 #include "cli/common/type_names.h"
 #include "cli/query/query.h"
+#include "proto/event.pb.h"
+#include "store/index/fields.h"
+#include "store/market/event_list.h"
 
 #define LAG_TOLD_NS NS_PER_S
+
+struct reading {
+    const struct query_options *o;
+    sluice_v1_QueryEnd end;
+    struct event_copy quote; /* of the trade that comes next */
+    bool begun;
+    int result; /* of take() */
+};
 
 static bool decode(const struct admin_response *r, const pb_msgdesc_t *fields, void *ret)
 {
@@ -21,8 +32,11 @@ static bool decode(const struct admin_response *r, const pb_msgdesc_t *fields, v
 }
 
 /* An event, with its enrichment in separate memory. */
-static int give_event(const struct query_options *o, const struct admin_event *e)
+static int give_event(struct reading *r, const struct admin_event *e)
 {
+    const struct query_options *o = r->o;
+    struct index_fields fields;
+    int result;
     struct event_out out = { .event = e->event,
                              .time_ns = e->time_ns,
                              .epoch = e->epoch,
@@ -34,7 +48,15 @@ static int give_event(const struct query_options *o, const struct admin_event *e
     if (e->enrichment_bytes > sizeof out.enrichment)
         return -EBADMSG;
     memcpy(out.enrichment, e->event + out.event_bytes, e->enrichment_bytes);
-    return o->event != NULL ? o->event(o->arg, &out) : query_print_event(o, &out, type_name);
+    if (o->request.market == sluice_v1_QueryRequest_Market_WITH_QUOTE) {
+        index_fields_read(&fields, out.event, out.event_bytes);
+        if (fields.which == sluice_v1_Event_quote_tag)
+            return event_copy_set(&r->quote, &out);
+        out.quote = r->quote.out.index != 0 ? &r->quote.out : NULL;
+    }
+    result = o->event != NULL ? o->event(o->arg, &out) : query_print_event(o, &out, type_name);
+    r->quote.out.index = 0;
+    return result;
 }
 
 /* A node of an earlier release ignores the zone of bars, and `local` may be another zone there. */
@@ -46,9 +68,9 @@ static bool begins_a_day(const struct zone *z, uint64_t ns)
 }
 
 /* Handles one response. Returns 0, 1 to end, or a negative errno. */
-static int take(const struct query_options *o, const struct admin_response *r,
-                sluice_v1_QueryEnd *end)
+static int take(struct reading *reading, const struct admin_response *r)
 {
+    const struct query_options *o = reading->o;
     sluice_v1_QueryCount count = sluice_v1_QueryCount_init_zero;
     sluice_v1_QueryBar bar = sluice_v1_QueryBar_init_zero;
     struct admin_event e;
@@ -57,7 +79,7 @@ static int take(const struct query_options *o, const struct admin_response *r,
     case ADMIN_BODY_EVENT:
         if (admin_event_decode(&e, r->body, r->body_bytes) < 0)
             return -EBADMSG;
-        return give_event(o, &e);
+        return give_event(reading, &e);
     case ADMIN_BODY_QUERY_COUNT:
         if (!decode(r, sluice_v1_QueryCount_fields, &count))
             return -EBADMSG;
@@ -67,7 +89,7 @@ static int take(const struct query_options *o, const struct admin_response *r,
             return -EBADMSG;
         return begins_a_day(o->bar_zone, bar.time_ns) ? query_print_bar(o, &bar) : -EDOM;
     case ADMIN_BODY_QUERY_END:
-        return decode(r, sluice_v1_QueryEnd_fields, end) ? 0 : -EBADMSG;
+        return decode(r, sluice_v1_QueryEnd_fields, &reading->end) ? 0 : -EBADMSG;
     default:
         return -EBADMSG;
     }
@@ -83,13 +105,6 @@ static void tell_lag(const sluice_v1_QueryEnd *end)
                 (double)end->lag_ns / NS_PER_S);
 }
 
-struct reading {
-    const struct query_options *o;
-    sluice_v1_QueryEnd end;
-    bool begun;
-    int result; /* of take() */
-};
-
 static int on_response(void *arg, const struct admin_response *response)
 {
     struct reading *r = arg;
@@ -98,7 +113,7 @@ static int on_response(void *arg, const struct admin_response *response)
         r->result = query_print_head(r->o);
     r->begun = true;
     if (r->result == 0)
-        r->result = take(r->o, response, &r->end);
+        r->result = take(r, response);
     return r->result == 0 ? CLI_OK : CLI_REFUSED; /* query_node() looks at the result */
 }
 
@@ -113,10 +128,13 @@ int query_node(struct query_options *o)
     ask = cli_alloc(sizeof *ask);
     ask->which = ADMIN_QUERY;
     ask->query = o->request;
+    if (o->request.market != sluice_v1_QueryRequest_Market_NO_MARKET)
+        ask->query.what = ADMIN_QUERY_WHAT_MARKET;
     type_names_from(&o->common);
     rc = cli_answers(&o->common, ask, ASK_MS_MAX, on_response, &r);
     type_names_from(NULL);
     free(ask);
+    event_copy_fini(&r.quote);
     if (r.result == -EDOM)
         return cli_error(CLI_REFUSED,
                          "the node's days are not those of --time-zone %s: it runs an earlier "

@@ -16,6 +16,7 @@
 #include "cli/common/where.h"
 #include "config/settings/settings.h"
 #include "store/event_out.h"
+#include "store/market/market.h"
 
 /* Appends to a list of `max` texts of `cap` bytes each. */
 static int take_name(char *list, size_t cap, pb_size_t *n, size_t max, const char *name,
@@ -286,5 +287,7 @@ int query_options_end(struct query_options *o)
          rc == CLI_OK && r->what == sluice_v1_QueryRequest_What_BARS && i < r->types_count; i++)
         if (r->types[i] != sluice_v1_EventType_TRADE)
             rc = cli_usage("bars are made of trades alone");
+    if (rc == CLI_OK && market_check(r) != NULL)
+        rc = cli_usage("%s", market_check(r));
     return rc == CLI_OK ? where_read(o->where, r->pattern, sizeof r->pattern) : rc;
 }

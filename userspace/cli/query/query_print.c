@@ -37,7 +37,7 @@ int query_print_open(struct query_options *o)
                                              : EXPORT_TEXT,
         .text = rows(o->format),
         .columns = o->columns,
-        .has_decimals = command_line_given(&o->common.words, "decimals"),
+        .has_decimals = o->has_decimals,
         .decimals = o->decimals,
     };
     char error[EXPORT_ERROR_BYTES];
@@ -70,6 +70,9 @@ static int line_event(const struct event_out *event, const char *(*type_name)(un
     if (event_out_bytes(event) > sizeof whole)
         return -EBADMSG;
     event_out_write(event, whole);
+    if (event->quote != NULL)
+        return event_print_with_quote(stdout, whole, event_out_bytes(event), event->quote->event,
+                                      event->quote->event_bytes);
     return event_print_named(stdout, whole, event_out_bytes(event), type_name);
 }
 
@@ -79,7 +82,7 @@ int query_print_event(const struct query_options *o, const struct event_out *eve
     int e;
 
     if (o->export != NULL)
-        return export_event(o->export, event, NULL, type_name);
+        return export_event(o->export, event, type_name);
     if (o->format == QUERY_CHART)
         return query_chart_add_stored(event->event, event->event_bytes);
     e = line_event(event, type_name);

@@ -50,9 +50,8 @@ static int reserve(struct admin_query *q, size_t bytes)
     return 0;
 }
 
-static int on_event(void *arg, const struct event_out *event)
+static int put_event(struct admin_query *q, const struct event_out *event)
 {
-    struct admin_query *q = arg;
     struct admin_event e = { .event_bytes = event_out_bytes(event),
                              .index = event->index,
                              .slot = event->slot,
@@ -67,7 +66,15 @@ static int on_event(void *arg, const struct event_out *event)
         return (int)n;
     event_out_write(event, to);
     q->bytes += (size_t)n;
-    return q->room - q->bytes < FRAME_MAX;
+    return 0;
+}
+
+static int on_event(void *arg, const struct event_out *event)
+{
+    struct admin_query *q = arg;
+    const int e = (event->quote != NULL ? put_event(q, event->quote) : 0) ?: put_event(q, event);
+
+    return e < 0 ? e : q->room - q->bytes < 2 * FRAME_MAX;
 }
 
 static int put(struct admin_query *q, enum admin_response_body which, const pb_msgdesc_t *fields,
@@ -111,6 +118,7 @@ static void query_free(struct task *t)
 {
     struct admin_query *q = (struct admin_query *)t;
 
+    live_query_fini(&q->query);
     free(q->out);
     free(q->ready);
     free(q);
@@ -137,6 +145,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     q->source = &a->source;
     q->room = q->ready_room = SLICE_BYTES;
     q->query.request = *request;
+    if (request->what == ADMIN_QUERY_WHAT_MARKET)
+        q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
     if (request->timeout_ms == 0)
         q->query.request.timeout_ms = TIMEOUT_MS;
     q->query.more = true;

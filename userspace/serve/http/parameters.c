@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/protobuf/event_bounds.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "base/time/when.h"
@@ -20,7 +21,7 @@
 
 #define COUNT_OF(a) (sizeof(a) / sizeof((a)[0]))
 
-enum group { QUERY = 1, BARS = 2, SUBSCRIBE = 4, GAPS = 8 };
+enum group { QUERY = 1, BARS = 2, SUBSCRIBE = 4, GAPS = 8, LATEST = 16, BOOK = 32 };
 
 struct reading {
     const struct parameters_from *from;
@@ -28,7 +29,7 @@ struct reading {
     sluice_v1_Subscribe *subscribe;
     struct gaps_parameters *gaps;
     struct http_output *output;
-    char from_text[64], to_text[64], as_of[64], zone[64];
+    char from_text[64], to_text[64], as_of[64], at[64], zone[64];
     char *error;
     const char *name; /* of the parameter that is being read */
     bool has_limit, has_all_others;
@@ -175,7 +176,11 @@ static int take_flag(struct reading *r, const char *value)
         return takes(r, "true or false");
     if (strcmp(r->name, "count") == 0)
         return on ? take_what(r, sluice_v1_QueryRequest_What_COUNT) : 0;
-    r->output->verbatim = on;
+    if (strcmp(r->name, "with-quote") == 0)
+        r->query->market =
+            on ? sluice_v1_QueryRequest_Market_WITH_QUOTE : sluice_v1_QueryRequest_Market_NO_MARKET;
+    else
+        r->output->verbatim = on;
     return 0;
 }
 
@@ -273,6 +278,20 @@ static int take_where(struct reading *r, const char *value)
                : take_text(r, r->subscribe->pattern, sizeof r->subscribe->pattern, value);
 }
 
+static int take_book(struct reading *r, const char *value)
+{
+    uint64_t depth;
+
+    if (strcmp(r->name, "at") == 0)
+        return take_text(r, r->at, sizeof r->at, value);
+    if (strcmp(r->name, "venue") == 0)
+        return take_text(r, r->query->book_venue, sizeof r->query->book_venue, value);
+    if (take_number(r, value, EVENT_LEVELS_MAX, &depth) < 0 || depth == 0)
+        return takes(r, "a number from 1 to 1000");
+    r->query->book_depth = (uint32_t)depth;
+    return 0;
+}
+
 static int take_gaps(struct reading *r, const char *value)
 {
     static const char *const kinds[] = { "open", "closed", "runs", NULL };
@@ -297,27 +316,31 @@ static const struct parameter {
     unsigned of; /* enum group */
     int (*take)(struct reading *r, const char *value);
 } parameters[] = {
-    { "symbol", QUERY | BARS, take_names },
-    { "source", QUERY | BARS, take_names },
-    { "type", QUERY, take_type },
-    { "from", QUERY | BARS | SUBSCRIBE | GAPS, take_when },
-    { "to", QUERY | BARS | SUBSCRIBE | GAPS, take_when },
-    { "time-zone", QUERY | BARS | SUBSCRIBE | GAPS, take_when },
-    { "as-of", QUERY | BARS, take_when },
-    { "where", QUERY | BARS | SUBSCRIBE, take_where },
-    { "limit", QUERY | BARS, take_limits },
-    { "timeout", QUERY | BARS, take_limits },
-    { "scan-max", QUERY | BARS, take_limits },
+    { "symbol", QUERY | BARS | LATEST | BOOK, take_names },
+    { "source", QUERY | BARS | LATEST | BOOK, take_names },
+    { "type", QUERY | LATEST, take_type },
+    { "from", QUERY | BARS | SUBSCRIBE | GAPS | LATEST, take_when },
+    { "to", QUERY | BARS | SUBSCRIBE | GAPS | LATEST, take_when },
+    { "time-zone", QUERY | BARS | SUBSCRIBE | GAPS | LATEST | BOOK, take_when },
+    { "as-of", QUERY | BARS | LATEST | BOOK, take_when },
+    { "where", QUERY | BARS | SUBSCRIBE | LATEST, take_where },
+    { "limit", QUERY | BARS | LATEST, take_limits },
+    { "timeout", QUERY | BARS | LATEST | BOOK, take_limits },
+    { "scan-max", QUERY | BARS | LATEST | BOOK, take_limits },
     { "order", QUERY, take_choice },
     { "count", QUERY, take_flag },
-    { "verbatim", QUERY | BARS, take_flag },
+    { "verbatim", QUERY | BARS | LATEST | BOOK, take_flag },
     { "group-by", QUERY, take_choice },
     { "after", QUERY | SUBSCRIBE, take_after },
-    { "format", QUERY | BARS | SUBSCRIBE, take_choice },
-    { "columns", QUERY | BARS, take_columns },
-    { "decimals", QUERY | BARS, take_decimals },
+    { "format", QUERY | BARS | SUBSCRIBE | LATEST | BOOK, take_choice },
+    { "columns", QUERY | BARS | LATEST | BOOK, take_columns },
+    { "decimals", QUERY | BARS | LATEST | BOOK, take_decimals },
     { "shape", QUERY | SUBSCRIBE, take_choice },
     { "length", BARS, take_length },
+    { "with-quote", QUERY, take_flag },
+    { "at", BOOK, take_book },
+    { "venue", BOOK, take_book },
+    { "depth", BOOK, take_book },
     { "producer", GAPS, take_gaps },
     { "show", GAPS, take_gaps },
     { "skip", GAPS, take_gaps },
@@ -387,7 +410,7 @@ static int read_times(struct reading *r, uint64_t *from_ns, uint64_t *to_ns)
     int e;
 
     if (r->from_text[0] == '\0' && r->to_text[0] == '\0' && r->as_of[0] == '\0' &&
-        r->zone[0] == '\0')
+        r->at[0] == '\0' && r->zone[0] == '\0')
         return 0; /* without a look at the system's files */
     e = zone_open(&z, r->zone[0] != '\0' ? r->zone : EXCHANGE_ZONE, error);
     if (e < 0)
@@ -395,6 +418,9 @@ static int read_times(struct reading *r, uint64_t *from_ns, uint64_t *to_ns)
     e = read_when(r, "from", r->from_text, z, from_ns);
     if (e == 0)
         e = read_when(r, "to", r->to_text, z, to_ns);
+    if (e == 0)
+        e = read_when(r, "at", r->at, z, to_ns);
+    *to_ns += r->at[0] != '\0'; /* that moment is included */
     if (e == 0 && r->query != NULL)
         e = read_as_of(r, z);
     zone_close(z);
@@ -404,10 +430,14 @@ static int read_times(struct reading *r, uint64_t *from_ns, uint64_t *to_ns)
 }
 
 int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output,
-                     const struct parameters_from *from, bool bars,
+                     const struct parameters_from *from, enum query_route route,
                      char error[PARAMETERS_ERROR_BYTES])
 {
     struct reading r = { .from = from, .query = ret, .output = ret_output, .error = error };
+    static const enum group groups[] = {
+        [ROUTE_EVENTS] = QUERY, [ROUTE_BARS] = BARS, [ROUTE_LATEST] = LATEST, [ROUTE_BOOK] = BOOK
+    };
+    const bool bars = route == ROUTE_BARS;
     bool events, is_export;
     int e;
 
@@ -417,7 +447,10 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
         ret->what = sluice_v1_QueryRequest_What_BARS;
         ret->bar_minutes = 1;
     }
-    e = take_all(&r, bars ? BARS : QUERY);
+    if (route == ROUTE_LATEST || route == ROUTE_BOOK)
+        ret->market = route == ROUTE_LATEST ? sluice_v1_QueryRequest_Market_LATEST
+                                            : sluice_v1_QueryRequest_Market_BOOK;
+    e = take_all(&r, groups[route]);
     if (e == 0)
         e = read_times(&r, &ret->from_ns, &ret->to_ns);
     if (r.has_all_others)
@@ -427,7 +460,7 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = events && ret_output->format > FORMAT_JSON;
-    if (events && !is_export && !r.has_limit)
+    if (events && !is_export && !r.has_limit && route == ROUTE_EVENTS)
         ret->limit = PARAMETERS_LIMIT;
     if (ret->timeout_ms == 0)
         ret->timeout_ms = (is_export && ret->limit == 0 ? TIMEOUT_S_MAX : TIMEOUT_S) * 1000;

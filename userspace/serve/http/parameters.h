@@ -1,5 +1,5 @@
 /*
- * parameters.h - what the parameters of /events, /bars, /gaps and /subscribe ask for.
+ * parameters.h - what the parameters of queries, /gaps and /subscribe ask for.
  *
  * They have the names and values of the options of `sluice query` (docs/query.md), so --time-zone
  * is time-zone. A parameter that is not known is refused, because the answer would not be what the
@@ -53,9 +53,11 @@ struct http_output {
     char columns[EXPORT_COLUMNS_BYTES];
 };
 
-/* bars: of /bars. A type that is not known is taken for the name of an unknown type. */
+enum query_route { ROUTE_EVENTS, ROUTE_BARS, ROUTE_LATEST, ROUTE_BOOK };
+
+/* A type that is not known is taken for the name of an unknown type. */
 int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output,
-                     const struct parameters_from *from, bool bars,
+                     const struct parameters_from *from, enum query_route route,
                      char error[PARAMETERS_ERROR_BYTES]);
 int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_output,
                          const struct parameters_from *from, char error[PARAMETERS_ERROR_BYTES]);

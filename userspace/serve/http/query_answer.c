@@ -22,6 +22,7 @@
 #include "base/byte_range.h"
 #include "base/clock.h"
 #include "serve/http/parameters.h"
+#include "store/market/market.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
 #define PIECE_BYTES (768u << 10)
@@ -82,7 +83,7 @@ static int on_event(void *arg, const struct event_out *event)
     int e;
 
     begin_row(q);
-    e = export_event(q->export, event, NULL, q->type_name);
+    e = export_event(q->export, event, q->type_name);
     return e < 0 ? e : q->rows.bytes >= SLICE_BYTES;
 }
 
@@ -129,6 +130,7 @@ static void slice_free(struct task *t)
 {
     struct query_stream *q = (struct query_stream *)t;
 
+    live_query_fini(&q->query);
     export_close(q->export);
     if (q->out != NULL)
         fclose(q->out);
@@ -162,6 +164,7 @@ static void refuse(struct query_stream *q, struct http_connection *c)
     switch (q->query.result) {
     case -EINVAL:
     case -E2BIG:
+    case -EOVERFLOW:
     case -ERANGE:
         http_refuse(c, 400, "%s", why);
         break;
@@ -185,8 +188,8 @@ static bool begin(struct query_stream *q, struct http_connection *c)
         refuse(q, c);
         return false;
     }
-    if (!is_complete(q) && (q->query.request.what != sluice_v1_QueryRequest_What_EVENTS ||
-                            q->output.format >= FORMAT_PARQUET)) {
+    if (!is_complete(q) &&
+        (!market_can_continue(&q->query.request) || q->output.format >= FORMAT_PARQUET)) {
         http_refuse(c, 503, "the query was ended by %s; ask for less, or allow more",
                     q->query.end.late ? "timeout" : "scan-max");
         return false;
@@ -201,8 +204,7 @@ static bool begin(struct query_stream *q, struct http_connection *c)
 static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
-    bool goes_on = q->sent > 0 && r->what == sluice_v1_QueryRequest_What_EVENTS &&
-                   (q->query.limited || !is_complete(q));
+    bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || !is_complete(q));
     char next[64] = "null", lag[32] = "null", gaps[32] = "", tail[256];
 
     if (q->output.format != FORMAT_JSON) {
@@ -358,7 +360,7 @@ void http_answer_archived(struct http_answerer *a, struct http_connection *c,
     begin_stream(a, c, q);
 }
 
-static void answer(struct http_answerer *a, struct http_connection *c, bool bars)
+static void answer(struct http_answerer *a, struct http_connection *c, enum query_route route)
 {
     const struct admin_source *ask = &a->config->source;
     const struct parameters_from from = { c->request.query, ask->log.type_names(ask->log.arg),
@@ -372,7 +374,7 @@ static void answer(struct http_answerer *a, struct http_connection *c, bool bars
         http_refuse(c, 503, "no memory for the query");
         return;
     }
-    if (parameters_query(&q->query.request, &q->output, &from, bars, error) < 0) {
+    if (parameters_query(&q->query.request, &q->output, &from, route, error) < 0) {
         http_refuse(c, 400, "%s", error);
         free(q);
         return;
@@ -386,5 +388,19 @@ static void answer(struct http_answerer *a, struct http_connection *c, bool bars
     begin_stream(a, c, q);
 }
 
-void http_answer_events(struct http_answerer *a, struct http_connection *c) { answer(a, c, false); }
-void http_answer_bars(struct http_answerer *a, struct http_connection *c) { answer(a, c, true); }
+void http_answer_events(struct http_answerer *a, struct http_connection *c)
+{
+    answer(a, c, ROUTE_EVENTS);
+}
+void http_answer_bars(struct http_answerer *a, struct http_connection *c)
+{
+    answer(a, c, ROUTE_BARS);
+}
+void http_answer_latest(struct http_answerer *a, struct http_connection *c)
+{
+    answer(a, c, ROUTE_LATEST);
+}
+void http_answer_book(struct http_answerer *a, struct http_connection *c)
+{
+    answer(a, c, ROUTE_BOOK);
+}

@@ -12,6 +12,8 @@
 
 void http_answer_events(struct http_answerer *a, struct http_connection *c);
 void http_answer_bars(struct http_answerer *a, struct http_connection *c);
+void http_answer_latest(struct http_answerer *a, struct http_connection *c);
+void http_answer_book(struct http_answerer *a, struct http_connection *c);
 /* Answers with one event, which may have to be downloaded. */
 void http_answer_archived(struct http_answerer *a, struct http_connection *c,
                           const struct live_get *get);

@@ -184,6 +184,8 @@ static const struct route {
     { "/events", http_answer_events, false, true },
     { "/events/", answer_event, false, false },
     { "/bars", http_answer_bars, false, true },
+    { "/latest", http_answer_latest, false, true },
+    { "/book", http_answer_book, false, true },
     { "/subscribe", http_answer_subscribe, false, true },
     { HTTP_CATALOG_PATH "/", http_answer_catalog, false, true },
 };

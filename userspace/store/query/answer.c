@@ -12,6 +12,7 @@
 #include "base/time/zone.h"
 #include "cluster/log/epoch.h"
 #include "cluster/log/tiers.h"
+#include "store/market/market.h"
 #include "store/query/filter.h"
 
 struct asking {
@@ -21,6 +22,7 @@ struct asking {
     struct query query;
     struct matcher matcher;
     struct zone *bar_zone;
+    struct market *market;
     struct query_result *result;
 };
 
@@ -85,6 +87,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     q->from_ns = r->from_ns;
     q->to_ns = r->to_ns != 0 ? r->to_ns : UINT64_MAX;
     q->last = a->from->last;
+    q->history = a->from->history;
     q->expiry = a->from->expiry;
     q->stop = a->from->stop;
     q->on_cold = a->sink->on_cold;
@@ -92,6 +95,9 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     q->events_read_max = r->scan_max;
     if (r->timeout_ms > 0)
         q->deadline_ns = clock_monotonic_ns() + r->timeout_ms * NS_PER_MS;
+    if (r->market == sluice_v1_QueryRequest_Market_LATEST && r->as_of_ns != 0 &&
+        r->as_of_ns < q->to_ns)
+        q->to_ns = r->as_of_ns + 1;
     if (q->from_ns >= q->to_ns)
         return refuse(error, -EINVAL, "the range ends before it begins");
     if (r->log_order && r->newest_first)
@@ -107,7 +113,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     }
     if (r->as_of_index != 0 && r->as_of_index < q->last)
         q->last = r->as_of_index;
-    if (r->as_of_ns != 0) {
+    if (r->as_of_ns != 0 && r->market != sluice_v1_QueryRequest_Market_LATEST) {
         e = parts_find_time(a->from->parts, a->from->last, r->as_of_ns, &index);
         if (e < 0)
             return e;
@@ -211,6 +217,9 @@ static int give(struct asking *a)
 
     switch (r->what) {
     case sluice_v1_QueryRequest_What_EVENTS:
+        if (r->market != sluice_v1_QueryRequest_Market_NO_MARKET)
+            return market_give(a->from->market ?: &a->market, a->from->parts, &a->query, r,
+                               give_event, a, a->result);
         if (r->log_order)
             return query_log_order(a->from->parts, &a->query, r->limit, after, give_event, a,
                                    a->result);
@@ -237,6 +246,12 @@ const char *query_sentence(int e)
                "--missing`; a running node does so by itself";
     case -E2BIG:
         return "there are more than a million groups; ask for a shorter time, or fewer symbols";
+    case -EOVERFLOW:
+        return "the book has too many levels, or too many of the symbol's events have one "
+               "timestamp";
+    case -ERANGE:
+        return "the prices or sizes of the book need more than 18 digits at one scale; ask for "
+               "fewer levels";
     case -EOPNOTSUPP:
         return "this version does not know that kind of query";
     default:
@@ -249,6 +264,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
                  char error[ANSWER_ERROR_BYTES])
 {
     struct asking *a = calloc(1, sizeof *a);
+    const char *why = NULL;
     int e;
 
     *ret = (struct query_result){ 0 };
@@ -259,7 +275,9 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     a->request = request;
     a->sink = sink;
     a->result = ret;
-    e = take_request(a, error);
+    if (a->from->market == NULL || *a->from->market == NULL)
+        why = market_check(request);
+    e = why != NULL ? refuse(error, -EINVAL, why) : take_request(a, error);
     if (e == 0)
         e = give(a);
     if (e < 0 && ret->fault.code != FOLLOW_OK && ret->fault.code != FOLLOW_NOT_READY)
@@ -270,6 +288,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
                        error);
     if (e < 0 && error[0] == '\0')
         refuse(error, e, query_sentence(e));
+    market_free(a->market);
     matcher_fini(&a->matcher);
     zone_close(a->bar_zone);
     free(a);

@@ -23,12 +23,16 @@ struct answer_sink {
     void (*on_cold)(void *arg); /* as of struct query */
 };
 
+struct market;
+
 struct answer_from {
     struct parts *parts;
     uint64_t last;                           /* highest index that may be shown */
     const struct expiry *expiry;             /* as of struct query */
     const _Atomic bool *stop;                /* may be NULL */
     const char *(*type_name)(unsigned type); /* for patterns; may be NULL */
+    uint64_t history;                        /* as of struct query */
+    struct market **market; /* as of market_give(); NULL: the answer is made in one piece */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

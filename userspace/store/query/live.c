@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "store/market/market.h"
 
 static void refuse(struct live_query *q, int e, const char *sentence)
 {
@@ -19,7 +20,9 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                 const _Atomic bool *stop, const struct answer_sink *sink, struct query_result *ret)
 {
     struct expiry expiry;
-    struct answer_from from = { .parts = parts, .expiry = &expiry, .stop = stop };
+    struct answer_from from = {
+        .parts = parts, .expiry = &expiry, .stop = stop, .history = q->history, .market = &q->market
+    };
 
     if (q->end.last_index == 0)
         q->end.last_index = log->last(log->arg);
@@ -132,6 +135,8 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
         refuse(q, -ESTALE, "a failover has cut the log of this node while it was read: ask again");
     account(q, &done, (clock_monotonic_ns() - start_ns) / NS_PER_MS);
 }
+
+void live_query_fini(struct live_query *q) { market_free(q->market); }
 
 /* Finds the record by its segment's index, if a query has opened that. Otherwise the source walks
  * there. */

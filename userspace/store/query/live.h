@@ -31,6 +31,7 @@ struct live_query {
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */
+    struct market *market;  /* of an answer about the state of the market */
     uint64_t history;       /* of the log that has end.last_index */
     bool more;              /* another slice has to follow */
     bool limited;           /* ended by the limit, so there may be more events */
@@ -42,6 +43,8 @@ struct live_query {
  * nobody waits any more. */
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
                       const _Atomic bool *stop, const struct answer_sink *sink);
+
+void live_query_fini(struct live_query *q);
 
 /* Reads the event at that index and slot, and its record's epoch. It is borrowed from the buffer or
  * the source. -ENOENT: there is none, or it has expired. -EINPROGRESS: it is archived, so a

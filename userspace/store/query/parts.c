@@ -34,6 +34,7 @@ struct parts {
     struct risk *risk;     /* the state of the risk score at tail's place; NULL: not known */
     uint64_t origin_tried; /* the origin of indexes for whose sake that state was dropped last */
     bool torn;
+    struct parts_memo memo[PARTS_MEMOS];
 };
 
 int parts_open(struct parts **ret, const char *dir, bool owner)
@@ -50,6 +51,8 @@ int parts_open(struct parts **ret, const char *dir, bool owner)
         return e;
     }
     pthread_mutex_init(&p->lock, NULL);
+    for (unsigned i = 0; i < PARTS_MEMOS; i++)
+        pthread_mutex_init(&p->memo[i].lock, NULL);
     p->owner = owner;
     p->stale = true;
     p->tail.file = -1;
@@ -58,6 +61,8 @@ int parts_open(struct parts **ret, const char *dir, bool owner)
 }
 
 int parts_dir(const struct parts *p) { return p->dir; }
+
+struct parts_memo *parts_memo(struct parts *p, enum parts_memo_kind kind) { return &p->memo[kind]; }
 
 bool parts_is_empty(const struct parts *p)
 {
@@ -85,6 +90,11 @@ void parts_close(struct parts *p)
     free(p->at);
     sealed_walk_close(&p->tail);
     risk_close(p->risk);
+    for (unsigned i = 0; i < PARTS_MEMOS; i++) {
+        if (p->memo[i].data != NULL)
+            p->memo[i].free(p->memo[i].data);
+        pthread_mutex_destroy(&p->memo[i].lock);
+    }
     pthread_mutex_destroy(&p->lock);
     close(p->dir);
     free(p);

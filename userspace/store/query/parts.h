@@ -16,6 +16,7 @@
 #ifndef SLUICE_STORE_QUERY_PARTS_H
 #define SLUICE_STORE_QUERY_PARTS_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "cluster/log/sealed.h"
@@ -81,6 +82,15 @@ bool parts_is_empty(const struct parts *p);
 void parts_begin(struct parts *p, uint64_t first);
 /* Closes the open end if it begins below that record, and is removed. Never waits for queries. */
 void parts_rest(struct parts *p, uint64_t first);
+
+/* A place where queries leave results for later ones. parts_close() frees the data. */
+struct parts_memo {
+    pthread_mutex_t lock;
+    void *data;
+    void (*free)(void *data);
+};
+enum parts_memo_kind { PARTS_MEMO_LATEST, PARTS_MEMO_BOOKS, PARTS_MEMOS };
+struct parts_memo *parts_memo(struct parts *p, enum parts_memo_kind kind);
 
 /* Some of the log, in its order. */
 struct part_list {

@@ -111,7 +111,8 @@ bool run_wants(const struct run *r, const struct part *part)
 {
     const struct query *q = r->query;
 
-    return part->first <= q->last && part_overlaps(part, q->from_ns, q->to_ns);
+    return part->first <= q->last && part->next > q->first &&
+           part_overlaps(part, q->from_ns, q->to_ns);
 }
 
 /* --- an index --------------------------------------------------------------------------------- */
@@ -383,7 +384,8 @@ int selection_next(struct selection *s, struct run *r)
             return e < 0 ? e : 2;
         if (!opened_wants(s->in, event->kind) ||
             (s->in->since != NULL && event->record < s->in->since[event->kind]) ||
-            s->in->part->first + event->record > r->query->last)
+            s->in->part->first + event->record > r->query->last ||
+            s->in->part->first + event->record < r->query->first)
             continue;
         s->at = *event;
         return 1;

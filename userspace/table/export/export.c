@@ -187,14 +187,17 @@ static int refuse_rounding(struct export *x)
                      COLUMN_DECIMALS, DECIMAL_SCALE_MAX);
 }
 
-int export_event(struct export *x, const struct event_out *event, const struct event_out *quote,
+int export_event(struct export *x, const struct event_out *event,
                  const char *(*type_name)(unsigned type))
 {
+    const struct event_out *quote = event->quote;
     int e;
 
     if (x->options.format == EXPORT_TEXT)
         return rows_event(x->out, x->options.text, x->chosen, event->event, event->event_bytes,
-                          event->enrichment, event->enrichment_bytes, type_name);
+                          event->enrichment, event->enrichment_bytes,
+                          quote != NULL ? quote->event : NULL,
+                          quote != NULL ? quote->event_bytes : 0, type_name);
     e = event_batch_add(x->events, event, quote, type_name);
     if (e > 0 && !x->may_round)
         return refuse_rounding(x);

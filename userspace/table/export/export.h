@@ -36,8 +36,7 @@ void export_close(struct export *x);
 
 /* Writes what comes before the first row. */
 int export_begin(struct export *x);
-/* quote is the one in force at a trade, or NULL. */
-int export_event(struct export *x, const struct event_out *event, const struct event_out *quote,
+int export_event(struct export *x, const struct event_out *event,
                  const char *(*type_name)(unsigned type));
 int export_count(struct export *x, const sluice_v1_QueryCount *count,
                  const char *(*type_name)(unsigned type));

@@ -9,6 +9,7 @@
 #include "base/text_fault.h"
 #include "event/bar_columns.h"
 #include "event/event_view.h"
+#include "proto/event.pb.h"
 #include "table/columns/event_batch.h"
 
 #define NAME_BYTES 48u
@@ -29,6 +30,23 @@ static bool is_of_quote(enum event_column id)
     return id == EVENT_COLUMN_QUOTE_TIME || id == EVENT_COLUMN_QUOTE_TIME_NS;
 }
 
+static bool has_quotes(const sluice_v1_QueryRequest *r)
+{
+    return r->market == sluice_v1_QueryRequest_Market_WITH_QUOTE;
+}
+
+static void list_trade_with_quote(struct rows_columns *ret)
+{
+    for (unsigned i = 0; i < event_members(); i++) {
+        if (event_member_is_of_type(i, "trade"))
+            add(ret, i, event_member_name(i));
+        else if (event_member_is_of_type(i, "quote"))
+            add(ret, i + ROWS_OF_QUOTE, event_member_name(i));
+    }
+    add(ret, (unsigned)event_member_find("timestamp", strlen("timestamp")) + ROWS_OF_QUOTE,
+        "quoteTime");
+}
+
 static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, bool is_text)
 {
     const struct bar_column *bar[BAR_COLUMNS_MAX];
@@ -41,12 +59,14 @@ static void list_all(struct rows_columns *ret, const sluice_v1_QueryRequest *r, 
         if (rows_group_name(r->what) != NULL)
             add(ret, ROWS_COUNT_GROUP, rows_group_name(r->what));
         add(ret, ROWS_COUNT_EVENTS, "events");
+    } else if (is_text && has_quotes(r)) {
+        list_trade_with_quote(ret);
     } else if (is_text) {
         for (unsigned i = 0; i < event_members(); i++)
             add(ret, i, event_member_name(i));
     } else {
         for (enum event_column id = EVENT_COLUMN_TIME; id < EVENT_COLUMNS_END; id++)
-            if (!is_of_quote(id))
+            if (!is_of_quote(id) || has_quotes(r))
                 add(ret, id, event_column(id)->name);
     }
 }
@@ -62,7 +82,14 @@ static bool repeats_a_time(enum event_column id)
 static bool is_usual(enum event_column id, const sluice_v1_QueryRequest *r,
                      enum export_format format)
 {
-    bool is_filled = r->types_count == 0;
+    const bool has_ticks =
+        has_quotes(r) || (r->market == sluice_v1_QueryRequest_Market_LATEST && r->types_count == 0);
+    bool is_filled = has_ticks
+                         ? is_of_quote(id) || event_batch_fills(id, sluice_v1_EventType_TRADE) ||
+                               event_batch_fills(id, sluice_v1_EventType_QUOTE)
+                     : r->market == sluice_v1_QueryRequest_Market_BOOK
+                         ? event_batch_fills(id, sluice_v1_EventType_ORDERBOOK)
+                         : r->types_count == 0;
 
     for (pb_size_t i = 0; i < r->types_count; i++)
         is_filled |= event_batch_fills(id, r->types[i]);
@@ -172,6 +199,13 @@ int export_columns_find(struct export_columns *ret, const struct export_options 
     int e = 0;
 
     ret->chosen.n = 0;
+    if (is_text && has_quotes(request) &&
+        (options->text == ROWS_ENVELOPE || options->text == ROWS_ORIGINAL))
+        return REFUSE(error, "trades with quotes have no other shape");
+    if (is_text && has_quotes(request) && options->columns == NULL) {
+        list_trade_with_quote(&ret->chosen);
+        return 0;
+    }
     if (options->columns == NULL) {
         choose_usual(&ret->chosen, request, options->format);
         return 0;

@@ -1,0 +1,104 @@
+"""test_market.py - last events, trades with their quotes, and order books: the command, HTTP and --dir agree."""
+import csv
+import io
+import json
+import urllib.error
+import urllib.request
+
+import pytest
+
+from sluice_node import Node, expect, expect_equal, free_port
+
+port = free_port()
+SYMBOLS = 3000  # so that the answers have several slices
+
+
+def at(second):
+    return "2024-01-02T15:%02d:%02d.000000000Z" % divmod(second, 60)
+
+
+def events():
+    for i in range(SYMBOLS):
+        symbol = "S%04d" % i
+        yield dict(type="quote", symbol=symbol, timestamp=at(1), bidPrice=i + 1, bidSize=1, askPrice=i + 2, askSize=2)
+        yield dict(type="trade", symbol=symbol, timestamp=at(2), price=i + 1.5, size=3, tradeId="a")
+        yield dict(type="quote", symbol=symbol, timestamp=at(3), bidPrice=i + 3, bidSize=1, askPrice=i + 4, askSize=2)
+    yield dict(type="trade", symbol="S0000", timestamp=at(3), price=99, size=1, tradeId="b")
+    yield dict(type="trade", symbol="S0000", timestamp=at(4), cancels="b")
+    yield dict(type="trade", symbol="ALONE", timestamp=at(0), price=7, size=1)
+    for second, sequence, bids, asks in [(1, 10, [(9.5, 1), (9, 2)], [(10, 3)]), (2, 11, [(9.5, 0)], [(9.75, 4)]),
+                                         (3, 13, [(8, 5)], [])]:
+        yield dict(type="orderbook", symbol="B", timestamp=at(second), sequence=sequence, isSnapshot=sequence == 10,
+                   bids=[dict(price=p, size=s) for p, s in bids], asks=[dict(price=p, size=s) for p, s in asks])
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node
+    with Node("market", http__listen="127.0.0.1:%d" % port) as node:
+        lines = [json.dumps(dict(event, source="f", id=str(i))) for i, event in enumerate(events())]
+        node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port, text="\n".join(lines).encode())
+        yield
+
+
+def get(path):
+    with urllib.request.urlopen("http://127.0.0.1:%d/%s" % (port, path)) as answer:
+        return answer.read()
+
+
+def everywhere(path, *args):
+    """The rows that all ways of asking give."""
+    text = node.cli(*args, "--json").stdout
+    rows = [json.loads(line) for line in text.splitlines()]
+    expect_equal(node.cli(*args, "--json", "--dir", node.data).stdout, text, "the answer from the directory")
+    expect_equal(json.loads(get(path))["events"], rows, "the answer over HTTP")
+    return rows
+
+
+def test_latest_has_each_symbols_last_trade_and_quote():
+    rows = everywhere("latest", "query", "--latest")
+    wanted = [("ALONE", 7)] + [("S%04d" % i, price) for i in range(SYMBOLS) for price in (i + 1.5, i + 3)]
+    expect_equal([(row["symbol"], row.get("price", row.get("bidPrice"))) for row in rows], wanted, "the last prices")
+    rows = everywhere("latest?symbol=S0000&as-of=" + at(3), "query", "--latest", "--symbol", "S0000", "--as-of", at(3))
+    expect_equal([row["timestamp"] for row in rows], [at(3), at(3)], "before the cancel")
+    pattern = '{"price":[99]}'
+    expect_equal(everywhere("latest?where=" + pattern, "query", "--latest", "--where", pattern), [], "a cancelled one")
+
+
+def test_trades_come_with_their_quotes():
+    rows = everywhere("events?with-quote=true&limit=0&to=" + at(4), "query", "--with-quote", "--to", at(4))
+    wanted = [(7, None, None)] + [(i + 1.5, i + 2, at(1)) for i in range(SYMBOLS)] + [(99, 4, at(3))]
+    expect_equal([(row["price"], row.get("askPrice"), row.get("quoteTime")) for row in rows], wanted, "the quotes")
+    page = json.loads(get("events?with-quote=true&limit=2&after=" + rows[5]["ingestionId"]))
+    expect_equal((page["events"], page["next"]), (rows[6:8], rows[7]["ingestionId"]), "a page")
+    table = node.cli("query", "--with-quote", "--symbol", "S0001", "--from", at(2), "--format", "csv").stdout.decode()
+    row, = csv.DictReader(io.StringIO(table))
+    expect_equal((row["price"], row["bidPrice"], row["quoteTime"]), ("2.5", "2", at(1)), "a row of CSV")
+    line = node.cli("query", "--with-quote", "--symbol", "S0001").stdout
+    expect(line.count(b"\n") == 1 and b"2.5" in line and b"bid 2 x 1" in line, "one line has both:", line)
+
+
+def test_a_book_is_rebuilt_and_says_when_it_is_doubtful():
+    book, = everywhere("book?symbol=B&at=" + at(2), "book", "B", "--at", at(2))
+    expect_equal((book["bids"], book["asks"]), ([dict(price=9, size=2)],
+                                                [dict(price=9.75, size=4), dict(price=10, size=3)]), "the levels")
+    expect("doubtful" not in book["attributes"], book)
+    book, = everywhere("book?symbol=B&depth=1", "book", "B", "--depth", "1")
+    expect(len(book["bids"]) == 1 and "from 11 to 13" in book["attributes"]["doubtful"], book)
+    done = node.cli("book", "B")
+    expect_equal([line.split() for line in done.stdout.splitlines()[-2:]],
+                 [[b"2", b"9", b"9.75", b"4"], [b"5", b"8", b"10", b"3"]], "the ladder")
+    expect(b"doubtful" in done.stderr, done.stderr)
+    node.cli("book", "B", "--at", at(0), code=1)
+
+
+def test_options_that_do_not_go_together_are_refused():
+    for args in (["--latest", "--count"], ["--latest", "--order", "newest"], ["--latest", "--with-quote"],
+                 ["--with-quote", "--type", "quote"], ["--with-quote", "--order", "log"]):
+        node.cli("query", *args, code=2)
+    expect_equal(node.cli("query", "--latest", "--source", "f", "--scan-max", "5", code=1).stdout, b"", "a cut answer")
+    for path, status in (("book", 400), ("book?symbol=B&depth=0", 400), ("events?with-quote&count", 400),
+                         ("latest?source=f&scan-max=5", 503)):
+        with pytest.raises(urllib.error.HTTPError) as refusal:
+            get(path)
+        expect_equal(refusal.value.code, status, path)

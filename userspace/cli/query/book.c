@@ -1,0 +1,181 @@
+/*
+ * book.c - `sluice book`: the order book of a symbol at a moment, as a ladder or as an event.
+ */
+#include <errno.h>
+#include <pb_decode.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "base/protobuf/event_bounds.h"
+#include "base/text.h"
+#include "cli/common/times.h"
+#include "cli/query/query.h"
+#include "proto/event.pb.h"
+
+#define LADDER_DEPTH 10u
+
+static const char about[] =
+    "sluice book SYMBOL [options]\n"
+    "\n"
+    "Rebuilds the order book of a symbol from its last snapshot and the changes since then. It\n"
+    "warns if the book is doubtful, as after a gap in `sequence`.\n";
+
+static const char examples[] =
+    "Examples:\n"
+    "  sluice book AAPL\n"
+    "  sluice book BTCUSDT --at \"2026-12-21 10:00\" --depth 50 --json\n"
+    "\n"
+    "Exit codes: 0 ok, 1 there is no such book, 2 usage, 3 cannot reach the daemon, 4 refused.\n";
+
+struct book_options {
+    struct query_options query;
+    const char *at, *venue;
+    sluice_v1_Event *book; /* the answer */
+};
+
+#define FLAG_STRUCT struct book_options
+static const struct flag flags[] = {
+    { .help = "Options:" },
+    { "at", "TIME", FLAG_TEXT(at), "with the events up to and at this time (default: all)" },
+    { "time-zone", "ZONE", FLAG_TEXT(query.zone),
+      "the zone of that time (default: " TIMES_ZONE ")" },
+    { "source", "SOURCE", FLAG_CALL(query.request, query_take_source),
+      "the book of this source; if repeated, they feed one book together" },
+    { "venue", "VENUE", FLAG_TEXT(venue), "the book of this venue" },
+    { "depth", "N", FLAG_NUMBER(query.request.book_depth, 1, EVENT_LEVELS_MAX),
+      "at most N levels a side (default: 10 in a table, else 1000)" },
+    { "as-of", "POINT", FLAG_TEXT(query.as_of),
+      "answer as if the log ended at this time, index or event id" },
+    { "format", "FORMAT", FLAG_CHOICE(query.format, "table|json|csv"),
+      "table, or json or csv for one snapshot event; --json is --format json" },
+    { "timeout", "S", FLAG_NUMBER(query.timeout_s, 1, 86400, .unit = "seconds"),
+      "end after S seconds (default: 60)" },
+    { "dir", "DIR", FLAG_TEXT(query.dir),
+      "read a data directory, a backup or a bucket, without a node" },
+    { .name = NULL },
+};
+
+static const struct command_line command = {
+    .name = "book",
+    .about = about,
+    .flags = { flags, read_point_flags, CLI_FLAGS },
+    .more = examples,
+    .arguments = true,
+};
+
+/* "": the book has no such attribute. */
+static const char *attribute(const sluice_v1_Event *book, const char *key)
+{
+    for (pb_size_t i = 0; i < book->attributes_count; i++)
+        if (strcmp(book->attributes[i].key, key) == 0)
+            return book->attributes[i].value;
+    return "";
+}
+
+static void print_title(const sluice_v1_Event *e)
+{
+    const sluice_v1_OrderBook *book = &e->detail.orderbook;
+    char time[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(time, e->timestamp_ns);
+    text_plain_print(stdout, e->symbol, strlen(e->symbol));
+    fputs(book->venue[0] != '\0' ? " on " : "", stdout);
+    text_plain_print(stdout, book->venue, strlen(book->venue));
+    fputs(" from ", stdout);
+    text_plain_print(stdout, e->source, strlen(e->source));
+    printf(", last changed at %s\n", time);
+    if (attribute(e, "snapshot")[0] != '\0')
+        printf("snapshot %s and ", attribute(e, "snapshot"));
+    printf("%s changes; %s bids and %s asks\n\n", attribute(e, "changes"),
+           attribute(e, "bid_levels"), attribute(e, "ask_levels"));
+}
+
+static void print_ladder(const sluice_v1_OrderBook *b)
+{
+    printf("%18s %18s   %-18s %s\n", "BID SIZE", "BID", "ASK", "ASK SIZE");
+    for (pb_size_t i = 0; i < b->bids_count || i < b->asks_count; i++) {
+        char text[4][DECIMAL_TEXT_BYTES] = { "", "", "", "" };
+
+        if (i < b->bids_count) {
+            decimal_price_text(text[0], decimal_of((int64_t)b->bids[i].size, b->size_scale));
+            decimal_price_text(text[1], decimal_of(b->bids[i].price, b->price_scale));
+        }
+        if (i < b->asks_count) {
+            decimal_price_text(text[2], decimal_of(b->asks[i].price, b->price_scale));
+            decimal_price_text(text[3], decimal_of((int64_t)b->asks[i].size, b->size_scale));
+        }
+        printf("%18s %18s", text[0], text[1]);
+        printf(i < b->asks_count ? "   %-18s %s\n" : "%s%s\n", text[2], text[3]);
+    }
+}
+
+static int on_book(void *arg, const struct event_out *event)
+{
+    struct book_options *o = arg;
+    pb_istream_t in = pb_istream_from_buffer(event->event, event->event_bytes);
+    const sluice_v1_OrderBook *b = &o->book->detail.orderbook;
+
+    if (!pb_decode(&in, sluice_v1_Event_fields, o->book) ||
+        o->book->which_detail != sluice_v1_Event_orderbook_tag ||
+        b->price_scale > DECIMAL_SCALE_MAX || b->size_scale > DECIMAL_SCALE_MAX)
+        return -EBADMSG;
+    if (o->query.format == QUERY_TABLE) {
+        print_title(o->book);
+        print_ladder(b);
+        return 0;
+    }
+    return query_print_head(&o->query) ?: query_print_event(&o->query, event, NULL);
+}
+
+static int read_options(struct book_options *o)
+{
+    const struct command_words *w = &o->query.common.words;
+    sluice_v1_QueryRequest *r = &o->query.request;
+    struct zone *z;
+    int rc;
+
+    if (w->args != 1)
+        return cli_usage("give one symbol, as in: sluice book AAPL");
+    if (o->venue != NULL && strlen(o->venue) >= sizeof r->book_venue)
+        return cli_usage("a venue has at most %zu bytes", sizeof r->book_venue - 1);
+    strcpy(r->book_venue, o->venue != NULL ? o->venue : "");
+    r->market = sluice_v1_QueryRequest_Market_BOOK;
+    r->timeout_ms = o->query.timeout_s * 1000;
+    rc = query_take_symbol(r, "symbol", w->arg[0]) ?: query_options_end(&o->query) ?: query_print_open(&o->query);
+    if (r->book_depth == 0 && o->query.format == QUERY_TABLE)
+        r->book_depth = LADDER_DEPTH;
+    if (rc != CLI_OK || o->at == NULL || (rc = times_zone_open(&z, o->query.zone)) != CLI_OK)
+        return rc;
+    rc = times_read("at", o->at, z, clock_unix_ns(), &r->to_ns);
+    r->to_ns++;
+    zone_close(z);
+    return rc;
+}
+
+static int tell_doubts(const sluice_v1_Event *book)
+{
+    if (book->which_detail == 0)
+        return cli_error(CLI_NEGATIVE, "there is no order book of this symbol at that time");
+    if (attribute(book, "note")[0] != '\0')
+        cli_error(CLI_OK, "%s: choose with --source and --venue", attribute(book, "note"));
+    if (attribute(book, "doubtful")[0] != '\0')
+        cli_error(CLI_OK, "the book is doubtful: %s", attribute(book, "doubtful"));
+    return CLI_OK;
+}
+
+int book_main(int argc, char **argv)
+{
+    static struct book_options o = { .query = { .timeout_s = 60, .event = on_book, .arg = &o } };
+    int rc = cli_parse(&command, argc, argv, &o, &o.query.common);
+
+    if (rc >= 0 || (rc = read_options(&o)) != CLI_OK)
+        return rc;
+    o.book = cli_alloc(sizeof *o.book);
+    rc = o.query.dir != NULL ? query_local(&o.query) : query_node(&o.query);
+    rc = rc == CLI_OK ? tell_doubts(o.book) : rc;
+    export_close(o.query.export);
+    free(o.book);
+    return rc;
+}

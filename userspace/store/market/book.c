@@ -1,0 +1,251 @@
+/*
+ * book.c - rebuilds an order book. It goes back to the last snapshot or remembered state, and
+ * applies the changes from there on.
+ */
+#include "store/market/market_private.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "store/market/book_memo.h"
+#include "store/market/book_write.h"
+
+/* A state is remembered after so much work, counted in levels. */
+#define WORK_OF_EVENT    16u
+#define WORK_MIN         100000u
+#define WORK_FOR_LEVEL   16u /* for each level that the state has */
+#define MOMENT_BYTES_MAX (256u << 20)
+
+struct rebuilding {
+    struct market *market;
+    struct query query;
+    struct event_copy newest; /* of the book's events */
+    struct book_event chosen; /* the same: its source and venue are the book's */
+    struct book_mark mark;
+    struct book_state state;
+    uint64_t snapshot_ns;
+    struct event_list moment; /* events with one timestamp */
+    uint64_t work;
+};
+
+static const struct query_place from_the_start;
+
+static bool is_equal(struct wire a, struct wire b)
+{
+    return wire_left(&a) == wire_left(&b) && memcmp(a.at, b.at, wire_left(&a)) == 0;
+}
+
+/* --- which events ----------------------------------------------------------------------------- */
+
+static int on_newest(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    const char *venue = r->market->request->book_venue;
+    struct book_event e;
+
+    if (!book_event_read(&e, event) ||
+        (venue[0] != '\0' && !is_equal(e.venue, wire_init(venue, strlen(venue)))))
+        return 0;
+    if (event_copy_set(&r->newest, event) < 0)
+        return -ENOMEM;
+    return book_event_read(&r->chosen, &r->newest.out);
+}
+
+/* Sources that the query names feed one book together. */
+static bool belongs(struct rebuilding *r, const struct event_out *event, struct book_event *ret)
+{
+    if (!book_event_read(ret, event))
+        return false;
+    if (!is_equal(ret->venue, r->chosen.venue)) {
+        r->state.facts.has_others |= r->market->request->book_venue[0] == '\0';
+        return false;
+    }
+    if (r->query.sources > 0 || is_equal(ret->source, r->chosen.source))
+        return true;
+    r->state.facts.has_others = true;
+    return false;
+}
+
+static void name_book(struct rebuilding *r)
+{
+    struct {
+        struct query_name symbol, source[QUERY_NAMES_MAX + 1], venue;
+        bool venue_is_named;
+    } key = { 0 };
+
+    strcpy(key.symbol.text, r->query.symbol[0].text);
+    for (unsigned i = 0; i < r->query.sources; i++)
+        strcpy(key.source[i + 1].text, r->query.source[i].text);
+    if (r->query.sources == 0)
+        memcpy(key.source[0].text, r->chosen.source.at, wire_left(&r->chosen.source));
+    memcpy(key.venue.text, r->chosen.venue.at,
+           MIN(wire_left(&r->chosen.venue), sizeof key.venue.text));
+    key.venue_is_named = r->market->request->book_venue[0] != '\0';
+    sha256(r->mark.book, &key, sizeof key, NULL, 0);
+}
+
+/* --- where to begin --------------------------------------------------------------------------- */
+
+static int on_late(void *is_late, const struct event_out *event)
+{
+    *(bool *)is_late = true;
+    return 1;
+}
+
+/* A state no longer holds if one of its events has expired, or a late one belongs into it. */
+static int check_state(struct rebuilding *r, const struct book_mark *mark, bool *ret_holds)
+{
+    const struct book_facts *f = &r->state.facts;
+    struct query late = r->query;
+    bool is_wrong = late.expiry != NULL && !expiry_sees(late.expiry, f->index_min, f->record_ns_min,
+                                                        sluice_v1_EventType_ORDERBOOK);
+    int e = 0;
+
+    late.first = mark->last + 1;
+    late.from_ns = f->from_ns;
+    late.to_ns = mark->to_ns;
+    if (!is_wrong && mark->last < late.last)
+        e = market_read(r->market, &late, true, 1, from_the_start, on_late, &is_wrong);
+    if (e == 0)
+        book_memo_confirm(r->market->parts, mark, is_wrong ? 0 : MAX(mark->last, late.last));
+    *ret_holds = !is_wrong;
+    return e;
+}
+
+/* Takes the nearest remembered state, and lets the query begin where that ends. */
+static int recall(struct rebuilding *r)
+{
+    for (;;) {
+        struct book_mark mark = r->mark;
+        bool holds;
+        int e = book_memo_find(r->market->parts, &mark, &r->state);
+
+        if (e <= 0)
+            return e;
+        e = check_state(r, &mark, &holds);
+        if (e != 0 || holds) {
+            r->query.from_ns = mark.to_ns;
+            return e;
+        }
+        book_state_fini(&r->state);
+    }
+}
+
+static int on_earlier(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    struct book_event e;
+
+    if (!belongs(r, event, &e) || !e.is_snapshot)
+        return 0;
+    r->snapshot_ns = event->time_ns;
+    return 1;
+}
+
+/* --- the changes ------------------------------------------------------------------------------ */
+
+struct ordered {
+    uint64_t sequence;
+    size_t number;
+};
+
+static int by_sequence(const void *a, const void *b)
+{
+    const struct ordered *x = a, *y = b;
+
+    if (x->sequence != y->sequence)
+        return x->sequence < y->sequence ? -1 : 1;
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+/* Applies the events of one moment: by `sequence` if all have one, else in the order of the log. */
+static int apply_moment(struct rebuilding *r)
+{
+    const size_t n = r->moment.n;
+    struct ordered *order = n > 1 ? malloc(n * sizeof *order) : NULL;
+    bool is_numbered = order != NULL;
+    int e = n > 1 && order == NULL ? -ENOMEM : 0;
+
+    for (size_t i = 0; is_numbered && i < n; i++) {
+        order[i] = (struct ordered){ event_sequence(event_list_get(&r->moment, i)), i };
+        is_numbered = order[i].sequence != 0;
+    }
+    if (is_numbered)
+        qsort(order, n, sizeof *order, by_sequence);
+    for (size_t i = 0; e >= 0 && i < n; i++) {
+        e = book_state_apply(&r->state,
+                             event_list_get(&r->moment, is_numbered ? order[i].number : i));
+        r->work += e >= 0 ? WORK_OF_EVENT + (unsigned)e : 0;
+    }
+    free(order);
+    event_list_clear(&r->moment);
+    return e < 0 ? e : 0;
+}
+
+static void remember(struct rebuilding *r, uint64_t to_ns)
+{
+    const size_t levels = r->state.side[BOOK_BIDS].used + r->state.side[BOOK_ASKS].used;
+    struct book_mark mark = r->mark;
+
+    if (r->work < WORK_MIN || r->work < WORK_FOR_LEVEL * levels)
+        return;
+    mark.to_ns = to_ns;
+    book_memo_add(r->market->parts, &mark, &r->state);
+    r->work = 0;
+}
+
+static int on_change(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    struct book_event book;
+
+    if (!belongs(r, event, &book))
+        return 0;
+    if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns) {
+        const int e = apply_moment(r);
+
+        if (e < 0)
+            return e;
+        remember(r, event->time_ns);
+    }
+    if (r->moment.used + r->moment.n * sizeof *r->moment.event > MOMENT_BYTES_MAX)
+        return -EOVERFLOW;
+    return event_list_add(&r->moment, event);
+}
+
+static int rebuild(struct rebuilding *r)
+{
+    struct market *m = r->market;
+    int e;
+
+    name_book(r);
+    e = recall(r);
+    if (e == 0)
+        e = market_read(m, &r->query, true, 0, from_the_start, on_earlier, r);
+    if (e != 0)
+        return e;
+    if (r->snapshot_ns != 0) {
+        book_state_fini(&r->state);
+        r->query.from_ns = r->snapshot_ns;
+    }
+    e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
+    return e ?: apply_moment(r);
+}
+
+int book_prepare(struct market *m)
+{
+    struct rebuilding r = {
+        .market = m,
+        .query = market_query(m, sluice_v1_EventType_ORDERBOOK),
+        .mark = { .history = m->query->history, .to_ns = m->query->to_ns, .last = m->query->last },
+    };
+    int e = market_read(m, &r.query, true, 0, from_the_start, on_newest, &r);
+
+    if (e == 0 && r.newest.out.index != 0)
+        e = rebuild(&r) ?: book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth);
+    event_copy_fini(&r.newest);
+    event_list_fini(&r.moment);
+    book_state_fini(&r.state);
+    return e;
+}

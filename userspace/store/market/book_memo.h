@@ -1,0 +1,30 @@
+/*
+ * book_memo.h - remembers states of order books, so that a later query starts from the nearest one,
+ * and not from a snapshot that may be a day old. The states that were used longest ago make room.
+ *
+ * Thread:  any, with the lock of the parts' memo.
+ * Memory:  MARKET_MEMO_BYTES. Without memory, a state is not kept.
+ */
+#ifndef SLUICE_STORE_MARKET_BOOK_MEMO_H
+#define SLUICE_STORE_MARKET_BOOK_MEMO_H
+
+#include "store/market/book_state.h"
+#include "store/query/parts.h"
+
+struct book_mark {
+    uint8_t book[SHA256_BYTES]; /* a hash of all that chooses its events */
+    uint64_t history;           /* as of struct query */
+    uint64_t to_ns;             /* it has all events before this time, */
+    uint64_t last;              /* as far as the log had them up to this index */
+};
+
+void book_memo_add(struct parts *p, const struct book_mark *mark, const struct book_state *state);
+
+/* Finds the latest state of that book and history that ends at mark->to_ns or before, and has no
+ * event after mark->last. Returns 1, and sets these two to the state's; 0 or -ENOMEM. */
+int book_memo_find(struct parts *p, struct book_mark *mark, struct book_state *ret);
+
+/* The state that was found also holds up to the index `last`. With 0, it is forgotten. */
+void book_memo_confirm(struct parts *p, const struct book_mark *mark, uint64_t last);
+
+#endif

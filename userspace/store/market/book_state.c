@@ -1,0 +1,149 @@
+/*
+ * book_state.c - reads stored books in place, and checks their sequence.
+ */
+#include "store/market/book_state.h"
+
+#include "base/decimal.h"
+#include "proto/event.pb.h"
+#include "store/index/fields.h"
+
+static void take_number(struct book_event *b, uint32_t field, uint64_t value)
+{
+    if (field == sluice_v1_OrderBook_price_scale_tag && value <= DECIMAL_SCALE_MAX)
+        b->price_scale = (uint8_t)value;
+    else if (field == sluice_v1_OrderBook_size_scale_tag && value <= DECIMAL_SCALE_MAX)
+        b->size_scale = (uint8_t)value;
+    else if (field == sluice_v1_OrderBook_sequence_tag)
+        b->sequence = value;
+    else if (field == sluice_v1_OrderBook_is_snapshot_tag)
+        b->is_snapshot = value != 0;
+}
+
+bool book_event_read(struct book_event *ret, const struct event_out *event)
+{
+    struct index_fields f;
+    struct wire w;
+    uint32_t field, bytes;
+    unsigned type;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    if (f.which != sluice_v1_Event_orderbook_tag)
+        return false;
+    w = wire_init(f.detail, f.detail_bytes);
+    *ret = (struct book_event){ .source = wire_init(f.source, f.source_bytes),
+                                .symbol = wire_init(f.symbol, f.symbol_bytes),
+                                .venue = wire_init(NULL, 0),
+                                .currency = wire_init(NULL, 0),
+                                .detail = w };
+    while (wire_left(&w) > 0 && wire_tag(&w, &field, &type)) {
+        const uint8_t *data;
+        uint64_t value;
+
+        if (type == WIRE_LENGTH && wire_bytes(&w, &data, &bytes)) {
+            if (field == sluice_v1_OrderBook_venue_tag)
+                ret->venue = wire_init(data, bytes);
+            else if (field == sluice_v1_OrderBook_currency_tag)
+                ret->currency = wire_init(data, bytes);
+        } else if (type == WIRE_VARINT && wire_varint(&w, &value)) {
+            take_number(ret, field, value);
+        } else if (type == WIRE_LENGTH || type == WIRE_VARINT || !wire_skip(&w, type)) {
+            break;
+        }
+    }
+    return true;
+}
+
+void book_state_fini(struct book_state *b)
+{
+    for (unsigned i = 0; i < BOOK_SIDES; i++)
+        levels_fini(&b->side[i]);
+    b->facts = (struct book_facts){ 0 };
+}
+
+/* Returns false for a change that is older than the snapshot. Several events may share a number,
+ * as when a message of the feed has become one event for each level. */
+static bool follow_sequence(struct book_facts *f, const struct book_event *e, uint64_t time_ns)
+{
+    if (e->sequence == 0 || e->sequence == f->sequence)
+        return true;
+    if (e->sequence < f->sequence && f->sequence_is_snapshots) {
+        f->outdated = e->sequence;
+        return false;
+    }
+    if (f->sequence != 0 && e->sequence != f->sequence + 1 && f->gaps++ == 0) {
+        f->gap_after = f->sequence;
+        f->gap_before = e->sequence;
+        f->gap_ns = time_ns;
+    }
+    f->sequence = e->sequence;
+    f->sequence_is_snapshots = e->is_snapshot;
+    f->outdated = 0;
+    return true;
+}
+
+static void note_event(struct book_facts *f, const struct event_out *event)
+{
+    const bool is_first = f->index_min == 0;
+
+    if (is_first || event->index < f->index_min)
+        f->index_min = event->index;
+    if (is_first || event->record_ns < f->record_ns_min)
+        f->record_ns_min = event->record_ns;
+    if (event->index > f->index_max)
+        f->index_max = event->index;
+}
+
+static int set_levels(struct book_state *b, const struct book_event *e)
+{
+    struct wire w = e->detail;
+    const uint8_t *data;
+    uint32_t side, bytes;
+    int n = 0;
+
+    while (wire_next_bytes(&w, &side, &data, &bytes)) {
+        struct level level = { .size_scale = e->size_scale };
+        struct wire fields = wire_init(data, bytes);
+        uint32_t field;
+        uint64_t value;
+        int result;
+
+        if (side != sluice_v1_OrderBook_bids_tag && side != sluice_v1_OrderBook_asks_tag)
+            continue;
+        while (wire_next_varint(&fields, &field, &value)) {
+            if (field == sluice_v1_Level_price_tag)
+                level.price = decimal_of(wire_unzigzag(value), e->price_scale);
+            else if (field == sluice_v1_Level_size_tag)
+                level.size = value;
+            else if (field == sluice_v1_Level_orders_tag)
+                level.orders = (uint32_t)value;
+        }
+        result = levels_set(&b->side[side == sluice_v1_OrderBook_bids_tag ? BOOK_BIDS : BOOK_ASKS],
+                            &level);
+        if (result < 0)
+            return result;
+        n++;
+    }
+    return n;
+}
+
+int book_state_apply(struct book_state *b, const struct event_out *event)
+{
+    struct book_facts *f = &b->facts;
+    struct book_event e;
+
+    if (!book_event_read(&e, event))
+        return 0;
+    if (e.is_snapshot) {
+        const bool has_others = f->has_others;
+
+        book_state_fini(b);
+        f->has_others = has_others;
+        f->snapshot = (struct ingestion_id){ event->epoch, event->index, event->slot };
+        f->from_ns = event->time_ns;
+    }
+    note_event(f, event);
+    if (!follow_sequence(f, &e, event->time_ns))
+        return 0;
+    f->changes += !e.is_snapshot;
+    return set_levels(b, &e);
+}

@@ -1,0 +1,55 @@
+/*
+ * book_state.h - an order book, as its snapshots and changes leave it, and what is doubtful about
+ * it.
+ *
+ * Thread:  one owner.
+ * Memory:  that of levels.h. It begins as zeros.
+ * Errors:  as levels.h.
+ */
+#ifndef SLUICE_STORE_MARKET_BOOK_STATE_H
+#define SLUICE_STORE_MARKET_BOOK_STATE_H
+
+#include "base/protobuf/wire.h"
+#include "store/event_out.h"
+#include "store/market/levels.h"
+
+enum book_side { BOOK_BIDS, BOOK_ASKS, BOOK_SIDES };
+
+/* An event of the type ORDERBOOK. Its bytes are borrowed. */
+struct book_event {
+    struct wire source, symbol, venue, currency;
+    struct wire detail; /* for the levels */
+    uint64_t sequence;
+    uint8_t price_scale, size_scale;
+    bool is_snapshot;
+};
+
+/* False: the event has no book, because its values did not fit. */
+bool book_event_read(struct book_event *ret, const struct event_out *event);
+
+/* All that is known about a book since its last snapshot, except for its levels. */
+struct book_facts {
+    struct ingestion_id snapshot; /* index 0: it has had none */
+    uint64_t from_ns;             /* of the snapshot */
+    uint64_t changes;
+    uint64_t sequence; /* the last one; 0: none */
+    bool sequence_is_snapshots;
+    uint64_t gaps; /* places where the sequence does not go on with the next number */
+    uint64_t gap_after, gap_before, gap_ns; /* the first of them */
+    uint64_t outdated; /* the last change that the snapshot has already; 0: a newer one followed */
+    bool has_others;   /* there were books of other sources or venues */
+    /* The extremes of its events. */
+    uint64_t index_min, index_max, record_ns_min;
+};
+
+struct book_state {
+    struct book_facts facts;
+    struct levels side[BOOK_SIDES];
+};
+
+void book_state_fini(struct book_state *b);
+
+/* Applies a snapshot or a change. Returns the number of its levels, or a negative errno. */
+int book_state_apply(struct book_state *b, const struct event_out *event);
+
+#endif

@@ -1,0 +1,19 @@
+/*
+ * book_write.h - writes a rebuilt order book as one snapshot event. Its attributes say where it
+ * comes from, and why it is doubtful: docs/market-state.md lists them.
+ *
+ * Thread:  any.
+ * Errors:  -ENOMEM; -ERANGE: its prices, or its sizes, have more than 18 digits at one scale.
+ */
+#ifndef SLUICE_STORE_MARKET_BOOK_WRITE_H
+#define SLUICE_STORE_MARKET_BOOK_WRITE_H
+
+#include "store/market/book_state.h"
+#include "store/market/event_list.h"
+
+/* Adds it to the list. newest: the last of its events, which gives it its names, time and
+ * enrichment. depth: the most levels of a side; 0: as many as an event may have. */
+int book_write(struct event_list *to, const struct book_state *state,
+               const struct event_out *newest, uint32_t depth);
+
+#endif

@@ -1,0 +1,46 @@
+/*
+ * event_list.h - keeps copies of events, which a query only lends to its receiver, and says which
+ * of two events came later.
+ *
+ * Thread:  one owner.
+ * Memory:  grows with the events. Both structs begin as zeros.
+ * Errors:  -ENOMEM.
+ */
+#ifndef SLUICE_STORE_MARKET_EVENT_LIST_H
+#define SLUICE_STORE_MARKET_EVENT_LIST_H
+
+#include "store/event_out.h"
+
+struct event_copy {
+    struct event_out out; /* index 0: there is none */
+    uint8_t *bytes;
+    size_t room;
+};
+
+int event_copy_set(struct event_copy *c, const struct event_out *event);
+void event_copy_fini(struct event_copy *c);
+
+struct event_list {
+    struct listed_event {
+        struct event_out out;
+        size_t at;
+    } * event;
+    size_t n, room;
+    uint8_t *bytes;
+    size_t used, bytes_room;
+};
+
+int event_list_add(struct event_list *l, const struct event_out *event);
+/* Borrowed until the next event is added. */
+const struct event_out *event_list_get(struct event_list *l, size_t i);
+void event_list_clear(struct event_list *l);
+void event_list_fini(struct event_list *l);
+
+/* The feed's number of a trade, quote or order book; 0: it has none. */
+uint64_t event_sequence(const struct event_out *event);
+
+/* Events are ordered by time, then by `sequence` if both have one from the same source, then by
+ * their place in the log. */
+bool event_is_later(const struct event_out *a, const struct event_out *b);
+
+#endif

@@ -1,0 +1,390 @@
+/*
+ * last_events.c - finds the last trades and quotes by reading the indexes backwards. A goal is a
+ * symbol and a kind for which a part may have a later event than the table.
+ */
+#include "store/market/last_events.h"
+
+#include <errno.h>
+
+#include "base/alloc.h"
+#include "proto/event.pb.h"
+#include "store/index/fields.h"
+#include "store/query/selection.h"
+
+void last_events_fini(struct last_events *t)
+{
+    for (uint32_t i = 0; i < t->names.n; i++)
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            event_copy_fini(&t->symbol[i].last[k]);
+    names_fini(&t->names);
+    free(t->symbol);
+    free(t->wanted);
+    *t = (struct last_events){ 0 };
+}
+
+size_t last_events_bytes(const struct last_events *t)
+{
+    size_t bytes = t->names.n * (sizeof *t->symbol + sizeof *t->names.at);
+
+    for (uint32_t i = 0; i < t->names.n; i++)
+        bytes += t->symbol[i].last[LAST_TRADE].room + t->symbol[i].last[LAST_QUOTE].room;
+    return bytes;
+}
+
+int64_t last_events_number(struct last_events *t, const void *symbol, size_t bytes)
+{
+    const uint32_t n = t->names.n;
+    int64_t number;
+
+    if (!ALLOC_GROW(t->symbol, t->room, n + 1u))
+        return -ENOMEM;
+    number = names_get(&t->names, 0, symbol, bytes);
+    if (number == n)
+        t->symbol[n] = (struct last_symbol){ 0 };
+    return number >= QUERY_GROUPS_MAX ? -E2BIG : number;
+}
+
+int last_events_offer(struct last_events *t, uint32_t number, enum last_kind kind,
+                      const struct event_out *event)
+{
+    struct event_copy *last = &t->symbol[number].last[kind];
+
+    return last->out.index == 0 || event_is_later(event, &last->out) ? event_copy_set(last, event)
+                                                                     : 0;
+}
+
+int last_events_want(struct last_events *t, uint32_t number)
+{
+    if (t->symbol[number].is_wanted)
+        return 0;
+    if (!ALLOC_GROW(t->wanted, t->wanted_room, t->wanted_n + 1))
+        return -ENOMEM;
+    t->symbol[number].is_wanted = t->symbol[number].was_wanted = true;
+    t->wanted[t->wanted_n++] = number;
+    return 0;
+}
+
+/* --- the goals in a part ---------------------------------------------------------------------- */
+
+struct goal {
+    uint32_t row, number;
+    enum last_kind kind;
+    uint64_t from_ns, to_ns; /* in a packed segment: where it has such events */
+    bool is_met;
+};
+
+struct goals {
+    struct goal *at;
+    size_t n, room;
+    uint8_t *kind_of; /* for each kind of the index; LAST_KINDS: it is not wanted */
+    bool has[LAST_KINDS];
+};
+
+struct search {
+    struct run run;
+    struct last_events *table;
+    struct selection selection;
+    struct index_cache symbols;
+    struct index_list counts;
+};
+
+static uint64_t time_of(const struct search *s, const struct goal *g)
+{
+    return s->table->symbol[g->number].last[g->kind].out.time_ns;
+}
+
+static int add_goals(struct search *s, const struct opened *o, uint32_t row, uint32_t number,
+                     struct goals *goals)
+{
+    for (unsigned k = 0; k < LAST_KINDS; k++) {
+        const struct goal g = { row, number, k, UINT64_MAX, 0, false };
+
+        if (!goals->has[k] || time_of(s, &g) > o->part->time_max)
+            continue;
+        if (!ALLOC_GROW(goals->at, goals->room, goals->n + 1))
+            return -ENOMEM;
+        goals->at[goals->n++] = g;
+    }
+    return 0;
+}
+
+static int read_kinds(const struct opened *o, struct goals *goals)
+{
+    struct index_kind kind;
+    int e = 0;
+
+    goals->kind_of = malloc(o->index->header.kinds + 1);
+    if (goals->kind_of == NULL)
+        return -ENOMEM;
+    for (uint32_t i = 0; i < o->index->header.kinds; i++) {
+        goals->kind_of[i] = LAST_KINDS;
+        if (!opened_wants(o, i))
+            continue;
+        e = index_get_kind(o->index, i, &kind);
+        if (e < 0)
+            break;
+        if (kind.type == sluice_v1_EventType_TRADE || kind.type == sluice_v1_EventType_QUOTE) {
+            goals->kind_of[i] = kind.type == sluice_v1_EventType_TRADE ? LAST_TRADE : LAST_QUOTE;
+            goals->has[goals->kind_of[i]] = true;
+        }
+    }
+    return e;
+}
+
+/* Are there so few symbols that each one's own list is read, and not the list of all? */
+static bool goes_by_symbol(const struct last_events *t)
+{
+    return t->wanted_n > 0 && t->wanted_n <= QUERY_NAMES_MAX;
+}
+
+/* The goals of a row stand together. */
+static int find_goals(struct search *s, const struct opened *o, struct goals *goals)
+{
+    struct last_events *t = s->table;
+    int e = read_kinds(o, goals);
+
+    if (e < 0 || (!goals->has[LAST_TRADE] && !goals->has[LAST_QUOTE]))
+        return e;
+    for (size_t i = 0; goes_by_symbol(t) && e == 0 && i < t->wanted_n; i++) {
+        const struct name *name = &t->names.at[t->wanted[i]];
+        uint32_t row;
+
+        e = index_find_symbol(o->index, name->text, name->bytes, &row);
+        e = e == 1 ? add_goals(s, o, row, t->wanted[i], goals) : e;
+    }
+    s->symbols.number = 0;
+    for (uint32_t row = 1; !goes_by_symbol(t) && e == 0 && row <= o->index->header.symbols; row++) {
+        struct index_symbol symbol;
+        int64_t number;
+
+        e = index_get_symbol_next(o->index, &s->symbols, row, &symbol);
+        number = e < 0 ? e : last_events_number(t, symbol.name, symbol.name_bytes);
+        if (number < 0)
+            return (int)number;
+        if (t->wanted_n == 0 || t->symbol[number].is_wanted)
+            e = add_goals(s, o, row, (uint32_t)number, goals);
+    }
+    return e;
+}
+
+/* --- a part with an index --------------------------------------------------------------------- */
+
+/* Returns 1 if the current event counts, 0 if not, or an error. */
+static int offer_current(struct search *s, const struct goal *g)
+{
+    struct index_fields fields;
+    struct event_out event;
+    int e = selection_read(&s->selection, &s->run, &event);
+
+    if (e <= 0)
+        return e;
+    index_fields_read(&fields, event.event, event.event_bytes);
+    if (fields.which == 0)
+        return 0;
+    if (fields.amends && event.time_ns > s->table->symbol[g->number].amended_ns)
+        s->table->symbol[g->number].amended_ns = event.time_ns;
+    return last_events_offer(s->table, g->number, g->kind, &event) ?: 1;
+}
+
+/* Reads a list backwards, until each of these goals has had its turn. goal_of: for each row and
+ * kind, the goal's number + 1. */
+static int walk_list(struct search *s, struct opened *o, const struct goals *goals, size_t first,
+                     size_t n, const uint32_t *goal_of, uint32_t row)
+{
+    const struct query *q = s->run.query;
+    const struct index_event *at = &s->selection.at;
+    uint64_t floor_ns = UINT64_MAX;
+    size_t open = n;
+    int e;
+
+    for (size_t i = first; i < first + n; i++)
+        floor_ns = time_of(s, &goals->at[i]) < floor_ns ? time_of(s, &goals->at[i]) : floor_ns;
+    e = selection_open(&s->selection, &s->run, o->part, o, row, q->from_ns, q->to_ns, true);
+    while (e == 0 && (e = selection_next(&s->selection, &s->run)) == 1) {
+        const uint8_t kind = goals->kind_of[at->kind];
+        const uint32_t number = kind < LAST_KINDS ? goal_of[at->symbol * LAST_KINDS + kind] : 0;
+        struct goal *g = number > 0 ? &goals->at[number - 1] : NULL;
+
+        e = 0;
+        if (at->time_ns < floor_ns)
+            break;
+        if (g == NULL)
+            continue;
+        e = at->time_ns >= time_of(s, g) ? offer_current(s, g) : 1;
+        if (e == 1 && !g->is_met) {
+            g->is_met = true;
+            if (--open == 0) /* events of the same time may still replace it */
+                floor_ns = at->time_ns;
+        }
+        e = e < 0 ? e : 0;
+    }
+    selection_close(&s->selection);
+    return e;
+}
+
+static int walk_part(struct search *s, struct opened *o, const struct goals *goals)
+{
+    uint32_t *goal_of = calloc((o->index->header.symbols + 2ull) * LAST_KINDS, sizeof *goal_of);
+    int e = 0;
+
+    if (goal_of == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < goals->n; i++)
+        goal_of[goals->at[i].row * LAST_KINDS + goals->at[i].kind] = (uint32_t)i + 1;
+    if (!goes_by_symbol(s->table))
+        e = walk_list(s, o, goals, 0, goals->n, goal_of, INDEX_ALL);
+    for (size_t i = 0, n; goes_by_symbol(s->table) && e == 0 && i < goals->n; i += n) {
+        n = i + 1 < goals->n && goals->at[i + 1].row == goals->at[i].row ? 2 : 1;
+        e = walk_list(s, o, goals, i, n, goal_of, goals->at[i].row);
+    }
+    free(goal_of);
+    return e;
+}
+
+/* --- a packed segment ------------------------------------------------------------------------- */
+
+static bool may_meet(const struct search *s, const struct goal *g, const struct part *part)
+{
+    const uint64_t from_ns = time_of(s, g) > g->from_ns ? time_of(s, g) : g->from_ns;
+
+    return part_overlaps(part, from_ns, g->to_ns);
+}
+
+/* Finds the minutes of each goal in the summary, and drops the goals that have none. */
+static int narrow_goals(struct search *s, const struct opened *o, struct goals *goals)
+{
+    const struct query *q = s->run.query;
+    size_t kept = 0;
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < goals->n; i++) {
+        struct goal g = goals->at[i];
+        struct index_count count;
+
+        e = index_counts_open(&s->counts, o->index, g.row);
+        while (e == 0 && (e = index_counts_next(&s->counts, &count)) == 1) {
+            const uint64_t from_ns = count.minute * INDEX_MINUTE_NS;
+
+            e = 0;
+            if (from_ns >= q->to_ns)
+                break;
+            if (goals->kind_of[count.kind] != g.kind)
+                continue;
+            g.from_ns = from_ns < g.from_ns ? from_ns : g.from_ns;
+            g.to_ns = from_ns + INDEX_MINUTE_NS > from_ns ? from_ns + INDEX_MINUTE_NS : UINT64_MAX;
+        }
+        if (may_meet(s, &g, o->part))
+            goals->at[kept++] = g;
+    }
+    goals->n = kept;
+    return e;
+}
+
+/* --- all parts -------------------------------------------------------------------------------- */
+
+static int search_list(struct search *s, const struct part_list *list, const struct goals *within);
+
+static int search_frames(struct search *s, struct part *part, const struct goals *within)
+{
+    const struct query *q = s->run.query;
+    struct part_list list;
+    int e = frames_list(&s->run.frames, &part->segment,
+                        q->first > part->first ? q->first : part->first, q->last, &list);
+
+    if (e == 0)
+        e = search_list(s, &list, within);
+    parts_put(&list);
+    return e;
+}
+
+static int search_part(struct search *s, struct part *part)
+{
+    struct goals goals = { 0 };
+    struct opened o;
+    int e = opened_init(&o, &s->run, part);
+
+    if (e == 0)
+        e = opened_error(&o, &s->run, find_goals(s, &o, &goals));
+    if (e == 0 && goals.n > 0)
+        e = part_has_frames(part) ? narrow_goals(s, &o, &goals) : walk_part(s, &o, &goals);
+    opened_fini(&o);
+    if (part_has_frames(part) && (e == -ENODATA || (e == 0 && goals.n > 0)))
+        e = search_frames(s, part, e == 0 ? &goals : NULL);
+    free(goals.at);
+    free(goals.kind_of);
+    return e;
+}
+
+/* within: the goals of the segment that the part is a frame of, or NULL. */
+static bool may_help(const struct search *s, const struct part *part, const struct goals *within)
+{
+    const struct last_events *t = s->table;
+    const struct query *q = s->run.query;
+    bool is_asked[LAST_KINDS] = { q->types == 0, q->types == 0 };
+
+    if (!run_wants(&s->run, part))
+        return false;
+    for (size_t i = 0; within != NULL && i < within->n; i++)
+        if (may_meet(s, &within->at[i], part))
+            return true;
+    if (within != NULL || t->wanted_n == 0)
+        return within == NULL;
+    for (unsigned i = 0; i < q->types; i++) {
+        is_asked[LAST_TRADE] |= q->type[i] == sluice_v1_EventType_TRADE;
+        is_asked[LAST_QUOTE] |= q->type[i] == sluice_v1_EventType_QUOTE;
+    }
+    for (size_t i = 0; i < t->wanted_n; i++)
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            if (is_asked[k] && t->symbol[t->wanted[i]].last[k].out.time_ns <= part->time_max)
+                return true;
+    return false;
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    const struct part *x = *(struct part *const *)a, *y = *(struct part *const *)b;
+
+    return (x->time_max < y->time_max) - (x->time_max > y->time_max);
+}
+
+static int search_list(struct search *s, const struct part_list *list, const struct goals *within)
+{
+    struct part **order = malloc((list->n + 1) * sizeof(struct part *));
+    size_t n = 0;
+    int e = 0;
+
+    if (order == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i < list->n; i++)
+        if (run_wants(&s->run, list->at[i]))
+            order[n++] = list->at[i];
+    qsort(order, n, sizeof(struct part *), newest_first);
+    for (size_t i = 0; e == 0 && i < n; i++)
+        if (may_help(s, order[i], within))
+            e = search_part(s, order[i]);
+    free(order);
+    return e;
+}
+
+int last_events_search(struct last_events *t, struct parts *p, const struct query *q,
+                       struct query_result *ret)
+{
+    struct search *s = calloc(1, sizeof *s);
+    int e;
+
+    if (s == NULL)
+        return -ENOMEM;
+    assert(q->symbols == 0 || goes_by_symbol(t));
+    s->table = t;
+    do {
+        e = run_begin(&s->run, p, q, ret);
+        if (e == 0)
+            e = search_list(s, &s->run.list, NULL);
+        run_end(&s->run);
+    } while (run_again(&s->run, e));
+    e = run_result(&s->run, e);
+    free(s);
+    for (; t->wanted_n > 0; t->wanted_n--)
+        t->symbol[t->wanted[t->wanted_n - 1]].is_wanted = false;
+    return e;
+}

@@ -1,0 +1,140 @@
+/*
+ * with_quote.c - gives trades the quotes that were in force. It takes some thousand trades, and
+ * then reads the quotes of their time, while a table has the last one of each symbol.
+ */
+#include "store/market/market_private.h"
+
+#include <errno.h>
+
+#include "proto/event.pb.h"
+#include "store/index/fields.h"
+
+#define TRADES_BYTES_MAX (1u << 20)
+
+struct joining {
+    struct market *market;
+    uint32_t symbol_of[MARKET_TRADES_MAX]; /* for each trade, its number in the table */
+    size_t joined;                         /* trades, the oldest first */
+    uint32_t last_symbol;                  /* of the last quote */
+};
+
+/* The number of a trade in the order of time. */
+static size_t by_time(const struct market *m, size_t i)
+{
+    return m->request->newest_first ? m->events.n - 1 - i : i;
+}
+
+static uint64_t time_of(const struct market *m, size_t i)
+{
+    return m->events.event[by_time(m, i)].out.time_ns;
+}
+
+static int on_trade(void *arg, const struct event_out *event)
+{
+    struct joining *j = arg;
+    struct market *m = j->market;
+    struct index_fields f;
+    int64_t number;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    number = last_events_number(&m->in_force, f.symbol, f.symbol_bytes);
+    if (number < 0)
+        return (int)number;
+    j->symbol_of[m->events.n] = (uint32_t)number;
+    m->after = (struct query_place){ event->index, event->slot, event->epoch };
+    m->is_last = false;
+    return event_list_add(&m->events, event) ?: m->events.used >= TRADES_BYTES_MAX;
+}
+
+/* Gives the trades before that time the quotes that the table has now. */
+static int join_before(struct joining *j, uint64_t time_ns)
+{
+    struct market *m = j->market;
+    int e = 0;
+
+    for (; e == 0 && j->joined < m->events.n && time_of(m, j->joined) < time_ns; j->joined++) {
+        const size_t i = by_time(m, j->joined);
+        const struct event_out *quote = &m->in_force.symbol[j->symbol_of[i]].last[LAST_QUOTE].out;
+        const struct event_out *before =
+            m->quotes.n > 0 ? &m->quotes.event[m->quotes.n - 1].out : NULL;
+
+        if (quote->index != 0 &&
+            (before == NULL || before->index != quote->index || before->slot != quote->slot))
+            e = event_list_add(&m->quotes, quote);
+        m->quote_of[i] = quote->index != 0 ? (uint32_t)m->quotes.n - 1 : MARKET_NO_QUOTE;
+    }
+    return e;
+}
+
+static int on_quote(void *arg, const struct event_out *event)
+{
+    struct joining *j = arg;
+    struct last_events *t = &j->market->in_force;
+    const struct name *last = &t->names.at[j->last_symbol];
+    struct index_fields f;
+    int64_t number = j->last_symbol;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    if (f.which == 0)
+        return 0;
+    if (last->bytes != f.symbol_bytes || memcmp(last->text, f.symbol, f.symbol_bytes) != 0)
+        number = last_events_number(t, f.symbol, f.symbol_bytes);
+    if (number < 0)
+        return (int)number;
+    j->last_symbol = (uint32_t)number;
+    return join_before(j, event->time_ns)
+               ?: last_events_offer(t, j->last_symbol, LAST_QUOTE, event);
+}
+
+/* Looks for earlier quotes of the symbols that trade, and have had none since the first trade. */
+static int find_earlier_quotes(struct joining *j, struct query q)
+{
+    struct market *m = j->market;
+    struct last_events *t = &m->in_force;
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < m->events.n; i++) {
+        const struct last_symbol *s = &t->symbol[j->symbol_of[i]];
+
+        if (!s->was_wanted && s->last[LAST_QUOTE].out.index == 0)
+            e = last_events_want(t, j->symbol_of[i]);
+    }
+    q.from_ns = 0;
+    q.to_ns = m->seen_from_ns;
+    return e == 0 && t->wanted_n > 0 ? market_search(m, t, &q) : e;
+}
+
+static int join(struct joining *j)
+{
+    struct market *m = j->market;
+    struct query q = market_query(m, sluice_v1_EventType_QUOTE);
+    int e;
+
+    q.match = NULL; /* a pattern chooses the trades */
+    if (m->seen_to_ns == 0)
+        m->seen_from_ns = m->seen_to_ns = time_of(m, 0);
+    q.from_ns = m->seen_to_ns;
+    q.to_ns = m->seen_to_ns = time_of(m, m->events.n - 1) + 1;
+    e = find_earlier_quotes(j, q);
+    if (e == 0)
+        e = market_read(m, &q, false, 0, (struct query_place){ 0 }, on_quote, j);
+    return e ?: join_before(j, UINT64_MAX);
+}
+
+int with_quote_prepare(struct market *m)
+{
+    const struct query trades = market_query(m, sluice_v1_EventType_TRADE);
+    const uint64_t left = m->request->limit - m->result->events;
+    struct joining j = { .market = m };
+    int e;
+
+    event_list_clear(&m->quotes);
+    if (m->request->newest_first) { /* the table cannot go back in time */
+        last_events_fini(&m->in_force);
+        m->seen_to_ns = 0;
+    }
+    e = market_read(m, &trades, m->request->newest_first,
+                    m->request->limit > 0 && left < MARKET_TRADES_MAX ? left : MARKET_TRADES_MAX,
+                    m->after, on_trade, &j);
+    return e == 0 && m->events.n > 0 ? join(&j) : e;
+}
