@@ -22,8 +22,13 @@ struct input {
 
     char separator;       /* of a table; 0: the reader finds it */
     uint32_t title_lines; /* stand above the table */
-    const char *list;     /* the JSON is an object, and this member lists the events; or NULL */
-    const char *outer;    /* the other members of that object, as an object; or NULL */
+
+    size_t object_bytes_max; /* of JSON; 0: JSON_LINE_BYTES_MAX */
+    bool is_stream;          /* its values are found without regard to lines */
+    bool has_list_records;   /* a list at the top is one record */
+    size_t list_at;          /* the records are in the list that begins at this byte, */
+    unsigned list_depth;     /* within so many objects */
+    bool has_other_lists;    /* and the user knows that they may have more lists */
 };
 
 #endif

@@ -236,6 +236,20 @@ void lines_take(struct lines *l, size_t next, uint64_t count)
 
 void lines_take_long(struct lines *l) { l->in_long = true; }
 
+int lines_more(struct lines *l)
+{
+    int rc;
+
+    if (l->in_long)
+        return long_drop(l);
+    if (l->end - l->begin > l->bytes_max)
+        return -EFBIG;
+    if (l->input_ended)
+        return 0;
+    rc = fill(l);
+    return rc < 0 ? rc : 1;
+}
+
 static bool input_is_ready(const struct input *in)
 {
     struct pollfd p = { .fd = in->file != NULL ? fileno(in->file) : -1, .events = POLLIN };
@@ -245,12 +259,12 @@ static bool input_is_ready(const struct input *in)
 
 bool lines_ready(struct lines *l)
 {
-    while (!l->input_ended && l->end - l->begin <= l->bytes_max &&
+    while (!l->input_ended && !l->in.is_stream && l->end - l->begin <= l->bytes_max &&
            (l->end == l->begin || !line_end(l, l->text + l->begin, l->text + l->end))) {
         if (!input_is_ready(&l->in))
             return false;
         if (fill(l) < 0)
             break; /* lines_look() comes upon it, too */
     }
-    return true;
+    return !l->in.is_stream || l->end - l->begin > 2 || input_is_ready(&l->in);
 }

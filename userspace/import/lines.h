@@ -42,6 +42,9 @@ struct lines {
     bool begun, input_ended, cr_ends, cr_decided, in_long;
     uint64_t number; /* of the next line to be taken, from 1 */
     const char *refused;
+    /* The readers keep here the text of the row or object that they have read last. */
+    const char *record;
+    size_t record_bytes;
 };
 
 /* bytes_max: of the lines that are looked at together. 0 or -ENOMEM; lines_fini() is due. */
@@ -55,6 +58,10 @@ void lines_take(struct lines *l, size_t next, uint64_t count);
 /* After -EFBIG: goes on behind the first line, however long it is. Nothing is read here, so an
  * endless line has been reported before its end is looked for. */
 void lines_take_long(struct lines *l);
+
+/* For a reader that does not go by lines: adds to the text between begin and end. Returns 1, 0 at
+ * the end, or an error. */
+int lines_more(struct lines *l);
 
 /* False: the next line is not there yet, and may take long. */
 bool lines_ready(struct lines *l);

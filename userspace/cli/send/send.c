@@ -18,15 +18,24 @@
 #include "client/sluice.h"
 
 static const char about[] =
+    "sluice send FILE... [options]\n"
     "sluice send (--json FILE | --csv FILE | --generate N) [options]\n"
     "\n"
-    "Sends events, and reports what became of them. FILE may be - for standard input.\n";
+    "Sends events, and reports what became of them. FILE may be - for standard input.\n"
+    "\n"
+    "It recognises tables and JSON, vendors' formats, and gzip, zstd and zip, and asks for an "
+    "option\n"
+    "where a file is ambiguous. A second start goes on where the first one has stopped. With "
+    "--json\n"
+    "or --csv, it reads Sluice's own fields, and the options have to say all the rest.\n";
 
 static const char examples[] =
     "Examples:\n"
-    "  sluice send --json trades.jsonl\n"
+    "  sluice send trades/*.csv.gz --rejects left-out.jsonl\n"
+    "  sluice send prices.csv --symbol AAPL --time-zone America/New_York\n"
+    "  sluice send feed.csv --dry-run >feed.yaml\n"
     "  sluice send --json bodies.jsonl --format open\n"
-    "  zcat day.csv.gz | sluice send --csv - --source replay --rate 5000\n"
+    "  sluice send --csv day.csv.gz --source replay --rate 5000\n"
     "  sluice send --generate 1000000 --rate 50000 --batch 50\n"
     "  sluice send --generate 0 --udp --rate 100000 --types trade:1 --size 128\n"
     "  sluice send --generate 1000 --address 239.1.1.1:5000,239.1.1.2:5000 --interface lo\n"
@@ -150,6 +159,12 @@ static const struct flag flags[] = {
       "read the file by a mapping: one of `sluice format list`, or a file\n"
       "like feed.yaml. Its events have the source NAME, unless the mapping or\n"
       "--source gives one" },
+    { "list", "NAME", FLAG_TEXT(list), "of a JSON object with several lists: the one to send" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run),
+      "send nothing: show how the first rows are understood, and print a\n"
+      "mapping to start from" },
+    { "restart", NULL, FLAG_BOOL(restart),
+      "send the files from their beginning, whatever an earlier run has done" },
     { "f", "N", FLAG_NUMBER(from_line, 1, UINT64_MAX), "" }, /* has always meant --from-line */
     { "count", "N", FLAG_NUMBER(count, 0, UINT64_MAX), "send at most N events (0: all)" },
     { "from-line", "N", FLAG_NUMBER(from_line, 1, UINT64_MAX),
@@ -166,7 +181,8 @@ static const struct flag flags[] = {
     { "history", NULL, FLAG_BOOL(history),
       "accept events of any time since 1971, whatever the setting\n"
       "skew.past_ms says. For operators: over TLS with an admin's\n"
-      "certificate, without TLS from the node's own machine" },
+      "certificate, without TLS from the node's own machine. FILE... has it\n"
+      "wherever it is permitted" },
     { "skip-bad", NULL, FLAG_BOOL(skip_bad), "leave out lines that are no events, and continue" },
     { "numbers", "HOW", FLAG_CALL(numbers, take_numbers, .takes = "value or scaled"),
       "what prices and sizes beside a price_scale or size_scale mean:\n"
@@ -218,7 +234,8 @@ static const struct flag flags[] = {
       "events per second, whether or not answers come; default: as fast as\n"
       "possible" },
     { "batch", "N", FLAG_NUMBER(batch, 1, SEND_BATCH_EVENTS_MAX),
-      "events per batch or datagram, 1 to 1000 (default 100, UDP 1)" },
+      "events per batch or datagram, 1 to 1000 (default 100, UDP 1;\n"
+      "for FILE... without --rate, as many as fit)" },
     { "in-flight", "N", FLAG_NUMBER(requests_in_flight, 1, 65536),
       "over TCP: at most N batches without a receipt (default 64)" },
     { "producer", "NAME", FLAG_CALL(producer, take_producer, .takes = "at most 64 bytes"),
@@ -253,6 +270,9 @@ static const struct flag flags[] = {
     { "receipts-file", "FILE", FLAG_TEXT(receipts_file),
       "over TCP: append `id index slot reason` for every event (- is\n"
       "stdout)" },
+    { "rejects", "FILE", FLAG_TEXT(rejects),
+      "write the rows that are bad or refused there, with their reasons, as\n"
+      "JSON lines. It implies --skip-bad" },
     { "json-summary", NULL, FLAG_BOOL(json_summary), "print the summary as JSON" },
     { "quiet", NULL, FLAG_BOOL(quiet), "no progress, and no messages about lost connections" },
     { .name = NULL },
@@ -264,12 +284,35 @@ static const struct command_line command = {
     .flags = { flags, cli_help_flags, send_table_flags },
     .more = examples,
     .column = 23,
+    .arguments = true,
 };
+
+static int files_take(struct send_options *o, const struct command_words *words)
+{
+    o->recognises = words->args > 0 || o->dry_run;
+    if (o->from == SEND_FROM_GENERATOR)
+        return o->recognises || o->rejects
+                   ? cli_usage("--generate takes no files, --dry-run or --rejects")
+                   : 0;
+    o->files = cli_alloc(((size_t)words->args + 1) * sizeof *o->files);
+    if (o->from != SEND_FROM_NONE)
+        o->files[o->files_n++] = o->file;
+    for (int i = 0; i < words->args; i++)
+        o->files[o->files_n++] = words->arg[i];
+    if (o->files_n == 0)
+        return cli_usage("there is nothing to send: give files, or one of --json, --csv and "
+                         "--generate");
+    if (o->from_line && o->files_n > 1)
+        return cli_usage("--from-line is for one file");
+    if (o->list && !o->recognises)
+        return cli_usage("--list is for a file that is given without --json or --csv");
+    o->from = o->from == SEND_FROM_NONE ? SEND_FROM_FILES : o->from;
+    o->skip_bad |= o->rejects != NULL;
+    return 0;
+}
 
 static int options_check(struct send_options *o)
 {
-    if (o->from == SEND_FROM_NONE)
-        return cli_usage("there is nothing to send: give one of --json, --csv and --generate");
     if (o->from_line && o->from == SEND_FROM_GENERATOR)
         return cli_usage("--from-line is for files; of the generator it is --start-id");
     if (o->text_ids && o->base64_ids)
@@ -298,7 +341,7 @@ static int options_check(struct send_options *o)
     if (o->connect_timeout_s == 0)
         o->connect_timeout_s = o->give_up_s > 0 && o->give_up_s < 5 ? o->give_up_s : 5;
     if (o->batch == 0)
-        o->batch = o->udp ? 1 : 100;
+        o->batch = o->udp ? 1 : o->recognises && o->rate == 0 ? SEND_BATCH_EVENTS_MAX : 100;
     if (o->generate.without_ids || o->udp)
         o->allow_missing_ids = true;
     return send_format_check(o) != 0 ? SEND_USAGE : send_table_check(o);
@@ -323,15 +366,43 @@ static void defaults(struct send_options *o)
              (unsigned long long)o->generate.run);
 }
 
+/* Opens the first member, so that a mistake in it is reported without a summary. */
+static int input_open(struct send_events *e)
+{
+    int rc = send_file_next(e);
+
+    rc = rc > 0 ? send_member_next(e) : rc;
+    if (rc < 0 && send_is_interrupted())
+        fprintf(stderr, "sluice send: interrupted before any event was sent\n");
+    else if (rc < 0)
+        fprintf(stderr, "sluice send: %s: %s%s\n", e->name, e->error,
+                e->options->recognises ? "; nothing was sent" : "");
+    return rc < 0 ? SEND_BAD_INPUT : 0;
+}
+
+/* The server may have the mapping of --format, and --json connects before its input begins. */
 static int run_open(struct send_run *r)
 {
-    int rc = send_events_open(&r->events, r->options);
+    const struct send_options *o = r->options;
+    struct send_events *e = &r->events;
+    int rc = send_events_open(e, o);
 
-    if (rc)
-        return rc;
-    rc = r->options->udp ? send_udp_open(&r->udp, r->options) : send_tcp_open(&r->tcp, r->options);
-    rc = rc ? rc : send_types_open(&r->events, r->tcp);
-    return rc || !r->options->format ? rc : send_format_open(&r->events, r->tcp);
+    if (rc == 0 && o->dry_run)
+        return o->format ? send_format_find(e) : 0;
+    if (rc == 0 && !o->format && (o->recognises || o->from == SEND_FROM_CSV))
+        rc = input_open(e);
+    if (rc == 0)
+        rc = o->udp ? send_udp_open(&r->udp, o) : send_tcp_open(&r->tcp, o);
+    rc = rc ? rc : send_types_open(e, r->tcp);
+    if (rc == 0 && o->format && (rc = send_format_find(e)) == 0)
+        rc = input_open(e);
+    if (rc == 0 && o->rejects && (r->rejects = send_rejects_open(o)) == NULL)
+        return SEND_USAGE;
+    if (rc == 0 && r->tcp) {
+        send_tcp_rejects(r->tcp, r->rejects);
+        send_resume_init(&r->resume, o);
+    }
+    return rc;
 }
 
 /* Returns the exit code, or SEND_INTERRUPTED. */
@@ -350,12 +421,15 @@ static int run(const struct send_options *o)
     r->progress = !o->quiet && isatty(STDERR_FILENO);
     r->next_place = o->from == SEND_FROM_GENERATOR ? o->start : o->from_line ? o->from_line : 1;
     rc = run_open(r);
-    if (rc == 0) {
-        r->start_ns = r->progress_ns = clock_monotonic_ns();
+    if (rc == 0 && o->dry_run) {
+        rc = send_dry_run(&r->events);
+    } else if (rc == 0) {
+        r->start_ns = r->from_ns = r->progress_ns = clock_monotonic_ns();
         rc = send_run_all(r);
         int finish = r->tcp ? send_tcp_finish(r->tcp) : send_udp_finish(r->udp);
 
         r->end_ns = clock_monotonic_ns();
+        send_run_note(r);
         rc = send_summary(r, rc ? rc : finish);
     } else if (send_is_interrupted()) {
         rc = SEND_INTERRUPTED;
@@ -363,6 +437,9 @@ static int run(const struct send_options *o)
     send_tcp_close(r->tcp);
     send_udp_close(r->udp);
     send_events_close(&r->events);
+    if (r->rejects)
+        fclose(r->rejects);
+    free(batch->rows);
     free(batch);
     free(r);
     return rc;
@@ -378,15 +455,17 @@ int send_main(int argc, char **argv)
     rc = cli_parse(&command, argc, argv, &options, &common);
     if (rc >= 0)
         return rc;
-    rc = options_check(&options);
-    if (rc != 0)
+    rc = files_take(&options, &common.words);
+    rc = rc ? rc : options_check(&options);
+    if (rc == 0 && (rc = send_stop_begin()) < 0)
+        rc = cli_usage("%s", strerror(-rc));
+    if (rc != 0) {
+        free(options.files);
         return rc;
-
-    rc = send_stop_begin();
-    if (rc < 0)
-        return cli_usage("%s", strerror(-rc));
+    }
     rc = run(&options);
     int by_signal = send_stop_end();
 
+    free(options.files);
     return by_signal && rc == SEND_INTERRUPTED ? 128 + by_signal : rc;
 }

@@ -3,8 +3,13 @@
  *
  * send.c          options, and the steps of a run
  * send_run.c      the loop that paces
- * send_events.c   reads events from JSON lines, CSV or the generator
+ * send_files.c    goes through the files and their members, and opens a reader for each
+ * send_recognise.c finds out what a file has
+ * send_events.c   reads events from JSON, CSV or the generator
  * send_format.c   reads them by a mapping
+ * send_dry_run.c  shows how a file is understood
+ * send_resume.c   notes how far each file is done, for a second start
+ * send_rejects.c  keeps the rows that were left out
  * send_meaning.c  warnings about input that may not mean what its sender thinks
  * send_table.c    the options of tables
  * send_tcp.c      libsluice
@@ -20,6 +25,7 @@
 #ifndef SLUICE_CLI_SEND_H
 #define SLUICE_CLI_SEND_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -33,6 +39,8 @@
 #include "cli/print/histogram.h"
 #include "base/options/command_line.h"
 #include "import/csv/read_csv.h"
+#include "import/file/plan.h"
+#include "import/file/unpack.h"
 #include "import/json/read_json.h"
 
 #define SEND_BATCH_EVENTS_MAX 1000u
@@ -40,6 +48,7 @@
     61440u /* of events; the frame that servers take by default is 64 KiB */
 #define SEND_BATCH_BYTES_FULL 36864u /* an event of usual size still fits after so many */
 #define SEND_EVENT_BYTES_MAX  60000u /* no node takes more, whatever event.bytes_max is */
+#define SEND_SOURCE           "file" /* of events for which nobody names one */
 #define SEND_REASONS          128u
 #define SEND_ID_BYTES_MAX     64u
 
@@ -53,11 +62,24 @@ enum send_exit {
     SEND_INTERRUPTED = 128, /* plus the signal's number */
 };
 
-enum send_from { SEND_FROM_NONE, SEND_FROM_JSON, SEND_FROM_CSV, SEND_FROM_GENERATOR };
+struct send_tcp;
+
+enum send_from {
+    SEND_FROM_NONE,
+    SEND_FROM_JSON,
+    SEND_FROM_CSV,
+    SEND_FROM_GENERATOR,
+    SEND_FROM_FILES
+};
 
 struct send_options {
     enum send_from from;
-    const char *file;
+    const char *file;   /* of --json or --csv */
+    const char **files; /* that one, and the arguments */
+    unsigned files_n;
+    bool recognises; /* files were given without --json or --csv */
+    bool dry_run, restart;
+    const char *list, *rejects;
     const char *format, *format_name; /* a mapping; the same, unless that is a file */
     struct generate_options generate;
     uint64_t count, start;      /* count 0: all */
@@ -107,30 +129,55 @@ struct send_batch {
     bool scaled[SEND_BATCH_EVENTS_MAX]; /* form.scaled */
     uint64_t due_ns;                    /* monotonic: when it should be sent */
     uint64_t place;                     /* of its first event */
+    uint64_t ordinal;                   /* how many events of its file come before it */
+    struct send_rows *rows;             /* with --rejects: the text of its events */
     uint8_t data[SEND_BATCH_BYTES_FULL + SEND_EVENT_BYTES_MAX];
 };
 
 /* --- send_events.c --- */
 struct send_events {
     const struct send_options *options;
-    FILE *file;
+    struct send_tcp *tcp; /* NULL until it is connected, and over UDP */
+    struct generate *generate;
+    uint64_t next;
+
+    const char *path; /* of the open file */
+    unsigned files;   /* that were opened */
+    int fd;
+    struct unpack unpack;
+    uint64_t bytes_before, bytes_all; /* of the earlier files; of all, or 0 with a pipe */
+
+    /* The member that is being read, which is the whole file unless that is a zip archive. */
+    char name[PATH_MAX + UNPACK_NAME_BYTES];
+    bool is_open, is_json, is_planned;
+    struct input input;
+    struct layout layout;
+    struct plan *plan;
+    char kind[1536];    /* what was recognised, in words */
+    const char *source; /* of events that have none */
     struct form form;
     struct read_json json;
+    struct row_ids *ids; /* for its events that have none */
     struct read_csv csv;
-    struct generate *generate;
-    struct mapping *mapping;
-    struct mapped_file *mapped; /* reads the file, if there is a mapping */
-    size_t mapped_bytes;        /* of the event that it has read last */
-    uint64_t next;
+    const struct mapping *mapping; /* the one that reads it, or NULL */
+    const char *mapping_name, *mapping_text;
+    struct mapped_file *mapped;
+    size_t mapped_bytes; /* of the event that it has read last */
+
+    struct mapping *own_mapping; /* of --format, or made for this member */
+    char *own_text;
+    struct mapping_set *ready;
+    uint64_t members, footers, filtered; /* in the whole run */
     bool uuid_said, source_said, left_out_said;
     unsigned notices_said; /* enum csv_notice */
-    char error[FORM_ERROR_BYTES_MAX + 160];
+    char error[2048];
     uint64_t place; /* place of the event that was read last */
 };
 /* Returns 0, or an enum send_exit after an error message on stderr. send_events_close() must follow
  * in any case. */
 int send_events_open(struct send_events *e, const struct send_options *o);
 void send_events_close(struct send_events *e);
+const struct lines *send_events_lines(const struct send_events *e);
 /* Returns false if the next event is not there yet, and may take long. */
 bool send_events_ready(struct send_events *e);
 /* The place behind the event that was read last. In JSON that may be on the same line. */
@@ -139,8 +186,55 @@ uint64_t send_events_behind(const struct send_events *e);
  * -ECANCELED after a signal, or another error (see e->error). */
 int send_events_next(struct send_events *e, struct send_batch *batch);
 
+/* --- send_files.c; errors are a negative errno and e->error, which goes on from e->name --- */
+/* Checks that all files are there. Returns 0, or an exit code after an error message on stderr. */
+int send_files_check(struct send_events *e);
+/* Closes the file, and opens the next one. Returns 1, 0 after the last, or an error. */
+int send_file_next(struct send_events *e);
+void send_file_close(struct send_events *e);
+/* Closes the member, and opens a reader for the file's next one. Returns likewise. */
+int send_member_next(struct send_events *e);
+
+/* --- send_recognise.c --- */
+/* Sets is_json, input, plan, mapping and kind. Returns 1, 0 if it is empty, or an error. */
+int send_recognise(struct send_events *e);
+
+/* --- send_dry_run.c --- */
+/* Returns the exit code. */
+int send_dry_run(struct send_events *e);
+
+/* --- send_rejects.c --- */
+struct send_rows;
+/* Returns NULL after an error message on stderr. */
+FILE *send_rejects_open(const struct send_options *o);
+void send_reject(FILE *out, const char *file, uint64_t line, const char *reason, const char *row,
+                 size_t bytes);
+/* Adds the row that was read last as that of the batch's last event. */
+void send_rows_add(struct send_batch *batch, const struct send_events *e);
+/* A copy for free(), or NULL if there are none. */
+struct send_rows *send_rows_copy(const struct send_batch *batch, size_t from, size_t n);
+void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason);
+
+/* --- send_resume.c --- */
+struct send_resume {
+    char folder[PATH_MAX]; /* "": no notes are kept */
+    char name[40];         /* of the open file's note; "": it has none */
+    char *names;           /* of all notes of this run, one after the other */
+    size_t names_bytes;
+    char identity[128];
+    uint64_t events; /* of the open file that an earlier run has stored, from its beginning */
+    bool is_whole;   /* these are all, and no row was left out */
+    uint64_t saved;  /* events in the note */
+    bool is_saved;   /* a note of this run is on the disk */
+};
+void send_resume_init(struct send_resume *s, const struct send_options *o);
+/* Reads the note of the file that was just opened. */
+void send_resume_load(struct send_resume *s, const struct send_events *e);
+void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole);
+/* With is_done, the run's notes are removed. */
+void send_resume_fini(struct send_resume *s, bool is_done);
+
 /* --- send_meaning.c --- */
-struct send_tcp;
 /* Uses the names of types from the server. Over UDP (t is NULL) there are none. Returns 0, or an
  * exit code after an error message on stderr. */
 int send_types_open(struct send_events *e, struct send_tcp *t);
@@ -154,12 +248,15 @@ void send_notices_say(struct send_events *e);
  * not sent yet from the batch, with all events behind it. Returns how many events that are. */
 size_t send_batch_cut(struct send_batch *batch);
 /* Reports how many of them are in the log, when all receipts are there. */
-void send_scaled_say(const struct send_options *o, const struct send_totals *t);
+void send_scaled_say(const struct send_events *e, const struct send_totals *t);
 
 /* --- send_format.c --- */
 /* These two return 0, or an exit code after an error message on stderr. Over UDP, t is NULL. */
 int send_format_check(struct send_options *o);
-int send_format_open(struct send_events *e, struct send_tcp *t);
+/* Finds and compiles the mapping of --format. */
+int send_format_find(struct send_events *e);
+/* Opens the reader of e->mapping. Returns as send_member_next(). */
+int send_format_open(struct send_events *e);
 void send_format_close(struct send_events *e);
 /* Says once that `invalid: store` has taken an event without its detail. */
 void send_left_out_say(struct send_events *e);
@@ -173,6 +270,14 @@ int send_table_check(struct send_options *o);
 
 /* --- the two ways; both return 0 or an enum send_exit after saying why on stderr --- */
 int send_tcp_open(struct send_tcp **ret, const struct send_options *o);
+/* Refused events are written there from now on. */
+void send_tcp_rejects(struct send_tcp *t, FILE *rejects);
+/* Has the server allowed events of any year? */
+bool send_tcp_has_history(const struct send_tcp *t);
+/* Begins a file, of which so many events are stored already. No batch may be in flight. */
+void send_tcp_stored_set(struct send_tcp *t, uint64_t events);
+/* How many events of the file are stored, from its beginning and without a gap. */
+uint64_t send_tcp_stored(struct send_tcp *t);
 /* Finds the number of a type by the server's names, for form.type_of. */
 int send_tcp_type(void *t, const char *name);
 /* The YAML of options.format_name, or NULL if the server has none. */
@@ -257,15 +362,24 @@ struct send_run {
     struct send_tcp *tcp;
     struct send_udp *udp;
     struct send_batch *batch;
+    struct send_resume resume;
+    FILE *rejects;
     uint64_t made, lines_bad, unsent;
-    uint64_t next_place; /* place of the next event that was not read */
+    uint64_t ordinal, file_bad; /* of the open file: events that were read, and bad lines */
+    uint64_t sent_before;       /* events that an earlier run has stored, by its notes */
+    uint64_t next_place;        /* place of the next event that was not read */
     uint64_t start_ns, end_ns, progress_ns;
-    uint64_t idle_ns; /* time without input */
+    uint64_t idle_ns;             /* time without input */
+    uint64_t from_ns, from_bytes; /* where the estimate of the time left begins */
+    unsigned noted_files;         /* events.files when its note was read */
     bool progress;
-    bool ended; /* all of the input was read */
+    bool member_ended, ended; /* all of it, or of all the input, was read */
+    bool failed;              /* events.error has ended the run, and was not reported yet */
 };
 /* Sends all events. Returns 0, or the exit code for the reason that ended the run early. */
 int send_run_all(struct send_run *r);
+/* Notes how far the open file is done. */
+void send_run_note(struct send_run *r);
 void send_run_totals(const struct send_run *r, struct send_totals *ret);
 
 /* --- send_summary.c --- */

@@ -4,85 +4,39 @@
 #include "cli/send/send.h"
 
 #include <errno.h>
-#include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/text_fault.h"
-
-static int file_open(struct send_events *e)
-{
-    const char *name = e->options->file;
-    struct stat st;
-    int fd = strcmp(name, "-") == 0 ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
-                                    : open(name, O_RDONLY | O_CLOEXEC);
-
-    if (fd >= 0 && fstat(fd, &st) == 0 && S_ISDIR(st.st_mode))
-        errno = EISDIR;
-    else
-        e->file = fd >= 0 ? fdopen(fd, "r") : NULL;
-    if (e->file) {
-        send_stop_input(fd);
-        return 0;
-    }
-    if (fd >= 0)
-        close(fd);
-    fprintf(stderr, "sluice send: %s: %s\n", name, strerror(errno));
-    return SEND_USAGE;
-}
+#include "import/mapping/mapping_set.h"
 
 int send_events_open(struct send_events *e, const struct send_options *o)
 {
     int rc;
 
-    memset(e, 0, sizeof(*e));
     e->options = o;
+    e->fd = -1;
     e->next = o->start;
-    e->form.text_ids = o->text_ids;
     e->form.base64_ids = o->base64_ids;
     e->form.numbers = o->numbers;
     e->form.round = o->round;
-    e->form.time_unit = o->time_unit;
-    if (o->from == SEND_FROM_GENERATOR) {
-        rc = generate_open(&e->generate, &o->generate);
-        if (rc == 0)
-            return 0;
+    if (o->from != SEND_FROM_GENERATOR)
+        return send_files_check(e);
+    rc = generate_open(&e->generate, &o->generate);
+    if (rc < 0)
         fprintf(stderr, "sluice send: the generator cannot do that: %s\n", strerror(-rc));
-        return SEND_USAGE;
-    }
-    rc = file_open(e);
-    if (rc || o->format) /* the server may have the mapping */
-        return rc;
-    if (o->from == SEND_FROM_JSON) {
-        rc = read_json_init(&e->json, &(struct input){ .file = e->file });
-        if (rc < 0)
-            fprintf(stderr, "sluice send: %s\n", strerror(-rc));
-        else if (o->source)
-            quick_json_source_set(e->json.quick, o->source);
-    } else {
-        rc = read_csv_init(&e->csv, &(struct input){ .file = e->file }, &o->table);
-        if (rc < 0 && send_is_interrupted())
-            fprintf(stderr, "sluice send: interrupted before any event was sent\n");
-        else if (rc < 0)
-            fprintf(stderr, "sluice send: %s: %s\n", o->file,
-                    e->csv.error[0] ? e->csv.error : strerror(-rc));
-    }
-    return rc < 0 ? SEND_BAD_INPUT : 0;
+    return rc < 0 ? SEND_USAGE : 0;
 }
 
 void send_events_close(struct send_events *e)
 {
     generate_close(e->generate);
-    send_format_close(e);
-    if (e->options->from == SEND_FROM_JSON)
-        read_json_fini(&e->json);
-    if (e->options->from == SEND_FROM_CSV)
-        read_csv_fini(&e->csv);
-    send_stop_input(-1);
-    if (e->file)
-        fclose(e->file);
+    send_file_close(e);
+    mapping_free(e->own_mapping);
+    mapping_set_release(e->ready);
+    free(e->own_text);
+    free(e->plan);
 }
 
 static void batch_took(struct send_batch *batch, size_t bytes, const void *id, size_t id_bytes)
@@ -118,8 +72,10 @@ static int form_complete(struct send_events *e, const char *where)
     sluice_v1_Event *event = &e->form.event;
     const char *missing = NULL;
 
-    if (!event->source[0] && o->source)
-        strcpy(event->source, o->source);
+    if (!event->source[0] && e->source)
+        strcpy(event->source, e->source);
+    if (event->id.size == 0 && e->ids)
+        row_id_make(e->ids, event);
     if (event->timestamp_ns == 0 && o->now)
         event->timestamp_ns = clock_unix_ns();
     if (!event->source[0])
@@ -127,7 +83,7 @@ static int form_complete(struct send_events *e, const char *where)
     else if (event->timestamp_ns == 0)
         missing = "timestamp (--now gives the present to all that have none)";
     else if (event->id.size == 0 && !o->allow_missing_ids)
-        missing = o->from == SEND_FROM_CSV
+        missing = !e->is_json
                       ? "id, so it could not be recognised if it were sent twice (--row-ids makes "
                         "one of what the row says; --allow-missing-ids sends it all the same)"
                       : "id, so it could not be recognised if it were sent twice "
@@ -138,40 +94,47 @@ static int form_complete(struct send_events *e, const char *where)
     return -EINVAL;
 }
 
-static const struct lines *lines_of(const struct send_events *e)
+const struct lines *send_events_lines(const struct send_events *e)
 {
-    return e->mapped                            ? e->mapped->lines
-           : e->options->from == SEND_FROM_JSON ? &e->json.lines
-                                                : &e->csv.row.lines;
+    return e->mapped ? e->mapped->lines : e->is_json ? &e->json.lines : &e->csv.row.lines;
 }
 
 bool send_events_ready(struct send_events *e)
 {
+    if (e->generate || e->unpack.is_file)
+        return true;
     if (e->mapped)
         return mapped_file_ready(e->mapped);
-    if (e->options->from == SEND_FROM_JSON)
-        return lines_ready(&e->json.lines);
-    return e->options->from != SEND_FROM_CSV || read_csv_ready(&e->csv);
+    return e->is_json ? lines_ready(&e->json.lines) : read_csv_ready(&e->csv);
 }
 
 uint64_t send_events_behind(const struct send_events *e)
 {
-    bool same_line = e->options->from == SEND_FROM_JSON && lines_of(e)->number == e->place;
+    return e->place + !(e->is_json && send_events_lines(e)->number == e->place);
+}
 
-    return e->place + !same_line;
+/* Counts a row that is no event if it is a total or a note. */
+static bool footer_take(struct send_events *e)
+{
+    const struct lines *l = send_events_lines(e);
+    const bool is_footer = e->options->recognises && !e->is_json &&
+                           layout_is_footer(l->record, l->record_bytes, e->input.separator);
+
+    e->footers += is_footer;
+    return is_footer;
 }
 
 /* An event that was read after a signal may be incomplete, so it is not sent. */
 static bool is_cut(const struct send_events *e)
 {
-    return send_is_interrupted() && lines_of(e)->input_ended;
+    return send_is_interrupted() && send_events_lines(e)->input_ended;
 }
 
 /* Reads the next event that is to be sent into e->form, or by a mapping into the batch. Returns as
  * send_events_next(). */
 static int form_read(struct send_events *e, struct send_batch *batch)
 {
-    bool json = e->options->from == SEND_FROM_JSON;
+    bool json = e->is_json;
     const char *error = e->mapped ? e->mapped->error : json ? e->json.error : e->csv.error;
     uint64_t from = e->options->from_line;
     int rc;
@@ -186,14 +149,14 @@ static int form_read(struct send_events *e, struct send_batch *batch)
             e->place = e->mapped ? e->mapped->line
                        : json    ? e->json.line_number
                                  : e->csv.row_line_number;
-    } while ((rc > 0 || rc == -EINVAL) && e->place < from);
+    } while (((rc > 0 || rc == -EINVAL) && e->place < from) || (rc == -EINVAL && footer_take(e)));
     if (rc == 0 && e->place + 1 < from)
         return text_fail(e->error, sizeof(e->error), -ERANGE,
                          "has no line %llu: its last event is on line %llu",
                          (unsigned long long)from, (unsigned long long)e->place);
     if (rc < 0)
         snprintf(e->error, sizeof(e->error), "%.*s", (int)sizeof(e->error) - 1,
-                 rc == -EIO ? "cannot be read" : error);
+                 rc == -EIO ? e->unpack.error : error);
     return rc;
 }
 

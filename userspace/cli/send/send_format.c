@@ -29,44 +29,45 @@ int send_format_check(struct send_options *o)
     return 0;
 }
 
-static int mapping_find(struct send_events *e, struct send_tcp *t)
-{
-    const char *name = e->options->format_name, *text;
-
-    if (name == NULL)
-        return mapped_file_mapping(&e->mapping, e->options->format, NULL);
-    text = t != NULL ? send_tcp_format(t) : NULL;
-    if (text == NULL)
-        text = mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, name);
-    if (text != NULL)
-        return mapped_file_compile(&e->mapping, name, text, strlen(text));
-    return cli_error(SEND_USAGE, "there is no format \"%s\"; %s", name,
-                     t != NULL ? "`sluice format list` shows the cluster's formats"
-                               : "over UDP, give a ready format or a mapping's file");
-}
-
-int send_format_open(struct send_events *e, struct send_tcp *t)
+int send_format_find(struct send_events *e)
 {
     const struct send_options *o = e->options;
-    const int rc = mapping_find(e, t);
+    const char *name = o->format_name, *text = e->tcp != NULL ? send_tcp_format(e->tcp) : NULL;
+    int rc;
 
-    if (rc != 0)
-        return rc;
-    if (mapping_is_for_csv(e->mapping) && o->from != SEND_FROM_CSV)
+    if (text == NULL && name != NULL)
+        text = mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, name);
+    if (text == NULL && name != NULL)
+        return cli_error(SEND_USAGE, "there is no format \"%s\"; %s", name,
+                         e->tcp != NULL ? "`sluice format list` shows the cluster's formats"
+                         : o->dry_run   ? "--dry-run takes a ready format or a mapping's file"
+                                        : "over UDP, give a ready format or a mapping's file");
+    e->own_text = cli_alloc(MAPPING_TEXT_BYTES_MAX + 1);
+    if (name != NULL)
+        snprintf(e->own_text, MAPPING_TEXT_BYTES_MAX + 1, "%s", text);
+    rc = name == NULL ? mapped_file_mapping(&e->own_mapping, o->format, e->own_text)
+                      : mapped_file_compile(&e->own_mapping, name, text, strlen(text));
+    if (rc == 0 && mapping_is_for_csv(e->own_mapping) && o->from == SEND_FROM_JSON)
         return cli_usage("the format %s is for tables: give the file with --csv", o->format);
+    return rc;
+}
+
+int send_format_open(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+
     e->mapped = cli_alloc(sizeof *e->mapped);
     e->mapped->context = (struct mapping_context){
-        .source = o->source != NULL        ? o->source
-                  : o->format_name != NULL ? o->format_name
-                                           : "file",
+        .source = o->source != NULL         ? o->source
+                  : e->mapping_name != NULL ? e->mapping_name
+                                            : SEND_SOURCE,
         .type_of = e->form.type_of,
         .type_arg = e->form.type_arg,
     };
-    if (mapped_file_open(e->mapped, e->mapping, &(struct input){ .file = e->file },
-                         o->from == SEND_FROM_CSV) < 0)
-        return cli_error(SEND_BAD_INPUT, "%s: %s", o->file, e->mapped->error);
+    if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)
+        return text_refuse(e->error, sizeof e->error, "%s", e->mapped->error);
     e->mapped->rows.row.unended_last |= o->table.unended_last;
-    return 0;
+    return 1;
 }
 
 void send_format_close(struct send_events *e)
@@ -74,7 +75,7 @@ void send_format_close(struct send_events *e)
     if (e->mapped != NULL)
         mapped_file_close(e->mapped);
     free(e->mapped);
-    mapping_free(e->mapping);
+    e->mapped = NULL;
 }
 
 /* An event without an id gets one of this run, so that a new connection does not store it twice. */

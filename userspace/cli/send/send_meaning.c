@@ -22,7 +22,7 @@ void send_uuid_say(struct send_events *e, const char *where)
         stderr,
         "sluice send: %s: %s: the id %.*s looks like a UUID and is taken as text. Earlier "
         "releases read it as base64: --base64-ids does so, for files that were sent with them\n",
-        e->options->file, where, (int)id->size, (const char *)id->bytes);
+        e->name, where, (int)id->size, (const char *)id->bytes);
 }
 
 void send_source_say(struct send_events *e, const char *source, size_t bytes)
@@ -32,12 +32,10 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes)
     if (!given || e->source_said || (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
         return;
     e->source_said = true;
-    fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->options->file,
-            e->place);
+    fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
     text_plain_print(stderr, source, bytes);
     fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s\n", given,
-            e->options->from == SEND_FROM_CSV ? "; --map COLUMN=- leaves the source column out"
-                                              : "");
+            !e->is_json ? "; --map COLUMN=- leaves the source column out" : "");
 }
 
 void send_notices_say(struct send_events *e)
@@ -66,8 +64,8 @@ void send_notices_say(struct send_events *e)
     e->notices_said |= unsaid;
     for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++)
         if (unsaid & notices[i].notice)
-            fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s\n", e->options->file,
-                    e->place, notices[i].text);
+            fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s\n", e->name, e->place,
+                    notices[i].text);
 }
 
 int send_types_open(struct send_events *e, struct send_tcp *t)
@@ -77,7 +75,11 @@ int send_types_open(struct send_events *e, struct send_tcp *t)
 
     if (t) {
         e->form.type_of = send_tcp_type;
-        e->form.type_arg = t;
+        e->form.type_arg = e->tcp = t;
+    }
+    if (e->mapped) {
+        e->mapped->context.type_of = e->form.type_of;
+        e->mapped->context.type_arg = t;
     }
     if (!name || isdigit((unsigned char)*name) || !e->generate)
         return 0;
@@ -105,15 +107,17 @@ size_t send_batch_cut(struct send_batch *batch)
     return cut;
 }
 
-void send_scaled_say(const struct send_options *o, const struct send_totals *t)
+void send_scaled_say(const struct send_events *e, const struct send_totals *t)
 {
+    const struct send_options *o = e->options;
+
     if (t->scaled == 0)
         fprintf(stderr, "sluice send: %s: no whole number beside a scale was %s before that line\n",
-                o->file, o->udp ? "sent" : "stored");
+                e->name, o->udp ? "sent" : "stored");
     else
         fprintf(stderr,
                 "sluice send: %s: %" PRIu64 " events before that line have whole numbers beside a "
                 "scale, and are %s as multiples of it (187 beside a scale of 2 as 1.87). With "
                 "another meaning the same events are refused (ID_CONFLICT)\n",
-                o->file, t->scaled, o->udp ? "sent" : "stored");
+                e->name, t->scaled, o->udp ? "sent" : "stored");
 }

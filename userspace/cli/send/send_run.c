@@ -24,18 +24,56 @@ void send_run_totals(const struct send_run *r, struct send_totals *ret)
     ret->unsent += r->unsent;
 }
 
-static void progress_print(struct send_run *r)
+void send_run_note(struct send_run *r)
+{
+    if (r->tcp)
+        send_resume_save(&r->resume, send_tcp_stored(r->tcp), false);
+}
+
+static uint64_t bytes_read(const struct send_events *e)
+{
+    return e->bytes_before + e->unpack.packed_bytes - (e->unpack.raw_end - e->unpack.raw_at);
+}
+
+/* Prints how much of the input is read, and how long the rest takes at the rate so far. */
+static void rest_print(const struct send_run *r, uint64_t now_ns)
+{
+    const struct send_events *e = &r->events;
+    const uint64_t all = e->generate ? r->options->count : e->bytes_all;
+    const uint64_t done = e->generate ? r->made : bytes_read(e);
+
+    if (all == 0 || done <= r->from_bytes || done > all)
+        return;
+    const unsigned left_s = (unsigned)((double)(all - done) / (double)(done - r->from_bytes) *
+                                       (double)(now_ns - r->from_ns) / NS_PER_S) +
+                            1;
+
+    fprintf(stderr, ", %.0f%%, %u:%02u:%02u left", 100 * (double)done / (double)all, left_s / 3600,
+            left_s / 60 % 60, left_s % 60);
+}
+
+static void each_second(struct send_run *r)
 {
     static struct send_totals t; /* too large for the stack, and there is one run */
     uint64_t now_ns = clock_monotonic_ns();
 
-    if (!r->progress || now_ns - r->progress_ns < NS_PER_S)
+    if (now_ns - r->progress_ns < NS_PER_S)
         return;
     r->progress_ns = now_ns;
+    send_run_note(r);
+    if (!r->progress)
+        return;
     send_run_totals(r, &t);
-    fprintf(stderr, "\r%" PRIu64 " sent, %" PRIu64 " answered, %" PRIu64 " refused, %.0f/s \033[K",
-            t.events, t.answered, t.refused,
-            (double)t.events / ((double)(now_ns - r->start_ns) / NS_PER_S));
+    if (r->ordinal < r->resume.events) {
+        fprintf(stderr, "\r%" PRIu64 " of the %" PRIu64 " events that were sent before are passed",
+                r->ordinal, r->resume.events);
+    } else {
+        fprintf(stderr, "\r%" PRIu64 " sent, %" PRIu64 " answered, %" PRIu64 " refused, %.0f/s",
+                t.events, t.answered, t.refused,
+                (double)t.events / ((double)(now_ns - r->start_ns) / NS_PER_S));
+        rest_print(r, now_ns);
+    }
+    fputs(" \033[K\r", stderr);
 }
 
 /* Reads one event, and waits for the input as long as necessary. */
@@ -47,9 +85,54 @@ static int event_read(struct send_run *r)
 
     if (!there)
         r->idle_ns += clock_monotonic_ns() - begun_ns;
-    if (rc > 0 && r->batch->n == 1)
+    if (rc > 0 && r->batch->n == 1) {
         r->batch->place = r->events.place;
+        r->batch->ordinal = r->ordinal;
+    }
     return rc;
+}
+
+/* Events that an earlier run has stored are read all the same: ids, joined rows and the rejects
+ * depend on them. */
+static void event_count(struct send_run *r)
+{
+    r->next_place = send_events_behind(&r->events);
+    if (r->ordinal++ >= r->resume.events) {
+        r->made++;
+        if (r->rejects)
+            send_rows_add(r->batch, &r->events);
+        return;
+    }
+    r->batch->n = r->batch->bytes = 0;
+    r->sent_before++;
+    if (r->ordinal % 4096 == 0 || r->ordinal == r->resume.events) {
+        r->from_ns = clock_monotonic_ns();
+        r->from_bytes = bytes_read(&r->events);
+        each_second(r);
+    }
+}
+
+/* Returns 0 if the run goes on, or its exit code. */
+static int error_take(struct send_run *r, int rc)
+{
+    const struct send_options *o = r->options;
+    struct send_events *e = &r->events;
+    const bool goes_on = rc == -EINVAL && o->skip_bad && !e->form.ambiguous;
+
+    r->failed = !goes_on && o->recognises;
+    if (!r->failed && (!goes_on || !r->rejects))
+        fprintf(stderr, "sluice send: %s%s%s\n", e->name, e->generate ? "" : ": ", e->error);
+    if (r->rejects && rc == -EINVAL)
+        send_reject(r->rejects, e->name, e->place, e->error, send_events_lines(e)->record,
+                    send_events_lines(e)->record_bytes);
+    r->lines_bad += rc == -EINVAL || !o->recognises;
+    r->file_bad++;
+    r->next_place = goes_on ? send_events_behind(e) : e->place;
+    if (e->form.ambiguous) {
+        r->unsent += send_batch_cut(r->batch);
+        r->next_place = r->batch->place;
+    }
+    return goes_on ? 0 : e->generate ? SEND_USAGE : SEND_BAD_INPUT;
 }
 
 /* Fills the batch. Returns 0, or the exit code for the reason that ended the input early. The
@@ -68,28 +151,70 @@ static int batch_fill(struct send_run *r)
 
         if (rc == -ECANCELED)
             break;
-        r->ended = rc == 0;
+        r->member_ended = rc == 0;
         if (rc == 0)
             break;
-        if (rc > 0) {
-            r->made++;
-            r->next_place = send_events_behind(&r->events);
-            continue;
-        }
-        fprintf(stderr, "sluice send: %s%s%s\n",
-                o->file && o->from != SEND_FROM_GENERATOR ? o->file : "",
-                o->from != SEND_FROM_GENERATOR ? ": " : "", r->events.error);
-        r->lines_bad++;
-        r->next_place = r->events.place;
-        if (r->events.form.ambiguous) {
-            r->unsent += send_batch_cut(r->batch);
-            r->next_place = r->batch->place;
-        }
-        if (rc != -EINVAL || !o->skip_bad || r->events.form.ambiguous)
-            return o->from == SEND_FROM_GENERATOR ? SEND_USAGE : SEND_BAD_INPUT;
-        r->next_place = send_events_behind(&r->events);
+        if (rc > 0)
+            event_count(r);
+        else if ((rc = error_take(r, rc)) != 0)
+            return rc;
     }
     return 0;
+}
+
+/* Waits for the file's receipts, so that each belongs to the open file. */
+static int file_end(struct send_run *r)
+{
+    const int rc = r->tcp && r->resume.name[0] ? send_tcp_settle(r->tcp) : 0;
+    const uint64_t stored = r->tcp ? send_tcp_stored(r->tcp) : 0;
+
+    send_resume_save(&r->resume, stored, stored == r->ordinal && r->file_bad == 0);
+    return rc;
+}
+
+/* Returns false if an earlier run has done all of the file. */
+static bool file_begin(struct send_run *r)
+{
+    struct send_events *e = &r->events;
+    const struct send_resume *s = &r->resume;
+
+    r->ordinal = r->file_bad = 0;
+    r->noted_files = e->files;
+    send_resume_load(&r->resume, e);
+    if (r->tcp && s->name[0])
+        send_tcp_stored_set(r->tcp, s->events);
+    if (s->events > 0 && !r->options->quiet)
+        fprintf(stderr, "sluice send: %s: %s %" PRIu64 " events were stored by an earlier run%s\n",
+                e->path, s->is_whole ? "all its" : "its first", s->events,
+                r->sent_before == 0 ? "; --restart sends them again" : "");
+    if (!s->is_whole)
+        return true;
+    r->sent_before += r->ordinal = s->events;
+    r->from_bytes += e->unpack.packed_bytes_max;
+    return false;
+}
+
+/* Goes on to the next member that has to be read, or sets r->ended. Returns 0 or an exit code. */
+static int input_next(struct send_run *r)
+{
+    struct send_events *e = &r->events;
+    const uint64_t begun_ns = clock_monotonic_ns();
+    int rc = 1;
+
+    while (rc > 0 && !send_is_interrupted()) {
+        if (e->fd >= 0 && (r->noted_files == e->files || file_begin(r))) {
+            rc = e->is_open && !r->member_ended ? 1 : send_member_next(e);
+            if (rc != 0)
+                break;
+            if ((rc = file_end(r)) != 0 || send_is_interrupted())
+                return rc;
+        }
+        rc = send_file_next(e);
+        r->ended = rc == 0;
+    }
+    r->member_ended = false;
+    r->idle_ns += clock_monotonic_ns() - begun_ns;
+    return rc < 0 && !send_is_interrupted() ? error_take(r, -EILSEQ) : 0;
 }
 
 /* Waits until the next batch is due. Sends held datagrams before that. */
@@ -114,7 +239,7 @@ static int pace(struct send_run *r, uint64_t sent)
 int send_run_all(struct send_run *r)
 {
     uint64_t sent = 0;
-    int rc = 0;
+    int rc = r->events.generate ? 0 : input_next(r);
 
     while (rc == 0 && !r->ended && !send_is_interrupted()) {
         rc = pace(r, sent); /* before the events are made, because they get the time of sending */
@@ -131,8 +256,10 @@ int send_run_all(struct send_run *r)
         if (r->batch->n)
             rc = r->tcp ? send_tcp_batch(r->tcp, r->batch) : send_udp_batch(r->udp, r->batch);
         sent += r->batch->n;
-        progress_print(r);
+        each_second(r);
         rc = rc ? rc : input_rc;
+        if (rc == 0 && r->member_ended)
+            rc = input_next(r);
     }
     return rc;
 }

@@ -32,17 +32,40 @@ static uint64_t place_to_go_on(const struct send_run *r, const struct send_total
     return t->lost_place < r->next_place ? t->lost_place : r->next_place;
 }
 
+/* Does a line say where to go on? */
+static bool has_lines(const struct send_run *r)
+{
+    return r->events.members <= 1 && r->events.files <= 1 && r->options->files_n <= 1;
+}
+
+/* The error that has ended a run over files, now that all receipts are there. */
+static void failure_print(const struct send_run *r, const struct send_totals *t)
+{
+    const uint64_t events = r->sent_before + (r->tcp ? t->accepted + t->duplicates : t->events);
+
+    fprintf(stderr, "sluice send: %s: %s; ", r->events.name, r->events.error);
+    if (events == 0)
+        fprintf(stderr, "nothing was %s before\n", t->events > 0 ? "stored" : "sent");
+    else
+        fprintf(stderr, "%" PRIu64 " %s %s before that\n", events,
+                events == 1 ? "event was" : "events were", r->tcp ? "sent and stored" : "sent");
+}
+
 static void rest_print(const struct send_run *r, const struct send_totals *t)
 {
     const struct send_options *o = r->options;
     uint64_t at = place_to_go_on(r, t);
     const char *why = send_is_interrupted() ? "interrupted: " : "";
 
-    const char *file = o->file && strcmp(o->file, "-") == 0 ? "the standard input" : o->file;
+    const char *file = strcmp(r->events.name, "-") == 0 ? "the standard input" : r->events.name;
 
-    if (t->events == 0) {
+    if (r->resume.is_saved) {
+        fprintf(stderr, "sluice send: %sa second start goes on where this one has stopped\n", why);
+    } else if (t->events == 0) {
         if (*why)
             fprintf(stderr, "sluice send: interrupted before any event was sent\n");
+    } else if (!has_lines(r)) {
+        fprintf(stderr, "sluice send: %sstopped in %s\n", why, file);
     } else if (o->from != SEND_FROM_GENERATOR)
         fprintf(stderr,
                 "sluice send: %s%s is done up to line %" PRIu64
@@ -57,6 +80,36 @@ static void rest_print(const struct send_run *r, const struct send_totals *t)
 }
 
 /* --- the summary ---------------------------------------------------------------------------- */
+
+static uint64_t left_out(const struct send_run *r, const struct send_totals *t)
+{
+    return t->refused + t->lines_bad + r->events.filtered + r->events.footers;
+}
+
+static void part_print(const char *name, uint64_t n)
+{
+    if (n > 0)
+        printf("  %-22s %" PRIu64 "\n", name, n);
+}
+
+/* The three counts in the words of somebody who has files. The reasons of refusals follow. */
+static void files_print(const struct send_run *r, const struct send_totals *t)
+{
+    if (r->events.files > 1)
+        printf("files       %u\n", r->events.files);
+    printf("accepted    %" PRIu64 " (taken now)\nduplicates  %" PRIu64 " (there already)\n",
+           t->accepted, t->duplicates);
+    if (r->sent_before > 0)
+        printf("sent before %" PRIu64 " (there already, from an earlier start)\n", r->sent_before);
+    printf("left out    %" PRIu64 "%s%s\n", left_out(r, t),
+           r->rejects && t->refused + t->lines_bad > 0 ? ", see " : "",
+           r->rejects && t->refused + t->lines_bad > 0 ? r->options->rejects : "");
+    part_print("by the format", r->events.filtered);
+    part_print("totals and notes", r->events.footers);
+    part_print("bad lines", t->lines_bad);
+    if (t->lines_bad > 0 && !r->options->skip_bad)
+        printf("  (--skip-bad goes on after a bad line, and --rejects FILE also keeps it)\n");
+}
 
 static void summary_json(const struct send_run *r, const struct send_totals *t, double s)
 {
@@ -85,8 +138,13 @@ static void summary_json(const struct send_run *r, const struct send_totals *t, 
     if (r->options->from == SEND_FROM_GENERATOR)
         printf(",\"run\":%" PRIu64 ",\"next_id\":%" PRIu64, r->options->generate.run,
                r->events.next);
-    else if (!is_whole(r, t))
+    else if (!is_whole(r, t) && has_lines(r))
         printf(",\"next_line\":%" PRIu64, place_to_go_on(r, t));
+    if (r->options->recognises)
+        printf(",\"files\":%u,\"sent_before\":%" PRIu64 ",\"left_out\":%" PRIu64
+               ",\"filtered\":%" PRIu64 ",\"footers\":%" PRIu64,
+               r->events.files, r->sent_before, left_out(r, t), r->events.filtered,
+               r->events.footers);
     printf(",\"interrupted\":%s", send_is_interrupted() ? "true" : "false");
     printf("}\n");
 }
@@ -99,22 +157,28 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
            " bytes, in %.3f s: %.0f/s\n",
            t->events, t->batches, r->tcp ? "batches" : "datagrams", t->bytes, s,
            s > 0 ? (double)t->events / s : 0);
-    if (receipts)
+    if (receipts && r->options->recognises)
+        files_print(r, t);
+    else if (receipts)
         printf("accepted    %" PRIu64 "\nduplicates  %" PRIu64 "\nrefused     %" PRIu64 "\n",
                t->accepted, t->duplicates, t->refused);
     for (unsigned i = 1; i < SEND_REASONS; i++)
-        if (t->by_reason[i] && i != sluice_v1_Reason_DUPLICATE)
-            printf("  %-22s %" PRIu64 "\n", sluice_reason_name(i), t->by_reason[i]);
+        if (i != sluice_v1_Reason_DUPLICATE)
+            part_print(sluice_reason_name(i), t->by_reason[i]);
     if (t->unconfirmed)
         printf("unconfirmed %" PRIu64
                " (stored, but the other region has not confirmed them yet)\n",
                t->unconfirmed);
     if (t->by_reason[sluice_v1_Reason_TIMESTAMP_PAST])
-        printf("  (%s)\n", r->options->history
-                               ? "this server is of a release that does not load history, or these "
-                                 "times are before 1971: is their unit right?"
-                               : "older than the setting skew.past_ms allows; --history loads such "
-                                 "events");
+        printf("  (%s)\n",
+               r->tcp && send_tcp_has_history(r->tcp)
+                   ? "this server is of a release that does not load history, or these "
+                     "times are before 1971: is their unit right?"
+               : r->tcp && r->options->recognises
+                   ? "older than the setting skew.past_ms allows; an operator may load them, "
+                     "as an admin or from the node's own machine"
+                   : "older than the setting skew.past_ms allows; --history loads such "
+                     "events");
     if (t->by_reason[sluice_v1_Reason_DECODE_BOUNDS])
         printf("  (longer than the setting event.bytes_max allows: 16384 bytes by default, and "
                "%u at most)\n",
@@ -127,7 +191,7 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
         printf("unanswered  %" PRIu64 "\n", t->unanswered);
     if (t->unsent)
         printf("not sent    %" PRIu64 "\n", t->unsent);
-    if (t->lines_bad)
+    if (t->lines_bad && !(receipts && r->options->recognises))
         printf("bad lines   %" PRIu64 "%s\n", t->lines_bad,
                r->events.form.ambiguous ? " (nothing behind the last one was sent)"
                : r->options->skip_bad   ? ""
@@ -148,16 +212,23 @@ int send_summary(struct send_run *r, int rc)
     send_run_totals(r, &t);
     if (r->progress && r->progress_ns != r->start_ns)
         fputs("\r\033[K", stderr);
+    if (r->failed)
+        failure_print(r, &t);
     if (r->events.form.ambiguous)
-        send_scaled_say(r->options, &t);
-    else if (!is_whole(r, &t))
+        send_scaled_say(&r->events, &t);
+    else if (!is_whole(r, &t) && !r->failed)
         rest_print(r, &t);
+    send_resume_fini(&r->resume, is_whole(r, &t));
     if (r->options->json_summary)
         summary_json(r, &t, s);
     else
         summary_text(r, &t, s);
     if (fflush(stdout) != 0 || ferror(stdout)) {
         fprintf(stderr, "sluice send: the summary cannot be written: %s\n", strerror(errno));
+        rc = rc ? rc : SEND_SOME_REFUSED;
+    }
+    if (r->rejects && (fflush(r->rejects) != 0 || ferror(r->rejects))) {
+        fprintf(stderr, "sluice send: %s lacks rows: it cannot be written\n", r->options->rejects);
         rc = rc ? rc : SEND_SOME_REFUSED;
     }
     if (send_is_interrupted() && !is_whole(r, &t))

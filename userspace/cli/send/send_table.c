@@ -17,13 +17,15 @@ static int take(void *options, const char *name, const char *value)
 
 const struct flag send_table_flags[] = {
     { .help = "\n"
-              "For tables (--csv); docs/json-and-csv.md has commands for the usual ones:" },
+              "For tables, where the file does not say it:" },
     { "map", "COLUMN=FIELD", FLAG_CALL_ALL(take),
       "the column is this field (price, attributes.note, ...); COLUMN=- leaves\n"
       "it out; may be repeated" },
+    { "columns", "A,B,...", FLAG_CALL_ALL(take),
+      "the names of the columns, if there is no header" },
     { "other-columns", "skip|keep", FLAG_CALL_ALL(take),
       "leave out columns that are no fields, or keep them as\n"
-      "attributes; default: refuse them" },
+      "attributes (the default; with --csv they are refused)" },
     { "type", "TYPE", FLAG_CALL_ALL(take), "the type of rows that have none" },
     { "symbol", "SYMBOL", FLAG_CALL_ALL(take), "the symbol of rows that have none" },
     { "row-ids", NULL, FLAG_CALL_ALL(take),
@@ -32,6 +34,9 @@ const struct flag send_table_flags[] = {
     { "price-unit", "1e-9", FLAG_CALL_ALL(take),
       "the unit of whole prices; with --numbers scaled, of all prices" },
     { "decimal-comma", NULL, FLAG_CALL_ALL(take), "187,50 is 187.50" },
+    { "thousands", "CHAR", FLAG_CALL_ALL(take), "\",\" if 1,234 is 1234, and \".\" if 1.234 is" },
+    { "bar-length", "LENGTH", FLAG_CALL_ALL(take),
+      "of bars that have none: 1s, 5m, 1h, 1d, 1w, 1mo" },
     { "time-zone", "ZONE", FLAG_CALL_ALL(take),
       "the zone of times without one: UTC, a name like Europe/London, or an\n"
       "offset like +03:00" },
@@ -54,7 +59,7 @@ int send_table_check(struct send_options *o)
     if (o->from == SEND_FROM_GENERATOR && o->table.type &&
         generate_parse_mix(&o->generate, o->table.type) == 0)
         return 0;
-    if (!o->table_option || o->from == SEND_FROM_CSV)
+    if (!o->table_option || o->from == SEND_FROM_CSV || o->recognises)
         return 0;
     return cli_usage("--%s is for --csv", o->table_option);
 }

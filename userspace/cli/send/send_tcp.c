@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -27,7 +28,10 @@
 /* The data that a receipt needs about its batch. */
 struct pending {
     uint64_t due_ns;
-    uint64_t place; /* of the batch */
+    uint64_t place;   /* of the batch */
+    uint64_t ordinal; /* of its first event */
+    TAILQ_ENTRY(pending) link;
+    struct send_rows *rows;
     size_t n;
     bool scaled[SEND_BATCH_EVENTS_MAX];
     struct {
@@ -39,13 +43,16 @@ struct pending {
 struct send_tcp {
     const struct send_options *options;
     struct sluice_client *client;
-    FILE *receipts;
+    FILE *receipts, *rejects;
+    bool history;
     int receipts_errno; /* the first one; used by the client's thread until that has ended */
     pthread_mutex_t mutex;
     bool connected, ever_connected, given_up;
     uint64_t begun_ns;
     char sentence[512]; /* the last error from the client */
     struct send_totals totals;
+    TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
+    uint64_t handed, first_missing; /* ordinals: after the last batch, and of an event not stored */
 };
 
 /* --- on the client's thread ----------------------------------------------------------------- */
@@ -88,6 +95,24 @@ static void is_lost_from(struct send_tcp *t, uint64_t place)
         t->totals.lost_place = place;
 }
 
+/* With the mutex. */
+static void is_missing(struct send_tcp *t, uint64_t ordinal)
+{
+    if (ordinal < t->first_missing)
+        t->first_missing = ordinal;
+}
+
+static void rejects_write(struct send_tcp *t, const struct pending *p,
+                          const struct sluice_receipt *r)
+{
+    for (size_t i = 0; i < r->outcomes; i++) {
+        const struct sluice_outcome *o = &r->outcome[i];
+
+        if (o->reason != 0 && o->reason != sluice_v1_Reason_DUPLICATE && !is_stored_only(o))
+            send_rows_reject(t->rejects, p->rows, i, sluice_reason_name(o->reason));
+    }
+}
+
 static void on_receipt(void *arg, const struct sluice_receipt *r)
 {
     struct send_tcp *t = arg;
@@ -95,8 +120,7 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
     uint64_t now_ns = clock_monotonic_ns();
 
     pthread_mutex_lock(&t->mutex);
-    if (r->status != 0)
-        is_lost_from(t, p->place);
+    TAILQ_REMOVE(&t->in_flight, p, link);
     if (r->status == 0) {
         t->totals.answered += r->outcomes;
         /* Latency counts from the time when the batch was due, so it includes the time in which the
@@ -104,14 +128,18 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
         histogram_add(&t->totals.latency_ns, now_ns - p->due_ns, 1);
     } else {
         t->totals.unanswered += p->n;
+        is_lost_from(t, p->place);
+        is_missing(t, p->ordinal);
     }
     for (size_t i = 0; i < r->outcomes; i++) {
         uint32_t reason = r->outcome[i].reason;
 
-        if (r->durability == SLUICE_DEGRADED &&
-            (reason == 0 || reason == sluice_v1_Reason_DUPLICATE))
-            t->totals.degraded++;
-        t->totals.scaled += p->scaled[i] && (reason == 0 || reason == sluice_v1_Reason_DUPLICATE);
+        if (reason == 0 || reason == sluice_v1_Reason_DUPLICATE) {
+            t->totals.degraded += r->durability == SLUICE_DEGRADED;
+            t->totals.scaled += p->scaled[i];
+        } else {
+            is_missing(t, p->ordinal + i);
+        }
         if (is_stored_only(&r->outcome[i])) {
             t->totals.unconfirmed++;
             continue;
@@ -129,6 +157,9 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
     pthread_mutex_unlock(&t->mutex);
     if (t->receipts)
         receipts_write(t, p, r);
+    if (p->rows)
+        rejects_write(t, p, r);
+    free(p->rows);
     free(p);
 }
 
@@ -178,14 +209,19 @@ static bool is_lost(struct send_tcp *t, bool *ret_connected)
     return patience_s > 0 && silence_s > patience_s;
 }
 
-static int wait_connected(struct send_tcp *t)
+static bool connection_wait(struct send_tcp *t)
 {
     bool connected = false;
 
     while (!is_lost(t, &connected) && !connected && !send_is_interrupted() &&
            !sluice_failed(t->client))
         send_wait(-1, 0, clock_monotonic_ns() + NS_PER_MS);
-    if (connected)
+    return connected;
+}
+
+static int wait_connected(struct send_tcp *t)
+{
+    if (connection_wait(t))
         return 0;
     if (send_is_interrupted())
         return unreachable(t, "interrupted before it was connected");
@@ -218,7 +254,7 @@ static int client_open(struct send_tcp *t)
     options.durability = o->durability;
     options.requests_in_flight_max = o->requests_in_flight;
     options.allow_missing_ids = o->allow_missing_ids;
-    options.history = o->history;
+    options.history = t->history;
     options.mark_batches = o->mark_batches;
     options.on_receipt = on_receipt;
     options.on_state = on_state;
@@ -250,6 +286,9 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
     }
     t->options = o;
     t->totals.lost_place = UINT64_MAX;
+    t->history = o->history || o->recognises;
+    t->first_missing = UINT64_MAX;
+    TAILQ_INIT(&t->in_flight);
     pthread_mutex_init(&t->mutex, NULL);
     if (o->receipts_file) {
         t->receipts = strcmp(o->receipts_file, "-") == 0 ? stdout : fopen(o->receipts_file, "ae");
@@ -259,7 +298,39 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
         }
     }
     rc = client_open(t);
+    /* A file may be of any year, but one of today needs no operator. */
+    if (rc == 0 && t->history && !o->history && !connection_wait(t) &&
+        sluice_failed(t->client) == -EACCES) {
+        sluice_close(t->client);
+        t->client = NULL;
+        t->history = false;
+        t->sentence[0] = '\0';
+        rc = client_open(t);
+    }
     return rc ? rc : wait_connected(t);
+}
+
+void send_tcp_rejects(struct send_tcp *t, FILE *rejects) { t->rejects = rejects; }
+
+bool send_tcp_has_history(const struct send_tcp *t) { return t->history; }
+
+void send_tcp_stored_set(struct send_tcp *t, uint64_t events)
+{
+    pthread_mutex_lock(&t->mutex);
+    t->handed = events;
+    t->first_missing = UINT64_MAX;
+    pthread_mutex_unlock(&t->mutex);
+}
+
+uint64_t send_tcp_stored(struct send_tcp *t)
+{
+    uint64_t events;
+
+    pthread_mutex_lock(&t->mutex);
+    events = TAILQ_EMPTY(&t->in_flight) ? t->handed : TAILQ_FIRST(&t->in_flight)->ordinal;
+    events = events < t->first_missing ? events : t->first_missing;
+    pthread_mutex_unlock(&t->mutex);
+    return events;
 }
 
 const char *send_tcp_format(struct send_tcp *t) { return sluice_format_mapping(t->client); }
@@ -269,8 +340,8 @@ int send_tcp_type(void *t, const char *name)
     return sluice_type(((struct send_tcp *)t)->client, name);
 }
 
-static struct pending *pending_make(const struct send_tcp *t, const struct send_batch *batch,
-                                    size_t from, size_t n)
+static struct pending *pending_make(struct send_tcp *t, const struct send_batch *batch, size_t from,
+                                    size_t n)
 {
     size_t ids = t->receipts ? n : 0;
     struct pending *p = malloc(sizeof(*p) + ids * sizeof(p->id[0]));
@@ -279,13 +350,27 @@ static struct pending *pending_make(const struct send_tcp *t, const struct send_
         return NULL;
     p->due_ns = batch->due_ns;
     p->place = batch->place;
+    p->ordinal = batch->ordinal + from;
+    p->rows = send_rows_copy(batch, from, n);
     p->n = n;
     memcpy(p->scaled, batch->scaled + from, n * sizeof(p->scaled[0]));
     for (size_t i = 0; i < ids; i++) {
         p->id[i].bytes = batch->id_bytes[from + i];
         memcpy(p->id[i].data, batch->id[from + i], batch->id_bytes[from + i]);
     }
+    pthread_mutex_lock(&t->mutex);
+    TAILQ_INSERT_TAIL(&t->in_flight, p, link);
+    pthread_mutex_unlock(&t->mutex);
     return p;
+}
+
+static void pending_drop(struct send_tcp *t, struct pending *p)
+{
+    pthread_mutex_lock(&t->mutex);
+    TAILQ_REMOVE(&t->in_flight, p, link);
+    pthread_mutex_unlock(&t->mutex);
+    free(p->rows);
+    free(p);
 }
 
 /* Sends events from .. from + n of the batch, in halves if this server takes no more at once. */
@@ -300,8 +385,8 @@ static int part_send(struct send_tcp *t, const struct send_batch *batch, size_t 
         if (is_lost(t, NULL) || send_is_interrupted())
             break;
     }
-    if (rc < 0)
-        free(p);
+    if (rc < 0 && p)
+        pending_drop(t, p);
     if (rc == -EMSGSIZE && n > 1) {
         rc = part_send(t, batch, from, n / 2);
         if (rc == 0)
@@ -311,6 +396,7 @@ static int part_send(struct send_tcp *t, const struct send_batch *batch, size_t 
     }
     pthread_mutex_lock(&t->mutex);
     if (rc == 0) {
+        t->handed = batch->ordinal + from + n;
         t->totals.batches++;
         t->totals.events += n;
         for (size_t i = from; i < from + n; i++)
@@ -318,6 +404,7 @@ static int part_send(struct send_tcp *t, const struct send_batch *batch, size_t 
     } else {
         t->totals.unsent += n;
         is_lost_from(t, batch->place);
+        is_missing(t, batch->ordinal + from);
     }
     pthread_mutex_unlock(&t->mutex);
     return rc;

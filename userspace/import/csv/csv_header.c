@@ -145,6 +145,18 @@ static bool same_field(const struct csv_column *a, const struct csv_column *b)
     return a->event == b->event && memcmp(a->detail, b->detail, sizeof(a->detail)) == 0;
 }
 
+bool csv_name_is(const char *a, const char *b) { return name_is(a, strlen(a), b, strlen(b)); }
+
+const char *csv_name_field(const char *name)
+{
+    struct csv_column c = { 0 };
+
+    return !field_take(&c, name) ? NULL
+           : c.key != NULL       ? name
+           : c.words == CSV_DAY  ? "day"
+                                 : csv_column_field(&c)->name;
+}
+
 /* The cell's text without blanks around it. */
 static char *cell_name(const struct csv_row *row, unsigned i)
 {
@@ -160,6 +172,8 @@ static bool map_is_of(const struct table_map *map, const struct csv_row *row, un
 {
     const char *name = cell_name(row, cell);
 
+    if (map->column == NULL)
+        return map->cell == cell;
     if (strlen(name) == map->column_bytes && memcmp(name, map->column, map->column_bytes) == 0)
         return true;
     for (unsigned i = 0; i < row->cells; i++) {
@@ -399,7 +413,7 @@ static bool has_bars(const struct csv_row *row, const struct table_options *o)
         close |= f != NULL && strcmp(f->name, "close") == 0;
         length |= f != NULL && strncmp(f->name, "length", 6) == 0;
     }
-    return (close && length) ||
+    return (close && (length || o->bar_length != NULL)) ||
            (o->rest == TABLE_REST_REFUSE && o->type && strcasecmp(o->type, "bar") == 0);
 }
 
@@ -482,10 +496,11 @@ static int no_header_say(struct csv_row *row)
         return csv_row_fail(row, ": this is JSON and no table; --json reads JSON lines");
     for (unsigned i = 0; i < row->cells; i++)
         if (is_value(cell_name(row, i)))
-            return csv_row_fail(row,
-                                ": no header, which names the columns: \"%.40s\" is a value. "
-                                "Write a line with their names above it",
-                                cell_name(row, i));
+            return csv_row_fail(
+                row,
+                ": no header, which names the columns: \"%.40s\" is a value. "
+                "Write a line with their names above it, or give them with --columns",
+                cell_name(row, i));
     return 0;
 }
 
@@ -568,7 +583,12 @@ enum csv_again csv_header_again(const struct csv_header *h, struct csv_row *row,
     }
     if (same)
         return CSV_SAME_HEADER;
-    return names_known(row, o) > 2 ? CSV_OTHER_HEADER : CSV_NO_HEADER;
+    unsigned known = 0;
+
+    /* The maps of a plan go by place, and would fit any row. */
+    for (unsigned i = 0; o->numbers.on && i < row->cells; i++)
+        known += csv_name_field(cell_name(row, i)) != NULL;
+    return (o->numbers.on ? known + 1 : names_known(row, o)) > 2 ? CSV_OTHER_HEADER : CSV_NO_HEADER;
 }
 
 /* The type says what the other cells mean, the day what times are: they come first. */
@@ -630,6 +650,15 @@ int csv_header_read(struct csv_header *h, struct csv_row *row, const struct tabl
     int rc;
 
     *h = (struct csv_header){ .verbatim_cell = -1 };
+    if (o->columns != NULL) {
+        const char separator = row->separator;
+
+        row->separator = ',';
+        rc = csv_row_set(row, o->columns);
+        row->separator = separator;
+        row->line_number = 1;
+        return rc < 0 ? rc : columns_take(h, row, o);
+    }
     do {
         rc = row_find(row, o);
     } while (rc > 0 && (row_is_blank(row) || is_separator_line(row)));

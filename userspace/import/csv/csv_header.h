@@ -64,6 +64,11 @@ struct csv_header {
 int csv_header_read(struct csv_header *h, struct csv_row *row, const struct table_options *o);
 void csv_header_fini(struct csv_header *h);
 
+/* Are these the same name? */
+bool csv_name_is(const char *a, const char *b);
+/* The field that a column of this name is without any option, as event.proto names it, or NULL. */
+const char *csv_name_field(const char *name);
+
 /* The column's field, of the first type that has it; NULL if it is none. */
 const struct form_field *csv_column_field(const struct csv_column *c);
 bool csv_column_is_text(const struct csv_column *c);

@@ -17,7 +17,7 @@ int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t 
     struct stat s;
     int fd = in->file != NULL ? fileno(in->file) : -1;
 
-    *r = (struct csv_row){ .separator = ',',
+    *r = (struct csv_row){ .separator = in->separator != '\0' ? in->separator : ',',
                            .error = error,
                            .error_bytes_max = error_bytes_max,
                            .text = malloc(CSV_ROW_BYTES_MAX + 1) };
@@ -289,18 +289,30 @@ static bool line_is_blank(const struct csv_row *r, const struct line *line)
     return i == line->bytes;
 }
 
+int csv_row_set(struct csv_row *r, const char *text)
+{
+    const size_t bytes = strnlen(text, CSV_ROW_BYTES_MAX);
+
+    memcpy(r->text, text, bytes);
+    return cells_cut(r, bytes, false);
+}
+
 int csv_row_read(struct csv_row *r)
 {
     struct quotes q = { 0 };
     struct line line;
+    int rc;
 
     previous_take(r);
-    int rc = lines_look(&r->lines, 0, &line);
-
+    while ((rc = lines_look(&r->lines, 0, &line)) > 0 && r->lines.number <= r->lines.in.title_lines)
+        lines_take(&r->lines, line.next, 1);
     r->line_number = r->lines.number;
     r->cells = 0;
+    r->lines.record_bytes = 0;
     if (rc <= 0)
         return first_line_fail(r, rc);
+    r->lines.record = line.text;
+    r->lines.record_bytes = line.bytes;
     r->next = r->next_of_first = line.next;
     r->line_count = 1;
     if (memchr(line.text, '"', line.bytes)) {
@@ -308,8 +320,10 @@ int csv_row_read(struct csv_row *r)
         if (q.state == CELL_BROKEN)
             return csv_row_fail(r, ", column %u: text behind a closing quote", q.cells + 1);
         rc = row_end_find(r, &q);
+        r->lines.record = r->lines.text + r->lines.begin; /* it may have moved */
         if (rc < 0)
             return rc;
+        r->lines.record_bytes = r->line_count > 1 ? r->next - 1 : line.bytes;
     }
     if (!line.ended && !r->unended_last && !line_is_blank(r, &line))
         return csv_row_fail(r, ": the input ends within this row, so its last value may have been "

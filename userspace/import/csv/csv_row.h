@@ -62,6 +62,8 @@ void csv_row_fini(struct csv_row *r);
 
 /* 1: a row; 0: the end; or an error. */
 int csv_row_read(struct csv_row *r);
+/* Takes the cells of this text in place of a row. Returns 0 or -EINVAL. */
+int csv_row_set(struct csv_row *r, const char *text);
 /* Reads the same row again, after a change of the separator. */
 void csv_row_back(struct csv_row *r);
 /* A row of several lines is none after all: if a line behind its first could be one, only the first

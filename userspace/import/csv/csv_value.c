@@ -16,8 +16,6 @@
 #include "import/json/json_event.h"
 #include "import/undefined.h"
 
-#define NUMBER_BYTES_MAX 128u
-
 /* A price with a point beside --price-unit is doubtful from 10^6 on, however small the unit is. */
 #define PRICE_DIGITS_MAX 6
 /* A whole number that is written as a double is doubtful if its units make 0.001 or more. */
@@ -229,6 +227,23 @@ static int units_set(struct csv_values *v, struct form *f, const struct form_fie
     return form_set(f, field, message, price, price_bytes);
 }
 
+static int styled_set(struct csv_values *v, struct form *f, const struct form_field *field,
+                      void *message, const char *text, size_t bytes)
+{
+    char number[NUMBER_BYTES_MAX + 1];
+    const int n = number_respell(&v->numbers, text, bytes, number);
+
+    if (n == -EDOM)
+        return form_fail(f, "\"%.*s\" does not fit this table, whose decimal mark is a %s",
+                         SHOWN(text, bytes), v->numbers.mark == ',' ? "comma" : "point");
+    if (n < 0)
+        return form_fail(f, "\"%.*s\" is ambiguous; " NUMBER_STYLE_ADVICE, SHOWN(text, bytes));
+    number[n] = '\0';
+    return field->kind == FORM_SINT64 && v->options->price_decimals
+               ? units_set(v, f, field, message, number, (size_t)n)
+               : form_set(f, field, message, number, (size_t)n);
+}
+
 /* A price or a size. */
 static int number_set(struct csv_values *v, struct form *f, const struct form_field *field,
                       void *message, const char *text, size_t bytes)
@@ -236,6 +251,8 @@ static int number_set(struct csv_values *v, struct form *f, const struct form_fi
     int decimals = field->kind == FORM_SINT64 ? v->options->price_decimals : 0;
     char number[NUMBER_BYTES_MAX + 1];
 
+    if (v->numbers.on && bytes <= NUMBER_BYTES_MAX)
+        return styled_set(v, f, field, message, text, bytes);
     if (v->options->decimal_comma && memchr(text, '.', bytes))
         return form_fail(f,
                          "\"%.*s\" has a point, and --decimal-comma says that commas are the "

@@ -30,6 +30,7 @@ enum csv_notice {
 struct csv_values {
     const struct table_options *options;
     struct local_time local;
+    struct number_style numbers;
     char day[11];    /* of this row */
     bool comma_seen; /* a decimal comma, in the whole table; and so a decimal point */
     bool point_seen;

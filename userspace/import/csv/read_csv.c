@@ -146,6 +146,26 @@ static void notices_add(struct read_csv *r)
         r->values.notices |= CSV_NOTICE_NO_QUOTE_SIZE;
 }
 
+/* Sets what the options say for rows that do not say it. */
+static int defaults_take(struct read_csv *r)
+{
+    const struct table_options *o = &r->options;
+    struct form *f = r->form;
+    const struct form_message *detail = form_detail(f->event.which_detail);
+    const struct form_field *length = detail && o->bar_length ? form_find(detail, "length") : NULL;
+
+    if (o->day_is_time && r->values.local.date != NULL &&
+        local_time_of_day(&r->values.local, 0, &f->event.timestamp_ns) < 0)
+        return form_fail(f, "%s has no midnight in its time zone, or is before 1970",
+                         r->values.local.date);
+    if (length != NULL && f->event.detail.bar.length_ns == 0 &&
+        form_set(f, length, &f->event.detail, o->bar_length, strlen(o->bar_length)) < 0)
+        return -EINVAL;
+    if (f->event.symbol[0] || !o->symbol)
+        return 0;
+    return form_set(f, form_find(&form_event, "symbol"), &f->event, o->symbol, strlen(o->symbol));
+}
+
 static int row_take(struct read_csv *r)
 {
     struct form *f = r->form;
@@ -168,11 +188,7 @@ static int row_take(struct read_csv *r)
         if (column_take(r, c) < 0)
             return csv_row_fail(&r->row, ", column %u (%s): %s", c->cell + 1, c->name, f->error);
     }
-    if (!f->event.symbol[0] && r->options.symbol &&
-        form_set(f, form_find(&form_event, "symbol"), &f->event, r->options.symbol,
-                 strlen(r->options.symbol)) < 0)
-        return csv_row_fail(&r->row, ": %s", f->error);
-    if ((r->header.is_export && export_finish(r) < 0) || form_finish(f) < 0)
+    if (defaults_take(r) < 0 || (r->header.is_export && export_finish(r) < 0) || form_finish(f) < 0)
         return csv_row_fail(&r->row, ": %s", f->error);
     notices_add(r);
     if (r->ids && f->event.id.size == 0)
@@ -221,6 +237,7 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
         return rc;
     r->row.unended_last |= r->options.unended_last;
     r->values.options = &r->options;
+    r->values.numbers = r->options.numbers;
     r->values.local.order = r->options.date_order;
     rc = local_time_open(&r->values.local, r->options.date, r->options.time_zone, r->error,
                          sizeof(r->error));

@@ -17,7 +17,7 @@ static const char *map_add(struct table_options *o, const char *text)
         return "is not COLUMN=FIELD";
     if (o->maps == TABLE_MAPS_MAX)
         return "is one too many";
-    o->map[o->maps++] = (struct table_map){ text, (size_t)(equals - text), equals + 1 };
+    o->map[o->maps++] = (struct table_map){ text, (size_t)(equals - text), equals + 1, 0 };
     return NULL;
 }
 
@@ -64,6 +64,14 @@ static const char *separator_set(struct table_options *o, const char *text)
     return NULL;
 }
 
+static const char *thousands_set(struct table_options *o, const char *text)
+{
+    if (strcmp(text, ",") != 0 && strcmp(text, ".") != 0)
+        return "is neither \",\" nor \".\"";
+    o->numbers = (struct number_style){ .on = true, .mark = *text == ',' ? '.' : ',' };
+    return NULL;
+}
+
 static const char *date_set(struct table_options *o, const char *text)
 {
     static const char midnight[] = "T00:00:00Z";
@@ -107,6 +115,12 @@ const char *table_option_set(struct table_options *o, const char *name, const ch
         return order_set(o, value);
     else if (strcmp(name, "date") == 0)
         return date_set(o, value);
+    else if (strcmp(name, "thousands") == 0)
+        return thousands_set(o, value);
+    else if (strcmp(name, "columns") == 0)
+        o->columns = value;
+    else if (strcmp(name, "bar-length") == 0)
+        o->bar_length = value;
     else if (strcmp(name, "type") == 0)
         o->type = value;
     else if (strcmp(name, "symbol") == 0)

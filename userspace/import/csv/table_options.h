@@ -14,13 +14,15 @@
 #include <stddef.h>
 
 #include "import/csv/local_time.h"
+#include "import/csv/number_style.h"
 
 #define TABLE_MAPS_MAX 64u
 
 struct table_map {
-    const char *column;
+    const char *column;  /* NULL: the one with the number `cell`, from 0 */
     size_t column_bytes; /* the text goes on with "=FIELD" */
     const char *field;
+    unsigned cell;
 };
 
 /* What becomes of columns that mean nothing here. */
@@ -32,6 +34,10 @@ struct table_options {
     const char *type, *symbol; /* of rows that have none */
     const char *date;          /* of times of day: YYYY-MM-DD */
     const char *time_zone;     /* of times that name none */
+    const char *columns;       /* their names, with commas, if the table has no header */
+    const char *bar_length;    /* of bars that have none */
+    struct number_style numbers;
+    bool day_is_time; /* a row has only a day, and happened at its beginning */
     enum date_order date_order;
     enum table_rest rest;
     int price_decimals; /* whole prices are in units of 10^-price_decimals; 0: they are prices */

@@ -8,35 +8,38 @@
 
 #include "base/json/json_span.h"
 
-/* Returns the bytes of the event, or 0 unless the text is exactly one complete event. */
-static size_t complete_read(struct read_json *r, const struct form *f, const char *text,
-                            size_t bytes)
+bool read_json_complete(struct read_json *r, const struct form *f, const char *text, size_t bytes,
+                        size_t *ret_end)
 {
     struct quick_event e;
     size_t end, n;
 
+    r->written = 0;
     if (r->to == NULL)
-        return 0;
+        return false;
     n = quick_json_read(r->quick, f, text, bytes, NULL, 0, r->to, r->cap, &end);
-    if (n == 0 || end != bytes)
-        return 0;
+    if (n == 0 || (ret_end == NULL && end != bytes))
+        return false;
     e = quick_json_event(r->quick);
-    return e.source_bytes > 0 && e.timestamp && e.id_bytes > 0 && (!e.uuid || r->takes_uuids) ? n
-                                                                                              : 0;
+    if (e.source_bytes == 0 || !e.timestamp || e.id_bytes == 0 || (e.uuid && !r->takes_uuids))
+        return false;
+    r->written = n;
+    if (ret_end != NULL)
+        *ret_end = end;
+    return true;
 }
 
 static int strict_read(void *arg, struct form *f, const char *text, size_t bytes)
 {
-    struct read_json *r = arg;
-
-    r->written = complete_read(r, f, text, bytes);
-    return r->written > 0 ? 0 : json_event_read(f, text, bytes);
+    return read_json_complete(arg, f, text, bytes, NULL) ? 0 : json_event_read(f, text, bytes);
 }
 
 int read_json_init(struct read_json *r, const struct input *in)
 {
+    const size_t bytes_max = in->object_bytes_max > 0 ? in->object_bytes_max : JSON_LINE_BYTES_MAX;
+
     *r = (struct read_json){ .read = strict_read, .read_arg = r };
-    if (lines_init(&r->lines, in, JSON_LINE_BYTES_MAX - 1) == 0 && quick_json_open(&r->quick) == 0)
+    if (lines_init(&r->lines, in, bytes_max - 1) == 0 && quick_json_open(&r->quick) == 0)
         return 0;
     read_json_fini(r);
     return -ENOMEM;
@@ -122,6 +125,7 @@ static int broken_take(struct read_json *r, struct form *f)
 
     if (rc <= 0)
         return rc;
+    r->lines.record = line.text + r->at;
     rc = r->read(r->read_arg, f, line.text + r->at, line.bytes - r->at);
     lines_take(&r->lines, line.next, 1);
     r->at = 0;
@@ -135,8 +139,9 @@ static int event_read(struct read_json *r, struct form *f, struct line *line)
     int rc;
 
     /* Most events are a line of their own, so their end need not be looked for. */
-    if (r->at == 0 && !r->in_list &&
-        (r->written = complete_read(r, f, line->text, line->bytes)) > 0) {
+    r->lines.record = line->text + r->at;
+    r->lines.record_bytes = line->bytes - r->at;
+    if (r->at == 0 && !r->in_list && read_json_complete(r, f, line->text, line->bytes, NULL)) {
         lines_take(&r->lines, line->next, 1);
         return 1;
     }
@@ -152,6 +157,8 @@ static int event_read(struct read_json *r, struct form *f, struct line *line)
         behind++;
     if (behind < stop && text[behind] != '{' && !(r->in_list && text[behind] == ']'))
         end = stop; /* the parser says what is wrong with it */
+    r->lines.record = text + r->at;
+    r->lines.record_bytes = end - r->at;
     rc = r->read(r->read_arg, f, text + r->at, end - r->at);
     if (behind >= stop || end == stop) {
         lines_take(&r->lines, line->next, lines);
@@ -166,16 +173,19 @@ static int event_read(struct read_json *r, struct form *f, struct line *line)
 int read_json_next(struct read_json *r, struct form *f)
 {
     struct line line;
-    int rc = begin_find(r, &line);
+    int rc = r->lines.in.is_stream ? 0 : begin_find(r, &line);
 
+    r->lines.in.is_stream |= rc == -EFBIG && (r->in_list || r->lines.text[r->lines.begin] == '[');
+    if (r->lines.in.is_stream)
+        return json_stream_next(r, f);
     r->line_number = r->lines.number;
+    r->lines.record_bytes = 0;
     if (rc > 0) {
         rc = event_read(r, f, &line);
     } else if (rc == -EFBIG) {
         lines_take_long(&r->lines);
         r->at = 0;
-        rc = form_fail(f, "longer than %u bytes%s", JSON_LINE_BYTES_MAX - 1,
-                       r->in_list ? ": write one event a line" : "");
+        rc = form_fail(f, "longer than %zu bytes", r->lines.bytes_max);
     } else if (rc == 0 && r->in_list) {
         r->in_list = false;
         rc = form_fail(f, "the list of events has no end: what was behind it is missing");

@@ -41,4 +41,11 @@ void read_json_fini(struct read_json *r);
  * says what it is; -EIO. */
 int read_json_next(struct read_json *r, struct form *f);
 
+/* For json_stream.c, which takes over from read_json_next() in a list that has a long line. */
+int json_stream_next(struct read_json *r, struct form *f);
+/* Writes the event at the beginning of the text to r->to, if it is complete. With ret_end NULL,
+ * nothing may follow it. */
+bool read_json_complete(struct read_json *r, const struct form *f, const char *text, size_t bytes,
+                        size_t *ret_end);
+
 #endif

@@ -1,0 +1,198 @@
+/*
+ * send_files.c - goes through the files of `sluice send` and the members of its archives, and opens
+ * a reader for each.
+ */
+#include "cli/send/send.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/common/cli.h"
+#include "import/file/foreign.h"
+
+#define LOOK_LINES 2u /* of a pipe, before a pause counts: a header and a row */
+
+#define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
+
+static bool is_stdin(const char *path) { return strcmp(path, "-") == 0; }
+
+int send_files_check(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+    bool has_pipe = false;
+
+    for (unsigned i = 0; i < o->files_n; i++) {
+        const char *path = o->files[i];
+        struct stat st;
+
+        if ((is_stdin(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) < 0 ||
+            (!is_stdin(path) && access(path, R_OK) < 0))
+            return cli_error(SEND_USAGE, "%s: %s", path, strerror(errno));
+        if (S_ISDIR(st.st_mode))
+            return cli_error(SEND_USAGE, "%s: %s%s", path, strerror(EISDIR),
+                             o->recognises ? "; name its files, as in FOLDER/*.csv" : "");
+        has_pipe |= !S_ISREG(st.st_mode);
+        e->bytes_all += (uint64_t)st.st_size;
+    }
+    e->bytes_all = has_pipe ? 0 : e->bytes_all;
+    return 0;
+}
+
+/* --- members -------------------------------------------------------------------------------- */
+
+static void member_close(struct send_events *e)
+{
+    send_format_close(e);
+    read_json_fini(&e->json);
+    read_csv_fini(&e->csv);
+    layout_fini(&e->layout);
+    if (e->ids != NULL)
+        row_ids_fini(e->ids);
+    free(e->ids);
+    e->ids = NULL;
+    e->json.written = 0;
+    e->csv.values.notices = 0;
+    e->is_open = false;
+}
+
+/* Vendors put notes and checksums beside their data. */
+static bool is_document(const char *member)
+{
+    static const char *const endings[] = { ".md", ".pdf", ".html", ".checksum", ".md5", ".sha256" };
+    const char *slash = strrchr(member, '/'), *dot = strrchr(member, '.');
+    const char *name = slash != NULL ? slash + 1 : member;
+
+    for (size_t i = 0; dot != NULL && i < sizeof endings / sizeof *endings; i++) {
+        if (strcasecmp(dot, endings[i]) == 0)
+            return true;
+    }
+    return strcasestr(name, "readme") != NULL || strcasestr(name, "license") != NULL ||
+           strcasecmp(name, "manifest.json") == 0;
+}
+
+static int json_open(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+
+    if (o->recognises && !o->allow_missing_ids) {
+        e->ids = cli_alloc(sizeof *e->ids);
+        if (row_ids_init(e->ids) < 0)
+            return refuse(e, "%s", strerror(ENOMEM));
+    }
+    if (read_json_init(&e->json, &e->input) < 0)
+        return refuse(e, "%s", strerror(ENOMEM));
+    if (e->source != NULL)
+        quick_json_source_set(e->json.quick, e->source);
+    return 1;
+}
+
+static int table_open(struct send_events *e)
+{
+    const struct unpack *u = &e->unpack;
+    const int rc = read_csv_init(&e->csv, &e->input,
+                                 e->options->recognises ? &e->plan->options : &e->options->table);
+    const char *foreign = rc < 0 && e->csv.row.lines.encoding == ENCODING_UTF8
+                              ? foreign_by_text((const char *)u->head, u->head_end)
+                              : NULL;
+
+    return rc == 0 ? 1
+                   : refuse(e, "%s",
+                            rc == -EIO             ? u->error
+                            : foreign != NULL      ? foreign
+                            : e->csv.error[0] != 0 ? e->csv.error
+                                                   : strerror(-rc));
+}
+
+/* Returns 1, 0 if it has nothing to send, or an error. */
+static int member_open(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+    const char *foreign;
+    int rc = 1;
+
+    e->input = unpack_input(&e->unpack);
+    e->is_json = o->from == SEND_FROM_JSON;
+    e->source = o->source == NULL && o->recognises ? SEND_SOURCE : o->source;
+    e->form.text_ids = o->text_ids;
+    e->form.time_unit = o->time_unit;
+    e->mapping = o->format != NULL ? e->own_mapping : NULL;
+    e->mapping_name = o->format_name;
+    e->mapping_text = o->format != NULL ? e->own_text : NULL;
+    e->kind[0] = '\0';
+    e->place = 0;
+    if (unpack_look(&e->unpack, o->recognises ? LOOK_LINES : 0) < 0)
+        return refuse(e, "%s", e->unpack.error);
+    if (o->recognises)
+        rc = send_recognise(e);
+    else if ((foreign = foreign_by_signature(e->unpack.head, e->unpack.head_end)) != NULL)
+        return refuse(e, "%s", foreign);
+    if (rc > 0)
+        rc = e->mapping != NULL ? send_format_open(e) : e->is_json ? json_open(e) : table_open(e);
+    return rc;
+}
+
+/* Many files of one kind get one line. */
+static void kind_say(struct send_events *e)
+{
+    static char said[sizeof e->kind];
+
+    if (e->kind[0] != '\0' && strcmp(said, e->kind) != 0 && !e->options->quiet &&
+        !e->options->dry_run)
+        fprintf(stderr, "sluice send: %s: %s\n", e->name, e->kind);
+    strcpy(said, e->kind);
+}
+
+int send_member_next(struct send_events *e)
+{
+    struct unpack *u = &e->unpack;
+    int rc;
+
+    do {
+        member_close(e);
+        rc = unpack_next(u);
+        snprintf(e->name, sizeof e->name, "%s%s%s", e->path, u->member[0] ? "/" : "", u->member);
+        if (rc <= 0)
+            return rc < 0 ? refuse(e, "%s", u->error) : 0;
+        rc = is_document(u->member) ? 0 : member_open(e);
+        if (rc == 0 && !e->options->quiet)
+            fprintf(stderr, "sluice send: %s: is %s, and left out\n", e->name,
+                    is_document(u->member) ? "a document" : "empty");
+    } while (rc == 0);
+    if (rc < 0)
+        return rc;
+    kind_say(e);
+    e->is_open = true;
+    e->members++;
+    return 1;
+}
+
+/* --- files ---------------------------------------------------------------------------------- */
+
+void send_file_close(struct send_events *e)
+{
+    member_close(e);
+    unpack_fini(&e->unpack);
+    send_stop_input(-1);
+    if (e->fd >= 0)
+        close(e->fd);
+    e->fd = -1;
+}
+
+int send_file_next(struct send_events *e)
+{
+    if (e->files == e->options->files_n)
+        return 0;
+    e->bytes_before += e->unpack.packed_bytes_max;
+    send_file_close(e);
+    e->path = e->options->files[e->files++];
+    snprintf(e->name, sizeof e->name, "%s", e->path);
+    e->fd = is_stdin(e->path) ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+                              : open(e->path, O_RDONLY | O_CLOEXEC);
+    if (e->fd < 0)
+        return refuse(e, "%s", strerror(errno));
+    send_stop_input(e->fd);
+    return unpack_init(&e->unpack, e->fd) < 0 ? refuse(e, "%s", e->unpack.error) : 1;
+}

@@ -1,0 +1,312 @@
+/*
+ * send_recognise.c - chooses the reader for a file from its beginning, and says in words what the
+ * file is.
+ *
+ * The first of these that fits reads it: the mapping of --format, a ready format, Sluice's own
+ * form, and a plan for usual column names.
+ */
+#include "cli/send/send.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/common/cli.h"
+#include "import/event_form_private.h"
+#include "import/mapping/mapping_set.h"
+
+#define RECORDS_TRIED 8u /* a stream may begin with greetings */
+
+#define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
+
+__attribute__((format(printf, 2, 3))) static void say(struct send_events *e, const char *format,
+                                                      ...)
+{
+    const size_t bytes = strlen(e->kind);
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(e->kind + bytes, sizeof e->kind - bytes, format, args);
+    va_end(args);
+    utf8_make_plain(e->kind);
+}
+
+/* --- words ---------------------------------------------------------------------------------- */
+
+static void layout_say(struct send_events *e)
+{
+    const struct layout *l = &e->layout;
+
+    if (e->is_json)
+        say(e, e->input.list_depth > 0 ? "a JSON list within an object"
+               : l->is_list            ? "a JSON list"
+                                       : "JSON lines");
+    else
+        say(e, "CSV with %s%s",
+            l->separator == ','    ? "commas"
+            : l->separator == ';'  ? "semicolons"
+            : l->separator == '\t' ? "tabs"
+                                   : "bars",
+            l->has_header ? "" : ", no header");
+    if (l->title_lines > 0)
+        say(e, ", from line %u", l->title_lines + 1);
+    if (l->encoding != ENCODING_UTF8)
+        say(e, ", UTF-16");
+    if (e->unpack.kind != UNPACK_PLAIN)
+        say(e, ", %s", unpack_kind_name(e->unpack.kind));
+}
+
+static void columns_say(struct send_events *e, const char *heading, bool is_left_out)
+{
+    const struct plan *p = e->plan;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        if (is_left_out
+                ? strcmp(p->field[i], PLAN_LEFT_OUT) != 0 || p->survey.column[i].name[0] == 0
+                : p->field[i] != p->attribute[i])
+            continue;
+        say(e, "%s%s", heading, p->survey.column[i].name);
+        heading = ", ";
+    }
+}
+
+static void plan_say(struct send_events *e)
+{
+    const struct plan *p = e->plan;
+    const struct table_options *o = &p->options;
+
+    if (o->type != NULL)
+        say(e, ": %ss", o->type);
+    else
+        say(e, p->is_own ? ": Sluice's own columns" : ": events");
+    if (o->bar_length != NULL)
+        say(e, " of %s", o->bar_length);
+    if (p->unit != FORM_TIME_NS)
+        say(e, ", times in %s", form_time_unit_name(p->unit));
+    if (o->time_zone != NULL && e->options->table.time_zone == NULL)
+        say(e, ", %s in %s", o->day_is_time ? "days" : "times", o->time_zone);
+    if (o->date_order != e->options->table.date_order)
+        say(e, ", %s first", o->date_order == DATE_ORDER_DAY_FIRST ? "day" : "month");
+    if (o->numbers.mark == ',')
+        say(e, ", decimal commas");
+    if (plan_column(p, "source") == NULL)
+        say(e, ", source %s", e->source);
+    if (plan_column(p, "id") == NULL && o->row_ids)
+        say(e, ", ids from the rows");
+    columns_say(e, "; kept as attributes: ", false);
+    columns_say(e, "; columns left out: ", true);
+}
+
+/* --- ready formats -------------------------------------------------------------------------- */
+
+/* Returns 1 if a ready format claims the file, 0 if none does, or an error. */
+static int ready_find(struct send_events *e, size_t at) { return 0; }
+
+/* --- tables --------------------------------------------------------------------------------- */
+
+static bool is_export(const struct survey *s)
+{
+    for (unsigned i = 0; i < s->columns; i++) {
+        if (strcmp(s->column[i].name, "ingestionId") == 0)
+            return true;
+    }
+    return false;
+}
+
+static int table_recognise(struct send_events *e)
+{
+    struct plan *p = e->plan;
+    struct layout *l = &e->layout;
+    int rc;
+
+    if (p->options.columns != NULL && l->has_header)
+        l->title_lines++;
+    e->input.separator = l->separator;
+    e->input.title_lines = l->title_lines;
+    if (survey_table(&p->survey, l, p->options.columns) < 0)
+        return refuse(e, "%s", l->error);
+    rc = e->mapping != NULL ? 1 : ready_find(e, 0);
+    layout_say(e);
+    if (rc != 0) {
+        plan_numbers_for_mapping(p, l);
+        return rc;
+    }
+    if (is_export(&p->survey)) {
+        say(e, ": an export of Sluice");
+        return 1;
+    }
+    if (!l->has_header && p->options.columns == NULL)
+        return refuse(e,
+                      "is a table of %u columns without a header, in no known format: --columns "
+                      "names them (as in --columns time,price,size), or --format NAME its format",
+                      p->survey.columns);
+    e->is_planned = true;
+    if (plan_settle(p, l) < 0)
+        return refuse(e, "%s", p->error);
+    e->form.time_unit = p->unit;
+    plan_say(e);
+    return 1;
+}
+
+/* --- JSON ----------------------------------------------------------------------------------- */
+
+/* Is one of the first records an event as Sluice writes it? Its unit of time may be another. */
+static bool is_own_json(struct send_events *e, size_t at)
+{
+    const struct layout *l = &e->layout;
+    const struct survey *s = &e->plan->survey;
+    unsigned names = 0;
+    size_t bytes;
+
+    survey_json(&e->plan->survey, l, at);
+    for (const struct survey_column *c = s->column; c < s->column + s->columns; c++) {
+        if (strcmp(c->name, "timestamp") == 0 && (c->first_kinds & SURVEY_EPOCH) != 0 &&
+            !e->options->table.has_time_unit)
+            e->form.time_unit = c->unit;
+        names += strcmp(c->name, "type") == 0 || strcmp(c->name, "source") == 0 ||
+                 strcmp(c->name, "id") == 0;
+    }
+    for (unsigned i = 0; i < RECORDS_TRIED && (bytes = layout_record(l, &at)) > 0; i++) {
+        if (json_event_read(&e->form, l->text + at - bytes, bytes) == 0)
+            return true;
+    }
+    form_reset(&e->form);
+    return names == 3 && e->options->table_option == NULL;
+}
+
+/* Makes the reader go into the list of the object that is the file. Returns where its records
+ * begin, or an error. */
+static ssize_t list_enter(struct send_events *e)
+{
+    const struct layout *l = &e->layout;
+    const char *said = e->options->list;
+    const struct layout_list *list = l->list;
+
+    while (said != NULL && list < l->list + l->lists && strcmp(list->name, said) != 0)
+        list++;
+    if (list == l->list + l->lists)
+        return refuse(e, "is no JSON object with a list \"%s\" in its first %u KiB", said,
+                      UNPACK_HEAD_BYTES / 1024);
+    if (said == NULL && l->lists > 1)
+        return refuse(e,
+                      "is an object with several lists, such as \"%s\" and \"%s\": --list NAME "
+                      "says which to send",
+                      l->list[0].name, l->list[1].name);
+    e->input.is_stream = true;
+    e->input.list_at = list->at;
+    e->input.list_depth = list->depth;
+    e->input.has_other_lists = said != NULL;
+    return (ssize_t)list->at + 1;
+}
+
+/* Flat objects with usual names are read by the mapping that --dry-run prints. */
+static int plain_json_take(struct send_events *e)
+{
+    struct plan *p = e->plan;
+    char error[MAPPING_ERROR_BYTES];
+    size_t bytes;
+    FILE *out;
+
+    if (p->survey.columns == 0)
+        return refuse(e, "is JSON in no known format, and %s: --format NAME reads it by a mapping",
+                      p->survey.records > 0 ? "its records have no names"
+                                            : "does not begin with a whole record");
+    e->is_planned = true;
+    if (plan_settle(p, &e->layout) < 0)
+        return refuse(e, "%s", p->error);
+    free(e->own_text);
+    mapping_free(e->own_mapping);
+    e->own_mapping = NULL;
+    e->own_text = NULL;
+    out = open_memstream(&e->own_text, &bytes);
+    if (out == NULL)
+        return refuse(e, "%s", strerror(errno));
+    plan_mapping_print(p, &e->layout, e->source, out);
+    fclose(out);
+    if (mapping_compile(&e->own_mapping, "its mapping", e->own_text, bytes, error) < 0)
+        return refuse(e, "%s", error);
+    e->mapping = e->own_mapping;
+    plan_say(e);
+    return 1;
+}
+
+/* Does the mapping of --format read the object that is the file, rather than its list? */
+static bool mapping_takes_whole(struct send_events *e)
+{
+    static uint8_t event[SEND_EVENT_BYTES_MAX];
+    const struct mapping_context context = { .source = SEND_SOURCE, .now_ns = 1 };
+    struct mapping_fault fault;
+    struct mapper *mapper;
+    size_t end;
+    bool takes;
+
+    if (mapper_open(&mapper) < 0)
+        return false;
+    takes = mapper_event(mapper, e->mapping, &context, e->layout.text, e->layout.bytes, &end, event,
+                         sizeof event, &fault) > 0;
+    mapper_close(mapper);
+    return takes;
+}
+
+static int json_recognise(struct send_events *e)
+{
+    const struct layout *l = &e->layout;
+    const bool has_format = e->mapping != NULL;
+    ssize_t at = 0;
+    size_t first = 0;
+    int rc = 0;
+
+    e->input.has_list_records = l->has_list_records;
+    e->input.is_stream = l->has_list_records ||
+                         (l->is_list && layout_record(l, &first) > 0 && l->text[first - 1] == ']');
+    if (e->options->list == NULL)
+        rc = has_format ? l->lists == 0 || mapping_takes_whole(e) : ready_find(e, 0);
+    if (rc == 0 &&
+        (e->options->list != NULL || (l->lists > 0 && (has_format || !is_own_json(e, 0))))) {
+        at = list_enter(e);
+        rc = at < 0 ? (int)at : has_format ? 1 : ready_find(e, (size_t)at);
+    }
+    layout_say(e);
+    if (rc != 0)
+        return rc;
+    if (!is_own_json(e, (size_t)at) && (e->plan->survey.records > 0 || !l->is_list))
+        return plain_json_take(e);
+    say(e, ": Sluice's own form");
+    return 1;
+}
+
+/* --- the whole ------------------------------------------------------------------------------ */
+
+int send_recognise(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+    const struct unpack *u = &e->unpack;
+    const bool is_table =
+        o->from == SEND_FROM_CSV || (e->mapping && mapping_is_for_csv(e->mapping));
+    int rc;
+
+    e->is_planned = false;
+    if (layout_find(&e->layout, u->head, u->head_end, u->ended,
+                    is_table                    ? LAYOUT_TABLE
+                    : o->from == SEND_FROM_JSON ? LAYOUT_JSON
+                                                : LAYOUT_UNSAID,
+                    o->table.separator) < 0)
+        return refuse(e, "%s", u->error[0] != '\0' ? u->error : e->layout.error);
+    if (e->layout.kind == LAYOUT_EMPTY)
+        return 0;
+    if (e->plan == NULL)
+        e->plan = cli_alloc(sizeof *e->plan);
+    e->plan->options = o->table;
+    e->plan->unit = o->time_unit;
+    e->plan->has_source = o->source != NULL;
+    e->plan->keeps_ids = o->allow_missing_ids && !o->udp;
+    e->plan->has_now = o->now;
+    e->plan->round = o->round;
+    e->plan->survey.columns = 0;
+    e->is_json = e->layout.kind == LAYOUT_JSON;
+    rc = e->is_json ? json_recognise(e) : table_recognise(e);
+    if (rc > 0 && e->mapping != NULL && !e->is_planned)
+        say(e, ": the format %s", e->mapping_name != NULL ? e->mapping_name : o->format);
+    return rc;
+}

@@ -1,0 +1,112 @@
+/*
+ * send_rejects.c - writes the rows that were left out, one JSON object a line:
+ *
+ *   {"file":"day.csv","line":7,"reason":"ID_CONFLICT","row":"AAPL,187.5,..."}
+ *
+ * A node's refusal comes after the reader has gone on, so each batch in flight has a copy of its
+ * rows.
+ *
+ * Thread:  the main one and the client's; a line is written under the stream's lock.
+ */
+#include "cli/send/send.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "cli/common/cli.h"
+
+struct send_rows {
+    uint64_t line[SEND_BATCH_EVENTS_MAX];
+    size_t at[SEND_BATCH_EVENTS_MAX + 1]; /* in text, where the file's name comes first */
+    size_t first;                         /* of a copy: the row of its first event */
+    char text[];
+};
+
+FILE *send_rejects_open(const struct send_options *o)
+{
+    struct stat out, in;
+    FILE *file;
+
+    for (unsigned i = 0; stat(o->rejects, &out) == 0 && S_ISREG(out.st_mode) && i < o->files_n;
+         i++) {
+        if ((strcmp(o->files[i], "-") == 0 ? fstat(0, &in) : stat(o->files[i], &in)) == 0 &&
+            in.st_dev == out.st_dev && in.st_ino == out.st_ino) {
+            cli_error(SEND_USAGE, "--rejects %s would overwrite a file that is to be sent",
+                      o->rejects);
+            return NULL;
+        }
+    }
+    file = fopen(o->rejects, "we");
+    if (file == NULL)
+        cli_error(SEND_USAGE, "%s: %s", o->rejects, strerror(errno));
+    return file;
+}
+
+/* A byte that is not UTF-8 is written as the character of Latin-1. */
+static void member_print(FILE *out, const char *name, const char *text, size_t bytes)
+{
+    fprintf(out, "%s\"", name);
+    for (size_t i = 0, n; i < bytes; i += n) {
+        char escaped[6 * 4 + 2];
+
+        n = utf8_bytes(text + i, bytes - i);
+        if (n > 0)
+            fwrite(escaped + 1, 1, text_json_put(escaped, text + i, n) - 2, out);
+        else
+            fprintf(out, "\\u%04x", (uint8_t)text[i]);
+        n += n == 0;
+    }
+    fputc('"', out);
+}
+
+void send_reject(FILE *out, const char *file, uint64_t line, const char *reason, const char *row,
+                 size_t bytes)
+{
+    flockfile(out);
+    member_print(out, "{\"file\":", file, strlen(file));
+    fprintf(out, ",\"line\":%" PRIu64, line);
+    member_print(out, ",\"reason\":", reason, strlen(reason));
+    member_print(out, ",\"row\":", row, bytes);
+    fputs("}\n", out);
+    funlockfile(out);
+}
+
+void send_rows_add(struct send_batch *batch, const struct send_events *e)
+{
+    const struct lines *l = send_events_lines(e);
+    const size_t i = batch->n - 1, at = i == 0 ? strlen(e->name) + 1 : batch->rows->at[i];
+    /* One object may hold thousands of events. */
+    const size_t bytes = at + l->record_bytes <= 4 * CSV_ROW_BYTES_MAX ? l->record_bytes : 0;
+
+    if (batch->rows == NULL)
+        batch->rows = cli_alloc(sizeof *batch->rows + 4 * CSV_ROW_BYTES_MAX);
+    if (i == 0)
+        strcpy(batch->rows->text, e->name);
+    if (bytes > 0)
+        memcpy(batch->rows->text + at, l->record, bytes);
+    batch->rows->line[i] = e->place;
+    batch->rows->at[i] = at;
+    batch->rows->at[i + 1] = at + bytes;
+}
+
+struct send_rows *send_rows_copy(const struct send_batch *batch, size_t from, size_t n)
+{
+    struct send_rows *copy;
+
+    if (batch->rows == NULL)
+        return NULL;
+    copy = cli_alloc(sizeof *copy + batch->rows->at[from + n]);
+    memcpy(copy, batch->rows, sizeof *copy + batch->rows->at[from + n]);
+    copy->first = from;
+    return copy;
+}
+
+void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const char *reason)
+{
+    i += rows->first;
+    send_reject(out, rows->text, rows->line[i], reason, rows->text + rows->at[i],
+                rows->at[i + 1] - rows->at[i]);
+}

@@ -1,0 +1,183 @@
+/*
+ * send_resume.c - notes how many events of a file are stored, so that a second start goes on there.
+ *
+ * A note is one line in a file below $XDG_STATE_HOME/sluice/send:
+ *
+ *   1 DEVICE INODE BYTES MTIME CTIME EVENTS whole|part
+ *
+ * 1 is its version. Its name is a hash of the cluster's id, the file's path, the release, and all
+ * options that change what a row becomes. So it is not found for another cluster or meaning, and
+ * does not fit a file that has changed. It counts only events up to the first one that has no
+ * receipt or was refused. A note that is lost or late costs only duplicates, so it is not synced.
+ */
+#include "cli/send/send.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <xxhash.h>
+
+#include "base/file.h"
+#include "base/text.h"
+#include "client/sluice.h"
+#include "import/mapping/mapping_set.h"
+
+#define NOTE_AGE_S_MAX (14 * 86400)
+
+/* Removes the notes of runs that nobody has finished. */
+static void old_remove(const char *folder)
+{
+    DIR *dir = opendir(folder);
+    struct stat st;
+
+    for (struct dirent *d; dir != NULL && (d = readdir(dir)) != NULL;) {
+        if (fstatat(dirfd(dir), d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode) &&
+            time(NULL) - st.st_mtime > NOTE_AGE_S_MAX)
+            unlinkat(dirfd(dir), d->d_name, 0);
+    }
+    if (dir != NULL)
+        closedir(dir);
+}
+
+void send_resume_init(struct send_resume *s, const struct send_options *o)
+{
+    const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+
+    if (!o->recognises || o->from_line != 0 || o->count != 0)
+        return;
+    if (state != NULL && *state == '/')
+        snprintf(s->folder, sizeof s->folder, "%s/sluice/send", state);
+    else if (home != NULL && *home == '/')
+        snprintf(s->folder, sizeof s->folder, "%s/.local/state/sluice/send", home);
+    old_remove(s->folder);
+}
+
+static void meaning_print(FILE *out, const struct send_events *e)
+{
+    const struct send_options *o = e->options;
+    const struct table_options *t = &o->table;
+    const char *const texts[] = {
+        SLUICE_VERSION, o->source, o->list, o->format_name, o->format != NULL ? e->own_text : NULL,
+        t->type,        t->symbol, t->date, t->time_zone,   t->columns,
+        t->bar_length
+    };
+    const int numbers[] = {
+        o->from,          o->durability, o->now,      o->allow_missing_ids, o->text_ids,
+        o->base64_ids,    o->numbers,    o->round.on, o->round.decimals,    o->time_unit,
+        t->has_time_unit, t->date_order, t->rest,     t->price_decimals,    t->decimal_comma,
+        t->numbers.mark,  t->row_ids,    t->separator
+    };
+
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        fprintf(out, "%s%c", texts[i] != NULL ? texts[i] : "", '\0');
+    for (unsigned i = 0; i < t->maps; i++)
+        fprintf(out, "%s%c", t->map[i].column, '\0');
+    fwrite(numbers, sizeof numbers, 1, out);
+    fwrite(mapping_ready_list, mapping_ready_list_bytes, 1, out);
+}
+
+static bool name_make(struct send_resume *s, const struct send_events *e)
+{
+    char path[PATH_MAX], *key = NULL;
+    uint8_t cluster[16];
+    size_t bytes;
+    FILE *out;
+
+    if (s->folder[0] == '\0' || !e->unpack.is_file || strcmp(e->path, "-") == 0 ||
+        realpath(e->path, path) == NULL || send_tcp_cluster_id(e->tcp, cluster) < 0 ||
+        (out = open_memstream(&key, &bytes)) == NULL)
+        return false;
+    fwrite(cluster, sizeof cluster, 1, out);
+    fprintf(out, "%s%c", path, '\0');
+    meaning_print(out, e);
+    if (fclose(out) == 0) {
+        const XXH128_hash_t hash = XXH3_128bits(key, bytes);
+
+        s->name[text_hex_put(s->name, (const uint8_t *)&hash, sizeof hash)] = '\0';
+    }
+    free(key);
+    return s->name[0] != '\0';
+}
+
+static const char *path_of(char ret[PATH_MAX + 64], const struct send_resume *s, const char *name)
+{
+    snprintf(ret, PATH_MAX + 64, "%s/%.40s", s->folder, name);
+    return ret;
+}
+
+void send_resume_load(struct send_resume *s, const struct send_events *e)
+{
+    const struct stat *st = &e->unpack.stat;
+    char path[PATH_MAX + 64], line[sizeof s->identity + 32], *names;
+    const char *rest;
+    uint64_t events;
+
+    s->name[0] = '\0';
+    s->events = s->saved = 0;
+    s->is_whole = false;
+    if (!name_make(s, e) || (names = realloc(s->names, s->names_bytes + sizeof s->name)) == NULL)
+        return;
+    s->names = names;
+    memcpy(s->names + s->names_bytes, s->name, sizeof s->name);
+    s->names_bytes += sizeof s->name;
+    snprintf(s->identity, sizeof s->identity, "1 %ju %ju %jd %jd.%09ld %jd.%09ld ",
+             (uintmax_t)st->st_dev, (uintmax_t)st->st_ino, (intmax_t)st->st_size,
+             (intmax_t)st->st_mtim.tv_sec, st->st_mtim.tv_nsec, (intmax_t)st->st_ctim.tv_sec,
+             st->st_ctim.tv_nsec);
+    if (e->options->restart)
+        unlink(path_of(path, s, s->name));
+    if (!file_read_line(path_of(path, s, s->name), line, sizeof line) ||
+        strncmp(line, s->identity, strlen(s->identity)) != 0 ||
+        (rest = text_number(line + strlen(s->identity), &events)) == NULL ||
+        (strcmp(rest, " whole") != 0 && strcmp(rest, " part") != 0))
+        return;
+    s->events = s->saved = events;
+    s->is_whole = strcmp(rest, " whole") == 0;
+    s->is_saved = true;
+}
+
+static void folders_make(char *path)
+{
+    for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL; *slash = '/') {
+        *slash = '\0';
+        mkdir(path, 0700);
+    }
+}
+
+void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole)
+{
+    char path[PATH_MAX + 64], temporary[PATH_MAX + 96];
+    FILE *out;
+
+    if (s->name[0] == '\0' || events == 0 || (events <= s->saved && !is_whole))
+        return;
+    snprintf(temporary, sizeof temporary, "%s.%d", path_of(path, s, s->name), (int)getpid());
+    if (!s->is_saved)
+        folders_make(path);
+    out = fopen(temporary, "we");
+    if (out != NULL)
+        fprintf(out, "%s%" PRIu64 " %s\n", s->identity, events, is_whole ? "whole" : "part");
+    if (out != NULL && fclose(out) == 0 && rename(temporary, path) == 0) {
+        s->saved = events;
+        s->is_saved = true;
+        return;
+    }
+    fprintf(stderr, "sluice send: warning: %s: %s; a second start may send events again\n",
+            s->folder, strerror(errno));
+    unlink(temporary);
+    s->name[0] = s->folder[0] = '\0';
+    s->is_saved = false;
+}
+
+void send_resume_fini(struct send_resume *s, bool is_done)
+{
+    char path[PATH_MAX + 64];
+
+    for (size_t at = 0; is_done && s->is_saved && at < s->names_bytes; at += sizeof s->name)
+        unlink(path_of(path, s, s->names + at));
+    free(s->names);
+    s->names = NULL;
+}

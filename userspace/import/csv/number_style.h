@@ -1,0 +1,43 @@
+/*
+ * number_style.h - numbers as spreadsheets write them: 1,234.50 or 1.234,50 or 1 234,5 or $187.50.
+ *
+ * Most numbers can be read with only one of the two decimal marks, and so show the style of their
+ * table. 1,234 and 1.234 can be read with both, and wait for the table's style.
+ *
+ * Thread:  one style, one thread.
+ */
+#ifndef SLUICE_IMPORT_CSV_NUMBER_STYLE_H
+#define SLUICE_IMPORT_CSV_NUMBER_STYLE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define NUMBER_BYTES_MAX 128u
+
+#define NUMBER_STYLE_ADVICE                                                                        \
+    "--thousands , says that commas separate thousands, and --decimal-comma that they are the "    \
+    "decimal mark"
+
+enum number_look {
+    NUMBER_NONE = 0,      /* no number in either style */
+    NUMBER_WHOLE = 1,     /* the same in both */
+    NUMBER_POINT = 2,     /* only with a decimal point */
+    NUMBER_COMMA = 4,     /* only with a decimal comma */
+    NUMBER_MAY_POINT = 8, /* like 1.234 */
+    NUMBER_MAY_COMMA = 16 /* like 1,234 */
+};
+
+struct number_style {
+    bool on;           /* numbers are respelled */
+    char mark;         /* '.' or ','; 0: the first number that shows it decides */
+    bool doubts_point; /* until then 1.234 is refused, as 1,234 always is */
+};
+
+enum number_look number_look(const char *text, size_t bytes);
+
+/* Writes the number with a point and without separators, in at most `bytes` bytes, and returns how
+ * many. Other texts are copied. Returns -EDOM if the number is of the other style, and -EINVAL if
+ * it needs a style and none is known yet. */
+int number_respell(struct number_style *s, const char *text, size_t bytes, char *to);
+
+#endif

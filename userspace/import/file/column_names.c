@@ -1,0 +1,108 @@
+/*
+ * column_names.c - the table of usual column names, and how a name is looked up in it.
+ */
+#include "import/file/column_names.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "import/csv/csv_header.h"
+
+#define KEY_BYTES 40u
+
+/* A bar lowers the rank of the names after it. */
+static const struct {
+    const char *field, *names;
+} usual[] = {
+    { "timestamp", " datetime datetimeutc timestamputc timestampms timestampus gmttime "
+                   "utctime timeutc localtime tradetime transacttime tsevent eventtime opentime | "
+                   "time ts unix unixtime unixtimestamp epoch quotetime executiontime | date "
+                   "tradedate | t " },
+    { "day", " date tradedate dateutc dtyyyymmdd " },
+    { "symbol", " ticker sym tickersymbol | instrument instrumentname product productid pair ric "
+                "contract security stock | market " },
+    { "price", " tradeprice lastprice last px lastpx executionprice fillprice " },
+    { "size",
+      " tradesize lastsize tradevolume lastqty qty quantity shares | volume vol | amount " },
+    { "bid_price", " bid bestbid bidpx bestbidprice " },
+    { "ask_price", " ask offer bestask bestoffer askpx offerprice bestaskprice " },
+    { "bid_size", " bidqty bidquantity bidvolume bidvol bidsz bidamount bestbidqty bestbidsize " },
+    { "ask_size", " askqty askquantity askvolume askvol asksz askamount offersize bestaskqty "
+                  "bestasksize " },
+    { "open", " open openprice | o " },
+    { "high", " high highprice | h " },
+    { "low", " low lowprice | l " },
+    { "close", " close closeprice closelast | last price c " },
+    { "volume", " volume vol totalvolume | qty v " },
+    { "venue", " exchange exch ex mic " },
+    { "conditions", " condition cond salecondition saleconditions tradecondition " },
+    { "aggressor", " takerside aggressorside | side buysell direction " },
+    { "trade_id", " tradeno tradenumber tid execid " },
+    { "sequence", " seq seqno seqnum sequencenumber " },
+    { "currency", " ccy " },
+};
+
+/* (USD), (UTC) and ($) leave the values as they are, but (cents) and (000s) do not. */
+static size_t bracket_bytes(const char *at)
+{
+    if (*at != '(' && *at != '[')
+        return 0;
+    const size_t bytes = at[1] == '$' ? 1 : strspn(at + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+
+    return (bytes == 3 || bytes == 4 || at[1] == '$') && at[1 + bytes] == (*at == '(' ? ')' : ']')
+               ? bytes + 2
+               : 0;
+}
+
+/* Writes the name between two blanks, as the table has it. */
+static bool key_make(const char *name, char ret[KEY_BYTES])
+{
+    size_t n = 1;
+
+    ret[0] = ' ';
+    for (; *name != '\0' && n < KEY_BYTES - 2; name++) {
+        if (n > 1 && bracket_bytes(name) > 0)
+            name += bracket_bytes(name) - 1;
+        else if (isalnum((unsigned char)*name) || *name == '%' || (unsigned char)*name > 127)
+            ret[n++] = (char)tolower((unsigned char)*name);
+    }
+    strcpy(ret + n, " ");
+    return *name == '\0' && n > 1;
+}
+
+unsigned column_name_rank(const char *name, const char *field)
+{
+    char key[KEY_BYTES];
+
+    if (!key_make(name, key))
+        return 0;
+    for (size_t i = 0; i < sizeof usual / sizeof *usual; i++) {
+        const char *at = strcmp(usual[i].field, field) == 0 ? strstr(usual[i].names, key) : NULL;
+        unsigned rank = 2;
+
+        if (at == NULL)
+            continue;
+        while (at > usual[i].names)
+            rank += *at-- == '|';
+        return rank;
+    }
+    key[strlen(key) - 1] = '\0';
+    return csv_name_is(key, field);
+}
+
+bool column_name_is_known(const char *name)
+{
+    for (size_t i = 0; i < sizeof usual / sizeof *usual; i++) {
+        if (column_name_rank(name, usual[i].field) > 0)
+            return true;
+    }
+    return csv_name_field(name) != NULL;
+}
+
+bool column_name_has_utc(const char *name)
+{
+    const char *at = strcasestr(name, "utc");
+
+    at = at != NULL ? at : strcasestr(name, "gmt");
+    return at != NULL && strpbrk(at, "0123456789") == NULL; /* not UTC+3 */
+}

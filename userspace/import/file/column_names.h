@@ -1,0 +1,20 @@
+/*
+ * column_names.h - the names that people and vendors usually give to the fields of an event.
+ *
+ * Letter case, blanks and punctuation do not count, nor does a currency or a zone in brackets.
+ *
+ * Any thread; nothing is allocated.
+ */
+#ifndef SLUICE_IMPORT_FILE_COLUMN_NAMES_H
+#define SLUICE_IMPORT_FILE_COLUMN_NAMES_H
+
+#include <stdbool.h>
+
+/* Returns 0 unless the name usually means this field. Of two columns for one field, that with the
+ * lower rank is the likelier one. */
+unsigned column_name_rank(const char *name, const char *field);
+bool column_name_is_known(const char *name);
+/* Does it say that its times are in UTC? */
+bool column_name_has_utc(const char *name);
+
+#endif

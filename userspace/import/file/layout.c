@@ -1,0 +1,351 @@
+/*
+ * layout.c - tries each separator on the first rows of a table, and looks for lists in JSON.
+ *
+ * A row of data has numbers or times, and about as many cells as most such rows. The header is the
+ * row above the first of them that names most columns, and everything above it is a title.
+ */
+#include "import/file/layout.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json/json_span.h"
+#include "base/text_fault.h"
+#include "base/utf8.h"
+#include "import/file/column_names.h"
+#include "import/file/foreign.h"
+
+#define ROWS_MAX   100u
+#define SEPARATORS "\t;|," /* among equals the first wins, because numbers may have commas */
+#define BLANKS     " \t\r\n"
+
+#define refuse(l, ...) text_refuse((l)->error, sizeof((l)->error), __VA_ARGS__)
+
+/* --- tables --------------------------------------------------------------------------------- */
+
+struct shape {
+    uint32_t line;
+    unsigned cells, filled, values, names; /* cells; not blank; numbers and times; known names */
+};
+
+struct trial {
+    struct shape row[ROWS_MAX];
+    unsigned rows, cells; /* of most rows of data */
+    unsigned points;
+    const struct shape *first; /* the header, or without one the first row */
+    bool has_header;
+};
+
+static ssize_t head_read(void *arg, void *to, size_t bytes)
+{
+    struct layout *l = arg;
+
+    bytes = bytes < l->bytes - l->row_at ? bytes : l->bytes - l->row_at;
+    memcpy(to, l->text + l->row_at, bytes);
+    l->row_at += bytes;
+    return (ssize_t)bytes;
+}
+
+static bool head_ready(void *arg) { return true; }
+
+struct csv_row *layout_rows(struct layout *l)
+{
+    const struct input in = { .read = head_read,
+                              .ready = head_ready,
+                              .arg = l,
+                              .is_whole = true,
+                              .separator = l->separator,
+                              .title_lines = l->title_lines };
+
+    csv_row_fini(&l->row);
+    l->row_at = 0;
+    return csv_row_init(&l->row, &in, l->error, sizeof l->error) == 0 ? &l->row : NULL;
+}
+
+/* A number, a date or a time, in any usual spelling. */
+static bool is_value(const char *text)
+{
+    size_t digits = 0, letters = 0;
+
+    for (; *text != '\0'; text++) {
+        digits += *text >= '0' && *text <= '9';
+        letters += (*text | 32) >= 'a' && (*text | 32) <= 'z';
+    }
+    return digits > letters;
+}
+
+static struct shape shape_of(const struct csv_row *row)
+{
+    struct shape s = { .line = (uint32_t)row->line_number, .cells = row->cells };
+
+    for (unsigned i = 0; i < row->cells; i++) {
+        const char *text = row->text + row->cell[i].at;
+        const bool is_filled = text[strspn(text, BLANKS)] != '\0';
+
+        s.filled += is_filled;
+        if (is_value(text))
+            s.values++;
+        else if (is_filled)
+            s.names += column_name_is_known(text);
+    }
+    return s;
+}
+
+/* A spreadsheet fills its titles up with empty cells. */
+static bool is_data(const struct trial *t, const struct shape *s)
+{
+    return s->values >= 2 && s->cells + 1 >= t->cells && s->filled >= (t->cells > 3 ? 3 : 2);
+}
+
+static void trial_judge(struct trial *t)
+{
+    unsigned with[CSV_COLUMNS_MAX + 1] = { 0 };
+    const struct shape *s, *const end = t->row + t->rows;
+
+    for (s = t->row; s < end; s++) {
+        with[s->cells] += s->values > 0 && s->filled > 1;
+        t->cells = with[s->cells] >= with[t->cells] && with[s->cells] > 0 ? s->cells : t->cells;
+    }
+    for (s = t->row; s < end && !is_data(t, s); s++) {
+        if (s->filled < 2 || (s->names < 2 && (s->values > 0 || 2 * s->filled < t->cells)))
+            continue;
+        if (t->first == NULL || s->names > t->first->names ||
+            (s->names == t->first->names && s->names < 2 && s->filled >= t->first->filled))
+            t->first = s;
+    }
+    t->has_header = t->first != NULL;
+    /* Without a header, a row that is only broken must not pass as a title. */
+    for (s = t->row; t->first == NULL && s < end; s++)
+        t->first = s->values > 1 || (s->values > 0 && s->filled > 2) ? s : NULL;
+    if (t->first == NULL)
+        return;
+    t->points = 1 + with[t->cells];
+    if (t->has_header)
+        t->points += 1000 * t->first->names + (t->first->cells == t->cells ? ROWS_MAX : 0);
+}
+
+/* Returns an error of the first line that no separator can mend, or 0. */
+static int trial_run(struct layout *l, char separator, struct trial *t)
+{
+    struct csv_row *row;
+    int rc = 1;
+
+    *t = (struct trial){ .rows = 0 };
+    l->separator = separator;
+    row = layout_rows(l);
+    for (unsigned i = 0; row != NULL && i < ROWS_MAX && (rc > 0 || rc == -EINVAL); i++) {
+        rc = csv_row_read(row);
+        if (rc > 0)
+            t->row[t->rows++] = shape_of(row);
+        else if (rc < 0 && t->rows == 0 && row->cells == CSV_COLUMNS_MAX)
+            return refuse(l, "has more than %u columns", CSV_COLUMNS_MAX);
+    }
+    trial_judge(t);
+    return row != NULL ? 0 : refuse(l, "cannot be read: %s", strerror(ENOMEM));
+}
+
+static int table_find(struct layout *l, char said)
+{
+    const char *text = l->text + (*l->text == '"');
+    struct trial t;
+    unsigned points = 0;
+    char best = '\0';
+
+    if (said == '\0' && strncasecmp(text, "sep=", 4) == 0 && text[4] != '\0' &&
+        strchr(SEPARATORS, text[4]) != NULL)
+        said = text[4];
+    for (const char *s = SEPARATORS; *s != '\0'; s++) {
+        if (said != '\0' ? *s != said : strchr(l->text, *s) == NULL && strlen(l->text) == l->bytes)
+            continue;
+        if (trial_run(l, *s, &t) < 0)
+            return -EINVAL;
+        best = t.points > points ? *s : best;
+        points = t.points > points ? t.points : points;
+    }
+    if (best == '\0')
+        return refuse(l,
+                      "is neither JSON nor a table with commas, semicolons, tabs or bars between "
+                      "its columns");
+    if (trial_run(l, best, &t) < 0)
+        return -EINVAL;
+    l->has_header = t.has_header;
+    l->title_lines = t.first->line - 1;
+    return 0;
+}
+
+static bool is_total(const char *at, const char *end)
+{
+    static const char *const words[] = { "total", "totals", "subtotal", "grand", "sum",
+                                         "summe", "gesamt", "average",  "count" };
+    size_t bytes = 0;
+
+    while (at + bytes < end && isalpha((unsigned char)at[bytes]))
+        bytes++;
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (strlen(words[i]) == bytes && strncasecmp(at, words[i], bytes) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* SUM is a ticker, too, but its rows have a time. */
+static bool has_time(const char *at, const char *end)
+{
+    for (unsigned digits = 0; at + 1 < end; at++) {
+        if (digits >= 9 || (digits > 0 && (*at == ':' || *at == '/' || *at == '-') &&
+                            isdigit((unsigned char)at[1])))
+            return true;
+        digits = isdigit((unsigned char)*at) ? digits + 1 : 0;
+    }
+    return false;
+}
+
+bool layout_is_footer(const char *line, size_t bytes, char separator)
+{
+    const char *const end = line + bytes;
+    unsigned cells = 0, blank = 0;
+    bool is_named = false, is_prose = false, quoted = false;
+
+    for (const char *at = line, *from = line; at <= end; at++) {
+        quoted ^= at < end && *at == '"';
+        if (at < end && (*at != separator || quoted))
+            continue;
+        while (from < at && (*from == '"' || *from == ' '))
+            from++;
+        is_named |= cells == blank && is_total(from, at);
+        is_prose |= cells == 0 && from < at && (uint8_t)*from >= '*' &&
+                    !isdigit((unsigned char)*from) && memchr(from, ' ', (size_t)(at - from)) &&
+                    !memchr(from, separator == ',' ? ';' : ',', (size_t)(at - from));
+        blank += from == at;
+        cells++;
+        from = at + 1;
+    }
+    return (bytes > 0 && *line == '#') || (is_prose && cells - blank == 1) ||
+           (is_named && !has_time(line, end) && (blank > 0 || cells <= 2));
+}
+
+/* --- JSON ----------------------------------------------------------------------------------- */
+
+static const char *blanks_skip(const char *at) { return at + strspn(at, BLANKS); }
+
+static bool is_nested(const char *at) { return *at == '{' || *at == '['; }
+
+/* Notes the lists of records in the first object, unless more follows it. */
+static void lists_find(struct layout *l, const char *at)
+{
+    const char *const end = l->text + l->bytes, *name = "", *name_end = name;
+    unsigned depth = 0;
+
+    do {
+        if (*at == '"') {
+            for (name = ++at; at < end && *at != '"'; at++)
+                at += *at == '\\' && at + 1 < end;
+            name_end = at;
+        } else if (*at == '[') {
+            struct json_span span = { 0 };
+            size_t bytes = 0;
+
+            if (is_nested(blanks_skip(at + 1)) && l->lists < LAYOUT_LISTS_MAX) {
+                struct layout_list *list = &l->list[l->lists++];
+
+                *list = (struct layout_list){ .at = (size_t)(at - l->text), .depth = depth };
+                snprintf(list->name, sizeof list->name, "%.*s", (int)(name_end - name), name);
+                utf8_make_plain(list->name);
+            }
+            if (json_span(&span, at, (size_t)(end - at), &bytes) != JSON_SPAN_DONE)
+                return;
+            at += bytes - 1;
+        }
+        depth += (unsigned)((*at == '{') - (*at == '}'));
+    } while (at < end && ++at < end && depth > 0);
+    if (blanks_skip(at) < end)
+        l->lists = 0;
+}
+
+size_t layout_record(const struct layout *l, size_t *at)
+{
+    struct json_span span = { 0 };
+    size_t from = *at;
+
+    if (from == 0 && l->is_list)
+        from = (size_t)(blanks_skip(l->text) + 1 - l->text);
+    from += strspn(l->text + from, BLANKS ",");
+    *at = from;
+    return is_nested(l->text + from) && json_span(&span, l->text, l->bytes, at) == JSON_SPAN_DONE
+               ? *at - from
+               : 0;
+}
+
+/* A table may begin with a name in brackets: [Date]. */
+static bool is_json(const char *at)
+{
+    return *at == '{' || (*at == '[' && strchr("{[]\"-0123456789", *blanks_skip(at + 1)) != NULL);
+}
+
+static void json_find(struct layout *l)
+{
+    const char *at = blanks_skip(l->text), *inner = *at != '\0' ? blanks_skip(at + 1) : at;
+
+    l->is_list = *at == '[' && (is_nested(inner) || *inner == ']');
+    l->has_list_records = *at == '[' && !l->is_list;
+    if (*at == '{')
+        lists_find(l, at);
+}
+
+/* --- the whole ------------------------------------------------------------------------------ */
+
+static int text_make(struct layout *l, const uint8_t *head, size_t bytes, bool is_all)
+{
+    size_t mark_bytes, used;
+    const char *foreign = foreign_by_signature(head, bytes);
+
+    foreign = foreign != NULL ? foreign : encoding_detect(head, bytes, &l->encoding, &mark_bytes);
+    if (foreign != NULL)
+        return refuse(l, "%s", foreign);
+    l->text = malloc(bytes * 3 / 2 + 4);
+    if (l->text == NULL)
+        return refuse(l, "cannot be read: %s", strerror(ENOMEM));
+    l->bytes = bytes - mark_bytes;
+    if (l->encoding == ENCODING_UTF8)
+        memcpy(l->text, head + mark_bytes, l->bytes);
+    else
+        l->bytes =
+            encoding_from_utf16(l->encoding, head + mark_bytes, l->bytes, is_all, l->text, &used);
+    l->text[l->bytes] = '\0';
+    foreign = foreign_by_text(l->text, l->bytes);
+    return foreign != NULL ? refuse(l, "%s", foreign) : 0;
+}
+
+int layout_find(struct layout *l, const void *head, size_t bytes, bool is_all,
+                enum layout_kind kind, char separator)
+{
+    *l = (struct layout){ .kind = kind };
+    if (text_make(l, head, bytes, is_all) < 0)
+        return -EINVAL;
+    if (is_all && blanks_skip(l->text) == l->text + l->bytes)
+        l->kind = LAYOUT_EMPTY;
+    else if (kind == LAYOUT_UNSAID)
+        l->kind = is_json(blanks_skip(l->text)) ? LAYOUT_JSON : LAYOUT_TABLE;
+    if (l->kind == LAYOUT_JSON)
+        json_find(l);
+    if (l->kind != LAYOUT_TABLE)
+        return 0;
+    while (!is_all && l->bytes > 0 && l->text[l->bytes - 1] != '\n' &&
+           l->text[l->bytes - 1] != '\r')
+        l->text[--l->bytes] = '\0';
+    if (l->bytes == 0)
+        return refuse(l,
+                      "is no table: its first line is longer than %u bytes, or has more than %u "
+                      "columns",
+                      CSV_ROW_BYTES_MAX, CSV_COLUMNS_MAX);
+    return table_find(l, separator);
+}
+
+void layout_fini(struct layout *l)
+{
+    csv_row_fini(&l->row);
+    free(l->text);
+    l->text = NULL;
+}

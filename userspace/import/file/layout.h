@@ -1,0 +1,62 @@
+/*
+ * layout.h - finds out from the beginning of a text whether it is a table or JSON, and where its
+ * records are: the separator, title lines and header of a table, or the list within an object.
+ *
+ * Thread:  one layout, one thread.
+ * Memory:  a copy of the beginning, and two readers of rows.
+ * Errors:  -EINVAL and layout.error, which goes on from the file's name.
+ */
+#ifndef SLUICE_IMPORT_FILE_LAYOUT_H
+#define SLUICE_IMPORT_FILE_LAYOUT_H
+
+#include "import/csv/csv_row.h"
+
+#define LAYOUT_LISTS_MAX  8u
+#define LAYOUT_NAME_BYTES 64u
+
+enum layout_kind { LAYOUT_UNSAID, LAYOUT_EMPTY, LAYOUT_TABLE, LAYOUT_JSON };
+
+/* A list of objects or lists within the object that is the whole file. */
+struct layout_list {
+    char name[LAYOUT_NAME_BYTES];
+    size_t at; /* of its bracket */
+    unsigned depth;
+};
+
+struct layout {
+    char *text; /* the beginning in UTF-8, terminated; of a table only whole lines */
+    size_t bytes;
+    enum encoding encoding;
+    enum layout_kind kind;
+
+    char separator;
+    uint32_t title_lines;
+    bool has_header;
+
+    bool is_list;          /* the records are in a list at the top, */
+    bool has_list_records; /* or are lists themselves, one after the other */
+    struct layout_list list[LAYOUT_LISTS_MAX];
+    unsigned lists;
+
+    struct csv_row row; /* for layout_rows() */
+    size_t row_at;
+    char error[320];
+};
+
+/* is_all: the head is the whole input. kind and separator: what the user has said, or 0.
+ * layout_fini() is due in any case. */
+int layout_find(struct layout *l, const void *head, size_t bytes, bool is_all,
+                enum layout_kind kind, char separator);
+void layout_fini(struct layout *l);
+
+/* Begins to read the table's first rows from its header on, by csv_row_read(). Returns NULL without
+ * memory. */
+struct csv_row *layout_rows(struct layout *l);
+/* Finds the next whole JSON record. *at begins as 0, or after the bracket of one of l->list.
+ * Returns its bytes, which end at *at, or 0. */
+size_t layout_record(const struct layout *l, size_t *at);
+
+/* Is it no event because it sums up the rows above it, or is a note below them? */
+bool layout_is_footer(const char *line, size_t bytes, char separator);
+
+#endif

@@ -1,0 +1,517 @@
+/*
+ * plan.c - gives each field its likeliest column, and derives the options that the values settle.
+ */
+#include "import/file/plan.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "import/csv/csv_header.h"
+#include "import/event_form_private.h"
+#include "import/file/column_names.h"
+
+#define ATTRIBUTE(member) sizeof(((sluice_v1_Event *)0)->attributes member)
+#define TIMES             (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)
+#define DAY_NS            (86400 * NS_PER_S)
+#define BARS_SEEN_MIN     5u /* gaps of one length show the length of the bars */
+
+/* Adds to the one sentence that lists all that is missing. */
+__attribute__((format(printf, 2, 3))) static void need(struct plan *p, const char *format, ...)
+{
+    size_t bytes = strlen(p->error);
+    va_list args;
+
+    if (bytes + 8 > sizeof p->error)
+        return;
+    bytes = (size_t)(stpcpy(p->error + bytes, bytes > 0 ? "; and " : "") - p->error);
+    va_start(args, format);
+    vsnprintf(p->error + bytes, sizeof p->error - bytes, format, args);
+    va_end(args);
+    utf8_make_plain(p->error);
+}
+
+/* --- columns -------------------------------------------------------------------------------- */
+
+static bool is_field(const char *name, const char *field)
+{
+    const char *own = name != NULL ? csv_name_field(name) : NULL;
+
+    return own != NULL && strcmp(own, csv_name_field(field)) == 0;
+}
+
+const struct survey_column *plan_column(const struct plan *p, const char *field)
+{
+    for (unsigned i = 0; csv_name_field(field) != NULL && i < p->survey.columns; i++) {
+        if (is_field(p->field[i], field))
+            return &p->survey.column[i];
+    }
+    return NULL;
+}
+
+static bool values_fit(const struct survey_column *c, const char *field)
+{
+    if (strcmp(field, "day") == 0)
+        return (c->first_kinds & SURVEY_DAY) != 0;
+    if (strcmp(field, "timestamp") == 0)
+        return (c->first_kinds & SURVEY_DAY) == 0;
+    if (strcmp(field, "aggressor") == 0)
+        return (c->kinds & SURVEY_SIDE) != 0;
+    return (c->kinds & SURVEY_NESTED) == 0;
+}
+
+static unsigned rank_of(const struct plan *p, unsigned i, const char *field)
+{
+    const struct survey_column *c = &p->survey.column[i];
+    /* A date alone is a day under any name for a time, and pandas leaves its index without one. */
+    const bool is_time = strcmp(field, "timestamp") == 0 || strcmp(field, "day") == 0;
+    unsigned rank = column_name_rank(c->name, field);
+
+    if (rank == 0 && is_time)
+        rank = i == 0 && c->name[0] == '\0' && (c->first_kinds & (TIMES | SURVEY_DAY)) != 0
+                   ? 9
+                   : 2 * column_name_rank(c->name, "timestamp");
+    return p->field[i] == NULL && values_fit(c, field) ? rank : 0;
+}
+
+/* Returns the likeliest free column, or -1. */
+static int column_find(const struct plan *p, const char *field, int *ret_equal)
+{
+    unsigned best_rank = UINT32_MAX;
+    int best = -1;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const unsigned rank = rank_of(p, i, field);
+
+        if (rank == 0 || rank > best_rank)
+            continue;
+        *ret_equal = rank == best_rank ? (int)i : -1;
+        best = rank == best_rank ? best : (int)i;
+        best_rank = rank;
+    }
+    return best;
+}
+
+static bool may_have(const struct plan *p, const char *field)
+{
+    int equal;
+
+    return plan_column(p, field) != NULL || column_find(p, field, &equal) >= 0;
+}
+
+static void field_assign(struct plan *p, const char *field)
+{
+    int equal = -1;
+    const int i = plan_column(p, field) == NULL ? column_find(p, field, &equal) : -1;
+
+    if (i < 0 || csv_name_field(field) == NULL)
+        return;
+    p->field[i] = field;
+    if (equal >= 0)
+        need(p, "\"%s\" and \"%s\" may both be the %s: --map COLUMN=%s says which",
+             p->survey.column[i].name, p->survey.column[equal].name, field, field);
+}
+
+static void maps_take(struct plan *p)
+{
+    for (unsigned m = 0; m < p->options.maps; m++) {
+        const struct table_map *map = &p->options.map[m];
+        char name[SURVEY_NAME_BYTES];
+        int found = -1;
+
+        snprintf(name, sizeof name, "%.*s", (int)map->column_bytes, map->column);
+        for (unsigned i = 0; i < p->survey.columns; i++) {
+            if (strcmp(name, p->survey.column[i].name) == 0 ||
+                (found < 0 && csv_name_is(name, p->survey.column[i].name)))
+                found = (int)i;
+        }
+        if (found < 0)
+            need(p, "there is no column \"%s\", which --map names", name);
+        else
+            p->field[found] = map->field;
+    }
+}
+
+/* Is there a free column with one of these words in its name, and a value that is set? */
+static const char *flag_find(const struct plan *p, const char *const *words)
+{
+    for (; *words != NULL; words++) {
+        for (unsigned i = 0; i < p->survey.columns; i++) {
+            const struct survey_column *c = &p->survey.column[i];
+
+            if ((p->field[i] == NULL || p->field[i] == p->attribute[i]) &&
+                (c->kinds & SURVEY_SET) != 0 && strcasestr(c->name, *words) != NULL)
+                return c->name;
+        }
+    }
+    return NULL;
+}
+
+/* The rows of an order book or of a feed of orders have a price and a size, too. */
+static bool may_be_book(const struct plan *p)
+{
+    static const char *const words[] = { "snapshot", "update", "level", NULL };
+    int equal;
+    const int side = column_find(p, "aggressor", &equal);
+
+    return side >= 0 &&
+           ((p->survey.column[side].kinds & SURVEY_BOOK_SIDE) != 0 || flag_find(p, words) != NULL);
+}
+
+static void cancels_check(struct plan *p)
+{
+    static const char *const words[] = { "cancel", "correction", "bust", NULL };
+    const char *name = p->options.rest == TABLE_REST_REFUSE ? flag_find(p, words) : NULL;
+
+    if (name != NULL && plan_column(p, "price") != NULL)
+        need(p,
+             "\"%s\" may mark cancelled trades, which a mapping can leave out: --other-columns "
+             "keep stores all rows as trades",
+             name);
+}
+
+/* A column "Type" often has something else, such as Buy and Sell. */
+static void type_find(struct plan *p)
+{
+    const bool is_bar = may_have(p, "open") && may_have(p, "high") && may_have(p, "low");
+    const bool is_quote = may_have(p, "bid_price") || may_have(p, "ask_price");
+    const bool is_trade = may_have(p, "price") && !is_bar;
+    int equal, i = column_find(p, "type", &equal);
+
+    if (i >= 0 && ((p->survey.column[i].kinds & SURVEY_TYPE) != 0 ||
+                   (p->options.type == NULL && !is_bar && !is_quote && !is_trade)))
+        p->field[i] = "type";
+    if (p->options.type != NULL || plan_column(p, "type") != NULL)
+        return;
+    p->options.type = is_bar ? "bar" : is_trade ? "trade" : is_quote ? "quote" : "orderbook";
+    if (is_bar + is_quote + is_trade > 1)
+        need(p, "it has columns of %s and of quotes: --type %s or --type quote says which to send",
+             is_bar ? "bars" : "trades", p->options.type);
+    else if (is_trade && may_be_book(p))
+        need(p, "its rows may be levels of a book, which need a "
+                "mapping: --type trade says that they are trades");
+    else if (is_bar + is_quote + is_trade == 0 && !may_have(p, "bids") && !may_have(p, "asks")) {
+        p->options.type = "trade";
+        need(p, "no column has a usual name for a price: --map COLUMN=price names one");
+    }
+}
+
+static bool type_has(const struct plan *p, const char *field)
+{
+    const char *own = csv_name_field(field);
+    char type[FORM_NAME_BYTES_MAX] = "";
+
+    if (own == NULL || plan_column(p, "type") != NULL || form_find(&form_event, own) != NULL ||
+        strcmp(own, "day") == 0 || strncasecmp(own, "attributes.", 11) == 0)
+        return own != NULL;
+    for (size_t i = 0; i + 1 < sizeof type && p->options.type[i] != '\0'; i++)
+        type[i] = (char)(p->options.type[i] | 32);
+    const pb_size_t tag = form_detail_tag(type);
+
+    return form_find(tag != 0 ? form_detail(tag) : &form_custom, own) != NULL;
+}
+
+static void time_assign(struct plan *p)
+{
+    const struct survey_column *time;
+
+    field_assign(p, "timestamp");
+    time = plan_column(p, "timestamp");
+    if (time == NULL || (time->first_kinds & TIMES) == 0)
+        field_assign(p, "day");
+    p->options.day_is_time = time == NULL && plan_column(p, "day") != NULL;
+}
+
+/* Many venues number each symbol's trades from 1, so an id counts only within a source. */
+static void own_names_assign(struct plan *p)
+{
+    const bool has_source = p->has_source || may_have(p, "source");
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const char *name = p->survey.column[i].name;
+
+        if (p->field[i] != NULL || !type_has(p, name) || plan_column(p, name) != NULL ||
+            is_field(name, "type") || is_field(name, "day") || is_field(name, "timestamp"))
+            continue;
+        if (!is_field(name, "id") || has_source)
+            p->field[i] = name;
+        else if (type_has(p, "trade_id") && !may_have(p, "trade_id") && !plan_column(p, "type"))
+            p->field[i] = "trade_id";
+    }
+}
+
+static void rest_assign(struct plan *p)
+{
+    unsigned attributes = 0;
+
+    for (unsigned i = 0; i < p->survey.columns; i++)
+        attributes += p->field[i] != NULL && strncasecmp(p->field[i], "attributes.", 11) == 0;
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const struct survey_column *c = &p->survey.column[i];
+        bool is_kept = p->options.rest != TABLE_REST_SKIP && c->name[0] != '\0' &&
+                       strncmp(c->name, "Unnamed: ", 9) != 0 &&
+                       utf8_valid(c->name, strlen(c->name)) &&
+                       strlen(c->name) < ATTRIBUTE([0].key) && c->longest < ATTRIBUTE([0].value) &&
+                       attributes < ATTRIBUTE() / ATTRIBUTE([0]) && (c->kinds & SURVEY_NESTED) == 0;
+
+        p->is_own &= p->field[i] != NULL && is_field(c->name, p->field[i]);
+        if (p->field[i] != NULL)
+            continue;
+        snprintf(p->attribute[i], sizeof p->attribute[i], "attributes.%s", c->name);
+        is_kept = is_kept && plan_column(p, p->attribute[i]) == NULL;
+        p->field[i] = is_kept ? p->attribute[i] : PLAN_LEFT_OUT;
+        attributes += is_kept;
+    }
+}
+
+/* The reader takes a column by its own name, and leaves all others out, unless it has a map. */
+static void maps_make(struct plan *p)
+{
+    struct table_options *o = &p->options;
+    const unsigned given = o->maps;
+
+    o->rest = TABLE_REST_SKIP;
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        const char *name = p->survey.column[i].name;
+        bool is_said = p->field[i] == name ||
+                       (strcmp(p->field[i], PLAN_LEFT_OUT) == 0 && csv_name_field(name) == NULL);
+
+        for (unsigned m = 0; m < given; m++)
+            is_said |= o->map[m].field == p->field[i];
+        if (p->field[i] == p->attribute[i] && csv_name_is(name, "action"))
+            p->field[i] = PLAN_LEFT_OUT; /* the reader checks it for rows that are no trades */
+        else if (!is_said && o->maps < TABLE_MAPS_MAX)
+            o->map[o->maps++] = (struct table_map){ .cell = i, .field = p->field[i] };
+        else if (!is_said)
+            need(p, "too many columns need a --map");
+    }
+}
+
+/* --- what the values settle ----------------------------------------------------------------- */
+
+static void order_find(struct plan *p, const struct survey_column *c)
+{
+    const unsigned order = c->kinds & (SURVEY_DAY_FIRST | SURVEY_MONTH_FIRST);
+
+    if ((c->kinds & SURVEY_NEEDS_ORDER) == 0 || p->options.date_order != DATE_ORDER_UNSAID)
+        return;
+    if (order == SURVEY_DAY_FIRST || order == SURVEY_MONTH_FIRST)
+        p->options.date_order =
+            order == SURVEY_DAY_FIRST ? DATE_ORDER_DAY_FIRST : DATE_ORDER_MONTH_FIRST;
+    else
+        need(p, "\"%s\" may begin with the day or the month: --date-order dmy or mdy says which",
+             c->first);
+}
+
+static void times_settle(struct plan *p)
+{
+    const struct survey_column *time = plan_column(p, "timestamp"), *day = plan_column(p, "day");
+    const struct survey_column *c = day != NULL ? day : time;
+    struct table_options *o = &p->options;
+
+    if (c == NULL) {
+        if (!p->has_now)
+            need(p, "no column has a usual name for a time: --map COLUMN=timestamp names one");
+        return;
+    }
+    order_find(p, c);
+    if (time != NULL && (time->first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
+        p->unit = time->unit;
+    if (time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
+        (time->first_kinds & TIMES) == 0 && (time->first_kinds & SURVEY_CLOCK) != 0)
+        need(p, "\"%s\" is a time of day: --date YYYY-MM-DD says of which day", time->first);
+    if (o->time_zone == NULL &&
+        (o->day_is_time || column_name_has_utc(c->name) || column_name_has_utc(time->name)))
+        o->time_zone = "UTC";
+    if (o->time_zone == NULL && (day != NULL || o->date != NULL ||
+                                 (time->first_kinds & (SURVEY_LOCAL | SURVEY_CLOCK)) != 0))
+        need(p, "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
+             time->first);
+}
+
+bool plan_is_amount(const char *field)
+{
+    static const char *const amounts[] = { "price",     "size",     "bid_price", "bid_size",
+                                           "ask_price", "ask_size", "open",      "high",
+                                           "low",       "close",    "volume",    "vwap" };
+    const char *own = csv_name_field(field);
+
+    for (size_t i = 0; own != NULL && i < sizeof amounts / sizeof *amounts; i++) {
+        if (strcmp(own, amounts[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Between commas, 1.234 has a decimal point. Other separators are how tables with decimal commas
+ * are saved. Returns false if the user has said the style. */
+static bool style_begin(struct plan *p, const struct layout *l, unsigned looks)
+{
+    struct number_style *s = &p->options.numbers;
+    const unsigned marks = looks & (NUMBER_POINT | NUMBER_COMMA);
+
+    if (s->on)
+        return false;
+    s->on = true;
+    s->doubts_point = l->kind == LAYOUT_TABLE && (l->separator == ';' || l->separator == '\t');
+    s->mark = p->options.decimal_comma || marks == NUMBER_COMMA ? ','
+              : marks == NUMBER_POINT                           ? '.'
+                                                                : '\0';
+    return !p->options.decimal_comma;
+}
+
+static void numbers_settle(struct plan *p, const struct layout *l)
+{
+    const struct survey_column *doubt = NULL;
+    struct number_style *s = &p->options.numbers;
+    unsigned looks = 0;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        if (!plan_is_amount(p->field[i]))
+            continue;
+        looks |= p->survey.column[i].looks;
+        doubt = doubt == NULL && p->survey.column[i].doubt[0] ? &p->survey.column[i] : doubt;
+    }
+    if (!style_begin(p, l, looks) || s->mark != '\0')
+        return;
+    if ((looks & NUMBER_POINT) != 0)
+        need(p, "it has numbers with a decimal point and others with a decimal "
+                "comma: " NUMBER_STYLE_ADVICE);
+    else if (doubt != NULL && ((looks & NUMBER_MAY_COMMA) != 0 || s->doubts_point))
+        need(p, "\"%s\" in the column \"%s\" is ambiguous: " NUMBER_STYLE_ADVICE, doubt->doubt,
+             doubt->name);
+}
+
+/* Only the mapping knows which columns are numbers, and "12,37" may be a list of conditions. So
+ * with signs of both styles, the first number that shows one decides. */
+void plan_numbers_for_mapping(struct plan *p, const struct layout *l)
+{
+    unsigned looks = 0;
+
+    for (unsigned i = 0; i < p->survey.columns; i++)
+        looks |= p->survey.column[i].looks;
+    style_begin(p, l, (looks & NUMBER_POINT) != 0 && (looks & NUMBER_COMMA) != 0 ? 0 : looks);
+}
+
+/* --- the length of bars --------------------------------------------------------------------- */
+
+/* A time of the first rows as if it were in UTC, or 0. */
+static uint64_t row_time(const struct plan *p, const struct csv_row *row, struct local_time *local)
+{
+    const struct survey_column *columns[] = { plan_column(p, "day"), plan_column(p, "timestamp") };
+    char text[2 * SURVEY_VALUE_BYTES + 16] = "", utc[TEXT_TIME_BYTES_MAX], *at = text;
+    struct text_decimal d;
+    uint64_t ns = 0;
+
+    for (unsigned i = 0; i < 2; i++) {
+        const unsigned cell = columns[i] ? (unsigned)(columns[i] - p->survey.column) : row->cells;
+
+        if (cell < row->cells)
+            at += snprintf(at, 42, "%s%.40s", at > text ? " " : "", row->text + row->cell[cell].at);
+    }
+    if (columns[1] == NULL)
+        strcpy(at, " 00:00");
+    if (local_time_read(local, text, strlen(text), utc) > 0)
+        strcpy(text, utc);
+    if (text_time(text, strlen(text), &ns) < 0 &&
+        text_decimal_round(text, strlen(text), TEXT_EXACT, &d) == 0 &&
+        form_time_ns(p->unit, d.digits, d.scale, &ns) < 0)
+        return 0;
+    return ns;
+}
+
+/* Returns the shortest gap between rows, if it is the most usual one too and divides the others. */
+static uint64_t gap_find(const struct plan *p, struct layout *l)
+{
+    struct csv_row *row = l->kind == LAYOUT_TABLE ? layout_rows(l) : NULL;
+    struct local_time local = { .order = p->options.date_order };
+    uint64_t last_ns = 0, gap_ns = 0, gaps = 0, shortest = 0, divisor = 0;
+    char error[128];
+
+    if (row == NULL || local_time_open(&local, p->options.date, "UTC", error, sizeof error) < 0)
+        return 0;
+    while (csv_row_read(row) > 0) {
+        const uint64_t ns = row_time(p, row, &local);
+        uint64_t gap = ns > last_ns ? ns - last_ns : last_ns - ns;
+
+        if (ns != 0 && last_ns != 0 && gap != 0) {
+            gaps++;
+            shortest = gap == gap_ns ? shortest + 1 : gap < gap_ns || gap_ns == 0 ? 1 : shortest;
+            gap_ns = gap < gap_ns || gap_ns == 0 ? gap : gap_ns;
+            for (uint64_t rest; gap != 0; divisor = gap, gap = rest)
+                rest = divisor % gap;
+        }
+        last_ns = ns != 0 ? ns : last_ns;
+    }
+    local_time_close(&local);
+    if (p->options.day_is_time) /* weekends and holidays make gaps of up to five days */
+        return gap_ns <= 5 * DAY_NS                           ? DAY_NS
+               : 2 * shortest >= gaps && gap_ns == 7 * DAY_NS ? gap_ns
+                                                              : 0;
+    return shortest >= BARS_SEEN_MIN && 2 * shortest >= gaps &&
+                   (divisor == gap_ns || 4 * shortest >= 3 * gaps)
+               ? gap_ns
+               : 0;
+}
+
+static void length_settle(struct plan *p, struct layout *l)
+{
+    static const struct {
+        uint64_t ns;
+        const char *name;
+    } units[] = {
+        { DAY_NS, "d" }, { 3600 * NS_PER_S, "h" }, { 60 * NS_PER_S, "m" }, { NS_PER_S, "s" }
+    };
+    uint64_t ns;
+
+    if (plan_column(p, "open") == NULL || plan_column(p, "length_ns") != NULL ||
+        p->options.bar_length != NULL)
+        return;
+    ns = gap_find(p, l);
+    for (size_t i = 0; ns != 0 && i < sizeof units / sizeof *units; i++) {
+        if (ns % units[i].ns == 0) {
+            snprintf(p->bar_length, sizeof p->bar_length, "%ju%s", (uintmax_t)(ns / units[i].ns),
+                     units[i].name);
+            p->options.bar_length = p->bar_length;
+            return;
+        }
+    }
+    need(p, "its rows do not show how long a bar is: --bar-length says it (1m, 1h, 1d, 1mo)");
+}
+
+/* --- the whole ------------------------------------------------------------------------------ */
+
+int plan_settle(struct plan *p, struct layout *l)
+{
+    static const char *const usual[] = { "symbol",    "price",      "size",      "bid_price",
+                                         "ask_price", "bid_size",   "ask_size",  "open",
+                                         "high",      "low",        "close",     "volume",
+                                         "venue",     "conditions", "aggressor", "trade_id",
+                                         "sequence",  "currency" };
+
+    memset(p->field, 0, sizeof p->field);
+    p->error[0] = '\0';
+    p->is_own = true;
+    maps_take(p);
+    type_find(p);
+    time_assign(p);
+    own_names_assign(p);
+    for (size_t i = 0; i < sizeof usual / sizeof *usual; i++) {
+        if (type_has(p, usual[i]))
+            field_assign(p, usual[i]);
+    }
+    rest_assign(p);
+    cancels_check(p);
+    maps_make(p);
+    if (plan_column(p, "symbol") == NULL && p->options.symbol == NULL && !p->is_own)
+        need(p, "no column has the symbol: --symbol NAME gives it");
+    times_settle(p);
+    numbers_settle(p, l);
+    length_settle(p, l);
+    p->options.row_ids |= !p->keeps_ids && plan_column(p, "id") == NULL;
+    p->options.separator = l->separator;
+    return p->error[0] == '\0' ? 0 : -EINVAL;
+}

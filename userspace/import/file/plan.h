@@ -1,0 +1,52 @@
+/*
+ * plan.h - decides which field each column of a plain table is, by its name and its first values,
+ * and likewise for the members of flat JSON objects.
+ *
+ * A plan fills in only the options that the user has not given, and only those that the file
+ * settles. It asks for all others in one sentence. Its choices are ordinary options of the reader,
+ * so a later row that contradicts them is refused as it would be with the user's own.
+ *
+ * Thread:  one plan, one thread.
+ * Memory:  the struct, about 150 KiB. It borrows the texts of the user's options.
+ * Errors:  -EINVAL and plan.error, which goes on from the file's name.
+ */
+#ifndef SLUICE_IMPORT_FILE_PLAN_H
+#define SLUICE_IMPORT_FILE_PLAN_H
+
+#include "import/csv/table_options.h"
+#include "import/file/survey.h"
+
+#define PLAN_LEFT_OUT "-"
+
+struct plan {
+    struct survey survey;
+    struct table_options options; /* the user's on entry */
+    enum form_time_unit unit;     /* likewise */
+    bool has_source;              /* likewise: --source was given */
+    bool keeps_ids;               /* likewise: rows without an id get none */
+    bool has_now;                 /* likewise: rows without a time get the present */
+    struct form_round round;      /* likewise */
+
+    const char *field[CSV_COLUMNS_MAX]; /* as --map names it, or PLAN_LEFT_OUT */
+    char attribute[CSV_COLUMNS_MAX][SURVEY_NAME_BYTES + 12];
+    char bar_length[24];
+    bool is_own; /* all columns are fields by their own names */
+    char error[1024];
+};
+
+/* p->survey is done, and the members for the user's options are set. p->field is of use also after
+ * an error. */
+int plan_settle(struct plan *p, struct layout *l);
+/* Only the style of the numbers, for a file that a mapping reads. */
+void plan_numbers_for_mapping(struct plan *p, const struct layout *l);
+/* Returns the column that is this field, or NULL. */
+const struct survey_column *plan_column(const struct plan *p, const char *field);
+
+/* Is this field a price or a size? */
+bool plan_is_amount(const char *field);
+
+/* plan_mapping.c: prints the mapping that reads the file as planned. */
+void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,
+                        FILE *out);
+
+#endif

@@ -1,0 +1,141 @@
+/*
+ * plan_mapping.c - writes a plan as a mapping (docs/mappings.md).
+ */
+#include <string.h>
+
+#include "base/text.h"
+#include "import/csv/csv_header.h"
+#include "import/event_form_private.h"
+#include "import/file/plan.h"
+
+/* A JSON text is one of YAML, too. */
+static void path_print(FILE *out, const struct survey_column *c)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
+    char path[SURVEY_NAME_BYTES + 8];
+    const char quote = strchr(c->name, '\'') != NULL ? '"' : '\'';
+
+    if (c->name[0] > '9' && c->name[strspn(c->name, plain)] == '\0')
+        snprintf(path, sizeof path, "%s", c->name);
+    else
+        snprintf(path, sizeof path, "[%c%s%c]", quote, c->name, quote);
+    utf8_make_plain(path);
+    text_json_print(out, path);
+}
+
+static void key_print(FILE *out, const char *before, const char *text, const char *after)
+{
+    if (text == NULL)
+        return;
+    fputs(before, out);
+    text_json_print(out, text);
+    fputs(after, out);
+}
+
+static void clock_print(FILE *out, const struct plan *p, const struct survey_column *time)
+{
+    const struct table_options *o = &p->options;
+
+    if (time != NULL && ((time->first_kinds & SURVEY_EPOCH) != 0 || o->has_time_unit))
+        fprintf(out, ", unit: %s", form_time_unit_name(p->unit));
+    key_print(out, ", zone: ", o->time_zone, "");
+    if (o->date_order != DATE_ORDER_UNSAID)
+        fprintf(out, ", date_order: %s", o->date_order == DATE_ORDER_DAY_FIRST ? "dmy" : "mdy");
+}
+
+static void time_print(FILE *out, const struct plan *p)
+{
+    const struct survey_column *time = plan_column(p, "timestamp"), *day = plan_column(p, "day");
+
+    if (time == NULL && day == NULL) {
+        fputs("  timestamp: { value: arrival }\n", out);
+        return;
+    }
+    fputs("  timestamp: { from: ", out);
+    path_print(out, time != NULL ? time : day);
+    if (time != NULL && day != NULL) {
+        fputs(", date: ", out);
+        path_print(out, day);
+    } else {
+        key_print(out, ", date: { value: ", p->options.date, " }");
+    }
+    clock_print(out, p, time);
+    fputs(" }\n", out);
+}
+
+static void side_print(FILE *out, const char *name)
+{
+    const bool is_maker = csv_name_is(name, "maker_side");
+    static const char *const words[] = { "buy Buy BUY b B bid Bid BID buyer ",
+                                         "sell Sell SELL s S a A ask Ask ASK seller ",
+                                         "false False FALSE 0 ", "true True TRUE 1 " };
+    const bool is_flag = !is_maker && !csv_name_is(name, "aggressor");
+
+    fputs(", values: { N: \"\"", out);
+    for (unsigned side = 0; side < 2; side++) {
+        for (const char *at = words[2 * is_flag + side]; *at != '\0'; at = strchr(at, ' ') + 1)
+            fprintf(out, ", \"%.*s\": %s", (int)strcspn(at, " "), at,
+                    side != is_maker ? "sell" : "buy");
+    }
+    fputs(" }", out);
+}
+
+static bool ends_with(const char *text, const char *end)
+{
+    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+static void field_print(FILE *out, const struct plan *p, unsigned i, struct form_round round)
+{
+    const struct survey_column *c = &p->survey.column[i];
+    const char *field = csv_name_field(p->field[i]);
+
+    if (field == NULL || strcmp(field, "day") == 0 || strcmp(field, "timestamp_ns") == 0)
+        return;
+    const bool is_time = strcmp(field, "venue_timestamp_ns") == 0;
+    const bool is_size = ends_with(field, "size") || strcmp(field, "volume") == 0;
+    const bool is_amount = plan_is_amount(field);
+
+    if (field == p->field[i] && strchr(field, '.') != NULL)
+        key_print(out, "  ", field, ": { from: ");
+    else
+        fprintf(out, "  %s: { from: ", is_time ? "venue_timestamp" : field);
+    path_print(out, c);
+    if (is_time)
+        clock_print(out, p, c);
+    if (strcmp(field, "aggressor") == 0)
+        side_print(out, p->field[i]);
+    if (is_amount && !is_size && p->options.price_decimals > 0)
+        fprintf(out, ", unit: 1e-%d", p->options.price_decimals);
+    if (is_amount && round.on)
+        fprintf(out, ", round: %u", round.decimals);
+    fputs(is_size ? ", default: 0 }\n" : " }\n", out);
+}
+
+void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source, FILE *out)
+{
+    const struct table_options *o = &p->options;
+    const char separator[] = { l->separator, '\0' };
+
+    if (l->kind == LAYOUT_TABLE) {
+        fputs("input: csv\n", out);
+        key_print(out, "separator: ", l->separator == '\t' ? "tab" : separator, "\n");
+    }
+    for (unsigned i = 0; o->columns != NULL && i < p->survey.columns; i++)
+        key_print(out, i == 0 ? "columns: [" : ", ", p->survey.column[i].name,
+                  i + 1 == p->survey.columns ? "]\n" : "");
+    fputs(plan_column(p, "id") == NULL && o->row_ids ? "ids: content\nfields:\n" : "fields:\n",
+          out);
+    if (plan_column(p, "type") == NULL)
+        key_print(out, "  type: { value: ", o->type, " }\n");
+    if (plan_column(p, "source") == NULL)
+        key_print(out, "  source: { value: ", source, " }\n");
+    if (plan_column(p, "symbol") == NULL)
+        key_print(out, "  symbol: { value: ", o->symbol, " }\n");
+    if (plan_column(p, "length_ns") == NULL)
+        key_print(out, "  length: { value: ", o->bar_length, " }\n");
+    time_print(out, p);
+    for (unsigned i = 0; i < p->survey.columns; i++)
+        field_print(out, p, i, p->round);
+    fputs("rest: drop\n", out);
+}

@@ -1,0 +1,195 @@
+/*
+ * survey.c - sorts the values of a file's first records into kinds.
+ */
+#include "import/file/survey.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/json/json_tree.h"
+#include "base/text.h"
+#include "import/csv/number_style.h"
+#include "import/event_form_private.h"
+
+#define DIGITS       "0123456789"
+#define YEAR_1980_NS 315532800000000000u
+#define YEAR_NS      (366 * 86400 * NS_PER_S)
+
+/* Later times are more likely digits of a date: 2024010209 would be in 2034. */
+static bool is_epoch(const char *text, enum form_time_unit *ret)
+{
+    struct text_decimal d;
+    uint64_t ns;
+
+    if (text_decimal_round(text, strlen(text), TEXT_EXACT, &d) < 0)
+        return false;
+    for (enum form_time_unit unit = FORM_TIME_NS; unit <= FORM_TIME_S; unit++) {
+        if (form_time_ns(unit, d.digits, d.scale, &ns) == 0 && ns >= YEAR_1980_NS &&
+            ns < clock_unix_ns() + YEAR_NS) {
+            *ret = unit;
+            return true;
+        }
+    }
+    return false;
+}
+
+static unsigned order_of(const char *text)
+{
+    const size_t a = strspn(text, DIGITS);
+    const size_t b =
+        a > 0 && a < 3 && strchr("-/.", text[a]) && text[a] ? strspn(text + a + 1, DIGITS) : 0;
+
+    if (b == 0 || b > 2 || text[a + 1 + b] != text[a])
+        return 0;
+    return SURVEY_NEEDS_ORDER | (atoi(text) > 12 ? SURVEY_DAY_FIRST : 0) |
+           (atoi(text + a + 1) > 12 ? SURVEY_MONTH_FIRST : 0);
+}
+
+static bool has_zone(const char *colon)
+{
+    return strpbrk(colon, "Zz+-") != NULL || strstr(colon, "UTC") != NULL ||
+           strstr(colon, "GMT") != NULL;
+}
+
+static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
+{
+    const size_t digits = strspn(text, DIGITS);
+    const char *colon = strchr(text, ':');
+    unsigned marks = 0;
+
+    if (colon != NULL)
+        return colon == text + digits && digits <= 2
+                   ? SURVEY_CLOCK
+                   : order_of(text) | (has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL);
+    if (digits == 8 && (*text == '1' || *text == '2') && strchr(" T", text[8]) != NULL)
+        return text[8] == '\0' ? SURVEY_DAY : has_zone(text) ? SURVEY_ZONED : SURVEY_LOCAL;
+    if (digits >= 9 && is_epoch(text, ret_unit))
+        return SURVEY_EPOCH;
+    for (const char *at = text; *at != '\0'; at++)
+        marks += strchr("-/. ", *at) != NULL;
+    return marks == 2 && strpbrk(text, DIGITS) != NULL ? SURVEY_DAY | order_of(text) : 0;
+}
+
+static bool is_among(const char *text, const char *words)
+{
+    const size_t bytes = strlen(text);
+    const char *at = strcasestr(words, text);
+
+    while (at != NULL && (at[-1] != ' ' || at[bytes] != ' ') && at[1] != '\0')
+        at = strcasestr(at + 1, text);
+    return at != NULL && at[-1] == ' ' && at[bytes] == ' ';
+}
+
+static void value_add(struct survey_column *c, const char *value, size_t bytes)
+{
+    char text[SURVEY_VALUE_BYTES];
+    enum form_time_unit unit = FORM_TIME_NS;
+    enum number_look look;
+    unsigned kinds;
+
+    for (; bytes > 0 && isspace((unsigned char)*value); bytes--)
+        value++;
+    while (bytes > 0 && isspace((unsigned char)value[bytes - 1]))
+        bytes--;
+    snprintf(text, sizeof text, "%.*s", (int)bytes, value);
+    if (text[0] == '\0')
+        return;
+    look = number_look(value, bytes);
+    kinds = time_kind(text, &unit);
+    if (isalpha((unsigned char)*text))
+        kinds |= (is_among(text, " trade quote orderbook bar ") ? SURVEY_TYPE : 0) |
+                 (is_among(text, " bid ask a bids asks offer ") ? SURVEY_BOOK_SIDE : 0) |
+                 (is_among(text, " buy b buyer sell s seller a bid ask ") ? SURVEY_SIDE : 0);
+    if (text[strspn(text, "0.")] != '\0' && !is_among(text, " false f no n none null "))
+        kinds |= SURVEY_SET;
+    utf8_make_plain(text);
+    if (c->longest == 0) {
+        strcpy(c->first, text);
+        c->first_kinds = kinds;
+    }
+    if ((kinds & ~c->kinds & SURVEY_EPOCH) != 0)
+        c->unit = unit;
+    if (look >= NUMBER_MAY_POINT && c->doubt[0] == '\0')
+        strcpy(c->doubt, text);
+    c->kinds |= kinds;
+    c->looks |= look;
+    c->longest = bytes > c->longest ? bytes : c->longest;
+}
+
+static void names_take(struct survey *s, const struct csv_row *row)
+{
+    for (s->columns = 0; s->columns < row->cells; s->columns++) {
+        const char *name = row->text + row->cell[s->columns].at;
+        char *to = s->column[s->columns].name;
+        size_t bytes;
+
+        snprintf(to, SURVEY_NAME_BYTES, "%s", name + strspn(name, " \t"));
+        for (bytes = strlen(to); bytes > 0 && isspace((unsigned char)to[bytes - 1]);)
+            to[--bytes] = '\0';
+    }
+}
+
+int survey_table(struct survey *s, struct layout *l, const char *names)
+{
+    struct csv_row *row = layout_rows(l);
+    int rc = row != NULL ? 0 : -EINVAL;
+
+    s->columns = s->records = 0;
+    memset(s->column, 0, sizeof s->column);
+    if (rc == 0 && names != NULL) {
+        row->separator = ',';
+        rc = csv_row_set(row, names);
+        row->separator = l->separator;
+    } else if (rc == 0 && l->has_header) {
+        rc = csv_row_read(row);
+    }
+    if (rc < 0)
+        return -EINVAL;
+    names_take(s, row);
+    while ((rc = csv_row_read(row)) > 0 || rc == -EINVAL) {
+        if (rc < 0 || layout_is_footer(row->lines.record, row->lines.record_bytes, l->separator))
+            continue;
+        if (s->columns == 0)
+            s->columns = row->cells;
+        for (unsigned i = 0; i < row->cells && i < s->columns; i++)
+            value_add(&s->column[i], row->text + row->cell[i].at, row->cell[i].bytes);
+        s->records++;
+    }
+    return 0;
+}
+
+static void member_add(struct survey *s, const struct json_node *member)
+{
+    struct survey_column *c = s->column;
+
+    while (c < s->column + s->columns && strcmp(c->name, member->name) != 0)
+        c++;
+    if (c == s->column + CSV_COLUMNS_MAX || member->name_bytes >= SURVEY_NAME_BYTES)
+        return;
+    if (c == s->column + s->columns)
+        strcpy(s->column[s->columns++].name, member->name);
+    if (member->value.kind >= VALUE_LIST)
+        c->kinds |= SURVEY_NESTED;
+    else if (member->value.kind >= VALUE_NUMBER)
+        value_add(c, member->value.text, member->value.bytes);
+}
+
+void survey_json(struct survey *s, const struct layout *l, size_t at)
+{
+    struct json_tree tree = { 0 };
+    struct text_fault fault;
+
+    s->columns = s->records = 0;
+    memset(s->column, 0, sizeof s->column);
+    for (size_t bytes; (bytes = layout_record(l, &at)) > 0; s->records++) {
+        if (l->text[at - bytes] != '{' ||
+            json_tree_read_first(&tree, l->text + at - bytes, bytes, &fault) < 0)
+            continue;
+        JSON_EACH (member, &tree, &tree.node[1])
+            member_add(s, member);
+    }
+    json_tree_fini(&tree);
+}

@@ -1,0 +1,53 @@
+/*
+ * survey.h - what the first records of a file have in each column, or in each member of an object.
+ *
+ * Thread:  one survey, one thread.
+ * Memory:  the struct, about 100 KiB.
+ */
+#ifndef SLUICE_IMPORT_FILE_SURVEY_H
+#define SLUICE_IMPORT_FILE_SURVEY_H
+
+#include "import/event_form.h"
+#include "import/file/layout.h"
+
+#define SURVEY_NAME_BYTES  128u
+#define SURVEY_VALUE_BYTES 48u
+
+/* Kinds of values, as bits. A value may be of several. */
+enum survey_kind {
+    SURVEY_DAY = 1,          /* a date alone */
+    SURVEY_CLOCK = 2,        /* a time of day */
+    SURVEY_LOCAL = 4,        /* both, without a zone */
+    SURVEY_ZONED = 8,        /* both, with one */
+    SURVEY_EPOCH = 16,       /* a number that is a time since 1980 in some unit */
+    SURVEY_NEEDS_ORDER = 32, /* a date that ends with its year, */
+    SURVEY_DAY_FIRST = 64,   /* and can only begin with its day */
+    SURVEY_MONTH_FIRST = 128,
+    SURVEY_TYPE = 256,      /* the name or number of an event's type */
+    SURVEY_BOOK_SIDE = 512, /* bid or ask */
+    SURVEY_SIDE = 1024,     /* a word for the buyer, the seller or neither */
+    SURVEY_NESTED = 2048,   /* an object or a list */
+    SURVEY_SET = 4096,      /* neither 0 nor false */
+};
+
+struct survey_column {
+    char name[SURVEY_NAME_BYTES];
+    char first[SURVEY_VALUE_BYTES]; /* the first value, for messages */
+    char doubt[SURVEY_VALUE_BYTES]; /* the first like 1,234 or 1.234 */
+    unsigned kinds, first_kinds;    /* of any value; of the first */
+    unsigned looks;                 /* enum number_look of any value */
+    enum form_time_unit unit;       /* of the first SURVEY_EPOCH */
+    size_t longest;
+};
+
+struct survey {
+    struct survey_column column[CSV_COLUMNS_MAX];
+    unsigned columns, records;
+};
+
+/* names: those of the columns, with commas, or NULL. Returns 0, or -EINVAL with l->error. */
+int survey_table(struct survey *s, struct layout *l, const char *names);
+/* at: as for layout_record(). */
+void survey_json(struct survey *s, const struct layout *l, size_t at);
+
+#endif

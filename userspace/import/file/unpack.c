@@ -1,0 +1,454 @@
+/*
+ * unpack.c - reads gzip (RFC 1952) and zstd (RFC 8878) with their libraries, and the local headers
+ * of zip (PKWARE's APPNOTE, 4.3) itself.
+ */
+#include "import/file/unpack.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include <zstd_errors.h>
+
+#include "base/text_fault.h"
+#include "base/utf8.h"
+#include "import/file/foreign.h"
+
+#define RAW_BYTES 131072u /* holds the name and the extra field of a zip's header */
+#define PAUSE_MS  200     /* a pipe that is silent for so long has paused */
+
+#define ZIP_HEADER       0x04034b50u
+#define ZIP_HEADER_BYTES 30u
+#define ZIP_DESCRIPTOR   0x08074b50u
+#define ZIP_DIRECTORY    0x02014b50u
+#define ZIP_END          0x06054b50u
+
+#define fail(u, ...) text_fail((u)->error, sizeof((u)->error), -EILSEQ, __VA_ARGS__)
+
+const char *unpack_kind_name(enum unpack_kind kind)
+{
+    static const char *const names[] = { NULL, "gzip", "zstd", "zip" };
+
+    return names[kind];
+}
+
+static uint64_t little(const uint8_t *at, unsigned bytes)
+{
+    uint64_t n = 0;
+
+    while (bytes-- > 0)
+        n = n << 8 | at[bytes];
+    return n;
+}
+
+static enum unpack_kind kind_of(const uint8_t *at, size_t bytes)
+{
+    const uint32_t magic = bytes >= 4 ? (uint32_t)little(at, 4) : 0;
+
+    if (bytes >= 2 && at[0] == 0x1f && at[1] == 0x8b)
+        return UNPACK_GZIP;
+    if (magic == ZSTD_MAGICNUMBER ||
+        (magic & ZSTD_MAGIC_SKIPPABLE_MASK) == ZSTD_MAGIC_SKIPPABLE_START)
+        return UNPACK_ZSTD;
+    return magic == ZIP_HEADER || magic == ZIP_END ? UNPACK_ZIP : UNPACK_PLAIN;
+}
+
+/* --- the file ------------------------------------------------------------------------------- */
+
+static int change_check(struct unpack *u)
+{
+    struct stat now;
+
+    if (!u->is_file || fstat(u->fd, &now) < 0 || !S_ISREG(now.st_mode))
+        return 0;
+    if (now.st_size == u->stat.st_size && now.st_mtim.tv_sec == u->stat.st_mtim.tv_sec &&
+        now.st_mtim.tv_nsec == u->stat.st_mtim.tv_nsec)
+        return 0;
+    return fail(u,
+                "has %s while it was read (%jd bytes before, %jd now); send it again when it is "
+                "complete, or follow it with tail -n +1 -f FILE | sluice send -",
+                now.st_size > u->stat.st_size ? "grown" : "changed", (intmax_t)u->stat.st_size,
+                (intmax_t)now.st_size);
+}
+
+static ssize_t file_read(struct unpack *u, void *to, size_t bytes)
+{
+    ssize_t n;
+
+    if (u->is_file && bytes > u->packed_bytes_max - u->packed_bytes)
+        bytes = u->packed_bytes_max - u->packed_bytes;
+    n = u->raw_ended ? 0 : read(u->fd, to, bytes);
+    if (n < 0)
+        return fail(u, "cannot be read: %s", strerror(errno));
+    u->packed_bytes += (size_t)n;
+    u->raw_ended = n == 0;
+    return n > 0 ? n : change_check(u);
+}
+
+static size_t raw_left(const struct unpack *u) { return u->raw_end - u->raw_at; }
+
+/* Returns 1 when so many bytes are at raw_at, 0 if the file ends before, or an error. */
+static int raw_need(struct unpack *u, size_t bytes)
+{
+    while (raw_left(u) < bytes) {
+        ssize_t n;
+
+        memmove(u->raw, u->raw + u->raw_at, raw_left(u));
+        u->raw_end -= u->raw_at;
+        u->raw_at = 0;
+        n = file_read(u, u->raw + u->raw_end, RAW_BYTES - u->raw_end);
+        if (n <= 0)
+            return (int)n;
+        u->raw_end += (size_t)n;
+    }
+    return 1;
+}
+
+/* The same where the archive cannot end. Returns 0 or an error. */
+static int raw_demand(struct unpack *u, size_t bytes)
+{
+    const int rc = raw_need(u, bytes);
+
+    if (rc != 0)
+        return rc < 0 ? rc : 0;
+    return fail(u, "is truncated: its %s data ends too early, after %ju bytes; fetch it again",
+                unpack_kind_name(u->kind), (uintmax_t)u->packed_bytes);
+}
+
+static int damaged(struct unpack *u, const char *why)
+{
+    return fail(u, "is damaged (%s: %s), so what was read of it may be wrong; fetch it again",
+                unpack_kind_name(u->kind), why);
+}
+
+/* --- steps: each returns the bytes that it made, perhaps none, or an error -------------------- */
+
+static ssize_t raw_copy(struct unpack *u, void *to, size_t bytes)
+{
+    bytes = bytes < raw_left(u) ? bytes : raw_left(u);
+    memcpy(to, u->raw + u->raw_at, bytes);
+    u->raw_at += bytes;
+    return (ssize_t)bytes;
+}
+
+static ssize_t plain_step(struct unpack *u, void *to, size_t bytes)
+{
+    const ssize_t n = raw_left(u) > 0 ? raw_copy(u, to, bytes) : file_read(u, to, bytes);
+
+    u->ended = n == 0;
+    return n;
+}
+
+/* A library may hold contents back, so the file is read only when a call has made none. */
+static ssize_t inflate_step(struct unpack *u, void *to, size_t bytes)
+{
+    int rc;
+
+    u->z.next_in = u->raw + u->raw_at;
+    u->z.avail_in = (uInt)raw_left(u);
+    u->z.next_out = to;
+    u->z.avail_out = (uInt)bytes;
+    rc = inflate(&u->z, Z_NO_FLUSH);
+    u->zip.packed_seen += raw_left(u) - u->z.avail_in;
+    u->raw_at = u->raw_end - u->z.avail_in;
+    u->in_frame = rc != Z_STREAM_END;
+    bytes -= u->z.avail_out;
+    if (rc != Z_OK && rc != Z_STREAM_END && rc != Z_BUF_ERROR)
+        return damaged(u, u->z.msg != NULL ? u->z.msg : "no memory");
+    return bytes > 0 || !u->in_frame ? (ssize_t)bytes : raw_demand(u, 1);
+}
+
+/* Between two frames the file may end. Tapes and some writers pad gzip with zeros. */
+static int frame_begin(struct unpack *u)
+{
+    int rc;
+
+    while ((rc = raw_need(u, 1)) > 0 && u->kind == UNPACK_GZIP && u->raw[u->raw_at] == 0)
+        u->raw_at++;
+    u->ended = rc == 0;
+    u->in_frame = rc > 0;
+    if (rc > 0 && u->kind == UNPACK_GZIP)
+        inflateReset(&u->z);
+    return rc < 0 ? rc : 0;
+}
+
+static ssize_t zstd_step(struct unpack *u, void *to, size_t bytes)
+{
+    ZSTD_inBuffer in = { u->raw, u->raw_end, u->raw_at };
+    ZSTD_outBuffer out = { to, bytes, 0 };
+    const size_t rc = ZSTD_decompressStream(u->zstd, &out, &in);
+
+    if (ZSTD_getErrorCode(rc) == ZSTD_error_frameParameter_windowTooLarge)
+        return fail(u, "needs more than 128 MiB to be unpacked; unpack it into a pipe: zstd -dc "
+                       "--long=31 FILE | sluice send -");
+    if (ZSTD_isError(rc))
+        return damaged(u, ZSTD_getErrorName(rc));
+    u->raw_at = in.pos;
+    u->in_frame = rc != 0;
+    return out.pos > 0 || !u->in_frame ? (ssize_t)out.pos : raw_demand(u, 1);
+}
+
+/* A writer that could not seek has put the checksum and the sizes after the data. */
+static int zip_member_end(struct unpack *u)
+{
+    const unsigned width =
+        u->zip.is_64 || u->zip.bytes_seen >= UINT32_MAX || u->zip.packed_seen >= UINT32_MAX ? 8 : 4;
+
+    if (u->zip.has_descriptor) {
+        if (raw_demand(u, 8 + 2 * width) < 0)
+            return -EILSEQ;
+        u->raw_at += little(u->raw + u->raw_at, 4) == ZIP_DESCRIPTOR ? 4 : 0;
+        u->zip.crc = (uint32_t)little(u->raw + u->raw_at, 4);
+        u->zip.bytes = little(u->raw + u->raw_at + 4 + width, width);
+        u->raw_at += 4 + 2 * width;
+    }
+    u->ended = true;
+    return u->zip.crc == u->zip.crc_seen && u->zip.bytes == u->zip.bytes_seen
+               ? 0
+               : damaged(u, "wrong checksum");
+}
+
+/* Stored data of unknown length ends before a descriptor that has its length. Returns how many of
+ * the bytes at hand are certainly data. */
+static ssize_t stored_left(struct unpack *u)
+{
+    const uint8_t *at, *mark;
+
+    if (!u->zip.has_descriptor)
+        return u->zip.bytes == u->zip.bytes_seen ? 0
+               : raw_demand(u, 1) < 0            ? -EILSEQ
+               : u->zip.bytes - u->zip.bytes_seen < raw_left(u)
+                   ? (ssize_t)(u->zip.bytes - u->zip.bytes_seen)
+                   : (ssize_t)raw_left(u);
+    if (raw_demand(u, 12) < 0)
+        return -EILSEQ;
+    at = u->raw + u->raw_at;
+    if (little(at, 4) == ZIP_DESCRIPTOR && little(at + 8, 4) == (uint32_t)u->zip.bytes_seen)
+        return 0;
+    mark = memmem(at + 1, raw_left(u) - 1, "PK\7\10", 4);
+    return mark != NULL ? mark - at : (ssize_t)raw_left(u) - 3;
+}
+
+static ssize_t zip_step(struct unpack *u, void *to, size_t bytes)
+{
+    ssize_t n;
+
+    if (!u->in_frame)
+        return zip_member_end(u);
+    if (u->zip.is_stored) {
+        n = stored_left(u);
+        u->in_frame = n != 0;
+        n = n > 0 ? raw_copy(u, to, bytes < (size_t)n ? bytes : (size_t)n) : n;
+    } else {
+        n = inflate_step(u, to, bytes);
+    }
+    if (n > 0) {
+        u->zip.crc_seen = (uint32_t)crc32(u->zip.crc_seen, to, (uInt)n);
+        u->zip.bytes_seen += (size_t)n;
+    }
+    return n;
+}
+
+static ssize_t contents_read(struct unpack *u, void *to, size_t bytes)
+{
+    ssize_t n = u->error[0] != '\0' ? -EILSEQ : 0;
+
+    while (n == 0 && !u->ended)
+        n = u->kind == UNPACK_PLAIN  ? plain_step(u, to, bytes)
+            : u->kind == UNPACK_ZIP  ? zip_step(u, to, bytes)
+            : !u->in_frame           ? frame_begin(u)
+            : u->kind == UNPACK_GZIP ? inflate_step(u, to, bytes)
+                                     : zstd_step(u, to, bytes);
+    u->plain_bytes += n > 0 ? (size_t)n : 0;
+    if (u->plain_bytes > UNPACK_FREE_BYTES &&
+        u->plain_bytes / UNPACK_RATIO_MAX > u->packed_bytes - raw_left(u))
+        return fail(u,
+                    "unpacks to more than %u times its size, as a zip bomb does and market data "
+                    "does not; if you trust it, unpack it yourself into sluice send -",
+                    UNPACK_RATIO_MAX);
+    return n;
+}
+
+/* --- members -------------------------------------------------------------------------------- */
+
+static void zip_extra_read(struct unpack *u, const uint8_t *at, const uint8_t *end)
+{
+    for (size_t bytes; end - at >= 4; at += 4 + bytes) {
+        bytes = little(at + 2, 2);
+        if (bytes > (size_t)(end - at - 4))
+            return;
+        u->zip.is_64 |= little(at, 2) == 1;
+        if (little(at, 2) == 1 && bytes >= 8 && u->zip.bytes == UINT32_MAX)
+            u->zip.bytes = little(at + 4, 8);
+    }
+}
+
+static int zip_header_read(struct unpack *u)
+{
+    const uint8_t *h;
+    size_t name_bytes, extra_bytes;
+    unsigned flags, method;
+
+    u->member[0] = '\0';
+    if (raw_demand(u, 4) < 0)
+        return -EILSEQ;
+    h = u->raw + u->raw_at;
+    if (little(h, 4) == ZIP_DIRECTORY || little(h, 4) == ZIP_END)
+        return change_check(u);
+    if (little(h, 4) != ZIP_HEADER)
+        return damaged(u, "a member has no header");
+    if (raw_demand(u, ZIP_HEADER_BYTES) < 0)
+        return -EILSEQ;
+    h = u->raw + u->raw_at;
+    flags = (unsigned)little(h + 6, 2);
+    method = (unsigned)little(h + 8, 2);
+    name_bytes = little(h + 26, 2);
+    extra_bytes = little(h + 28, 2);
+    memset(&u->zip, 0, sizeof u->zip);
+    u->zip.is_stored = method == 0;
+    u->zip.has_descriptor = (flags & 8) != 0;
+    u->zip.crc = (uint32_t)little(h + 14, 4);
+    u->zip.bytes = little(h + 22, 4);
+    u->raw_at += ZIP_HEADER_BYTES;
+    if (raw_demand(u, name_bytes + extra_bytes) < 0)
+        return -EILSEQ;
+    h = u->raw + u->raw_at;
+    u->raw_at += name_bytes + extra_bytes;
+    zip_extra_read(u, h + name_bytes, h + name_bytes + extra_bytes);
+    if (name_bytes >= sizeof u->member) { /* its end tells more than its folders */
+        h += name_bytes - (sizeof u->member - 1);
+        name_bytes = sizeof u->member - 1;
+    }
+    *(char *)mempcpy(u->member, h, name_bytes) = '\0';
+    utf8_make_plain(u->member);
+    if ((flags & 1) != 0)
+        return fail(u, "is encrypted; unpack it with unzip and its password");
+    if (method != 0 && method != Z_DEFLATED)
+        return fail(u, "is packed by method %u of zip, not by deflate; unpack it with 7z", method);
+    u->in_frame = true;
+    u->ended = false;
+    inflateReset(&u->z);
+    return 1;
+}
+
+static bool is_hidden(const char *member)
+{
+    const char *slash = strrchr(member, '/'), *name = slash != NULL ? slash + 1 : member;
+
+    return (slash != NULL && *name == '\0') || *name == '.' || strcmp(name, "Thumbs.db") == 0;
+}
+
+int unpack_next(struct unpack *u)
+{
+    int rc;
+
+    if (u->kind != UNPACK_ZIP)
+        return u->members++ == 0;
+    do {
+        const char *foreign;
+        ssize_t n = 0;
+
+        while (u->members > 0 && (n = contents_read(u, u->head, UNPACK_HEAD_BYTES)) > 0)
+            continue;
+        u->members++;
+        rc = n < 0 ? (int)n : zip_header_read(u);
+        if (rc > 0 && (foreign = foreign_by_member(u->member)) != NULL) {
+            u->member[0] = '\0';
+            return fail(u, "%s", foreign);
+        }
+    } while (rc > 0 && is_hidden(u->member));
+    u->head_at = u->head_end = 0;
+    return rc;
+}
+
+/* --- contents ------------------------------------------------------------------------------- */
+
+static bool is_ready_within(const struct unpack *u, int ms)
+{
+    struct pollfd p = { .fd = u->fd, .events = POLLIN };
+
+    return u->is_file || u->ended || raw_left(u) > 0 || poll(&p, 1, ms) != 0;
+}
+
+int unpack_look(struct unpack *u, unsigned lines)
+{
+    const int pause_ms = lines > 0 ? PAUSE_MS : 0;
+    enum unpack_kind inner;
+
+    while (u->head_end < UNPACK_HEAD_BYTES &&
+           (lines > 0 || u->head_end == 0 || is_ready_within(u, pause_ms))) {
+        const ssize_t n = contents_read(u, u->head + u->head_end, UNPACK_HEAD_BYTES - u->head_end);
+
+        if (n < 0 && memchr(u->head, '\n', u->head_end) == NULL)
+            return (int)n;
+        if (n <= 0) /* the reader gets an error after the bytes before it */
+            break;
+        for (size_t i = 0; i < (size_t)n && lines > 0; i++)
+            lines -= u->head[u->head_end + i] == '\n';
+        u->head_end += (size_t)n;
+    }
+    inner = kind_of(u->head, u->head_end);
+    if (inner == UNPACK_PLAIN)
+        return 0;
+    return fail(u,
+                "is a nested archive (%s within %s); unpack the outer one, and send its contents",
+                unpack_kind_name(inner), unpack_kind_name(u->kind));
+}
+
+static ssize_t input_read(void *arg, void *to, size_t bytes)
+{
+    struct unpack *u = arg;
+
+    if (u->head_at == u->head_end)
+        return contents_read(u, to, bytes);
+    bytes = bytes < u->head_end - u->head_at ? bytes : u->head_end - u->head_at;
+    memcpy(to, u->head + u->head_at, bytes);
+    u->head_at += bytes;
+    return (ssize_t)bytes;
+}
+
+static bool input_ready(void *arg)
+{
+    const struct unpack *u = arg;
+
+    return u->head_at < u->head_end || is_ready_within(u, 0);
+}
+
+struct input unpack_input(struct unpack *u)
+{
+    return (struct input){ .read = input_read,
+                           .ready = input_ready,
+                           .arg = u,
+                           .is_whole = S_ISREG(u->stat.st_mode) || u->kind != UNPACK_PLAIN };
+}
+
+int unpack_init(struct unpack *u, int fd)
+{
+    const off_t at = lseek(fd, 0, SEEK_CUR);
+
+    *u = (struct unpack){ .fd = fd, .raw = malloc(RAW_BYTES), .head = malloc(UNPACK_HEAD_BYTES) };
+    if (u->raw == NULL || u->head == NULL || fstat(fd, &u->stat) < 0)
+        return fail(u, "cannot be read: %s", strerror(errno));
+    u->is_file = S_ISREG(u->stat.st_mode) && at >= 0 && u->stat.st_size > at;
+    u->packed_bytes_max = u->is_file ? (uint64_t)(u->stat.st_size - at) : 0;
+    if (raw_need(u, 4) < 0)
+        return -EILSEQ;
+    u->kind = kind_of(u->raw, u->raw_end);
+    if (u->kind == UNPACK_ZSTD
+            ? (u->zstd = ZSTD_createDStream()) == NULL
+            : u->kind != UNPACK_PLAIN &&
+                  inflateInit2(&u->z, u->kind == UNPACK_ZIP ? -MAX_WBITS : 16 + MAX_WBITS) != Z_OK)
+        return fail(u, "cannot be read: %s", strerror(ENOMEM));
+    return 0;
+}
+
+void unpack_fini(struct unpack *u)
+{
+    inflateEnd(&u->z);
+    ZSTD_freeDStream(u->zstd);
+    free(u->raw);
+    free(u->head);
+    u->zstd = NULL;
+    u->raw = u->head = NULL;
+}

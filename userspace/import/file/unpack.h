@@ -1,0 +1,68 @@
+/*
+ * unpack.h - the contents of a file or a pipe, whether plain or packed by gzip, zstd or zip.
+ *
+ * The first bytes say how it is packed, never its name. A zip archive has several members, and
+ * everything else has one. An archive is read once from its beginning, so it may come from a pipe.
+ *
+ * Thread:  one reader, one thread.
+ * Memory:  UNPACK_HEAD_BYTES, 128 KiB, and the window of zstd: 128 MiB at most.
+ * Limits:  contents of more than UNPACK_FREE_BYTES may be UNPACK_RATIO_MAX times their packed size.
+ * Errors:  -EILSEQ and unpack.error, which goes on from the file's name. An error is final, and
+ *          comes after all bytes that could be read: a broken input never seems to end.
+ */
+#ifndef SLUICE_IMPORT_FILE_UNPACK_H
+#define SLUICE_IMPORT_FILE_UNPACK_H
+
+#include <sys/stat.h>
+#include <zlib.h>
+#include <zstd.h>
+
+#include "import/input.h"
+
+#define UNPACK_HEAD_BYTES 262144u
+#define UNPACK_FREE_BYTES (32u << 20)
+#define UNPACK_RATIO_MAX  200u
+#define UNPACK_NAME_BYTES 512u
+
+enum unpack_kind { UNPACK_PLAIN, UNPACK_GZIP, UNPACK_ZSTD, UNPACK_ZIP };
+
+struct unpack {
+    int fd;           /* borrowed */
+    struct stat stat; /* at the beginning */
+    bool is_file;     /* with a size: only so many bytes are read */
+    enum unpack_kind kind;
+    uint64_t packed_bytes, packed_bytes_max, plain_bytes; /* read, of a file in all, and given */
+    char member[UNPACK_NAME_BYTES];                       /* "" unless it is in a zip archive */
+    char error[320];
+
+    uint8_t *raw; /* bytes of the file that are not unpacked yet */
+    size_t raw_at, raw_end;
+    uint8_t *head; /* contents that were looked at, and are not read yet */
+    size_t head_at, head_end;
+    bool raw_ended, ended; /* the file; the member */
+    bool in_frame;         /* of gzip or zstd */
+    unsigned members;
+    z_stream z;
+    ZSTD_DStream *zstd;
+    struct {
+        bool is_stored, has_descriptor, is_64;
+        uint32_t crc, crc_seen;
+        uint64_t bytes, bytes_seen, packed_seen;
+    } zip;
+};
+
+/* Reads the first bytes. unpack_fini() is due in any case. */
+int unpack_init(struct unpack *u, int fd);
+void unpack_fini(struct unpack *u);
+/* Goes to the next member, or at first to the first one. Returns 1, 0 after the last, or an error.
+ * The folders of an archive, and the files that systems hide in them, are no members. */
+int unpack_next(struct unpack *u);
+/* Looks at the member before it is read: u->head has u->head_end bytes then. If a pipe pauses after
+ * `lines` lines, it does not wait for more. Refuses archives within archives. */
+int unpack_look(struct unpack *u, unsigned lines);
+/* The member's contents, for a reader. */
+struct input unpack_input(struct unpack *u);
+/* "gzip", "zstd", "zip", or NULL. */
+const char *unpack_kind_name(enum unpack_kind kind);
+
+#endif
