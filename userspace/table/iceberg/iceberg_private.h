@@ -33,6 +33,7 @@ struct iceberg {
     size_t files, files_room;
     uint64_t rows, bytes;
 
+    struct bucket_object hint; /* as this writer last wrote it */
     json_t *pending; /* its keys are the files that were written since the load, and wait */
     json_t *unused;  /* for each file that iceberg_clean() has found: [sequence, monotonic ms] */
 };

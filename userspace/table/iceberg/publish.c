@@ -46,11 +46,33 @@ static int create_version(struct iceberg *t, struct bucket_call *c, const char *
             e = stale(t, c);
         free(found);
     }
+#ifndef PLANT_ICEBERG_FREED_NUMBER
     e = e ?: iceberg_expect_newest(t, c, t->version + 1, ret);
+#endif
     if (e == 0 || e == -ESTALE || e == -ECANCELED)
         return e;
     strcpy(why, c->why);
     return ICEBERG_FAIL(c, -EINPROGRESS, "the commit may have been made or not: %s", why);
+}
+
+/* In a bucket with versions, each hint would stay for ever, and some stores limit their number. */
+static int replace_hint(struct iceberg *t, struct bucket_call *c, uint64_t version)
+{
+    struct bucket_call once = { .stop = c->stop, .attempts = 1 };
+    struct bucket_object o = { 0 };
+    char text[24];
+    int e;
+
+    snprintf(o.name, sizeof o.name, "%s/metadata/version-hint.text", t->name);
+    /* pyiceberg takes a newline for a part of the number. */
+    o.bytes = (uint64_t)snprintf(text, sizeof text, "%" PRIu64, version);
+    e = bucket_replace(t->bucket, c, &o, text);
+    if (e < 0)
+        return e;
+    if (t->hint.version[0] != '\0' && strcmp(t->hint.version, o.version) != 0)
+        (void)bucket_remove(t->bucket, &once, &t->hint);
+    t->hint = o;
+    return 0;
 }
 
 /* A writer that was held up may overwrite a newer hint, so it looks again afterwards. */
@@ -61,14 +83,8 @@ static int write_hint(struct iceberg *t, struct bucket_call *c)
     int e = 0;
 
     for (int i = 0; e == 0 && v.newest > written && i < HINT_ATTEMPTS; i++) {
-        struct bucket_object o = { 0 };
-        char text[24];
-
         written = v.newest;
-        snprintf(o.name, sizeof o.name, "%s/metadata/version-hint.text", t->name);
-        /* pyiceberg takes a newline for a part of the number. */
-        o.bytes = (uint64_t)snprintf(text, sizeof text, "%" PRIu64, written);
-        e = bucket_replace(t->bucket, c, &o, text) ?: warehouse_versions(t->bucket, c, t->name, &v);
+        e = replace_hint(t, c, written) ?: warehouse_versions(t->bucket, c, t->name, &v);
     }
     return e;
 }
