@@ -1,5 +1,5 @@
 """test_catalog.py - the Iceberg REST catalog on the HTTP port: its answers, its refusals, and a bucket that hangs.
-"""
+tests/ecosystem/test_engines.py lets real clients use it."""
 import http.client
 import json
 import pathlib
