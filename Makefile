@@ -130,6 +130,7 @@ $(OUT)/llhttp/%.o: /usr/share/llhttp/%.c
 
 $(OUT)/userspace/serve/http/openapi.o: userspace/serve/http/openapi.json
 $(OUT)/userspace/import/mapping/mapping_set.o: $(wildcard userspace/import/formats/*.yaml)
+$(OUT)/userspace/store/bars/conditions.o: $(wildcard userspace/store/bars/*.yaml)
 $(OUT)/userspace/serve/http/page.o: $(wildcard userspace/serve/http/page/*)
 
 $(CORE): $(LIB_OBJ)

@@ -15,7 +15,7 @@
 #include "store/dedupe/archived.h"
 #include "store/index/fields.h"
 #include "store/index/make.h"
-#include "store/query/query.h"
+#include "store/bars/bars.h"
 #include "store/unpacked.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/log_fixture.h"
@@ -115,18 +115,20 @@ static struct query any_query(struct rig *r)
 
 static int on_event(void *arg, const struct event_out *event) { return 0; }
 
+static int on_bar(void *arg, const sluice_v1_QueryBar *bar) { return 0; }
+
 static double ask(struct rig *r, struct query *q, bool bars)
 {
+    static const sluice_v1_QueryRequest minutes;
     const double begun = now_ms();
     struct query_result result;
-    struct query_bar *bar = NULL;
-    size_t n;
+    char error[BARS_ERROR_BYTES];
 
     q->from_ns = bars ? 0 : q->from_ns;
-    must(bars ? query_bars(r->parts, q, 1, &bar, &n, &result)
+    must(bars ? bars_answer(r->parts, q, &(struct bars_wanted){ &minutes, .each = on_bar }, &result,
+                            error)
               : query_events(r->parts, q, false, 1000, (struct query_place){ 0 }, on_event, NULL,
                              &result));
-    free(bar);
     return now_ms() - begun;
 }
 

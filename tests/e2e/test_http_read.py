@@ -220,7 +220,8 @@ def test_settings():
 def test_described():
     """openapi.json describes each path, parameter and answer"""
     api = get("/openapi.json")
-    examples = {"producer": "feed-1", "skip": 1,
+    examples = {"calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
+                "fill": "false", "producer": "feed-1", "skip": 1,
                 "from": "2020-01-01", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
                 "as-of": "9999999",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
@@ -270,6 +271,8 @@ def test_described():
         for query in queries:
             if path == "/subscribe" and not query.startswith("to="):
                 query += "&to=now"  # or the answer has no end
+            if query.startswith(("calendar=", "listing-venue=")):
+                query += "&conditions=utp"
             url = target + ("?" + query if query else "")
             for kind, content in operation["responses"]["200"]["content"].items():
                 if "format=" in query and kind != "application/json":

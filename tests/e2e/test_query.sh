@@ -167,7 +167,7 @@ refuses 'nearest one is "price"' --where '{"prise": [1]}'
 refuses "no time zone" --time-zone Europe/Lundon
 refuses "like 1-42-7" --after yesterday
 refuses "no event type 'trad'" --type trad
-refuses "bars are made of trades alone" --type quote --bars 1m
+refuses "bars are made of one type" --type orderbook --bars 1m
 exits 1 query --after 1-999999-0
 says 'is not in the log'
 exits 1 query --where '{"price": [1]}' --scan-max 100

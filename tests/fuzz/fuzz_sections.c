@@ -12,7 +12,7 @@
 
 #include "store/dedupe/fingerprints.h"
 #include "store/query/backlog.h"
-#include "store/query/query.h"
+#include "store/bars/bars.h"
 #include "store/unpacked.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/event_history.h"
@@ -71,19 +71,22 @@ static int on_event(void *arg, const struct event_out *event) { return 0; }
 
 static void expect(int e) { assert(e == 0 || e == -EILSEQ); }
 
+static int on_bar(void *arg, const sluice_v1_QueryBar *bar) { return 0; }
+
 static void ask(const struct query *q)
 {
+    static const sluice_v1_QueryRequest minutes;
     struct query_result result;
     struct query_count *counts;
-    struct query_bar *bars;
+    char error[BARS_ERROR_BYTES];
     size_t n;
 
     for (int group = GROUP_NONE; group <= GROUP_MINUTE; group++) {
         expect(query_counts(parts, q, (enum query_group)group, &counts, &n, &result));
         free(counts);
     }
-    expect(query_bars(parts, q, 1, &bars, &n, &result));
-    free(bars);
+    expect(
+        bars_answer(parts, q, &(struct bars_wanted){ &minutes, .each = on_bar }, &result, error));
     expect(query_events(parts, q, false, 0, (struct query_place){ 0 }, on_event, NULL, &result));
 }
 

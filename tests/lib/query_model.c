@@ -337,8 +337,17 @@ void model_expect_counts(struct rig *r, const struct query *q, enum query_group 
     free(groups);
 }
 
-static void expect_bar(const struct rig *r, const struct query_bar *bar, uint64_t length_ns)
+struct expecting {
+    const struct rig *rig;
+    uint64_t length_ns, trades;
+};
+
+static int expect_bar(void *arg, const sluice_v1_QueryBar *bar)
 {
+    struct expecting *x = arg;
+    const struct rig *r = x->rig;
+    const uint64_t length_ns = x->length_ns;
+    char text[DECIMAL_TEXT_BYTES];
     __int128 open = 0, high = 0, low = 0, close = 0;
     struct decimal_sum volume = { 0 };
     uint64_t trades = 0;
@@ -347,7 +356,7 @@ static void expect_bar(const struct rig *r, const struct query_bar *bar, uint64_
         const struct event_known *k = r->wanted[i];
         __int128 price = decimal_of(k->e.price, k->e.price_scale);
 
-        if (k->e.type != 1 || strcmp(k->symbol, bar->symbol.text) != 0 ||
+        if (k->e.type != 1 || strcmp(k->symbol, bar->symbol) != 0 ||
             k->e.time_ns / length_ns * length_ns != bar->time_ns)
             continue;
         if (trades++ == 0)
@@ -358,26 +367,27 @@ static void expect_bar(const struct rig *r, const struct query_bar *bar, uint64_
         decimal_add(&volume, k->e.size, k->e.size_scale);
     }
     assert_int_equal(trades, bar->trades);
-    assert_true(open == bar->open && high == bar->high && low == bar->low && close == bar->close);
-    assert_true(volume.whole == bar->volume.whole && volume.part == bar->volume.part);
+    assert_string_equal(decimal_price_text(text, open), bar->open);
+    assert_string_equal(decimal_price_text(text, high), bar->high);
+    assert_string_equal(decimal_price_text(text, low), bar->low);
+    assert_string_equal(decimal_price_text(text, close), bar->close);
+    assert_string_equal(decimal_sum_text(text, &volume), bar->volume);
+    x->trades += trades;
+    return 0;
 }
 
 void model_expect_bars(struct rig *r, const struct query *q, uint64_t minutes)
 {
-    struct query_bar *bars;
+    const sluice_v1_QueryRequest request = { .bar_minutes = (uint32_t)minutes };
+    struct expecting x = { r, minutes * MINUTE, 0 };
+    const struct bars_wanted wanted = { &request, NULL, expect_bar, &x };
     struct query_result result;
-    uint64_t trades = 0;
-    size_t n;
+    char error[BARS_ERROR_BYTES];
 
-    assert_int_equal(query_bars(r->parts, q, minutes, &bars, &n, &result), 0);
-    for (size_t i = 0; i < n; i++) {
-        expect_bar(r, &bars[i], minutes * MINUTE);
-        trades += bars[i].trades;
-    }
+    assert_int_equal(bars_answer(r->parts, q, &wanted, &result, error), 0);
     for (size_t i = 0; i < r->n; i++)
-        trades -= r->wanted[i]->e.type == 1;
-    assert_int_equal(trades, 0);
-    free(bars);
+        x.trades -= r->wanted[i]->e.type == 1;
+    assert_int_equal(x.trades, 0);
 }
 
 void model_expect_all(struct rig *r, struct sample_random *s, unsigned queries)

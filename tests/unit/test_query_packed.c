@@ -398,17 +398,14 @@ static void expired_events_are_not_downloaded(void **state)
     struct expiry x = { .since_ns_max = UINT64_MAX, .since_ns[1] = UINT64_MAX };
     struct query q = { .to_ns = UINT64_MAX, .last = UINT64_MAX, .expiry = &x };
     struct rig *r = *state;
-    struct query_result result;
-    struct query_bar *bars;
-    size_t n;
 
     r->h->per_segment = 1000;
     model_write_history(r, 10);
     pack(r, 0, r->h->list.n - 1, SEALED_COLD);
     archive_rig.is_away = true;
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
-    assert_int_equal(query_bars(r->parts, &q, 1, &bars, &n, &result), 0);
-    assert_int_equal(n, 0);
+    r->n = 0;
+    model_expect_bars(r, &q, 1);
 }
 
 static void write_base(struct rig *r, uint64_t index, uint64_t event_ns_max)

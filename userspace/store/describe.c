@@ -9,7 +9,8 @@
 #include "store/index/make.h"
 #include "store/index/summary.h"
 
-/* A summary is never renewed, so an index with the scores of version 2 is of no use. */
+/* A summary is never renewed, so an index with the scores of version 2 is of no use, and neither is
+ * one whose bars ignore `sequence`. */
 static int from_file(struct pack_writer *w, int dir, const struct sealed_segment *s)
 {
     struct index *x;
@@ -17,7 +18,7 @@ static int from_file(struct pack_writer *w, int dir, const struct sealed_segment
 
     if (e < 0)
         return e;
-    e = x->header.version > 2 ? summary_write(w, x) : -ENOENT;
+    e = x->header.version >= 5 ? summary_write(w, x) : -ENOENT;
     index_close(x);
     return e;
 }

@@ -109,3 +109,8 @@ int log_dir_or_bucket(const char *dir, const char *file, char ret[PATH_MAX])
     memcpy(ret, view.path, PATH_MAX);
     return rc;
 }
+
+const struct calendar_set *log_dir_calendars(void)
+{
+    return config != NULL ? config->calendars : NULL;
+}

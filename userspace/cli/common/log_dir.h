@@ -34,4 +34,7 @@ int log_dir_find(const char *dir, const char *config, char ret[PATH_MAX], bool *
 /* The same for a reader of records, which may also be given a bucket. */
 int log_dir_or_bucket(const char *dir, const char *config, char ret[PATH_MAX]);
 
+/* After one of these: the calendars of that configuration. May be NULL. */
+const struct calendar_set *log_dir_calendars(void);
+
 #endif

@@ -28,6 +28,7 @@ static const char examples[] =
     "  sluice query --symbol AAPL --from 9:30 --bars 5m --format csv\n"
     "  sluice query --symbol AAPL --from 9:30 --bars 1m --format chart\n"
     "  sluice query --type trade --from yesterday --format parquet > trades.parquet\n"
+    "  sluice query --symbol IBM --bars 1d --session regular --conditions cta --vwap\n"
     "  sluice query --dir /mnt/copy --group-by type\n"
     "\n"
     "Exit codes: 0 ok, 1 the answer is incomplete, 2 usage, 3 cannot reach the daemon,\n"
@@ -64,9 +65,8 @@ static const struct flag flags[] = {
       FLAG_CHOICE(request.what, "type|symbol|source|minute",
                   .min = sluice_v1_QueryRequest_What_BY_TYPE),
       "the number of events for each type, symbol, source or minute" },
-    { "bars", "LENGTH",
-      FLAG_CALL(request, query_take_bars, .takes = "a length like 1m, 5m, 1h or 1d"),
-      "open, high, low, close and volume of trades: 1m, 5m, 1h, 1d" },
+    { "bars", "LENGTH", FLAG_CALL(request, query_take_bars),
+      "open, high, low, close and volume: 1s, 5m, 1h, 1d, 1w and so on" },
     { "latest", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_LATEST),
       "the last trade and quote of each symbol; with --as-of TIME, those of\n"
       "that moment" },
@@ -86,6 +86,20 @@ static const struct flag flags[] = {
     { "verbatim", NULL, FLAG_BOOL(verbatim),
       "in CSV, leave out the apostrophe that keeps a spreadsheet from taking\n"
       "text for a formula: for programs" },
+    { .help = "\n"
+              "Bars (docs/bars.md):" },
+    { "session", "SESSION", FLAG_CALL(request, query_take_bars),
+      "only regular, pre, post or extended hours; bars begin when it opens" },
+    { "calendar", "NAME", FLAG_CALL(request, query_take_bars),
+      "the calendar of the sessions (default: that of each event's venue)" },
+    { "conditions", "TABLE", FLAG_TEXT(conditions),
+      "count trades by their sale conditions: cta, utp, or a file" },
+    { "listing-venue", "VENUE", FLAG_CALL(request, query_take_bars),
+      "with --conditions: take the official open and close of this venue" },
+    { "price", "PRICE", FLAG_CALL(request, query_take_bars),
+      "bars of quotes: bid, ask, mid or spread" },
+    { "vwap", NULL, FLAG_BOOL(request.bar_vwap), "add the volume-weighted average price" },
+    { "fill", NULL, FLAG_BOOL(request.bar_fill), "fill empty periods with the close before them" },
     { .help = "\n"
               "Limits:" },
     { "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"),

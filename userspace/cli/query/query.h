@@ -16,7 +16,7 @@ struct query_options {
     const char *dir; /* NULL: a node is asked */
     const char *zone;
     struct zone *bar_zone; /* owned; only if request.bar_zone is set */
-    const char *from, *to, *as_of, *after, *where;
+    const char *from, *to, *as_of, *after, *where, *conditions;
     const char *type[32];
     unsigned types;
     uint32_t timeout_s;
@@ -35,15 +35,18 @@ struct query_options {
     uint64_t last;   /* the answer covers the log up to here; from a node, known at the end */
 };
 
-/* query_options.c. These are for FLAG_CALL: the first three for the member `request`. */
+/* query_options.c. These are for FLAG_CALL: the first two for the member `request`. */
 int query_take_symbol(void *request, const char *name, const char *value);
 int query_take_source(void *request, const char *name, const char *value);
-int query_take_bars(void *request, const char *name, const char *value);
 int query_take_type(void *options, const char *name, const char *value);
 /* Refuses arguments that are no options. Returns as cli_parse(), whose result rc is. */
 int query_refuse_arguments(const struct query_options *o, int rc);
 /* Checks and combines all options. Returns CLI_OK, or an exit code after an error message. */
 int query_options_end(struct query_options *o);
+
+/* query_bars.c: the options of bars, for FLAG_CALL, and after all of them. */
+int query_take_bars(void *request, const char *name, const char *value);
+int query_bars_end(struct query_options *o);
 
 /* Both print the answer or pass it to event(), and return an exit code. query_local.c: for a data
  * directory. */

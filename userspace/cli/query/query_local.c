@@ -59,6 +59,7 @@ int query_local(struct query_options *o)
 
     if (rc != CLI_OK)
         return rc;
+    from.calendars = log_dir_calendars();
     e = parts_open(&from.parts, log, false);
     if (e < 0)
         return cli_error(CLI_REFUSED, "%s: %s", log, strerror(-e));

@@ -13,6 +13,7 @@
 #include "proto/event.pb.h"
 #include "store/index/fields.h"
 #include "store/market/event_list.h"
+#include "store/bars/options.h"
 
 #define LAG_TOLD_NS NS_PER_S
 
@@ -130,6 +131,10 @@ int query_node(struct query_options *o)
     ask->query = o->request;
     if (o->request.market != sluice_v1_QueryRequest_Market_NO_MARKET)
         ask->query.what = ADMIN_QUERY_WHAT_MARKET;
+    if (o->request.what == sluice_v1_QueryRequest_What_BARS &&
+        (bars_have_options(&o->request) ||
+         (o->request.types_count > 0 && o->request.types[0] != sluice_v1_EventType_TRADE)))
+        ask->query.what = sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS;
     type_names_from(&o->common);
     rc = cli_answers(&o->common, ask, ASK_MS_MAX, on_response, &r);
     type_names_from(NULL);

@@ -56,27 +56,6 @@ int query_take_type(void *options, const char *name, const char *value)
     return CLI_OK;
 }
 
-/* 1m, 5m, 1h, 1d */
-int query_take_bars(void *request, const char *name, const char *value)
-{
-    sluice_v1_QueryRequest *r = request;
-    size_t digits = strspn(value, "0123456789");
-    const char *unit = value + digits;
-    char number[8] = "";
-    uint64_t n = 0, each = strcmp(unit, "m") == 0   ? 1
-                           : strcmp(unit, "h") == 0 ? 60
-                           : strcmp(unit, "d") == 0 ? 1440
-                                                    : 0;
-
-    if (digits < sizeof number)
-        memcpy(number, value, digits);
-    if (each == 0 || !cli_number(number, 10000, &n) || n == 0 || 1440 * 7 % (n * each) != 0)
-        return -EINVAL;
-    r->bar_minutes = (uint32_t)(n * each);
-    r->what = sluice_v1_QueryRequest_What_BARS;
-    return CLI_OK;
-}
-
 int query_refuse_arguments(const struct query_options *o, int rc)
 {
     const struct command_words *w = &o->common.words;
@@ -283,10 +262,8 @@ int query_options_end(struct query_options *o)
     if (rc == CLI_OK && o->format == QUERY_CHART && r->what != sluice_v1_QueryRequest_What_BARS &&
         !(events && r->types_count == 1 && r->types[0] == sluice_v1_EventType_BAR))
         rc = cli_usage("--format chart is for --bars, and for --type bar");
-    for (pb_size_t i = 0;
-         rc == CLI_OK && r->what == sluice_v1_QueryRequest_What_BARS && i < r->types_count; i++)
-        if (r->types[i] != sluice_v1_EventType_TRADE)
-            rc = cli_usage("bars are made of trades alone");
+    if (rc == CLI_OK)
+        rc = query_bars_end(o);
     if (rc == CLI_OK && market_check(r) != NULL)
         rc = cli_usage("%s", market_check(r));
     return rc == CLI_OK ? where_read(o->where, r->pattern, sizeof r->pattern) : rc;

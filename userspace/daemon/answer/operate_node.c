@@ -773,6 +773,7 @@ void pipeline_admin_source(struct pipeline *p, struct committed *committed,
     *ret = (struct admin_source){
         .log = committed_source(committed, pipeline_type_names, p),
         .parts = p->parts,
+        .calendars = p->config->calendars,
         .arg = p,
         .status = on_status,
         .ledger = on_ledger,

@@ -78,6 +78,7 @@ struct admin_source {
     /* Tails, queries and single events are read from the store directly. */
     struct record_source log; /* for the server's thread, except where it says otherwise */
     struct parts *parts;      /* of that log */
+    const struct calendar_set *calendars; /* for bars; may be NULL */
 
     void *arg;
 

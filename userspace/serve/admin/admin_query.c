@@ -147,6 +147,7 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     q->query.request = *request;
     if (request->what == ADMIN_QUERY_WHAT_MARKET)
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
+    q->query.calendars = a->source.calendars;
     if (request->timeout_ms == 0)
         q->query.request.timeout_ms = TIMEOUT_MS;
     q->query.more = true;

@@ -12,6 +12,7 @@
 #include "base/text_fault.h"
 #include "base/time/when.h"
 #include "net/http/http_query.h"
+#include "store/bars/options.h"
 #include "telemetry/ledger.h"
 
 #define EXCHANGE_ZONE "America/New_York"
@@ -143,21 +144,16 @@ static int take_names(struct reading *r, const char *value)
     return take_text(r, q->sources[q->sources_count++], sizeof q->sources[0], value);
 }
 
-/* 1m, 5m, 1h, 1d: a bar must fit evenly into a week. */
-static int take_length(struct reading *r, const char *value)
+static int take_bars(struct reading *r, const char *value)
 {
-    size_t digits = strspn(value, "0123456789");
-    const char *unit = value + digits;
-    uint64_t n = 0, each = strcmp(unit, "m") == 0   ? 1
-                           : strcmp(unit, "h") == 0 ? 60
-                           : strcmp(unit, "d") == 0 ? 1440
-                                                    : 0;
+    const char *right;
 
-    if (each == 0 || text_uint64(value, digits, &n) < 0 || n == 0 || n > 10000 ||
-        1440 * 7 % (n * each) != 0)
-        return takes(r, "a length like 1m, 5m, 1h or 1d");
-    r->query->bar_minutes = (uint32_t)(n * each);
-    return 0;
+    if (strcmp(r->name, "conditions") == 0)
+        return value[0] != '\0'
+                   ? take_text(r, r->query->bar_conditions, sizeof r->query->bar_conditions, value)
+                   : takes(r, "cta, utp, or a table as YAML or JSON");
+    right = bars_option(r->query, r->name, value);
+    return right != NULL ? takes(r, right) : 0;
 }
 
 static int take_what(struct reading *r, sluice_v1_QueryRequest_What what)
@@ -179,6 +175,10 @@ static int take_flag(struct reading *r, const char *value)
     if (strcmp(r->name, "with-quote") == 0)
         r->query->market =
             on ? sluice_v1_QueryRequest_Market_WITH_QUOTE : sluice_v1_QueryRequest_Market_NO_MARKET;
+    else if (strcmp(r->name, "vwap") == 0)
+        r->query->bar_vwap = on;
+    else if (strcmp(r->name, "fill") == 0)
+        r->query->bar_fill = on;
     else
         r->output->verbatim = on;
     return 0;
@@ -318,7 +318,7 @@ static const struct parameter {
 } parameters[] = {
     { "symbol", QUERY | BARS | LATEST | BOOK, take_names },
     { "source", QUERY | BARS | LATEST | BOOK, take_names },
-    { "type", QUERY | LATEST, take_type },
+    { "type", QUERY | BARS | LATEST, take_type },
     { "from", QUERY | BARS | SUBSCRIBE | GAPS | LATEST, take_when },
     { "to", QUERY | BARS | SUBSCRIBE | GAPS | LATEST, take_when },
     { "time-zone", QUERY | BARS | SUBSCRIBE | GAPS | LATEST | BOOK, take_when },
@@ -336,7 +336,14 @@ static const struct parameter {
     { "columns", QUERY | BARS | LATEST | BOOK, take_columns },
     { "decimals", QUERY | BARS | LATEST | BOOK, take_decimals },
     { "shape", QUERY | SUBSCRIBE, take_choice },
-    { "length", BARS, take_length },
+    { "length", BARS, take_bars },
+    { "session", BARS, take_bars },
+    { "calendar", BARS, take_bars },
+    { "conditions", BARS, take_bars },
+    { "listing-venue", BARS, take_bars },
+    { "price", BARS, take_bars },
+    { "vwap", BARS, take_flag },
+    { "fill", BARS, take_flag },
     { "with-quote", QUERY, take_flag },
     { "at", BOOK, take_book },
     { "venue", BOOK, take_book },
@@ -455,8 +462,12 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
         e = read_times(&r, &ret->from_ns, &ret->to_ns);
     if (r.has_all_others)
         ret->other_types_count = 0;
-    if (bars)
+    if (e == 0 && bars) {
+        const char *wrong = bars_options_end(ret);
+
         snprintf(ret->bar_zone, sizeof ret->bar_zone, "%s", r.zone);
+        e = wrong != NULL ? REFUSE(error, "%s", wrong) : 0;
+    }
     events = ret->what == sluice_v1_QueryRequest_What_EVENTS;
     /* Only events as JSON can say that more follow. All other answers would be cut silently. */
     is_export = events && ret_output->format > FORMAT_JSON;

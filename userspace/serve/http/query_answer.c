@@ -341,6 +341,7 @@ static void begin_stream(struct http_answerer *a, struct http_connection *c, str
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = slice_free };
     q->stream.kind = &query_kind;
     q->source = &a->config->source;
+    q->query.calendars = q->source->calendars;
     http_begin(c, &q->stream);
 }
 

@@ -26,9 +26,12 @@
 #define AHEAD           8u   /* events of a symbol are far from each other in memory */
 #define LOG_BYTES_EVENT 100u /* of log for an event: hardly ever less */
 #define HINTS           4096u
+#define TAG_AMENDS      0x80u /* beside the type, in the tag of a kind */
 /* A symbol gets no copies if it has an event in each so many bytes of the log, on average. Reading
  * whole records is then about as quick. */
 #define DENSE_BYTES 1024u
+
+_Static_assert(BLOCK_TYPES <= TAG_AMENDS, "the bit is free");
 
 struct item {
     uint64_t time_ns, place;
@@ -37,7 +40,7 @@ struct item {
     bool is_trade; /* the rest is of trades only */
     uint8_t price_scale, size_scale;
     int64_t price;
-    uint64_t size;
+    uint64_t size, sequence;
 };
 
 /* The numbers that the last event with this type and hash of its symbol had. */
@@ -60,7 +63,7 @@ struct index_build {
     struct risk *risk;                /* only within index_build_add_scoring() */
     uint8_t scores[BLOCK_EVENTS_MAX]; /* of the last record */
     uint32_t *row;                    /* of each symbol, while lists are written */
-    bool sorted, is_frame, without_copies, needs_records;
+    bool sorted, has_sequences, is_frame, without_copies, needs_records;
     struct pages section[SECTION_N];
     /* Used while lists are written: */
     uint32_t *count;   /* events of each kind in the current minute */
@@ -87,7 +90,7 @@ void index_build_again(struct index_build *b, uint64_t epoch, uint64_t first)
                                        .first = first,
                                        .next = first };
     b->sorted = true;
-    b->is_frame = b->without_copies = b->needs_records = false;
+    b->has_sequences = b->is_frame = b->without_copies = b->needs_records = false;
     b->records = b->events = b->sums = b->only_n = 0;
     b->n = b->log_bytes = 0;
     for (unsigned i = 0; i < SECTION_N; i++)
@@ -156,6 +159,7 @@ static void take_trade(struct item *item, unsigned type, const struct index_fiel
         return;
     item->price = f->price;
     item->size = f->size;
+    item->sequence = f->number[sluice_v1_Trade_sequence_tag];
     item->price_scale = (uint8_t)f->price_scale;
     item->size_scale = (uint8_t)f->size_scale;
 }
@@ -173,7 +177,10 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
     index_fields_read(&f, view->payload + d->offset, d->bytes);
     score = b->risk != NULL ? risk_take_event(b->risk, &f) : scores[slot];
     symbol = names_get_hinted(&b->symbols, &hint->symbol, 0, f.symbol, f.symbol_bytes);
-    kind = names_get_hinted(&b->kinds, &hint->kind, d->type, f.source, f.source_bytes);
+    kind = names_get_hinted(&b->kinds, &hint->kind,
+                            f.amends && d->type == sluice_v1_EventType_TRADE ? d->type | TAG_AMENDS
+                                                                             : d->type,
+                            f.source, f.source_bytes);
     if (!b->without_copies)
         copy = copies_add(&b->copies, d, view->payload + d->offset, &f, (uint32_t)kind,
                           (uint8_t)score);
@@ -189,6 +196,7 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
                            .kind = (uint32_t)kind,
                            .copy = (uint32_t)copy };
     take_trade(item, d->type, &f);
+    b->has_sequences |= item->sequence != 0;
     if (b->n > 0 && item->time_ns < item[-1].time_ns)
         b->sorted = false;
     if (item->time_ns < row->time_min)
@@ -522,38 +530,55 @@ static void find_scales(const struct item *item, size_t n, struct index_symbol *
     }
 }
 
+/* Goes from a bar's first or last trade through those of the same time, and returns the price of
+ * the one that its source has numbered as the first or last. */
+static __int128 edge_price(const struct item *edge, const struct item *other_edge)
+{
+    const int step = edge < other_edge ? 1 : -1;
+    const struct item *best = edge;
+
+    for (const struct item *t = edge; t != other_edge && (t += step)->time_ns == edge->time_ns;)
+        if (t->is_trade && t->kind == edge->kind &&
+            (step > 0 ? t->sequence < best->sequence : t->sequence > best->sequence))
+            best = t;
+    return decimal_of(best->price, best->price_scale);
+}
+
 static int write_bars(struct index_build *b, const struct item *item, size_t n,
                       const struct index_symbol *row)
 {
-    struct bar bar = { 0 }, before = { 0 };
+    struct bar before = { 0 };
     int e = 0;
 
-    for (size_t i = 0; e == 0 && i < n; i++) {
-        const struct item *t = &item[i];
-        uint64_t minute = item[i].time_ns / INDEX_MINUTE_NS;
-        __int128 price;
+    for (const struct item *t = item, *end = item + n; e == 0 && t < end;) {
+        struct bar bar = { .minute = t->time_ns / INDEX_MINUTE_NS };
+        const uint64_t minute_ns = bar.minute * INDEX_MINUTE_NS;
+        const struct item *first = NULL, *last = NULL;
 
-        if (!t->is_trade)
-            continue;
-        price = decimal_of(t->price, t->price_scale);
-        if (bar.trades > 0 && bar.minute != minute) {
-            e = write_bar(b, &bar, row, &before);
-            bar.trades = 0;
+        for (; t < end && t->time_ns - minute_ns < INDEX_MINUTE_NS; t++) {
+            __int128 price;
+
+            if (!t->is_trade)
+                continue;
+            price = decimal_of(t->price, t->price_scale);
+            if (bar.trades++ == 0) {
+                first = t;
+                bar.high = bar.low = price;
+            }
+            last = t;
+            bar.high = price > bar.high ? price : bar.high;
+            bar.low = price < bar.low ? price : bar.low;
+            decimal_add(&bar.volume, t->size, t->size_scale);
         }
-        if (bar.trades == 0)
-            bar = (struct bar){ .minute = minute,
-                                .first_ns = item[i].time_ns,
-                                .open = price,
-                                .high = price,
-                                .low = price };
-        bar.trades++;
-        bar.last_ns = item[i].time_ns;
-        bar.high = price > bar.high ? price : bar.high;
-        bar.low = price < bar.low ? price : bar.low;
-        bar.close = price;
-        decimal_add(&bar.volume, t->size, t->size_scale);
+        if (first == NULL)
+            continue;
+        bar.first_ns = first->time_ns;
+        bar.last_ns = last->time_ns;
+        bar.open = edge_price(first, last);
+        bar.close = edge_price(last, first);
+        e = write_bar(b, &bar, row, &before);
     }
-    return e == 0 && bar.trades > 0 ? write_bar(b, &bar, row, &before) : e;
+    return e;
 }
 
 _Static_assert(INDEX_SYMBOL_BYTES <= NAMES_BYTES_MAX, "a name has room");
@@ -654,9 +679,11 @@ static int write_kinds(struct index_build *b)
     for (uint32_t k = 0; e == 0 && k < b->kinds.n; k++) {
         const struct name *name = &b->kinds.at[k];
         struct index_kind row = { .events = name->uses,
-                                  .type = name->tag,
+                                  .type = name->tag & ~TAG_AMENDS,
                                   .source_bytes = name->bytes };
 
+        row.flags = ((name->tag & TAG_AMENDS) != 0 ? KIND_AMENDS : 0) |
+                    (b->has_sequences ? KIND_SEQUENCED : 0);
         memcpy(row.source, name->text, sizeof row.source);
         e = pages_row(&b->section[SECTION_KINDS], &row, sizeof row);
     }

@@ -13,14 +13,16 @@
  *
  *   records  a row for each record of the segment: where it is, its events' time range, and what
  *            they have in common
- *   kinds    a row for each (type, source) that occurs, in the order in which they appear
+ *   kinds    a row for each (type, source) that occurs, in the order in which they appear; the
+ *            cancels and corrections of a source's trades are a kind of their own
  *   symbols  a row for each symbol, sorted by name, between one for all symbols together and one
  *            that only ends the last list. After them, a row with the end of each name of more
  *            than 32 bytes. A symbol's row says where its lists begin in the next three:
  *   events   each event twice: in the list of all, and in that of its symbol; sorted by time, then
  *            by place in the log
  *   counts   events by minute and kind
- *   bars     one-minute bars of a symbol's trades; the list of all has none
+ *   bars     one-minute bars of a symbol's trades, as if none was cancelled or corrected; the list of
+ *            all has none. Trades of the same time and source are in the order of `sequence`
  *   times    for each page of `events` the time of the first entry in it
  *   scores   a byte for each event, in the order of the log: its risk score, or RISK_UNKNOWN
  *   state    the state that the next segment's scores begin with, as store/risk/risk.c saves it;
@@ -49,6 +51,7 @@
  * node. Numbers are little-endian. Sections without a meaning yet (SECTIONS_MAX) are empty; a
  * reader ignores those it does not know.
  *
+ * Before version 5, kinds have no flags, and bars ignore `sequence`, so queries do not use them.
  * Versions 2 and 3 are read, too, but their copies are not used. They have a sum for each event,
  * and their entries of events are time, step, kind, and the symbol's row or a copy. The header of
  * version 2 ends before `risk_origin`, it always has a state, and its scores were computed with
@@ -65,7 +68,7 @@
 
 #define INDEX_MAGIC         0x5844494543554c53ull /* "SLUCEIDX" */
 #define INDEX_SUMMARY_MAGIC 0x4d55534543554c53ull /* "SLUCESUM": summary.h */
-#define INDEX_VERSION       4u
+#define INDEX_VERSION       5u
 #define INDEX_PAGE_BYTES    4096u
 #define INDEX_ROOM          4088u
 #define INDEX_SYMBOL_BYTES  EVENT_SYMBOL_BYTES_MAX
@@ -125,11 +128,16 @@ struct index_record {
 };
 _Static_assert(sizeof(struct index_record) == 64, "stored");
 
+enum index_kind_flag {
+    KIND_AMENDS = 1,    /* cancels and corrections */
+    KIND_SEQUENCED = 2, /* a trade in this index has a sequence */
+};
+
 struct index_kind {
     uint64_t events;
     uint8_t type, source_bytes;
     char source[INDEX_SOURCE_BYTES]; /* not terminated */
-    uint8_t zero[6];
+    uint8_t flags, zero[5];
 };
 _Static_assert(sizeof(struct index_kind) == 80, "stored");
 

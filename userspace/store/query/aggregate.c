@@ -64,7 +64,7 @@ static int add_packed(struct run *r, const struct aggregate *a, struct part *par
         to_ns -= to_ns % INDEX_MINUTE_NS;
     suffice = suffice && from_ns >= begin_ns && from_ns < to_ns;
     if (suffice && a->totals_suffice != NULL)
-        e = a->totals_suffice(&o, &suffice);
+        e = a->totals_suffice(a->arg, &o, &suffice);
     if (e == 0 && suffice)
         e = a->add(a->arg, &o, from_ns, to_ns);
     opened_fini(&o);
@@ -79,4 +79,11 @@ static int add_packed(struct run *r, const struct aggregate *a, struct part *par
 int run_aggregate(struct run *r, const struct aggregate *a)
 {
     return add_list(r, a, &r->list, r->query->from_ns, r->query->to_ns);
+}
+
+int run_aggregate_part(struct run *r, const struct aggregate *a, struct part *part)
+{
+    const struct part_list one = { .at = &part, .n = 1 };
+
+    return add_list(r, a, &one, r->query->from_ns, r->query->to_ns);
 }

@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/time/zone.h"
 #include "cluster/log/epoch.h"
 #include "cluster/log/tiers.h"
+#include "store/bars/bars.h"
 #include "store/market/market.h"
 #include "store/query/filter.h"
 
@@ -21,7 +21,6 @@ struct asking {
     const struct answer_sink *sink;
     struct query query;
     struct matcher matcher;
-    struct zone *bar_zone;
     struct market *market;
     struct query_result *result;
 };
@@ -119,10 +118,6 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
             return e;
         q->last = index < q->last ? index : q->last;
     }
-    _Static_assert(ANSWER_ERROR_BYTES >= ZONE_ERROR_BYTES, "the sentence fits");
-    if (r->bar_zone[0] != '\0' && (e = zone_open(&a->bar_zone, r->bar_zone, error)) < 0)
-        return e;
-    q->bar_zone = a->bar_zone;
     e = take_names(a, error);
     if (e < 0 || (r->pattern[0] == '\0' && r->other_types_count == 0))
         return e;
@@ -169,35 +164,13 @@ static int give_counts(struct asking *a)
     return e;
 }
 
-static int give_bar(const struct answer_sink *sink, const struct query_bar *bar)
+static int give_bars(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
-    sluice_v1_QueryBar m = { .time_ns = bar->time_ns, .trades = bar->trades };
-    const struct {
-        char *to;
-        __int128 price;
-    } prices[] = {
-        { m.open, bar->open }, { m.high, bar->high }, { m.low, bar->low }, { m.close, bar->close }
-    };
-    char text[DECIMAL_TEXT_BYTES];
+    const struct bars_wanted wanted = { a->request, a->from->calendars, a->sink->bar,
+                                        a->sink->arg };
 
-    snprintf(m.symbol, sizeof m.symbol, "%s", bar->symbol.text);
-    for (unsigned i = 0; i < 4; i++)
-        snprintf(prices[i].to, sizeof m.open, "%.47s", decimal_price_text(text, prices[i].price));
-    snprintf(m.volume, sizeof m.volume, "%s", decimal_sum_text(text, &bar->volume));
-    return sink->bar(sink->arg, &m);
-}
-
-static int give_bars(struct asking *a)
-{
-    uint64_t minutes = a->request->bar_minutes ? a->request->bar_minutes : 1;
-    struct query_bar *bars = NULL;
-    size_t n = 0;
-    int e = query_bars(a->from->parts, &a->query, minutes, &bars, &n, a->result);
-
-    for (size_t i = 0; e == 0 && i < n && (a->request->limit == 0 || i < a->request->limit); i++)
-        e = give_bar(a->sink, &bars[i]);
-    free(bars);
-    return e;
+    _Static_assert(ANSWER_ERROR_BYTES >= BARS_ERROR_BYTES, "the sentence fits");
+    return bars_answer(a->from->parts, &a->query, &wanted, a->result, error);
 }
 
 static int give_event(void *arg, const struct event_out *event)
@@ -210,7 +183,7 @@ static int give_event(void *arg, const struct event_out *event)
     return e;
 }
 
-static int give(struct asking *a)
+static int give(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
     const struct query_place after = { r->after_index, r->after_slot, r->after_epoch };
@@ -226,7 +199,8 @@ static int give(struct asking *a)
         return query_events(a->from->parts, &a->query, r->newest_first, r->limit, after, give_event,
                             a, a->result);
     case sluice_v1_QueryRequest_What_BARS:
-        return give_bars(a);
+    case sluice_v1_QueryRequest_What_BARS_WITH_OPTIONS:
+        return give_bars(a, error);
     default:
         return r->what > sluice_v1_QueryRequest_What_BARS ? -EOPNOTSUPP : give_counts(a);
     }
@@ -279,7 +253,7 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
         why = market_check(request);
     e = why != NULL ? refuse(error, -EINVAL, why) : take_request(a, error);
     if (e == 0)
-        e = give(a);
+        e = give(a, error);
     if (e < 0 && ret->fault.code != FOLLOW_OK && ret->fault.code != FOLLOW_NOT_READY)
         snprintf(error, ANSWER_ERROR_BYTES, "the event to continue after is not in the log: %s",
                  ret->fault.message);
@@ -290,7 +264,6 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
         refuse(error, e, query_sentence(e));
     market_free(a->market);
     matcher_fini(&a->matcher);
-    zone_close(a->bar_zone);
     free(a);
     return e > 0 ? 0 : e;
 }

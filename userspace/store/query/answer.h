@@ -33,6 +33,7 @@ struct answer_from {
     const char *(*type_name)(unsigned type); /* for patterns; may be NULL */
     uint64_t history;                        /* as of struct query */
     struct market **market; /* as of market_give(); NULL: the answer is made in one piece */
+    const struct calendar_set *calendars; /* for bars; NULL: only the built-in one */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

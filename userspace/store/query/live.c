@@ -20,9 +20,12 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                 const _Atomic bool *stop, const struct answer_sink *sink, struct query_result *ret)
 {
     struct expiry expiry;
-    struct answer_from from = {
-        .parts = parts, .expiry = &expiry, .stop = stop, .history = q->history, .market = &q->market
-    };
+    struct answer_from from = { .parts = parts,
+                                .expiry = &expiry,
+                                .stop = stop,
+                                .history = q->history,
+                                .market = &q->market,
+                                .calendars = q->calendars };
 
     if (q->end.last_index == 0)
         q->end.last_index = log->last(log->arg);

@@ -28,6 +28,7 @@ struct live_get {
 struct live_query {
     bool is_get; /* of an archived event, for which a server's thread may not wait */
     struct live_get get;
+    const struct calendar_set *calendars; /* as of struct answer_from */
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */

@@ -34,8 +34,11 @@ enum part_form {
     PART_FRAME,
 };
 
+enum part_contents { PART_SURVEYED = 1, PART_HAS_AMENDMENTS = 2, PART_HAS_BARS = 4 };
+
 struct part {
     _Atomic unsigned users;
+    _Atomic uint8_t contents; /* noted by the first query for bars, so that others need not look */
     enum part_form form;
     struct sealed_segment segment; /* first and next: of the file */
     uint64_t first, next;          /* its records */

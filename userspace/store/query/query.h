@@ -1,5 +1,5 @@
 /*
- * query.h - finds events, counts them, and makes bars of trades.
+ * query.h - finds events, and counts them.
  *
  * Events come in the order of their times, and where these are equal in the order of the log. The
  * indexes say where they are. Only events that are given out, or that a pattern has to look at, are
@@ -35,8 +35,6 @@ struct query_place {
     uint64_t epoch; /* only of this source; 0: of any */
 };
 
-struct zone;
-
 struct query {
     /* An event has to fit one of each kind. An empty list fits all events. */
     struct query_name symbol[QUERY_NAMES_MAX], source[QUERY_NAMES_MAX];
@@ -50,10 +48,11 @@ struct query {
     /* Does the event match? 1, 0 or a negative errno. NULL: all do. */
     int (*match)(void *arg, const struct event_out *event);
     void *match_arg;
-    const struct zone *bar_zone; /* bars of whole days are its days; NULL: those of UTC */
-    uint64_t deadline_ns;        /* monotonic; 0: none */
-    uint64_t events_read_max;    /* 0: no limit */
-    const _Atomic bool *stop;    /* may be NULL; true ends it: -ECANCELED */
+    /* Cancels and corrections of trades; this needs a type, and an order by time. */
+    enum { AMENDMENTS_TOO, AMENDMENTS_NONE, AMENDMENTS_ONLY } amendments;
+    uint64_t deadline_ns;     /* monotonic; 0: none */
+    uint64_t events_read_max; /* 0: no limit */
+    const _Atomic bool *stop; /* may be NULL; true ends it: -ECANCELED */
     /* Called before the query may have to wait for the bucket. May be NULL. */
     void (*on_cold)(void *arg);
     void *on_cold_arg;
@@ -103,18 +102,5 @@ struct query_count {
  * ended late or full, there are none. */
 int query_counts(struct parts *p, const struct query *q, enum query_group group,
                  struct query_count **ret_groups, size_t *ret_n, struct query_result *ret);
-
-struct query_bar {
-    uint64_t time_ns; /* when it begins */
-    struct query_name symbol;
-    uint64_t first_ns, last_ns, trades;
-    __int128 open, high, low, close; /* of 10^-18 */
-    struct decimal_sum volume;
-};
-
-/* Makes bars of so many minutes, aligned to 1970-01-01 00:00 (see bar_zone), in the order of
- * symbols, then times. They are to be freed. Minutes without a trade have no bar. */
-int query_bars(struct parts *p, const struct query *q, uint64_t minutes,
-               struct query_bar **ret_bars, size_t *ret_n, struct query_result *ret);
 
 #endif

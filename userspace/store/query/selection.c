@@ -121,6 +121,8 @@ static bool is_wanted(const struct query *q, const struct index_kind *kind)
 {
     bool type = q->types == 0, source = q->sources == 0;
 
+    if (q->amendments == ((kind->flags & KIND_AMENDS) != 0 ? AMENDMENTS_NONE : AMENDMENTS_ONLY))
+        return false;
     for (unsigned i = 0; i < q->types; i++)
         type |= q->type[i] == kind->type;
     for (unsigned i = 0; i < q->sources; i++)

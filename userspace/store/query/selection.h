@@ -1,6 +1,6 @@
 /*
  * selection.h - selects the events of one part that a query wants, by time. Only the files of the
- * functions in query.h include it.
+ * functions in query.h and store/bars/ include it.
  */
 #ifndef SLUICE_STORE_QUERY_SELECTION_H
 #define SLUICE_STORE_QUERY_SELECTION_H
@@ -64,7 +64,7 @@ struct aggregate {
     /* Adds the events in [from_ns, to_ns). Of a summary, those are whole minutes. */
     int (*add)(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns);
     /* Says whether the index's totals by minute answer the query. NULL: they do. */
-    int (*totals_suffice)(const struct opened *o, bool *ret);
+    int (*totals_suffice)(void *arg, const struct opened *o, bool *ret);
     void *arg;
 };
 
@@ -72,6 +72,8 @@ struct aggregate {
 bool opened_is_whole(const struct opened *o, const struct query *q);
 /* Adds up all parts, in the order of the log. Frames are read only where no summary will do. */
 int run_aggregate(struct run *r, const struct aggregate *a);
+/* The same for one part of r->list. */
+int run_aggregate_part(struct run *r, const struct aggregate *a, struct part *part);
 
 /* The part with that record, or its frame. parts_put_one() must follow. -ENOENT: there is none. */
 int run_part_at(struct run *r, uint64_t index, struct part **ret);

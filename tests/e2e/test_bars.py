@@ -1,0 +1,294 @@
+"""test_bars.py - bars by the exchange's rules: examples of each rule, and random histories against bar_model.py."""
+import datetime
+import glob
+import json
+import os
+import random
+import urllib.error
+import urllib.parse
+import urllib.request
+from fractions import Fraction
+
+import pytest
+
+from bar_model import DAY, NEW_YORK, S, TOKYO, TOKYO_CALENDAR, Question, Tick, clock
+from sluice_node import WORK, Node, Stream, client_frame, ev, expect, expect_equal, free_port, wait_until, wire
+
+FULL = os.environ.get("SLUICE_MODE") == "full"
+
+
+def market(name, **more):
+    port = free_port()
+    node = Node(name, http__listen="127.0.0.1:%d" % port, calendars=TOKYO_CALENDAR, log__segment_bytes="1MiB",
+                dedupe__memory_bytes_max="16MiB", **more)
+    node.http = port
+    return node
+
+
+def get(node, **options):
+    """The status, and the body."""
+    query = urllib.parse.urlencode({"format": "csv", **options})
+    try:
+        with urllib.request.urlopen("http://127.0.0.1:%d/bars?%s" % (node.http, query)) as answer:
+            return answer.status, answer.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+
+
+@pytest.fixture(scope="module")
+def node():
+    with market("bars") as n:
+        yield n
+
+
+def send(node, symbol, *events, kind="trade"):
+    """Each event is a time in New York, and its other members."""
+    lines = [json.dumps({"type": kind, "source": "s", "symbol": symbol, "id": os.urandom(8).hex(),
+                         "timestamp": datetime.datetime.fromisoformat(time).replace(tzinfo=NEW_YORK).isoformat(),
+                         **members}) for time, members in events]
+    node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--history", "--quiet", "--json", "-",
+             text="\n".join(lines).encode())
+
+
+def sale(time, price, size=100, **more):
+    return time, {"price": price, "size": size, **more}
+
+
+def bars(node, symbol, words):
+    """The rows without their symbol."""
+    text = node.cli("query", "--symbol", symbol, "--format", "csv", "--bars", *words.split()).stdout.decode()
+    return [line.replace(symbol + ",", "") for line in text.splitlines()[1:]]
+
+
+def test_a_day_at_the_exchange(node):
+    """the closing auction closes the regular session, also on a half day, and hours count from 9:30"""
+    send(node, "DAY", sale("2024-11-29 08:00", 9, conditions="T"), sale("2024-11-29 09:30:01", 10, conditions="O"),
+         sale("2024-11-29 09:30:02", 10.5, venue="XNYS", conditions="Q"),
+         sale("2024-11-29 10:45", 50, 7, conditions="I"),
+         sale("2024-11-29 12:59", 11), sale("2024-11-29 13:00:00.2", 11.5, venue="ARCX", conditions="M"),
+         sale("2024-11-29 13:02", 12, 1000, conditions="6"), sale("2024-11-29 14:00", 13, conditions="T"))
+    expect_equal(bars(node, "DAY", "1d"), ["2024-11-29T00:00Z,9,50,9,13,1607,8"], "all trades")
+    expect_equal(bars(node, "DAY", "1d --conditions cta"), ["2024-11-29T00:00Z,10,12,10,12,1407,6"], "the tape")
+    expect_equal(bars(node, "DAY", "1h --session regular --conditions cta --fill --vwap"),
+                 ["2024-11-29T14:30Z,10,10,10,10,100,1,10", "2024-11-29T15:30Z,10,10,10,10,7,1,50",
+                  "2024-11-29T16:30Z,10,10,10,10,0,0,", "2024-11-29T17:30Z,11,12,11,12,1100,2,11.909090909090909091"],
+                 "hours")
+    expect_equal(bars(node, "DAY", "1w --session regular --conditions utp --listing-venue XNYS"),
+                 ["2024-11-25T05:00Z,10.5,12,10,12,1207,4"], "the official open")
+    expect_equal(bars(node, "DAY", "1d --session post --conditions cta"),
+                 ["2024-11-29T05:00Z,13,13,13,13,100,1"], "post")
+    odd_lot = json.loads(get(node, symbol="DAY", length="15s", conditions="cta", format="json")[1])["bars"][2]
+    expect_equal(odd_lot, {"time": "2024-11-29T15:45:00Z", "symbol": "DAY", "open": None, "high": None, "low": None,
+                           "close": None, "volume": 7, "trades": 1}, "a bar without a price")
+
+
+def test_cancels(node):
+    """an amendment changes the last trade with that id, whenever it arrives"""
+    send(node, "BUST", ("2024-11-05 11:00", {"cancels": "2"}), ("2024-11-05 11:01", {"cancels": "2"}),
+         ("2024-11-05 11:02", {"cancels": "unknown"}), sale("2024-11-05 11:03", 77, corrects="unknown"))
+    send(node, "BUST", sale("2024-11-04 10:00", 19, tradeId="2"), sale("2024-11-05 10:00", 20, tradeId="1"),
+         sale("2024-11-05 10:01", 99, tradeId="2"), sale("2024-11-05 10:02", 21, tradeId="3"))
+    before = json.loads(get(node, format="json")[1])["lastIndex"]
+    send(node, "BUST", sale("2024-11-07 09:00", 22, 5, corrects="3", tradeId="4"),
+         ("2024-11-13 09:00", {"cancels": "1"}))
+    days = ["2024-11-04T00:00Z,19,19,19,19,100,1", "2024-11-05T00:00Z,20,22,20,22,105,2"]
+    expect_equal(bars(node, "BUST", "1d"), days, "both days")
+    expect_equal(bars(node, "BUST", "1d --to 2024-11-05"), days[:1], "the id is used again after the range")
+    expect_equal(bars(node, "BUST", "1d --to 2024-11-06"), days, "the correction is after the range")
+    expect_equal(bars(node, "BUST", "1d --as-of %d" % before)[1], "2024-11-05T00:00Z,20,21,20,21,200,2", "before it")
+    send(node, "BUST", ("2024-11-07 09:01", {"cancels": "4"}))
+    expect_equal(bars(node, "BUST", "1d")[1], "2024-11-05T00:00Z,20,20,20,20,100,1", "the correction is cancelled")
+
+
+def test_the_largest_vwap(node):
+    """nothing overflows, and halves go to the even digit"""
+    top = 10**18 - 1
+    send(node, "HUGE", *[sale("2024-11-05 10:00", price, top) for price in (top, top, top - 1)],
+         *[sale("2024-11-05 10:0%d" % minute, "%s0.00000000000000000%d" % (sign, digit), 1)
+           for minute, sign, digits in ((1, "", (1, 2)), (2, "", (2, 3)), (3, "-", (3, 4))) for digit in digits])
+    expect_equal([row.rpartition(",")[2] for row in bars(node, "HUGE", "1m --vwap")],
+                 ["999999999999999998.666666666666666667", "0.000000000000000002", "0.000000000000000002",
+                  "-0.000000000000000004"], "the averages")
+
+
+def test_stored_bars(node):
+    """stored bars are joined where a symbol has no trades, and never divided or added twice"""
+    def bar(time, price, length, **more):
+        return time, {"open": price, "high": price + 2, "low": price - 1, "close": price + 1, "volume": 10,
+                      "length": length, **more}
+    send(node, "KLINE", bar("2024-11-05 09:25", 5, "5m"), bar("2024-11-05 09:35", 99, "5m"),
+         bar("2024-11-05 09:30", 10, "5m", trades=2, vwap=11), bar("2024-11-05 09:35", 20, "5m", trades=3, vwap=20),
+         kind="bar")
+    expect_equal(bars(node, "KLINE", "30m --vwap"),
+                 ["2024-11-05T14:00Z,5,7,4,6,10,0,", "2024-11-05T14:30Z,10,22,9,21,20,5,15.5"], "half hours")
+    expect_equal(bars(node, "KLINE", "1d --session regular"), ["2024-11-05T05:00Z,10,22,9,21,20,5"], "a session")
+    send(node, "DAILY", *[bar("2024-03-%02d 00:00" % day, day, "1d") for day in (8, 10, 11)], kind="bar")
+    expect_equal(bars(node, "DAILY", "1w --time-zone America/New_York"),
+                 ["2024-03-04T05:00Z,8,12,7,11,20,0", "2024-03-11T04:00Z,11,13,10,12,10,0"], "a day of 23 hours")
+    expect_equal(bars(node, "DAILY", "1d")[0], "2024-03-08T05:00Z,8,10,7,9,10,0", "as they are stored")
+    send(node, "KLINE", bar("2024-11-06 00:00", 1, "1h"), kind="bar")
+    for symbol, length, why in (("DAILY", "1h", "does not divide"), ("DAILY", "1w", "lies in two periods"),
+                                ("KLINE", "1d", "another length")):
+        status, body = get(node, symbol=symbol, length=length)
+        expect(status == 400 and why in body, status, body)
+    expect_equal(bars(node, "KLINE", '1d --where {"lengthNs":[3600000000000]}'),
+                 ["2024-11-06T00:00Z,1,3,0,2,10,0"], "one")
+    send(node, "DAILY", sale("2024-03-08 10:00", 3))
+    expect_equal(bars(node, "DAILY", "1d"), ["2024-03-08T00:00Z,3,3,3,3,100,1"], "trades come first")
+    expect_equal(len(bars(node, "DAILY", "1d --type bar")), 3, "unless the type is named")
+    for symbol in ("KLINE", "DAILY"):
+        expect_equal(get(node, symbol=symbol, type="trade", to="2024-01-01")[1].count("\n"), 1, "no trades")
+
+
+def test_own_tables_and_mistakes(node):
+    """a table comes from a file or a parameter, and a mistake is named with its place"""
+    send(node, "OWN", sale("2023-11-06 10:00", 1, conditions="x"), sale("2023-11-06 10:01", 2, conditions="I"),
+         sale("2023-11-06 10:02", 3, conditions="?"), sale("2023-11-06 10:03", 4, conditions="B"))
+    table = "extends: cta\nunlisted: {open-close: false}\nconditions:\n  x: {volume: false}\n  I: {}\n"
+    path = os.path.join(WORK, "own.yaml")
+    with open(path, "w", encoding="utf-8") as f:
+        f.write(table)
+    expect_equal(bars(node, "OWN", "1d --conditions " + path), ["2023-11-06T00:00Z,1,3,1,2,300,3"], "a file")
+    expect(get(node, symbol="OWN", length="1d", conditions=table)[1].endswith("OWN,1,3,1,2,300,3\n"), "over HTTP")
+    with open(path, "a", encoding="utf-8") as f:
+        f.write("  y: {high-low: first}\n")
+    said = node.cli("query", "--bars", "1d", "--conditions", path, code=2).stderr
+    expect(b"own.yaml:6:17: high-low takes true, false or extended" in said, said)
+    expect(b"are for --bars" in node.cli("query", "--vwap", code=2).stderr, "an option without bars")
+    for options, why in (({"conditions": "conditions: {XY: {}}"}, "conditions:1:14: a condition is one"),
+                         ({"conditions": "/etc/passwd"}, "a table is cta, utp"), ({"length": "8d"}, "length takes"),
+                         ({"session": "regular", "calendar": "mars"}, "no calendar 'mars'"),
+                         ({"price": "mid", "vwap": "true"}, "no vwap"), ({"type": "orderbook"}, "one type"),
+                         ({"length": "1s", "fill": "true", "to": "2024-11-06"}, "more than a million bars")):
+        status, body = get(node, symbol="OWN", **options)
+        expect(status == 400 and why in body, status, body)
+
+
+# --- random histories ---------------------------------------------------------------------------------------------
+
+# The clocks change on the 3rd, the 28th is a holiday, and the 29th a half day.
+DATES = [datetime.date(2024, 11, day) for day in (1, 3, 4, 5, 21, 27, 28, 29)]
+HOURS = [0, 3.99, 4, 9, 9.5, 9.5, 10, 11.5, 12.5, 13, 15, 16, 16, 16.03, 19.5, 20]
+
+
+def make_history(r):
+    """Bursts of trades and quotes. Ids repeat, and some bursts arrive long after their time."""
+    ticks = []
+    for number in range(420):
+        symbol = r.choice(["A", "B", "JP"])
+        ns = clock(TOKYO if symbol == "JP" else NEW_YORK, r.choice(DATES), r.choice(HOURS))
+        ns += r.choice([-1, 0, 0, 1]) * r.choice([1, S, 20 * S, 61 * S])
+        conditional = r.random() < 0.25
+        ns += (number + 1) * 1000 * conditional  # no other source has this time
+        for _ in range(r.choice([1, 1, 2, 5])):
+            t = Tick(ns, symbol, "a" if conditional else r.choice("aab"), Fraction(r.randrange(-5, 2000), 100),
+                     Fraction(r.randrange(0, 500), 10), venue="XTKS" if symbol == "JP" else r.choice(["XNYS", "ARCX"]),
+                     conditions=r.choice(["Z", "F4", "L", "L", "M", "Q", "9"] if conditional else
+                                         ["", "", "@ F", "I", "T", "6", "O", "?"]),
+                     sequence=r.randrange(6), trade_id=str(r.randrange(40)))
+            kind = r.random()
+            if kind < 0.15:
+                t.price, t.ask = r.choice([0, t.price, t.price]), r.choice([0, t.size, t.size])
+            elif kind < 0.3 and symbol != "B":
+                t.conditions = r.choice(["", "I"])
+                setattr(t, r.choice(["cancels", "corrects"]), str(r.randrange(40)))
+            ticks.append(t)
+    return sorted(ticks, key=lambda t: t.ns + r.choice([0] * 5 + [r.randrange(9 * DAY)]))
+
+
+def event_of(t, number):
+    e = ev.Event(type=ev.TRADE if t.ask is None else ev.QUOTE, source=t.source, id=b"%d" % number, symbol=t.symbol,
+                 timestamp_ns=t.ns)
+    if t.ask is None:
+        e.trade.MergeFrom(ev.Trade(price=int(t.price * 100), price_scale=2, size=int(t.size * 10), size_scale=1,
+                                   venue=t.venue, conditions=t.conditions, sequence=t.sequence, trade_id=t.trade_id,
+                                   cancels=t.cancels, corrects=t.corrects))
+    else:
+        t.conditions = ""
+        e.quote.MergeFrom(ev.Quote(bid_price=int(t.price * 100), ask_price=int(t.ask * 100), price_scale=2,
+                                   bid_venue=t.venue, sequence=t.sequence))
+    return e.SerializeToString()
+
+
+def load(node, ticks):
+    """In small batches, so that they fill several segments."""
+    with Stream(node.port, hello=False) as s:
+        s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
+        s.next()
+        for at in range(0, len(ticks), 2):
+            batch = [event_of(t, at + i) for i, t in enumerate(ticks[at:at + 2])]
+            wait_until(lambda: s.batch(batch).refused == 0, "a batch is stored")
+    for line in node.cli("query", "--json").stdout.splitlines():
+        event = json.loads(line)
+        ticks[int(event["id"])].place = tuple(map(int, event["ingestionId"].split("-")[1:]))
+
+
+def any_question(r, ticks):
+    options = {"length": r.choice(["1s", "45s", "1m", "1m", "7m", "11m", "1h", "5h", "1d", "1d", "3d", "7d", "1w"])}
+    choices = {"symbol": ["A", "B", "JP"], "source": "ab", "time-zone": ["America/New_York", "Asia/Kolkata"],
+               "as-of": [r.choice(ticks).place[0]], "from": [r.choice(ticks[:400]).ns],
+               "to": [r.choice(ticks[400:]).ns + 1]}
+    if r.random() < 0.7:
+        choices["session"] = ["regular", "regular", "pre", "post", "extended"]
+        choices.update(r.choice([{"price": ["bid", "ask", "mid", "spread"]}, {"vwap": ["true"]}, {}, {}]))
+    options.update({name: r.choice(values) for name, values in choices.items()
+                    if r.random() < (0.6 if name in ("session", "price", "vwap") else 0.25)})
+    if "session" in choices and "price" not in options and r.random() < 0.6:
+        options.update(r.choice([{}, {"listing-venue": "XNYS"}]), conditions="cta")
+    if "session" in options and r.random() < 0.3:
+        options["calendar"] = r.choice(["tokyo", "us_equities"])
+    if options["length"][-1] != "s" and r.random() < 0.2:
+        begin = clock(datetime.UTC, r.choice(DATES), r.randrange(24))
+        end = begin + (DAY // 2 if options["length"][-1] == "m" else 9 * DAY)
+        options.update({"fill": "true", "from": begin, "to": end})
+    if options.get("from", 0) >= options.get("to", 2**64):
+        del options["to"]
+    return Question(options, 8 if "price" not in options and r.random() < 0.15 else None)
+
+
+def parameters(q):
+    def text(ns):
+        return datetime.datetime.fromtimestamp(ns // S, datetime.UTC).strftime("%FT%T") + ".%09dZ" % (ns % S)
+    where = {} if q.least is None else {"where": json.dumps({"price": [{"numeric": [">=", q.least]}]})}
+    return {name: text(v) if name in ("from", "to") else str(v) for name, v in {**q.options, **where}.items()}
+
+
+def rows_of(csv):
+    rows = [line.split(",") for line in csv.splitlines()[1:]]
+    return [(int(datetime.datetime.fromisoformat(row[0]).timestamp()) * S, row[1],
+             *(Fraction(cell) if cell else None for cell in row[2:])) for row in rows]
+
+
+def expect_rows(csv, wanted, what):
+    got = rows_of(csv)
+    expect(got == wanted, what, "\nonly here:", sorted(set(got) - set(wanted), key=str)[:3],
+           "\nonly in the model:", sorted(set(wanted) - set(got), key=str)[:3])
+
+
+@pytest.mark.parametrize("seed", range(12 if FULL else 1))
+def test_random_histories(seed):
+    """live, sealed and packed segments give the model's bars, over HTTP, by the command and with --dir"""
+    r = random.Random(seed)
+    ticks = make_history(r)
+    node = market("random-%d" % seed, log__pack_padded_after_s=3600)
+
+    def compare():
+        for q, wanted in cases:
+            expect_rows(get(node, **parameters(q))[1], wanted, parameters(q))
+
+    with node:
+        load(node, ticks)
+        questions = [Question({"length": length}) for length in ("1m", "1d")]
+        questions += [any_question(r, ticks) for _ in range(200 if FULL else 70)]
+        cases = [(q, q.answer([t for t in ticks if t.place[0] <= q.options.get("as-of", 2**64)])) for q in questions]
+        wait_until(lambda: len(glob.glob(node.data + "/log/*.idx")) >= 2, "segments have indexes")
+        compare()
+    node.configure({**node.keys, "log.pack_padded_after_s": 0})
+    with node:
+        wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed")
+        compare()
+        for number, (q, wanted) in enumerate(cases[:16]):
+            words = [word for name, value in parameters(q).items()
+                     for word in ("--bars" if name == "length" else "--" + name, value) if word != "true"]
+            words += ["--dir", node.data, "--config", node.config] * (number % 2)
+            expect_rows(node.cli("query", "--format", "csv", *words).stdout.decode(), wanted, words)

@@ -1,0 +1,119 @@
+/*
+ * making.h - the state of a query for bars, and the steps that bars.c takes. Only the files of this
+ * folder include it.
+ *
+ * A step returns 0, 1 when the query has ended late or full, or a negative errno.
+ */
+#ifndef SLUICE_STORE_BARS_MAKING_H
+#define SLUICE_STORE_BARS_MAKING_H
+
+#include <sys/param.h>
+
+#include "proto/admin.pb.h"
+#include "store/bars/bar_set.h"
+#include "store/bars/conditions.h"
+#include "store/query/selection.h"
+
+/* The fields of a trade, quote or stored bar, by their numbers. */
+#define DETAIL_FIELDS 14u
+struct detail {
+    uint32_t source, symbol;
+    uint64_t number[DETAIL_FIELDS]; /* a varint, or the bytes of a text */
+    const uint8_t *text[DETAIL_FIELDS];
+};
+
+static inline size_t detail_bytes(const struct detail *d, uint32_t field)
+{
+    return d->text[field] != NULL ? MIN(d->number[field], NAMES_BYTES_MAX) : 0;
+}
+
+struct trade {
+    __int128 price;
+    uint64_t size;
+    uint32_t size_scale;
+    uint32_t rule; /* of its conditions */
+};
+
+/* A cancelled or corrected trade. */
+struct change {
+    uint64_t index;
+    uint32_t slot;
+    bool counts; /* false: it is cancelled, or its correction does not match the pattern */
+    struct trade trade;
+};
+
+/* A minute of a symbol whose bars in the indexes do not answer the query. */
+struct stale_minute {
+    uint64_t minute, symbol;
+};
+
+#define MAKING_ERROR_BYTES YAML_ERROR_BYTES
+
+struct making {
+    struct parts *parts;
+    const sluice_v1_QueryRequest *request;
+    struct query query; /* for the type of the bars; it may begin before from_ns */
+    uint64_t from_ns;
+    struct query_result *result;
+    char *error;
+
+    struct periods periods;
+    const struct calendar_set *calendars; /* NULL: no option needs them */
+    const struct calendar *calendar;      /* of all events; NULL: that of each one's venue */
+    struct conditions conditions;
+    uint32_t listing_venue; /* UINT32_MAX: none */
+
+    struct names symbols, names; /* names: sources and venues */
+    uint32_t symbol_hint, source_hint, venue_hint;
+    struct period period; /* the one that was found last */
+    const struct calendar *period_calendar;
+    struct change *change; /* in the order of the log */
+    uint32_t changes;
+    struct stale_minute *stale;
+    uint32_t stales, stales_room;
+    struct bar_set set;
+
+    struct run run;
+    struct selection selection;
+};
+
+/* --- making.c --- */
+
+/* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
+int making_detail(struct making *m, const struct event_out *event, uint32_t which,
+                  struct detail *ret);
+/* False if its scales are not valid. */
+bool making_trade(const struct making *m, const struct detail *d, struct trade *ret);
+/* Finds the number and the calendar of the venue in that field. */
+int making_venue(struct making *m, const struct detail *d, uint32_t field, uint32_t *ret,
+                 const struct calendar **ret_calendar);
+/* Finds the period of a moment, as m->period. */
+void making_period(struct making *m, const struct calendar *c, uint64_t ns);
+/* Notes that the trades of this minute have to be read one by one. */
+int making_stale(struct making *m, uint32_t symbol, uint64_t ns);
+
+/* Calls work() with m->run for the query, and again if the log's files have changed meanwhile. */
+int making_run(struct making *m, const struct query *q, int (*work)(struct making *m, void *arg),
+               void *arg);
+/* Reads a row's events in [from_ns, to_ns), also those that do not match the pattern. */
+int making_read(struct making *m, struct opened *o, uint32_t row, uint64_t from_ns, uint64_t to_ns,
+                int (*each)(void *arg, const struct event_out *event, bool matches), void *arg);
+/* Calls each() for the row of every wanted symbol. */
+int making_rows(const struct making *m, struct opened *o, int (*each)(void *arg, uint32_t row),
+                void *arg);
+/* As query_events(), within the limits that are left. */
+int making_events(struct making *m, struct query *q,
+                  int (*each)(void *arg, const struct event_out *event), void *arg);
+/* Could the part of m->run have such events? Returns 1, 0 or an error. */
+int making_part_has(struct making *m, struct part *part, enum part_contents what);
+
+/* --- the steps --- */
+
+/* amendments.c: finds the changes, and their stale minutes. */
+int amendments_find(struct making *m);
+/* ticks.c: makes the bars of trades or quotes. */
+int ticks_add(struct making *m);
+/* stored.c: joins the stored bars of the symbols that have no bars yet. */
+int stored_add(struct making *m);
+
+#endif

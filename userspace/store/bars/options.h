@@ -1,0 +1,28 @@
+/*
+ * options.h - puts the options of bars into a request, the same for the command line and for HTTP.
+ *
+ * Thread:  any; nothing is allocated.
+ */
+#ifndef SLUICE_STORE_BARS_OPTIONS_H
+#define SLUICE_STORE_BARS_OPTIONS_H
+
+#include "proto/admin.pb.h"
+
+#define BARS_LENGTHS "a length from a second to a week, like 1s, 5m, 1h, 1d or 1w"
+
+/* name: length, session, calendar, listing-venue or price. Returns NULL, or for a wrong value the
+ * words that complete "NAME takes". */
+const char *bars_option(sluice_v1_QueryRequest *r, const char *name, const char *value);
+
+/* After the last option: fills in what follows from them. Returns NULL, or a sentence. */
+const char *bars_options_end(sluice_v1_QueryRequest *r);
+
+/* Would a node that knows only plain bars answer the request wrongly? */
+bool bars_have_options(const sluice_v1_QueryRequest *r);
+
+static inline int64_t bars_length_s(const sluice_v1_QueryRequest *r)
+{
+    return r->bar_seconds ?: 60 * (int64_t)(r->bar_minutes ?: 1);
+}
+
+#endif

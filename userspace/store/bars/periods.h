@@ -1,0 +1,41 @@
+/*
+ * periods.h - divides time into the periods of bars.
+ *
+ * Without sessions, periods are counted from 1970-01-01 or the Monday before, and whole days are
+ * those of the zone. With sessions, shorter periods are counted from each opening, and whole days
+ * are those of the calendar.
+ *
+ * Thread:  any; nothing is allocated.
+ */
+#ifndef SLUICE_STORE_BARS_PERIODS_H
+#define SLUICE_STORE_BARS_PERIODS_H
+
+#include "base/calendar/calendar.h"
+
+#define PERIODS_DAY_S    86400
+#define PERIODS_EXTENDED (1u << SESSION_PRE | 1u << SESSION_REGULAR | 1u << SESSION_POST)
+
+struct periods {
+    int64_t length_s;
+    bool from_monday;
+    const struct zone *zone; /* NULL: UTC, or with sessions the calendar's */
+    unsigned sessions;       /* a bit for each enum calendar_session; 0: all the time */
+};
+
+struct period {
+    uint64_t from_ns, until_ns; /* all these moments have the same answer */
+    uint64_t time_ns;           /* of their bar */
+    bool is_open;               /* false: they are outside the sessions, and have no bar */
+};
+
+/* c is needed only with sessions. until_ns is UINT64_MAX at the end of time. */
+struct period periods_find(const struct periods *p, const struct calendar *c, uint64_t ns);
+
+/* The moment at which an auction counts that was reported at ns: the nearest one in that day's
+ * regular session, or in its extended one if p has that. It is ns if there is none. */
+uint64_t periods_auction_ns(const struct periods *p, const struct calendar *c, uint64_t ns);
+
+/* The calendar's day that has this moment. */
+struct period periods_day(const struct calendar *c, uint64_t ns);
+
+#endif

@@ -1,0 +1,203 @@
+/*
+ * stored.c - joins events of the type BAR to longer bars.
+ *
+ * They are read in the order of their times. A feed may send a bar again while its period lasts, so
+ * the last one of each series waits until one with another time follows.
+ */
+#include <errno.h>
+#include <inttypes.h>
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "base/text_fault.h"
+#include "proto/event.pb.h"
+#include "store/bars/making.h"
+
+#define DAY_NS     (PERIODS_DAY_S * NS_PER_S)
+#define HAS_TRADES UINT64_MAX
+
+struct stored {
+    uint64_t ns;
+    const struct calendar *calendar;
+    uint32_t source, symbol;
+    uint64_t number[sluice_v1_Bar_vwap_tag + 1];
+};
+
+struct joining {
+    struct making *making;
+    struct query query;
+    uint64_t *length_ns; /* of each symbol's stored bars; 0: it has none yet; or HAS_TRADES */
+    uint32_t lengths, lengths_room;
+    struct names series; /* symbol, source and venue */
+    struct stored *last; /* of each series */
+    uint32_t last_room;
+};
+
+static int know_symbols(struct joining *j)
+{
+    if (!ALLOC_GROW(j->length_ns, j->lengths_room, j->making->symbols.n))
+        return -ENOMEM;
+    while (j->lengths < j->making->symbols.n)
+        j->length_ns[j->lengths++] = 0;
+    return 0;
+}
+
+static int refuse(const struct making *m, const struct stored *s, const char *why)
+{
+    const struct name *symbol = &m->symbols.at[s->symbol];
+    char time[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(time, s->ns);
+    return text_refuse(m->error, MAKING_ERROR_BYTES,
+                       "the stored bar of %.*s at %.19sZ, of %" PRIu64 " s, %s", symbol->bytes,
+                       symbol->text, time,
+                       (uint64_t)(s->number[sluice_v1_Bar_length_ns_tag] / NS_PER_S), why);
+}
+
+/* Finds the time of the bar that takes this one. Returns 1, 0 outside the sessions, or an error. */
+static int place(struct making *m, const struct stored *s, uint64_t *ret_ns)
+{
+    const uint64_t length_ns = s->number[sluice_v1_Bar_length_ns_tag];
+    const uint64_t wanted_ns = (uint64_t)m->periods.length_s * NS_PER_S;
+    const uint64_t short_day_ns = length_ns % DAY_NS == 0 ? 3600 * NS_PER_S : 0;
+
+    if (wanted_ns % length_ns != 0)
+        return refuse(m, s, "does not divide that length");
+    *ret_ns = s->ns;
+    if (length_ns == wanted_ns && m->periods.sessions == 0 &&
+        (short_day_ns == 0 || m->periods.zone == NULL))
+        return 1;
+    making_period(m, s->calendar, s->ns);
+    *ret_ns = m->period.time_ns;
+    if (length_ns - short_day_ns <= m->period.until_ns - s->ns)
+        return m->period.is_open;
+    if (m->periods.sessions == 0)
+        return refuse(m, s, "lies in two periods; for days, name their time zone");
+    /* Bars of the night may reach over midnight. */
+    if (!m->period.is_open) {
+        const struct period next = periods_find(&m->periods, s->calendar, m->period.until_ns);
+
+        if (!next.is_open && length_ns < DAY_NS && length_ns <= next.until_ns - s->ns)
+            return 0;
+    }
+    return refuse(m, s, "lies partly outside the session, or in two periods");
+}
+
+static __int128 price_of(const struct stored *s, uint32_t field)
+{
+    return decimal_of(wire_unzigzag(s->number[field]),
+                      (unsigned)s->number[sluice_v1_Bar_price_scale_tag]);
+}
+
+static int join(struct making *m, const struct stored *s)
+{
+    const uint64_t volume = s->number[sluice_v1_Bar_volume_tag];
+    const unsigned scale = (unsigned)s->number[sluice_v1_Bar_size_scale_tag];
+    uint64_t time_ns = 0;
+    struct bar *b;
+    int e = place(m, s, &time_ns);
+
+    if (e <= 0 || (e = bar_set_get(&m->set, s->symbol, time_ns, false, &b)) < 0)
+        return e;
+    m->result->events++;
+    b->calendar = s->calendar;
+    b->trades += s->number[sluice_v1_Bar_trades_tag];
+    b->lacks_trades |= volume > 0 && s->number[sluice_v1_Bar_trades_tag] == 0;
+    b->lacks_turnover |= volume > 0 && s->number[sluice_v1_Bar_vwap_tag] == 0;
+    decimal_add(&b->volume, volume, scale);
+    turnover_add(&b->turnover, price_of(s, sluice_v1_Bar_vwap_tag), volume, scale);
+    bar_add_high_low(b, price_of(s, sluice_v1_Bar_high_tag), price_of(s, sluice_v1_Bar_low_tag));
+    return bar_add_open_close(
+        &m->set, b,
+        (struct bar_price){ price_of(s, sluice_v1_Bar_open_tag), s->ns, .source = s->source },
+        (struct bar_price){ price_of(s, sluice_v1_Bar_close_tag), s->ns, .source = s->source });
+}
+
+static int keep(struct joining *j, const struct detail *d, const struct stored *s)
+{
+    struct making *m = j->making;
+    const int64_t venue =
+        names_get(&m->names, 0, d->text[sluice_v1_Bar_venue_tag] ?: (const uint8_t *)"",
+                  detail_bytes(d, sluice_v1_Bar_venue_tag));
+    const uint32_t key[] = { s->symbol, s->source, (uint32_t)venue }, known = j->series.n;
+    const int64_t series = names_get(&j->series, 0, key, sizeof key);
+    int e = 0;
+
+    if (venue < 0 || series < 0 || !ALLOC_GROW(j->last, j->last_room, j->series.n))
+        return -ENOMEM;
+    if (series < known && j->last[series].ns != s->ns)
+        e = join(m, &j->last[series]);
+    j->last[series] = *s;
+    return series < QUERY_GROUPS_MAX ? e : -E2BIG;
+}
+
+static int on_bar(void *arg, const struct event_out *event)
+{
+    struct joining *j = arg;
+    struct stored s = { .ns = event->time_ns };
+    uint64_t *length_ns;
+    uint32_t venue;
+    struct detail d;
+    int e = making_detail(j->making, event, sluice_v1_Event_bar_tag, &d);
+
+    if (e <= 0 || (e = know_symbols(j)) < 0)
+        return e;
+    s.source = d.source;
+    s.symbol = d.symbol;
+    memcpy(s.number, d.number, sizeof s.number);
+    length_ns = &j->length_ns[s.symbol];
+    if (*length_ns == HAS_TRADES || s.number[sluice_v1_Bar_length_ns_tag] == 0 ||
+        s.number[sluice_v1_Bar_price_scale_tag] > DECIMAL_SCALE_MAX ||
+        s.number[sluice_v1_Bar_size_scale_tag] > DECIMAL_SCALE_MAX)
+        return 0;
+    if (*length_ns != 0 && *length_ns != s.number[sluice_v1_Bar_length_ns_tag])
+        return refuse(j->making, &s,
+                      "follows bars of another length; choose one by its source, or with a "
+                      "pattern like {\"lengthNs\": [60000000000]}");
+    *length_ns = s.number[sluice_v1_Bar_length_ns_tag];
+    return making_venue(j->making, &d, sluice_v1_Bar_venue_tag, &venue, &s.calendar)
+               ?: keep(j, &d, &s);
+}
+
+/* Narrows the query to the times of the parts that have stored bars. */
+static int narrow(struct making *m, void *arg)
+{
+    struct query *q = arg;
+    uint64_t first_ns = UINT64_MAX, last_ns = 0;
+    int e = 0;
+
+    for (size_t i = 0; e >= 0 && i < m->run.list.n; i++) {
+        struct part *part = m->run.list.at[i];
+
+        if ((e = making_part_has(m, part, PART_HAS_BARS)) == 1) {
+            first_ns = MIN(first_ns, part->time_min);
+            last_ns = MAX(last_ns, part->time_max);
+        }
+    }
+    q->from_ns = MAX(m->from_ns, first_ns);
+    q->to_ns = MIN(m->query.to_ns - 1, last_ns) + 1;
+    return MIN(e, 0);
+}
+
+int stored_add(struct making *m)
+{
+    struct joining j = { .making = m, .query = m->query };
+    uint32_t traded = 0;
+    int e = know_symbols(&j);
+
+    for (uint32_t i = 0; e == 0 && i < m->set.n; i++) {
+        traded += j.length_ns[m->set.at[i].symbol] != HAS_TRADES;
+        j.length_ns[m->set.at[i].symbol] = HAS_TRADES;
+    }
+    j.query.type[0] = sluice_v1_EventType_BAR;
+    if (e == 0 && (j.query.symbols == 0 || traded < j.query.symbols))
+        e = making_run(m, &m->query, narrow, &j.query) ?: making_events(m, &j.query, on_bar, &j);
+    for (uint32_t i = 0; e == 0 && i < j.series.n; i++)
+        e = join(m, &j.last[i]);
+    free(j.length_ns);
+    free(j.last);
+    names_fini(&j.series);
+    return e;
+}

@@ -1,0 +1,325 @@
+/*
+ * ticks.c - adds trades or quotes to their bars. It joins the one-minute bars of the indexes where
+ * these answer the query, and reads single events everywhere else.
+ */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+#include "store/bars/making.h"
+
+#define CONDITIONAL (SALE_FIRST | SALE_SAME_VENUE | SALE_OFFICIAL_OPEN | SALE_OFFICIAL_CLOSE)
+
+struct adding {
+    struct making *making;
+    bool minutes_suffice; /* as far as the options go */
+    bool has_sequences;   /* one of the trades or indexes so far */
+    struct opened *part;
+    uint64_t from_ns, to_ns; /* in that part */
+    bool by_minutes;
+};
+
+/* --- single events ---------------------------------------------------------------------------- */
+
+/* Finds the bar of an event that counts at counts_ns. Returns 1, 0 if it has none, or an error. */
+static int find_bar(struct making *m, uint32_t symbol, const struct calendar *c, uint64_t ns,
+                    uint64_t counts_ns, struct bar **ret)
+{
+    const bool is_before = ns < m->from_ns;
+    int e;
+
+    making_period(m, c, counts_ns);
+    if (!m->period.is_open)
+        return 0;
+    e = bar_set_get(&m->set, symbol, is_before ? 0 : m->period.time_ns, is_before, ret);
+    if (e == 0 && (*ret)->calendar == NULL)
+        (*ret)->calendar = c;
+    return e < 0 ? e : 1;
+}
+
+/* Decides those parts of a rule that depend on the options. */
+static unsigned rule_here(const struct making *m, unsigned rule, uint32_t venue)
+{
+    if ((m->periods.sessions & ~(1u << SESSION_REGULAR)) == 0) {
+        rule |= (rule & SALE_OPEN_CLOSE_EXTENDED) != 0 ? SALE_NO_OPEN_CLOSE : 0;
+        rule |= (rule & SALE_HIGH_LOW_EXTENDED) != 0 ? SALE_NO_HIGH_LOW : 0;
+    }
+    if (venue == m->listing_venue)
+        return rule & ~SALE_SAME_VENUE;
+    return (rule & SALE_LISTING_ONLY) != 0 ? rule | SALE_NO_OPEN_CLOSE | SALE_NO_HIGH_LOW : rule;
+}
+
+static int add_trade(struct making *m, const struct detail *d, const struct trade *t, uint64_t ns)
+{
+    const unsigned nothing = SALE_NO_OPEN_CLOSE | SALE_NO_HIGH_LOW | SALE_NO_VOLUME;
+    struct bar_price p = { t->price, ns, d->number[sluice_v1_Trade_sequence_tag],
+                           .source = d->source };
+    const struct calendar *c;
+    struct bar *b;
+    int e = making_venue(m, d, sluice_v1_Trade_venue_tag, &p.venue, &c);
+    const unsigned rule = rule_here(m, t->rule, p.venue);
+
+    if (e < 0 || (rule & nothing) == nothing)
+        return e;
+    e = find_bar(m, d->symbol, c, ns,
+                 (rule & SALE_AUCTION) != 0 ? periods_auction_ns(&m->periods, c, ns) : ns, &b);
+    if (e <= 0)
+        return e;
+    m->result->events += !b->is_before;
+    if ((rule & SALE_NO_VOLUME) == 0) {
+        b->trades++;
+        decimal_add(&b->volume, t->size, t->size_scale);
+        if (m->request->bar_vwap)
+            turnover_add(&b->turnover, t->price, t->size, t->size_scale);
+    }
+    if ((rule & SALE_NO_HIGH_LOW) == 0)
+        bar_add_high_low(b, t->price, t->price);
+    if ((rule & SALE_NO_OPEN_CLOSE) != 0)
+        return 0;
+    return (rule & CONDITIONAL) != 0 ? bar_add_conditional(&m->set, b, p, rule)
+                                     : bar_add_open_close(&m->set, b, p, p);
+}
+
+static int by_place(const void *key, const void *element)
+{
+    const struct event_out *event = key;
+    const struct change *c = element;
+
+    return COMPARE(event->index, c->index) ?: COMPARE(event->slot, c->slot);
+}
+
+static int on_trade(void *arg, const struct event_out *event, bool matches)
+{
+    struct adding *a = arg;
+    struct making *m = a->making;
+    const struct change *change =
+        m->changes > 0 ? bsearch(event, m->change, m->changes, sizeof *change, by_place) : NULL;
+    struct detail d;
+    struct trade t;
+    const int e = (change != NULL ? change->counts : matches)
+                      ? making_detail(m, event, sluice_v1_Event_trade_tag, &d)
+                      : 0;
+
+    if (e <= 0 || !making_trade(m, &d, &t))
+        return MIN(e, 0);
+    a->has_sequences |= d.number[sluice_v1_Trade_sequence_tag] != 0;
+    return add_trade(m, &d, change != NULL ? &change->trade : &t, event->time_ns);
+}
+
+/* False if the quote lacks a side that the price needs. */
+static bool quote_price(const struct detail *d, sluice_v1_QueryRequest_Price which, __int128 *ret)
+{
+    const uint64_t *n = d->number;
+    const uint32_t scale = (uint32_t)n[sluice_v1_Quote_price_scale_tag];
+    const bool has_bid = n[sluice_v1_Quote_bid_price_tag] || n[sluice_v1_Quote_bid_size_tag];
+    const bool has_ask = n[sluice_v1_Quote_ask_price_tag] || n[sluice_v1_Quote_ask_size_tag];
+    __int128 bid, ask;
+
+    if (scale > DECIMAL_SCALE_MAX)
+        return false;
+    bid = decimal_of(wire_unzigzag(n[sluice_v1_Quote_bid_price_tag]), scale);
+    ask = decimal_of(wire_unzigzag(n[sluice_v1_Quote_ask_price_tag]), scale);
+    switch (which) {
+    case sluice_v1_QueryRequest_Price_BID:
+        *ret = bid;
+        return has_bid;
+    case sluice_v1_QueryRequest_Price_ASK:
+        *ret = ask;
+        return has_ask;
+    case sluice_v1_QueryRequest_Price_MID: /* rounded half to even */
+        *ret = ((bid + ask) >> 1) + (((bid + ask) & 3) == 3);
+        return has_bid && has_ask;
+    default:
+        *ret = ask - bid;
+        return has_bid && has_ask;
+    }
+}
+
+static int on_quote(void *arg, const struct event_out *event, bool matches)
+{
+    struct making *m = ((struct adding *)arg)->making;
+    struct bar_price p = { .ns = event->time_ns };
+    const struct calendar *c;
+    struct detail d;
+    struct bar *b;
+    int e = matches ? making_detail(m, event, sluice_v1_Event_quote_tag, &d) : 0;
+
+    if (e <= 0 || !quote_price(&d, m->request->bar_price, &p.price))
+        return MIN(e, 0);
+    p.source = d.source;
+    p.sequence = d.number[sluice_v1_Quote_sequence_tag];
+    e = making_venue(m, &d,
+                     detail_bytes(&d, sluice_v1_Quote_bid_venue_tag) > 0
+                         ? sluice_v1_Quote_bid_venue_tag
+                         : sluice_v1_Quote_ask_venue_tag,
+                     &p.venue, &c);
+    e = e ?: find_bar(m, d.symbol, c, p.ns, p.ns, &b);
+    if (e <= 0)
+        return e;
+    m->result->events++;
+    b->trades++;
+    bar_add_high_low(b, p.price, p.price);
+    return bar_add_open_close(&m->set, b, p, p);
+}
+
+static int read_ticks(struct adding *a, uint32_t row, uint64_t from_ns, uint64_t to_ns)
+{
+    const bool of_quotes = a->making->query.type[0] == sluice_v1_EventType_QUOTE;
+
+    return making_read(a->making, a->part, row, from_ns, to_ns, of_quotes ? on_quote : on_trade, a);
+}
+
+/* --- the bars of indexes ---------------------------------------------------------------------- */
+
+static int by_minute(const void *a, const void *b)
+{
+    const struct stale_minute *x = a, *y = b;
+
+    return COMPARE(x->minute, y->minute) ?: COMPARE(x->symbol, y->symbol);
+}
+
+/* The first stale minute that is not below this one, or one after all others. */
+static struct stale_minute next_stale(const struct making *m, struct stale_minute from)
+{
+    uint32_t low = 0, high = m->stales;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (by_minute(&m->stale[middle], &from) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < m->stales ? m->stale[low] : (struct stale_minute){ UINT64_MAX, 0 };
+}
+
+static int add_minute(struct adding *a, uint32_t row, uint32_t symbol, const struct index_bar *more)
+{
+    struct making *m = a->making;
+    const struct stale_minute here = { more->minute, symbol }, stale = next_stale(m, here);
+    const uint64_t ns = more->minute * INDEX_MINUTE_NS;
+    struct bar *b;
+    int e;
+
+    if (by_minute(&stale, &here) == 0) /* a sound summary has no such minute */
+        return part_has_frames(a->part->part) ? -EILSEQ
+                                              : read_ticks(a, row, ns, ns + INDEX_MINUTE_NS);
+    e = find_bar(m, symbol, m->calendar, UINT64_MAX, more->first_ns, &b);
+    if (e <= 0)
+        return e;
+    m->result->events += more->trades;
+    b->trades += more->trades;
+    decimal_join(&b->volume, &more->volume);
+    bar_add_high_low(b, more->high, more->low);
+    return bar_add_open_close(
+        &m->set, b, (struct bar_price){ more->open, more->first_ns, .source = BAR_SOURCE_INDEX },
+        (struct bar_price){ more->close, more->last_ns, .source = BAR_SOURCE_INDEX });
+}
+
+static int add_row(void *arg, uint32_t row)
+{
+    struct adding *a = arg;
+    const struct opened *o = a->part;
+    const uint64_t first =
+        o->part->time_min >= a->from_ns ? 0 : (a->from_ns + INDEX_MINUTE_NS - 1) / INDEX_MINUTE_NS;
+    const uint64_t end = o->part->time_max < a->to_ns ? UINT64_MAX : a->to_ns / INDEX_MINUTE_NS;
+    struct index_symbol name;
+    const struct index_bar *bar;
+    struct index_list l;
+    int64_t symbol;
+    int e;
+
+    if (!a->by_minutes || first >= end)
+        return read_ticks(a, row, a->from_ns, a->to_ns);
+    e = index_get_symbol(o->index, row, &name);
+    symbol = e ?: names_get(&a->making->symbols, 0, name.name, name.name_bytes);
+    if (symbol < 0)
+        return (int)symbol;
+    if (first > 0)
+        e = read_ticks(a, row, a->from_ns, first * INDEX_MINUTE_NS);
+    e = e ?: index_bars_open(&l, o->index, row);
+    while (e == 0 && (e = index_bars_next(&l, &bar)) == 1) {
+        e = bar->minute >= first && bar->minute < end ? add_minute(a, row, (uint32_t)symbol, bar)
+                                                      : 0;
+        if (bar->minute >= end)
+            break;
+    }
+    if (e == 0 && end != UINT64_MAX)
+        e = read_ticks(a, row, end * INDEX_MINUTE_NS, a->to_ns);
+    return e;
+}
+
+/* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`. */
+static int may_use_minutes(struct adding *a, const struct opened *o, bool *ret)
+{
+    struct index_kind kind;
+    int e = 0;
+
+    *ret = a->minutes_suffice && opened_is_whole(o, &a->making->query) &&
+           (part_has_frames(o->part) || o->index->header.version >= 5);
+    for (uint32_t i = 0; *ret && i < o->index->header.kinds; i++) {
+        e = index_get_kind(o->index, i, &kind);
+        *ret = e == 0;
+        if (e < 0 || kind.type != sluice_v1_EventType_TRADE || (kind.flags & KIND_AMENDS) != 0)
+            continue;
+        *ret = opened_wants(o, i);
+        a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
+    }
+    return e;
+}
+
+static int summary_suffices(void *arg, const struct opened *o, bool *ret)
+{
+    struct adding *a = arg;
+    const struct stale_minute first = { o->part->time_min / INDEX_MINUTE_NS, 0 };
+
+    *ret = false;
+    if (next_stale(a->making, first).minute <= o->part->time_max / INDEX_MINUTE_NS)
+        return 0;
+    return may_use_minutes(a, o, ret);
+}
+
+static int add_part(void *arg, struct opened *o, uint64_t from_ns, uint64_t to_ns)
+{
+    struct adding *a = arg;
+
+    a->part = o;
+    a->from_ns = from_ns;
+    a->to_ns = to_ns;
+    return may_use_minutes(a, o, &a->by_minutes) ?: making_rows(a->making, o, add_row, a);
+}
+
+static int add_all(struct making *m, void *arg)
+{
+    bar_set_fini(&m->set);
+    m->result->events = 0;
+    if (m->stales > 0)
+        qsort(m->stale, m->stales, sizeof *m->stale, by_minute);
+    return run_aggregate(&m->run, &(struct aggregate){ add_part, summary_suffices, arg });
+}
+
+int ticks_add(struct making *m)
+{
+    const uint32_t stales = m->stales;
+    struct adding a = {
+        .making = m,
+        .minutes_suffice = m->query.type[0] == sluice_v1_EventType_TRADE &&
+                           m->periods.length_s % 60 == 0 && !m->request->bar_vwap &&
+                           m->request->bar_conditions[0] == '\0' &&
+                           (m->calendars == NULL || m->calendar != NULL),
+    };
+    int e = making_run(m, &m->query, add_all, &a);
+
+    /* If two parts have trades at a bar's first or last timestamp, only these tell their order. */
+    for (uint32_t i = 0; e == 0 && a.has_sequences && i < m->set.n; i++) {
+        const struct bar *b = &m->set.at[i];
+
+        if (b->open_is_tied && b->high != b->low)
+            e = making_stale(m, b->symbol, b->open.ns);
+        if (e == 0 && b->close_is_tied && b->high != b->low)
+            e = making_stale(m, b->symbol, b->close.ns);
+    }
+    return e == 0 && m->stales > stales ? making_run(m, &m->query, add_all, &a) : e;
+}
