@@ -211,7 +211,12 @@ static void test_random_commits_are_read_back_and_leave_nothing_behind(void **st
         expect_files(a, is_live, n);
         if (round % 5 != 0)
             continue;
-        assert_true(iceberg_clean(a, &call, 0) >= 0);
+        for (int more = 1; more != 0;) {
+            const size_t before = json_object_size(objects);
+
+            more = iceberg_clean(a, &call, 0);
+            assert_true(more >= 0 && before < json_object_size(objects) + 40);
+        }
         assert_int_equal(iceberg_load(a, &call), 0);
         expect_files(a, is_live, n);
         assert_int_equal(count_names(".parquet"), iceberg_state(a).files);
@@ -295,7 +300,7 @@ static void test_a_late_hint_is_put_right(void **state)
     fault = (struct fault){ "hint", .result = -EIO };
     assert_int_equal(append(b, "third", 0), -EIO);
     expect_position(a, "third");
-    assert_true(iceberg_clean(a, &call, HOUR_MS) >= 0);
+    assert_int_equal(iceberg_clean(a, &call, HOUR_MS), 0);
     assert_string_equal(iceberg_text(objects, HINT), "4");
 }
 
@@ -323,7 +328,7 @@ static void test_cleaning_spares_what_readers_and_writers_still_need(void **stat
     assert_int_equal(iceberg_clean(a, &call, HOUR_MS), 0);
     assert_int_equal(iceberg_load(b, &call), 0);
     next = written(b, 4); /* b is the new leader, and a does not know it yet */
-    assert_true(exists(old.name) && iceberg_clean(a, &call, 0) > 0);
+    assert_true(exists(old.name) && iceberg_clean(a, &call, 0) == 0);
     assert_false(exists(crashed.name) || exists(old.name));
     assert_true(exists(held.name) && exists(next.name) && exists("t/data/README"));
     assert_int_equal(iceberg_commit(b, &call, &(struct iceberg_change){ &crashed, .adds = 1 }),
@@ -331,7 +336,7 @@ static void test_cleaning_spares_what_readers_and_writers_still_need(void **stat
 
     /* A writer that has only loaded fences the author before it removes the author's files. */
     assert_int_equal(iceberg_load(b, &call), 0);
-    assert_true(iceberg_clean(b, &call, 0) > 0);
+    assert_true(iceberg_clean(b, &call, 0) == 0 && !exists(held.name));
     assert_int_equal(iceberg_commit(a, &call, &(struct iceberg_change){ &held, .adds = 1 }),
                      -ESTALE);
 }

@@ -380,7 +380,7 @@ static int clean(struct writer *w)
     int e;
 
     e = iceberg_clean(w->table, &w->call, keep_ms(w));
-    w->part[PART_CLEAN].due_ns = w->moment.now_ns + keep_ms(w) * NS_PER_MS / 4;
+    w->part[PART_CLEAN].due_ns = w->moment.now_ns + (e > 0 ? 0 : keep_ms(w) * NS_PER_MS / 4);
     e = e < 0 ? e : take_state(w);
     if (e < 0)
         unload(w);

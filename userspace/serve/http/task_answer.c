@@ -1,5 +1,5 @@
 /*
- * task_answer.c - the stream that starts a task when there is a place for it, and waits for its end.
+ * task_answer.c - a stream that starts a task when there is a place for it, and waits for its end.
  */
 #include "serve/http/task_answer.h"
 

@@ -11,13 +11,16 @@
 
 #include "base/clock.h"
 
+#define REMOVALS_MAX 32u /* in one call; a store may need a tenth of a second for each */
+
 struct sweep {
     struct iceberg *table;
     struct bucket_call *call;
     json_t *unseen; /* the files of the current snapshot, with their sizes */
     json_t *unused;
-    json_int_t now_ms;
 };
+
+static json_int_t now_ms(void) { return (json_int_t)(clock_monotonic_ns() / NS_PER_MS); }
 
 static int expire(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms)
 {
@@ -66,32 +69,38 @@ static int on_file(void *arg, const struct bucket_object *o)
     since = json_incref(json_object_get(t->unused, o->name));
     if (since == NULL)
         since = json_pack("[II]", (json_int_t)iceberg_number(t->metadata, "last-sequence-number"),
-                          s->now_ms);
+                          now_ms());
     return json_object_set_new_nocheck(s->unused, o->name, since) < 0 ? ICEBERG_NO_MEMORY(s->call)
                                                                       : 0;
 }
 
-static int remove_due(const struct sweep *s, uint64_t keep_ms)
+static int remove_due(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms)
 {
-    const struct iceberg *t = s->table;
     const int64_t oldest = iceberg_number(iceberg_snapshot(t->metadata, 0), "sequence-number");
-    const char *name;
-    json_t *since;
-    int removed = 0;
+    const json_int_t now = now_ms();
+    void *at = json_object_iter(t->unused);
+    unsigned removed = 0;
 
-    json_object_foreach(t->unused, name, since)
-    {
+    t->has_removals = false;
+    while (at != NULL) {
+        const char *name = json_object_iter_key(at);
+        const json_t *since = json_object_iter_value(at);
         int e;
 
+        at = json_object_iter_next(t->unused, at);
         if (json_integer_value(json_array_get(since, 0)) > oldest ||
-            (uint64_t)(s->now_ms - json_integer_value(json_array_get(since, 1))) < keep_ms)
+            (uint64_t)(now - json_integer_value(json_array_get(since, 1))) < keep_ms)
             continue;
-        e = warehouse_remove(t->bucket, s->call, name);
+        if (removed++ == REMOVALS_MAX) {
+            t->has_removals = true;
+            return 1;
+        }
+        e = warehouse_remove(t->bucket, c, name);
         if (e < 0)
             return e;
-        removed++;
+        json_object_del(t->unused, name);
     }
-    return removed;
+    return 0;
 }
 
 static int sweep(struct sweep *s, uint64_t keep_ms)
@@ -111,16 +120,18 @@ static int sweep(struct sweep *s, uint64_t keep_ms)
                             json_object_iter_key(json_object_iter(s->unseen)));
     json_decref(t->unused);
     t->unused = json_incref(s->unused);
-    return remove_due(s, keep_ms);
+    return remove_due(t, s->call, keep_ms);
 }
 
 int iceberg_clean(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms)
 {
-    struct sweep s = { t, c, .now_ms = (json_int_t)(clock_monotonic_ns() / NS_PER_MS) };
+    struct sweep s = { .table = t, .call = c };
     int e = iceberg_require(t, c, ICEBERG_LOADED);
 
     if (e < 0 || t->version == 0)
         return e;
+    if (t->has_removals)
+        return remove_due(t, c, keep_ms);
     s.unseen = json_object();
     s.unused = json_object();
     e = iceberg_find_forks(t, c, false) ?: expire(t, c, keep_ms) ?: sweep(&s, keep_ms);

@@ -48,6 +48,7 @@ static void forget(struct iceberg *t)
     t->metadata = NULL;
     t->manifest = NULL;
     t->manifests = t->files = t->rows = t->bytes = 0;
+    t->has_removals = false;
     json_object_clear(t->pending);
 }
 
@@ -149,7 +150,7 @@ int iceberg_load(struct iceberg *t, struct bucket_call *c)
                          t->name);
     /* Another writer may have removed files while they were read. */
     if (e == -EUCLEAN)
-        e = iceberg_expect_newest(t, c, t->version, &v) ?: e;
+        e = iceberg_expect_newest(t, c, t->version, &v) ?: -EUCLEAN;
     if (e < 0)
         forget(t);
     t->standing = e == 0                         ? ICEBERG_LOADED

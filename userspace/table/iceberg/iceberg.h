@@ -116,9 +116,12 @@ int iceberg_write(struct iceberg *t, struct bucket_call *c, struct iceberg_file 
 int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceberg_change *change);
 
 /* Expires snapshots, and removes the files that no snapshot uses, those of a crashed writer too. A
- * file goes once an earlier call, at least keep_ms ago, has found that the current snapshot does
- * not use it, so a reader has that long to finish. It lists the whole table: call it about every
- * keep_ms / 4. It spares files that wait for their commit. It may commit a version without a new snapshot. Returns how many files have gone. */
+ * file goes keep_ms after a call has found that the current snapshot does not use it, so a reader
+ * has that long to finish. Files that wait for their commit stay. It lists the whole table, so call
+ * it about every keep_ms / 4. It may commit a version without a new snapshot.
+ *
+ * So that commits need not wait, it removes only a few files. It returns 1 if more are due; the
+ * next call then goes on with them, and does nothing else. */
 int iceberg_clean(struct iceberg *t, struct bucket_call *c, uint64_t keep_ms);
 
 #endif

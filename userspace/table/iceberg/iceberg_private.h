@@ -34,8 +34,9 @@ struct iceberg {
     uint64_t rows, bytes;
 
     struct bucket_object hint; /* as this writer last wrote it */
-    json_t *pending; /* its keys are the files that were written since the load, and wait */
-    json_t *unused;  /* for each file that iceberg_clean() has found: [sequence, monotonic ms] */
+    json_t *pending;   /* its keys are the files that were written since the load, and wait */
+    json_t *unused;    /* for each file that iceberg_clean() has found: [sequence, monotonic ms] */
+    bool has_removals; /* that were due, and that its last call has left */
 };
 
 /* -ESTALE if the newest version in the bucket is not this one. */

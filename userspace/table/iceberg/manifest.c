@@ -19,35 +19,41 @@
 #define INT    "\"int\""
 #define STRING "\"string\""
 #define BYTES  "\"bytes\""
-#define FIELD(id, name, type) "{\"name\":\"" #name "\",\"type\":" type ",\"field-id\":" #id "}"
-#define OPTIONAL(id, name, type) \
-    "{\"name\":\"" #name "\",\"type\":[\"null\"," type "],\"default\":null,\"field-id\":" #id "}"
-#define RECORD(name, fields) "{\"type\":\"record\",\"name\":\"" name "\",\"fields\":[" fields "]}"
-#define MAP(key_id, value_id, type) \
-    "{\"type\":\"array\",\"logicalType\":\"map\",\"items\":" RECORD("k" #key_id "_v" #value_id, \
-        FIELD(key_id, key, INT) "," FIELD(value_id, value, type)) "}"
+#define NAMED(id, name) "{\"name\":\"" #name "\",\"field-id\":" #id ",\"type\":"
+#define FIELD(id, name, type)    NAMED(id, name) type "}"
+#define OPTIONAL(id, name, type) NAMED(id, name) "[\"null\"," type "],\"default\":null}"
+#define RECORD(name) "{\"type\":\"record\",\"name\":\"" name "\",\"fields\":["
+#define END          "]}"
+#define MAP(id, name, key_id, value_id, type) \
+    NAMED(id, name) "[\"null\",{\"type\":\"array\",\"logicalType\":\"map\",\"items\":" \
+        RECORD("k" #key_id "_v" #value_id) \
+            FIELD(key_id, key, INT) "," FIELD(value_id, value, type) \
+        END "}],\"default\":null}"
 
-static const char entry_schema[] = RECORD("manifest_entry",
+static const char entry_schema[] = RECORD("manifest_entry")
     FIELD(0, status, INT) ","
     OPTIONAL(1, snapshot_id, LONG) ","
     OPTIONAL(3, sequence_number, LONG) ","
     OPTIONAL(4, file_sequence_number, LONG) ","
-    FIELD(2, data_file, RECORD("r2",
+    NAMED(2, data_file) RECORD("r2")
         FIELD(134, content, INT) ","
         FIELD(100, file_path, STRING) ","
         FIELD(101, file_format, STRING) ","
-        FIELD(102, partition, RECORD("r102",
+        NAMED(102, partition) RECORD("r102")
             OPTIONAL(1000, time_day, "{\"type\":\"int\",\"logicalType\":\"date\"}") ","
-            OPTIONAL(1001, type, STRING))) ","
+            OPTIONAL(1001, type, STRING)
+        END "},"
         FIELD(103, record_count, LONG) ","
         FIELD(104, file_size_in_bytes, LONG) ","
-        OPTIONAL(109, value_counts, MAP(119, 120, LONG)) ","
-        OPTIONAL(110, null_value_counts, MAP(121, 122, LONG)) ","
-        OPTIONAL(125, lower_bounds, MAP(126, 127, BYTES)) ","
-        OPTIONAL(128, upper_bounds, MAP(129, 130, BYTES)) ","
-        OPTIONAL(140, sort_order_id, INT))));
+        MAP(109, value_counts, 119, 120, LONG) ","
+        MAP(110, null_value_counts, 121, 122, LONG) ","
+        MAP(125, lower_bounds, 126, 127, BYTES) ","
+        MAP(128, upper_bounds, 129, 130, BYTES) ","
+        OPTIONAL(140, sort_order_id, INT)
+    END "}"
+END;
 
-static const char list_schema[] = RECORD("manifest_file",
+static const char list_schema[] = RECORD("manifest_file")
     FIELD(500, manifest_path, STRING) ","
     FIELD(501, manifest_length, LONG) ","
     FIELD(502, partition_spec_id, INT) ","
@@ -61,10 +67,13 @@ static const char list_schema[] = RECORD("manifest_file",
     FIELD(512, added_rows_count, LONG) ","
     FIELD(513, existing_rows_count, LONG) ","
     FIELD(514, deleted_rows_count, LONG) ","
-    OPTIONAL(507, partitions, "{\"type\":\"array\",\"element-id\":508,\"items\":" RECORD("r508",
-        FIELD(509, contains_null, "\"boolean\"") ","
-        OPTIONAL(510, lower_bound, BYTES) ","
-        OPTIONAL(511, upper_bound, BYTES)) "}"));
+    NAMED(507, partitions) "[\"null\",{\"type\":\"array\",\"element-id\":508,\"items\":"
+        RECORD("r508")
+            FIELD(509, contains_null, "\"boolean\"") ","
+            OPTIONAL(510, lower_bound, BYTES) ","
+            OPTIONAL(511, upper_bound, BYTES)
+        END "}],\"default\":null}"
+END;
 /* clang-format on */
 
 /* The branch of an optional field that has a value. */

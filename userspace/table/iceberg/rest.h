@@ -1,6 +1,6 @@
 /*
- * rest.h - the reading part of Iceberg's REST catalog protocol, for all tables under a bucket's URL.
- * They are in the one namespace ICEBERG_NAMESPACE. No answer has credentials.
+ * rest.h - the reading part of Iceberg's REST catalog protocol, for all tables under a bucket's
+ * URL. They are in the one namespace ICEBERG_NAMESPACE. No answer has credentials.
  *
  * Thread:  any that may wait.
  */

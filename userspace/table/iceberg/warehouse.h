@@ -16,7 +16,7 @@
 #define ICEBERG_MARKERS "_tables/"
 
 #define ICEBERG_FAIL(call, code, ...) text_fail((call)->why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
-#define ICEBERG_NO_MEMORY(call)       ICEBERG_FAIL(call, -ENOMEM, "there is no memory for the table")
+#define ICEBERG_NO_MEMORY(call)       ICEBERG_FAIL(call, -ENOMEM, "the table needs more memory")
 
 /* The bucket's URL as engines want it, with a slash at its end. */
 void warehouse_root(const struct bucket *b, char ret[ICEBERG_ROOT_BYTES]);
