@@ -129,8 +129,11 @@ $(OUT)/llhttp/%.o: /usr/share/llhttp/%.c
 	@$(CC) -I/usr/share/include/llhttp -DLLHTTP_STRICT_MODE=1 $(filter-out $(WARN),$(CFLAGS)) -c -o $@ $<
 
 $(OUT)/userspace/serve/http/openapi.o: userspace/serve/http/openapi.json
-$(OUT)/userspace/import/mapping/mapping_set.o: $(wildcard userspace/import/formats/*.yaml)
 $(OUT)/userspace/store/bars/conditions.o: $(wildcard userspace/store/bars/*.yaml)
+FORMATS := $(sort $(wildcard userspace/import/formats/*.yaml))
+$(OUT)/userspace/import/mapping/mapping_set.o: $(FORMATS) userspace/import/formats
+$(OUT)/userspace/import/mapping/mapping_set.o: private CPPFLAGS += \
+    -DFORMATS='$(foreach name,$(basename $(notdir $(FORMATS))),READY($(name)))'
 $(OUT)/userspace/serve/http/page.o: $(wildcard userspace/serve/http/page/*)
 
 $(CORE): $(LIB_OBJ)

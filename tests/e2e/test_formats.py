@@ -174,8 +174,35 @@ def test_page():
         path = write("body", recent)
         expect_equal(curl(node, "/ingest?format=" + name, "--data-binary", "@" + path)["accepted"], 1, "posted")
         expect_equal(send("--" + kind, path, "--format", name)["duplicates"], 1, "sent after it was posted")
-    expect_equal([f["name"] for f in node.json("format", "list")["formats"]], ["dynamodb", "open", "feed", "ticks"],
-                 "list")
+    listed = node.json("format", "list")["formats"]
+    expect_equal([f["name"] for f in listed if not f["ready"]], ["feed", "ticks"], "the cluster's formats")
+    expect_equal(sorted(f["name"] + ".yaml" for f in listed if f["ready"]),
+                 sorted(os.listdir(os.path.join(ROOT, "userspace", "import", "formats"))), "the ready ones")
+
+
+def test_vendors_over_http():
+    """parameters say what a body does not, a deep book is whole, and a body of heartbeats is no fault"""
+    now_ms = int(time.time() * 1000)
+    rows = "7,10.5,2,21,%d,True,True\n" % now_ms * 2
+    expect("?NAME=VALUE" in post(rows, path="/ingest?format=binance-trades", status=400)["error"], "no symbol")
+    event = stored(rows, path="/ingest?format=binance-trades&symbol=VEN&source=a%20desk")
+    expect_equal((event["symbol"], event["source"], event["aggressor"]), ("VEN", "a desk", "sell"), "the trade")
+    again = post(rows, path="/ingest?format=binance-trades&source=a%20desk&file=VEN-trades-2024-01.csv")
+    expect_equal((again["accepted"], again["duplicates"]), (0, 2), "two equal rows, sent again")
+    ticks = "<DATE>\t<TIME>\t<BID>\t<ASK>\n%s\t1.5\t1.6\n" % time.strftime("%Y.%m.%d\t%H:%M:%S", time.gmtime(
+        now_ms // 1000 + 7200))
+    event = stored(ticks, path="/ingest?format=mt5-ticks&symbol=VEN&time-zone=%2B02:00")
+    expect_equal(event["timestamp"][:19], time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(now_ms // 1000)), "the zone")
+    post(ticks, path="/ingest?format=mt5-ticks&symbol=VEN&time-zone=../../nowhere", status=400)
+    answer = post('{"result":null,"id":1}', path="/ingest?format=binance-stream")
+    expect_equal((answer["success"], answer["accepted"], answer["events"]), (True, 0, []), "only a heartbeat")
+    book = "exchange,symbol,timestamp,local_timestamp,is_snapshot,side,price,amount\n" + "".join(
+        "x,DEEP,%d,1,true,bid,%d,1\n" % (now_ms * 1000, price) for price in range(1, 2501))
+    answer = curl(node, "/ingest?format=tardis-book-changes", "--data-binary", "@" + write("deep", book))
+    parts = [curl(node, "/events/" + e["ingestionId"]) for e in answer["events"]]
+    expect_equal([p["isSnapshot"] for p in parts], [True, False, False], "the parts of the book")
+    expect_equal([level["price"] for p in parts for level in p["bids"]], list(range(2500, 0, -1)), "its levels")
+    expect_equal(stored(BODIES[0], path="/ingest?source=theirs")["source"], "anonymous", "a gateway's own parameter")
 
 
 def send(*options, code=0, at=None):

@@ -452,7 +452,7 @@ static void days_and_months_are_not_mixed_up(void **state)
 {
     static const char table[] = "type,timestamp\n64,12/21/2026 5:00\n64,21.12.2026 05:00:00.5\n"
                                 "64,2026/12/21 5:00\n64,2026-12-21D05:00:00\n64,20261221 050000\n"
-                                "64,2026-13-21 05:00:00\n64,2026-12-21 05:00:00 PM\n";
+                                "64,2026-13-21 05:00:00\n64,2026-12-21 15:00:00 PM\n";
     const char *const orders[] = { "", "dmy", "mdy" };
 
     for (unsigned i = 0; i < 3; i++) {

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -13,6 +14,7 @@
 #include "cli/common/text_file.h"
 #include "cli/common/type_names.h"
 #include "cli/rule/rule_ask.h"
+#include "config/config.h"
 #include "event/event_json.h"
 #include "import/mapping/mapping_set.h"
 
@@ -43,12 +45,16 @@ static const char examples[] =
 struct format_options {
     struct cli_options common;
     bool csv;
+    const char *symbol, *date, *zone;
 };
 
 #define FLAG_STRUCT struct format_options
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "csv", NULL, FLAG_BOOL(csv), "test: the body is a table, whatever the mapping's input is" },
+    { "symbol", "SYMBOL", FLAG_TEXT(symbol), "test: the symbol, if the records have none" },
+    { "date", "DAY", FLAG_TEXT(date), "test: the day of times of day, such as 2026-12-21" },
+    { "time-zone", "ZONE", FLAG_TEXT(zone), "test: the zone of times without one" },
     { .name = NULL },
 };
 
@@ -83,12 +89,15 @@ static void row_add(json_t *list, const char *name, const char *text, bool is_re
     struct mapping *m = NULL;
     const char *description =
         mapping_compile(&m, name, text, strlen(text), error) == 0 ? mapping_description(m) : error;
+    const char *link = m != NULL ? mapping_documentation(m) : "";
 
     if (list != NULL)
-        json_array_append_new(list, json_pack("{s:s,s:b,s:s}", "name", name, "ready", is_ready,
-                                              "description", description));
+        json_array_append_new(list, json_pack("{s:s,s:b,s:s,s:s*}", "name", name, "ready", is_ready,
+                                              "description", description, "documentation",
+                                              link[0] != '\0' ? link : NULL));
     else
-        printf("%-20s %-8s %s\n", name, is_ready ? "ready" : "cluster", description);
+        printf("%-24s %-8s %s%s%s\n", name, is_ready ? "ready" : "cluster", description,
+               link[0] != '\0' ? ": " : "", link);
     mapping_free(m);
 }
 
@@ -105,7 +114,7 @@ static int list_print(const struct format_options *o)
     int rc;
 
     if (list == NULL)
-        printf("%-20s %-8s %s\n", "NAME", "KIND", "DESCRIPTION");
+        printf("%-24s %-8s %s\n", "NAME", "KIND", "DESCRIPTION");
     for (const char *name = mapping_ready_list;
          name < mapping_ready_list + mapping_ready_list_bytes; name = mapping_list_next(name))
         row_add(list, name, ready_text(name), true);
@@ -117,22 +126,45 @@ static int list_print(const struct format_options *o)
     return rc;
 }
 
-static int on_fetched(void *text, const sluice_v1_RuleListed *own)
+struct fetch {
+    const char *name;
+    char text[sizeof((sluice_v1_RuleListed *)0)->definition];
+};
+
+static int on_fetched(void *arg, const sluice_v1_RuleListed *own)
 {
-    strcpy(text, own->definition);
+    struct fetch *f = arg;
+
+    if (strcmp(own->state.name, f->name) == 0)
+        strcpy(f->text, own->definition);
     return CLI_OK;
+}
+
+/* A cluster may have stored a format before a release brought a ready one with its name. */
+static bool may_be_stored(const struct format_options *o, const char *name)
+{
+    char path[CONFIG_PATH_BYTES];
+
+    return strcmp(name, "open") != 0 && strcmp(name, "dynamodb") != 0 &&
+           (o->common.address != NULL ||
+            (cli_socket_path(&o->common, path) == CLI_OK && access(path, W_OK) == 0));
 }
 
 /* *ret is valid until the next call. */
 static int text_fetch(const struct format_options *o, const char *name, const char **ret)
 {
-    static char text[sizeof((sluice_v1_RuleListed *)0)->definition];
+    static struct fetch f;
+    const char *ready = ready_text(name);
     sluice_v1_RuleRequest request = { .kind = KIND(LIST) };
+    int rc = CLI_OK;
 
-    *ret = ready_text(name) != NULL ? ready_text(name) : text;
-    if (*ret != text)
-        return CLI_OK;
-    return ask(o, &request, name, &(struct rule_answers){ .arg = text, .rule = on_fetched });
+    f.name = name;
+    f.text[0] = '\0';
+    if (ready == NULL || may_be_stored(o, name))
+        rc = ask(o, &request, ready == NULL ? name : NULL,
+                 &(struct rule_answers){ .arg = &f, .rule = on_fetched });
+    *ret = f.text[0] != '\0' || ready == NULL ? f.text : ready;
+    return rc;
 }
 
 static int format_show(const struct format_options *o)
@@ -210,7 +242,6 @@ static int body_test(struct mapped_file *f, const char *path)
     int rc = CLI_OK;
     ssize_t n;
 
-    f->context = (struct mapping_context){ .source = "test", .type_of = type_of };
     do {
         f->context.now_ns = clock_unix_ns();
         n = mapped_file_next(f, event, sizeof event);
@@ -218,10 +249,13 @@ static int body_test(struct mapped_file *f, const char *path)
             rc = cli_error(CLI_NEGATIVE, "%s: %s", path, f->error);
         else if (n > 0)
             event_print(event, (size_t)n);
-        if (n > 0 && mapper_left_out(f->mapper) != NULL)
+        if (n > 0 && f->bare != NULL)
             cli_error(CLI_OK, "%s: line %ju is stored without its prices and sizes: %s", path,
-                      (uintmax_t)f->line, mapper_left_out(f->mapper));
+                      (uintmax_t)f->line, f->bare);
     } while (n > 0 || n == -EINVAL);
+    if (f->left_out > 0)
+        cli_error(CLI_OK, "%s: records that the mapping leaves out: %ju (the last one: %s)", path,
+                  (uintmax_t)f->left_out, f->skipped);
     return rc;
 }
 
@@ -235,6 +269,12 @@ static int format_test(const struct format_options *o)
     FILE *in = NULL;
     int rc = is_file ? mapped_file_mapping(&m, name, NULL) : text_fetch(o, name, &text);
 
+    f->context = (struct mapping_context){ .source = "test",
+                                           .type_of = type_of,
+                                           .file = strcmp(path, "-") != 0 ? path : NULL,
+                                           .symbol = o->symbol,
+                                           .date = o->date,
+                                           .zone = o->zone };
     type_names_from(ready_text(name) == NULL ? &o->common : NULL);
     if (rc == CLI_OK && !is_file)
         rc = mapped_file_compile(&m, name, text, strlen(text));
@@ -262,7 +302,9 @@ static const struct format_command {
     { { "show", "", 1, 1, "the name of one format" }, format_show },
     { { "set", "", 2, 2, "a name and a file" }, format_set },
     { { "delete", "", 1, 1, "the name of one format" }, format_delete },
-    { { "test", "csv", 1, 2, "a format or a mapping's file, and a body's file" }, format_test },
+    { { "test", "csv symbol date time-zone", 1, 2,
+        "a format or a mapping's file, and a body's file" },
+      format_test },
 };
 
 int format_main(int argc, char **argv)

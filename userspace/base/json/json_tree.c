@@ -405,7 +405,7 @@ static int first_read(struct reader *r)
     int rc;
 
     t->nodes = t->depth = 0;
-    if (r->bytes > JSON_TREE_BYTES_MAX)
+    if (r->bytes > JSON_TREE_BYTES_MAX && r->bytes > t->bytes_max)
         return FAULT(r, "longer than %u bytes", JSON_TREE_BYTES_MAX);
     if (!ALLOC_GROW(t->texts, t->texts_room, r->bytes + 1 + SHORT_BYTES) || node_add(r, &none) < 0)
         return -ENOMEM;

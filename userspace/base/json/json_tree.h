@@ -39,7 +39,8 @@ struct json_tree {
     uint32_t nodes, room;
     char *texts;
     size_t texts_room;
-    unsigned depth; /* of its deepest list or object */
+    size_t bytes_max; /* of a text for json_tree_read_first(), if above JSON_TREE_BYTES_MAX */
+    unsigned depth;   /* of its deepest list or object */
 };
 
 /* json_tree_fini() is due also after a failure. */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "cli/common/cli.h"
 #include "cli/common/text_file.h"
 
@@ -31,23 +32,76 @@ int mapped_file_mapping(struct mapping **ret, const char *path, char *ret_text)
     return rc;
 }
 
+/* A result in the queue. Its event follows it, and then its sentence with a NUL. */
+struct queued {
+    enum mapped_kind kind;
+    uint64_t line;
+    size_t bytes, why_bytes;
+};
+
+/* Most records give one event, which goes straight to the caller. */
+static int result_take(void *arg, const struct mapped *r)
+{
+    struct mapped_file *f = arg;
+    const struct queued q = { r->kind, r->line, r->bytes, r->why != NULL ? strlen(r->why) + 1 : 0 };
+    char *at;
+
+    if (r->kind == MAPPED_SKIPPED) {
+        f->left_out++;
+        f->skipped = r->why;
+        return 0;
+    }
+    if (f->bytes == 0 && f->queue_end == 0 && r->why == NULL && r->bytes <= f->cap) {
+        memcpy(f->to, r->event, r->bytes);
+        f->bytes = r->bytes;
+        f->line = r->line;
+        return 0;
+    }
+    if (!ALLOC_GROW(f->queue, f->queue_room, f->queue_end + sizeof q + q.bytes + q.why_bytes))
+        return -ENOMEM;
+    at = mempcpy(f->queue + f->queue_end, &q, sizeof q);
+    if (q.bytes > 0)
+        memcpy(at, r->event, q.bytes);
+    if (q.why_bytes > 0)
+        memcpy(at + q.bytes, r->why, q.why_bytes);
+    f->queue_end += sizeof q + q.bytes + q.why_bytes;
+    return 0;
+}
+
+static ssize_t queued_take(struct mapped_file *f)
+{
+    const char *event = f->queue + f->queue_at + sizeof(struct queued);
+    struct queued q;
+
+    memcpy(&q, f->queue + f->queue_at, sizeof q);
+    f->queue_at += sizeof q + q.bytes + q.why_bytes;
+    if (f->queue_at == f->queue_end)
+        f->queue_at = f->queue_end = 0;
+    f->line = q.line;
+    if (q.kind == MAPPED_REFUSED)
+        return text_refuse(f->error, sizeof f->error, "line %ju: %s", (uintmax_t)q.line,
+                           event + q.bytes);
+    if (q.bytes > f->cap)
+        return text_refuse(f->error, sizeof f->error, "line %ju: longer than %zu bytes as protobuf",
+                           (uintmax_t)q.line, f->cap);
+    f->bare = q.why_bytes > 0 ? event + q.bytes : NULL;
+    memcpy(f->to, event, q.bytes);
+    return (ssize_t)q.bytes;
+}
+
 static int object_map(void *arg, struct form *form, const char *text, size_t bytes)
 {
     struct mapped_file *f = arg;
-    struct mapping_fault fault;
-    const ssize_t n =
-        mapper_event(f->mapper, f->mapping, &f->context, text, bytes, NULL, f->to, f->cap, &fault);
 
-    if (n == -EMSGSIZE)
-        return form_fail(form, "longer than %zu bytes as protobuf", f->cap);
-    f->bytes = n > 0 ? (size_t)n : 0;
-    return n > 0 ? 0 : form_fail(form, "%s", fault.sentence);
+    return mapper_object(f->mapper, text, bytes, NULL, f->json.line_number);
 }
 
 static int failed(struct mapped_file *f, int e)
 {
     const char *sentence = f->is_csv ? f->rows.error : f->json.error;
 
+    f->line = f->is_csv ? f->rows.row.line_number : f->json.line_number;
+    e = e == -ECANCELED ? -ENOMEM : e;
     return text_fail(f->error, sizeof f->error, e, "%s",
                      e == -EINVAL || e == -EILSEQ ? sentence : strerror(-e));
 }
@@ -55,13 +109,18 @@ static int failed(struct mapped_file *f, int e)
 int mapped_file_open(struct mapped_file *f, const struct mapping *m, const struct input *in,
                      bool is_csv)
 {
+    struct mapping_fault fault;
     int e = mapper_open(&f->mapper);
 
     f->mapping = m;
     f->is_csv = is_csv;
     f->lines = is_csv ? &f->rows.row.lines : &f->json.lines;
+    f->context.take = result_take;
+    f->context.take_arg = f;
+    if (e == 0 && mapper_begin(f->mapper, m, &f->context, &fault) < 0)
+        return text_refuse(f->error, sizeof f->error, "%s", fault.sentence);
     if (e == 0)
-        e = is_csv ? mapping_rows_open(&f->rows, m, in) : read_json_init(&f->json, in);
+        e = is_csv ? mapping_rows_open(&f->rows, f->mapper, m, in) : read_json_init(&f->json, in);
     f->json.read = object_map;
     f->json.read_arg = f;
     return e < 0 ? failed(f, e) : 0;
@@ -72,25 +131,43 @@ void mapped_file_close(struct mapped_file *f)
     mapping_rows_close(&f->rows);
     read_json_fini(&f->json);
     mapper_close(f->mapper);
+    free(f->queue);
 }
 
 ssize_t mapped_file_next(struct mapped_file *f, uint8_t *to, size_t cap)
 {
-    int rc;
-
     f->to = to;
     f->cap = cap;
-    rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
-    if (rc == 0)
-        return 0;
-    f->line = f->is_csv ? f->rows.row.line_number : f->json.line_number;
-    if (rc > 0 && f->is_csv && object_map(f, &f->form, f->rows.object, f->rows.object_bytes) < 0)
-        return text_refuse(f->error, sizeof f->error, "line %ju: %s", (uintmax_t)f->line,
-                           f->form.error);
-    return rc > 0 ? (ssize_t)f->bytes : failed(f, rc);
+    f->bytes = 0;
+    f->bare = NULL;
+    while (f->bytes == 0 && f->queue_end == 0 && !f->has_ended) {
+        int rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
+
+        f->has_ended = rc == 0;
+        rc = f->has_ended ? mapper_end(f->mapper) : rc;
+        if (rc < 0)
+            return failed(f, rc);
+    }
+    return f->bytes > 0 || f->queue_end == 0 ? (ssize_t)f->bytes : queued_take(f);
+}
+
+/* A mapper writes the type, the source and the id first, and each has a length of one byte. */
+struct quick_event mapped_file_event(const struct mapped_file *f)
+{
+    struct quick_event e = { .timestamp = true };
+    const uint8_t *at = f->to + 2;
+
+    if (at[0] >> 3 == sluice_v1_Event_source_tag) {
+        e.source = (const char *)at + 2;
+        e.source_bytes = at[1];
+        at += 2 + at[1];
+    }
+    e.id = at + 2;
+    e.id_bytes = at[0] >> 3 == sluice_v1_Event_id_tag ? at[1] : 0;
+    return e;
 }
 
 bool mapped_file_ready(struct mapped_file *f)
 {
-    return f->is_csv ? csv_row_ready(&f->rows.row) : lines_ready(f->lines);
+    return f->queue_end > 0 || (f->is_csv ? csv_row_ready(&f->rows.row) : lines_ready(f->lines));
 }

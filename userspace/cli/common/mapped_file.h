@@ -22,19 +22,27 @@ struct mapped_file {
     struct mapping_rows rows;
     struct lines *lines; /* of one of these */
     uint64_t line;       /* on which the event begins that was read last */
+    uint64_t left_out;   /* records that the mapping has skipped */
+    const char *skipped; /* the reason of the last one */
+    const char *bare;    /* why `invalid: store` took that event without its detail, or NULL */
+    char *queue;         /* further results of the record that was read last */
+    size_t queue_at, queue_end, queue_room;
+    bool has_ended;
     uint8_t *to;
     size_t cap, bytes;
     struct form form; /* only for its error */
     char error[FORM_ERROR_BYTES_MAX + 64];
 };
 
-/* f is zeroed before. Returns 0, or a negative errno with f->error. */
+/* f is zeroed before, but for its context. Returns 0, or a negative errno with f->error. */
 int mapped_file_open(struct mapped_file *f, const struct mapping *m, const struct input *in,
                      bool is_csv);
 void mapped_file_close(struct mapped_file *f); /* safe on a zeroed one */
 /* Returns the bytes of the next event, 0 at the end, or a negative errno with f->error. After
  * -EINVAL, the next call goes on with the next event. */
 ssize_t mapped_file_next(struct mapped_file *f, uint8_t *to, size_t cap);
+/* The source and the id of that event, as long as its bytes stay. */
+struct quick_event mapped_file_event(const struct mapped_file *f);
 /* Returns false if the next event is not there yet, and may take long. */
 bool mapped_file_ready(struct mapped_file *f);
 

@@ -182,7 +182,7 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
         return 1;
     }
     if (e->mapped) {
-        const struct quick_event event = mapper_last_event(e->mapped->mapper);
+        const struct quick_event event = mapped_file_event(e->mapped);
 
         send_source_say(e, event.source, event.source_bytes);
         send_left_out_say(e);

@@ -97,7 +97,7 @@ int send_format_next(struct send_events *e, struct send_batch *batch)
 
 void send_left_out_say(struct send_events *e)
 {
-    const char *why = mapper_left_out(e->mapped->mapper);
+    const char *why = e->mapped->bare;
 
     if (why == NULL || e->left_out_said || e->options->quiet)
         return;

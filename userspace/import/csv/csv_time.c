@@ -175,8 +175,8 @@ int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *
     rc = form_set(f, field, message, text, bytes);
     if (rc < 0 && local_date_read(&v->local, text, bytes, date, &unsaid) == 0 && unsaid)
         return order_unsaid(f, text, bytes);
-    if (rc < 0 && !v->local.zone && strchr(text, ':') &&
-        local_date_read(&v->local, text, bytes, date, &unsaid) && !strpbrk(text, "+Zz"))
+    if (rc < 0 && !v->local.zone && local_date_read(&v->local, text, bytes, date, &unsaid) &&
+        !strpbrk(text, "+Zz"))
         return form_fail(f,
                          "\"%.*s\" has no time zone; --time-zone says that of all times (UTC, "
                          "America/New_York, ...)",

@@ -1,5 +1,5 @@
 /*
- * local_time.c - see local_time.h.
+ * local_time.c - reads the dates and times of day that vendors and spreadsheets write.
  */
 #include "import/csv/local_time.h"
 
@@ -7,8 +7,10 @@
 #include <errno.h>
 #include <stdint.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/clock.h"
+#include "base/decimal.h"
 #include "base/time/date.h"
 
 int local_time_open(struct local_time *l, const char *date, const char *zone, char *error,
@@ -53,31 +55,29 @@ static size_t numbers_read(const char *text, size_t bytes, unsigned ret[3], size
     for (unsigned i = 0; i < 3; i++) {
         digits[i] = digits_read(at, end, 4, &ret[i]);
         at += digits[i];
-        if (digits[i] == 0 ||
-            (i < 2 && (at == end || !strchr("-/.", *at) || (i == 1 && *at != text[digits[0]]))))
+        if (digits[i] == 0 || (i < 2 && (at == end || (*at != '-' && *at != '/' && *at != '.') ||
+                                         (i == 1 && *at != text[digits[0]]))))
             return 0;
         at += i < 2;
     }
     return (size_t)(at - text);
 }
 
-size_t local_date_read(const struct local_time *l, const char *text, size_t bytes,
-                       char ret[LOCAL_DATE_BYTES], bool *ret_unsaid)
+size_t local_day_read(enum date_order order, const char *text, size_t bytes, int32_t *ret_day,
+                      bool *ret_unsaid)
 {
     unsigned n[3], year, month, day;
     size_t digits[3], used = numbers_read(text, bytes, n, digits);
-    char date[40];
 
     *ret_unsaid = false;
     if (used && digits[0] == 4 && digits[1] <= 2 && digits[2] <= 2) {
         year = n[0], month = n[1], day = n[2];
     } else if (used && digits[2] == 4 && digits[0] <= 2 && digits[1] <= 2) {
-        bool day_first = l->order == DATE_ORDER_DAY_FIRST;
+        bool day_first = order == DATE_ORDER_DAY_FIRST;
 
-        *ret_unsaid = l->order == DATE_ORDER_UNSAID;
+        *ret_unsaid = order == DATE_ORDER_UNSAID;
         year = n[2], month = n[day_first], day = n[!day_first];
-    } else if (bytes >= 8 && digits_read(text, text + 8, 8, &n[0]) == 8 &&
-               (bytes == 8 || text[8] < '0' || text[8] > '9')) {
+    } else if (digits_read(text, text + bytes, 8, &n[0]) == 8) {
         used = 8;
         year = n[0] / 10000, month = n[0] / 100 % 100, day = n[0] % 100;
     } else {
@@ -86,106 +86,220 @@ size_t local_date_read(const struct local_time *l, const char *text, size_t byte
     if (*ret_unsaid || month < 1 || month > 12 || day < 1 ||
         day > (unsigned)date_month_days((int32_t)year, (int32_t)month))
         return 0;
-    snprintf(date, sizeof(date), "%04u-%02u-%02u", year, month, day);
+    *ret_day = date_to_days((int32_t)year, (int32_t)month, (int32_t)day);
+    return used;
+}
+
+size_t local_date_read(const struct local_time *l, const char *text, size_t bytes,
+                       char ret[LOCAL_DATE_BYTES], bool *ret_unsaid)
+{
+    int32_t days, year, month, day;
+    const size_t used = local_day_read(l->order, text, bytes, &days, ret_unsaid);
+    char date[40];
+
+    if (used == 0)
+        return 0;
+    date_from_days(days, &year, &month, &day);
+    snprintf(date, sizeof(date), "%04d-%02d-%02d", year, month, day);
     memcpy(ret, date, LOCAL_DATE_BYTES);
     return used;
 }
 
 /* --- times of day --------------------------------------------------------------------------- */
 
-/* H:MM, with seconds and decimals or without; or digits alone, HHMMSS. Returns how many bytes the
- * same is as HH:MM:SS.DECIMALS, 0 if it is none. */
-static size_t time_of_day(const char *text, size_t bytes, char ret[TEXT_TIME_BYTES_MAX])
-{
-    size_t digits = 0, at = 0;
+struct clock {
+    const char *at, *end; /* what is not read yet */
+    unsigned hour, minute, second, ns;
+};
 
-    while (digits < bytes && text[digits] >= '0' && text[digits] <= '9')
-        digits++;
-    if (bytes > 18)
-        return 0;
-    if (digits < bytes && text[digits] == ':') {
-        if (digits < 1 || digits > 2)
-            return 0;
-        if (digits == 1)
-            ret[at++] = '0';
-        memcpy(ret + at, text, bytes);
-        at += bytes;
-        if (at == 5) {
-            memcpy(ret + at, ":00", 3);
-            at += 3;
-        }
-        return at;
+static bool word_take(struct clock *c, const char *word)
+{
+    const size_t bytes = strlen(word);
+
+    if ((size_t)(c->end - c->at) < bytes || strncasecmp(c->at, word, bytes) != 0)
+        return false;
+    c->at += bytes;
+    return true;
+}
+
+static bool char_take(struct clock *c, char wanted)
+{
+    const bool is_there = c->at < c->end && *c->at == wanted;
+
+    c->at += is_there;
+    return is_there;
+}
+
+static bool two_digits_take(struct clock *c, unsigned *ret)
+{
+    return c->end - c->at >= 2 && digits_read(c->at, c->at + 2, 2, ret) == 2 && (c->at += 2, true);
+}
+
+/* Returns how many decimals of a second there are; 0 also for more than nine. */
+static size_t decimals_take(struct clock *c)
+{
+    const size_t n = digits_read(c->at, c->end, 9, &c->ns);
+
+    c->at += n;
+    c->ns *= (unsigned)decimal_power(9 - (unsigned)n) * (n > 0);
+    return n;
+}
+
+/* H:MM, with seconds and decimals or without, and AM or PM. */
+static bool colons_take(struct clock *c, size_t hour_digits)
+{
+    bool is_pm;
+
+    c->at += hour_digits + 1;
+    if (!two_digits_take(c, &c->minute))
+        return false;
+    if (char_take(c, ':') && (!two_digits_take(c, &c->second) ||
+                              ((char_take(c, '.') || char_take(c, ',')) && !decimals_take(c))))
+        return false;
+    if (c->at == c->end)
+        return true;
+    is_pm = word_take(c, " PM") || word_take(c, "PM");
+    if (!is_pm && !word_take(c, " AM") && !word_take(c, "AM"))
+        return true;
+    if (c->hour < 1 || c->hour > 12)
+        return false;
+    c->hour = c->hour % 12 + (is_pm ? 12 : 0);
+    return true;
+}
+
+/* HHMMSS. Decimals follow a point, NinjaTrader's seven a blank, and milli-, micro- or nanoseconds
+ * nothing. Other lengths are seconds since 1970, a date, or a time without its first zero. */
+static bool digits_take(struct clock *c)
+{
+    if (!two_digits_take(c, &c->hour) || !two_digits_take(c, &c->minute) ||
+        !two_digits_take(c, &c->second))
+        return false;
+    if (char_take(c, '.'))
+        return decimals_take(c) > 0;
+    if (c->end - c->at == 8 && c->at[1] >= '0' && c->at[1] <= '9' && char_take(c, ' '))
+        return decimals_take(c) == 7;
+    return decimals_take(c) % 3 == 0;
+}
+
+/* Z, UTC, GMT, +01:00 or GMT+0100. GMT+1 is none, because POSIX gives it the other sign. */
+static bool offset_take(struct clock *c, int *ret_s)
+{
+    unsigned hours, minutes;
+    bool is_named, is_west;
+
+    char_take(c, ' ');
+    is_named = word_take(c, "Z") || word_take(c, "UTC") || word_take(c, "GMT");
+    *ret_s = 0;
+    if (c->at == c->end)
+        return is_named;
+    is_west = char_take(c, '-');
+    if ((!is_west && !char_take(c, '+')) || !two_digits_take(c, &hours))
+        return false;
+    char_take(c, ':');
+    if (!two_digits_take(c, &minutes) || hours > 23 || minutes > 59)
+        return false;
+    *ret_s = (int)(hours * 60 + minutes) * (is_west ? -60 : 60);
+    return c->at == c->end;
+}
+
+static bool is_in_range(int64_t unix_s)
+{
+    return unix_s >= 0 && (uint64_t)unix_s < UINT64_MAX / NS_PER_S;
+}
+
+int local_moment(const struct local_time *l, int32_t day, uint64_t day_ns, uint64_t *ret_ns)
+{
+    const int64_t local_s = (int64_t)day * DAY_S + (int64_t)(day_ns / NS_PER_S);
+    struct local_recent *r = l->recent;
+    int64_t unix_s = r != NULL ? local_s - r->span.offset_s : 0;
+
+    /* Days away from a change of the offset, no time is shown twice or never. */
+    if (r == NULL || r->zone != l->zone || unix_s - 3 * DAY_S < r->span.from_s ||
+        unix_s + 3 * DAY_S > r->span.until_s) {
+        if (zone_unix_s(l->zone, local_s, &unix_s) < 0)
+            return -EINVAL;
+        if (r != NULL)
+            *r = (struct local_recent){ l->zone, zone_span(l->zone, unix_s) };
     }
-    /* Milli-, micro- or nanoseconds follow. Other lengths are seconds since 1970, a date, or a time
-     * without the nought at its front. */
-    if (digits < 6 || digits > 15 || digits % 3 != 0 ||
-        (digits < bytes && (digits != 6 || text[6] != '.')))
+    *ret_ns = (uint64_t)unix_s * NS_PER_S + day_ns % NS_PER_S;
+    return is_in_range(unix_s) ? 0 : -EINVAL;
+}
+
+int local_clock_read(const struct local_time *l, int32_t day, const char *text, size_t bytes,
+                     uint64_t *ret_ns)
+{
+    struct clock c = { .at = text, .end = text + bytes };
+    const size_t digits = digits_read(text, c.end, 2, &c.hour);
+    const bool has_colon = digits > 0 && digits < bytes && text[digits] == ':';
+    int64_t clock_s, unix_s;
+    int offset_s;
+
+    if (!(has_colon ? colons_take(&c, digits) : digits_take(&c)) || c.hour > 23 || c.minute > 59 ||
+        c.second > 59 || day < 0)
         return 0;
-    for (size_t i = 0; i < bytes; i++) {
-        if (i == 2 || i == 4)
-            ret[at++] = ':';
-        if (i == 6 && text[i] != '.')
-            ret[at++] = '.';
-        ret[at++] = text[i];
-    }
-    return at;
+    clock_s = (c.hour * 60 + c.minute) * 60 + c.second;
+    if (c.at == c.end && l->zone == NULL)
+        return 0;
+    if (c.at == c.end)
+        return local_moment(l, day, (uint64_t)clock_s * NS_PER_S + c.ns, ret_ns) < 0 ? -EINVAL : 1;
+    if (!offset_take(&c, &offset_s))
+        return 0;
+    unix_s = (int64_t)day * DAY_S + clock_s - offset_s;
+    *ret_ns = (uint64_t)unix_s * NS_PER_S + c.ns;
+    return is_in_range(unix_s);
 }
 
 /* --- the whole ------------------------------------------------------------------------------ */
 
-int local_time_read(const struct local_time *l, const char *text, size_t bytes,
-                    char ret[TEXT_TIME_BYTES_MAX])
-{
-    char whole[LOCAL_DATE_BYTES + 2 + TEXT_TIME_BYTES_MAX];
-    bool unsaid;
-    size_t used, at;
-    uint64_t ns;
-
-    if (!l->zone || bytes == 0)
-        return 0;
-    used = local_date_read(l, text, bytes, whole, &unsaid);
-    if (used && (used == bytes || !strchr("T D", text[used])))
-        return 0;
-    if (!used && !l->date)
-        return 0;
-    if (!used)
-        memcpy(whole, l->date, LOCAL_DATE_BYTES);
-    used += used > 0;
-    whole[LOCAL_DATE_BYTES] = 'T';
-    at = time_of_day(text + used, bytes - used, whole + LOCAL_DATE_BYTES + 1);
-    if (at == 0)
-        return 0;
-    at += LOCAL_DATE_BYTES + 1;
-    whole[at++] = 'Z';
-    if (text_time(whole, at, &ns) < 0)
-        return 0;
-    int64_t unix_s;
-
-    if (zone_unix_s(l->zone, (int64_t)(ns / NS_PER_S), &unix_s) < 0 || unix_s < 0)
-        return -EINVAL;
-    text_time_put(ret, (uint64_t)unix_s * NS_PER_S + ns % NS_PER_S);
-    return 1;
-}
-
-/* The midnight of l->date, as if it were UTC. */
-static int64_t midnight_s(const struct local_time *l)
+static int32_t own_day(const struct local_time *l)
 {
     unsigned n[3];
     size_t digits[3], used = numbers_read(l->date, LOCAL_DATE_BYTES, n, digits);
 
     assert(used == LOCAL_DATE_BYTES);
-    return (int64_t)date_to_days((int32_t)n[0], (int32_t)n[1], (int32_t)n[2]) * DAY_S;
+    return date_to_days((int32_t)n[0], (int32_t)n[1], (int32_t)n[2]);
+}
+
+static int64_t midnight_s(const struct local_time *l) { return (int64_t)own_day(l) * DAY_S; }
+
+int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns)
+{
+    bool unsaid;
+    int32_t day;
+    int64_t unix_s;
+    const size_t used = local_day_read(l->order, text, bytes, &day, &unsaid);
+
+    if (used == 0)
+        return l->date != NULL ? local_clock_read(l, own_day(l), text, bytes, ret_ns) : 0;
+    if (used < bytes)
+        return memchr("T D-", text[used], 4) != NULL
+                   ? local_clock_read(l, day, text + used + 1, bytes - used - 1, ret_ns)
+                   : 0;
+    /* Beside a date, eight digits are milliseconds. Some days begin at one o'clock. */
+    if (l->zone == NULL || (l->date != NULL && memchr("-/.", text[4], 3) == NULL && used == 8))
+        return 0;
+    unix_s = zone_reached_s(l->zone, (int64_t)day * DAY_S);
+    *ret_ns = (uint64_t)unix_s * NS_PER_S;
+    return is_in_range(unix_s);
+}
+
+int local_time_read(const struct local_time *l, const char *text, size_t bytes,
+                    char ret[TEXT_TIME_BYTES_MAX])
+{
+    uint64_t ns;
+    /* Without a zone, only a time that names its own after a blank is more than RFC 3339. */
+    const int rc = l->zone != NULL || memchr(text, ' ', bytes) != NULL
+                       ? local_time_ns(l, text, bytes, &ns)
+                       : 0;
+
+    if (rc > 0)
+        text_time_put(ret, ns);
+    return rc;
 }
 
 int local_time_of_day(const struct local_time *l, uint64_t day_ns, uint64_t *ret_ns)
 {
-    int64_t unix_s;
-
-    if (zone_unix_s(l->zone, midnight_s(l) + (int64_t)(day_ns / NS_PER_S), &unix_s) < 0 ||
-        unix_s < 0 || (uint64_t)unix_s >= UINT64_MAX / NS_PER_S)
-        return -EINVAL;
-    *ret_ns = (uint64_t)unix_s * NS_PER_S + day_ns % NS_PER_S;
-    return 0;
+    return local_moment(l, own_day(l), day_ns, ret_ns);
 }
 
 int64_t local_days_after(const struct local_time *l, uint64_t unix_ns)

@@ -2,7 +2,10 @@
  * local_time.h - times of a table that do not say all: not their zone, perhaps not their day.
  *
  *   2026-12-21 10:00:00.5, 2026/12/21 10:00, 2026-12-21D10:00:00     with a time zone
- *   12/21/2026 9:30                                                  and an order of days
+ *   20261221-10:00:00.5 (FIX), 20261221 100000 5000000 (NinjaTrader)
+ *   2026-12-21, 20261221 (the beginning of that day)
+ *   12/21/2026 9:30, 12/21/2026 2:30:00 PM                           and an order of days
+ *   21.12.2026 10:00:00.500 GMT+0100                                 with that order alone
  *   10:00:00.5, 100000.5, 100000500000000 (HHMMSS and decimals)      and a date
  *   36000500 (milliseconds since midnight)                           and a date and a unit
  *
@@ -26,10 +29,17 @@
 /* Where the year comes last: what the first number is. */
 enum date_order { DATE_ORDER_UNSAID, DATE_ORDER_DAY_FIRST, DATE_ORDER_MONTH_FIRST };
 
+/* The offset that was used last. It is zeroed before, and when its zone is closed. */
+struct local_recent {
+    const struct zone *zone;
+    struct zone_span span;
+};
+
 struct local_time {
     struct zone *zone; /* NULL: there is none, and nothing is changed */
     const char *date;  /* borrowed, YYYY-MM-DD; NULL: times have their own */
     enum date_order order;
+    struct local_recent *recent; /* borrowed; NULL: each time is looked up in the zone */
 };
 
 /* -EINVAL: error says why. */
@@ -47,7 +57,17 @@ size_t local_date_read(const struct local_time *l, const char *text, size_t byte
 int local_time_read(const struct local_time *l, const char *text, size_t bytes,
                     char ret[TEXT_TIME_BYTES_MAX]);
 
-/* Clocks show day_ns after the midnight of l->date. Returns 0, or -EINVAL as above. */
+/* The same with numbers: days since 1970, and Unix nanoseconds. */
+size_t local_day_read(enum date_order order, const char *text, size_t bytes, int32_t *ret_day,
+                      bool *ret_unsaid);
+int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns);
+/* Reads a time of that day. Returns as local_time_read() does. */
+int local_clock_read(const struct local_time *l, int32_t day, const char *text, size_t bytes,
+                     uint64_t *ret_ns);
+/* Clocks show day_ns after that day's midnight. Returns 0, or -EINVAL as above. */
+int local_moment(const struct local_time *l, int32_t day, uint64_t day_ns, uint64_t *ret_ns);
+
+/* The same on l->date. */
 int local_time_of_day(const struct local_time *l, uint64_t day_ns, uint64_t *ret_ns);
 /* How many days the zone's date at that moment is after l->date. */
 int64_t local_days_after(const struct local_time *l, uint64_t unix_ns);

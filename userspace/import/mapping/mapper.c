@@ -1,22 +1,15 @@
 /*
- * mapper.c - applies a mapping to an object: finds each field's value, and keeps the rest.
- *
- * The fields are collected in a struct quick_json, so the event gets the same scales and the same
- * bytes as one in Sluice's own form.
+ * mapper.c - takes an input through a mapping: finds the records in each object, and the case of
+ * each record.
  */
 #include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <strings.h>
-#include <xxhash.h>
 
-#include "base/json/json_check.h"
 #include "base/json/json_span.h"
-#include "base/protobuf/event_extra.h"
 #include "import/event_form_private.h"
-#include "import/mapping/mapping_private.h"
-
-#define OWN_TYPE_MIN 64
+#include "import/mapping/mapper_private.h"
 
 int mapper_open(struct mapper **ret)
 {
@@ -25,516 +18,273 @@ int mapper_open(struct mapper **ret)
 
     if (x == NULL)
         return -ENOMEM;
-    x->event.form = &exact;
+    x->draft = &x->drafts[0];
+    x->held = &x->drafts[1];
+    x->draft->event.form = x->held->event.form = &exact;
+    x->tree.bytes_max = MAPPING_OBJECT_BYTES_MAX;
     *ret = x;
     return 0;
 }
 
 void mapper_close(struct mapper *x)
 {
-    if (x != NULL)
-        json_tree_fini(&x->tree);
+    if (x == NULL)
+        return;
+    for (unsigned i = 0; i < 4; i++)
+        free(x->drafts[i / 2].side[i % 2].at);
+    json_tree_fini(&x->tree);
+    zone_close(x->zone);
+    free(x->header);
+    free(x->symbol);
+    free(x->equal);
     free(x);
 }
 
-struct quick_event mapper_last_event(const struct mapper *x) { return quick_json_event(&x->event); }
-
-bool mapper_assigned_time(const struct mapper *x) { return x->assigned_time; }
-
-const char *mapper_left_out(const struct mapper *x)
+int mapper_refuse(struct mapper *x, const char *member, const char *format, ...)
 {
-    return x->left_out.sentence[0] != '\0' ? x->left_out.sentence : NULL;
+    struct mapping_fault *fault = &x->fault;
+    va_list args;
+    int n = 0;
+
+    snprintf(fault->member, sizeof fault->member, "%s", member);
+    if (member[0] != '\0')
+        n = snprintf(fault->sentence, sizeof fault->sentence, "%s: ", fault->member);
+    va_start(args, format);
+    vsnprintf(fault->sentence + n, sizeof fault->sentence - (size_t)n, format, args);
+    va_end(args);
+    utf8_make_plain(fault->member);
+    utf8_make_plain(fault->sentence);
+    return -EINVAL;
 }
 
-/* --- paths ------------------------------------------------------------------------------------ */
-
-static inline bool has_name(const struct json_node *n, const struct mapping_step *s)
+void mapper_give(struct mapper *x, const struct mapped *result)
 {
-    uint64_t head;
-
-    memcpy(&head, n->name, sizeof head);
-    return n->name_bytes == s->number && (head & s->mask) == s->head &&
-           (s->number <= sizeof head || memcmp(n->name, s->name, s->number) == 0);
+    if (x->stopped == 0)
+        x->stopped = x->context->take(x->context->take_arg, result);
 }
 
-static const struct json_node *step_take(const struct mapper *x, const struct json_node *from,
-                                         const struct mapping_step *s)
+void mapper_give_fault(struct mapper *x, uint64_t line)
 {
-    uint32_t place = 0;
-
-    if (from->value.kind != (s->name != NULL ? VALUE_OBJECT : VALUE_LIST))
-        return NULL;
-    JSON_EACH (n, &x->tree, from) {
-        if (s->name != NULL ? has_name(n, s) : place++ == s->number)
-            return n;
-    }
-    return NULL;
+    mapper_give(x, &(struct mapped){ MAPPED_REFUSED, line, .why = x->fault.sentence,
+                                     .member = x->fault.member });
 }
 
-/* A member of the object itself, whose bit is among x->names. */
-static const struct json_node *member_find(const struct mapper *x, const struct mapping_path *p)
+/* --- an input --------------------------------------------------------------------------------- */
+
+/* Gives each $file.NAME its text. Returns the name of one that is needed and has none, or NULL. */
+static const char *file_parts_find(struct mapper *x)
 {
-    const struct json_node *n = &x->tree.node[x->by_name[__builtin_ctzll(p->bit)]];
-
-    while (n != NULL && !has_name(n, p->step))
-        n = json_node_at(&x->tree, n->next);
-    return n;
-}
-
-static inline const struct json_node *path_follow(const struct mapper *x, const struct json_node *n,
-                                                  const struct mapping_path *p)
-{
-    const struct mapping_step *s = p->step;
-
-    if (n == &x->tree.node[1] && p->bit != UINT64_MAX) {
-        n = (p->bit & x->names) != 0 ? member_find(x, p) : NULL;
-        s++;
-    }
-    for (; s < p->end && n != NULL; s++)
-        n = step_take(x, n, s);
-    return n;
-}
-
-/* null and "" are no values. */
-static bool has_value(const struct json_node *n)
-{
-    return n != NULL && n->value.kind != VALUE_NULL &&
-           (n->value.kind != VALUE_TEXT || n->value.bytes > 0);
-}
-
-/* The first path that has a value below `root`, or NULL. */
-static inline const struct mapping_path *paths_try(const struct mapper *x,
-                                                   const struct json_node *root,
-                                                   struct mapping_paths paths,
-                                                   const struct json_node **ret)
-{
-    for (const struct mapping_path *p = paths.at; p != paths.end; p++) {
-        if (has_value(*ret = path_follow(x, root, p)))
-            return p;
-    }
-    return NULL;
-}
-
-/* A member of the object itself has become a field, so it does not belong to the rest. */
-static void use(struct mapper *x, const struct json_node *n)
-{
-    if (x->used < sizeof x->use / sizeof x->use[0])
-        x->use[x->used++] = n;
-}
-
-/* --- values ----------------------------------------------------------------------------------- */
-
-static inline int scalar_get(struct mapper *x, const struct json_node *n, const char *member,
-                             struct text *ret)
-{
-    const struct value *v = &n->value;
-
-    if (v->kind == VALUE_LIST || v->kind == VALUE_OBJECT)
-        return mapper_refuse(x, member, "is %s, and has to be one value",
-                             v->kind == VALUE_LIST ? "a list" : "an object");
-    *ret = v->kind == VALUE_TRUE    ? (struct text){ "true", 4 }
-           : v->kind == VALUE_FALSE ? (struct text){ "false", 5 }
-                                    : (struct text){ v->text, v->bytes };
-    return 1;
-}
-
-static int made_add(struct mapper *x, const char *member, const char *text, size_t bytes)
-{
-    if (bytes > sizeof x->made - x->made_bytes)
-        return mapper_refuse(x, member, "is too long to be joined with others");
-    memcpy(x->made + x->made_bytes, text, bytes);
-    x->made_bytes += (uint32_t)bytes;
-    return 0;
-}
-
-/* Events keep their ids for ever, so this never changes. Lists and objects count as written. */
-static int digest_add(struct mapper *x, const struct json_node *const *part, size_t parts)
-{
-    XXH128_canonical_t each[MAPPING_PARTS_MAX], all;
-    char hex[2 * sizeof all];
-
-    for (size_t i = 0; i < parts; i++) {
-        const struct value *v = &part[i]->value;
-        struct text t = { x->text + part[i]->at, part[i]->end - part[i]->at };
-
-        if (v->kind != VALUE_LIST && v->kind != VALUE_OBJECT)
-            scalar_get(x, part[i], "", &t);
-        XXH128_canonicalFromHash(&each[i], XXH3_128bits(t.at, t.bytes));
-    }
-    XXH128_canonicalFromHash(&all, XXH3_128bits(each, parts * sizeof each[0]));
-    text_hex_put(hex, all.digest, sizeof all);
-    return made_add(x, "", hex, 2 * sizeof all);
-}
-
-/* Makes one value of several. Returns 1, 0 if one of them is missing, or -EINVAL. */
-static int parts_get(struct mapper *x, const struct json_node *root, const struct mapping_field *f,
-                     const char **ret_member, struct text *ret)
-{
-    const struct json_node *part[MAPPING_PARTS_MAX];
-    const size_t parts = (size_t)(f->parts.end - f->parts.at);
-    const uint32_t begin = x->made_bytes;
-
-    for (size_t i = 0; i < parts; i++) {
-        *ret_member = f->parts.at[i].text;
-        if (paths_try(x, root, (struct mapping_paths){ &f->parts.at[i], &f->parts.at[i + 1] },
-                      &part[i]) == NULL)
-            return 0;
-    }
-    if (f->digests && digest_add(x, part, parts) < 0)
-        return -EINVAL;
-    for (size_t i = 0; i < parts && !f->digests; i++) {
-        const char *member = f->parts.at[i].text, *before = i > 0 ? f->separator : "";
-
-        if (scalar_get(x, part[i], member, ret) < 0 ||
-            made_add(x, member, before, strlen(before)) < 0 ||
-            made_add(x, member, ret->at, ret->bytes) < 0)
-            return -EINVAL;
-        use(x, part[i]);
-    }
-    *ret = (struct text){ x->made + begin, x->made_bytes - begin };
-    return 1;
-}
-
-static int values_look_up(struct mapper *x, const struct mapping_field *f, const char *member,
-                          struct text *v)
-{
-    for (const struct yaml_node *row = f->values->first; row != NULL; row = row->next) {
-        if (strlen(row->name) == v->bytes && memcmp(row->name, v->at, v->bytes) == 0) {
-            *v = (struct text){ row->text, yaml_is_null(row) ? 0 : (uint32_t)strlen(row->text) };
-            return v->bytes > 0;
-        }
-    }
-    return mapper_refuse(x, member, "\"%.*s\" is not among the mapping's values for %s",
-                         SHOWN(v->at, v->bytes), f->name);
-}
-
-/* Returns 1, 0 if the object has no value for the field, or -EINVAL. */
-__attribute__((always_inline)) static inline int
-value_get(struct mapper *x, const struct json_node *root, const struct mapping_field *f,
-          const char **ret_member, struct text *ret)
-{
-    const struct json_node *n;
-    const struct mapping_path *p = paths_try(x, root, f->from, &n);
-    int rc = 0;
-
-    *ret_member = p != NULL ? p->text : f->from.at != NULL ? f->from.at->text : f->name;
-    if (p != NULL) {
-        rc = scalar_get(x, n, p->text, ret);
-        if (root == &x->tree.node[1])
-            use(x, n);
-    } else if (f->parts.at != NULL) {
-        rc = parts_get(x, root, f, ret_member, ret);
-    }
-    return rc > 0 && f->values != NULL ? values_look_up(x, f, *ret_member, ret) : rc;
-}
-
-/* --- fields ----------------------------------------------------------------------------------- */
-
-/* Each field of each event passes here, so its helpers are inlined. */
-__attribute__((flatten)) static int field_take(struct mapper *x, const struct json_node *root,
-                                               const struct mapping_field *f, struct level *level)
-{
-    const uint32_t used = x->used;
-    const char *member;
-    struct text v;
-    int rc = value_get(x, root, f, &member, &v);
-
-    if (rc > 0)
-        rc = mapper_value_set(x, f, member, v, level);
-    if (rc < 0 && f->optional) {
-        x->used = used;
-        rc = 0;
-    }
-    if (rc == 0 && f->fallback != NULL && f->fallback[0] != '\0')
-        rc = mapper_value_set(x, f, f->name, (struct text){ f->fallback, strlen(f->fallback) },
-                              level);
-    if (rc == 0 &&
-        (level != NULL ? f->member != ORDERS : mapping_field_is_required(f, x->event.seen)))
-        return mapper_refuse(x, member, "is missing, and the event needs it for its %s", f->name);
-    return rc;
-}
-
-static int levels_take(struct mapper *x, const struct mapping_field *f)
-{
-    const unsigned side = f->member == ASKS;
-    struct quick_json *q = &x->event;
-    const struct json_node *list;
-    const struct mapping_path *p = paths_try(x, &x->tree.node[1], f->from, &list);
-
-    if (p == NULL)
-        return 0;
-    if (list->value.kind != VALUE_LIST)
-        return mapper_refuse(x, p->text, "has to be a list of levels");
-    JSON_EACH (n, &x->tree, list) {
-        struct level *l = &q->level[side][q->levels[side]];
-
-        if (q->levels[side] == LEVELS_MAX)
-            return mapper_refuse(x, p->text, "has more than %zu levels", LEVELS_MAX);
-        *l = (struct level){ 0 };
-        q->levels[side]++;
-        for (unsigned i = 0; i < 3; i++) {
-            if (field_take(x, n, &f->level[i], l) < 0) {
-                const struct mapping_fault inner = *x->fault;
-
-                return mapper_refuse(x, p->text, "level %u: %s", q->levels[side], inner.sentence);
-            }
-        }
-    }
-    use(x, list);
-    q->seen |= BIT(f->member);
-    return 0;
-}
-
-/* The number of a type, or 0. With `invalid: store`, "64" is a name like any other. */
-static uint32_t type_number(const struct mapper *x, struct text v)
-{
-    static const struct text built_in[] = { { "trade", 5 }, { "quote", 5 }, { "orderbook", 9 } };
-    const struct mapping_context *c = x->context;
-    char name[FORM_NAME_BYTES_MAX];
-    uint64_t number;
-    int own;
-
-    for (uint32_t i = 0; i < sizeof built_in / sizeof built_in[0]; i++) {
-        if (v.bytes == built_in[i].bytes && strncasecmp(v.at, built_in[i].at, v.bytes) == 0)
-            return sluice_v1_EventType_TRADE + i;
-    }
-    if (text_uint64(v.at, v.bytes, &number) == 0)
-        return !x->mapping->stores_invalid && number >= OWN_TYPE_MIN && number <= INT8_MAX ? number
-                                                                                           : 0;
-    if (v.bytes >= sizeof name || memchr(v.at, '\0', v.bytes) != NULL)
-        return 0;
-    *(char *)mempcpy(name, v.at, v.bytes) = '\0';
-    own = c->type_of != NULL ? c->type_of(c->type_arg, name) : -ENOENT;
-    if (own >= OWN_TYPE_MIN)
-        return (uint32_t)own;
-    /* A mapping that makes no bars may still store objects that are called so. */
-    if (x->mapping->stores_invalid && !x->mapping->has_bars)
-        return 0;
-    return strcasecmp(name, "bar") == 0 || strcmp(name, EXTRA_BAR_NAME) == 0
-               ? sluice_v1_EventType_BAR
-               : 0;
-}
-
-static bool has_type_member(const struct mapper *x, const struct mapping_field *f)
-{
-    for (const struct mapping_path *p = f->from.at; p != f->from.end; p++) {
-        if (path_follow(x, &x->tree.node[1], p) != NULL)
-            return true;
-    }
-    return false;
-}
-
-static int type_take(struct mapper *x, const struct mapping_field *f, struct event_extra *extra)
-{
-    const bool stores = x->mapping->stores_invalid;
-    struct text v = { "", 0 };
-    const char *member;
-    const int rc = value_get(x, &x->tree.node[1], f, &member, &v);
-
-    if (rc == 0 && f->fallback != NULL)
-        v = (struct text){ f->fallback, (uint32_t)strlen(f->fallback) };
-    else if (rc == 0 && !(stores && (x->context->untyped || has_type_member(x, f))))
-        return mapper_refuse(x, member, "is missing, and the event needs it for its type");
-    else if (rc < 0 && !stores)
-        return rc;
-    x->event.type = type_number(x, v);
-    if (x->event.type != 0 && rc >= 0)
-        return 0;
-    if (x->event.type != 0) /* `values` does not list it, so it must not pass for that type */
-        v.bytes = 0;
-    if (!stores)
-        return mapper_refuse(x, member, "\"%.*s\" is not a type that the cluster knows",
-                             SHOWN(v.at, v.bytes));
-    x->event.type = sluice_v1_EventType_OTHER;
-    if (v.bytes <= EXTRA_TYPE_BYTES_MAX && memchr(v.at, '\0', v.bytes) == NULL) {
-        extra->type = v.at;
-        extra->type_bytes = v.bytes;
-    }
-    return 0;
-}
-
-static int quote_check(struct mapper *x)
-{
-    const struct quick_json *q = &x->event;
-
-    for (unsigned price = BID_PRICE; price <= ASK_PRICE; price += ASK_PRICE - BID_PRICE) {
-        if ((q->seen & (BIT(price) | BIT(price + 1))) == BIT(price + 1) &&
-            q->decimal[price + 1].digits != 0)
-            return mapper_refuse(x, "", "the quote has a size for its %s, and no price",
-                                 price == BID_PRICE ? "bid" : "ask");
-    }
-    return (q->seen & PRICES) != 0 ? 0 : mapper_refuse(x, "", "the quote has no price");
-}
-
-/* The node would refuse such a snapshot. All prices have the same scale by now. */
-static int snapshot_check(struct mapper *x)
-{
-    const struct quick_json *q = &x->event;
-
-    for (unsigned side = 0; side < 2; side++) {
-        int64_t before = 0;
-
-        for (uint32_t i = 0; i < q->levels[side]; i++) {
-            const struct level *l = &q->level[side][i];
-            const int64_t price = (int64_t)l->price.digits * (l->price.negative != side ? -1 : 1);
-
-            if (l->size.digits == 0 || (i > 0 && price >= before))
-                return mapper_refuse(x, side ? "asks" : "bids",
-                                     "level %u: a snapshot has its best price first, and no size 0",
-                                     i + 1);
-            before = price;
-        }
-    }
-    return 0;
-}
-
-static int detail_finish(struct mapper *x)
-{
-    struct quick_json *q = &x->event;
-    const char *fault;
-
-    if (q->detail == sluice_v1_Event_custom_tag && (q->seen & (BIT(SCHEMA) | BIT(BODY))) == 0)
-        q->detail = 0;
-    if (q->detail == 0 || q->detail == sluice_v1_Event_custom_tag)
-        return 0;
-    if (q->detail == sluice_v1_Event_trade_tag && (q->seen & (BIT(PRICE) | BIT(CANCELS))) == 0)
-        return mapper_refuse(x, "", "the trade has no price");
-    if (q->detail == sluice_v1_Event_quote_tag && quote_check(x) < 0)
-        return -EINVAL;
-    if (q->detail == sluice_v1_Event_orderbook_tag && (q->seen & (BIT(BIDS) | BIT(ASKS))) == 0)
-        return mapper_refuse(x, "", "the order book has neither bids nor asks");
-    if ((x->may_not_fit && x->mapping->rounds &&
-         !(mapper_decimals_fit(x, true) && mapper_decimals_fit(x, false))) ||
-        !quick_json_scale(q))
-        return mapper_refuse(
-            x, "",
-            "a price or size is too large for the decimals of the numbers beside "
-            "it%s",
-            x->mapping->rounds ? "" : "; a mapping with precision: round takes decimals away");
-    if (q->detail == sluice_v1_Event_bar_tag && (fault = quick_json_bar(q)) != NULL)
-        return mapper_refuse(x, "", "%s", fault);
-    return (q->seen & BIT(IS_SNAPSHOT)) != 0 && q->number[IS_SNAPSHOT] != 0 ? snapshot_check(x) : 0;
-}
-
-static int fields_take(struct mapper *x, struct event_extra *extra)
-{
-    const uint64_t identity = BIT(SOURCE) | BIT(ID) | BIT(TIMESTAMP);
     const struct mapping *m = x->mapping;
-    struct quick_json *q = &x->event;
-    const uint64_t names = x->names | 1; /* an empty object has its constants, too */
-    unsigned detail;
+    const char *lacking = NULL;
 
-    q->seen = 0;
-    x->may_not_fit = false;
-    x->left_out.sentence[0] = '\0';
-    q->levels[0] = q->levels[1] = q->attributes = x->made_bytes = x->used = 0;
-    if (type_take(x, &m->field[0], extra) < 0)
-        return -EINVAL;
-    q->detail = form_detail_of_type(q->type);
-    detail = q->detail != 0 ? 1u << (q->detail - sluice_v1_Event_trade_tag) : 0;
-    for (const struct mapping_field *f = &m->field[1]; f < &m->field[m->fields]; f++) {
-        if ((f->bits & names) == 0 || (f->details != 0 && (f->details & detail) == 0) ||
-            (f->level != NULL ? levels_take(x, f) : field_take(x, &x->tree.node[1], f, NULL)) >= 0)
+    for (const struct mapping_path *p = m->path; m->slots > 0 && p < &m->path[m->paths]; p++) {
+        const char *name = p->base == BASE_FILE ? p->text + strlen("$file.") : NULL;
+        const bool is_symbol = name != NULL && strcmp(name, "symbol") == 0;
+        const bool is_date = name != NULL && strcmp(name, "date") == 0;
+        const char *given = is_symbol ? x->context->symbol : is_date ? x->context->date : NULL;
+        struct text part = mapping_text(given != NULL ? given : "");
+
+        if (name == NULL)
             continue;
-        if (!m->stores_invalid || (BIT(f->member) & identity) != 0)
-            return -EINVAL;
-        if (mapper_left_out(x) == NULL)
-            x->left_out = *x->fault;
+        if (given == NULL)
+            mapping_file_fits(m->file, x->context->file, name, &part);
+        if (!utf8_valid(part.at, part.bytes))
+            part.bytes = 0;
+        x->file_part[p->slot].value = (struct value){ VALUE_TEXT, part.bytes, part.at };
+        if (part.bytes == 0 && (is_symbol ? m->needs_symbol : is_date && m->needs_date))
+            lacking = name;
     }
-    if (mapper_left_out(x) == NULL && detail_finish(x) == 0)
-        return 0;
-    if (mapper_left_out(x) == NULL)
-        x->left_out = *x->fault;
-    q->detail = 0;
-    return m->stores_invalid ? 0 : -EINVAL;
+    return lacking;
 }
 
-static void context_take(struct mapper *x, struct event_extra *extra)
+static int options_take(struct mapper *x)
 {
     const struct mapping_context *c = x->context;
-    struct quick_json *q = &x->event;
-    const struct text id = (q->seen & BIT(ID)) != 0 && !c->id_wins
-                               ? q->text[ID]
-                               : (struct text){ c->id, (uint32_t)c->id_bytes };
+    char why[ZONE_ERROR_BYTES];
+    int32_t day;
+    bool unsaid;
 
-    assert(id.bytes <= sizeof q->id);
-    q->id_bytes = id.bytes;
-    if (id.bytes > 0)
-        memcpy(q->id, id.at, id.bytes);
-    if ((q->seen & BIT(SOURCE)) == 0)
-        q->text[SOURCE] = (struct text){ c->source, (uint32_t)strlen(c->source) };
-    x->assigned_time = extra->timestamp_assigned = (q->seen & BIT(TIMESTAMP)) == 0;
-    if (extra->timestamp_assigned)
-        q->number[TIMESTAMP] = c->now_ns;
-    q->seen |= BIT(SOURCE) | BIT(TIMESTAMP);
+    if (c->symbol != NULL && (strlen(c->symbol) > quick_text_bytes_max[SYMBOL] ||
+                              !utf8_valid(c->symbol, strlen(c->symbol))))
+        return mapper_refuse(x, "", "--symbol is a text of at most %u bytes",
+                             quick_text_bytes_max[SYMBOL]);
+    if (c->date != NULL && (strlen(c->date) != LOCAL_DATE_BYTES ||
+                            local_day_read(DATE_ORDER_UNSAID, c->date, LOCAL_DATE_BYTES, &day,
+                                           &unsaid) != LOCAL_DATE_BYTES))
+        return mapper_refuse(x, "", "--date is a day such as 2026-12-21");
+    if (c->zone == NULL && x->mapping->needs_zone)
+        return mapper_refuse(x, "",
+                             "the times of this format have no zone; --time-zone says which it is "
+                             "(UTC, Europe/Athens, +02:00, ...)");
+    if (c->zone == NULL || (x->zone != NULL && strcmp(x->zone_name, c->zone) == 0))
+        return 0;
+    zone_close(x->zone);
+    x->zone = NULL;
+    snprintf(x->zone_name, sizeof x->zone_name, "%s", c->zone);
+    return zone_open(&x->zone, c->zone, why) == 0 ? 0
+                                                  : mapper_refuse(x, "", "--time-zone: %s", why);
 }
 
-/* --- the rest --------------------------------------------------------------------------------- */
-
-static bool is_rest(const struct mapper *x, const struct json_node *n)
+static const char *input_begin(struct mapper *x, const struct mapping *m,
+                               const struct mapping_context *c)
 {
-    const struct mapping_paths ignored = x->mapping->ignored;
+    x->mapping = m;
+    x->context = c;
+    x->source = mapping_text(c->source != NULL ? c->source : "");
+    x->input++;
+    x->stopped = 0;
+    x->symbols = x->lost_snapshots = 0;
+    x->is_table = x->holds = x->has_one_event = x->pointed_seen = false;
+    x->recent.zone = NULL;
+    return file_parts_find(x);
+}
 
-    for (uint32_t i = 0; i < x->used; i++) {
-        if (x->use[i] == n)
-            return false;
+int mapper_begin(struct mapper *x, const struct mapping *m, const struct mapping_context *c,
+                 struct mapping_fault *fault)
+{
+    const char *lacking = input_begin(x, m, c);
+    int e = options_take(x);
+
+    assert(x->source.bytes <= quick_text_bytes_max[SOURCE]);
+    if (e == 0 && lacking != NULL && c->file != NULL && m->file.at != m->file.end)
+        e = mapper_refuse(x, "", "the file's name is not like %s, so --%s has to give the %s",
+                          m->file.at->written.at, lacking, lacking);
+    else if (e == 0 && lacking != NULL)
+        e = mapper_refuse(x, "", "the records have no %s, so --%s has to give it", lacking,
+                          lacking);
+    if (e == 0 && m->has_content_ids)
+        e = mapper_equal_events_begin(x);
+    if (e < 0)
+        *fault = x->fault;
+    return e;
+}
+
+int mapper_end(struct mapper *x)
+{
+    x->events = 0;
+    mapper_book_flush(x);
+    return x->stopped;
+}
+
+/* --- cases and lists -------------------------------------------------------------------------- */
+
+static void case_apply(struct mapper *x, const struct mapping_case *k);
+
+/* Names the value that the first case looks at, which is where a feed has the kind of a message. */
+static void no_case_refuse(struct mapper *x, const struct mapping_case *k)
+{
+    const struct json_node *n = mapper_follow(x, x->scope.record, k->test->path);
+    const struct text v =
+        mapper_has_value(n) && !mapper_is_nested(n) ? mapper_scalar(n) : mapping_text("");
+
+    mapper_refuse(x, "", "none of the mapping's cases fits; %.60s is \"%.*s\"", k->test->path->text,
+                  SHOWN(v.at, v.bytes));
+    mapper_give_fault(x, x->line);
+}
+
+static void record_take(struct mapper *x, const struct mapping_case *k)
+{
+    bool has_fitted = false;
+
+    if (k->first == NULL) {
+        mapper_event_make(x, k);
+        return;
     }
-    for (const struct mapping_path *p = ignored.at; p != ignored.end; p++) {
-        if (has_name(n, p->step))
-            return false;
+    for (const struct mapping_case *one = k->first; one != NULL; one = one->next) {
+        /* A record that has given an event is not left out. */
+        if (!mapper_case_fits(x, one) || (has_fitted && one->skip != NULL))
+            continue;
+        case_apply(x, one);
+        has_fitted = true;
+        if (!one->also)
+            return;
+    }
+    if (!has_fitted)
+        no_case_refuse(x, k->first);
+}
+
+static void element_take(struct mapper *x, const struct mapping_case *k, const struct json_node *n)
+{
+    x->scope.record = n;
+    mapper_names_note(x, n);
+    record_take(x, k);
+}
+
+/* A list that begins with an object or a list has records. Any other one is a record itself. */
+static bool has_records(const struct mapper *x, const struct json_node *n)
+{
+    return n->value.kind == VALUE_LIST &&
+           (n->first == 0 || mapper_is_nested(&x->tree.node[n->first]));
+}
+
+/* Follows the steps from `s` on, of which * is each member or element. Returns false if they lead
+ * to no object or list. */
+static bool each_take(struct mapper *x, const struct mapping_case *k, const struct json_node *n,
+                      const struct mapping_step *s, const struct mapping_step *end)
+{
+    for (; s < end && n != NULL && !(s->name != NULL && s->number == 1 && *s->name == '*'); s++)
+        n = mapper_step(x, n, s);
+    if (n == NULL || !mapper_is_nested(n))
+        return false;
+    if (s == end && !has_records(x, n)) {
+        element_take(x, k, n);
+        return true;
+    }
+    JSON_EACH (one, &x->tree, n) {
+        if (x->stopped != 0)
+            break;
+        x->scope.keyed = s < end && n->value.kind == VALUE_OBJECT ? one : x->scope.keyed;
+        if (s < end)
+            each_take(x, k, one, s + 1, end);
+        else
+            element_take(x, k, one);
     }
     return true;
 }
 
-static bool is_named_by_a_path(const struct mapping *m, const struct json_node *n)
+static void case_apply(struct mapper *x, const struct mapping_case *k)
 {
-    for (const struct mapping_path *p = m->path; p < &m->path[m->paths]; p++) {
-        if (p->step < p->end && p->step->name != NULL && has_name(n, p->step))
-            return true;
+    const struct scope outer = x->scope;
+    const struct mapping_path *p = k->each.at;
+
+    if (k->skip != NULL) {
+        mapper_give(x, &(struct mapped){ MAPPED_SKIPPED, x->line, .why = k->skip });
+        return;
     }
-    return false;
+    if (p == NULL) {
+        record_take(x, k);
+        return;
+    }
+    for (bool found = false; p != k->each.end && !found; p += !found) {
+        const struct json_node *base = mapper_base(x, outer.record, p);
+
+        x->scope.parent = outer.record;
+        found = each_take(x, k, base, p->step, p->end);
+        x->scope = outer;
+    }
+    if (p == k->each.end) {
+        mapper_refuse(x, k->each.at->text, "is missing, or is neither a list nor an object");
+        mapper_give_fault(x, x->line);
+    }
 }
 
-static int rest_take(struct mapper *x, struct event_extra *extra)
+static void root_set(struct mapper *x, const struct json_node *root)
 {
-    const struct mapping *m = x->mapping;
-    const struct json_node *root = &x->tree.node[1];
-    char *at = x->rest;
-
-    if (m->rest == MAPPING_WHOLE) {
-        extra->json = (struct json_slice){ x->text + root->at, x->text + root->end };
-        extra->is_whole = true;
-    } else if (m->rest != MAPPING_DROP) {
-        JSON_EACH (n, &x->tree, root) {
-            if (m->rest == MAPPING_REFUSE && !is_named_by_a_path(m, n))
-                return mapper_refuse(x, n->name, "is a member that the mapping does not know");
-            if (m->rest == MAPPING_KEEP && is_rest(x, n)) {
-                *at = at == x->rest ? '{' : ',';
-                at = mempcpy(at + 1, x->text + n->at, n->end - n->at);
-            }
-        }
-    }
-    if (at == x->rest && extra->json.at == NULL && extra->envelope.at != NULL)
-        *at++ = '{'; /* an envelope needs an object beside it */
-    if (at > x->rest) {
-        *at++ = '}';
-        extra->json = (struct json_slice){ x->rest, at };
-    }
-    if (extra->json.end - extra->json.at > JSON_CHECK_BYTES_MAX)
-        return mapper_refuse(x, "",
-                             "the object is longer than an event can be: the setting "
-                             "event.bytes_max allows 60000 bytes at most");
-    if (extra->json.at != NULL && x->tree.depth > JSON_CHECK_DEPTH_MAX)
-        return mapper_refuse(x, "", "lists and objects are nested more than %u levels deep",
-                             JSON_CHECK_DEPTH_MAX);
-    return 0;
+    x->scope = (struct scope){ .root = root, .record = root };
+    mapper_names_note(x, root);
 }
 
-/* --- the whole -------------------------------------------------------------------------------- */
+void mapper_record(struct mapper *x, const struct json_node *root)
+{
+    root_set(x, root);
+    case_apply(x, &x->mapping->kase[0]);
+}
+
+/* --- objects ---------------------------------------------------------------------------------- */
 
 static int object_read(struct mapper *x, const char *text, size_t bytes, bool is_alone)
 {
-    const size_t looked = bytes < MAPPER_OBJECT_BYTES_MAX ? bytes : MAPPER_OBJECT_BYTES_MAX;
+    const size_t most = mapping_object_bytes_max(x->mapping), looked = bytes < most ? bytes : most;
     struct json_span span = { 0 };
     struct text_fault f;
     size_t at = 0;
@@ -545,11 +295,13 @@ static int object_read(struct mapper *x, const char *text, size_t bytes, bool is
         return mapper_refuse(x, "", "there is no memory for the object");
     if (e < 0 && looked < bytes && json_span(&span, text, looked, &at) != JSON_SPAN_DONE &&
         at == looked)
-        return mapper_refuse(x, "", "the object is longer than 256 KiB, or has no end");
+        return mapper_refuse(x, "", "the object is longer than %s, or has no end",
+                             x->mapping->is_extended ? "16 MiB" : "256 KiB");
     if (e < 0)
         return mapper_refuse(x, "", "line %u, column %u of the object: %.300s", f.line, f.column,
                              f.sentence);
-    if (x->tree.node[1].value.kind != VALUE_OBJECT)
+    if (x->tree.node[1].value.kind != VALUE_OBJECT &&
+        (x->tree.node[1].value.kind != VALUE_LIST || !x->mapping->is_extended))
         return mapper_refuse(x, "", "an event has to be a JSON object");
     for (at = x->tree.node[1].end; is_alone && at < bytes; at++) {
         if (memchr(" \t\r\n", text[at], 4) == NULL)
@@ -558,58 +310,116 @@ static int object_read(struct mapper *x, const char *text, size_t bytes, bool is
     return 0;
 }
 
-static void names_note(struct mapper *x)
+int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_end, uint64_t line)
 {
-    uint64_t names = 0;
+    ssize_t n = object_read(x, text, bytes, ret_end == NULL);
 
-    JSON_EACH (n, &x->tree, &x->tree.node[1]) {
-        const uint64_t bit = json_name_bit(n->name, n->name_bytes);
-
-        if ((names & bit) == 0)
-            x->by_name[__builtin_ctzll(bit)] = (uint32_t)(n - x->tree.node);
-        names |= bit;
+    x->line = line;
+    x->events = 0;
+    if (ret_end != NULL)
+        *ret_end = n == 0 ? x->tree.node[1].end : 0;
+    if (n == 0 && x->mapping->input == MAPPING_DYNAMODB) {
+        n = x->tree.node[1].value.kind == VALUE_OBJECT
+                ? mapper_dynamodb_unwrap(x)
+                : mapper_refuse(x, "", "an item has to be a JSON object");
+        n = n < 0 ? n : object_read(x, x->plain, (size_t)n, true);
     }
-    x->names = names;
+    if (n < 0) {
+        mapper_give_fault(x, line);
+    } else if (!has_records(x, &x->tree.node[1])) {
+        mapper_record(x, &x->tree.node[1]);
+    } else {
+        JSON_EACH (one, &x->tree, &x->tree.node[1]) {
+            if (x->stopped == 0)
+                mapper_record(x, one);
+        }
+    }
+    return x->stopped;
 }
 
-static ssize_t event_write(struct mapper *x, const struct event_extra *extra, uint8_t *to,
-                           size_t cap)
-{
-    /* Near the end of the caller's room, the fields are written elsewhere first. */
-    uint8_t *const first = cap >= sizeof x->fields ? to : x->fields;
-    const size_t n = quick_json_write(&x->event, first);
-    const uint8_t *end;
+struct only_event {
+    uint8_t *to;
+    size_t cap;
+    ssize_t bytes;
+};
 
-    if (n > cap)
-        return -EMSGSIZE;
-    if (first != to)
-        memcpy(to, first, n);
-    end = event_extra_put(to + n, to + cap, extra);
-    return end != NULL ? end - to : -EMSGSIZE;
+static int only_take(void *arg, const struct mapped *r)
+{
+    struct only_event *o = arg;
+
+    o->bytes = r->kind != MAPPED_EVENT ? -EINVAL
+               : r->bytes > o->cap     ? -EMSGSIZE
+                                       : (ssize_t)r->bytes;
+    if (o->bytes > 0)
+        memcpy(o->to, r->event, r->bytes);
+    return -ECANCELED;
 }
 
 ssize_t mapper_event(struct mapper *x, const struct mapping *m, const struct mapping_context *c,
                      const char *text, size_t bytes, size_t *ret_end, uint8_t *to, size_t cap,
                      struct mapping_fault *fault)
 {
-    struct event_extra extra = { .envelope = c->envelope };
+    struct only_event only = { to, cap, -EINVAL };
+    struct mapping_context own = *c;
 
-    x->mapping = m;
-    x->context = c;
-    x->fault = fault;
-    if (object_read(x, text, bytes, ret_end == NULL) < 0)
+    own.take = only_take;
+    own.take_arg = &only;
+    if (mapper_begin(x, m, &own, fault) < 0)
         return -EINVAL;
-    if (ret_end != NULL)
-        *ret_end = x->tree.node[1].end;
-    if (m->input == MAPPING_DYNAMODB) {
-        const ssize_t n = mapper_dynamodb_unwrap(x);
+    x->has_one_event = true;
+    x->fault.member[0] = x->fault.sentence[0] = '\0';
+    if (mapper_object(x, text, bytes, ret_end, 1) == 0)
+        mapper_end(x);
+    if (only.bytes == -EINVAL)
+        *fault = x->fault;
+    x->context = NULL;
+    return only.bytes;
+}
 
-        if (n < 0 || object_read(x, x->plain, (size_t)n, true) < 0)
-            return -EINVAL;
+/* --- recognising ------------------------------------------------------------------------------ */
+
+/* The header has all the names, and no others unless the last one is "...". */
+static bool header_fits(const struct mapper *x, struct mapping_words names)
+{
+    const bool is_open = names.at != names.end && strcmp(names.end[-1].written.at, "...") == 0;
+
+    names.end -= is_open;
+    for (const struct mapping_word *w = names.at; w != names.end; w++) {
+        unsigned i = 1;
+
+        while (i <= x->columns && strcmp(x->cell[i].name, w->written.at) != 0)
+            i++;
+        if (i > x->columns)
+            return false;
     }
-    names_note(x);
-    if (fields_take(x, &extra) < 0 || rest_take(x, &extra) < 0)
-        return -EINVAL;
-    context_take(x, &extra);
-    return event_write(x, &extra, to, cap);
+    return is_open || names.end - names.at == x->columns - x->nameless_columns;
+}
+
+bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct mapping_sample *s)
+{
+    const struct mapping_context context = { .file = s->file };
+    struct mapping_fault fault;
+    bool fits = false;
+    int header = 0;
+
+    if (m->recognise == NULL || (s->row != NULL) != (m->input == MAPPING_CSV))
+        return false;
+    input_begin(x, m, &context);
+    if (s->row != NULL && (header = mapper_header(x, s->row, &fault)) == 0)
+        header = mapper_cells_take(x, s->row);
+    if (s->row == NULL)
+        header = object_read(x, s->json, s->json_bytes, false);
+    if (header == 0)
+        root_set(x, s->row != NULL ? &x->row
+                    : has_records(x, &x->tree.node[1]) && x->tree.node[1].first != 0
+                        ? &x->tree.node[x->tree.node[1].first]
+                        : &x->tree.node[1]);
+    for (const struct mapping_case *k = m->recognise; k != NULL && !fits; k = k->next) {
+        fits = (k->file.at == NULL ||
+                mapping_file_fits(k->file, s->file, NULL, &(struct text){ 0 })) &&
+               (k->header.at != NULL ? header > 0 && header_fits(x, k->header)
+                                     : header == 0 && mapper_case_fits(x, k));
+    }
+    x->context = NULL;
+    return fits;
 }

@@ -1,12 +1,12 @@
 /*
- * mapper.h - turns one JSON object into an event as a mapping says: for HTTP bodies, PutEvents and
- * files. mapping_rows.h does the same for the rows of a table.
+ * mapper.h - turns the objects or rows of one input, a file or the body of a request, into events
+ * as a mapping says. One record may give no event or several, and several rows may give one.
  *
- * Thread:  one mapper, one thread. It works with any mapping.
- * Memory:  about 600 KiB, of which little is touched, and a tree that grows with the largest object
- *          so far. Only objects with more than 24 members need more for a moment.
- * Limits:  MAPPER_OBJECT_BYTES_MAX.
- * Errors:  -EINVAL and a fault; -EMSGSIZE: the caller has no room for the event.
+ * Thread:  one mapper, one thread. It works with any mapping, one input after the other.
+ * Memory:  about 1 MiB, of which little is touched, and a tree and a book that grow with the
+ *          largest so far. Tables for ids and symbols come with the first mapping that needs them.
+ * Limits:  mapping_object_bytes_max(), CSV_COLUMNS_MAX.
+ * Errors:  a bad record is a result like an event. Only `take` can end a run of results.
  */
 #ifndef SLUICE_IMPORT_MAPPING_MAPPER_H
 #define SLUICE_IMPORT_MAPPING_MAPPER_H
@@ -15,16 +15,41 @@
 #include <sys/types.h>
 
 #include "base/json/json_scan.h"
+#include "import/csv/csv_row.h"
+#include "import/csv/local_time.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping.h"
 
-#define MAPPER_OBJECT_BYTES_MAX 262144u
+struct mapping_fault {
+    char member[64];    /* its path, or the column; "": the fault is not that of one member */
+    char sentence[400]; /* begins with the member and a colon, if there is one */
+};
 
-/* Defaults for the fields that the mapping does not name. */
+enum mapped_kind {
+    MAPPED_EVENT,
+    MAPPED_SKIPPED, /* the mapping leaves such records out, heartbeats for example */
+    MAPPED_REFUSED,
+};
+
+/* What has become of a record. It is valid during the call of `take`. */
+struct mapped {
+    enum mapped_kind kind;
+    uint64_t line;        /* as given with the record; of joined rows, with the first one */
+    const uint8_t *event; /* protobuf */
+    size_t bytes;
+    bool has_arrival_time;
+    /* Why it is no event. With an event: why `invalid: store` took it without its detail, or
+     * NULL. */
+    const char *why;
+    const char *member; /* of a refusal, as in struct mapping_fault */
+};
+
+/* What the caller knows beside the records. The mapper borrows it, and the caller may change now_ns
+ * and the id at any time. */
 struct mapping_context {
-    const char *source; /* at most 64 bytes */
-    uint64_t now_ns;    /* the time of arrival */
-    const char *id;
+    const char *source;         /* unless the mapping names one; at most 64 bytes */
+    uint64_t now_ns;            /* the time of arrival */
+    const char *id;             /* of an event that gets none from the mapping */
     size_t id_bytes;            /* at most 64; 0: the node assigns an id */
     bool id_wins;               /* over the mapping's id */
     bool untyped;               /* with `invalid: store`, an object without a type is stored, too */
@@ -32,11 +57,21 @@ struct mapping_context {
     /* The number of a type that is not built in, by its name, or negative. May be NULL. */
     int (*type_of)(void *arg, const char *name);
     void *type_arg;
-};
 
-struct mapping_fault {
-    char member[64];    /* its path, or the column; "": the fault is not that of one member */
-    char sentence[400]; /* begins with the member and a colon, if there is one */
+    /* These may be NULL or 0. The user's symbol, date and zone win over the file's name and the
+     * mapping's zone, and a record's own win over them. */
+    const char *file; /* its path; of a zip's member, "day.zip/member.csv" */
+    const char *symbol, *date, *zone;
+    enum date_order date_order;
+    /* Respells a price or size, such as 1.234,5, in as many bytes or fewer. Returns how many, or a
+     * negative number if it does not fit. */
+    int (*number)(void *arg, const char *text, size_t bytes, char *to);
+    void *number_arg;
+    uint32_t levels_max; /* a side of one event, if the cluster takes fewer than an event holds */
+
+    /* Gets each result in the order of the input. Returns 0, or a negative number to stop. */
+    int (*take)(void *arg, const struct mapped *result);
+    void *take_arg;
 };
 
 struct mapper;
@@ -44,17 +79,37 @@ struct mapper;
 int mapper_open(struct mapper **ret);
 void mapper_close(struct mapper *x); /* safe on NULL */
 
-/* Reads the object at the beginning of the text, and writes its event as protobuf. Returns the
- * event's bytes, and in *ret_end those of the object. With ret_end NULL, nothing may follow the
- * object. */
+/* Begins an input. Returns 0, or -EINVAL if it lacks a symbol, a date or a zone. */
+int mapper_begin(struct mapper *x, const struct mapping *m, const struct mapping_context *c,
+                 struct mapping_fault *fault);
+/* Shows it the first row of a table. Returns 1 if that is the header, 0 if it is due to
+ * mapper_row() as well, or -EINVAL. Only text, cell and cells of a row are read. */
+int mapper_header(struct mapper *x, const struct csv_row *row, struct mapping_fault *fault);
+unsigned mapper_columns(const struct mapper *x);
+
+/* These three return 0, or the error of `take`. */
+int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line);
+/* Reads the JSON object or list that begins the text; *ret_end gets its bytes, or 0 if it is not
+ * JSON. With ret_end NULL, nothing may follow it. */
+int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_end, uint64_t line);
+/* Ends the input: gives up the book whose rows were being joined. */
+int mapper_end(struct mapper *x);
+
+/* An input of one object and one event, without `take`. Returns the bytes written, -EINVAL and a
+ * fault, or -EMSGSIZE. */
 ssize_t mapper_event(struct mapper *x, const struct mapping *m, const struct mapping_context *c,
                      const char *text, size_t bytes, size_t *ret_end, uint8_t *to, size_t cap,
                      struct mapping_fault *fault);
-/* The source and the id of the event that was written last. */
-struct quick_event mapper_last_event(const struct mapper *x);
-/* Has that event the time of arrival? */
-bool mapper_assigned_time(const struct mapper *x);
-/* Why `invalid: store` has taken that event without its detail, or NULL. */
-const char *mapper_left_out(const struct mapper *x);
+
+/* The beginning of a file. A stream may begin with a greeting, so try its first objects in turn. */
+struct mapping_sample {
+    const char *file;          /* as in struct mapping_context */
+    const struct csv_row *row; /* the first row of a table, or NULL and */
+    const char *json;          /* an object or list */
+    size_t json_bytes;
+};
+
+/* Does the mapping's `recognise` claim the file? It ends the mapper's input. */
+bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct mapping_sample *s);
 
 #endif

@@ -15,8 +15,9 @@
 
 #include "config/yaml.h"
 
-#define MAPPING_TEXT_BYTES_MAX 15000u
-#define MAPPING_ERROR_BYTES    YAML_ERROR_BYTES
+#define MAPPING_TEXT_BYTES_MAX   15000u
+#define MAPPING_OBJECT_BYTES_MAX (16u << 20)
+#define MAPPING_ERROR_BYTES      YAML_ERROR_BYTES
 
 struct mapping;
 
@@ -25,8 +26,20 @@ int mapping_compile(struct mapping **ret, const char *file, const char *text, si
                     char error[MAPPING_ERROR_BYTES]);
 void mapping_free(struct mapping *m); /* safe on NULL */
 
-/* Returns "" if it has none. */
+/* These two return "" if it has none. */
 const char *mapping_description(const struct mapping *m);
+const char *mapping_documentation(const struct mapping *m);
 bool mapping_is_for_csv(const struct mapping *m);
+char mapping_separator(const struct mapping *m);
+/* Can it read a table that has no header? */
+bool mapping_has_columns(const struct mapping *m);
+/* Has it a key that nodes before PEER_VERSION_BARS do not know? Only such a mapping reads lists. */
+bool mapping_is_extended(const struct mapping *m);
+/* Does it find the events within an object by itself? */
+bool mapping_walks_lists(const struct mapping *m);
+/* Do its events depend on earlier records, so that an input has to be read from its beginning? */
+bool mapping_remembers(const struct mapping *m);
+/* Of a JSON object or list. */
+size_t mapping_object_bytes_max(const struct mapping *m);
 
 #endif

@@ -4,18 +4,24 @@
  */
 #include "import/mapping/mapping_set.h"
 
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define READY(name)                                                                                \
-    ".asciz \"" name "\"\n.incbin \"userspace/import/formats/" name ".yaml\"\n.byte 0\n"
+    ".asciz \"" #name "\"\n.incbin \"userspace/import/formats/" #name ".yaml\"\n.byte 0\n"
+
+/* The Makefile lists all files of the folder. */
+#ifndef FORMATS
+#define FORMATS READY(dynamodb) READY(open)
+#endif
 
 // clang-format off
 __asm__(".pushsection .rodata\n"
         ".global mapping_ready_list, mapping_ready_list_bytes\n"
         "mapping_ready_list:\n"
-        READY("dynamodb")
-        READY("open")
+        FORMATS
         "mapping_ready_list_end: .balign 8\n"
         "mapping_ready_list_bytes: .quad mapping_ready_list_end - mapping_ready_list\n"
         ".popsection\n");
@@ -24,6 +30,7 @@ __asm__(".pushsection .rodata\n"
 struct entry {
     struct named_mapping named;
     struct mapping *compiled;
+    atomic_bool is_tried;
     char error[MAPPING_ERROR_BYTES];
 };
 
@@ -59,6 +66,24 @@ bool mapping_is_named(const char *format)
     return format[0] != '\0' && strcmp(format, MAPPING_STRICT) != 0;
 }
 
+/* Only the first use of a mapping takes the lock. */
+static const struct named_mapping *entry_use(struct entry *e)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+
+    if (atomic_load_explicit(&e->is_tried, memory_order_acquire))
+        return &e->named;
+    pthread_mutex_lock(&lock);
+    if (!atomic_load_explicit(&e->is_tried, memory_order_relaxed)) {
+        (void)mapping_compile(&e->compiled, e->named.name, e->named.text, strlen(e->named.text),
+                              e->error);
+        e->named.mapping = e->compiled;
+        atomic_store_explicit(&e->is_tried, true, memory_order_release);
+    }
+    pthread_mutex_unlock(&lock);
+    return &e->named;
+}
+
 struct mapping_set *mapping_set_make(const char *list, size_t bytes)
 {
     struct mapping_set *s = calloc(1, sizeof *s + bytes + mapping_ready_list_bytes);
@@ -78,8 +103,9 @@ struct mapping_set *mapping_set_make(const char *list, size_t bytes)
     }
     at = s->list;
     for (struct entry *e = s->entry; at < end; at = mapping_list_next(at), e++) {
-        (void)mapping_compile(&e->compiled, at, text_of(at), strlen(text_of(at)), e->error);
-        e->named = (struct named_mapping){ at, text_of(at), e->compiled, e->error };
+        e->named = (struct named_mapping){ at, text_of(at), NULL, e->error };
+        if (at < s->list + bytes || strcmp(at, "open") == 0)
+            entry_use(e);
     }
     return s;
 }
@@ -106,7 +132,23 @@ const struct named_mapping *mapping_set_find(const struct mapping_set *s, const 
 {
     for (size_t i = 0; s != NULL && i < s->entries; i++) {
         if (strcmp(s->entry[i].named.name, name) == 0)
-            return &s->entry[i].named;
+            return entry_use(&s->entry[i]);
     }
     return NULL;
+}
+
+const struct named_mapping *mapping_set_recognise(const struct mapping_set *s, struct mapper *x,
+                                                  const struct mapping_sample *sample,
+                                                  const struct named_mapping **ret_second)
+{
+    const struct named_mapping *first = NULL;
+
+    *ret_second = NULL;
+    for (size_t i = 0; i < s->entries && *ret_second == NULL; i++) {
+        const struct named_mapping *n = entry_use(&s->entry[i]);
+
+        if (n->mapping != NULL && mapper_recognises(x, n->mapping, sample))
+            *(first == NULL ? &first : ret_second) = n;
+    }
+    return first;
 }

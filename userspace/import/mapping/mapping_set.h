@@ -2,13 +2,13 @@
  * mapping_set.h - mappings by their names, which users know as formats: the ready ones of
  * import/formats/, which are built into the programs, and a cluster's own.
  *
- * Thread:  any. A set does not change once it is made; one thread at a time holds and releases it.
+ * Thread:  any. One thread at a time holds and releases a set.
  * Memory:  allocated in mapping_set_make(), and freed by the last mapping_set_release().
  */
 #ifndef SLUICE_IMPORT_MAPPING_MAPPING_SET_H
 #define SLUICE_IMPORT_MAPPING_MAPPING_SET_H
 
-#include "import/mapping/mapping.h"
+#include "import/mapping/mapper.h"
 
 #define MAPPING_NAME_MAX 48u
 #define MAPPING_STRICT   "strict" /* the name of Sluice's own form, which has no mapping */
@@ -33,8 +33,9 @@ bool mapping_name_is_good(const char *name);
 
 struct mapping_set;
 
-/* Compiles the ready mappings and those of the list, which win. A later release may bring a ready
- * one with the name of a cluster's own. Returns NULL without memory. */
+/* The ready mappings and those of the list, which win: a later release may bring a ready one with
+ * the name of a cluster's own. Ready ones but `open` are compiled when they are first found.
+ * Returns NULL without memory. */
 struct mapping_set *mapping_set_make(const char *list, size_t bytes);
 /* Returns s with one more holder if it was made of the same list, else NULL. s may be NULL. */
 struct mapping_set *mapping_set_share(struct mapping_set *s, const char *list, size_t bytes);
@@ -42,6 +43,11 @@ void mapping_set_release(struct mapping_set *s); /* safe on NULL */
 
 /* Returns NULL if there is none. s may be NULL. */
 const struct named_mapping *mapping_set_find(const struct mapping_set *s, const char *name);
+
+/* The format that claims a file, or NULL. *ret_second is another one that does, or NULL. */
+const struct named_mapping *mapping_set_recognise(const struct mapping_set *s, struct mapper *x,
+                                                  const struct mapping_sample *sample,
+                                                  const struct named_mapping **ret_second);
 
 /* Does this value of http.format name a mapping? */
 bool mapping_is_named(const char *format);

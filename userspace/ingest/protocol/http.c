@@ -286,7 +286,9 @@ static void body_parse(struct worker *w, const struct connection *c, struct http
     const uint8_t *in = connection_in(w, c);
     const struct http_text key = { (const char *)in + x->key_at, x->key_bytes };
     struct http_form form = x->form;
+    struct http_mapping_options options;
     char source[HTTP_SOURCE_BYTES];
+    const char *error = NULL;
 
     if (form.format[0] != '\0') {
         form.mapping = http_format_find(w, form.format, &w->http->events);
@@ -295,6 +297,17 @@ static void body_parse(struct worker *w, const struct connection *c, struct http
         http_format_source(w, c, source);
         form.source = source;
         form.now_ns = w->now_unix_ns;
+        form.levels_max = w->stages.member_without_bars != 0 ? EVENT_OLD_LEVELS_MAX : 0;
+        /* A gateway's URLs may have these parameters with another meaning. */
+        if (x->query_bytes > 0 && (!http_format_is_default(w) || mapping_is_extended(form.mapping)))
+            error = http_mapping_options_read(
+                &options, (struct http_text){ (const char *)in + x->query_at, x->query_bytes },
+                &form);
+    }
+    if (error != NULL) {
+        w->http->events = (struct http_events){ .status = 400 };
+        snprintf(w->http->events.error, sizeof w->http->events.error, "%s", error);
+        return;
     }
     http_events_read(w->http->reader, &form, in + x->body_at, x->body_end - x->body_at, key,
                      type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,

@@ -49,6 +49,7 @@ struct reading {
     struct http_events *ret;
     const struct mapping *mapping; /* NULL: the strict form */
     struct mapping_context context;
+    char id[HTTP_KEY_BYTES_MAX + 8]; /* the context's */
 };
 
 enum http_media http_media_of(struct http_text content_type)
@@ -227,53 +228,80 @@ static size_t id_make(const struct reading *x, uint32_t n, char ret[HTTP_KEY_BYT
 
 /* --- mappings ------------------------------------------------------------------------------- */
 
-/* Adds the event of the object that begins the text. The caller adds the line to a refusal. */
-static bool object_map(struct reading *x, const char *text, size_t bytes, size_t *ret_end)
+/* A record that is left out is no fault. The caller adds the line to a refusal. */
+static int mapped_take(void *arg, const struct mapped *m)
 {
+    struct reading *x = arg;
     struct http_reader *r = x->r;
     uint8_t *to = r->events + r->used;
-    char id[HTTP_KEY_BYTES_MAX + 8];
-    struct mapping_context context = x->context;
-    struct mapping_fault fault;
-    ssize_t n;
 
-    context.id = id;
-    context.id_bytes = x->key.bytes > 0 ? id_make(x, x->ret->n, id) : 0;
-    n = mapper_event(r->mapper, x->mapping, &context, text, bytes, ret_end, to,
-                     r->events_bytes_max - r->used, &fault);
-    if (n == -EMSGSIZE)
-        return no_room(x);
-    if (n < 0) {
-        x->ret->event = x->ret->n + 1;
-        memcpy(x->ret->member, fault.member, sizeof fault.member);
-        return refuse(x->ret, 400, "%s", fault.sentence);
+    if (m->kind == MAPPED_SKIPPED) {
+        x->ret->left_out++;
+        return 0;
     }
-    x->ret->has_arrival_times |= mapper_assigned_time(r->mapper);
-    r->used += (size_t)n;
-    return event_add(x, to, (size_t)n);
+    if (m->kind == MAPPED_REFUSED) {
+        x->ret->event = x->ret->n + 1;
+        x->ret->line = (uint32_t)m->line;
+        snprintf(x->ret->member, sizeof x->ret->member, "%s", m->member);
+        return refuse(x->ret, 400, "%s", m->why) - 1;
+    }
+    if (m->bytes > r->events_bytes_max - r->used)
+        return no_room(x) - 1;
+    memcpy(to, m->event, m->bytes);
+    x->ret->has_arrival_times |= m->has_arrival_time;
+    r->used += m->bytes;
+    return event_add(x, to, m->bytes) - 1;
+}
+
+/* Before each call of the mapper. */
+static void id_renew(struct reading *x)
+{
+    x->context.id = x->id;
+    x->context.id_bytes = x->key.bytes > 0 ? id_make(x, x->ret->n, x->id) : 0;
 }
 
 static bool table_read(struct reading *x, const uint8_t *body, size_t bytes)
 {
     FILE *in = fmemopen((void *)(uintptr_t)body, bytes, "r");
     struct mapping_rows rows = { 0 };
-    int rc =
-        in != NULL ? mapping_rows_open(&rows, x->mapping, &(struct input){ .file = in }) : -ENOMEM;
+    int rc = in != NULL
+                 ? mapping_rows_open(&rows, x->r->mapper, x->mapping, &(struct input){ .file = in })
+                 : -ENOMEM;
 
-    while (rc >= 0 && (rc = mapping_rows_next(&rows)) > 0 &&
-           object_map(x, rows.object, rows.object_bytes, NULL))
-        continue;
-    x->ret->line = (uint32_t)rows.row.line_number;
-    if (rc == -EINVAL)
+    for (rc = rc == 0 ? 1 : rc; rc > 0; rc = mapping_rows_next(&rows))
+        id_renew(x);
+    if (rc < 0 && x->ret->line == 0)
+        x->ret->line = (uint32_t)rows.row.line_number;
+    if (rc == -EINVAL || rc == -EILSEQ)
         x->ret->event = x->ret->n + 1;
     if (rc == -ENOMEM)
         refuse(x->ret, 503, "there is no memory for a table");
-    else if (rc < 0)
+    else if (rc < 0 && rc != -ECANCELED)
         refuse(x->ret, 400, "%s", rows.error);
     mapping_rows_close(&rows);
     if (in != NULL)
         fclose(in);
     return rc == 0;
+}
+
+static bool json_read(struct reading *x, const char *text, size_t bytes, bool many);
+
+static bool mapped_read(struct reading *x, enum http_media media, const uint8_t *body, size_t bytes)
+{
+    struct mapping_fault fault;
+
+    if (http_reader_mapper(x->r) == NULL)
+        return refuse(x->ret, 503, "there is no memory for a mapping");
+    x->context.take = mapped_take;
+    x->context.take_arg = x;
+    if (mapper_begin(x->r->mapper, x->mapping, &x->context, &fault) < 0)
+        return refuse(x->ret, 400, "%s. In a URL, --NAME VALUE is ?NAME=VALUE", fault.sentence);
+    if (media == MEDIA_CSV || mapping_is_for_csv(x->mapping)
+            ? bytes > 0 && !table_read(x, body, bytes)
+            : !json_read(x, (const char *)body, bytes, true))
+        return false;
+    id_renew(x);
+    return mapper_end(x->r->mapper) == 0;
 }
 
 /* --- JSON ----------------------------------------------------------------------------------- */
@@ -310,7 +338,8 @@ static bool object_read(struct reading *x, const char *text, size_t bytes, size_
     ssize_t n;
 
     if (x->mapping != NULL) {
-        if (object_map(x, text + begin, bytes - begin, &end)) {
+        id_renew(x);
+        if (mapper_object(r->mapper, text + begin, bytes - begin, &end, 0) == 0) {
             *at = begin + end;
             return true;
         }
@@ -387,6 +416,7 @@ static bool list_read(struct reading *x, const char *text, size_t bytes, size_t 
 
 static bool json_read(struct reading *x, const char *text, size_t bytes, bool many)
 {
+    const bool maps_lists = x->mapping != NULL && mapping_is_extended(x->mapping);
     enum encoding encoding;
     size_t at;
 
@@ -394,9 +424,10 @@ static bool json_read(struct reading *x, const char *text, size_t bytes, bool ma
         return refuse(x->ret, 400,
                       "the body is not UTF-8; a compressed one needs the header Content-Encoding");
     at = blanks_skip(text, bytes, at); /* behind a byte order mark */
-    if ((!many || x->mapping != NULL) && is_at(text, bytes, at, '['))
+    if ((!many || x->mapping != NULL) && !maps_lists && is_at(text, bytes, at, '['))
         return list_read(x, text, bytes, at + 1);
-    while (is_at(text, bytes, at, '{') && (many || x->ret->n == 0)) {
+    while ((is_at(text, bytes, at, '{') || (maps_lists && is_at(text, bytes, at, '['))) &&
+           (many || x->ret->n == 0)) {
         if (!object_read(x, text, bytes, &at))
             return false;
         at = blanks_skip(text, bytes, at);
@@ -472,12 +503,17 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
                          form->mapping,
                          .context = { .source = form->source,
                                       .now_ns = form->now_ns,
+                                      .file = form->file,
+                                      .symbol = form->symbol,
+                                      .date = form->date,
+                                      .zone = form->zone,
+                                      .levels_max = form->levels_max,
                                       .type_of = type_of,
                                       .type_arg = type_arg } };
     bool good = true;
 
     assert(key.bytes <= HTTP_KEY_BYTES_MAX && bytes <= r->body_bytes_max);
-    ret->n = ret->bytes = ret->status = ret->event = ret->line = 0;
+    ret->n = ret->bytes = ret->status = ret->event = ret->line = ret->left_out = 0;
     ret->member[0] = '\0';
     ret->has_arrival_times = false;
     r->used = 0;
@@ -491,15 +527,12 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
         good = gunzip(r, &body, &bytes, ret);
     if (form->coding == CODING_ZSTD)
         good = unzstd(r, &body, &bytes, ret);
-    if (good && x.mapping != NULL && http_reader_mapper(r) == NULL)
-        good = refuse(ret, 503, "there is no memory for a mapping");
-    if (good && x.mapping != NULL && (form->media == MEDIA_CSV || mapping_is_for_csv(x.mapping)))
-        good = bytes == 0 || table_read(&x, body, bytes);
+    if (good && x.mapping != NULL)
+        good = mapped_read(&x, (enum http_media)form->media, body, bytes);
     else if (good && form->media == MEDIA_PROTOBUF)
         good = protobuf_read(&x, body, bytes);
     else if (good)
-        good = json_read(&x, (const char *)body, bytes,
-                         form->media == MEDIA_NDJSON || x.mapping != NULL);
-    if (good && ret->n == 0)
+        good = json_read(&x, (const char *)body, bytes, form->media == MEDIA_NDJSON);
+    if (good && ret->n == 0 && ret->left_out == 0)
         refuse(ret, 400, "the body has no event");
 }

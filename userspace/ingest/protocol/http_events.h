@@ -51,6 +51,8 @@ struct http_form {
     const struct mapping *mapping;
     const char *source;
     uint64_t now_ns;
+    uint32_t levels_max;
+    const char *file, *symbol, *date, *zone; /* these five as in struct mapping_context */
 };
 
 struct http_reader;
@@ -64,6 +66,7 @@ struct mapper *http_reader_mapper(struct http_reader *r);
 struct http_events {
     uint32_t n;             /* slices that are filled */
     uint32_t bytes;         /* of all of them */
+    uint32_t left_out;      /* records that a mapping has skipped */
     bool has_arrival_times; /* a mapping has given some of them the time of arrival */
     struct slice producer;  /* of an EventBatch */
     struct slice encoded;   /* that EventBatch as a whole */

@@ -34,6 +34,7 @@ struct http_exchange {
     struct http_chunks chunks;
     uint32_t seen, lines;             /* of the head: struct http_request */
     uint32_t key_at, key_bytes;       /* Idempotency-Key */
+    uint32_t query_at, query_bytes;   /* no bytes unless it has a parameter for a mapping */
     uint32_t origin_at, origin_bytes; /* Origin */
     uint32_t body_at, body_end;       /* so far, without the frames of chunks */
     uint32_t raw;                     /* the first byte that was not looked at yet */

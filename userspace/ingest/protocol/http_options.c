@@ -21,6 +21,45 @@ static bool durability_take(struct http_exchange *x, struct http_text value)
     return x->durability != 0;
 }
 
+static const char *const for_mappings[] = { "source", "symbol", "date", "time-zone", "file" };
+
+static int mapping_option_find(struct http_text name)
+{
+    for (size_t i = 0; i < sizeof for_mappings / sizeof *for_mappings; i++) {
+        if (http_text_is(name, for_mappings[i]))
+            return (int)i;
+    }
+    return -1;
+}
+
+const char *http_mapping_options_read(struct http_mapping_options *o, struct http_text query,
+                                      struct http_form *form)
+{
+    const struct {
+        char *text;
+        size_t cap;
+        const char **in_form;
+    } to[] = {
+        { o->source, sizeof o->source, &form->source },
+        { o->symbol, sizeof o->symbol, &form->symbol },
+        { o->date, sizeof o->date, &form->date },
+        { o->zone, sizeof o->zone, &form->zone },
+        { o->file, sizeof o->file, &form->file },
+    };
+    struct http_text name, value;
+
+    while (http_query_next(&query, &name, &value)) {
+        const int i = mapping_option_find(name);
+
+        if (i < 0)
+            continue;
+        if (http_unescape(value, true, to[i].text, to[i].cap) <= 0)
+            return "source, symbol, date, time-zone or file is empty, too long or not UTF-8";
+        *to[i].in_form = to[i].text;
+    }
+    return NULL;
+}
+
 /* The parameters have the names of the options of `sluice send`. */
 static const char *parameter_take(struct http_exchange *x, struct http_text name,
                                   struct http_text value)
@@ -57,7 +96,8 @@ static const char *parameter_take(struct http_exchange *x, struct http_text name
     }
     if (http_text_is(name, "round"))
         return form_round(text, &x->form.round) ? NULL : "round: is a number of decimals, 0 to 18";
-    return "the parameters are format, durability, text-ids, time-unit, numbers and round";
+    return "the parameters are format, durability, text-ids, time-unit, numbers and round; "
+           "and beside a format, source, symbol, date, time-zone and file";
 }
 
 /* Is the parameter meant for somebody else? One that is nearly ours is a mistake. */
@@ -105,6 +145,11 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
     x->form.media = (uint8_t)http_media_of(http_header(r, HEADER_CONTENT_TYPE));
     x->form.coding = (uint8_t)http_coding_of(http_header(r, HEADER_CONTENT_ENCODING));
     while (http_query_next(&rest, &name, &value)) {
+        if (mapping_option_find(name) >= 0) {
+            x->query_at = (uint32_t)((const uint8_t *)r->query.at - connection_in(w, c));
+            x->query_bytes = (uint32_t)r->query.bytes;
+            continue;
+        }
         if (http_format_is_default(w) && is_foreign(name))
             continue;
         *ret_error = parameter_take(x, name, value);
@@ -114,6 +159,9 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
     status = http_format_choose(w, &x->form, r, ret_error);
     if (status != 0)
         return status;
+    *ret_error = "the parameters source, symbol, date, time-zone and file need a format";
+    if (x->query_bytes > 0 && x->form.format[0] == '\0' && !http_format_is_default(w))
+        return 400;
     *ret_error = "Content-Type has to be application/json, application/x-ndjson or "
                  "application/x-protobuf, and Content-Encoding gzip or zstd, if there is one";
     if ((x->form.media >= MEDIA_UNKNOWN && x->form.format[0] == '\0') ||

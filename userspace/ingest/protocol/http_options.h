@@ -10,4 +10,13 @@
 unsigned http_options_take(struct worker *w, struct connection *c, struct http_exchange *x,
                            const struct http_request *r, const char **ret_error);
 
+/* The parameters that tell a mapping what its records do not say. */
+struct http_mapping_options {
+    char source[65], symbol[EVENT_SYMBOL_BYTES_MAX + 1], date[16], zone[64], file[256];
+};
+
+/* Reads them into o, and points the form at those that are given. Returns NULL, or an error. */
+const char *http_mapping_options_read(struct http_mapping_options *o, struct http_text query,
+                                      struct http_form *form);
+
 #endif

@@ -222,6 +222,8 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
     struct receipt_assigned a;
     size_t at_assigned = 0;
 
+    if (ids->n == 0)
+        return at;
     if (ids->at[0] > 0)
         return PUT(put_id(PUT(at, "\"eventId\":"), ids->at + 1, ids->at[0]), ",");
     if (receipt_next_assigned(r, &at_assigned, &a) && a.position == 0)

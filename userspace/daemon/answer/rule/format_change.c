@@ -45,7 +45,7 @@ int format_list(struct asked *a)
 static int check_set(struct asked *a)
 {
     const sluice_v1_RuleRequest *r = a->request;
-    const int node = cluster_lacking(a->p->cluster, PEER_VERSION_FLOWS);
+    int node = cluster_lacking(a->p->cluster, PEER_VERSION_FLOWS);
     char error[MAPPING_ERROR_BYTES];
     struct mapping *m = NULL;
     int e;
@@ -58,9 +58,17 @@ static int check_set(struct asked *a)
                             "nodes, with this release",
                             node);
     e = mapping_compile(&m, r->name, r->text, strlen(r->text), error);
-    mapping_free(m);
     if (e < 0)
         return asked_refuse(a, e, "%s", error);
+    node = mapping_is_extended(m) ? cluster_lacking(a->p->cluster, PEER_VERSION_BARS) : 0;
+    mapping_free(m);
+    if (node < 0)
+        return asked_refuse(a, node, "this node is being stopped");
+    if (node > 0)
+        return asked_refuse(a, -EOPNOTSUPP,
+                            "node %d does not answer, or has an earlier release that does not know "
+                            "all keys of this mapping",
+                            node);
     if (!formats_have_room(&a->rules, r->name, strlen(r->text)))
         return asked_refuse(a, -ENOSPC, "a cluster has at most %u formats, with %u KiB together",
                             FORMATS_MAX, CLUSTER_FORMATS_BYTES >> 10);

@@ -1,5 +1,5 @@
 /*
- * mapping_dynamodb.c - turns an item of a DynamoDB export into ordinary JSON.
+ * mapper_dynamodb.c - turns an item of a DynamoDB export into ordinary JSON.
  *
  * DynamoDB wraps each value in an object that names its type: {"Item": {"price": {"N": "10.5"}}}
  * becomes {"price": 10.5}. Sets become lists, and binary values stay base64. The result is never
@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "import/mapping/mapping_private.h"
+#include "import/mapping/mapper_private.h"
 
 struct unwrapper {
     struct mapper *x;

@@ -1,0 +1,24 @@
+description: the trade ticks of US equities in QuantConnect's LEAN
+documentation: https://github.com/QuantConnect/Lean/blob/master/Data/equity/readme.md
+
+input: csv
+columns: [time, price, size, exchange, condition, suspicious]
+header: optional
+file: "{date}_{symbol}_Trade_Tick*"
+recognise:
+  file: "{date}_*_Trade_Tick*"
+  when: { time: { like: "#*" }, suspicious: [0, 1] }
+
+ids: content
+rest: drop
+fields:
+  type: { value: trade }
+  timestamp: { from: time, unit: ms, date: $file.date, zone: America/New_York }
+  symbol: { from: $file.symbol, upper: true }
+  price: { from: price, unit: 1e-4 }
+  size: size
+  venue: exchange
+  currency: { value: USD }
+  # These are hexadecimal flags of LEAN's own, and no letters of the tape.
+  attributes.condition: { from: condition, none: 0 }
+  attributes.suspicious: { from: suspicious, values: { 0: "", 1: "true" } }

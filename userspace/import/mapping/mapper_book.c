@@ -1,0 +1,311 @@
+/*
+ * mapper_book.c - collects the levels of order books from lists, columns and rows.
+ *
+ * A book that one event cannot hold becomes several: the first has the best levels and is the
+ * snapshot, and the others add the rest as changes. Changes after a snapshot that was refused are
+ * refused too, because they would be applied to an older book.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <xxhash.h>
+
+#include "base/alloc.h"
+#include "base/decimal.h"
+#include "import/mapping/mapper_private.h"
+
+static bool is_snapshot(const struct quick_json *q)
+{
+    return (q->seen & BIT(IS_SNAPSHOT)) != 0 && q->number[IS_SNAPSHOT] != 0;
+}
+
+/* --- levels ----------------------------------------------------------------------------------- */
+
+static int level_add(struct mapper *x, struct draft *d, const struct book_level *l)
+{
+    struct book_side *s = &d->side[l->is_ask];
+
+    if (s->levels == MAPPER_LEVELS_MAX || !ALLOC_GROW(s->at, s->room, s->levels + 1))
+        return mapper_refuse(x, "", "the book has more than %zu levels on one side", s->levels);
+    s->at[s->levels] = *l;
+    s->at[s->levels].place = (uint32_t)s->levels;
+    s->levels++;
+    return 0;
+}
+
+static int level_take(struct mapper *x, const struct json_node *n, const struct mapping_field *f)
+{
+    const uint32_t made_bytes = x->made_bytes;
+    struct book_level l = { .is_ask = f->member == ASKS };
+
+    for (unsigned i = 0; i < (f->has_sides ? LEVEL_FIELDS : LEVEL_SIDE); i++) {
+        const int rc = mapper_field_take(x, n, &f->level[i], &l);
+
+        x->made_bytes = made_bytes;
+        if (rc < 0 || (rc == 0 && i == LEVEL_PRICE))
+            return rc;
+    }
+    return level_add(x, x->draft, &l);
+}
+
+static int level_refuse(struct mapper *x, const char *member, unsigned number)
+{
+    const struct mapping_fault inner = x->fault;
+
+    return mapper_refuse(x, member, "level %u: %s", number, inner.sentence);
+}
+
+static int list_take(struct mapper *x, const struct mapping_field *f)
+{
+    const struct json_node *list;
+    const struct mapping_path *p = mapper_try(x, x->scope.record, f->from, &list);
+    unsigned number = 0;
+
+    if (p == NULL)
+        return 0;
+    if (list->value.kind != VALUE_LIST)
+        return mapper_refuse(x, p->text, "has to be a list of levels");
+    JSON_EACH (n, &x->tree, list) {
+        number++;
+        if (level_take(x, n, f) < 0)
+            return level_refuse(x, p->text, number);
+    }
+    mapper_use(x, list);
+    return 1;
+}
+
+static int columns_take(struct mapper *x, const struct mapping_field *f)
+{
+    if (!x->is_table || x->level_numbers == 0)
+        return mapper_refuse(x, f->level[LEVEL_PRICE].from.at->text, "there are no such columns");
+    for (x->level_number = 0; x->level_number < x->level_numbers; x->level_number++) {
+        if (level_take(x, x->scope.record, f) < 0)
+            return level_refuse(x, f->name, x->level_number);
+    }
+    return 1;
+}
+
+static uint64_t key_of(struct mapper *x, const struct mapping_field *f)
+{
+    const struct quick_json *q = &x->draft->event;
+    uint64_t key = mapper_symbol_hash(q) + is_snapshot(q);
+
+    if (f->same.at == NULL && (q->seen & BIT(TIMESTAMP)) != 0)
+        key = XXH3_64bits_withSeed(&q->number[TIMESTAMP], sizeof q->number[0], key);
+    for (const struct mapping_path *p = f->same.at; p != f->same.end; p++) {
+        const struct json_node *n = mapper_follow(x, x->scope.record, p);
+        const struct text v =
+            mapper_has_value(n) && !mapper_is_nested(n) ? mapper_scalar(n) : mapping_text("");
+
+        key = XXH3_64bits_withSeed(v.at, v.bytes, key);
+    }
+    return key | UINT64_C(1) << 63; /* never 0 */
+}
+
+int mapper_levels_take(struct mapper *x, const struct mapping_field *f)
+{
+    struct draft *d = x->draft;
+    int rc;
+
+    d->needs_order |= f->has_sides || f->level[LEVEL_PRICE].may_lack;
+    if (f->from.at != NULL) {
+        rc = list_take(x, f);
+    } else if (f->is_numbered) {
+        rc = columns_take(x, f);
+    } else {
+        d->joins = true;
+        d->key = key_of(x, f);
+        rc = level_take(x, x->scope.record, f) < 0 ? -EINVAL : 1;
+    }
+    d->event.seen |= rc > 0 ? BIT(BIDS) | BIT(ASKS) : 0;
+    return rc;
+}
+
+/* --- snapshots -------------------------------------------------------------------------------- */
+
+/* Negative if a has the better price. */
+static int price_compare(const struct book_level *a, const struct book_level *b)
+{
+    const struct decimal *p = &a->level.price, *q = &b->level.price;
+    const __int128 left = (__int128)p->digits * decimal_power(q->scale) * (p->negative ? -1 : 1);
+    const __int128 right = (__int128)q->digits * decimal_power(p->scale) * (q->negative ? -1 : 1);
+
+    return ((left < right) - (left > right)) * (a->is_ask ? -1 : 1);
+}
+
+static int best_first(const void *left, const void *right)
+{
+    const struct book_level *a = left, *b = right;
+    const int order = price_compare(a, b);
+
+    return order != 0 ? order : (a->place > b->place) - (a->place < b->place);
+}
+
+/* The first level that the node would refuse in a snapshot, or s->levels. */
+static size_t disorder_find(const struct book_side *s)
+{
+    size_t i = 0;
+
+    while (i < s->levels && s->at[i].level.size.digits != 0 &&
+           (i == 0 || price_compare(&s->at[i - 1], &s->at[i]) < 0))
+        i++;
+    return i;
+}
+
+/* Of levels with one price, the last one counts. */
+static int snapshot_order(struct mapper *x, const struct draft *d, struct book_side *s)
+{
+    const size_t wrong = disorder_find(s);
+    size_t kept = 0;
+
+    if (wrong == s->levels)
+        return 0;
+    if (!d->needs_order)
+        return mapper_refuse(x, s->at->is_ask ? "asks" : "bids",
+                             "level %zu: a snapshot has its best price first, and no size 0",
+                             wrong + 1);
+    qsort(s->at, s->levels, sizeof *s->at, best_first);
+    for (size_t i = 0; i < s->levels; i++) {
+        if (s->at[i].level.size.digits != 0 &&
+            (i + 1 == s->levels || price_compare(&s->at[i], &s->at[i + 1]) != 0))
+            s->at[kept++] = s->at[i];
+    }
+    s->levels = kept;
+    return 0;
+}
+
+void mapper_book_lose(struct mapper *x, const struct draft *d)
+{
+    const struct mapping_fault fault = x->fault;
+    struct symbol_memory *s = is_snapshot(&d->event) && x->mapping->is_extended
+                                  ? mapper_symbol_memory(x, &d->event)
+                                  : NULL;
+
+    x->fault = fault;
+    if (s != NULL) {
+        x->lost_snapshots += !s->lacks_snapshot;
+        s->lacks_snapshot = true;
+    }
+}
+
+/* Rows of other symbols may stand between those of a snapshot. The later ones add to it then. */
+static int history_check(struct mapper *x, struct draft *d)
+{
+    struct symbol_memory *s = mapper_symbol_memory(x, &d->event);
+    const bool was_snapshot = is_snapshot(&d->event);
+
+    if (s == NULL)
+        return -EINVAL;
+    if (d->joins && was_snapshot && s->snapshot_key == d->key)
+        d->event.number[IS_SNAPSHOT] = 0;
+    s->snapshot_key = d->joins && was_snapshot ? d->key : 0;
+    if (s->lacks_snapshot && !is_snapshot(&d->event))
+        return mapper_refuse(x, "", "these changes belong to a snapshot that was refused");
+    x->lost_snapshots -= s->lacks_snapshot;
+    s->lacks_snapshot = false;
+    return 0;
+}
+
+/* --- events ----------------------------------------------------------------------------------- */
+
+/* Writes the levels from `done` on, at most `most` on each side. */
+static ssize_t part_write(struct mapper *x, struct draft *d, size_t done, size_t most)
+{
+    struct quick_json *q = &d->event;
+
+    for (unsigned side = 0; side < 2; side++) {
+        const struct book_side *s = &d->side[side];
+
+        for (q->levels[side] = 0; q->levels[side] < most && done + q->levels[side] < s->levels;
+             q->levels[side]++)
+            q->level[side][q->levels[side]] = s->at[done + q->levels[side]].level;
+    }
+    q->seen &= ~(BIT(PRICE_SCALE) | BIT(SIZE_SCALE));
+    return mapper_detail_finish(x, d) < 0 ? -EINVAL : mapper_event_write(x, d);
+}
+
+static int parts_give(struct mapper *x, struct draft *d)
+{
+    const bool splits = !x->has_one_event && !x->mapping->stores_invalid;
+    const bool asks_are_more = d->side[1].levels > d->side[0].levels;
+    const size_t levels = d->side[asks_are_more].levels;
+    size_t most = x->context->levels_max, done = 0;
+
+    most = most > 0 && most < LEVELS_MAX ? most : LEVELS_MAX;
+    if (levels > most && !splits)
+        return mapper_refuse(x, asks_are_more ? "asks" : "bids", "has more than %zu levels", most);
+    do {
+        const ssize_t n = part_write(x, d, done, most);
+
+        if (n < 0)
+            return -EINVAL;
+        mapper_event_give(x, d, (size_t)n);
+        d->event.number[IS_SNAPSHOT] = 0;
+        d->extra = (struct event_extra){ 0 };
+        d->part++;
+        done += most;
+    } while (done < levels && x->stopped == 0);
+    return 0;
+}
+
+int mapper_book_give(struct mapper *x, struct draft *d)
+{
+    const bool was_snapshot = is_snapshot(&d->event);
+
+    if ((d->joins || x->lost_snapshots > 0) && history_check(x, d) < 0)
+        return -EINVAL;
+    if ((!was_snapshot ||
+         (snapshot_order(x, d, &d->side[0]) == 0 && snapshot_order(x, d, &d->side[1]) == 0)) &&
+        parts_give(x, d) == 0)
+        return 0;
+    d->event.number[IS_SNAPSHOT] = was_snapshot;
+    mapper_book_lose(x, d);
+    return -EINVAL;
+}
+
+/* --- rows with one level each ----------------------------------------------------------------- */
+
+void mapper_book_flush(struct mapper *x)
+{
+    if (x->holds && mapper_book_give(x, x->held) < 0)
+        mapper_give_fault(x, x->held->line);
+    x->holds = false;
+}
+
+static void text_hold(struct text *t, char **at)
+{
+    t->at = memcpy(*at, t->at, t->bytes);
+    *at += t->bytes;
+}
+
+int mapper_book_join(struct mapper *x)
+{
+    static const uint8_t texts[] = { SOURCE, ID, SYMBOL, TRACEPARENT, VENUE, CURRENCY };
+    struct draft *d = x->draft;
+    char *at = x->held_texts;
+
+    _Static_assert(COUNT(texts) * 128 +
+                           ATTRIBUTES_MAX * ROOM(sluice_v1_Event_AttributesEntry, value) <=
+                       sizeof x->held_texts,
+                   "all texts of a book fit");
+    if (x->holds && x->held->key == d->key) {
+        x->held->may_not_fit |= d->may_not_fit;
+        for (unsigned side = 0; side < 2; side++) {
+            for (size_t i = 0; i < d->side[side].levels; i++) {
+                if (level_add(x, x->held, &d->side[side].at[i]) < 0)
+                    return -EINVAL;
+            }
+        }
+        return 0;
+    }
+    mapper_book_flush(x);
+    for (size_t i = 0; i < COUNT(texts); i++) {
+        if ((d->event.seen & BIT(texts[i])) != 0)
+            text_hold(&d->event.text[texts[i]], &at);
+    }
+    for (uint32_t i = 0; i < d->event.attributes; i++)
+        text_hold(&d->event.attribute[i][1], &at);
+    x->draft = x->held;
+    x->held = d;
+    x->holds = true;
+    return 0;
+}

@@ -1,0 +1,178 @@
+/*
+ * mapper_time.c - reads a value as a time, or as the length of a bar. Only the mapping says what a
+ * number counts, and from when.
+ */
+#include <errno.h>
+
+#include "base/clock.h"
+#include "base/time/date.h"
+#include "import/event_form_private.h"
+#include "import/mapping/mapper_private.h"
+#include "import/undefined.h"
+
+/* A number in a wrong unit is a time in 1970, or after 2262. */
+#define YEAR_1971_NS 31536000000000000u
+#define YEAR_1980_NS 315532800000000000u
+#define YEAR_2100_NS 4102444800000000000u
+
+static int number_time_read(const struct field_value *r, const struct text_decimal *d,
+                            uint64_t *ret)
+{
+    const int unit = r->f->unit;
+
+    if (unit == MAPPING_UNIT_UNSAID)
+        return mapper_misfit(r,
+                             "is a number, and the mapping gives no unit for it (s, ms, us or ns)");
+    if (unit != MAPPING_UNIT_AUTO)
+        return form_time_ns((enum form_time_unit)unit, d->digits, d->scale, ret) == 0 &&
+                       *ret >= YEAR_1971_NS && *ret < INT64_MAX
+                   ? 1
+                   : mapper_misfit(r, "is no time between 1971 and 2262 in the mapping's unit");
+    for (enum form_time_unit u = FORM_TIME_NS; u <= FORM_TIME_S; u++) {
+        if (form_time_ns(u, d->digits, d->scale, ret) == 0 && *ret >= YEAR_1980_NS &&
+            *ret < YEAR_2100_NS)
+            return 1;
+    }
+    return mapper_misfit(r, "is no time between 1980 and 2100 in any unit");
+}
+
+static struct local_time local_of(const struct field_value *r)
+{
+    const struct mapping_context *c = r->x->context; /* NULL while constants are tried */
+    struct local_time l = r->f->local;
+
+    if (c != NULL) {
+        l.zone = c->zone != NULL ? r->x->zone : l.zone;
+        l.order = c->date_order != DATE_ORDER_UNSAID ? c->date_order : l.order;
+        l.date = c->date;
+        l.recent = &r->x->recent;
+    }
+    return l;
+}
+
+/* An exponent is how spreadsheets write a number of which they have dropped the end. */
+static bool number_read(struct text v, struct text_decimal *ret)
+{
+    return memchr(v.at, 'e', v.bytes) == NULL && memchr(v.at, 'E', v.bytes) == NULL &&
+           text_decimal_round(v.at, v.bytes, TEXT_EXACT, ret) == 0 && !ret->negative;
+}
+
+static int local_result(const struct field_value *r, int rc, const uint64_t *ns)
+{
+    return rc < 0 ? mapper_misfit(r, "is in an hour that clocks there show twice or never")
+           : *ns >= INT64_MAX ? mapper_misfit(r, "is after the year 2262")
+                              : 1;
+}
+
+/* --- times of day ----------------------------------------------------------------------------- */
+
+/* Digits beyond nanoseconds are dropped: they are the noise of floating point. */
+static int count_read(const struct field_value *r, uint64_t *ret)
+{
+    static const int decimals[] = { [FORM_TIME_US] = 3, [FORM_TIME_MS] = 6, [FORM_TIME_S] = 9 };
+    struct text_decimal d;
+
+    if (!number_read(r->v, &d))
+        return -EINVAL;
+    for (; d.scale > decimals[r->f->unit]; d.scale--)
+        d.digits = (d.digits + (d.scale == decimals[r->f->unit] + 1 ? 5 : 0)) / 10;
+    return form_time_ns((enum form_time_unit)r->f->unit, d.digits, d.scale, ret) == 0 &&
+                   *ret < DAY_S * NS_PER_S
+               ? 0
+               : -EINVAL;
+}
+
+/* Spreadsheets drop the zero before 9 o'clock, and all but one of midnight's. */
+static int digits_or_clock_read(const struct local_time *l, int32_t day, struct text v,
+                                uint64_t *ret)
+{
+    char padded[16] = "0";
+    uint64_t number;
+
+    if (v.bytes == 1 && v.at[0] == '0')
+        v = mapping_text("000000");
+    if (v.bytes % 3 == 2 && v.bytes < sizeof padded && v.at[0] != '0' &&
+        text_uint64(v.at, v.bytes, &number) == 0) {
+        memcpy(padded + 1, v.at, v.bytes);
+        v = (struct text){ padded, v.bytes + 1 };
+    }
+    return local_clock_read(l, day, v.at, v.bytes, ret);
+}
+
+static int time_of_day_read(const struct field_value *r, uint64_t *ret)
+{
+    const struct local_time l = local_of(r);
+    const struct json_node *n;
+    const struct mapping_path *p = mapper_try(r->x, r->x->scope.record, r->f->date, &n);
+    struct field_value date = { r->x, r->f, p != NULL ? p->text : r->f->date.at->text, { "", 0 } };
+    bool unsaid = false;
+    uint64_t ns;
+    int32_t day;
+    int rc;
+
+    if (p != NULL && !mapper_is_nested(n))
+        date.v = mapper_scalar(n);
+    if (date.v.bytes == 0)
+        return mapper_refuse(r->x, date.member, "is missing, and the event needs it for its date%s",
+                             r->f->date.at->base == BASE_FILE ? "; --date gives one" : "");
+    if (local_day_read(l.order, date.v.at, date.v.bytes, &day, &unsaid) != date.v.bytes)
+        return mapper_misfit(&date, unsaid ? "needs date_order: dmy or mdy, or --date-order"
+                                           : "is not a date such as 2026-12-21");
+    mapper_use(r->x, n);
+    if (r->f->unit == MAPPING_UNIT_UNSAID)
+        rc = digits_or_clock_read(&l, day, r->v, ret);
+    else if (l.zone != NULL && count_read(r, &ns) == 0)
+        rc = local_moment(&l, day, ns, ret) < 0 ? -EINVAL : 1;
+    else
+        return mapper_misfit(r, "is not a time since midnight in the mapping's unit");
+    return rc != 0 ? local_result(r, rc, ret)
+                   : mapper_misfit(r, "is not a time of day, such as 09:30:00.25 or 093000250");
+}
+
+/* --- the whole -------------------------------------------------------------------------------- */
+
+int mapper_time_read(const struct field_value *r, uint64_t *ret)
+{
+    struct text_decimal d = { 0 };
+    struct local_time l;
+    int rc;
+
+    if (r->f->date.at != NULL)
+        return time_of_day_read(r, ret);
+    if (r->f->unit != MAPPING_UNIT_UNSAID && text_uint64(r->v.at, r->v.bytes, &d.digits) == 0 &&
+        d.digits > 0 && d.digits < INT64_MAX)
+        return number_time_read(r, &d, ret);
+    if (text_time(r->v.at, r->v.bytes, ret) == 0)
+        return *ret != 0 && *ret / NS_PER_S != INT64_MAX / NS_PER_S;
+    l = local_of(r);
+    if (d.digits == 0 && (rc = local_time_ns(&l, r->v.at, r->v.bytes, ret)) != 0)
+        return local_result(r, rc, ret);
+    if (is_undefined_time(r->v.at, r->v.bytes))
+        return 0;
+    if (!number_read(r->v, &d))
+        return mapper_misfit(r, "is not a time: RFC 3339, a number, or a local time with the "
+                                "mapping's zone and date_order");
+    return d.digits == 0 ? 0 : number_time_read(r, &d, ret);
+}
+
+/* Vendors give the last millisecond of a bar as its end, so a length is in whole seconds. */
+int mapper_length_read(const struct field_value *r, uint64_t *ret)
+{
+    const struct quick_json *q = &r->x->draft->event;
+    struct text_decimal d;
+    uint64_t end;
+    int rc;
+
+    if (!r->f->is_end)
+        return number_read(r->v, &d) &&
+                       form_time_ns((enum form_time_unit)r->f->unit, d.digits, d.scale, ret) == 0 &&
+                       *ret < INT64_MAX
+                   ? 1
+                   : mapper_misfit(r, "is not a length in the mapping's unit");
+    if ((rc = mapper_time_read(r, &end)) <= 0)
+        return rc;
+    if ((q->seen & BIT(TIMESTAMP)) == 0 || end <= q->number[TIMESTAMP])
+        return mapper_misfit(r, "is not after the bar's timestamp");
+    *ret = (end - q->number[TIMESTAMP] + NS_PER_S - 1) / NS_PER_S * NS_PER_S;
+    return 1;
+}

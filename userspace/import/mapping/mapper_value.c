@@ -1,0 +1,271 @@
+/*
+ * mapper_value.c - reads one value as a field of an event: exactly, or not at all.
+ */
+#include <errno.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/decimal.h"
+#include "import/event_form_private.h"
+#include "import/mapping/mapper_private.h"
+#include "import/undefined.h"
+
+/* Nobody reads the sentence about a value that is left out. */
+int mapper_misfit(const struct field_value *r, const char *why)
+{
+    if (r->f->optional && r->x->mapping != NULL)
+        return -EINVAL;
+    return mapper_refuse(r->x, r->member, "\"%.*s\" %s", SHOWN(r->v.at, r->v.bytes), why);
+}
+
+static bool is_word(struct text v, const char *word)
+{
+    return v.bytes == strlen(word) && strncasecmp(v.at, word, v.bytes) == 0;
+}
+
+static int text_read(const struct field_value *r, struct text *ret)
+{
+    uint8_t trace[TEXT_TRACEPARENT_BYTES];
+
+    if (r->v.bytes > r->f->bytes_max)
+        return mapper_refuse(r->x, r->member, "has %u bytes, and the field %s takes at most %u",
+                             r->v.bytes, r->f->name, r->f->bytes_max);
+    if (r->f->member != BODY && memchr(r->v.at, '\0', r->v.bytes) != NULL)
+        return mapper_misfit(r, "goes on with a NUL");
+    if (r->f->member == TRACEPARENT && text_traceparent(r->v.at, r->v.bytes, trace) < 0)
+        return mapper_misfit(r, "is not a W3C traceparent");
+    *ret = r->v;
+    return 1;
+}
+
+/* At most 18 digits, with a point or without: nearly all numbers. */
+static bool plain_decimal_read(struct text v, struct text_decimal *ret)
+{
+    uint32_t point = 0;
+
+    *ret = (struct text_decimal){ 0 };
+    for (uint32_t i = 0; i < v.bytes; i++) {
+        if (v.at[i] >= '0' && v.at[i] <= '9')
+            ret->digits = 10 * ret->digits + (uint64_t)(v.at[i] - '0');
+        else if (v.at[i] == '.' && point == 0 && i > 0 && i + 1 < v.bytes)
+            point = i + 1;
+        else
+            return false;
+    }
+    ret->scale = point > 0 ? (int)(v.bytes - point) : 0;
+    return v.bytes <= 18;
+}
+
+/* Only a side of a quote, or a level that may lack, can be empty. */
+static int undefined_read(const struct field_value *r)
+{
+    const uint64_t bit = BIT(r->f->member), seen = r->x->draft->event.seen;
+
+    if (r->f->may_lack || (bit & (BIT(BID_PRICE) | BIT(ASK_PRICE) | BIT(VWAP))) != 0 ||
+        ((bit & (BIT(BID_SIZE) | BIT(ASK_SIZE))) != 0 && (seen & bit >> 1) == 0))
+        return 0;
+    return mapper_misfit(r, "stands for no number");
+}
+
+/* Reads a number with the decimals that the mapping wants, or with as many as fit. */
+static int written_read(const struct field_value *r, struct text_decimal *ret, bool *ret_rounded)
+{
+    const bool may_round = r->x->mapping != NULL && r->x->mapping->rounds;
+    int decimals = r->f->round, e = text_decimal_round(r->v.at, r->v.bytes, decimals, ret);
+
+    while (may_round && decimals != 0 && (e == -ERANGE || (e == 0 && ret->digits > INT64_MAX))) {
+        decimals = decimals == TEXT_EXACT ? (int)DECIMAL_SCALE_MAX : decimals - 1;
+        e = text_decimal_round(r->v.at, r->v.bytes, decimals, ret);
+    }
+    *ret_rounded = decimals != TEXT_EXACT;
+    return e;
+}
+
+static int decimal_read(const struct field_value *r, struct decimal *ret)
+{
+    const struct mapping_field *f = r->f;
+    const bool is_price = (BIT(f->member) & PRICES) != 0;
+    struct text_decimal d, exact;
+    const bool is_plain = f->round == TEXT_EXACT && plain_decimal_read(r->v, &d);
+    bool rounded = false, is_value;
+
+    if ((!is_plain || d.digits > 99999) && is_undefined(r->v.at, r->v.bytes))
+        return undefined_read(r);
+    if (!is_plain && written_read(r, &d, &rounded) < 0)
+        return mapper_misfit(r, "is not a number of at most 18 decimals and 19 digits");
+    if (is_price && d.digits == 0 && rounded &&
+        (text_decimal_round(r->v.at, r->v.bytes, TEXT_EXACT, &exact) < 0 || exact.digits != 0))
+        return mapper_misfit(r, "would be rounded to 0");
+    is_value = f->unit_if_whole && memchr(r->v.at, '.', r->v.bytes) != NULL;
+    if (is_value && !is_plain &&
+        (memchr(r->v.at, 'e', r->v.bytes) || memchr(r->v.at, 'E', r->v.bytes)))
+        return mapper_misfit(r, "has an exponent, so it is not clear which unit it has");
+    r->x->pointed_seen |= is_value;
+    /* A spreadsheet saves 31.000000000 as 31. */
+    if (f->unit_if_whole && !is_value && r->x->pointed_seen && d.digits > 0 && f->unit > 3 &&
+        d.digits < decimal_power((unsigned)f->unit - 3))
+        return mapper_misfit(
+            r, "has no point, unlike the numbers above it, and is nearly 0 in whole_unit");
+    /* Zeros at the end would take the room that the numbers beside this one need. */
+    for (d.scale += is_value ? 0 : f->unit; d.scale > 9 && d.digits % 10 == 0; d.scale--)
+        d.digits /= 10;
+    for (; d.scale < 0 && d.digits <= INT64_MAX / 10; d.scale++)
+        d.digits *= 10;
+    if (d.scale < 0 || d.scale > (int)DECIMAL_SCALE_MAX || d.digits > INT64_MAX)
+        return mapper_misfit(r, "is too large, or has more than 18 decimals");
+    if (d.negative && d.digits != 0 && !is_price)
+        return mapper_misfit(r, "is negative");
+    *ret = (struct decimal){ d.digits, (uint8_t)d.scale, d.negative && d.digits != 0, false };
+    r->x->draft->may_not_fit |= d.scale > 9 || d.digits > INT64_MAX / 1000000000;
+    return 1;
+}
+
+/* The number as the mapping or the user says that it is spelled. */
+static int number_read(const struct field_value *r, struct decimal *ret)
+{
+    const struct mapping_context *c = r->x->context; /* NULL while constants are tried */
+    char text[64], *comma;
+    struct field_value respelled = { r->x, r->f, r->member, { text, r->v.bytes } };
+    int bytes;
+
+    if (c == NULL || (c->number == NULL && !r->x->mapping->has_decimal_comma) ||
+        r->v.at == r->f->fallback.at || r->f->values.at != NULL || r->v.bytes > sizeof text)
+        return decimal_read(r, ret);
+    if (r->x->mapping->has_decimal_comma) {
+        if (memchr(r->v.at, '.', r->v.bytes) != NULL)
+            return mapper_misfit(r,
+                                 "has a point, and the mapping says that decimals follow a comma");
+        if ((comma = memchr(memcpy(text, r->v.at, r->v.bytes), ',', r->v.bytes)) != NULL)
+            *comma = '.';
+    } else if ((bytes = c->number(c->number_arg, r->v.at, r->v.bytes, text)) >= 0) {
+        respelled.v.bytes = (uint32_t)bytes;
+    } else {
+        return mapper_misfit(r, "is not spelled like the other numbers of the file");
+    }
+    return decimal_read(&respelled, ret);
+}
+
+/* Half to even. */
+static void decimal_round(struct decimal *d, unsigned scale)
+{
+    uint64_t divisor = 1, rest;
+
+    for (; d->scale > scale; d->scale--)
+        divisor *= 10;
+    rest = d->digits % divisor;
+    d->digits /= divisor;
+    d->digits += 2 * rest + (d->digits & 1) > divisor;
+}
+
+bool mapper_decimals_fit(struct quick_json *q, bool are_prices)
+{
+    struct decimal *all[QUICK_DECIMALS_MAX];
+    const unsigned n = quick_json_decimals(q, are_prices, all);
+    unsigned scale = DECIMAL_SCALE_MAX;
+
+    for (unsigned i = 0; i < n; i++) {
+        unsigned most = all[i]->scale;
+
+        for (uint64_t v = all[i]->digits; most < scale && v <= INT64_MAX / 10; v *= 10)
+            most++;
+        scale = most < scale ? most : scale;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        const bool was_zero = all[i]->digits == 0;
+
+        decimal_round(all[i], scale);
+        if (are_prices && !was_zero && all[i]->digits == 0)
+            return false;
+    }
+    return true;
+}
+
+static int whole_read(const struct field_value *r, uint64_t *ret)
+{
+    if (text_uint64(r->v.at, r->v.bytes, ret) < 0 ||
+        (r->f->member == ORDERS && *ret > UINT32_MAX) ||
+        ((r->f->member == TRADES || r->f->member == LENGTH_NS) && *ret > INT64_MAX))
+        return mapper_misfit(r, "is not a whole number in the field's range");
+    return 1;
+}
+
+static int aggressor_read(const struct field_value *r, uint64_t *ret)
+{
+    *ret = is_word(r->v, "buy")    ? sluice_v1_Side_BUY
+           : is_word(r->v, "sell") ? sluice_v1_Side_SELL
+                                   : 0;
+    return *ret != 0 ? 1 : mapper_misfit(r, "is neither buy nor sell");
+}
+
+static int side_read(const struct field_value *r, bool *ret_is_ask)
+{
+    static const char *const sides[] = { "bid", "ask", "buy",  "sell", "b",   "a",
+                                         "b",   "s",   "bids", "asks", "bid", "offer" };
+
+    for (size_t i = 0; i < COUNT(sides); i++) {
+        *ret_is_ask = i % 2 != 0;
+        if (is_word(r->v, sides[i]))
+            return 1;
+    }
+    return mapper_misfit(r, "is neither bid nor ask");
+}
+
+static int attribute_add(const struct field_value *r)
+{
+    struct quick_json *q = &r->x->draft->event;
+    struct text *a = q->attribute[q->attributes];
+
+    if (text_read(r, &a[1]) < 0)
+        return -EINVAL;
+    a[0] = (struct text){ r->f->name, (uint32_t)strlen(r->f->name) };
+    q->attributes++;
+    return 1;
+}
+
+static int field_read(const struct field_value *r)
+{
+    struct quick_json *q = &r->x->draft->event;
+    const unsigned m = r->f->member;
+
+    switch ((enum kind)quick_kind[m]) {
+    case DECIMAL:
+        return number_read(r, &q->decimal[m]);
+    case WHOLE:
+        return whole_read(r, &q->number[m]);
+    case TIME:
+        return mapper_time_read(r, &q->number[m]);
+    case SIDE:
+        return aggressor_read(r, &q->number[m]);
+    case SWITCH:
+        q->number[m] = is_word(r->v, "true") || is_word(r->v, "1");
+        return q->number[m] != 0 || is_word(r->v, "false") || is_word(r->v, "0")
+                   ? 1
+                   : mapper_misfit(r, "is neither true nor false");
+    default:
+        return m == ATTRIBUTES ? attribute_add(r) : text_read(r, &q->text[m]);
+    }
+}
+
+int mapper_value_set(struct mapper *x, const struct mapping_field *f, const char *member,
+                     struct text value, struct book_level *level)
+{
+    const struct field_value r = { x, f, member, value };
+    struct quick_json *q = &x->draft->event;
+    uint64_t orders = 0;
+    int rc;
+
+    if (level == NULL) {
+        const bool is_ns = f->member == LENGTH && (f->is_end || f->unit != MAPPING_UNIT_UNSAID);
+
+        rc = is_ns ? mapper_length_read(&r, &q->number[LENGTH_NS]) : field_read(&r);
+        q->seen |= rc > 0 ? BIT(is_ns ? LENGTH_NS : f->member) : 0;
+        return rc;
+    }
+    if (f->member == AGGRESSOR)
+        return side_read(&r, &level->is_ask);
+    if (f->member != ORDERS)
+        return number_read(&r, f->member == PRICE ? &level->level.price : &level->level.size);
+    rc = whole_read(&r, &orders);
+    level->level.orders = rc > 0 ? (uint32_t)orders : 0;
+    return rc;
+}
