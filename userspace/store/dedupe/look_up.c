@@ -433,6 +433,9 @@ static struct lookup *next_active(struct dedupe *d)
     return NULL;
 }
 
+/* An answer that A has not fetched yet is no work for C. */
+bool dedupe_is_asked(struct dedupe *d) { return !ring_empty(&d->asked); }
+
 void dedupe_archive_ends(struct dedupe *d, uint64_t ns)
 {
     if (ns < atomic_load(&d->unseen_ns))
@@ -468,11 +471,6 @@ int dedupe_look_up(struct dedupe *d)
 
 /* --- any thread ---------------------------------------------------------------------------------
  */
-
-bool dedupe_is_asked(struct dedupe *d)
-{
-    return atomic_load_explicit(&d->lookups_waiting, memory_order_relaxed) > 0;
-}
 
 enum run_answer { RUN_UNASKED, RUN_MAY_HAVE, RUN_HAS_NOT };
 

@@ -242,6 +242,9 @@ void table_prefetch_held(const struct bucket *b, const struct key128 *key, uint6
         entry_prefetch(&b->entry[__builtin_ctz(m)]);
     if (timestamp_ns < b->newest_ns && b->held > 1) /* for rank_for() */
         entry_prefetch(&b->entry[order_at(b->order, b->held - 2)]);
+    /* That goes through nearly all entries for a late event. */
+    for (size_t at = 0; timestamp_ns <= b->dropped_ns && at < sizeof b->entry; at += 64)
+        __builtin_prefetch((const char *)b->entry + at);
 }
 
 const struct entry *table_find(const struct table *t, const struct key128 *key,
