@@ -309,6 +309,7 @@ bench-peers: ## install databases, NATS and etcd, and measure them beside Sluice
 	@deploy/deps.sh peers
 	@$(MAKE) -s -j$$(nproc) BUILD=release all peers databases build/release/bench/bench_query
 	@tests/bench/databases.sh build/release
+	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/files.py peers
 	@tests/bench/http_peers.sh build/release
 	@tests/bench/peers.sh build/release
 

@@ -26,6 +26,7 @@ packages=(
   mount e2fsprogs btrfs-progs xfsprogs # the tests with a full and a failing disk
   openssl python3-cryptography # the tests of certificates and tokens
   curl nghttp2-client python3-requests zstd nginx-light # the tests of HTTP
+  time # the peak memory of sluice send
   prometheus # the tests of metrics, alert rules and the dashboard
   groff-base zsh # the tests of man pages and completion
   nats-server python3-aiosmtpd # the tests of rules

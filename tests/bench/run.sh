@@ -39,6 +39,7 @@ benches() {
     [[ -x $b && $n != *.* && " ${order[*]} " != *" $n "* ]] && echo "$n"
   done
   echo archive
+  echo files
   echo market
   [ ! -x "$build/wan" ] || echo regions
 }
@@ -134,6 +135,8 @@ target watched_udp_ratio at-least 0.95
 target bad_http_p99_ratio at-most 2
 target log_bytes_per_payload_byte at-most 1.35
 target restore_events_per_s at-least 1000000
+target send_csv_events_per_s at-least 1000000
+target send_json_events_per_s at-least 1000000
 target replicated_events_per_s_3 at-least 500000
 target replicated_mb_per_s_3 at-least 200
 target ratio_six_nodes_to_three at-least 0.45

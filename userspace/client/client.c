@@ -20,8 +20,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include <pb_decode.h>
-
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "base/thread.h"
@@ -266,27 +264,27 @@ int client_poll(struct sluice_client *c, int fd, short events, uint64_t deadline
 /* Returns 0, 1 if the event has no id, or -EINVAL if it is no event, or has no type or source. */
 static int event_check(const void *event, size_t bytes)
 {
-    pb_istream_t in = pb_istream_from_buffer(event, bytes);
+    struct wire in = wire_init(event, bytes);
     bool has_type = false, has_source = false, has_id = false;
 
-    while (in.bytes_left) {
-        pb_wire_type_t wire_type;
-        uint32_t tag, length = 0;
-        uint64_t value = 0;
-        bool eof = false;
+    while (wire_left(&in) > 0) {
+        const uint8_t *data;
+        uint32_t tag, length;
+        uint64_t value;
+        unsigned type;
 
-        if (!pb_decode_tag(&in, &wire_type, &tag, &eof))
+        if (!wire_tag(&in, &tag, &type))
             return -EINVAL;
-        if (tag == sluice_v1_Event_type_tag && wire_type == PB_WT_VARINT) {
-            if (!pb_decode_varint(&in, &value))
+        if (tag == sluice_v1_Event_type_tag && type == WIRE_VARINT) {
+            if (!wire_varint(&in, &value))
                 return -EINVAL;
             has_type = value != 0;
-        } else if (wire_type == PB_WT_STRING) {
-            if (!pb_decode_varint32(&in, &length) || !pb_read(&in, NULL, length))
+        } else if (type == WIRE_LENGTH) {
+            if (!wire_bytes(&in, &data, &length))
                 return -EINVAL;
             has_source |= tag == sluice_v1_Event_source_tag && length > 0;
             has_id |= tag == sluice_v1_Event_id_tag && length > 0;
-        } else if (!pb_skip_field(&in, wire_type)) {
+        } else if (!wire_skip(&in, type)) {
             return -EINVAL;
         }
     }

@@ -6,8 +6,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include <pb_encode.h>
-
 #include "base/text.h"
 #include "base/utf8.h"
 #include "import/event_form_private.h"
@@ -549,15 +547,4 @@ int form_finish(struct form *f)
     if (f->extra.json.at == NULL && (f->extra.is_whole || f->extra.envelope.at != NULL))
         return form_fail(f, "has extraIsWhole or an envelope, but no extra");
     return 0;
-}
-
-ssize_t form_encode(const struct form *f, uint8_t *ret, size_t bytes_max)
-{
-    pb_ostream_t out = pb_ostream_from_buffer(ret, bytes_max);
-    const uint8_t *end;
-
-    if (!pb_encode(&out, sluice_v1_Event_fields, &f->event))
-        return -EMSGSIZE;
-    end = event_extra_put(ret + out.bytes_written, ret + bytes_max, &f->extra);
-    return end != NULL ? end - ret : -EMSGSIZE;
 }

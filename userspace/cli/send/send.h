@@ -239,7 +239,7 @@ void send_resume_fini(struct send_resume *s, bool is_done);
  * exit code after an error message on stderr. */
 int send_types_open(struct send_events *e, struct send_tcp *t);
 /* Warns once a run about an id that looks like a UUID. */
-void send_uuid_say(struct send_events *e, const char *where);
+void send_uuid_say(struct send_events *e);
 /* Warns once a run about an event whose own source overrides --source. */
 void send_source_say(struct send_events *e, const char *source, size_t bytes);
 /* Warns once a run about each enum csv_notice of the row that was read last. */

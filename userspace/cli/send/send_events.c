@@ -66,7 +66,7 @@ static int generated_next(struct send_events *e, struct send_batch *batch)
 }
 
 /* Adds the fields from the options to an event from a file, and checks the required ones. */
-static int form_complete(struct send_events *e, const char *where)
+static int form_complete(struct send_events *e)
 {
     const struct send_options *o = e->options;
     sluice_v1_Event *event = &e->form.event;
@@ -90,7 +90,7 @@ static int form_complete(struct send_events *e, const char *where)
                         "(--allow-missing-ids sends it all the same)";
     if (!missing)
         return 0;
-    snprintf(e->error, sizeof(e->error), "%s: has no %s", where, missing);
+    snprintf(e->error, sizeof(e->error), "line %ju: has no %s", (uintmax_t)e->place, missing);
     return -EINVAL;
 }
 
@@ -162,8 +162,6 @@ static int form_read(struct send_events *e, struct send_batch *batch)
 
 int send_events_next(struct send_events *e, struct send_batch *batch)
 {
-    char where[48];
-
     if (e->generate)
         return generated_next(e, batch);
     e->json.to = batch->data + batch->bytes;
@@ -190,17 +188,16 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
         batch_took(batch, e->mapped_bytes, event.id, event.id_bytes);
         return 1;
     }
-    snprintf(where, sizeof(where), "line %llu", (unsigned long long)e->place);
-    rc = form_complete(e, where);
+    rc = form_complete(e);
     if (rc < 0)
         return rc;
     ssize_t bytes = form_encode(&e->form, batch->data + batch->bytes, SEND_EVENT_BYTES_MAX);
 
     if (bytes < 0)
-        return text_refuse(e->error, sizeof(e->error), "%s: longer than %u bytes as protobuf",
-                           where, SEND_EVENT_BYTES_MAX);
+        return text_refuse(e->error, sizeof(e->error), "line %ju: longer than %u bytes as protobuf",
+                           (uintmax_t)e->place, SEND_EVENT_BYTES_MAX);
     if (e->form.uuid)
-        send_uuid_say(e, where);
+        send_uuid_say(e);
     send_source_say(e, e->form.event.source, strlen(e->form.event.source));
     send_notices_say(e);
     batch->scaled[batch->n] = e->form.scaled;

@@ -11,7 +11,7 @@
 
 #include "base/text.h"
 
-void send_uuid_say(struct send_events *e, const char *where)
+void send_uuid_say(struct send_events *e)
 {
     const sluice_v1_Event_id_t *id = &e->form.event.id;
 
@@ -20,9 +20,9 @@ void send_uuid_say(struct send_events *e, const char *where)
     e->uuid_said = true;
     fprintf(
         stderr,
-        "sluice send: %s: %s: the id %.*s looks like a UUID and is taken as text. Earlier "
+        "sluice send: %s: line %ju: the id %.*s looks like a UUID and is taken as text. Earlier "
         "releases read it as base64: --base64-ids does so, for files that were sent with them\n",
-        e->name, where, (int)id->size, (const char *)id->bytes);
+        e->name, (uintmax_t)e->place, (int)id->size, (const char *)id->bytes);
 }
 
 void send_source_say(struct send_events *e, const char *source, size_t bytes)

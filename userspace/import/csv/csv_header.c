@@ -269,6 +269,7 @@ static int append(struct csv_header *h, struct csv_row *row, struct csv_column c
 {
     if (h->columns == CSV_COLUMNS_MAX)
         return csv_row_fail(row, ": more than %u columns", CSV_COLUMNS_MAX);
+    c.is_size = csv_column_field(&c) != NULL && form_is_size(csv_column_field(&c));
     c.name = strdup(cell_name(row, c.cell));
     c.key = c.key ? strdup(c.key) : NULL;
     h->column[h->columns++] = c;

@@ -46,6 +46,7 @@ struct csv_column {
     const struct form_field *detail[CSV_DETAILS]; /* of some types, or */
     char *key;                                    /* an attribute */
     enum csv_words words;
+    bool is_size;
     bool blanks_count; /* places in the text have a meaning */
 };
 

@@ -20,7 +20,7 @@ int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t 
     *r = (struct csv_row){ .separator = in->separator != '\0' ? in->separator : ',',
                            .error = error,
                            .error_bytes_max = error_bytes_max,
-                           .text = malloc(CSV_ROW_BYTES_MAX + 1) };
+                           .text = calloc(1, CSV_ROW_BYTES_MAX + 1 + CSV_TEXT_SLACK) };
     /* A file ends where its writer ended; a pipe, too, where its writer was stopped. */
     r->unended_last =
         in->file == NULL ? in->is_whole : fd < 0 || (fstat(fd, &s) == 0 && S_ISREG(s.st_mode));
@@ -152,6 +152,44 @@ static int cells_cut(struct csv_row *r, size_t bytes, bool quotes_are_text)
         if (at == end)
             return 0;
     }
+}
+
+/* One bit for each byte that is set. */
+static unsigned bits_of(mask16 m)
+{
+    const uint64_t lowest = 0x0101010101010101u, gather = 0x0102040810204080u;
+    uint64_t half[2];
+
+    memcpy(half, &m, sizeof half);
+    return (unsigned)((half[0] & lowest) * gather >> 56 | ((half[1] & lowest) * gather >> 56) << 8);
+}
+
+/* The same for a line without quotes, sixteen bytes at a time. */
+static int line_cut(struct csv_row *r, const struct line *line)
+{
+    char *const text = r->text;
+    const uint8_t separator = (uint8_t)r->separator;
+    uint32_t from = 0, cells = 0;
+
+    memcpy(text, line->text, line->bytes);
+    memset(text + line->bytes, 0, CSV_TEXT_SLACK);
+    text[line->bytes] = r->separator;
+    for (uint32_t at = 0; at <= line->bytes; at += 16) {
+        for (unsigned bits = bits_of(bytes16_load(text + at) == separator); bits != 0;
+             bits &= bits - 1) {
+            const uint32_t end = at + (uint32_t)__builtin_ctz(bits);
+
+            if (cells == CSV_COLUMNS_MAX) {
+                r->cells = cells;
+                return csv_row_fail(r, ": more than %u cells", CSV_COLUMNS_MAX);
+            }
+            r->cell[cells++] = (struct csv_cell){ from, end - from, false };
+            text[end] = '\0';
+            from = end + 1;
+        }
+    }
+    r->cells = cells;
+    return 0;
 }
 
 /* --- lines within quotes -------------------------------------------------------------------- */
@@ -315,7 +353,9 @@ int csv_row_read(struct csv_row *r)
     r->lines.record_bytes = line.bytes;
     r->next = r->next_of_first = line.next;
     r->line_count = 1;
-    if (memchr(line.text, '"', line.bytes)) {
+    const bool has_quotes = memchr(line.text, '"', line.bytes) != NULL;
+
+    if (has_quotes) {
         quotes_read(r, &q, line.text, line.bytes);
         if (q.state == CELL_BROKEN)
             return csv_row_fail(r, ", column %u: text behind a closing quote", q.cells + 1);
@@ -328,7 +368,7 @@ int csv_row_read(struct csv_row *r)
     if (!line.ended && !r->unended_last && !line_is_blank(r, &line))
         return csv_row_fail(r, ": the input ends within this row, so its last value may have been "
                                "cut off; it was not taken");
-    rc = cells_cut(r, row_join(r), false);
+    rc = has_quotes ? cells_cut(r, row_join(r), false) : line_cut(r, &line);
     return rc < 0 ? rc : 1;
 }
 

@@ -29,6 +29,7 @@
 
 #define CSV_COLUMNS_MAX   256u
 #define CSV_ROW_BYTES_MAX 262144u
+#define CSV_TEXT_SLACK    16u /* so many bytes after a cell may be read */
 
 struct csv_cell {
     uint32_t at, bytes; /* in text; terminated, and without its quotes */

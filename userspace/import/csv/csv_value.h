@@ -37,6 +37,7 @@ struct csv_values {
     bool whole_price_seen, pointed_price_seen; /* beside --price-unit */
     bool counts_seen;                          /* times have counted from midnight */
     size_t clock_width; /* or were HHMMSS with so many digits, in spite of a unit */
+    bool has_scales;    /* the table has a column for one */
     bool is_export;
     bool guarded;     /* this row's texts lose the apostrophe of base/output/formula_guard.h */
     unsigned notices; /* of this row: enum csv_notice */
@@ -49,6 +50,11 @@ void csv_values_begin(struct csv_values *v);
  * text is terminated, and may be changed. */
 int csv_value_take(struct csv_values *v, struct form *f, const struct csv_column *c, char *text,
                    size_t bytes, bool quoted);
+
+/* csv_quick.c: the same for the usual spellings. Returns false if the cell is for csv_value_take().
+ * The text is a cell of a csv_row, and not empty. */
+bool csv_quick_take(const struct csv_values *v, struct form *f, const struct csv_column *c,
+                    const char *text, size_t bytes);
 
 /* csv_time.c; the texts are terminated. */
 int csv_day_take(struct csv_values *v, struct form *f, const char *text, size_t bytes);

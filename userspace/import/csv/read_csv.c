@@ -13,7 +13,7 @@ static bool cell_is_blank(const struct csv_row *row, unsigned i)
 {
     const char *text = row->text + row->cell[i].at;
 
-    return strspn(text, " \t\r") == row->cell[i].bytes;
+    return (uint8_t)*text <= ' ' && strspn(text, " \t\r") == row->cell[i].bytes;
 }
 
 static bool row_is_blank(const struct csv_row *row)
@@ -34,11 +34,13 @@ static bool cells_fit(const struct read_csv *r)
     return cells <= r->header.cells && cells >= r->header.cells_min;
 }
 
-static int column_take(struct read_csv *r, const struct csv_column *c)
+static inline int column_take(struct read_csv *r, const struct csv_column *c)
 {
     const struct csv_cell *cell = &r->row.cell[c->cell];
 
     if (c->cell >= r->row.cells || cell->bytes == 0)
+        return 0;
+    if (r->is_quick && csv_quick_take(&r->values, r->form, c, r->row.text + cell->at, cell->bytes))
         return 0;
     return csv_value_take(&r->values, r->form, c, r->row.text + cell->at, cell->bytes,
                           cell->quoted);
@@ -60,10 +62,16 @@ static int type_take(struct read_csv *r)
     if (!type)
         return 0;
     own = event->type;
+    if (own == 0 && r->type != 0) {
+        event->type = r->type;
+        return 0;
+    }
     int rc = form_set(r->form, &form_event.field[0], event, type, strlen(type));
 
-    if (own == 0)
+    if (own == 0) {
+        r->type = rc == 0 && r->is_quick ? event->type : 0;
         return rc;
+    }
     if (rc < 0 || event->type != own)
         r->values.notices |= CSV_NOTICE_OTHER_TYPE;
     event->type = own;
@@ -251,6 +259,9 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
     r->has_ask_size = csv_header_has(&r->header, "ask_size");
     /* An export has no stray quotes, and a body in it may look like a row. */
     r->values.is_export = r->row.keeps_cr = r->header.is_export;
+    r->is_quick = !r->header.is_export;
+    r->values.has_scales =
+        csv_header_has(&r->header, "price_scale") || csv_header_has(&r->header, "size_scale");
     r->row.is_row = r->header.is_export ? NULL : is_row;
     r->row.context = r;
     return rc;

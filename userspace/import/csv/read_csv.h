@@ -11,6 +11,8 @@
  *   csv_row.c     quotes, separators, cells
  *   csv_header.c  which field a column is
  *   csv_value.c   how vendors write values
+ *   csv_quick.c   the usual spellings, faster
+ *   number_style.c  thousands separators and decimal commas
  *   csv_time.c    times and days; local_time.c for times without a zone
  *   row_id.c      ids for rows that have none
  *
@@ -40,6 +42,8 @@ struct read_csv {
     struct form *form;                         /* borrowed while a row is read */
     uint64_t row_line_number;                  /* where the row began */
     uint64_t rows;                             /* with an event or without */
+    sluice_v1_EventType type;                  /* of options.type, once it is known */
+    bool is_quick;                             /* csv_quick.c tries each cell first */
     bool has_size, has_bid_size, has_ask_size; /* are there such columns? */
     char error[FORM_ERROR_BYTES_MAX + 768];
 };

@@ -11,10 +11,11 @@
 #include <assert.h>
 #include <endian.h>
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
+
+#include "base/text.h"
 
 #define SLOTS (2 * ROW_IDS_KEPT)
 
@@ -90,7 +91,8 @@ static uint64_t number_of(const struct form_field *f, const uint8_t *at)
 /* Scales are said with the numbers. */
 static bool is_scale(const struct form_field *f)
 {
-    return strcmp(f->name, "price_scale") == 0 || strcmp(f->name, "size_scale") == 0;
+    return f->kind == FORM_UINT32 &&
+           (strcmp(f->name, "price_scale") == 0 || strcmp(f->name, "size_scale") == 0);
 }
 
 static void put_field(struct text *t, const struct form_field *f, const uint8_t *at,
@@ -120,11 +122,13 @@ static void put_field(struct text *t, const struct form_field *f, const uint8_t 
         put_number(t, n);
 }
 
-static uint32_t scale_of(const struct form_message *m, const uint8_t *message, const char *name)
+/* A detail has the scale of its prices before that of its sizes. */
+static void scales_find(const struct form_message *m, const uint8_t *message, uint32_t ret[2])
 {
-    const struct form_field *f = form_find(m, name);
-
-    return f ? (uint32_t)number_of(f, message + f->offset) : 0;
+    for (size_t i = 0, n = 0; i < m->fields && n < 2; i++) {
+        if (is_scale(&m->field[i]))
+            ret[n++] = (uint32_t)number_of(&m->field[i], message + m->field[i].offset);
+    }
 }
 
 static void put_levels(struct text *t, const char *name, const sluice_v1_Level *level, size_t n,
@@ -147,8 +151,10 @@ static void put_detail(struct text *t, const sluice_v1_Event *e)
 
     if (!m)
         return;
-    uint32_t price_scale = scale_of(m, detail, "price_scale");
-    uint32_t size_scale = scale_of(m, detail, "size_scale");
+    uint32_t scales[2] = { 0 };
+
+    scales_find(m, detail, scales);
+    const uint32_t price_scale = scales[0], size_scale = scales[1];
 
     put(t, m->name, strlen(m->name) + 1);
     for (size_t i = 0; i < m->fields; i++)
@@ -181,14 +187,13 @@ static void put_attributes(struct text *t, const sluice_v1_Event *e)
 
 static size_t event_say(const sluice_v1_Event *e, char *ret, size_t bytes_max)
 {
-    static const char *const names[] = { "type", "timestamp_ns", "symbol" };
     struct text t = { ret, ret + bytes_max };
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        const struct form_field *f = form_find(&form_event, names[i]);
-
-        put_field(&t, f, (const uint8_t *)e + f->offset, 0, 0);
-    }
+    /* The type, the time and the symbol. */
+    for (const struct form_field *f = form_event.field; f < form_event.field + form_event.fields;
+         f++)
+        if (f->kind != FORM_BYTES && f->offset != offsetof(sluice_v1_Event, source))
+            put_field(&t, f, (const uint8_t *)e + f->offset, 0, 0);
     put_detail(&t, e);
     put_attributes(&t, e);
     return (size_t)(t.at - ret);
@@ -209,6 +214,7 @@ static struct row_seen *seen_find(struct row_seen *table, uint64_t digest)
 static uint64_t seen_count(struct row_ids *r, uint64_t digest)
 {
     digest += digest == 0;
+    __builtin_prefetch(&r->before[digest % SLOTS]);
     struct row_seen *s = seen_find(r->now, digest);
 
     if (!s->digest && r->n == ROW_IDS_KEPT) {
@@ -234,16 +240,16 @@ void row_id_make(struct row_ids *r, sluice_v1_Event *event)
     size_t bytes = event_say(event, r->text, sizeof(r->text));
     uint64_t before = seen_count(r, XXH3_64bits(r->text, bytes));
     XXH128_hash_t digest = XXH3_128bits_withSeed(r->text, bytes, before);
-    char id[37];
-
     /* RFC 9562, version 8: digits of one's own, beside version and variant. */
-    int n =
-        snprintf(id, sizeof(id), "%08x-%04x-8%03x-%04x-%012llx", (unsigned)(digest.high64 >> 32),
-                 (unsigned)(digest.high64 >> 16 & 0xffff), (unsigned)(digest.high64 & 0xfff),
-                 (unsigned)(digest.low64 >> 48 & 0x3fff) | 0x8000,
-                 (unsigned long long)(digest.low64 & 0xffffffffffff));
+    const uint64_t halves[] = { htobe64((digest.high64 & ~UINT64_C(0xf000)) | 0x8000),
+                                htobe64(digest.low64 << 2 >> 2 | UINT64_C(1) << 63) };
+    static const uint8_t groups[] = { 4, 2, 2, 2, 6 };
+    const uint8_t *from = (const uint8_t *)halves;
+    char *id = (char *)event->id.bytes;
 
-    assert(n == 36);
-    memcpy(event->id.bytes, id, 36);
+    for (size_t i = 0; i < sizeof groups; from += groups[i++]) {
+        id += text_hex_put(id, from, groups[i]);
+        *id++ = '-';
+    }
     event->id.size = 36;
 }

@@ -16,6 +16,7 @@
 #include "base/text.h"
 #include "base/utf8.h"
 #include "import/event_form_private.h"
+#include "import/undefined.h"
 
 #define ENRICHMENT_BYTES_MAX 1024u
 
@@ -168,17 +169,6 @@ static inline bool number_end(struct quick_json *q, bool quoted)
     return quoted ? take(q, '"') : peek(q) == ',' || !is_of_number(peek(q));
 }
 
-/* Does it begin like a limit of an integer or a double, which undefined.h knows? */
-static bool may_be_undefined(uint64_t digits)
-{
-    if (digits <= 99999)
-        return false;
-    while (digits > 99999)
-        digits /= 10;
-    return digits == 92233 || digits == 18446 || digits == 17976 || digits == 17977 ||
-           digits == 34028 || digits == 21474 || digits == 42949;
-}
-
 /* The part after the e. */
 static bool exponent_read(struct quick_json *q, struct decimal *d)
 {
@@ -208,7 +198,7 @@ static inline bool plain_decimal_read(struct quick_json *q, struct decimal *d)
     const size_t decimals = point ? digits_read(q, &digits) : 0;
 
     *d = (struct decimal){ digits, (uint8_t)decimals, negative, point };
-    return whole > 0 && whole + decimals <= 18 && !may_be_undefined(digits) &&
+    return whole > 0 && whole + decimals <= 18 && !undefined_may_be(digits) &&
            (!(take(q, 'e') || take(q, 'E')) || exponent_read(q, d)) && number_end(q, quoted);
 }
 

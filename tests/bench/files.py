@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""files.py - `sluice send FILE` of last year's ticks, compressed by zstd, into a node on the same machine.
+
+  send_csv_events_per_s       Sluice's own columns; from the command's start until all events are durable
+  send_json_events_per_s      the same events as JSON lines
+  send_plain_events_per_s     only the trades, with usual column names and without ids
+  send_late_events_per_s      the CSV file into a node whose memory for duplicates is full of today's events
+  send_*_cpu_ns               processor time for each event, of the command and of the node
+  send_ten_times_memory_ratio the command's peak memory, by that for a tenth of the CSV file
+
+With the argument `peers`, DuckDB and ClickHouse import the same two files into tables on the same disk. They neither
+look for duplicates nor replicate. Other arguments choose among csv, json, plain and late.
+SLUICE_BENCH_EVENTS: how many (default 5 million). SLUICE_TICKS: a CSV file of real ticks, which is repeated.
+"""
+import csv
+import io
+import json
+import os
+import random
+import subprocess
+import sys
+import time
+
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", f) for f in ("e2e", "ecosystem")]
+from sluice_node import BIN, WORK, Node, expect_equal  # noqa: E402
+
+EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 5_000_000))
+ROUND = "\0"  # stands for the number of the repetition, in ids and times
+NUMBERS = {"price", "size", "bid_price", "bid_size", "ask_price", "ask_size", "sequence"}
+COLUMNS = ("type,source,id,timestamp,symbol,price,size,venue,bid_price,bid_size,ask_price,ask_size,bid_venue,ask_venue,"
+           "sequence,currency,trade_id,aggressor,venue_timestamp").split(",")
+DUCKDB = """import duckdb, sys, time
+db, began = duckdb.connect(sys.argv[1]), time.monotonic()
+db.execute("CREATE TABLE ticks AS SELECT * FROM read_%s(?)" % sys.argv[3], [sys.argv[2]])
+db.execute("CHECKPOINT")
+print(time.monotonic() - began, db.execute("SELECT count(*) FROM ticks").fetchone()[0])"""
+CLICKHOUSE = """const [dir, file, kind] = process.argv.slice(1), db = new (require("chdb").Session)(dir), began = Date.now();
+db.query(`CREATE TABLE ticks ENGINE = MergeTree ORDER BY (symbol, timestamp)
+          SETTINGS allow_nullable_key = 1, fsync_after_insert = 1
+          AS SELECT * FROM file('${file}', '${kind === "csv" ? "CSVWithNames" : "JSONEachRow"}')`);
+console.log((Date.now() - began) / 1000, db.query("SELECT count() FROM ticks", "CSV"));"""
+
+
+def made_up_ticks() -> list[dict[str, str]]:
+    rng, rows, at, price = random.Random(1), [], 0, 6183763
+    for n in range(100_000):
+        at, price = at + rng.randrange(1, 2_000_000), price + rng.randrange(-3, 4)
+        row = {"source": "exchange-spot", "id": str(35346513501 + n), "timestamp": str(at), "currency": "USDT",
+               "symbol": rng.choice(("BTCUSDT", "ETHUSDT", "BTCFDUSD")), "sequence": str(35346513501 + n)}
+        prices = ["%d.%02d000000" % divmod(p, 100) for p in (price, price + 1)]
+        sizes = ["%.5f000" % rng.expovariate(1) for _ in range(2)]
+        if n % 4 == 0:
+            row.update(type="trade", price=prices[0], size=sizes[0], venue="BINA", trade_id=str(3735683259 + n),
+                       aggressor=rng.choice(("buy", "sell")), venue_timestamp=str(1723161255343000000 + at))
+        else:
+            row.update(type="quote", bid_price=prices[0], ask_price=prices[1], bid_size=sizes[0], ask_size=sizes[1],
+                       bid_venue="BINA", ask_venue="BINA")
+        rows.append(row)
+    return rows
+
+
+def ticks() -> list[dict[str, str]]:
+    """Each repetition lasts 1,000 seconds."""
+    rows = made_up_ticks() if "SLUICE_TICKS" not in os.environ else list(csv.DictReader(io.StringIO(subprocess.run(
+        ["zstd", "-dcf", os.environ["SLUICE_TICKS"]], capture_output=True, text=True, check=True).stdout)))
+    return [{**row, "id": ROUND + row["id"], "timestamp": "172%s%012d" % (ROUND, int(row["timestamp"]) % 10**12)}
+            for row in rows[:EVENTS // 10]]
+
+
+def lines_of(kind: str, rows: list[dict[str, str]]) -> tuple[str, list[str]]:
+    if kind == "json":
+        return "", ["{%s}\n" % ",".join('"%s":%s' % (c.replace("venue_t", "venueT"), row[c] if c in NUMBERS else '"%s"' % row[c])
+                                        for c in COLUMNS if row.get(c)) for row in rows]
+    if kind == "plain":
+        return "Time,Ticker,Last,Volume,Side\n", [
+            "%(timestamp)s,%(symbol)s,%(price)s,%(size)s,%(aggressor)s\n" % row for row in rows if row["type"] == "trade"]
+    return ",".join(COLUMNS) + "\n", [",".join(row.get(c, "") for c in COLUMNS) + "\n" for row in rows]
+
+
+def write(kind: str, rows: list[dict[str, str]], events: int) -> str:
+    path = os.path.join(WORK, "ticks-%d.%s.zst" % (events, "json" if kind == "json" else "csv"))
+    header, lines = lines_of(kind, rows)
+    with subprocess.Popen(["zstd", "-qf", "-o", path], stdin=subprocess.PIPE) as zstd:
+        assert zstd.stdin
+        zstd.stdin.write(header.encode())
+        for n, done in enumerate(range(0, events, len(lines))):
+            zstd.stdin.write("".join(lines[:events - done]).replace(ROUND, "%04d" % n).encode())
+    return path
+
+
+def cpu_ns(node: Node) -> float:
+    return time.clock_gettime_ns(~node.process.pid << 3 | 2)  # the id that clock_getcpuclockid() makes
+
+
+def send(path: str, events: int, late: bool = False) -> dict[str, float]:
+    with Node("node-%d" % time.monotonic_ns()) as node:
+        command = [os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--quiet",
+                   "--json-summary"]
+        if late:
+            subprocess.run([*command, "--generate", "4000000", "--batch", "300"], check=True, stdout=subprocess.DEVNULL)
+        before, began = cpu_ns(node), time.monotonic()
+        ran = subprocess.run(["/usr/bin/time", "-f", "%U %S %M", *command, path], capture_output=True, text=True,
+                             env={**os.environ, "XDG_STATE_HOME": WORK}, check=False)
+        seconds, node_ns = time.monotonic() - began, cpu_ns(node) - before
+        expect_equal(ran.returncode, 0, ran.stderr)
+        expect_equal(json.loads(ran.stdout)["accepted"], events, "accepted")
+    subprocess.run(["rm", "-r", node.home], check=True)
+    user, system, kib = map(float, ran.stderr.split()[-3:])
+    return {"per_s": events / seconds, "send": (user + system) * 1e9 / events, "node": node_ns / events, "kib": kib}
+
+
+def peers(kind: str, path: str, ours: float) -> None:
+    import programs
+    for name, command in (("duckdb", [programs.python(), "-c", DUCKDB]), ("clickhouse", ["node", "-e", CLICKHOUSE])):
+        store = os.path.join(WORK, name + "-" + kind)
+        seconds, rows = subprocess.run([*command, store, path, kind], env={**os.environ, "NODE_PATH": programs.chdb()},
+                                       stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+        expect_equal(int(rows), EVENTS, name + "'s rows")
+        print("peer %s send_%s_events_per_s %.0f events/s" % (name, kind, EVENTS / float(seconds)))
+        print("ratio send_%s_events_per_s_%s %.2f" % (kind, name, ours * float(seconds) / EVENTS))
+
+
+def main() -> None:
+    rows, with_peers = ticks(), "peers" in sys.argv
+    kinds = [a for a in sys.argv[1:] if a != "peers"] or ["csv", "json"] + ([] if with_peers else ["plain", "late"])
+    for kind in kinds:
+        path = write(kind, rows, EVENTS)
+        got = send(path, EVENTS, kind == "late")
+        print("bench send_%s_events_per_s %.0f events/s" % (kind, got["per_s"]))
+        print("bench send_%s_cpu_ns %.0f ns" % (kind, got["send"]))
+        print("bench send_%s_node_cpu_ns %.0f ns" % (kind, got["node"]), flush=True)
+        if with_peers:
+            peers(kind, path, got["per_s"])
+        elif kind == "csv":
+            tenth = send(write(kind, rows, EVENTS // 10), EVENTS // 10)
+            print("bench send_ten_times_memory_ratio %.2f ratio" % (got["kib"] / tenth["kib"]))
+
+
+main()

@@ -1,0 +1,95 @@
+/*
+ * event_encode.c - writes the event of a form as protobuf.
+ *
+ * nanopb takes a microsecond for a trade, so trades, quotes and bars are written here by the form's
+ * tables, in which field n + 1 is entry n. The bytes are those of json/quick_json_put.c.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include <pb_encode.h>
+
+#include "base/protobuf/wire.h"
+#include "import/event_form.h"
+
+#define PLAIN_BYTES_MAX 8192u /* of such an event with all its attributes */
+
+_Static_assert(PLAIN_BYTES_MAX > 2 * (sizeof(sluice_v1_Trade) + offsetof(sluice_v1_Event, detail)) +
+                                     sizeof((sluice_v1_Event *)0)->attributes + 512,
+               "with room for tags and lengths");
+
+static uint8_t *bytes_put(uint8_t *to, unsigned field, const void *data, size_t bytes)
+{
+    if (bytes == 0)
+        return to;
+    *to++ = (uint8_t)(field << 3 | WIRE_LENGTH);
+    return mempcpy(wire_put_varint(to, bytes), data, bytes);
+}
+
+static uint8_t *text_put(uint8_t *to, unsigned field, const char *text)
+{
+    return *text != '\0' ? bytes_put(to, field, text, strlen(text)) : to;
+}
+
+/* Writes the tag and the length of a message whose contents were written from to + 2 up to end. */
+static uint8_t *message_end(uint8_t *to, unsigned field, uint8_t *end)
+{
+    const size_t bytes = (size_t)(end - to) - 2;
+
+    if (bytes >= 0x80)
+        memmove(to + 3, to + 2, bytes);
+    *to = (uint8_t)(field << 3 | WIRE_LENGTH);
+    return wire_put_varint(to + 1, bytes) + bytes;
+}
+
+static uint8_t *detail_put(uint8_t *to, const struct form_message *m, const char *detail)
+{
+    for (unsigned i = 0; i < m->fields; i++) {
+        const char *at = detail + m->field[i].offset;
+        const uint64_t *wide = (const void *)at;
+
+        if (m->field[i].kind == FORM_STRING)
+            to = text_put(to, i + 1, at);
+        else if (m->field[i].kind == FORM_SINT64)
+            to = wire_put_number(to, i + 1, *wide << 1 ^ (0 - (*wide >> 63)));
+        else if (m->field[i].kind == FORM_FIXED64)
+            to = wire_put_fixed64(to, i + 1, *wide);
+        else
+            to = wire_put_number(
+                to, i + 1, m->field[i].bytes == 8 ? *wide : *(const uint32_t *)(const void *)at);
+    }
+    return to;
+}
+
+static uint8_t *plain_put(uint8_t *to, const sluice_v1_Event *e)
+{
+    to = wire_put_number(to, sluice_v1_Event_type_tag, e->type);
+    to = text_put(to, sluice_v1_Event_source_tag, e->source);
+    to = bytes_put(to, sluice_v1_Event_id_tag, e->id.bytes, e->id.size);
+    to = wire_put_fixed64(to, sluice_v1_Event_timestamp_ns_tag, e->timestamp_ns);
+    to = text_put(to, sluice_v1_Event_symbol_tag, e->symbol);
+    to = message_end(to, e->which_detail,
+                     detail_put(to + 2, form_detail(e->which_detail), (const char *)&e->detail));
+    for (pb_size_t i = 0; i < e->attributes_count; i++)
+        to = message_end(
+            to, sluice_v1_Event_attributes_tag,
+            text_put(text_put(to + 2, 1, e->attributes[i].key), 2, e->attributes[i].value));
+    return bytes_put(to, sluice_v1_Event_traceparent_tag, e->traceparent.bytes,
+                     e->traceparent.size);
+}
+
+ssize_t form_encode(const struct form *f, uint8_t *ret, size_t bytes_max)
+{
+    const pb_size_t tag = f->event.which_detail;
+    pb_ostream_t out = pb_ostream_from_buffer(ret, bytes_max);
+    uint8_t *end = NULL;
+
+    if (bytes_max >= PLAIN_BYTES_MAX && !f->event.has_enrichment &&
+        (tag == sluice_v1_Event_trade_tag || tag == sluice_v1_Event_quote_tag ||
+         tag == sluice_v1_Event_bar_tag))
+        end = plain_put(ret, &f->event);
+    else if (pb_encode(&out, sluice_v1_Event_fields, &f->event))
+        end = ret + out.bytes_written;
+    end = end != NULL ? event_extra_put(end, ret + bytes_max, &f->extra) : NULL;
+    return end != NULL ? end - ret : -EMSGSIZE;
+}
