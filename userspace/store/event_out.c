@@ -18,14 +18,31 @@ _Static_assert(sluice_v1_Enrichment_size < 128, "its length is one byte");
 
 /* --- writing the enrichment: by hand, since every event that is read passes here -------------- */
 
+/* As text_uint64_put(), but in place and with two digits for each division. */
+static inline char *put_digits(char *to, uint64_t value)
+{
+    char *end = to + 1;
+
+    for (uint64_t power = 10; value >= power && end < to + 20; power *= 10)
+        end++;
+    for (to = end; value >= 100; value /= 100) {
+        *--to = (char)('0' + (uint8_t)(value % 100) % 10);
+        *--to = (char)('0' + (uint8_t)(value % 100) / 10);
+    }
+    *--to = (char)('0' + (uint8_t)value % 10);
+    if (value >= 10)
+        *--to = (char)('0' + (uint8_t)value / 10);
+    return end;
+}
+
 static uint8_t *put_id(uint8_t *to, const struct log_record *record, uint32_t slot)
 {
-    char *text = (char *)to + 2, *end = text_uint64_put(text, record->term >> CLUSTER_EPOCH_SHIFT);
+    char *text = (char *)to + 2, *end = put_digits(text, record->term >> CLUSTER_EPOCH_SHIFT);
 
     *end++ = '-';
-    end = text_uint64_put(end, record->index);
+    end = put_digits(end, record->index);
     *end++ = '-';
-    end = text_uint64_put(end, slot);
+    end = put_digits(end, slot);
     to[0] = sluice_v1_Enrichment_ingestion_id_tag << 3 | WIRE_LENGTH;
     to[1] = (uint8_t)(end - text);
     return (uint8_t *)end;

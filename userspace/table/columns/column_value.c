@@ -54,6 +54,11 @@ bool column_put_any_text(struct column_vector *v, uint32_t row, const void *text
     size_t wrong = 0, n;
     uint8_t *to;
 
+    if (utf8_valid(text, bytes)) {
+        column_put_text(v, row, text, bytes);
+        return true;
+    }
+
     for (size_t at = 0; at < bytes; at += n + (n == 0)) {
         n = utf8_bytes(from + at, bytes - at);
         wrong += n == 0;
@@ -63,5 +68,5 @@ bool column_put_any_text(struct column_vector *v, uint32_t row, const void *text
         n = utf8_bytes(from + at, bytes - at);
         to = n > 0 ? mempcpy(to, from + at, n) : mempcpy(to, REPLACEMENT, strlen(REPLACEMENT));
     }
-    return wrong == 0;
+    return false;
 }

@@ -1,33 +1,26 @@
 /*
  * event_batch.c - says which field of an event fills which column, and copies the values.
  *
- * Each part of an event has a list of steps. A batch keeps only the steps of its own columns, so a
- * row pays neither for columns that were not chosen nor for those of other types.
+ * Each part of an event has a list of steps, which the compiler unrolls into straight code. A row
+ * takes only the steps of its own parts, and skips those of columns that were not chosen.
  */
 #include "table/columns/event_batch.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
-#include "base/protobuf/short_text.h"
+#include "base/utf8.h"
 #include "event/event_private.h"
 #include "proto/event.pb.h"
 #include "table/columns/column_value.h"
-#include "table/columns/event_columns.h"
+#include "table/columns/out_buffer.h"
 
 #define FIELDS 16u
+#define WORDS  5u
 
-enum part {
-    PART_EVENT,
-    PART_ENRICHMENT,
-    PART_TRADE,
-    PART_QUOTE,
-    PART_BOOK,
-    PART_BAR,
-    PART_CUSTOM,
-    PART_TRADES_QUOTE,
-    PARTS
-};
+#define COUNT_OF(a) (sizeof(a) / sizeof *(a))
+#define INLINE      __attribute__((always_inline)) static inline
 
 enum kind {
     KIND_TEXT,
@@ -48,33 +41,25 @@ enum kind {
 };
 
 struct step {
-    uint8_t part, column, kind, field;
+    uint8_t column, kind, field;
     uint8_t pair, unless; /* a 0 is null if the field `pair` is 0 too, or if `unless` has text */
     const char *member;   /* for KIND_MEMBER and KIND_WORD */
 };
 
-#define STEP(part, Message, column, kind, name, ...)                                               \
+#define STEP(Message, column, kind, name, ...)                                                     \
     {                                                                                              \
-        PART_##part, EVENT_COLUMN_##column, KIND_##kind,                                           \
-            .field = sluice_v1_##Message##_##name##_tag, __VA_ARGS__                               \
+        EVENT_COLUMN_##column, KIND_##kind, .field = sluice_v1_##Message##_##name##_tag,           \
+                                            __VA_ARGS__                                            \
     }
-#define EVENT(...)      STEP(EVENT, Event, __VA_ARGS__)
-#define ENRICHMENT(...) STEP(ENRICHMENT, Enrichment, __VA_ARGS__)
-#define TRADE(...)      STEP(TRADE, Trade, __VA_ARGS__)
-#define QUOTE(...)      STEP(QUOTE, Quote, __VA_ARGS__)
-#define BOOK(...)       STEP(BOOK, OrderBook, __VA_ARGS__)
-#define BAR(...)        STEP(BAR, Bar, __VA_ARGS__)
-#define CUSTOM(...)     STEP(CUSTOM, Custom, __VA_ARGS__)
-#define SIDES(part)                                                                                \
-    STEP(part, Quote, BID_PRICE, PRICE, bid_price, .pair = sluice_v1_Quote_bid_size_tag),          \
-        STEP(part, Quote, BID_SIZE, SIZE, bid_size, .pair = sluice_v1_Quote_bid_price_tag),        \
-        STEP(part, Quote, ASK_PRICE, PRICE, ask_price, .pair = sluice_v1_Quote_ask_size_tag),      \
-        STEP(part, Quote, ASK_SIZE, SIZE, ask_size, .pair = sluice_v1_Quote_ask_price_tag),        \
-        STEP(part, Quote, BID_VENUE, TEXT, bid_venue),                                             \
-        STEP(part, Quote, ASK_VENUE, TEXT, ask_venue)
+#define EVENT(...)      STEP(Event, __VA_ARGS__)
+#define ENRICHMENT(...) STEP(Enrichment, __VA_ARGS__)
+#define TRADE(...)      STEP(Trade, __VA_ARGS__)
+#define QUOTE(...)      STEP(Quote, __VA_ARGS__)
+#define BOOK(...)       STEP(OrderBook, __VA_ARGS__)
+#define BAR(...)        STEP(Bar, __VA_ARGS__)
+#define CUSTOM(...)     STEP(Custom, __VA_ARGS__)
 
-/* The steps of a part follow each other. */
-static const struct step steps[] = {
+static const struct step of_event[] = {
     EVENT(TIME, TIME, timestamp_ns),
     EVENT(TIME_NS, LONG, timestamp_ns),
     EVENT(TYPE, TYPE, type, .member = "type"),
@@ -88,6 +73,9 @@ static const struct step steps[] = {
     EVENT(EXTRA_IS_WHOLE, MEMBER, extra, .member = "extraIsWhole"),
     EVENT(ENVELOPE, MEMBER, extra, .member = "envelope"),
     EVENT(TIMESTAMP_ASSIGNED, MEMBER, extra, .member = "timestampAssigned"),
+};
+
+static const struct step of_enrichment[] = {
     ENRICHMENT(INGESTION_ID, TEXT, ingestion_id),
     ENRICHMENT(RECEIVE_TIME, TIME, receive_time_ns),
     ENRICHMENT(RECEIVE_TIME_NS, LONG, receive_time_ns),
@@ -97,6 +85,9 @@ static const struct step steps[] = {
     ENRICHMENT(REGION, INT, region),
     ENRICHMENT(ID_ASSIGNED, FLAG, id_assigned),
     ENRICHMENT(RISK, RISK, risk),
+};
+
+static const struct step of_trade[] = {
     TRADE(PRICE, PRICE, price, .unless = sluice_v1_Trade_cancels_tag),
     TRADE(SIZE, SIZE, size, .unless = sluice_v1_Trade_cancels_tag),
     TRADE(CURRENCY, TEXT, currency),
@@ -109,12 +100,25 @@ static const struct step steps[] = {
     TRADE(SEQUENCE, LONG, sequence),
     TRADE(VENUE_TIMESTAMP, TIME, venue_timestamp_ns),
     TRADE(VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns),
-    SIDES(QUOTE),
+};
+
+#define QUOTE_SIDES 6u /* the first steps are also taken for a trade's quote */
+
+static const struct step of_quote[] = {
+    QUOTE(BID_PRICE, PRICE, bid_price, .pair = sluice_v1_Quote_bid_size_tag),
+    QUOTE(BID_SIZE, SIZE, bid_size, .pair = sluice_v1_Quote_bid_price_tag),
+    QUOTE(ASK_PRICE, PRICE, ask_price, .pair = sluice_v1_Quote_ask_size_tag),
+    QUOTE(ASK_SIZE, SIZE, ask_size, .pair = sluice_v1_Quote_ask_price_tag),
+    QUOTE(BID_VENUE, TEXT, bid_venue),
+    QUOTE(ASK_VENUE, TEXT, ask_venue),
     QUOTE(CURRENCY, TEXT, currency),
     QUOTE(CONDITIONS, TEXT, conditions),
     QUOTE(SEQUENCE, LONG, sequence),
     QUOTE(VENUE_TIMESTAMP, TIME, venue_timestamp_ns),
     QUOTE(VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns),
+};
+
+static const struct step of_book[] = {
     BOOK(BIDS, LEVELS, bids),
     BOOK(ASKS, LEVELS, asks),
     BOOK(IS_SNAPSHOT, FLAG, is_snapshot),
@@ -123,57 +127,83 @@ static const struct step steps[] = {
     BOOK(SEQUENCE, LONG, sequence),
     BOOK(VENUE_TIMESTAMP, TIME, venue_timestamp_ns),
     BOOK(VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns),
-    BAR(OPEN, PRICE, open),
-    BAR(HIGH, PRICE, high),
-    BAR(LOW, PRICE, low),
-    BAR(CLOSE, PRICE, close),
-    BAR(VOLUME, SIZE, volume),
-    BAR(VWAP, PRICE, vwap, .pair = sluice_v1_Bar_vwap_tag),
-    BAR(TRADES, LONG, trades),
-    BAR(LENGTH_NS, LONG, length_ns),
-    BAR(CURRENCY, TEXT, currency),
-    BAR(VENUE, TEXT, venue),
+};
+
+static const struct step of_bar[] = {
+    BAR(OPEN, PRICE, open),        BAR(HIGH, PRICE, high),
+    BAR(LOW, PRICE, low),          BAR(CLOSE, PRICE, close),
+    BAR(VOLUME, SIZE, volume),     BAR(VWAP, PRICE, vwap, .pair = sluice_v1_Bar_vwap_tag),
+    BAR(TRADES, LONG, trades),     BAR(LENGTH_NS, LONG, length_ns),
+    BAR(CURRENCY, TEXT, currency), BAR(VENUE, TEXT, venue),
+};
+
+static const struct step of_custom[] = {
     CUSTOM(SCHEMA, TEXT, schema),
     CUSTOM(BODY, MEMBER, body, .member = "body"),
     CUSTOM(BODY_BASE64, MEMBER, body, .member = "bodyBase64"),
-    SIDES(TRADES_QUOTE),
 };
 
-#define STEPS           (sizeof steps / sizeof *steps)
+static const struct step time_of_quote[] = {
+    EVENT(QUOTE_TIME, TIME, timestamp_ns),
+    EVENT(QUOTE_TIME_NS, LONG, timestamp_ns),
+};
+
+enum part {
+    PART_EVENT,
+    PART_ENRICHMENT,
+    PART_TRADE,
+    PART_QUOTE,
+    PART_BOOK,
+    PART_BAR,
+    PART_CUSTOM,
+    PARTS
+};
+
+#define STEPS(list)     list, COUNT_OF(list)
 #define SCALES(Message) sluice_v1_##Message##_price_scale_tag, sluice_v1_##Message##_size_scale_tag
 
-/* By the field of the detail in Event. Field 0 of a message is always absent. */
-static const struct detail {
-    uint8_t part, price_scale, size_scale;
-} details[FIELDS] = {
-    [sluice_v1_Event_trade_tag] = { PART_TRADE, SCALES(Trade) },
-    [sluice_v1_Event_quote_tag] = { PART_QUOTE, SCALES(Quote) },
-    [sluice_v1_Event_orderbook_tag] = { PART_BOOK, SCALES(OrderBook) },
-    [sluice_v1_Event_bar_tag] = { PART_BAR, SCALES(Bar) },
-    [sluice_v1_Event_custom_tag] = { PART_CUSTOM, 0, 0 },
+/* Field 0 of a message is always absent, so it stands for none. */
+static const struct {
+    const struct step *step;
+    unsigned steps;
+    uint8_t field, price_scale, size_scale;
+} parts[PARTS] = {
+    [PART_EVENT] = { STEPS(of_event), 0, 0, 0 },
+    [PART_ENRICHMENT] = { STEPS(of_enrichment), sluice_v1_Event_enrichment_tag, 0, 0 },
+    [PART_TRADE] = { STEPS(of_trade), sluice_v1_Event_trade_tag, SCALES(Trade) },
+    [PART_QUOTE] = { STEPS(of_quote), sluice_v1_Event_quote_tag, SCALES(Quote) },
+    [PART_BOOK] = { STEPS(of_book), sluice_v1_Event_orderbook_tag, SCALES(OrderBook) },
+    [PART_BAR] = { STEPS(of_bar), sluice_v1_Event_bar_tag, SCALES(Bar) },
+    [PART_CUSTOM] = { STEPS(of_custom), sluice_v1_Event_custom_tag, 0, 0 },
 };
 
-/* A step of a column that the batch has. */
-struct chosen {
-    struct column_vector *vector;
-    uint8_t kind, field, pair, unless, member;
-    const char *const *word; /* of KIND_WORD */
-    size_t words;
+struct word {
+    char text[15];
+    uint8_t bytes; /* 0: this number has none */
 };
 
 struct event_batch {
     struct column_batch rows;
     struct column_vector *of[EVENT_COLUMNS_END]; /* NULL: not chosen */
-    struct chosen chosen[STEPS];
-    const struct chosen *begin[PARTS + 1];
+    uint8_t member[EVENT_COLUMNS_END];
+    struct word word[EVENT_COLUMNS_END][WORDS];
+    bool has_part[PARTS];
     bool groups_others;
     /* Of the row that is being added. */
     bool is_rounded, is_changed; /* a decimal; another value */
     unsigned price_scale, size_scale;
-    const struct event_field *detail;
+    struct out_buffer copy; /* of the event, so that its texts can be read 16 bytes at a time */
     struct event_view view;
     char json[3 * EVENT_MADE_BYTES_MAX]; /* an escape has three times the bytes of U+0080 */
 };
+
+static bool part_fills(enum part part, enum event_column column)
+{
+    for (unsigned i = 0; i < parts[part].steps; i++)
+        if (parts[part].step[i].column == column)
+            return true;
+    return false;
+}
 
 bool event_batch_fills(enum event_column column, unsigned type)
 {
@@ -185,32 +215,30 @@ bool event_batch_fills(enum event_column column, unsigned type)
 
     if (column == EVENT_COLUMN_OTHER_TYPE)
         return type == sluice_v1_EventType_OTHER;
-    for (const struct step *s = steps; s < steps + STEPS; s++)
-        if (s->column == column && (s->part <= PART_ENRICHMENT || s->part == own))
-            return true;
-    return column == EVENT_COLUMN_RAW;
+    return column == EVENT_COLUMN_RAW || part_fills(PART_EVENT, column) ||
+           part_fills(PART_ENRICHMENT, column) || part_fills(own, column);
 }
 
-static struct chosen choose(const struct step *s, struct column_vector *v)
+static void prepare_member(struct event_batch *b, const struct step *s)
 {
-    struct chosen c = {
-        .vector = v, .kind = s->kind, .field = s->field, .pair = s->pair, .unless = s->unless
-    };
+    static const char *const types[] = { "trade", "quote", "orderbook", "bar", NULL };
+    const unsigned member = (unsigned)event_member_find(s->member, strlen(s->member));
+    const char *const *word = s->kind == KIND_TYPE ? types : event_member_words(member);
 
-    if (s->member != NULL)
-        c.member = (uint8_t)event_member_find(s->member, strlen(s->member));
-    if (s->kind == KIND_WORD)
-        c.word = event_member_words(c.member);
-    while (c.word != NULL && c.word[c.words] != NULL)
-        c.words++;
-    return c;
+    b->member[s->column] = (uint8_t)member;
+    for (unsigned n = 1; word != NULL && word[n - 1] != NULL; n++) {
+        struct word *w = &b->word[s->column][n];
+
+        assert(n < WORDS && strlen(word[n - 1]) <= sizeof w->text);
+        w->bytes = (uint8_t)strlen(word[n - 1]);
+        memcpy(w->text, word[n - 1], w->bytes);
+    }
 }
 
 int event_batch_open(struct event_batch **ret, const struct column_schema *schema,
                      bool groups_others)
 {
     struct event_batch *b = calloc(1, sizeof *b);
-    struct chosen *next;
 
     if (b == NULL || column_batch_init(&b->rows, schema) < 0) {
         event_batch_close(b);
@@ -219,11 +247,13 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
     b->groups_others = groups_others;
     for (unsigned i = 0; i < schema->columns; i++)
         b->of[schema->column[i]->id] = &b->rows.vector[i];
-    b->begin[0] = next = b->chosen;
-    for (const struct step *s = steps; s < steps + STEPS; s++) {
-        if (b->of[s->column] != NULL)
-            *next++ = choose(s, b->of[s->column]);
-        b->begin[s->part + 1] = next;
+    for (enum part part = 0; part < PARTS; part++) {
+        for (const struct step *s = parts[part].step; s < parts[part].step + parts[part].steps;
+             s++) {
+            b->has_part[part] |= b->of[s->column] != NULL;
+            if (s->member != NULL)
+                prepare_member(b, s);
+        }
     }
     *ret = b;
     return 0;
@@ -231,28 +261,77 @@ int event_batch_open(struct event_batch **ret, const struct column_schema *schem
 
 void event_batch_close(struct event_batch *b)
 {
-    if (b != NULL)
-        column_batch_fini(&b->rows);
+    if (b == NULL)
+        return;
+    column_batch_fini(&b->rows);
+    free(b->copy.data);
     free(b);
 }
 
 struct column_batch *event_batch_rows(struct event_batch *b) { return &b->rows; }
 
-/* --- values ----------------------------------------------------------------------------------- */
+/* --- text ------------------------------------------------------------------------------------- */
 
-static inline void put_text(struct event_batch *b, struct column_vector *v, uint32_t row,
-                            const void *text, size_t bytes)
+static void put_text(struct event_batch *b, struct column_vector *v, uint32_t row, const void *text,
+                     size_t bytes)
+{
+    b->is_changed |= !column_put_any_text(v, row, text, bytes);
+}
+
+/* Puts a text of the copy if it is ASCII. An id also has to be printable, and to have none of the
+ * prefixes that end in a colon. */
+INLINE bool put_ascii(struct column_vector *v, uint32_t row, const uint8_t *text, size_t bytes,
+                      bool is_id)
 {
     uint8_t *to;
 
-    if (__builtin_expect(!short_text_valid(text, bytes), 0))
-        b->is_changed |= !column_put_any_text(v, row, text, bytes);
-    else if ((to = column_put_room(v, row, bytes)) != NULL)
-        short_copy(to, text, bytes);
+    for (size_t at = 0; at < bytes; at += 16) {
+        const mask16 c = (mask16)bytes16_load(text + at);
+        const unsigned good = bytes16_first(is_id ? (c < ' ') | (c == 0x7f) | (c == ':') : c < 0);
+
+        if (__builtin_expect(good < MIN(16, bytes - at), 0))
+            return false;
+    }
+    to = column_put_room(v, row, bytes);
+    for (size_t at = 0; to != NULL && at < bytes; at += 16)
+        memcpy(to + at, text + at, 16);
+    return true;
 }
 
-static inline void put_decimal(struct event_batch *b, struct column_vector *v, uint32_t row,
-                               uint64_t wire, bool is_price)
+INLINE bool put_word(struct column_vector *v, uint32_t row, const struct word word[WORDS],
+                     uint64_t n)
+{
+    uint8_t *to;
+
+    if (n >= WORDS || word[n].bytes == 0)
+        return false;
+    to = column_put_room(v, row, word[n].bytes);
+    if (to != NULL)
+        memcpy(to, &word[n], sizeof *word);
+    return true;
+}
+
+static void put_member(struct event_batch *b, enum event_column column)
+{
+    const struct value v = event_value(&b->view, b->member[column]);
+    const char *end;
+
+    if (v.kind == VALUE_TEXT) {
+        put_text(b, b->of[column], b->rows.rows, v.text, v.bytes);
+    } else if (v.kind == VALUE_TRUE) {
+        column_put_bool(b->of[column], b->rows.rows, true);
+    } else if (v.kind == VALUE_OBJECT) {
+        end = json_compact(b->json, b->json + sizeof b->json, json_slice_of(v));
+        b->is_changed |= end == NULL;
+        if (end != NULL)
+            put_text(b, b->of[column], b->rows.rows, b->json, (size_t)(end - b->json));
+    }
+}
+
+/* --- numbers ---------------------------------------------------------------------------------- */
+
+INLINE void put_decimal(struct event_batch *b, struct column_vector *v, uint32_t row, uint64_t wire,
+                        bool is_price)
 {
     column_put_decimal(v, row,
                        column_scaled(is_price ? (__int128)wire_unzigzag(wire) : (__int128)wire,
@@ -261,52 +340,41 @@ static inline void put_decimal(struct event_batch *b, struct column_vector *v, u
 }
 
 /* 0 is null, and so is a number above max. */
-static inline bool is_known(struct event_batch *b, uint64_t n, uint64_t max)
+INLINE bool is_known(struct event_batch *b, uint64_t n, uint64_t max)
 {
     if (__builtin_expect(n > max, 0))
         b->is_changed = true;
     return n - 1 < max;
 }
 
-static inline void put_time(struct event_batch *b, struct column_vector *v, uint64_t ns)
+/* Does a price or size of 0 stand for none? It does on the empty side of a quote, and in a
+ * cancel. */
+INLINE bool is_absent(const struct step *s, const struct event_field *fields)
 {
-    if (ns != 0 && !column_put_time(&b->rows, v, ns))
-        b->is_changed = true;
+    return (s->pair != 0 && fields[s->pair].number == 0) ||
+           (fields[s->unless].data != NULL && fields[s->unless].number > 0);
 }
 
-static void put_member(struct event_batch *b, const struct chosen *c)
+INLINE int32_t risk_of(const struct event_field *f)
 {
-    const struct value v = event_value(&b->view, c->member);
-    const char *end;
+    struct wire w = wire_init(f->data, f->number);
+    uint32_t field = 0;
+    uint64_t score = 0;
 
-    if (v.kind == VALUE_TEXT) {
-        put_text(b, c->vector, b->rows.rows, v.text, v.bytes);
-    } else if (v.kind == VALUE_TRUE) {
-        column_put_bool(c->vector, b->rows.rows, true);
-    } else if (v.kind == VALUE_OBJECT) {
-        end = json_compact(b->json, b->json + sizeof b->json, json_slice_of(v));
-        b->is_changed |= end == NULL;
-        if (end != NULL)
-            put_text(b, c->vector, b->rows.rows, b->json, (size_t)(end - b->json));
-    }
+    return wire_next_varint(&w, &field, &score) && field == sluice_v1_Risk_score_tag
+               ? (int32_t)(score & INT32_MAX)
+               : 0;
 }
 
-/* Most ids are printable ASCII, and have none of the prefixes that end in a colon. */
-static inline bool is_plain_id(const uint8_t *id, size_t bytes)
-{
-    bool is_plain = true;
+/* --- levels and attributes -------------------------------------------------------------------- */
 
-    for (size_t i = 0; i < bytes; i++)
-        is_plain &= ((uint8_t)(id[i] - ' ') < 0x5f) & (id[i] != ':');
-    return is_plain;
-}
-
-static void put_levels(struct event_batch *b, const struct chosen *c)
+static void put_levels(struct event_batch *b, struct column_vector *list, uint32_t field)
 {
-    struct column_vector *child = c->vector->child;
+    const struct event_field *book = &b->view.top[sluice_v1_Event_orderbook_tag];
+    struct column_vector *child = list->child;
     struct event_walk w;
 
-    event_walk_begin(&w, b->detail->data, b->detail->number, c->field);
+    event_walk_begin(&w, book->data, book->number, field);
     while (event_walk_next(&w, &b->view) && !child->failed) {
         const uint32_t at = child->length;
         const uint64_t orders = w.field[sluice_v1_Level_orders_tag].number;
@@ -316,7 +384,7 @@ static void put_levels(struct event_batch *b, const struct chosen *c)
         if (is_known(b, orders, INT64_MAX))
             column_put_long(&child[2], at, (int64_t)orders);
     }
-    column_put_entries(c->vector, b->rows.rows);
+    column_put_entries(list, b->rows.rows);
 }
 
 /* Is the name in a later attribute too? That one counts, as in protobuf. */
@@ -332,12 +400,12 @@ static bool comes_again(struct event_batch *b, struct event_walk w, struct value
     return false;
 }
 
-static void put_attributes(struct event_batch *b, const struct chosen *c)
+static void put_attributes(struct event_batch *b, struct column_vector *map)
 {
-    struct column_vector *child = c->vector->child;
+    struct column_vector *child = map->child;
     struct event_walk w;
 
-    event_walk_begin(&w, b->view.event, b->view.event_bytes, c->field);
+    event_walk_begin(&w, b->view.event, b->view.event_bytes, sluice_v1_Event_attributes_tag);
     while (event_walk_next(&w, &b->view) && !child->failed) {
         const uint32_t at = child->length;
         struct value name, v = event_attribute(&w, &name);
@@ -347,181 +415,174 @@ static void put_attributes(struct event_batch *b, const struct chosen *c)
         put_text(b, &child[0], at, name.text, name.bytes);
         put_text(b, &child[1], at, v.text, v.bytes);
     }
-    column_put_entries(c->vector, b->rows.rows);
-}
-
-/* The steps that few events have, or that do much. */
-static void put_other(struct event_batch *b, const struct chosen *c)
-{
-    const struct event_extra *x;
-
-    if (c->kind == KIND_ATTRIBUTES) {
-        put_attributes(b, c);
-    } else if (c->kind != KIND_OTHER_TYPE) {
-        put_member(b, c);
-    } else if ((x = event_view_extra(&b->view))->type != NULL) {
-        put_text(b, c->vector, b->rows.rows, x->type, x->type_bytes);
-    }
-}
-
-static void put_risk(struct event_batch *b, const struct chosen *c, const struct event_field *f)
-{
-    struct wire w = wire_init(f->data, f->number);
-    uint32_t field = 0;
-    uint64_t score = 0;
-
-    if (!wire_next_varint(&w, &field, &score) || field != sluice_v1_Risk_score_tag)
-        score = 0;
-    column_put_int(c->vector, b->rows.rows, (int32_t)(score & INT32_MAX));
-}
-
-/* Does a price or size of 0 stand for none? It does on the empty side of a quote, and in a cancel. */
-static bool is_absent(const struct chosen *c, const struct event_field *fields)
-{
-    return (c->pair != 0 && fields[c->pair].number == 0) ||
-           (fields[c->unless].data != NULL && fields[c->unless].number > 0);
-}
-
-static inline void put_field(struct event_batch *b, const struct chosen *c, uint32_t row,
-                             const struct event_field *fields)
-{
-    const struct event_field *f = &fields[c->field];
-    const uint64_t n = f->number;
-
-    switch (c->kind) {
-    case KIND_TEXT:
-        if (f->data != NULL && n > 0)
-            put_text(b, c->vector, row, f->data, n);
-        break;
-    case KIND_TYPE:
-        if (n == sluice_v1_EventType_OTHER && b->groups_others)
-            column_put_text(c->vector, row, EXTRA_OTHER_NAME, strlen(EXTRA_OTHER_NAME));
-        else
-            put_member(b, c);
-        break;
-    case KIND_ID:
-        if (f->data != NULL && n > 0 && is_plain_id(f->data, n))
-            put_text(b, c->vector, row, f->data, n);
-        else
-            put_member(b, c);
-        break;
-    case KIND_WORD:
-        if (n - 1 < c->words)
-            put_text(b, c->vector, row, c->word[n - 1], strlen(c->word[n - 1]));
-        break;
-    case KIND_TIME:
-        put_time(b, c->vector, n);
-        break;
-    case KIND_LONG:
-        if (is_known(b, n, INT64_MAX))
-            column_put_long(c->vector, row, (int64_t)n);
-        break;
-    case KIND_INT:
-        if (is_known(b, n, INT32_MAX))
-            column_put_int(c->vector, row, (int32_t)n);
-        break;
-    case KIND_FLAG:
-        column_put_bool(c->vector, row, n != 0);
-        break;
-    case KIND_PRICE:
-    case KIND_SIZE:
-        if (n != 0 || !is_absent(c, fields))
-            put_decimal(b, c->vector, row, n, c->kind == KIND_PRICE);
-        break;
-    case KIND_LEVELS:
-        put_levels(b, c);
-        break;
-    case KIND_RISK:
-        if (f->data != NULL)
-            put_risk(b, c, f);
-        break;
-    default:
-        if (f->data != NULL)
-            put_other(b, c);
-    }
+    column_put_entries(map, b->rows.rows);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-static void put_fields(struct event_batch *b, const struct chosen *c, const struct chosen *end,
+INLINE void take_step(struct event_batch *b, const struct step *s, struct column_vector *v,
+                      uint32_t row, const struct event_field *fields)
+{
+    const uint8_t *data = fields[s->field].data;
+    const uint64_t n = fields[s->field].number;
+
+    switch (s->kind) {
+    case KIND_TEXT:
+        if (data != NULL && n > 0 && !put_ascii(v, row, data, n, false))
+            put_text(b, v, row, data, n);
+        break;
+    case KIND_TYPE:
+        if (n == sluice_v1_EventType_OTHER && b->groups_others)
+            column_put_text(v, row, EXTRA_OTHER_NAME, strlen(EXTRA_OTHER_NAME));
+        else if (!put_word(v, row, b->word[s->column], n))
+            put_member(b, s->column);
+        break;
+    case KIND_ID:
+        if (data != NULL && n > 0 && !put_ascii(v, row, data, n, true))
+            put_member(b, s->column);
+        break;
+    case KIND_MEMBER:
+        if (data != NULL)
+            put_member(b, s->column);
+        break;
+    case KIND_WORD:
+        (void)put_word(v, row, b->word[s->column], n);
+        break;
+    case KIND_TIME:
+        if (n != 0 && !column_put_time(&b->rows, v, n))
+            b->is_changed = true;
+        break;
+    case KIND_LONG:
+        if (is_known(b, n, INT64_MAX))
+            column_put_long(v, row, (int64_t)n);
+        break;
+    case KIND_INT:
+        if (is_known(b, n, INT32_MAX))
+            column_put_int(v, row, (int32_t)n);
+        break;
+    case KIND_FLAG:
+        column_put_bool(v, row, n != 0);
+        break;
+    case KIND_PRICE:
+    case KIND_SIZE:
+        if (n != 0 || !is_absent(s, fields))
+            put_decimal(b, v, row, n, s->kind == KIND_PRICE);
+        break;
+    case KIND_LEVELS:
+        put_levels(b, v, s->field);
+        break;
+    case KIND_ATTRIBUTES:
+        if (data != NULL)
+            put_attributes(b, v);
+        break;
+    case KIND_OTHER_TYPE:
+        if (data != NULL && event_view_extra(&b->view)->type != NULL)
+            put_text(b, v, row, b->view.extra.type, b->view.extra.type_bytes);
+        break;
+    case KIND_RISK:
+        if (data != NULL)
+            column_put_int(v, row, risk_of(&fields[s->field]));
+    }
+}
+
+INLINE void take_steps(struct event_batch *b, const struct step *step, unsigned steps,
                        const struct event_field *fields)
 {
     const uint32_t row = b->rows.rows;
 
-    for (; c < end; c++)
-        put_field(b, c, row, fields);
+#pragma GCC unroll 16
+    for (unsigned i = 0; i < steps; i++)
+        if (b->of[step[i].column] != NULL)
+            take_step(b, &step[i], b->of[step[i].column], row, fields);
 }
 
-/* Fills the columns of a part from a message of the event, if that is there. */
-static void put_message(struct event_batch *b, enum part part, uint32_t tag)
+/* Takes the first steps of a message in the event, if that is there. */
+INLINE void put_message(struct event_batch *b, enum part part, unsigned steps)
 {
-    const struct chosen *c = b->begin[part], *end = b->begin[part + 1];
-    const struct event_field *f = &b->view.top[tag];
+    const struct event_field *f = &b->view.top[parts[part].field];
     struct event_field in[FIELDS];
 
-    if (c == end || f->data == NULL)
+    if (!b->has_part[part] || f->data == NULL)
         return;
     if (!event_fields_read(in, FIELDS, f->data, f->number) ||
-        in[details[tag].price_scale].number > EVENT_SCALE_MAX ||
-        in[details[tag].size_scale].number > EVENT_SCALE_MAX) {
+        in[parts[part].price_scale].number > EVENT_SCALE_MAX ||
+        in[parts[part].size_scale].number > EVENT_SCALE_MAX) {
         b->view.is_bad = true;
         return;
     }
-    b->detail = f;
-    b->price_scale = (unsigned)in[details[tag].price_scale].number;
-    b->size_scale = (unsigned)in[details[tag].size_scale].number;
-    put_fields(b, c, end, in);
+    b->price_scale = (unsigned)in[parts[part].price_scale].number;
+    b->size_scale = (unsigned)in[parts[part].size_scale].number;
+    take_steps(b, parts[part].step, steps, in);
+}
+
+static void put_detail(struct event_batch *b)
+{
+    if (b->view.detail == sluice_v1_Event_trade_tag)
+        put_message(b, PART_TRADE, COUNT_OF(of_trade));
+    else if (b->view.detail == sluice_v1_Event_quote_tag)
+        put_message(b, PART_QUOTE, COUNT_OF(of_quote));
+    else if (b->view.detail == sluice_v1_Event_orderbook_tag)
+        put_message(b, PART_BOOK, COUNT_OF(of_book));
+    else if (b->view.detail == sluice_v1_Event_bar_tag)
+        put_message(b, PART_BAR, COUNT_OF(of_bar));
+    else
+        put_message(b, PART_CUSTOM, COUNT_OF(of_custom));
+}
+
+/* Copies the event, and finds its fields. */
+static int look_at(struct event_batch *b, const struct event_out *event,
+                   const char *(*type_name)(unsigned type))
+{
+    uint8_t *to = out_buffer_room(&b->copy, event->event_bytes + sizeof event->enrichment + 16);
+
+    if (to == NULL)
+        return -ENOMEM;
+    memcpy(mempcpy(to, event->event, event->event_bytes), event->enrichment,
+           sizeof event->enrichment);
+    return event_view_init(&b->view, to, event_out_bytes(event), NULL, 0, type_name);
 }
 
 static int put_quote(struct event_batch *b, const struct event_out *quote)
 {
-    struct column_vector *time = b->of[EVENT_COLUMN_QUOTE_TIME];
-    struct column_vector *time_ns = b->of[EVENT_COLUMN_QUOTE_TIME_NS];
-    uint64_t ns;
+    const int e = look_at(b, quote, NULL);
 
-    if (event_view_init(&b->view, quote->event, quote->event_bytes, NULL, 0, NULL) < 0)
-        return -EBADMSG;
-    ns = b->view.top[sluice_v1_Event_timestamp_ns_tag].number;
-    if (time != NULL)
-        put_time(b, time, ns);
-    if (time_ns != NULL && is_known(b, ns, INT64_MAX))
-        column_put_long(time_ns, b->rows.rows, (int64_t)ns);
-    put_message(b, PART_TRADES_QUOTE, sluice_v1_Event_quote_tag);
-    return b->view.is_bad ? -EBADMSG : 0;
+    if (e < 0)
+        return e;
+    take_steps(b, STEPS(time_of_quote), b->view.top);
+    put_message(b, PART_QUOTE, QUOTE_SIDES);
+    return 0;
 }
 
-/* As the producer sent it: Sluice appends the enrichment as the last field. */
-static void put_raw(struct event_batch *b, const struct event_out *event,
-                    struct event_field enrichment)
+/* The bytes that the producer sent. Sluice appends the enrichment as the last field. */
+static size_t bytes_sent(const struct event_view *v)
 {
-    size_t bytes = event->event_bytes;
+    const struct event_field *f = &v->top[sluice_v1_Event_enrichment_tag];
 
-    if (event->enrichment_bytes == 0 && enrichment.data != NULL && enrichment.number < 128 &&
-        enrichment.data + enrichment.number == event->event + bytes)
-        bytes -= 2 + enrichment.number;
-    column_put_text(b->of[EVENT_COLUMN_RAW], b->rows.rows, event->event, bytes);
+    return f->data != NULL && f->number < 128 && f->data + f->number == v->event + v->event_bytes
+               ? v->event_bytes - 2 - f->number
+               : v->event_bytes;
 }
 
 int event_batch_add(struct event_batch *b, const struct event_out *event,
                     const struct event_out *quote, const char *(*type_name)(unsigned type))
 {
-    struct event_view *v = &b->view;
-    struct event_field enrichment;
+    const struct event_view *v = &b->view;
+    int e = look_at(b, event, type_name);
+    size_t raw_bytes;
 
-    if (event_view_init(v, event->event, event->event_bytes, event->enrichment,
-                        event->enrichment_bytes, type_name) < 0)
-        return -EBADMSG;
+    if (e < 0)
+        return e;
+    raw_bytes = MIN(event->event_bytes, bytes_sent(v));
     b->is_rounded = b->is_changed = false;
-    enrichment = v->top[sluice_v1_Event_enrichment_tag];
-    put_fields(b, b->begin[PART_EVENT], b->begin[PART_EVENT + 1], v->top);
-    put_message(b, PART_ENRICHMENT, sluice_v1_Event_enrichment_tag);
-    if (v->detail != 0)
-        put_message(b, details[v->detail].part, v->detail);
-    if (v->is_bad ||
-        (quote != NULL && v->detail != sluice_v1_Event_quote_tag && put_quote(b, quote) < 0))
-        return -EBADMSG;
+    take_steps(b, STEPS(of_event), v->top);
+    put_message(b, PART_ENRICHMENT, COUNT_OF(of_enrichment));
+    put_detail(b);
+    if (quote != NULL && !v->is_bad && v->detail != sluice_v1_Event_quote_tag)
+        e = put_quote(b, quote);
+    if (e < 0 || v->is_bad)
+        return e < 0 ? e : -EBADMSG;
     if ((b->is_rounded || b->is_changed) && b->of[EVENT_COLUMN_RAW] != NULL)
-        put_raw(b, event, enrichment);
+        column_put_text(b->of[EVENT_COLUMN_RAW], b->rows.rows, event->event, raw_bytes);
     b->rows.rows++;
     return b->is_rounded;
 }

@@ -5,8 +5,7 @@
  *
  * Thread:  one owner.
  * Memory:  that of the batch (column_batch.h). Events are copied.
- * Errors:  -EBADMSG: the bytes are no event, and the batch can only be closed. The writers report
- *          a lack of memory.
+ * Errors:  -ENOMEM; -EBADMSG: the bytes are no event. After an error the batch can only be closed.
  */
 #ifndef SLUICE_TABLE_COLUMNS_EVENT_BATCH_H
 #define SLUICE_TABLE_COLUMNS_EVENT_BATCH_H

@@ -21,7 +21,7 @@
 #define GROUP_BYTES  (16u << 20)
 #define RECORD_ROWS  (32u << 10)
 #define RECORD_BYTES (4u << 20)
-#define ROWS_UNSEEN  32u /* the size of a batch is looked at after so many rows */
+#define ROWS_UNSEEN  128u /* the size of a batch is looked at after so many rows */
 
 struct export
 {
