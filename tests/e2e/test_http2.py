@@ -90,6 +90,9 @@ def test_big_bodies():
     answers = [curl("/events?source=web&limit=1000", *READER, version=v)[2] for v in ("--http2", "--http1.1")]
     expect(len(answers[0]) > 200000, "the answer has only", len(answers[0]), "bytes")
     expect(answers[0] == answers[1], "the long answers differ")
+    for form, end in ("parquet", b"PAR1"), ("arrow", b"\xff\xff\xff\xff\0\0\0\0"):
+        answers = [curl("/events?source=web&format=" + form, *READER, version=v)[2] for v in ("--http2", "--http1.1")]
+        expect(answers[0] == answers[1] and answers[0].endswith(end), "the answers differ as", form)
 
 
 def test_refusals():

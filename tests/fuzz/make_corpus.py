@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Writes the corpora of fuzz_datagram, fuzz_event_meaning, fuzz_event_json, fuzz_packet, fuzz_frame, fuzz_risk and
-fuzz_positions, fuzz_rule_entry, and requests of fuzz_admin, with Google's protobuf for Python.
+"""Writes the corpora of fuzz_datagram, fuzz_event_meaning, fuzz_event_json, fuzz_packet, fuzz_frame, fuzz_risk,
+fuzz_columns, fuzz_positions, fuzz_rule_entry, and requests of fuzz_admin, with Google's protobuf for Python.
 
 usage: tests/fuzz/make_corpus.py        (in the source tree's root)
 
@@ -104,7 +104,8 @@ for label, kind in KINDS.items():
     # Which field comes first, and which byte is changed, and how.
     write("event_meaning", label, b"\3\x30\1" + e.SerializeToString(deterministic=True))
     write("event_meaning", label + "-unknown", b"\1\2\x40" + e.SerializeToString(deterministic=True) + b"\x98\6\7")
-    write("event_json", label, e.SerializeToString(deterministic=True))
+    for target in "event_json", "columns":
+        write(target, label, e.SerializeToString(deterministic=True))
     e.enrichment.ingestion_id = "2-3-4"
     write("datagram", "event-%s-enriched" % label, e.SerializeToString(deterministic=True))
 
@@ -117,7 +118,8 @@ for label, e in ("extra", event(ev.TRADE, 7)), ("other", event(ev.OTHER, 7)):
                                    envelope='{"source": "shop", "resources": ["r"], "time": 1}'))
     write("datagram", "event-" + label, e.SerializeToString(deterministic=True))
     write("event_meaning", label, b"\3\x50\1" + e.SerializeToString(deterministic=True))
-    write("event_json", label, e.SerializeToString(deterministic=True))
+    for target in "event_json", "columns":
+        write(target, label, e.SerializeToString(deterministic=True))
 
 batch = ev.EventBatch(producer="maker", seq=9, receipt_wanted=True)
 for number, kind in enumerate(KINDS.values()):

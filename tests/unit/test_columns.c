@@ -1,0 +1,177 @@
+/*
+ * test_columns.c - what tests/e2e/test_export.py cannot reach through a node: text that no node
+ * admits, a trade with its quote, the summary of a Parquet file, and a sink that fails.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <errno.h>
+
+#include "table/columns/column_value.h"
+#include "table/columns/event_batch.h"
+#include "table/parquet/parquet.h"
+
+#define EVENT(text)                                                                                \
+    (&(struct event_out){ .event = (const uint8_t *)text, .event_bytes = sizeof text - 1 })
+
+/* Type 1, a symbol of one letter, and a price without decimals in zigzag form. */
+#define TRADE(symbol, price) "\x08\x01\x2a\x01" symbol "\x32\x02\x08" price
+
+static struct event_batch *open_batch(const enum event_column *ids, unsigned n)
+{
+    struct column_schema schema = { .columns = n, .decimals = COLUMN_DECIMALS };
+    struct event_batch *b;
+
+    for (unsigned i = 0; i < n; i++)
+        schema.column[i] = event_column(ids[i]);
+    assert_int_equal(event_batch_open(&b, &schema, false), 0);
+    return b;
+}
+
+static void assert_text(const struct column_vector *v, uint32_t row, const char *text)
+{
+    const uint32_t *offset = v->values;
+
+    assert_int_equal(offset[row + 1] - offset[row], strlen(text));
+    assert_memory_equal(v->text + offset[row], text, strlen(text));
+}
+
+static void text_that_is_not_utf8_is_mended_and_the_event_kept(void **state)
+{
+    static const enum event_column ids[] = { EVENT_COLUMN_SYMBOL, EVENT_COLUMN_RAW };
+    struct event_batch *b = open_batch(ids, 2);
+    struct column_batch *rows = event_batch_rows(b);
+
+    assert_int_equal(event_batch_add(b, EVENT(TRADE("\xc3", "\x02")), NULL, NULL), 0);
+    assert_int_equal(event_batch_add(b, EVENT(TRADE("X", "\x02")), NULL, NULL), 0);
+    assert_int_equal(column_batch_end(rows), 0);
+    assert_text(&rows->vector[0], 0, "\xef\xbf\xbd");
+    assert_text(&rows->vector[1], 0, TRADE("\xc3", "\x02"));
+    assert_false(column_is_valid(&rows->vector[1], 1));
+    event_batch_close(b);
+}
+
+static void a_quote_fills_its_sides_and_time_in_the_row_of_a_trade(void **state)
+{
+    static const enum event_column ids[] = { EVENT_COLUMN_PRICE, EVENT_COLUMN_BID_PRICE,
+                                             EVENT_COLUMN_QUOTE_TIME_NS, EVENT_COLUMN_ASK_PRICE,
+                                             EVENT_COLUMN_SEQUENCE };
+    struct event_batch *b = open_batch(ids, 5);
+    const struct column_vector *v = event_batch_rows(b)->vector;
+    /* At 7 ns, with a bid of 0.3 and the sequence 9. */
+    const struct event_out *quote =
+        EVENT("\x08\x02\x21\x07\0\0\0\0\0\0\0\x3a\x06\x08\x06\x28\x01\x50\x09");
+
+    assert_int_equal(event_batch_add(b, EVENT(TRADE("X", "\x04")), quote, NULL), 0);
+    assert_int_equal(column_batch_end(event_batch_rows(b)), 0);
+    assert_true(*(const __int128 *)v[0].values == 2000000000);
+    assert_true(*(const __int128 *)v[1].values == 300000000);
+    assert_int_equal(*(const int64_t *)v[2].values, 7);
+    assert_true(v[3].nulls == 1 && v[4].nulls == 1);
+    event_batch_close(b);
+}
+
+static void decimal_texts_are_rounded_half_to_even_or_refused(void **state)
+{
+    static const struct {
+        const char *text;
+        unsigned decimals;
+        int result;
+        int64_t value;
+    } cases[] = {
+        { "2.5", 0, 1, 2 },
+        { "3.5", 0, 1, 4 },
+        { "-0.125", 2, 1, -12 },
+        { "1.9951", 2, 1, 200 },
+        { "-187.5", 4, 0, -1875000 },
+        { "100000000000000000000", 18, -ERANGE, 0 },
+        { "99999999999999999999999999999.9999999999", 9, -ERANGE, 0 },
+        { "1e3", 9, -EBADMSG, 0 },
+        { "-", 9, -EBADMSG, 0 },
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        bool rounded = false;
+        __int128 value = 0;
+        const int e = column_decimal_read(cases[i].text, cases[i].decimals, &value, &rounded);
+
+        assert_int_equal(e < 0 ? e : rounded, cases[i].result);
+        assert_true(value == cases[i].value);
+    }
+}
+
+/* Takes so many bytes. */
+static int write_some(void *arg, const void *data, size_t bytes)
+{
+    size_t *left = arg;
+
+    if (bytes > *left)
+        return -ENOSPC;
+    *left -= bytes;
+    return 0;
+}
+
+/* Three row groups, of which the second has no prices. */
+static int write_file(struct parquet **ret, size_t *left)
+{
+    static const enum event_column ids[] = { EVENT_COLUMN_SYMBOL, EVENT_COLUMN_PRICE,
+                                             EVENT_COLUMN_RISK };
+    const struct event_out *events[] = { EVENT(TRADE("M", "\x06")), EVENT("\x08\x02\x2a\x01Z"),
+                                         EVENT(TRADE("K", "\x01")) };
+    struct event_batch *b = open_batch(ids, 3);
+    int e =
+        parquet_open(ret, &event_batch_rows(b)->schema, (struct column_sink){ write_some, left });
+
+    for (unsigned i = 0; e == 0 && i < 3; i++)
+        e = event_batch_add(b, events[i], NULL, NULL) ?: parquet_write(*ret, event_batch_rows(b));
+    event_batch_close(b);
+    return e ?: parquet_finish(*ret);
+}
+
+static void assert_bound(const struct parquet_bound *b, const char *data, size_t bytes)
+{
+    assert_int_equal(b->bytes, bytes);
+    assert_memory_equal(b->data, data, bytes);
+}
+
+static void the_summary_has_the_size_and_the_bounds_of_all_row_groups(void **state)
+{
+    const struct parquet_summary *s;
+    size_t left = 10000;
+    struct parquet *p;
+
+    assert_int_equal(write_file(&p, &left), 0);
+    s = parquet_summary(p);
+    assert_true(s->bytes == 10000 - left && s->rows == 3 && s->groups == 3 &&
+                s->group_offset[0] == 4);
+    assert_bound(&s->column[0].lower, "K", 1);
+    assert_bound(&s->column[0].upper, "Z", 1);
+    assert_true(s->column[1].id == EVENT_COLUMN_PRICE && s->column[1].has_bounds &&
+                s->column[1].values == 3 && s->column[1].nulls == 1);
+    assert_bound(&s->column[1].lower, "\xc4\x65\x36\x00", 4);     /* -1,000,000,000 */
+    assert_bound(&s->column[1].upper, "\x00\xb2\xd0\x5e\x00", 5); /* 3,000,000,000 */
+    assert_false(s->column[2].has_bounds);
+    for (size_t room = 0; room < s->bytes; room += 7) {
+        struct parquet *cut;
+
+        left = room;
+        assert_int_equal(write_file(&cut, &left), -ENOSPC);
+        parquet_close(cut);
+    }
+    parquet_close(p);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(text_that_is_not_utf8_is_mended_and_the_event_kept),
+        cmocka_unit_test(a_quote_fills_its_sides_and_time_in_the_row_of_a_trade),
+        cmocka_unit_test(decimal_texts_are_rounded_half_to_even_or_refused),
+        cmocka_unit_test(the_summary_has_the_size_and_the_bounds_of_all_row_groups),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
