@@ -40,6 +40,7 @@ benches() {
   done
   echo archive
   echo files
+  echo export
   echo market
   [ ! -x "$build/wan" ] || echo regions
 }
@@ -111,6 +112,8 @@ for tier in "" _packed; do
   target book_ms_max$tier at-most 50
   target with_quote_duckdb_by_sluice$tier at-least 1
 done
+target parquet_bytes_real at-most 22
+for ticks in real generated; do target parquet_events_per_s_$ticks at-least 500000; done
 target scan_events_per_s at-least 3000000
 target replay_events_per_s at-least 3000000
 target archive_replay_events_per_s at-least 1000000
