@@ -16,7 +16,7 @@
 
 #define PAGE_ROWS  (64u << 10)
 #define PAGE_BYTES (1u << 20) /* unless one row has more */
-#define ZSTD_LEVEL 1
+#define ZSTD_LEVEL 3
 
 struct parquet_encoder {
     struct column_sink sink;
