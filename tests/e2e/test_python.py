@@ -44,6 +44,14 @@ def connect(*nodes, **options):
     return made
 
 
+def impatient(*nodes, timeout):
+    """It has reached a node, so it tries again if the machine pauses."""
+    made = connect(*nodes)
+    made.send([])
+    made._cluster.timeout = timeout
+    return made
+
+
 def trades(n, first=0):
     return [{"id": i, "time": NOW + i, "symbol": "AAPL", "price": 187.5, "size": 100} for i in range(first, first + n)]
 
@@ -141,7 +149,7 @@ def test_refusals():
     for i, (refusal, (_, words)) in enumerate(zip(result.refusals, bad, strict=True)):
         assert refusal.row == 100 * i + 1 and words in refusal.message + refusal.reason
     assert client.send(rows[1], source="bad", check=False).refused == 1
-    with pytest.raises(sluice.DataError, match="row 1 is a tuple"):
+    with pytest.raises(sluice.DataError, match="row 1 is neither"):
         client.send([rows[0], (1, 2)], source="bad")
 
 
@@ -166,14 +174,19 @@ def test_acknowledgements():
         seen.append(int(event.id))
         if len(seen) == 1:
             with pytest.raises(sluice.InUseError, match="prices is in use"):
-                next(iter(connect(node, timeout=0.1).subscribe(**wanted)))
+                next(iter(impatient(node, timeout=0.3).subscribe(**wanted)))
         if len(seen) == 3:
             subscription.close()
     assert seen == [4, 5, 6]
 
-    async def rest():
-        return [int(event.id) async for event in client.subscribe(**wanted, end="now")]
-    assert asyncio.run(rest()) == [7, 8, 9]
+    async def until(last):
+        async for event in client.subscribe(**wanted, end="now"):
+            seen.append(int(event.id))
+            if seen[-1] == last:
+                break
+    asyncio.run(until(8))
+    asyncio.run(until(None))
+    assert seen[3:] == [7, 8, 8, 9]
     wait_until(lambda: node.json("subscription", "list")[0]["lagEvents"] == 0, "all is acknowledged")
 
 
@@ -218,6 +231,16 @@ def test_killed_leader():
     assert sorted(e.time_ns - NOW for e in got) == [i // 2 for i in range(6000)]
     events.close()
     cluster.stop()
+
+
+def test_silent_node():
+    """a node that hangs is left after `timeout`, and batches that are too large for a node are divided"""
+    with Node("hangs") as hangs, Node("small", pipeline__block_bytes_max="72KiB") as small:
+        both = impatient(hangs, small, timeout=1)
+        hangs.pause()
+        assert both.send(trades(3000), source="s").refused == 0
+        assert sorted(ids(stored("s", connect(small)))) == list(range(3000))
+        hangs.resume()
 
 
 def test_tls_and_tokens():

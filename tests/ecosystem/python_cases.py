@@ -5,10 +5,13 @@ and answers each with a line.
 """
 import contextlib
 import io
+import itertools
 import json
 import random
 import re
+import socket
 import sys
+import threading
 import time
 import traceback
 import warnings
@@ -64,6 +67,7 @@ def kinds_of_tables():
     for same in (indexed, frame.set_index(["symbol", "time"]), frame.sample(frac=1), frame.convert_dtypes(),
                  frame.astype({"symbol": "category", "price": "float32", "size": "uint8"}),
                  frame.astype({"time": str, "price": str, "size": float}), frame.to_dict("records"),
+                 frame.astype(object), pa.Table.from_batches(table.to_batches(7)),
                  frame.assign(price=[Decimal(str(p)) for p in frame.price], time=frame.time.astype("int64")),
                  frame.assign(time=frame.time.dt.tz_convert("Asia/Tokyo")), [frame[:1], frame[1:1], frame[1:]],
                  pl.from_pandas(frame).cast({"symbol": pl.Categorical, "price": pl.Decimal(38, 18)}),
@@ -111,12 +115,17 @@ def bad_frames():
     for bad, words in ((frame.assign(time=frame.time.dt.tz_localize(None)), "no time zone: give time_zone="),
                        (frame.assign(desk=1, book=2), "unknown columns: desk, book"), (frame.price, "Series"),
                        (frame.drop(columns="time"), "no column 'time'"), (frame.assign(Price=1), "mean the same"),
-                       (frame.assign(symbol=["A", 1]), "'symbol' cannot be read"), (__file__, "no Parquet file"),
-                       (frame.assign(price=[[1], [2]]), "'price' cannot be of the type")):
+                       (__file__, "no Parquet file")):
         with raises(sluice.DataError, words):
             client.send(bad, source="unsent")
     with raises(sluice.DataError, "ambiguous"):
         client.send(frame.assign(time=pd.Timestamp("2013-11-03 01:30")), source="unsent", time_zone="America/New_York")
+    for bad, words in ((frame.assign(price=[[1], [2]]), "price: "), (frame.assign(price=True), "no number"),
+                       (frame.assign(time=pd.Timedelta(NOW)), "no time"), (frame.assign(size=pd.Timedelta(1)), "size"),
+                       (frame.assign(time=["x", pd.Timestamp(NOW)]), "row 1: .*no time zone"),
+                       (frame.assign(size=np.uint64(2 ** 64 - 1)), "out of range")):
+        with raises(sluice.RefusedError, words):
+            client.send(bad, source="unsent")
     assert stored("unsent") == []
     client.send(frame.assign(desk=["a", None]), source="kept", other_columns="keep")
     client.send(frame.assign(desk=1), source="kept", other_columns="skip")
@@ -139,6 +148,118 @@ def large_file():
     assert "sent 400,000 of 400,000 rows" in shown.getvalue() and max(peak) < size / 2, (max(peak), size)
 
 
+def round_trip():
+    """Each form of an answer goes back in as the same events, and into another source as equal ones."""
+    level = sluice.Level(Decimal("187.4"), Decimal("0.000000000001"), 4)
+    events = [dict(price="0.123456789012345", size=5, venue="XNAS", conditions="@ FT", sequence=2 ** 64 - 1, id="a",
+                   aggressor="buy", venue_timestamp=NOW - 1, attributes={"desk": "zürich"}, trade_id="1",
+                   traceparent="00-" + "ab" * 16 + "-" + "cd" * 8 + "-01", extra={"fee": Decimal("1e-30")}),
+              dict(price=187.49, size=2 ** 40, sequence=2 ** 62 + 1, id=b"\0\xff", corrects="1"), dict(cancels="1"),
+              dict(bid_price=1.5, bid_size=2, bid_venue="ARCX"), dict(bid_price=0, ask_price=0), dict(price=0, size=0),
+              dict(bids=[level, (1, 2)], asks=[], is_snapshot=True), dict(type="orderbook"), dict(type="news"),
+              dict(open=1, high=2.5, low=1, close=2, volume=5, length_ns=pd.Timedelta("1min"), vwap=1.75, trades=3),
+              dict(type="news", body=b"\xff", schema="v1"), dict(type="news", body="text"),
+              dict(type="ping", extra={"n": 1}, extra_is_whole=True, timestamp_assigned=True, envelope={"source": "a"}),
+              dict(type="trade", extra={"n": 2}, extra_is_whole=True)]
+    client.send([event | {"time": NOW + i} for i, event in enumerate(events)], source="trip", symbol="TRIP")
+    answer = client.query(source="trip")
+    answer.to_pandas().to_parquet("trip.parquet")
+    rounded = client.query(source="trip", decimals=9).to_arrow()
+
+    def contents(source):
+        return [e.to_dict() | dict.fromkeys(("source", "ingestion_id", "receive_time_ns", "record_time_ns"))
+                for e in stored(source)]
+    for i, frame in enumerate((answer.to_pandas(), answer.to_pandas(exact=True), answer.to_polars(), answer.to_arrow(),
+                               answer.to_polars(exact=False), answer.iter_pandas(), "trip.parquet", rounded)):
+        assert client.send(frame) == sluice.SendResult(duplicates=len(events)), i
+    client.send(answer.to_pandas().assign(source="copy"))
+    assert contents("copy") == contents("trip")
+
+
+def numbers():
+    """Floats are the nearest ones, and decimals are exact."""
+    prices = [Decimal(random.randrange(-10 ** n, 10 ** n)).scaleb(-random.randint(0, 18))
+              for n in random.choices(range(1, 16), k=3000)]
+    client.send(trades(3000).assign(price=prices), source="numbers")
+    answer = client.query(source="numbers", columns=["time", "price", "size", "sequence"])
+    frame = answer.to_pandas()
+    assert frame.dtypes.astype(str).tolist() == ["datetime64[ns, UTC]", "float64", "float64", "Int64"]
+    assert frame.price.tolist() == [float(p) for p in prices] and frame.time.equals(trades(3000).time)
+    assert answer.to_pandas(exact=True).price.tolist() == answer.to_polars()["price"].to_list() == prices
+    assert answer.to_polars().schema["size"] == pl.Decimal(38, 9)
+    short = [Decimal(random.randrange(-10 ** 14, 10 ** 14)).scaleb(-9) for _ in range(3000)]
+    client.send(trades(3000).assign(price=short), source="short")
+    narrow = client.query(source="short").to_arrow()["price"]
+    assert narrow.type.scale == 9 and narrow.to_pylist() == short
+    client.send(trades(3000), source="cents")
+    cents = client.query(source="cents", type="trade").to_pandas()
+    assert cents.price.equals(trades(3000).price) and client.send(cents).duplicates == 3000
+    client.send(trades(1).assign(size="1234567890.1234567"), source="long")
+    with raises(sluice.PrecisionWarning, "size has numbers of more than 15 digits"):
+        client.query(source="long").to_pandas()
+    assert client.query(source="none", columns=["time", "price"]).to_pandas().dtypes.equals(frame.dtypes[:2])
+
+
+def questions():
+    """Arguments reach the node, and its answers have the expected rows."""
+    at = [pd.Timestamp(NOW + i * 10 ** 9 + 1, tz="UTC") for i in range(4)]
+    client.send([dict(time=at[0], bid_price=9, bid_size=1, ask_price=11, ask_size=1),
+                 dict(time=at[1], price=10, size=2), dict(time=at[2], price=12, size=3),
+                 dict(time=at[0], bids=[(9, 1), (8, 2)], asks=[(11, 3, 1)], is_snapshot=True, sequence=1),
+                 dict(time=at[2], bids=[(9, 0)], sequence=3)], source="asked", symbol="A&B")
+
+    def prices(**options):
+        return client.query(["A&B", "C"], type="trade", **options).to_pandas().price.tolist()
+    assert prices(start=at[1], end=at[2]) == prices(limit=1) == prices(where={"size": [Decimal(2)]}) == [10]
+    assert prices(start=at[1].value + 1) == prices(order="newest", limit=1) == [12]
+    assert prices(start=at[2].tz_convert("Asia/Tokyo").tz_localize(None), time_zone="Asia/Tokyo") == [12]
+    assert client.query("A&B", group_by="type").to_polars()["events"].sum() == 5
+    quoted = client.query("A&B", with_quote=True).to_pandas()
+    assert quoted[["price", "ask_price"]].values.tolist() == [[10, 11], [12, 11]]
+    assert client.send(quoted).duplicates == 2
+    bars = client.bars("A&B", pd.Timedelta("1h")).to_pandas()
+    assert bars[["open", "close", "volume", "trades"]].values.tolist() == [[10, 12, 5, 2]]
+    assert client.latest("A&B", as_of=at[2] - pd.Timedelta(1)).to_pandas().price.dropna().tolist() == [10]
+    book = client.book("A&B", at=at[1]).to_pandas()
+    assert book[["side", "level", "price", "size"]].values.tolist() == [
+        ["bid", 1, 9, 1], ["bid", 2, 8, 2], ["ask", 1, 11, 3]]
+    with raises(sluice.GapWarning, "doubtful"):
+        client.book("A&B").to_polars()
+    for wrong, words in (dict(start="soon"), "soon"), (dict(colums="x"), "colums"), (dict(symbol=[]), "empty list"), (
+            dict(end=at[0].tz_localize(None)), "end: .* no time zone"), (dict(columns=["prize"]), "prize"):
+        with raises(sluice.RequestError, words):
+            client.query(**wrong).to_arrow()
+    with raises(sluice.AccessError, "token"):
+        sluice.Client(addresses, ca=options["ca"], token="wrong").query().to_arrow()
+
+
+def cut_answers():
+    """An answer never looks complete, wherever it is cut."""
+    client.send(trades(100_000), source="cut")
+    for early in 10, 90_000:
+        with raises(sluice.IncompleteError, "scan.max"):
+            client.query(source="cut", scan_max=early, order="log").to_pandas()
+    stream = pa.BufferOutputStream()
+    with pa.ipc.new_stream(stream, pa.schema([("n", pa.int64())])) as writer:
+        writer.write(pa.record_batch([[1, 2]], ["n"]))
+    whole = stream.getvalue().to_pybytes()
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        def serve():
+            for size in [*range(len(whole) + 1), None]:
+                with server.accept()[0] as connection:
+                    connection.recv(9999)
+                    connection.sendall(b"HTTP/1.0 200 OK\r\n%s\r\n" % (b"Sluice-Gaps: 3\r\n" * (size is None))
+                                       + whole[:size])
+        threading.Thread(target=serve, daemon=True).start()
+        answer = sluice.Client("http://127.0.0.1:%d" % server.getsockname()[1]).query()
+        for _ in whole:
+            with raises(sluice.IncompleteError, "broke off"):
+                list(answer.iter_arrow())
+        assert len(answer.to_arrow()) == 2
+        with raises(sluice.GapWarning, "3 gaps"):
+            answer.to_arrow()
+
+
 def through_failures():
     """The test kills the leader, and then the active region, whose last events the other one lacks."""
     class Frames:
@@ -151,18 +272,23 @@ def through_failures():
                     if len(self.steps) == 1:
                         seen.extend(next(events) for _ in range(2700))
                     ask(self.steps.pop(0))
-    subscription, seen = client.subscribe("reader", start="first"), []
+
+    def once():
+        yield trades(1)
+        result = client.send(Frames(), source="feed")
+        assert (result.accepted + result.duplicates, result.refused) == (3600, 0)
+        yield trades(1, 1)
+    subscription, seen = client.subscribe("reader", {"source": ["feed"]}, start="first"), []
     events = iter(subscription)
-    result = client.send(Frames(), source="feed")
-    assert (result.accepted + result.duplicates, result.refused) == (3600, 0)
+    assert client.send(trades(5), source="both", durability="region") == sluice.SendResult(accepted=5)
+    with raises(sluice.RollbackError, "send all rows again"):
+        client.send(once(), source="iterator")
     with raises(sluice.RollbackError, "failover"):
         next(events)
-    for event in subscription:
-        seen[1800:] = seen[1800:] * (event.time_ns != NOW + 2700 * 1001) + [event]
-        if event.time_ns == NOW + 2699 * 1001:
-            break
+    seen[1800:] = itertools.islice(subscription, 1800)
     assert sorted(e.time_ns for e in seen) == sorted(e.time_ns for e in stored("feed")) == [
         NOW + i * 1001 for i in range(3600)]
+    assert client.query(source="feed").to_pandas().price.equals(trades(3600).price)
 
 
 options = json.loads(sys.argv[1])

@@ -4,12 +4,14 @@ tokens. The cases that run in that Python are in python_cases.py.
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
 import pytest
 
 import programs
+from pages import blocks
 from sluice_cluster import Cluster, Pki
 from sluice_node import ROOT, WORK, Node, at_end, free_port, wait_until
 
@@ -70,9 +72,27 @@ def test_git_url():
     assert os.path.exists(os.path.join(WORK, "target/sluice/py.typed"))
 
 
-@pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file"])
+@pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file",
+                                  "round_trip", "numbers", "questions", "cut_answers"])
 def test_case(case):
     analyst.run(case)
+
+
+def test_examples():
+    """the examples of README.md and docs/python.md, and the notebook, run as they are written, but for the ports"""
+    def printed(program):
+        assert program.count('"localhost"') == 1
+        return run(PYTHON, "-c", program.replace('"localhost"', '"127.0.0.1:%d,http://%s"' % (node.port, http)))
+    http = "127.0.0.1:%d" % free_port()
+    with Node("examples", http__listen=http) as node:
+        readme, manual = (blocks(pathlib.Path(ROOT, page).read_text(), "python")[0]
+                          for page in ("README.md", "docs/python.md"))
+        assert len(readme.splitlines()) == 5 and "187.5" in printed(readme)
+        assert printed(manual).count("+00:00 AAPL 187.5\n") == 2
+        notebook = pathlib.Path(ROOT, "deploy/examples/python/spreads.py").read_text()
+        for result in "accepted=20000, duplicates=0", "accepted=0, duplicates=20000":
+            assert re.search(result + r".*\n20000 quotes; the spread is 9\.\d cents .*, 2\.\d", printed(notebook))
+    assert pathlib.Path(WORK, "spreads.png").read_bytes().startswith(b"\x89PNG")
 
 
 def test_failures():

@@ -25,5 +25,5 @@ __all__ = ["AccessError", "Answer", "Client", "DataError", "Error", "Event", "Ga
 # protoc writes a program's own classes to sluice.v1, which this package must not hide.
 __path__ = pkgutil.extend_path(__path__, __name__)
 
-for _name in __all__:  # tracebacks and help() show the public names
-    globals()[_name].__module__ = __name__
+for _error in Error, *Error.__subclasses__():  # tracebacks show the public names
+    _error.__module__ = __name__

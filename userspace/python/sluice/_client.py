@@ -33,7 +33,7 @@ class Client:
     ca          The cluster's CA. It switches TLS on, and so does `cert`, the client's certificate, with its `key`.
     insecure    Allows a token to travel in clear text beyond this machine.
     timeout     After so many seconds of silence, the client tries the next node.
-    retry       After so many seconds without progress, it gives up.
+    retry       After so many seconds without progress, `send` gives up. A query does so after `timeout`.
     progress    Shows long work on stderr. The default is to do so in a terminal and in a notebook.
     """
 
@@ -57,6 +57,9 @@ class Client:
             self._idle.popitem()[1].close()
 
     __del__ = close
+
+    def __getstate__(self) -> dict[str, Any]:
+        return vars(self) | {"_idle": {}}
 
     def __enter__(self) -> "Client":
         return self
@@ -114,8 +117,8 @@ class Client:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
-        start, end      "first" or "now", or a time at which the log accepted events. By default, the subscription
-                        begins when its loop does, and has no end.
+        start, end      "first" or "now", or a time with its zone at which the log accepted events. By default, the
+                        subscription begins when its loop does, and has no end.
         after           A position or an ingestion id to continue after.
         share, shares   Takes this share of the symbols, counted from 0.
         """
@@ -153,7 +156,7 @@ class Client:
         return self._ask("/latest", options, symbol=symbol, as_of=as_of)
 
     def book(self, symbol: str, at: Time = None, *, depth: int | None = None, **options: object) -> Answer:
-        """The order book, now or at a time, as one row with `bids` and `asks`. A doubtful one gives a GapWarning."""
+        """The order book, now or at a time, with a row for each level. A doubtful one gives a GapWarning."""
         return self._ask("/book", options, symbol=symbol, at=at, depth=depth)
 
     def _ask(self, path: str, options: Mapping[str, object], **named: object) -> Answer:

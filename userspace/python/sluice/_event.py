@@ -115,8 +115,8 @@ TYPE_NAMES = {detail.type: name for name, detail in DETAILS.items()}
 # The fields that are not listed are text.
 KINDS = {name: kind for kind, names in {
     "price": "price bid_price ask_price open high low close vwap", "size": "size bid_size ask_size volume",
-    "scale": "price_scale size_scale", "count": "sequence trades length_ns", "time": "time_ns venue_timestamp_ns",
-    "levels": "bids asks", "flag": "is_snapshot", "side": "aggressor", "bytes": "body",
+    "scale": "price_scale size_scale", "count": "sequence trades", "time": "time_ns venue_timestamp_ns",
+    "length": "length_ns", "levels": "bids asks", "flag": "is_snapshot", "side": "aggressor", "bytes": "body",
 }.items() for name in names.split()}
 SIDES = {1: "buy", 2: "sell"}
 SESSIONS = {1: "closed", 2: "pre_market", 3: "regular", 4: "post_market"}
@@ -172,7 +172,9 @@ def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
     name = TYPE_NAMES.get(number) or own_types.get(number) or str(number)
     out = {"type": name, "source": top[2].decode(), "time_ns": top[4], "symbol": top.get(5, b"").decode() or None,
            "id": ident if READABLE_ID.fullmatch(ident) else "hex:" + top[3].hex()}
-    detail = DETAILS.get(name, CUSTOM)
+    detail = DETAILS[name] if number in TYPE_NAMES else CUSTOM
+    if number in TYPE_NAMES and name in own_types.values():
+        out["type"] = "_" + name
     if detail.field in top:
         read_detail(top[detail.field], detail, out)
     if 10 in top:

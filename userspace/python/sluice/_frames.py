@@ -3,9 +3,11 @@
 Each field becomes an array with its bytes for each row, and Arrow joins them. A row that is unusual or invalid is
 left to _rows.py, which has the rules and the messages.
 """
+import contextlib
+import itertools
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import numpy as np
@@ -15,8 +17,10 @@ import pyarrow.compute as pc
 from . import _protobuf as pb, _rows as rows, _values as values
 from ._errors import DataError, Refusal
 from ._event import DETAILS, KINDS, TYPE_NAMES
+from ._tables import decimal_words
 
 Array = Any  # of Arrow or of numpy
+Slice = dict[str, Array]  # by the names of members; an array of numpy has Python's objects
 SLICE_ROWS = 16384
 TENS = 10 ** np.arange(values.SCALE_MAX + 1, dtype=np.int64)
 UNITS = {"s": 10 ** 9, "ms": 10 ** 6, "us": 1000, "ns": 1}
@@ -27,31 +31,41 @@ RARE = ("bids asks is_snapshot schema body body_base64 other_type attributes tra
 
 # --- the sources of rows ---------------------------------------------------------------------------------------------
 
-def from_pandas(frame: Any, rules: rows.Rules) -> Any:
+def from_pandas(frame: Any, rules: rows.Rules) -> Iterator[Slice]:
+    if not hasattr(frame, "columns"):
+        raise DataError("a Series is no table: send a DataFrame, or series.to_dict()")
     columns = list(frame.items())
     for level, name in enumerate(frame.index.names):
-        index = frame.index.get_level_values(level)
-        if name not in frame.columns and (name is not None or index.dtype.kind == "M"):
-            columns.append((f"__index_level_{level}__" if name is None else name, index))
+        if name not in frame.columns:
+            index = frame.index.get_level_values(level)
+            if name is not None or index.dtype.kind == "M":
+                columns.append((f"__index_level_{level}__" if name is None else name, index.to_series()))
     members = find_members([name for name, _ in columns], [column.dtype.kind == "M" for _, column in columns], rules)
-    arrays = {}
-    for member, at in members.items():
-        name, column = columns[at]
-        try:
-            if member in ("extra", "envelope"):  # Arrow would give all rows the same members
-                column = [None if values.is_missing(v) else rows.json_bytes(v) for v in column]
-            elif member in ("bids", "asks") and column.dtype == object:  # and all parts of a level the same type
-                column = [None if values.is_missing(v) else [level_texts(level) for level in v] for v in column]
-            arrays[member] = pa.array(column, from_pandas=True)
-        except (pa.ArrowException, ValueError, TypeError, LookupError, OverflowError) as e:
-            raise DataError(f"the column {name!r} cannot be read: {e}") from None
-    return pa.table(arrays)
+    for begin in range(0, len(frame), SLICE_ROWS):
+        yield {member: from_series(columns[at][1].iloc[begin:begin + SLICE_ROWS]) for member, at in members.items()}
 
 
-def level_texts(level: Any) -> list[str | None]:
-    parts = (level["price"], level["size"], level.get("orders")) if isinstance(level, dict) else level
-    return [None if values.is_missing(part) else "{}e-{}".format(*values.scaled(part)).removesuffix("e-0")
-            for part in parts]
+def from_series(column: Any) -> Array:
+    """Mixed objects stay as they are. Arrow would drop nanoseconds, guess zones, and make floats of integers."""
+    import pandas
+    if column.dtype != object or pandas.api.types.infer_dtype(column) in ("string", "decimal", "integer", "empty"):
+        with contextlib.suppress(pa.ArrowException, TypeError, OverflowError):
+            return pa.array(column, from_pandas=True)
+    return np.where(column.isna(), None, column.to_numpy(object))
+
+
+def from_arrow(batches: Iterable[Any], rules: rows.Rules) -> Iterator[Slice]:
+    """Small batches are joined, and large ones cut."""
+    held, n = [], 0
+    for batch in itertools.chain(batches, [None]):
+        if batch is not None:
+            held.append(batch)
+            n += len(batch)
+        if held and (batch is None or n >= SLICE_ROWS):
+            table, held, n = pa.Table.from_batches(held), [], 0
+            members = find_members(table.schema.names, [pa.types.is_timestamp(t) for t in table.schema.types], rules)
+            for begin in range(0, len(table), SLICE_ROWS):
+                yield {member: table.column(at).slice(begin, SLICE_ROWS) for member, at in members.items()}
 
 
 def find_members(names: list[Any], is_time: list[bool], rules: rows.Rules) -> dict[str, int]:
@@ -68,24 +82,14 @@ def find_members(names: list[Any], is_time: list[bool], rules: rows.Rules) -> di
     return members
 
 
-def tables(data: Any, rules: rows.Rules) -> Iterator[Any]:
-    """Slices of the data, whose columns have the names of members."""
-    library = type(data).__module__.partition(".")[0]
-    if any(base.__module__.startswith("pandas") for base in type(data).__mro__):
-        if not hasattr(data, "columns"):
-            raise DataError("a Series is no table: send a DataFrame, or series.to_dict()")
-        yield from from_pandas(data, rules).to_batches(SLICE_ROWS)
-        return
+def slices(data: Any, rules: rows.Rules) -> Iterator[Slice]:
+    if hasattr(type(data), "iloc"):
+        return from_pandas(data, rules)
     if isinstance(data, (str, os.PathLike)):
-        batches = parquet(data).iter_batches(SLICE_ROWS, use_threads=False)
-    elif library == "polars":
-        batches = (data.collect() if hasattr(data, "collect") else data).to_arrow().to_batches(SLICE_ROWS)
-    else:
-        batches = pa.RecordBatchReader.from_stream(data)
-    for batch in batches:
-        members = find_members(batch.schema.names, [pa.types.is_timestamp(t) for t in batch.schema.types], rules)
-        batch = pa.record_batch([batch.column(at) for at in members.values()], names=list(members))
-        yield from (batch.slice(at, SLICE_ROWS) for at in range(0, len(batch), SLICE_ROWS))
+        return from_arrow(parquet(data).iter_batches(SLICE_ROWS, use_threads=False), rules)
+    if hasattr(type(data), "collect_schema"):  # Polars, whose own stream has views that Arrow cannot filter
+        return from_arrow(data.lazy().collect().to_arrow().to_batches(), rules)
+    return from_arrow(pa.RecordBatchReader.from_stream(data), rules)
 
 
 def parquet(path: Any) -> Any:
@@ -97,9 +101,18 @@ def parquet(path: Any) -> Any:
 
 
 def plain(column: Array, member: str, rules: rows.Rules) -> Array:
-    """The column in one of few types: times as nanoseconds, categories as their values, and NaN as null."""
+    """The column in one of few types: times as nanoseconds, categories as their values, and NaN and "" as null."""
+    if isinstance(column, pa.ChunkedArray):
+        column = column.combine_chunks()
     if pa.types.is_dictionary(column.type):
-        column = pc.take(plain(column.dictionary, member, rules), column.indices)
+        return pc.take(plain(column.dictionary, member, rules), column.indices)
+    if str(column.type) in ("large_string", "string_view"):
+        column = column.cast(pa.string())
+    if column.type == pa.string() and pc.min(pc.binary_length(column)).as_py() == 0:
+        column = pc.if_else(pc.equal(column, ""), None, column)
+    if column.type == pa.string() and KINDS.get(member) == "time":
+        with contextlib.suppress(pa.ArrowInvalid):  # only if all have their zone
+            column = column.cast(pa.timestamp("ns", "UTC"))
     if pa.types.is_timestamp(column.type) and KINDS.get(member) == "time":
         if column.type.tz is None and rules.zone is None and column.null_count < len(column):
             raise DataError(f"the times in {member.removesuffix('_ns')!r} have no time zone: give time_zone=, "
@@ -114,8 +127,7 @@ def plain(column: Array, member: str, rules: rows.Rules) -> Array:
         column = column.cast(pa.float32()).cast(pa.string()).cast(pa.float64())
     if column.type == pa.float64():
         return pc.if_else(pc.is_nan(column), None, column)
-    is_text = str(column.type) in ("large_string", "string_view") or pa.types.is_temporal(column.type)
-    return column.cast(pa.string()) if is_text else column
+    return column.cast(pa.string()) if pa.types.is_timestamp(column.type) else column
 
 
 # --- protobuf, for all rows at once ----------------------------------------------------------------------------------
@@ -154,12 +166,6 @@ def delimited(field: int, data: Array, with_empty: bool = False) -> Array:
     return join(varints(field << 3 | 2, pc.binary_length(data).to_numpy(), with_empty), data)
 
 
-def decimal_words(column: Array) -> tuple[Array, Array]:
-    """The low halves of a decimal128's values, and for each whether that is all of it."""
-    words = np.frombuffer(column.buffers()[1], np.int64, 2 * len(column), 16 * column.offset)
-    return words[::2], words[1::2] == words[::2] >> 63
-
-
 def mask(condition: Array) -> Array:
     return pc.fill_null(condition, False).to_numpy(zero_copy_only=False)
 
@@ -176,11 +182,11 @@ class Columns:
 
     def each(self, name: str, read: Callable[[Any], Any], missing: Any, kind: Any) -> Array:
         """Calls `read` once for each distinct value."""
-        if name not in self.columns:
+        try:
+            encoded = pc.dictionary_encode(self.columns[name], null_encoding="encode")
+        except (KeyError, pa.ArrowNotImplementedError):  # no such column, or one of lists or the like
+            self.unusual |= self.has(name)
             return pa.repeat(pa.scalar(missing, kind), self.n)
-        if pa.types.is_nested(self.columns[name].type):
-            raise DataError(f"the column {name!r} cannot be of the type {self.columns[name].type}")
-        encoded = pc.dictionary_encode(self.columns[name], null_encoding="encode")
         results = []
         for value in encoded.dictionary.to_pylist():
             try:
@@ -200,8 +206,8 @@ class Columns:
             out = self.each(name, read, b"", pa.binary())
         else:
             out = pc.fill_null(column.cast(pa.binary()), b"")
-        return pc.if_else(pc.equal(out, b""), default.encode(), out) if (
-            default := self.rules.defaults.get(name)) else out
+        default = self.rules.defaults.get(name)
+        return pc.if_else(pc.equal(out, b""), values.text(default), out) if default else out
 
     def integers(self, name: str, least: int, read: Callable[[Any], int]) -> Array:
         column = self.columns.get(name)
@@ -219,8 +225,9 @@ class Columns:
         column, given = self.columns.get(name), self.has(name)
         if column is None:
             return np.zeros(self.n, np.int64), np.zeros(self.n, np.int64)
-        if pa.types.is_signed_integer(column.type):
-            return pc.fill_null(column, 0).to_numpy().astype(np.int64), np.zeros(self.n, np.int64)
+        if pa.types.is_integer(column.type):
+            least = 0 if pa.types.is_unsigned_integer(column.type) else -values.DIGITS_MAX
+            return self.integers(name, least, values.count), np.zeros(self.n, np.int64)
         if column.type == pa.float64():
             floats = pc.fill_null(column, 0.0).to_numpy()
             fits = np.abs(floats) < 2.0 ** 62
@@ -228,12 +235,11 @@ class Columns:
             digits = np.rint(np.where(fits, floats, 0) * TENS[scale]).astype(np.int64)
             self.unusual |= (digits == 0) & (floats != 0)
         elif pa.types.is_decimal128(column.type) and 0 <= column.type.scale <= values.SCALE_MAX and (
-                (words := decimal_words(column))[1] | ~given).all():
+                ((words := decimal_words(column))[1] == 0) | ~given).all():
             digits, scale = words[0] * given, np.full(self.n, column.type.scale)
         else:
-            pairs = self.each(name, values.scaled_to_fit, (0, -1), pa.list_(pa.int64())).flatten().to_numpy()
-            self.unusual |= given & (pairs[1::2] < 0)
-            return pairs[::2], np.maximum(pairs[1::2], 0)
+            pairs = self.each(name, values.scaled_to_fit, (0, 0), pa.list_(pa.int64())).flatten().to_numpy()
+            return pairs[::2], pairs[1::2]
         for zeros in 16, 8, 4, 2, 1:
             fewer = digits // TENS[zeros]
             strip = (scale >= zeros) & (fewer * TENS[zeros] == digits)
@@ -263,10 +269,8 @@ class Columns:
                 self.unusual |= (np.abs(digits * 1.0) * factor >= 2.0 ** 62) | (digits < 0) & (of == "size")
                 digits = digits * factor
                 parts.append(varints(field << 3, digits << 1 ^ digits >> 63 if of == "price" else digits))
-            elif of == "count":
-                counts = self.integers(name, 0, values.count)
-                self.unusual |= (counts == 0) & (name == "length_ns")
-                parts.append(varints(field << 3, counts))
+            elif of in ("count", "length"):
+                parts.append(varints(field << 3, self.integers(name, 0, rows.NUMBERS[of])))
             elif of == "time":
                 parts.append(fixed(field, self.times(name)))
             elif of == "side":
@@ -292,7 +296,7 @@ class Columns:
     def encode(self) -> list[Array]:
         """As rows.encode()."""
         def type_number(name: Any) -> int:
-            return rows.type_number(values.text(name).decode(), {})
+            return rows.type_number(values.text(name).decode(), self.rules.own_types)
 
         default = self.rules.default_type(self.columns)
         types = self.each("type", type_number, type_number(default or 0), pa.int64()).to_numpy()
@@ -308,13 +312,19 @@ class Columns:
         return [join(varints(1 << 3, types), delimited(2, source)), self.texts("id", rows.id_bytes), join(*rest)]
 
 
-def encode_table(table: Any, first_row: int, rules: rows.Rules) -> rows.Chunk:
-    columns = Columns({name: plain(table.column(name), name, rules) for name in table.schema.names}, len(table), rules)
+def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
+    objects = {name: column for name, column in given.items() if isinstance(column, np.ndarray)}
+    arrays = {name: plain(column, name, rules) for name, column in given.items() if name not in objects}
+    columns = Columns(arrays, len(given["time_ns"]), rules)
     parts = columns.encode()
-    numbers, invalid = np.arange(first_row, first_row + len(table)), []
+    for column in objects.values():
+        columns.unusual |= [cell is not None for cell in column]
+    numbers, invalid = np.arange(first_row, first_row + columns.n), []
     if columns.unusual.any():
         encoded: list[tuple[bytes | None, ...]] = []
-        cells = {name: column.filter(columns.unusual).to_pylist() for name, column in columns.columns.items()}
+        cells = {name: column.filter(columns.unusual).to_pylist() for name, column in arrays.items()
+                 if name in columns.columns or name in rows.TELLTALES}
+        cells |= {name: column[columns.unusual] for name, column in objects.items()}
         for at, number in enumerate(numbers[columns.unusual].tolist()):
             try:
                 encoded.append(rows.encode({name: column[at] for name, column in cells.items()}, rules))

@@ -6,6 +6,7 @@ import base64
 import dataclasses
 import functools
 import hashlib
+import json
 import re
 import secrets
 from collections.abc import Callable, Iterable, Mapping
@@ -122,6 +123,10 @@ def side(value: Any) -> int:
     return number
 
 
+NUMBERS: dict[str | None, Callable[[Any], int]] = {"count": values.count, "length": values.length_ns,
+                                                   "flag": values.flag, "side": side}
+
+
 def levels(given: Iterable[Any]) -> list[tuple[tuple[int, int], tuple[int, int], int]]:
     out = []
     for level in given:
@@ -143,6 +148,7 @@ def attribute(key: Any, value: Any) -> bytes:
 
 def attribute_pairs(given: Any) -> dict[str, Any]:
     """Arrow has a map as a list of pairs, and Polars as a list of keys and values."""
+    given = json.loads(given) if isinstance(given, str) else given
     if isinstance(given, Mapping):
         return {str(key): value for key, value in given.items()}
     return dict((pair["key"], pair["value"]) if isinstance(pair, Mapping) else pair for pair in given)
@@ -200,15 +206,15 @@ def detail_bytes(row: Mapping[str, Any], detail: Detail, zone: tzinfo | None) ->
 def plain_field(value: Any, field: int, kind: str | None, zone: tzinfo | None) -> bytes:
     if kind == "time":
         return pb.fixed(field, values.nanoseconds(value, zone))
-    if kind in ("count", "side", "flag"):
-        return pb.number(field, (values.count if kind == "count" else side if kind == "side" else values.flag)(value))
+    if kind in NUMBERS:
+        return pb.number(field, NUMBERS[kind](value))
     return pb.text(field, value if kind == "bytes" and isinstance(value, bytes) else values.text(value))
 
 
 def type_number(name: str, own_types: Mapping[str, int]) -> int:
-    if name.lower() in DETAILS:
-        return DETAILS[name.lower()].type
-    return int(name) if name.isdigit() else own_types.get(name.lower(), OTHER)
+    """A type of the user's may be called "bar". The built-in one is then "_bar"."""
+    built_in = DETAILS.get(name.lower().removeprefix("_"))
+    return int(name) if name.isdigit() else own_types.get(name.lower(), built_in.type if built_in else OTHER)
 
 
 def encode(given: Mapping[str, Any], rules: Rules) -> tuple[bytes, bytes, bytes]:

@@ -66,7 +66,7 @@ def is_table(data: Any) -> bool:
 def chunks(data: Any, rules: Rules) -> Iterator[Chunk]:
     row = 0
     if not (is_event(data) or is_table(data) or isinstance(data, Iterable)):
-        raise DataError(f"a {type(data).__name__} is neither an event, nor a table, nor an iterable of these")
+        raise DataError(f"{type(data).__name__} is neither an event, nor a table, nor an iterable of these")
     for are_events, items in itertools.groupby([data] if is_event(data) or is_table(data) else data, is_event):
         if are_events:
             while (chunk := encode_events(for_a_moment(items), row, rules)).rows or chunk.invalid:
@@ -75,13 +75,12 @@ def chunks(data: Any, rules: Rules) -> Iterator[Chunk]:
             continue
         for item in items:
             if not is_table(item):
-                raise DataError(f"row {row} is a {type(item).__name__}, and neither a dict, an Event nor a table")
+                raise DataError(f"row {row} is neither a dict, an Event nor a table, but {type(item).__name__}")
             require("sending a table", "pyarrow", "numpy")
             from . import _frames
-            for table in _frames.tables(item, rules):
-                if len(table):
-                    yield _frames.encode_table(table, row, rules)
-                row += len(table)
+            for columns in _frames.slices(item, rules):
+                yield _frames.encode_slice(columns, row, rules)
+                row += len(columns["time_ns"])
 
 
 def for_a_moment(events: Iterator[Any]) -> Iterator[Any]:
@@ -111,7 +110,7 @@ class Sender:
         self.patience = Patience(cluster.events, cluster.retry)
         self.waiting: collections.deque[Batch] = collections.deque()
         self.sent: dict[int, Batch] = {}
-        self.requests = itertools.count(1)
+        self.requests = 0
         self.trouble: object = None  # why batches must be sent again
         self.stray_s = STRAY_S
         self.result = SendResult()
@@ -124,6 +123,8 @@ class Sender:
             try:
                 self.run(data, rules)
             except UnavailableError as e:
+                if not self.requests:
+                    raise
                 raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
             if self.epoch_at_risk in (0, self.epoch):
                 break
@@ -174,9 +175,9 @@ class Sender:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
             while self.waiting and len(self.sent) < WINDOW and not self.trouble:
-                request = next(self.requests)
-                batch = self.sent[request] = self.waiting.popleft()
-                self.connection.send(2, pb.number(1, request) + pb.message(2, b"".join(batch.events))
+                self.requests += 1
+                batch = self.sent[self.requests] = self.waiting.popleft()
+                self.connection.send(2, pb.number(1, self.requests) + pb.message(2, b"".join(batch.events))
                                      + pb.number(3, self.durability))
             if self.sent and (wait or self.waiting):
                 receipt = self.connection.receive(2, self.cluster.timeout)

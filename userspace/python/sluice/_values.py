@@ -5,7 +5,7 @@ import math
 import numbers
 import re
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
@@ -16,13 +16,16 @@ SCALE_MAX = 18
 # A float from POWERS[i] on has 15 significant digits with 17 - i decimals.
 POWERS = [float(f"1e{n}") for n in range(-3, 15)]
 EARLIEST_NS = 365 * 86400 * 10 ** 9
-TIME = re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d)?)(?:(?<=:\d\d:\d\d)\.(\d{1,9}))? ?(Z|[+-]\d\d:?\d\d)?")
+TIME = re.compile(r"(\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d)?)?)(?:(?<=:\d\d:\d\d)\.(\d{1,9}))?"
+                  r"(?:(?<!-\d\d) ?(Z|[+-]\d\d:?\d\d))?")
 
 
 def is_missing(value: Any) -> bool:
     """None, an empty text, and the NaN, NaT and NA of Python, numpy and pandas."""
     if isinstance(value, (str, int)):
         return value == ""
+    if isinstance(value, Decimal):
+        return value.is_nan()
     return value is None or type(value).__name__ == "NAType" or (not hasattr(value, "__len__") and value != value)
 
 
@@ -71,9 +74,16 @@ def rescaled(number: tuple[int, int], scale: int, may_be_negative: bool) -> int:
 def count(value: Any) -> int:
     if isinstance(value, float) and abs(value) >= 2 ** 53:
         raise ValueError(f"the float {value} has lost digits")
-    if isinstance(value, bool) or (not isinstance(value, str) and value % 1) or not 0 <= int(value) < 2 ** 64:
+    is_whole = isinstance(value, str) or (not isinstance(value, bool) and value % 1 == 0)
+    if not is_whole or not 0 <= int(value) < 2 ** 64:
         raise ValueError(f"{value!r} is no whole number from 0 on")
     return int(value)
+
+
+def length_ns(value: Any) -> int:
+    if isinstance(value, timedelta):
+        return count(value // timedelta(microseconds=1) * 1000 + getattr(value, "nanoseconds", 0))
+    return count(value)
 
 
 def flag(value: Any) -> bool:
@@ -97,6 +107,8 @@ def nanoseconds(value: Any, zone: tzinfo | None) -> int:
     nanos = getattr(value, "nanosecond", 0)
     if type(value).__name__ == "datetime64":
         value = str(value.astype("datetime64[ns]"))
+    if type(value) is date:
+        value = str(value)
     if isinstance(value, str) and not value.isdigit():
         if not (parts := TIME.fullmatch(value)):
             raise ValueError(f"{value!r} is no time like 2026-12-21T14:30:00.5Z")
