@@ -41,6 +41,7 @@ benches() {
   echo archive
   echo files
   echo export
+  echo dataframes
   echo market
   [ ! -x "$build/wan" ] || echo regions
 }
@@ -114,6 +115,10 @@ for tier in "" _packed; do
 done
 target parquet_bytes_real at-most 22
 for ticks in real generated; do target parquet_events_per_s_$ticks at-least 500000; done
+target dataframe_send_rows_per_s at-least 300000
+target dataframe_send_without_ids_rows_per_s at-least 300000
+target dataframe_query_rows_per_s at-least 3000000
+target dataframe_query_all_columns_rows_per_s at-least 3000000
 target scan_events_per_s at-least 3000000
 target replay_events_per_s at-least 3000000
 target archive_replay_events_per_s at-least 1000000
