@@ -54,10 +54,11 @@
  *   shadow               promote          puts all of these in force at once
  *                        discard          drops them
  *
- * <type> is trade, quote, orderbook, bar, _other (all events of unknown types), a name from
- * type.<name>, or a number 64..127. <network> is an IPv4 or IPv6 address with or without /bits; of
- * those that hold a source the one with most bits counts, and an IPv6 network holds no IPv4 source.
- * At most SETTINGS_SOURCES_MAX networks are listed, those of the shadow included.
+ * <type> is trade, quote, orderbook, bar, _other (all events of unknown types), a name from type.<name>,
+ * or a number 64..127. <network> is an
+ * IPv4 or IPv6 address with or without /bits; of those that hold a source the one with most bits
+ * counts, and an IPv6 network holds no IPv4 source. At most SETTINGS_SOURCES_MAX networks are
+ * listed, those of the shadow included.
  *
  * An empty value takes a setting back to its default, and one of the shadow out of it; taking back
  * type.<name> leaves the number's class and admit.
