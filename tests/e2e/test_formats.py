@@ -11,7 +11,7 @@ import time
 import pytest
 
 from sluice_cluster import Cluster
-from sluice_node import ROOT, WORK, Node, expect, expect_equal, free_port, wait_until
+from sluice_node import BIN, ROOT, WORK, Node, expect, expect_equal, free_port, wait_until
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
 
 BODIES = [
@@ -161,7 +161,7 @@ def test_page():
     with open(os.path.join(ROOT, "docs", "mappings.md"), encoding="utf-8") as f:
         examples = re.findall(r"```yaml\n# (\w+)\.yaml\n(.*?)```.*?```(json|csv)\n(.*?)```.*?```json\n(.*?)```",
                               f.read(), re.S)
-    expect_equal([e[2] for e in examples], ["json", "csv"], "the page's examples")
+    expect_equal([e[2] for e in examples], ["json", "csv", "json"], "the page's examples")
     node.set("skew.past_ms", "31622400000")
     for name, mapping, kind, body, event in examples:
         tried = node.cli("format", "test", write(name + ".yaml", mapping), text=body.encode())
@@ -171,11 +171,13 @@ def test_page():
         expect_equal(send("--" + kind, write("body", body), "--format", name, "--history")["accepted"], 1, "sent")
         recent = body.replace("2026-12-21",
                               time.strftime("%Y-%m-%d", time.gmtime(time.time() - 2 * 86400))).replace("77", "78")
+        recent = recent.replace("1797863400250", str(int(time.time() * 1000)))
         path = write("body", recent)
-        expect_equal(curl(node, "/ingest?format=" + name, "--data-binary", "@" + path)["accepted"], 1, "posted")
+        expect_equal(curl(node, "/ingest?format=%s&source=%s" % (name, name), "--data-binary", "@" + path)["accepted"],
+                     1, "posted")
         expect_equal(send("--" + kind, path, "--format", name)["duplicates"], 1, "sent after it was posted")
     listed = node.json("format", "list")["formats"]
-    expect_equal([f["name"] for f in listed if not f["ready"]], ["feed", "ticks"], "the cluster's formats")
+    expect_equal([f["name"] for f in listed if not f["ready"]], ["feed", "stream", "ticks"], "the cluster's formats")
     expect_equal(sorted(f["name"] + ".yaml" for f in listed if f["ready"]),
                  sorted(os.listdir(os.path.join(ROOT, "userspace", "import", "formats"))), "the ready ones")
 
@@ -209,6 +211,19 @@ def send(*options, code=0, at=None):
     done = (at or node).cli("send", "--address", "127.0.0.1:%d" % (at or node).port, "--json-summary", *options,
                             code=code)
     return json.loads(done.stdout) if code == 0 else done.stderr.decode()
+
+
+def test_a_live_stream():
+    """an event in a pipe is sent at once, also if only a heartbeat follows it"""
+    trade = '{"e":"trade","E":1,"s":"LIVE","t":%d,"p":"1","q":"1","T":%d,"m":true}\n{"result":null,"id":1}\n'
+    command = [os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--json", "-",
+               "--format", "binance-stream"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as sender:
+        for n in (2, 4):
+            sender.stdin.write("".join(trade % (i, time.time() * 1000) for i in (n - 1, n)).encode())
+            sender.stdin.flush()
+            wait_until(lambda: len(curl(node, "/events?symbol=LIVE")["events"]) == n, "the trades are stored")
+    expect_equal(sender.returncode, 0, "the exit code")
 
 
 def test_dynamodb():

@@ -40,7 +40,14 @@ static void body_check(const struct mapping *m, bool is_open, const char *body, 
     static struct slice slices[BATCH_EVENTS_MAX];
     static struct http_reader *reader;
     static struct line *l;
-    const struct http_form form = { .mapping = m, .source = "fuzz", .now_ns = SAMPLE_TIME_NS };
+    const struct http_form form = { .mapping = m,
+                                    .source = "fuzz",
+                                    .now_ns = SAMPLE_TIME_NS,
+                                    .file = "20261221_A_Trade_Tick.zip/A-trades-2026-12-21.csv",
+                                    .symbol = bytes % 4 != 0 ? "A" : NULL,
+                                    .date = bytes % 4 != 1 ? "2026-12-21" : NULL,
+                                    .zone = bytes % 4 != 2 ? "America/New_York" : NULL,
+                                    .levels_max = is_open ? 0 : bytes % 3 };
     struct http_events e;
     struct event_extra extra;
     size_t at;
@@ -50,7 +57,7 @@ static void body_check(const struct mapping *m, bool is_open, const char *body, 
     l = l != NULL ? l : line_new();
     http_events_read(reader, &form, (const uint8_t *)body, bytes, (struct http_text){ "", 0 },
                      type_of, &l->admission.settings, slices, BATCH_EVENTS_MAX, &e);
-    assert(e.status == 0 ? e.n > 0 : e.error[0] != '\0');
+    assert(e.status == 0 ? e.n + e.left_out > 0 : e.error[0] != '\0');
     for (uint32_t i = 0; e.status == 0 && i < e.n; i++)
         event_check(l, slices[i], is_open);
     /* `open` takes every object with a type, and keeps it. */
@@ -63,11 +70,20 @@ static void body_check(const struct mapping *m, bool is_open, const char *body, 
     }
 }
 
+static void recognise(const struct mapping *m, const char *body, size_t bytes)
+{
+    static struct mapper *x;
+
+    if (x == NULL && mapper_open(&x) < 0)
+        abort();
+    mapper_recognises(x, m, &(struct mapping_sample){ "a/A_2026-12-21.json", NULL, body, bytes });
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
     static struct mapping_set *ready;
     const char *text = (const char *)data, *end = memmem(data, bytes, DIVIDER, strlen(DIVIDER));
-    char error[MAPPING_ERROR_BYTES], name[16];
+    char error[MAPPING_ERROR_BYTES], name[MAPPING_NAME_MAX + 1];
     const struct named_mapping *named;
     struct mapping *m = NULL;
     unsigned line, column;
@@ -84,6 +100,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     end += strlen(DIVIDER);
     body_check(named != NULL ? named->mapping : m, strcmp(name, "open") == 0, end,
                (size_t)(text + bytes - end));
+    recognise(named != NULL ? named->mapping : m, end, (size_t)(text + bytes - end));
     mapping_free(m);
     return 0;
 }

@@ -104,10 +104,27 @@ bool is_undefined_time(const char *text, size_t bytes)
            is_one_of(times, sizeof(times) / sizeof(times[0]), text, bytes);
 }
 
+/* Nearly all prices differ from all limits in their first three digits. */
+static bool begins_unlike_a_limit(const char *text, size_t bytes)
+{
+    unsigned first = 0;
+
+    for (size_t i = 0; i < bytes && first < 100; i++) {
+        if (text[i] >= '0' && text[i] <= '9')
+            first = 10 * first + (unsigned)(text[i] - '0');
+        else if (text[i] != '.')
+            return false;
+    }
+    return first >= 100 && first != 922 && first != 184 && first != 179 && first != 340 &&
+           first != 214 && first != 429;
+}
+
 bool is_undefined(const char *text, size_t bytes)
 {
     struct digits d;
 
+    if (begins_unlike_a_limit(text, bytes))
+        return false;
     if (!digits_read(text, bytes, &d))
         return is_one_of(words, sizeof(words) / sizeof(words[0]), text, bytes);
     for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++)

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "cli/common/cli.h"
 #include "cli/common/text_file.h"
 
@@ -134,21 +135,36 @@ void mapped_file_close(struct mapped_file *f)
     free(f->queue);
 }
 
+static bool has_result(const struct mapped_file *f)
+{
+    return f->bytes > 0 || f->queue_end > 0 || f->has_ended || f->failure < 0;
+}
+
+static void record_read(struct mapped_file *f)
+{
+    int rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
+
+    f->has_ended = rc == 0;
+    f->failure = f->has_ended ? mapper_end(f->mapper) : rc < 0 ? rc : 0;
+}
+
 ssize_t mapped_file_next(struct mapped_file *f, uint8_t *to, size_t cap)
 {
+    ssize_t n;
+
+    if (f->id_bytes == 0 && f->context.id_bytes > 0)
+        memcpy(f->id, f->context.id, f->id_bytes = f->context.id_bytes);
     f->to = to;
     f->cap = cap;
-    f->bytes = 0;
     f->bare = NULL;
-    while (f->bytes == 0 && f->queue_end == 0 && !f->has_ended) {
-        int rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
-
-        f->has_ended = rc == 0;
-        rc = f->has_ended ? mapper_end(f->mapper) : rc;
-        if (rc < 0)
-            return failed(f, rc);
-    }
-    return f->bytes > 0 || f->queue_end == 0 ? (ssize_t)f->bytes : queued_take(f);
+    while (!has_result(f))
+        record_read(f);
+    if (f->bytes == 0 && f->queue_end > 0)
+        return queued_take(f);
+    n = f->bytes > 0 || f->failure == 0 ? (ssize_t)f->bytes : failed(f, f->failure);
+    f->failure = n < 0 ? 0 : f->failure;
+    f->bytes = 0;
+    return n;
 }
 
 /* A mapper writes the type, the source and the id first, and each has a length of one byte. */
@@ -167,7 +183,24 @@ struct quick_event mapped_file_event(const struct mapped_file *f)
     return e;
 }
 
+/* A line that is there may give no event, so this reads ahead, into the queue. The ids of such
+ * events go on from the first one that the caller has given. */
 bool mapped_file_ready(struct mapped_file *f)
 {
-    return f->queue_end > 0 || (f->is_csv ? csv_row_ready(&f->rows.row) : lines_ready(f->lines));
+    while (!has_result(f)) {
+        if (!(f->is_csv ? csv_row_ready(&f->rows.row) : lines_ready(f->lines)))
+            return false;
+        if (!mapping_is_extended(f->mapping) || f->to == NULL)
+            break;
+        f->id[f->id_bytes] = '/';
+        f->context.id = f->id;
+        f->context.id_bytes =
+            f->id_bytes == 0
+                ? 0
+                : (size_t)(text_uint64_put(f->id + f->id_bytes + 1, f->read_ahead++) - f->id);
+        f->context.now_ns = clock_unix_ns();
+        f->cap = 0;
+        record_read(f);
+    }
+    return true;
 }

@@ -28,6 +28,10 @@ struct mapped_file {
     char *queue;         /* further results of the record that was read last */
     size_t queue_at, queue_end, queue_room;
     bool has_ended;
+    int failure; /* of the reader, after the queue */
+    char id[96]; /* the first one of the context, and room for a number */
+    size_t id_bytes;
+    uint64_t read_ahead; /* records */
     uint8_t *to;
     size_t cap, bytes;
     struct form form; /* only for its error */

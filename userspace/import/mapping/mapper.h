@@ -15,7 +15,6 @@
 #include <sys/types.h>
 
 #include "base/json/json_scan.h"
-#include "import/csv/csv_row.h"
 #include "import/csv/local_time.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping.h"
@@ -74,6 +73,7 @@ struct mapping_context {
     void *take_arg;
 };
 
+struct csv_row;
 struct mapper;
 
 int mapper_open(struct mapper **ret);

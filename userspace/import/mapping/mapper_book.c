@@ -176,10 +176,13 @@ static int snapshot_order(struct mapper *x, const struct draft *d, struct book_s
 void mapper_book_lose(struct mapper *x, const struct draft *d)
 {
     const struct mapping_fault fault = x->fault;
-    struct symbol_memory *s = is_snapshot(&d->event) && x->mapping->is_extended
-                                  ? mapper_symbol_memory(x, &d->event)
-                                  : NULL;
+    struct symbol_memory *s;
 
+    if (!is_snapshot(&d->event) || !x->mapping->is_extended)
+        return;
+    if (d != x->held && x->holds && !is_snapshot(&x->held->event))
+        mapper_book_flush(x); /* these changes came before it */
+    s = mapper_symbol_memory(x, &d->event);
     x->fault = fault;
     if (s != NULL) {
         x->lost_snapshots += !s->lacks_snapshot;

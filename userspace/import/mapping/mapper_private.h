@@ -8,6 +8,7 @@
 #ifndef SLUICE_IMPORT_MAPPING_MAPPER_PRIVATE_H
 #define SLUICE_IMPORT_MAPPING_MAPPER_PRIVATE_H
 
+#include "import/csv/csv_row.h"
 #include "import/mapping/mapper.h"
 #include "import/mapping/mapping_private.h"
 

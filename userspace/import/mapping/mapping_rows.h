@@ -8,6 +8,7 @@
 #ifndef SLUICE_IMPORT_MAPPING_MAPPING_ROWS_H
 #define SLUICE_IMPORT_MAPPING_MAPPING_ROWS_H
 
+#include "import/csv/csv_row.h"
 #include "import/mapping/mapper.h"
 
 struct mapping_rows {
