@@ -149,6 +149,7 @@ struct send_events {
 
     /* The member that is being read, which is the whole file unless that is a zip archive. */
     char name[PATH_MAX + UNPACK_NAME_BYTES];
+    char full_name[PATH_MAX + UNPACK_NAME_BYTES]; /* with all folders, which may name a symbol */
     bool is_open, is_json, is_planned;
     struct input input;
     struct layout layout;
@@ -162,11 +163,13 @@ struct send_events {
     const struct mapping *mapping; /* the one that reads it, or NULL */
     const char *mapping_name, *mapping_text;
     struct mapped_file *mapped;
-    size_t mapped_bytes; /* of the event that it has read last */
+    struct number_style numbers; /* for it */
+    size_t mapped_bytes;         /* of the event that it has read last */
 
     struct mapping *own_mapping; /* of --format, or made for this member */
     char *own_text;
     struct mapping_set *ready;
+    struct mapper *mapper;               /* tries them */
     uint64_t members, footers, filtered; /* in the whole run */
     bool uuid_said, source_said, left_out_said;
     unsigned notices_said; /* enum csv_notice */
@@ -253,6 +256,9 @@ void send_scaled_say(const struct send_events *e, const struct send_totals *t);
 /* --- send_format.c --- */
 /* These two return 0, or an exit code after an error message on stderr. Over UDP, t is NULL. */
 int send_format_check(struct send_options *o);
+/* Is no option given that says what a mapping would say? */
+bool send_options_fit_mappings(const struct send_options *o);
+struct mapping_context send_format_context(struct send_events *e);
 /* Finds and compiles the mapping of --format. */
 int send_format_find(struct send_events *e);
 /* Opens the reader of e->mapping. Returns as send_member_next(). */

@@ -35,6 +35,7 @@ void send_events_close(struct send_events *e)
     send_file_close(e);
     mapping_free(e->own_mapping);
     mapping_set_release(e->ready);
+    mapper_close(e->mapper);
     free(e->own_text);
     free(e->plan);
 }

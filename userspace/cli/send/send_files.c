@@ -106,6 +106,17 @@ static int table_open(struct send_events *e)
                                                    : strerror(-rc));
 }
 
+static void full_name_make(struct send_events *e)
+{
+    char folder[PATH_MAX];
+    const bool is_relative = *e->name != '/' && !is_stdin(e->path) && getcwd(folder, sizeof folder);
+    const char *name = e->name + (strncmp(e->name, "./", 2) == 0 ? 2 : 0);
+
+    if (!is_relative || snprintf(e->full_name, sizeof e->full_name, "%s/%s", folder, name) >=
+                            (int)sizeof e->full_name)
+        strcpy(e->full_name, e->name);
+}
+
 /* Returns 1, 0 if it has nothing to send, or an error. */
 static int member_open(struct send_events *e)
 {
@@ -121,6 +132,10 @@ static int member_open(struct send_events *e)
     e->mapping = o->format != NULL ? e->own_mapping : NULL;
     e->mapping_name = o->format_name;
     e->mapping_text = o->format != NULL ? e->own_text : NULL;
+    e->numbers = o->table.numbers;
+    e->numbers.on |= o->table.decimal_comma;
+    e->numbers.mark = o->table.decimal_comma ? ',' : e->numbers.mark;
+    full_name_make(e);
     e->kind[0] = '\0';
     e->place = 0;
     if (unpack_look(&e->unpack, o->recognises ? LOOK_LINES : 0) < 0)

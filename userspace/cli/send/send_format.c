@@ -12,6 +12,16 @@
 #include "cli/common/cli.h"
 #include "import/mapping/mapping_set.h"
 
+bool send_options_fit_mappings(const struct send_options *o)
+{
+    const struct table_options *t = &o->table;
+
+    return t->maps == 0 && t->columns == NULL && t->type == NULL && t->bar_length == NULL &&
+           t->rest == TABLE_REST_REFUSE && t->price_decimals == 0 && !t->has_time_unit &&
+           !o->round.on && !o->text_ids && !o->base64_ids && !o->now &&
+           o->numbers == FORM_NUMBERS_UNSAID;
+}
+
 int send_format_check(struct send_options *o)
 {
     if (o->format != NULL && strcmp(o->format, MAPPING_STRICT) == 0)
@@ -20,9 +30,7 @@ int send_format_check(struct send_options *o)
         return 0;
     if (o->from == SEND_FROM_GENERATOR)
         return cli_usage("--format is for --json and --csv");
-    if ((o->table_option != NULL && strcmp(o->table_option, "take-last-row") != 0) ||
-        o->table.has_time_unit || o->round.on || o->text_ids || o->base64_ids || o->now ||
-        o->numbers != FORM_NUMBERS_UNSAID)
+    if (!send_options_fit_mappings(o) || o->table.row_ids)
         return cli_usage("with --format, the mapping says how columns, numbers, times and ids are "
                          "read, and the options for these do not apply");
     o->format_name = mapping_name_is_good(o->format) ? o->format : NULL;
@@ -52,18 +60,42 @@ int send_format_find(struct send_events *e)
     return rc;
 }
 
+static int number_take(void *style, const char *text, size_t bytes, char *to)
+{
+    return number_respell(style, text, bytes, to);
+}
+
+struct mapping_context send_format_context(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+
+    return (struct mapping_context){
+        .source = o->source != NULL         ? o->source
+                  : e->mapping_name != NULL ? e->mapping_name
+                                            : SEND_SOURCE,
+        .now_ns = clock_unix_ns(),
+        .type_of = e->form.type_of,
+        .type_arg = e->form.type_arg,
+        .file = e->full_name,
+        .symbol = o->table.symbol,
+        .date = o->table.date,
+        .zone = o->table.time_zone,
+        .date_order = o->table.date_order,
+        .number = e->numbers.on ? number_take : NULL,
+        .number_arg = &e->numbers,
+    };
+}
+
 int send_format_open(struct send_events *e)
 {
     const struct send_options *o = e->options;
 
+    if (e->is_json)
+        e->input.object_bytes_max = mapping_object_bytes_max(e->mapping);
+    else if (!o->recognises)
+        e->input.separator = o->table.separator;
     e->mapped = cli_alloc(sizeof *e->mapped);
-    e->mapped->context = (struct mapping_context){
-        .source = o->source != NULL         ? o->source
-                  : e->mapping_name != NULL ? e->mapping_name
-                                            : SEND_SOURCE,
-        .type_of = e->form.type_of,
-        .type_arg = e->form.type_arg,
-    };
+    e->mapped->context = send_format_context(e);
     if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)
         return text_refuse(e->error, sizeof e->error, "%s", e->mapped->error);
     e->mapped->rows.row.unended_last |= o->table.unended_last;
@@ -91,6 +123,8 @@ int send_format_next(struct send_events *e, struct send_batch *batch)
     c->now_ns = clock_unix_ns();
     n = mapped_file_next(e->mapped, batch->data + batch->bytes, SEND_EVENT_BYTES_MAX);
     c->id = NULL;
+    e->filtered += e->mapped->left_out;
+    e->mapped->left_out = 0;
     e->mapped_bytes = n > 0 ? (size_t)n : 0;
     return n > 0 ? 1 : (int)n;
 }

@@ -100,8 +100,70 @@ static void plan_say(struct send_events *e)
 
 /* --- ready formats -------------------------------------------------------------------------- */
 
-/* Returns 1 if a ready format claims the file, 0 if none does, or an error. */
-static int ready_find(struct send_events *e, size_t at) { return 0; }
+/* These return 1 if a ready format claims the file, 0 if none does, or an error. */
+static int ready_ask(struct send_events *e, struct mapping_sample sample)
+{
+    const struct named_mapping *first, *second;
+
+    /* The user has said what the columns are. */
+    if (e->options->table.maps > 0 || e->options->table.columns != NULL)
+        return 0;
+    if (e->ready == NULL && (e->ready = mapping_set_make("", 0)) == NULL)
+        return refuse(e, "%s", strerror(ENOMEM));
+    sample.file = e->full_name;
+    first = mapping_set_recognise(e->ready, e->mapper, &sample, &second);
+    if (second != NULL)
+        return refuse(e, "fits two formats: --format %s or --format %s says which it has",
+                      first->name, second->name);
+    if (first == NULL)
+        return 0;
+    e->mapping = first->mapping;
+    e->mapping_name = first->name;
+    e->mapping_text = first->text;
+    return 1;
+}
+
+static int ready_ask_row(struct send_events *e)
+{
+    struct csv_row *row = layout_rows(&e->layout);
+
+    return row != NULL && csv_row_read(row) > 0
+               ? ready_ask(e, (struct mapping_sample){ .row = row })
+               : 0;
+}
+
+static int ready_ask_json(struct send_events *e, const char *text, size_t bytes)
+{
+    return ready_ask(e, (struct mapping_sample){ .json = text, .json_bytes = bytes });
+}
+
+static int ready_ask_records(struct send_events *e, size_t at)
+{
+    size_t bytes;
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < RECORDS_TRIED && (bytes = layout_record(&e->layout, &at));
+         i++)
+        rc = ready_ask_json(e, e->layout.text + at - bytes, bytes);
+    return rc;
+}
+
+/* An object that is too long to be seen whole is shown up to the first record of its list. */
+static int ready_ask_beginning(struct send_events *e)
+{
+    const struct layout *l = &e->layout;
+    size_t first = 0, end = l->list[0].at + 1;
+    char *text;
+    int rc;
+
+    if (l->lists == 0 || layout_record(l, &first) > 0 || layout_record(l, &end) == 0)
+        return 0;
+    text = cli_alloc(end + 2 + l->list[0].depth);
+    memset(stpcpy(mempcpy(text, l->text, end), "]"), '}', l->list[0].depth);
+    rc = ready_ask_json(e, text, end + 1 + l->list[0].depth);
+    free(text);
+    return rc;
+}
 
 /* --- tables --------------------------------------------------------------------------------- */
 
@@ -126,12 +188,14 @@ static int table_recognise(struct send_events *e)
     e->input.title_lines = l->title_lines;
     if (survey_table(&p->survey, l, p->options.columns) < 0)
         return refuse(e, "%s", l->error);
-    rc = e->mapping != NULL ? 1 : ready_find(e, 0);
+    rc = e->mapping != NULL ? 1 : ready_ask_row(e);
     layout_say(e);
-    if (rc != 0) {
-        plan_numbers_for_mapping(p, l);
-        return rc;
+    if (rc > 0) {
+        plan_numbers_for_mapping(p, l, mapping_separator(e->mapping));
+        e->numbers = p->options.numbers;
     }
+    if (rc != 0)
+        return rc;
     if (is_export(&p->survey)) {
         say(e, ": an export of Sluice");
         return 1;
@@ -227,6 +291,7 @@ static int plain_json_take(struct send_events *e)
     if (mapping_compile(&e->own_mapping, "its mapping", e->own_text, bytes, error) < 0)
         return refuse(e, "%s", error);
     e->mapping = e->own_mapping;
+    e->numbers = p->options.numbers;
     plan_say(e);
     return 1;
 }
@@ -235,18 +300,13 @@ static int plain_json_take(struct send_events *e)
 static bool mapping_takes_whole(struct send_events *e)
 {
     static uint8_t event[SEND_EVENT_BYTES_MAX];
-    const struct mapping_context context = { .source = SEND_SOURCE, .now_ns = 1 };
+    const struct mapping_context context = send_format_context(e);
     struct mapping_fault fault;
-    struct mapper *mapper;
     size_t end;
-    bool takes;
 
-    if (mapper_open(&mapper) < 0)
-        return false;
-    takes = mapper_event(mapper, e->mapping, &context, e->layout.text, e->layout.bytes, &end, event,
-                         sizeof event, &fault) > 0;
-    mapper_close(mapper);
-    return takes;
+    return mapping_walks_lists(e->mapping) ||
+           mapper_event(e->mapper, e->mapping, &context, e->layout.text, e->layout.bytes, &end,
+                        event, sizeof event, &fault) > 0;
 }
 
 static int json_recognise(struct send_events *e)
@@ -261,11 +321,13 @@ static int json_recognise(struct send_events *e)
     e->input.is_stream = l->has_list_records ||
                          (l->is_list && layout_record(l, &first) > 0 && l->text[first - 1] == ']');
     if (e->options->list == NULL)
-        rc = has_format ? l->lists == 0 || mapping_takes_whole(e) : ready_find(e, 0);
+        rc = has_format ? l->lists == 0 || mapping_takes_whole(e) : ready_ask_records(e, 0);
+    if (rc == 0 && e->options->list == NULL && !has_format)
+        rc = ready_ask_beginning(e);
     if (rc == 0 &&
         (e->options->list != NULL || (l->lists > 0 && (has_format || !is_own_json(e, 0))))) {
         at = list_enter(e);
-        rc = at < 0 ? (int)at : has_format ? 1 : ready_find(e, (size_t)at);
+        rc = at < 0 ? (int)at : has_format ? 1 : ready_ask_records(e, (size_t)at);
     }
     layout_say(e);
     if (rc != 0)
@@ -297,6 +359,8 @@ int send_recognise(struct send_events *e)
         return 0;
     if (e->plan == NULL)
         e->plan = cli_alloc(sizeof *e->plan);
+    if (e->mapper == NULL && mapper_open(&e->mapper) < 0)
+        return refuse(e, "%s", strerror(ENOMEM));
     e->plan->options = o->table;
     e->plan->unit = o->time_unit;
     e->plan->has_source = o->source != NULL;
@@ -308,5 +372,10 @@ int send_recognise(struct send_events *e)
     rc = e->is_json ? json_recognise(e) : table_recognise(e);
     if (rc > 0 && e->mapping != NULL && !e->is_planned)
         say(e, ": the format %s", e->mapping_name != NULL ? e->mapping_name : o->format);
+    if (rc > 0 && o->format == NULL && e->mapping_name != NULL)
+        say(e, " (%s)%s", mapping_description(e->mapping),
+            send_options_fit_mappings(o) ? ""
+                                         : "; it says how types, columns, numbers and times are "
+                                           "read, and the options for these do not apply");
     return rc;
 }

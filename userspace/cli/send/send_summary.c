@@ -191,6 +191,8 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
         printf("unanswered  %" PRIu64 "\n", t->unanswered);
     if (t->unsent)
         printf("not sent    %" PRIu64 "\n", t->unsent);
+    if (r->events.filtered > 0 && !(receipts && r->options->recognises))
+        printf("left out    %" PRIu64 " (by the format)\n", r->events.filtered);
     if (t->lines_bad && !(receipts && r->options->recognises))
         printf("bad lines   %" PRIu64 "%s\n", t->lines_bad,
                r->events.form.ambiguous ? " (nothing behind the last one was sent)"

@@ -59,7 +59,7 @@ int send_table_check(struct send_options *o)
     if (o->from == SEND_FROM_GENERATOR && o->table.type &&
         generate_parse_mix(&o->generate, o->table.type) == 0)
         return 0;
-    if (!o->table_option || o->from == SEND_FROM_CSV || o->recognises)
+    if (!o->table_option || o->from == SEND_FROM_CSV || o->recognises || o->format != NULL)
         return 0;
     return cli_usage("--%s is for --csv", o->table_option);
 }

@@ -14,10 +14,11 @@
 static const struct {
     const char *field, *names;
 } usual[] = {
-    { "timestamp", " datetime datetimeutc timestamputc timestampms timestampus gmttime "
-                   "utctime timeutc localtime tradetime transacttime tsevent eventtime opentime | "
-                   "time ts unix unixtime unixtimestamp epoch quotetime executiontime | date "
-                   "tradedate | t " },
+    { "timestamp",
+      " datetime datetimeutc timestamputc timestampms timestampus gmttime "
+      "utctime timeutc localtime tradetime transacttime tsevent eventtime createdtime opentime | "
+      "time ts unix unixtime unixtimestamp epoch quotetime executiontime | date "
+      "tradedate | t " },
     { "day", " date tradedate dateutc dtyyyymmdd " },
     { "symbol", " ticker sym tickersymbol | instrument instrumentname product productid pair ric "
                 "contract security stock | market " },

@@ -321,8 +321,11 @@ static void times_settle(struct plan *p)
     if (time != NULL && (time->first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
         p->unit = time->unit;
     if (time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
-        (time->first_kinds & TIMES) == 0 && (time->first_kinds & SURVEY_CLOCK) != 0)
-        need(p, "\"%s\" is a time of day: --date YYYY-MM-DD says of which day", time->first);
+        ((time->first_kinds & SURVEY_CLOCK) != 0 ||
+         ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit)))
+        need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s", time->first,
+             time->looks != NUMBER_NONE ? ", and --time-unit the unit of a count since midnight"
+                                        : "");
     if (o->time_zone == NULL &&
         (o->day_is_time || column_name_has_utc(c->name) || column_name_has_utc(time->name)))
         o->time_zone = "UTC";
@@ -346,6 +349,13 @@ bool plan_is_amount(const char *field)
     return false;
 }
 
+bool plan_is_size(const char *field)
+{
+    const char *own = csv_name_field(field);
+
+    return plan_is_amount(field) && (strstr(own, "size") != NULL || strcmp(own, "volume") == 0);
+}
+
 /* Between commas, 1.234 has a decimal point. Other separators are how tables with decimal commas
  * are saved. Returns false if the user has said the style. */
 static bool style_begin(struct plan *p, const struct layout *l, unsigned looks)
@@ -367,16 +377,19 @@ static void numbers_settle(struct plan *p, const struct layout *l)
 {
     const struct survey_column *doubt = NULL;
     struct number_style *s = &p->options.numbers;
-    unsigned looks = 0;
+    unsigned looks = 0, of_prices = 0;
 
     for (unsigned i = 0; i < p->survey.columns; i++) {
         if (!plan_is_amount(p->field[i]))
             continue;
+        of_prices |= plan_is_size(p->field[i]) ? 0 : p->survey.column[i].looks;
         looks |= p->survey.column[i].looks;
         doubt = doubt == NULL && p->survey.column[i].doubt[0] ? &p->survey.column[i] : doubt;
     }
     if (!style_begin(p, l, looks) || s->mark != '\0')
         return;
+    /* Many programs write tabs, and prices with three decimals. */
+    s->doubts_point &= l->separator == ';' || (of_prices & NUMBER_MAY_POINT) == 0;
     if ((looks & NUMBER_POINT) != 0)
         need(p, "it has numbers with a decimal point and others with a decimal "
                 "comma: " NUMBER_STYLE_ADVICE);
@@ -386,14 +399,23 @@ static void numbers_settle(struct plan *p, const struct layout *l)
 }
 
 /* Only the mapping knows which columns are numbers, and "12,37" may be a list of conditions. So
- * with signs of both styles, the first number that shows one decides. */
-void plan_numbers_for_mapping(struct plan *p, const struct layout *l)
+ * with signs of both styles, the first number that shows one decides. A table that still has its
+ * vendor's separator was not saved by a spreadsheet. */
+void plan_numbers_for_mapping(struct plan *p, const struct layout *l, char separator)
 {
-    unsigned looks = 0;
+    struct number_style *s = &p->options.numbers;
+    unsigned looks = 0, kinds = 0;
 
-    for (unsigned i = 0; i < p->survey.columns; i++)
+    for (unsigned i = 0; i < p->survey.columns; i++) {
         looks |= p->survey.column[i].looks;
-    style_begin(p, l, (looks & NUMBER_POINT) != 0 && (looks & NUMBER_COMMA) != 0 ? 0 : looks);
+        kinds |= p->survey.column[i].kinds;
+    }
+    if (!style_begin(p, l, (looks & NUMBER_COMMA) != 0 ? 0 : looks))
+        return;
+    s->doubts_point &= l->separator != separator || (looks & NUMBER_COMMA) != 0;
+    if ((looks & (NUMBER_POINT | NUMBER_COMMA)) == NUMBER_COMMA && l->separator != ',')
+        s->mark = ',';
+    s->on = s->mark != '.' || (kinds & SURVEY_ADORNED) != 0;
 }
 
 /* --- the length of bars --------------------------------------------------------------------- */

@@ -37,13 +37,14 @@ struct plan {
 /* p->survey is done, and the members for the user's options are set. p->field is of use also after
  * an error. */
 int plan_settle(struct plan *p, struct layout *l);
-/* Only the style of the numbers, for a file that a mapping reads. */
-void plan_numbers_for_mapping(struct plan *p, const struct layout *l);
+/* Only the style of the numbers, for a table that a mapping with this separator reads. */
+void plan_numbers_for_mapping(struct plan *p, const struct layout *l, char separator);
 /* Returns the column that is this field, or NULL. */
 const struct survey_column *plan_column(const struct plan *p, const char *field);
 
-/* Is this field a price or a size? */
+/* Is this field a price or a size, and is it a size? */
 bool plan_is_amount(const char *field);
+bool plan_is_size(const char *field);
 
 /* plan_mapping.c: prints the mapping that reads the file as planned. */
 void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,

@@ -9,13 +9,15 @@
 #include "import/file/plan.h"
 
 /* A JSON text is one of YAML, too. */
-static void path_print(FILE *out, const struct survey_column *c)
+static void path_print(FILE *out, const struct plan *p, const struct survey_column *c)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
     char path[SURVEY_NAME_BYTES + 8];
     const char quote = strchr(c->name, '\'') != NULL ? '"' : '\'';
 
-    if (c->name[0] > '9' && c->name[strspn(c->name, plain)] == '\0')
+    if (c->name[0] == '\0' || !utf8_valid(c->name, strlen(c->name)))
+        snprintf(path, sizeof path, "[%u]", (unsigned)(c - p->survey.column));
+    else if (c->name[0] > '9' && c->name[strspn(c->name, plain)] == '\0')
         snprintf(path, sizeof path, "%s", c->name);
     else
         snprintf(path, sizeof path, "[%c%s%c]", quote, c->name, quote);
@@ -52,12 +54,12 @@ static void time_print(FILE *out, const struct plan *p)
         return;
     }
     fputs("  timestamp: { from: ", out);
-    path_print(out, time != NULL ? time : day);
+    path_print(out, p, time != NULL ? time : day);
     if (time != NULL && day != NULL) {
         fputs(", date: ", out);
-        path_print(out, day);
-    } else {
-        key_print(out, ", date: { value: ", p->options.date, " }");
+        path_print(out, p, day);
+    } else if (p->options.date != NULL) {
+        fputs(", date: $file.date", out); /* which --date gives */
     }
     clock_print(out, p, time);
     fputs(" }\n", out);
@@ -80,11 +82,6 @@ static void side_print(FILE *out, const char *name)
     fputs(" }", out);
 }
 
-static bool ends_with(const char *text, const char *end)
-{
-    return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
-}
-
 static void field_print(FILE *out, const struct plan *p, unsigned i, struct form_round round)
 {
     const struct survey_column *c = &p->survey.column[i];
@@ -93,14 +90,14 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, struct form
     if (field == NULL || strcmp(field, "day") == 0 || strcmp(field, "timestamp_ns") == 0)
         return;
     const bool is_time = strcmp(field, "venue_timestamp_ns") == 0;
-    const bool is_size = ends_with(field, "size") || strcmp(field, "volume") == 0;
+    const bool is_size = plan_is_size(field);
     const bool is_amount = plan_is_amount(field);
 
     if (field == p->field[i] && strchr(field, '.') != NULL)
         key_print(out, "  ", field, ": { from: ");
     else
         fprintf(out, "  %s: { from: ", is_time ? "venue_timestamp" : field);
-    path_print(out, c);
+    path_print(out, p, c);
     if (is_time)
         clock_print(out, p, c);
     if (strcmp(field, "aggressor") == 0)

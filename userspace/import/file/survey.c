@@ -105,6 +105,8 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
                  (is_among(text, " buy b buyer sell s seller a bid ask ") ? SURVEY_SIDE : 0);
     if (text[strspn(text, "0.")] != '\0' && !is_among(text, " false f no n none null "))
         kinds |= SURVEY_SET;
+    if (look != NUMBER_NONE && text[strspn(text, DIGITS ".-+eE")] != '\0')
+        kinds |= SURVEY_ADORNED;
     utf8_make_plain(text);
     if (c->longest == 0) {
         strcpy(c->first, text);

@@ -28,6 +28,7 @@ enum survey_kind {
     SURVEY_SIDE = 1024,     /* a word for the buyer, the seller or neither */
     SURVEY_NESTED = 2048,   /* an object or a list */
     SURVEY_SET = 4096,      /* neither 0 nor false */
+    SURVEY_ADORNED = 8192,  /* a number with separators or a currency */
 };
 
 struct survey_column {

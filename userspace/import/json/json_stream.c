@@ -105,6 +105,14 @@ static int broken(struct read_json *r, const char *why)
     return rc;
 }
 
+/* Unlike a line, the text that was read so far may end within a string. */
+static enum json_span_end span_on(struct json_span *s, const struct lines *l, size_t *at)
+{
+    const enum json_span_end end = json_span(s, text_of(l), l->end - l->begin, at);
+
+    return end == JSON_SPAN_BROKEN && s->in_string ? JSON_SPAN_MORE : end;
+}
+
 int json_stream_next(struct read_json *r, struct form *f)
 {
     struct lines *l = &r->lines;
@@ -123,7 +131,7 @@ int json_stream_next(struct read_json *r, struct form *f)
     if (rc == '{' && read_json_complete(r, f, text_of(l), l->end - l->begin, &bytes))
         end = JSON_SPAN_DONE;
     while (r->written == 0 &&
-           (end = json_span(&span, text_of(l), l->end - l->begin, &bytes)) == JSON_SPAN_MORE &&
+           (end = span_on(&span, l, &bytes)) == JSON_SPAN_MORE &&
            (rc = lines_more(l)) > 0)
         continue;
     if (rc < 0 && rc != -EFBIG)

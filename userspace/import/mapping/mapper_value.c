@@ -140,7 +140,8 @@ static int number_read(const struct field_value *r, struct decimal *ret)
     } else if ((bytes = c->number(c->number_arg, r->v.at, r->v.bytes, text)) >= 0) {
         respelled.v.bytes = (uint32_t)bytes;
     } else {
-        return mapper_misfit(r, "is not spelled like the other numbers of the file");
+        return mapper_misfit(r, "is ambiguous, or not spelled like the other numbers of the file; "
+                                "--thousands , or --decimal-comma says what a comma is");
     }
     return decimal_read(&respelled, ret);
 }

@@ -1,0 +1,387 @@
+"""test_files.py - `sluice send FILE...` reads a file in any usual form, refuses what is ambiguous or broken with one
+sentence, and goes on where an earlier start has stopped."""
+import bz2
+import datetime
+import decimal
+import gzip
+import io
+import json
+import lzma
+import os
+import pty
+import random
+import re
+import signal
+import subprocess
+import tarfile
+import zipfile
+import zoneinfo
+
+import pytest
+
+from sluice_node import BIN, FULL, SEED, WAIT_S, WORK, Node, expect, expect_equal, wait_until
+
+chance = random.Random(SEED)
+D = decimal.Decimal
+NOTES = os.path.join(WORK, "state", "sluice", "send")
+HEADER = "Time,Ticker,Last,Volume\n"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node
+    with Node("files") as node:
+        yield
+
+
+def write(name, data):
+    path = os.path.join(WORK, name)
+    with open(path, "wb") as f:
+        f.write(data if isinstance(data, bytes) else data.encode())
+    return path
+
+
+def start(*args, to=None, **pipes):
+    command = [os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % (to or node).port, *args]
+    return subprocess.Popen(command, env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "state")),
+                            **{"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "stdin": subprocess.PIPE, **pipes})
+
+
+def run(*args, code=0, text=None, to=None):
+    with start(*args, to=to) as p:
+        out, said = p.communicate(text, WAIT_S)
+    expect_equal(p.returncode, code, "%s: %s" % (args, said.decode()))
+    return out.decode(), said.decode()
+
+
+def send(*args, **more):
+    """Returns the summary, if there is one, and the messages."""
+    out, said = run("--json-summary", *args, **more)
+    return json.loads(out or "null"), said
+
+
+def stored(source):
+    lines = node.cli("query", "--json", "--order", "log", "--source", source).stdout.splitlines()
+    return [json.loads(line, parse_float=D) for line in lines]
+
+
+def rows(symbol, n, first=0):
+    return "".join("%d,%s,%d.25,%d\n" % (1704205800000 + i, symbol, 10 + i % 997, 1 + i * i % 1009)
+                   for i in range(first, first + n))
+
+
+def zstd(data):
+    return subprocess.run(["zstd", "-q"], input=data, capture_output=True, check=True).stdout
+
+
+class Pipe(io.RawIOBase):
+    """A zip archive that is written here has its sizes after the data."""
+    data = b""
+
+    def write(self, data):
+        self.data += bytes(data)
+        return len(data)
+
+
+def zipped(members, method=zipfile.ZIP_DEFLATED, streamed=False, zip64=False):
+    to = Pipe() if streamed else io.BytesIO()
+    with zipfile.ZipFile(to, "w", method) as archive:
+        for name, data in members.items():
+            with archive.open(name, "w", force_zip64=zip64) as member:
+                member.write(data if isinstance(data, bytes) else data.encode())
+    return to.data if streamed else to.getvalue()
+
+
+# --- random events in random forms ----------------------------------------------------------------
+
+NAMES = {"symbol": ["symbol", "Ticker", "<TICKER>"], "price": ["price", "Last", "Trade Price", "Price (USD)"],
+         "size": ["size", "Volume", "QTY"], "bidPrice": ["Bid", "bid_price"], "askPrice": ["Ask", "Offer"],
+         "bidSize": ["Bid Size", "BidVolume"], "askSize": ["ask_qty", "AskSize"], "aggressor": ["Side"],
+         "open": ["Open"], "high": ["High"], "low": ["Low"], "close": ["Close", "Close/Last"], "volume": ["Volume"]}
+FIELDS = {"trade": ["price", "size", "aggressor"], "quote": ["bidPrice", "askPrice", "bidSize", "askSize"],
+          "bar": ["open", "high", "low", "close", "volume"]}
+
+
+def random_events(kind):
+    """The first has a day above 12, and prices have 2 or 4 decimals, so no form is ambiguous."""
+    at = datetime.datetime(chance.randrange(2001, 2025), chance.choice((1, 7)), chance.randrange(13, 28), 15,
+                           tzinfo=datetime.timezone.utc)
+    events = []
+    for _ in range(chance.randrange(8, 30)):
+        at += datetime.timedelta(minutes=5) if kind == "bar" else datetime.timedelta(milliseconds=chance.randrange(9999))
+        prices = sorted(D(chance.randrange(1, 10 ** chance.randrange(3, 9))).scaleb(-chance.choice((2, 4))) for _ in "ab")
+        values = {"aggressor": chance.choice(("buy", "sell")), "high": prices[1], "askPrice": prices[1]}
+        events.append({"type": kind, "at": at, "symbol": chance.choice(("AAA", "BRK B", "SUM", "MÜN")), **{
+            f: values.get(f, chance.randrange(1, 10 ** 7) if f.lower().endswith(("size", "volume")) else prices[0])
+            for f in FIELDS[kind]}})
+    return events
+
+
+def random_clock():
+    """Returns the columns' names, a function that writes a time into them, and the options that it needs."""
+    zone = chance.choice(("UTC", "America/New_York", "Asia/Kolkata"))
+
+    def local(*forms):
+        return lambda at: [at.astimezone(zoneinfo.ZoneInfo(zone)).strftime(form) for form in forms]
+
+    per_ms, day = chance.choice((1, 1000, 1000000)), chance.choice(("%Y-%m-%d", "%d.%m.%Y", "%m/%d/%Y", "%Y/%m/%d"))
+    return chance.choice([(["timestamp"], lambda at: [round(at.timestamp() * 1000) * per_ms], []),
+                          (["Time"], lambda at: [at.astimezone(zoneinfo.ZoneInfo(zone)).isoformat()], []),
+                          (["DateTime"], local(day + " %H:%M:%S.%f"), ["--time-zone", zone]),
+                          (["Date", "Time"], local(day, "%H:%M:%S.%f"), ["--time-zone", zone])])
+
+
+def as_table(names, records):
+    separator, (group, mark) = chance.choice(",;\t|"), chance.choice((("", "."), (",", "."), (".", ","), ("\u00a0", ",")))
+    quotes, options = chance.random() < 0.2, []
+
+    def cell(value, name):
+        is_amount = isinstance(value, (D, int)) and name != "timestamp"
+        text = format(D(value), ",f").translate({44: group, 46: mark}) if is_amount else str(value)
+        return '"%s"' % text if quotes or separator in text else text
+
+    lines = [separator.join(cell(value, name) for value, name in zip(record, names)) for record in [names, *records]]
+    if chance.random() < 0.15:
+        lines, options = lines[1:], ["--columns", ",".join(names)]
+    above = chance.choice(([], ["sep=" + separator], ["Report of our desk", ""],
+                           ["Ticks" + separator * (len(names) - 1), "Exported" + separator + "2024-01-02"]))
+    below = chance.choice(([], [""], ["Total" + separator * (len(names) - 1) + "12345"], ["Data is delayed"]))
+    end = chance.choice(("\n", "\r\n"))
+    return end.join(above + lines + below) + end, options
+
+
+def as_json(names, records):
+    objects = ["{%s}" % ", ".join("%s: %s" % (json.dumps(name), json.dumps(value) if isinstance(value, str) else value)
+                                  for name, value in zip(names, record)) for record in records]
+    return chance.choice(("\n".join(objects), "[%s]" % ",".join(objects), "[\n%s\n]\n" % ",\n".join(objects),
+                          '{"ok": [], "result": {"ticks": [%s]}, "next": null}' % ",".join(objects))), []
+
+
+def packed(data):
+    cut = chance.randrange(len(data))
+    return chance.choice((
+        lambda: data, lambda: gzip.compress(data[:cut]) + gzip.compress(data[cut:]),
+        lambda: zstd(data[:cut]) + zstd(data[cut:]),
+        lambda: zipped({"d/": b"", "__MACOSX/._a": b"\0\5\26\7", "README.txt": b"Hello", "d/a": data},
+                       chance.choice((zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)), *chance.choices((True, False), k=2))))()
+
+
+def test_random_events_come_back_equal_from_every_form_and_by_the_printed_mapping():
+    for n in range(600 if FULL else 40):
+        kind, write_as = chance.choice(list(FIELDS)), chance.choice((as_table, as_table, as_json))
+        events, (time_names, time_cells, options) = random_events(kind), random_clock()
+        fields = chance.sample(["symbol", *FIELDS[kind]], len(FIELDS[kind]) + 1)
+        text, more = write_as(time_names + [chance.choice(NAMES[f]) for f in fields],
+                              [time_cells(e["at"]) + [e[f] for f in fields] for e in events])
+        data = packed(text.encode(chance.choice(("utf-8", "utf-8", "utf-8-sig", "utf-16"))))
+        options += more + (["--bar-length", "5m"] if kind == "bar" and write_as is as_json else [])
+        path = write("random", data)
+        print(options, text[:600])
+        if chance.random() < 0.2:
+            send("-", "--source", "r%d" % n, *options, text=data)
+        elif chance.random() < 0.3:
+            send(path, "--format", write("random.yaml", run(path, "--dry-run", "--source", "r%d" % n, *options)[0]))
+        else:
+            send(path, "--source", "r%d" % n, *options)
+        got = [{**e, "at": datetime.datetime.fromisoformat(e["timestamp"][:26] + "+00:00")} for e in stored("r%d" % n)]
+        expect_equal([{f: e[f] for f in events[0]} for e in got], events, "form %d" % n)
+        expect(kind != "bar" or got[0]["lengthNs"] == 300 * 10 ** 9, got[0])
+
+
+# --- recognition ----------------------------------------------------------------------------------
+
+def test_a_file_of_an_earlier_year_needs_no_option_and_can_be_sent_twice():
+    path = write("old.csv.gz", gzip.compress((HEADER + rows("OLD", 3) + rows("OLD", 1)).encode()))
+    summary, said = send(path)
+    expect_equal((summary["accepted"], send(path)[0]["duplicates"]), (4, 4), said)
+    expect("old.csv.gz: CSV with commas, gzip: trades, times in ms, source file, ids from the rows\n" in said, said)
+
+
+def test_a_ready_format_is_named_and_takes_its_symbol_from_the_members_name():
+    row = b"7001,0.20150000,50.00000000,10.075,1704205800010,False,True\n"
+    path = write("day.zip", zipped({"AAAUSDT-trades-2024-01-02.csv": row, "BBBUSDT-trades-2024-01-02.csv": row}))
+    expect("no header, zip: the format binance-trades" in send(path, "--source", "ready")[1])
+    send(write("CCCUSDT-trades-1.csv", row.replace(b",", b";").replace(b".", b",")), "--source", "ready")
+    expect_equal([(e["symbol"], e["price"]) for e in stored("ready")],
+                 [(s + "USDT", D("0.2015")) for s in ("AAA", "BBB", "CCC")], "the events")
+
+
+@pytest.mark.parametrize("text, option, price, time", [
+    (HEADER + '1704205800,A,"1,234",5', ("--thousands", ","), "1234", "2024-01-02T14:30"),
+    (HEADER + '1704205800,A,"1,234",5', ("--decimal-comma",), "1.234", "2024-01-02T14:30"),
+    ("Time;Ticker;Last;Volume\n1704205800;A;1.234;5", ("--decimal-comma",), "1234", "2024-01-02T14:30"),
+    (HEADER + "01/02/2024 14:30:00Z,A,1,5", ("--date-order", "dmy"), "1", "2024-02-01T14:30"),
+    (HEADER + "2024-01-02 09:30:00,A,1,5", ("--time-zone", "America/New_York"), "1", "2024-01-02T14:30"),
+    ("Time,Last,Volume\n1704205800,1,5", ("--symbol", "A"), "1", "2024-01-02T14:30"),
+    ("Time,Ticker,Last,Bid,Ask\n1704205800,A,2,1,3", ("--type", "trade"), "2", "2024-01-02T14:30"),
+    ("Time,Ticker,Side,Price,Qty\n1704205800,A,bid,2,3", ("--type", "trade"), "2", "2024-01-02T14:30"),
+    ("Time,Ticker,Price,Cancelled\n1704205800,A,2,Y", ("--other-columns", "keep"), "2", "2024-01-02T14:30"),
+    ("A,1,5,x,1704205800", ("--columns", "symbol,price,size,note,time"), "1", "2024-01-02T14:30"),
+    ('{"x":[{"y":1}],"z":[{"time":1704205800,"symbol":"A","price":1}]}', ("--list", "z"), "1", "2024-01-02T14:30"),
+])
+def test_an_ambiguous_file_is_refused_with_the_option_that_settles_it(text, option, price, time):
+    path = write("ambiguous", text)
+    said = send(path, "--skip-bad", code=4)[1]
+    expect(option[0] in said and said.endswith("; nothing was sent\n") and said.count("\n") == 1, said)
+    event = json.loads(re.search(r"^# line \d+: (.*)", run(path, "--dry-run", *option)[0], re.M)[1], parse_float=D)
+    expect_equal((event["price"], event["timestamp"][:16]), (D(price), time), "with the option")
+
+
+@pytest.mark.parametrize("first, later", [
+    ("1704205800000,A,1.5,5", '1704205800000,A,"1,5",5'), ("1704205800000,A,1,5", '1704205800000,A,"1,234",5'),
+    ('1704205800000,A,"1,5",5', "1704205800000,A,1.5,5"), ("1704205800000,A,1,5", "1704205800,A,1,5"),
+    ("1704205800,A,1,5", "1704205800000,A,1,5"), ("13/01/2024 10:00:00Z,A,1,5", "01/13/2024 10:00:00Z,A,1,5"),
+    ("2024-01-02T10:00:00Z,A,1,5", "2024-01-02 10:00:00,A,1,5"), ("1704205800,A,1,5", "1704205800,SUM,,5"),
+])
+def test_a_row_that_contradicts_the_first_ones_is_refused(first, later):
+    n = 300000 // len(first)
+    summary, said = send(write("contradicts", HEADER + (first + "\n") * n + later + "\n"), code=4)
+    expect(summary["sent"] == n and "line %d" % (n + 2) in said and "%d events were sent and stored" % n in said, said)
+
+
+def tarred(data):
+    to, member = io.BytesIO(), tarfile.TarInfo("a.csv")
+    member.size = len(data)
+    with tarfile.open(fileobj=to, mode="w") as archive:
+        archive.addfile(member, io.BytesIO(data))
+    return to.getvalue()
+
+
+def test_other_kinds_of_files_are_named_with_the_way_to_load_them():
+    table = (HEADER + rows("A", 2)).encode()
+    for data, words in [
+            (b"PAR1\x15\x04", "Parquet file.*client.send"), (b"ARROW1\0\0", "Arrow.*client.send"),
+            (b"20240102-14:30:00 : 8=FIX.4.4\x019=61\x0135=8\x01\n", "FIX"), (b"\xd4\xc3\xb2\xa1\2\0", "pcap"),
+            (gzip.compress(b"\0\x0cS\0\0\0\0\x0a\x11\xea\x0e\x8cCO"), "ITCH"), (lzma.compress(table), "xzcat FILE"),
+            (bz2.compress(table), "bzcat FILE"), (gzip.compress(tarred(table)), "tar xf"),
+            (zipped({"[Content_Types].xml": b"<Types/>"}), "workbook.*as CSV"), (b"<!DOCTYPE html>\n", "web page"),
+            (zipped({"a.gz": gzip.compress(table)}), r"a.gz: is a nested archive \(gzip within zip\)"),
+            (zstd(zipped({"a": table})), "nested archive"), (bytes(range(256)), "binary data"),
+            (b"a," * 1000000 + b"\n1,2\n", "more than 256 columns"), (b"a," * 300 + b"\n1,2\n", "more than 256 columns")]:
+        said = send(write("foreign", data), code=4)[1]
+        expect(re.fullmatch("sluice send: .*foreign.*%s.*; nothing was sent\n" % words, said), said)
+
+
+# --- bad input ------------------------------------------------------------------------------------
+
+def failure(*args, **more):
+    """The one sentence of a run that has stored some events before."""
+    summary, said = send(*args, "--quiet", code=4, **more)
+    events = summary["accepted"] + summary["duplicates"]
+    expect(said.count("\n") == 1 and said.endswith("; %d events were sent and stored before that\n" % events), said)
+    return said
+
+
+@pytest.mark.parametrize("pack", [gzip.compress, zstd, lambda data: zipped({"a": data}),
+                                  lambda data: zipped({"a": data}, zipfile.ZIP_STORED, True)])
+def test_a_truncated_archive_ends_with_a_sentence_and_no_cut_row_is_stored(pack):
+    data, source = pack((HEADER + rows("CUT", 9000)).encode()), "cut%d" % chance.randrange(10 ** 9)
+    expect("is truncated" in failure(write("cut", data[:len(data) * chance.randrange(75, 90) // 100]), "--source", source))
+    last = json.loads(node.cli("query", "--json", "--source", source, "--order", "newest", "--limit", "1").stdout)
+    expect(",CUT,%s,%d\n" % (last["price"], last["size"]) in rows("CUT", 9000), last)
+
+
+def test_a_wrong_checksum_is_reported():
+    data = zipped({"a": HEADER + rows("SUM", 3)}, zipfile.ZIP_STORED).replace(b"11.25", b"91.25")
+    expect("is damaged (zip: wrong checksum)" in failure(write("damaged", data)))
+
+
+def test_a_bomb_and_a_line_of_100_mb_end_the_run():
+    beginning, megabyte = (HEADER + rows("BIG", 3)).encode(), gzip.compress(b"7" * 1000000)
+    expect("as a zip bomb does" in send(write("bomb", gzip.compress(beginning) + megabyte * 1000), "--skip-bad", code=4)[1])
+    with open(write("long", beginning + b"7" * 300000), "ab") as f:
+        f.truncate(100_000_000)
+    expect("line 5: longer than 262144 bytes" in failure(f.name))
+
+
+def test_a_file_that_grows_ends_with_a_sentence_and_without_its_last_half_row():
+    path = write("grows", HEADER + rows("GROW", 20000) + "1704205900000,GROW,10.25,1")
+    node.pause()
+    with start(path, "--source", "grows", "--connect-timeout", "60") as p:
+        p.stderr.readline()  # it has seen the beginning, and waits for the node
+        with open(path, "a", encoding="ascii") as f:
+            f.write("00\n")
+        node.resume()
+        said = p.communicate(timeout=WAIT_S)[1].decode()
+    expect(p.returncode == 4 and re.search("has grown while it was read.*; 20000 events were sent", said), said)
+
+
+def test_a_list_on_one_line_is_streamed_and_must_have_its_end():
+    event = '{"type":"trade","source":"list","id":"%d","timestamp":"2024-01-02T14:30:00Z","symbol":"A","price":1}'
+    events = ",".join(event % i for i in range(6000))
+    expect_equal(send("--json", write("list", "[%s]" % events), "--history")[0]["accepted"], 6000, "by --json")
+    expect_equal(send(write("list", '{"a":1,"ticks":[%s],"b":[]}' % events))[0]["duplicates"], 6000, "within an object")
+    expect("has no end" in failure(write("list", '{"ticks":[%s' % events)))
+    expect("another list" in failure(write("list", '{"ticks":[%s],"more":[%s]}' % (events, event % 1))))
+
+
+def test_rejects_have_the_bad_and_the_refused_rows_with_their_reasons():
+    lines = ["id,time,ticker,last,volume", "1,1704205800,A,1.5,5", "2,1704205800,A,x\xff,5", "1,1704205800,A,2.5,5",
+             "1,1704205800,A,1.5,5", "Total,,,,15"]
+    path, rejects = write("mixed", "\n".join(lines).encode("latin-1")), os.path.join(WORK, "rejects")
+    out = run(path, "--source", "mixed", "--rejects", rejects, code=4)[0]
+    expect(re.search(r"accepted +1 .*\nduplicates +1 .*\nleft out +3, see .*\n +totals and notes +1\n +bad lines +1\n"
+                     r" +ID_CONFLICT +1\n", out), out)
+    with open(rejects, encoding="utf-8") as f:
+        got = [json.loads(line) for line in f]
+    expect_equal([(r["file"], r["line"], r["row"]) for r in got], [(path, 3, lines[2]), (path, 4, lines[3])], "rows")
+    expect("UTF-8" in got[0]["reason"] and got[1]["reason"] == "ID_CONFLICT", got)
+    expect("overwrite" in run(path, "--rejects", path, code=2)[1])
+
+
+# --- a second start -------------------------------------------------------------------------------
+
+def notes():
+    def read(name):
+        with open(os.path.join(NOTES, name), encoding="ascii") as f:
+            return f.read().split()[-1]
+    return sorted(read(name) for name in os.listdir(NOTES) if "." not in name) if os.path.isdir(NOTES) else []
+
+
+def stopped_run(name, stop):
+    """Sends two files without ids, so that a row that is sent twice or never shows. Ends within the second file."""
+    subprocess.run(["rm", "-rf", NOTES], check=True)
+    args = [write(name + "1.gz", gzip.compress((HEADER + rows("A", 50)).encode())),
+            write(name + "2", HEADER + rows("B", 20000)), "--source", name, "--allow-missing-ids"]
+    ours, terminal = pty.openpty()
+    with start(*args, "--rate", "200", "--batch", "10", stderr=terminal) as p:
+        shown = b""
+        while b" left" not in shown:
+            shown += os.read(ours, 4096)
+        wait_until(lambda: notes() == ["part", "whole"], "both files have a note")
+        stop(p)
+    os.close(ours)
+    os.close(terminal)
+    expect(re.search(rb"\d+ sent, .*, \d+/s, \d+%, \d:\d\d:\d\d left", shown), shown)
+    return args
+
+
+def test_a_second_start_goes_on_after_ctrl_c_but_not_in_another_cluster():
+    args = stopped_run("again", lambda p: p.send_signal(signal.SIGINT))
+    before = len(stored("again"))
+    with Node("other") as other:
+        expect_equal(send(*args, to=other)[0]["accepted"], 20050, "in another cluster")
+    summary = send(*args)[0]
+    expect_equal((summary["sent_before"], summary["accepted"], notes()), (before, 20050 - before, []), "the second start")
+    expect_equal(int(node.cli("query", "--source", "again", "--count").stdout), 20050, "events")
+
+
+def test_a_note_counts_no_event_without_a_receipt_and_no_changed_file():
+    def stop_while_no_receipts_come(p):
+        node.pause()
+        wait_until(sent_more, "batches are sent in vain")
+        p.send_signal(signal.SIGINT)
+        p.wait(WAIT_S)
+        node.kill()
+        node.start()
+
+    def sent_more():
+        queued = subprocess.run(["ss", "-tnH", "sport = :%d" % node.port], capture_output=True, text=True, check=True)
+        return any(int(line.split()[1]) > 5000 for line in queued.stdout.splitlines())
+
+    args = stopped_run("lost", stop_while_no_receipts_come)
+    write("lost1.gz", gzip.compress((HEADER + rows("A", 50, 1)).encode()))
+    summary = send(*args)[0]
+    events = stored("lost")
+    expect(summary["sent_before"] > 0, summary)
+    expect_equal([len({e["timestamp"] for e in events if e["symbol"] == s}) for s in "AB"], [51, 20000], "all times")
