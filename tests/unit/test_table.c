@@ -306,6 +306,23 @@ static void history_that_exceeds_the_memory_ends_in_one_file_a_day(void **state)
     assert_int_equal(figures()->state.files, 40);
 }
 
+static void history_that_is_scattered_over_many_days_is_read_in_passes(void **state)
+{
+    for (unsigned symbol = 0; symbol < 30; symbol++)
+        add(TRADE, 1, 1, 200);
+    run(35);
+    add(QUOTE, 5, 0, 1);
+    run(35);
+    assert_table(6005);
+    assert_int_equal(figures()->state.files, 201);
+    assert_int_equal(figures()->commits, 3);
+    for (unsigned symbol = 0; symbol < 250; symbol++) /* more than one round */
+        add(TRADE, 1, 1, 130);
+    request_rebuild();
+    run(45);
+    assert_table(38505);
+}
+
 static void a_day_that_goes_on_keeps_few_files(void **state)
 {
     for (unsigned i = 0; i < 50; i++) {
@@ -452,6 +469,20 @@ static void another_cluster_gets_the_table_only_by_a_rebuild(void **state)
     run(12);
     assert_table(15);
     assert_int_equal(site_has_request(&t.site, &(struct bucket_call){ 0 }), 0);
+}
+
+static void a_log_that_was_put_back_from_a_copy_does_not_continue_the_table(void **state)
+{
+    add(TRADE, 10, 0, 1);
+    run(32);
+    free((void *)t.chain.at[--t.chain.n].payload);
+    add(TRADE, 4, 0, 1);
+    restart();
+    run(2);
+    assert_has(figures()->problem, "another copy of this log");
+    request_rebuild();
+    run(12);
+    assert_table(4);
 }
 
 static void a_table_that_has_vanished_is_made_again_only_on_request(void **state)
@@ -625,6 +656,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(events_are_committed_in_time_and_nothing_else_is),
         TEST(history_that_exceeds_the_memory_ends_in_one_file_a_day),
+        TEST(history_that_is_scattered_over_many_days_is_read_in_passes),
         TEST(a_day_that_goes_on_keeps_few_files),
         TEST(compaction_reads_only_the_records_of_its_files),
         TEST(a_record_that_cannot_be_read_holds_up_only_its_own_files),
@@ -633,6 +665,7 @@ int main(void)
         TEST(two_leaders_at_once_write_each_event_once),
         TEST(a_failover_takes_rows_back_and_stops_the_old_leader),
         TEST(another_cluster_gets_the_table_only_by_a_rebuild),
+        TEST(a_log_that_was_put_back_from_a_copy_does_not_continue_the_table),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
         TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
         TEST(verify_names_files_that_are_missing_cut_or_changed),

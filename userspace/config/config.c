@@ -366,8 +366,9 @@ static int check_table(struct walk *w)
 {
     const struct config_table *t = &w->c->table;
     const size_t name_bytes = strspn(t->name, "abcdefghijklmnopqrstuvwxyz0123456789_");
-    const bool has_keys =
-        w->c->encryption.keys_file[0] != '\0' || w->c->encryption.keys_command[0] != '\0';
+    const bool is_encrypted = w->c->encryption.keys_file[0] != '\0' ||
+                              w->c->encryption.keys_command[0] != '\0' ||
+                              (w->c->archive.bucket.sse >= CONFIG_SSE_S3 && !is_s3(t->url));
 
     if (!is_bucket_url(t->url))
         return broken(w, "table.url", "table.url must be s3://BUCKET/PREFIX, or a directory");
@@ -379,7 +380,7 @@ static int check_table(struct walk *w)
         strcmp(t->name, "probe") == 0 || strcmp(t->name, "encrypted") == 0)
         return broken(w, "table.name", "table.name cannot be \"%s\": an archive uses that name",
                       t->name);
-    if (t->url[0] != '\0' && has_keys && !t->clear_text)
+    if (t->url[0] != '\0' && is_encrypted && !t->clear_text)
         return broken(w, "table.url",
                       "the packs are encrypted, but the table would have all events in clear text: "
                       "set table.clear_text: true to accept that");
@@ -391,6 +392,7 @@ void config_table_bucket(const struct config *c, struct config_bucket *ret)
     *ret = c->archive.bucket;
     memcpy(ret->url, c->table.url, sizeof ret->url);
     ret->lock = CONFIG_LOCK_OFF;
+    ret->inherits_mode = true;
     ret->cool.days = ret->cold.days = 0;
 }
 

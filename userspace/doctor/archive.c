@@ -1,6 +1,6 @@
 /*
  * archive.c - the keys for encryption, and the bucket: can this node reach it, is it this
- * cluster's, and what does the store offer? The probe writes one small object.
+ * cluster's, and what does the store offer? The probe writes one small object, also where the table is.
  */
 #include <errno.h>
 #include <limits.h>
@@ -97,9 +97,35 @@ static void check_bucket(struct doctor *d)
     bucket_close(b);
 }
 
+static void check_table(struct doctor *d)
+{
+    struct bucket_call call = { .attempts = 1 };
+    struct bucket_features features;
+    struct config_bucket config;
+    struct bucket *b = NULL;
+    int e;
+
+    config_table_bucket(d->config, &config);
+    e = bucket_open(&b, &config, call.why);
+    if (e == 0 && bucket_url(b)[0] == '/' && access(bucket_url(b), F_OK) < 0) {
+        doctor_say(d, DOCTOR_NOTE, "table", "the directory %s does not exist yet", bucket_url(b));
+        doctor_mend(d, "make or mount it, so that the table's readers may list it");
+    } else if (e == 0 && bucket_probe(b, &call, &features) == 0) {
+        doctor_say(d, DOCTOR_GOOD, "table", "%s takes conditional writes", bucket_url(b));
+    } else {
+        doctor_say(d, DOCTOR_DANGER, "table", "%s", call.why);
+        doctor_cost(d, "the table gets no events while this node leads");
+        doctor_mend(d,
+                    "correct table.url, or run sluice doctor with the node's user and environment");
+    }
+    bucket_close(b);
+}
+
 void doctor_archive(struct doctor *d)
 {
     check_keys(d);
     if (d->config->archive.bucket.url[0] != '\0')
         check_bucket(d);
+    if (d->config->table.url[0] != '\0')
+        check_table(d);
 }

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 
+#define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
 enum { POSITION, EPOCH, PRUNED, EXPIRED };
@@ -51,7 +52,8 @@ void progress_write(const struct progress *p, struct progress_text *ret)
     const char *const value[] = { ret->position, ret->epoch, ret->pruned, ret->expired };
     char *to = ret->expired;
 
-    snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64, p->at.epoch, p->at.index);
+    snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
+             p->at.index, p->record_ns);
     snprintf(ret->epoch, sizeof ret->epoch, "%" PRIu64, p->writer_epoch);
     snprintf(ret->pruned, sizeof ret->pruned, "%" PRIu64, p->removed.pruned);
     *to = '\0';
@@ -73,6 +75,7 @@ static const char *take(const char *text, uint64_t *ret, char after)
 
 static bool read_summary(const struct iceberg *table, struct progress *p)
 {
+    const char *place = take(iceberg_summary(table, key[POSITION]), &p->at.epoch, '-');
     const char *list = iceberg_summary(table, key[EXPIRED]);
 
     while (list != NULL && *list != '\0') {
@@ -84,8 +87,7 @@ static bool read_summary(const struct iceberg *table, struct progress *p)
         list = take(take(list, &p->removed.expired[type].index, ':'),
                     &p->removed.expired[type].record_ns, ',');
     }
-    return list != NULL &&
-           take(take(iceberg_summary(table, key[POSITION]), &p->at.epoch, '-'), &p->at.index, 0) &&
+    return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
            take(iceberg_summary(table, key[EPOCH]), &p->writer_epoch, 0) &&
            take(iceberg_summary(table, key[PRUNED]), &p->removed.pruned, 0);
 }
@@ -94,10 +96,11 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
                   struct data_files *files)
 {
     struct progress p = { .at.slot = POSITION_RECORD_END };
-    int e;
+    int e = -ESTALE;
 
     files->n = 0;
-    e = iceberg_load(table, c);
+    for (unsigned i = 0; e == -ESTALE && i < LOAD_ATTEMPTS; i++)
+        e = iceberg_load(table, c);
     if (e == 0 && iceberg_state(table).version > 0 && !read_summary(table, &p))
         e = text_fail(c->why, sizeof c->why, -EUCLEAN,
                       "the newest snapshot of %s does not have Sluice's position",

@@ -2,7 +2,7 @@
  * progress.h - the writer's state, which each commit puts into the summary of its snapshot. A new
  * leader needs nothing else, so rows and position cannot come apart.
  *
- *   sluice.position      EPOCH-INDEX: the table has the events up to the end of this record
+ *   sluice.position      EPOCH-INDEX-NS: the table has the events up to the end of this record
  *   sluice.writer-epoch  a leader of an earlier epoch must not write any more
  *   sluice.pruned        rows in front of this record were left out before they had expired
  *   sluice.expired       TYPE:INDEX:NS, for each type the last row that was left out for its age
@@ -27,13 +27,14 @@ struct removed {
 
 struct progress {
     struct ingestion_id at; /* index 0: in front of the log */
+    uint64_t record_ns;     /* of that record; 0: not known */
     uint64_t writer_epoch;
     struct removed removed;
 };
 
 struct progress_text {
     struct iceberg_property property[PROGRESS_PROPERTIES];
-    char position[48], epoch[24], pruned[24], expired[SETTINGS_TYPES * 46];
+    char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * 46];
 };
 
 /* Notes rows up to this one, which x does not see. */

@@ -1,5 +1,9 @@
 /*
  * scan.c - takes records from the follower into a sorter, and the sorter's files to the bucket.
+ *
+ * History that comes symbol by symbol has a few rows for each of thousands of days in every
+ * sorter, and a file costs far more than reading a record again. So such a stretch is read PASSES
+ * times, each time for another share of the days. That makes the files PASSES times as large.
  */
 #include "table/scan.h"
 
@@ -9,9 +13,12 @@
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
 
-#define STEP_RECORDS 1024u
-#define STEP_BYTES   (4u << 20)
-#define SKIP_RECORDS 16u /* fewer are read, because a jump has to find the risk scores again */
+#define STEP_RECORDS    1024u
+#define STEP_BYTES      (4u << 20)
+#define SKIP_RECORDS    16u   /* fewer are read, because a jump has to find the risk scores again */
+#define PASSES          31u   /* no multiple of 7, so that weekends are shared out, too */
+#define SCATTERED_FILES 128u  /* from one sorter */
+#define SCATTERED_ROWS  1024u /* in each of them, on average */
 
 #define FAIL(c, e, ...) text_fail((c)->call->why, sizeof(c)->call->why, e, __VA_ARGS__)
 
@@ -58,9 +65,16 @@ int scan_begin(struct scan *s, const struct record_source *log, uint64_t first, 
     return 0;
 }
 
-static bool has_read_all(const struct scan *s) { return s->follower.next > s->follower.last; }
+/* In this pass. */
+static bool has_read_all(const struct scan *s)
+{
+    return s->follower.next > (s->round.last ?: s->follower.last);
+}
 
-bool scan_is_done(const struct scan *s) { return has_read_all(s) && s->sorter.rows == 0; }
+bool scan_is_done(const struct scan *s)
+{
+    return has_read_all(s) && s->sorter.rows == 0 && s->round.passes_left == 0;
+}
 
 /* Moves past the records that no chosen file has, and those that retention has removed. */
 static void skip(struct scan *s, const struct scan_context *c)
@@ -75,10 +89,19 @@ static void skip(struct scan *s, const struct scan_context *c)
     if (f->next >= x->first || has_read_all(s))
         return;
     if (!expiry_has_pruned_none(x, f->next, 0)) {
-        s->overtaken += x->first - f->next;
+        s->overtaken += s->round.last == 0 ? x->first - f->next : 0;
         s->removed.pruned = x->first;
     }
     follower_seek(f, c->log, x->first);
+}
+
+static bool selects(const struct scan *s, const struct block_desc *d)
+{
+    const int32_t day = data_day(d->timestamp_ns);
+
+    if (s->range != NULL)
+        return data_files_find(&s->selection, day, d->type, s->follower.next) != NULL;
+    return s->round.passes_left == 0 || (unsigned)day % PASSES == s->round.passes_left - 1;
 }
 
 static int take_events(struct scan *s, const struct scan_context *c)
@@ -90,8 +113,7 @@ static int take_events(struct scan *s, const struct scan_context *c)
     for (uint32_t slot = 0; slot < f->view.header->events; slot++) {
         const struct block_desc *d = &f->view.desc[slot];
 
-        if (s->range != NULL &&
-            data_files_find(&s->selection, data_day(d->timestamp_ns), d->type, f->next) == NULL)
+        if (!selects(s, d))
             continue;
         if (!expiry_sees(&c->expiry, f->next, f->record.time_ns, d->type)) {
             removed_note(&s->removed, &c->expiry, d->type, f->next, f->record.time_ns);
@@ -130,8 +152,9 @@ static int read_record(struct scan *s, const struct scan_context *c)
     e = f->record.type == LOG_EVENTS ? take_events(s, c) : 0;
     if (e < 0)
         return e;
-    s->at = (struct ingestion_id){ f->record.term >> CLUSTER_EPOCH_SHIFT, f->next,
-                                   POSITION_RECORD_END };
+    if (f->next > s->at.index)
+        s->at = (struct ingestion_id){ f->record.term >> CLUSTER_EPOCH_SHIFT, f->next,
+                                       POSITION_RECORD_END };
     follower_pass(f);
     return 1;
 }
@@ -159,10 +182,47 @@ static int write_file(struct scan *s, struct scan_context *c)
     return 1;
 }
 
+static bool is_scattered(struct sorter *s)
+{
+    size_t files;
+
+    if (sorter_is_sealed(s) || !sorter_is_full(s) || sorter_seal(s) < 0)
+        return false;
+    files = sorter_files(s);
+    return files >= SCATTERED_FILES && s->rows / files < SCATTERED_ROWS;
+}
+
+/* Begins a round, finds its end, and goes on to its next pass. */
+static void turn_round(struct scan *s, const struct record_source *log)
+{
+    struct follower *f = &s->follower;
+
+    if (s->round.passes_left == 0) {
+        s->round.first = s->sorter.rows == 0 ? f->next : s->round.first;
+        if (s->range != NULL || !is_scattered(&s->sorter))
+            return;
+        sorter_clear(&s->sorter);
+        s->round.passes_left = PASSES;
+        follower_seek(f, log, s->round.first);
+    }
+    if (s->round.last == 0 &&
+        (sorter_is_full(&s->sorter) || has_read_all(s) || f->next > log->last(log->arg)))
+        s->round.last = f->next - 1;
+    if (!has_read_all(s) || s->sorter.rows > 0)
+        return;
+    if (--s->round.passes_left > 0) {
+        follower_seek(f, log, s->round.first);
+    } else {
+        s->round.first = f->next;
+        s->round.last = 0;
+    }
+}
+
 int scan_step(struct scan *s, struct scan_context *c)
 {
     size_t bytes = 0;
 
+    turn_round(s, c->log);
     if (s->sorter.rows > 0 &&
         (sorter_is_sealed(&s->sorter) || sorter_is_full(&s->sorter) || has_read_all(s)))
         return write_file(s, c);
@@ -171,7 +231,7 @@ int scan_step(struct scan *s, struct scan_context *c)
         const int e = read_record(s, c);
 
         if (e <= 0)
-            return e < 0 ? e : has_read_all(s);
+            return e < 0 ? e : has_read_all(s) || s->round.passes_left > 0;
         bytes += s->follower.record.payload_bytes;
     }
     return 1;

@@ -1,5 +1,5 @@
 /*
- * scan.h - one pass over a part of the log, which writes data files for a later commit.
+ * scan.h - goes through a part of the log, and writes data files for a later commit.
  *
  * Appending, compacting and rebuilding are all scans. They differ in their records, and in whether
  * they take all events or those of some files. Events that retention has removed are left out.
@@ -32,6 +32,11 @@ struct scan {
     struct data_files selection; /* empty: all events */
     struct record_range *range;  /* of the selection, by their first records */
     size_t next_range;
+    /* Events that are scattered over many days are read in several passes, each for other days. */
+    struct {
+        uint64_t first, last; /* last 0: the first pass is still finding it */
+        unsigned passes_left; /* with this one; 0: there is only one pass, for all days */
+    } round;
 
     struct iceberg_file *written;
     size_t written_n, written_room;

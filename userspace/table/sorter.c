@@ -269,6 +269,20 @@ static void describe_symbols(struct iceberg_file *f, const struct parquet_summar
     }
 }
 
+static bool share_file(const struct series *a, const struct series *b)
+{
+    return a->day == b->day && a->type == b->type;
+}
+
+size_t sorter_files(const struct sorter *s)
+{
+    size_t files = 1;
+
+    for (size_t i = 1; i < s->series_n; i++)
+        files += !share_file(&s->series[i - 1], &s->series[i]);
+    return files;
+}
+
 int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_file *ret)
 {
     const struct series *series = &s->series[s->next], *end = s->series + s->series_n;
@@ -286,8 +300,7 @@ int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_f
     event_columns_of_table(&schema);
     e = event_batch_open(&b, &schema, true)
             ?: parquet_open(&p, &schema, (struct column_sink){ collect, &f });
-    for (; e == 0 && series < end && series->day == f.facts.day && series->type == f.facts.type;
-         series++) {
+    for (; e == 0 && series < end && share_file(series, &s->series[s->next]); series++) {
         const struct sorted_row *row = s->order + series->end - series->rows;
 
         count_series(&f, series, row);

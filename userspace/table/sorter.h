@@ -48,6 +48,8 @@ bool sorter_is_full(const struct sorter *s);
 /* Does nothing if it is empty. */
 int sorter_seal(struct sorter *s);
 static inline bool sorter_is_sealed(const struct sorter *s) { return s->order != NULL; }
+/* How many a sealed sorter will make. */
+size_t sorter_files(const struct sorter *s);
 
 /* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which clears the
  * sorter after the last one. */

@@ -258,12 +258,11 @@ static int begin_verification(struct table *t, char why[BUCKET_WHY_BYTES])
 {
     int e;
 
-    if (t->verification.is_running)
+    if (t->verification.is_running || thread_stops(&t->thread))
         return 0;
     thread_join(&t->verifier);
     t->verification = (sluice_v1_TableVerification){ 0 };
-    e = thread_stops(&t->thread) ? -ESHUTDOWN
-                                 : thread_start(&t->verifier, "sluice-verify", run_verifier, t);
+    e = thread_start(&t->verifier, "sluice-verify", run_verifier, t);
     t->verification.is_running = e == 0;
     return e < 0 ? text_fail(why, BUCKET_WHY_BYTES, e, "cannot verify: %s", strerror(-e)) : 0;
 }

@@ -118,6 +118,22 @@ static void begin_append(struct writer *w)
     w->commit_ns = 0;
 }
 
+/* 0: it cannot be read. */
+static uint64_t record_ns(const struct writer *w, uint64_t index)
+{
+    const struct record_source *log = w->site.log;
+    struct log_record record;
+    const void *payload;
+
+    return index > 0 && log->get(log->arg, index, &record, &payload) == 0 ? record.time_ns : 0;
+}
+
+static void move_to(const struct writer *w, struct progress *p, struct ingestion_id at)
+{
+    p->at = at;
+    p->record_ns = record_ns(w, at.index);
+}
+
 /* The state has changed. */
 static int take_state(struct writer *w)
 {
@@ -236,7 +252,8 @@ static int finish_job(struct writer *w)
     if (is_whole)
         p.removed = (struct removed){ 0 };
     removed_add(&p.removed, &w->rewrite.removed);
-    p.at = moves ? w->job_at : p.at;
+    if (moves)
+        move_to(w, &p, w->job_at);
     p.writer_epoch = w->epoch;
     e = commit(w, &w->rewrite, &p, is_replaced);
     if (e < 0)
@@ -304,6 +321,13 @@ static int resume(struct writer *w, bool is_requested)
         return e;
     switch (p.at.index > 0 ? position_check(w->site.log, &p.at, &fault) : FOLLOW_OK) {
     case FOLLOW_OK:
+        /* A data directory that was put back from a copy writes other records at the same place. */
+        if (p.record_ns != 0 && (record_ns(w, p.at.index) ?: p.record_ns) != p.record_ns)
+            return is_requested ? begin_replacing(w)
+                                : FAIL(w, -EUCLEAN,
+                                       "the table was made from another copy of this log, which "
+                                       "has other events");
+        /* fall through */
     case FOLLOW_PRUNED: /* the scan counts what it misses */
         begin_append(w);
         return is_requested ? begin_job(w, JOB_REBUILD, p.at, NULL) : 0;
@@ -317,7 +341,9 @@ static int resume(struct writer *w, bool is_requested)
         report_warn("table_rebuilds", "the table is made again: %s", fault.message);
         return begin_replacing(w);
     default:
-        return is_requested ? begin_replacing(w) : FAIL(w, -EAGAIN, "%s", fault.message);
+        return is_requested ? begin_replacing(w)
+                            : FAIL(w, -EAGAIN, "the table's position cannot be continued: %s",
+                                   fault.message);
     }
 }
 
@@ -462,7 +488,7 @@ static int finish_append(struct writer *w)
     int e;
 
     note_removed(w, &p, &w->append.removed);
-    p.at = w->append.at;
+    move_to(w, &p, w->append.at);
     e = commit(w, &w->append, &p, NULL);
     if (e < 0)
         return e;

@@ -51,29 +51,39 @@ static int directory_open(struct bucket *b, struct bucket_call *c)
     return 0;
 }
 
-static int make_directory(const char *path)
+/* The permissions to read and search that a new file or folder gets for group and others. */
+static mode_t inherited_mode(const struct bucket *b)
+{
+    struct stat st;
+
+    return b->config.inherits_mode && stat(b->config.url, &st) == 0 ? st.st_mode & 02055 : 0;
+}
+
+static int make_directory(const char *path, mode_t inherited)
 {
     char parent[PATH_MAX + 3];
 
     if (mkdir(path, 0777) < 0)
         return errno == EEXIST ? 0 : -errno;
+    if (inherited != 0)
+        (void)chmod(path, 0700 | inherited);
     snprintf(parent, sizeof parent, "%s/..", path);
     return file_sync_path(AT_FDCWD, parent);
 }
 
 /* Makes the folders that an object's name has. The bucket's own directory may be a mount that is
  * away, so only an object directly in it makes that. */
-static int make_folders(const struct bucket *b, char *folder)
+static int make_folders(const struct bucket *b, char *folder, mode_t inherited)
 {
     char *slash = strchr(folder + strlen(b->config.url), '/');
     int e = 0;
 
     while (e == 0 && slash != NULL && (slash = strchr(slash + 1, '/')) != NULL) {
         *slash = '\0';
-        e = make_directory(folder);
+        e = make_directory(folder, inherited);
         *slash = '/';
     }
-    return e ?: make_directory(folder);
+    return e ?: make_directory(folder, inherited);
 }
 
 /* NFS has links but no such renames, and SMB the other way round. */
@@ -88,16 +98,19 @@ static int directory_write(struct bucket *b, struct bucket_call *c, struct bucke
                            const void *data, bool replaces)
 {
     char path[PATH_MAX], folder[PATH_MAX], temporary[PATH_MAX + 32];
+    const mode_t inherited = inherited_mode(b);
     int fd, e, synced;
 
     path_of(b, o->name, path);
     *strrchr(path_of(b, o->name, folder), '/') = '\0';
     snprintf(temporary, sizeof temporary, "%s/" TEMPORARY "%08" PRIx32 "%08" PRIx32, folder,
              arc4random(), arc4random());
-    e = make_folders(b, folder);
+    e = make_folders(b, folder, inherited);
     fd = e < 0 ? e : file_create(AT_FDCWD, temporary);
     if (fd < 0)
         return fail(c, fd == -ENOENT ? -ENODEV : fd, "write to", folder);
+    if (inherited != 0)
+        (void)fchmod(fd, 0600 | (inherited & 0044));
     e = file_write(fd, data, o->bytes, 0) ?: file_sync(fd);
     /* A check of the object is to read the disk, and not our own pages. */
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);

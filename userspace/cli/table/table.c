@@ -141,8 +141,10 @@ static int rebuild(struct asking *a)
     if (a->options->no_wait)
         return rc ?: print_status(a, true);
     while (rc == CLI_OK && (s->rebuilds || s->problem[0] != '\0') && !is_stuck(a)) {
-        if (shows_progress(a) && s->rebuild_index > 0)
-            fprintf(stderr, "at record %" PRIu64 "\n", s->rebuild_index);
+        if (shows_progress(a))
+            fprintf(stderr,
+                    s->rebuild_index > 0 ? "at record %" PRIu64 "\n" : "waiting for the leader\n",
+                    s->rebuild_index);
         rc = ask_again(a);
     }
     if (rc == CLI_OK && s->rebuilds)
