@@ -59,8 +59,9 @@ void progress_write(const struct progress *p, struct progress_text *ret)
     *to = '\0';
     for (unsigned type = 0; type < SETTINGS_TYPES; type++) {
         if (p->removed.expired[type].index != 0)
-            to += sprintf(to, "%u:%" PRIu64 ":%" PRIu64 ",", type, p->removed.expired[type].index,
-                          p->removed.expired[type].record_ns);
+            to += snprintf(to, (size_t)(ret->expired + sizeof ret->expired - to),
+                           "%u:%" PRIu64 ":%" PRIu64 ",", type, p->removed.expired[type].index,
+                           p->removed.expired[type].record_ns);
     }
     for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++)
         ret->property[i] = (struct iceberg_property){ key[i], value[i] };

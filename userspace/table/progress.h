@@ -34,7 +34,7 @@ struct progress {
 
 struct progress_text {
     struct iceberg_property property[PROGRESS_PROPERTIES];
-    char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * 46];
+    char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * 46 + 1];
 };
 
 /* Notes rows up to this one, which x does not see. */

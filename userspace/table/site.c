@@ -4,8 +4,11 @@
 #include "table/site.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
+#include "base/text.h"
 #include "table/iceberg/names.h"
+#include "table/iceberg/warehouse.h"
 
 int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES])
 {
@@ -29,6 +32,22 @@ int site_has_changed(const struct site *site, struct bucket_call *c, uint64_t ve
     iceberg_version_name(next.name, site->table->name, version + 1);
     e = exists(site, c, own);
     return e > 0 ? exists(site, c, next) : e ?: 1;
+}
+
+int site_has_hint(const struct site *site, struct bucket_call *c, uint64_t version)
+{
+    char name[BUCKET_NAME_BYTES];
+    uint64_t hint = 0;
+    size_t bytes = 0;
+    void *text = NULL;
+    int e;
+
+    snprintf(name, sizeof name, "%s/metadata/version-hint.text", site->table->name);
+    e = warehouse_read(site->bucket, c, name, &text, &bytes);
+    if (e == 0)
+        (void)text_uint64(text, bytes, &hint);
+    free(text);
+    return e < 0 && e != -ENOENT && e != -EILSEQ ? e : hint >= version;
 }
 
 static struct bucket_object request_of(const struct site *site)

@@ -27,6 +27,8 @@ struct site {
 int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES]);
 /* Has this version gone, or is there a newer one? This costs less than a load. */
 int site_has_changed(const struct site *site, struct bucket_call *c, uint64_t version);
+/* Does version-hint.text, which some readers go by, name this version or a later one? */
+int site_has_hint(const struct site *site, struct bucket_call *c, uint64_t version);
 
 int site_request_rebuild(const struct site *site, struct bucket_call *c);
 int site_has_request(const struct site *site, struct bucket_call *c);

@@ -15,7 +15,8 @@
 
 #define NICENESS 10 /* unlike step_back(): a busy machine must keep table.delay_s_max */
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at an idle log */
-#define LATE_NS  (30 * NS_PER_S)   /* beyond table.delay_s_max: the lag is a problem */
+#define HINT_NS  (3 * NS_PER_S)
+#define LATE_NS  (30 * NS_PER_S) /* beyond table.delay_s_max: the lag is a problem */
 
 struct table {
     struct table_config config;
@@ -200,6 +201,22 @@ void table_status(struct table *t, sluice_v1_TableStatus *ret)
 
 /* --- requests --------------------------------------------------------------------------------- */
 
+/* The hint follows a commit, and only then do all readers have it. */
+static int await_hint(struct table *t, const struct site *site, struct bucket_call *c,
+                      uint64_t version)
+{
+    const uint64_t end_ns = clock_monotonic_ns() + HINT_NS;
+    int e;
+
+    while ((e = site_has_hint(site, c, version)) == 0) {
+        if (clock_monotonic_ns() > end_ns ||
+            !thread_sleep_until(&t->thread, clock_monotonic_ns() + LOOK_NS / 4))
+            return text_fail(c->why, sizeof c->why, -EAGAIN,
+                             "version-hint.text does not lead to the table's newest version yet");
+    }
+    return e < 0 ? e : 0;
+}
+
 /* Reads the figures from the bucket, so that all nodes give the same ones. */
 static int look_at_table(struct table *t, struct access *a, struct bucket_call *c,
                          sluice_v1_TableStatus *s)
@@ -215,6 +232,7 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
     s->is_loaded = false;
     e = e < 0 ? e : site_open_table(&table, &a->site, c->why);
     e = e ?: progress_load(table, c, &p, &files);
+    e = e ?: await_hint(t, &a->site, c, iceberg_state(table).version);
     if (e == 0) {
         const struct iceberg_state state = iceberg_state(table);
         const enum follow_code code =

@@ -340,10 +340,13 @@ static int resume(struct writer *w, bool is_requested)
     case FOLLOW_INVALID:
         report_warn("table_rebuilds", "the table is made again: %s", fault.message);
         return begin_replacing(w);
-    default:
+    case FOLLOW_AHEAD:
         return is_requested ? begin_replacing(w)
-                            : FAIL(w, -EAGAIN, "the table's position cannot be continued: %s",
-                                   fault.message);
+                            : FAIL(w, -EAGAIN,
+                                   "the table is ahead of this node's log; if the data directory "
+                                   "was put back from a copy, run `sluice table rebuild`");
+    default:
+        return FAIL(w, -EAGAIN, "%s", fault.message);
     }
 }
 
