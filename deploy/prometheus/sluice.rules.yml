@@ -173,6 +173,17 @@ groups:
           summary: "The bucket has no good pack of record {{ $value }}"
           action: "docs/runbook.md#the-archive-has-a-problem"
 
+  - name: sluice-table
+    rules:
+      # This includes a table that is further behind than table.delay_s_max allows.
+      - alert: SluiceTableFails
+        expr: sluice_table_problem == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot keep the Iceberg table up to date"
+          action: "docs/runbook.md#the-table-has-a-problem"
+
   - name: sluice-gaps
     rules:
       - alert: SluiceGap

@@ -171,6 +171,17 @@ tests:
           - { labels: '{alertname="SluiceDiskFillsSlowly", instance="a"}', value: 1 }
           - { labels: '{alertname="SluiceArchiveDamaged", instance="c"}', value: 1 }
 
+  - name: one table has a lasting problem, and one a brief one
+    interval: 1m
+    input_series:
+      - { series: 'sluice_table_problem{job="sluice", instance="a"}', values: "1x30" }
+      - { series: 'sluice_table_problem{job="sluice", instance="b"}', values: "0x20 1x10" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SluiceTableFails", instance="a"}', value: 1 }
+
   - name: a rule falls behind, and gives up events once
     interval: 1m
     input_series:
