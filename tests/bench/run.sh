@@ -6,7 +6,7 @@
 # the targets at the end included, goes to stderr. Exit 1 when a bench failed; a target that was missed is
 # said, and is no failure: how fast a machine is depends on the machine.
 # SLUICE_BENCH_DIR: where the log is written (default /tmp). SLUICE_BENCHES: the benches to run, by name.
-# SLUICE_TICKS: a CSV file of real ticks, for the benches of packs (tests/lib/ticks.h).
+# SLUICE_TICKS: a CSV file of real ticks, for the benches of packs and the table (tests/lib/ticks.h).
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 build=${1:-build/release}
@@ -39,6 +39,7 @@ benches() {
     [[ -x $b && $n != *.* && " ${order[*]} " != *" $n "* ]] && echo "$n"
   done
   echo archive
+  echo table
   echo files
   echo export
   echo dataframes
@@ -124,6 +125,9 @@ target replay_events_per_s at-least 3000000
 target archive_replay_events_per_s at-least 1000000
 for cost in start memory dedupe; do target archive_ten_times_${cost}_ratio at-most 1.2; done
 target archive_receipt_p99_ratio at-most 1.2
+for ticks in real real_20000; do target table_bytes_$ticks at-most 22; done
+for ticks in real generated; do target table_events_per_s_$ticks at-least 500000; done
+target table_ingest_ratio at-least 0.95
 target replay_live_p99_ratio at-most 1.5
 target query_id_ms_p50 at-most 0.1
 target query_symbol_1000_ms_p50 at-most 0.4
