@@ -118,8 +118,10 @@ def bad_frames():
                        (__file__, "no Parquet file")):
         with raises(sluice.DataError, words):
             client.send(bad, source="unsent")
-    with raises(sluice.DataError, "ambiguous"):
-        client.send(frame.assign(time=pd.Timestamp("2013-11-03 01:30")), source="unsent", time_zone="America/New_York")
+    with raises(sluice.RefusedError, "1 of 2 .*\n.*row 1: time: .* ambiguous"):
+        client.send(frame.assign(time=pd.to_datetime(["2013-11-03 00:30:00.000000001", "2013-11-03 01:30:00.0"])),
+                    source="clocks", time_zone="America/New_York", history=True)
+    assert [e.time_ns for e in stored("clocks")] == [pd.Timestamp("2013-11-03T04:30Z").value + 1]
     for bad, words in ((frame.assign(price=[[1], [2]]), "price: "), (frame.assign(price=True), "no number"),
                        (frame.assign(time=pd.Timedelta(NOW)), "no time"), (frame.assign(size=pd.Timedelta(1)), "size"),
                        (frame.assign(time=["x", pd.Timestamp(NOW)]), "row 1: .*no time zone"),
@@ -134,7 +136,7 @@ def bad_frames():
 
 def large_file():
     """Of a Parquet file, only a small part is in memory at a time."""
-    table = pa.table(trades(400_000).assign(id=lambda f: f.index, trade_id=lambda f: f.index.astype(str) + "x" * 24))
+    table = pa.table(trades(600_000).assign(id=lambda f: f.index, trade_id=lambda f: f.index.astype(str) + "x" * 24))
     pq.write_table(table, "large.parquet", row_group_size=len(table))
     size, before, peak = table.nbytes, pa.total_allocated_bytes(), []
 
@@ -144,8 +146,8 @@ def large_file():
             return super().write(text)
     sluice._progress.DELAY_S = sluice._progress.PERIOD_S = 0
     with contextlib.redirect_stderr(Watch()) as shown, sluice.Client(addresses, **options, progress=True) as watched:
-        assert watched.send("large.parquet", source="large").accepted == 400_000
-    assert "sent 400,000 of 400,000 rows" in shown.getvalue() and max(peak) < size / 2, (max(peak), size)
+        assert watched.send("large.parquet", source="large").accepted == 600_000
+    assert "sent 600,000 of 600,000 rows" in shown.getvalue() and max(peak) < size / 2, (max(peak), size)
 
 
 def round_trip():
@@ -219,6 +221,10 @@ def questions():
     assert client.send(quoted).duplicates == 2
     bars = client.bars("A&B", pd.Timedelta("1h")).to_pandas()
     assert bars[["open", "close", "volume", "trades"]].values.tolist() == [[10, 12, 5, 2]]
+    bars = client.bars("A&B", pd.Timedelta("1s"), vwap=True, fill=True, start=at[1].floor("s"), end=at[3].ceil("s"))
+    assert bars.to_pandas()[["close", "volume"]].values.tolist() == [[10, 2], [12, 3], [12, 0]]
+    assert bars.to_polars()["vwap"].to_list()[:2] == [10, 12]
+    assert client.bars("A&B", "1h", price="spread").to_pandas().close.tolist() == [2]
     assert client.latest("A&B", as_of=at[2] - pd.Timedelta(1)).to_pandas().price.dropna().tolist() == [10]
     book = client.book("A&B", at=at[1]).to_pandas()
     assert book[["side", "level", "price", "size"]].values.tolist() == [

@@ -27,8 +27,8 @@ Provides-Extra: pandas
 Provides-Extra: polars
 Requires-Dist: numpy; extra == "arrow" or extra == "pandas" or extra == "polars"
 Requires-Dist: pyarrow>=15; extra == "arrow" or extra == "pandas" or extra == "polars"
-Requires-Dist: pandas>=2; extra == "pandas"
-Requires-Dist: polars>=1.3; extra == "polars"
+Requires-Dist: pandas>=2.1; extra == "pandas"
+Requires-Dist: polars>=1.2; extra == "polars"
 """.encode()
 WHEEL = b"Wheel-Version: 1.0\nGenerator: sluice\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 

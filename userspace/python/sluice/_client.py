@@ -161,7 +161,7 @@ class Client:
 
     def _ask(self, path: str, options: Mapping[str, object], **named: object) -> Answer:
         given = {**options, **named}
-        return Answer(self._cluster, path, list(parameters(given, "time_zone" in given)), self._progress)
+        return Answer(self._cluster, path, list(parameters(given, bool(given.get("time_zone")))), self._progress)
 
 
 def pattern(where: Pattern) -> str:
@@ -177,7 +177,7 @@ def parameters(given: Mapping[str, Any], has_zone: bool) -> Iterator[tuple[str, 
         elif name in ("start", "end", "at", "as_of"):
             value = time_text(name, value, has_zone)
         elif isinstance(value, timedelta):
-            value = f"{value.total_seconds():g}s" if value % timedelta(minutes=1) else f"{value // timedelta(0, 60)}m"
+            value = f"{value.total_seconds():.15g}s"
         items = [value] if isinstance(value, str) or not isinstance(value, Iterable) else list(value)
         if not items:  # the node would take that for all
             raise RequestError(f"{name} is an empty list")

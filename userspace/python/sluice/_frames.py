@@ -117,12 +117,10 @@ def plain(column: Array, member: str, rules: rows.Rules) -> Array:
         if column.type.tz is None and rules.zone is None and column.null_count < len(column):
             raise DataError(f"the times in {member.removesuffix('_ns')!r} have no time zone: give time_zone=, "
                             'such as "UTC" or "America/New_York"')
-        try:
+        with contextlib.suppress(pa.ArrowInvalid):  # then they are read as texts, which finds the wrong ones
             if column.type.tz is None and rules.zone:
                 column = pc.assume_timezone(column, str(rules.zone))
             return pc.multiply_checked(column.cast(pa.int64()), UNITS[column.type.unit])
-        except pa.ArrowInvalid as e:
-            raise DataError(f"the times in {member.removesuffix('_ns')!r} cannot be read: {e}") from None
     if column.type in (pa.float16(), pa.float32()):
         column = column.cast(pa.float32()).cast(pa.string()).cast(pa.float64())
     if column.type == pa.float64():
@@ -288,8 +286,9 @@ class Columns:
             elif chosen.all():
                 return self.detail(TYPE_NAMES[number])
             else:
-                part = Columns({name: c.filter(chosen) for name, c in self.columns.items()}, chosen.sum(), self.rules)
-                out = pc.replace_with_mask(out, pa.array(chosen), part.detail(TYPE_NAMES[number]))
+                which = pa.array(chosen)
+                part = Columns({name: c.filter(which) for name, c in self.columns.items()}, chosen.sum(), self.rules)
+                out = pc.replace_with_mask(out, which, part.detail(TYPE_NAMES[number]))
                 self.unusual[chosen] |= part.unusual
         return out
 
@@ -322,7 +321,8 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
     numbers, invalid = np.arange(first_row, first_row + columns.n), []
     if columns.unusual.any():
         encoded: list[tuple[bytes | None, ...]] = []
-        cells = {name: column.filter(columns.unusual).to_pylist() for name, column in arrays.items()
+        unusual = pa.array(columns.unusual)
+        cells = {name: column.filter(unusual).to_pylist() for name, column in arrays.items()
                  if name in columns.columns or name in rows.TELLTALES}
         cells |= {name: column[columns.unusual] for name, column in objects.items()}
         for at, number in enumerate(numbers[columns.unusual].tolist()):
@@ -331,7 +331,7 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
             except ValueError as e:
                 encoded.append((None, None, None))
                 invalid.append(Refusal(number, "INVALID", str(e)))
-        parts = [pc.replace_with_mask(part, pa.array(columns.unusual), pa.array(slow, pa.binary()))
+        parts = [pc.replace_with_mask(part, unusual, pa.array(slow, pa.binary()))
                  for part, slow in zip(parts, zip(*encoded))]
         numbers, parts = numbers[mask(parts[0].is_valid())], [part.drop_null() for part in parts]
     head, ids, rest = parts

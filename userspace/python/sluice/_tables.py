@@ -42,7 +42,7 @@ def floats(column: Any, name: str) -> Any:
     out = with_nulls_of(column, pa.float64(), digits / 10.0 ** (column.type.scale - dropped))
     if not is_long.any():
         return out
-    texts = column.filter(is_long).cast(pa.string())
+    texts = column.filter(pa.array(is_long)).cast(pa.string())
     significant = pc.utf8_trim(pc.replace_substring_regex(texts, r"[-.]|E.*", ""), "0")
     if name != "vwap" and pc.max(pc.utf8_length(significant)).as_py() > FLOAT_DIGITS:
         warnings.warn(f"{name} has numbers of more than {FLOAT_DIGITS} digits: exact=True keeps them", PrecisionWarning)
