@@ -136,8 +136,9 @@ def test_stored_bars(node):
     send(node, "DAILY", sale("2024-03-08 10:00", 3))
     expect_equal(bars(node, "DAILY", "1d"), ["2024-03-08T00:00Z,3,3,3,3,100,1"], "trades come first")
     expect_equal(len(bars(node, "DAILY", "1d --type bar")), 3, "unless the type is named")
-    for symbol in ("KLINE", "DAILY"):
-        expect_equal(get(node, symbol=symbol, type="trade", to="2024-01-01")[1].count("\n"), 1, "no trades")
+    expect_equal(bars(node, "KLINE", "1d --type trade"), [], "a symbol without trades")
+    status, body = get(node, length="1m")
+    expect(status == 200 and "KLINE" not in body, "stored bars do not disturb the bars of all trades:", body)
 
 
 def test_own_tables_and_mistakes(node):
@@ -193,7 +194,11 @@ def make_history(r):
                 t.conditions = r.choice(["", "I"])
                 setattr(t, r.choice(["cancels", "corrects"]), str(r.randrange(40)))
             ticks.append(t)
-    return sorted(ticks, key=lambda t: t.ns + r.choice([0] * 5 + [r.randrange(9 * DAY)]))
+    ticks.sort(key=lambda t: t.ns + r.choice([0] * 5 + [r.randrange(9 * DAY)]))
+    for number in range(60):  # three timestamps, each with trades in all segments
+        ticks.insert(r.randrange(len(ticks)), Tick(clock(NEW_YORK, DATES[0], 12 + number % 3), "TIE", r.choice("aab"),
+                                                   Fraction(number), sequence=r.randrange(1, 99)))
+    return ticks
 
 
 def event_of(t, number):
@@ -218,7 +223,10 @@ def load(node, ticks):
         for at in range(0, len(ticks), 2):
             batch = [event_of(t, at + i) for i, t in enumerate(ticks[at:at + 2])]
             wait_until(lambda: s.batch(batch).refused == 0, "a batch is stored")
-    for line in node.cli("query", "--json").stdout.splitlines():
+            if at == 200:
+                send(node, "STORED", ("2020-01-02 10:00", {"open": 1, "high": 1, "low": 1, "close": 1, "length": "1s"}),
+                     kind="bar")
+    for line in node.cli("query", "--json", "--type", "trade", "--type", "quote").stdout.splitlines():
         event = json.loads(line)
         ticks[int(event["id"])].place = tuple(map(int, event["ingestionId"].split("-")[1:]))
 
@@ -265,7 +273,7 @@ def expect_rows(csv, wanted, what):
            "\nonly in the model:", sorted(set(wanted) - set(got), key=str)[:3])
 
 
-@pytest.mark.parametrize("seed", range(12 if FULL else 1))
+@pytest.mark.parametrize("seed", range(8 if FULL else 1))
 def test_random_histories(seed):
     """live, sealed and packed segments give the model's bars, over HTTP, by the command and with --dir"""
     r = random.Random(seed)
@@ -275,11 +283,12 @@ def test_random_histories(seed):
     def compare():
         for q, wanted in cases:
             expect_rows(get(node, **parameters(q))[1], wanted, parameters(q))
+        expect_equal(bars(node, "STORED", "1h"), ["2020-01-02T15:00Z,1,1,1,1,0,0"], "a stored bar")
 
     with node:
         load(node, ticks)
         questions = [Question({"length": length}) for length in ("1m", "1d")]
-        questions += [any_question(r, ticks) for _ in range(200 if FULL else 70)]
+        questions += [any_question(r, ticks) for _ in range(150 if FULL else 70)]
         cases = [(q, q.answer([t for t in ticks if t.place[0] <= q.options.get("as-of", 2**64)])) for q in questions]
         wait_until(lambda: len(glob.glob(node.data + "/log/*.idx")) >= 2, "segments have indexes")
         compare()

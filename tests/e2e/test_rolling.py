@@ -3,6 +3,7 @@
 The earlier releases are built from the repository's history, into build/earlier. Skipped where there is no history.
 """
 import contextlib
+import glob
 import os
 import pathlib
 import subprocess
@@ -356,6 +357,23 @@ def test_any_bytes_in_the_field_extra():
             said = node.cli(*words).stdout
             expect(said.count(b"\n") == len(fields) and b"extra" not in said and b"open" not in said, words, said)
         expect_equal(node.cli("query", "--format", "csv").stdout.count(b"," * 14 + b"\n"), len(fields), "rows")
+
+
+def test_bars():
+    """d02f2c5 refuses options of bars that it would ignore, and its indexes do not hide `sequence`"""
+    node = Node("old-bars", log__segment_bytes="1MiB")
+    node.binaries = earlier("d02f2c5")
+    now = time.time_ns()
+    with node:
+        for n in range(200, 0, -1):
+            stored(node.port, [ev.Event(type=ev.TRADE, source="old", id=b"%d" % n, symbol="REV", timestamp_ns=now,
+                                        trade=ev.Trade(price=n, size=1, sequence=n)).SerializeToString()])
+        wait_until(lambda: glob.glob(node.data + "/log/*.idx"), "a segment has an index")
+        for words in ("30s", "1w", "1m --vwap", "1m --session regular", "1m --conditions cta", "1m --type quote"):
+            done = node.cli("query", "--bars", *words.split(), code=4)
+            expect(done.stdout == b"" and b"does not know that kind of query" in done.stderr, words, done)
+    said = node.cli("query", "--dir", node.data, "--bars", "1m", "--format", "csv").stdout
+    expect(said.endswith(b",REV,1,200,1,200,200,200\n"), said)
 
 
 def test_d02f2c5():

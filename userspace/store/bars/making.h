@@ -113,7 +113,8 @@ int making_part_has(struct making *m, struct part *part, enum part_contents what
 int amendments_find(struct making *m);
 /* ticks.c: makes the bars of trades or quotes. */
 int ticks_add(struct making *m);
-/* stored.c: joins the stored bars of the symbols that have no bars yet. */
+/* stored.c: joins the stored bars of the named symbols that have no bars yet, or of all symbols if
+ * the query names none and has no bars. */
 int stored_add(struct making *m);
 
 #endif

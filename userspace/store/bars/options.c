@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/text.h"
 #include "proto/event.pb.h"
 #include "store/bars/periods.h"
@@ -98,6 +99,8 @@ const char *bars_options_end(sluice_v1_QueryRequest *r)
     if ((unsigned)r->bar_session > _sluice_v1_QueryRequest_Hours_MAX ||
         (unsigned)r->bar_price > _sluice_v1_QueryRequest_Price_MAX)
         return "this version does not know that session or price";
+    if (length_s > INT64_MAX / (int64_t)NS_PER_S)
+        return "bars cannot be that long";
     if (has_session && length_s > PERIODS_DAY_S && length_s % PERIODS_DAY_S != 0)
         return "bars of a session are shorter than a day, or have whole days";
     if (r->bar_calendar[0] != '\0' && !has_session && r->bar_conditions[0] == '\0')

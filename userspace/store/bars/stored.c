@@ -192,7 +192,7 @@ int stored_add(struct making *m)
         j.length_ns[m->set.at[i].symbol] = HAS_TRADES;
     }
     j.query.type[0] = sluice_v1_EventType_BAR;
-    if (e == 0 && (j.query.symbols == 0 || traded < j.query.symbols))
+    if (e == 0 && traded < MAX(j.query.symbols, 1))
         e = making_run(m, &m->query, narrow, &j.query) ?: making_events(m, &j.query, on_bar, &j);
     for (uint32_t i = 0; e == 0 && i < j.series.n; i++)
         e = join(m, &j.last[i]);
