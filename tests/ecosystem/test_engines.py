@@ -50,7 +50,7 @@ def event_at(time_ns):
     def decimal(units, scale):
         return Decimal(units).scaleb(-scale)
 
-    kind = dice.choice(("trade", "trade", "quote", "orderbook"))
+    kind = dice.choice(("trade", "trade", "quote", "orderbook", "bar"))
     e = ev.Event(type=ev.EventType.Value(kind.upper()), source="feed", id=b"%x" % dice.getrandbits(80),
                  symbol=dice.choice(("AAPL", "BTC-USD", "IBM", "MSFT", "ÖMV")), timestamp_ns=time_ns)
     for name in dice.sample(("desk", "account", "strategy"), dice.randrange(4)):
@@ -64,6 +64,8 @@ def event_at(time_ns):
     elif kind == "quote":
         e.quote.MergeFrom(ev.Quote(bid_price=price, ask_price=price + 1, price_scale=scale, bid_size=1, ask_size=2))
         row.update(bid_price=decimal(price, scale))
+    elif kind == "bar":
+        e.bar.MergeFrom(ev.Bar(open=price, high=price, low=price, close=price, price_scale=scale, length_ns=10**9))
     else:
         e.orderbook.price_scale, e.orderbook.is_snapshot = scale, True
         for side, step in (("bids", -1), ("asks", 1)):
@@ -197,6 +199,10 @@ def in_python(engine, *titles):
                "".join(lines_of(title, "python") for title in titles))
 
 
+def clickhouse_table():
+    return re.findall(r"icebergS3\(.*\)", lines_of("ClickHouse", "sql"))[0]
+
+
 def in_clickhouse(**queries):
     """The one row of each, or an empty one."""
     return run(["node", "-e", """
@@ -224,10 +230,9 @@ def test_python(engine):
 def test_metadata():
     """engines skip files by day, type and bounds; the catalog lists both clusters' tables, and takes no change"""
     seen = in_python("metadata", "pyiceberg")
-    for name in ("all", "day", "type", "together"):
+    for name in ("all", "day", "type", "together", "last nanosecond"):
         partitions = {(row["time_ns"] // DAY_NS, row["type"]) for row in selected(model["events"], FILTERS[name])}
         expect_equal({tuple(p) for p in seen["partitions"][name]}, partitions, "the partitions for " + name)
-    expect_equal([day for day, _ in seen["partitions"]["last nanosecond"]], [FIRST_DAY], "the days of a nanosecond")
     expect_equal(seen["partitions"]["no such symbol"], [], "the partitions of a symbol that is below all bounds")
     expect_equal(seen["tables"], [["sluice", "asia"], ["sluice", "events"]], "the tables")
     expect_equal(seen["exists"], [True, False], "whether asia and africa exist")
@@ -238,10 +243,11 @@ def test_clickhouse():
     """ClickHouse finds the table by its folder"""
     page = lines_of("ClickHouse", "sql")
     columns = sql("arraySum(level -> level.{field}, {side})", "attributes['desk']")
-    queries = {name: "select %s from %s where %s" % (columns, re.findall(r"icebergS3\(.*\)", page)[0],
+    queries = {name: "select %s from %s where %s" % (columns, clickhouse_table(),
                                                      condition(terms, "toDateTime64('%Y-%m-%d %H:%M:%S', 6, 'UTC')"))
                for name, terms in FILTERS.items()}
-    answers = in_clickhouse(page=page, **queries)
+    answers = in_clickhouse(page=page, whole="select countIf(not ignore(*)) from " + clickhouse_table(), **queries)
+    expect_equal(answers["whole"], [len(model["events"])], "the rows with all their columns")
     expect_model({**answers, "page": answers["page"][0]})
 
 
@@ -264,13 +270,14 @@ def test_trino():
                      [(symbol, sum(row["price"] * row["size"] for row in trades if row["symbol"] == symbol))
                       for symbol in sorted({row["symbol"] for row in trades})], "the turnover of both clusters")
         expect_equal(row_of('select sum(record_count) from lake.sluice."events$files"'), [len(model["events"])], "rows")
+        expect_equal(len(ask("select * from lake.sluice.events")), len(model["events"]), "rows with all their columns")
         expect("read-only" in str(ask("create schema lake.mine")), "a write is refused")
 
 
 def test_another_writer(lake):
     """a row that ClickHouse inserts stops the node's writer, and a rebuild takes it out"""
     store, asia = lake
-    table = re.findall(r"icebergS3\(.*\)", lines_of("ClickHouse", "sql"))[0].replace("/events", "/asia")
+    table = clickhouse_table().replace("/events", "/asia")
     hints = store.list_object_versions(Bucket="lake", Prefix="ticks/asia/metadata/version-hint")["Versions"]
     expect(len(hints) <= 2, "old hints stay in a bucket with versions:", len(hints))
     in_clickhouse(insert="insert into table function %s (time, type) settings allow_insert_into_iceberg = 1 "
