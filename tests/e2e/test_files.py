@@ -124,7 +124,8 @@ def random_clock():
     def local(*forms):
         return lambda at: [at.astimezone(zoneinfo.ZoneInfo(zone)).strftime(form) for form in forms]
 
-    per_ms, day = chance.choice((1, 1000, 1000000)), chance.choice(("%Y-%m-%d", "%d.%m.%Y", "%m/%d/%Y", "%Y/%m/%d"))
+    per_ms = chance.choice((1, 1000, 1000000))
+    day = chance.choice(("%Y-%m-%d", "%d.%m.%Y", "%m/%d/%Y", "%b %d, %Y", "%d-%b-%Y"))
     return chance.choice([(["timestamp"], lambda at: [round(at.timestamp() * 1000) * per_ms], []),
                           (["Time"], lambda at: [at.astimezone(zoneinfo.ZoneInfo(zone)).isoformat()], []),
                           (["DateTime"], local(day + " %H:%M:%S.%f"), ["--time-zone", zone]),
@@ -204,6 +205,15 @@ def test_a_ready_format_is_named_and_takes_its_symbol_from_the_members_name():
     send(write("CCCUSDT-trades-1.csv", row.replace(b",", b";").replace(b".", b",")), "--source", "ready")
     expect_equal([(e["symbol"], e["price"]) for e in stored("ready")],
                  [(s + "USDT", D("0.2015")) for s in ("AAA", "BBB", "CCC")], "the events")
+
+
+def test_a_vendors_table_is_still_known_after_a_spreadsheet_has_saved_it():
+    names = "Exchange,Symbol,Timestamp,Local Timestamp,ID,Side,Price,Amount"
+    row = "x,A,1704205800000000,1704205800000001,7,buy,1.5,2"
+    summary, said = send(write("saved", "\n".join((names, row, ",,,,,,,", "Total,,1704205800000000,,,,1.5,2"))))
+    expect("tardis-trades" in said and (summary["accepted"], summary["footers"]) == (1, 1), said, summary)
+    expect("--format tardis-trades" in send(write("saved", names + ",Remark\n" + row + ",good"), code=4)[1])
+    expect("binance-trades" in send(write("A-trades-1", "7001,0.2,50,10,1704205800010,False,True,\n"))[1])
 
 
 @pytest.mark.parametrize("text, option, price, time", [
@@ -364,6 +374,17 @@ def test_a_second_start_goes_on_after_ctrl_c_but_not_in_another_cluster():
     summary = send(*args)[0]
     expect_equal((summary["sent_before"], summary["accepted"], notes()), (before, 20050 - before, []), "the second start")
     expect_equal(int(node.cli("query", "--source", "again", "--count").stdout), 20050, "events")
+
+
+def test_a_second_start_sends_a_row_whose_type_has_got_its_name_since():
+    table = "type,source,id,timestamp\n" + "".join("%s,named,%d,2024-01-02T14:30:00Z\n" % (kind, i)
+                                                   for i, kind in enumerate((64, "halt", 64, 64)))
+    node.cli("config", "set", "type.first", "64")
+    paths = [write("named", table), write("unknown", b"PAR1")]
+    expect_equal(send(*paths, "--skip-bad", code=4)[0]["accepted"], 3, "before the second file")
+    node.cli("config", "set", "type.halt", "65")
+    summary = send(paths[0])[0]
+    expect_equal((summary["sent_before"], summary["accepted"], summary["duplicates"]), (1, 1, 2), "the second start")
 
 
 def test_a_note_counts_no_event_without_a_receipt_and_no_changed_file():

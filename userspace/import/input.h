@@ -20,8 +20,12 @@ struct input {
     void *arg;
     bool is_whole; /* with the functions: it ends where its writer ended, as a pipe may not */
 
-    char separator;       /* of a table; 0: the reader finds it */
-    uint32_t title_lines; /* stand above the table */
+    char separator;         /* of a table; 0: the reader finds it */
+    uint32_t title_lines;   /* stand above the table */
+    bool has_end_separator; /* one more ends each row */
+    /* Says that a line is no row of the table. May be NULL. */
+    bool (*is_skipped)(void *arg, const char *line, size_t bytes);
+    void *skip_arg;
 
     size_t object_bytes_max; /* of JSON; 0: JSON_LINE_BYTES_MAX */
     bool is_stream;          /* its values are found without regard to lines */

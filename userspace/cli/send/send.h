@@ -238,6 +238,8 @@ void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole);
 void send_resume_fini(struct send_resume *s, bool is_done);
 
 /* --- send_meaning.c --- */
+/* Prints "sluice send: ..." on stderr, and returns code. */
+int send_error(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Uses the names of types from the server. Over UDP (t is NULL) there are none. Returns 0, or an
  * exit code after an error message on stderr. */
 int send_types_open(struct send_events *e, struct send_tcp *t);
@@ -282,6 +284,8 @@ void send_tcp_rejects(struct send_tcp *t, FILE *rejects);
 bool send_tcp_has_history(const struct send_tcp *t);
 /* Begins a file, of which so many events are stored already. No batch may be in flight. */
 void send_tcp_stored_set(struct send_tcp *t, uint64_t events);
+/* A line after so many events was bad. */
+void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal);
 /* How many events of the file are stored, from its beginning and without a gap. */
 uint64_t send_tcp_stored(struct send_tcp *t);
 /* Finds the number of a type by the server's names, for form.type_of. */

@@ -70,7 +70,7 @@ static bool events_print(struct send_events *e, struct send_batch *batch)
         if (rc > 0)
             event_print(e, batch);
         else if (rc < 0 && rc != -ECANCELED)
-            is_good = cli_error(false, "%s: %s", e->name, e->error);
+            is_good = send_error(false, "%s: %s", e->name, e->error);
     }
     return is_good;
 }
@@ -104,7 +104,7 @@ int send_dry_run(struct send_events *e)
             is_first = false;
         }
         if (rc < 0)
-            is_good = cli_error(false, "%s: %s", e->name, e->error);
+            is_good = send_error(false, "%s: %s", e->name, e->error);
     }
     free(batch);
     return send_is_interrupted() ? SEND_INTERRUPTED

@@ -30,10 +30,10 @@ int send_files_check(struct send_events *e)
 
         if ((is_stdin(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) < 0 ||
             (!is_stdin(path) && access(path, R_OK) < 0))
-            return cli_error(SEND_USAGE, "%s: %s", path, strerror(errno));
+            return send_error(SEND_USAGE, "%s: %s", path, strerror(errno));
         if (S_ISDIR(st.st_mode))
-            return cli_error(SEND_USAGE, "%s: %s%s", path, strerror(EISDIR),
-                             o->recognises ? "; name its files, as in FOLDER/*.csv" : "");
+            return send_error(SEND_USAGE, "%s: %s%s", path, strerror(EISDIR),
+                              o->recognises ? "; name its files, as in FOLDER/*.csv" : "");
         has_pipe |= !S_ISREG(st.st_mode);
         e->bytes_all += (uint64_t)st.st_size;
     }

@@ -7,9 +7,22 @@
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <string.h>
 
 #include "base/text.h"
+
+int send_error(int code, const char *format, ...)
+{
+    va_list args;
+
+    fputs("sluice send: ", stderr);
+    va_start(args, format);
+    vfprintf(stderr, format, args);
+    va_end(args);
+    fputc('\n', stderr);
+    return code;
+}
 
 void send_uuid_say(struct send_events *e)
 {

@@ -123,13 +123,32 @@ static int ready_ask(struct send_events *e, struct mapping_sample sample)
     return 1;
 }
 
-static int ready_ask_row(struct send_events *e)
+static int ready_ask_row(struct send_events *e, bool may_have_more)
 {
     struct csv_row *row = layout_rows(&e->layout);
 
     return row != NULL && csv_row_read(row) > 0
-               ? ready_ask(e, (struct mapping_sample){ .row = row })
+               ? ready_ask(e, (struct mapping_sample){ .row = row, .may_have_more = may_have_more })
                : 0;
+}
+
+/* A vendor's names may mean something else than the usual ones, so a table that has them all and
+ * others beside them is not taken for a plain one. */
+static int ready_ask_table(struct send_events *e)
+{
+    int rc = ready_ask_row(e, false);
+
+    if (rc == 0 && !e->layout.has_header) {
+        e->layout.has_end_separator = true;
+        rc = ready_ask_row(e, false);
+        e->input.has_end_separator = e->layout.has_end_separator = rc > 0;
+    } else if (rc == 0 && e->options->table.type == NULL && (rc = ready_ask_row(e, true)) > 0) {
+        return refuse(e,
+                      "has the columns of the format %s, and others: --format %s reads it as that, "
+                      "and --type TYPE as a plain table",
+                      e->mapping_name, e->mapping_name);
+    }
+    return rc;
 }
 
 static int ready_ask_json(struct send_events *e, const char *text, size_t bytes)
@@ -176,6 +195,15 @@ static bool is_export(const struct survey *s)
     return false;
 }
 
+static bool line_skip(void *events, const char *line, size_t bytes)
+{
+    struct send_events *e = events;
+    const bool is_total = layout_is_total(line, bytes, e->input.separator);
+
+    e->footers += is_total;
+    return is_total || layout_is_blank(line, bytes, e->input.separator);
+}
+
 static int table_recognise(struct send_events *e)
 {
     struct plan *p = e->plan;
@@ -186,9 +214,11 @@ static int table_recognise(struct send_events *e)
         l->title_lines++;
     e->input.separator = l->separator;
     e->input.title_lines = l->title_lines;
+    e->input.is_skipped = line_skip;
+    e->input.skip_arg = e;
     if (survey_table(&p->survey, l, p->options.columns) < 0)
         return refuse(e, "%s", l->error);
-    rc = e->mapping != NULL ? 1 : ready_ask_row(e);
+    rc = e->mapping != NULL ? 1 : ready_ask_table(e);
     layout_say(e);
     if (rc > 0) {
         plan_numbers_for_mapping(p, l, mapping_separator(e->mapping));
@@ -198,6 +228,7 @@ static int table_recognise(struct send_events *e)
         return rc;
     if (is_export(&p->survey)) {
         say(e, ": an export of Sluice");
+        e->input.is_skipped = NULL;
         return 1;
     }
     if (!l->has_header && p->options.columns == NULL)

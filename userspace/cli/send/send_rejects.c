@@ -34,14 +34,14 @@ FILE *send_rejects_open(const struct send_options *o)
          i++) {
         if ((strcmp(o->files[i], "-") == 0 ? fstat(0, &in) : stat(o->files[i], &in)) == 0 &&
             in.st_dev == out.st_dev && in.st_ino == out.st_ino) {
-            cli_error(SEND_USAGE, "--rejects %s would overwrite a file that is to be sent",
-                      o->rejects);
+            send_error(SEND_USAGE, "--rejects %s would overwrite a file that is to be sent",
+                       o->rejects);
             return NULL;
         }
     }
     file = fopen(o->rejects, "we");
     if (file == NULL)
-        cli_error(SEND_USAGE, "%s: %s", o->rejects, strerror(errno));
+        send_error(SEND_USAGE, "%s: %s", o->rejects, strerror(errno));
     return file;
 }
 

@@ -91,7 +91,7 @@ static bool name_make(struct send_resume *s, const struct send_events *e)
         (out = open_memstream(&key, &bytes)) == NULL)
         return false;
     fwrite(cluster, sizeof cluster, 1, out);
-    fprintf(out, "%s%c", path, '\0');
+    fprintf(out, "%s%c%s%c", path, '\0', basename(e->path), '\0'); /* a link's name may say more */
     meaning_print(out, e);
     if (fclose(out) == 0) {
         const XXH128_hash_t hash = XXH3_128bits(key, bytes);

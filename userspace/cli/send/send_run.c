@@ -127,6 +127,8 @@ static int error_take(struct send_run *r, int rc)
                     send_events_lines(e)->record_bytes);
     r->lines_bad += rc == -EINVAL || !o->recognises;
     r->file_bad++;
+    if (r->tcp)
+        send_tcp_bad_line(r->tcp, r->ordinal);
     r->next_place = goes_on ? send_events_behind(e) : e->place;
     if (e->form.ambiguous) {
         r->unsent += send_batch_cut(r->batch);
@@ -165,7 +167,7 @@ static int batch_fill(struct send_run *r)
 /* Waits for the file's receipts, so that each belongs to the open file. */
 static int file_end(struct send_run *r)
 {
-    const int rc = r->tcp && r->resume.name[0] ? send_tcp_settle(r->tcp) : 0;
+    const int rc = r->tcp && r->resume.folder[0] ? send_tcp_settle(r->tcp) : 0;
     const uint64_t stored = r->tcp ? send_tcp_stored(r->tcp) : 0;
 
     send_resume_save(&r->resume, stored, stored == r->ordinal && r->file_bad == 0);

@@ -44,7 +44,7 @@ struct send_tcp {
     const struct send_options *options;
     struct sluice_client *client;
     FILE *receipts, *rejects;
-    bool history;
+    bool history, lacks_type;
     int receipts_errno; /* the first one; used by the client's thread until that has ended */
     pthread_mutex_t mutex;
     bool connected, ever_connected, given_up;
@@ -335,9 +335,23 @@ uint64_t send_tcp_stored(struct send_tcp *t)
 
 const char *send_tcp_format(struct send_tcp *t) { return sluice_format_mapping(t->client); }
 
-int send_tcp_type(void *t, const char *name)
+int send_tcp_type(void *tcp, const char *name)
 {
-    return sluice_type(((struct send_tcp *)t)->client, name);
+    struct send_tcp *t = tcp;
+    const int type = sluice_type(t->client, name);
+
+    t->lacks_type |= type < 0 && strcasecmp(name, "bar") != 0;
+    return type;
+}
+
+/* Once the cluster has a name for its type, a second start would take the line for an event, and
+ * count it among the stored ones. */
+void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal)
+{
+    pthread_mutex_lock(&t->mutex);
+    if (t->lacks_type)
+        is_missing(t, ordinal);
+    pthread_mutex_unlock(&t->mutex);
 }
 
 static struct pending *pending_make(struct send_tcp *t, const struct send_batch *batch, size_t from,

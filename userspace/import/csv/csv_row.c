@@ -335,6 +335,12 @@ int csv_row_set(struct csv_row *r, const char *text)
     return cells_cut(r, bytes, false);
 }
 
+static bool is_skipped(const struct lines *l, const struct line *line)
+{
+    return l->number <= l->in.title_lines ||
+           (l->in.is_skipped != NULL && l->in.is_skipped(l->in.skip_arg, line->text, line->bytes));
+}
+
 int csv_row_read(struct csv_row *r)
 {
     struct quotes q = { 0 };
@@ -342,7 +348,7 @@ int csv_row_read(struct csv_row *r)
     int rc;
 
     previous_take(r);
-    while ((rc = lines_look(&r->lines, 0, &line)) > 0 && r->lines.number <= r->lines.in.title_lines)
+    while ((rc = lines_look(&r->lines, 0, &line)) > 0 && is_skipped(&r->lines, &line))
         lines_take(&r->lines, line.next, 1);
     r->line_number = r->lines.number;
     r->cells = 0;
@@ -369,6 +375,9 @@ int csv_row_read(struct csv_row *r)
         return csv_row_fail(r, ": the input ends within this row, so its last value may have been "
                                "cut off; it was not taken");
     rc = has_quotes ? cells_cut(r, row_join(r), false) : line_cut(r, &line);
+    if (rc == 0 && r->lines.in.has_end_separator && r->cells > 1 &&
+        r->cell[r->cells - 1].bytes == 0)
+        r->cells--;
     return rc < 0 ? rc : 1;
 }
 

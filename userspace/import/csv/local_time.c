@@ -4,6 +4,7 @@
 #include "import/csv/local_time.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
 #include <stdint.h>
 #include <string.h>
@@ -63,10 +64,46 @@ static size_t numbers_read(const char *text, size_t bytes, unsigned ret[3], size
     return (size_t)(at - text);
 }
 
+/* An English name of a month, whole or in three letters. Returns how long it is, or 0. */
+static size_t month_read(const char *at, const char *end, unsigned *ret)
+{
+    static const char *const months[] = { "january",   "february", "march",    "april",
+                                          "may",       "june",     "july",     "august",
+                                          "september", "october",  "november", "december" };
+    size_t n = 0;
+
+    while (at + n < end && isalpha((unsigned char)at[n]))
+        n++;
+    for (*ret = 1; n >= 3 && *ret <= 12; ++*ret) {
+        if (strncasecmp(at, months[*ret - 1], n) == 0)
+            return n;
+    }
+    return 0;
+}
+
+/* 17 Jan 2024, 17-Jan-2024 or January 17, 2024. Returns how long that is, or 0. */
+static size_t named_read(const char *text, size_t bytes, unsigned *ret_year, unsigned *ret_month,
+                         unsigned *ret_day)
+{
+    const char *at = text, *const end = text + bytes;
+    const bool is_day_first = bytes > 0 && isdigit((unsigned char)*text);
+
+    for (unsigned i = 0; i < 2; i++) {
+        const size_t n = (i == 0) == is_day_first ? digits_read(at, end, 2, ret_day)
+                                                  : month_read(at, end, ret_month);
+
+        if (n == 0)
+            return 0;
+        for (at += n; at < end && (*at == ' ' || *at == ',' || *at == '-' || *at == '.');)
+            at++;
+    }
+    return digits_read(at, end, 4, ret_year) == 4 ? (size_t)(at + 4 - text) : 0;
+}
+
 size_t local_day_read(enum date_order order, const char *text, size_t bytes, int32_t *ret_day,
                       bool *ret_unsaid)
 {
-    unsigned n[3], year, month, day;
+    unsigned n[3], year = 0, month = 0, day = 0;
     size_t digits[3], used = numbers_read(text, bytes, n, digits);
 
     *ret_unsaid = false;
@@ -80,7 +117,7 @@ size_t local_day_read(enum date_order order, const char *text, size_t bytes, int
     } else if (digits_read(text, text + bytes, 8, &n[0]) == 8) {
         used = 8;
         year = n[0] / 10000, month = n[0] / 100 % 100, day = n[0] % 100;
-    } else {
+    } else if ((used = named_read(text, bytes, &year, &month, &day)) == 0) {
         return 0;
     }
     if (*ret_unsaid || month < 1 || month > 12 || day < 1 ||

@@ -57,7 +57,8 @@ struct csv_row *layout_rows(struct layout *l)
                               .arg = l,
                               .is_whole = true,
                               .separator = l->separator,
-                              .title_lines = l->title_lines };
+                              .title_lines = l->title_lines,
+                              .has_end_separator = l->has_end_separator };
 
     csv_row_fini(&l->row);
     l->row_at = 0;
@@ -175,55 +176,91 @@ static int table_find(struct layout *l, char said)
     return 0;
 }
 
-static bool is_total(const char *at, const char *end)
+static bool is_word(const char *at, const char *end, const char *const *words)
 {
-    static const char *const words[] = { "total", "totals", "subtotal", "grand", "sum",
-                                         "summe", "gesamt", "average",  "count" };
     size_t bytes = 0;
 
     while (at + bytes < end && isalpha((unsigned char)at[bytes]))
         bytes++;
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        if (strlen(words[i]) == bytes && strncasecmp(at, words[i], bytes) == 0)
+    for (; *words != NULL; words++) {
+        if (strlen(*words) == bytes && strncasecmp(at, *words, bytes) == 0)
             return true;
     }
     return false;
 }
 
-/* SUM is a ticker, too, but its rows have a time. */
-static bool has_time(const char *at, const char *end)
+/* A date or a clock, or so many digits in a row. */
+static bool has_time(const char *at, const char *end, size_t digits_max)
 {
-    for (unsigned digits = 0; at + 1 < end; at++) {
-        if (digits >= 9 || (digits > 0 && (*at == ':' || *at == '/' || *at == '-') &&
-                            isdigit((unsigned char)at[1])))
+    for (size_t digits = 0; at + 1 < end; at++) {
+        if (digits >= digits_max || (digits > 0 && (*at == ':' || *at == '/' || *at == '-') &&
+                                     isdigit((unsigned char)at[1])))
             return true;
         digits = isdigit((unsigned char)*at) ? digits + 1 : 0;
     }
     return false;
 }
 
-bool layout_is_footer(const char *line, size_t bytes, char separator)
+/* Returns the first character of the first cell that is not blank, or the end. */
+static const char *text_begin(const char *at, const char *end, char separator)
 {
-    const char *const end = line + bytes;
-    unsigned cells = 0, blank = 0;
-    bool is_named = false, is_prose = false, quoted = false;
+    while (at < end && (*at == separator || *at == '"' || *at == ' '))
+        at++;
+    return at;
+}
 
+static unsigned cells_count(const char *line, const char *end, char separator, unsigned *ret_blank)
+{
+    unsigned cells = 0;
+    bool quoted = false;
+
+    *ret_blank = 0;
     for (const char *at = line, *from = line; at <= end; at++) {
         quoted ^= at < end && *at == '"';
         if (at < end && (*at != separator || quoted))
             continue;
-        while (from < at && (*from == '"' || *from == ' '))
-            from++;
-        is_named |= cells == blank && is_total(from, at);
-        is_prose |= cells == 0 && from < at && (uint8_t)*from >= '*' &&
-                    !isdigit((unsigned char)*from) && memchr(from, ' ', (size_t)(at - from)) &&
-                    !memchr(from, separator == ',' ? ';' : ',', (size_t)(at - from));
-        blank += from == at;
+        *ret_blank += text_begin(from, at, separator) == at;
         cells++;
         from = at + 1;
     }
-    return (bytes > 0 && *line == '#') || (is_prose && cells - blank == 1) ||
-           (is_named && !has_time(line, end) && (blank > 0 || cells <= 2));
+    return cells;
+}
+
+bool layout_is_blank(const char *line, size_t bytes, char separator)
+{
+    return text_begin(line, line + bytes, separator) == line + bytes;
+}
+
+bool layout_is_total(const char *line, size_t bytes, char separator)
+{
+    static const char *const words[] = { "total", "totals", "subtotal", "grand",
+                                         "summe", "gesamt", "sum",      NULL };
+    const char *const end = line + bytes, *at = text_begin(line, end, separator);
+    unsigned blank;
+
+    /* Each row comes here, so its second letter is looked at first. SUM is a ticker. */
+    if (end - at < 3 || ((at[1] | 32) != 'o' && (at[1] | 32) != 'u' && (*at | 32) != 'g') ||
+        ((*at | 32) != 't' && (*at | 32) != 's' && (*at | 32) != 'g') || memcmp(at, "SUM", 3) == 0)
+        return false;
+    return is_word(at, end, words) && !has_time(line, end, SIZE_MAX) &&
+           (cells_count(line, end, separator, &blank) <= 2 || blank > 0);
+}
+
+bool layout_is_footer(const char *line, size_t bytes, char separator)
+{
+    static const char *const words[] = { "sum", "average", "count", NULL };
+    const char *const end = line + bytes, *at = text_begin(line, end, separator);
+    unsigned blank;
+    const unsigned cells = cells_count(line, end, separator, &blank);
+
+    if (at == end || *at == '#' || layout_is_total(line, bytes, separator))
+        return at < end;
+    if (is_word(at, end, words))
+        return !has_time(line, end, 9) && (cells <= 2 || blank > 0);
+    /* A sentence, and no row with another separator. */
+    return cells - blank == 1 && !isdigit((unsigned char)*at) &&
+           memchr(at, ' ', (size_t)(end - at)) != NULL &&
+           memchr(at, separator == ',' ? ';' : ',', (size_t)(end - at)) == NULL;
 }
 
 /* --- JSON ----------------------------------------------------------------------------------- */

@@ -32,6 +32,7 @@ struct layout {
     char separator;
     uint32_t title_lines;
     bool has_header;
+    bool has_end_separator; /* the caller's, for layout_rows() */
 
     bool is_list;          /* the records are in a list at the top, */
     bool has_list_records; /* or are lists themselves, one after the other */
@@ -56,7 +57,10 @@ struct csv_row *layout_rows(struct layout *l);
  * Returns its bytes, which end at *at, or 0. */
 size_t layout_record(const struct layout *l, size_t *at);
 
-/* Is it no event because it sums up the rows above it, or is a note below them? */
+bool layout_is_blank(const char *line, size_t bytes, char separator);
+/* Does the line sum up the rows above it, even if it could be read as an event? */
+bool layout_is_total(const char *line, size_t bytes, char separator);
+/* Is a line that is no event a total, or a note below the table? */
 bool layout_is_footer(const char *line, size_t bytes, char separator);
 
 #endif

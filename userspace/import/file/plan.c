@@ -260,7 +260,7 @@ static void rest_assign(struct plan *p)
         p->is_own &= p->field[i] != NULL && is_field(c->name, p->field[i]);
         if (p->field[i] != NULL)
             continue;
-        snprintf(p->attribute[i], sizeof p->attribute[i], "attributes.%s", c->name);
+        memcpy(stpcpy(p->attribute[i], "attributes."), c->name, sizeof c->name);
         is_kept = is_kept && plan_column(p, p->attribute[i]) == NULL;
         p->field[i] = is_kept ? p->attribute[i] : PLAN_LEFT_OUT;
         attributes += is_kept;
@@ -528,7 +528,10 @@ int plan_settle(struct plan *p, struct layout *l)
     rest_assign(p);
     cancels_check(p);
     maps_make(p);
-    if (plan_column(p, "symbol") == NULL && p->options.symbol == NULL && !p->is_own)
+    const struct survey_column *symbol = plan_column(p, "symbol");
+
+    if ((symbol == NULL || symbol->longest == 0) && p->options.symbol == NULL &&
+        plan_column(p, "type") == NULL)
         need(p, "no column has the symbol: --symbol NAME gives it");
     times_settle(p);
     numbers_settle(p, l);

@@ -70,7 +70,9 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
         return SURVEY_EPOCH;
     for (const char *at = text; *at != '\0'; at++)
         marks += strchr("-/. ", *at) != NULL;
-    return marks == 2 && strpbrk(text, DIGITS) != NULL ? SURVEY_DAY | order_of(text) : 0;
+    return marks == 2 && (*text != '-') && strpbrk(text, DIGITS) != NULL
+               ? SURVEY_DAY | order_of(text)
+               : 0;
 }
 
 static bool is_among(const char *text, const char *words)
@@ -152,7 +154,8 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
         return -EINVAL;
     names_take(s, row);
     while ((rc = csv_row_read(row)) > 0 || rc == -EINVAL) {
-        if (rc < 0 || layout_is_footer(row->lines.record, row->lines.record_bytes, l->separator))
+        if (rc < 0 || layout_is_blank(row->lines.record, row->lines.record_bytes, l->separator) ||
+            layout_is_footer(row->lines.record, row->lines.record_bytes, l->separator))
             continue;
         if (s->columns == 0)
             s->columns = row->cells;

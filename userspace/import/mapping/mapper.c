@@ -9,6 +9,7 @@
 
 #include "base/json/json_span.h"
 #include "import/event_form_private.h"
+#include "import/csv/csv_header.h"
 #include "import/mapping/mapper_private.h"
 
 int mapper_open(struct mapper **ret)
@@ -379,7 +380,9 @@ ssize_t mapper_event(struct mapper *x, const struct mapping *m, const struct map
 /* --- recognising ------------------------------------------------------------------------------ */
 
 /* The header has all the names, and no others unless the last one is "...". */
-static bool header_fits(const struct mapper *x, struct mapping_words names)
+#define DISTINCT_NAMES_MIN 8 /* plain tables have fewer of a vendor's names by chance */
+
+static bool header_fits(const struct mapper *x, struct mapping_words names, bool may_have_more)
 {
     const bool is_open = names.at != names.end && strcmp(names.end[-1].written.at, "...") == 0;
 
@@ -387,12 +390,13 @@ static bool header_fits(const struct mapper *x, struct mapping_words names)
     for (const struct mapping_word *w = names.at; w != names.end; w++) {
         unsigned i = 1;
 
-        while (i <= x->columns && strcmp(x->cell[i].name, w->written.at) != 0)
+        while (i <= x->columns && !csv_name_is(x->cell[i].name, w->written.at))
             i++;
         if (i > x->columns)
             return false;
     }
-    return is_open || names.end - names.at == x->columns - x->nameless_columns;
+    return is_open || (may_have_more && names.end - names.at >= DISTINCT_NAMES_MIN) ||
+           names.end - names.at == x->columns - x->nameless_columns;
 }
 
 bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct mapping_sample *s)
@@ -417,7 +421,7 @@ bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct m
     for (const struct mapping_case *k = m->recognise; k != NULL && !fits; k = k->next) {
         fits = (k->file.at == NULL ||
                 mapping_file_fits(k->file, s->file, NULL, &(struct text){ 0 })) &&
-               (k->header.at != NULL ? header > 0 && header_fits(x, k->header)
+               (k->header.at != NULL ? header > 0 && header_fits(x, k->header, s->may_have_more)
                                      : header == 0 && mapper_case_fits(x, k));
     }
     x->context = NULL;

@@ -107,6 +107,7 @@ struct mapping_sample {
     const struct csv_row *row; /* the first row of a table, or NULL and */
     const char *json;          /* an object or list */
     size_t json_bytes;
+    bool may_have_more; /* columns than a long header of a format */
 };
 
 /* Does the mapping's `recognise` claim the file? It ends the mapper's input. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "import/csv/csv_header.h"
 #include "import/mapping/mapper_private.h"
 
 #define NAME_BYTES_MAX 256u /* a row that is kept repeats the names */
@@ -103,9 +104,9 @@ static void numbered_find(struct mapper *x, const struct mapping_path *p)
     for (unsigned i = 1; i <= x->columns; i++) {
         const char *name = x->cell[i].name;
         const char *end =
-            strncmp(name, p->text, before) == 0 ? text_number(name + before, &n) : NULL;
+            strncasecmp(name, p->text, before) == 0 ? text_number(name + before, &n) : NULL;
 
-        if (end == NULL || strcmp(end, p->text + before + strlen("{n}")) != 0 ||
+        if (end == NULL || strcasecmp(end, p->text + before + strlen("{n}")) != 0 ||
             n >= CSV_COLUMNS_MAX)
             continue;
         x->numbered[p->slot][n] = (uint16_t)i;
@@ -124,6 +125,11 @@ static const struct json_node *cell_find(const struct mapper *x, const struct ma
         if (is_one_step ? mapper_has_name(n, p->step)
                         : x->mapping->is_extended && strcmp(n->name, p->text) == 0)
             return n;
+    }
+    /* People change the case and the blanks of a vendor's names, and it is still recognised. */
+    for (unsigned i = 1; x->mapping->recognise != NULL && i <= x->columns; i++) {
+        if (csv_name_is(x->cell[i].name, is_one_step && p->step->name ? p->step->name : p->text))
+            return &x->cell[i];
     }
     return is_one_step && p->step->name == NULL && p->step->number < x->columns &&
                    x->mapping->is_extended
