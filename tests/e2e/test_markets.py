@@ -124,6 +124,11 @@ def test_stored_bars_are_drawn():
     node.cli("query", "--type", "trade", "--format", "chart", code=2)
 
 
+def test_stored_bars_are_joined_for_the_page():
+    send(*({**BAR, "symbol": "JOIN", "id": "join-%d" % n, "timestamp": "2024-01-02T14:3%d:00Z" % n} for n in range(7)))
+    expect_equal([b["volume"] for b in ask("/bars?symbol=JOIN&type=_bar&length=5m")["bars"]], [6002.5, 2401], "volumes")
+
+
 def test_cancels_and_corrections():
     of = {"type": "trade", "source": "tape", "symbol": "IBM", "timestamp": NOW}
     uuid = "0b8f7a52-5d2c-4a36-9d0e-6f1c2b3a4d5e"

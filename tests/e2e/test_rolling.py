@@ -334,6 +334,9 @@ def refuses_recent_parts(member):
     expect_equal(with_recent_parts(member, 0), {wire.UPGRADE_UNFINISHED}, "the reason")
     said = [r["message"] for r in member.ledger()["refusals"] if r["source"] == "recent"]
     expect(said and all("node 1 does not answer, or has an earlier release" in m for m in said), said)
+    said = member.cli("send", "--address", "127.0.0.1:%d" % member.port, "--generate", "1", "--types", "bar",
+                      "--retry", "0", code=None).stdout
+    expect(b"sluice ledger names it" in said, said)
     for key, value in ("admit.bar", "drop"), ("shadow.class._bar", "0"), ("retention.days.bar", "1"):
         expect(b"node 1" in member.cli("config", "set", key, value, code=4).stderr, key)
     for key, value in ("type.bar", "65"), ("class.bar", "0"):  # a user's type, which all nodes know

@@ -64,6 +64,9 @@ def event(kind: int, n: int) -> ev.Event:
             e.orderbook.asks.add(price=1001 + i, size=i + 1)
         e.orderbook.is_snapshot = True
         e.orderbook.venue = "XNYS"
+    elif kind == ev.BAR:
+        e.bar.MergeFrom(ev.Bar(open=101, high=104, low=-3, close=102, price_scale=1, volume=n, length_ns=10**9,
+                               trades=2, vwap=100, venue="NYSE ARCA"))
     else:
         e.custom.schema = "acme.v1"
         e.custom.body = bytes(range(n % 64))
@@ -93,7 +96,7 @@ def framed(message: Any) -> bytes:
 
 KINDS = {"trade": ev.TRADE, "quote": ev.QUOTE, "orderbook": ev.ORDERBOOK, "custom": 64}
 
-for label, kind in KINDS.items():
+for label, kind in {**KINDS, "bar": ev.BAR}.items():
     e = event(kind, 7)
     write("datagram", "event-" + label, e.SerializeToString())
     e.ClearField("id")

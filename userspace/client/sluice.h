@@ -222,7 +222,8 @@ void sluice_stop_retrying(struct sluice_client *c);
 
 /* The number of an event type, by its name (`sluice config set type.NAME NUMBER`, or trade, quote
  * and orderbook), in either case of letters. The server sends the names after connecting: -ENOTCONN
- * before the first time, -ENOENT when it has no such type. Servers of release 0.1 send no names. */
+ * before the first time, -ENOENT when it has no such type. Servers of release 0.1 send no names.
+ * "bar" is a type of your own if one has that name, and else the built-in one; "_bar" always is. */
 int sluice_type(struct sluice_client *c, const char *name);
 
 /* The id of the server's cluster, 16 bytes. -ENOTCONN before the first connection, -ENOENT when the

@@ -183,6 +183,8 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
         printf("  (longer than the setting event.bytes_max allows: 16384 bytes by default, and "
                "%u at most)\n",
                SEND_EVENT_BYTES_MAX);
+    if (t->by_reason[sluice_v1_Reason_UPGRADE_UNFINISHED])
+        puts("  (a node is not known to read such events; sluice ledger names it, and the cause)");
     if (t->degraded)
         printf("degraded    %" PRIu64 " (durable in the active region alone)\n", t->degraded);
     if (t->truncated)

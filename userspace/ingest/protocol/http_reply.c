@@ -231,14 +231,32 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
     return at;
 }
 
+#define UPGRADE_MESSAGE                                                                            \
+    "a node of the cluster is not known to read such events; sluice ledger names it"
+_Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES, "a reply has room for it");
+
+static const char *message_of(const struct http_ids *ids, const struct receipt *r)
+{
+    struct receipt_exception e;
+
+    for (size_t at = 0;
+         r->refused > 0 && ids->message == NULL && receipt_next_exception(r, &at, &e);) {
+        if (e.reason == REASON(UPGRADE_UNFINISHED))
+            return UPGRADE_MESSAGE;
+    }
+    return ids->message;
+}
+
 /* Writes what follows the opening brace. */
 static char *put_receipt(char *at, const struct http_ids *ids, const struct receipt *r)
 {
+    const char *message = message_of(ids, r);
+
     at = PUT_MEMBER(at, "\"accepted\":", r->accepted);
     at = PUT_MEMBER(at, ",\"duplicates\":", r->duplicates);
     at = PUT_MEMBER(at, ",\"refused\":", r->refused);
-    if (ids->message != NULL)
-        at = PUT(stpcpy(PUT(at, ",\"message\":\""), ids->message), "\"");
+    if (message != NULL)
+        at = PUT(stpcpy(PUT(at, ",\"message\":\""), message), "\"");
     at = put_durability(at, r->durability);
     at = put_events(PUT(at, ",\"events\":["), ids, r);
     return PUT(at, "]}\n");

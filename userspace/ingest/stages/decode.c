@@ -2,7 +2,7 @@
  * decode.c - first stage: from the bytes of an Event to struct event, without copying.
  *
  * One pass over the wire format. Strings and bytes of the top level become slices of the receive
- * buffer with their exact lengths; a trade, quote, order book or bar is stored into nanopb's generated
+ * buffer with their exact lengths; the detail of a built-in type is stored into nanopb's generated
  * struct, by tables made at compile time from nanopb's field lists, so that types and bounds are
  * those of event.options. pb_decode() itself cannot be used: it cuts strings at a NUL, takes a
  * singular field twice, does not check UTF-8, and tells malformed from too long only by a message.

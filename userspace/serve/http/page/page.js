@@ -430,8 +430,15 @@ async function barsUntil(event, form) {
   const ms = MINUTES[form.get('length')] * 60000
   const first = (Math.floor(Date.parse(event.timestamp.slice(0, 23) + 'Z') / ms) - BARS_MAX + 1) * ms
   const filter = new URLSearchParams([...form].filter(([key, value]) => value !== '' && key !== 'type'))
+  if (event.lengthNs) filter.set('type', '_bar')
   if (!filter.has('from')) filter.set('from', new Date(first).toISOString())
   return (await json('/bars?' + filter)).bars.slice(-BARS_MAX)
+}
+
+// Stored bars are joined if several of them make one of the chosen length.
+function chartOf(newest, form) {
+  const parts = MINUTES[form.get('length')] * 60e9 / newest.lengthNs
+  return newest.lengthNs && !(parts > 1 && Number.isInteger(parts)) ? storedBars(newest, form) : barsUntil(newest, form)
 }
 
 // The next events that are committed. On a busy node, a query for the newest ones would first have to index the end of
@@ -458,7 +465,7 @@ async function find() {
     if (filter.size === 0 && isBusy()) events = await sample()
     if (events.length > 0) order = 'These are a sample of the newest.'
     else ({ events, gaps = 0 } = await json(`/events?limit=${ROWS}&order=newest&${filter}`))
-    if (form.get('symbol') !== '' && events.length > 0) bars = await (events[0].lengthNs ? storedBars : barsUntil)(events[0], form)
+    if (form.get('symbol') !== '' && events.length > 0) bars = await chartOf(events[0], form)
   } catch (error) {
     problem = reason(error)
   }
