@@ -67,10 +67,26 @@ def test_retention():
     node.stop()
     with node:
         node.cli("log", "prune", "--confirm-clock")
-        for days, rows in ("2", 10), ("5", 30):
-            node.cli("config", "set", "retention.days.quote", days)
-            wait_until(lambda: node.status().table.rows == rows, "the table has %d rows" % rows)
-            expect_table(node, rows)
+        node.cli("config", "set", "retention.days.quote", "2")
+        wait_until(lambda: node.status().table.rows == 10, "the quotes have left the table")
+    with node:
+        stored(node.port, trades("new", 1))
+        expect_table(node, 11)
+        expect("table_rebuilds" not in node.stderr(), "a restart has caused a rebuild")
+        node.cli("config", "set", "retention.days.quote", "5")
+        wait_until(lambda: node.status().table.rows == 31, "the quotes are back")
+        expect_table(node, 31)
+
+
+def test_types():
+    """users' own types, events without a symbol, and the longest names get their partitions"""
+    name = "t" * 31
+    with Node("types", table__url=os.path.join(WORK, "own"), table__name="n" * 32, **EAGER) as node:
+        node.set("type." + name, "64")
+        own = [ev.Event(type=64, source="own", id=b"%d" % i, symbol="É" * (i % 3 * 20), timestamp_ns=time.time_ns(),
+                        custom=ev.Custom(schema="s", body=b"{}")).SerializeToString() for i in range(6)]
+        expect_equal(stored(node.port, own).accepted, 6, "accepted")
+        expect_equal({r["type"] for rows in expect_table(node, 6).values() for r in rows}, {name}, "types")
 
 
 def test_others():
