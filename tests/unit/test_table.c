@@ -196,7 +196,7 @@ static int begin(void **state)
                                 .compact_after_s = 3600,
                                 .snapshot_age_s_max = 3600,
                                 .memory_bytes_max = 1 << 20 },
-                     .site = { &t.table, NULL, "ours", &source } };
+                     .site = { &t.table, NULL, "ours", &source, NULL } };
     strcpy(t.dir, access("/dev/shm", W_OK) == 0 ? "/dev/shm/sluice-XXXXXX" : "/tmp/sluice-XXXXXX");
     assert_non_null(mkdtemp(t.dir));
     strcpy(bucket.url, t.dir);

@@ -70,7 +70,7 @@ static struct choice choose(const struct table_facts *t, const struct data_file 
             return c;
         end = c.from;
     }
-    return (struct choice){ NULL };
+    return (struct choice){ 0 };
 }
 
 int table_plan(const struct table_facts *t, struct data_files *ret)

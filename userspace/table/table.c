@@ -113,7 +113,7 @@ static void run(void *arg)
     struct table *t = arg;
     struct writer_moment moment;
     struct writer *w = NULL;
-    struct access a = { NULL };
+    struct access a = { 0 };
     char why[BUCKET_WHY_BYTES];
     bool is_busy = false;
 
@@ -289,7 +289,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
                  sluice_v1_TableResponse *ret, char why[BUCKET_WHY_BYTES])
 {
     struct bucket_call c = { .stop = &t->thread.stop, .attempts = 1 };
-    struct access a = { NULL };
+    struct access a = { 0 };
     int e = 0;
 
     pthread_mutex_lock(&t->thread.lock);
@@ -307,7 +307,8 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     if (e == 0 && request->kind == sluice_v1_TableRequest_Kind_REBUILD) {
         e = site_request_rebuild(&a.site, &c);
         strcpy(why, c.why);
-        ret->status.rebuilds = t->is_asked = true;
+        ret->status.rebuilds = true;
+        atomic_store(&t->is_asked, true);
     } else if (e == 0) {
         const int looked = look_at_table(t, &a, &c, &ret->status);
 

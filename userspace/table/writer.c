@@ -306,7 +306,7 @@ static int find_request(struct writer *w)
 /* Decides how a table of this cluster goes on. */
 static int resume(struct writer *w, bool is_requested)
 {
-    struct follow_fault fault = { FOLLOW_OK };
+    struct follow_fault fault = { 0 };
     struct progress p = w->progress;
     int e = 0;
 
