@@ -3,7 +3,7 @@
  *
  * The samples are in data/formats.txt and data/mappings.txt. Each has these lines:
  *
- *   === FORMAT [file=NAME] [symbol=] [date=] [zone=] [levels=N] [unclaimed]
+ *   === FORMAT [file=NAME] [symbol=] [date=] [zone=] [length=] [levels=N] [unclaimed]
  *   | a line of the mapping, if FORMAT is not a ready one
  *   a line of the input
  *   > a result: an event without its source and without an id that is a digest, or a sentence
@@ -177,6 +177,7 @@ static void sample_begin(struct sample *s, const char *head)
         c->file = strncmp(word, "file=", 5) == 0 ? value : c->file;
         c->symbol = strncmp(word, "symbol=", 7) == 0 ? value : c->symbol;
         c->date = strncmp(word, "date=", 5) == 0 ? value : c->date;
+        c->bar_length = strncmp(word, "length=", 7) == 0 ? value : c->bar_length;
         c->zone = strncmp(word, "zone=", 5) == 0 ? value : c->zone;
         c->levels_max = strncmp(word, "levels=", 7) == 0 ? (uint32_t)atoi(value) : c->levels_max;
         s->is_unclaimed |= strcmp(word, "unclaimed") == 0;

@@ -61,6 +61,7 @@ struct mapping_context {
      * mapping's zone, and a record's own win over them. */
     const char *file; /* its path; of a zip's member, "day.zip/member.csv" */
     const char *symbol, *date, *zone;
+    const char *bar_length; /* such as 5m, if neither a record nor the file's name has one */
     enum date_order date_order;
     /* Respells a price or size, such as 1.234,5, in as many bytes or fewer. Returns how many, or a
      * negative number if it does not fit. */

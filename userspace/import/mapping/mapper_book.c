@@ -75,11 +75,14 @@ static int list_take(struct mapper *x, const struct mapping_field *f)
 
 static int columns_take(struct mapper *x, const struct mapping_field *f)
 {
-    if (!x->is_table || x->level_numbers == 0)
-        return mapper_refuse(x, f->level[LEVEL_PRICE].from.at->text, "there are no such columns");
-    for (x->level_number = 0; x->level_number < x->level_numbers; x->level_number++) {
+    const struct mapping_path *price = f->level[LEVEL_PRICE].from.at;
+
+    if (!x->is_table || (x->found_slots >> price->slot & 1) == 0)
+        return mapper_refuse(x, price->text, "there are no such columns");
+    for (unsigned n = 0; n < x->level_numbers; n++) {
+        x->level_number = n;
         if (level_take(x, x->scope.record, f) < 0)
-            return level_refuse(x, f->name, x->level_number);
+            return level_refuse(x, f->name, n);
     }
     return 1;
 }

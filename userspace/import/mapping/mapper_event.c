@@ -35,6 +35,8 @@ int mapper_detail_finish(struct mapper *x, struct draft *d)
         return 0;
     if (q->detail == sluice_v1_Event_trade_tag && (q->seen & (BIT(PRICE) | BIT(CANCELS))) == 0)
         return mapper_refuse(x, "", "the trade has no price");
+    if ((q->seen & BIT(CANCELS)) != 0 && (q->seen & BIT(CORRECTS)) != 0)
+        return mapper_refuse(x, "", "a trade either cancels or corrects another one");
     if (q->detail == sluice_v1_Event_quote_tag && quote_check(x, q) < 0)
         return -EINVAL;
     if (q->detail == sluice_v1_Event_orderbook_tag && (q->seen & (BIT(BIDS) | BIT(ASKS))) == 0)

@@ -157,11 +157,15 @@ static int flags_get(struct mapper *x, const struct mapping_field *f, const char
 static int value_change(struct mapper *x, const struct mapping_field *f, const char *member,
                         struct text *v)
 {
+    struct text part = *v;
+
     if (f->none.at != NULL && mapping_word_find(f->none, *v) != NULL)
         return 0;
-    if (f->extract != NULL && !mapping_pattern_fits(f->extract, *v, NULL, v))
+    if (f->extract != NULL &&
+        (!mapping_pattern_fits(f->extract, *v, NULL, &part) || !utf8_valid(part.at, part.bytes)))
         return mapper_refuse(x, member, "\"%.*s\" does not have the form %s",
                              SHOWN(v->at, v->bytes), f->extract);
+    *v = part;
     if (f->upper) {
         char *const at = x->made + x->made_bytes;
 
@@ -246,6 +250,11 @@ __attribute__((always_inline)) static inline int field_take(struct mapper *x,
     if (rc < 0 && f->optional) {
         x->used = used;
         rc = 0;
+    }
+    if (rc == 0 && f->member == LENGTH && x->context->bar_length != NULL) {
+        x->draft->event.text[LENGTH] = mapping_text(x->context->bar_length);
+        x->draft->event.seen |= BIT(LENGTH);
+        return 1;
     }
     if (rc == 0 && f->fallback.bytes > 0)
         rc = mapper_value_set(x, f, f->name, f->fallback, level);

@@ -84,6 +84,7 @@ struct mapper {
     /* Cells count from 1, and cell[0] is that of a column which the table does not have. */
     unsigned columns, nameless_columns;
     unsigned level_number, level_numbers; /* {n}: the one that is read, and the last one plus 1 */
+    uint32_t found_slots;                 /* the numbered paths that have columns, as bits */
     char *header;                         /* has the names, unless the mapping has them */
     const struct json_node *cell_of[MAPPING_PATHS_MAX];
     struct json_node row, cell[1 + CSV_COLUMNS_MAX];

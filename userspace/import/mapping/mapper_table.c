@@ -103,12 +103,13 @@ static void numbered_find(struct mapper *x, const struct mapping_path *p)
     memset(x->numbered[p->slot], 0, sizeof x->numbered[0]);
     for (unsigned i = 1; i <= x->columns; i++) {
         const char *name = x->cell[i].name;
-        const char *end =
-            strncasecmp(name, p->text, before) == 0 ? text_number(name + before, &n) : NULL;
+        const size_t digits =
+            strncmp(name, p->text, before) == 0 ? strspn(name + before, "0123456789") : 0;
 
-        if (end == NULL || strcasecmp(end, p->text + before + strlen("{n}")) != 0 ||
-            n >= CSV_COLUMNS_MAX)
+        if (digits == 0 || strcmp(name + before + digits, p->text + before + strlen("{n}")) != 0 ||
+            text_uint64(name + before, digits, &n) < 0 || n >= CSV_COLUMNS_MAX)
             continue;
+        x->found_slots |= 1u << p->slot;
         x->numbered[p->slot][n] = (uint16_t)i;
         x->level_numbers = n >= x->level_numbers ? (unsigned)n + 1 : x->level_numbers;
     }
@@ -143,7 +144,7 @@ int mapper_header(struct mapper *x, const struct csv_row *row, struct mapping_fa
     const struct yaml_node *list = m->columns != NULL ? columns_choose(m, row) : NULL;
 
     x->is_table = true;
-    x->columns = x->nameless_columns = x->level_numbers = 0;
+    x->columns = x->nameless_columns = x->level_numbers = x->found_slots = 0;
     x->cell[0].value.kind = VALUE_TEXT;
     x->row.value.kind = VALUE_OBJECT;
     if (list == NULL && names_take(x, row) < 0) {

@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "base/decimal.h"
 #include "import/mapping/mapping_compiler.h"
 
 #define IN_TRADE  (1u << (sluice_v1_Event_trade_tag - sluice_v1_Event_trade_tag))
@@ -259,14 +260,13 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
     case KEY_FROM:
     case KEY_UNTIL:
         f->is_end = key == KEY_UNTIL;
-        return f->from.at == NULL ? compiler_paths_read(c, n, within, &f->from)
-                                  : REFUSE_KEY(c, n, "a field has either from or until");
+        return compiler_paths_read(c, n, within, &f->from);
     case KEY_VALUE:
     case KEY_DEFAULT:
         f->arrival = f->member == TIMESTAMP && strcmp(n->text, "arrival") == 0;
-        i = compiler_text_read(c, n, &f->fallback.at);
-        f->fallback = f->arrival ? (struct text){ 0 } : mapping_text(n->text);
-        return i;
+        if (!f->arrival)
+            f->fallback = mapping_text(n->text);
+        return f->arrival ? 0 : compiler_text_read(c, n, &f->fallback.at);
     case KEY_DIGEST:
     case KEY_JOIN:
         f->digests = key == KEY_DIGEST;
@@ -366,10 +366,16 @@ static int field_check(struct compiler *c, struct mapping_field *f, const struct
         return REFUSE_KEY(c, value, "value is a constant; beside a path, write default");
     if (value == NULL && !has_path && f->member != ORDERS)
         return REFUSE(c, n, "%s needs one of from, value, join and digest", f->name);
-    if (f->round != TEXT_EXACT && f->unit != 0)
-        return REFUSE(c, n, "a field has either unit or round");
+    if (f->round != TEXT_EXACT && f->unit != 0) {
+        f->round -= f->unit; /* a number is rounded as it is written */
+        c->m->is_extended = true;
+        if (f->round < 0 || f->round > (int)DECIMAL_SCALE_MAX || f->unit_if_whole)
+            return REFUSE(c, n, "with these values, a field has either unit or round");
+    }
     if (yaml_child(n, "unit") != NULL && yaml_child(n, "whole_unit") != NULL)
         return REFUSE(c, n, "a field has either unit or whole_unit");
+    if (yaml_child(n, "from") != NULL && yaml_child(n, "until") != NULL)
+        return REFUSE(c, n, "a field has either from or until");
     if (f->flags.at != NULL && (f->values.at != NULL || f->split != NULL))
         return REFUSE(c, n, "a field with bits has neither values nor split");
     if (f->otherwise != NULL && f->values.at == NULL)
