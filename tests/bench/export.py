@@ -3,12 +3,14 @@
 
   export_FORMAT_cpu_ns        the node's processor time for each trade that it sends over HTTP
   export_FORMAT_few_cpu_ns    the same with the columns time, symbol, price and size
+  export_arrow_packed_cpu_ns  all columns again, when the segments are local packs
   parquet_bytes_TICKS         bytes for each trade or quote, in the order of time
   parquet_events_per_s_TICKS  events for each second of processor time of `sluice query --dir --format parquet`
 
 SLUICE_TICKS: a CSV file of real ticks, which may be compressed. SLUICE_BENCH_EVENTS: how many are generated (default 2
 million).
 """
+import glob
 import http.client
 import os
 import resource
@@ -16,7 +18,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
-from sluice_node import WAIT_S, Node, expect, free_port  # noqa: E402
+from sluice_node import WAIT_S, Node, expect, free_port, wait_until  # noqa: E402
 
 EVENTS = int(os.environ.get("SLUICE_BENCH_EVENTS", 2_000_000))
 
@@ -52,12 +54,16 @@ def as_parquet(node: Node, ticks: str) -> None:
 
 def main() -> None:
     port = free_port()
-    with Node("generated", http__listen="127.0.0.1:%d" % port) as node:
+    with Node("generated", http__listen="127.0.0.1:%d" % port, log__segment_bytes="16MiB") as node:
         send(node, "--generate", str(EVENTS), "--types", "trade:1", "--batch", "1000")
         as_parquet(node, "generated")  # this also brings the log into the page cache
         for form, events in ("arrow", EVENTS), ("parquet", EVENTS), ("csv", EVENTS // 10):
             over_http(node, port, form, "format=" + form, events)
             over_http(node, port, form + "_few", "columns=time,symbol,price,size&format=" + form, events)
+    node.configure({**node.keys, "log.pack_after_s": 0})
+    with node:
+        wait_until(lambda: not glob.glob(node.data + "/log/*.idx"), "the segments are packed", 600)
+        over_http(node, port, "arrow_packed", "format=arrow", EVENTS)
     if "SLUICE_TICKS" in os.environ:
         with Node("real") as node:
             send(node, os.environ["SLUICE_TICKS"], "--history")

@@ -152,6 +152,9 @@ def test_counts_and_bars():
             expect(wanted, options, "has rows")
             expect_equal(query(form, *options.split()).rows(), wanted, options + " as " + form)
             expect_equal(READ[form](ask("/%s&format=%s" % (path, form))).rows(), wanted, path + " as " + form)
+    send_trades("THIRD", [(1, 1, 0), (2, 2, 0)])
+    expect_equal(query("arrow", "--bars", "1m", "--symbol", "THIRD", "--columns", "vwap").rows(),
+                 [{"vwap": Decimal("1.666666667")}], "a column that has to be asked for, and may be rounded")
     send_trades("SMALL", [(15, 2**63 - 1, 10)] * 12)
     expect(b"more than 9 decimals" in ask("/bars?symbol=SMALL&format=arrow", 400))
     expect(b"more than 38 digits" in ask("/bars?symbol=SMALL&format=arrow&decimals=18", 400))

@@ -15,16 +15,19 @@ static void put_zeros(struct out_buffer *b, size_t bytes)
         out_buffer_end_at(b, (uint8_t *)memset(to, 0, bytes) + bytes);
 }
 
-static void put_16(struct out_buffer *b, size_t value)
+/* Its lowest bytes. */
+static void put_number(struct out_buffer *b, uint64_t value, size_t bytes)
 {
-    out_buffer_put(b, &(uint16_t){ (uint16_t)value }, 2);
+    out_buffer_put(b, &value, bytes);
 }
 
 /* Lets the reference at `from` point to what is written next. */
 static void refer(struct out_buffer *b, size_t from)
 {
+    const uint32_t distance = (uint32_t)(b->bytes - from);
+
     if (!b->failed)
-        memcpy(b->data + from, &(uint32_t){ (uint32_t)(b->bytes - from) }, 4);
+        memcpy(b->data + from, &distance, sizeof distance);
 }
 
 void flatbuffer_pad(struct out_buffer *b, size_t unit, size_t rest)
@@ -40,14 +43,14 @@ size_t flatbuffer_table(struct out_buffer *b, size_t from, const uint64_t *field
 
     flatbuffer_pad(b, 2, 0);
     vtable = b->bytes;
-    put_16(b, 4 + 2 * fields);
-    put_16(b, flatbuffer_field(0, fields));
+    put_number(b, 4 + 2 * fields, 2);
+    put_number(b, flatbuffer_field(0, fields), 2);
     for (unsigned i = 0; i < fields; i++)
-        put_16(b, field[i] != FLATBUFFER_ABSENT ? flatbuffer_field(0, i) : 0);
+        put_number(b, field[i] != FLATBUFFER_ABSENT ? flatbuffer_field(0, i) : 0, 2);
     flatbuffer_pad(b, 8, 0);
     table = b->bytes;
     refer(b, from);
-    out_buffer_put(b, &(uint64_t){ table - vtable }, 8);
+    put_number(b, table - vtable, 8);
     out_buffer_put(b, field, fields * sizeof *field);
     return table;
 }
@@ -59,7 +62,7 @@ size_t flatbuffer_vector(struct out_buffer *b, size_t from, const void *data, si
 
     flatbuffer_pad(b, 8, 4);
     refer(b, from);
-    out_buffer_put(b, &(uint32_t){ (uint32_t)n }, 4);
+    put_number(b, n, 4);
     first = b->bytes;
     if (data != NULL)
         out_buffer_put(b, data, n * entry_bytes);
