@@ -106,7 +106,7 @@ def in_both_tiers(name: str, events: Iterable[bytes], measure: Callable[[Node, s
         send(node, events)
         wait_until(lambda: files("idx") >= files("seg") - 2, "the segments have their indexes")
         measure(node, "")
-    node.configure({**node.keys, "log.pack_after_s": 0})
+    node.configure({**node.keys, "log.pack_after_s": 0, "log.pack_padded_after_s": 0})
     with node:
         node.set("log.packs", "on")
         wait_until(lambda: files("idx") == 0, "the segments are packed", 300)
