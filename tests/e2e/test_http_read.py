@@ -226,7 +226,7 @@ def test_described():
                 "as-of": "9999999",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",
                 "symbol": "SYM1", "length": "1h", "count": "", "verbatim": "true",
-                "columns": "time", "decimals": 18,
+                "columns": "time", "decimals": 18, "with-quote": "true", "at": "now", "venue": "XNAS", "depth": 5,
                 "after": get("/events?limit=1")["next"]}
 
     def find(x):
@@ -271,6 +271,8 @@ def test_described():
         for query in queries:
             if path == "/subscribe" and not query.startswith("to="):
                 query += "&to=now"  # or the answer has no end
+            if path == "/book" and not query.startswith("symbol="):
+                query += "&symbol=SYM1"
             if query.startswith(("calendar=", "listing-venue=")):
                 query += "&conditions=utp"
             url = target + ("?" + query if query else "")
@@ -297,7 +299,8 @@ def test_described():
     c.close()
     with open(os.path.join(ROOT, "userspace/serve/http/parameters.c"), encoding="utf-8") as source:
         table = re.findall(r'\{ "([\w-]+)", ([A-Z |]+), take_\w+ \}', source.read())
-    for path, group in (("/events", "QUERY"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE")):
+    for path, group in (("/events", "QUERY"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
+                        ("/book", "BOOK")):
         parameters = map(find, api["paths"][path]["get"]["parameters"])
         expect_equal(sorted(p["name"] for p in parameters if p["in"] == "query"),
                      sorted(name for name, groups in table if group in groups.split(" | ")), "parameters of " + path)
