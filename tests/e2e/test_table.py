@@ -59,7 +59,7 @@ def test_leaders():
 
 
 def test_retention():
-    """the table loses a type's events when they expire, and has them again if retention becomes longer"""
+    """the table loses a type's events when they expire or are pruned, and has them again with a longer retention"""
     node = Node("retention", table__url=os.path.join(WORK, "expiring"), **EAGER)
     node.start(wrong_clock(-3 * 86400))
     stored(node.port, trades("old", 10, 3 * DAY_NS) + quotes("old-quotes", 20, 3 * DAY_NS))
@@ -70,12 +70,15 @@ def test_retention():
         node.cli("config", "set", "retention.days.quote", "2")
         wait_until(lambda: node.status().table.rows == 10, "the quotes have left the table")
     with node:
-        stored(node.port, trades("new", 1))
+        new = stored(node.port, trades("new", 1)).index
         expect_table(node, 11)
         expect("table_rebuilds" not in node.stderr(), "a restart has caused a rebuild")
         node.cli("config", "set", "retention.days.quote", "5")
         wait_until(lambda: node.status().table.rows == 31, "the quotes are back")
         expect_table(node, 31)
+        node.cli("log", "prune", "--before", str(new), "--yes")
+        wait_until(lambda: node.status().table.rows == 1, "the pruned events have left the table")
+        expect_table(node, 1)
 
 
 def test_types():
