@@ -19,7 +19,7 @@
 
 #define BAR_SOURCE_INDEX UINT32_MAX /* a minute's bar in an index does not tell its sources */
 
-/* A price that may open or close a bar. Sources, venues and symbols are numbers of a struct names. */
+/* A price that may open or close a bar. Sources, venues and symbols are numbers of names.h. */
 struct bar_price {
     __int128 price; /* of 10^-18 */
     uint64_t ns, sequence;

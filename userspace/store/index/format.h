@@ -21,8 +21,8 @@
  *   events   each event twice: in the list of all, and in that of its symbol; sorted by time, then
  *            by place in the log
  *   counts   events by minute and kind
- *   bars     one-minute bars of a symbol's trades, as if none was cancelled or corrected; the list of
- *            all has none. Trades of the same time and source are in the order of `sequence`
+ *   bars     one-minute bars of a symbol's trades, as if none was cancelled or corrected; the list
+ *            of all has none. Trades of the same time and source are in the order of `sequence`
  *   times    for each page of `events` the time of the first entry in it
  *   scores   a byte for each event, in the order of the log: its risk score, or RISK_UNKNOWN
  *   state    the state that the next segment's scores begin with, as store/risk/risk.c saves it;
