@@ -6,8 +6,8 @@
  *
  * Thread:  one owner.
  * Memory:  a sorter's, and 400 bytes for each file that waits for its commit.
- * Errors:  a negative errno with a sentence in the call's `why`. The step may be tried again, except
- *          after -ESTALE (the log was cut) and -ENOMEM.
+ * Errors:  a negative errno with a sentence in the call's `why`. The step may be tried again,
+ *          except after -ESTALE (the log was cut) and -ENOMEM.
  */
 #ifndef SLUICE_TABLE_SCAN_H
 #define SLUICE_TABLE_SCAN_H

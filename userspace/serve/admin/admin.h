@@ -123,9 +123,9 @@ struct admin_source {
 
     /* Answers requests that may take long, because other nodes are asked: setting_set,
      * cluster_status, cluster_init, cluster_change, recovery, read_point, subscriptions,
-     * subscription_set, prune, rule, archive, gaps, gaps_accept, table. On a thread of its own, several at
-     * a time. Fills in the request's member of a zeroed answer. Returns 0, or a negative errno with
-     * a sentence in error. */
+     * subscription_set, prune, rule, archive, gaps, gaps_accept, table. On a thread of its own,
+     * several at a time. Fills in the request's member of a zeroed answer. Returns 0, or a negative
+     * errno with a sentence in error. */
     int (*operate)(void *arg, const struct admin_request *request, const struct admin_asker *asker,
                    union admin_operation_answer *ret, char error[ADMIN_ERROR_BYTES]);
 };
