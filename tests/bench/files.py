@@ -4,12 +4,14 @@
   send_csv_events_per_s       Sluice's own columns; from the command's start until all events are durable
   send_json_events_per_s      the same events as JSON lines
   send_plain_events_per_s     only the trades, with usual column names and without ids
+  send_vendor_csv_events_per_s, send_vendor_json_events_per_s
+                              these trades as Binance's files and its stream have them, by ready formats
   send_late_events_per_s      the CSV file into a node whose memory for duplicates is full of today's events
   send_*_cpu_ns               processor time for each event, of the command and of the node
   send_ten_times_memory_ratio the command's peak memory, by that for a tenth of the CSV file
 
 With the argument `peers`, DuckDB and ClickHouse import the same two files into tables on the same disk. They neither
-look for duplicates nor replicate. Other arguments choose among csv, json, plain and late.
+look for duplicates nor replicate. Other arguments choose among the names above.
 SLUICE_BENCH_EVENTS: how many (default 5 million). SLUICE_TICKS: a CSV file of real ticks, which is repeated.
 """
 import csv
@@ -29,6 +31,11 @@ ROUND = "\0"  # stands for the number of the repetition, in ids and times
 NUMBERS = {"price", "size", "bid_price", "bid_size", "ask_price", "ask_size", "sequence"}
 COLUMNS = ("type,source,id,timestamp,symbol,price,size,venue,bid_price,bid_size,ask_price,ask_size,bid_venue,ask_venue,"
            "sequence,currency,trade_id,aggressor,venue_timestamp").split(",")
+TRADES = {  # a header, and a row
+    "plain": ("Time,Ticker,Last,Volume,Side\n", "%(timestamp)s,%(symbol)s,%(price)s,%(size)s,%(aggressor)s\n"),
+    "vendor_csv": ("", "%(number)s,%(price)s,%(size)s,%(price)s,%(ms)s,%(maker)s,true\n"),
+    "vendor_json": ("", '{"e":"trade","E":%(ms)s,"s":"%(symbol)s","t":%(number)s,"p":"%(price)s","q":"%(size)s",'
+                        '"T":%(ms)s,"m":%(maker)s,"M":true}\n')}
 DUCKDB = """import duckdb, sys, time
 db, began = duckdb.connect(sys.argv[1]), time.monotonic()
 db.execute("CREATE TABLE ticks AS SELECT * FROM read_%s(?)" % sys.argv[3], [sys.argv[2]])
@@ -71,14 +78,15 @@ def lines_of(kind: str, rows: list[dict[str, str]]) -> tuple[str, list[str]]:
     if kind == "json":
         return "", ["{%s}\n" % ",".join('"%s":%s' % (c.replace("venue_t", "venueT"), row[c] if c in NUMBERS else '"%s"' % row[c])
                                         for c in COLUMNS if row.get(c)) for row in rows]
-    if kind == "plain":
-        return "Time,Ticker,Last,Volume,Side\n", [
-            "%(timestamp)s,%(symbol)s,%(price)s,%(size)s,%(aggressor)s\n" % row for row in rows if row["type"] == "trade"]
+    if kind in TRADES:
+        return TRADES[kind][0], [
+            TRADES[kind][1] % {**row, "ms": row["timestamp"][:-6], "maker": str(row["aggressor"] == "sell").lower(),
+                               "number": "1" + ROUND + row["trade_id"]} for row in rows if row["type"] == "trade"]
     return ",".join(COLUMNS) + "\n", [",".join(row.get(c, "") for c in COLUMNS) + "\n" for row in rows]
 
 
 def write(kind: str, rows: list[dict[str, str]], events: int) -> str:
-    path = os.path.join(WORK, "ticks-%d.%s.zst" % (events, "json" if kind == "json" else "csv"))
+    path = os.path.join(WORK, "BTCUSDT-trades-%d.%s.zst" % (events, "json" if "json" in kind else "csv"))
     header, lines = lines_of(kind, rows)
     with subprocess.Popen(["zstd", "-qf", "-o", path], stdin=subprocess.PIPE) as zstd:
         assert zstd.stdin
@@ -122,7 +130,7 @@ def peers(kind: str, path: str, ours: float) -> None:
 
 def main() -> None:
     rows, with_peers = ticks(), "peers" in sys.argv
-    kinds = [a for a in sys.argv[1:] if a != "peers"] or ["csv", "json"] + ([] if with_peers else ["plain", "late"])
+    kinds = [a for a in sys.argv[1:] if a != "peers"] or ["csv", "json"] + ([] if with_peers else [*TRADES, "late"])
     for kind in kinds:
         path = write(kind, rows, EVENTS)
         got = send(path, EVENTS, kind == "late")

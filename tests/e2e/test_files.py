@@ -202,6 +202,7 @@ def test_a_ready_format_is_named_and_takes_its_symbol_from_the_members_name():
     row = b"7001,0.20150000,50.00000000,10.075,1704205800010,False,True\n"
     path = write("day.zip", zipped({"AAAUSDT-trades-2024-01-02.csv": row, "BBBUSDT-trades-2024-01-02.csv": row}))
     expect("no header, zip: the format binance-trades" in send(path, "--source", "ready")[1])
+    expect(re.search(r"# +qty +50.00000000 +size\n", run(path, "--dry-run")[0]), "a dry run names the columns")
     send(write("CCCUSDT-trades-1.csv", row.replace(b",", b";").replace(b".", b",")), "--source", "ready")
     expect_equal([(e["symbol"], e["price"]) for e in stored("ready")],
                  [(s + "USDT", D("0.2015")) for s in ("AAA", "BBB", "CCC")], "the events")
@@ -323,6 +324,14 @@ def test_a_list_on_one_line_is_streamed_and_must_have_its_end():
     expect_equal(send(write("list", '{"a":1,"ticks":[%s],"b":[]}' % events))[0]["duplicates"], 6000, "within an object")
     expect("has no end" in failure(write("list", '{"ticks":[%s' % events)))
     expect("another list" in failure(write("list", '{"ticks":[%s],"more":[%s]}' % (events, event % 1))))
+
+
+def test_a_pipe_that_stays_open_is_recognised_and_sent():
+    with start("-", "--source", "open") as p:
+        p.stdin.write(b'{"time": 1704205800, "ticker": "A", "price": 1.5}\n')
+        p.stdin.flush()
+        wait_until(lambda: stored("open"), "the first line is stored")
+        expect("no member for the size" in p.communicate(timeout=WAIT_S)[1].decode())
 
 
 def test_rejects_have_the_bad_and_the_refused_rows_with_their_reasons():

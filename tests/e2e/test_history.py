@@ -72,11 +72,14 @@ def test_over_tls():
     follower = next(m for m in cluster if m is not cluster.leader())
     text = line("text:1", "1987-10-19T14:30:00Z").encode()
 
-    def send(files, code):
-        return follower.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % follower.port, "--ca",
+    def send(files, code, how=("--history", "--json")):
+        return follower.cli("send", *how, "-", "--address", "127.0.0.1:%d" % follower.port, "--ca",
                             files["ca"], "--cert", files["cert"], "--key", files["key"], text=text, code=code)
 
-    done = send(cluster.pki.client("producer", "feed"), 3)
+    producer = cluster.pki.client("producer", "feed")
+    done = send(producer, 1, ())  # a file without --history asks for it, and goes on without
+    expect(b"TIMESTAMP_PAST" in done.stdout and b"an operator may load them" in done.stdout, done.stdout)
+    done = send(producer, 3)
     expect(b"only an operator may load history" in done.stderr, done.stderr)
     expect(b"accepted    1\n" in send(cluster.pki.client("admin", "alice"), 0).stdout, "accepted")
     cluster.together()

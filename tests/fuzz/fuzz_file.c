@@ -85,7 +85,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 
     assert(fd >= 0 && pwrite(fd, data, bytes, 0) == (ssize_t)bytes);
     rc = unpack_init(&u, fd);
-    while (rc >= 0 && (rc = unpack_next(&u)) > 0 && (rc = unpack_look(&u, 2)) == 0) {
+    while (rc >= 0 && (rc = unpack_next(&u)) > 0 && (rc = unpack_look(&u, true)) == 0) {
         struct input in = unpack_input(&u);
 
         if (layout_find(&l, u.head, u.head_end, u.ended, LAYOUT_UNSAID, 0) < 0)

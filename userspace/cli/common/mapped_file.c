@@ -97,6 +97,18 @@ static int object_map(void *arg, struct form *form, const char *text, size_t byt
     return mapper_object(f->mapper, text, bytes, NULL, f->json.line_number);
 }
 
+/* The queue is empty before, so all that is in it is the refusal of a text that is not JSON. */
+static size_t line_map(void *arg, const char *text, size_t bytes)
+{
+    struct mapped_file *f = arg;
+    size_t end;
+
+    f->failure = mapper_object(f->mapper, text, bytes, &end, f->json.line_number);
+    if (end == 0)
+        f->queue_end = 0;
+    return end;
+}
+
 static int failed(struct mapped_file *f, int e)
 {
     const char *sentence = f->is_csv ? f->rows.error : f->json.error;
@@ -123,6 +135,7 @@ int mapped_file_open(struct mapped_file *f, const struct mapping *m, const struc
     if (e == 0)
         e = is_csv ? mapping_rows_open(&f->rows, f->mapper, m, in) : read_json_init(&f->json, in);
     f->json.read = object_map;
+    f->json.line_read = line_map;
     f->json.read_arg = f;
     return e < 0 ? failed(f, e) : 0;
 }
@@ -145,7 +158,7 @@ static void record_read(struct mapped_file *f)
     int rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
 
     f->has_ended = rc == 0;
-    f->failure = f->has_ended ? mapper_end(f->mapper) : rc < 0 ? rc : 0;
+    f->failure = f->has_ended ? mapper_end(f->mapper) : rc < 0 ? rc : f->failure;
 }
 
 ssize_t mapped_file_next(struct mapped_file *f, uint8_t *to, size_t cap)

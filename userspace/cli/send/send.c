@@ -376,7 +376,10 @@ static int input_open(struct send_events *e)
         fprintf(stderr, "sluice send: interrupted before any event was sent\n");
     else if (rc < 0)
         fprintf(stderr, "sluice send: %s: %s%s\n", e->name, e->error,
-                e->options->recognises ? "; nothing was sent" : "");
+                e->options->recognises ? "; nothing was sent"
+                : !e->options->format && e->csv.error[0] && e->csv.row.line_number == 1
+                    ? ". Without --csv, usual names and vendors' formats are recognised"
+                    : "");
     return rc < 0 ? SEND_BAD_INPUT : 0;
 }
 

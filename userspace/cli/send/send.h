@@ -164,7 +164,9 @@ struct send_events {
     const char *mapping_name, *mapping_text;
     struct mapped_file *mapped;
     struct number_style numbers; /* for it */
-    size_t mapped_bytes;         /* of the event that it has read last */
+    char id[48];                 /* for its next event, if that has none */
+    size_t id_bytes;
+    size_t mapped_bytes; /* of the event that it has read last */
 
     struct mapping *own_mapping; /* of --format, or made for this member */
     char *own_text;

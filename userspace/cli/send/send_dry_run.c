@@ -23,22 +23,37 @@ static void comment_print(const char *before, const char *text, size_t bytes)
     putchar('\n');
 }
 
-static void columns_print(const struct send_events *e)
+/* Shows the table's first row to the spare mapper, which then knows its columns. */
+static bool mapper_prepare(struct send_events *e, const struct mapping_context *context)
 {
-    const struct plan *p = e->plan;
-    char line[3 * SURVEY_NAME_BYTES];
+    struct csv_row *row = e->mapping != NULL && !e->is_json ? layout_rows(&e->layout) : NULL;
+    struct mapping_fault fault;
 
-    if (p == NULL || p->survey.columns == 0)
+    return row != NULL && csv_row_read(row) > 0 &&
+           mapper_begin(e->mapper, e->mapping, context, &fault) == 0 &&
+           mapper_header(e->mapper, row, &fault) >= 0;
+}
+
+static void columns_print(struct send_events *e)
+{
+    const struct mapping_context context = send_format_context(e);
+    const struct plan *p = e->plan;
+    const bool is_mapped = mapper_prepare(e, &context);
+
+    if (p->survey.columns == 0)
         return;
-    printf("#\n#   %-26s %-32s%s\n", "column", "first value", e->is_planned ? " becomes" : "");
+    printf("#\n#   %-26s %-32s%s\n", "column", "first value",
+           e->is_planned || is_mapped ? " becomes" : "");
     for (unsigned i = 0; i < p->survey.columns; i++) {
         const struct survey_column *c = &p->survey.column[i];
-        char number[16];
+        char line[4 * SURVEY_NAME_BYTES], fields[SURVEY_NAME_BYTES] = "", number[16];
+        const char *name = is_mapped && i < mapper_columns(e->mapper)
+                               ? mapper_column_describe(e->mapper, i, fields, sizeof fields)
+                               : c->name;
 
         snprintf(number, sizeof number, "(%u)", i + 1);
-        snprintf(line, sizeof line, "%-26s %-32s %s", c->name[0] != '\0' ? c->name : number,
-                 c->first,
-                 !e->is_planned                            ? ""
+        snprintf(line, sizeof line, "%-26s %-32s %s", *name != '\0' ? name : number, c->first,
+                 !e->is_planned                            ? fields
                  : strcmp(p->field[i], PLAN_LEFT_OUT) == 0 ? "(left out)"
                                                            : p->field[i]);
         comment_print("  ", line, strlen(line));

@@ -13,8 +13,6 @@
 #include "cli/common/cli.h"
 #include "import/file/foreign.h"
 
-#define LOOK_LINES 2u /* of a pipe, before a pause counts: a header and a row */
-
 #define refuse(e, ...) text_refuse((e)->error, sizeof((e)->error), __VA_ARGS__)
 
 static bool is_stdin(const char *path) { return strcmp(path, "-") == 0; }
@@ -138,7 +136,7 @@ static int member_open(struct send_events *e)
     full_name_make(e);
     e->kind[0] = '\0';
     e->place = 0;
-    if (unpack_look(&e->unpack, o->recognises ? LOOK_LINES : 0) < 0)
+    if (unpack_look(&e->unpack, o->recognises) < 0)
         return refuse(e, "%s", e->unpack.error);
     if (o->recognises)
         rc = send_recognise(e);

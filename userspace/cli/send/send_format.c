@@ -16,10 +16,9 @@ bool send_options_fit_mappings(const struct send_options *o)
 {
     const struct table_options *t = &o->table;
 
-    return t->maps == 0 && t->columns == NULL && t->type == NULL && t->bar_length == NULL &&
-           t->rest == TABLE_REST_REFUSE && t->price_decimals == 0 && !t->has_time_unit &&
-           !o->round.on && !o->text_ids && !o->base64_ids && !o->now &&
-           o->numbers == FORM_NUMBERS_UNSAID;
+    return t->maps == 0 && t->columns == NULL && t->type == NULL && t->rest == TABLE_REST_REFUSE &&
+           t->price_decimals == 0 && !t->has_time_unit && !o->round.on && !o->text_ids &&
+           !o->base64_ids && !o->now && o->numbers == FORM_NUMBERS_UNSAID;
 }
 
 int send_format_check(struct send_options *o)
@@ -80,6 +79,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .symbol = o->table.symbol,
         .date = o->table.date,
         .zone = o->table.time_zone,
+        .bar_length = o->table.bar_length,
         .date_order = o->table.date_order,
         .number = e->numbers.on ? number_take : NULL,
         .number_arg = &e->numbers,
@@ -110,19 +110,26 @@ void send_format_close(struct send_events *e)
     e->mapped = NULL;
 }
 
-/* An event without an id gets one of this run, so that a new connection does not store it twice. */
+/* An event without an id gets one of this run, so that a new connection does not store it twice.
+ * The id and the clock are made anew only for every tenth event. */
 int send_format_next(struct send_events *e, struct send_batch *batch)
 {
     struct mapping_context *c = &e->mapped->context;
-    char id[48], *end = text_uint64_put(id, e->options->generate.run);
     ssize_t n;
 
-    *end++ = '/';
-    c->id = id;
-    c->id_bytes = (size_t)(text_uint64_put(end, e->next++) - id);
-    c->now_ns = clock_unix_ns();
+    if (batch->n == 0 || e->id[e->id_bytes - 1] == '9') {
+        char *end = text_uint64_put(e->id, e->options->generate.run);
+
+        *end++ = '/';
+        e->id_bytes = (size_t)(text_uint64_put(end, e->next) - e->id);
+        c->now_ns = clock_unix_ns();
+    } else {
+        e->id[e->id_bytes - 1]++;
+    }
+    e->next++;
+    c->id = e->id;
+    c->id_bytes = e->id_bytes;
     n = mapped_file_next(e->mapped, batch->data + batch->bytes, SEND_EVENT_BYTES_MAX);
-    c->id = NULL;
     e->filtered += e->mapped->left_out;
     e->mapped->left_out = 0;
     e->mapped_bytes = n > 0 ? (size_t)n : 0;

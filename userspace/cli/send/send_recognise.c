@@ -90,6 +90,8 @@ static void plan_say(struct send_events *e)
         say(e, ", %s first", o->date_order == DATE_ORDER_DAY_FIRST ? "day" : "month");
     if (o->numbers.mark == ',')
         say(e, ", decimal commas");
+    if (e->is_json && plan_column(p, "price") != NULL && plan_column(p, "size") == NULL)
+        say(e, ", no member for the size, which is stored as 0");
     if (plan_column(p, "source") == NULL)
         say(e, ", source %s", e->source);
     if (plan_column(p, "id") == NULL && o->row_ids)
@@ -303,10 +305,14 @@ static int plain_json_take(struct send_events *e)
     size_t bytes;
     FILE *out;
 
+    if (p->survey.records == 0)
+        return e->unpack.ended
+                   ? refuse(e, "is broken JSON: its first record has no end")
+                   : refuse(e, "is JSON whose first record is broken, or longer than %u bytes",
+                            UNPACK_HEAD_BYTES);
     if (p->survey.columns == 0)
-        return refuse(e, "is JSON in no known format, and %s: --format NAME reads it by a mapping",
-                      p->survey.records > 0 ? "its records have no names"
-                                            : "does not begin with a whole record");
+        return refuse(e, "is JSON in no known format, and its records are no objects with names: "
+                         "--format NAME reads it by a mapping");
     e->is_planned = true;
     if (plan_settle(p, &e->layout) < 0)
         return refuse(e, "%s", p->error);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <zstd_errors.h>
 
+#include "base/clock.h"
 #include "base/text_fault.h"
 #include "base/utf8.h"
 #include "import/file/foreign.h"
@@ -252,6 +253,7 @@ static ssize_t zip_step(struct unpack *u, void *to, size_t bytes)
 
 static ssize_t contents_read(struct unpack *u, void *to, size_t bytes)
 {
+    const unsigned ratio_max = u->kind == UNPACK_ZSTD ? 1000 : 250; /* deflate ends at 1,032 */
     ssize_t n = u->error[0] != '\0' ? -EILSEQ : 0;
 
     while (n == 0 && !u->ended)
@@ -262,11 +264,11 @@ static ssize_t contents_read(struct unpack *u, void *to, size_t bytes)
                                      : zstd_step(u, to, bytes);
     u->plain_bytes += n > 0 ? (size_t)n : 0;
     if (u->plain_bytes > UNPACK_FREE_BYTES &&
-        u->plain_bytes / UNPACK_RATIO_MAX > u->packed_bytes - raw_left(u))
+        u->plain_bytes / ratio_max > u->packed_bytes - raw_left(u))
         return fail(u,
                     "unpacks to more than %u times its size, as a zip bomb does and market data "
                     "does not; if you trust it, unpack it yourself into sluice send -",
-                    UNPACK_RATIO_MAX);
+                    ratio_max);
     return n;
 }
 
@@ -371,21 +373,28 @@ static bool is_ready_within(const struct unpack *u, int ms)
     return u->is_file || u->ended || raw_left(u) > 0 || poll(&p, 1, ms) != 0;
 }
 
-int unpack_look(struct unpack *u, unsigned lines)
+/* A line of JSON, or the line after a header. */
+static bool has_record(const struct unpack *u)
 {
-    const int pause_ms = lines > 0 ? PAUSE_MS : 0;
+    const uint8_t *end = memchr(u->head, '\n', u->head_end);
+
+    return end != NULL && (*u->head == '{' || memrchr(u->head, '\n', u->head_end) != end);
+}
+
+int unpack_look(struct unpack *u, bool records)
+{
+    const uint64_t until_ns = clock_monotonic_ns() + NS_PER_S;
     enum unpack_kind inner;
 
     while (u->head_end < UNPACK_HEAD_BYTES &&
-           (lines > 0 || u->head_end == 0 || is_ready_within(u, pause_ms))) {
+           (u->is_file || u->head_end == 0 || (records && !has_record(u)) ||
+            is_ready_within(u, records && clock_monotonic_ns() < until_ns ? PAUSE_MS : 0))) {
         const ssize_t n = contents_read(u, u->head + u->head_end, UNPACK_HEAD_BYTES - u->head_end);
 
         if (n < 0 && memchr(u->head, '\n', u->head_end) == NULL)
             return (int)n;
         if (n <= 0) /* the reader gets an error after the bytes before it */
             break;
-        for (size_t i = 0; i < (size_t)n && lines > 0; i++)
-            lines -= u->head[u->head_end + i] == '\n';
         u->head_end += (size_t)n;
     }
     inner = kind_of(u->head, u->head_end);

@@ -6,7 +6,8 @@
  *
  * Thread:  one reader, one thread.
  * Memory:  UNPACK_HEAD_BYTES, 128 KiB, and the window of zstd: 128 MiB at most.
- * Limits:  contents of more than UNPACK_FREE_BYTES may be UNPACK_RATIO_MAX times their packed size.
+ * Limits:  contents of more than UNPACK_FREE_BYTES may be 250 times their packed size, and with
+ *          zstd 1,000 times.
  * Errors:  -EILSEQ and unpack.error, which goes on from the file's name. An error is final, and
  *          comes after all bytes that could be read: a broken input never seems to end.
  */
@@ -20,8 +21,7 @@
 #include "import/input.h"
 
 #define UNPACK_HEAD_BYTES 262144u
-#define UNPACK_FREE_BYTES (32u << 20)
-#define UNPACK_RATIO_MAX  200u
+#define UNPACK_FREE_BYTES (8u << 20)
 #define UNPACK_NAME_BYTES 512u
 
 enum unpack_kind { UNPACK_PLAIN, UNPACK_GZIP, UNPACK_ZSTD, UNPACK_ZIP };
@@ -57,9 +57,10 @@ void unpack_fini(struct unpack *u);
 /* Goes to the next member, or at first to the first one. Returns 1, 0 after the last, or an error.
  * The folders of an archive, and the files that systems hide in them, are no members. */
 int unpack_next(struct unpack *u);
-/* Looks at the member before it is read: u->head has u->head_end bytes then. If a pipe pauses after
- * `lines` lines, it does not wait for more. Refuses archives within archives. */
-int unpack_look(struct unpack *u, unsigned lines);
+/* Looks at the member before it is read: u->head has u->head_end bytes then. Of a pipe, it takes
+ * what is there, or with `records` waits for the first record, and a second for more. It refuses
+ * archives within archives. */
+int unpack_look(struct unpack *u, bool records);
 /* The member's contents, for a reader. */
 struct input unpack_input(struct unpack *u);
 /* "gzip", "zstd", "zip", or NULL. */

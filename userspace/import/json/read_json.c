@@ -145,6 +145,16 @@ static int event_read(struct read_json *r, struct form *f, struct line *line)
         lines_take(&r->lines, line->next, 1);
         return 1;
     }
+    if (r->at == 0 && !r->in_list && r->line_read != NULL && *line->text == '{' &&
+        line->text[line->bytes - 1] == '}' &&
+        (r->at = r->line_read(r->read_arg, line->text, line->bytes)) > 0) {
+        r->lines.record_bytes = r->at;
+        if (r->at == line->bytes) {
+            lines_take(&r->lines, line->next, 1);
+            r->at = 0;
+        }
+        return 1;
+    }
     rc = line->text[r->at] == '{' ? end_find(r, line, &end, &last, &lines) : 0;
     if (rc < 0)
         return rc;

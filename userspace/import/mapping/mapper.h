@@ -87,6 +87,9 @@ int mapper_begin(struct mapper *x, const struct mapping *m, const struct mapping
  * mapper_row() as well, or -EINVAL. Only text, cell and cells of a row are read. */
 int mapper_header(struct mapper *x, const struct csv_row *row, struct mapping_fault *fault);
 unsigned mapper_columns(const struct mapper *x);
+/* Writes the fields that read this column, with commas, and returns its name. */
+const char *mapper_column_describe(const struct mapper *x, unsigned column, char *ret,
+                                   size_t bytes);
 
 /* These three return 0, or the error of `take`. */
 int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line);

@@ -164,6 +164,33 @@ int mapper_header(struct mapper *x, const struct csv_row *row, struct mapping_fa
 
 unsigned mapper_columns(const struct mapper *x) { return x->columns; }
 
+static bool paths_read(const struct mapper *x, struct mapping_paths paths, unsigned cell)
+{
+    for (const struct mapping_path *p = paths.at; p != paths.end; p++) {
+        for (unsigned n = 0; p->base == BASE_NUMBERED && n < x->level_numbers; n++) {
+            if (x->numbered[p->slot][n] == cell)
+                return true;
+        }
+        if (x->cell_of[p->number] == &x->cell[cell])
+            return true;
+    }
+    return false;
+}
+
+const char *mapper_column_describe(const struct mapper *x, unsigned column, char *ret, size_t bytes)
+{
+    const struct mapping *m = x->mapping;
+
+    *ret = '\0';
+    for (const struct mapping_field *f = m->field; f < &m->field[m->fields]; f++) {
+        if (f->name != NULL && strstr(ret, f->name) == NULL &&
+            (paths_read(x, f->from, column + 1) || paths_read(x, f->parts, column + 1) ||
+             paths_read(x, f->date, column + 1)))
+            snprintf(ret + strlen(ret), bytes - strlen(ret), "%s%s", *ret ? ", " : "", f->name);
+    }
+    return x->cell[column + 1].name;
+}
+
 /* --- rows ------------------------------------------------------------------------------------- */
 
 char *mapper_row_put(struct mapper *x, char to[MAPPER_RECORD_BYTES_MAX],
