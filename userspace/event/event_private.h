@@ -1,5 +1,6 @@
 /*
- * event_private.h - what the files of event_view.h share.
+ * event_private.h - what the files of event_view.h share, and the quick path to an event's fields
+ * for table/columns/event_batch.c.
  */
 #ifndef SLUICE_EVENT_EVENT_PRIVATE_H
 #define SLUICE_EVENT_EVENT_PRIVATE_H

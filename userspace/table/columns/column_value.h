@@ -1,6 +1,6 @@
 /*
- * column_value.h - fits decimals, times and text into the types of columns, and says when that changes
- * them.
+ * column_value.h - fits decimals, times and text into the types of columns, and says when that
+ * changes them.
  *
  * Thread:  any; no state.
  */

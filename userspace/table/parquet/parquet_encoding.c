@@ -11,7 +11,7 @@
 
 #define RUN_MIN              32u /* zstd does better with shorter runs than the hybrid does */
 #define DICTIONARY_BYTES_MAX (1u << 20)
-#define REPEATS_MIN          16u /* if values repeat less often, zstd does better without a dictionary */
+#define REPEATS_MIN          16u /* with fewer, zstd does better without a dictionary */
 #define PROBES_MAX           64u /* values that were made to collide get no dictionary */
 
 /* --- PLAIN ------------------------------------------------------------------------------------ */
