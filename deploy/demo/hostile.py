@@ -148,7 +148,7 @@ MALFORMED += [("cut in the last byte of its " + name, 1, cut_events(i)[1]) for i
 # Events of types that nobody has named.
 UNKNOWN: list[tuple[str, Make]] = [
     ("type 0", lambda n: event(n, type_=b"\x08\x00")),
-    ("type 4", lambda n: event(n, type_=num(1, 4))),
+    ("type 5", lambda n: event(n, type_=num(1, 5))),
     ("type 127, which has no name", lambda n: event(n, type_=num(1, 127), detail=b"")),
     ("type 128", lambda n: event(n, type_=num(1, 128))),
     ("type -1", lambda n: event(n, type_=num(1, -1))),
@@ -161,12 +161,13 @@ REFUSED: list[tuple[str, str, int, Make]] = [
     ("a price that is a double", "decode_malformed", 1, lambda n: event(n, detail=trade(price=fixed64(1, 1)))),
     ("a source of 65 bytes", "decode_bounds", 1, lambda n: event(n, source=text(2, "s" * 65))),
     ("an id of 65 bytes", "decode_bounds", 1, lambda n: event(n, ident=text(3, b"i" * 65))),
-    ("a symbol of 33 bytes", "decode_bounds", 1, lambda n: event(n, symbol=text(5, "S" * 33))),
-    ("a venue of 9 bytes", "decode_bounds", 1, lambda n: event(n, detail=trade(venue=text(5, "V" * 9)))),
+    ("a symbol of 81 bytes", "decode_bounds", 1, lambda n: event(n, symbol=text(5, "S" * 81))),
+    ("a venue of 33 bytes", "decode_bounds", 1, lambda n: event(n, detail=trade(venue=text(5, "V" * 33)))),
     ("17 attributes", "decode_bounds", 1,
      lambda n: event(n, more=b"".join(pair("k%d" % i, "v") for i in range(17)))),
     ("an attribute of 129 bytes", "decode_bounds", 1, lambda n: event(n, more=pair("k", "v" * 129))),
-    ("51 levels", "decode_bounds", 3, lambda n: snapshot(n, *[(1000 - i, 1) for i in range(51)])),
+    ("a book's currency of 17 bytes", "decode_bounds", 3,
+     lambda n: event(n, type_=num(1, 3), detail=text(8, text(8, "C" * 17)))),
     ("a traceparent of 26 bytes", "decode_bounds", 1, lambda n: event(n, more=text(11, b"t" * 26))),
     ("a trade without detail", "type_detail_mismatch", 1, lambda n: event(n, detail=b"")),
     ("a quote with a trade's detail", "type_detail_mismatch", 2, lambda n: event(n, type_=num(1, 2))),
@@ -227,7 +228,7 @@ def batch(*events: bytes, more: bytes = b"") -> bytes:
 # What is beside others in a batch: of a type that is known, and refused for itself.
 BESIDE, BESIDE_REASON = b"\x08\x01", ("type_detail_mismatch", 1)
 NO_TYPE, ANY = batch(b""), batch(BESIDE)
-STRANGERS = [num(1, 4), num(1, 127) + text(2, "hostile"), text(2, "hostile"), b"\x08"]
+STRANGERS = [num(1, 5), num(1, 127) + text(2, "hostile"), text(2, "hostile"), b"\x08"]
 RECEIPT_WANTED = num(4, 1)
 BATCH_EVENTS_MAX = 1024
 

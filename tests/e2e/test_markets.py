@@ -193,7 +193,7 @@ def test_long_symbols_are_kept_apart():
         for symbol, price in wanted.items():
             events = query("--symbol", symbol, of=n)
             expect_equal([(e["symbol"], e["price"]) for e in events], [(symbol, price)] * 40, "events")
-            expect_equal(events[-1]["risk"], 0, "each symbol has its own usual price")
+            expect_equal((events[0].get("risk"), events[-1]["risk"]), (None, 0), "each symbol has its own usual price")
             expect_equal({(b["symbol"], b["low"], b["high"]) for b in query("--symbol", symbol, "--bars", "1h", of=n)},
                          {(symbol, price, price)}, "bars")
         said = n.cli("tail", "--from", "first", "--no-follow", "--symbol", SYMBOLS[-1]).stdout

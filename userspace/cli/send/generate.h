@@ -34,7 +34,7 @@ struct generate_options {
 
 /* The defaults: source "generate", 100 symbols, 30 trades to 60 quotes to 10 books. */
 void generate_options_init(struct generate_options *o);
-/* Reads "trade:3,quote:6,book:1,custom:1,bar:1" into o's mix. Types that are not named get no share. */
+/* Reads "trade:3,quote:6,book:1,bar:1" into o's mix. Types that are not named get no share. */
 int generate_parse_mix(struct generate_options *o, const char *text);
 
 struct generate;

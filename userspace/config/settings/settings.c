@@ -49,6 +49,7 @@ static bool is_name(const char *s)
 
 static void name_set(struct settings *s, uint32_t type, const char *name)
 {
+    assert(type < SETTINGS_TYPES && strlen(name) < SETTINGS_NAME_BYTES);
     memset(s->name[type], 0, SETTINGS_NAME_BYTES);
     memcpy(s->name[type], name, strlen(name));
 }

@@ -54,8 +54,8 @@
  *   shadow               promote          puts all of these in force at once
  *                        discard          drops them
  *
- * <type> is trade, quote, orderbook, bar, _other (all events of unknown types), a name from type.<name>,
- * or a number 64..127. <network> is an
+ * <type> is trade, quote, orderbook, bar, _other (all events of unknown types), a name from
+ * type.<name>, or a number 64..127. With type.bar, the built-in bar is _bar. <network> is an
  * IPv4 or IPv6 address with or without /bits; of those that hold a source the one with most bits
  * counts, and an IPv6 network holds no IPv4 source. At most SETTINGS_SOURCES_MAX networks are
  * listed, those of the shadow included.
