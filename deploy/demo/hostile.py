@@ -277,7 +277,7 @@ def of_dropped_type(kind: int) -> tuple[list[Datagram], list[Batch]]:
         ("a dropped type", "type_dropped", good),
         ("a dropped type that nobody has looked into", "type_dropped", num(1, kind)),
         ("a batch of a dropped type", "type_dropped", batch(good, good, timeless)),
-        ("a batch of a dropped and an unknown type", "type_dropped", batch(num(1, 4), good)),
+        ("a batch of a dropped and an unknown type", "type_dropped", batch(num(1, 5), good)),
     ], [
         ("a dropped type that wants a receipt", 1, {("type_not_admitted", kind): 2},
          batch(good, good, more=RECEIPT_WANTED)),

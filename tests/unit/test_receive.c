@@ -178,8 +178,8 @@ static void a_lower_class_has_its_turn_while_a_higher_one_fills_every_block(void
 
 static void a_batch_is_dropped_whole_only_if_nobody_waits_and_nothing_in_it_is_taken(void **state)
 {
-    static const uint8_t unknown[] = { 0x0a, 0x02, 0x08, 0x04, 0x0a, 0x00 };
-    static const uint8_t asks[] = { 0x0a, 0x02, 0x08, 0x04, 0x0a, 0x00, 0x20, 0x01 };
+    static const uint8_t unknown[] = { 0x0a, 0x02, 0x08, 0x05, 0x0a, 0x00 };
+    static const uint8_t asks[] = { 0x0a, 0x02, 0x08, 0x05, 0x0a, 0x00, 0x20, 0x01 };
     static uint8_t batch[4096], reply[4096];
     uint8_t trade[512];
     struct rig r;
