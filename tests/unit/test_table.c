@@ -43,6 +43,7 @@ static struct {
     unsigned calls, fail_at; /* of the bucket; 0: none fails */
     bool fails_late;         /* the call is carried out, but its answer is lost */
     bool is_full;
+    uint64_t remove_ns; /* that each removal takes */
 } t;
 
 /* --- the log ---------------------------------------------------------------------------------- */
@@ -150,6 +151,7 @@ static int faulty_list(struct bucket *b, struct bucket_call *c, const struct buc
 
 static int faulty_remove(struct bucket *b, struct bucket_call *c, const struct bucket_object *o)
 {
+    t.now_ns += t.remove_ns;
     return MAY_FAIL(remove(b, c, o));
 }
 
@@ -361,6 +363,26 @@ static void a_record_that_cannot_be_read_holds_up_only_its_own_files(void **stat
     skip_hours(1);
     assert_int_equal(figures()->state.files, 2);
     assert_table(20);
+}
+
+static void slow_removals_do_not_make_events_late(void **state)
+{
+    uint64_t added_ns;
+
+    for (unsigned i = 0; i < 4; i++) {
+        add(TRADE, 1, 1, 50);
+        run(32);
+    }
+    skip_hours(1);
+    t.table.snapshot_age_s_max = 0;
+    t.remove_ns = NS_PER_S / 2;
+    restart();
+    added_ns = t.now_ns;
+    add(QUOTE, 1, 0, 10);
+    while (figures()->state.rows < 210)
+        t.now_ns += step(t.writer, 1) ? 0 : NS_PER_S;
+    assert_in_range((t.now_ns - added_ns) / NS_PER_S, 0, t.table.delay_s_max);
+    assert_table(210);
 }
 
 /* --- faults ----------------------------------------------------------------------------------- */
@@ -650,6 +672,24 @@ static void a_large_day_is_written_again_only_for_many_late_events(void **state)
     assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, 1000000), 2);
 }
 
+static void a_late_event_does_not_make_the_writer_read_months_of_the_log(void **state)
+{
+    struct data_file at[] = {
+        { TODAY - 99, TRADE, DATA_COMPACTED, .first = 1, .last = 100000000, .rows = 2 },
+        { TODAY - 99, TRADE, DATA_APPENDED, .first = 100000001, .last = 100000001, .rows = 1 },
+    };
+    const struct table_facts facts = { &(struct data_files){ at, 2, 2 }, &(struct expiry){ 0 },
+                                       .now_ns = BEGIN_NS };
+    struct data_files selection = { 0 };
+
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 0);
+    at[1].rows = 2000;
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 2);
+    data_files_fini(&selection);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
@@ -660,6 +700,7 @@ int main(void)
         TEST(a_day_that_goes_on_keeps_few_files),
         TEST(compaction_reads_only_the_records_of_its_files),
         TEST(a_record_that_cannot_be_read_holds_up_only_its_own_files),
+        TEST(slow_removals_do_not_make_events_late),
         TEST(any_call_of_the_bucket_may_fail_before_or_after_its_work),
         TEST(a_full_bucket_is_a_problem_until_it_has_room),
         TEST(two_leaders_at_once_write_each_event_once),
@@ -675,6 +716,7 @@ int main(void)
         TEST(retention_that_overtakes_the_writer_is_counted),
         TEST(files_follow_the_name_of_their_type),
         cmocka_unit_test(a_large_day_is_written_again_only_for_many_late_events),
+        cmocka_unit_test(a_late_event_does_not_make_the_writer_read_months_of_the_log),
     };
 
     report_init(REPORT_ERROR, REPORT_TEXT, STDERR_FILENO);

@@ -39,6 +39,9 @@ static bool joins(const struct data_file *f, uint8_t level, uint64_t later_rows)
 {
     if (f->level < level)
         return true;
+    /* A few late events may lie months apart in the log, which would all be read again. */
+    if (f->level == DATA_COMPACTED && f->last - f->first > TABLE_SMALL * later_rows)
+        return false;
     if (level == DATA_MERGED)
         return f->rows <= later_rows;
     return f->rows <= LATE_SHARE * later_rows ||

@@ -55,8 +55,11 @@ struct writer {
     struct data_files files;
 
     struct scan append;
-    uint64_t commit_ns,
-        commit_ns_max; /* when it ends if it has caught up, and if not; 0: not set */
+    /* When it ends if it has caught up, and if not; 0: not set. */
+    uint64_t commit_ns, commit_ns_max;
+    /* While it has work, the cleaning and the job rest for as long as their last step took. */
+    bool is_appending, has_to_rest;
+    uint64_t rest_until_ns;
 
     enum job job;
     struct scan rewrite;
@@ -108,7 +111,7 @@ static void unload(struct writer *w)
     end_job(w);
     scan_fini(&w->append);
     w->job_due_ns = 0;
-    w->is_loaded = false;
+    w->is_loaded = w->is_appending = w->has_to_rest = false;
 }
 
 static void begin_append(struct writer *w)
@@ -406,11 +409,10 @@ static int look(struct writer *w)
 
 static int clean(struct writer *w)
 {
-    int e;
+    int e = iceberg_clean(w->table, &w->call, keep_ms(w));
 
-    e = iceberg_clean(w->table, &w->call, keep_ms(w));
     w->part[PART_CLEAN].due_ns = w->moment.now_ns + (e > 0 ? 0 : keep_ms(w) * NS_PER_MS / 4);
-    e = e < 0 ? e : take_state(w);
+    e = e < 0 ? e : take_state(w) ?: e;
     if (e < 0)
         unload(w);
     return e;
@@ -567,9 +569,13 @@ static void note_result(struct writer *w, enum part part, int e)
     report_every(&limit, REPORT_NS, REPORT_WARN, "table_failed", "%s", p->problem);
 }
 
-/* A damaged table cannot be cleaned until it is rebuilt, and each attempt would end the rebuild. */
+static bool yields(enum part part) { return part == PART_CLEAN || part == PART_JOB; }
+
 static bool is_due(const struct writer *w, enum part part)
 {
+    if (yields(part) && w->is_appending && w->moment.now_ns < w->rest_until_ns)
+        return false;
+    /* A damaged table cannot be cleaned until it is rebuilt, and each attempt would end that. */
     if (part == PART_CLEAN &&
         (w->job == JOB_REPLACE || (w->job == JOB_REBUILD && w->part[part].retry_ns > 0)))
         return false;
@@ -583,6 +589,9 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
     const struct record_source *log = w->site.log;
     bool is_busy = false;
 
+    if (w->has_to_rest)
+        w->rest_until_ns = moment->now_ns + (moment->now_ns - w->moment.now_ns);
+    w->has_to_rest = false;
     w->moment = *moment;
     if (moment->history != w->history || moment->epoch != w->epoch)
         unload(w);
@@ -598,6 +607,8 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
         e = run[part](w);
         note_result(w, part, e);
         is_busy |= e > 0;
+        w->has_to_rest |= e > 0 && yields(part);
+        w->is_appending = part == PART_APPEND ? e > 0 : w->is_appending;
     }
     return is_busy;
 }
