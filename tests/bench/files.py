@@ -41,7 +41,8 @@ db, began = duckdb.connect(sys.argv[1]), time.monotonic()
 db.execute("CREATE TABLE ticks AS SELECT * FROM read_%s(?)" % sys.argv[3], [sys.argv[2]])
 db.execute("CHECKPOINT")
 print(time.monotonic() - began, db.execute("SELECT count(*) FROM ticks").fetchone()[0])"""
-CLICKHOUSE = """const [dir, file, kind] = process.argv.slice(1), db = new (require("chdb").Session)(dir), began = Date.now();
+CLICKHOUSE = """const [dir, file, kind] = process.argv.slice(1);
+const db = new (require("chdb").Session)(dir), began = Date.now();
 db.query(`CREATE TABLE ticks ENGINE = MergeTree ORDER BY (symbol, timestamp)
           SETTINGS allow_nullable_key = 1, fsync_after_insert = 1
           AS SELECT * FROM file('${file}', '${kind === "csv" ? "CSVWithNames" : "JSONEachRow"}')`);
@@ -76,7 +77,8 @@ def ticks() -> list[dict[str, str]]:
 
 def lines_of(kind: str, rows: list[dict[str, str]]) -> tuple[str, list[str]]:
     if kind == "json":
-        return "", ["{%s}\n" % ",".join('"%s":%s' % (c.replace("venue_t", "venueT"), row[c] if c in NUMBERS else '"%s"' % row[c])
+        return "", ["{%s}\n" % ",".join('"%s":%s' % (c.replace("venue_t", "venueT"),
+                                                     row[c] if c in NUMBERS else '"%s"' % row[c])
                                         for c in COLUMNS if row.get(c)) for row in rows]
     if kind in TRADES:
         return TRADES[kind][0], [
@@ -122,7 +124,7 @@ def peers(kind: str, path: str, ours: float) -> None:
     for name, command in (("duckdb", [programs.python(), "-c", DUCKDB]), ("clickhouse", ["node", "-e", CLICKHOUSE])):
         store = os.path.join(WORK, name + "-" + kind)
         seconds, rows = subprocess.run([*command, store, path, kind], env={**os.environ, "NODE_PATH": programs.chdb()},
-                                       stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+                                       stdout=subprocess.PIPE, text=True, check=True).stdout.split()[-2:]
         expect_equal(int(rows), EVENTS, name + "'s rows")
         print("peer %s send_%s_events_per_s %.0f events/s" % (name, kind, EVENTS / float(seconds)))
         print("ratio send_%s_events_per_s_%s %.2f" % (kind, name, ours * float(seconds) / EVENTS))

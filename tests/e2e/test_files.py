@@ -108,8 +108,9 @@ def random_events(kind):
                            tzinfo=datetime.timezone.utc)
     events = []
     for _ in range(chance.randrange(8, 30)):
-        at += datetime.timedelta(minutes=5) if kind == "bar" else datetime.timedelta(milliseconds=chance.randrange(9999))
-        prices = sorted(D(chance.randrange(1, 10 ** chance.randrange(3, 9))).scaleb(-chance.choice((2, 4))) for _ in "ab")
+        at += datetime.timedelta(milliseconds=300000 if kind == "bar" else chance.randrange(9999))
+        prices = sorted(D(chance.randrange(1, 10 ** chance.randrange(3, 9))).scaleb(-chance.choice((2, 4)))
+                        for _ in "ab")
         values = {"aggressor": chance.choice(("buy", "sell")), "high": prices[1], "askPrice": prices[1]}
         events.append({"type": kind, "at": at, "symbol": chance.choice(("AAA", "BRK B", "SUM", "MÜN")), **{
             f: values.get(f, chance.randrange(1, 10 ** 7) if f.lower().endswith(("size", "volume")) else prices[0])
@@ -133,7 +134,8 @@ def random_clock():
 
 
 def as_table(names, records):
-    separator, (group, mark) = chance.choice(",;\t|"), chance.choice((("", "."), (",", "."), (".", ","), ("\u00a0", ",")))
+    separator = chance.choice(",;\t|")
+    group, mark = chance.choice((("", "."), (",", "."), (".", ","), ("\u00a0", ",")))
     quotes, options = chance.random() < 0.2, []
 
     def cell(value, name):
@@ -164,7 +166,8 @@ def packed(data):
         lambda: data, lambda: gzip.compress(data[:cut]) + gzip.compress(data[cut:]),
         lambda: zstd(data[:cut]) + zstd(data[cut:]),
         lambda: zipped({"d/": b"", "__MACOSX/._a": b"\0\5\26\7", "README.txt": b"Hello", "d/a": data},
-                       chance.choice((zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)), *chance.choices((True, False), k=2))))()
+                       chance.choice((zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)),
+                       *chance.choices((True, False), k=2))))()
 
 
 def test_random_events_come_back_equal_from_every_form_and_by_the_printed_mapping():
@@ -250,6 +253,12 @@ def test_a_row_that_contradicts_the_first_ones_is_refused(first, later):
     expect(summary["sent"] == n and "line %d" % (n + 2) in said and "%d events were sent and stored" % n in said, said)
 
 
+def test_a_second_table_with_other_columns_ends_the_run_also_with_skip_bad():
+    table = HEADER + rows("TWO", 2) + HEADER + rows("TWO", 1, 2) + "Time,Ticker,Volume,Last\n" + rows("TWO", 2, 3)
+    summary, said = send(write("two", table), "--skip-bad", code=4)
+    expect(summary["accepted"] == 3 and "line 6: another header" in said, said)
+
+
 def tarred(data):
     to, member = io.BytesIO(), tarfile.TarInfo("a.csv")
     member.size = len(data)
@@ -268,7 +277,8 @@ def test_other_kinds_of_files_are_named_with_the_way_to_load_them():
             (zipped({"[Content_Types].xml": b"<Types/>"}), "workbook.*as CSV"), (b"<!DOCTYPE html>\n", "web page"),
             (zipped({"a.gz": gzip.compress(table)}), r"a.gz: is a nested archive \(gzip within zip\)"),
             (zstd(zipped({"a": table})), "nested archive"), (bytes(range(256)), "binary data"),
-            (b"a," * 1000000 + b"\n1,2\n", "more than 256 columns"), (b"a," * 300 + b"\n1,2\n", "more than 256 columns")]:
+            (b"a," * 1000000 + b"\n1,2\n", "more than 256 columns"),
+            (b"a," * 300 + b"\n1,2\n", "more than 256 columns")]:
         said = send(write("foreign", data), code=4)[1]
         expect(re.fullmatch("sluice send: .*foreign.*%s.*; nothing was sent\n" % words, said), said)
 
@@ -287,7 +297,8 @@ def failure(*args, **more):
                                   lambda data: zipped({"a": data}, zipfile.ZIP_STORED, True)])
 def test_a_truncated_archive_ends_with_a_sentence_and_no_cut_row_is_stored(pack):
     data, source = pack((HEADER + rows("CUT", 9000)).encode()), "cut%d" % chance.randrange(10 ** 9)
-    expect("is truncated" in failure(write("cut", data[:len(data) * chance.randrange(75, 90) // 100]), "--source", source))
+    path = write("cut", data[:len(data) * chance.randrange(75, 90) // 100])
+    expect("is truncated" in failure(path, "--source", source))
     last = json.loads(node.cli("query", "--json", "--source", source, "--order", "newest", "--limit", "1").stdout)
     expect(",CUT,%s,%d\n" % (last["price"], last["size"]) in rows("CUT", 9000), last)
 
@@ -299,7 +310,8 @@ def test_a_wrong_checksum_is_reported():
 
 def test_a_bomb_and_a_line_of_100_mb_end_the_run():
     beginning, megabyte = (HEADER + rows("BIG", 3)).encode(), gzip.compress(b"7" * 1000000)
-    expect("as a zip bomb does" in send(write("bomb", gzip.compress(beginning) + megabyte * 1000), "--skip-bad", code=4)[1])
+    bomb = write("bomb", gzip.compress(beginning) + megabyte * 1000)
+    expect("as a zip bomb does" in send(bomb, "--skip-bad", code=4)[1])
     with open(write("long", beginning + b"7" * 300000), "ab") as f:
         f.truncate(100_000_000)
     expect("line 5: longer than 262144 bytes" in failure(f.name))
@@ -381,7 +393,7 @@ def test_a_second_start_goes_on_after_ctrl_c_but_not_in_another_cluster():
     with Node("other") as other:
         expect_equal(send(*args, to=other)[0]["accepted"], 20050, "in another cluster")
     summary = send(*args)[0]
-    expect_equal((summary["sent_before"], summary["accepted"], notes()), (before, 20050 - before, []), "the second start")
+    expect_equal((summary["sent_before"], summary["accepted"], notes()), (before, 20050 - before, []), "again")
     expect_equal(int(node.cli("query", "--source", "again", "--count").stdout), 20050, "events")
 
 

@@ -1,6 +1,6 @@
 /*
- * fuzz_file.c - any bytes as a file of `sluice send FILE`: they are unpacked, their layout and their
- * columns are found, and their records are read as planned.
+ * fuzz_file.c - any bytes as a file of `sluice send FILE`: they are unpacked, their layout and
+ * their columns are found, and their records are read as planned.
  *
  * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed.
  */

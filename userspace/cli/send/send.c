@@ -377,7 +377,7 @@ static int input_open(struct send_events *e)
     else if (rc < 0)
         fprintf(stderr, "sluice send: %s: %s%s\n", e->name, e->error,
                 e->options->recognises ? "; nothing was sent"
-                : !e->options->format && e->csv.error[0] && e->csv.row.line_number == 1
+                : !e->options->format && e->csv.error[0] && e->csv.header.cells > 0
                     ? ". Without --csv, usual names and vendors' formats are recognised"
                     : "");
     return rc < 0 ? SEND_BAD_INPUT : 0;

@@ -50,7 +50,7 @@ static void member_print(FILE *out, const char *name, const char *text, size_t b
 {
     fprintf(out, "%s\"", name);
     for (size_t i = 0, n; i < bytes; i += n) {
-        char escaped[6 * 4 + 2];
+        char escaped[6 * 4 + 2] = "";
 
         n = utf8_bytes(text + i, bytes - i);
         if (n > 0)
@@ -77,12 +77,13 @@ void send_reject(FILE *out, const char *file, uint64_t line, const char *reason,
 void send_rows_add(struct send_batch *batch, const struct send_events *e)
 {
     const struct lines *l = send_events_lines(e);
+
+    if (batch->rows == NULL)
+        batch->rows = cli_alloc(sizeof *batch->rows + 4 * CSV_ROW_BYTES_MAX);
     const size_t i = batch->n - 1, at = i == 0 ? strlen(e->name) + 1 : batch->rows->at[i];
     /* One object may hold thousands of events. */
     const size_t bytes = at + l->record_bytes <= 4 * CSV_ROW_BYTES_MAX ? l->record_bytes : 0;
 
-    if (batch->rows == NULL)
-        batch->rows = cli_alloc(sizeof *batch->rows + 4 * CSV_ROW_BYTES_MAX);
     if (i == 0)
         strcpy(batch->rows->text, e->name);
     if (bytes > 0)

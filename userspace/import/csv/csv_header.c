@@ -569,6 +569,19 @@ static char *names_copy(const struct csv_row *row)
     return shorter ? shorter : text;
 }
 
+/* The maps of a plan go by place, and would fit any row. But each of its rows has a time. */
+static bool has_only_names(const struct csv_row *row)
+{
+    unsigned names = 0;
+
+    for (unsigned i = 0; i < row->cells; i++) {
+        if (is_value(cell_name(row, i)) || isdigit((unsigned char)*cell_name(row, i)))
+            return false;
+        names += strlen(cell_name(row, i)) > 1;
+    }
+    return names > 2;
+}
+
 enum csv_again csv_header_again(const struct csv_header *h, struct csv_row *row,
                                 const struct table_options *o)
 {
@@ -584,12 +597,8 @@ enum csv_again csv_header_again(const struct csv_header *h, struct csv_row *row,
     }
     if (same)
         return CSV_SAME_HEADER;
-    unsigned known = 0;
-
-    /* The maps of a plan go by place, and would fit any row. */
-    for (unsigned i = 0; o->numbers.on && i < row->cells; i++)
-        known += csv_name_field(cell_name(row, i)) != NULL;
-    return (o->numbers.on ? known + 1 : names_known(row, o)) > 2 ? CSV_OTHER_HEADER : CSV_NO_HEADER;
+    return (o->is_planned ? has_only_names(row) : names_known(row, o) > 2) ? CSV_OTHER_HEADER
+                                                                           : CSV_NO_HEADER;
 }
 
 /* The type says what the other cells mean, the day what times are: they come first. */

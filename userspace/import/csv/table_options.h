@@ -37,6 +37,7 @@ struct table_options {
     const char *columns;       /* their names, with commas, if the table has no header */
     const char *bar_length;    /* of bars that have none */
     struct number_style numbers;
+    bool is_planned;  /* file/plan.h has filled these in */
     bool day_is_time; /* a row has only a day, and happened at its beginning */
     enum date_order date_order;
     enum table_rest rest;

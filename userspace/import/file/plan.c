@@ -420,10 +420,10 @@ void plan_numbers_for_mapping(struct plan *p, const struct layout *l, char separ
 
 /* --- the length of bars --------------------------------------------------------------------- */
 
-/* A time of the first rows as if it were in UTC, or 0. */
-static uint64_t row_time(const struct plan *p, const struct csv_row *row, struct local_time *local)
+/* Returns the time that the columns of the day and the time give, as if it were in UTC, or 0. */
+static uint64_t row_time(const struct plan *p, const struct survey_column *const columns[2],
+                         const struct csv_row *row, struct local_time *local)
 {
-    const struct survey_column *columns[] = { plan_column(p, "day"), plan_column(p, "timestamp") };
     char text[2 * SURVEY_VALUE_BYTES + 16] = "", utc[TEXT_TIME_BYTES_MAX], *at = text;
     struct text_decimal d;
     uint64_t ns = 0;
@@ -449,6 +449,7 @@ static uint64_t row_time(const struct plan *p, const struct csv_row *row, struct
 static uint64_t gap_find(const struct plan *p, struct layout *l)
 {
     struct csv_row *row = l->kind == LAYOUT_TABLE ? layout_rows(l) : NULL;
+    const struct survey_column *columns[] = { plan_column(p, "day"), plan_column(p, "timestamp") };
     struct local_time local = { .order = p->options.date_order };
     uint64_t last_ns = 0, gap_ns = 0, gaps = 0, shortest = 0, divisor = 0;
     char error[128];
@@ -456,7 +457,7 @@ static uint64_t gap_find(const struct plan *p, struct layout *l)
     if (row == NULL || local_time_open(&local, p->options.date, "UTC", error, sizeof error) < 0)
         return 0;
     while (csv_row_read(row) > 0) {
-        const uint64_t ns = row_time(p, row, &local);
+        const uint64_t ns = row_time(p, columns, row, &local);
         uint64_t gap = ns > last_ns ? ns - last_ns : last_ns - ns;
 
         if (ns != 0 && last_ns != 0 && gap != 0) {
@@ -538,5 +539,6 @@ int plan_settle(struct plan *p, struct layout *l)
     length_settle(p, l);
     p->options.row_ids |= !p->keeps_ids && plan_column(p, "id") == NULL;
     p->options.separator = l->separator;
+    p->options.is_planned = true;
     return p->error[0] == '\0' ? 0 : -EINVAL;
 }

@@ -48,13 +48,14 @@ static void clock_print(FILE *out, const struct plan *p, const struct survey_col
 static void time_print(FILE *out, const struct plan *p)
 {
     const struct survey_column *time = plan_column(p, "timestamp"), *day = plan_column(p, "day");
+    const struct survey_column *from = time != NULL ? time : day;
 
-    if (time == NULL && day == NULL) {
+    if (from == NULL) {
         fputs("  timestamp: { value: arrival }\n", out);
         return;
     }
     fputs("  timestamp: { from: ", out);
-    path_print(out, p, time != NULL ? time : day);
+    path_print(out, p, from);
     if (time != NULL && day != NULL) {
         fputs(", date: ", out);
         path_print(out, p, day);

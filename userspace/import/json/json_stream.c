@@ -130,8 +130,7 @@ int json_stream_next(struct read_json *r, struct form *f)
         return broken(r, "a value is neither an object nor a list");
     if (rc == '{' && read_json_complete(r, f, text_of(l), l->end - l->begin, &bytes))
         end = JSON_SPAN_DONE;
-    while (r->written == 0 &&
-           (end = span_on(&span, l, &bytes)) == JSON_SPAN_MORE &&
+    while (r->written == 0 && (end = span_on(&span, l, &bytes)) == JSON_SPAN_MORE &&
            (rc = lines_more(l)) > 0)
         continue;
     if (rc < 0 && rc != -EFBIG)

@@ -24,8 +24,8 @@ struct read_json {
     size_t at;            /* what was read of the line that comes next */
     /* Reads one object, as json_event_read() does. A caller may put in its own. */
     int (*read)(void *arg, struct form *f, const char *text, size_t bytes);
-    /* May be NULL. Reads the object that begins the line, if that has its end. Returns its bytes, or
-     * 0 without having done anything. */
+    /* May be NULL. Reads the object that begins the line, if that has its end. Returns its bytes,
+     * or 0 without having done anything. */
     size_t (*line_read)(void *arg, const char *text, size_t bytes);
     void *read_arg;
     /* With `to`, an event that has a source, a time and an id goes there as protobuf, and not into
