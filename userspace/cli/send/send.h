@@ -168,6 +168,7 @@ struct send_events {
     size_t id_bytes;
     size_t mapped_bytes; /* of the event that it has read last */
 
+    const char *vendor;          /* --format names one, and each member gets the format that fits */
     struct mapping *own_mapping; /* of --format, or made for this member */
     char *own_text;
     struct mapping_set *ready;

@@ -127,7 +127,7 @@ static int member_open(struct send_events *e)
     e->source = o->source == NULL && o->recognises ? SEND_SOURCE : o->source;
     e->form.text_ids = o->text_ids;
     e->form.time_unit = o->time_unit;
-    e->mapping = o->format != NULL ? e->own_mapping : NULL;
+    e->mapping = o->format != NULL && e->vendor == NULL ? e->own_mapping : NULL;
     e->mapping_name = o->format_name;
     e->mapping_text = o->format != NULL ? e->own_text : NULL;
     e->numbers = o->table.numbers;

@@ -40,10 +40,22 @@ int send_format_find(struct send_events *e)
 {
     const struct send_options *o = e->options;
     const char *name = o->format_name, *text = e->tcp != NULL ? send_tcp_format(e->tcp) : NULL;
+    const char *ready =
+        name != NULL ? mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, name) : NULL;
+    char names[256];
     int rc;
 
-    if (text == NULL && name != NULL)
-        text = mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, name);
+    text = text != NULL ? text : ready;
+    /* A cluster's own format wins over a vendor's name. */
+    if (name != NULL && (text == NULL || (ready != NULL && strcmp(text, ready) == 0)) &&
+        mapping_vendor_names(name, names, sizeof names) > (ready != NULL)) {
+        if (o->recognises && (ready == NULL || strchr(name, '-') == NULL)) {
+            e->vendor = name;
+            return 0;
+        }
+        if (ready == NULL)
+            return cli_usage("%s has several formats: %s", name, names);
+    }
     if (text == NULL && name != NULL)
         return cli_error(SEND_USAGE, "there is no format \"%s\"; %s", name,
                          e->tcp != NULL ? "`sluice format list` shows the cluster's formats"
@@ -79,7 +91,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .symbol = o->table.symbol,
         .date = o->table.date,
         .zone = o->table.time_zone,
-        .bar_length = o->table.bar_length,
+        .bar_length = e->plan != NULL ? e->plan->options.bar_length : o->table.bar_length,
         .date_order = o->table.date_order,
         .number = e->numbers.on ? number_take : NULL,
         .number_arg = &e->numbers,

@@ -38,7 +38,9 @@ static void layout_say(struct send_events *e)
 {
     const struct layout *l = &e->layout;
 
-    if (e->is_json)
+    if (e->unpack.dbn != NULL)
+        say(e, "DBN");
+    else if (e->is_json)
         say(e, e->input.list_depth > 0 ? "a JSON list within an object"
                : l->is_list            ? "a JSON list"
                                        : "JSON lines");
@@ -113,6 +115,7 @@ static int ready_ask(struct send_events *e, struct mapping_sample sample)
     if (e->ready == NULL && (e->ready = mapping_set_make("", 0)) == NULL)
         return refuse(e, "%s", strerror(ENOMEM));
     sample.file = e->full_name;
+    sample.vendor = e->vendor;
     first = mapping_set_recognise(e->ready, e->mapper, &sample, &second);
     if (second != NULL)
         return refuse(e, "fits two formats: --format %s or --format %s says which it has",
@@ -186,6 +189,22 @@ static int ready_ask_beginning(struct send_events *e)
     return rc;
 }
 
+/* A vendor's plain name is that of its format for JSON, if it has one. */
+static int vendor_take(struct send_events *e)
+{
+    const struct named_mapping *plain = mapping_set_find(e->ready, e->vendor);
+    char names[256];
+
+    if (e->is_json && plain != NULL && plain->mapping != NULL) {
+        e->mapping = plain->mapping;
+        e->mapping_text = plain->text;
+        return 1;
+    }
+    mapping_vendor_names(e->vendor, names, sizeof names);
+    return refuse(e, "looks like none of the formats of %s: --format NAME chooses one of %s",
+                  e->vendor, names);
+}
+
 /* --- tables --------------------------------------------------------------------------------- */
 
 static bool is_export(const struct survey *s)
@@ -206,6 +225,23 @@ static bool line_skip(void *events, const char *line, size_t bytes)
     return is_total || layout_is_blank(line, bytes, e->input.separator);
 }
 
+/* Weekly and monthly bars have the header of daily ones, so only their dates tell them apart. */
+static const char *days_length_find(struct layout *l)
+{
+    struct csv_row *row = layout_rows(l);
+    int32_t day, last = 0, gap = INT32_MAX;
+    bool unsaid;
+
+    for (unsigned i = 0; row != NULL && i < RECORDS_TRIED && csv_row_read(row) > 0; i++) {
+        if (local_day_read(DATE_ORDER_UNSAID, row->text + row->cell[0].at, row->cell[0].bytes, &day,
+                           &unsaid) == 0)
+            continue;
+        gap = last != 0 && abs(day - last) < gap ? abs(day - last) : gap;
+        last = day;
+    }
+    return gap >= 5 && gap <= 7 ? "1w" : gap >= 28 && gap <= 31 ? "1mo" : NULL;
+}
+
 static int table_recognise(struct send_events *e)
 {
     struct plan *p = e->plan;
@@ -221,6 +257,9 @@ static int table_recognise(struct send_events *e)
     if (survey_table(&p->survey, l, p->options.columns) < 0)
         return refuse(e, "%s", l->error);
     rc = e->mapping != NULL ? 1 : ready_ask_table(e);
+    rc = rc == 0 && e->vendor != NULL ? vendor_take(e) : rc;
+    if (rc > 0 && p->options.bar_length == NULL && strstr(e->mapping_text, "$file.length") != NULL)
+        p->options.bar_length = days_length_find(l);
     layout_say(e);
     if (rc > 0) {
         plan_numbers_for_mapping(p, l, mapping_separator(e->mapping));
@@ -361,11 +400,14 @@ static int json_recognise(struct send_events *e)
         rc = has_format ? l->lists == 0 || mapping_takes_whole(e) : ready_ask_records(e, 0);
     if (rc == 0 && e->options->list == NULL && !has_format)
         rc = ready_ask_beginning(e);
+    if (rc == 0 && e->options->list == NULL && e->vendor != NULL)
+        rc = vendor_take(e);
     if (rc == 0 &&
         (e->options->list != NULL || (l->lists > 0 && (has_format || !is_own_json(e, 0))))) {
         at = list_enter(e);
         rc = at < 0 ? (int)at : has_format ? 1 : ready_ask_records(e, (size_t)at);
     }
+    rc = rc == 0 && e->vendor != NULL ? vendor_take(e) : rc;
     layout_say(e);
     if (rc != 0)
         return rc;
@@ -386,7 +428,7 @@ int send_recognise(struct send_events *e)
     int rc;
 
     e->is_planned = false;
-    if (layout_find(&e->layout, u->head, u->head_end, u->ended,
+    if (layout_find(&e->layout, u->head, u->head_end, u->ended && u->dbn == NULL,
                     is_table                    ? LAYOUT_TABLE
                     : o->from == SEND_FROM_JSON ? LAYOUT_JSON
                                                 : LAYOUT_UNSAID,

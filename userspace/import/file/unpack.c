@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/text_fault.h"
 #include "base/utf8.h"
+#include "import/file/dbn.h"
 #include "import/file/foreign.h"
 
 #define RAW_BYTES 131072u /* holds the name and the extra field of a zip's header */
@@ -345,6 +346,8 @@ int unpack_next(struct unpack *u)
 {
     int rc;
 
+    dbn_close(u->dbn);
+    u->dbn = NULL;
     if (u->kind != UNPACK_ZIP)
         return u->members++ == 0;
     do {
@@ -381,6 +384,25 @@ static bool has_record(const struct unpack *u)
     return end != NULL && (*u->head == '{' || memrchr(u->head, '\n', u->head_end) != end);
 }
 
+static ssize_t dbn_input_read(void *u, void *to, size_t bytes)
+{
+    return contents_read(u, to, bytes);
+}
+
+/* Replaces the head by its rows. */
+static int dbn_look(struct unpack *u)
+{
+    ssize_t n;
+
+    u->dbn = dbn_open(&(struct input){ .read = dbn_input_read, .arg = u }, u->head, u->head_end,
+                      u->error, sizeof u->error);
+    if (u->dbn == NULL)
+        return fail(u, "cannot be read: %s", strerror(ENOMEM));
+    n = dbn_read(u->dbn, u->head, UNPACK_HEAD_BYTES);
+    u->head_end = n > 0 ? (size_t)n : 0;
+    return n < 0 ? (int)n : 0;
+}
+
 int unpack_look(struct unpack *u, bool records)
 {
     const uint64_t until_ns = clock_monotonic_ns() + NS_PER_S;
@@ -397,6 +419,8 @@ int unpack_look(struct unpack *u, bool records)
             break;
         u->head_end += (size_t)n;
     }
+    if (dbn_begins(u->head, u->head_end))
+        return dbn_look(u);
     inner = kind_of(u->head, u->head_end);
     if (inner == UNPACK_PLAIN)
         return 0;
@@ -410,7 +434,7 @@ static ssize_t input_read(void *arg, void *to, size_t bytes)
     struct unpack *u = arg;
 
     if (u->head_at == u->head_end)
-        return contents_read(u, to, bytes);
+        return u->dbn != NULL ? dbn_read(u->dbn, to, bytes) : contents_read(u, to, bytes);
     bytes = bytes < u->head_end - u->head_at ? bytes : u->head_end - u->head_at;
     memcpy(to, u->head + u->head_at, bytes);
     u->head_at += bytes;
@@ -421,7 +445,8 @@ static bool input_ready(void *arg)
 {
     const struct unpack *u = arg;
 
-    return u->head_at < u->head_end || is_ready_within(u, 0);
+    return u->head_at < u->head_end || (u->dbn != NULL && dbn_is_ready(u->dbn)) ||
+           is_ready_within(u, 0);
 }
 
 struct input unpack_input(struct unpack *u)
@@ -456,6 +481,8 @@ void unpack_fini(struct unpack *u)
 {
     inflateEnd(&u->z);
     ZSTD_freeDStream(u->zstd);
+    dbn_close(u->dbn);
+    u->dbn = NULL;
     free(u->raw);
     free(u->head);
     u->zstd = NULL;

@@ -44,6 +44,7 @@ struct unpack {
     unsigned members;
     z_stream z;
     ZSTD_DStream *zstd;
+    struct dbn *dbn; /* the member is DBN, and is given as CSV */
     struct {
         bool is_stored, has_descriptor, is_64;
         uint32_t crc, crc_seen;

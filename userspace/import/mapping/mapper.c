@@ -82,7 +82,10 @@ static const char *file_parts_find(struct mapper *x)
         const char *name = p->base == BASE_FILE ? p->text + strlen("$file.") : NULL;
         const bool is_symbol = name != NULL && strcmp(name, "symbol") == 0;
         const bool is_date = name != NULL && strcmp(name, "date") == 0;
-        const char *given = is_symbol ? x->context->symbol : is_date ? x->context->date : NULL;
+        const char *given = is_symbol                                     ? x->context->symbol
+                            : is_date                                     ? x->context->date
+                            : name != NULL && strcmp(name, "length") == 0 ? x->context->bar_length
+                                                                          : NULL;
         struct text part = mapping_text(given != NULL ? given : "");
 
         if (name == NULL)
@@ -419,10 +422,11 @@ bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct m
                         ? &x->tree.node[x->tree.node[1].first]
                         : &x->tree.node[1]);
     for (const struct mapping_case *k = m->recognise; k != NULL && !fits; k = k->next) {
-        fits = (k->file.at == NULL ||
-                mapping_file_fits(k->file, s->file, NULL, &(struct text){ 0 })) &&
-               (k->header.at != NULL ? header > 0 && header_fits(x, k->header, s->may_have_more)
-                                     : header == 0 && mapper_case_fits(x, k));
+        fits =
+            (k->file.at == NULL || mapping_file_fits(k->file, s->file, NULL, &(struct text){ 0 }) ||
+             mapping_file_fits(k->file, s->vendor, NULL, &(struct text){ 0 })) &&
+            (k->header.at != NULL ? header > 0 && header_fits(x, k->header, s->may_have_more)
+                                  : header == 0 && mapper_case_fits(x, k));
     }
     x->context = NULL;
     return fits;

@@ -111,6 +111,7 @@ struct mapping_sample {
     const struct csv_row *row; /* the first row of a table, or NULL and */
     const char *json;          /* an object or list */
     size_t json_bytes;
+    const char *vendor; /* whom the user has named, or NULL; it also counts as the file's name */
     bool may_have_more; /* columns than a long header of a format */
 };
 

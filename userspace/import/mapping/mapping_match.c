@@ -2,8 +2,8 @@
  * mapping_match.c - compares a value with the words and patterns of a mapping.
  *
  * In a pattern, * is any text, # a digit, {date} a date, and any other {name} a text that is not
- * empty. Case does not count. Only the last * or {name} is ever tried again, so a match takes at
- * most the product of the two lengths.
+ * empty; {SYMBOL} takes no small letters. Elsewhere case does not count. Only the last * or {name}
+ * is ever tried again, so a match takes at most the product of the two lengths.
  */
 #include <ctype.h>
 #include <strings.h>
@@ -80,7 +80,9 @@ static size_t sign_bytes(const char *p, bool is_date, const char *at, const char
         return 0;
     if (is_date)
         return local_day_read(DATE_ORDER_UNSAID, at, (size_t)(end - at), &day, &unsaid);
-    return *p == '{' || (*p == '#' ? is_digit(*at) : tolower((uint8_t)*p) == tolower((uint8_t)*at));
+    if (*p == '{')
+        return p[1] != 'S' || !islower((uint8_t)*at);
+    return *p == '#' ? is_digit(*at) : tolower((uint8_t)*p) == tolower((uint8_t)*at);
 }
 
 bool mapping_pattern_fits(const char *p, struct text v, const char *name, struct text *ret)
@@ -88,20 +90,20 @@ bool mapping_pattern_fits(const char *p, struct text v, const char *name, struct
     const char *at = v.at, *const end = v.at + v.bytes;
     const char *again_p = NULL, *again_at = NULL; /* after the last part that can grow */
     struct text part = *ret;
-    bool part_grows = false;
+    bool part_grows = false, is_capital = false;
 
     while (*p != '\0' || at < end) {
         const char *close = *p == '{' ? strchr(p, '}') : p;
         const bool is_date = *p == '{' && strncmp(p, "{date}", 6) == 0;
         const bool is_wanted =
-            *p == '{' && (name == NULL || (strncmp(p + 1, name, strlen(name)) == 0 &&
+            *p == '{' && (name == NULL || (strncasecmp(p + 1, name, strlen(name)) == 0 &&
                                            p + 1 + strlen(name) == close));
         const size_t bytes = *p == '*' ? 0 : sign_bytes(p, is_date, at, end);
 
         if (*p == '*' && p[1] == '\0')
             break;
         if (*p != '*' && bytes == 0) {
-            if (again_p == NULL || again_at == end)
+            if (again_p == NULL || again_at == end || (is_capital && islower((uint8_t)*again_at)))
                 return false;
             p = again_p;
             at = ++again_at;
@@ -115,6 +117,7 @@ bool mapping_pattern_fits(const char *p, struct text v, const char *name, struct
             again_p = close + 1;
             again_at = at;
             part_grows = is_wanted;
+            is_capital = *p == '{' && p[1] == 'S';
         }
         p = close + 1;
     }

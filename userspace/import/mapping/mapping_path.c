@@ -65,7 +65,8 @@ int compiler_bool_read(struct compiler *c, const struct yaml_node *n, bool *ret)
 int compiler_pattern_check(struct compiler *c, const struct yaml_node *n)
 {
     for (const char *at = n->text; (at = strchr(at, '{')) != NULL; at++) {
-        if (at[1 + strspn(at + 1, "abcdefghijklmnopqrstuvwxyz_")] != '}')
+        if (at[1 + strspn(at + 1, "abcdefghijklmnopqrstuvwxyz_")] != '}' &&
+            strncmp(at, "{SYMBOL}", 8) != 0)
             return REFUSE(c, n, "a part of a pattern is written as {name}, in small letters");
     }
     return scalar_check(c, n);
@@ -194,7 +195,7 @@ static int file_part_check(struct compiler *c, const struct yaml_node *n)
         if (strstr(w->written.at, part) != NULL)
             return 0;
     }
-    return strcmp(name, "symbol") == 0 || strcmp(name, "date") == 0
+    return strcmp(name, "symbol") == 0 || strcmp(name, "date") == 0 || strcmp(name, "length") == 0
                ? 0
                : REFUSE(c, n, "no pattern of the key file has the part %s", part);
 }

@@ -6,6 +6,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -52,6 +53,28 @@ const char *mapping_list_find(const char *list, size_t bytes, const char *name)
             return text_of(at);
     }
     return NULL;
+}
+
+bool mapping_is_of_vendor(const char *name, const char *vendor)
+{
+    const size_t n = strlen(vendor);
+
+    return strncmp(name, vendor, n) == 0 && (name[n] == '\0' || name[n] == '-');
+}
+
+unsigned mapping_vendor_names(const char *vendor, char *to, size_t bytes_max)
+{
+    unsigned names = 0;
+
+    to[0] = '\0';
+    for (const char *at = mapping_ready_list; at < mapping_ready_list + mapping_ready_list_bytes;
+         at = mapping_list_next(at)) {
+        const size_t used = strlen(to);
+
+        if (mapping_is_of_vendor(at, vendor))
+            snprintf(to + used, bytes_max - used, "%s%s", names++ > 0 ? ", " : "", at);
+    }
+    return names;
 }
 
 bool mapping_name_is_good(const char *name)
@@ -147,7 +170,9 @@ const struct named_mapping *mapping_set_recognise(const struct mapping_set *s, s
     for (size_t i = 0; i < s->entries && *ret_second == NULL; i++) {
         const struct named_mapping *n = entry_use(&s->entry[i]);
 
-        if (n->mapping != NULL && mapper_recognises(x, n->mapping, sample))
+        if (n->mapping != NULL &&
+            (sample->vendor == NULL || mapping_is_of_vendor(n->name, sample->vendor)) &&
+            mapper_recognises(x, n->mapping, sample))
             *(first == NULL ? &first : ret_second) = n;
     }
     return first;

@@ -28,6 +28,11 @@ const char *mapping_list_find(const char *list, size_t bytes, const char *name);
 /* The name after this one. */
 const char *mapping_list_next(const char *name);
 
+/* Is the format's name the vendor's, or does it begin with that and a '-'? */
+bool mapping_is_of_vendor(const char *name, const char *vendor);
+/* Writes the names of the vendor's ready formats, with commas. Returns how many there are. */
+unsigned mapping_vendor_names(const char *vendor, char *to, size_t bytes_max);
+
 /* Is it 1 to 48 letters, digits, '_' and '-', with a letter or a digit first? */
 bool mapping_name_is_good(const char *name);
 

@@ -53,6 +53,7 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
                                        struct http_events *ret)
 {
     const struct named_mapping *n = mapping_set_find(w->stages.admission->mappings, name);
+    char names[256];
 
     if (n != NULL && n->mapping != NULL && w->stages.old_member == 0)
         return n->mapping;
@@ -60,7 +61,9 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
     *ret = (struct http_events){ .status = 503 };
     if (n == NULL && strcmp(name, w->config->http.format) != 0)
         ret->status = 400;
-    if (n == NULL)
+    if (n == NULL && mapping_vendor_names(name, names, sizeof names) > 0)
+        snprintf(ret->error, sizeof ret->error, "%.48s has several formats: %s", name, names);
+    else if (n == NULL)
         snprintf(ret->error, sizeof ret->error,
                  "there is no format \"%s\"; `sluice format list` shows the cluster's formats",
                  name);

@@ -1,0 +1,48 @@
+description: Deribit's subscriptions and REST answers
+documentation: https://docs.deribit.com/
+
+recognise:
+  - when: { method: subscription, params.channel: { like: ["trades.*", "book.*", "quote.*", "ticker.*"] } }
+  - when: { "result.trades[0].trade_seq": { exists: true } }
+  - when: { result.instrument_name: { exists: true }, result.change_id: { exists: true } }
+  - when: { trade_seq: { exists: true }, instrument_name: { exists: true }, direction: [buy, sell] }
+
+ids: content
+rest: drop
+precision: round
+each: [params.data, result.trades, result, $]
+fields:
+  timestamp: { from: timestamp, unit: ms }
+  symbol: instrument_name
+cases:
+  - when: { trade_seq: { exists: true } }
+    fields:
+      type: { value: trade }
+      price: price
+      size: amount
+      trade_id: trade_id
+      sequence: trade_seq
+      aggressor: direction
+  # Each level begins with new, change or delete, and a deleted one has the amount 0.
+  - when: { change_id: { exists: true }, type: [snapshot, change] }
+    fields:
+      type: { value: orderbook }
+      sequence: change_id
+      is_snapshot: { from: type, values: { snapshot: true, change: false } }
+      bids: { from: bids, price: "[1]", size: "[2]" }
+      asks: { from: asks, price: "[1]", size: "[2]" }
+  - when: { change_id: { exists: true } }
+    fields: { type: { value: orderbook }, sequence: change_id, is_snapshot: { value: true }, bids: bids, asks: asks }
+  - when: { best_bid_amount: 0, best_ask_amount: 0 }
+    skip: a quote with neither bid nor ask
+  - when: { best_bid_amount: { exists: true } }
+    fields:
+      type: { value: quote }
+      bid_price: best_bid_price
+      bid_size: best_bid_amount
+      ask_price: best_ask_price
+      ask_size: best_ask_amount
+  - when: { $.method: { exists: true } }
+    skip: a message that is no trade, quote or order book
+  - when: { $.id: { exists: true }, $.result: { exists: true }, ticks: "" }
+    skip: the answer to a request

@@ -1,0 +1,26 @@
+description: daily bars as Yahoo Finance writes them
+documentation: https://help.yahoo.com/kb/SLN2311.html
+
+input: csv
+file: "{SYMBOL}.csv*"
+recognise:
+  header: [Date, Open, High, Low, Close, Adj Close, Volume]
+
+ids: content
+rest: drop
+precision: round
+fields:
+  type: { value: bar }
+  timestamp: { from: Date, zone: UTC }
+  symbol: $file.symbol
+  length: { from: $file.length, default: 1d }
+  open: Open
+  high: High
+  low: Low
+  close: Close
+  volume: Volume
+  attributes.adj_close: Adj Close
+cases:
+  - when: { Close: ["null", ""] }
+    skip: a day without prices
+  - {}
