@@ -58,13 +58,15 @@ def amended(trades):
     """The trades that are left, with their corrected values."""
     def rank(t):
         return t.ns, 2 if t.cancels else 1 if t.corrects else 0, t.sequence, t.place
-    holder, values, void = {}, {}, set()
+    holders, values, void = collections.defaultdict(list), {}, set()
     for t in sorted(trades, key=rank):
-        trade = holder.get((t.source, t.symbol, t.cancels or t.corrects)) if t.cancels or t.corrects else t
+        named = [trade for venue, trade in holders[t.source, t.symbol, t.cancels or t.corrects]
+                 if venue == t.venue or "" in (venue, t.venue)]
+        trade = t if not (t.cancels or t.corrects) else named[-1] if named else None
         if trade is not None and t.ns - trade.ns > 7 * DAY:
             trade = None
         if t.trade_id and not t.cancels:
-            holder[t.source, t.symbol, t.trade_id] = trade
+            holders[t.source, t.symbol, t.trade_id].append((t.venue, trade))
         if trade is not None and t.cancels:
             void.add(trade.place)
         elif trade is not None:

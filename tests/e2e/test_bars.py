@@ -11,7 +11,7 @@ from fractions import Fraction
 
 import pytest
 
-from bar_model import DAY, NEW_YORK, S, TOKYO, TOKYO_CALENDAR, Question, Tick, clock
+from bar_model import DAY, NEW_YORK, S, TOKYO, TOKYO_CALENDAR, Question, Tick, amended, clock, in_order
 from sluice_node import WORK, Node, Stream, client_frame, ev, expect, expect_equal, free_port, wait_until, wire
 
 FULL = os.environ.get("SLUICE_MODE") == "full"
@@ -98,6 +98,32 @@ def test_cancels(node):
     expect_equal(bars(node, "BUST", "1d --as-of %d" % before)[1], "2024-11-05T00:00Z,20,21,20,21,200,2", "before it")
     send(node, "BUST", ("2024-11-07 09:01", {"cancels": "4"}))
     expect_equal(bars(node, "BUST", "1d")[1], "2024-11-05T00:00Z,20,20,20,20,100,1", "the correction is cancelled")
+
+
+def last_price(node, symbol):
+    """The close of the bars, if --latest has it, too."""
+    last = json.loads(node.cli("query", "--latest", "--symbol", symbol, "--json").stdout)["price"]
+    expect_equal(bars(node, symbol, "1w")[-1].split(",")[4], str(last), "the close, and the last trade")
+    return last
+
+
+def test_bars_and_latest_agree(node):
+    """on venues, on chains of corrections, and at equal timestamps"""
+    def at(minute):
+        return "2024-11-05 10:%02d" % minute
+    first = sale(at(0), 1), sale(at(1), 2, tradeId="a", venue="XNYS")
+    for number, (events, price) in enumerate([
+            ([sale(at(2), 3, tradeId="a", venue="ARCX"), (at(3), {"cancels": "a", "venue": "XNYS"})], 3),
+            ([sale(at(2), 3, tradeId="a", venue="ARCX"), (at(3), {"cancels": "a"})], 2),
+            ([sale(at(2), 3, tradeId="a"), (at(3), {"cancels": "a", "venue": "XNYS"})], 2),
+            ([(at(2), {"cancels": "a"}), sale(at(3), 4, corrects="a")], 1),
+            ([sale(at(2), 3, corrects="a", tradeId="b"), sale(at(3), 4, corrects="a"),
+              sale(at(4), 5, corrects="b")], 5),
+            ([sale(at(2), 3, corrects="a", sequence=9), sale(at(2), 4, corrects="a", sequence=8)], 3),
+            ([sale(at(2), 3, corrects="a"), ("2024-11-13 10:00", {"cancels": "a"})], 3),
+            ([sale(at(2), 3, sequence=5), sale(at(2), 4)], 3)]):
+        send(node, "AGREE%d" % number, *first, *events)
+        expect_equal(last_price(node, "AGREE%d" % number), price, events)
 
 
 def test_the_largest_vwap(node):
@@ -193,6 +219,7 @@ def make_history(r):
             elif kind < 0.3 and symbol != "B":
                 t.conditions = r.choice(["", "I"])
                 setattr(t, r.choice(["cancels", "corrects"]), str(r.randrange(40)))
+                t.venue = r.choice(["", t.venue])
             ticks.append(t)
     ticks.sort(key=lambda t: t.ns + r.choice([0] * 5 + [r.randrange(9 * DAY)]))
     for number in range(60):  # three timestamps, each with trades in all segments
@@ -284,7 +311,16 @@ def test_random_histories(seed):
         for q, wanted in cases:
             expect_rows(get(node, **parameters(q))[1], wanted, parameters(q))
         expect_equal(bars(node, "STORED", "1h"), ["2020-01-02T15:00Z,1,1,1,1,0,0"], "a stored bar")
+        for q in moments:
+            trades = amended([t for t in ticks if t.ask is None and t.ns < q.options["to"]])
+            words = [word for name, value in parameters(q).items() if name != "length" for word in ("--" + name, value)]
+            rows = node.cli("query", "--latest", "--type", "trade", "--json", *words).stdout.splitlines()
+            last = {t.symbol: t.price for t in in_order([t for t in trades if t.price >= (q.least or -1)])}
+            expect_equal({e["symbol"]: e["price"] for e in (json.loads(row, parse_float=Fraction) for row in rows)},
+                         last, words)
 
+    moments = [Question({"length": "1d", "to": t.ns + 1}, r.choice([None, 15]))
+               for t in r.sample([t for t in ticks if t.cancels or t.corrects], 12)]
     with node:
         load(node, ticks)
         questions = [Question({"length": length}) for length in ("1m", "1d")]

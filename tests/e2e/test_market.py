@@ -37,7 +37,8 @@ def shared():
     global node
     with Node("market", http__listen="127.0.0.1:%d" % port) as node:
         lines = [json.dumps(dict(event, source="f", id=str(i))) for i, event in enumerate(events())]
-        node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port, text="\n".join(lines).encode())
+        node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port,
+                 text="\n".join(lines).encode())
         yield
 
 
@@ -90,6 +91,11 @@ def test_a_book_is_rebuilt_and_says_when_it_is_doubtful():
                  [[b"2", b"9", b"9.75", b"4"], [b"5", b"8", b"10", b"3"]], "the ladder")
     expect(b"doubtful" in done.stderr, done.stderr)
     node.cli("book", "B", "--at", at(0), code=1)
+
+
+def test_an_empty_answer_explains_as_of():
+    said = node.cli("query", "--bars", "1d", "--as-of", at(9)).stderr
+    expect(b"when the log took" in said, said)
 
 
 def test_options_that_do_not_go_together_are_refused():

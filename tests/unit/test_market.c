@@ -337,7 +337,8 @@ static void expect_quotes(const sluice_v1_QueryRequest *r)
         if (row >= m.given_n)
             continue;
         assert_ptr_equal(m.given[row].event, trades[i]);
-        assert_ptr_equal(m.given[row].quote, in_force[trades[i]->symbol]);
+        assert_ptr_equal(m.given[row].quote,
+                         trades[i]->trade_id != 0 ? in_force[trades[i]->symbol] : NULL);
     }
 }
 
@@ -399,6 +400,26 @@ static void the_search_goes_on_if_a_packs_minute_has_only_later_events(void **st
     r.to_ns = m.at[m.n - 1].time_ns;
     expect_latest(&r);
     assert_ptr_equal(m.given[0].event, &m.at[0]);
+}
+
+static void a_source_keeps_its_order_when_another_comes_between(void **state)
+{
+    static const sluice_v1_QueryRequest latest = { .market = sluice_v1_QueryRequest_Market_LATEST };
+    static const sluice_v1_QueryRequest quoted = { .market =
+                                                       sluice_v1_QueryRequest_Market_WITH_QUOTE };
+    static const struct {
+        unsigned source, sequence, last;
+    } steps[] = { { 1, 5, 0 }, { 2, 1, 1 }, { 1, 3, 0 }, { 3, 0, 3 }, { 2, 0, 1 }, { 1, 6, 5 } };
+
+    add((struct known){ .type = TRADE, .symbol = 1, .source = 1, .time_ns = START });
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+        add((struct known){ QUOTE, 1, steps[i].source, .time_ns = START,
+                            .sequence = steps[i].sequence });
+        ask(&latest);
+        assert_ptr_equal(m.given[1].event, &m.at[1 + steps[i].last]);
+        ask(&quoted);
+        assert_ptr_equal(m.given[0].quote, &m.at[1 + steps[i].last]);
+    }
 }
 
 /* --- books ------------------------------------------------------------------------------------ */
@@ -569,6 +590,27 @@ static void old_changes_and_other_sources_stay_out_of_a_book(void **state)
     assert_string_equal(attribute("note"), "");
 }
 
+static void a_book_takes_newer_changes_from_before_its_snapshot(void **state)
+{
+    static const sluice_v1_QueryRequest r = { .market = sluice_v1_QueryRequest_Market_BOOK,
+                                              .symbols = { "S01" },
+                                              .symbols_count = 1 };
+
+    for (uint64_t sequence = 9; sequence <= 12; sequence++)
+        add_at(sequence, sequence, false, 1);
+    add_at(20, 10, true, 1);
+    ask(&r);
+    assert_string_equal(attribute("changes"), "2");
+    assert_string_equal(attribute("doubtful"), "");
+    assert_int_equal(m.book.detail.orderbook.sequence, 12);
+
+    add_at(30, 1, true, 1); /* the feed starts anew, and then once more */
+    add_at(31, 2, false, 1);
+    add_at(32, 1, true, 1);
+    ask(&r);
+    assert_string_equal(attribute("changes"), "0");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -579,6 +621,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(books_are_the_models_after_late_changes_and_retention,
                                         begin, end),
         cmocka_unit_test_setup_teardown(old_changes_and_other_sources_stay_out_of_a_book, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_source_keeps_its_order_when_another_comes_between, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_book_takes_newer_changes_from_before_its_snapshot, begin,
                                         end),
     };
 

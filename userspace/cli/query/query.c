@@ -139,6 +139,12 @@ int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
     if (rc == CLI_OK && end->events == 0 && o->event == NULL && o->format == QUERY_TABLE &&
         o->request.what != sluice_v1_QueryRequest_What_COUNT && isatty(STDOUT_FILENO))
         fputs("there are no such events\n", stderr); /* for people; programs see that */
+    if (end->events == 0 && o->request.as_of_ns != 0 && !end->late && !end->full &&
+        o->request.market != sluice_v1_QueryRequest_Market_LATEST)
+        fprintf(stderr,
+                "sluice: --as-of goes by the time when the log took the events; for their own "
+                "time, use --%s\n",
+                o->request.market == sluice_v1_QueryRequest_Market_BOOK ? "at" : "to");
     if (end->expired > 0 && o->event != NULL)
         fprintf(stderr, "sluice: events that have expired were left out: %" PRIu64 "\n",
                 end->expired);

@@ -2,10 +2,13 @@
  * amendments.c - finds the trades that were cancelled or corrected.
  *
  * An amendment is a cancel or a correction. It names the last trade or correction before it that
- * has the id, and changes the trade to which that leads, if that is at most WINDOW_NS older. So the
- * amendments of the range and of the WINDOW_NS after it are collected first; the indexes count them
- * by minute. Then the trades of their symbols are read, to find those that they name.
+ * has the id and no other venue, and changes the trade to which that leads, if that is at most
+ * WINDOW_NS older. So the amendments of the range and of the WINDOW_NS after it are collected
+ * first; the indexes count them by minute. Then the trades of their symbols are read, to find those
+ * that they name.
  */
+#include "store/bars/amendments.h"
+
 #include <errno.h>
 
 #include "base/alloc.h"
@@ -17,6 +20,8 @@
 
 #define WINDOW_NS      (7ull * PERIODS_DAY_S * NS_PER_S)
 #define AMENDMENTS_MAX 500000u
+#define VENUE_NONE     UINT32_MAX
+#define VENUE_ANY      (UINT32_MAX - 1)
 
 /* The order among events of the same time. */
 enum rank { RANK_NONE, RANK_TRADE, RANK_CORRECTION, RANK_CANCEL };
@@ -34,9 +39,17 @@ struct id {
 
 struct amendment {
     struct id names, own;
+    uint32_t venue;
     struct moment at;
     struct moment named, trade; /* as far as they are known */
     struct change change;
+};
+
+/* An amendment looks for events of its venue and for those without one, or else for any. */
+struct search {
+    struct amendment *of;
+    uint32_t venue;
+    struct moment found;
 };
 
 struct finding {
@@ -44,9 +57,10 @@ struct finding {
     struct query query;
     struct opened *part;
     uint64_t from_ns, to_ns; /* in that part */
-    struct amendment *at;    /* after they are collected: by the id that they name, then by time */
+    struct amendment *at;    /* after they are collected: by time */
     uint32_t n, room;
-    struct amendment **by_time;
+    struct search *search; /* by id, venue and time */
+    uint32_t searches;
 };
 
 static int compare_moments(const struct moment *a, const struct moment *b)
@@ -55,17 +69,21 @@ static int compare_moments(const struct moment *a, const struct moment *b)
         ?: COMPARE(a->index, b->index) ?: COMPARE(a->slot, b->slot);
 }
 
-static int by_id(const void *a, const void *b)
+static int compare_wanted(const struct search *s, const struct id *id, uint32_t venue)
 {
-    const struct amendment *x = a, *y = b;
+    return memcmp(&s->of->names, id, sizeof *id) ?: COMPARE(s->venue, venue);
+}
 
-    return memcmp(&x->names, &y->names, sizeof x->names) ?: compare_moments(&x->at, &y->at);
+static int by_wanted(const void *a, const void *b)
+{
+    const struct search *x = a, *y = b;
+
+    return compare_wanted(x, &y->of->names, y->venue) ?: COMPARE(x->of, y->of);
 }
 
 static int by_time(const void *a, const void *b)
 {
-    return compare_moments(&(*(struct amendment *const *)a)->at,
-                           &(*(struct amendment *const *)b)->at);
+    return compare_moments(&((const struct amendment *)a)->at, &((const struct amendment *)b)->at);
 }
 
 /* The amendment that decides about a trade comes last: a cancel, or else the newest correction. */
@@ -84,6 +102,15 @@ static struct id id_of(const struct detail *d, uint32_t field)
     if (id.bytes > 0)
         memcpy(id.text, d->text[field], id.bytes);
     return id;
+}
+
+static int64_t venue_of(struct making *m, const struct detail *d)
+{
+    const size_t bytes = detail_bytes(d, sluice_v1_Trade_venue_tag);
+
+    return bytes > 0 ? names_get_hinted(&m->names, &m->venue_hint, 0,
+                                        d->text[sluice_v1_Trade_venue_tag], bytes)
+                     : VENUE_NONE;
 }
 
 static struct moment moment_of(const struct event_out *event, const struct detail *d,
@@ -105,6 +132,7 @@ static int collect_event(void *arg, const struct event_out *event, bool matches)
     struct detail d;
     const int e = making_detail(f->making, event, sluice_v1_Event_trade_tag, &d);
     const bool cancels = e == 1 && detail_bytes(&d, sluice_v1_Trade_cancels_tag) > 0;
+    const int64_t venue = e == 1 ? venue_of(f->making, &d) : 0;
 
     if (e <= 0)
         return e;
@@ -113,13 +141,15 @@ static int collect_event(void *arg, const struct event_out *event, bool matches)
                          "this time and the week after it have more than %u cancels and "
                          "corrections; ask for a shorter time, or fewer symbols",
                          AMENDMENTS_MAX);
-    if (!ALLOC_GROW(f->at, f->room, f->n + 1))
+    if (venue < 0 || !ALLOC_GROW(f->at, f->room, f->n + 1))
         return -ENOMEM;
     a = &f->at[f->n++];
     *a = (struct amendment){
         .names = id_of(&d, cancels ? sluice_v1_Trade_cancels_tag : sluice_v1_Trade_corrects_tag),
         .own = id_of(&d, sluice_v1_Trade_trade_id_tag),
+        .venue = (uint32_t)venue,
         .at = moment_of(event, &d, cancels ? RANK_CANCEL : RANK_CORRECTION),
+        .change = { .by = { .index = event->index, .slot = event->slot }, .by_ns = event->time_ns },
     };
     a->change.counts = !cancels && matches && making_trade(f->making, &d, &a->change.trade);
     return 0;
@@ -182,23 +212,30 @@ static int collect(struct making *m, void *arg)
 
 /* --- finding their trades --------------------------------------------------------------------- */
 
-/* Tells the next amendment that names this id about an event that has it. */
-static void offer(struct finding *f, const struct id *id, const struct moment *at)
+/* Tells the next search for this id and venue about an event that has them. */
+static void offer_to(struct finding *f, const struct id *id, uint32_t venue,
+                     const struct moment *at)
 {
-    uint32_t low = 0, high = f->n;
+    uint32_t low = 0, high = f->searches;
 
     while (low < high) {
         const uint32_t middle = low + (high - low) / 2;
-        const struct amendment *a = &f->at[middle];
+        const struct search *s = &f->search[middle];
 
-        if ((memcmp(&a->names, id, sizeof *id) ?: compare_moments(&a->at, at)) <= 0)
+        if ((compare_wanted(s, id, venue) ?: compare_moments(&s->of->at, at)) <= 0)
             low = middle + 1;
         else
             high = middle;
     }
-    if (low < f->n && memcmp(&f->at[low].names, id, sizeof *id) == 0 &&
-        compare_moments(&f->at[low].named, at) < 0)
-        f->at[low].named = *at;
+    if (low < f->searches && compare_wanted(&f->search[low], id, venue) == 0 &&
+        compare_moments(&f->search[low].found, at) < 0)
+        f->search[low].found = *at;
+}
+
+static void offer(struct finding *f, const struct id *id, uint32_t venue, const struct moment *at)
+{
+    offer_to(f, id, venue, at);
+    offer_to(f, id, VENUE_ANY, at);
 }
 
 static int offer_trade(void *arg, const struct event_out *event)
@@ -206,14 +243,15 @@ static int offer_trade(void *arg, const struct event_out *event)
     struct finding *f = arg;
     struct detail d;
     const int e = making_detail(f->making, event, sluice_v1_Event_trade_tag, &d);
+    const int64_t venue = e == 1 ? venue_of(f->making, &d) : e;
 
-    if (e == 1) {
+    if (e == 1 && venue >= 0) {
         const struct id id = id_of(&d, sluice_v1_Trade_trade_id_tag);
         const struct moment at = moment_of(event, &d, RANK_TRADE);
 
-        offer(f, &id, &at);
+        offer(f, &id, (uint32_t)venue, &at);
     }
-    return e < 0 ? e : 0;
+    return (int)MIN(venue, 0);
 }
 
 /* Follows each amendment to its trade. Returns the time after the last one that has a trade. */
@@ -221,13 +259,14 @@ static uint64_t resolve(struct finding *f)
 {
     uint64_t end_ns = 0;
 
-    for (struct amendment *a = f->at + 1; a < f->at + f->n; a++)
-        if (memcmp(&a->names, &a[-1].names, sizeof a->names) == 0 &&
-            compare_moments(&a->named, &a[-1].named) < 0)
-            a->named = a[-1].named;
-    for (uint32_t i = 0; i < f->n; i++) {
-        struct amendment *a = f->by_time[i];
-
+    for (struct search *s = f->search; s < f->search + f->searches; s++) {
+        if (s > f->search && compare_wanted(s - 1, &s->of->names, s->venue) == 0 &&
+            compare_moments(&s->found, &s[-1].found) < 0)
+            s->found = s[-1].found;
+        if (compare_moments(&s->of->named, &s->found) < 0)
+            s->of->named = s->found;
+    }
+    for (struct amendment *a = f->at; a < f->at + f->n; a++) {
         a->trade = a->named.rank == RANK_CORRECTION ? f->at[a->named.amendment].trade : a->named;
         if (a->trade.rank == RANK_NONE || a->at.ns - a->trade.ns > WINDOW_NS)
             a->trade = (struct moment){ 0 };
@@ -261,6 +300,23 @@ static void choose_symbols(struct finding *f, bool only_resolved)
     f->query.symbols = n;
 }
 
+static void begin_searches(struct finding *f)
+{
+    qsort(f->at, f->n, sizeof *f->at, by_time);
+    for (struct amendment *a = f->at; a < f->at + f->n; a++) {
+        const bool has_venue = a->venue != VENUE_NONE;
+
+        a->at.amendment = (uint32_t)(a - f->at);
+        f->search[f->searches++] = (struct search){ a, .venue = has_venue ? a->venue : VENUE_ANY };
+        if (has_venue)
+            f->search[f->searches++] = (struct search){ a, .venue = VENUE_NONE };
+    }
+    qsort(f->search, f->searches, sizeof *f->search, by_wanted);
+    for (const struct amendment *a = f->at; a < f->at + f->n; a++)
+        if (a->at.rank == RANK_CORRECTION)
+            offer(f, &a->own, a->venue, &a->at);
+}
+
 static int find_trades(struct finding *f)
 {
     const struct query *range = &f->making->query;
@@ -268,20 +324,12 @@ static int find_trades(struct finding *f)
     uint64_t first_ns;
     int e;
 
-    qsort(f->at, f->n, sizeof *f->at, by_id);
-    for (uint32_t i = 0; i < f->n; i++) {
-        struct amendment *a = f->by_time[i] = &f->at[i];
-
-        a->at.amendment = i;
-        if (a->at.rank == RANK_CORRECTION)
-            offer(f, &a->own, &a->at);
-    }
-    qsort(f->by_time, f->n, sizeof *f->by_time, by_time);
-    first_ns = f->by_time[0]->at.ns;
+    begin_searches(f);
+    first_ns = f->at[0].at.ns;
     q->match = NULL;
     q->amendments = AMENDMENTS_NONE;
     q->from_ns = MAX(range->from_ns, first_ns - MIN(first_ns, WINDOW_NS));
-    q->to_ns = MIN(range->to_ns - 1, f->by_time[f->n - 1]->at.ns) + 1;
+    q->to_ns = MIN(range->to_ns - 1, f->at[f->n - 1].at.ns) + 1;
     choose_symbols(f, false);
     e = making_events(f->making, q, offer_trade, f);
     /* An id may have been used again after the range, and then an amendment names that trade. */
@@ -305,27 +353,66 @@ static int list_changes(struct finding *f)
             continue;
         a->change.index = a->trade.index;
         a->change.slot = a->trade.slot;
-        m->change[m->changes++] = a->change;
+        m->changes.at[m->changes.n++] = a->change;
         e = making_stale(m, a->names.symbol, a->trade.ns);
     }
     return e;
 }
 
-int amendments_find(struct making *m)
+/* ahead_ns: so long after the range, amendments still count. */
+static int find(struct making *m, uint64_t ahead_ns)
 {
     struct finding f = { .making = m, .query = m->query };
     int e;
 
     f.query.amendments = AMENDMENTS_ONLY;
-    f.query.to_ns += MIN(WINDOW_NS, UINT64_MAX - f.query.to_ns);
+    f.query.to_ns += MIN(ahead_ns, UINT64_MAX - f.query.to_ns);
     e = making_run(m, &f.query, collect, &f);
     if (e == 0 && f.n > 0) {
-        f.by_time = malloc(f.n * sizeof *f.by_time);
-        m->change = malloc(f.n * sizeof *m->change);
-        e = f.by_time != NULL && m->change != NULL ? find_trades(&f) : -ENOMEM;
+        f.search = malloc(2 * f.n * sizeof *f.search);
+        m->changes.at = malloc(f.n * sizeof *m->changes.at);
+        e = f.search != NULL && m->changes.at != NULL ? find_trades(&f) : -ENOMEM;
         e = e ?: list_changes(&f);
     }
     free(f.at);
-    free(f.by_time);
+    free(f.search);
     return e;
+}
+
+int amendments_find(struct making *m) { return find(m, WINDOW_NS); }
+
+int amendments_within(struct parts *p, const struct query *q, struct query_result *result,
+                      struct changes *ret)
+{
+    struct making *m = calloc(1, sizeof *m);
+    char error[MAKING_ERROR_BYTES];
+    int e;
+
+    if (m == NULL)
+        return -ENOMEM;
+    m->parts = p;
+    m->query = *q;
+    m->result = result;
+    m->error = error;
+    e = find(m, 0);
+    if (e == 0) {
+        *ret = m->changes;
+        m->changes.at = NULL;
+    }
+    making_fini(m);
+    free(m);
+    return e;
+}
+
+static int by_place(const void *key, const void *element)
+{
+    const struct event_out *event = key;
+    const struct change *c = element;
+
+    return COMPARE(event->index, c->index) ?: COMPARE(event->slot, c->slot);
+}
+
+const struct change *amendments_change(const struct changes *c, const struct event_out *trade)
+{
+    return c->n > 0 ? bsearch(trade, c->at, c->n, sizeof *c->at, by_place) : NULL;
 }

@@ -115,7 +115,7 @@ static int make(struct making *m)
 struct giving {
     const struct making *making;
     const struct bars_wanted *wanted; /* NULL: they are only counted */
-    uint64_t given;
+    uint64_t given, steps;
     /* Of the current symbol: */
     const struct bar *last; /* that was given; NULL: none */
     uint64_t at_ns;         /* periods are filled up to here */
@@ -176,6 +176,17 @@ static int give(struct giving *g, struct bar b)
     return e ?: ++g->given == r->limit;
 }
 
+/* A million periods of sessions take many seconds. */
+static bool is_over(struct giving *g)
+{
+    const struct making *m = g->making;
+
+    if (++g->steps % 1024 != 0)
+        return false;
+    m->result->late = m->query.deadline_ns > 0 && clock_monotonic_ns() > m->query.deadline_ns;
+    return m->result->late || (m->query.stop != NULL && *m->query.stop);
+}
+
 /* Fills the periods of this bar's symbol that have a time below before_ns. */
 static int fill(struct giving *g, const struct bar *of, uint64_t before_ns, uint64_t end_ns)
 {
@@ -185,6 +196,8 @@ static int fill(struct giving *g, const struct bar *of, uint64_t before_ns, uint
     while (e == 0 && m->request->bar_fill && g->at_ns < end_ns) {
         const struct period p = periods_find(&m->periods, of->calendar, g->at_ns);
 
+        if (g->wanted == NULL && is_over(g))
+            return m->result->late ? 1 : -ECANCELED;
         if (p.is_open && p.time_ns >= before_ns)
             break;
         if (p.is_open && p.time_ns >= g->next_ns)
@@ -233,7 +246,7 @@ static int answer(struct answering *a, const struct bars_wanted *wanted)
         return text_fail(m->error, BARS_ERROR_BYTES, e,
                          "there are more than a million bars; ask for longer bars, a shorter time, "
                          "or fewer symbols");
-    return e == 0 ? give_all(m, wanted, end_ns) : MIN(e, 0);
+    return e == 0 && !m->result->late ? give_all(m, wanted, end_ns) : MIN(e, 0);
 }
 
 int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted *wanted,
@@ -256,11 +269,7 @@ int bars_answer(struct parts *p, const struct query *q, const struct bars_wanted
     m->result = ret;
     m->error = error;
     e = answer(a, wanted);
-    bar_set_fini(&m->set);
-    names_fini(&m->symbols);
-    names_fini(&m->names);
-    free(m->change);
-    free(m->stale);
+    making_fini(m);
     calendar_set_fini(&a->built_in);
     zone_close(a->zone);
     free(a);

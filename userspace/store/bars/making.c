@@ -10,6 +10,15 @@
 #include "proto/event.pb.h"
 #include "store/index/fields.h"
 
+void making_fini(struct making *m)
+{
+    bar_set_fini(&m->set);
+    names_fini(&m->symbols);
+    names_fini(&m->names);
+    free(m->changes.at);
+    free(m->stale);
+}
+
 /* --- an event --------------------------------------------------------------------------------- */
 
 static void read_fields(struct detail *ret, struct wire w)

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "proto/admin.pb.h"
+#include "store/bars/amendments.h"
 #include "store/bars/bar_set.h"
 #include "store/bars/conditions.h"
 #include "store/query/selection.h"
@@ -26,21 +27,6 @@ static inline size_t detail_bytes(const struct detail *d, uint32_t field)
 {
     return d->text[field] != NULL ? MIN(d->number[field], NAMES_BYTES_MAX) : 0;
 }
-
-struct trade {
-    __int128 price;
-    uint64_t size;
-    uint32_t size_scale;
-    uint32_t rule; /* of its conditions */
-};
-
-/* A cancelled or corrected trade. */
-struct change {
-    uint64_t index;
-    uint32_t slot;
-    bool counts; /* false: it is cancelled, or its correction does not match the pattern */
-    struct trade trade;
-};
 
 /* A minute of a symbol whose bars in the indexes do not answer the query. */
 struct stale_minute {
@@ -67,8 +53,7 @@ struct making {
     uint32_t symbol_hint, source_hint, venue_hint;
     struct period period; /* the one that was found last */
     const struct calendar *period_calendar;
-    struct change *change; /* in the order of the log */
-    uint32_t changes;
+    struct changes changes;
     struct stale_minute *stale;
     uint32_t stales, stales_room;
     struct bar_set set;
@@ -78,6 +63,8 @@ struct making {
 };
 
 /* --- making.c --- */
+
+void making_fini(struct making *m);
 
 /* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,

@@ -81,20 +81,11 @@ static int add_trade(struct making *m, const struct detail *d, const struct trad
                                      : bar_add_open_close(&m->set, b, p, p);
 }
 
-static int by_place(const void *key, const void *element)
-{
-    const struct event_out *event = key;
-    const struct change *c = element;
-
-    return COMPARE(event->index, c->index) ?: COMPARE(event->slot, c->slot);
-}
-
 static int on_trade(void *arg, const struct event_out *event, bool matches)
 {
     struct adding *a = arg;
     struct making *m = a->making;
-    const struct change *change =
-        m->changes > 0 ? bsearch(event, m->change, m->changes, sizeof *change, by_place) : NULL;
+    const struct change *change = amendments_change(&m->changes, event);
     struct detail d;
     struct trade t;
     const int e = (change != NULL ? change->counts : matches)

@@ -8,13 +8,15 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
 #include "store/market/book_memo.h"
 #include "store/market/book_write.h"
 
 /* A state is remembered after so much work, counted in levels. */
 #define WORK_OF_EVENT    16u
 #define WORK_MIN         100000u
-#define WORK_FOR_LEVEL   16u /* for each level that the state has */
+#define WORK_FOR_LEVEL   16u             /* for each level that the state has */
+#define SNAPSHOT_LAG_NS  (60 * NS_PER_S) /* so much later than newer changes it may be stamped */
 #define MOMENT_BYTES_MAX (256u << 20)
 
 struct rebuilding {
@@ -24,8 +26,9 @@ struct rebuilding {
     struct book_event chosen; /* the same: its source and venue are the book's */
     struct book_mark mark;
     struct book_state state;
-    uint64_t snapshot_ns;
-    struct event_list moment; /* events with one timestamp */
+    uint64_t snapshot_ns, snapshot_sequence;
+    uint64_t begin_ns;        /* of the first event that the book needs */
+    struct event_list moment; /* events with one timestamp, or all up to the snapshot's */
     uint64_t work;
 };
 
@@ -103,7 +106,7 @@ static int check_state(struct rebuilding *r, const struct book_mark *mark, bool 
     int e = 0;
 
     late.first = mark->last + 1;
-    late.from_ns = f->from_ns;
+    late.from_ns = f->from_ns - MIN(f->from_ns, SNAPSHOT_LAG_NS);
     late.to_ns = mark->to_ns;
     if (!is_wrong && mark->last < late.last)
         e = market_read(r->market, &late, true, 1, from_the_start, on_late, &is_wrong);
@@ -139,8 +142,39 @@ static int on_earlier(void *arg, const struct event_out *event)
 
     if (!belongs(r, event, &e) || !e.is_snapshot)
         return 0;
-    r->snapshot_ns = event->time_ns;
+    r->snapshot_ns = r->begin_ns = event->time_ns;
+    r->snapshot_sequence = e.sequence;
     return 1;
+}
+
+/* Looks for the change that follows the snapshot by its number, but has an earlier time. If a
+ * snapshot before that is no older by its number, the count has started anew instead. */
+static int on_overtaken(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    struct book_event e;
+
+    if (!belongs(r, event, &e))
+        return 0;
+    if (e.is_snapshot && e.sequence >= r->snapshot_sequence)
+        r->begin_ns = r->snapshot_ns;
+    else if (e.sequence == r->snapshot_sequence + 1)
+        r->begin_ns = event->time_ns;
+    return e.is_snapshot || e.sequence <= r->snapshot_sequence;
+}
+
+static int start_at_snapshot(struct rebuilding *r)
+{
+    struct query before = r->query;
+    int e = 0;
+
+    before.from_ns = r->snapshot_ns - MIN(r->snapshot_ns, SNAPSHOT_LAG_NS);
+    before.to_ns = r->snapshot_ns;
+    if (r->snapshot_sequence != 0)
+        e = market_read(r->market, &before, true, 0, from_the_start, on_overtaken, r);
+    book_state_fini(&r->state);
+    r->query.from_ns = r->begin_ns;
+    return e;
 }
 
 /* --- the changes ------------------------------------------------------------------------------ */
@@ -202,7 +236,8 @@ static int on_change(void *arg, const struct event_out *event)
 
     if (!belongs(r, event, &book))
         return 0;
-    if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns) {
+    if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns &&
+        event->time_ns > r->snapshot_ns) {
         const int e = apply_moment(r);
 
         if (e < 0)
@@ -223,13 +258,10 @@ static int rebuild(struct rebuilding *r)
     e = recall(r);
     if (e == 0)
         e = market_read(m, &r->query, true, 0, from_the_start, on_earlier, r);
-    if (e != 0)
-        return e;
-    if (r->snapshot_ns != 0) {
-        book_state_fini(&r->state);
-        r->query.from_ns = r->snapshot_ns;
-    }
-    e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
+    if (e == 0 && r->snapshot_ns != 0)
+        e = start_at_snapshot(r);
+    if (e == 0)
+        e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
     return e ?: apply_moment(r);
 }
 

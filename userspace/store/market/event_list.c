@@ -5,11 +5,14 @@
 #include "store/market/event_list.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 #include "store/index/fields.h"
+
+#define RIVALS_MAX 32u /* beyond so many sources at one timestamp, the log decides */
 
 int event_copy_set(struct event_copy *c, const struct event_out *event)
 {
@@ -76,19 +79,75 @@ uint64_t event_sequence(const struct event_out *event)
     return sequence_of(&f);
 }
 
-bool event_is_later(const struct event_out *a, const struct event_out *b)
+static uint64_t place_of(const struct event_out *event) { return event->index << 16 | event->slot; }
+
+static void drop_rivals(struct newest *l)
 {
-    struct index_fields x, y;
+    if (l->rival == NULL)
+        return;
+    newest_fini(l->rival);
+    free(l->rival);
+    l->rival = NULL;
+}
 
-    if (a->time_ns != b->time_ns)
-        return a->time_ns > b->time_ns;
-    index_fields_read(&x, a->event, a->event_bytes);
-    index_fields_read(&y, b->event, b->event_bytes);
-    if (x.source_bytes == y.source_bytes && memcmp(x.source, y.source, x.source_bytes) == 0) {
-        const uint64_t of_a = sequence_of(&x), of_b = sequence_of(&y);
+void newest_fini(struct newest *l)
+{
+    drop_rivals(l);
+    event_copy_fini(&l->copy);
+}
 
-        if (of_a != of_b && of_a != 0 && of_b != 0)
-            return of_a > of_b;
+/* Keeps the event if it is the last of its source, and gives that source's entry. */
+static int offer_to_source(struct newest *l, const struct event_out *event, struct newest **ret)
+{
+    struct index_fields f, kept;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    for (unsigned n = 0;; n++, l = l->rival) {
+        index_fields_read(&kept, l->copy.out.event, l->copy.out.event_bytes);
+        *ret = l;
+        if (f.source_bytes == kept.source_bytes &&
+            memcmp(f.source, kept.source, f.source_bytes) == 0) {
+            const uint64_t a = sequence_of(&f), b = sequence_of(&kept);
+
+            return (a != b ? a > b : place_of(event) > place_of(&l->copy.out))
+                       ? event_copy_set(&l->copy, event)
+                       : 0;
+        }
+        if (n == RIVALS_MAX) {
+            l->place = 0;
+            return event_copy_set(&l->copy, event);
+        }
+        if (l->rival == NULL)
+            break;
     }
-    return a->index != b->index ? a->index > b->index : a->slot > b->slot;
+    *ret = l->rival = calloc(1, sizeof *l);
+    if (l->rival != NULL && event_copy_set(&l->rival->copy, event) == 0)
+        return 0;
+    drop_rivals(l);
+    return -ENOMEM;
+}
+
+int newest_offer(struct newest *l, const struct event_out *event)
+{
+    struct newest *own;
+
+    if (l->copy.out.index == 0 || event->time_ns > l->copy.out.time_ns) {
+        if (event_copy_set(&l->copy, event) < 0)
+            return -ENOMEM;
+        drop_rivals(l);
+        l->place = place_of(event);
+        return 0;
+    }
+    if (event->time_ns < l->copy.out.time_ns)
+        return 0;
+    if (offer_to_source(l, event, &own) < 0)
+        return -ENOMEM;
+    own->place = MAX(own->place, place_of(event));
+    if (own->place > l->place) {
+        const struct newest loser = { l->copy, l->place, own->rival };
+
+        *l = (struct newest){ own->copy, own->place, l->rival };
+        *own = loser;
+    }
+    return 0;
 }

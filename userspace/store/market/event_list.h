@@ -3,7 +3,7 @@
  * of two events came later.
  *
  * Thread:  one owner.
- * Memory:  grows with the events. Both structs begin as zeros.
+ * Memory:  grows with the events. All structs begin as zeros.
  * Errors:  -ENOMEM.
  */
 #ifndef SLUICE_STORE_MARKET_EVENT_LIST_H
@@ -39,8 +39,15 @@ void event_list_fini(struct event_list *l);
 /* The feed's number of a trade, quote or order book; 0: it has none. */
 uint64_t event_sequence(const struct event_out *event);
 
-/* Events are ordered by time, then by `sequence` if both have one from the same source, then by
- * their place in the log. */
-bool event_is_later(const struct event_out *a, const struct event_out *b);
+/* The last one of the events that it was offered, in whatever order. At one timestamp, the log
+ * decides between sources, and `sequence` within a source. */
+struct newest {
+    struct event_copy copy;
+    uint64_t place;       /* the last one in the log that its source has at that time */
+    struct newest *rival; /* the same for another source at that time */
+};
+
+int newest_offer(struct newest *l, const struct event_out *event);
+void newest_fini(struct newest *l);
 
 #endif

@@ -15,7 +15,7 @@ void last_events_fini(struct last_events *t)
 {
     for (uint32_t i = 0; i < t->names.n; i++)
         for (unsigned k = 0; k < LAST_KINDS; k++)
-            event_copy_fini(&t->symbol[i].last[k]);
+            newest_fini(&t->symbol[i].last[k]);
     names_fini(&t->names);
     free(t->symbol);
     free(t->wanted);
@@ -27,7 +27,9 @@ size_t last_events_bytes(const struct last_events *t)
     size_t bytes = t->names.n * (sizeof *t->symbol + sizeof *t->names.at);
 
     for (uint32_t i = 0; i < t->names.n; i++)
-        bytes += t->symbol[i].last[LAST_TRADE].room + t->symbol[i].last[LAST_QUOTE].room;
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            for (const struct newest *l = &t->symbol[i].last[k]; l != NULL; l = l->rival)
+                bytes += l->copy.room + (l->rival != NULL ? sizeof *l : 0);
     return bytes;
 }
 
@@ -42,15 +44,6 @@ int64_t last_events_number(struct last_events *t, const void *symbol, size_t byt
     if (number == n)
         t->symbol[n] = (struct last_symbol){ 0 };
     return number >= QUERY_GROUPS_MAX ? -E2BIG : number;
-}
-
-int last_events_offer(struct last_events *t, uint32_t number, enum last_kind kind,
-                      const struct event_out *event)
-{
-    struct event_copy *last = &t->symbol[number].last[kind];
-
-    return last->out.index == 0 || event_is_later(event, &last->out) ? event_copy_set(last, event)
-                                                                     : 0;
 }
 
 int last_events_want(struct last_events *t, uint32_t number)
@@ -90,7 +83,7 @@ struct search {
 
 static uint64_t time_of(const struct search *s, const struct goal *g)
 {
-    return s->table->symbol[g->number].last[g->kind].out.time_ns;
+    return s->table->symbol[g->number].last[g->kind].copy.out.time_ns;
 }
 
 static int add_goals(struct search *s, const struct opened *o, uint32_t row, uint32_t number,
@@ -183,7 +176,7 @@ static int offer_current(struct search *s, const struct goal *g)
         return 0;
     if (fields.amends && event.time_ns > s->table->symbol[g->number].amended_ns)
         s->table->symbol[g->number].amended_ns = event.time_ns;
-    return last_events_offer(s->table, g->number, g->kind, &event) ?: 1;
+    return newest_offer(&s->table->symbol[g->number].last[g->kind], &event) ?: 1;
 }
 
 /* Reads a list backwards, until each of these goals has had its turn. goal_of: for each row and
@@ -335,7 +328,7 @@ static bool may_help(const struct search *s, const struct part *part, const stru
     }
     for (size_t i = 0; i < t->wanted_n; i++)
         for (unsigned k = 0; k < LAST_KINDS; k++)
-            if (is_asked[k] && t->symbol[t->wanted[i]].last[k].out.time_ns <= part->time_max)
+            if (is_asked[k] && t->symbol[t->wanted[i]].last[k].copy.out.time_ns <= part->time_max)
                 return true;
     return false;
 }

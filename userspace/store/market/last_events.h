@@ -19,7 +19,7 @@
 enum last_kind { LAST_TRADE, LAST_QUOTE, LAST_KINDS };
 
 struct last_symbol {
-    struct event_copy last[LAST_KINDS];
+    struct newest last[LAST_KINDS];
     uint64_t amended_ns; /* the time of its last cancel or correction, which counts as a trade */
     bool is_wanted;
     bool was_wanted; /* by this search or an earlier one */
@@ -40,10 +40,6 @@ size_t last_events_bytes(const struct last_events *t);
 
 /* Returns the number of the symbol, which is added if it is new, or a negative errno. */
 int64_t last_events_number(struct last_events *t, const void *symbol, size_t bytes);
-
-/* Keeps the event if it is later than the one that the symbol has. */
-int last_events_offer(struct last_events *t, uint32_t number, enum last_kind kind,
-                      const struct event_out *event);
 
 /* Limits the next search to the symbols for which this is called. They must be among those of its
  * query, if that names any. */

@@ -22,11 +22,14 @@ struct latest_memo {
     uint64_t seen; /* it has no event after this one */
 };
 
+static uint8_t type_of(enum last_kind kind)
+{
+    return kind == LAST_TRADE ? sluice_v1_EventType_TRADE : sluice_v1_EventType_QUOTE;
+}
+
 static bool is_asked(const struct query *q, enum last_kind kind)
 {
-    const uint8_t type = kind == LAST_TRADE ? sluice_v1_EventType_TRADE : sluice_v1_EventType_QUOTE;
-
-    return q->types == 0 || memchr(q->type, type, q->types) != NULL;
+    return q->types == 0 || memchr(q->type, type_of(kind), q->types) != NULL;
 }
 
 static int by_name(const void *a, const void *b)
@@ -40,7 +43,8 @@ static int by_name(const void *a, const void *b)
 static int list_symbol(struct market *m, const struct query *q, const struct name *name,
                        const struct last_symbol *s)
 {
-    const struct event_out *trade = &s->last[LAST_TRADE].out, *quote = &s->last[LAST_QUOTE].out;
+    const struct event_out *trade = &s->last[LAST_TRADE].copy.out;
+    const struct event_out *quote = &s->last[LAST_QUOTE].copy.out;
     int e = 0;
 
     if (trade->index != 0 && is_asked(q, LAST_TRADE))
@@ -108,17 +112,21 @@ static void free_memo(void *data)
     free(data);
 }
 
+static bool has_expired(const struct newest *l, const struct expiry *x, unsigned type)
+{
+    for (; l != NULL && l->copy.out.index != 0; l = l->rival)
+        if (!expiry_sees(x, l->copy.out.index, l->copy.out.record_ns, type))
+            return true;
+    return false;
+}
+
 /* The event that replaces an expired one may be anywhere in the log. */
 static void forget_expired(struct latest_memo *memo, const struct expiry *x)
 {
     for (uint32_t i = 0; x != NULL && i < memo->table.names.n; i++) {
         for (unsigned k = 0; k < LAST_KINDS; k++) {
-            struct event_copy *c = &memo->table.symbol[i].last[k];
-
-            if (c->out.index != 0 && !expiry_sees(x, c->out.index, c->out.record_ns,
-                                                  k == LAST_TRADE ? sluice_v1_EventType_TRADE
-                                                                  : sluice_v1_EventType_QUOTE)) {
-                event_copy_fini(c);
+            if (has_expired(&memo->table.symbol[i].last[k], x, type_of(k))) {
+                newest_fini(&memo->table.symbol[i].last[k]);
                 memo->last = 0;
             }
         }

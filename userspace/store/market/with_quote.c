@@ -14,8 +14,9 @@
 struct joining {
     struct market *market;
     uint32_t symbol_of[MARKET_TRADES_MAX]; /* for each trade, its number in the table */
-    size_t joined;                         /* trades, the oldest first */
-    uint32_t last_symbol;                  /* of the last quote */
+    bool amends[MARKET_TRADES_MAX]; /* its time is not that of its trade, so it gets no quote */
+    size_t joined;                  /* trades, the oldest first */
+    uint32_t last_symbol;           /* of the last quote */
 };
 
 /* The number of a trade in the order of time. */
@@ -41,6 +42,7 @@ static int on_trade(void *arg, const struct event_out *event)
     if (number < 0)
         return (int)number;
     j->symbol_of[m->events.n] = (uint32_t)number;
+    j->amends[m->events.n] = f.amends;
     m->after = (struct query_place){ event->index, event->slot, event->epoch };
     m->is_last = false;
     return event_list_add(&m->events, event) ?: m->events.used >= TRADES_BYTES_MAX;
@@ -54,14 +56,16 @@ static int join_before(struct joining *j, uint64_t time_ns)
 
     for (; e == 0 && j->joined < m->events.n && time_of(m, j->joined) < time_ns; j->joined++) {
         const size_t i = by_time(m, j->joined);
-        const struct event_out *quote = &m->in_force.symbol[j->symbol_of[i]].last[LAST_QUOTE].out;
+        const struct event_out *quote =
+            &m->in_force.symbol[j->symbol_of[i]].last[LAST_QUOTE].copy.out;
         const struct event_out *before =
             m->quotes.n > 0 ? &m->quotes.event[m->quotes.n - 1].out : NULL;
+        const bool has_quote = quote->index != 0 && !j->amends[i];
 
-        if (quote->index != 0 &&
+        if (has_quote &&
             (before == NULL || before->index != quote->index || before->slot != quote->slot))
             e = event_list_add(&m->quotes, quote);
-        m->quote_of[i] = quote->index != 0 ? (uint32_t)m->quotes.n - 1 : MARKET_NO_QUOTE;
+        m->quote_of[i] = has_quote ? (uint32_t)m->quotes.n - 1 : MARKET_NO_QUOTE;
     }
     return e;
 }
@@ -83,7 +87,7 @@ static int on_quote(void *arg, const struct event_out *event)
         return (int)number;
     j->last_symbol = (uint32_t)number;
     return join_before(j, event->time_ns)
-               ?: last_events_offer(t, j->last_symbol, LAST_QUOTE, event);
+               ?: newest_offer(&t->symbol[j->last_symbol].last[LAST_QUOTE], event);
 }
 
 /* Looks for earlier quotes of the symbols that trade, and have had none since the first trade. */
@@ -96,7 +100,7 @@ static int find_earlier_quotes(struct joining *j, struct query q)
     for (size_t i = 0; e == 0 && i < m->events.n; i++) {
         const struct last_symbol *s = &t->symbol[j->symbol_of[i]];
 
-        if (!s->was_wanted && s->last[LAST_QUOTE].out.index == 0)
+        if (!s->was_wanted && s->last[LAST_QUOTE].copy.out.index == 0)
             e = last_events_want(t, j->symbol_of[i]);
     }
     q.from_ns = 0;
