@@ -1,5 +1,5 @@
 /*
- * query_print.h - prints the results of `sluice query` as lines to read, or in a format for programs.
+ * query_print.h - prints the results of `sluice query` as a table, or in a format for programs.
  *
  * Text of events stays text: in a terminal control characters become question marks, in JSON they
  * are escaped, and in CSV a cell that a spreadsheet would take for a formula begins with an

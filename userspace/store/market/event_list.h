@@ -1,6 +1,6 @@
 /*
- * event_list.h - keeps copies of events, which a query only lends to its receiver, and says which
- * of two events came later.
+ * event_list.h - keeps copies of events, which a query only lends to its receiver, and finds the
+ * last one of some events.
  *
  * Thread:  one owner.
  * Memory:  grows with the events. All structs begin as zeros.
