@@ -216,7 +216,8 @@ def test_a_vendors_table_is_still_known_after_a_spreadsheet_has_saved_it():
     row = "x,A,1704205800000000,1704205800000001,7,buy,1.5,2"
     summary, said = send(write("saved", "\n".join((names, row, ",,,,,,,", "Total,,1704205800000000,,,,1.5,2"))))
     expect("tardis-trades" in said and (summary["accepted"], summary["footers"]) == (1, 1), said, summary)
-    expect("--format tardis-trades" in send(write("saved", names + ",Remark\n" + row + ",good"), code=4)[1])
+    expect("tardis-trades" in send(write("saved", names + ",Remark\n" + row + ",good"))[1])
+    expect("--format tardis-trades" in send(write("saved", names + ",a,b\n" + row + ",1,2"), code=4)[1])
     expect("binance-trades" in send(write("A-trades-1", "7001,0.2,50,10,1704205800010,False,True,\n"))[1])
 
 
@@ -277,6 +278,7 @@ def test_other_kinds_of_files_are_named_with_the_way_to_load_them():
             (zipped({"[Content_Types].xml": b"<Types/>"}), "workbook.*as CSV"), (b"<!DOCTYPE html>\n", "web page"),
             (zipped({"a.gz": gzip.compress(table)}), r"a.gz: is a nested archive \(gzip within zip\)"),
             (zstd(zipped({"a": table})), "nested archive"), (bytes(range(256)), "binary data"),
+            (b'{"type":"x","ts":1704205800,"in":{"p":1}}', "within objects.*--format"),
             (b"a," * 1000000 + b"\n1,2\n", "more than 256 columns"),
             (b"a," * 300 + b"\n1,2\n", "more than 256 columns")]:
         said = send(write("foreign", data), code=4)[1]

@@ -128,26 +128,27 @@ static int ready_ask(struct send_events *e, struct mapping_sample sample)
     return 1;
 }
 
-static int ready_ask_row(struct send_events *e, bool may_have_more)
+static int ready_ask_row(struct send_events *e, unsigned more_max)
 {
     struct csv_row *row = layout_rows(&e->layout);
 
     return row != NULL && csv_row_read(row) > 0
-               ? ready_ask(e, (struct mapping_sample){ .row = row, .may_have_more = may_have_more })
+               ? ready_ask(e, (struct mapping_sample){ .row = row, .more_max = more_max })
                : 0;
 }
 
 /* A vendor's names may mean something else than the usual ones, so a table that has them all and
- * others beside them is not taken for a plain one. */
+ * others beside them is not taken for a plain one. One more column is the user's own. */
 static int ready_ask_table(struct send_events *e)
 {
-    int rc = ready_ask_row(e, false);
+    int rc = ready_ask_row(e, 0);
 
     if (rc == 0 && !e->layout.has_header) {
         e->layout.has_end_separator = true;
-        rc = ready_ask_row(e, false);
+        rc = ready_ask_row(e, 0);
         e->input.has_end_separator = e->layout.has_end_separator = rc > 0;
-    } else if (rc == 0 && e->options->table.type == NULL && (rc = ready_ask_row(e, true)) > 0) {
+    } else if (rc == 0 && e->options->table.type == NULL && (rc = ready_ask_row(e, 1)) == 0 &&
+               (rc = ready_ask_row(e, CSV_COLUMNS_MAX)) > 0) {
         return refuse(e,
                       "has the columns of the format %s, and others: --format %s reads it as that, "
                       "and --type TYPE as a plain table",
@@ -336,6 +337,18 @@ static ssize_t list_enter(struct send_events *e)
     return (ssize_t)list->at + 1;
 }
 
+static bool is_nested_only(const struct plan *p)
+{
+    unsigned kinds = 0;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        if (plan_is_amount(p->field[i]) || strcmp(p->field[i], "bids") == 0)
+            return false;
+        kinds |= p->survey.column[i].kinds;
+    }
+    return (kinds & SURVEY_NESTED) != 0;
+}
+
 /* Flat objects with usual names are read by the mapping that --dry-run prints. */
 static int plain_json_take(struct send_events *e)
 {
@@ -353,7 +366,13 @@ static int plain_json_take(struct send_events *e)
         return refuse(e, "is JSON in no known format, and its records are no objects with names: "
                          "--format NAME reads it by a mapping");
     e->is_planned = true;
-    if (plan_settle(p, &e->layout) < 0)
+    const int rc = plan_settle(p, &e->layout);
+
+    if (is_nested_only(p))
+        return refuse(
+            e, "is JSON in no known format, and has its values within objects or lists: "
+               "--format NAME reads it by a mapping, and --dry-run prints one to start from");
+    if (rc < 0)
         return refuse(e, "%s", p->error);
     free(e->own_text);
     mapping_free(e->own_mapping);

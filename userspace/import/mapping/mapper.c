@@ -385,7 +385,7 @@ ssize_t mapper_event(struct mapper *x, const struct mapping *m, const struct map
 /* The header has all the names, and no others unless the last one is "...". */
 #define DISTINCT_NAMES_MIN 8 /* plain tables have fewer of a vendor's names by chance */
 
-static bool header_fits(const struct mapper *x, struct mapping_words names, bool may_have_more)
+static bool header_fits(const struct mapper *x, struct mapping_words names, unsigned more_max)
 {
     const bool is_open = names.at != names.end && strcmp(names.end[-1].written.at, "...") == 0;
 
@@ -398,8 +398,9 @@ static bool header_fits(const struct mapper *x, struct mapping_words names, bool
         if (i > x->columns)
             return false;
     }
-    return is_open || (may_have_more && names.end - names.at >= DISTINCT_NAMES_MIN) ||
-           names.end - names.at == x->columns - x->nameless_columns;
+    const size_t more = x->columns - x->nameless_columns - (size_t)(names.end - names.at);
+
+    return is_open || more <= (names.end - names.at >= DISTINCT_NAMES_MIN ? more_max : 0);
 }
 
 bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct mapping_sample *s)
@@ -425,7 +426,7 @@ bool mapper_recognises(struct mapper *x, const struct mapping *m, const struct m
         fits =
             (k->file.at == NULL || mapping_file_fits(k->file, s->file, NULL, &(struct text){ 0 }) ||
              mapping_file_fits(k->file, s->vendor, NULL, &(struct text){ 0 })) &&
-            (k->header.at != NULL ? header > 0 && header_fits(x, k->header, s->may_have_more)
+            (k->header.at != NULL ? header > 0 && header_fits(x, k->header, s->more_max)
                                   : header == 0 && mapper_case_fits(x, k));
     }
     x->context = NULL;

@@ -112,7 +112,7 @@ struct mapping_sample {
     const char *json;          /* an object or list */
     size_t json_bytes;
     const char *vendor; /* whom the user has named, or NULL; it also counts as the file's name */
-    bool may_have_more; /* columns than a long header of a format */
+    unsigned more_max;  /* columns that it may have beside a long header of a format */
 };
 
 /* Does the mapping's `recognise` claim the file? It ends the mapper's input. */
