@@ -143,7 +143,8 @@ static int read_options(struct book_options *o)
     strcpy(r->book_venue, o->venue != NULL ? o->venue : "");
     r->market = sluice_v1_QueryRequest_Market_BOOK;
     r->timeout_ms = o->query.timeout_s * 1000;
-    rc = query_take_symbol(r, "symbol", w->arg[0]) ?: query_options_end(&o->query) ?: query_print_open(&o->query);
+    rc = query_take_symbol(r, "symbol", w->arg[0]);
+    rc = rc ?: query_options_end(&o->query) ?: query_print_open(&o->query);
     if (r->book_depth == 0 && o->query.format == QUERY_TABLE)
         r->book_depth = LADDER_DEPTH;
     if (rc != CLI_OK || o->at == NULL || (rc = times_zone_open(&z, o->query.zone)) != CLI_OK)
