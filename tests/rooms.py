@@ -19,7 +19,8 @@ ROOMS = '''
     base/ config/ net/ telemetry/
     cluster/log/ cluster/wire/ cluster/core cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/
     cluster/node/ cluster/cluster.c
-    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ pattern/ client/ store/ archive/bucket/ archive/
+    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ pattern/ client/ store/
+    archive/bucket/ archive/
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
     ingest/stages/ ingest/xdp/ ingest/core ingest/transport/ ingest/feed/ ingest/blocks/ ingest/protocol/
     ingest/worker.c

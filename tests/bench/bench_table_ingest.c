@@ -2,7 +2,7 @@
  * bench_table_ingest.c - what the table costs a node that is offered 500,000 events a second over
  * TCP. The table is in a directory on the log's disk, with a table.delay_s_max of 2.
  *
- *   table_ingest_ratio       durable events a second, with a table over without: the median of pairs
+ *   table_ingest_ratio       durable events a second, with a table over without; median of pairs
  *   table_ingest_p99_ratio   the same for the time until a receipt
  *   table_ingest_behind_s    how far the table was behind at the end
  */

@@ -4,7 +4,7 @@
   latest_first_ms, latest_ms_p50     /latest of 10,000 symbols among 2 million events, as Arrow; new events come between
   latest_json_ms_p50                 the same as JSON
   latest_as_of_ms_p50                the same as Arrow, at random moments
-  book_first_ms, book_ms_p50, _max   /book at the end of a day of 864,000 changes of ten levels, and then at random moments
+  book_first_ms, book_ms_p50, _max   /book at the end of a day of 864,000 changes of ten levels, then at random moments
   with_quote_ms_p50                  a symbol's day of 200,000 trades and 2 million quotes, as Arrow
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time
 

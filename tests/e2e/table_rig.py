@@ -1,4 +1,4 @@
-"""table_rig.py - what the tests of the table share: it reads a table without an engine, and compares it with queries."""
+"""table_rig.py - for the tests of the table: reads it without an engine, and compares it with queries."""
 import calendar
 import json
 import pathlib

@@ -1,6 +1,7 @@
 /*
  * archive.c - the keys for encryption, and the bucket: can this node reach it, is it this
- * cluster's, and what does the store offer? The probe writes one small object, also where the table is.
+ * cluster's, and what does the store offer? The probe writes one small object, also where the
+ * table is.
  */
 #include <errno.h>
 #include <limits.h>

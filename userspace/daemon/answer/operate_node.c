@@ -281,6 +281,20 @@ static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
     add_note(r, note);
 }
 
+static void add_cluster_notes(const struct cluster_status *c, sluice_v1_StatusResponse *r)
+{
+    if (c->note[0] != '\0')
+        add_note(r, c->note);
+    if (c->disk_full)
+        add_note(r, "disk full: new events are refused until there is room");
+    if (c->waits_for_region)
+        add_note(r,
+                 "removed events stay on the disk until the other region knows of it: bring that "
+                 "region back, or remove each of its nodes with sluice cluster remove N --dead");
+    if (c->state == CLUSTER_WAITING)
+        add_note(r, "of no cluster yet: it waits for sluice cluster init, or to be added to one");
+}
+
 static void on_status(void *arg, sluice_v1_StatusResponse *r)
 {
     struct pipeline *p = arg;
@@ -324,16 +338,7 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     memcpy(r->digest.bytes, c.digest, sizeof c.digest);
     add_data_dir(p, r);
     snprintf(r->error, sizeof r->error, "%s", c.error);
-    if (c.note[0] != '\0')
-        add_note(r, c.note);
-    if (c.disk_full)
-        add_note(r, "disk full: new events are refused until there is room");
-    if (c.waits_for_region)
-        add_note(r,
-                 "removed events stay on the disk until the other region knows of it: bring that "
-                 "region back, or remove each of its nodes with sluice cluster remove N --dead");
-    if (c.state == CLUSTER_WAITING)
-        add_note(r, "of no cluster yet: it waits for sluice cluster init, or to be added to one");
+    add_cluster_notes(&c, r);
     add_relay_note(r);
     add_dedupe(p, r);
     feeds_status(p->multicast, r);
