@@ -76,7 +76,9 @@ static void recognise(const struct mapping *m, const char *body, size_t bytes)
 
     if (x == NULL && mapper_open(&x) < 0)
         abort();
-    mapper_recognises(x, m, &(struct mapping_sample){ "a/A_2026-12-21.json", NULL, body, bytes });
+    mapper_recognises(x, m,
+                      &(struct mapping_sample){
+                          .file = "a/A_2026-12-21.json", .json = body, .json_bytes = bytes });
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
