@@ -109,3 +109,9 @@ def test_weekly_bars_are_not_taken_for_daily_ones():
         rows = b"".join(day + b",1,3,1,2,2,5\n" for day in (b"2024-01-01", second))
         _, events = send("AAA.csv", b"Date,Open,High,Low,Close,Adj Close,Volume\n" + rows)
         assert int(events[0]["lengthNs"]) == days * DAY
+
+
+def test_a_stream_of_lists_may_begin_with_objects():
+    _, events = send("k.jsonl", b'{"event":"systemStatus","connectionID":1}\r\n'
+                                b'[9,[["10.1","0.5","1704189600.5","s","l",""]],"trade","A/B"]\r\n{"event":"x"}\r\n')
+    assert pick(events, "symbol", "price") == [("A/B", 10.1)]

@@ -327,8 +327,13 @@ static void json_find(struct layout *l)
 
     l->is_list = *at == '[' && (is_nested(inner) || *inner == ']');
     l->has_list_records = *at == '[' && !l->is_list;
-    if (*at == '{')
-        lists_find(l, at);
+    if (*at != '{')
+        return;
+    lists_find(l, at);
+    /* A stream of such records may greet with objects. */
+    for (; !l->has_list_records && (at = strchr(at, '\n')) != NULL; at++)
+        l->has_list_records =
+            at[-1 - (at[-1] == '\r')] == '}' && at[1] == '[' && isdigit((uint8_t)at[2]);
 }
 
 /* --- the whole ------------------------------------------------------------------------------ */

@@ -3,6 +3,7 @@ documentation: https://bybit-exchange.github.io/docs/v5/websocket/public/orderbo
 
 recognise:
   - when: { topic: { like: ["publicTrade.*", "orderbook.#*", "kline.*", "tickers.*"] }, ts: { exists: true } }
+  - when: { op: subscribe, conn_id: { exists: true } }
   - when: { retCode: 0, result: { exists: true } }
 
 ids: content

@@ -23,7 +23,8 @@ fields:
   high: high
   low: low
   close: close
-  volume: volume
+  # The column has no volumes.
+  volume: { value: 0 }
 # Eastern Standard Time, also in summer.
 cases:
   - when: { day: { exists: true } }

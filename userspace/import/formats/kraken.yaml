@@ -1,9 +1,13 @@
-description: Kraken's streams (spot version 2, and futures) and REST answers
+description: Kraken's streams (spot and futures) and REST answers
 documentation: https://docs.kraken.com/api/docs/websocket-v2/trade
 
 recognise:
   - when: { channel: [trade, ticker, book], type: [snapshot, update], "data[0].symbol": { exists: true } }
   - when: { feed: [trade, trade_snapshot, ticker, book, book_snapshot], product_id: { exists: true } }
+  - when: { event: subscribed, feed: { exists: true }, product_ids: { exists: true } }
+  - when: { method: subscribe, result.channel: { exists: true }, time_in: { exists: true } }
+  - when: { event: systemStatus, connectionID: { exists: true } }
+  - when: { "[2]": [trade, spread], "[3]": { like: "*/*" } }
   - when: { error: { exists: true }, result: { exists: true }, jsonrpc: "" }
 
 ids: content
@@ -53,6 +57,26 @@ cases:
     skip: the answer to a request
   - when: { event: { exists: true } }
     skip: the answer to a request
+
+  # Version 1 of the spot streams
+  - when: { "[2]": trade }
+    each: "[1]"
+    fields:
+      type: { value: trade }
+      timestamp: { from: "[2]", unit: s }
+      symbol: "$[3]"
+      price: "[0]"
+      size: "[1]"
+      aggressor: { from: "[3]", values: { b: buy, s: sell } }
+  - when: { "[2]": spread }
+    fields:
+      type: { value: quote }
+      timestamp: { from: "[1][2]", unit: s }
+      symbol: "[3]"
+      bid_price: "[1][0]"
+      bid_size: "[1][3]"
+      ask_price: "[1][1]"
+      ask_size: "[1][4]"
 
   # A REST answer has its records under the name of their pair.
   - when: { result: { exists: true } }

@@ -10,7 +10,8 @@ file:
   - "equity/usa/{resolution}/{symbol}.csv"
 # Other markets have the same names, but their prices are not in ten-thousandths.
 recognise:
-  - file: ["equity/usa/*/*/*.zip/{date}_*_trade*", "equity/usa/*/*/{date}_*_trade*"]
+  - file: ["equity/usa/*/*/*.zip/{date}_*_second_trade*", "equity/usa/*/*/{date}_*_second_trade*",
+           "equity/usa/*/*/*.zip/{date}_*_minute_trade*", "equity/usa/*/*/{date}_*_minute_trade*"]
     when: { time: { like: "#*" } }
   - file: ["equity/usa/*/*.zip/*", "equity/usa/*/*"]
     when: { time: { like: "{date} ##:##" } }
