@@ -357,12 +357,10 @@ struct dbn *dbn_open(const struct input *in, const uint8_t *head, size_t bytes, 
         free(raw);
         return NULL;
     }
-    *d = (struct dbn){ *in,
-                       error,
-                       error_bytes_max,
-                       memcpy(raw, head, bytes),
-                       .raw_end = bytes,
-                       .raw_bytes_max = bytes + READ_BYTES };
+    memcpy(raw, head, bytes);
+    *d = (struct dbn){ *in, error, error_bytes_max, .raw_end = bytes };
+    d->raw = raw;
+    d->raw_bytes_max = bytes + READ_BYTES;
     return d;
 }
 
