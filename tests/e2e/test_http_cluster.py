@@ -93,6 +93,24 @@ def test_regions():
     wait_until(lambda: float(figures(cluster[4])["sluice_cluster_lag_seconds"]) < 60, "a follower knows its lag")
 
 
+def test_barrier():
+    """with a barrier, each node has what the leader has just confirmed, and any answer says how far it may lag"""
+    leader = cluster.leader()
+    for node in cluster:
+        name = "own-%d" % node.number
+        for path in "/events?format=csv&source=%s-0&", "/events/%s-1/new?":
+            source = re.search(r"own-\d-\d", path % name)[0]
+            send(leader, [trade(source, b"new", 0)])
+            status, body = ask(node, path % name + "barrier=true")
+            expect(status == 200 and source in body, path, body)
+    for path in ("/events?format=arrow", "/bars?format=parquet", "/latest?format=csv", "/events?max-lag-s=600",
+                 "/events/own-1-1/new?other=1", "/events/no/such", "/events/no/such?barrier=true"):
+        c, answer = connect(cluster[5], path)
+        expect_equal((answer.status, answer.headers["Sluice-Lag-Ms"].isdigit()), (404 if "no/" in path else 200, True),
+                     path)
+        c.close()
+
+
 def test_follow():
     """a subscription continues at another node when its own one dies, and misses nothing"""
     leader = cluster.leader()
@@ -132,3 +150,17 @@ def test_majority_lost():
     for node in (leader, cluster[4]):
         wait_until(lambda n=node: not ready(n), "node %d says that it is not ready" % node.number)
         expect_equal(ask(node, "/health/live")[0], 200, "live")
+
+
+def test_stale():
+    """a node that hears no leader refuses a query that limits the lag, and tells the lag to others"""
+    for m in cluster.running():
+        if m is not cluster[5]:
+            m.kill()
+    for path in "/events?format=csv&max-lag-s=1", "/events/own-1-1/new?max-lag-s=1":
+        wait_until(lambda: ask(cluster[5], path)[0] == 503, "the lag is too long")
+        expect("behind" in ask(cluster[5], path)[1], "the reason")
+    c, answer = connect(cluster[5], "/events?format=csv")
+    lag = answer.headers["Sluice-Lag-Ms"]
+    expect(answer.status == 200 and (lag == "unknown" or int(lag) >= 1000), lag)
+    c.close()

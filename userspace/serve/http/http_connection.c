@@ -99,6 +99,12 @@ static void put(struct http_connection *c, const void *data, size_t bytes)
     c->out_bytes += bytes;
 }
 
+void http_tell_lag(struct http_connection *c, uint64_t lag_ns)
+{
+    c->tells_lag = true;
+    c->lag_ns = lag_ns;
+}
+
 static struct http_head head_begin(struct http_connection *c, unsigned status, const char *type)
 {
     const size_t cap = HTTP_RESPONSE_HEAD_BYTES + sizeof c->access.headers;
@@ -111,6 +117,10 @@ static struct http_head head_begin(struct http_connection *c, unsigned status, c
     http_head_put(&h, "Content-Type", type);
     http_head_put(&h, "Cache-Control", "no-store");
     http_head_put(&h, "X-Content-Type-Options", "nosniff");
+    if (c->tells_lag && c->lag_ns == UINT64_MAX)
+        http_head_put(&h, "Sluice-Lag-Ms", "unknown");
+    else if (c->tells_lag)
+        http_head_put_number(&h, "Sluice-Lag-Ms", c->lag_ns / NS_PER_MS);
     if (status == 401)
         http_head_put(&h, "WWW-Authenticate", "Bearer");
     if (status == 405)

@@ -65,6 +65,8 @@ struct http_connection {
     bool is_ended;            /* nothing is added to the answer any more */
     bool is_cut;              /* although it is not complete */
     unsigned status;          /* of the answer; 0: there is none yet */
+    bool tells_lag;
+    uint64_t lag_ns;
     struct http_access access;
     struct http_stream *stream; /* NULL: the answer is whole, or there is none yet */
     struct http_request request;
@@ -95,6 +97,8 @@ short http_connection_events(const struct http_connection *c);
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
+/* The answer will say that it may lack the events of so long; UINT64_MAX: of an unknown time. */
+void http_tell_lag(struct http_connection *c, uint64_t lag_ns);
 /* A whole answer. body may be NULL with bytes 0. */
 void http_answer(struct http_connection *c, unsigned status, const char *type, const void *body,
                  size_t bytes);

@@ -22,7 +22,7 @@
 
 #define COUNT_OF(a) (sizeof(a) / sizeof((a)[0]))
 
-enum group { QUERY = 1, BARS = 2, SUBSCRIBE = 4, GAPS = 8, LATEST = 16, BOOK = 32 };
+enum group { QUERY = 1, BARS = 2, SUBSCRIBE = 4, GAPS = 8, LATEST = 16, BOOK = 32, ONE = 64 };
 
 struct reading {
     const struct parameters_from *from;
@@ -136,7 +136,8 @@ static int take_names(struct reading *r, const char *value)
 
     if (strcmp(r->name, "symbol") == 0) {
         if (q->symbols_count == COUNT_OF(q->symbols))
-            return REFUSE(r->error, "at most %zu symbols", COUNT_OF(q->symbols));
+            return REFUSE(r->error, "at most %zu symbols; where={\"symbol\":[...]} takes more",
+                          COUNT_OF(q->symbols));
         return take_text(r, q->symbols[q->symbols_count++], sizeof q->symbols[0], value);
     }
     if (q->sources_count == COUNT_OF(q->sources))
@@ -175,6 +176,8 @@ static int take_flag(struct reading *r, const char *value)
     if (strcmp(r->name, "with-quote") == 0)
         r->query->market =
             on ? sluice_v1_QueryRequest_Market_WITH_QUOTE : sluice_v1_QueryRequest_Market_NO_MARKET;
+    else if (strcmp(r->name, "barrier") == 0)
+        r->output->read_point.barrier = on;
     else if (strcmp(r->name, "vwap") == 0)
         r->query->bar_vwap = on;
     else if (strcmp(r->name, "fill") == 0)
@@ -235,6 +238,16 @@ static int take_decimals(struct reading *r, const char *value)
         return takes(r, "a number from 0 to 18");
     r->output->has_decimals = true;
     r->output->decimals = (unsigned)n;
+    return 0;
+}
+
+static int take_lag(struct reading *r, const char *value)
+{
+    uint64_t seconds;
+
+    if (take_number(r, value, UINT32_MAX / 1000, &seconds) < 0 || seconds == 0)
+        return takes(r, "a number of seconds, from 1 on");
+    r->output->read_point.lag_ms_max = (uint32_t)seconds * 1000;
     return 0;
 }
 
@@ -327,6 +340,8 @@ static const struct parameter {
     { "limit", QUERY | BARS | LATEST, take_limits },
     { "timeout", QUERY | BARS | LATEST | BOOK, take_limits },
     { "scan-max", QUERY | BARS | LATEST | BOOK, take_limits },
+    { "barrier", QUERY | BARS | LATEST | BOOK | ONE, take_flag },
+    { "max-lag-s", QUERY | BARS | LATEST | BOOK | ONE, take_lag },
     { "order", QUERY, take_choice },
     { "count", QUERY, take_flag },
     { "verbatim", QUERY | BARS | LATEST | BOOK, take_flag },
@@ -370,6 +385,8 @@ static int take_all(struct reading *r, unsigned of)
         while (i < COUNT_OF(parameters) &&
                (strcmp(parameters[i].name, name) != 0 || (parameters[i].of & of) == 0))
             i++;
+        if (i == COUNT_OF(parameters) && of == ONE)
+            continue;
         if (i == COUNT_OF(parameters))
             return REFUSE(r->error, "there is no parameter '%s' here", name);
         r->name = parameters[i].name;
@@ -481,6 +498,16 @@ int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output
         (!events || ret_output->format > FORMAT_NDJSON))
         e = REFUSE(error, "shape is for events as JSON");
     return e;
+}
+
+int parameters_event(struct http_output *ret_output, struct http_text query,
+                     char error[PARAMETERS_ERROR_BYTES])
+{
+    const struct parameters_from from = { .query = query };
+    struct reading r = { .from = &from, .output = ret_output, .error = error };
+
+    *ret_output = (struct http_output){ .format = FORMAT_NDJSON };
+    return take_all(&r, ONE);
 }
 
 int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *from,

@@ -43,8 +43,9 @@ struct parameters_from {
     bool expects_other_types;
 };
 
-/* How the answer is written. */
+/* How current the answer is, and how it is written. */
 struct http_output {
+    sluice_v1_ReadPointRequest read_point;
     enum http_format format;
     enum event_shape shape;
     bool verbatim; /* CSV has no guard for spreadsheets */
@@ -58,6 +59,9 @@ enum query_route { ROUTE_EVENTS, ROUTE_BARS, ROUTE_LATEST, ROUTE_BOOK };
 /* A type that is not known is taken for the name of an unknown type. */
 int parameters_query(sluice_v1_QueryRequest *ret, struct http_output *ret_output,
                      const struct parameters_from *from, enum query_route route,
+                     char error[PARAMETERS_ERROR_BYTES]);
+/* For one event, by its path. Parameters that are not known are ignored, as they always were. */
+int parameters_event(struct http_output *ret_output, struct http_text query,
                      char error[PARAMETERS_ERROR_BYTES]);
 int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_output,
                          const struct parameters_from *from, char error[PARAMETERS_ERROR_BYTES]);

@@ -21,7 +21,6 @@
 
 #include "base/byte_range.h"
 #include "base/clock.h"
-#include "serve/http/parameters.h"
 #include "store/market/market.h"
 
 #define SLICE_BYTES (256u << 10) /* a slice ends with the row that exceeds it */
@@ -46,6 +45,7 @@ struct query_stream {
     uint64_t sent;                           /* rows */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
     uint32_t gaps;
+    uint64_t lag_ns; /* of this node, before the query began */
     bool begun;
 };
 
@@ -103,14 +103,64 @@ static int on_bar(void *arg, const sluice_v1_QueryBar *bar)
     return export_bar(q->export, bar);
 }
 
+/* Waits for the barrier, or checks the lag, if the request asks for that. */
+static int reach_read_point(struct query_stream *q)
+{
+    const sluice_v1_ReadPointRequest *wanted = &q->output.read_point;
+    struct admin_request request = { .which = ADMIN_READ_POINT };
+    const struct admin_asker asker = { .name = "" };
+    union admin_operation_answer *answer;
+    char error[ADMIN_ERROR_BYTES] = "no memory for the query";
+    int e = -ENOMEM;
+
+    if (!wanted->barrier && wanted->lag_ms_max == 0) {
+        q->lag_ns = q->source->lag_ns(q->source->arg);
+        return 0;
+    }
+    task_goes_cold(&q->task); /* without a leader, it waits for seconds */
+    answer = calloc(1, sizeof *answer);
+    if (answer != NULL)
+        e = q->source->operate(q->source->arg, &request, &asker, answer, error);
+    /* A node that is its whole cluster needs no barrier, which would cost it an entry. */
+    request.read_point = *wanted;
+    if (e == 0 && (answer->read_point.members != 1 || answer->read_point.lag_ns != 0))
+        e = q->source->operate(q->source->arg, &request, &asker, answer, error);
+    q->lag_ns = e == 0 ? answer->read_point.lag_ns : UINT64_MAX;
+    free(answer);
+    if (e < 0)
+        snprintf(q->query.error, sizeof q->query.error, "%.*s", (int)sizeof q->query.error - 1,
+                 error);
+    return e;
+}
+
+/* An event that was waited for has no place yet. One in the archive is left to the slice. */
+static int find_event(struct query_stream *q)
+{
+    const struct record_source *log = &q->source->log;
+    struct live_get *get = &q->query.get;
+    const int e =
+        get->at.index == 0 ? log->find(log->arg, get->source, get->id, get->id_bytes, &get->at) : 0;
+
+    if (e == -ENOENT)
+        snprintf(q->query.error, sizeof q->query.error, "there is no such event");
+    return q->query.result = e == -EINPROGRESS ? 0 : e;
+}
+
 static void slice_run(struct task *t)
 {
     struct query_stream *q = (struct query_stream *)t;
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
     const struct admin_source *ask = q->source;
     const uint64_t from_ns = q->query.request.from_ns, to_ns = q->query.request.to_ns;
-    int e = q->begun ? 0 : export_begin(q->export);
+    int e;
 
+    if (!q->begun && reach_read_point(q) < 0) {
+        q->query.result = -EAGAIN;
+        return;
+    }
+    if (q->query.is_get && find_event(q) < 0)
+        return;
+    e = q->begun ? 0 : export_begin(q->export);
     q->type_name = ask->log.type_names(ask->log.arg);
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
@@ -122,8 +172,6 @@ static void slice_run(struct task *t)
         snprintf(q->query.error, sizeof q->query.error, "%s", export_error(q->export));
     if (!q->begun && !q->query.is_get && ask->gaps_during != NULL)
         q->gaps = ask->gaps_during(ask->arg, from_ns, to_ns);
-    if (!q->query.more)
-        q->query.end.lag_ns = ask->lag_ns(ask->arg);
 }
 
 static void slice_free(struct task *t)
@@ -184,6 +232,7 @@ static bool begin(struct query_stream *q, struct http_connection *c)
 {
     char head[32];
 
+    http_tell_lag(c, q->lag_ns);
     if (q->query.result < 0) {
         refuse(q, c);
         return false;
@@ -217,8 +266,8 @@ static void finish(struct query_stream *q, struct http_connection *c)
     if (goes_on)
         snprintf(next, sizeof next, "\"%" PRIu64 "-%" PRIu64 "-%" PRIu32 "\"", r->after_epoch,
                  r->after_index, r->after_slot);
-    if (q->query.end.lag_ns != UINT64_MAX)
-        snprintf(lag, sizeof lag, "%" PRIu64, (uint64_t)(q->query.end.lag_ns / NS_PER_MS));
+    if (q->lag_ns != UINT64_MAX)
+        snprintf(lag, sizeof lag, "%" PRIu64, (uint64_t)(q->lag_ns / NS_PER_MS));
     if (q->gaps > 0)
         snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->gaps);
     http_put(c, tail,
@@ -345,8 +394,8 @@ static void begin_stream(struct http_answerer *a, struct http_connection *c, str
     http_begin(c, &q->stream);
 }
 
-void http_answer_archived(struct http_answerer *a, struct http_connection *c,
-                          const struct live_get *get)
+void http_answer_slow_event(struct http_answerer *a, struct http_connection *c,
+                            const struct live_get *get, const struct http_output *output)
 {
     struct query_stream *q = a->readers < a->config->readers_max ? calloc(1, sizeof *q) : NULL;
 
@@ -355,7 +404,7 @@ void http_answer_archived(struct http_answerer *a, struct http_connection *c,
                     "there is no room for another reader: try again later, or another node");
         return;
     }
-    q->output.format = FORMAT_NDJSON;
+    q->output = *output;
     q->query.is_get = true;
     q->query.get = *get;
     begin_stream(a, c, q);

@@ -126,13 +126,18 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
     struct event_view view;
     struct event_out event;
     ssize_t n = 0;
-    int e = event_path_read(&path, c->request.path, error);
+    struct http_output output;
+    int e = event_path_read(&path, c->request.path, error)
+                ?: parameters_event(&output, c->request.query, error);
 
     if (e < 0) {
         http_refuse(c, 400, "%s", error);
         return;
     }
-    e = find_event(a, &path, &event);
+    http_tell_lag(c, ask->lag_ns(ask->arg));
+    e = output.read_point.barrier || output.read_point.lag_ms_max > 0
+            ? -EINPROGRESS
+            : find_event(a, &path, &event);
     if (e == -EINPROGRESS) {
         struct live_get get = { .at = path.place, .id_bytes = path.id_bytes };
 
@@ -140,7 +145,7 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
                        "they are copied");
         memcpy(get.source, path.source, sizeof get.source);
         memcpy(get.id, path.id, path.id_bytes);
-        http_answer_archived(a, c, &get);
+        http_answer_slow_event(a, c, &get, &output);
         return;
     }
     if (e == -ENOENT) {
