@@ -356,6 +356,8 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 -t $(DOC)/examples/aws $(wildcard $(addprefix deploy/examples/aws/*.,json jsonl yaml))
 	install -D -m644 -t $(DOC)/examples/aws/handlers $(wildcard deploy/examples/aws/handlers/*.*)
 	install -m755 deploy/examples/aws/start.sh $(DOC)/examples/aws/
+	install -D -m644 -t $(DOC)/deploy/examples/python deploy/examples/python/spreads.py
+	install -D -m644 -t $(DOC)/userspace/store/bars userspace/store/bars/*.yaml
 	install -D -m644 -t $(DOC)/grafana deploy/grafana/sluice.json
 	install -d $(DESTDIR)/etc/sluice
 	test -e $(DESTDIR)/etc/sluice/sluiced.yaml || \

@@ -16,6 +16,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.parse
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
@@ -24,6 +25,7 @@ import pytest
 import sluice
 from sluice_cluster import Cluster, Pki
 from sluice_node import ROOT, WAIT_S, WORK, Node, at_end, ev, free_port, wait_until, wire
+from token_issuer import AUDIENCE, ISSUER, Key, key_set
 
 NOW = time.time_ns() - 10 ** 9
 PACKAGE = os.path.join(ROOT, "userspace", "python")
@@ -120,6 +122,13 @@ def test_times():
     client.send([trade | {"time": t} for trade, t in zip(trades(6), times)], source="times", history=True,
                 time_zone="America/New_York")
     assert [e.time_ns for e in stored("times")] == [1381239000123456000] * 6
+    for zone in "-04:00", "-0400", "EST5EDT,M3.2.0,M11.1.0":
+        assert client.send(trades(1)[0] | {"time": clock}, source="times", history=True, time_zone=zone).duplicates == 1
+    both = trades(1)[0] | {"time": clock, "time_ns": 1381239000123456999}
+    with pytest.raises(sluice.RefusedError, match="1 rows were refused\n.* time and time_ns differ"):
+        client.send(both, source="both", history=True, time_zone="UTC")
+    client.send(both, source="both", history=True, time_zone="America/New_York")
+    assert stored("both")[0].time_ns == both["time_ns"]
     for twice_or_never in "2013-11-03 01:30", "2013-03-10 02:30":
         with pytest.raises(sluice.RefusedError, match="clocks change"):
             client.send(trades(1)[0] | {"time": twice_or_never}, source="times", time_zone="America/New_York")
@@ -190,6 +199,77 @@ def test_acknowledgements():
     wait_until(lambda: node.json("subscription", "list")[0]["lagEvents"] == 0, "all is acknowledged")
 
 
+def test_shares():
+    """each symbol goes to exactly one share, also with a name, and times and members are written as for queries"""
+    client.send([{"id": i, "time": NOW, "symbol": "S%d" % (i % 20), "bid_price": i + 1} for i in range(60)],
+                source="shared")
+    wanted = dict(where={"source": ["shared"]}, start="first", end="now", shares=3)
+    for name in None, "share":
+        parts = [ids(client.subscribe(name and name + str(n), share=n, **wanted)) for n in range(3)]
+        assert all(parts) and sorted(sum(parts, [])) == list(range(60))
+        assert sum(len({i % 20 for i in part}) for part in parts) == 20
+    with pytest.raises(sluice.RequestError, match="share"):
+        list(client.subscribe(share=3, **wanted))
+    for start in "yesterday", "yesterday 9:30", "1h30m ago", "2 days ago":
+        assert ids(client.subscribe(where={"source": ["shared"], "bid_price": [8]}, start=start, end="now")) == [7]
+    assert ids(client.subscribe(start="0s ago", end="now")) == []
+    with pytest.raises(sluice.RequestError, match="no time"):
+        client.subscribe(start="2 ms ago")
+
+
+def test_json_web_tokens():
+    """a loop goes on with the next token when one expires, and no error shows a token"""
+    key, keys = Key("k"), pathlib.Path(WORK, "keys.json")
+    keys.write_text(key_set(key))
+    with Node("jwt", auth__jwt__keys=keys, auth__jwt__issuer='"%s"' % ISSUER, auth__jwt__audiences="[%s]" % AUDIENCE,
+              auth__jwt__leeway_s=0) as guarded:
+        writer, issued = connect(guarded, token=key.token), []
+
+        def renew():
+            issued.append(key.token(role="reader", seconds=300 if issued else 2))
+            if len(issued) == 2:
+                writer.send(trades(1, 1), source="jwt")
+            return issued[-1]
+        writer.send(trades(1), source="jwt")
+        assert ids(connect(guarded, token=renew).subscribe(start="first"), 2) == [0, 1]
+        secret = key.token(seconds=-5)
+        for wrong in ({"token": secret}, {"token": Key("k").token()}, {"token": key.token(role="reader")},
+                      {"token": secret.encode()}, {"token": secret + "\nx"}, {"token_file": secret[:200]}):
+            with pytest.raises(sluice.AccessError) as raised:
+                connect(guarded, **wrong).send(trades(1), source="jwt")
+            assert secret[:20] not in str(raised.value)
+
+
+def test_arguments():
+    """options of a query become the parameters that they stand for, or an error"""
+    def asked(answer):
+        return dict(urllib.parse.parse_qsl(answer._target.partition("?")[2]))
+    table, many = pathlib.Path(WORK, "table.yaml"), ["S%d" % i for i in range(3000)]
+    table.write_text("extends: cta\n")
+    for given in table, str(table), "extends: cta\n", {"extends": "cta"}:
+        assert asked(client.bars(conditions=given))["conditions"] in ("extends: cta\n", '{"extends":"cta"}')
+    assert json.loads(asked(client.latest(many[:500]))["where"]) == {"symbol": many[:500]}
+    assert [asked(client.book("A", **how)).get("barrier") for how in ({}, {"max_lag_s": 1}, {"barrier": False})] == [
+        "true", None, None]
+    for wrong, words in (({"limit": 0}, "at least 1"), ({"format": "csv"}, "to_pandas"), ({"symbol": many}, "groups"),
+                         ({"where": "nowhere.json"}, "cannot read")):
+        with pytest.raises(sluice.RequestError, match=words):
+            client.query(**wrong)
+
+
+def test_second_pass(monkeypatch):
+    """after a failover, data that cannot be read again is an error, and not a result without rows"""
+    from sluice._send import Sender
+    take, rows = Sender.take, iter(trades(2))
+
+    def take_and_fail_over(sender, fields):
+        take(sender, fields)
+        sender.epoch += 1
+    monkeypatch.setattr(Sender, "take", take_and_fail_over)
+    with pytest.raises(sluice.RollbackError):
+        client.send(type("Once", (), {"__iter__": lambda _: rows})(), source="once")
+
+
 def test_cancel():
     """a task that waits for events leaves the event loop free, and can be cancelled without losing one"""
     async def run():
@@ -255,8 +335,9 @@ def test_tls_and_tokens():
         for options, error, words in (
                 (admin | {"token": "wrong"}, sluice.AccessError, "token"), (token, sluice.TLSError, "TLS"),
                 (pki.client("reader", "bob") | token, sluice.AccessError, "send"),
-                (admin | {"token_file": "/nowhere"}, sluice.AccessError, "nowhere"),
+                (admin | {"token_file": "/nowhere"}, sluice.AccessError, "No such file"),
                 (admin | {"ca": Pki("other").files("")["ca"]}, sluice.TLSError, "verify failed"),
+                ({"ca": admin["ca"]} | token, sluice.TLSError, "cert= and key="),
                 (admin | {"key": "/nowhere"}, sluice.TLSError, "nowhere")):
             with pytest.raises(error, match=words):
                 connect(secure, **options).send(trades(1), source="tls")

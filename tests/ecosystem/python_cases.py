@@ -266,6 +266,63 @@ def cut_answers():
             answer.to_arrow()
 
 
+def awkward_frames():
+    """An edited time, a lone surrogate, a misspelt column and short floats in books are not misread."""
+    frame = trades(3)
+    frame = frame.assign(time_ns=[t.value for t in frame.time], time=frame.time.dt.floor("us"))
+    frame.loc[1, "time"] += pd.Timedelta("1h")
+    frame["venue"] = pd.Series(["ok", "ok", "\udc80"], dtype=object)
+    for given in frame, frame.drop(columns="venue"):
+        refusals = client.send(given, source="awkward%d" % len(given.columns), check=False).refusals
+        assert [r.row for r in refusals] == ([1, 2] if given is frame else [1]) and "differ" in refusals[0].message
+    with raises(sluice.DataError, "no column 'qtty'"):
+        client.send(trades(1), source="awkward", rename={"qtty": "size"})
+    naive = trades(2).assign(time=lambda f: f.time.dt.tz_convert("Etc/GMT-3").dt.tz_localize(None))
+    for zone in "+03:00", "+0300":
+        client.send(naive, source="offset", time_zone=zone)
+    assert [e.time_ns for e in stored("offset")] == [NOW, NOW + 1001]
+    level = pa.struct([("price", pa.float32()), ("size", pa.float32())])
+    client.send(pa.table({"time": [NOW], "bids": pa.array([[(187.49, 0.1)]], pa.list_(level)),
+                          "asks": pa.array([[(187.51, 1)]], pa.list_(pa.list_(pa.float32(), 2)))}), source="levels")
+    book, = stored("levels")
+    assert (book.bids[0][:2], book.asks[0].price) == ((Decimal("187.49"), Decimal("0.1")), Decimal("187.51"))
+    with raises(sluice.RefusedError, "2262"):
+        client.send(dict(time=np.datetime64("2600-01-01"), price=1, size=1), source="far", time_zone="UTC")
+    client.send(dict(time=NOW, price=1, size=1), source="many", symbol="S7")
+    assert len(client.latest(["S%d" % i for i in range(500)], source="many").to_arrow()) == 1
+
+
+def other_nodes():
+    """A node that is too old, or stops in its answer, is passed over, and one that lags gives a warning."""
+    stream = pa.BufferOutputStream()
+    with pa.ipc.new_stream(stream, pa.schema([("n", pa.int64())])) as writer:
+        writer.write(pa.record_batch([[1, 2]], ["n"]))
+    good = b"HTTP/1.0 200 OK\r\nSluice-Lag-Ms: 5000\r\n\r\n" + stream.getvalue().to_pybytes()
+    old = b'HTTP/1.0 400 Bad Request\r\n\r\n{"error":"there is no parameter \'decimals\' here"}'
+
+    def node(answer):
+        def serve():
+            while True:
+                with server.accept()[0] as connection:
+                    connection.recv(9999)
+                    connection.sendall(answer)
+        server = socket.create_server(("127.0.0.1", 0))
+        threading.Thread(target=serve, daemon=True).start()
+        return "http://127.0.0.1:%d" % server.getsockname()[1]
+    assert len(sluice.Client(node(old), node(good[:-9]), node(good)).query().to_arrow()) == 2
+    with raises(sluice.UpgradeError, "earlier release"):
+        sluice.Client(node(old)).query().to_arrow()
+    with raises(sluice.StaleWarning, "5.0 s behind"):
+        sluice.Client(node(good)).query(barrier=False).to_arrow()
+
+
+def own_writes():
+    """The first address is a follower's."""
+    for i in range(20):
+        client.send(trades(1, i), source="own")
+        assert len(client.query(source="own").to_arrow()) == i + 1
+
+
 def through_failures():
     """The test kills the leader, and then the active region, whose last events the other one lacks."""
     class Frames:

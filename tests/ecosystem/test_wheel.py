@@ -41,10 +41,10 @@ def shared():
 
 
 class Analyst:
-    def __init__(self, nodes, pki):
+    def __init__(self, nodes, pki, name="ann"):
         self.nodes = nodes
         addresses = ["127.0.0.1:%d,https://%s" % (n.port, n.keys["http.listen"]) for n in nodes]
-        options = pki.client("admin", "ann") | {"token_file": str(TOKENS), "addresses": addresses}
+        options = pki.client("admin", name) | {"token_file": str(TOKENS), "addresses": addresses}
         script = os.path.join(ROOT, "tests/ecosystem/python_cases.py")
         self.process = subprocess.Popen([PYTHON, "-B", script, json.dumps(options)], cwd=WORK, text=True, bufsize=1,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -73,7 +73,7 @@ def test_git_url():
 
 
 @pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file",
-                                  "round_trip", "numbers", "questions", "cut_answers"])
+                                  "round_trip", "numbers", "questions", "cut_answers", "awkward_frames", "other_nodes"])
 def test_case(case):
     analyst.run(case)
 
@@ -105,6 +105,7 @@ def test_failures():
     cluster.init()
     cluster.healthy()
     leader, standbys = cluster.leader(), [cluster[n] for n in (4, 5, 6)]
+    Analyst([n for n in cluster if n is not leader], cluster.pki, "bob").run("own_writes")
 
     def stop_the_other_region():
         cluster.together()

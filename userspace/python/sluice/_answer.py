@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
-from ._errors import AccessError, Error, GapWarning, IncompleteError, RequestError, UnavailableError, require
+from ._errors import (AccessError, Error, GapWarning, IncompleteError, RequestError, StaleWarning, UnavailableError,
+                      UpgradeError, require)
 from ._network import Address, Cluster, Patience
 from ._progress import Progress
 
@@ -17,6 +18,10 @@ if TYPE_CHECKING:
     import pyarrow
 
 QUERY_S = 60
+LAG_TOLD_MS = 1000
+TARGET_BYTES_MAX = 15_000  # a node takes 16 KiB with all headers
+TOO_OLD = ("there is no parameter 'decimals'", "there is nothing at this path")
+BROKE_OFF = "the answer broke off"
 
 
 class Answer:
@@ -29,9 +34,15 @@ class Answer:
     def __init__(self, cluster: Cluster, path: str, parameters: list[tuple[str, str]], progress: bool | None) -> None:
         self._cluster, self._progress, self._is_book = cluster, progress, path == "/book"
         self._chooses_decimals = "decimals" not in dict(parameters)
-        parameters = [*parameters, *[("decimals", "18")] * self._chooses_decimals, ("format", "arrow")]
+        given = dict(parameters)
+        self._warns_of_lag = not given.keys() & {"barrier", "max-lag-s"}
+        self._is_limited = bool(given.keys() & {"timeout", "scan-max"})
+        # An earlier release refuses the first parameter that it does not know, and TOO_OLD expects this one.
+        parameters = [("decimals", given.get("decimals", "18")), *parameters, ("format", "arrow")]
         self._target = f"{path}?{urlencode(parameters)}"
-        self._query_s = float(dict(parameters).get("timeout", QUERY_S))  # the node may search so long in silence
+        if len(self._target) > TARGET_BYTES_MAX:
+            raise RequestError("the query is too long: ask for the symbols in several groups, or for all of them")
+        self._query_s = float(given.get("timeout", QUERY_S))  # the node may search so long in silence
 
     def __repr__(self) -> str:
         return f"<sluice.Answer {self._target}: call to_pandas(), to_polars() or to_arrow()>"
@@ -41,7 +52,13 @@ class Answer:
         import pyarrow
 
         from . import _tables
-        table = pyarrow.Table.from_batches(list(self._batches(exact)))
+        for others in reversed(range(len(self._cluster.http.addresses) or 1)):
+            try:
+                table = pyarrow.Table.from_batches(list(self._batches(exact)))
+                break
+            except IncompleteError as e:  # if its node has stopped, another one has the whole answer
+                if not (others and str(e).startswith(BROKE_OFF)) or self._is_limited:
+                    raise
         return _tables.with_nine_decimals(table) if exact and self._chooses_decimals else table
 
     def to_pandas(self, *, exact: bool = False) -> "pandas.DataFrame":
@@ -74,6 +91,10 @@ class Answer:
         with Progress("read", self._progress) as progress, self._ask(progress) as response:
             if gaps := response.getheader("Sluice-Gaps"):
                 warnings.warn(f"feeds have {gaps} gaps in this time: `sluice gaps` lists them", GapWarning, 4)
+            lag = response.getheader("Sluice-Lag-Ms", "0")
+            if self._warns_of_lag and (not lag.isdigit() or int(lag) > LAG_TOLD_MS):
+                behind = f"may be {int(lag) / 1000:.1f} s behind" if lag.isdigit() else "has not heard from a leader"
+                warnings.warn(f"the node {behind}, so the answer may lack events", StaleWarning, 4)
             try:
                 reader = pyarrow.ipc.open_stream(Body(response))
                 for batch in itertools.chain([pyarrow.RecordBatch.from_pylist([], reader.schema)], reader):
@@ -83,7 +104,8 @@ class Answer:
                     yield batch if exact else _tables.with_floats(batch)
                 response.read()  # the end of HTTP's own framing
             except (OSError, http.client.HTTPException, pyarrow.ArrowInvalid) as e:
-                raise IncompleteError(f"the answer broke off after {rows:,} rows ({e}). The node may have stopped, or "
+                self._cluster.http.leave(self._asked)
+                raise IncompleteError(f"{BROKE_OFF} after {rows:,} rows ({e}). The node may have stopped, or "
                                       "the query has reached its timeout or scan_max") from None
 
     def _ask(self, progress: Progress) -> http.client.HTTPResponse:
@@ -104,6 +126,7 @@ class Answer:
                 connection.request("GET", self._target, headers={"Authorization": "Bearer " + token} if token else {})
                 response = connection.getresponse()
                 if response.status == 200:
+                    self._asked = address
                     return response
                 with response:
                     message = response.read(1 << 16).decode(errors="replace")
@@ -115,6 +138,10 @@ class Answer:
             message = f"status {response.status} {response.reason}"
         if "ask for less" in message:  # also status 503, but another attempt would end in the same way
             raise IncompleteError(message)
+        if message.startswith(TOO_OLD):
+            raise UpgradeError("the node runs an earlier release, which has no answers in Arrow")
+        if response.status == 503 and "committed" in message and "barrier=true" in self._target:
+            message += " (barrier=False accepts an answer that may lack events)"
         if response.status in (429, 502, 503):
             raise UnavailableError(message)
         raise (AccessError if response.status in (401, 403) else RequestError if response.status < 500 else Error)(

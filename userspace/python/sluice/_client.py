@@ -1,26 +1,31 @@
 """The calls that a program makes: they check their arguments, and leave the work to the other modules."""
 import os
 import pathlib
+import re
 import time
-import zoneinfo
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, timedelta, tzinfo
 from typing import Any, Literal
 
 from . import _protobuf as pb, _values as values
 from ._answer import Answer
 from ._errors import RequestError, SendResult
-from ._event import EPOCH
+from ._event import DETAILS, EPOCH
 from ._network import Cluster, Connection, Path
 from ._progress import Progress
 from ._rows import Rules
-from ._send import QUORUM, REGION, Sender, length
+from ._send import QUORUM, REGION, Sender, is_table, length
 from ._subscription import Subscription
 
 Names = str | Iterable[str] | None
 Time = str | datetime | date | int | None
-Pattern = str | Mapping[str, Any] | None
+Pattern = str | os.PathLike[str] | Mapping[str, Any] | None
 RANGE = {"start": "from", "end": "to"}
+SYMBOLS_MAX = 32  # as parameters of a query
+JSON_NAMES = {name: re.sub("_(.)", lambda letter: letter[1].upper(), name)
+              for detail in DETAILS.values() for name in detail.names}
+UNITS_S = {"s": 1, "sec": 1, "second": 1, "m": 60, "min": 60, "minute": 60, "h": 3600, "hour": 3600, "d": 86400,
+           "day": 86400, "w": 604800, "week": 604800}
 REUSE_S = 10.0  # a connection is kept no longer, so that it learns of new types and tokens
 
 
@@ -91,12 +96,9 @@ class Client:
                                (durability, ("quorum", "region"))):
             if given not in choices:
                 raise RequestError(f"{given!r} is none of {', '.join(choices)}")
-        try:
-            zone = zoneinfo.ZoneInfo(str(time_zone)) if time_zone else None
-        except (LookupError, ValueError):
-            raise RequestError(f"{time_zone!r} is no time zone like UTC or America/New_York") from None
+        zone = values.zone(str(time_zone)) if time_zone else None
         defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
-        rules = Rules(defaults, rename or {}, other_columns, zone, ids == "random")
+        rules = Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data))
         with Progress("sent", self._progress, length(data)) as progress:
             kept = self._idle.pop((os.getpid(), history), None)
             if kept and time.monotonic() - kept.opened > REUSE_S:
@@ -113,21 +115,24 @@ class Client:
                     sender.connection.close()
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
-                  end: Time = None, share: int = 0, shares: int = 0) -> Subscription:
+                  end: Time = None, time_zone: str | None = None, share: int = 0, shares: int = 0) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
-        start, end      "first" or "now", or a time with its zone at which the log accepted events. By default, the
+        start, end      "first" or "now", or a time as for `query` at which the log accepted events. By default, the
                         subscription begins when its loop does, and has no end.
         after           A position or an ingestion id to continue after.
         share, shares   Takes this share of the symbols, counted from 0.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
+            if given is None or given == word:
+                return pb.number(field + 1, given == word)
+            is_text = isinstance(given, str) or type(given) is date
+            zone = values.zone(time_zone or "America/New_York") if time_zone or is_text else None
             try:
-                return pb.number(field + 1, True) if given == word else pb.fixed(
-                    field, 0 if given is None else values.nanoseconds(given, None))
+                return pb.fixed(field, values.nanoseconds(dated(str(given), zone) if is_text else given, zone))
             except ValueError as e:
-                raise RequestError(str(e).removesuffix(": give time_zone=")) from None
+                raise RequestError(str(e)) from None
 
         if min(share, shares) < 0 or (after and start):
             raise RequestError("give either start or after" if after and start else "a share cannot be negative")
@@ -160,12 +165,50 @@ class Client:
         return self._ask("/book", options, symbol=symbol, at=at, depth=depth)
 
     def _ask(self, path: str, options: Mapping[str, object], **named: object) -> Answer:
-        given = {**options, **named}
+        given: dict[str, Any] = {**options, **named}
+        if given.get("format") is not None:
+            raise RequestError("there is no format here: call to_pandas(), to_polars() or to_arrow()")
+        if given.get("limit") == 0:  # the node would take that for all
+            raise RequestError("limit is at least 1, or None for all rows")
+        if given.get("barrier") is None:
+            given["barrier"] = given.get("max_lag_s") is None
+        if isinstance(given["symbol"], Iterable) and not isinstance(given["symbol"], str):
+            symbols = given["symbol"] = list(given["symbol"])
+            where = given.get("where") or {}
+            if len(symbols) > SYMBOLS_MAX and isinstance(where, Mapping) and "symbol" not in where:
+                given |= {"symbol": None, "where": {**where, "symbol": symbols}}
         return Answer(self._cluster, path, list(parameters(given, bool(given.get("time_zone")))), self._progress)
 
 
+def document(name: str, given: Any) -> str:
+    """A mapping as JSON, a text of JSON or YAML as it is, and the text of a file for its name."""
+    if not isinstance(given, (str, os.PathLike)):
+        return values.to_json(given)
+    if isinstance(given, str) and re.search(r"^\s*[{[]|: |\n", given):
+        return given
+    try:
+        return pathlib.Path(given).read_text("utf-8")
+    except (OSError, UnicodeError) as e:
+        raise RequestError(f"{name}: cannot read the file: {e}") from None
+
+
 def pattern(where: Pattern) -> str:
-    return where or "" if where is None or isinstance(where, str) else values.to_json(where)
+    if isinstance(where, Mapping):
+        where = {JSON_NAMES.get(name, name): value for name, value in where.items()}
+    return "" if where in (None, "") else document("where", where)
+
+
+def dated(text: str, zone: tzinfo | None) -> str | datetime:
+    """Completes the times of docs/query.md that depend on the present."""
+    now = datetime.now(zone)
+    if text == "now" or re.fullmatch(r"(\d+ ?[a-z]+ ?)+ ago", text):
+        parts = [(int(n), UNITS_S.get(unit, UNITS_S.get(unit.removesuffix("s"), 0) * (len(unit) > 2)))
+                 for n, unit in re.findall(r"(\d+) ?([a-z]+)", text)]
+        if all(unit for _, unit in parts):
+            return now.astimezone(EPOCH.tzinfo) - timedelta(seconds=sum(n * unit for n, unit in parts))
+    text = re.sub(r"^(?=\d\d?:)", "today ", text)
+    text = text.replace("today", str(now.date())).replace("yesterday", str(now.date() - timedelta(1)))
+    return re.sub(r" (?=\d:)", " 0", text)
 
 
 def parameters(given: Mapping[str, Any], has_zone: bool) -> Iterator[tuple[str, str]]:
@@ -174,6 +217,8 @@ def parameters(given: Mapping[str, Any], has_zone: bool) -> Iterator[tuple[str, 
             continue
         if name == "where":
             value = pattern(value)
+        elif name == "conditions" and value not in ("cta", "utp"):
+            value = document(name, value)
         elif name in ("start", "end", "at", "as_of"):
             value = time_text(name, value, has_zone)
         elif isinstance(value, timedelta):

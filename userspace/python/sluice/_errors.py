@@ -49,6 +49,10 @@ class IncompleteError(Error):
     """An answer broke off before its end."""
 
 
+class UpgradeError(Error):
+    """The node runs an earlier release, which cannot answer this."""
+
+
 class InUseError(Error):
     """Another program reads the subscription with this name."""
 
@@ -70,6 +74,10 @@ class RetentionError(Error):
 
 class GapWarning(UserWarning):
     """Events may be missing from an answer, because the feed had a gap."""
+
+
+class StaleWarning(UserWarning):
+    """Recent events may be missing from an answer, because its node is behind."""
 
 
 class PrecisionWarning(UserWarning):

@@ -115,8 +115,9 @@ TYPE_NAMES = {detail.type: name for name, detail in DETAILS.items()}
 # The fields that are not listed are text.
 KINDS = {name: kind for kind, names in {
     "price": "price bid_price ask_price open high low close vwap", "size": "size bid_size ask_size volume",
-    "scale": "price_scale size_scale", "count": "sequence trades", "time": "time_ns venue_timestamp_ns",
-    "length": "length_ns", "levels": "bids asks", "flag": "is_snapshot", "side": "aggressor", "bytes": "body",
+    "scale": "price_scale size_scale", "count": "sequence trades", "length": "length_ns",
+    "time": "time_ns venue_timestamp_ns rough_time_ns rough_venue_timestamp_ns",
+    "levels": "bids asks", "flag": "is_snapshot", "side": "aggressor", "bytes": "body",
 }.items() for name in names.split()}
 SIDES = {1: "buy", 2: "sell"}
 SESSIONS = {1: "closed", 2: "pre_market", 3: "regular", 4: "post_market"}
@@ -186,7 +187,7 @@ def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
         extra = dict(pb.fields(top[12]))
         out.update({key: json.loads(extra[field], parse_float=Decimal)
                     for field, key in ((1, "extra"), (4, "envelope")) if extra.get(field)},
-                   type=extra.get(3, b"").decode() or name, extra_is_whole=bool(extra.get(2)) or None,
+                   type=extra.get(3, b"").decode() or out["type"], extra_is_whole=bool(extra.get(2)) or None,
                    timestamp_assigned=bool(extra.get(5)) or None)
     added = dict(pb.fields(top.get(15, b"")))
     return Event(**out, ingestion_id=added.get(1, b"").decode(), receive_time_ns=added.get(2), node=added.get(3),

@@ -49,7 +49,7 @@ def from_series(column: Any) -> Array:
     """Mixed objects stay as they are. Arrow would drop nanoseconds, guess zones, and make floats of integers."""
     import pandas
     if column.dtype != object or pandas.api.types.infer_dtype(column) in ("string", "decimal", "integer", "empty"):
-        with contextlib.suppress(pa.ArrowException, TypeError, OverflowError):
+        with contextlib.suppress(pa.ArrowException, TypeError, OverflowError, UnicodeError):
             return pa.array(column, from_pandas=True)
     return np.where(column.isna(), None, column.to_numpy(object))
 
@@ -100,6 +100,17 @@ def parquet(path: Any) -> Any:
         raise DataError(f"{path} is no Parquet file; `sluice send` takes CSV and JSON ({e})") from None
 
 
+def with_floats_as(kind: Any, other: Any) -> Any:
+    """The type with another one in place of its short floats, also in the levels of books."""
+    if pa.types.is_struct(kind):
+        return pa.struct([field.with_type(with_floats_as(field.type, other)) for field in kind])
+    if pa.types.is_list(kind) or pa.types.is_large_list(kind) or pa.types.is_fixed_size_list(kind):
+        item = with_floats_as(kind.value_type, other)
+        if item != kind.value_type:
+            return pa.list_(item, kind.list_size) if pa.types.is_fixed_size_list(kind) else pa.large_list(item)
+    return other if kind in (pa.float16(), pa.float32()) else kind
+
+
 def plain(column: Array, member: str, rules: rows.Rules) -> Array:
     """The column in one of few types: times as nanoseconds, categories as their values, and NaN and "" as null."""
     if isinstance(column, pa.ChunkedArray):
@@ -115,14 +126,16 @@ def plain(column: Array, member: str, rules: rows.Rules) -> Array:
             column = column.cast(pa.timestamp("ns", "UTC"))
     if pa.types.is_timestamp(column.type) and KINDS.get(member) == "time":
         if column.type.tz is None and rules.zone is None and column.null_count < len(column):
-            raise DataError(f"the times in {member.removesuffix('_ns')!r} have no time zone: give time_zone=, "
+            shown = member.removeprefix(rows.ROUGH).removesuffix("_ns")
+            raise DataError(f"the times in {shown!r} have no time zone: give time_zone=, "
                             'such as "UTC" or "America/New_York"')
         with contextlib.suppress(pa.ArrowInvalid):  # then they are read as texts, which finds the wrong ones
             if column.type.tz is None and rules.zone:
                 column = pc.assume_timezone(column, str(rules.zone))
             return pc.multiply_checked(column.cast(pa.int64()), UNITS[column.type.unit])
-    if column.type in (pa.float16(), pa.float32()):
-        column = column.cast(pa.float32()).cast(pa.string()).cast(pa.float64())
+    if (wide := with_floats_as(column.type, pa.float64())) != column.type:  # by way of their shortest decimals
+        column = column.cast(with_floats_as(column.type, pa.float32())).cast(
+            with_floats_as(column.type, pa.string())).cast(wide)
     if column.type == pa.float64():
         return pc.if_else(pc.is_nan(column), None, column)
     return column.cast(pa.string()) if pa.types.is_timestamp(column.type) else column
@@ -301,6 +314,10 @@ class Columns:
         types = self.each("type", type_number, type_number(default or 0), pa.int64()).to_numpy()
         source, times = self.texts("source"), self.times("time_ns")
         self.unusual |= (times == 0) | mask(pc.equal(source, b""))
+        for name in "time_ns", "venue_timestamp_ns":
+            if rows.ROUGH + name in self.columns:
+                apart = self.times(name).astype(np.int64) - self.times(rows.ROUGH + name).astype(np.int64)
+                self.unusual |= self.has(rows.ROUGH + name) & (np.abs(apart) >= 1000)
         for name in self.columns.keys() & RARE:
             column = self.columns[name]
             self.unusual |= mask(column if column.type == pa.bool_() else column.is_valid())

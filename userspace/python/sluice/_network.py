@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from . import _protobuf as pb
 from ._errors import (AccessError, Error, InUseError, RequestError, RetentionError, RollbackError, TLSError,
-                      UnavailableError)
+                      UnavailableError, UpgradeError)
 
 T = TypeVar("T")
 Path = str | os.PathLike[str]
@@ -28,6 +28,7 @@ FRAME_BYTES_MAX = 1 << 24
 ERRORS: dict[int, type[Error]] = {
     1: RequestError, 2: RequestError, 4: RequestError, 5: AccessError, 10: AccessError, 11: TLSError, 12: AccessError,
     13: RequestError, 14: RequestError, 15: RollbackError, 16: RetentionError, 18: AccessError, 20: InUseError}
+TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final only as the answer to a hello
 log = logging.getLogger("sluice")
 
 
@@ -67,8 +68,10 @@ class Port:
                 self.has_answered = True
                 return result
             except ssl.SSLError as e:
-                failures[address] = e if isinstance(e, ssl.SSLEOFError) else TLSError(f"TLS failed: {e}")
-            except (OSError, AccessError, TLSError) as e:
+                why = ("the node wants a certificate of the client: give cert= and key="
+                       if "CERTIFICATE_REQUIRED" in str(e) else f"TLS failed: {e}")
+                failures[address] = e if isinstance(e, ssl.SSLEOFError) else TLSError(why)
+            except (OSError, AccessError, TLSError, UpgradeError) as e:
                 failures[address] = e
             self.leave(address)
         self.has_answered |= any(isinstance(e, UnavailableError) for e in failures.values())
@@ -138,12 +141,14 @@ class Cluster:
         if not (address.tls or address.is_loopback() or self.insecure):
             raise AccessError("the token would travel in clear text: use TLS (ca=...), or allow it with insecure=True")
         try:
-            token = (self.get_token() if callable(self.get_token) else self.get_token).strip()
-        except OSError as e:
-            raise AccessError(f"cannot get the token: {e}") from None
-        if not token.isascii() or not token.isprintable():
-            raise AccessError("a token is one line of ASCII")
-        return token
+            token = self.get_token() if callable(self.get_token) else self.get_token
+        except OSError as e:  # without the name of the file, which may be a token in the wrong place
+            raise AccessError(f"cannot get the token: {e.strerror or e}") from None
+        except UnicodeError:
+            token = "\0"
+        if not (isinstance(token, str) and token.isascii() and token.strip().isprintable()):
+            raise AccessError("a token is one line of ASCII, as a str")
+        return token.strip()
 
     def connect(self, address: Address, by_role: bool) -> socket.socket:
         """With `by_role`, the cluster's own CA vouches for a node by its role, and not by its host name."""
@@ -198,6 +203,7 @@ class Connection:
             raise
         self.frame_bytes_max: int = dict(welcome)[4]
         self.batch_events_max: int = dict(welcome)[5]
+        self.knows_cancels = bool(dict(welcome).get(9))
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
 
@@ -235,7 +241,7 @@ class Connection:
                 if field in body:
                     return pb.fields(body[field])
                 if 3 in body:
-                    raise error_of(dict(pb.fields(body[3])))
+                    raise error_of(dict(pb.fields(body[3])), is_hello=field == 1)
         except (Error, OSError):
             raise
         except (ValueError, TypeError):
@@ -265,8 +271,10 @@ class Connection:
             self.input += data
 
 
-def error_of(fields: dict[int, Any]) -> Error:
-    error = ERRORS.get(fields.get(1, 0), UnavailableError)(fields.get(2, b"").decode(errors="replace"))
+def error_of(fields: dict[int, Any], is_hello: bool) -> Error:
+    code = fields.get(1, 0)
+    kind: type[Error] = AccessError if is_hello and code == TOKEN_EXPIRED else ERRORS.get(code, UnavailableError)
+    error = kind(fields.get(2, b"").decode(errors="replace"))
     if isinstance(error, (RollbackError, RetentionError)):
         error.position = fields.get(4, b"").decode()
     return error

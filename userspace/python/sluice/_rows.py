@@ -29,6 +29,7 @@ TELLTALES = {"price": "trade", "cancels": "trade", "bid_price": "quote", "ask_pr
              "asks": "orderbook", "open": "bar"}
 NEEDED = {"trade": ("price", "size"), "bar": ("open", "high", "low", "close", "length_ns")}
 SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
+ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
 ID_DISTANCE = 1 << 18
 
 
@@ -47,6 +48,7 @@ class Rules:
     other_columns: str
     zone: tzinfo | None
     random_ids: bool
+    is_one_table: bool = False
     own_types: Mapping[str, int] = dataclasses.field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -60,6 +62,8 @@ class Rules:
 
     def find_members(self, columns: tuple[Any, ...]) -> dict[str, int]:
         """For each member, the place of its column."""
+        if self.is_one_table and (absent := [name for name in self.rename if name not in columns]):
+            raise DataError(f"rename: there is no column {absent[0]!r}")
         found: dict[str, int] = {}
         unknown = []
         for at, column in enumerate(columns):
@@ -72,7 +76,7 @@ class Rules:
             elif member in found:
                 exact = [i for i in (found[member], at) if str(columns[i]).lower().endswith("ns")]
                 if KINDS.get(member) == "time" and len(exact) == 1:
-                    found[member] = exact[0]  # the other one has only microseconds
+                    found[member], found[ROUGH + member] = exact[0], found[member] + at - exact[0]
                 else:
                     raise DataError(f"the columns {columns[found[member]]!r} and {column!r} mean the same")
             elif member not in ADDED:
@@ -105,7 +109,7 @@ def read(row: Mapping[str, Any], name: str, reader: Callable[..., Any], *more: A
     try:
         return reader(row[name], *more) if name in row else None
     except (ValueError, TypeError, ArithmeticError, LookupError, AttributeError) as e:
-        raise ValueError(f"{name.removesuffix('_ns')}: {e}") from None
+        raise ValueError(f"{name.removeprefix(ROUGH).removesuffix('_ns')}: {e}") from None
 
 
 def id_bytes(value: Any) -> bytes:
@@ -222,7 +226,13 @@ def encode(given: Mapping[str, Any], rules: Rules) -> tuple[bytes, bytes, bytes]
     row: dict[str, Any] = rules.defaults | {name: v for name, v in given.items() if not values.is_missing(v)}
     if "raw" in row:  # a copy whose numbers its columns could not hold
         stored = read(row, "raw", read_event, {}).to_dict()
-        row |= {name: stored[name] for name in KINDS if name in stored}
+        row |= {name: stored[name] for name, kind in KINDS.items() if name in stored
+                and not (kind == "time" and name in row)}
+    for name in "time_ns", "venue_timestamp_ns":
+        if (rough := read(row, ROUGH + name, values.nanoseconds, rules.zone)) is not None:
+            row.setdefault(name, rough)
+            if abs(read(row, name, values.nanoseconds, rules.zone) - rough) >= 1000:
+                raise ValueError(f"{name.removesuffix('_ns')} and {name} differ: drop the one that is not meant")
     if "body_base64" in row:
         row["body"] = read(row, "body_base64", base64.b64decode)
     row["type"] = row.get("other_type", row.get("type")) or rules.default_type(given) or rules.default_type(row)
@@ -250,6 +260,13 @@ def encode(given: Mapping[str, Any], rules: Rules) -> tuple[bytes, bytes, bytes]
                     + pb.text(3, type_name if number == OTHER else "") + pb.text(4, read(row, "envelope", json_bytes))
                     + pb.number(5, read(row, "timestamp_assigned", values.flag)))
     return pb.number(1, number) + pb.text(2, read(row, "source", values.text)), read(row, "id", id_bytes) or b"", rest
+
+
+def amends(event: bytes) -> bool:
+    """Is this field of an EventBatch a cancel or a correction?"""
+    trade = DETAILS["trade"]
+    given = pb.fields(dict(pb.fields(pb.fields(event)[0][1])).get(trade.field, b""))
+    return any(trade.names[field - 1] in ("cancels", "corrects") for field, _ in given)
 
 
 def encode_events(events: Iterable[Event | Mapping[str, Any]], first_row: int, rules: Rules) -> Chunk:

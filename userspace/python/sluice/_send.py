@@ -16,7 +16,7 @@ from ._errors import DataError, Refusal, RefusedError, RollbackError, SendResult
 from ._event import Event
 from ._network import Cluster, Connection, Patience
 from ._progress import Progress
-from ._rows import Chunk, Rules, encode_events
+from ._rows import Chunk, Rules, amends, encode_events
 
 WINDOW = 32  # batches without a receipt
 LINGER_S = 0.1  # of a slow iterator, a batch takes the events of so long
@@ -117,6 +117,7 @@ class Sender:
         self.epoch = self.epoch_at_risk = 0  # the latest one, and the first with a receipt from only one region
 
     def send(self, data: Any, rules: Rules, check: bool) -> SendResult:
+        rows_before = 0
         while True:
             self.result, self.epoch_at_risk = SendResult(), 0
             rules.rewind()
@@ -126,9 +127,11 @@ class Sender:
                 if not self.requests:
                     raise
                 raise UnavailableError(f"{e}. {self.done():,} rows are done, and later ones may be stored") from None
-            if self.epoch_at_risk in (0, self.epoch):
+            is_used_up = self.done() < rows_before  # such as a list of readers, which a second pass finds empty
+            if self.epoch_at_risk in (0, self.epoch) and not is_used_up:
                 break
-            if hasattr(data, "__next__") or hasattr(data, "read_next_batch"):
+            rows_before = self.done()
+            if is_used_up or hasattr(data, "__next__") or hasattr(data, "read_next_batch"):
                 raise RollbackError("the other region has taken over, and may lack rows that had a receipt: send all "
                                     'rows again, or use durability="region"')
         result = self.result
@@ -136,7 +139,8 @@ class Sender:
         if check and result.refused:
             first = {refusal.reason: refusal for refusal in reversed(result.refusals)}
             shown = sorted({*result.refusals[:3], *first.values()})
-            error = RefusedError(f"{result.refused:,} of {self.done():,} rows were refused, and the others are stored"
+            error = RefusedError(f"{result.refused:,} of {self.done():,} rows were refused"
+                                 + ", and the others are stored" * (result.refused < self.done())
                                  + "".join(f"\n  row {row}: {message} ({reason})" for row, reason, message in shown))
             error.result = result
             raise error
@@ -175,8 +179,11 @@ class Sender:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, self.history))
             while self.waiting and len(self.sent) < WINDOW and not self.trouble:
+                batch = self.waiting.popleft()
+                if not self.connection.knows_cancels and not (batch := self.without_cancels(batch)).rows:
+                    continue
                 self.requests += 1
-                batch = self.sent[self.requests] = self.waiting.popleft()
+                self.sent[self.requests] = batch
                 self.connection.send(2, pb.number(1, self.requests) + pb.message(2, b"".join(batch.events))
                                      + pb.number(3, self.durability))
             if self.sent and (wait or self.waiting):
@@ -189,6 +196,17 @@ class Sender:
             self.waiting.extend(self.sent.values())
             self.sent.clear()
             self.leave()
+
+    def without_cancels(self, batch: Batch) -> Batch:
+        kept = Batch([], [])
+        for row, event in zip(*batch):
+            if amends(event):
+                self.refuse(row, "UPGRADE_UNFINISHED", "the node runs an earlier release, which would take a cancel or "
+                            "a correction for a trade")
+            else:
+                kept.rows.append(row)
+                kept.events.append(event)
+        return kept
 
     def pause(self) -> None:
         self.progress.update(self.done(), f"waiting: {self.trouble}")
@@ -207,7 +225,10 @@ class Sender:
 
     def take(self, fields: list[tuple[int, Any]]) -> None:
         receipt = dict(fields)
-        batch, again = self.sent.pop(receipt[1]), Batch([], [])
+        batch, again = self.sent.get(receipt.get(1, 0)), Batch([], [])
+        if not batch or sum(receipt.get(count, 0) for count in (7, 8, 9)) != len(batch.rows):
+            raise ConnectionError("a receipt does not fit its batch")
+        del self.sent[receipt[1]]
         exceptions = [dict(pb.fields(value)) for field, value in fields if field == 11] if receipt.get(9) else []
         reasons = {exception.get(1, 0): exception[2] for exception in exceptions if exception[2] != DUPLICATE}
         if len(reasons) < receipt.get(9, 0):  # one exception stands for the whole batch

@@ -68,8 +68,11 @@ class Reader:
     def goes_on(self) -> bool:
         return not (self.has_ended or self.of._is_closed)
 
-    def poll(self) -> tuple[list[Event], str]:
-        """The events of the next frame, and the position after them; nothing if none comes soon."""
+    def poll(self) -> tuple[list[Event], str | RollbackError | RetentionError]:
+        """The events of the next frame, and the position after them; nothing if none comes soon.
+
+        An error that moves the position is left to deliver(), so that a cancelled task does not miss it.
+        """
         try:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
@@ -87,8 +90,7 @@ class Reader:
                 self.leave()
         except (RollbackError, RetentionError) as e:
             self.leave()
-            self.of.position = e.position
-            raise
+            return [], e
         except InUseError:  # the name of a program that has ended becomes free after a moment
             self.leave()
             self.in_use_since = self.in_use_since or time.monotonic()
@@ -102,7 +104,10 @@ class Reader:
             self.patience.wait(e)
         return [], ""
 
-    def deliver(self, events: list[Event], position: str) -> Iterator[Event]:
+    def deliver(self, events: list[Event], position: str | RollbackError | RetentionError) -> Iterator[Event]:
+        if not isinstance(position, str):
+            self.of.position = position.position
+            raise position
         for event in events:
             yield event
             self.of.position = event.ingestion_id or self.of.position

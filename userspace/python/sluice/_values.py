@@ -1,14 +1,19 @@
 """Reads Python's values as the numbers, times and texts of an event. A value that is none raises ValueError."""
 import bisect
+import io
 import json
 import math
 import numbers
+import os
 import re
+import struct
+import zoneinfo
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
+from ._errors import RequestError
 from ._event import EPOCH
 
 DIGITS_MAX = 2 ** 63 - 2  # feeds write the next number for "no price"
@@ -103,9 +108,29 @@ def text(value: Any) -> bytes:
     return (value if isinstance(value, str) else str(value)).encode()
 
 
+def zone(name: str) -> tzinfo:
+    """One of the zones of docs/query.md."""
+    try:
+        if parts := re.fullmatch(r"([+-])(\d\d):?([0-5]\d)", name):
+            return timezone(int(parts[1] + "1") * timedelta(hours=int(parts[2]), minutes=int(parts[3])), name)
+        if name == "local" and os.environ.get("TZ", "local") != "local":
+            return zone(os.environ["TZ"].removeprefix(":"))
+        if name == "local":
+            with open("/etc/localtime", "rb") as file:
+                return zoneinfo.ZoneInfo.from_file(file)
+        if "," in name:  # a POSIX rule is the last line of a zone's file (RFC 8536), here of one without transitions
+            block = b"TZif2" + bytes(15) + struct.pack(">6l", 0, 0, 0, 0, 1, 1) + bytes(7)
+            return zoneinfo.ZoneInfo.from_file(io.BytesIO(block * 2 + f"\n{name}\n".encode()))
+        return zoneinfo.ZoneInfo(name)
+    except (LookupError, ValueError, OSError):
+        raise RequestError(f"{name!r} is no time zone like UTC, America/New_York or +03:00") from None
+
+
 def nanoseconds(value: Any, zone: tzinfo | None) -> int:
     nanos = getattr(value, "nanosecond", 0)
     if type(value).__name__ == "datetime64":
+        if not 1970 <= value.astype("datetime64[Y]").astype(int) + 1970 < 2262:  # numpy would wrap around
+            raise ValueError("the time is not between 1970 and 2262")
         value = str(value.astype("datetime64[ns]"))
     if type(value) is date:
         value = str(value)
@@ -123,8 +148,11 @@ def nanoseconds(value: Any, zone: tzinfo | None) -> int:
             if shift is None or shift != zone.utcoffset(clock.replace(fold=1)):
                 raise ValueError(f"{value} is ambiguous or skipped in {zone}, because the clocks change")
         value = (clock.replace(tzinfo=timezone.utc) - shift - EPOCH) // timedelta(microseconds=1) * 1000 + nanos
-    elif not isinstance(value, (str, numbers.Integral)) or int(value) < EARLIEST_NS:
+    elif not isinstance(value, (str, numbers.Integral)):
         raise ValueError(f"{value!r} is no time; a number must be an int, and count nanoseconds since 1970")
+    elif int(value) < EARLIEST_NS:
+        raise ValueError(f"{value} is too small for nanoseconds since 1970; multiply seconds by 10**9, milliseconds "
+                         "by 10**6 and microseconds by 1000")
     if not 0 <= int(value) < 2 ** 63:
         raise ValueError("the time is not between 1970 and 2262")
     return int(value)
