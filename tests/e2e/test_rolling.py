@@ -4,6 +4,7 @@ The earlier releases are built from the repository's history, into build/earlier
 """
 import contextlib
 import glob
+import json
 import os
 import pathlib
 import subprocess
@@ -11,6 +12,7 @@ import time
 
 import pytest
 
+import sluice
 from archive_rig import freed
 from kept_node import read_to_end, subscribed
 from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_receipts, receipts, seeded
@@ -377,6 +379,25 @@ def test_bars():
             expect(done.stdout == b"" and b"does not know that kind of query" in done.stderr, words, done)
     said = node.cli("query", "--dir", node.data, "--bars", "1m", "--format", "csv").stdout
     expect(said.endswith(b",REV,1,200,1,200,200,200\n"), said)
+
+
+def test_cancels():
+    """no client hands a cancel or a correction to d02f2c5, which would store it as a trade"""
+    node = Node("old-cancels")
+    node.binaries = earlier("d02f2c5")
+    rows = [{"type": "trade", "source": "old", "id": str(n), "timestamp": time.time_ns(), "symbol": "U", "price": 1,
+             "size": 1, **more} for n, more in enumerate(({"tradeId": "1"}, {"cancels": "1"}, {"corrects": "1"}))]
+    with node, sluice.Client("127.0.0.1:%d" % node.port) as client:
+        for row, retry in zip(rows, ("0", "0", "1")):
+            done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--json", "-", "--retry", retry, "--address",
+                                   "127.0.0.1:%d" % node.port], input=json.dumps(row), capture_output=True, text=True,
+                                  check=False)
+            expect_equal(("upgrade_unfinished" in done.stdout.lower(), done.returncode != 0), (row != rows[0],) * 2,
+                         done)
+        result = client.send(rows, check=False)
+        expect_equal((result.duplicates, [(r.row, r.reason) for r in result.refusals]),
+                     (1, [(1, "UPGRADE_UNFINISHED"), (2, "UPGRADE_UNFINISHED")]), "Python's result")
+        expect_equal(len(list(node.tail())), 1, "events")
 
 
 def test_d02f2c5():

@@ -81,8 +81,9 @@ struct connection {
     uint64_t read_ns, written_ns, answered_ns, ping_ns;
     bool ping_waits;
     bool welcome;
-    bool useful;       /* it has brought an answer, so the next back-off starts anew */
-    uint64_t leave_ns; /* nothing new is sent, and it ends when all is answered, or then; 0: not */
+    bool knows_cancels; /* as the welcome said */
+    bool useful;        /* it has brought an answer, so the next back-off starts anew */
+    uint64_t leave_ns;  /* nothing new is sent, and it ends when all is answered, or then; 0: not */
     uint64_t ping_nonce;
     unsigned useless; /* frames in a row that answered nothing */
     size_t offset;    /* bytes sent of the first unsent request */
@@ -242,5 +243,7 @@ void retry_stray(struct sluice_client *c, const struct request *r);
 
 /* reply.c: acts on one frame of the server. Returns 0, or as serve_run(). */
 int reply_take(struct sluice_client *c, const struct frame *f);
+/* Treats r, which counts as sent, as if the server had refused all its events. */
+void reply_refuse(struct sluice_client *c, struct request *r, uint32_t reason);
 
 #endif

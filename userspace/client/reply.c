@@ -190,6 +190,25 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
     return 0;
 }
 
+void reply_refuse(struct sluice_client *c, struct request *r, uint32_t reason)
+{
+    struct sluice_receipt out = { .status = outcomes_grow(c, r->events) };
+
+    r->sent_ns = clock_monotonic_ns();
+    if (r->attempts++ == 0)
+        r->first_sent_ns = r->sent_ns;
+    if (out.status == 0) {
+        for (uint32_t i = 0; i < r->events; i++)
+            c->outcome[i] = (struct sluice_outcome){ .reason = reason };
+        if (retry_later(c, r, 0))
+            return;
+        out.durability = (int)retry_durability(r, 0);
+        out.outcomes = r->events;
+        out.outcome = c->outcome;
+    }
+    client_complete(c, r, &out);
+}
+
 /* --- the other frames ----------------------------------------------------------------------- */
 
 static int welcome_take(struct sluice_client *c, const struct frame *f)
@@ -215,6 +234,7 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     memcpy(c->type, welcome.types, sizeof(c->type));
     pthread_cond_broadcast(&c->room); /* a caller may wait with a batch that is too large now */
     pthread_mutex_unlock(&c->mutex);
+    c->connection.knows_cancels = welcome.knows_cancels;
     c->connection.welcome = true;
     return 0;
 }

@@ -24,6 +24,7 @@
 #include <sys/uio.h>
 
 #include "base/clock.h"
+#include "base/protobuf/wire.h"
 #include "proto/wire.pb.h"
 
 #define WRITE_REQUESTS_MAX 16
@@ -106,14 +107,52 @@ static void requests_sent(struct sluice_client *c, size_t bytes)
     pthread_mutex_unlock(&c->mutex);
 }
 
-/* Finds the next requests' bytes. A request that is too large for this server gets its answer here.
+/* Moves to the next length-delimited field with this number. */
+static bool next_field(struct wire *w, uint32_t wanted, struct wire *ret)
+{
+    const uint8_t *data;
+    uint32_t field, bytes;
+
+    while (wire_next_bytes(w, &field, &data, &bytes)) {
+        *ret = wire_init(data, bytes);
+        if (field == wanted)
+            return true;
+    }
+    return false;
+}
+
+static bool has_text(struct wire message, uint32_t field)
+{
+    struct wire text;
+
+    while (next_field(&message, field, &text))
+        if (wire_left(&text) > 0)
+            return true;
+    return false;
+}
+
+/* Does r have a cancel or a correction? A node of an earlier release would store it as a trade. */
+static bool amends_trades(const struct request *r)
+{
+    struct wire batch = { r->data + FRAME_BATCH_HEAD_MAX, r->frame + r->bytes }, event, trade;
+
+    while (next_field(&batch, sluice_v1_EventBatch_events_tag, &event))
+        while (next_field(&event, sluice_v1_Event_trade_tag, &trade))
+            if (has_text(trade, sluice_v1_Trade_cancels_tag) ||
+                has_text(trade, sluice_v1_Trade_corrects_tag))
+                return true;
+    return false;
+}
+
+/* Finds the next requests' bytes. A request that this server must not get is answered here.
  * If the connection is to be left, only a request that was begun is finished, because TLS may have
  * more of it in a record that is half sent. */
 static int requests_gather(struct sluice_client *c, struct iovec *iov)
 {
     const struct connection *conn = &c->connection;
     size_t left = conn->leave_ns == 0 ? SIZE_MAX : conn->tls ? tls_writing(conn->tls) : 0;
-    struct request *too_large = NULL;
+    struct request *held = NULL;
+    bool too_large = false;
     int n = 0;
 
     pthread_mutex_lock(&c->mutex);
@@ -122,22 +161,28 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
 
         if (left == 0 && offset == 0)
             break;
-        if (r->bytes > c->frame_bytes_max || r->events > c->batch_events_max) {
+        too_large = r->bytes > c->frame_bytes_max || r->events > c->batch_events_max;
+        if (too_large || (!conn->knows_cancels && offset == 0 && amends_trades(r))) {
             if (n == 0)
-                too_large = r;
+                held = r;
             break;
         }
         iov[n++] = (struct iovec){ .iov_base = (void *)(uintptr_t)(r->frame + offset),
                                    .iov_len = r->bytes - offset };
         left -= left < r->bytes - offset ? left : r->bytes - offset;
     }
-    c->asleep = n == 0 && !too_large;
+    if (held && !too_large)
+        c->unsent = held->next;
+    c->asleep = n == 0 && !held;
     pthread_mutex_unlock(&c->mutex);
-    if (too_large) {
+    if (held) {
         struct sluice_receipt receipt = { .status = -EMSGSIZE };
 
         assert(c->connection.offset == 0);
-        client_complete(c, too_large, &receipt);
+        if (too_large)
+            client_complete(c, held, &receipt);
+        else
+            reply_refuse(c, held, sluice_v1_Reason_UPGRADE_UNFINISHED);
         return -EAGAIN;
     }
     return n;
