@@ -8,8 +8,10 @@ columns:
 header: optional
 file: "{symbol}_{date}_*_message_*"
 recognise:
-  file: "*_{date}_#*_#*_message_#*"
-  when: { type: [1, 2, 3, 4, 5, 6, 7], direction: [1, -1] }
+  - file: "*_{date}_#*_#*_message_#*"
+    header: [time, type, size, price, direction, ...]
+  - file: "*_{date}_#*_#*_message_#*"
+    when: { type: [1, 2, 3, 4, 5, 6, 7], direction: [1, -1] }
 
 ids: content
 rest: drop
