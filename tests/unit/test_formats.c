@@ -239,6 +239,37 @@ static int id_note(void *arg, const struct mapped *r)
 
 static int id_compare(const void *a, const void *b) { return strcmp(a, b); }
 
+static void an_id_does_not_depend_on_zeros_at_the_end_of_numbers(void **state)
+{
+    static const char text[] = "{ids: content, fields: {type: k, timestamp: {from: t, unit: s}, "
+                               "price: p, size: {from: q, default: 0}, bids: b, attributes.a: a}}";
+    static const char *const members[] = {
+        /* Each two are one event. */
+        "\"trade\",\"p\":1.5,\"q\":200",
+        "\"trade\",\"p\":1.50,\"q\":200.000",
+        "\"trade\",\"p\":15,\"q\":200,\"a\":7",
+        "\"trade\",\"p\":15.0,\"q\":2e2,\"a\":7.00",
+        "\"trade\",\"p\":15",
+        "\"trade\",\"p\":15,\"q\":0.00",
+        "\"orderbook\",\"b\":[[2,1],[1.5,0]]",
+        "\"orderbook\",\"b\":[[2.00,1.0],[1.500,0.0]]",
+    };
+    char error[MAPPING_ERROR_BYTES], object[128], ids[8][25] = { "" }, (*next)[25] = ids;
+    const struct mapping_context context = { "s", .take = id_note, .take_arg = &next };
+    struct mapping_fault fault;
+    struct mapping *m;
+
+    assert_int_equal(mapping_compile(&m, "m", text, strlen(text), error), 0);
+    for (unsigned i = 0; i < 8; i++) {
+        assert_int_equal(mapper_begin(mapper, m, &context, &fault), 0);
+        snprintf(object, sizeof object, "{\"t\":1700000000,\"k\":%s}", members[i]);
+        mapper_object(mapper, object, strlen(object), NULL, 1);
+        for (unsigned before = 0; before < i; before++)
+            assert_int_equal(strcmp(ids[before], ids[i]) == 0, before / 2 == i / 2);
+    }
+    mapping_free(m);
+}
+
 /* Long runs of one time, and times that go back, take another way than sorted rows. */
 static void equal_rows_get_the_same_different_ids_in_any_order(void **state)
 {
@@ -277,6 +308,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_ready_format_reads_and_claims_its_samples),
         cmocka_unit_test(each_key_of_a_mapping_does_what_the_manual_says),
+        cmocka_unit_test(an_id_does_not_depend_on_zeros_at_the_end_of_numbers),
         cmocka_unit_test(equal_rows_get_the_same_different_ids_in_any_order),
     };
     int failed;

@@ -112,9 +112,10 @@ static int options_take(struct mapper *x)
                               !utf8_valid(c->symbol, strlen(c->symbol))))
         return mapper_refuse(x, "", "--symbol is a text of at most %u bytes",
                              quick_text_bytes_max[SYMBOL]);
-    if (c->date != NULL && (strlen(c->date) != LOCAL_DATE_BYTES ||
-                            local_day_read(DATE_ORDER_UNSAID, c->date, LOCAL_DATE_BYTES, &day,
-                                           &unsaid) != LOCAL_DATE_BYTES))
+    if (c->date != NULL &&
+        (strlen(c->date) != LOCAL_DATE_BYTES || strspn(c->date, "0123456789") != 4 ||
+         local_day_read(DATE_ORDER_UNSAID, c->date, LOCAL_DATE_BYTES, &day, &unsaid) !=
+             LOCAL_DATE_BYTES))
         return mapper_refuse(x, "", "--date is a day such as 2026-12-21");
     if (c->zone == NULL && x->mapping->needs_zone)
         return mapper_refuse(x, "",
@@ -295,6 +296,7 @@ static int object_read(struct mapper *x, const char *text, size_t bytes, bool is
     const int e = json_tree_read_first(&x->tree, text, looked, &f);
 
     x->text = text;
+    x->object++;
     if (e == -ENOMEM)
         return mapper_refuse(x, "", "there is no memory for the object");
     if (e < 0 && looked < bytes && json_span(&span, text, looked, &at) != JSON_SPAN_DONE &&

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <xxhash.h>
 
+#include "base/decimal.h"
 #include "base/json/json_check.h"
 #include "import/mapping/mapper_private.h"
 
@@ -208,14 +209,62 @@ static void id_choose(const struct mapper *x, struct draft *d)
         memcpy(q->id, id.at, id.bytes);
 }
 
+/* Gives the prices or the sizes their smallest scale. Returns whether they had another one. */
+static bool scale_shorten(struct quick_json *q, unsigned member)
+{
+    struct decimal *all[QUICK_DECIMALS_MAX];
+    const uint64_t scale = (q->seen & BIT(member)) != 0 && q->detail != 0 ? q->number[member] : 0;
+    const unsigned n = scale > 0 ? quick_json_decimals(q, member == PRICE_SCALE, all) : 0;
+    unsigned zeros = (unsigned)scale;
+
+    for (unsigned i = 0; i < n && zeros > 0; i++) {
+        unsigned own = 0;
+
+        for (uint64_t v = all[i]->digits; own < zeros && v % 10 == 0; v /= 10)
+            own++;
+        zeros = own;
+    }
+    if (zeros == 0)
+        return false;
+    for (unsigned i = 0; i < n; i++)
+        all[i]->digits /= decimal_power(zeros);
+    q->number[member] -= zeros;
+    return true;
+}
+
+/* Writes the event to x->shortened with its numbers as a spreadsheet saves them, 1.5 for 1.50.
+ * Returns its bytes, or 0 if it has them so already. */
+static size_t shortened_write(struct mapper *x, struct quick_json *q)
+{
+    struct text as_written[ATTRIBUTES_MAX];
+    bool is_shorter = scale_shorten(q, PRICE_SCALE);
+    size_t bytes;
+
+    is_shorter |= scale_shorten(q, SIZE_SCALE);
+    for (uint32_t i = 0; i < q->attributes; i++) {
+        struct text *v = &q->attribute[i][1];
+
+        as_written[i] = *v;
+        if (memchr(v->at, '.', v->bytes) != NULL)
+            *v = mapping_text_plain(*v);
+        is_shorter |= v->bytes != as_written[i].bytes;
+    }
+    bytes = is_shorter ? quick_json_write(q, x->shortened) : 0;
+    for (uint32_t i = 0; i < q->attributes; i++) /* for the next part of a book */
+        q->attribute[i][1] = as_written[i];
+    return bytes;
+}
+
 /* The digest is of the type, and of the protobuf between the id and the extra. */
 static void content_id_put(struct mapper *x, struct quick_json *q)
 {
     const uint32_t source_bytes = q->text[SOURCE].bytes;
-    uint8_t *const id = x->written + 2 + (source_bytes > 0 ? 2 + source_bytes : 0) + 2;
-    const uint8_t *const after = id + DIGEST_ID_BYTES;
+    const size_t after = 2 + (source_bytes > 0 ? 2 + source_bytes : 0) + 2 + DIGEST_ID_BYTES;
+    uint8_t *const id = x->written + after - DIGEST_ID_BYTES;
+    const size_t shorter = shortened_write(x, q);
     const XXH128_hash_t hash =
-        XXH3_128bits_withSeed(after, (size_t)(x->written + x->field_bytes - after), q->type);
+        shorter > 0 ? XXH3_128bits_withSeed(x->shortened + after, shorter - after, q->type)
+                    : XXH3_128bits_withSeed(x->written + after, x->field_bytes - after, q->type);
 
     assert(id[-2] >> 3 == sluice_v1_Event_id_tag && id[-1] == DIGEST_ID_BYTES);
     digest_put(id, hash, mapper_equal_events_count(x->equal, hash.low64, q->number[TIMESTAMP]));
@@ -274,19 +323,26 @@ static int draft_give(struct mapper *x, struct draft *d)
     return 0;
 }
 
-/* A record was refused before all of its fields were read. It may have been a snapshot. */
-static void snapshot_note(struct mapper *x, const struct mapping_case *k)
+/* A record was refused before all of its fields were read. Later ones may depend on it: it may
+ * have been a snapshot, or have had the values that their empty cells stand for. */
+static void refused_note(struct mapper *x, const struct mapping_case *k)
 {
     const uint64_t wanted = BIT(SOURCE) | BIT(SYMBOL) | BIT(VENUE) | BIT(IS_SNAPSHOT);
     const struct mapping_fault fault = x->fault;
+    const struct quick_json *q = &x->draft->event;
 
     for (uint32_t i = 1; i < k->fields; i++) {
-        if ((BIT(k->field[i]->member) & wanted & ~x->draft->event.seen) != 0)
-            (void)mapper_field_take(x, x->scope.record, k->field[i], NULL);
+        const struct mapping_field *f = k->field[i];
+
+        if ((f->details == 0 || (f->details & mapper_detail_bit(q)) != 0) &&
+            (q->seen & BIT(f->member)) == 0 &&
+            ((BIT(f->member) & wanted) != 0 || f->unchanged != 0))
+            (void)mapper_field_take(x, x->scope.record, f, NULL);
     }
     x->fault = fault;
     context_take(x, x->draft);
-    mapper_book_lose(x, x->draft);
+    if (q->detail == sluice_v1_Event_orderbook_tag)
+        mapper_book_lose(x, x->draft);
 }
 
 static int event_make(struct mapper *x, const struct mapping_case *k, struct draft *d)
@@ -294,8 +350,7 @@ static int event_make(struct mapper *x, const struct mapping_case *k, struct dra
     if (mapper_fields_take(x, k) < 0 ||
         (x->mapping->rest != MAPPING_DROP || d->extra.envelope.at != NULL ? rest_take(x, &d->extra)
                                                                           : 0) < 0) {
-        if (d->event.detail == sluice_v1_Event_orderbook_tag)
-            snapshot_note(x, k);
+        refused_note(x, k);
         return -EINVAL;
     }
     context_take(x, d);

@@ -343,7 +343,7 @@ int mapper_fields_take(struct mapper *x, const struct mapping_case *k)
     if (q->type == 0 && type_take(x, k->field[0]) < 0)
         return -EINVAL;
     q->detail = form_detail_of_type(q->type);
-    detail = q->detail != 0 ? 1u << (q->detail - sluice_v1_Event_trade_tag) : 0;
+    detail = mapper_detail_bit(q);
     for (uint32_t i = 1; i < k->fields; i++) {
         const struct mapping_field *f = k->field[i];
 

@@ -73,6 +73,19 @@ const struct json_node *mapper_base(struct mapper *x, const struct json_node *re
     }
 }
 
+static const struct json_node *outer_walk(struct mapper *x, const struct json_node *n,
+                                          const struct mapping_path *p)
+{
+    struct outer_path *o = &x->outer[p->number];
+
+    if (o->object != x->object || o->from != n) {
+        *o = (struct outer_path){ x->object, n, n };
+        for (const struct mapping_step *s = p->step; s < p->end && o->to != NULL; s++)
+            o->to = mapper_step(x, o->to, s);
+    }
+    return o->to;
+}
+
 const struct json_node *mapper_walk(struct mapper *x, const struct json_node *record,
                                     const struct mapping_path *p)
 {
@@ -81,6 +94,8 @@ const struct json_node *mapper_walk(struct mapper *x, const struct json_node *re
 
     if (p->base == BASE_FILE)
         return n;
+    if ((p->base == BASE_ROOT || p->base == BASE_PARENT) && n != record && !x->is_table)
+        return outer_walk(x, n, p);
     if (n == x->named && p->bit != UINT64_MAX) {
         if ((p->bit & x->names) == 0)
             return NULL;

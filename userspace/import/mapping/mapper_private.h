@@ -79,6 +79,12 @@ struct mapper {
     const struct json_node *named; /* the object that the next two are about */
     uint64_t names;                /* the bits of its members */
     uint32_t by_name[64];          /* for each of these bits, the first member that has it */
+    /* Each element of a list may follow a path into the large object around it. That is done once. */
+    uint64_t object; /* counts them */
+    struct outer_path {
+        uint64_t object;
+        const struct json_node *from, *to;
+    } outer[MAPPING_PATHS_MAX];
     struct json_node key, file_part[MAPPING_SLOTS_MAX];
 
     /* Cells count from 1, and cell[0] is that of a column which the table does not have. */
@@ -106,6 +112,7 @@ struct mapper {
     char plain[MAPPER_RECORD_BYTES_MAX]; /* an item of DynamoDB, or a row, as an ordinary object */
     char rest[MAPPER_RECORD_BYTES_MAX];  /* the members that are kept */
     uint8_t written[QUICK_EVENT_BYTES_MAX + 2 * UINT16_MAX];
+    uint8_t shortened[QUICK_EVENT_BYTES_MAX]; /* the same event, for its digest */
 };
 
 /* mapper.c */
@@ -169,6 +176,12 @@ static inline const struct mapping_path *mapper_try(struct mapper *x,
             return p;
     }
     return NULL;
+}
+
+/* The event's detail, as in mapping_field.details. */
+static inline unsigned mapper_detail_bit(const struct quick_json *q)
+{
+    return q->detail != 0 ? 1u << (q->detail - sluice_v1_Event_trade_tag) : 0;
 }
 
 /* A node has become a field, so it does not belong to the rest. */
