@@ -511,6 +511,10 @@ static void venues_lead_to_their_calendar(void **state)
     assert_int_equal(calendar_of_venue(&set, "", 0), 0);
     assert_int_equal(calendar_of_venue(&set, "ABCDEFGHI", 9), 0);
     assert_int_equal(calendar_of_venue(&set, "\0\0\0\0", 4), 0);
+    assert_int_equal(calendar_add_venue(&set, set.calendar[1], "LSE Turquoise", error), 0);
+    assert_int_equal(calendar_of_venue(&set, "LSE Turquoise", 13), 1);
+    assert_int_equal(calendar_of_venue(&set, "LSE Turq", 8), 0);
+    assert_int_equal(calendar_of_venue(&set, "LSE Turquoisf", 13), 0);
     assert_int_not_equal(calendar_add_venue(&set, set.calendar[1], "XNAS", error), 0);
     assert_non_null(strstr(error, "us_equities"));
 }

@@ -618,7 +618,7 @@ static void calendars_point_at_their_mistakes(void **state)
     refuses(HEAD "    early_closes: [{date: 12-24, close: 7}]\n", "f.yaml:5:20: ", "not a time");
     refuses(HEAD "    early_closes: [{date: 12-24, close: \"07:00\"}]\n", "f.yaml:2:5: ", "before");
     refuses(HEAD "    venues: [XNAS]\n", "f.yaml:5:14: ", "us_equities");
-    refuses(HEAD "    venues: [xlon]\n", "f.yaml:5:14: ", "A-Z");
+    refuses(HEAD "    venues: [X=LON]\n", "f.yaml:5:14: ", "1 to 32 letters");
     refuses(HEAD "    days: [monday]\n", "f.yaml:5:12: ", "one of sun");
     refuses(HEAD "    days: []\n", "f.yaml:5:11: ", "empty");
     refuses("calendars: [{name: us_equities, zone: UTC0, sessions: {}}]\n",

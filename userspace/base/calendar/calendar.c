@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/calendar/calendar_private.h"
 #include "base/clock.h"
@@ -124,6 +125,8 @@ static uint64_t venue_number(const char *venue, size_t bytes)
         memcpy(&n, venue, sizeof n);
     else if (bytes < sizeof n)
         memcpy(&n, venue, bytes);
+    else /* a calendar's shorter names are ASCII, so none of them has the highest bit */
+        n = XXH3_64bits(venue, bytes) | UINT64_C(1) << 63;
     return n;
 }
 
@@ -296,8 +299,11 @@ int calendar_add_venue(struct calendar_set *set, struct calendar *c, const char 
     uint64_t number;
     uint32_t slot, i = 0;
 
-    if (!is_text(venue, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789", 8))
-        return REFUSE(error, "a venue must be 1 to 8 of A-Z and 0-9, not \"%.40s\"", venue);
+    if (!is_text(venue, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789 ._-/&",
+                 EVENT_VENUE_BYTES_MAX))
+        return REFUSE(error,
+                      "a venue must be 1 to %u letters, digits, blanks or ._-/&, not \"%.40s\"",
+                      EVENT_VENUE_BYTES_MAX, venue);
     if (c->venues == CALENDAR_VENUES_MAX)
         return REFUSE(error, "more than %u venues", CALENDAR_VENUES_MAX);
     number = venue_number(venue, strlen(venue));

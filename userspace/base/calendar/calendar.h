@@ -27,6 +27,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/protobuf/event_bounds.h"
 #include "base/time/zone.h"
 
 #define CALENDAR_ERROR_BYTES ZONE_ERROR_BYTES
@@ -76,7 +77,7 @@ struct calendar {
     struct calendar_rule rule[CALENDAR_RULES_MAX];
     uint32_t rules;
     uint32_t weekdays; /* open days: bit 0 is Sunday; default Monday to Friday */
-    char venue[CALENDAR_VENUES_MAX][9];
+    char venue[CALENDAR_VENUES_MAX][EVENT_VENUE_BYTES_MAX + 1];
     uint32_t venues;
     uint8_t *day; /* by day since 1970: DAY_OPEN, DAY_CLOSED, or DAY_EARLY + its early-close rule */
 };

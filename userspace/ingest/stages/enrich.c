@@ -36,8 +36,8 @@ static uint8_t session_of(struct calendars *c, const struct event *ev)
     default:
         return SESSION_NONE;
     }
-    /* Zeros after the venue do not change the answer. No calendar names one of over 8 bytes. */
-    i = venue[8] == 0 ? calendar_of_venue(c->set, venue, 8) : 0;
+    /* decode has put zeros after a short venue, and they do not change the answer. */
+    i = calendar_of_venue(c->set, venue, venue[8] == 0 ? 8 : strlen(venue));
     assert(i < c->set->n);
     return (uint8_t)calendar_session_at(c->set->calendar[i], &c->cursor[i], ev->timestamp_ns);
 }
