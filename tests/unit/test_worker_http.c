@@ -220,9 +220,17 @@ static void what_is_wrong_is_said_with_its_place(void **state)
         assert_int_equal(http_next_answer(fd), wrong[i].status);
         http_has(wrong[i].has);
     }
-    many = calloc(1, 32768);
+    many = calloc(1, 65536);
+    /* A full order book has not too many members. */
+    strcpy(many, "{\"type\":\"orderbook\",\"bids\":[");
+    for (unsigned i = 0; i < 999; i++)
+        strcat(many, "{\"price\":1,\"size\":1,\"orders\":1},");
+    strcat(many, "{\"price\":\"wrong\",\"size\":1}]}");
+    http_post(fd, JSON, many, strlen(many));
+    assert_int_equal(http_next_answer(fd), 400);
+    http_has("wrong");
     strcpy(many, "{\"a\":[1");
-    for (unsigned i = 0; i < 1001; i++)
+    for (unsigned i = 0; i < 7000; i++)
         strcat(many, ",1");
     strcat(many, "]}");
     http_post(fd, JSON, many, strlen(many));

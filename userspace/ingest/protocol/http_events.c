@@ -14,6 +14,7 @@
 
 #include "base/encoding.h"
 #include "base/json/json_span.h"
+#include "base/protobuf/event_bounds.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "import/json/json_event.h"
@@ -23,7 +24,7 @@
 
 /* Two full sides of an order book, each level with three members, and all others have fewer. The
  * parser would take long to find out what is wrong with more. Only `extra` may have them. */
-#define EVENT_COMMAS_MAX 1000u
+#define EVENT_COMMAS_MAX (2 * EVENT_LEVELS_MAX * 3 + 700)
 #define GZIP_WINDOW_BITS (15 + 16) /* the largest window; zlib's header is not taken */
 #define ID_TAG           (sluice_v1_Event_id_tag << 3 | WIRE_LENGTH)
 
