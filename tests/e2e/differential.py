@@ -16,8 +16,23 @@ subprocess.run(
     ["protoc", "-I" + root, "--python_out=" + out, os.path.join(root, "proto/event.proto")], check=True
 )
 sys.path.insert(0, os.path.join(out, "proto"))  # another package may be named proto
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import DecodeError
 import event_pb2
+
+
+def without_bar():
+    """Event as it was before bars: unless the type is BAR, field 13 is an unknown field."""
+    file = descriptor_pb2.FileDescriptorProto.FromString(event_pb2.DESCRIPTOR.serialized_pb)
+    fields = next(m for m in file.message_type if m.name == "Event").field
+    fields.remove(next(f for f in fields if f.name == "bar"))
+    pool = descriptor_pool.DescriptorPool()
+    pool.Add(file)
+    make = getattr(message_factory, "GetMessageClass", None) or message_factory.MessageFactory(pool).GetPrototype
+    return make(pool.FindMessageTypeByName("sluice.v1.Event"))
+
+
+EventWithoutBar = without_bar()
 
 
 def messages(data):
@@ -84,9 +99,10 @@ DETAIL = {
 
 
 def line(data):
-    event = event_pb2.Event()
     try:
-        event.ParseFromString(data)
+        event = EventWithoutBar.FromString(data)
+        if event.type == event_pb2.BAR:
+            event = event_pb2.Event.FromString(data)
     except DecodeError:
         return "-"
     attributes = sorted("%s=%s" % (text(k), text(v)) for k, v in event.attributes.items())

@@ -362,6 +362,23 @@ static void lists_hold_as_many_as_their_bound_and_no_more(void **state)
     assert_int_equal(decode_repeated(l, true, 17), REASON(DECODE_BOUNDS));
 }
 
+static void data_of_earlier_producers_in_new_fields_is_skipped(void **state)
+{
+    struct line *l = *state;
+
+    /* Field 13 of an event that is no bar, also before the type, and twice. */
+    assert_int_equal(DECODE("\x08\x01\x32\x02\x08\x02\x6a\x01\xff"), REASON(REASON_NONE));
+    assert_int_equal(l->ev[0].detail, sluice_v1_Event_trade_tag);
+    assert_int_equal(DECODE("\x6a\x00\x68\x07\x08\x01\x32\x00"), REASON(REASON_NONE));
+    assert_int_equal(l->ev[0].detail, sluice_v1_Event_trade_tag);
+    assert_int_equal(DECODE("\x6a\x02\x08\x02\x08\x04"), REASON(REASON_NONE));
+    assert_int_equal(l->ev[0].detail, sluice_v1_Event_bar_tag);
+    assert_int_equal(DECODE("\x08\x04\x68\x07"), REASON(DECODE_MALFORMED));
+    /* Numbers in the fields 12 and 13 of a trade, but not beside a text. */
+    assert_int_equal(DECODE("\x08\x01\x32\x04\x60\x07\x68\x07"), REASON(REASON_NONE));
+    assert_int_equal(DECODE("\x08\x01\x32\x05\x60\x07\x6a\x01X"), REASON(DECODE_MALFORMED));
+}
+
 static void strings_and_bodies_inside_have_bounds_too(void **state)
 {
     struct line *l = *state;
@@ -680,6 +697,7 @@ int main(void)
         TEST(a_type_outside_the_range_is_unknown_not_malformed),
         TEST(every_bound_is_met_exactly),
         TEST(lists_hold_as_many_as_their_bound_and_no_more),
+        TEST(data_of_earlier_producers_in_new_fields_is_skipped),
         TEST(strings_and_bodies_inside_have_bounds_too),
         TEST(an_event_above_the_limit_is_refused_unread),
         TEST(unknown_fields_are_passed_over),

@@ -14,7 +14,9 @@
 
 #include "cli/send/generate.h"
 #include "cli/print/print_event.h"
+#include "event/event_json.h"
 #include "import/json/json_event.h"
+#include "store/index/fields.h"
 
 static struct form form;
 static uint8_t encoded[65536];
@@ -209,6 +211,42 @@ static void what_is_no_event_prints_nothing(void **state)
     assert_int_equal(text_bytes, 0);
 }
 
+static int flat_print(FILE *out, const uint8_t *data, size_t bytes)
+{
+    return event_json_print(out, 0, data, bytes, NULL, 0, NULL);
+}
+
+/* Earlier releases stored any data in the fields 12 and 13. */
+static void other_data_in_a_stored_trade_is_no_cancel(void **state)
+{
+    static const char *const data[] = {
+        "\x62\x01X", /* the only cancel */
+        "\x60\x07",
+        "\x6a\x01\xff",
+        "\x62\x01X\x6a\x01Y",
+        "\x62\x01X\x62\x01Y",
+        "\x62\x01X\x6dWXYZ",
+        ("\x62\x41XXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXXX"),
+    };
+    int (*const ways[])(FILE *, const uint8_t *, size_t) = { event_print_json, flat_print };
+    struct index_fields fields;
+
+    for (size_t i = 0; i < sizeof data / sizeof *data; i++) {
+        const size_t bytes =
+            (size_t)sprintf((char *)encoded, "\x08\x01\x32%c%s\x08\x54\x6a\x01\xff",
+                            (int)strlen(data[i]) + 2, data[i]);
+
+        for (size_t way = 0; way < 2; way++) {
+            assert_int_equal(print(ways[way], encoded, bytes), 0);
+            assert_non_null(strstr(text, "42"));
+            assert_int_equal(strstr(text, "cancels") != NULL, i == 0);
+            assert_null(strstr(text, "corrects"));
+        }
+        index_fields_read(&fields, encoded, bytes);
+        assert_int_equal(fields.has_trade, i != 0);
+    }
+}
+
 static int end(void **state)
 {
     free(text);
@@ -225,6 +263,7 @@ int main(void)
         cmocka_unit_test(no_control_character_reaches_the_terminal),
         cmocka_unit_test(a_type_of_the_users_own_has_its_name_in_the_line_to_read),
         cmocka_unit_test(what_is_no_event_prints_nothing),
+        cmocka_unit_test(other_data_in_a_stored_trade_is_no_cancel),
     };
 
     return cmocka_run_group_tests(tests, NULL, end);

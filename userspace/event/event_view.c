@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/protobuf/event_known.h"
 #include "event/event_private.h"
 #include "proto/event.pb.h"
 
@@ -151,9 +152,24 @@ static const struct event_field *part(struct event_view *v, bool *is_read, uint3
     return field;
 }
 
+void event_trade_fields_check(struct event_field *field, const struct event_field *trade)
+{
+    struct event_field *cancels = &field[sluice_v1_Trade_cancels_tag];
+    struct event_field *corrects = &field[sluice_v1_Trade_corrects_tag];
+
+    if ((cancels->number | corrects->number) != 0 &&
+        !event_trade_amends(trade->data, trade->number))
+        *cancels = *corrects = (struct event_field){ 0 };
+}
+
 const struct event_field *event_detail(struct event_view *v)
 {
-    return part(v, &v->detail_is_read, v->detail, v->in, EVENT_DETAIL_FIELDS);
+    if (v->detail_is_read)
+        return v->in;
+    part(v, &v->detail_is_read, v->detail, v->in, EVENT_DETAIL_FIELDS);
+    if (v->detail == sluice_v1_Event_trade_tag)
+        event_trade_fields_check(v->in, &v->top[v->detail]);
+    return v->in;
 }
 
 const struct event_field *event_enrichment(struct event_view *v)

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/json/json_same.h"
+#include "base/protobuf/event_known.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 
@@ -277,7 +278,8 @@ static bool field_read(struct event_meaning *m, const struct message *message, u
     enum kind kind = number < message->fields ? (enum kind)message->kind[number] : KIND_UNKNOWN;
     uint64_t path = path_of(parent, number, type);
 
-    if (kind == KIND_UNKNOWN)
+    if (kind == KIND_UNKNOWN ||
+        (parent == TAG(Event, trade) && event_is_amendment_tag(number) && type != WIRE_LENGTH))
         return read_unknown(m, path, type, w);
     if (type != wire_of[kind])
         return false;
@@ -425,18 +427,6 @@ static bool event_field_read(struct event_meaning *m, uint32_t number, unsigned 
     return true;
 }
 
-static bool is_bar(struct wire w)
-{
-    uint32_t number;
-    uint64_t value;
-
-    while (wire_next_varint(&w, &number, &value)) {
-        if (number == TAG(Event, type))
-            return value == sluice_v1_EventType_BAR;
-    }
-    return false;
-}
-
 int event_meaning_read(struct event_meaning *ret, const void *event, size_t bytes)
 {
     struct wire w = wire_init(event, bytes);
@@ -448,7 +438,7 @@ int event_meaning_read(struct event_meaning *ret, const void *event, size_t byte
     ret->source = ret->id = (struct meaning_text){ 0 };
     ret->extra = (struct event_extra){ 0 };
     ret->has_extra = event_extra_of(&ret->extra, event, bytes);
-    ret->is_bar = is_bar(w);
+    ret->is_bar = event_is_bar(event, bytes);
     ret->n = 0;
     while (wire_left(&w) > 0) {
         if (!wire_tag(&w, &number, &type) || !event_field_read(ret, number, type, &w))

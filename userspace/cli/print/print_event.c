@@ -12,31 +12,10 @@
 
 #include <pb_decode.h>
 
-#include "base/protobuf/wire.h"
+#include "base/protobuf/event_known.h"
 #include "base/text.h"
 #include "import/event_form.h"
 #include "proto/event.pb.h"
-
-/* Copies the event. Earlier releases stored any bytes under the number of the field `bar`, so that
- * is left out unless the type is BAR. Returns the bytes of the copy. */
-static size_t known_copy(uint8_t *to, const uint8_t *event, size_t bytes)
-{
-    struct wire w = wire_init(event, bytes), first = w;
-    const uint8_t *from = w.at;
-    uint32_t number = 0;
-    uint64_t type = 0;
-    uint8_t *at = to;
-    unsigned wire;
-
-    while (number != sluice_v1_Event_type_tag && wire_next_varint(&first, &number, &type))
-        continue;
-    if (number != sluice_v1_Event_type_tag || type != sluice_v1_EventType_BAR) {
-        for (; wire_left(&w) > 0 && wire_tag(&w, &number, &wire) && wire_skip(&w, wire);
-             from = w.at)
-            at = number != sluice_v1_Event_bar_tag ? mempcpy(at, from, (size_t)(w.at - from)) : at;
-    }
-    return (size_t)((uint8_t *)mempcpy(at, from, (size_t)(w.end - from)) - to);
-}
 
 static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t bytes)
 {
@@ -46,7 +25,8 @@ static int event_decode(sluice_v1_Event **ret, const uint8_t *event, size_t byte
     if (!e)
         return -ENOMEM;
     e->extra = (pb_callback_t){ 0 }; /* pb_decode() clears all else */
-    in = pb_istream_from_buffer((uint8_t *)(e + 1), known_copy((uint8_t *)(e + 1), event, bytes));
+    in = pb_istream_from_buffer((uint8_t *)(e + 1),
+                                event_known_copy((uint8_t *)(e + 1), event, bytes));
     if (!pb_decode(&in, sluice_v1_Event_fields, e)) {
         free(e);
         return -EBADMSG;

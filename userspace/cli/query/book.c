@@ -10,6 +10,7 @@
 #include "base/decimal.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/text.h"
+#include "base/protobuf/event_known.h"
 #include "cli/common/times.h"
 #include "cli/query/query.h"
 #include "proto/event.pb.h"
@@ -114,11 +115,14 @@ static void print_ladder(const sluice_v1_OrderBook *b)
 static int on_book(void *arg, const struct event_out *event)
 {
     struct book_options *o = arg;
-    pb_istream_t in = pb_istream_from_buffer(event->event, event->event_bytes);
+    uint8_t *known = cli_alloc(event->event_bytes + 1);
+    pb_istream_t in =
+        pb_istream_from_buffer(known, event_known_copy(known, event->event, event->event_bytes));
+    const bool is_decoded = pb_decode(&in, sluice_v1_Event_fields, o->book);
     const sluice_v1_OrderBook *b = &o->book->detail.orderbook;
 
-    if (!pb_decode(&in, sluice_v1_Event_fields, o->book) ||
-        o->book->which_detail != sluice_v1_Event_orderbook_tag ||
+    free(known);
+    if (!is_decoded || o->book->which_detail != sluice_v1_Event_orderbook_tag ||
         b->price_scale > DECIMAL_SCALE_MAX || b->size_scale > DECIMAL_SCALE_MAX)
         return -EBADMSG;
     if (o->query.format == QUERY_TABLE) {

@@ -13,7 +13,8 @@
  *
  * It accepts less than protobuf does, and never more, so every protobuf library reads an event that
  * has passed decode and validate in the same way. Unknown fields are skipped, and stay in the
- * event's bytes.
+ * event's bytes. So do fields that earlier releases did not know, if they cannot be ours: see
+ * event_known.h.
  *
  * Thread:  the worker of the struct stages.
  * Memory:  none; the slices borrow ev->raw.
@@ -24,6 +25,7 @@
 #include <string.h>
 
 #include "base/protobuf/event_bounds.h"
+#include "base/protobuf/event_known.h"
 #include "base/protobuf/short_text.h"
 #include "base/protobuf/wire.h"
 #include "ingest/stages/admission.h"
@@ -244,13 +246,19 @@ INLINE unsigned field_decode(const struct field *f, struct wire *w, uint8_t *out
 /* Takes fields in any order. seen: a bit for the number of each field that has occurred. */
 static unsigned message_rest(const struct message *m, struct wire w, uint32_t seen, uint8_t *out)
 {
+    bool has_other_data = false; /* in a trade's `cancels` or `corrects` */
     uint32_t number;
     unsigned type, reason;
 
     while (wire_left(&w) > 0) {
         if (!wire_tag(&w, &number, &type))
             return REASON(DECODE_MALFORMED);
-        if (number >= m->fields || m->field[number].kind == KIND_NONE) {
+
+        const bool is_other_data =
+            m == &trade_message && event_is_amendment_tag(number) && type != WIRE_LENGTH;
+
+        has_other_data |= is_other_data;
+        if (number >= m->fields || m->field[number].kind == KIND_NONE || is_other_data) {
             if (!wire_skip(&w, type))
                 return REASON(DECODE_MALFORMED);
             continue;
@@ -267,7 +275,8 @@ static unsigned message_rest(const struct message *m, struct wire w, uint32_t se
         if (reason != REASON(REASON_NONE))
             return reason;
     }
-    return REASON(REASON_NONE);
+    return has_other_data && (seen & EVENT_AMENDMENT_BITS) != 0 ? REASON(DECODE_MALFORMED)
+                                                                : REASON(REASON_NONE);
 }
 
 /* Stores the message into the generated struct at out. */
@@ -514,13 +523,17 @@ INLINE uint32_t seen_bit(const struct event *ev, uint32_t number)
 /* Takes fields in any order. */
 static unsigned event_rest(struct event *ev, struct wire w, uint32_t seen)
 {
+    int is_bar = -1; /* not looked up yet; the type may come last */
     uint32_t number;
     unsigned type, reason;
 
     while (wire_left(&w) > 0) {
         if (!wire_tag(&w, &number, &type))
             return REASON(DECODE_MALFORMED);
-        if (number >= sizeof event_wire || event_wire[number] == 0) {
+        if (number == sluice_v1_Event_bar_tag && is_bar < 0)
+            is_bar = event_is_bar(ev->raw.data, ev->raw.bytes);
+        if (number >= sizeof event_wire || event_wire[number] == 0 ||
+            (number == sluice_v1_Event_bar_tag && !is_bar)) {
             if (!wire_skip(&w, type))
                 return REASON(DECODE_MALFORMED);
             continue;
@@ -548,7 +561,9 @@ static unsigned event_decode(struct event *ev)
     }
 #pragma GCC unroll 16
     for (uint32_t number = 1; number < sizeof event_wire; number++) {
-        if (event_wire[number] != 0 && tag_is(&w, number, event_wire[number] - 1u)) {
+        if (event_wire[number] != 0 &&
+            (number != sluice_v1_Event_bar_tag || ev->type == sluice_v1_EventType_BAR) &&
+            tag_is(&w, number, event_wire[number] - 1u)) {
             const unsigned reason = event_field_decode(ev, number, &w);
 
             if (reason != REASON(REASON_NONE) || wire_left(&w) == 0)

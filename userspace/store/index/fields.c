@@ -4,6 +4,7 @@
  */
 #include "store/index/fields.h"
 
+#include "base/protobuf/event_known.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 #include "store/index/format.h"
@@ -112,9 +113,8 @@ void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t by
     ret->symbol_bytes = at_most(ret->symbol_bytes, INDEX_SYMBOL_BYTES);
     if (ret->which == sluice_v1_Event_trade_tag || ret->which == sluice_v1_Event_quote_tag)
         texts = index_fields_numbers(ret->number, ret->detail, ret->detail_bytes);
-    ret->amends =
-        ret->which == sluice_v1_Event_trade_tag &&
-        (texts & (1u << sluice_v1_Trade_cancels_tag | 1u << sluice_v1_Trade_corrects_tag)) != 0;
+    ret->amends = ret->which == sluice_v1_Event_trade_tag && (texts & EVENT_AMENDMENT_BITS) != 0 &&
+                  event_trade_amends(ret->detail, ret->detail_bytes);
     ret->has_trade = ret->which == sluice_v1_Event_trade_tag && !ret->amends;
     if (!ret->has_trade)
         return;

@@ -510,6 +510,8 @@ INLINE void put_message(struct event_batch *b, enum part part, unsigned steps)
         b->view.is_bad = true;
         return;
     }
+    if (parts[part].field == sluice_v1_Event_trade_tag)
+        event_trade_fields_check(in, f);
     b->price_scale = (unsigned)in[parts[part].price_scale].number;
     b->size_scale = (unsigned)in[parts[part].size_scale].number;
     take_steps(b, parts[part].step, steps, in);
