@@ -301,8 +301,12 @@ def test_killed_leader():
             if i == 5000:
                 leader.kill()
             yield {"time": NOW + i // 2, "price": 1, "size": 1}
+    follower = connect(nodes[1])
+    for i in range(10):
+        follower.send(trades(1, i), source="own")
+        assert len(stored("own", follower)) == i + 1
     connect(*nodes).send(trades(1), source="first")
-    events = iter(connect(*nodes).subscribe("follower", start="first"))
+    events = iter(connect(*nodes).subscribe("follower", {"source": [{"anything-but": "own"}]}, start="first"))
     assert next(events).source == "first"
     result = connect(*nodes).send(rows(), source="nameless")
     assert (result.accepted + result.duplicates, result.refused) == (6000, 0)

@@ -138,7 +138,7 @@ class Client:
             raise RequestError("give either start or after" if after and start else "a share cannot be negative")
         request = pb.text(1, pattern(where)) + moment(end, "now", 5) + pb.number(7, share) + pb.number(8, shares)
         return Subscription(self._cluster, name or "", request, moment(None if start == "now" else start, "first", 3),
-                            after or "")
+                            after or "", end == "now")
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
               end: Time = None, where: Pattern = None, columns: Names = None, limit: int | None = None,

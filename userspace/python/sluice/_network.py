@@ -28,6 +28,7 @@ FRAME_BYTES_MAX = 1 << 24
 ERRORS: dict[int, type[Error]] = {
     1: RequestError, 2: RequestError, 4: RequestError, 5: AccessError, 10: AccessError, 11: TLSError, 12: AccessError,
     13: RequestError, 14: RequestError, 15: RollbackError, 16: RetentionError, 18: AccessError, 20: InUseError}
+UNAUTHENTICATED = 5
 TOKEN_EXPIRED = 21  # a new connection may have a new token, so this is final only as the answer to a hello
 log = logging.getLogger("sluice")
 
@@ -134,6 +135,7 @@ class Cluster:
         self.events, self.http = parse(addresses, bool(ca or cert))
         self.get_token, self.insecure, self.timeout, self.retry = token, insecure, timeout, retry
         self.ca, self.cert, self.key = ca, cert, key
+        self.written = (0, 0)  # the highest epoch and index of a receipt
 
     def token(self, address: Address) -> str:
         if self.get_token is None:
@@ -273,7 +275,7 @@ class Connection:
 
 def error_of(fields: dict[int, Any], is_hello: bool) -> Error:
     code = fields.get(1, 0)
-    kind: type[Error] = AccessError if is_hello and code == TOKEN_EXPIRED else ERRORS.get(code, UnavailableError)
+    kind = ERRORS.get(UNAUTHENTICATED if is_hello and code == TOKEN_EXPIRED else code, UnavailableError)
     error = kind(fields.get(2, b"").decode(errors="replace"))
     if isinstance(error, (RollbackError, RetentionError)):
         error.position = fields.get(4, b"").decode()

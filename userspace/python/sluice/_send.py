@@ -255,6 +255,7 @@ class Sender:
         self.result.degraded += stored if receipt.get(6) == DEGRADED else 0
         if stored and (epoch := receipt.get(2, 0)):
             self.epoch = max(self.epoch, epoch)
+            self.cluster.written = max(self.cluster.written, (epoch, receipt.get(4, 0)))
             if receipt.get(6) != REGION:
                 self.epoch_at_risk = min(self.epoch_at_risk or epoch, epoch)
         if not self.trouble:

@@ -4,15 +4,17 @@ import concurrent.futures
 import math
 import secrets
 import time
+import warnings
 from collections.abc import AsyncIterator, Iterator
 
 from . import _protobuf as pb
-from ._errors import InUseError, RetentionError, RollbackError
+from ._errors import InUseError, RetentionError, RollbackError, StaleWarning
 from ._event import Event, read_event
 from ._network import Cluster, Connection, Patience, log
 
 POLL_S = 0.25  # so soon a loop notices close(), and its thread that it was cancelled
 ACK_S = 0.1
+BEHIND_S = 0.02
 FINISH_S = 2.0
 
 
@@ -23,9 +25,9 @@ class Subscription:
     event, and another loop over the same subscription continues there.
     """
 
-    def __init__(self, cluster: Cluster, name: str, request: bytes, start: bytes, after: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, request: bytes, start: bytes, after: str, ends_now: bool) -> None:
         self.position = after
-        self._cluster, self._name, self._start = cluster, name, start
+        self._cluster, self._name, self._start, self._ends_now = cluster, name, start, ends_now
         self._request = request + (pb.text(9, name) + pb.fixed(10, secrets.randbits(64) | 1) if name else b"")
         self._is_closed = False
 
@@ -64,6 +66,8 @@ class Reader:
         self.heard = self.acked_at = self.in_use_since = 0.0
         self.acked: str | None = None  # on this connection; None before its first frame
         self.has_begun = self.has_ended = False
+        self.written = self.cluster.written if subscription._ends_now else (0, 0)
+        self.behind_since = 0.0
 
     def goes_on(self) -> bool:
         return not (self.has_ended or self.of._is_closed)
@@ -83,7 +87,9 @@ class Reader:
                 self.heard, self.has_begun, self.has_ended = time.monotonic(), True, bool(dict(frame).get(3))
                 self.patience, self.in_use_since = Patience(self.cluster.events, math.inf), 0.0
                 types, self.acked = self.connection.types, self.acked or ""
-                return [read_event(data, types) for field, data in frame if field == 1], dict(frame)[2].decode()
+                position = dict(frame)[2].decode()
+                self.has_ended = self.has_ended and not self.ends_too_early(position)
+                return [read_event(data, types) for field, data in frame if field == 1], position
             if time.monotonic() - self.heard > self.cluster.timeout:  # a quiet log and a hanging node look the same
                 if not self.has_begun:
                     raise TimeoutError("the node does not answer")
@@ -103,6 +109,18 @@ class Reader:
             self.leave()
             self.patience.wait(e)
         return [], ""
+
+    def ends_too_early(self, position: str) -> bool:
+        """For a follower, "now" may be before the events that this client has sent. Then the loop asks again."""
+        if tuple(map(int, position.split("-")[:2])) >= self.written:
+            return False
+        self.behind_since = self.behind_since or time.monotonic()
+        if time.monotonic() - self.behind_since > self.cluster.timeout:
+            warnings.warn("the subscription ends before the last events that this client has sent", StaleWarning)
+            return False
+        self.leave()
+        time.sleep(BEHIND_S)
+        return True
 
     def deliver(self, events: list[Event], position: str | RollbackError | RetentionError) -> Iterator[Event]:
         if not isinstance(position, str):
