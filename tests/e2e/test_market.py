@@ -90,7 +90,18 @@ def test_a_book_is_rebuilt_and_says_when_it_is_doubtful():
     expect_equal([line.split() for line in done.stdout.splitlines()[-2:]],
                  [[b"2", b"9", b"9.75", b"4"], [b"5", b"8", b"10", b"3"]], "the ladder")
     expect(b"doubtful" in done.stderr, done.stderr)
+    expect(b"crossed" not in done.stderr, done.stderr)
     node.cli("book", "B", "--at", at(0), code=1)
+    expect_equal(node.cli("book", "B", "--at", at(0), "--format", "parquet", code=1).stdout, b"", "no book")
+    expect_equal(node.cli("book", "B", "--format", "parquet").stdout, get("book?symbol=B&format=parquet"), "Parquet")
+
+
+def test_a_crossed_book_says_so():
+    book = dict(type="orderbook", source="f", id="x", symbol="X", timestamp=at(1), isSnapshot=True,
+                bids=[dict(price=12, size=1)], asks=[dict(price=11, size=1)])
+    node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port,
+             text=json.dumps(book).encode())
+    expect(b"crossed" in node.cli("book", "X").stderr, "the remark")
 
 
 def test_an_empty_answer_explains_as_of():

@@ -49,8 +49,8 @@ static const struct flag flags[] = {
       "at most N levels a side (default: 10 in a table, else 1000)" },
     { "as-of", "POINT", FLAG_TEXT(query.as_of),
       "answer as if the log ended at this time, index or event id" },
-    { "format", "FORMAT", FLAG_CHOICE(query.format, "table|json|csv"),
-      "table, or json or csv for one snapshot event; --json is --format json" },
+    { "format", "FORMAT", FLAG_CHOICE(query.format, "table|json|csv|chart|parquet|arrow"),
+      "table, or json, csv, parquet or arrow for one snapshot event;\n--json is --format json" },
     { "timeout", "S", FLAG_NUMBER(query.timeout_s, 1, 86400, .unit = "seconds"),
       "end after S seconds (default: 60)" },
     { "dir", "DIR", FLAG_TEXT(query.dir),
@@ -140,6 +140,8 @@ static int read_options(struct book_options *o)
     struct zone *z;
     int rc;
 
+    if (o->query.format == QUERY_CHART)
+        return cli_usage("a book has no chart");
     if (w->args != 1)
         return cli_usage("give one symbol, as in: sluice book AAPL");
     if (o->venue != NULL && strlen(o->venue) >= sizeof r->book_venue)
@@ -161,12 +163,16 @@ static int read_options(struct book_options *o)
 
 static int tell_doubts(const sluice_v1_Event *book)
 {
+    const sluice_v1_OrderBook *b = &book->detail.orderbook;
+
     if (book->which_detail == 0)
         return cli_error(CLI_NEGATIVE, "there is no order book of this symbol at that time");
     if (attribute(book, "note")[0] != '\0')
         cli_error(CLI_OK, "%s: choose with --source and --venue", attribute(book, "note"));
     if (attribute(book, "doubtful")[0] != '\0')
         cli_error(CLI_OK, "the book is doubtful: %s", attribute(book, "doubtful"));
+    if (b->bids_count > 0 && b->asks_count > 0 && b->bids[0].price > b->asks[0].price)
+        cli_error(CLI_OK, "the book is crossed: its best bid is above its best ask");
     return CLI_OK;
 }
 

@@ -123,7 +123,8 @@ static const struct command_line command = {
 
 int query_ended(const struct query_options *o, const sluice_v1_QueryEnd *end)
 {
-    const int e = o->export != NULL ? export_end(o->export, !end->late && !end->full) : 0;
+    const bool has_begun = o->export != NULL && (o->event == NULL || end->events > 0);
+    const int e = has_begun ? export_end(o->export, !end->late && !end->full) : 0;
     int rc;
 
     if (o->format == QUERY_CHART)
