@@ -226,6 +226,7 @@ def test_a_vendors_table_is_still_known_after_a_spreadsheet_has_saved_it():
     (HEADER + '1704205800,A,"1,234",5', ("--decimal-comma",), "1.234", "2024-01-02T14:30"),
     ("Time;Ticker;Last;Volume\n1704205800;A;1.234;5", ("--decimal-comma",), "1234", "2024-01-02T14:30"),
     (HEADER + "01/02/2024 14:30:00Z,A,1,5", ("--date-order", "dmy"), "1", "2024-02-01T14:30"),
+    (HEADER + "45293.6041666667,A,1,5", ("--date-order", "serial", "--time-zone", "UTC"), "1", "2024-01-02T14:30"),
     (HEADER + "2024-01-02 09:30:00,A,1,5", ("--time-zone", "America/New_York"), "1", "2024-01-02T14:30"),
     ("Time,Last,Volume\n1704205800,1,5", ("--symbol", "A"), "1", "2024-01-02T14:30"),
     ("Time,Ticker,Last,Bid,Ask\n1704205800,A,2,1,3", ("--type", "trade"), "2", "2024-01-02T14:30"),
@@ -252,6 +253,39 @@ def test_a_row_that_contradicts_the_first_ones_is_refused(first, later):
     n = 300000 // len(first)
     summary, said = send(write("contradicts", HEADER + (first + "\n") * n + later + "\n"), code=4)
     expect(summary["sent"] == n and "line %d" % (n + 2) in said and "%d events were sent and stored" % n in said, said)
+
+
+def shown(path, *options):
+    return [json.loads(line) for line in re.findall(r"^# line \d+: (.*)", run(path, "--dry-run", *options)[0], re.M)]
+
+
+TICK = '{"time":1704205800,"symbol":"A","price":1}'
+
+
+@pytest.mark.parametrize("text, time", [
+    (HEADER + "[ms],,USD,shares\n1704205800000,A,1,5\n", "14:30:00.000"),
+    ("# exported\n\n// by us\n" + TICK, "14:30:00.000"), ("# exported\n[%s]" % TICK, "14:30:00.000"),
+    ('# exported\r\n{"ticks":[%s]}' % TICK, "14:30:00.000"),
+    ("Date,Ticker,Last\n45293,A,1\n", "00:00:00.000"), ("Date,Time,Ticker,Last\n45293,14:30,A,1\n", "14:30:00.000"),
+    ("Date,Ticker,Last\n45293.6041695602,A,1\n", "14:30:00.250"), ("Date,Ticker,Last\n45293.60417,A,1", "14:30:00.000"),
+    ("DateTime;Ticker;Last\n45293,5;A;1\n", "12:00:00.000"),
+    ("Ticker,Time,Last,Volume\nTOTAL-USD,1704205800,1,\n", "14:30:00.000"),
+])
+def test_an_ordinary_form_gives_its_one_event_also_by_the_printed_mapping(text, time):
+    path = write("ordinary", text)
+    mapping = write("ordinary.yaml", re.sub("(?m)^#.*", "", run(path, "--dry-run", "--time-zone", "UTC")[0]))
+    for events in shown(path, "--time-zone", "UTC"), shown(path, "--format", mapping):
+        expect_equal([(e["timestamp"][:23], e["price"]) for e in events], [("2024-01-02T" + time, 1)], "the events")
+
+
+def test_a_row_of_units_that_change_the_values_is_a_bad_line():
+    expect("line 2" in send(write("cents", HEADER + "ms,,cents,\n" + rows("CENT", 1)), code=4)[1])
+
+
+def test_an_id_that_pandas_has_written_as_a_float_is_the_same_id():
+    for name, text in (("A-trades-2", "%s,0.2,50,10,1704205800010,False,True\n"),
+                       ("ids", "Time,Ticker,Last,Trade ID\n1704205800,A,1,%s\n")):
+        expect_equal(shown(write(name, text % "7002.0")), shown(write(name, text % "7002")), name)
 
 
 def test_a_second_table_with_other_columns_ends_the_run_also_with_skip_bad():
@@ -303,6 +337,13 @@ def test_a_truncated_archive_ends_with_a_sentence_and_no_cut_row_is_stored(pack)
     expect("is truncated" in failure(path, "--source", source))
     last = json.loads(node.cli("query", "--json", "--source", source, "--order", "newest", "--limit", "1").stdout)
     expect(",CUT,%s,%d\n" % (last["price"], last["size"]) in rows("CUT", 9000), last)
+
+
+def test_a_zip_archive_is_read_to_its_end():
+    data = zipped({"a": HEADER + rows("END", 2)})
+    for cut in 1, 22, 30, 60:
+        expect("is truncated" in failure(write("end", data[:-cut])))
+    expect_equal(send(write("end", data + data + bytes(9)))[0]["sent"], 4, "of two archives in one file")
 
 
 def test_a_wrong_checksum_is_reported():
@@ -362,6 +403,14 @@ def test_rejects_have_the_bad_and_the_refused_rows_with_their_reasons():
     expect("overwrite" in run(path, "--rejects", path, code=2)[1])
 
 
+def test_rejects_have_no_cell_that_a_spreadsheet_would_run():
+    row, rejects = "1704205800000,=1+1,@A1; -2+A1,+3", os.path.join(WORK, "rejects.csv")
+    run(write("formula", HEADER + rows("A", 2) + row), "--rejects", rejects, code=4)
+    with open(rejects, encoding="utf-8") as f:
+        line = f.read()
+    expect(json.loads(line)["row"] == row and not re.search("[,;] *[-=+@]", line), line)
+
+
 # --- a second start -------------------------------------------------------------------------------
 
 def notes():
@@ -397,6 +446,18 @@ def test_a_second_start_goes_on_after_ctrl_c_but_not_in_another_cluster():
     summary = send(*args)[0]
     expect_equal((summary["sent_before"], summary["accepted"], notes()), (before, 20050 - before, []), "again")
     expect_equal(int(node.cli("query", "--source", "again", "--count").stdout), 20050, "events")
+
+
+def test_a_second_start_warns_if_its_note_is_of_another_epoch():
+    paths = [write("epoch1", HEADER + rows("EPOCH", 2)), write("epoch2", b"PAR1")]
+    for is_other in True, False:
+        subprocess.run(["rm", "-rf", NOTES], check=True)
+        send(*paths, code=4)
+        if is_other:
+            subprocess.run(["sed", "-Ei", r"s/ \S+ 2 whole/ 77 2 whole/", os.path.join(NOTES, *os.listdir(NOTES))],
+                           check=True)
+        summary, said = send(paths[0], write("epoch3", HEADER + rows("EPOCH", 1, 2 + is_other)))
+        expect_equal((summary["sent_before"], "has had a failover" in said), (2, is_other), said)
 
 
 def test_a_second_start_sends_a_row_whose_type_has_got_its_name_since():

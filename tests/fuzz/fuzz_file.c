@@ -2,14 +2,18 @@
  * fuzz_file.c - any bytes as a file of `sluice send FILE`: they are unpacked, their layout and
  * their columns are found, and their records are read as planned.
  *
- * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed.
+ * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed. JSON lines
+ * without a fault give the same mapped events with and without the shortcut for whole lines.
  */
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
+#include <xxhash.h>
 
+#include "cli/common/mapped_file.h"
 #include "import/csv/read_csv.h"
 #include "import/file/plan.h"
 #include "import/file/unpack.h"
@@ -44,7 +48,7 @@ static void table_read(struct layout *l, struct input *in)
         return;
     plan_try(l);
     in->separator = l->separator;
-    in->title_lines = l->title_lines;
+    in->units_line = l->units_line;
     rc = read_csv_init(&r, in, &plan.options) == 0 ? 1 : 0;
     for (unsigned i = 0; i < RECORDS_MAX && (rc > 0 || rc == -EINVAL); i++) {
         rc = read_csv_next(&r, &form);
@@ -54,12 +58,41 @@ static void table_read(struct layout *l, struct input *in)
     read_csv_fini(&r);
 }
 
+/* Returns a digest of all events and their lines, or 0 after a fault. */
+static uint64_t mapped_read(const struct layout *l, bool has_shortcut)
+{
+    static const char text[] = "ids: content\nfields:\n  type: { value: trade }\n"
+                               "  timestamp: { from: time, unit: auto }\n  price: price\n";
+    static struct mapping *m;
+    static struct mapped_file f;
+    static uint8_t event[60000];
+    const struct input in = { .file = fmemopen(l->text, l->bytes, "r") };
+    uint64_t digest = 1;
+    ssize_t n = -1;
+
+    if (m == NULL && mapped_file_compile(&m, "fuzz", text, strlen(text)) != 0)
+        abort();
+    f = (struct mapped_file){ .context = { .source = "s", .now_ns = 1 } };
+    if (in.file == NULL || mapped_file_open(&f, m, &in, false) < 0)
+        abort();
+    f.json.line_read = has_shortcut ? f.json.line_read : NULL;
+    for (unsigned i = 0; i < RECORDS_MAX && n != 0; i++) {
+        n = mapped_file_next(&f, event, sizeof event);
+        digest = n < 0 || digest == 0 ? 0 : XXH3_64bits_withSeed(event, (size_t)n, digest + f.line);
+    }
+    mapped_file_close(&f);
+    fclose(in.file);
+    return digest;
+}
+
 static void json_read(struct layout *l, struct input *in)
 {
     static uint8_t event[60000];
     struct read_json r;
+    const uint64_t general = mapped_read(l, false), quick = mapped_read(l, true);
     int rc = 1;
 
+    assert(general == quick);
     survey_json(&plan.survey, l, l->lists > 0 ? l->list[0].at + 1 : 0);
     plan_try(l);
     in->is_stream = true;
@@ -88,7 +121,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     while (rc >= 0 && (rc = unpack_next(&u)) > 0 && (rc = unpack_look(&u, true)) == 0) {
         struct input in = unpack_input(&u);
 
-        if (layout_find(&l, u.head, u.head_end, u.ended, LAYOUT_UNSAID, 0) < 0)
+        const int found = layout_find(&l, u.head, u.head_end, u.ended, LAYOUT_UNSAID, 0);
+
+        in.title_lines = l.title_lines;
+        if (found < 0)
             assert(l.error[0] != '\0');
         else if (l.kind == LAYOUT_TABLE)
             table_read(&l, &in);

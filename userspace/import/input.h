@@ -21,7 +21,8 @@ struct input {
     bool is_whole; /* with the functions: it ends where its writer ended, as a pipe may not */
 
     char separator;         /* of a table; 0: the reader finds it */
-    uint32_t title_lines;   /* stand above the table */
+    uint32_t title_lines;   /* stand above the table, or above the JSON */
+    uint32_t units_line;    /* the number of a line with units, which is no row; or 0 */
     bool has_end_separator; /* one more ends each row */
     /* Says that a line is no row of the table. May be NULL. */
     bool (*is_skipped)(void *arg, const char *line, size_t bytes);

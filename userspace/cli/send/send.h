@@ -223,9 +223,11 @@ void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const c
 
 /* --- send_resume.c --- */
 struct send_resume {
-    char folder[PATH_MAX]; /* "": no notes are kept */
-    char name[40];         /* of the open file's note; "": it has none */
-    char *names;           /* of all notes of this run, one after the other */
+    uint64_t epoch, first_epoch; /* of the last receipt; the lowest of this run and its notes */
+    bool has_skipped;            /* this run relies on a note, and has not warned of a failover */
+    char folder[PATH_MAX];       /* "": no notes are kept */
+    char name[40];               /* of the open file's note; "": it has none */
+    char *names;                 /* of all notes of this run, one after the other */
     size_t names_bytes;
     char identity[128];
     uint64_t events; /* of the open file that an earlier run has stored, from its beginning */
@@ -290,7 +292,7 @@ void send_tcp_stored_set(struct send_tcp *t, uint64_t events);
 /* A line after so many events was bad. */
 void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal);
 /* How many events of the file are stored, from its beginning and without a gap. */
-uint64_t send_tcp_stored(struct send_tcp *t);
+uint64_t send_tcp_stored(struct send_tcp *t, uint64_t *ret_epoch);
 /* Finds the number of a type by the server's names, for form.type_of. */
 int send_tcp_type(void *t, const char *name);
 /* The YAML of options.format_name, or NULL if the server has none. */

@@ -53,6 +53,8 @@ static void layout_say(struct send_events *e)
             l->has_header ? "" : ", no header");
     if (l->title_lines > 0)
         say(e, ", from line %u", l->title_lines + 1);
+    if (l->units_line > 0)
+        say(e, ", units in line %u", l->units_line);
     if (l->encoding != ENCODING_UTF8)
         say(e, ", UTF-16");
     if (e->unpack.kind != UNPACK_PLAIN)
@@ -88,7 +90,9 @@ static void plan_say(struct send_events *e)
         say(e, ", times in %s", form_time_unit_name(p->unit));
     if (o->time_zone != NULL && e->options->table.time_zone == NULL)
         say(e, ", %s in %s", o->day_is_time ? "days" : "times", o->time_zone);
-    if (o->date_order != e->options->table.date_order)
+    if (o->date_order == DATE_ORDER_SERIAL)
+        say(e, ", dates as a spreadsheet counts them");
+    else if (o->date_order != e->options->table.date_order)
         say(e, ", %s first", o->date_order == DATE_ORDER_DAY_FIRST ? "day" : "month");
     if (o->numbers.mark == ',')
         say(e, ", decimal commas");
@@ -253,6 +257,7 @@ static int table_recognise(struct send_events *e)
         l->title_lines++;
     e->input.separator = l->separator;
     e->input.title_lines = l->title_lines;
+    e->input.units_line = l->units_line;
     e->input.is_skipped = line_skip;
     e->input.skip_arg = e;
     if (survey_table(&p->survey, l, p->options.columns) < 0)
@@ -412,6 +417,7 @@ static int json_recognise(struct send_events *e)
     size_t first = 0;
     int rc = 0;
 
+    e->input.title_lines = l->title_lines;
     e->input.has_list_records = l->has_list_records;
     e->input.is_stream = l->has_list_records ||
                          (l->is_list && layout_record(l, &first) > 0 && l->text[first - 1] == ']');

@@ -45,19 +45,23 @@ FILE *send_rejects_open(const struct send_options *o)
     return file;
 }
 
-/* A byte that is not UTF-8 is written as the character of Latin-1. */
+/* A byte that is not UTF-8 is written as the character of Latin-1. A spreadsheet would cut the line
+ * at its separators, so a sign that begins a formula is escaped after them. */
 static void member_print(FILE *out, const char *name, const char *text, size_t bytes)
 {
+    bool begins_cell = false;
+
     fprintf(out, "%s\"", name);
     for (size_t i = 0, n; i < bytes; i += n) {
         char escaped[6 * 4 + 2] = "";
 
         n = utf8_bytes(text + i, bytes - i);
-        if (n > 0)
+        if (n > 0 && !(begins_cell && memchr("=+-@", text[i], 4) != NULL))
             fwrite(escaped + 1, 1, text_json_put(escaped, text + i, n) - 2, out);
         else
             fprintf(out, "\\u%04x", (uint8_t)text[i]);
         n += n == 0;
+        begins_cell = text[i] == ',' || text[i] == ';' || (begins_cell && text[i] == ' ');
     }
     fputc('"', out);
 }

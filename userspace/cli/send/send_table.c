@@ -43,8 +43,9 @@ const struct flag send_table_flags[] = {
     { "date", "YYYY-MM-DD", FLAG_CALL_ALL(take),
       "the day of times of day: HH:MM:SS or HHMMSS, with decimals, or with\n"
       "--time-unit a count since midnight" },
-    { "date-order", "dmy|mdy", FLAG_CALL_ALL(take),
-      "the order in dates that begin with the day or the month" },
+    { "date-order", "dmy|mdy|serial", FLAG_CALL_ALL(take),
+      "the order in dates that begin with the day or the month; serial: dates are\n"
+      "a spreadsheet's counts of days, such as 45293.5" },
     { "separator", "CHAR", FLAG_CALL_ALL(take),
       "\",\", \";\", \"|\" or tab; default: as in the header" },
     { "take-last-row", NULL, FLAG_CALL_ALL(take),

@@ -102,7 +102,7 @@ static bool time_take(const struct csv_values *v, const struct form *f, uint64_t
 {
     uint64_t ns;
 
-    if (v->local.date != NULL ||
+    if (v->local.date != NULL || v->local.order == DATE_ORDER_SERIAL ||
         !(whole_read(text, bytes, &ns)
               ? f->time_unit == FORM_TIME_NS || form_time_ns(f->time_unit, ns, 0, &ns) == 0
               : text[bytes - 1] == 'Z' && v->local.zone == NULL &&
@@ -137,7 +137,8 @@ static bool field_take(const struct csv_values *v, struct form *f, const struct 
 
     switch (field->kind) {
     case FORM_STRING: /* a bar's length has no place in the message */
-        return field->offset != 0 && text_take(at, field->bytes, text, bytes);
+        return field->offset != 0 && number_whole_bytes(text, bytes) == bytes &&
+               text_take(at, field->bytes, text, bytes);
     case FORM_BYTES:
         return at == &f->event.id && id_take(at, text, bytes);
     case FORM_FIXED64:

@@ -337,7 +337,7 @@ int csv_row_set(struct csv_row *r, const char *text)
 
 static bool is_skipped(const struct lines *l, const struct line *line)
 {
-    return l->number <= l->in.title_lines ||
+    return l->number <= l->in.title_lines || l->number == l->in.units_line ||
            (l->in.is_skipped != NULL && l->in.is_skipped(l->in.skip_arg, line->text, line->bytes));
 }
 

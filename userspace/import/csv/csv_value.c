@@ -283,6 +283,8 @@ static int plain_set(struct csv_values *v, struct form *f, const struct form_fie
         return number_set(v, f, field, message, text, bytes);
     if (field->kind == FORM_FIXED64)
         return csv_time_set(v, f, field, message, text, bytes);
+    if (v->options->is_planned && strcmp(field->name, "trade_id") == 0)
+        bytes = number_whole_bytes(text, bytes);
     return form_set(f, field, message, text, bytes);
 }
 

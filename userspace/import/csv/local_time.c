@@ -107,12 +107,16 @@ size_t local_day_read(enum date_order order, const char *text, size_t bytes, int
     size_t digits[3], used = numbers_read(text, bytes, n, digits);
 
     *ret_unsaid = false;
+    if (order == DATE_ORDER_SERIAL && !used && digits_read(text, text + bytes, 5, &day) == 5) {
+        *ret_day = (int32_t)day - LOCAL_SERIAL_1970;
+        return *ret_day >= 0 ? 5 : 0;
+    }
     if (used && digits[0] == 4 && digits[1] <= 2 && digits[2] <= 2) {
         year = n[0], month = n[1], day = n[2];
     } else if (used && digits[2] == 4 && digits[0] <= 2 && digits[1] <= 2) {
         bool day_first = order == DATE_ORDER_DAY_FIRST;
 
-        *ret_unsaid = order == DATE_ORDER_UNSAID;
+        *ret_unsaid = !day_first && order != DATE_ORDER_MONTH_FIRST;
         year = n[2], month = n[day_first], day = n[!day_first];
     } else if (digits_read(text, text + bytes, 8, &n[0]) == 8) {
         used = 8;
@@ -299,6 +303,27 @@ static int32_t own_day(const struct local_time *l)
 
 static int64_t midnight_s(const struct local_time *l) { return (int64_t)own_day(l) * DAY_S; }
 
+/* The fraction of a serial date. A spreadsheet's times end at milliseconds, and the fraction is
+ * rounded to them; or to seconds if it has too few decimals to tell milliseconds apart. */
+static int fraction_read(const struct local_time *l, int32_t day, const char *at, const char *end,
+                         uint64_t *ret_ns)
+{
+    const uint64_t step_ms = end - at < 9 ? 1000 : 1;
+    uint64_t parts = 0, all = 1;
+
+    for (; at < end && isdigit((unsigned char)*at); at++) {
+        if (all < 100000000000u) {
+            parts = 10 * parts + (uint64_t)(*at - '0');
+            all *= 10;
+        }
+    }
+    if (at < end || l->zone == NULL)
+        return 0;
+    const uint64_t ms = (parts * (DAY_S * 1000 / step_ms) + all / 2) / all * step_ms;
+
+    return local_moment(l, day, ms * NS_PER_MS, ret_ns) < 0 ? -EINVAL : 1;
+}
+
 int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns)
 {
     bool unsaid;
@@ -308,6 +333,8 @@ int local_time_ns(const struct local_time *l, const char *text, size_t bytes, ui
 
     if (used == 0)
         return l->date != NULL ? local_clock_read(l, own_day(l), text, bytes, ret_ns) : 0;
+    if (used == 5 && used < bytes && (text[5] == '.' || text[5] == ','))
+        return fraction_read(l, day, text + 6, text + bytes, ret_ns);
     if (used < bytes)
         return memchr("T D-", text[used], 4) != NULL
                    ? local_clock_read(l, day, text + used + 1, bytes - used - 1, ret_ns)

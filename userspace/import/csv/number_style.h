@@ -40,4 +40,17 @@ enum number_look number_look(const char *text, size_t bytes);
  * it needs a style and none is known yet. */
 int number_respell(struct number_style *s, const char *text, size_t bytes, char *to);
 
+/* pandas writes whole numbers as 7002.0 if their column has a gap. Returns the bytes without that
+ * ending, or all. More than 15 digits keep it, because a double may have changed them. */
+static inline size_t number_whole_bytes(const char *text, size_t bytes)
+{
+    if (bytes < 3 || text[bytes - 2] != '.' || text[bytes - 1] != '0' || bytes > 15 + 2)
+        return bytes;
+    for (size_t i = 0; i < bytes - 2; i++) {
+        if (text[i] < '0' || text[i] > '9')
+            return bytes;
+    }
+    return bytes - 2;
+}
+
 #endif

@@ -49,8 +49,10 @@ static const char *order_set(struct table_options *o, const char *text)
         o->date_order = DATE_ORDER_DAY_FIRST;
     else if (strcmp(text, "mdy") == 0)
         o->date_order = DATE_ORDER_MONTH_FIRST;
+    else if (strcmp(text, "serial") == 0)
+        o->date_order = DATE_ORDER_SERIAL;
     else
-        return "is neither dmy nor mdy";
+        return "is neither dmy nor mdy, nor serial";
     return NULL;
 }
 

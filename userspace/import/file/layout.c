@@ -58,6 +58,7 @@ struct csv_row *layout_rows(struct layout *l)
                               .is_whole = true,
                               .separator = l->separator,
                               .title_lines = l->title_lines,
+                              .units_line = l->units_line,
                               .has_end_separator = l->has_end_separator };
 
     csv_row_fini(&l->row);
@@ -147,6 +148,41 @@ static int trial_run(struct layout *l, char separator, struct trial *t)
     return row != NULL ? 0 : refuse(l, "cannot be read: %s", strerror(ENOMEM));
 }
 
+/* Such a unit leaves the values as they are, as cents and thousands do not. */
+static bool is_plain_unit(const char *text)
+{
+    static const char *const units[] = { "s",      "ms",    "us",   "\u00b5s",   "ns",  "utc",
+                                         "shares", "units", "lots", "contracts", "$",   "\u20ac",
+                                         "\u00a3", "usd",   "usdt", "usdc",      "eur", "gbp",
+                                         "chf",    "jpy",   "btc",  "eth",       "-",   "" };
+    size_t bytes;
+
+    text += strspn(text, BLANKS "([");
+    for (bytes = strlen(text); bytes > 0 && strchr(BLANKS ")]", text[bytes - 1]) != NULL;)
+        bytes--;
+    for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
+        if (strlen(units[i]) == bytes && strncasecmp(text, units[i], bytes) == 0)
+            return strncmp(text, "GBp", 3) != 0; /* pence */
+    }
+    return false;
+}
+
+/* The row below the header may name the units of the columns. */
+static void units_find(struct layout *l)
+{
+    struct csv_row *row = layout_rows(l);
+    bool are_plain = true;
+
+    for (unsigned i = 0; i < 2; i++) {
+        if (row == NULL || csv_row_read(row) <= 0)
+            return;
+    }
+    for (unsigned i = 0; i < row->cells; i++)
+        are_plain &= is_plain_unit(row->text + row->cell[i].at);
+    if (are_plain && shape_of(row).filled > 0)
+        l->units_line = (uint32_t)row->line_number;
+}
+
 static int table_find(struct layout *l, char said)
 {
     const char *text = l->text + (*l->text == '"');
@@ -173,6 +209,8 @@ static int table_find(struct layout *l, char said)
         return -EINVAL;
     l->has_header = t.has_header;
     l->title_lines = t.first->line - 1;
+    if (l->has_header)
+        units_find(l);
     return 0;
 }
 
@@ -235,14 +273,20 @@ bool layout_is_total(const char *line, size_t bytes, char separator)
 {
     static const char *const words[] = { "total", "totals", "subtotal", "grand",
                                          "summe", "gesamt", "sum",      NULL };
-    const char *const end = line + bytes, *at = text_begin(line, end, separator);
+    const char *const end = line + bytes, *at = text_begin(line, end, separator), *after;
     unsigned blank;
 
     /* Each row comes here, so its second letter is looked at first. SUM is a ticker. */
     if (end - at < 3 || ((at[1] | 32) != 'o' && (at[1] | 32) != 'u' && (*at | 32) != 'g') ||
         ((*at | 32) != 't' && (*at | 32) != 's' && (*at | 32) != 'g') || memcmp(at, "SUM", 3) == 0)
         return false;
-    return is_word(at, end, words) && !has_time(line, end, SIZE_MAX) &&
+    /* A name such as TOTAL-USD or Grand City is a symbol if its row has a number like a time. */
+    for (after = at; after < end && isalpha((unsigned char)*after);)
+        after++;
+    const bool is_alone = after == end || *after == separator || *after == '"' || *after == ':';
+
+    return is_word(at, end, words) &&
+           !has_time(line, end, is_alone || is_word(after + 1, end, words) ? SIZE_MAX : 9) &&
            (cells_count(line, end, separator, &blank) <= 2 || blank > 0);
 }
 
@@ -321,6 +365,19 @@ static bool is_json(const char *at)
     return *at == '{' || (*at == '[' && strchr("{[]\"-0123456789", *blanks_skip(at + 1)) != NULL);
 }
 
+/* Replaces the lines of comments above JSON by blanks. */
+static void comments_blank(struct layout *l)
+{
+    const char *at = blanks_skip(l->text), *end = l->text;
+
+    while ((*at == '#' || strncmp(at, "//", 2) == 0) && strchr(at, '\n') != NULL)
+        at = blanks_skip(end = strchr(at, '\n') + 1);
+    for (char *c = l->text; c < end && is_json(at); c++) {
+        l->title_lines += *c == '\n';
+        *c = *c == '\n' ? '\n' : ' ';
+    }
+}
+
 static void json_find(struct layout *l)
 {
     const char *at = blanks_skip(l->text), *inner = *at != '\0' ? blanks_skip(at + 1) : at;
@@ -366,6 +423,8 @@ int layout_find(struct layout *l, const void *head, size_t bytes, bool is_all,
     *l = (struct layout){ .kind = kind };
     if (text_make(l, head, bytes, is_all) < 0)
         return -EINVAL;
+    if (kind != LAYOUT_TABLE)
+        comments_blank(l);
     if (is_all && blanks_skip(l->text) == l->text + l->bytes)
         l->kind = LAYOUT_EMPTY;
     else if (kind == LAYOUT_UNSAID)

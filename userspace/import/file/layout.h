@@ -30,7 +30,7 @@ struct layout {
     enum layout_kind kind;
 
     char separator;
-    uint32_t title_lines;
+    uint32_t title_lines, units_line; /* as in struct input */
     bool has_header;
     bool has_end_separator; /* the caller's, for layout_rows() */
 

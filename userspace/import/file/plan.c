@@ -52,12 +52,21 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
     return NULL;
 }
 
+/* Under a name such as Time, the same numbers may be seconds since midnight. */
+static bool is_serial(const struct survey_column *c)
+{
+    return (c->first_kinds & SURVEY_SERIAL) != 0 && strcasestr(c->name, "date") != NULL;
+}
+
 static bool values_fit(const struct survey_column *c, const char *field)
 {
+    const bool is_day =
+        (c->first_kinds & SURVEY_DAY) != 0 || (is_serial(c) && (c->kinds & SURVEY_FRACTION) == 0);
+
     if (strcmp(field, "day") == 0)
-        return (c->first_kinds & SURVEY_DAY) != 0;
+        return is_day;
     if (strcmp(field, "timestamp") == 0)
-        return (c->first_kinds & SURVEY_DAY) == 0;
+        return !is_day;
     if (strcmp(field, "aggressor") == 0)
         return (c->kinds & SURVEY_SIDE) != 0;
     return (c->kinds & SURVEY_NESTED) == 0;
@@ -318,19 +327,26 @@ static void times_settle(struct plan *p)
         return;
     }
     order_find(p, c);
+    if (is_serial(c) && o->date_order == DATE_ORDER_UNSAID && o->date == NULL)
+        o->date_order = DATE_ORDER_SERIAL;
     if (time != NULL && (time->first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
         p->unit = time->unit;
     if (time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
+        o->date_order != DATE_ORDER_SERIAL &&
         ((time->first_kinds & SURVEY_CLOCK) != 0 ||
          ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit)))
-        need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s", time->first,
+        need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s%s", time->first,
              time->looks != NUMBER_NONE ? ", and --time-unit the unit of a count since midnight"
-                                        : "");
+                                        : "",
+             (time->first_kinds & SURVEY_SERIAL) != 0
+                 ? "; or --date-order serial says that it is a spreadsheet's date"
+                 : "");
     if (o->time_zone == NULL &&
         (o->day_is_time || column_name_has_utc(c->name) || column_name_has_utc(time->name)))
         o->time_zone = "UTC";
-    if (o->time_zone == NULL && (day != NULL || o->date != NULL ||
-                                 (time->first_kinds & (SURVEY_LOCAL | SURVEY_CLOCK)) != 0))
+    if (o->time_zone == NULL &&
+        (day != NULL || o->date != NULL || o->date_order == DATE_ORDER_SERIAL ||
+         (time->first_kinds & (SURVEY_LOCAL | SURVEY_CLOCK)) != 0))
         need(p, "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
              time->first);
 }

@@ -42,7 +42,10 @@ static void clock_print(FILE *out, const struct plan *p, const struct survey_col
         fprintf(out, ", unit: %s", form_time_unit_name(p->unit));
     key_print(out, ", zone: ", o->time_zone, "");
     if (o->date_order != DATE_ORDER_UNSAID)
-        fprintf(out, ", date_order: %s", o->date_order == DATE_ORDER_DAY_FIRST ? "dmy" : "mdy");
+        fprintf(out, ", date_order: %s",
+                o->date_order == DATE_ORDER_SERIAL      ? "serial"
+                : o->date_order == DATE_ORDER_DAY_FIRST ? "dmy"
+                                                        : "mdy");
 }
 
 static void time_print(FILE *out, const struct plan *p)

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/json/json_tree.h"
 #include "base/text.h"
+#include "import/csv/local_time.h"
 #include "import/csv/number_style.h"
 #include "import/event_form_private.h"
 
@@ -66,6 +67,9 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
                    : order_of(text) | (has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL);
     if (digits == 8 && (*text == '1' || *text == '2') && strchr(" T", text[8]) != NULL)
         return text[8] == '\0' ? SURVEY_DAY : has_zone(text) ? SURVEY_ZONED : SURVEY_LOCAL;
+    if (digits == 5 && strchr(".,", text[5]) != NULL && atoi(text) >= LOCAL_SERIAL_1970 + 3652 &&
+        (uint64_t)(atoi(text) - LOCAL_SERIAL_1970) * 86400 * NS_PER_S < clock_unix_ns() + YEAR_NS)
+        return SURVEY_SERIAL;
     if (digits >= 9 && is_epoch(text, ret_unit))
         return SURVEY_EPOCH;
     for (const char *at = text; *at != '\0'; at++)
@@ -101,6 +105,8 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
         return;
     look = number_look(value, bytes);
     kinds = time_kind(text, &unit);
+    if (kinds == SURVEY_SERIAL && text[5] != '\0')
+        kinds |= SURVEY_FRACTION;
     if (isalpha((unsigned char)*text))
         kinds |= (is_among(text, " trade quote orderbook bar ") ? SURVEY_TYPE : 0) |
                  (is_among(text, " bid ask a bids asks offer ") ? SURVEY_BOOK_SIDE : 0) |
@@ -136,6 +142,16 @@ static void names_take(struct survey *s, const struct csv_row *row)
     }
 }
 
+/* A row without a digit, such as one with units, is no event and says nothing about the others. */
+static bool has_digit(const struct csv_row *row)
+{
+    for (unsigned i = 0; i < row->cells; i++) {
+        if (strpbrk(row->text + row->cell[i].at, DIGITS) != NULL)
+            return true;
+    }
+    return false;
+}
+
 int survey_table(struct survey *s, struct layout *l, const char *names)
 {
     struct csv_row *row = layout_rows(l);
@@ -154,7 +170,8 @@ int survey_table(struct survey *s, struct layout *l, const char *names)
         return -EINVAL;
     names_take(s, row);
     while ((rc = csv_row_read(row)) > 0 || rc == -EINVAL) {
-        if (rc < 0 || layout_is_blank(row->lines.record, row->lines.record_bytes, l->separator) ||
+        if (rc < 0 || (s->records == 0 && s->columns > 0 && !has_digit(row)) ||
+            layout_is_blank(row->lines.record, row->lines.record_bytes, l->separator) ||
             layout_is_footer(row->lines.record, row->lines.record_bytes, l->separator))
             continue;
         if (s->columns == 0)

@@ -24,6 +24,8 @@
 #define ZIP_HEADER_BYTES 30u
 #define ZIP_DESCRIPTOR   0x08074b50u
 #define ZIP_DIRECTORY    0x02014b50u
+#define ZIP_END_64       0x06064b50u
+#define ZIP_LOCATOR_64   0x07064b50u
 #define ZIP_END          0x06054b50u
 
 #define fail(u, ...) text_fail((u)->error, sizeof((u)->error), -EILSEQ, __VA_ARGS__)
@@ -287,6 +289,50 @@ static void zip_extra_read(struct unpack *u, const uint8_t *at, const uint8_t *e
     }
 }
 
+static int raw_skip(struct unpack *u, uint64_t bytes)
+{
+    while (bytes > raw_left(u)) {
+        bytes -= raw_left(u);
+        u->raw_at = u->raw_end;
+        if (raw_demand(u, 1) < 0)
+            return -EILSEQ;
+    }
+    u->raw_at += bytes;
+    return 0;
+}
+
+/* Passes over the directory up to its end record, which shows that the archive is whole. Returns 1
+ * if another archive follows, 0 if none does, or an error. */
+static int zip_directory_skip(struct unpack *u)
+{
+    int rc;
+
+    for (uint64_t mark = 0; mark != ZIP_END;) {
+        if (raw_demand(u, 22) < 0) /* the end record, which follows all others */
+            return -EILSEQ;
+        mark = little(u->raw + u->raw_at, 4);
+        if (mark == ZIP_DIRECTORY && raw_demand(u, 46) < 0)
+            return -EILSEQ;
+        const uint8_t *h = u->raw + u->raw_at;
+        const uint64_t bytes = mark == ZIP_DIRECTORY
+                                   ? 46 + little(h + 28, 2) + little(h + 30, 2) + little(h + 32, 2)
+                               : mark == ZIP_END_64     ? 12 + little(h + 4, 4)
+                               : mark == ZIP_LOCATOR_64 ? 20
+                               : mark == ZIP_END        ? 22 + little(h + 20, 2)
+                                                        : 0;
+
+        if (bytes == 0)
+            return damaged(u, "its directory is broken");
+        if (raw_skip(u, bytes) < 0)
+            return -EILSEQ;
+    }
+    while ((rc = raw_need(u, 1)) > 0 && u->raw[u->raw_at] == 0)
+        u->raw_at++;
+    if (rc > 0)
+        rc = raw_need(u, 4);
+    return rc <= 0 ? rc : kind_of(u->raw + u->raw_at, 4) == UNPACK_ZIP ? 1 : change_check(u);
+}
+
 static int zip_header_read(struct unpack *u)
 {
     const uint8_t *h;
@@ -296,9 +342,13 @@ static int zip_header_read(struct unpack *u)
     u->member[0] = '\0';
     if (raw_demand(u, 4) < 0)
         return -EILSEQ;
-    h = u->raw + u->raw_at;
-    if (little(h, 4) == ZIP_DIRECTORY || little(h, 4) == ZIP_END)
-        return change_check(u);
+    for (h = u->raw + u->raw_at; little(h, 4) == ZIP_DIRECTORY || little(h, 4) == ZIP_END;
+         h = u->raw + u->raw_at) {
+        const int rc = zip_directory_skip(u);
+
+        if (rc <= 0)
+            return rc;
+    }
     if (little(h, 4) != ZIP_HEADER)
         return damaged(u, "a member has no header");
     if (raw_demand(u, ZIP_HEADER_BYTES) < 0)

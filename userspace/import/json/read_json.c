@@ -180,9 +180,22 @@ static int event_read(struct read_json *r, struct form *f, struct line *line)
     return rc < 0 ? rc : 1;
 }
 
+/* A list within an object is found by its place, so its titles are not passed over here. */
+static void titles_skip(struct lines *l)
+{
+    struct line line;
+
+    while (l->number <= l->in.title_lines && l->in.list_at == 0 && lines_look(l, 0, &line) > 0)
+        lines_take(l, line.next, 1);
+    l->in.title_lines = 0;
+}
+
 int read_json_next(struct read_json *r, struct form *f)
 {
     struct line line;
+
+    if (r->lines.in.title_lines > 0)
+        titles_skip(&r->lines);
     int rc = r->lines.in.is_stream ? 0 : begin_find(r, &line);
 
     r->lines.in.is_stream |= rc == -EFBIG && (r->in_list || r->lines.text[r->lines.begin] == '[');

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/decimal.h"
+#include "import/csv/number_style.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 #include "import/undefined.h"
@@ -23,6 +24,14 @@ static bool is_word(struct text v, const char *word)
     return v.bytes == strlen(word) && strncasecmp(v.at, word, v.bytes) == 0;
 }
 
+static struct text whole_text(const struct field_value *r)
+{
+    const bool is_lenient = r->x->mapping != NULL && r->x->mapping->is_extended;
+
+    return is_lenient ? (struct text){ r->v.at, (uint32_t)number_whole_bytes(r->v.at, r->v.bytes) }
+                      : r->v;
+}
+
 static int text_read(const struct field_value *r, struct text *ret)
 {
     uint8_t trace[TEXT_TRACEPARENT_BYTES];
@@ -34,7 +43,7 @@ static int text_read(const struct field_value *r, struct text *ret)
         return mapper_misfit(r, "goes on with a NUL");
     if (r->f->member == TRACEPARENT && text_traceparent(r->v.at, r->v.bytes, trace) < 0)
         return mapper_misfit(r, "is not a W3C traceparent");
-    *ret = r->v;
+    *ret = r->f->member == TRADE_ID ? whole_text(r) : r->v;
     return 1;
 }
 
@@ -183,7 +192,7 @@ bool mapper_decimals_fit(struct quick_json *q, bool are_prices)
 
 static int whole_read(const struct field_value *r, uint64_t *ret)
 {
-    if (text_uint64(r->v.at, r->v.bytes, ret) < 0 ||
+    if (text_uint64(r->v.at, whole_text(r).bytes, ret) < 0 ||
         (r->f->member == ORDERS && *ret > UINT32_MAX) ||
         ((r->f->member == TRADES || r->f->member == LENGTH_NS) && *ret > INT64_MAX))
         return mapper_misfit(r, "is not a whole number in the field's range");

@@ -249,9 +249,9 @@ static int change_read(struct compiler *c, struct mapping_field *f, enum key key
 static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
                     const struct yaml_node *n, const struct yaml_node *within)
 {
-    static const char *const orders[] = {
-        [DATE_ORDER_DAY_FIRST] = "dmy", [DATE_ORDER_MONTH_FIRST] = "mdy"
-    };
+    static const char *const orders[] = { [DATE_ORDER_DAY_FIRST] = "dmy",
+                                          [DATE_ORDER_MONTH_FIRST] = "mdy",
+                                          [DATE_ORDER_SERIAL] = "serial" };
     char why[ZONE_ERROR_BYTES];
     struct form_round round;
     int i;
