@@ -269,6 +269,7 @@ TICK = '{"time":1704205800,"symbol":"A","price":1}'
     ("Date,Ticker,Last\n45293,A,1\n", "00:00:00.000"), ("Date,Time,Ticker,Last\n45293,14:30,A,1\n", "14:30:00.000"),
     ("Date,Ticker,Last\n45293.6041695602,A,1\n", "14:30:00.250"), ("Date,Ticker,Last\n45293.60417,A,1", "14:30:00.000"),
     ("DateTime;Ticker;Last\n45293,5;A;1\n", "12:00:00.000"),
+    ("Date,Time,Ticker,Last\n45293,0.5,A,1\n", "12:00:00.000"),
     ("Ticker,Time,Last,Volume\nTOTAL-USD,1704205800,1,\n", "14:30:00.000"),
 ])
 def test_an_ordinary_form_gives_its_one_event_also_by_the_printed_mapping(text, time):
@@ -276,6 +277,15 @@ def test_an_ordinary_form_gives_its_one_event_also_by_the_printed_mapping(text, 
     mapping = write("ordinary.yaml", re.sub("(?m)^#.*", "", run(path, "--dry-run", "--time-zone", "UTC")[0]))
     for events in shown(path, "--time-zone", "UTC"), shown(path, "--format", mapping):
         expect_equal([(e["timestamp"][:23], e["price"]) for e in events], [("2024-01-02T" + time, 1)], "the events")
+
+
+def test_no_row_of_data_passes_for_a_title_or_a_header():
+    said = send(write("narrow", "Time,Ticker,Last\n1704205800000,A,1\n\nTime,Ticker,Last,Volume,Side,Venue\n" +
+                      "1704205800000,A,1,2,buy,X\n" * 2), code=4)[1]
+    expect("line 4: another header" in said, said)
+    for first in "T,1704205800,,", "T,1704205800,,C":
+        path = write("headless", first + "\nT,1704205801,2,5\n")
+        expect("line 1" in send(path, "--columns", "symbol,time,price,size", code=4)[1], first)
 
 
 def test_a_row_of_units_that_change_the_values_is_a_bad_line():

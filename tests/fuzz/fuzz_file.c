@@ -2,8 +2,8 @@
  * fuzz_file.c - any bytes as a file of `sluice send FILE`: they are unpacked, their layout and
  * their columns are found, and their records are read as planned.
  *
- * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed. JSON lines
- * without a fault give the same mapped events with and without the shortcut for whole lines.
+ * Each refusal has a sentence, each reader ends, and the mapping of a plan can be printed. JSON
+ * without a fault gives the same mapped events with and without the shortcut for whole lines.
  */
 #include <assert.h>
 #include <errno.h>

@@ -266,6 +266,27 @@ int local_moment(const struct local_time *l, int32_t day, uint64_t day_ns, uint6
     return is_in_range(unix_s) ? 0 : -EINVAL;
 }
 
+/* The fraction of a serial date. A spreadsheet's times end at milliseconds, and the fraction is
+ * rounded to them; or to seconds if it has too few decimals to tell milliseconds apart. */
+static int fraction_read(const struct local_time *l, int32_t day, const char *at, const char *end,
+                         uint64_t *ret_ns)
+{
+    const uint64_t step_ms = end - at < 9 ? 1000 : 1;
+    uint64_t parts = 0, all = 1;
+
+    for (; at < end && isdigit((unsigned char)*at); at++) {
+        if (all < 100000000000u) {
+            parts = 10 * parts + (uint64_t)(*at - '0');
+            all *= 10;
+        }
+    }
+    if (at < end || l->zone == NULL)
+        return 0;
+    const uint64_t ms = (parts * (DAY_S * 1000 / step_ms) + all / 2) / all * step_ms;
+
+    return local_moment(l, day, ms * NS_PER_MS, ret_ns) < 0 ? -EINVAL : 1;
+}
+
 int local_clock_read(const struct local_time *l, int32_t day, const char *text, size_t bytes,
                      uint64_t *ret_ns)
 {
@@ -275,6 +296,9 @@ int local_clock_read(const struct local_time *l, int32_t day, const char *text, 
     int64_t clock_s, unix_s;
     int offset_s;
 
+    if (l->order == DATE_ORDER_SERIAL && digits == 1 && *text == '0' && day >= 0 &&
+        (bytes == 1 || text[1] == '.' || text[1] == ','))
+        return fraction_read(l, day, bytes == 1 ? c.end : text + 2, c.end, ret_ns);
     if (!(has_colon ? colons_take(&c, digits) : digits_take(&c)) || c.hour > 23 || c.minute > 59 ||
         c.second > 59 || day < 0)
         return 0;
@@ -302,27 +326,6 @@ static int32_t own_day(const struct local_time *l)
 }
 
 static int64_t midnight_s(const struct local_time *l) { return (int64_t)own_day(l) * DAY_S; }
-
-/* The fraction of a serial date. A spreadsheet's times end at milliseconds, and the fraction is
- * rounded to them; or to seconds if it has too few decimals to tell milliseconds apart. */
-static int fraction_read(const struct local_time *l, int32_t day, const char *at, const char *end,
-                         uint64_t *ret_ns)
-{
-    const uint64_t step_ms = end - at < 9 ? 1000 : 1;
-    uint64_t parts = 0, all = 1;
-
-    for (; at < end && isdigit((unsigned char)*at); at++) {
-        if (all < 100000000000u) {
-            parts = 10 * parts + (uint64_t)(*at - '0');
-            all *= 10;
-        }
-    }
-    if (at < end || l->zone == NULL)
-        return 0;
-    const uint64_t ms = (parts * (DAY_S * 1000 / step_ms) + all / 2) / all * step_ms;
-
-    return local_moment(l, day, ms * NS_PER_MS, ret_ns) < 0 ? -EINVAL : 1;
-}
 
 int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns)
 {

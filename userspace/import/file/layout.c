@@ -28,6 +28,7 @@
 struct shape {
     uint32_t line;
     unsigned cells, filled, values, names; /* cells; not blank; numbers and times; known names */
+    bool has_stamp;                        /* a number as long as a time since 1970 */
 };
 
 struct trial {
@@ -87,6 +88,7 @@ static struct shape shape_of(const struct csv_row *row)
         const bool is_filled = text[strspn(text, BLANKS)] != '\0';
 
         s.filled += is_filled;
+        s.has_stamp |= strspn(text, "0123456789") >= 10;
         if (is_value(text))
             s.values++;
         else if (is_filled)
@@ -98,6 +100,9 @@ static struct shape shape_of(const struct csv_row *row)
 /* A spreadsheet fills its titles up with empty cells. */
 static bool is_data(const struct trial *t, const struct shape *s)
 {
+    /* A narrow table above a wider one is no title. */
+    if (s > t->row && s[-1].names >= 3 && s[-1].cells == s->cells && s->values >= 2)
+        return true;
     return s->values >= 2 && s->cells + 1 >= t->cells && s->filled >= (t->cells > 3 ? 3 : 2);
 }
 
@@ -111,7 +116,8 @@ static void trial_judge(struct trial *t)
         t->cells = with[s->cells] >= with[t->cells] && with[s->cells] > 0 ? s->cells : t->cells;
     }
     for (s = t->row; s < end && !is_data(t, s); s++) {
-        if (s->filled < 2 || (s->names < 2 && (s->values > 0 || 2 * s->filled < t->cells)))
+        if (s->filled < 2 || s->has_stamp ||
+            (s->names < 2 && (s->values > 0 || 2 * s->filled < t->cells)))
             continue;
         if (t->first == NULL || s->names > t->first->names ||
             (s->names == t->first->names && s->names < 2 && s->filled >= t->first->filled))
@@ -120,7 +126,10 @@ static void trial_judge(struct trial *t)
     t->has_header = t->first != NULL;
     /* Without a header, a row that is only broken must not pass as a title. */
     for (s = t->row; t->first == NULL && s < end; s++)
-        t->first = s->values > 1 || (s->values > 0 && s->filled > 2) ? s : NULL;
+        t->first = s->values > 1 || (s->values > 0 && s->filled > 2) ||
+                           (s->has_stamp && s->cells == t->cells)
+                       ? s
+                       : NULL;
     if (t->first == NULL)
         return;
     t->points = 1 + with[t->cells];
