@@ -323,6 +323,9 @@ UNITDIR ?= $(PREFIX)/lib/systemd/system
 VERSION := $(shell sed -n 's/^\#define SLUICE_VERSION "\(.*\)"/\1/p' userspace/client/sluice.h)
 RUNNER  := $(DESTDIR)$(PREFIX)/share/sluice/runner
 DOC     := $(DESTDIR)$(PREFIX)/share/doc/sluice
+# The manual links to these, so they are installed at the same paths beside it.
+DOC_LINKED := deploy/config/sluiced.yaml deploy/examples/python/spreads.py proto/event.proto proto/wire.proto \
+  userspace/client/sluice.h $(wildcard userspace/store/bars/*.yaml)
 
 install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it under DESTDIR
 	install -D -m755 $(OUT)/sluice $(DESTDIR)$(BINDIR)/sluice
@@ -356,9 +359,9 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 -t $(DOC)/examples/aws $(wildcard $(addprefix deploy/examples/aws/*.,json jsonl yaml))
 	install -D -m644 -t $(DOC)/examples/aws/handlers $(wildcard deploy/examples/aws/handlers/*.*)
 	install -m755 deploy/examples/aws/start.sh $(DOC)/examples/aws/
-	install -D -m644 -t $(DOC)/deploy/examples/python deploy/examples/python/spreads.py
-	install -D -m644 -t $(DOC)/userspace/store/bars userspace/store/bars/*.yaml
 	install -D -m644 -t $(DOC)/grafana deploy/grafana/sluice.json
+	for f in $(DOC_LINKED); do install -D -m644 $$f $(DOC)/$$f || exit 1; done
+	for d in examples/aws grafana prometheus rules; do ln -sfnr $(DOC)/$$d $(DOC)/deploy/$$d || exit 1; done
 	install -d $(DESTDIR)/etc/sluice
 	test -e $(DESTDIR)/etc/sluice/sluiced.yaml || \
 	  sed -e 's|^  dir: \./sluice-data|  dir: /var/lib/sluice|' deploy/config/sluiced.yaml >$(DESTDIR)/etc/sluice/sluiced.yaml
