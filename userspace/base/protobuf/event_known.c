@@ -3,6 +3,7 @@
  */
 #include "base/protobuf/event_known.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/protobuf/event_bounds.h"
@@ -64,6 +65,7 @@ static uint8_t *fields_copy(uint8_t *to, struct wire w, uint32_t left_out, bool 
             bytes =
                 (uint32_t)(fields_copy(body, wire_init(trade, bytes), EVENT_AMENDMENT_BITS, false) -
                            body);
+            assert(to + 1 + wire_varint_bytes(bytes) <= body);
             *to = sluice_v1_Event_trade_tag << 3 | WIRE_LENGTH;
             to = (uint8_t *)memmove(wire_put_varint(to + 1, bytes), body, bytes) + bytes;
         } else if (number >= 32 || (left_out & 1u << number) == 0) {
@@ -76,6 +78,8 @@ static uint8_t *fields_copy(uint8_t *to, struct wire w, uint32_t left_out, bool 
 size_t event_known_copy(uint8_t *to, const uint8_t *event, size_t bytes)
 {
     const uint32_t left_out = event_is_bar(event, bytes) ? 0 : 1u << sluice_v1_Event_bar_tag;
+    const uint8_t *end = fields_copy(to, wire_init(event, bytes), left_out, true);
 
-    return (size_t)(fields_copy(to, wire_init(event, bytes), left_out, true) - to);
+    assert(end <= to + bytes);
+    return (size_t)(end - to);
 }

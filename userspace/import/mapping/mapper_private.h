@@ -79,7 +79,7 @@ struct mapper {
     const struct json_node *named; /* the object that the next two are about */
     uint64_t names;                /* the bits of its members */
     uint32_t by_name[64];          /* for each of these bits, the first member that has it */
-    /* Each element of a list may follow a path into the large object around it. That is done once. */
+    /* Each element of a list may follow a path into the object around it. That is done once. */
     uint64_t object; /* counts them */
     struct outer_path {
         uint64_t object;
