@@ -104,6 +104,16 @@ def test_definitions():
     assert '"%s"' % sluice.__version__ in pathlib.Path(ROOT, "userspace/client/sluice.h").read_text()
 
 
+def test_other_data_is_no_cancel():
+    """earlier releases stored any data in the fields 12 and 13 of a trade"""
+    from sluice import _event
+    for data, cancels in ((b"\x62\x01X", "X"), (b"\x60\x07", None), (b"\x62\x01\xff", None),
+                          (b"\x62\x01X\x6a\x01Y", None), (b"\x62\x41" + b"X" * 65, None)):
+        out = {}
+        _event.read_detail(data, _event.DETAILS["trade"], out)
+        assert (out.get("cancels"), out.get("corrects"), "price" in out) == (cancels, None, cancels is None)
+
+
 def test_floats():
     """a float is the decimal of at most 15 digits that is nearest to it"""
     meant = [Decimal(random.randrange(1, 10 ** random.randint(1, 15))).scaleb(-random.randint(0, 18))

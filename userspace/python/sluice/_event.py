@@ -133,8 +133,17 @@ def unzigzag(n: int) -> int:
     return n >> 1 ^ -(n & 1)
 
 
+def amends(values: list[Any]) -> bool:
+    """Whether these values of `cancels` and `corrects` are one trade id. Earlier releases stored any data there."""
+    texts = [value for value in values if value != b""]
+    return (len(texts) == 1 and isinstance(texts[0], bytes) and len(texts[0]) <= 64 and b"\0" not in texts[0]
+            and texts[0].decode(errors="ignore").encode() == texts[0])
+
+
 def read_detail(data: bytes, detail: Detail, out: dict[str, Any]) -> None:
     fields = pb.fields(data)
+    if detail.type == 1 and not amends([value for field, value in fields if field in (12, 13)]):
+        fields = [(field, value) for field, value in fields if field < 12]
     given = {detail.names[field - 1]: value for field, value in fields if field <= len(detail.names)}
     price_scale, size_scale = given.pop("price_scale", 0), given.pop("size_scale", 0)
     if detail.type == 1 and "cancels" not in given:
