@@ -20,6 +20,13 @@ FILTERS = {
                  ("symbol", "=", "IBM")],
     "last nanosecond": [("time_ns", "=", (FIRST_DAY + 1) * DAY_NS - 1)],
 }
+DECIMALS = ("price", "size", "bid_price", "bid_size", "ask_price", "ask_size", "open", "high", "low", "close", "volume",
+            "vwap")
+# Each of these columns is null in all files of the other types. pyiceberg wants all nine decimals.
+FILTERS.update({"large " + column: [(column, ">=", Decimal("100.250000000"))] for column in DECIMALS})
+FILTERS.update({"negative " + column: [(column, "<", Decimal("-0.500000000"))]
+                for column in ("price", "bid_price", "low")})
+FILTERS["around zero"] = [("price", ">=", Decimal("-50.500000000")), ("price", "<", Decimal("50.500000000"))]
 OPERATORS = {"=": "__eq__", ">=": "__ge__", "<": "__lt__"}
 
 
@@ -30,7 +37,8 @@ def midnight(day):
 def condition(terms, time_format):
     """As SQL, whose literal of a time has this format."""
     return " and ".join("%s %s %s" % (column, operator, midnight(value).strftime(time_format) if column == "time"
-                                      else repr(value)) for column, operator, value in terms) or "true"
+                                      else value if column in DECIMALS else repr(value))
+                        for column, operator, value in terms) or "true"
 
 
 def expression(terms, column_named):
@@ -44,8 +52,9 @@ def expression(terms, column_named):
 
 def selected(rows, terms):
     def value_of(row, column):
-        return row["time_ns"] // DAY_NS if column == "time" else row[column]
-    return [row for row in rows if all(getattr(value_of(row, column), OPERATORS[operator])(value)
+        return row["time_ns"] // DAY_NS if column == "time" else row.get(column)
+    return [row for row in rows if all(value_of(row, column) is not None
+                                       and getattr(value_of(row, column), OPERATORS[operator])(value)
                                        for column, operator, value in terms)]
 
 

@@ -58,14 +58,19 @@ def event_at(time_ns):
     row = {"id": e.id, "type": kind, "symbol": e.symbol, "time_ns": time_ns, "attributes": dict(e.attributes),
            "price": None, "bid_price": None, "bids": None, "asks": None}
     price, scale = dice.randrange(1000, 10**7), dice.choice((2, 4, 9))
+    price, size = price * dice.choice((1, 1, -1)), dice.randrange(1, 999)
     if kind == "trade":
         e.trade.MergeFrom(ev.Trade(price=price, price_scale=scale, size=dice.randrange(1, 10**6), size_scale=3))
         row.update(price=decimal(price, scale), size=decimal(e.trade.size, 3))
     elif kind == "quote":
-        e.quote.MergeFrom(ev.Quote(bid_price=price, ask_price=price + 1, price_scale=scale, bid_size=1, ask_size=2))
-        row.update(bid_price=decimal(price, scale))
+        e.quote.MergeFrom(ev.Quote(bid_price=price, ask_price=price + 1, price_scale=scale, bid_size=size,
+                                   ask_size=size + 1))
+        row.update(bid_price=decimal(price, scale), ask_price=decimal(price + 1, scale), bid_size=Decimal(size),
+                   ask_size=Decimal(size + 1))
     elif kind == "bar":
-        e.bar.MergeFrom(ev.Bar(open=price, high=price, low=price, close=price, price_scale=scale, length_ns=10**9))
+        prices = {"open": price, "high": price + 2, "low": price - 2, "close": price + 1, "vwap": price - 1}
+        e.bar.MergeFrom(ev.Bar(**prices, volume=size, price_scale=scale, length_ns=10**9))
+        row.update({name: decimal(units, scale) for name, units in prices.items()}, volume=Decimal(size))
     else:
         e.orderbook.price_scale, e.orderbook.is_snapshot = scale, True
         for side, step in (("bids", -1), ("asks", 1)):

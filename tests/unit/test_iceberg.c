@@ -129,6 +129,10 @@ static struct iceberg_file described(unsigned n)
     strcpy(f.symbol_min, n % 5 ? "A" : "");
     strcpy(f.symbol_max, n % 7 ? "Zürich" : "");
     f.symbol_min[0] = f.symbol_max[0] != '\0' ? f.symbol_min[0] : '\0';
+    for (uint8_t i = 0; i < n % (ICEBERG_DECIMALS_MAX + 1); i++) {
+        f.decimal_min[i] = (struct iceberg_decimal){ 7 + i, 1, { 0xff - i } };
+        f.decimal_max[i] = (struct iceberg_decimal){ 7 + i, 16, { 1, [15] = i } };
+    }
     memset(f.note, '-', n % ICEBERG_NOTE_BYTES);
     return f;
 }

@@ -255,12 +255,32 @@ static bool copy_bound(char ret[ICEBERG_SYMBOL_BYTES], const struct parquet_boun
     return true;
 }
 
-/* The bounds are those of the column, which need not have a symbol's bytes as they came. */
-static void describe_symbols(struct iceberg_file *f, const struct parquet_summary *summary)
+/* Iceberg asks for the fewest bytes, but Polars reads a negative number as positive unless it has
+ * all 16. Other engines take both forms. */
+static struct iceberg_decimal decimal_of(int32_t id, const struct parquet_bound *b)
 {
-    for (unsigned i = 0; i < summary->columns; i++) {
+    struct iceberg_decimal d = { .id = (uint8_t)id, .bytes = (uint8_t)b->bytes };
+
+    assert(b->bytes <= sizeof d.data);
+    if ((int8_t)b->data[0] < 0) {
+        d.bytes = sizeof d.data;
+        memset(d.data, 0xff, sizeof d.data);
+    }
+    memcpy(d.data + d.bytes - b->bytes, b->data, b->bytes);
+    return d;
+}
+
+/* The bounds are those of the column, which need not have a symbol's bytes as they came. */
+static void describe_columns(struct iceberg_file *f, const struct parquet_summary *summary)
+{
+    for (unsigned i = 0, decimals = 0; i < summary->columns; i++) {
         const struct parquet_column_summary *c = &summary->column[i];
 
+        if (!c->is_child && c->has_bounds && event_column(c->id)->type == COLUMN_DECIMAL) {
+            assert(decimals < ICEBERG_DECIMALS_MAX);
+            f->decimal_min[decimals] = decimal_of(c->id, &c->lower);
+            f->decimal_max[decimals++] = decimal_of(c->id, &c->upper);
+        }
         if (c->id != EVENT_COLUMN_SYMBOL)
             continue;
         f->null_symbols = c->nulls;
@@ -308,7 +328,7 @@ int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_f
     }
     e = e ?: parquet_write(p, event_batch_rows(b)) ?: parquet_finish(p);
     if (e == 0) {
-        describe_symbols(&f.described, parquet_summary(p));
+        describe_columns(&f.described, parquet_summary(p));
         data_type_name(f.described.type, f.facts.type, names);
         f.facts.checksum = crc32c(0, f.data, f.described.bytes);
         f.series_end = (size_t)(series - s->series);

@@ -14,7 +14,7 @@
  * writers at once do no harm: one of them gets -ESTALE.
  *
  * Thread:  one at a time, which may wait.
- * Memory:  about 400 bytes for each data file of the table.
+ * Memory:  about 850 bytes for each data file of the table.
  * Errors:  those of bucket.h, with a sentence in the call's `why`, and:
  *            -ESTALE       another writer has committed meanwhile
  *            -EINPROGRESS  the store did not say whether the commit was made
@@ -34,6 +34,7 @@
 #define ICEBERG_TYPE_BYTES    32u
 #define ICEBERG_SYMBOL_BYTES  81u
 #define ICEBERG_SNAPSHOTS_MAX 256u
+#define ICEBERG_DECIMALS_MAX  12u /* columns of that type, outside lists */
 
 struct iceberg;
 
@@ -41,6 +42,12 @@ struct iceberg_config {
     struct bucket *bucket; /* borrowed; the caller has probed it before the first write */
     const char *name;      /* see iceberg_name_is_valid() */
     const char *owner;     /* tells this cluster from others */
+};
+
+/* A bound of a decimal column: big-endian, in the fewest bytes. */
+struct iceberg_decimal {
+    uint8_t id, bytes;
+    uint8_t data[16];
 };
 
 struct iceberg_file {
@@ -51,6 +58,9 @@ struct iceberg_file {
     /* In the order of memcmp(), and UTF-8. If symbol_max is "", the file has no such bounds. */
     char symbol_min[ICEBERG_SYMBOL_BYTES], symbol_max[ICEBERG_SYMBOL_BYTES];
     uint64_t null_symbols; /* rows in which the symbol is null */
+    /* For each decimal column that has a value; the id 0 ends a list. Polars takes a missing bound
+     * of a decimal for 0, and would skip the file. */
+    struct iceberg_decimal decimal_min[ICEBERG_DECIMALS_MAX], decimal_max[ICEBERG_DECIMALS_MAX];
     /* These two are the caller's own, and are kept in the name. */
     uint8_t level;
     char note[ICEBERG_NOTE_BYTES]; /* small letters, digits and - */

@@ -174,23 +174,45 @@ static void put_bounds(struct avro_writer *w, const struct iceberg_file *f, bool
         { f->symbol_max[0] != '\0' ? EVENT_COLUMN_SYMBOL : 0, symbol, strlen(symbol) },
     };
     const size_t bounds = sizeof bound / sizeof bound[0];
+    const struct iceberg_decimal *decimal = upper ? f->decimal_max : f->decimal_min;
+    unsigned decimals = 0;
     int64_t present = 0;
 
+    while (decimals < ICEBERG_DECIMALS_MAX && decimal[decimals].id != 0)
+        decimals++;
     for (size_t i = 0; i < bounds; i++)
         present += bound[i].id != 0;
-    put_optional(w, present);
+    put_optional(w, present + decimals);
     for (size_t i = 0; i < bounds; i++) {
         if (bound[i].id == 0)
             continue;
         avro_put_long(w, bound[i].id);
         avro_put_bytes(w, bound[i].value, bound[i].bytes);
     }
+    for (unsigned i = 0; i < decimals; i++) {
+        avro_put_long(w, decimal[i].id);
+        avro_put_bytes(w, decimal[i].data, decimal[i].bytes);
+    }
     avro_put_long(w, 0);
+}
+
+static void take_decimal(struct avro_reader *r, int64_t id, struct iceberg_decimal *ret)
+{
+    const struct wire found = avro_bytes(r);
+    const size_t bytes = wire_left(&found);
+
+    r->has_failed |= id <= 0 || id >= EVENT_COLUMNS_END || bytes == 0 || bytes > sizeof ret->data;
+    if (r->has_failed)
+        return;
+    *ret = (struct iceberg_decimal){ .id = (uint8_t)id, .bytes = (uint8_t)bytes };
+    memcpy(ret->data, found.at, bytes);
 }
 
 static void take_bounds(struct avro_reader *r, struct iceberg_file *f, bool upper)
 {
     uint64_t *ns = upper ? &f->time_ns_max : &f->time_ns_min;
+    struct iceberg_decimal *decimal = upper ? f->decimal_max : f->decimal_min;
+    unsigned decimals = 0;
 
     for (int64_t n = take_optional(r); n > 0 && !r->has_failed; n--) {
         const int64_t id = avro_long(r);
@@ -201,8 +223,12 @@ static void take_bounds(struct avro_reader *r, struct iceberg_file *f, bool uppe
             *ns *= id == EVENT_COLUMN_TIME ? 1000 : 1;
         } else if (id == EVENT_COLUMN_SYMBOL) {
             avro_text(r, upper ? f->symbol_max : f->symbol_min, ICEBERG_SYMBOL_BYTES);
-        } else {
+        } else if (id == EVENT_COLUMN_TYPE) {
             (void)avro_bytes(r);
+        } else if (decimals < ICEBERG_DECIMALS_MAX) {
+            take_decimal(r, id, &decimal[decimals++]);
+        } else {
+            r->has_failed = true;
         }
     }
     avro_expect(r, 0);
