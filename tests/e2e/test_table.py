@@ -52,9 +52,22 @@ def test_leaders():
     expect_equal({p.stat().st_mode & 0o777 for p in url.glob("events/data/*.parquet")}, {0o640}, "the files' modes")
     os.truncate(min(before).removeprefix("file://"), 10)
     expect(b"has 10 bytes in place of" in follower.cli("table", "verify", code=1).stdout, "the damage is not named")
+    expect(b"has 10 bytes in place of" in follower.cli("table", "status", code=1).stdout, "the status forgets it")
     follower.cli("table", "rebuild")
     expect(not expect_table(follower, 185).keys() & before.keys(), "a file is still the old one")
     expect(b"185 rows" in cluster.leader().cli("status").stdout, "the status lacks the table")
+    nodes = list(cluster.running())
+    wait_until(lambda: all(pathlib.Path(node.data, "table-location").exists() for node in nodes), "all have seen it")
+    cluster.stop()
+    (url / "events").rename(url / "unmounted")
+    cluster.start()
+    problem(cluster.leader(), "had the table, and has none now")
+    cluster.together()
+    for node in nodes:
+        wait_until(lambda: b"had the table" in node.cli("table", "status", code=None).stdout, "each node objects")
+    expect(not (url / "events").exists(), "there is a second table")
+    (url / "unmounted").rename(url / "events")
+    expect_table(cluster.leader(), 185)
     cluster.stop()
 
 
@@ -112,6 +125,7 @@ def test_others():
         node.cli("restore", "--from", backup, "--to", restored.data)
         with restored:
             problem(restored, "give this cluster another table.name")
+            expect(b"another table.name" in restored.cli("table", "verify", code=1).stdout, "verify's advice")
             expect_table(node, 15)
             restored.cli("table", "rebuild")
             problem(node, "give this cluster another table.name")
@@ -125,6 +139,7 @@ def test_refusals():
                             ({"archive__url": "s3://a/b", "archive__sse__mode": "kms", "table__url": "/srv/lake"},
                              "set table.clear_text"),
                             ({"table__name": "Events"}, "small letter"), ({"table__name": "packs"}, "an archive uses"),
+                            ({"table__url": "/srv/l#5"}, "read it as a URL"),
                             ({"table__url": "gs://lake"}, "s3://BUCKET/PREFIX")):
         done = subprocess.run([os.path.join(BIN, "sluice"), "config", "check",
                                Node("checked", **settings).config], capture_output=True, text=True)

@@ -5,14 +5,14 @@ import re
 
 from archive_rig import freed, send
 from sluice_cluster import Cluster
-from sluice_node import WORK, expect_equal, stored, trade, wait_until
+from sluice_node import WORK, expect, expect_equal, stored, trade, wait_until
 
 
 def failed_over(name):
     """Node 6 leads. It has the 200 events of "kept", and lacks those of "cut" and "late"."""
     bucket = os.path.join(WORK, name + "-bucket")
     cluster = Cluster(name, 6, tls=False, second_region=4, archive__url=bucket, archive__pack_bytes="64KiB",
-                      archive__delay_s_max=1, archive__local_days=0)
+                      archive__delay_s_max=1, archive__local_days=0, table__url=bucket)
     cluster.start()
     cluster.init()
     freed(cluster[6], send(cluster.leader(), "kept"))
@@ -44,6 +44,7 @@ def test_fenced():
     expect_equal(json.loads(cluster[6].cli("cluster", "orphans", "--json", code=1).stdout),
                  {"orphans": [], "silent": [], "fenced": [1, 2, 3]}, "orphans")
     expect_equal(cluster[6].cli("cluster", "orphans", code=1).stderr.count(b"has not rejoined"), 3, "nodes named")
+    expect(b"this node is fenced" in cluster[1].cli("table", "status", "--wait", code=None).stderr, "no refusal")
     for n in 1, 2, 3:
         cluster[n].stop()
         cluster[6].cli("replay", "--dir", cluster[n].data, "--target", "tcp://127.0.0.1:%d" % cluster[6].port,

@@ -73,6 +73,27 @@ def test_leaders(s3):
     cluster.stop()
 
 
+def test_dead_region(s3):
+    """until the new region has a leader, the status does not call the table up to date"""
+    cluster = Cluster("dead", 6, tls=False, second_region=4, **settings(s3))
+    cluster.start()
+    cluster.init()
+    late(cluster.leader(), "kept")
+    cluster.together()
+    cluster[6].stop()
+    late(cluster.leader(), "cut")
+    expect_table(cluster.leader(), 100, reader(s3))
+    for n in range(1, 6):
+        cluster[n].kill()
+    for node in cluster[6], cluster.member(7), cluster.member(8):
+        node.launch()
+        wait_until(node.answers, "it answers")
+    cluster[6].insist("cluster", "failover", "--to", "2", "--dead", "4", "5", cluster[7].place, cluster[8].place,
+                      "--yes")
+    expect_equal(cluster[6].json("table", "status", "--wait")["rows"], 50, "the rows after the wait")
+    cluster.stop()
+
+
 def test_regions(s3):
     """the table goes on while a region is away, gives up what a failover cuts, and has it once after reconcile"""
     cluster = Cluster("six", 6, tls=False, second_region=4, **settings(s3))

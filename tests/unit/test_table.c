@@ -33,6 +33,7 @@ static struct {
     struct chain chain;
     uint64_t history, epoch;
     uint64_t reads, unreadable;
+    uint64_t pruned_when_read;
     struct expiry expiry;
     const char *own_type;
     struct config_table table;
@@ -50,6 +51,10 @@ static struct {
 
 static int log_get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
+    if (index == t.pruned_when_read) {
+        t.expiry.first = index + 1;
+        return -ENOENT;
+    }
     if (index > t.chain.n || index == t.unreadable)
         return index > t.chain.n ? -EAGAIN : -EILSEQ;
     t.reads++;
@@ -223,7 +228,8 @@ static int end(void **state)
 
 static bool step(struct writer *w, uint64_t epoch)
 {
-    return writer_step(w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, false });
+    return writer_step(
+        w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, false, false });
 }
 
 static void run(unsigned seconds)
@@ -363,6 +369,19 @@ static void a_record_that_cannot_be_read_holds_up_only_its_own_files(void **stat
     skip_hours(1);
     assert_int_equal(figures()->state.files, 2);
     assert_table(20);
+}
+
+static void a_record_that_is_pruned_during_a_rewrite_holds_up_nothing(void **state)
+{
+    for (unsigned i = 0; i < 4; i++)
+        add(TRADE, 5, 1, 1);
+    run(32);
+    t.table.compact_after_s = 1;
+    t.expiry.first = 3;
+    t.pruned_when_read = 3;
+    run(5);
+    assert_int_equal(t.expiry.first, 4);
+    assert_table(10);
 }
 
 static void slow_removals_do_not_make_events_late(void **state)
@@ -541,6 +560,22 @@ static void appends_go_on_during_a_rebuild_and_readers_see_a_whole_table(void **
     assert_table(rows);
 }
 
+static void a_cleaning_that_fails_does_not_end_a_rebuild(void **state)
+{
+    add(TRADE, 3000, 0, 3);
+    run(32);
+    request_rebuild();
+    for (; figures()->rebuild_index == 0; t.now_ns += NS_PER_S)
+        (void)step(t.writer, 1);
+    t.now_ns += 3600 * NS_PER_S;
+    t.fail_at = t.calls + 1;
+    (void)step(t.writer, 1);
+    assert_has(figures()->problem, "the bucket is away");
+    assert_true(figures()->rebuild_index > 0);
+    run(5);
+    assert_table(9000);
+}
+
 static void verify_names_files_that_are_missing_cut_or_changed(void **state)
 {
     struct iceberg_state s;
@@ -700,6 +735,7 @@ int main(void)
         TEST(a_day_that_goes_on_keeps_few_files),
         TEST(compaction_reads_only_the_records_of_its_files),
         TEST(a_record_that_cannot_be_read_holds_up_only_its_own_files),
+        TEST(a_record_that_is_pruned_during_a_rewrite_holds_up_nothing),
         TEST(slow_removals_do_not_make_events_late),
         TEST(any_call_of_the_bucket_may_fail_before_or_after_its_work),
         TEST(a_full_bucket_is_a_problem_until_it_has_room),
@@ -709,6 +745,7 @@ int main(void)
         TEST(a_log_that_was_put_back_from_a_copy_does_not_continue_the_table),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
         TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
+        TEST(a_cleaning_that_fails_does_not_end_a_rebuild),
         TEST(verify_names_files_that_are_missing_cut_or_changed),
         TEST(verify_names_days_whose_counts_differ),
         TEST(retention_removes_the_files_of_a_type_and_a_longer_one_brings_them_back),

@@ -372,6 +372,9 @@ static int check_table(struct walk *w)
 
     if (!is_bucket_url(t->url))
         return broken(w, "table.url", "table.url must be s3://BUCKET/PREFIX, or a directory");
+    if (strpbrk(t->url, "#?%") != NULL)
+        return broken(w, "table.url",
+                      "table.url cannot have \"#\", \"?\" or \"%%\": engines read it as a URL");
     if (t->name[0] < 'a' || t->name[name_bytes] != '\0' || name_bytes > 32)
         return broken(w, "table.name",
                       "table.name must begin with a small letter, and have at most 32 small "

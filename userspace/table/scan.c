@@ -127,6 +127,19 @@ static int take_events(struct scan *s, const struct scan_context *c)
     return 0;
 }
 
+/* Retention may have removed the record since this step began. The next step skips it then. */
+static int fail_to_read(const struct scan *s, const struct scan_context *c, int e,
+                        const struct follow_fault *fault)
+{
+    struct expiry now;
+
+    c->log->expiry(c->log->arg, &now);
+    if (e != -ESTALE &&
+        (now.first > c->expiry.first || c->log->first(c->log->arg) > s->follower.next))
+        return FAIL(c, -EAGAIN, "retention has just moved the beginning of the log");
+    return FAIL(c, e, "%s", fault->message);
+}
+
 /* Returns 1 if it has got further. */
 static int read_record(struct scan *s, const struct scan_context *c)
 {
@@ -140,12 +153,12 @@ static int read_record(struct scan *s, const struct scan_context *c)
     e = follower_open_risk(f, c->log);
     if (e < 0) {
         fault_no_risk(&fault, e);
-        return FAIL(c, e, "%s", fault.message);
+        return fail_to_read(s, c, e, &fault);
     }
     e = follower_read(f, c->log);
     if (e < 0) {
         fault_unreadable(&fault, f->next, e);
-        return FAIL(c, e, "%s", fault.message);
+        return fail_to_read(s, c, e, &fault);
     }
     if (e != FOLLOWER_READ)
         return e == FOLLOWER_CATCHES_UP;

@@ -1,14 +1,21 @@
 /*
- * site.c - opens the table, and handles the requests for a rebuild.
+ * site.c - opens the table, remembers its place, and handles the requests for a rebuild.
  */
 #include "table/site.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 
+#include "base/file.h"
 #include "base/text.h"
+#include "base/text_fault.h"
 #include "table/iceberg/names.h"
 #include "table/iceberg/warehouse.h"
+
+#define MEMO_NAME  "table-location"
+#define MEMO_BYTES (CONFIG_BUCKET_TEXT_BYTES + ICEBERG_NAME_MAX + 16u)
 
 int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES])
 {
@@ -78,6 +85,51 @@ int site_remove_request(const struct site *site, struct bucket_call *c)
     const struct bucket_object o = request_of(site);
 
     return bucket_remove(site->bucket, c, &o);
+}
+
+static size_t memo_of(const struct site *site, char ret[MEMO_BYTES])
+{
+    snprintf(ret, MEMO_BYTES, "1 %s/%s\n", bucket_url(site->bucket), site->table->name);
+    return strlen(ret);
+}
+
+bool site_is_remembered(const struct site *site, const char *data_dir)
+{
+    char path[PATH_MAX], memo[MEMO_BYTES], found[MEMO_BYTES];
+    const size_t bytes = memo_of(site, memo);
+
+    snprintf(path, sizeof path, "%s/" MEMO_NAME, data_dir);
+    return file_load(AT_FDCWD, path, found, sizeof found) == (ssize_t)bytes &&
+           memcmp(found, memo, bytes) == 0;
+}
+
+int site_remember(const struct site *site, const char *data_dir)
+{
+    const int dir = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    char memo[MEMO_BYTES];
+    int e;
+
+    if (dir < 0)
+        return -errno;
+    e = file_replace(dir, MEMO_NAME ".new", MEMO_NAME, memo, memo_of(site, memo), true);
+    close(dir);
+    return e;
+}
+
+int site_fail_vanished(struct bucket_call *c, const char *location)
+{
+    return text_fail(c->why, sizeof c->why, -ENODEV,
+                     "%s had the table, and has none now: mount it or put it back, or run `sluice "
+                     "table rebuild`",
+                     location);
+}
+
+int site_fail_superseded(struct bucket_call *c, uint64_t writer_epoch)
+{
+    return text_fail(c->why, sizeof c->why, -EBUSY,
+                     "a leader of epoch %" PRIu64 " writes the table, and this node has not heard "
+                     "of that failover",
+                     writer_epoch);
 }
 
 void site_explain(char ret[SITE_PROBLEM_BYTES], int error, const char *why)

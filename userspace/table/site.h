@@ -4,6 +4,11 @@
  * A request for a rebuild is the object NAME/rebuild-CLUSTER, which the leader removes when it is
  * done. So any node can take the request, and it outlasts the leader.
  *
+ * A directory that is not mounted looks empty. So each node notes where it has seen a table, in the
+ * file `table-location` of its data directory. That is one line, which begins with its version:
+ *
+ *   1 URL/NAME
+ *
  * Thread:  any that may wait.
  * Errors:  those of bucket.h. Questions are answered with 1 or 0.
  */
@@ -33,6 +38,13 @@ int site_has_hint(const struct site *site, struct bucket_call *c, uint64_t versi
 int site_request_rebuild(const struct site *site, struct bucket_call *c);
 int site_has_request(const struct site *site, struct bucket_call *c);
 int site_remove_request(const struct site *site, struct bucket_call *c);
+
+bool site_is_remembered(const struct site *site, const char *data_dir);
+int site_remember(const struct site *site, const char *data_dir);
+
+/* These return an error, and put its sentence into the call. */
+int site_fail_vanished(struct bucket_call *c, const char *location);
+int site_fail_superseded(struct bucket_call *c, uint64_t writer_epoch);
 
 /* The sentence for an error of progress_load(), with the way out. */
 void site_explain(char ret[SITE_PROBLEM_BYTES], int error, const char *why);

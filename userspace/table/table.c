@@ -16,13 +16,16 @@
 #define NICENESS 10 /* unlike step_back(): a busy machine must keep table.delay_s_max */
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at an idle log */
 #define HINT_NS  (3 * NS_PER_S)
+#define PEEK_S   10u /* at most between two looks for a table that the node has not seen yet */
 #define LATE_NS  (30 * NS_PER_S) /* beyond table.delay_s_max: the lag is a problem */
 
 struct table {
     struct table_config config;
     struct bucket *bucket;
     struct thread thread, verifier;
-    _Atomic bool is_asked;
+    _Atomic bool is_asked, had_table;
+    uint64_t peek_ns; /* of the writer's thread */
+    bool is_remembered;
 
     /* With thread.lock. */
     char owner[33]; /* "": the node belongs to no cluster yet */
@@ -93,6 +96,25 @@ static void publish(struct table *t, struct writer *w, struct access *a)
     pthread_mutex_unlock(&t->thread.lock);
 }
 
+/* Followers remember the table too, since any of them may lead after a restart. */
+static void remember_table(struct table *t, bool leads)
+{
+    const struct config *config = t->config.config;
+    const struct site site = { .table = &config->table, .bucket = t->bucket };
+    const uint32_t pause_s =
+        config->table.delay_s_max < PEEK_S ? config->table.delay_s_max : PEEK_S;
+    const bool is_seen = t->figures.is_loaded && t->figures.state.version > 0;
+    struct bucket_call c = { .stop = &t->thread.stop, .attempts = 1 };
+
+    if (t->is_remembered || (leads && !is_seen) ||
+        (clock_monotonic_ns() < t->peek_ns && (t->had_table || !is_seen)))
+        return;
+    if (is_seen || site_has_hint(&site, &c, 1) > 0)
+        t->had_table = true;
+    t->is_remembered = t->had_table && site_remember(&site, config->data.dir) == 0;
+    t->peek_ns = clock_monotonic_ns() + pause_s * NS_PER_S;
+}
+
 /* Takes steps until the next look at the cluster. Returns whether there is more to do. */
 static bool write_table(struct table *t, struct writer *w, struct writer_moment *moment)
 {
@@ -103,6 +125,7 @@ static bool write_table(struct table *t, struct writer *w, struct writer_moment 
         moment->now_ns = clock_monotonic_ns();
         moment->unix_ns = clock_unix_ns();
         moment->is_asked = atomic_exchange(&t->is_asked, false);
+        moment->had_table = t->had_table;
         is_busy = writer_step(w, moment);
     } while (is_busy && clock_monotonic_ns() < end_ns && !thread_stops(&t->thread));
     return is_busy;
@@ -129,13 +152,14 @@ static void run(void *arg)
             strcpy(t->figures.problem, why);
             pthread_mutex_unlock(&t->thread.lock);
         }
-        if (w == NULL)
-            continue;
-        is_busy = leads && write_table(t, w, &moment);
-        if (!leads)
-            writer_resign(w);
-        publish(t, w, &a);
-        committed_rest(a.committed);
+        if (w != NULL) {
+            is_busy = leads && write_table(t, w, &moment);
+            if (!leads)
+                writer_resign(w);
+            publish(t, w, &a);
+            committed_rest(a.committed);
+        }
+        remember_table(t, leads);
     } while (thread_sleep_until(&t->thread, is_busy ? 0 : clock_monotonic_ns() + LOOK_NS));
     writer_close(w);
     committed_close(a.committed);
@@ -217,10 +241,23 @@ static int await_hint(struct table *t, const struct site *site, struct bucket_ca
     return e < 0 ? e : 0;
 }
 
-/* Reads the figures from the bucket, so that all nodes give the same ones. */
-static int look_at_table(struct table *t, struct access *a, struct bucket_call *c,
-                         sluice_v1_TableStatus *s)
+/* A difference lasts for as long as the table has the file that it names. */
+static void put_differences(sluice_v1_TableStatus *s, const sluice_v1_TableVerification *v,
+                            const struct iceberg_state *state)
 {
+    for (pb_size_t d = 0; !s->rebuilds && d < v->difference_count; d++) {
+        for (size_t i = 0; s->problem[0] == '\0' && i < state->files; i++) {
+            if (strstr(v->difference[d], state->file[i].name) != NULL)
+                site_explain(s->problem, -EUCLEAN, v->difference[d]);
+        }
+    }
+}
+
+/* Reads the figures from the bucket, so that all nodes give the same ones. */
+static int look_at_table(struct table *t, struct access *a, struct bucket_call *c, uint64_t epoch,
+                         sluice_v1_TableResponse *ret)
+{
+    sluice_v1_TableStatus *s = &ret->status;
     struct data_files files = { 0 };
     struct iceberg *table = NULL;
     struct follow_fault fault;
@@ -232,6 +269,10 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
     s->is_loaded = false;
     e = e < 0 ? e : site_open_table(&table, &a->site, c->why);
     e = e ?: progress_load(table, c, &p, &files);
+    if (e == 0 && iceberg_state(table).version == 0 && t->had_table && !s->rebuilds)
+        e = site_fail_vanished(c, s->location);
+    if (e == 0 && p.writer_epoch > epoch)
+        e = site_fail_superseded(c, p.writer_epoch);
     e = e ?: await_hint(t, &a->site, c, iceberg_state(table).version);
     if (e == 0) {
         const struct iceberg_state state = iceberg_state(table);
@@ -246,6 +287,11 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
             entries = entries ?: 1;
         if ((code == FOLLOW_TAKEN_BACK || code == FOLLOW_INVALID) && s->problem[0] == '\0')
             strcpy(s->problem, "the table still has rows that a failover has cut from the log");
+        /* The log shows the cut only when the new leader has added a record. */
+        if (code == FOLLOW_AHEAD && (p.at.epoch < epoch || s->writer == 0) && s->problem[0] == '\0')
+            strcpy(s->problem, "the table is ahead of this node, which waits for a leader: it may "
+                               "still have rows that a failover has cut from the log");
+        put_differences(s, &ret->verification, &state);
         put_lag(t, s, entries, since_ns);
     }
     data_files_fini(&files);
@@ -290,8 +336,13 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
 {
     struct bucket_call c = { .stop = &t->thread.stop, .attempts = 1 };
     struct access a = { 0 };
+    struct cluster_status node;
     int e = 0;
 
+    cluster_status(t->config.cluster, &node);
+    if (node.state == CLUSTER_FENCED)
+        return text_fail(why, BUCKET_WHY_BYTES, -EPERM,
+                         "this node is fenced, so ask another: %.300s", node.note);
     pthread_mutex_lock(&t->thread.lock);
     if (t->owner[0] == '\0')
         e = text_fail(why, BUCKET_WHY_BYTES, -EAGAIN, "this node has no log yet: ask again");
@@ -310,7 +361,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
         ret->status.rebuilds = true;
         atomic_store(&t->is_asked, true);
     } else if (e == 0) {
-        const int looked = look_at_table(t, &a, &c, &ret->status);
+        const int looked = look_at_table(t, &a, &c, node.epoch, ret);
 
         if (looked < 0)
             site_explain(ret->status.problem, looked, c.why);
@@ -325,14 +376,21 @@ int table_start(struct table **ret, const struct table_config *config, char why[
 {
     struct table *t = calloc(1, sizeof *t);
     struct config_bucket bucket;
+    int e;
 
     if (t == NULL)
         return -ENOMEM;
     t->config = *config;
     *ret = t;
     config_table_bucket(config->config, &bucket);
-    return bucket_open(&t->bucket, &bucket, why)
-               ?: thread_start(&t->thread, "sluice-table", run, t);
+    e = bucket_open(&t->bucket, &bucket, why);
+    if (e < 0)
+        return e;
+    t->is_remembered =
+        site_is_remembered(&(struct site){ .table = &config->config->table, .bucket = t->bucket },
+                           config->config->data.dir);
+    t->had_table = t->is_remembered;
+    return thread_start(&t->thread, "sluice-table", run, t);
 }
 
 void table_stop(struct table *t)

@@ -205,6 +205,11 @@ static int check_position(struct verification *v)
         differs(v, NULL, "the table has rows that a failover has cut from the log");
         return 0;
     }
+    if (code == FOLLOW_AHEAD)
+        return FAIL(v, -EAGAIN,
+                    "the table goes up to record %" PRIu64 " of epoch %" PRIu64
+                    ", which this node does not have yet: try again, or ask the leader",
+                    v->progress.at.index, v->progress.at.epoch);
     return code == FOLLOW_OK || code == FOLLOW_PRUNED ? 1 : FAIL(v, -EAGAIN, "%s", fault.message);
 }
 
@@ -215,7 +220,10 @@ static int verify(struct verification *v)
     struct iceberg_state s;
 
     if (e == -EUCLEAN || e == -EPERM) {
-        differs(v, NULL, "%s", v->call.why);
+        char problem[SITE_PROBLEM_BYTES];
+
+        site_explain(problem, e, v->call.why);
+        differs(v, NULL, "%s", problem);
         return 0;
     }
     if (e < 0)

@@ -314,10 +314,7 @@ static int resume(struct writer *w, bool is_requested)
     int e = 0;
 
     if (p.writer_epoch > w->epoch)
-        return FAIL(w, -EBUSY,
-                    "a leader of epoch %" PRIu64 " writes the table, and this node has not heard "
-                    "of that failover",
-                    p.writer_epoch);
+        return site_fail_superseded(&w->call, p.writer_epoch);
     /* The lost region may still be writing. This commit stops it, before any long work. */
     p.writer_epoch = w->epoch;
     if (w->progress.writer_epoch < w->epoch && (e = commit(w, NULL, &p, NULL)) < 0)
@@ -370,10 +367,7 @@ static int load(struct writer *w)
     e = progress_load(w->table, &w->call, &w->progress, &w->files);
     /* A directory that is not mounted looks empty, and must not be filled. */
     if (e == 0 && iceberg_state(w->table).version == 0 && w->had_table && !is_requested)
-        e = FAIL(w, -ENODEV,
-                 "%s had the table, and has none now: mount it or put it back, or run `sluice "
-                 "table rebuild`",
-                 iceberg_state(w->table).location);
+        e = site_fail_vanished(&w->call, iceberg_state(w->table).location);
     if (e == -EUCLEAN || e == -EPERM || e == -ENODEV)
         w->figures.is_loaded = false;
     if ((e == -EUCLEAN || e == -EPERM) && is_requested)
@@ -409,13 +403,19 @@ static int look(struct writer *w)
 
 static int clean(struct writer *w)
 {
-    int e = iceberg_clean(w->table, &w->call, keep_ms(w));
+    const int e = iceberg_clean(w->table, &w->call, keep_ms(w));
+    int taken;
 
     w->part[PART_CLEAN].due_ns = w->moment.now_ns + (e > 0 ? 0 : keep_ms(w) * NS_PER_MS / 4);
-    e = e < 0 ? e : take_state(w) ?: e;
-    if (e < 0)
+    /* A listing or a removal that fails changes nothing, so the other parts keep their work. */
+    if (e == -EUCLEAN || iceberg_state(w->table).is_in_doubt) {
         unload(w);
-    return e;
+        return e;
+    }
+    taken = take_state(w);
+    if (taken < 0)
+        unload(w);
+    return taken ?: e;
 }
 
 static bool is_gone(const struct writer *w, const struct data_file *f)
@@ -545,7 +545,7 @@ static void note_result(struct writer *w, enum part part, int e)
     static struct report_limit limit;
     struct part_state *p = &w->part[part];
     const bool is_first = p->retry_ns == 0;
-    /* A failed cleaning costs the other parts their work, so it becomes rare. */
+    /* A failed cleaning may cost the other parts their work, so it becomes rare. */
     const uint64_t retry_ns_max = part == PART_CLEAN ? keep_ms(w) * NS_PER_MS : RETRY_NS_MAX;
 
     if (e >= 0) {
@@ -593,6 +593,7 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
         w->rest_until_ns = moment->now_ns + (moment->now_ns - w->moment.now_ns);
     w->has_to_rest = false;
     w->moment = *moment;
+    w->had_table |= moment->had_table;
     if (moment->history != w->history || moment->epoch != w->epoch)
         unload(w);
     if (moment->is_asked)

@@ -24,6 +24,7 @@ struct writer_moment {
     uint64_t epoch;   /* in which the node leads */
     uint64_t history; /* of the log, read before the epoch */
     bool is_asked;    /* a request for a rebuild may just have been stored */
+    bool had_table;   /* the node has seen a table at this place, perhaps before a restart */
 };
 
 struct writer_figures {

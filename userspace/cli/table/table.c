@@ -187,9 +187,9 @@ static int verify(struct asking *a)
         puts(v->difference[i]);
     if (rc == CLI_OK)
         printf("the table equals the log up to record %" PRIu64 ": %" PRIu64 " rows in %" PRIu64
-               " files\n",
-               v->index, v->rows, v->files);
-    else
+               " file%s\n",
+               v->index, v->rows, v->files, v->files == 1 ? "" : "s");
+    else if (v->version > 0) /* otherwise the table may be another cluster's */
         printf("differences: %" PRIu64 "; `sluice table rebuild` makes the table again\n",
                v->differences);
     return cli_finish(rc);

@@ -39,9 +39,12 @@ static void detail_rows(struct columns *t, const sluice_v1_TableStatus *s)
         columns_text(t, "record %s of epoch %" PRIu64,
                      columns_number_text(n, s->index, t->separators), s->epoch);
         columns_text(t, "committed");
-        columns_text(t, "%s, as version %" PRIu64 " with %" PRIu64 " snapshots",
-                     cli_time(time, s->committed_ns), s->version, s->snapshots);
+        columns_text(t, "%s, as version %" PRIu64 " with %" PRIu64 " snapshot%s",
+                     cli_time(time, s->committed_ns), s->version, s->snapshots,
+                     s->snapshots == 1 ? "" : "s");
     }
+    if (!s->is_loaded) /* it may be another cluster's table */
+        return;
     columns_text(t, "writer");
     columns_text(t, s->writer != 0 ? "node %" PRIu32 : "none: there is no leader", s->writer);
 }
@@ -58,9 +61,9 @@ void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool d
     else if (s->version == 0)
         columns_text(t, "%s: not made yet", s->location);
     else
-        columns_text(t, "%s: %s rows, %s in %" PRIu64 " files, %s", s->location,
+        columns_text(t, "%s: %s rows, %s in %" PRIu64 " file%s, %s", s->location,
                      columns_number_text(rows, s->rows, t->separators), cli_bytes(bytes, s->bytes),
-                     s->files, lag);
+                     s->files, s->files == 1 ? "" : "s", lag);
     if (details)
         detail_rows(t, s);
     if (s->rebuilds)

@@ -171,6 +171,7 @@ struct iceberg_state iceberg_state(const struct iceberg *t)
         .rows = t->rows,
         .bytes = t->bytes,
         .committed_ms = (uint64_t)iceberg_number(iceberg_current(t->metadata), "timestamp-ms"),
+        .is_in_doubt = t->standing < ICEBERG_LOADED,
     };
 }
 

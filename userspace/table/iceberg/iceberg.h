@@ -9,9 +9,9 @@
  *   NAME/metadata/{snap,manifest}-*.avro   manifest lists and manifests
  *   NAME/data/DAY-TYPE-*.parquet           data files
  *
- * The writer loads the table, writes files, and commits them. After a commit or a cleaning that
- * failed for whatever reason, it loads again, and goes on from the summary that it finds. Two
- * writers at once do no harm: one of them gets -ESTALE.
+ * The writer loads the table, writes files, and commits them. After a commit that failed, or a
+ * cleaning that left the state in doubt, it loads again, and goes on from the summary that it
+ * finds. Two writers at once do no harm: one of them gets -ESTALE.
  *
  * Thread:  one at a time, which may wait.
  * Memory:  about 850 bytes for each data file of the table.
@@ -44,7 +44,7 @@ struct iceberg_config {
     const char *owner;     /* tells this cluster from others */
 };
 
-/* A bound of a decimal column: big-endian, in the fewest bytes. */
+/* A bound of a decimal column, big-endian in two's complement. */
 struct iceberg_decimal {
     uint8_t id, bytes;
     uint8_t data[16];
@@ -101,6 +101,7 @@ struct iceberg_state {
     size_t files, manifests, snapshots;
     uint64_t rows, bytes;
     uint64_t committed_ms; /* of the current snapshot, since 1970 */
+    bool is_in_doubt;      /* it has to be loaded before the next change */
 };
 
 /* Small letters, digits and _, with a letter first, and ICEBERG_NAME_MAX at most: every engine
