@@ -236,12 +236,13 @@ static bool scale_shorten(struct quick_json *q, unsigned member)
  * Returns its bytes, or 0 if it has them so already. */
 static size_t shortened_write(struct mapper *x, struct quick_json *q)
 {
+    const uint32_t attributes = q->attributes;
     struct text as_written[ATTRIBUTES_MAX];
     bool is_shorter = scale_shorten(q, PRICE_SCALE);
     size_t bytes;
 
     is_shorter |= scale_shorten(q, SIZE_SCALE);
-    for (uint32_t i = 0; i < q->attributes; i++) {
+    for (uint32_t i = 0; i < attributes; i++) {
         struct text *v = &q->attribute[i][1];
 
         as_written[i] = *v;
@@ -250,7 +251,7 @@ static size_t shortened_write(struct mapper *x, struct quick_json *q)
         is_shorter |= v->bytes != as_written[i].bytes;
     }
     bytes = is_shorter ? quick_json_write(q, x->shortened) : 0;
-    for (uint32_t i = 0; i < q->attributes; i++) /* for the next part of a book */
+    for (uint32_t i = 0; i < attributes; i++) /* for the next part of a book */
         q->attribute[i][1] = as_written[i];
     return bytes;
 }
