@@ -185,6 +185,7 @@ def test_random_events_come_back_equal_from_every_form_and_by_the_printed_mappin
             send("-", "--source", "r%d" % n, *options, text=data)
         elif chance.random() < 0.3:
             send(path, "--format", write("random.yaml", run(path, "--dry-run", "--source", "r%d" % n, *options)[0]))
+            expect_equal(send(path, "--source", "r%d" % n, *options)[0]["duplicates"], len(events), "sent directly")
         else:
             send(path, "--source", "r%d" % n, *options)
         got = [{**e, "at": datetime.datetime.fromisoformat(e["timestamp"][:26] + "+00:00")} for e in stored("r%d" % n)]
@@ -199,6 +200,12 @@ def test_a_file_of_an_earlier_year_needs_no_option_and_can_be_sent_twice():
     summary, said = send(path)
     expect_equal((summary["accepted"], send(path)[0]["duplicates"]), (4, 4), said)
     expect("old.csv.gz: CSV with commas, gzip: trades, times in ms, source file, ids from the rows\n" in said, said)
+
+
+def test_the_printed_mapping_gives_the_ids_of_a_direct_send():
+    path = write("same", "Time,Ticker,Last,Volume,Note\n" + "1704205800000,SAME,1.50,5,x\n" * 2)
+    mapping = write("same.yaml", run(path, "--dry-run")[0])
+    expect_equal((send(path)[0]["accepted"], send(path, "--format", mapping)[0]["duplicates"]), (2, 2), "both ways")
 
 
 def test_a_ready_format_is_named_and_takes_its_symbol_from_the_members_name():

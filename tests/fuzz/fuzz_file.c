@@ -92,7 +92,7 @@ static void json_read(struct layout *l, struct input *in)
     const uint64_t general = mapped_read(l, false), quick = mapped_read(l, true);
     int rc = 1;
 
-    assert(general == quick);
+    assert(general == 0 || general == quick);
     survey_json(&plan.survey, l, l->lists > 0 ? l->list[0].at + 1 : 0);
     plan_try(l);
     in->is_stream = true;

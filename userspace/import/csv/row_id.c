@@ -185,9 +185,9 @@ static void put_attributes(struct text *t, const sluice_v1_Event *e)
     }
 }
 
-static size_t event_say(const sluice_v1_Event *e, char *ret, size_t bytes_max)
+size_t row_id_say(const sluice_v1_Event *e, char ret[ROW_ID_TEXT_BYTES])
 {
-    struct text t = { ret, ret + bytes_max };
+    struct text t = { ret, ret + ROW_ID_TEXT_BYTES };
 
     /* The type, the time and the symbol. */
     for (const struct form_field *f = form_event.field; f < form_event.field + form_event.fields;
@@ -235,11 +235,9 @@ static uint64_t seen_count(struct row_ids *r, uint64_t digest)
 
 /* --- the id --------------------------------------------------------------------------------- */
 
-void row_id_make(struct row_ids *r, sluice_v1_Event *event)
+void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event)
 {
-    size_t bytes = event_say(event, r->text, sizeof(r->text));
-    uint64_t before = seen_count(r, XXH3_64bits(r->text, bytes));
-    XXH128_hash_t digest = XXH3_128bits_withSeed(r->text, bytes, before);
+    XXH128_hash_t digest = XXH3_128bits_withSeed(text, bytes, before);
     /* RFC 9562, version 8: digits of one's own, beside version and variant. */
     const uint64_t halves[] = { htobe64((digest.high64 & ~UINT64_C(0xf000)) | 0x8000),
                                 htobe64(digest.low64 << 2 >> 2 | UINT64_C(1) << 63) };
@@ -251,5 +249,12 @@ void row_id_make(struct row_ids *r, sluice_v1_Event *event)
         id += text_hex_put(id, from, groups[i]);
         *id++ = '-';
     }
-    event->id.size = 36;
+    event->id.size = ROW_ID_BYTES;
+}
+
+void row_id_make(struct row_ids *r, sluice_v1_Event *event)
+{
+    const size_t bytes = row_id_say(event, r->text);
+
+    row_id_put(r->text, bytes, seen_count(r, XXH3_64bits(r->text, bytes)), event);
 }

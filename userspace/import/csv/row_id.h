@@ -18,13 +18,15 @@
 
 #include "import/event_form.h"
 
-#define ROW_IDS_KEPT 262144u
+#define ROW_IDS_KEPT      262144u
+#define ROW_ID_BYTES      36u
+#define ROW_ID_TEXT_BYTES 262144u
 
 struct row_ids {
     struct row_seen *now,
-        *before;       /* two tables of rows: the older one is dropped when one is full */
-    size_t n;          /* in now */
-    char text[262144]; /* what the event says */
+        *before; /* two tables of rows: the older one is dropped when one is full */
+    size_t n;    /* in now */
+    char text[ROW_ID_TEXT_BYTES]; /* what the event says */
 };
 
 /* 0 or -ENOMEM. row_ids_fini() is due in any case. */
@@ -33,5 +35,9 @@ void row_ids_fini(struct row_ids *r);
 
 /* Gives the event its id, which has the form of a UUID. */
 void row_id_make(struct row_ids *r, sluice_v1_Event *event);
+
+/* Its two steps, for a caller that counts the equal rows before this one itself. */
+size_t row_id_say(const sluice_v1_Event *e, char ret[ROW_ID_TEXT_BYTES]);
+void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event);
 
 #endif

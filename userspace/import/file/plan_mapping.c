@@ -125,8 +125,9 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
     for (unsigned i = 0; o->columns != NULL && i < p->survey.columns; i++)
         key_print(out, i == 0 ? "columns: [" : ", ", p->survey.column[i].name,
                   i + 1 == p->survey.columns ? "]\n" : "");
-    fputs(plan_column(p, "id") == NULL && o->row_ids ? "ids: content\nfields:\n" : "fields:\n",
-          out);
+    if (plan_column(p, "id") == NULL && o->row_ids)
+        fputs(l->kind == LAYOUT_TABLE ? "ids: rows\n" : "ids: content\n", out);
+    fputs("fields:\n", out);
     if (plan_column(p, "type") == NULL)
         key_print(out, "  type: { value: ", o->type, " }\n");
     if (plan_column(p, "source") == NULL)

@@ -38,6 +38,7 @@ void mapper_close(struct mapper *x)
     free(x->header);
     free(x->symbol);
     free(x->equal);
+    free(x->row_event);
     free(x);
 }
 

@@ -3,10 +3,12 @@
  * of the record, and gives it an id.
  */
 #include <errno.h>
+#include <pb_decode.h>
 #include <xxhash.h>
 
 #include "base/decimal.h"
 #include "base/json/json_check.h"
+#include "import/csv/row_id.h"
 #include "import/mapping/mapper_private.h"
 
 #define DIGEST_ID_BYTES 24u    /* hexadecimal digits */
@@ -198,8 +200,10 @@ static void id_choose(const struct mapper *x, struct draft *d)
 
     assert(id.bytes <= sizeof q->id);
     q->id_bytes = DIGEST_ID_BYTES;
-    if (has_content_id(x, d))
+    if (has_content_id(x, d)) {
+        q->id_bytes = x->mapping->has_row_ids ? ROW_ID_BYTES : DIGEST_ID_BYTES;
         return;
+    }
     if (number > 0 && id.bytes > 0) {
         digest_put(q->id, XXH3_128bits(id.at, id.bytes), number);
         return;
@@ -256,18 +260,39 @@ static size_t shortened_write(struct mapper *x, struct quick_json *q)
     return bytes;
 }
 
+/* The id that the reader of tables gives to the same event. Returns false if there is none. */
+static bool row_id_copy(struct mapper *x, uint8_t to[ROW_ID_BYTES])
+{
+    sluice_v1_Event *const event = x->row_event;
+    char *const text = (char *)(event + 1);
+    pb_istream_t in = pb_istream_from_buffer(x->written, x->field_bytes);
+
+    if (!pb_decode(&in, sluice_v1_Event_fields, event))
+        return false;
+    const size_t bytes = row_id_say(event, text);
+
+    row_id_put(text, bytes,
+               mapper_equal_events_count(x->equal, XXH3_64bits(text, bytes), event->timestamp_ns),
+               event);
+    memcpy(to, event->id.bytes, ROW_ID_BYTES);
+    return true;
+}
+
 /* The digest is of the type, and of the protobuf between the id and the extra. */
 static void content_id_put(struct mapper *x, struct quick_json *q)
 {
     const uint32_t source_bytes = q->text[SOURCE].bytes;
-    const size_t after = 2 + (source_bytes > 0 ? 2 + source_bytes : 0) + 2 + DIGEST_ID_BYTES;
-    uint8_t *const id = x->written + after - DIGEST_ID_BYTES;
+    const size_t after = 2 + (source_bytes > 0 ? 2 + source_bytes : 0) + 2 + q->id_bytes;
+    uint8_t *const id = x->written + after - q->id_bytes;
+
+    assert(id[-2] >> 3 == sluice_v1_Event_id_tag && id[-1] == q->id_bytes);
+    if (x->mapping->has_row_ids && row_id_copy(x, memset(id, '0', ROW_ID_BYTES)))
+        return;
     const size_t shorter = shortened_write(x, q);
     const XXH128_hash_t hash =
         shorter > 0 ? XXH3_128bits_withSeed(x->shortened + after, shorter - after, q->type)
                     : XXH3_128bits_withSeed(x->written + after, x->field_bytes - after, q->type);
 
-    assert(id[-2] >> 3 == sluice_v1_Event_id_tag && id[-1] == DIGEST_ID_BYTES);
     digest_put(id, hash, mapper_equal_events_count(x->equal, hash.low64, q->number[TIMESTAMP]));
 }
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
+#include "import/csv/row_id.h"
 #include "import/mapping/mapper_private.h"
 
 #define SYMBOL_SLOTS 65536u
@@ -67,6 +68,9 @@ struct equal_events {
 int mapper_equal_events_begin(struct mapper *x)
 {
     if (x->equal == NULL && (x->equal = calloc(1, sizeof *x->equal)) == NULL)
+        return mapper_refuse(x, "", "there is no memory for ids");
+    if (x->mapping->has_row_ids && x->row_event == NULL &&
+        (x->row_event = malloc(sizeof *x->row_event + ROW_ID_TEXT_BYTES)) == NULL)
         return mapper_refuse(x, "", "there is no memory for ids");
     x->equal->first = x->equal->chained = x->equal->newest_first = x->equal->count;
     x->equal->newest_ns = 0;

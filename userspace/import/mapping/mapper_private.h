@@ -102,6 +102,7 @@ struct mapper {
     struct symbol_memory *symbol;
     uint32_t symbols, lost_snapshots;
     struct equal_events *equal;
+    sluice_v1_Event *row_event; /* for `ids: rows`; room for row_id_say() follows it */
 
     uint32_t made_bytes;
     char made[4096];       /* texts that were joined or hashed */

@@ -230,7 +230,8 @@ static int top_read(struct compiler *c, const struct yaml_node *n)
         return i;
     case IDS:
         m->has_content_ids = m->remembers = true;
-        return CHOICE("content");
+        m->has_row_ids = CHOICE("content", "rows") == 1;
+        return i;
     case FILE_NAME:
         return compiler_words_read(c, n, WORDS_PATTERNS, &m->file);
     case NONE:

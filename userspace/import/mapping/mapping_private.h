@@ -145,7 +145,7 @@ struct mapping {
     bool rounds;         /* prices and sizes lose the decimals that do not fit */
     bool is_extended;    /* see mapping.h for these three */
     bool walks_lists, remembers;
-    bool has_bars, has_content_ids, has_decimal_comma;
+    bool has_bars, has_content_ids, has_row_ids, has_decimal_comma;
     bool reads_whole_row; /* as a JSON object */
     bool needs_symbol, needs_date, needs_zone;
     bool may_have_header; /* beside `columns` */
