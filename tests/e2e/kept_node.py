@@ -40,6 +40,14 @@ def answers_of(node):
                      for row in rows("--where", '{"risk": [{"numeric": [">", 0]}]}')}}
 
 
+def market_of(node):
+    """Answers that need the index's long symbols and its kinds of cancels."""
+    return [node.cli(*args, "--json").stdout.decode() for args in (
+        ["query", "--symbol", "S" * 80, "--bars", "1d"],
+        ["query", "--symbol", "S" * 80, "--bars", "1h", "--type", "bar"],
+        ["query", "--source", "released", "--latest", "--columns", "symbol,time,price"])]
+
+
 def gaps_of(node):
     """The first and last numbers of the open and of the closed gaps."""
     def ranges(*options):

@@ -16,11 +16,11 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 import released_commands
 import released_requests
 from flow_rig import execution
-from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, gaps_of, kept_node, read_to_end,
-                       send_numbered, subscribed, with_bucket)
+from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, gaps_of, kept_node, market_of,
+                       read_to_end, send_numbered, subscribed, with_bucket)
 from rule_rig import ids, in_file, lines, reaches
-from sluice_node import (BIN, ROOT, WORK, Stream, client_frame, ev, expect, expect_equal, frames, nodes, places, trade,
-                         varint, wait_until, wire)
+from sluice_node import (BIN, ROOT, WORK, Stream, client_frame, ev, expect, expect_equal, frames, nodes, places, stored,
+                         trade, varint, wait_until, wire)
 
 RELEASED = os.path.join(ROOT, "tests", "released")
 commits = sorted(e.name for e in os.scandir(RELEASED) if e.is_dir() and e.name != "__pycache__")
@@ -264,6 +264,23 @@ def test_gaps(commit):
         wait_until(lambda: gaps_of(node)["open"] == expected["gaps"]["open"] + [[13, 13]], "one more gap")
         node.stop()
         node.verify()
+
+
+@released("table.tar.xz")
+def test_table(commit):
+    """bars, cancels and long symbols give the same answers, and the table is continued and not made again"""
+    home, expected = unpacked(commit, "table")
+    data = os.path.join(home, "warehouse", "events", "data")
+    files = set(os.listdir(data))
+    node = kept_node(home, 1)
+    node.start()
+    holds(node, expected)
+    expect_equal(market_of(node), expected["market"], "the answers")
+    stored(node.port, [trade("later", b"1")], host=node.host)
+    node.cli("table", "status", "--wait")
+    node.cli("table", "verify")
+    expect(files < set(os.listdir(data)), "a file is added")
+    expect(node.json("table", "status")["writtenBytes"] < 10000, "and it is the only one that is written")
 
 
 @released("archived.tar.xz")

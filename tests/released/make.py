@@ -17,6 +17,7 @@ and they have no certificates, so they do not age.
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     archived       a node with encrypted packs and stubs, its bucket, which is a directory, its backup, and their key
+    table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
@@ -49,7 +50,7 @@ import released_commands
 import released_requests
 import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, gaps_of, kept_node,
-                       send_numbered, with_bucket)
+                       market_of, send_numbered, with_bucket)
 from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, trade, wait_until
 
 NOT_KEPT = {"admin.sock", "stderr", "LOCK"}
@@ -324,6 +325,36 @@ def archived(target: str) -> None:
     pack("archived", home, expected, target)
 
 
+def table(target: str) -> None:
+    home = os.path.join(WORK, "table")
+    os.makedirs(os.path.join(home, "warehouse"))
+    # A table names its files by absolute paths, and this one holds wherever the node runs.
+    node = kept_node(home, 1, {"node.id": 1, "log.pack_padded_after_s": 0, "table.url": "/proc/self/cwd/warehouse",
+                               "table.delay_s_max": 1})
+    node.start()
+    keep_events(node)
+    levels = [{"price": 5000 - i, "size": 1} for i in range(1000)]
+    for day in ("2024-01-02", "2024-01-03"):
+        events: list[dict[str, Any]] = [
+            {"type": "trade", "price": 10, "size": 1, "tradeId": "a", "sequence": 2, "currency": "FDUSD"},
+            {"type": "trade", "price": 11, "size": 2, "tradeId": "b", "sequence": 1, "venue": "NYSE ARCA"},
+            {"type": "trade", "price": 99, "size": 4, "tradeId": "c", "sequence": 3},
+            {"type": "trade", "cancels": "c"},
+            {"type": "bar", "open": 1, "high": 3, "low": 1, "close": 2, "volume": 7, "length": "1m"},
+            {"type": "orderbook", "bids": levels, "isSnapshot": True}]
+        lines = [json.dumps({**e, "source": "released", "id": f"{day}/{i}", "symbol": "S" * 80,
+                             "timestamp": day + "T15:00:00Z"}) for i, e in enumerate(events)]
+        node.cli("send", "--history", "--json", "-", "--address", f"{node.host}:{node.port}",
+                 text="\n".join(lines).encode())
+        if not has_pack(node):
+            fill_until_checkpoint(node)
+            wait_until(lambda: has_pack(node), "a pack")
+        node.cli("table", "status", "--wait")
+    expected = {**contents(node), "market": market_of(node)}
+    node.stop()
+    pack("table", home, expected, target)
+
+
 def three(target: str) -> None:
     cluster = KeptCluster("three", 3, write=True)
     cluster.start()
@@ -436,7 +467,7 @@ def make(target: str, *parts: str) -> None:
     print("written by", version)
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
-    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, three, regions,
+    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, table, three, regions,
                   packed_regions, commands, cluster_commands, requests, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions)):
             write(target)
