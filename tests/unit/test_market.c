@@ -36,7 +36,7 @@ struct known {
     uint64_t time_ns, sequence, index;
     uint32_t slot;
     unsigned trade_id, cancels, corrects; /* 0: none */
-    bool is_snapshot;
+    bool is_snapshot, has_no_prices;
     unsigned levels;
     struct {
         uint8_t side, price, size;
@@ -130,7 +130,9 @@ static void add(struct known k)
 
     to = put_name(wire_put_number(event, 1, k.type), 2, 'f', k.source);
     to = wire_put_fixed64(put_name(to, 3, 'i', (unsigned)m.n + 1), 4, k.time_ns);
-    to = put_bytes(put_name(to, 5, 'S', k.symbol), 5 + k.type, detail, detail_bytes);
+    to = put_name(to, 5, 'S', k.symbol);
+    if (!k.has_no_prices)
+        to = put_bytes(to, 5 + k.type, detail, detail_bytes);
     sprintf(symbol, "S%02u", k.symbol);
     if (below(60) == 0)
         event_log_flush(&m.log);
@@ -422,6 +424,24 @@ static void a_source_keeps_its_order_when_another_comes_between(void **state)
     }
 }
 
+static void a_quote_without_prices_does_not_replace_the_one_before(void **state)
+{
+    static const sluice_v1_QueryRequest r = { .market = sluice_v1_QueryRequest_Market_WITH_QUOTE,
+                                              .symbols = { "S01" },
+                                              .symbols_count = 1 };
+
+    for (unsigned i = 0; i < 10; i++)
+        add((struct known){ .type = i % 5 == 4 ? TRADE : QUOTE,
+                            .symbol = 1,
+                            .source = 1,
+                            .time_ns = START + i,
+                            .has_no_prices = i == 8 });
+    ask(&r);
+    assert_int_equal(m.given_n, 2);
+    assert_ptr_equal(m.given[0].quote, &m.at[3]);
+    assert_ptr_equal(m.given[1].quote, &m.at[7]);
+}
+
 /* --- books ------------------------------------------------------------------------------------ */
 
 static struct known book_event(uint64_t sequence, bool is_snapshot)
@@ -617,6 +637,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(last_events_and_quotes_are_the_models_in_every_tier, begin,
                                         end),
         cmocka_unit_test_setup_teardown(the_search_goes_on_if_a_packs_minute_has_only_later_events,
+                                        begin, end),
+        cmocka_unit_test_setup_teardown(a_quote_without_prices_does_not_replace_the_one_before,
                                         begin, end),
         cmocka_unit_test_setup_teardown(books_are_the_models_after_late_changes_and_retention,
                                         begin, end),

@@ -29,6 +29,7 @@ struct market {
     struct query_place after;             /* the last trade that was prepared */
     struct last_events in_force;          /* it has seen the quotes of [seen_from_ns, seen_to_ns) */
     uint64_t seen_from_ns, seen_to_ns;
+    bool reads_all_quotes; /* also those that no trade gets */
 };
 
 /* Each of these fills m->events. */

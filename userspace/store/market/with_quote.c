@@ -17,6 +17,8 @@ struct joining {
     bool amends[MARKET_TRADES_MAX]; /* its time is not that of its trade, so it gets no quote */
     size_t joined;                  /* trades, the oldest first */
     uint32_t last_symbol;           /* of the last quote */
+    size_t next;                    /* the first trade that is not before the last quote */
+    bool is_spoilt;                 /* it has to begin again, and read all quotes */
 };
 
 /* The number of a trade in the order of time. */
@@ -79,8 +81,10 @@ static int on_quote(void *arg, const struct event_out *event)
     int64_t number = j->last_symbol;
 
     index_fields_read(&f, event->event, event->event_bytes);
-    if (f.which == 0)
-        return 0;
+    if (f.which == 0) { /* it may have made the query leave out one with prices */
+        j->is_spoilt = !j->market->reads_all_quotes;
+        return j->is_spoilt;
+    }
     if (last->bytes != f.symbol_bytes || memcmp(last->text, f.symbol, f.symbol_bytes) != 0)
         number = last_events_number(t, f.symbol, f.symbol_bytes);
     if (number < 0)
@@ -88,6 +92,15 @@ static int on_quote(void *arg, const struct event_out *event)
     j->last_symbol = (uint32_t)number;
     return join_before(j, event->time_ns)
                ?: newest_offer(&t->symbol[j->last_symbol].last[LAST_QUOTE], event);
+}
+
+static uint64_t next_trade_ns(void *arg, uint64_t time_ns)
+{
+    struct joining *j = arg;
+
+    while (j->next + 1 < j->market->events.n && time_of(j->market, j->next) < time_ns)
+        j->next++;
+    return time_of(j->market, j->next);
 }
 
 /* Looks for earlier quotes of the symbols that trade, and have had none since the first trade. */
@@ -120,25 +133,37 @@ static int join(struct joining *j)
     q.from_ns = m->seen_to_ns;
     q.to_ns = m->seen_to_ns = time_of(m, m->events.n - 1) + 1;
     e = find_earlier_quotes(j, q);
+    q.needed_at = m->reads_all_quotes ? NULL : next_trade_ns;
+    q.needed_arg = j;
     if (e == 0)
         e = market_read(m, &q, false, 0, (struct query_place){ 0 }, on_quote, j);
     return e ?: join_before(j, UINT64_MAX);
 }
 
-int with_quote_prepare(struct market *m)
+static int prepare(struct market *m, bool is_anew)
 {
+    const struct query_place after = m->after;
     const struct query trades = market_query(m, sluice_v1_EventType_TRADE);
     const uint64_t left = m->request->limit - m->result->events;
     struct joining j = { .market = m };
     int e;
 
     event_list_clear(&m->quotes);
-    if (m->request->newest_first) { /* the table cannot go back in time */
+    if (is_anew) { /* the table cannot go back in time */
         last_events_fini(&m->in_force);
         m->seen_to_ns = 0;
     }
     e = market_read(m, &trades, m->request->newest_first,
                     m->request->limit > 0 && left < MARKET_TRADES_MAX ? left : MARKET_TRADES_MAX,
                     m->after, on_trade, &j);
-    return e == 0 && m->events.n > 0 ? join(&j) : e;
+    if (e == 0 && m->events.n > 0)
+        e = join(&j);
+    if (e != 0 || !j.is_spoilt)
+        return e;
+    event_list_clear(&m->events);
+    m->after = after;
+    m->reads_all_quotes = true;
+    return prepare(m, true);
 }
+
+int with_quote_prepare(struct market *m) { return prepare(m, m->request->newest_first); }

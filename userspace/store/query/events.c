@@ -258,6 +258,14 @@ static void merge_fini(struct merge *m)
     free(m->heap);
 }
 
+static bool is_replaced(struct merge *m, const struct stream *s)
+{
+    const struct query *q = m->run.query;
+
+    return q->needed_at != NULL && s->row != INDEX_ALL &&
+           selection_skip(s->selection, &m->run, q->needed_at(q->needed_arg, s->time_ns));
+}
+
 static int run_merge(struct merge *m, uint64_t limit,
                      int (*each)(void *arg, const struct event_out *event), void *arg)
 {
@@ -273,7 +281,7 @@ static int run_merge(struct merge *m, uint64_t limit,
         if (e != 0 || m->n == 0)
             break;
         s = m->heap;
-        e = selection_read(s->selection, &m->run, &event);
+        e = is_replaced(m, s) ? 0 : selection_read(s->selection, &m->run, &event);
         if (e == 1) {
             m->after = (struct query_place){ .index = s->index, .slot = s->slot };
             m->after_ns = s->time_ns;

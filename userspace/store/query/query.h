@@ -48,6 +48,10 @@ struct query {
     /* Does the event match? 1, 0 or a negative errno. NULL: all do. */
     int (*match)(void *arg, const struct event_out *event);
     void *match_arg;
+    /* For query_events() of named symbols, oldest first: the next moment, from time_ns on, at which
+     * their last events are needed. Those that others replace until then may be left out. */
+    uint64_t (*needed_at)(void *arg, uint64_t time_ns);
+    void *needed_arg;
     /* Cancels and corrections of trades; this needs a type, and an order by time. */
     enum { AMENDMENTS_TOO, AMENDMENTS_NONE, AMENDMENTS_ONLY } amendments;
     uint64_t deadline_ns;     /* monotonic; 0: none */

@@ -373,6 +373,33 @@ void selection_close(struct selection *s)
     opened_fini(&s->own);
 }
 
+static inline bool is_selected(const struct selection *s, const struct run *r,
+                               const struct index_event *event)
+{
+    const uint64_t index = s->in->part->first + event->record;
+
+    return opened_wants(s->in, event->kind) &&
+           (s->in->since == NULL || event->record >= s->in->since[event->kind]) &&
+           index >= r->query->first && index <= r->query->last;
+}
+
+bool selection_skip(struct selection *s, const struct run *r, uint64_t until_ns)
+{
+    struct index_cursor *c = &s->cursor;
+    uint64_t last_ns = s->at.time_ns;
+
+    assert(!c->newest_first);
+    until_ns = until_ns < s->to_ns ? until_ns : s->to_ns - 1;
+    for (uint32_t i = c->at; last_ns < until_ns && i < c->n && c->event[i].time_ns <= until_ns;
+         i++) {
+        if (c->event[i].time_ns > last_ns && is_selected(s, r, &c->event[i])) {
+            last_ns = c->event[i].time_ns;
+            c->at = i;
+        }
+    }
+    return last_ns > s->at.time_ns;
+}
+
 int selection_next(struct selection *s, struct run *r)
 {
     const struct index_event *event;
@@ -384,10 +411,7 @@ int selection_next(struct selection *s, struct run *r)
         e = run_count(r);
         if (e != 0)
             return e < 0 ? e : 2;
-        if (!opened_wants(s->in, event->kind) ||
-            (s->in->since != NULL && event->record < s->in->since[event->kind]) ||
-            s->in->part->first + event->record > r->query->last ||
-            s->in->part->first + event->record < r->query->first)
+        if (!is_selected(s, r, event))
             continue;
         s->at = *event;
         return 1;

@@ -98,6 +98,9 @@ void selection_close(struct selection *s);
 /* Makes the next wanted event s->at. Returns 1, 0 at the end, 2 when the query has to end, or an
  * error. The query's match() is not asked. */
 int selection_next(struct selection *s, struct run *r);
+/* Lets the next event be the first one of the last timestamp up to until_ns, as far as the list is
+ * in memory. False: that is the current timestamp, and nothing has changed. */
+bool selection_skip(struct selection *s, const struct run *r, uint64_t until_ns);
 /* Reads the current event and asks match(). Returns 1, 0 if it does not match, or an error. */
 int selection_read(struct selection *s, struct run *r, struct event_out *ret);
 
