@@ -16,7 +16,8 @@ import pytest
 
 from recorder import Recorder, all_have_receipts, check_receipts, more_receipts, seeded
 from sluice_cluster import Cluster
-from sluice_node import BIN, Stream, at_end, ev, expect, expect_equal, fields_of, only_reason, trade, wait_until, wire
+from sluice_node import (BIN, WORK, Stream, at_end, ev, expect, expect_equal, fields_of, only_reason, trade, wait_until,
+                         wire)
 
 seed, _ = seeded()
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
@@ -416,3 +417,34 @@ def test_most_of_a_region_is_lost_for_good():
     all_have_receipts(here)
     all_well()
     check_receipts(eight, recorders, moved=True)
+
+
+def test_a_second_start_of_send_brings_what_a_failover_has_lost():
+    other = Cluster("resent", 6, tls=False, second_region=4)
+    files = {"whole.csv": "time,symbol,price,size\n1704205800,A,1,1\n", "broken.csv": "PAR1"}
+    for name, text in files.items():
+        with open(os.path.join(WORK, name), "w", encoding="ascii") as f:
+            f.write(text)
+
+    def send(*names):
+        command = [os.path.join(BIN, "sluice"), "send", "--json-summary", "--durability", "quorum", "--address",
+                   "127.0.0.1:%d" % other.leader().port, *(os.path.join(WORK, name) for name in names)]
+        summary = json.loads(subprocess.run(command, env=dict(os.environ, XDG_STATE_HOME=WORK), capture_output=True,
+                                            check=False).stdout)
+        return summary["accepted"], summary.get("sent_before", 0)
+
+    other.start()
+    other.init(1)
+    other.healthy()
+    other.together()
+    for n in TWO:
+        other[n].kill()
+    expect_equal([send(*files), send(*files)], [(1, 0), (0, 1)], "the broken file keeps the note of the first one")
+    for n in ONE:
+        other[n].kill()
+    for n in TWO:
+        other[n].launch()
+    wait_until(lambda: all(other[n].answers() for n in TWO), "the second region can be asked")
+    other[4].cli("cluster", "failover", "--to", "2", "--yes")
+    expect_equal(send("whole.csv"), (1, 0), "after the failover")
+    other.stop()

@@ -418,6 +418,9 @@ def test_rejects_have_the_bad_and_the_refused_rows_with_their_reasons():
     expect_equal([(r["file"], r["line"], r["row"]) for r in got], [(path, 3, lines[2]), (path, 4, lines[3])], "rows")
     expect("UTF-8" in got[0]["reason"] and got[1]["reason"] == "ID_CONFLICT", got)
     expect("overwrite" in run(path, "--rejects", path, code=2)[1])
+    other = write("unnamed", HEADER + rows("A", 1))
+    expect("overwrite" in run("--rejects", other, path, code=2)[1] and os.path.getsize(other) > len(HEADER))
+    run(path, "--source", "mixed", "--rejects", rejects, code=4)
 
 
 def test_rejects_have_no_cell_that_a_spreadsheet_would_run():
@@ -465,18 +468,6 @@ def test_a_second_start_goes_on_after_ctrl_c_but_not_in_another_cluster():
     expect_equal(int(node.cli("query", "--source", "again", "--count").stdout), 20050, "events")
 
 
-def test_a_second_start_warns_if_its_note_is_of_another_epoch():
-    paths = [write("epoch1", HEADER + rows("EPOCH", 2)), write("epoch2", b"PAR1")]
-    for is_other in True, False:
-        subprocess.run(["rm", "-rf", NOTES], check=True)
-        send(*paths, code=4)
-        if is_other:
-            subprocess.run(["sed", "-Ei", r"s/ \S+ 2 whole/ 77 2 whole/", os.path.join(NOTES, *os.listdir(NOTES))],
-                           check=True)
-        summary, said = send(paths[0], write("epoch3", HEADER + rows("EPOCH", 1, 2 + is_other)))
-        expect_equal((summary["sent_before"], "has had a failover" in said), (2, is_other), said)
-
-
 def test_a_second_start_sends_a_row_whose_type_has_got_its_name_since():
     table = "type,source,id,timestamp\n" + "".join("%s,named,%d,2024-01-02T14:30:00Z\n" % (kind, i)
                                                    for i, kind in enumerate((64, "halt", 64, 64)))
@@ -507,3 +498,83 @@ def test_a_note_counts_no_event_without_a_receipt_and_no_changed_file():
     events = stored("lost")
     expect(summary["sent_before"] > 0, summary)
     expect_equal([len({e["timestamp"] for e in events if e["symbol"] == s}) for s in "AB"], [51, 20000], "all times")
+
+
+# --- files that could be misread ------------------------------------------------------------------
+
+def events(name, text, *options, code=0):
+    out, said = run("--dry-run", write(name, text), *options, code=code)
+    return [json.loads(line.split(": ", 1)[1]) for line in out.splitlines() if line.startswith("# line")], said
+
+
+OHLC = "Date,Open,High,Low,Close,Adj Close,Volume\n"
+MT5 = "<DATE>\t<TIME>\t<OPEN>\t<HIGH>\t<LOW>\t<CLOSE>\t<TICKVOL>\t<VOL>\t<SPREAD>\n"
+HOURS = OHLC + "".join("2024-01-02 %02d:00:00Z,1,3,1,2,2,5\n" % hour for hour in range(8))
+BERLIN, AT = "--time-zone Europe/Berlin", "2024-01-02T14:30:00.000000000Z"
+
+
+@pytest.mark.parametrize("name, text, options, field, value", [
+    ("A_Ticks_1.csv", "Gmt time,Ask,Bid,AskVolume,BidVolume\n02.01.2024 14:30:00.000,2,1,1,1\n", BERLIN,
+     "timestamp", AT),
+    ("truefx", "AAA/USD,20240102 14:30:00.000,1.1,1.2\n", BERLIN, "timestamp", AT),
+    ("utc", "Time (UTC),symbol,price\n2024-01-02 14:30:00,A,1\n", BERLIN, "timestamp", AT),
+    ("packed", HEADER + "20240102153000,A,1,1\n", BERLIN, "timestamp", AT),
+    ("minutes", HEADER + "202401021530,A,1,1\n", BERLIN, "timestamp", AT),
+    ("AAA.csv", HOURS, "--symbol A", "lengthNs", 3600 * 10**9),
+    ("yfinance", "Date,Open,High,Low,Close,Volume\n,A,A,A,A,A\n2024-01-02,1,3,1,2,5\n", "--symbol A", "volume", 5),
+    ("types", "Time,Ticker,Type,Price,Volume,Bid,Ask\n1704205800,A,Trade,10,5,,\n", "", "size", 5),
+    ("qty", TICK[:-1] + ',"size":2}\n' + TICK[:-1] + ',"qty":3}\n', "", "size", 3),
+    ("US_500_M15_202401020000_202401030000.csv", MT5 + "2024.01.02\t00:15:00\t1\t3\t1\t2\t5\t0\t3\n", BERLIN,
+     "symbol", "US_500"),
+    ("A_Candlestick_1_D_ASK_1.csv", "Gmt time,Open,High,Low,Close,Volume\n02.01.2024 00:00:00.000,1,3,1,2,5\n", "",
+     "symbol", "A.ASK")])
+def test_a_value_that_could_be_misread_is_read_right(name, text, options, field, value):
+    expect_equal(events(name, text, *options.split())[0][-1][field], value, name)
+
+
+def test_a_name_or_a_length_is_asked_for_and_not_guessed():
+    expect("--bar-length" in events("AAA.csv", HOURS, "--format", "yahoo", code=4)[1])
+    expect("--symbol" in events("Copy of A-trades-2024.csv", "5,1,2,2,1741046400000,True,True\n", code=4)[1])
+
+
+def test_the_printed_mapping_scales_only_the_prices_that_the_options_scale():
+    table = HEADER + "1704205800,A,1815200,1\n1704205800,A,181.5,1\n"
+    options = "--price-unit", "1e-4", "--numbers", "value"
+    mapping = write("unit.yaml", run("--dry-run", write("unit", table), *options)[0])
+    expect_equal([e["price"] for e in events("unit", table, "--format", mapping)[0]], [181.52, 181.5], "prices")
+
+
+def test_a_file_with_only_a_header_is_left_out():
+    expect_equal(send(write("holiday", HEADER), write("workday", HEADER + rows("DAY", 2)))[0]["accepted"], 2, "events")
+
+
+def book(symbol):
+    answer = json.loads(node.cli("book", symbol, "--format", "json").stdout)
+    return [level["price"] for level in answer["bids"]], "doubtful" in answer["attributes"]
+
+
+def test_a_recording_has_its_snapshot_before_its_changes_and_each_trade_once():
+    trade = {"type": "match", "trade_id": 7, "time": AT, "price": "9", "size": "1", "side": "buy"}
+    messages = [{"type": "snapshot", "bids": [["10", "1"], ["9", "1"]], "asks": [["11", "1"]]}, trade,
+                {"type": "l2update", "changes": [["buy", "10", "0"]], "time": "2024-01-02T14:29:59Z"}, trade]
+    path = write("recording", "".join(json.dumps({"product_id": "REC", **m}) + "\n" for m in messages))
+    expect_equal([send(path)[0]["accepted"] for _ in range(2)], [3, 0], "events")
+    expect_equal(book("REC"), ([9], False), "the book")
+
+
+def test_changes_of_one_time_keep_their_numbers():
+    change = '{"feed":"book","product_id":"A","side":"buy","seq":%d,"price":1,"qty":3,"timestamp":1704189603000}\n'
+    expect_equal([e["sequence"] for e in events("numbers", change % 7 + change % 8)[0]], [7, 8], "numbers")
+
+
+def test_rows_of_a_book_count_in_their_order_and_a_snapshot_only_as_a_whole():
+    def table(symbol, *levels):
+        return write(symbol, "exchange,symbol,timestamp,local_timestamp,is_snapshot,side,price,amount\n" + "".join(
+            "x,%s,170415360000000%s,170415360000000%s\n" % (symbol, level[0], level[2:]) for level in levels))
+
+    send(table("BACK", "0,0,true,bid,10,1", "7,7,false,bid,8,1", "6,8,false,bid,8,0"))
+    expect_equal(book("BACK"), ([10], False), "the book")
+    for bad in "0,0,true,bid,9,zz", "0,0,true,bid,9":
+        path = table("LOST", "0,0,true,bid,10,1", bad, "0,0,true,bid,8,1", "5,5,false,bid,7,1", "6,6,true,bid,6,1")
+        summary = send(path, "--skip-bad", code=4)[0]
+        expect_equal(summary["accepted"] + summary["duplicates"], 1, "only the second snapshot")

@@ -196,6 +196,8 @@ def test_vendors_over_http():
     event = stored(ticks, path="/ingest?format=mt5-ticks&symbol=VEN&time-zone=%2B02:00")
     expect_equal(event["timestamp"][:19], time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(now_ms // 1000)), "the zone")
     post(ticks, path="/ingest?format=mt5-ticks&symbol=VEN&time-zone=../../nowhere", status=400)
+    bar = stored("[[%d,1,3,1,2,7]]" % (now_ms // 1000), path="/ingest?format=coinbase&symbol=B&bar-length=5m")
+    expect_equal(bar["lengthNs"], 300 * 10**9, "the length of a bar that has none")
     answer = post('{"result":null,"id":1}', path="/ingest?format=binance-stream")
     expect_equal((answer["success"], answer["accepted"], answer["events"]), (True, 0, []), "only a heartbeat")
     book = "exchange,symbol,timestamp,local_timestamp,is_snapshot,side,price,amount\n" + "".join(

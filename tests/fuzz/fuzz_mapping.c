@@ -16,6 +16,39 @@
 #include "tests/lib/line.h"
 #include "tests/lib/sample.h"
 
+static int result_count(void *count, const struct mapped *result)
+{
+    ++*(size_t *)count;
+    return 0;
+}
+
+/* The objects that wait for a recording's first time are neither lost nor taken twice. */
+static void recording_check(const struct mapping *m, const char *body, const char *end)
+{
+    static struct mapper *x;
+    struct mapping_fault fault;
+    size_t results[2] = { 0 };
+
+    if (x == NULL && mapper_open(&x) < 0)
+        abort();
+    for (unsigned i = 0; i < 2; i++) {
+        const struct mapping_context c = {
+            "fuzz",        SAMPLE_TIME_NS,       .is_recording = i,
+            .symbol = "A", .take = result_count, .take_arg = &results[i]
+        };
+
+        if (mapper_begin(x, m, &c, &fault) < 0)
+            return;
+        for (const char *at = body, *next; (next = memchr(at, '\n', (size_t)(end - at)));
+             at = next + 1) {
+            if (next > at)
+                mapper_object(x, at, (size_t)(next - at), NULL, 1);
+        }
+        mapper_end(x);
+    }
+    assert(results[0] == results[1]);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 #define BODY_BYTES_MAX 65536u
@@ -103,6 +136,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     body_check(named != NULL ? named->mapping : m, strcmp(name, "open") == 0, end,
                (size_t)(text + bytes - end));
     recognise(named != NULL ? named->mapping : m, end, (size_t)(text + bytes - end));
+    recording_check(named != NULL ? named->mapping : m, end, text + bytes);
     mapping_free(m);
     return 0;
 }

@@ -648,6 +648,16 @@ const char *sluice_format_mapping(struct sluice_client *c)
     return mapping;
 }
 
+uint64_t sluice_welcome_epoch(struct sluice_client *c)
+{
+    uint64_t epoch;
+
+    pthread_mutex_lock(&c->mutex);
+    epoch = c->epoch;
+    pthread_mutex_unlock(&c->mutex);
+    return epoch;
+}
+
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription)
 {

@@ -1,6 +1,6 @@
 /*
- * format.h - lets `sluice send` ask the server for one of the cluster's mappings. It is no part of
- * the library's interface.
+ * format.h - lets `sluice send` ask the server for one of the cluster's mappings, and for its
+ * epoch. It is no part of the library's interface.
  */
 #ifndef SLUICE_CLIENT_FORMAT_H
 #define SLUICE_CLIENT_FORMAT_H
@@ -12,5 +12,7 @@ int sluice_open_for_format(struct sluice_client **ret, const struct sluice_optio
                            const char *name);
 /* The YAML from the first welcome that had it, valid until sluice_close(); NULL: none had. */
 const char *sluice_format_mapping(struct sluice_client *c);
+/* As the last welcome said; 0: it did not. */
+uint64_t sluice_welcome_epoch(struct sluice_client *c);
 
 #endif

@@ -223,11 +223,9 @@ void send_rows_reject(FILE *out, const struct send_rows *rows, size_t i, const c
 
 /* --- send_resume.c --- */
 struct send_resume {
-    uint64_t epoch, first_epoch; /* of the last receipt; the lowest of this run and its notes */
-    bool has_skipped;            /* this run relies on a note, and has not warned of a failover */
-    char folder[PATH_MAX];       /* "": no notes are kept */
-    char name[40];               /* of the open file's note; "": it has none */
-    char *names;                 /* of all notes of this run, one after the other */
+    char folder[PATH_MAX]; /* "": no notes are kept */
+    char name[40];         /* of the open file's note; "": it has none */
+    char *names;           /* of all notes of this run, one after the other */
     size_t names_bytes;
     char identity[128];
     uint64_t events; /* of the open file that an earlier run has stored, from its beginning */
@@ -292,9 +290,11 @@ void send_tcp_stored_set(struct send_tcp *t, uint64_t events);
 /* A line after so many events was bad. */
 void send_tcp_bad_line(struct send_tcp *t, uint64_t ordinal);
 /* How many events of the file are stored, from its beginning and without a gap. */
-uint64_t send_tcp_stored(struct send_tcp *t, uint64_t *ret_epoch);
+uint64_t send_tcp_stored(struct send_tcp *t);
 /* Finds the number of a type by the server's names, for form.type_of. */
 int send_tcp_type(void *t, const char *name);
+/* The server's epoch, or 0 if it has named none. */
+uint64_t send_tcp_epoch(struct send_tcp *t);
 /* The YAML of options.format_name, or NULL if the server has none. */
 const char *send_tcp_format(struct send_tcp *t);
 int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch);

@@ -90,12 +90,22 @@ static bool events_print(struct send_events *e, struct send_batch *batch)
     return is_good;
 }
 
+/* The comments of an earlier dry run are about another file. */
+static const char *old_comments_skip(const char *text)
+{
+    const char *at = text, *event = strstr(text, "\n# line ");
+
+    while (*at == '#' && strchr(at, '\n') != NULL)
+        at = strchr(at, '\n') + 1;
+    return event != NULL && event < at ? at : text;
+}
+
 static void mapping_print(const struct send_events *e)
 {
     if (e->is_planned)
         plan_mapping_print(e->plan, &e->layout, e->source, stdout);
     else if (e->mapping_text != NULL)
-        fputs(e->mapping_text, stdout);
+        fputs(old_comments_skip(e->mapping_text), stdout);
     else if (e->is_open)
         printf("# It needs no mapping.\n");
 }

@@ -85,6 +85,7 @@ struct mapping_context send_format_context(struct send_events *e)
                   : e->mapping_name != NULL ? e->mapping_name
                                             : SEND_SOURCE,
         .now_ns = clock_unix_ns(),
+        .is_recording = e->unpack.is_file,
         .type_of = e->form.type_of,
         .type_arg = e->form.type_arg,
         .file = e->full_name,

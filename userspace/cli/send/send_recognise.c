@@ -88,7 +88,7 @@ static void plan_say(struct send_events *e)
         say(e, " of %s", o->bar_length);
     if (p->unit != FORM_TIME_NS)
         say(e, ", times in %s", form_time_unit_name(p->unit));
-    if (o->time_zone != NULL && e->options->table.time_zone == NULL)
+    if (o->time_zone != NULL && o->time_zone != e->options->table.time_zone)
         say(e, ", %s in %s", o->day_is_time ? "days" : "times", o->time_zone);
     if (o->date_order == DATE_ORDER_SERIAL)
         say(e, ", dates as a spreadsheet counts them");
@@ -247,6 +247,32 @@ static const char *days_length_find(struct layout *l)
     return gap >= 5 && gap <= 7 ? "1w" : gap >= 28 && gap <= 31 ? "1mo" : NULL;
 }
 
+/* A holiday's file has only its header. */
+static bool has_no_rows(struct send_events *e)
+{
+    struct csv_row *row = e->unpack.ended && e->layout.has_header ? layout_rows(&e->layout) : NULL;
+
+    return row != NULL && csv_row_read(row) > 0 && csv_row_read(row) == 0;
+}
+
+/* Do the first rows begin with times within a day, under the header of daily bars? */
+static bool is_intraday(struct send_events *e)
+{
+    struct csv_row *row;
+
+    if (strstr(e->mapping_text, "$file.length, default: 1d") == NULL)
+        return false;
+    row = layout_rows(&e->layout);
+    for (unsigned i = 0; row != NULL && i < RECORDS_TRIED && csv_row_read(row) > 0; i++) {
+        const char *time = row->text + row->cell[0].at, *colon = strchr(time, ':');
+
+        if (colon != NULL && colon > time + 1 &&
+            (strncmp(colon - 1, "0:00", 4) != 0 || strchr("0 ", colon[-2]) == NULL))
+            return true;
+    }
+    return false;
+}
+
 static int table_recognise(struct send_events *e)
 {
     struct plan *p = e->plan;
@@ -264,6 +290,11 @@ static int table_recognise(struct send_events *e)
         return refuse(e, "%s", l->error);
     rc = e->mapping != NULL ? 1 : ready_ask_table(e);
     rc = rc == 0 && e->vendor != NULL ? vendor_take(e) : rc;
+    if (rc > 0 && e->options->format == NULL && is_intraday(e)) {
+        e->mapping = NULL;
+        e->mapping_name = e->mapping_text = NULL;
+        rc = 0;
+    }
     if (rc > 0 && p->options.bar_length == NULL && strstr(e->mapping_text, "$file.length") != NULL)
         p->options.bar_length = days_length_find(l);
     layout_say(e);
@@ -285,7 +316,9 @@ static int table_recognise(struct send_events *e)
                       p->survey.columns);
     e->is_planned = true;
     if (plan_settle(p, l) < 0)
-        return refuse(e, "%s", p->error);
+        return p->survey.records == 0 && plan_column(p, "timestamp") != NULL && has_no_rows(e)
+                   ? 0
+                   : refuse(e, "%s", p->error);
     e->form.time_unit = p->unit;
     plan_say(e);
     return 1;
@@ -471,6 +504,7 @@ int send_recognise(struct send_events *e)
     e->plan->keeps_ids = o->allow_missing_ids && !o->udp;
     e->plan->has_now = o->now;
     e->plan->round = o->round;
+    e->plan->scales_all = o->numbers == FORM_NUMBERS_SCALED;
     e->plan->survey.columns = 0;
     e->is_json = e->layout.kind == LAYOUT_JSON;
     rc = e->is_json ? json_recognise(e) : table_recognise(e);

@@ -25,6 +25,19 @@ struct send_rows {
     char text[];
 };
 
+static bool has_rejects(const char *path)
+{
+    FILE *in = fopen(path, "re");
+    int end = 0;
+
+    if (in == NULL)
+        return false;
+    if (fscanf(in, "{\"file\":\"%*[^\"]\",\"line\":%*[0-9],\"reason\":%n", &end) < 0)
+        end = 0;
+    fclose(in);
+    return end > 0;
+}
+
 FILE *send_rejects_open(const struct send_options *o)
 {
     struct stat out, in;
@@ -38,6 +51,13 @@ FILE *send_rejects_open(const struct send_options *o)
                        o->rejects);
             return NULL;
         }
+    }
+    /* With its name forgotten, the option takes the first of the files. */
+    if (stat(o->rejects, &out) == 0 && S_ISREG(out.st_mode) && out.st_size > 0 &&
+        !has_rejects(o->rejects)) {
+        send_error(SEND_USAGE, "--rejects %s would overwrite a file that has no rejects",
+                   o->rejects);
+        return NULL;
     }
     file = fopen(o->rejects, "we");
     if (file == NULL)

@@ -3,13 +3,13 @@
  *
  * A note is one line in a file below $XDG_STATE_HOME/sluice/send:
  *
- *   1 DEVICE INODE BYTES MTIME CTIME EPOCH EVENTS whole|part
+ *   1 DEVICE INODE BYTES MTIME CTIME EVENTS whole|part
  *
- * 1 is its version. Its name is a hash of the cluster's id, the file's path, the release, and all
- * options that change what a row becomes. So it is not found for another cluster or meaning, and
- * does not fit a file that has changed. It counts only events up to the first one that has no
- * receipt or was refused. A note that is lost or late costs only duplicates, so it is not synced.
- * EPOCH shows a failover since then; it is 0 if no event was new. A restore makes another id.
+ * 1 is its version. Its name is a hash of the cluster's id and epoch, the file's path, the release,
+ * and all options that change what a row becomes. So it is not found for another cluster or
+ * meaning, nor after a failover, which may have lost events. It does not fit a file that has
+ * changed. It counts only events up to the first one that has no receipt or was refused. A note
+ * that is lost or late costs only duplicates, so it is not synced.
  */
 #include "cli/send/send.h"
 
@@ -84,14 +84,16 @@ static bool name_make(struct send_resume *s, const struct send_events *e)
 {
     char path[PATH_MAX], *key = NULL;
     uint8_t cluster[16];
+    uint64_t epoch;
     size_t bytes;
     FILE *out;
 
     if (s->folder[0] == '\0' || !e->unpack.is_file || strcmp(e->path, "-") == 0 ||
         realpath(e->path, path) == NULL || send_tcp_cluster_id(e->tcp, cluster) < 0 ||
-        (out = open_memstream(&key, &bytes)) == NULL)
+        (epoch = send_tcp_epoch(e->tcp)) == 0 || (out = open_memstream(&key, &bytes)) == NULL)
         return false;
     fwrite(cluster, sizeof cluster, 1, out);
+    fwrite(&epoch, sizeof epoch, 1, out);
     fprintf(out, "%s%c%s%c", path, '\0', basename(e->path), '\0'); /* a link's name may say more */
     meaning_print(out, e);
     if (fclose(out) == 0) {
@@ -114,7 +116,7 @@ void send_resume_load(struct send_resume *s, const struct send_events *e)
     const struct stat *st = &e->unpack.stat;
     char path[PATH_MAX + 64], line[sizeof s->identity + 64], *names;
     const char *rest;
-    uint64_t epoch, events;
+    uint64_t events;
 
     s->name[0] = '\0';
     s->events = s->saved = 0;
@@ -132,27 +134,12 @@ void send_resume_load(struct send_resume *s, const struct send_events *e)
         unlink(path_of(path, s, s->name));
     if (!file_read_line(path_of(path, s, s->name), line, sizeof line) ||
         strncmp(line, s->identity, strlen(s->identity)) != 0 ||
-        (rest = text_number(line + strlen(s->identity), &epoch)) == NULL || *rest != ' ' ||
-        (rest = text_number(rest + 1, &events)) == NULL ||
+        (rest = text_number(line + strlen(s->identity), &events)) == NULL ||
         (strcmp(rest, " whole") != 0 && strcmp(rest, " part") != 0))
         return;
     s->events = s->saved = events;
     s->is_whole = strcmp(rest, " whole") == 0;
-    s->is_saved = s->has_skipped = true;
-    if (epoch != 0 && (s->first_epoch == 0 || epoch < s->first_epoch))
-        s->first_epoch = epoch;
-}
-
-/* A planned failover loses nothing, and a receipt does not say of which kind it was. */
-static void failover_check(struct send_resume *s)
-{
-    s->first_epoch = s->first_epoch != 0 ? s->first_epoch : s->epoch;
-    if (!s->has_skipped || s->epoch == 0 || s->epoch == s->first_epoch)
-        return;
-    s->has_skipped = false;
-    fputs("sluice send: warning: the cluster has had a failover since the earlier run. If it was "
-          "forced, events of that run may be lost: --restart sends them again\n",
-          stderr);
+    s->is_saved = true;
 }
 
 static void folders_make(char *path)
@@ -168,7 +155,6 @@ void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole)
     char path[PATH_MAX + 64], temporary[PATH_MAX + 96];
     FILE *out;
 
-    failover_check(s);
     if (s->name[0] == '\0' || events == 0 || (events <= s->saved && !is_whole))
         return;
     snprintf(temporary, sizeof temporary, "%s.%d", path_of(path, s, s->name), (int)getpid());
@@ -176,8 +162,7 @@ void send_resume_save(struct send_resume *s, uint64_t events, bool is_whole)
         folders_make(path);
     out = fopen(temporary, "we");
     if (out != NULL)
-        fprintf(out, "%s%" PRIu64 " %" PRIu64 " %s\n", s->identity, s->first_epoch, events,
-                is_whole ? "whole" : "part");
+        fprintf(out, "%s%" PRIu64 " %s\n", s->identity, events, is_whole ? "whole" : "part");
     if (out != NULL && fclose(out) == 0 && rename(temporary, path) == 0) {
         s->saved = events;
         s->is_saved = true;

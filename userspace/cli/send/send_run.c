@@ -27,7 +27,7 @@ void send_run_totals(const struct send_run *r, struct send_totals *ret)
 void send_run_note(struct send_run *r)
 {
     if (r->tcp)
-        send_resume_save(&r->resume, send_tcp_stored(r->tcp, &r->resume.epoch), false);
+        send_resume_save(&r->resume, send_tcp_stored(r->tcp), false);
 }
 
 static uint64_t bytes_read(const struct send_events *e)
@@ -168,7 +168,7 @@ static int batch_fill(struct send_run *r)
 static int file_end(struct send_run *r)
 {
     const int rc = r->tcp && r->resume.folder[0] ? send_tcp_settle(r->tcp) : 0;
-    const uint64_t stored = r->tcp ? send_tcp_stored(r->tcp, &r->resume.epoch) : 0;
+    const uint64_t stored = r->tcp ? send_tcp_stored(r->tcp) : 0;
 
     send_resume_save(&r->resume, stored, stored == r->ordinal && r->file_bad == 0);
     return rc;

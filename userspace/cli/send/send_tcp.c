@@ -53,7 +53,6 @@ struct send_tcp {
     struct send_totals totals;
     TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
     uint64_t handed, first_missing; /* ordinals: after the last batch, and of an event not stored */
-    uint64_t epoch;                 /* of the last receipt */
 };
 
 /* --- on the client's thread ----------------------------------------------------------------- */
@@ -124,7 +123,6 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
     TAILQ_REMOVE(&t->in_flight, p, link);
     if (r->status == 0) {
         t->totals.answered += r->outcomes;
-        t->epoch = r->epoch > t->epoch ? r->epoch : t->epoch;
         /* Latency counts from the time when the batch was due, so it includes the time in which the
          * server takes nothing. */
         histogram_add(&t->totals.latency_ns, now_ns - p->due_ns, 1);
@@ -324,14 +322,13 @@ void send_tcp_stored_set(struct send_tcp *t, uint64_t events)
     pthread_mutex_unlock(&t->mutex);
 }
 
-uint64_t send_tcp_stored(struct send_tcp *t, uint64_t *ret_epoch)
+uint64_t send_tcp_stored(struct send_tcp *t)
 {
     uint64_t events;
 
     pthread_mutex_lock(&t->mutex);
     events = TAILQ_EMPTY(&t->in_flight) ? t->handed : TAILQ_FIRST(&t->in_flight)->ordinal;
     events = events < t->first_missing ? events : t->first_missing;
-    *ret_epoch = t->epoch;
     pthread_mutex_unlock(&t->mutex);
     return events;
 }
@@ -426,6 +423,8 @@ static int part_send(struct send_tcp *t, const struct send_batch *batch, size_t 
     pthread_mutex_unlock(&t->mutex);
     return rc;
 }
+
+uint64_t send_tcp_epoch(struct send_tcp *t) { return sluice_welcome_epoch(t->client); }
 
 int send_tcp_cluster_id(struct send_tcp *t, uint8_t *ret_id)
 {

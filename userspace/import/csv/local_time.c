@@ -327,6 +327,20 @@ static int32_t own_day(const struct local_time *l)
 
 static int64_t midnight_s(const struct local_time *l) { return (int64_t)own_day(l) * DAY_S; }
 
+bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day)
+{
+    size_t digits = 0;
+    bool unsaid;
+
+    /* Counts since 1970 have 10, 13, 16 or 19 digits. */
+    if (bytes < 12 || (memcmp(text, "19", 2) != 0 && memcmp(text, "20", 2) != 0))
+        return false;
+    while (digits < bytes && isdigit((unsigned char)text[digits]))
+        digits++;
+    return ((digits == 12 && bytes == 12) || digits == 14 || digits == 17) &&
+           local_day_read(DATE_ORDER_UNSAID, text, 8, ret_day, &unsaid) == 8;
+}
+
 int local_time_ns(const struct local_time *l, const char *text, size_t bytes, uint64_t *ret_ns)
 {
     bool unsaid;
@@ -334,6 +348,12 @@ int local_time_ns(const struct local_time *l, const char *text, size_t bytes, ui
     int64_t unix_s;
     const size_t used = local_day_read(l->order, text, bytes, &day, &unsaid);
 
+    if (used == 0 && l->date == NULL && local_is_packed(text, bytes, &day)) {
+        char clock[6] = { '0', '0', '0', '0', '0', '0' };
+
+        return bytes == 12 ? local_clock_read(l, day, memcpy(clock, text + 8, 4), 6, ret_ns)
+                           : local_clock_read(l, day, text + 8, bytes - 8, ret_ns);
+    }
     if (used == 0)
         return l->date != NULL ? local_clock_read(l, own_day(l), text, bytes, ret_ns) : 0;
     if (used == 5 && used < bytes && (text[5] == '.' || text[5] == ','))
@@ -375,4 +395,12 @@ int64_t local_days_after(const struct local_time *l, uint64_t unix_ns)
     int64_t after_s = unix_s + zone_offset_s(l->zone, unix_s) - midnight_s(l);
 
     return (after_s - (after_s < 0 ? DAY_S - 1 : 0)) / DAY_S;
+}
+
+bool local_name_has_utc(const char *name)
+{
+    const char *at = strcasestr(name, "utc");
+
+    at = at != NULL ? at : strcasestr(name, "gmt");
+    return at != NULL && strpbrk(at, "0123456789") == NULL; /* not UTC+3 */
 }

@@ -80,4 +80,9 @@ int local_time_of_day(const struct local_time *l, uint64_t day_ns, uint64_t *ret
 /* How many days the zone's date at that moment is after l->date. */
 int64_t local_days_after(const struct local_time *l, uint64_t unix_ns);
 
+/* Is it YYYYMMDDhhmm, or that with seconds or milliseconds? */
+bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day);
+/* Does the name of a column say that its times are in UTC? */
+bool local_name_has_utc(const char *name);
+
 #endif

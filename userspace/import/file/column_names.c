@@ -79,7 +79,7 @@ unsigned column_name_rank(const char *name, const char *field)
         return 0;
     for (size_t i = 0; i < sizeof usual / sizeof *usual; i++) {
         const char *at = strcmp(usual[i].field, field) == 0 ? strstr(usual[i].names, key) : NULL;
-        unsigned rank = 2;
+        unsigned rank = COLUMN_RANK_SYNONYM;
 
         if (at == NULL)
             continue;
@@ -98,12 +98,4 @@ bool column_name_is_known(const char *name)
             return true;
     }
     return csv_name_field(name) != NULL;
-}
-
-bool column_name_has_utc(const char *name)
-{
-    const char *at = strcasestr(name, "utc");
-
-    at = at != NULL ? at : strcasestr(name, "gmt");
-    return at != NULL && strpbrk(at, "0123456789") == NULL; /* not UTC+3 */
 }

@@ -14,7 +14,7 @@
  * lower rank is the likelier one. */
 unsigned column_name_rank(const char *name, const char *field);
 bool column_name_is_known(const char *name);
-/* Does it say that its times are in UTC? */
-bool column_name_has_utc(const char *name);
+
+#define COLUMN_RANK_SYNONYM 2u /* of a name that means nothing but the field */
 
 #endif

@@ -176,7 +176,19 @@ static bool is_plain_unit(const char *text)
     return false;
 }
 
-/* The row below the header may name the units of the columns. */
+/* yfinance repeats the ticker below each name but that of the date. */
+static bool is_ticker_row(const struct csv_row *row)
+{
+    for (unsigned i = 2; i < row->cells; i++) {
+        if (strcmp(row->text + row->cell[i].at, row->text + row->cell[1].at) != 0)
+            return false;
+    }
+    return row->cells >= 5 && row->cell[0].bytes == 0 &&
+           (isupper((unsigned char)row->text[row->cell[1].at]) ||
+            row->text[row->cell[1].at] == '^');
+}
+
+/* The row below the header may name the units of the columns, or their ticker. */
 static void units_find(struct layout *l)
 {
     struct csv_row *row = layout_rows(l);
@@ -188,7 +200,7 @@ static void units_find(struct layout *l)
     }
     for (unsigned i = 0; i < row->cells; i++)
         are_plain &= is_plain_unit(row->text + row->cell[i].at);
-    if (are_plain && shape_of(row).filled > 0)
+    if ((are_plain || is_ticker_row(row)) && shape_of(row).filled > 0)
         l->units_line = (uint32_t)row->line_number;
 }
 

@@ -213,6 +213,11 @@ static bool type_has(const struct plan *p, const char *field)
     const char *own = csv_name_field(field);
     char type[FORM_NAME_BYTES_MAX] = "";
 
+    /* Among trades and quotes, Volume is a trade's size. */
+    if (own != NULL && plan_column(p, "type") != NULL && !may_have(p, "open") &&
+        form_find(form_detail(sluice_v1_Event_bar_tag), own) != NULL &&
+        form_find(form_detail(sluice_v1_Event_trade_tag), own) == NULL)
+        return false;
     if (own == NULL || plan_column(p, "type") != NULL || form_find(&form_event, own) != NULL ||
         strcmp(own, "day") == 0 || strncasecmp(own, "attributes.", 11) == 0)
         return own != NULL;
@@ -326,6 +331,12 @@ static void times_settle(struct plan *p)
             need(p, "no column has a usual name for a time: --map COLUMN=timestamp names one");
         return;
     }
+    if (c->looks != NUMBER_NONE && strstr(c->first, "E+") != NULL &&
+        (c->first_kinds & SURVEY_EPOCH) == 0) {
+        need(p, "\"%s\" is a time whose end a spreadsheet has dropped: send the original file",
+             c->first);
+        return;
+    }
     order_find(p, c);
     if (is_serial(c) && o->date_order == DATE_ORDER_UNSAID && o->date == NULL)
         o->date_order = DATE_ORDER_SERIAL;
@@ -341,8 +352,8 @@ static void times_settle(struct plan *p)
              (time->first_kinds & SURVEY_SERIAL) != 0
                  ? "; or --date-order serial says that it is a spreadsheet's date"
                  : "");
-    if (o->time_zone == NULL &&
-        (o->day_is_time || column_name_has_utc(c->name) || column_name_has_utc(time->name)))
+    if ((o->time_zone == NULL && o->day_is_time) || local_name_has_utc(c->name) ||
+        (time != NULL && local_name_has_utc(time->name)))
         o->time_zone = "UTC";
     if (o->time_zone == NULL &&
         (day != NULL || o->date != NULL || o->date_order == DATE_ORDER_SERIAL ||

@@ -26,6 +26,7 @@ struct plan {
     bool keeps_ids;               /* likewise: rows without an id get none */
     bool has_now;                 /* likewise: rows without a time get the present */
     struct form_round round;      /* likewise */
+    bool scales_all;              /* the unit of prices is also that of those with a point */
 
     const char *field[CSV_COLUMNS_MAX]; /* as --map names it, or PLAN_LEFT_OUT */
     char attribute[CSV_COLUMNS_MAX][SURVEY_NAME_BYTES + 12];

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "import/csv/csv_header.h"
 #include "import/event_form_private.h"
+#include "import/file/column_names.h"
 #include "import/file/plan.h"
 
 /* A JSON text is one of YAML, too. */
@@ -86,7 +87,30 @@ static void side_print(FILE *out, const char *name)
     fputs(" }", out);
 }
 
-static void field_print(FILE *out, const struct plan *p, unsigned i, struct form_round round)
+/* Objects of one file may have different names for a field, such as size and qty. */
+static void paths_print(FILE *out, const struct plan *p, unsigned column, const char *field)
+{
+    bool is_list = false;
+
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        if (p->field[i] != p->attribute[i] ||
+            column_name_rank(p->survey.column[i].name, field) != COLUMN_RANK_SYNONYM)
+            continue;
+        if (!is_list) {
+            fputc('[', out);
+            path_print(out, p, &p->survey.column[column]);
+        }
+        fputs(", ", out);
+        path_print(out, p, &p->survey.column[i]);
+        is_list = true;
+    }
+    if (is_list)
+        fputc(']', out);
+    else
+        path_print(out, p, &p->survey.column[column]);
+}
+
+static void field_print(FILE *out, const struct plan *p, unsigned i, bool is_json)
 {
     const struct survey_column *c = &p->survey.column[i];
     const char *field = csv_name_field(p->field[i]);
@@ -101,15 +125,19 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, struct form
         key_print(out, "  ", field, ": { from: ");
     else
         fprintf(out, "  %s: { from: ", is_time ? "venue_timestamp" : field);
-    path_print(out, p, c);
+    if (is_json && is_size)
+        paths_print(out, p, i, field);
+    else
+        path_print(out, p, c);
     if (is_time)
         clock_print(out, p, c);
     if (strcmp(field, "aggressor") == 0)
         side_print(out, p->field[i]);
     if (is_amount && !is_size && p->options.price_decimals > 0)
-        fprintf(out, ", unit: 1e-%d", p->options.price_decimals);
-    if (is_amount && round.on)
-        fprintf(out, ", round: %u", round.decimals);
+        fprintf(out, ", %s: 1e-%d", p->scales_all ? "unit" : "whole_unit",
+                p->options.price_decimals);
+    if (is_amount && p->round.on)
+        fprintf(out, ", round: %u", p->round.decimals);
     fputs(is_size ? ", default: 0 }\n" : " }\n", out);
 }
 
@@ -138,6 +166,6 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
         key_print(out, "  length: { value: ", o->bar_length, " }\n");
     time_print(out, p);
     for (unsigned i = 0; i < p->survey.columns; i++)
-        field_print(out, p, i, p->round);
+        field_print(out, p, i, l->kind == LAYOUT_JSON);
     fputs("rest: drop\n", out);
 }

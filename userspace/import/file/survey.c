@@ -60,7 +60,12 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
     const size_t digits = strspn(text, DIGITS);
     const char *colon = strchr(text, ':');
     unsigned marks = 0;
+    int32_t day;
 
+    if (local_is_packed(text, strlen(text), &day))
+        return SURVEY_LOCAL;
+    if (colon != NULL && digits == 8 && text[8] == '-') /* FIX */
+        return has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL;
     if (colon != NULL)
         return colon == text + digits && digits <= 2
                    ? SURVEY_CLOCK

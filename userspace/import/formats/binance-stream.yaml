@@ -7,6 +7,7 @@ recognise:
   - when: { u: { exists: true }, s: { exists: true }, b: { exists: true }, B: { exists: true }, A: { exists: true } }
 
 ids: content
+in_order: true
 rest: drop
 # Combined streams have each message in `data`.
 each: [data, $]

@@ -14,8 +14,8 @@ rest: drop
 precision: round
 fields:
   type: { value: trade }
-  # Seconds for derivatives, and milliseconds for spot.
-  timestamp: { from: timestamp, unit: auto }
+  # Seconds for derivatives, and milliseconds for spot. BitMEX has the same columns, and dates.
+  timestamp: { from: timestamp, unit: auto, fixed_zone: UTC }
   symbol: [symbol, $file.symbol]
   price: price
   size: [size, volume]

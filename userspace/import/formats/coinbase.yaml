@@ -12,6 +12,7 @@ recognise:
     when: { trade_id: { exists: true }, side: [buy, sell], time: { exists: true } }
 
 ids: content
+in_order: true
 rest: drop
 fields:
   timestamp: { from: [time, $.timestamp], default: arrival }

@@ -8,6 +8,7 @@ recognise:
   - when: { trade_seq: { exists: true }, instrument_name: { exists: true }, direction: [buy, sell] }
 
 ids: content
+in_order: true
 rest: drop
 precision: round
 each: [params.data, result.trades, result, $]
@@ -23,16 +24,16 @@ cases:
       trade_id: trade_id
       sequence: trade_seq
       aggressor: direction
-  # Each level begins with new, change or delete, and a deleted one has the amount 0.
+  # Each level begins with new, change or delete, and a deleted one has the amount 0. change_id does
+  # not count in steps of one, so it is no sequence.
   - when: { change_id: { exists: true }, type: [snapshot, change] }
     fields:
       type: { value: orderbook }
-      sequence: change_id
       is_snapshot: { from: type, values: { snapshot: true, change: false } }
       bids: { from: bids, price: "[1]", size: "[2]" }
       asks: { from: asks, price: "[1]", size: "[2]" }
   - when: { change_id: { exists: true } }
-    fields: { type: { value: orderbook }, sequence: change_id, is_snapshot: { value: true }, bids: bids, asks: asks }
+    fields: { type: { value: orderbook }, is_snapshot: { value: true }, bids: bids, asks: asks }
   - when: { best_bid_amount: 0, best_ask_amount: 0 }
     skip: a quote with neither bid nor ask
   - when: { best_bid_amount: { exists: true } }

@@ -2,7 +2,7 @@ description: ticks and candles of Dukascopy's historical data export
 documentation: https://www.dukascopy.com/swiss/english/marketwatch/historical/
 
 input: csv
-file: ["{symbol}_Ticks_*", "{symbol}_Candlestick_{period}_BID_*", "{symbol}_Candlestick_{period}_ASK_*"]
+file: ["{symbol}_Ticks_*", "{symbol}_Candlestick_{count}_{unit}_{side}_*"]
 recognise:
   - header: [Gmt time, Ask, Bid, AskVolume, BidVolume]
   - header: [Local time, Ask, Bid, AskVolume, BidVolume]
@@ -28,7 +28,8 @@ cases:
   - fields:
       type: { value: bar }
       length:
-        from: $file.period
+        join: [$file.count, $file.unit]
+        separator: _
         values: { 1_s: 1s, 1_M: 1m, 5_M: 5m, 10_M: 10m, 15_M: 15m, 30_M: 30m, 1_m: 1m, 5_m: 5m, 15_m: 15m,
                   1_Hour: 1h, 4_Hour: 4h, 1_h: 1h, 4_h: 4h, 1_D: 1d, 1_W: 1w }
         otherwise: ""
@@ -37,3 +38,8 @@ cases:
       low: { from: Low, round: 9 }
       close: { from: Close, round: 9 }
       volume: { from: Volume, round: 6 }
+    # Bars of asks are a series of their own.
+    cases:
+      - when: { $file.side: ASK }
+        fields: { symbol: { join: [$file.symbol, $file.side], separator: . } }
+      - {}

@@ -29,6 +29,6 @@ fields:
 cases:
   - when: { day: { exists: true } }
     fields:
-      timestamp: { from: time, date: day, zone: EST5 }
+      timestamp: { from: time, date: day, fixed_zone: EST5 }
   - fields:
-      timestamp: { from: time, zone: EST5 }
+      timestamp: { from: time, fixed_zone: EST5 }

@@ -13,7 +13,7 @@ rest: drop
 fields:
   type: { value: quote }
   # Eastern Standard Time, also in summer.
-  timestamp: { from: time, zone: EST5 }
+  timestamp: { from: time, fixed_zone: EST5 }
   symbol: $file.symbol
   bid_price: bid
   ask_price: ask

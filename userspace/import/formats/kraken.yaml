@@ -11,6 +11,7 @@ recognise:
   - when: { error: { exists: true }, result: { exists: true }, jsonrpc: "" }
 
 ids: content
+in_order: true
 rest: drop
 precision: round
 cases:
@@ -47,7 +48,7 @@ cases:
           is_snapshot: { value: true }
           bids: { from: bids, price: price, size: qty }
           asks: { from: asks, price: price, size: qty }
-      - fields: { type: { value: orderbook }, levels: { side: side, price: price, size: qty } }
+      - fields: { type: { value: orderbook }, levels: { side: side, price: price, size: qty, same: seq } }
 
   - when: { channel: { exists: true } }
     skip: a message that is no trade, quote or order book

@@ -17,7 +17,7 @@ ids: content
 rest: drop
 fields:
   type: { value: trade }
-  timestamp: { from: time, unit: s, date: $file.date, zone: America/New_York }
+  timestamp: { from: time, unit: s, date: $file.date, fixed_zone: America/New_York }
   symbol: $file.symbol
   venue: { value: XNAS }
   currency: { value: USD }

@@ -31,6 +31,6 @@ fields:
 cases:
   - when: { time: { like: "*:*" } }
     fields:
-      timestamp: { from: time, zone: America/New_York }
+      timestamp: { from: time, fixed_zone: America/New_York }
   - fields:
-      timestamp: { from: time, unit: ms, date: $file.date, zone: America/New_York }
+      timestamp: { from: time, unit: ms, date: $file.date, fixed_zone: America/New_York }

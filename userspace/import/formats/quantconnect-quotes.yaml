@@ -13,7 +13,7 @@ ids: content
 rest: drop
 fields:
   type: { value: quote }
-  timestamp: { from: time, unit: ms, date: $file.date, zone: America/New_York }
+  timestamp: { from: time, unit: ms, date: $file.date, fixed_zone: America/New_York }
   symbol: { from: $file.symbol, upper: true }
   currency: { value: USD }
   attributes.condition: { from: condition, none: 0 }

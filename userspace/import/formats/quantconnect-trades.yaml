@@ -13,7 +13,7 @@ ids: content
 rest: drop
 fields:
   type: { value: trade }
-  timestamp: { from: time, unit: ms, date: $file.date, zone: America/New_York }
+  timestamp: { from: time, unit: ms, date: $file.date, fixed_zone: America/New_York }
   symbol: { from: $file.symbol, upper: true }
   price: { from: price, unit: 1e-4 }
   size: size

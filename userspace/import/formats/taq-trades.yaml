@@ -11,8 +11,8 @@ ids: content
 rest: drop
 fields:
   type: { value: trade }
-  timestamp: { from: Time, date: $file.date, zone: America/New_York }
-  venue_timestamp: { from: Participant Timestamp, date: $file.date, zone: America/New_York, optional: true }
+  timestamp: { from: Time, date: $file.date, fixed_zone: America/New_York }
+  venue_timestamp: { from: Participant Timestamp, date: $file.date, fixed_zone: America/New_York, optional: true }
   symbol: Symbol
   venue: Exchange
   currency: { value: USD }

@@ -6,6 +6,7 @@ recognise:
   header: [exchange, symbol, timestamp, local_timestamp, is_snapshot, side, price, amount]
 
 ids: content
+in_order: true
 rest: drop
 precision: round
 fields:

@@ -11,7 +11,7 @@ ids: content
 rest: drop
 fields:
   type: { value: quote }
-  timestamp: { from: time, zone: UTC }
+  timestamp: { from: time, fixed_zone: UTC }
   symbol: pair
   bid_price: bid
   ask_price: ask

@@ -23,4 +23,8 @@ fields:
 cases:
   - when: { Close: ["null", ""] }
     skip: a day without prices
+  - when: { Date: { like: ["* 00:00:00*", "*T00:00:00*", "* 0:00"] } }
+  # Bars that begin within a day have the same header.
+  - when: { Date: { like: "*:*" } }
+    fields: { length: $file.length }
   - {}

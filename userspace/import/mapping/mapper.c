@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "base/json/json_span.h"
 #include "import/event_form_private.h"
 #include "import/csv/csv_header.h"
@@ -36,6 +37,7 @@ void mapper_close(struct mapper *x)
     json_tree_fini(&x->tree);
     zone_close(x->zone);
     free(x->header);
+    free(x->waiting);
     free(x->symbol);
     free(x->equal);
     free(x->row_event);
@@ -61,7 +63,7 @@ int mapper_refuse(struct mapper *x, const char *member, const char *format, ...)
 
 void mapper_give(struct mapper *x, const struct mapped *result)
 {
-    if (x->stopped == 0)
+    if (x->stopped == 0 && !x->is_searching)
         x->stopped = x->context->take(x->context->take_arg, result);
 }
 
@@ -93,7 +95,9 @@ static const char *file_parts_find(struct mapper *x)
             continue;
         if (given == NULL)
             mapping_file_fits(m->file, x->context->file, name, &part);
-        if (!utf8_valid(part.at, part.bytes))
+        /* "Copy of AAPL" is no symbol. */
+        if (!utf8_valid(part.at, part.bytes) ||
+            (is_symbol && given == NULL && memchr(part.at, ' ', part.bytes) != NULL))
             part.bytes = 0;
         x->file_part[p->slot].value = (struct value){ VALUE_TEXT, part.bytes, part.at };
         if (part.bytes == 0 && (is_symbol ? m->needs_symbol : is_date && m->needs_date))
@@ -142,6 +146,8 @@ static const char *input_begin(struct mapper *x, const struct mapping *m,
     x->symbols = x->lost_snapshots = 0;
     x->is_table = x->holds = x->has_one_event = x->pointed_seen = false;
     x->recent.zone = NULL;
+    x->is_recording = m->is_in_order && c->is_recording;
+    x->newest_ns = x->waiting_bytes = 0;
     return file_parts_find(x);
 }
 
@@ -165,9 +171,13 @@ int mapper_begin(struct mapper *x, const struct mapping *m, const struct mapping
     return e;
 }
 
+static void waiting_take(struct mapper *x);
+
 int mapper_end(struct mapper *x)
 {
     x->events = 0;
+    if (x->waiting_bytes > 0)
+        waiting_take(x);
     mapper_book_flush(x);
     return x->stopped;
 }
@@ -317,12 +327,12 @@ static int object_read(struct mapper *x, const char *text, size_t bytes, bool is
     return 0;
 }
 
-int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_end, uint64_t line)
+static int object_take(struct mapper *x, const char *text, size_t bytes, size_t *ret_end,
+                       uint64_t line)
 {
     ssize_t n = object_read(x, text, bytes, ret_end == NULL);
 
     x->line = line;
-    x->events = 0;
     if (ret_end != NULL)
         *ret_end = n == 0 ? x->tree.node[1].end : 0;
     if (n == 0 && x->mapping->input == MAPPING_DYNAMODB) {
@@ -343,6 +353,72 @@ int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_
     }
     return x->stopped;
 }
+
+/* --- the beginning of a recording ------------------------------------------------------------- */
+
+#define WAITING_BYTES_MAX (64u << 20)
+
+/* Forgets what the search has noted. Nothing was given before it. */
+static void search_forget(struct mapper *x)
+{
+    x->input++;
+    x->symbols = x->lost_snapshots = x->events = 0;
+    x->holds = false;
+    if (x->mapping->has_content_ids)
+        (void)mapper_equal_events_begin(x); /* it has its memory */
+}
+
+static void waiting_take(struct mapper *x)
+{
+    search_forget(x);
+    x->is_recording = x->newest_ns != 0;
+    for (size_t at = 0; at < x->waiting_bytes && x->stopped == 0;) {
+        uint64_t head[2];
+
+        memcpy(head, x->waiting + at, sizeof head);
+        object_take(x, x->waiting + at + sizeof head, head[1], NULL, head[0]);
+        at += sizeof head + head[1];
+    }
+    x->waiting_bytes = 0;
+}
+
+/* Returns true if the object waits for the first time, and false if it is to be taken now. */
+static bool object_waits(struct mapper *x, const char *text, size_t bytes, size_t *ret_end,
+                         uint64_t line)
+{
+    x->is_searching = true;
+    x->lacks_time = x->waiting_bytes > 0;
+    object_take(x, text, bytes, ret_end, line);
+    x->is_searching = false;
+
+    const uint64_t head[2] = { line, ret_end != NULL ? *ret_end : bytes };
+    const size_t end = x->waiting_bytes + sizeof head + head[1];
+
+    if (head[1] == 0 && x->waiting_bytes > 0)
+        return true; /* it is no JSON, and its reader comes again with all of it */
+    if (!x->lacks_time) {
+        search_forget(x);
+        return false;
+    }
+    if (x->newest_ns != 0 || end > WAITING_BYTES_MAX ||
+        !ALLOC_GROW(x->waiting, x->waiting_room, end)) {
+        waiting_take(x);
+        return false;
+    }
+    memcpy(mempcpy(x->waiting + x->waiting_bytes, head, sizeof head), text, head[1]);
+    x->waiting_bytes = end;
+    return true;
+}
+
+int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_end, uint64_t line)
+{
+    x->events = 0;
+    return x->is_recording && x->newest_ns == 0 && object_waits(x, text, bytes, ret_end, line)
+               ? 0
+               : object_take(x, text, bytes, ret_end, line);
+}
+
+/* --- one event -------------------------------------------------------------------------------- */
 
 struct only_event {
     uint8_t *to;
@@ -369,6 +445,7 @@ ssize_t mapper_event(struct mapper *x, const struct mapping *m, const struct map
     struct only_event only = { to, cap, -EINVAL };
     struct mapping_context own = *c;
 
+    own.is_recording = false;
     own.take = only_take;
     own.take_arg = &only;
     if (mapper_begin(x, m, &own, fault) < 0)

@@ -51,6 +51,7 @@ struct mapping_context {
     const char *id;             /* of an event that gets none from the mapping */
     size_t id_bytes;            /* at most 64; 0: the node assigns an id */
     bool id_wins;               /* over the mapping's id */
+    bool is_recording;          /* a file, whose time of arrival says nothing about its events */
     bool untyped;               /* with `invalid: store`, an object without a type is stored, too */
     struct json_slice envelope; /* for Extra.envelope; may be empty */
     /* The number of a type that is not built in, by its name, or negative. May be NULL. */

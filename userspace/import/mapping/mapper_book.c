@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "base/decimal.h"
 #include "import/mapping/mapper_private.h"
 
@@ -183,13 +184,18 @@ void mapper_book_lose(struct mapper *x, const struct draft *d)
 
     if (!is_snapshot(&d->event) || !x->mapping->is_extended)
         return;
-    if (d != x->held && x->holds && !is_snapshot(&x->held->event))
-        mapper_book_flush(x); /* these changes came before it */
+    const bool is_held = x->holds && is_snapshot(&x->held->event) &&
+                         mapper_symbol_hash(&x->held->event) == mapper_symbol_hash(&d->event) &&
+                         (!d->joins || d->key == x->held->key);
+
+    if (d != x->held && x->holds && !is_held)
+        mapper_book_flush(x); /* that book came before it */
     s = mapper_symbol_memory(x, &d->event);
     x->fault = fault;
     if (s != NULL) {
         x->lost_snapshots += !s->lacks_snapshot;
         s->lacks_snapshot = true;
+        s->lost_key = d->joins ? d->key : is_held ? x->held->key : 0;
     }
 }
 
@@ -201,6 +207,8 @@ static int history_check(struct mapper *x, struct draft *d)
 
     if (s == NULL)
         return -EINVAL;
+    if (d->joins && s->lacks_snapshot && s->lost_key == d->key)
+        return mapper_refuse(x, "", "these levels belong to a snapshot of which a row was refused");
     if (d->joins && was_snapshot && s->snapshot_key == d->key)
         d->event.number[IS_SNAPSHOT] = 0;
     s->snapshot_key = d->joins && was_snapshot ? d->key : 0;
@@ -208,6 +216,27 @@ static int history_check(struct mapper *x, struct draft *d)
         return mapper_refuse(x, "", "these changes belong to a snapshot that was refused");
     x->lost_snapshots -= s->lacks_snapshot;
     s->lacks_snapshot = false;
+    return 0;
+}
+
+/* Books are rebuilt in the order of time. So where an exchange's clock goes back a little, a book
+ * takes the time of the one before it. Numbered changes are checked when the book is rebuilt. */
+static int time_keep_in_order(struct mapper *x, struct quick_json *q)
+{
+    struct symbol_memory *s = mapper_symbol_memory(x, q);
+    const uint64_t ns = q->number[TIMESTAMP];
+
+    if (s == NULL)
+        return -EINVAL;
+    if (ns < s->book_ns && s->book_ns - ns <= 60 * NS_PER_S && (q->seen & BIT(SEQUENCE)) == 0 &&
+        (s->has_changed || !is_snapshot(q))) {
+        if ((q->seen & BIT(VENUE_TIMESTAMP)) == 0)
+            q->number[VENUE_TIMESTAMP] = ns;
+        q->seen |= BIT(VENUE_TIMESTAMP);
+        q->number[TIMESTAMP] = s->book_ns;
+    }
+    s->book_ns = q->number[TIMESTAMP];
+    s->has_changed = !is_snapshot(q);
     return 0;
 }
 
@@ -258,6 +287,8 @@ int mapper_book_give(struct mapper *x, struct draft *d)
     const bool was_snapshot = is_snapshot(&d->event);
 
     if ((d->joins || x->lost_snapshots > 0) && history_check(x, d) < 0)
+        return -EINVAL;
+    if (x->mapping->is_in_order && time_keep_in_order(x, &d->event) < 0)
         return -EINVAL;
     if ((!was_snapshot ||
          (snapshot_order(x, d, &d->side[0]) == 0 && snapshot_order(x, d, &d->side[1]) == 0)) &&

@@ -278,6 +278,14 @@ static bool row_id_copy(struct mapper *x, uint8_t to[ROW_ID_BYTES])
     return true;
 }
 
+/* Feeds repeat their last trades after a reconnect. Some write 0 for "no id". */
+static bool has_trade_id(const struct quick_json *q)
+{
+    return (q->seen & BIT(TRADE_ID)) != 0 &&
+           (q->text[TRADE_ID].bytes > 1 ||
+            (q->text[TRADE_ID].bytes == 1 && *q->text[TRADE_ID].at != '0'));
+}
+
 /* The digest is of the type, and of the protobuf between the id and the extra. */
 static void content_id_put(struct mapper *x, struct quick_json *q)
 {
@@ -293,7 +301,10 @@ static void content_id_put(struct mapper *x, struct quick_json *q)
         shorter > 0 ? XXH3_128bits_withSeed(x->shortened + after, shorter - after, q->type)
                     : XXH3_128bits_withSeed(x->written + after, x->field_bytes - after, q->type);
 
-    digest_put(id, hash, mapper_equal_events_count(x->equal, hash.low64, q->number[TIMESTAMP]));
+    digest_put(id, hash,
+               has_trade_id(q)
+                   ? 0
+                   : mapper_equal_events_count(x->equal, hash.low64, q->number[TIMESTAMP]));
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -332,8 +343,13 @@ static void context_take(struct mapper *x, struct draft *d)
         q->seen |= BIT(SYMBOL);
     }
     d->has_arrival_time = (q->seen & BIT(TIMESTAMP)) == 0;
-    if (d->has_arrival_time)
-        q->number[TIMESTAMP] = x->context->now_ns;
+    if (d->has_arrival_time) {
+        x->lacks_time = true;
+        d->has_arrival_time = x->newest_ns == 0;
+        q->number[TIMESTAMP] = d->has_arrival_time ? x->context->now_ns : x->newest_ns;
+    } else if (x->is_recording && q->number[TIMESTAMP] > x->newest_ns) {
+        x->newest_ns = q->number[TIMESTAMP];
+    }
     q->seen |= BIT(SOURCE) | BIT(TIMESTAMP);
 }
 

@@ -260,7 +260,10 @@ __attribute__((always_inline)) static inline int field_take(struct mapper *x,
         rc = mapper_value_set(x, f, f->name, f->fallback, level);
     if (rc == 0 && (level != NULL ? f->member != ORDERS && !f->may_lack
                                   : mapping_field_is_required(f, x->draft->event.seen)))
-        return mapper_refuse(x, member, "is missing, and the event needs it for its %s", f->name);
+        return mapper_refuse(x, member, "is missing, and the event needs it for its %s%s", f->name,
+                             f->member == LENGTH && strncmp(member, "$file.", 6) == 0
+                                 ? "; --bar-length gives one"
+                                 : "");
     return rc;
 }
 

@@ -45,8 +45,10 @@ struct draft {
 struct symbol_memory {
     uint64_t hash, input;
     uint64_t snapshot_key; /* of the joined rows that came last, if they were a snapshot */
-    bool lacks_snapshot;
-    uint8_t known; /* which of `last`, as bits */
+    uint64_t lost_key;     /* the same of a snapshot of which a row was refused */
+    uint64_t book_ns;      /* the time of its last book, in a mapping that is in order */
+    bool lacks_snapshot, has_changed; /* has_changed: that book was no snapshot */
+    uint8_t known;                    /* which of `last`, as bits */
     struct decimal last[MAPPING_UNCHANGED_FIELDS];
 };
 
@@ -66,6 +68,12 @@ struct mapper {
     bool has_one_event; /* a book cannot be split */
     bool is_table;
     bool pointed_seen; /* in a field with whole_unit */
+    /* In a recording, an event without a time takes the newest one so far. The objects before the
+     * first time are only searched for one, and wait. */
+    bool is_recording, is_searching, lacks_time;
+    uint64_t newest_ns;
+    char *waiting; /* of each object its line, its bytes and its text */
+    size_t waiting_bytes, waiting_room;
     struct scope scope;
     struct draft *draft, *held;
     bool holds;

@@ -285,9 +285,12 @@ int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line)
 {
     x->line = line;
     x->events = 0;
-    if (mapper_cells_take(x, row) < 0)
-        mapper_give_fault(x, line);
-    else
+    if (mapper_cells_take(x, row) == 0) {
         mapper_record(x, &x->row);
+        return x->stopped;
+    }
+    if (x->holds)
+        mapper_book_lose(x, x->held); /* the row may be one of its levels */
+    mapper_give_fault(x, line);
     return x->stopped;
 }

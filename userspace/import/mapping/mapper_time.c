@@ -36,13 +36,19 @@ static int number_time_read(const struct field_value *r, const struct text_decim
     return mapper_misfit(r, "is no time between 1980 and 2100 in any unit");
 }
 
+/* The vendor has fixed it, or the name of the column does, as "Gmt time". */
+static bool has_own_zone(const struct field_value *r)
+{
+    return r->f->local.zone != NULL && (r->f->is_zone_fixed || local_name_has_utc(r->member));
+}
+
 static struct local_time local_of(const struct field_value *r)
 {
     const struct mapping_context *c = r->x->context; /* NULL while constants are tried */
     struct local_time l = r->f->local;
 
     if (c != NULL) {
-        l.zone = c->zone != NULL ? r->x->zone : l.zone;
+        l.zone = c->zone != NULL && !has_own_zone(r) ? r->x->zone : l.zone;
         l.order = c->date_order != DATE_ORDER_UNSAID ? c->date_order : l.order;
         l.date = c->date;
         l.recent = &r->x->recent;
@@ -135,6 +141,8 @@ int mapper_time_read(const struct field_value *r, uint64_t *ret)
 {
     struct text_decimal d = { 0 };
     struct local_time l;
+    bool unsaid;
+    int32_t day;
     int rc;
 
     if (r->f->date.at != NULL)
@@ -149,6 +157,10 @@ int mapper_time_read(const struct field_value *r, uint64_t *ret)
         return local_result(r, rc, ret);
     if (is_undefined_time(r->v.at, r->v.bytes))
         return 0;
+    if (local_day_read(l.order, r->v.at, r->v.bytes, &day, &unsaid) > 0 && day < 0)
+        return mapper_misfit(r, "is before 1970, which no event can be");
+    if (unsaid)
+        return mapper_misfit(r, "needs date_order: dmy or mdy, or --date-order");
     if (!number_read(r->v, &d))
         return mapper_misfit(r, "is not a time: RFC 3339, a number, or a local time with the "
                                 "mapping's zone and date_order");

@@ -29,13 +29,14 @@ enum key {
     NONE,
     IDS,
     DECIMAL_COMMA,
+    IN_ORDER,
 };
-static const char *const keys[] = { "description", "input",        "separator", "columns",
-                                    "within",      "rest",         "ignore",    "invalid",
-                                    "precision",   "fields",       "cases",     "each",
-                                    "when",        "also",         "skip",      "documentation",
-                                    "recognise",   "file",         "header",    "none",
-                                    "ids",         "decimal_comma" };
+static const char *const keys[] = { "description", "input",         "separator", "columns",
+                                    "within",      "rest",          "ignore",    "invalid",
+                                    "precision",   "fields",        "cases",     "each",
+                                    "when",        "also",          "skip",      "documentation",
+                                    "recognise",   "file",          "header",    "none",
+                                    "ids",         "decimal_comma", "in_order" };
 
 /* --- cases ------------------------------------------------------------------------------------ */
 
@@ -236,6 +237,8 @@ static int top_read(struct compiler *c, const struct yaml_node *n)
         return compiler_words_read(c, n, WORDS_PATTERNS, &m->file);
     case NONE:
         return compiler_words_read(c, n, 0, &c->none);
+    case IN_ORDER:
+        return compiler_bool_read(c, n, &m->is_in_order);
     case DECIMAL_COMMA:
         return compiler_bool_read(c, n, &m->has_decimal_comma);
     case ALSO:

@@ -104,6 +104,7 @@ enum key {
     KEY_UNIT,
     KEY_ROUND,
     KEY_ZONE,
+    KEY_FIXED_ZONE,
     KEY_DATE_ORDER,
     KEY_PRICE,
     KEY_SIZE,
@@ -122,12 +123,12 @@ enum key {
     KEY_BITS,
     KEY_OTHERWISE,
 };
-static const char *const keys[] = { "from",   "value",      "default",  "join",    "separator",
-                                    "digest", "values",     "optional", "unit",    "round",
-                                    "zone",   "date_order", "price",    "size",    "orders",
-                                    "side",   "same",       "date",     "until",   "whole_unit",
-                                    "empty",  "none",       "trim",     "extract", "upper",
-                                    "split",  "bits",       "otherwise" };
+static const char *const keys[] = {
+    "from",    "value", "default", "join",       "separator",  "digest", "values", "optional",
+    "unit",    "round", "zone",    "fixed_zone", "date_order", "price",  "size",   "orders",
+    "side",    "same",  "date",    "until",      "whole_unit", "empty",  "none",   "trim",
+    "extract", "upper", "split",   "bits",       "otherwise"
+};
 
 static bool is_time(const struct mapping_field *f)
 {
@@ -165,6 +166,7 @@ static bool key_fits(const struct mapping_field *f, enum key key)
     case KEY_WHOLE_UNIT:
         return kind == DECIMAL;
     case KEY_ZONE:
+    case KEY_FIXED_ZONE:
     case KEY_DATE_ORDER:
     case KEY_DATE:
         return is_time(f);
@@ -285,6 +287,10 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
         f->round = round.decimals;
         return 0;
     case KEY_ZONE:
+    case KEY_FIXED_ZONE:
+        if (f->local.zone != NULL)
+            return REFUSE_KEY(c, n, "a field has either zone or fixed_zone");
+        f->is_zone_fixed = key == KEY_FIXED_ZONE;
         return zone_open(&f->local.zone, n->text, why) == 0 ? 0 : REFUSE(c, n, "%s", why);
     case KEY_DATE_ORDER:
         i = compiler_word_find(c, n, orders, COUNT(orders));

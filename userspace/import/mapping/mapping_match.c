@@ -1,9 +1,9 @@
 /*
  * mapping_match.c - compares a value with the words and patterns of a mapping.
  *
- * In a pattern, * is any text, # a digit, {date} a date, and any other {name} a text that is not
- * empty; {SYMBOL} takes no small letters. Elsewhere case does not count. Only the last * or {name}
- * is ever tried again, so a match takes at most the product of the two lengths.
+ * In a pattern, * is any text, # a digit, {date} a date, {timeframe} a word, and any other {name} a
+ * text that is not empty; {SYMBOL} takes no small letters. Elsewhere case does not count. Only the
+ * last * or {name} is ever tried again.
  */
 #include <ctype.h>
 #include <strings.h>
@@ -70,6 +70,8 @@ uint32_t mapping_type_find(const struct mapping *m, struct text v)
     return 0;
 }
 
+static bool is_timeframe(const char *p) { return strncmp(p, "{timeframe}", 11) == 0; }
+
 /* How many bytes the sign at `p` takes at least, or 0 if it does not fit. */
 static size_t sign_bytes(const char *p, bool is_date, const char *at, const char *end)
 {
@@ -80,6 +82,13 @@ static size_t sign_bytes(const char *p, bool is_date, const char *at, const char
         return 0;
     if (is_date)
         return local_day_read(DATE_ORDER_UNSAID, at, (size_t)(end - at), &day, &unsaid);
+    if (*p == '{' && is_timeframe(p)) {
+        size_t n = 0;
+
+        while (at + n < end && isalnum((uint8_t)at[n]))
+            n++;
+        return n;
+    }
     if (*p == '{')
         return p[1] != 'S' || !islower((uint8_t)*at);
     return *p == '#' ? is_digit(*at) : tolower((uint8_t)*p) == tolower((uint8_t)*at);
@@ -113,7 +122,7 @@ bool mapping_pattern_fits(const char *p, struct text v, const char *name, struct
         if (is_wanted)
             part = (struct text){ at, (uint32_t)bytes };
         at += bytes;
-        if (*p == '*' || (*p == '{' && !is_date)) {
+        if (*p == '*' || (*p == '{' && !is_date && !is_timeframe(p))) {
             again_p = close + 1;
             again_at = at;
             part_grows = is_wanted;

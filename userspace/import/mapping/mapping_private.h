@@ -92,6 +92,7 @@ struct mapping_field {
     int round;          /* decimals; TEXT_EXACT: not rounded */
     bool unit_if_whole; /* decimals: one with a point is the value */
     bool is_end;        /* a length: its value is the time at which the bar ends */
+    bool is_zone_fixed; /* times: the user's zone does not replace it */
     bool in_level;
     bool may_lack;               /* a level's price: without it there is no level */
     struct local_time local;     /* times */
@@ -148,6 +149,7 @@ struct mapping {
     bool has_bars, has_content_ids, has_row_ids, has_decimal_comma;
     bool reads_whole_row; /* as a JSON object */
     bool needs_symbol, needs_date, needs_zone;
+    bool is_in_order;     /* the records are as a feed has sent them */
     bool may_have_header; /* beside `columns` */
     char separator;
     const struct yaml_node *columns; /* a list, or a list of lists; NULL: a table has a header */

@@ -508,6 +508,7 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
                                       .symbol = form->symbol,
                                       .date = form->date,
                                       .zone = form->zone,
+                                      .bar_length = form->bar_length,
                                       .levels_max = form->levels_max,
                                       .type_of = type_of,
                                       .type_arg = type_arg } };

@@ -52,7 +52,7 @@ struct http_form {
     const char *source;
     uint64_t now_ns;
     uint32_t levels_max;
-    const char *file, *symbol, *date, *zone; /* these five as in struct mapping_context */
+    const char *file, *symbol, *date, *zone, *bar_length; /* these as in struct mapping_context */
 };
 
 struct http_reader;

@@ -21,7 +21,8 @@ static bool durability_take(struct http_exchange *x, struct http_text value)
     return x->durability != 0;
 }
 
-static const char *const for_mappings[] = { "source", "symbol", "date", "time-zone", "file" };
+static const char *const for_mappings[] = { "source",    "symbol", "date",
+                                            "time-zone", "file",   "bar-length" };
 
 static int mapping_option_find(struct http_text name)
 {
@@ -45,6 +46,7 @@ const char *http_mapping_options_read(struct http_mapping_options *o, struct htt
         { o->date, sizeof o->date, &form->date },
         { o->zone, sizeof o->zone, &form->zone },
         { o->file, sizeof o->file, &form->file },
+        { o->bar_length, sizeof o->bar_length, &form->bar_length },
     };
     struct http_text name, value;
 
@@ -54,7 +56,8 @@ const char *http_mapping_options_read(struct http_mapping_options *o, struct htt
         if (i < 0)
             continue;
         if (http_unescape(value, true, to[i].text, to[i].cap) <= 0)
-            return "source, symbol, date, time-zone or file is empty, too long or not UTF-8";
+            return "source, symbol, date, time-zone, bar-length or file is empty, too long or not "
+                   "UTF-8";
         *to[i].in_form = to[i].text;
     }
     return NULL;
@@ -97,7 +100,7 @@ static const char *parameter_take(struct http_exchange *x, struct http_text name
     if (http_text_is(name, "round"))
         return form_round(text, &x->form.round) ? NULL : "round: is a number of decimals, 0 to 18";
     return "the parameters are format, durability, text-ids, time-unit, numbers and round; "
-           "and beside a format, source, symbol, date, time-zone and file";
+           "and beside a format, source, symbol, date, time-zone, bar-length and file";
 }
 
 /* Is the parameter meant for somebody else? One that is nearly ours is a mistake. */
@@ -159,7 +162,8 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
     status = http_format_choose(w, &x->form, r, ret_error);
     if (status != 0)
         return status;
-    *ret_error = "the parameters source, symbol, date, time-zone and file need a format";
+    *ret_error =
+        "the parameters source, symbol, date, time-zone, bar-length and file need a format";
     if (x->query_bytes > 0 && x->form.format[0] == '\0' && !http_format_is_default(w))
         return 400;
     *ret_error = "Content-Type has to be application/json, application/x-ndjson or "

@@ -13,6 +13,7 @@ unsigned http_options_take(struct worker *w, struct connection *c, struct http_e
 /* The parameters that tell a mapping what its records do not say. */
 struct http_mapping_options {
     char source[65], symbol[EVENT_SYMBOL_BYTES_MAX + 1], date[16], zone[64], file[256];
+    char bar_length[16];
 };
 
 /* Reads them into o, and points the form at those that are given. Returns NULL, or an error. */

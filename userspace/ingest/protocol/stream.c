@@ -65,6 +65,7 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
     m.frame_bytes_max = (uint32_t)w->config->ingest.tcp.frame_bytes_max;
     m.batch_events_max = w->tcp->batch_events_max;
     m.knows_cancels = true;
+    m.epoch = atomic_load_explicit(&cluster_common(w->link)->region_epoch, memory_order_relaxed);
     m.cluster_id.size = 16;
     memcpy(m.cluster_id.bytes, w->cluster_id, 16);
     _Static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");
