@@ -519,6 +519,7 @@ BERLIN, AT = "--time-zone Europe/Berlin", "2024-01-02T14:30:00.000000000Z"
     ("truefx", "AAA/USD,20240102 14:30:00.000,1.1,1.2\n", BERLIN, "timestamp", AT),
     ("utc", "Time (UTC),symbol,price\n2024-01-02 14:30:00,A,1\n", BERLIN, "timestamp", AT),
     ("packed", HEADER + "20240102153000,A,1,1\n", BERLIN, "timestamp", AT),
+    ("named", HEADER + "2024-01-02 15:30:00 CET,A,1,1\n", BERLIN, "timestamp", AT),
     ("minutes", HEADER + "202401021530,A,1,1\n", BERLIN, "timestamp", AT),
     ("AAA.csv", HOURS, "--symbol A", "lengthNs", 3600 * 10**9),
     ("yfinance", "Date,Open,High,Low,Close,Volume\n,A,A,A,A,A\n2024-01-02,1,3,1,2,5\n", "--symbol A", "volume", 5),
@@ -535,6 +536,15 @@ def test_a_value_that_could_be_misread_is_read_right(name, text, options, field,
 def test_a_name_or_a_length_is_asked_for_and_not_guessed():
     expect("--bar-length" in events("AAA.csv", HOURS, "--format", "yahoo", code=4)[1])
     expect("--symbol" in events("Copy of A-trades-2024.csv", "5,1,2,2,1741046400000,True,True\n", code=4)[1])
+
+
+def test_the_name_of_a_zone_has_to_agree_with_the_option():
+    events("summer", HEADER + "2024-07-02 15:30:00 CET,A,1,1\n", *BERLIN.split(), code=4)
+
+
+def test_a_snapshot_that_waits_for_a_time_is_sent_before_a_broken_end():
+    snapshot = '{"type":"snapshot","product_id":"CUT","bids":[["10","1"]],"asks":[["11","1"]]}\n'
+    expect_equal(send(write("cut", snapshot + snapshot[:40]), code=4)[0]["accepted"], 1, "events")
 
 
 def test_the_printed_mapping_scales_only_the_prices_that_the_options_scale():
@@ -574,7 +584,7 @@ def test_rows_of_a_book_count_in_their_order_and_a_snapshot_only_as_a_whole():
 
     send(table("BACK", "0,0,true,bid,10,1", "7,7,false,bid,8,1", "6,8,false,bid,8,0"))
     expect_equal(book("BACK"), ([10], False), "the book")
-    for bad in "0,0,true,bid,9,zz", "0,0,true,bid,9":
+    for bad in "0,0,true,bid,9,zz", "0,0,true,bid,9", '0,0,true,bid,"9"x,1':
         path = table("LOST", "0,0,true,bid,10,1", bad, "0,0,true,bid,8,1", "5,5,false,bid,7,1", "6,6,true,bid,6,1")
         summary = send(path, "--skip-bad", code=4)[0]
         expect_equal(summary["accepted"] + summary["duplicates"], 1, "only the second snapshot")

@@ -157,6 +157,8 @@ static void record_read(struct mapped_file *f)
 {
     int rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
 
+    if (rc < 0 && !f->is_csv) /* the run may end here, and the lines before it count as sent */
+        mapper_end(f->mapper);
     f->has_ended = rc == 0;
     f->failure = f->has_ended ? mapper_end(f->mapper) : rc < 0 ? rc : f->failure;
 }

@@ -243,6 +243,27 @@ static bool offset_take(struct clock *c, int *ret_s)
     return c->at == c->end;
 }
 
+/* Such names mean several things, and people write EST all year. So one counts only if the user's
+ * zone has its offset at that time. */
+static bool abbreviation_take(const struct local_time *l, struct clock c, int64_t local_s,
+                              int *ret_s)
+{
+    static const struct {
+        const char *name;
+        int hours;
+    } known[] = { { " EST", -5 }, { " EDT", -4 }, { " CST", -6 }, { " CDT", -5 }, { " MST", -7 },
+                  { " MDT", -6 }, { " PST", -8 }, { " PDT", -7 }, { " BST", 1 },  { " CET", 1 },
+                  { " CEST", 2 }, { " EET", 2 },  { " EEST", 3 }, { " HKT", 8 },  { " JST", 9 } };
+
+    for (size_t i = 0; l->zone != NULL && i < sizeof known / sizeof *known; i++) {
+        if (word_take(&c, known[i].name)) {
+            *ret_s = known[i].hours * 3600;
+            return c.at == c.end && zone_offset_s(l->zone, local_s - *ret_s) == *ret_s;
+        }
+    }
+    return false;
+}
+
 static bool is_in_range(int64_t unix_s)
 {
     return unix_s >= 0 && (uint64_t)unix_s < UINT64_MAX / NS_PER_S;
@@ -307,7 +328,8 @@ int local_clock_read(const struct local_time *l, int32_t day, const char *text, 
         return 0;
     if (c.at == c.end)
         return local_moment(l, day, (uint64_t)clock_s * NS_PER_S + c.ns, ret_ns) < 0 ? -EINVAL : 1;
-    if (!offset_take(&c, &offset_s))
+    if (!abbreviation_take(l, c, (int64_t)day * DAY_S + clock_s, &offset_s) &&
+        !offset_take(&c, &offset_s))
         return 0;
     unix_s = (int64_t)day * DAY_S + clock_s - offset_s;
     *ret_ns = (uint64_t)unix_s * NS_PER_S + c.ns;

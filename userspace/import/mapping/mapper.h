@@ -92,12 +92,15 @@ unsigned mapper_columns(const struct mapper *x);
 const char *mapper_column_describe(const struct mapper *x, unsigned column, char *ret,
                                    size_t bytes);
 
+/* A row could not be read. It may be a level of the snapshot that is being joined. */
+void mapper_row_lose(struct mapper *x);
+
 /* These three return 0, or the error of `take`. */
 int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line);
 /* Reads the JSON object or list that begins the text; *ret_end gets its bytes, or 0 if it is not
  * JSON. With ret_end NULL, nothing may follow it. */
 int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_end, uint64_t line);
-/* Ends the input: gives up the book whose rows were being joined. */
+/* Gives up the objects that wait for a time, and the book whose rows were being joined. */
 int mapper_end(struct mapper *x);
 
 /* An input of one object and one event, without `take`. Returns the bytes written, -EINVAL and a

@@ -281,6 +281,12 @@ int mapper_cells_take(struct mapper *x, const struct csv_row *row)
     return end != NULL ? 0 : -EINVAL;
 }
 
+void mapper_row_lose(struct mapper *x)
+{
+    if (x->holds)
+        mapper_book_lose(x, x->held);
+}
+
 int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line)
 {
     x->line = line;
@@ -289,8 +295,7 @@ int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line)
         mapper_record(x, &x->row);
         return x->stopped;
     }
-    if (x->holds)
-        mapper_book_lose(x, x->held); /* the row may be one of its levels */
+    mapper_row_lose(x);
     mapper_give_fault(x, line);
     return x->stopped;
 }

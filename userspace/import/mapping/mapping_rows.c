@@ -46,6 +46,8 @@ int mapping_rows_next(struct mapping_rows *r)
         r->row.columns = mapper_columns(r->mapper);
         rc = rc > 0 ? row_read(&r->row) : 1;
     }
+    if (rc == -EINVAL)
+        mapper_row_lose(r->mapper);
     if (rc <= 0)
         return rc;
     return mapper_row(r->mapper, &r->row, r->row.line_number) < 0 ? -ECANCELED : 1;
