@@ -299,6 +299,11 @@ def test_a_row_of_units_that_change_the_values_is_a_bad_line():
     expect("line 2" in send(write("cents", HEADER + "ms,,cents,\n" + rows("CENT", 1)), code=4)[1])
 
 
+def test_a_thousands_separator_without_quotes_does_not_make_two_cells():
+    text = "time,symbol,price,size\n1704205800,SPLIT,999.5,10\n1704205801,SPLIT,1,234.5,\n"
+    expect("line 3: 5 cells" in send(write("split", text), code=4)[1])
+
+
 def test_an_id_that_pandas_has_written_as_a_float_is_the_same_id():
     for name, text in (("A-trades-2", "%s,0.2,50,10,1704205800010,False,True\n"),
                        ("ids", "Time,Ticker,Last,Trade ID\n1704205800,A,1,%s\n")):

@@ -174,6 +174,25 @@ static int defaults_take(struct read_csv *r)
     return form_set(f, form_find(&form_event, "symbol"), &f->event, o->symbol, strlen(o->symbol));
 }
 
+/* Could 1,234.5 without quotes have pushed an empty last cell beyond the header? */
+static bool may_split_a_number(const struct read_csv *r)
+{
+    const struct csv_row *row = &r->row;
+
+    if (row->cells <= r->header.cells || row->lines.in.separator != ',')
+        return false;
+    for (unsigned i = 0; i + 1 < row->cells; i++) {
+        const char *left = row->text + row->cell[i].at, *right = row->text + row->cell[i + 1].at;
+        const size_t sign = left[0] == '-', digits = strspn(left + sign, "0123456789");
+
+        if (digits >= 1 && digits <= 3 && sign + digits == row->cell[i].bytes &&
+            strspn(right, "0123456789") == 3 && (row->cell[i + 1].bytes == 3 || right[3] == '.') &&
+            !row->cell[i].quoted && !row->cell[i + 1].quoted)
+            return true;
+    }
+    return false;
+}
+
 static int row_take(struct read_csv *r)
 {
     struct form *f = r->form;
@@ -182,6 +201,12 @@ static int row_take(struct read_csv *r)
     if (!cells_fit(r))
         return csv_row_fail(&r->row, ": %u cells, the header has %u", r->row.cells,
                             r->header.cells);
+    if (r->row.cells > r->cells_before && r->cells_before > 0 && may_split_a_number(r))
+        return csv_row_fail(
+            &r->row,
+            ": %u cells, the header has %u; a number with a thousands separator needs quotes",
+            r->row.cells, r->header.cells);
+    r->cells_before = r->row.cells;
     form_reset(f);
     r->values.guarded = r->header.is_export && !is_verbatim(r);
     /* The type first: it says what the other columns mean. */

@@ -42,6 +42,7 @@ struct read_csv {
     struct form *form;                         /* borrowed while a row is read */
     uint64_t row_line_number;                  /* where the row began */
     uint64_t rows;                             /* with an event or without */
+    unsigned cells_before;                     /* of the last row that fitted; 0: there was none */
     sluice_v1_EventType type;                  /* of options.type, once it is known */
     bool is_quick;                             /* csv_quick.c tries each cell first */
     bool has_size, has_bid_size, has_ask_size; /* are there such columns? */
