@@ -381,6 +381,27 @@ static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n
         (void)propose(to, LOG_GAPS, bytes, n);
 }
 
+/* Readers overlook an entry that they cannot read. */
+static void do_signed(const struct node_caller *to, const uint8_t *bytes, size_t n)
+{
+    const uint16_t lacking = peers_lacking(to->c->peers, PEER_VERSION_AUDIT);
+
+    assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.signed_entry.bytes));
+    if (!node_leads(to))
+        return;
+    if (n == 0)
+        node_refuse(to, -EBADMSG, "the signed checkpoint is empty");
+    else if (lacking != 0)
+        node_refuse(to, -EOPNOTSUPP,
+                    "node %u does not answer, or has an earlier release: the first signed "
+                    "checkpoint of a cluster needs all nodes, with this release",
+                    lacking);
+    else if (!yield_allows_routine(to->c))
+        node_refuse(to, -ENOSPC, "disk full: nothing was changed");
+    else
+        (void)propose(to, LOG_SIGNED, bytes, n);
+}
+
 static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
 {
     uint8_t bytes[sluice_v1_Begins_size];
@@ -452,6 +473,9 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         break;
     case sluice_v1_NodeRequest_gaps_tag:
         do_gaps(to, request->body.gaps.bytes, request->body.gaps.size);
+        break;
+    case sluice_v1_NodeRequest_signed_entry_tag:
+        do_signed(to, request->body.signed_entry.bytes, request->body.signed_entry.size);
         break;
     case sluice_v1_NodeRequest_begins_tag:
         do_begins(to, &request->body.begins);

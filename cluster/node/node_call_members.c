@@ -51,7 +51,7 @@ const char *node_newcomer(const struct cluster *c, uint32_t node, const char *pl
          (c->peers != NULL && peers_lacking(c->peers, PEER_VERSION_POSITIONS) == 0)))
         return older;
     /* The same holds for all that came with mappings, flows and packs, and after them. */
-    for (uint16_t version = PEER_VERSION_FLOWS; version <= PEER_VERSION_BARS; version++) {
+    for (uint16_t version = PEER_VERSION_FLOWS; version <= PEER_VERSION_AUDIT; version++) {
         if (s->peer_version < version && c->peers != NULL && peers_lacking(c->peers, version) == 0)
             return older;
     }

@@ -33,21 +33,22 @@
 #define PEER_MAGIC       0x50434c53u /* "SLCP" */
 #define PEER_VERSION_MIN 1u
 #ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
-#define PEER_VERSION_MAX 10u
+#define PEER_VERSION_MAX 11u
 #else
-#define PEER_VERSION_MAX 9u
+#define PEER_VERSION_MAX 10u
 #endif
-#define PEER_VERSION_REGION    2u /* knows REGION */
-#define PEER_VERSION_RECOVER   3u /* knows RECOVER */
-#define PEER_VERSION_CONFIRMED 4u /* knows CONFIRMED, the place of a FORWARD, and late ones */
-#define PEER_VERSION_POSITIONS 5u /* knows LOG_POSITIONS and LOG_RULES */
-#define PEER_VERSION_BEGINS    5u /* knows LOG_BEGINS */
-#define PEER_VERSION_RISK      5u /* knows the settings risk.* */
-#define PEER_VERSION_LOGINS    6u /* knows the keys creds, nkey and ehlo of rules' targets */
-#define PEER_VERSION_FLOWS     7u /* knows flows, mappings, and events with further members */
-#define PEER_VERSION_PACKS     7u /* knows packs, and the entries of the archive */
-#define PEER_VERSION_GAPS      8u /* knows blocks with ranges, LOG_GAPS and the settings gaps.* */
-#define PEER_VERSION_BARS      9u /* knows bars, cancels, corrections, and event_bounds.h */
+#define PEER_VERSION_REGION    2u  /* knows REGION */
+#define PEER_VERSION_RECOVER   3u  /* knows RECOVER */
+#define PEER_VERSION_CONFIRMED 4u  /* knows CONFIRMED, the place of a FORWARD, and late ones */
+#define PEER_VERSION_POSITIONS 5u  /* knows LOG_POSITIONS and LOG_RULES */
+#define PEER_VERSION_BEGINS    5u  /* knows LOG_BEGINS */
+#define PEER_VERSION_RISK      5u  /* knows the settings risk.* */
+#define PEER_VERSION_LOGINS    6u  /* knows the keys creds, nkey and ehlo of rules' targets */
+#define PEER_VERSION_FLOWS     7u  /* knows flows, mappings, and events with further members */
+#define PEER_VERSION_PACKS     7u  /* knows packs, and the entries of the archive */
+#define PEER_VERSION_GAPS      8u  /* knows blocks with ranges, LOG_GAPS and the settings gaps.* */
+#define PEER_VERSION_BARS      9u  /* knows bars, cancels, corrections, and event_bounds.h */
+#define PEER_VERSION_AUDIT     10u /* knows LOG_SIGNED, and all else of `sluice audit` */
 
 #define PEER_HEADER_BYTES            32u
 #define PEER_ENTRIES_MAX             64u                  /* in one message */

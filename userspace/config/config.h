@@ -325,6 +325,10 @@ struct config {
         char keys_file[CONFIG_PATH_BYTES], keys_command[CONFIG_PATH_BYTES]; /* one at most */
     } encryption;
     struct {
+        char key_file[CONFIG_PATH_BYTES]; /* "": the node makes its own */
+        uint32_t sign_interval_s;         /* 0: the node signs nothing */
+    } audit;
+    struct {
         uint64_t memory_bytes_max;
     } dedupe;
     struct {
