@@ -43,6 +43,7 @@ static const struct command {
     { "log", log_main, "checks a log on disk; lists operators' commands and removed events" },
     { "archive", archive_main, "shows, verifies and fetches the packs in the bucket" },
     { "table", table_main, "shows, verifies and rebuilds the Iceberg table of all events" },
+    { "audit", audit_main, "shows who did what, and proves that nobody has changed the events" },
     { "backup", backup_main, "copies the log of a running node, and later only new events" },
     { "restore", restore_main, "makes a data directory as it was at any earlier moment" },
     { "bench", bench_main, "sends a quick load to a running daemon, and measures latencies" },

@@ -78,6 +78,7 @@ int log_keys(const char *dir, const struct cli_options *o);
 int restore_main(int argc, char **argv);
 int archive_main(int argc, char **argv);
 int table_main(int argc, char **argv);
+int audit_main(int argc, char **argv);
 int backup_main(int argc, char **argv);
 int bench_main(int argc, char **argv);
 int xdp_main(int argc, char **argv);

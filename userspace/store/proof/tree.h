@@ -1,0 +1,53 @@
+/*
+ * tree.h - a node's Merkle tree over the committed events, and the proofs from it.
+ *
+ * A thread of low priority follows the log, and keeps the upper levels in files (tiles.h). They are
+ * derived from the log, and may be deleted. docs/design/proofs.md has the reasons.
+ *
+ * Thread:  any. A function that takes a log reads it, so each caller brings its own.
+ * Errors:  -EAGAIN: the tree is not that far yet, or is being cut. -ENOENT: that is older than what
+ *          this node has of the tree. -EUCLEAN: the log differs from the tree. Or the log's errors.
+ */
+#ifndef SLUICE_STORE_PROOF_TREE_H
+#define SLUICE_STORE_PROOF_TREE_H
+
+#include "store/follow/source.h"
+#include "store/proof/merkle.h"
+
+#define TREE_WHY_BYTES 400
+
+struct tree;
+
+struct tree_config {
+    const char *dir; /* is made */
+    void *arg;
+    /* Is the tree wanted now? */
+    bool (*is_on)(void *arg);
+    /* Does this record state a frontier? A node whose log lacks the tree's beginning goes on from
+     * there. May be NULL. */
+    bool (*frontier_of)(const struct log_record *record, const void *payload, struct frontier *ret);
+};
+
+/* log: for the tree's own steps; it is copied. */
+int tree_open(struct tree **ret, const struct tree_config *config, const struct record_source *log);
+int tree_start(struct tree *t);
+/* One turn of the thread, for a tree that is not started. Returns whether there is more to do. */
+bool tree_do_work(struct tree *t);
+void tree_close(struct tree *t); /* safe on NULL */
+
+/* The tree up to the last record that it has taken. Sign it only if ret->index is past all records
+ * of earlier leaders: until then, one of them may still state another frontier. */
+int tree_now(struct tree *t, struct frontier *ret);
+/* The tree up to this record. */
+int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
+            char why[TREE_WHY_BYTES]);
+/* The number of an event's leaf. The event is in the log. */
+int tree_find(struct tree *t, const struct record_source *log, const struct ingestion_id *at,
+              uint64_t *ret_leaf, char why[TREE_WHY_BYTES]);
+/* Proofs in the tree of `size` leaves. */
+int tree_prove_inclusion(struct tree *t, const struct record_source *log, uint64_t leaf,
+                         uint64_t size, struct merkle_path *ret, char why[TREE_WHY_BYTES]);
+int tree_prove_consistency(struct tree *t, const struct record_source *log, uint64_t old_size,
+                           uint64_t size, struct merkle_path *ret, char why[TREE_WHY_BYTES]);
+
+#endif
