@@ -1,0 +1,50 @@
+/*
+ * signed_list.h - the signed checkpoints and the public keys that a node has seen in its log. They
+ * outlast retention. Both files are in the folder `signed` of the data directory, and are rows of
+ * one size, little-endian, which never cross a sector:
+ *
+ *                0         4     8
+ *   checkpoints: | version | crc | struct note | zeros to 256 |         by the record's index
+ *   keys:        | version | crc | struct signed_key | zeros to 256 |   as they were announced
+ *
+ * The CRC32C covers the rest of the row.
+ *
+ * Thread:  any reads, and one writes. Each call opens the file.
+ * Errors:  a negative errno; -EILSEQ: a row is damaged.
+ */
+#ifndef SLUICE_STORE_PROOF_SIGNED_LIST_H
+#define SLUICE_STORE_PROOF_SIGNED_LIST_H
+
+#include <stdio.h>
+#include <sys/types.h>
+
+#include "store/proof/note.h"
+
+#define SIGNED_FOLDER "signed"
+
+struct signed_key {
+    struct note_key key;
+    uint64_t time_ns; /* of the first record that has it */
+};
+
+/* -ENOENT: there is none yet. */
+int signed_newest(const char *data_dir, struct note *ret);
+/* The first one that covers all events of this record. -ENOENT: there is none yet. */
+int signed_covering(const char *data_dir, uint64_t index, struct note *ret);
+/* That one and those after it, at most `room`. Returns their number. */
+ssize_t signed_from(const char *data_dir, uint64_t index, struct note *ret, size_t room);
+/* The last one that does not cover this record. -ENOENT: there is none. */
+int signed_before(const char *data_dir, uint64_t index, struct note *ret);
+/* The newest `room` keys, oldest first. Returns their number. */
+ssize_t signed_keys(const char *data_dir, struct signed_key *ret, size_t room);
+/* Prints them as a file for --key: a comment and a key for each. */
+int signed_keys_print(FILE *out, const char *data_dir);
+
+/* These are durable on return. The first two return 1 if they have changed the list, or 0. */
+/* Appends a checkpoint that is newer than all, or gives a known one its second signature. */
+int signed_add(const char *data_dir, const struct note *n);
+int signed_add_key(const char *data_dir, const struct signed_key *key);
+/* Removes those that cover this record. */
+int signed_cut(const char *data_dir, uint64_t index);
+
+#endif
