@@ -264,6 +264,8 @@ def test_described():
     for path, methods in api["paths"].items():
         if "get" not in methods or path.startswith("/iceberg/"):  # see test_catalog.py
             continue
+        if path.startswith(("/rules/", "/trace/", "/deadletters")):  # see test_problems.py
+            continue
         operation = methods["get"]
         parameters = [find(p) for p in operation["parameters"]]
         target = path.replace("{place}", examples["after"]).replace("{source}/{id}", "feed-1/t-1")

@@ -14,15 +14,16 @@
 #include "cli/table/table_status.h"
 #include "cli/print/columns.h"
 #include "cli/print/feed_lines.h"
+#include "cli/print/problem_lines.h"
 #include "cli/print/view.h"
 #include "store/gaps/gaps_json.h"
 
 static const char about[] =
     "sluice status [--json]\n"
     "\n"
-    "Shows the node: role, log, dedupe, memory, workers, and anything unusual. Exit code 1 if\n"
-    "the node has failed, its disk is full, or a follower's log has stopped growing: its own or,\n"
-    "at the leader, that of another node.\n";
+    "Shows the node: role, log, dedupe, memory and workers, and then all problems, the worst\n"
+    "first. Exit code 1 if the node has failed, its disk is full, or a follower's log has stopped\n"
+    "growing: its own or, at the leader, that of another node.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice status\n"
@@ -108,9 +109,8 @@ static json_t *rules_json(const sluice_v1_RulesStatus *r)
     return o;
 }
 
-static json_t *status_json(const void *answer)
+static json_t *status_json(const sluice_v1_StatusResponse *s)
 {
-    const sluice_v1_StatusResponse *s = answer;
     char cluster[33], digest[65], problem[CLUSTER_PROBLEM_BYTES];
     json_t *o, *list;
     pb_size_t i;
@@ -324,9 +324,8 @@ static void row_gaps(struct columns *t, const sluice_v1_GapsStatus *g)
     }
 }
 
-static void print_text(const void *answer)
+static void print_text(const sluice_v1_StatusResponse *s)
 {
-    const sluice_v1_StatusResponse *s = answer;
     struct columns *t = cli_alloc(sizeof *t);
     char text[48], id[33], mem[32], problem[CLUSTER_PROBLEM_BYTES];
     pb_size_t i;
@@ -385,9 +384,8 @@ static void print_text(const void *answer)
     feed_lines_print(s, stdout);
 }
 
-static int judge(const void *answer)
+static int judge(const sluice_v1_StatusResponse *s)
 {
-    const sluice_v1_StatusResponse *s = answer;
     char problem[CLUSTER_PROBLEM_BYTES];
 
     return s->error[0] || problem_of(s, problem)[0] || s->disk_full ||
@@ -396,17 +394,45 @@ static int judge(const void *answer)
                : CLI_OK;
 }
 
+/* The problems need the other members. If they cannot be had, the rest is shown without them. */
+static int show(const struct cli_options *o, const sluice_v1_StatusResponse *s)
+{
+    const struct admin_request q = { .which = ADMIN_CLUSTER_STATUS,
+                                     .cluster_status = PROBLEMS_REQUEST };
+    sluice_v1_ClusterStatusResponse *c = cli_alloc(sizeof *c);
+    const bool known = cli_call(o, &q, ADMIN_BODY_CLUSTER_STATUS,
+                                sluice_v1_ClusterStatusResponse_fields, c) == CLI_OK &&
+                       c->has_problems;
+    int rc = judge(s);
+
+    if (o->json) {
+        json_t *all = status_json(s);
+
+        if (known)
+            json_object_set_new(all, "problems", problems_json(&c->problems));
+        rc = cli_print_json(all, rc);
+    } else {
+        print_text(s);
+        if (known)
+            problem_lines_print(stdout, &c->problems, s);
+        rc = cli_finish(rc);
+    }
+    free(c);
+    return rc;
+}
+
 int status_main(int argc, char **argv)
 {
-    static const struct view view = {
-        .request = { .which = ADMIN_STATUS },
-        .which = ADMIN_BODY_STATUS,
-        .fields = sluice_v1_StatusResponse_fields,
-        .answer_bytes = sizeof(sluice_v1_StatusResponse),
-        .judge = judge,
-        .json = status_json,
-        .print = print_text,
-    };
+    struct cli_options o = { 0 };
+    sluice_v1_StatusResponse *s;
+    int rc = cli_parse(&command, argc, argv, NULL, &o);
 
-    return view_main(argc, argv, &command, &view);
+    if (rc >= 0)
+        return rc;
+    s = cli_alloc(sizeof *s);
+    rc = cli_status(&o, s);
+    if (rc == CLI_OK)
+        rc = show(&o, s);
+    free(s);
+    return rc;
 }

@@ -94,6 +94,7 @@ int pipeline_http_start(struct pipeline *p, char error[256])
         .tls = p->config->http.tls ? p->tls : NULL,
         .authorize = authorize,
         .authorize_arg = p,
+        .view = pipeline_view,
     };
     struct http_serve *server;
     struct pipeline_http *h;

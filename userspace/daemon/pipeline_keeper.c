@@ -1,7 +1,7 @@
 /*
  * pipeline_keeper.c - the keeper, a thread for a node's chores: it saves the ledger, pushes the
- * policy into the driver, looks at the interfaces, certificates and retention, and starts the
- * workers of a node that had to wait for its cluster.
+ * policy into the driver, looks at the interfaces, certificates and retention, keeps the last
+ * hour's figures, and starts the workers of a node that had to wait for its cluster.
  */
 #include <string.h>
 
@@ -77,6 +77,19 @@ static void start_late(struct pipeline *p)
     report_info("ready", "node %u takes events in", p->config->node.id);
 }
 
+static void take_sample(struct pipeline *p)
+{
+    struct timeline_counts c = { .unix_ns = clock_unix_ns(), .monotonic_ns = clock_monotonic_ns() };
+    struct cluster_status status;
+
+    pipeline_figures(p, &c.figures);
+    cluster_status(p->cluster, &status);
+    c.log_events = status.events;
+    c.lag_ns = p->config->peer.listen.port != 0 ? status.lag_ns : 0;
+    c.rules_waiting_ns = pipeline_rules_waiting_ns(p);
+    timeline_add(&p->timeline, &c);
+}
+
 static uint64_t earliest(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
 /* With policy_lock, except while it works. */
@@ -86,7 +99,7 @@ static void keeper_main(void *arg)
     uint64_t save_ns = p->config->ledger.save_ms * NS_PER_MS;
     uint64_t save_at = clock_monotonic_ns() + save_ns, look_at = p->prefilter ? 0 : UINT64_MAX;
     uint64_t files_at = files_any(p) ? 0 : UINT64_MAX, retain_at = 0;
-    uint64_t follow_at = 0;
+    uint64_t follow_at = 0, sample_at = 0;
     uint64_t settings = UINT64_MAX; /* the version with which was retained last */
 
     pthread_mutex_lock(&p->policy_lock);
@@ -94,15 +107,17 @@ static void keeper_main(void *arg)
         uint64_t now = clock_monotonic_ns();
         bool start = p->begun && p->workers_started == 0;
         bool look = now >= look_at, save = now >= save_at, files = now >= files_at;
-        bool follow = now >= follow_at;
+        bool follow = now >= follow_at, sample = now >= sample_at && p->workers_started > 0;
         bool push = policy_pending(p) && !start;
         bool retain = now >= retain_at || settings != p->policy->number;
         /* The last one could not be put there: memory was short, say. */
         bool again = p->workers_started > 0 && p->push_error < 0 && (push || look);
 
         /* `again` comes only with push or look. */
-        if (!start && !push && !save && !look && !files && !retain && !follow) {
+        if (!start && !push && !save && !look && !files && !retain && !follow && !sample) {
             uint64_t at = earliest(earliest(look_at, files_at), earliest(save_at, retain_at));
+
+            at = p->workers_started > 0 ? earliest(at, sample_at) : at;
             (void)thread_wait(&p->keeper_wake, &p->policy_lock, earliest(at, follow_at));
             continue;
         }
@@ -125,6 +140,10 @@ static void keeper_main(void *arg)
             retain_at = now + (retention_turn(p) ? RETENTION_S : 1) * NS_PER_S;
         if (follow)
             retention_follow(p);
+        if (sample) {
+            take_sample(p);
+            sample_at = now + TIMELINE_STEP_S * NS_PER_S;
+        }
         follow_at = follow ? clock_monotonic_ns() + FULL_DISK_S * NS_PER_S : follow_at;
         files_at = files ? now + FILES_LOOK_S * NS_PER_S : files_at;
         look_at = look ? now + NS_PER_S : look_at;

@@ -36,4 +36,19 @@ static inline void latency_count(struct latency *l, uint64_t ns, uint64_t n)
     l->sum_ns += n * ns;
 }
 
+/* The bound below which so many percent of n[] lie. UINT64_MAX: they are above the last one. */
+static inline uint64_t latency_percentile_ns(const uint64_t n[LATENCY_BOUNDS + 1], unsigned percent)
+{
+    uint64_t all = 0, seen = 0;
+
+    for (unsigned i = 0; i <= LATENCY_BOUNDS; i++)
+        all += n[i];
+    for (unsigned i = 0; i < LATENCY_BOUNDS; i++) {
+        seen += n[i];
+        if (100 * seen >= percent * all)
+            return latency_bound_ns[i];
+    }
+    return UINT64_MAX;
+}
+
 #endif

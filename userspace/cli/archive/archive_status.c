@@ -6,44 +6,6 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
-#include "base/time/date.h"
-
-#define NUMBER(name, n) name, (json_int_t)(n)
-
-static double days_until_full(const sluice_v1_ArchiveStatus *s)
-{
-    return (double)(s->disk_full_s * 100 / DAY_S) / 100;
-}
-
-static json_t *bucket_json(const sluice_v1_ArchiveStatus *s)
-{
-    json_t *o = json_pack(
-        "{s:s, s:s, s:s, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:b, s:b, s:b, s:b}", "url", s->url,
-        "problem", s->problem, "note", s->note, "listed", s->is_listed,
-        NUMBER("bytes", s->bucket_bytes), NUMBER("packs", s->bucket_packs),
-        NUMBER("unverifiedPacks", s->unverified_packs), NUMBER("missingIndex", s->missing_index),
-        NUMBER("uploadedBytes", s->uploaded_bytes), NUMBER("failures", s->failures), "versions",
-        s->has_versions, "serverSideEncryption", s->has_encryption, "objectLock", s->has_lock,
-        "storageClasses", s->has_classes);
-
-    if (s->is_listed)
-        json_object_update_new(o, json_pack("{s:I, s:I}", NUMBER("newestIndex", s->safe_index),
-                                            NUMBER("eventsAtRisk", s->unsafe_events)));
-    if (s->safe_ns != 0)
-        json_object_set_new(o, "newestTimeNs", json_integer((json_int_t)s->safe_ns));
-    return o;
-}
-
-json_t *archive_status_json(const sluice_v1_ArchiveStatus *s)
-{
-    return json_pack(
-        "{s:I, s:I, s:I, s:I, s:I, s:b, s:o, s:o?}", NUMBER("segmentBytes", s->segment_bytes),
-        NUMBER("packBytes", s->pack_bytes), NUMBER("cacheBytes", s->cache_bytes),
-        NUMBER("firstLocalIndex", s->first_local_index), NUMBER("archivedIndex", s->archived_index),
-        "encrypts", s->encrypts, "daysUntilFull",
-        s->disk_full_s != 0 ? json_real(days_until_full(s)) : json_null(), "bucket",
-        s->url[0] != '\0' ? bucket_json(s) : NULL);
-}
 
 static const char *yes(bool is) { return is ? "yes" : "no"; }
 
@@ -90,7 +52,7 @@ void archive_status_rows(struct columns *t, const sluice_v1_ArchiveStatus *s, bo
     if (s->disk_full_s != 0 || details) {
         columns_text(t, "disk full");
         columns_text(t, s->disk_full_s != 0 ? "in %.1f days, at its recent pace" : "not in sight",
-                     days_until_full(s));
+                     archive_days_until_full(s));
     }
     if (details) {
         columns_text(t, "on this disk");

@@ -6,8 +6,8 @@
 
 #include "cli/common/cli.h"
 #include "cli/print/columns.h"
+#include "serve/health/state_json.h"
 
-json_t *archive_status_json(const sluice_v1_ArchiveStatus *s);
 /* Adds rows of two cells. */
 void archive_status_rows(struct columns *t, const sluice_v1_ArchiveStatus *s, bool details);
 

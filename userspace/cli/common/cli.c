@@ -70,7 +70,7 @@ int cli_print_json(json_t *document, int code)
 {
     size_t layout = isatty(STDOUT_FILENO) ? JSON_INDENT(2) : JSON_COMPACT;
 
-    cli_json_times(document);
+    json_times_add(document);
     if (document == NULL || json_dumpf(document, stdout, layout | JSON_REAL_PRECISION(12)) < 0) {
         json_decref(document);
         return cli_error(CLI_REFUSED, "the output cannot be written");

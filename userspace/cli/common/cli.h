@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/json/json_times.h"
 #include "cli/common/ask.h"
 #include "cli/common/options.h"
 
@@ -39,10 +40,8 @@ void *cli_alloc(size_t bytes) __attribute__((malloc, returns_nonnull));
  * such a number. */
 bool cli_number(const char *text, uint64_t max, uint64_t *ret);
 
-/* Adds a text (time) for each member that is a Unix time in nanoseconds (timeNs). */
-void cli_json_times(json_t *document);
-/* Prints and releases a JSON document, with those texts. Returns code, or CLI_REFUSED if it cannot
- * be written. */
+/* Prints and releases a JSON document, with the texts of json_times_add(). Returns code, or
+ * CLI_REFUSED if it cannot be written. */
 int cli_print_json(json_t *document, int code);
 
 /* Flushes stdout. Returns code, or CLI_REFUSED after an error message if output was lost. */

@@ -49,7 +49,7 @@ static void print_line(const struct line *l, bool json)
         json_object_set_new(o, "result", json_string(l->result));
         json_object_set_new(o, "error", json_integer(l->error));
     }
-    cli_json_times(o);
+    json_times_add(o);
     (void)json_dumpf(o, stdout, JSON_COMPACT);
     json_decref(o);
     putchar('\n');

@@ -1,5 +1,5 @@
 /*
- * view.h - prints one answer of the daemon as text or as JSON: `status`, `ledger`, `xdp status`.
+ * view.h - prints one answer of the daemon as text or as JSON: `ledger`, `xdp status`.
  */
 #ifndef SLUICE_CLI_PRINT_VIEW_H
 #define SLUICE_CLI_PRINT_VIEW_H

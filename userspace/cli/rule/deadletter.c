@@ -88,12 +88,9 @@ static int print_letter(void *arg, const sluice_v1_RuleEventStep *s, const uint8
     int rc = CLI_OK;
 
     o->printed++;
-    if (o->common.json) {
-        json_t *letter = rule_step_json(s);
-
-        json_object_set_new(letter, "redriving", json_boolean(s->redriving));
-        return rule_json_print(letter, "event", rule_event_json(event, bytes, EVENT_SHAPE_FLAT));
-    }
+    if (o->common.json)
+        return rule_json_print(rule_letter_json(s), "event",
+                               rule_event_json(event, bytes, EVENT_SHAPE_FLAT));
     if (o->request.event[0] == '\0')
         rc = rule_event_print(event, bytes);
     else if (o->printed == 1)

@@ -65,21 +65,16 @@ int rule_print_history(const struct rule_options *o);
 /* rule_test.c */
 int rule_test(const struct rule_options *o);
 
-/* rule_states.c: the steps of an execution. Both return an exit code. */
+/* rule_states.c: the steps of an execution. */
 int rule_states_print(const sluice_v1_RuleHistory *h, int indent);
-/* Prints them as a list of JSON. */
-int rule_states_print_json(FILE *out, const sluice_v1_RuleHistory *h);
 
 /* rule_steps.c */
 int rule_print_trace(const struct rule_options *o);
-/* The members of a step, for JSON. */
-json_t *rule_step_json(const sluice_v1_RuleEventStep *s);
 /* Prints an event as a line for people; event may be NULL. */
 int rule_event_print(const uint8_t *event, size_t bytes);
 /* Returns an event as JSON, valid until the next call; "null" if event is NULL. */
 const char *rule_event_json(const uint8_t *event, size_t bytes, enum event_shape shape);
-/* Prints and releases an object on one line, with one more member whose value is JSON already. So
- * its numbers keep their digits. */
+/* As rule_json_write(), on one line of stdout. */
 int rule_json_print(json_t *object, const char *key, const char *value);
 
 #endif

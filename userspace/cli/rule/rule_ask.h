@@ -5,18 +5,7 @@
 #define SLUICE_CLI_RULE_ASK_H
 
 #include "cli/common/cli.h"
-
-/* Each function returns CLI_OK, or the exit code to end with. Those that are NULL are left out. */
-struct rule_answers {
-    void *arg;
-    int (*rule)(void *arg, const sluice_v1_RuleListed *rule);
-    int (*change)(void *arg, const sluice_v1_RuleChanged *change);
-    /* event: a sluice.v1.Event, or NULL if the log has forgotten it. */
-    int (*step)(void *arg, const sluice_v1_RuleEventStep *step, const uint8_t *event, size_t bytes);
-    /* It belongs to the step that comes next. */
-    void (*history)(void *arg, const sluice_v1_RuleHistory *history);
-    sluice_v1_RuleAnswer answer; /* the last one, with the letters of all */
-};
+#include "deliver/report/rule_report.h"
 
 /* With a limit, it asks until it has so many steps. Prints the daemon's note on stderr. Returns
  * CLI_OK, or an exit code after an error message on stderr. */

@@ -23,80 +23,6 @@ struct printing {
 
 /* --- a rule ----------------------------------------------------------------------------------- */
 
-static const char *state_of(const sluice_v1_RuleListed *l)
-{
-    const sluice_v1_RuleState *r = &l->state;
-
-    return !r->enabled                         ? "disabled"
-           : l->not_saving                     ? "not saving"
-           : r->is_alarm && !r->health.failing ? alarm_state_name(r->alarm.state)
-                                               : rule_health_name(&r->health);
-}
-
-static double lag_s(const sluice_v1_RuleState *r)
-{
-    const uint64_t now_ns = clock_unix_ns();
-
-    return r->health.waiting_ns != 0 && now_ns > r->health.waiting_ns
-               ? (double)(now_ns - r->health.waiting_ns) / 1e9
-               : 0;
-}
-
-static double mean_execution_s(const sluice_v1_RuleCounts *c)
-{
-    const uint64_t ended = c->executions_succeeded + c->executions_failed;
-
-    return ended > 0 ? (double)c->execution_sum_us / 1e6 / (double)ended : 0;
-}
-
-static const char *target_of(const sluice_v1_RuleListed *l, char ret[TARGET_ADDRESS_BYTES])
-{
-    struct rule_definition d;
-    struct text_fault f;
-    int e = rule_definition_parse(&d, l->definition, strlen(l->definition), &f);
-
-    snprintf(ret, TARGET_ADDRESS_BYTES, "%s", e == 0 ? d.target[ROLE_TARGET].spec.text : "?");
-    rule_definition_fini(&d);
-    return ret;
-}
-
-static json_t *rule_json(const sluice_v1_RuleListed *l)
-{
-    static const char *const breakers[] = { "closed", "open", "half open" };
-    const sluice_v1_RuleState *r = &l->state;
-    char target[TARGET_ADDRESS_BYTES];
-    json_t *o = json_pack(
-        "{s:s, s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:f}", "name",
-        r->name, "enabled", r->enabled, "state", state_of(l), "target", target_of(l, target),
-        "breaker", breakers[(unsigned)r->health.breaker % 3], "delivered",
-        (json_int_t)r->counts.delivered, "failedAttempts", (json_int_t)r->counts.failures, "failed",
-        (json_int_t)r->counts.failed, "compensated", (json_int_t)r->counts.compensated, "redriven",
-        (json_int_t)r->counts.redriven, "skips", (json_int_t)r->counts.skips, "deadLetters",
-        (json_int_t)l->letters, "redriving", (json_int_t)l->redriving, "nextIndex",
-        (json_int_t)place_index(r->place), "lagSeconds", lag_s(r));
-
-    if (strcmp(target, "flow") == 0)
-        json_object_set_new(o, "executions",
-                            json_pack("{s:I, s:I, s:I, s:f}", "started",
-                                      (json_int_t)r->counts.executions_started, "succeeded",
-                                      (json_int_t)r->counts.executions_succeeded, "failed",
-                                      (json_int_t)r->counts.executions_failed, "meanSeconds",
-                                      mean_execution_s(&r->counts)));
-    if (r->health.error_ns != 0) {
-        json_object_set_new(o, "error", json_string(r->health.error));
-        json_object_set_new(o, "errorTimeNs", json_integer((json_int_t)r->health.error_ns));
-    }
-    if (r->enabled && r->health.resumes_ns != 0)
-        json_object_set_new(o, "resumesTimeNs", json_integer((json_int_t)r->health.resumes_ns));
-    if (r->is_alarm)
-        json_object_set_new(o, "alarm",
-                            json_pack("{s:s, s:s, s:i, s:I}", "state",
-                                      alarm_state_name(r->alarm.state), "summary", r->alarm.summary,
-                                      "streak", (int)r->alarm.streak, "timeNs",
-                                      (json_int_t)r->alarm.time_ns));
-    return o;
-}
-
 static int add_row(void *arg, const sluice_v1_RuleListed *l)
 {
     struct printing *p = arg;
@@ -107,15 +33,15 @@ static int add_row(void *arg, const sluice_v1_RuleListed *l)
     if (++p->n == COLUMNS_ROWS_MAX) /* rules were deleted and made meanwhile */
         columns_print(&p->table, stdout, 0);
     columns_text(&p->table, "%s", l->state.name);
-    columns_text(&p->table, "%s", state_of(l));
+    columns_text(&p->table, "%s", rule_state_name(l));
     columns_number(&p->table, l->state.counts.delivered);
     columns_number(&p->table, l->state.counts.failed);
     columns_number(&p->table, l->letters);
     if (l->state.enabled)
-        columns_text(&p->table, "%.0f s", lag_s(&l->state));
+        columns_text(&p->table, "%.0f s", rule_lag_s(&l->state));
     else
         columns_text(&p->table, "-");
-    columns_text(&p->table, "%s", target_of(l, target));
+    columns_text(&p->table, "%s", rule_target_text(l, target));
     return CLI_OK;
 }
 
@@ -199,12 +125,12 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
 
     if (*json)
         return rule_json_print(rule_json(l), "definition", l->definition);
-    printf("name          %s\nstate         %s\n", r->name, state_of(l));
+    printf("name          %s\nstate         %s\n", r->name, rule_state_name(l));
     if (r->alarm.time_ns != 0)
         printf("recorded      %s: %s\n", cli_time(time, r->alarm.time_ns), r->alarm.summary);
     if (r->place != 0)
         printf("continues at  record %" PRIu64 ", %.0f s behind\n", place_index(r->place),
-               lag_s(r));
+               rule_lag_s(r));
     printf("delivered     %" PRIu64 " events; %" PRIu64 " attempts have failed\n",
            r->counts.delivered, r->counts.failures);
     printf("failed        %" PRIu64 " events; %" PRIu64 " were compensated, %" PRIu64 " redriven\n",
@@ -213,7 +139,7 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
         printf("executions    %" PRIu64 " started, %" PRIu64 " succeeded, %" PRIu64
                " failed; %.3f s on average\n",
                r->counts.executions_started, r->counts.executions_succeeded,
-               r->counts.executions_failed, mean_execution_s(&r->counts));
+               r->counts.executions_failed, rule_mean_execution_s(&r->counts));
     if (r->counts.skips > 0)
         printf("lost events   %" PRIu64
                " times, retention removed events before the rule had delivered them\n",

@@ -12,6 +12,7 @@
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
+#include "serve/health/state_json.h"
 #include "store/event_out.h"
 #include "store/positions.h"
 
@@ -60,43 +61,9 @@ static const struct command_line command = {
 
 /* --- what is printed -------------------------------------------------------------------------- */
 
-static const char *position_text(const sluice_v1_NamedPosition *at, char ret[64])
-{
-    if (at->index == 0)
-        return "first";
-    snprintf(ret, 64, "%" PRIu64 "-%" PRIu64 "-%" PRIu32, at->epoch, at->index, at->slot);
-    return ret;
-}
-
-static void set_lag(json_t *o, const char *key, uint64_t value)
-{
-    json_object_set_new(o, key,
-                        value == UINT64_MAX ? json_null() : json_integer((json_int_t)value));
-}
-
 static int add_json(void *list, const sluice_v1_SubscriptionEntry *e)
 {
-    const sluice_v1_NamedPosition *at = &e->position;
-    char text[64];
-    json_t *o = json_pack("{s:s, s:s, s:b}", "name", at->name, "position", position_text(at, text),
-                          "held", e->held);
-
-    if (at->shares > 1) {
-        json_object_set_new(o, "share", json_integer(at->share));
-        json_object_set_new(o, "shares", json_integer(at->shares));
-    }
-    set_lag(o, "lagEvents", e->lag_events);
-    set_lag(o, "lagBytes", e->lag_bytes);
-    json_object_set_new(o, "lagSeconds",
-                        e->lag_ns == UINT64_MAX ? json_null() : json_real((double)e->lag_ns / 1e9));
-    json_object_set_new(o, "movedTimeNs", json_integer((json_int_t)at->moved_ns));
-    if (e->held) {
-        json_object_set_new(o, "holder", json_string(at->holder));
-        json_object_set_new(o, "heldTimeNs", json_integer((json_int_t)at->held_ns));
-    }
-    if (!at->pattern_cut)
-        json_object_set_new(o, "pattern", json_string(at->pattern));
-    json_array_append_new(list, o);
+    json_array_append_new(list, subscription_json(e));
     return CLI_OK;
 }
 
@@ -110,7 +77,7 @@ static int add_row(void *table, const sluice_v1_SubscriptionEntry *e)
         columns_text(t, "%s %" PRIu32 "/%" PRIu32, at->name, at->share, at->shares);
     else
         columns_text(t, "%s", at->name);
-    columns_text(t, "%s", position_text(at, text));
+    columns_text(t, "%s", subscription_position_text(at, text));
     if (e->lag_events == UINT64_MAX) {
         for (int i = 0; i < 3; i++)
             columns_text(t, "?");

@@ -7,29 +7,6 @@
 
 #include "base/clock.h"
 
-#define NUMBER(name, n) name, (json_int_t)(n)
-
-json_t *table_status_json(const sluice_v1_TableStatus *s)
-{
-    json_t *o = json_pack("{s:s, s:s, s:I, s:b, s:I, s:I, s:I, s:I}", "location", s->location,
-                          "problem", s->problem, NUMBER("writer", s->writer), "rebuilding",
-                          s->rebuilds, NUMBER("commits", s->commits),
-                          NUMBER("writtenBytes", s->written_bytes), NUMBER("failures", s->failures),
-                          NUMBER("overtakenEntries", s->overtaken_entries));
-
-    if (s->is_loaded)
-        json_object_update_new(o, json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
-                                            NUMBER("version", s->version), NUMBER("rows", s->rows),
-                                            NUMBER("files", s->files), NUMBER("bytes", s->bytes),
-                                            NUMBER("snapshots", s->snapshots),
-                                            NUMBER("epoch", s->epoch), NUMBER("index", s->index),
-                                            NUMBER("behindEntries", s->behind_entries),
-                                            NUMBER("behindNs", s->behind_ns)));
-    if (s->is_loaded && s->committed_ns != 0)
-        json_object_set_new(o, "committedTimeNs", json_integer((json_int_t)s->committed_ns));
-    return o;
-}
-
 static void detail_rows(struct columns *t, const sluice_v1_TableStatus *s)
 {
     char n[COLUMNS_NUMBER_BYTES], time[CLI_TIME_BYTES];

@@ -6,8 +6,8 @@
 
 #include "cli/common/cli.h"
 #include "cli/print/columns.h"
+#include "serve/health/state_json.h"
 
-json_t *table_status_json(const sluice_v1_TableStatus *s);
 /* Adds rows of two cells. */
 void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool details);
 

@@ -13,14 +13,13 @@
 
 #include "base/clock.h"
 #include "cli/print/screen.h"
+#include "serve/health/problem.h"
 #include "telemetry/latency.h"
-
-#define MEMBERS_MS_MAX 500 /* a silent member delays each picture by so much */
 
 static const char about[] =
     "sluice top [--interval MS] [--once] [--json]\n"
     "\n"
-    "Shows each second what the node does: events by type, refusals by reason and sender,\n"
+    "Shows each second the node's problems, events by type, refusals by reason and sender,\n"
     "latencies, the log, and all members and regions with what they lack. q ends it.\n"
     "Where the output is no terminal, the pictures follow one another.\n";
 
@@ -81,7 +80,7 @@ void top_latency(const struct top_frame *f, struct top_latency *ret)
     const sluice_v1_Latency *now = &f->now->status.latency, *before = &f->before->status.latency;
     /* After a restart, all counts have begun anew. */
     const bool anew = f->now->status.uptime_ns < f->before->status.uptime_ns;
-    uint64_t n[LATENCY_BOUNDS + 1] = { 0 }, seen = 0;
+    uint64_t n[LATENCY_BOUNDS + 1] = { 0 };
 
     *ret = (struct top_latency){ 0 };
     for (pb_size_t i = 0; i < now->events_count && i <= LATENCY_BOUNDS; i++) {
@@ -92,15 +91,8 @@ void top_latency(const struct top_frame *f, struct top_latency *ret)
         return;
     ret->mean_ms = (double)(now->sum_ns - (anew ? 0 : before->sum_ns)) / (double)ret->events /
                    (double)NS_PER_MS;
-    for (unsigned i = 0; i <= LATENCY_BOUNDS; i++) {
-        const uint64_t bound = i < LATENCY_BOUNDS ? latency_bound_ns[i] : UINT64_MAX;
-
-        seen += n[i];
-        if (ret->p50_ns == 0 && 2 * seen >= ret->events)
-            ret->p50_ns = bound;
-        if (ret->p99_ns == 0 && 100 * seen >= 99 * ret->events)
-            ret->p99_ns = bound;
-    }
+    ret->p50_ns = latency_percentile_ns(n, 50);
+    ret->p99_ns = latency_percentile_ns(n, 99);
 }
 
 /* --- the loop -----------------------------------------------------------------------------------
@@ -110,7 +102,7 @@ static int look_take(const struct cli_options *o, struct top_look *ret)
 {
     const struct admin_request ledger = { .which = ADMIN_LEDGER };
     const struct admin_request cluster = { .which = ADMIN_CLUSTER_STATUS,
-                                           .cluster_status.timeout_ms = MEMBERS_MS_MAX };
+                                           .cluster_status = PROBLEMS_REQUEST };
     int rc;
 
     memset(ret, 0, sizeof *ret);

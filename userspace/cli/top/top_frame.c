@@ -12,6 +12,7 @@
 #include "cli/cluster/cluster.h"
 #include "cli/print/columns.h"
 #include "cli/print/feed_lines.h"
+#include "cli/print/problem_lines.h"
 #include "cli/print/refusal_table.h"
 #include "cli/top/top.h"
 
@@ -50,7 +51,8 @@ static void print_head(struct picture *p)
             s->region_name, s->role, cli_time(now, clock_unix_ns()), p->f->seconds);
 }
 
-static void print_problems(struct picture *p)
+/* A node of an earlier release has no list of them. */
+static void print_own_judgement(struct picture *p)
 {
     const struct top_look *now = p->f->now;
     json_t *problems = json_array(), *notes = json_array(), *sentence;
@@ -231,7 +233,10 @@ void top_print(const struct top_frame *f, FILE *out)
     p->f = f;
     p->out = out;
     print_head(p);
-    print_problems(p);
+    if (f->now->cluster.has_problems)
+        problem_lines_print(out, &f->now->cluster.problems, &f->now->status);
+    else
+        print_own_judgement(p);
     print_figures(p);
     print_types(p);
     feed_lines_print(&f->now->status, out);

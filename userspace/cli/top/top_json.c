@@ -81,8 +81,7 @@ json_t *top_json(const struct top_frame *f)
 {
     const sluice_v1_StatusResponse *s = &f->now->status;
     const sluice_v1_LedgerResponse *now = &f->now->ledger, *before = &f->before->ledger;
-
-    return json_pack(
+    json_t *o = json_pack(
         "{s:I, s:f, s:s, s:I, s:s, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:o, s:o, s:o, s:o}",
         "timeNs", (json_int_t)clock_unix_ns(), "seconds", f->seconds, "environment", s->environment,
         "node", (json_int_t)s->node, "role", s->role, "events",
@@ -93,4 +92,8 @@ json_t *top_json(const struct top_frame *f)
         (json_int_t)s->log_bytes, "members", members_json(&f->now->cluster), "regions",
         cluster_regions_json(&f->now->cluster), "refusals", refusals_json(now), "lines",
         feed_lines_json(s));
+
+    if (f->now->cluster.has_problems)
+        json_object_set_new(o, "problems", problems_json(&f->now->cluster.problems));
+    return o;
 }

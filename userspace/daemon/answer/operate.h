@@ -68,6 +68,9 @@ void pipeline_endpoints(const struct pipeline *p, sluice_v1_StatusResponse *r);
 /* operate_subscription.c: named subscriptions; its parts of operate(). */
 int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequest *request,
                            sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES]);
+int pipeline_subscriptions_each(struct pipeline *p,
+                                void (*each)(void *arg, const sluice_v1_SubscriptionEntry *e),
+                                void *arg, char error[ADMIN_ERROR_BYTES]);
 int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSetRequest *request,
                               const struct admin_asker *asker, sluice_v1_SubscriptionsResponse *ret,
                               char error[ADMIN_ERROR_BYTES]);
@@ -109,6 +112,16 @@ int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
                   const struct admin_asker *asker, struct admin_rule_answer *ret,
                   char error[ADMIN_ERROR_BYTES]);
 void pipeline_rules_status(struct pipeline *p, sluice_v1_StatusResponse *r);
+/* As RulesStatus.waiting_ns. */
+uint64_t pipeline_rules_waiting_ns(struct pipeline *p);
+
+/* operate_problems.c: adds the list of problems to the members' status. It may wait. */
+int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *cluster,
+                      char error[ADMIN_ERROR_BYTES]);
+
+/* view/: the HTTP server's view(), on a task's thread. */
+int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
+                  char error[ADMIN_ERROR_BYTES]);
 
 /* manifest.c: writes the manifest into done->manifest, from the other members of done. Only with
  * TLS. Returns 0, or an error if there is none, or if it could not be kept. */

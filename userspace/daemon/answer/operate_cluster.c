@@ -653,7 +653,9 @@ int pipeline_operate(void *arg, const struct admin_request *request,
     case ADMIN_SETTING_SET:
         return pipeline_set(p, &request->setting_set, asker, &ret->setting, error);
     case ADMIN_CLUSTER_STATUS:
-        return do_status(p, &request->cluster_status, &ret->status, error);
+        return do_status(p, &request->cluster_status, &ret->status, error)
+                   ?: request->cluster_status.problems ? pipeline_problems(p, &ret->status, error)
+                                                       : 0;
     case ADMIN_CLUSTER_INIT:
         return do_init(p, &request->cluster_init, &ret->done, error);
     case ADMIN_CLUSTER_CHANGE:

@@ -92,6 +92,7 @@ static void tell(struct pipeline *p, const struct positions *positions, uint32_t
            !(one && end > from))
         end += positions->at[end].shares;
     ret->more = !one && end < positions->n;
+    with_lag = with_lag && end > from;
     if (with_lag)
         open_backlog(p, &b);
     ret->subscriptions_count = (pb_size_t)(end - from);
@@ -135,6 +136,26 @@ int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequ
         tell(p, &c->positions, from, false, !request->positions_only, ret);
     }
     free(c);
+    return e;
+}
+
+int pipeline_subscriptions_each(struct pipeline *p,
+                                void (*each)(void *arg, const sluice_v1_SubscriptionEntry *e),
+                                void *arg, char error[ADMIN_ERROR_BYTES])
+{
+    sluice_v1_SubscriptionsResponse *r = malloc(sizeof *r);
+    sluice_v1_SubscriptionsRequest request = { 0 };
+    int e = r != NULL ? 0 : -ENOMEM;
+
+    for (bool more = true; e == 0 && more; more = r->more && r->subscriptions_count > 0) {
+        memset(r, 0, sizeof *r);
+        e = pipeline_subscriptions(p, &request, r, error);
+        for (pb_size_t i = 0; i < r->subscriptions_count; i++) {
+            each(arg, &r->subscriptions[i]);
+            memcpy(request.after, r->subscriptions[i].position.name, sizeof request.after);
+        }
+    }
+    free(r);
     return e;
 }
 

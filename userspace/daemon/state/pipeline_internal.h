@@ -8,6 +8,7 @@
 #include "archive/forecast.h"
 #include "net/auth/auth.h"
 #include "telemetry/ledger_file.h"
+#include "telemetry/timeline.h"
 #include "base/thread.h"
 #include "net/tls/tls.h"
 #include "telemetry/trace/exporter.h"
@@ -91,6 +92,7 @@ struct pipeline {
     struct ledger_file ledger_file;
     struct ledger ledger_before; /* earlier runs on this directory */
     uint64_t ledger_since_ns;
+    struct timeline timeline; /* the keeper fills it */
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
     struct thread keeper;
@@ -125,7 +127,9 @@ void keeper_open_ledger(struct pipeline *p);
 /* By the keeper; with `closed`, after it has ended. */
 void keeper_save_ledger(struct pipeline *p, bool closed);
 
-/* pipeline_ledger.c. Adds up the workers' ledgers and the driver's counters, each at a moment of
+/* pipeline_ledger.c. Adds this run's counts to a zeroed message; arg is the pipeline. */
+void pipeline_figures(void *arg, sluice_v1_RuleFigures *ret);
+/* Adds up the workers' ledgers and the driver's counters, each at a moment of
  * its own. ret_ports: the driver's part by interface, or NULL. */
 void pipeline_ledger(struct pipeline *p, struct ledger *ret_run,
                      struct xdp_counters ret_ports[XDP_INTERFACES_MAX]);

@@ -5,7 +5,6 @@
  * that an operator should know.
  */
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,17 +16,6 @@
 #define CERTIFICATE_DAYS_NOTE 30
 #define CERTIFICATE_DAYS_MIN  14
 #define LAG_ENTRIES_MAX       10000 /* more than what is on its way at any rate: it catches up */
-
-__attribute__((format(printf, 2, 3))) static void say(json_t *list, const char *format, ...)
-{
-    char sentence[512];
-    va_list args;
-
-    va_start(args, format);
-    vsnprintf(sentence, sizeof sentence, format, args);
-    va_end(args);
-    json_array_append_new(list, json_string(sentence));
-}
 
 const sluice_v1_NodeStatus *cluster_leader(const sluice_v1_ClusterStatusResponse *s)
 {
@@ -57,7 +45,7 @@ const char *cluster_place(char ret[CLUSTER_PLACE_BYTES], const char *address)
 }
 
 /* Problems during a failover, or after one. */
-static void judge_epochs(const sluice_v1_ClusterStatusResponse *s, json_t *problems)
+static void judge_epochs(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s);
 
@@ -67,49 +55,53 @@ static void judge_epochs(const sluice_v1_ClusterStatusResponse *s, json_t *probl
         if (!s->members[i].has_status)
             continue;
         if (strcmp(n->role, "fenced") == 0)
-            say(problems, "node %" PRIu32 " is %.400s", n->node,
-                n->note[0] != '\0' ? n->note : "fenced");
+            problem_of_node(to, PROBLEM_FENCED, n->node, "node %" PRIu32 " is %.400s", n->node,
+                            n->note[0] != '\0' ? n->note : "fenced");
         else if (leader != NULL && n->epoch != leader->epoch && n->last_index > 0)
-            say(problems, "node %" PRIu32 " is in epoch %" PRIu64 ", and the leader in %" PRIu64,
-                n->node, (uint64_t)n->epoch, (uint64_t)leader->epoch);
+            problem_of_node(to, PROBLEM_EPOCH, n->node,
+                            "node %" PRIu32 " is in epoch %" PRIu64 ", and the leader in %" PRIu64,
+                            n->node, (uint64_t)n->epoch, (uint64_t)leader->epoch);
     }
 }
 
 /* Does this member help to commit new entries? If not, adds the reason as a problem, unless another
  * message reports it. */
 static bool is_of_use(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_ClusterMember *m,
-                      json_t *problems)
+                      const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s), *n = &m->status;
 
     if (!m->has_status || strcmp(n->role, "fenced") == 0)
         return false; /* another message reports that */
     if (strcmp(n->role, "repairing") == 0 || strcmp(n->role, "waiting") == 0) {
-        say(problems, "node %" PRIu32 " is %s%s%.400s", n->node, n->role,
-            n->note[0] != '\0' ? ": " : "", n->note);
+        problem_of_node(to, PROBLEM_NODE_NOT_READY, n->node, "node %" PRIu32 " is %s%s%.400s",
+                        n->node, n->role, n->note[0] != '\0' ? ": " : "", n->note);
         return false;
     }
     /* Another message reports how far the other region is behind. */
     if (leader == NULL || !m->member.voter ||
         n->last_index + LAG_ENTRIES_MAX >= leader->commit_index)
         return true;
-    say(problems, "node %" PRIu32 " has the log to index %" PRIu64 " of %" PRIu64 ": it catches up",
-        n->node, (uint64_t)n->last_index, (uint64_t)leader->commit_index);
+    problem_of_node(to, PROBLEM_NODE_BEHIND, n->node,
+                    "node %" PRIu32 " has the log to index %" PRIu64 " of %" PRIu64
+                    ": it catches up",
+                    n->node, (uint64_t)n->last_index, (uint64_t)leader->commit_index);
     return false;
 }
 
-static void judge_voters(const sluice_v1_ClusterStatusResponse *s, json_t *problems, json_t *notes)
+static void judge_voters(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
 {
     unsigned voters = 0, answer = 0;
 
     for (pb_size_t i = 0; i < s->members_count; i++) {
-        bool counts = is_of_use(s, &s->members[i], problems) && s->members[i].member.voter;
+        bool counts = is_of_use(s, &s->members[i], to) && s->members[i].member.voter;
 
         voters += s->members[i].member.voter;
         answer += counts;
     }
     if (voters == 1) {
-        say(notes,
+        problem_say(
+            to, PROBLEM_ONE_VOTER, "",
             s->members_count == 1
                 ? "a cluster of one: no other node has what this one has"
                 : "only one node votes: repeat the `sluice cluster add` that named the others, "
@@ -117,12 +109,16 @@ static void judge_voters(const sluice_v1_ClusterStatusResponse *s, json_t *probl
         return;
     }
     if (answer <= voters / 2)
-        say(problems, "%u of %u voters are up: nothing can be committed", answer, voters);
+        problem_say(to, PROBLEM_NO_QUORUM, "", "%u of %u voters are up: nothing can be committed",
+                    answer, voters);
     else if (answer < CLUSTER_VOTERS_MIN)
-        say(problems, "%u of %u voters are up: with the loss of another nothing can be committed",
-            answer, voters);
+        problem_say(to, PROBLEM_QUORUM_AT_RISK, "",
+                    "%u of %u voters are up: with the loss of another nothing can be committed",
+                    answer, voters);
     else if (voters % 2 == 0)
-        say(notes, "%u voters survive the loss of no more nodes than %u would", voters, voters - 1);
+        problem_say(to, PROBLEM_EVEN_VOTERS, "",
+                    "%u voters survive the loss of no more nodes than %u would", voters,
+                    voters - 1);
 }
 
 /* Finds a voter whose leader does not answer here. (A standby never forgets its leader.) */
@@ -140,29 +136,33 @@ static const sluice_v1_NodeStatus *follower_of_silent(const sluice_v1_ClusterSta
 }
 
 /* A removed node hears nothing more of the cluster, so its list of members is old. */
-static void judge_members(const sluice_v1_ClusterStatusResponse *s, json_t *problems)
+static void judge_members(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s),
                                *knows = leader != NULL ? leader : follower_of_silent(s);
 
     if (knows == NULL)
-        say(problems, "no node leads: no events are accepted now");
+        problem_say(to, PROBLEM_NO_LEADER, "", "no node leads: no events are accepted now");
     else if (leader == NULL)
-        say(problems, "node %" PRIu32 " leads, says node %" PRIu32 ", and does not answer here",
-            knows->leader, knows->node);
+        problem_of_node(to, PROBLEM_LEADER_SILENT, knows->leader,
+                        "node %" PRIu32 " leads, says node %" PRIu32 ", and does not answer here",
+                        knows->leader, knows->node);
     for (pb_size_t i = 0; knows != NULL && i < s->members_count; i++) {
         bool there = false;
 
         for (pb_size_t k = 0; k < knows->members_count; k++)
             there = there || knows->members[k].node == s->members[i].member.node;
         if (!there)
-            say(problems, "node %" PRIu32 " is no member any more, says node %" PRIu32 "%s",
-                s->members[i].member.node, knows->node, leader != NULL ? ", which leads" : "");
+            problem_of_node(to, PROBLEM_NODE_REMOVED, s->members[i].member.node,
+                            "node %" PRIu32 " is no member any more, says node %" PRIu32 "%s",
+                            s->members[i].member.node, knows->node,
+                            leader != NULL ? ", which leads" : "");
     }
 }
 
 /* The first member of a zone names all others that share it. */
-static void judge_zone(const sluice_v1_ClusterStatusResponse *s, pb_size_t at, json_t *notes)
+static void judge_zone(const sluice_v1_ClusterStatusResponse *s, pb_size_t at,
+                       const struct problem_sink *to)
 {
     const char *zone = s->members[at].status.zone;
     char nodes[128] = "";
@@ -179,35 +179,41 @@ static void judge_zone(const sluice_v1_ClusterStatusResponse *s, pb_size_t at, j
                                  used > 0 ? ", " : "", m->member.node);
     }
     if (strchr(nodes, ',') != NULL)
-        say(notes, "nodes %s share the zone '%s', and may all fail together", nodes, zone);
+        problem_say(to, PROBLEM_SHARED_ZONE, "",
+                    "nodes %s share the zone '%s', and may all fail together", nodes, zone);
 }
 
-static void judge_certificate(const sluice_v1_NodeStatus *n, int64_t now_s, json_t *problems,
-                              json_t *notes)
+static void judge_certificate(const sluice_v1_NodeStatus *n, int64_t now_s,
+                              const struct problem_sink *to)
 {
     int64_t left_s = n->certificate_until_s - now_s;
 
     if (n->certificate_until_s == 0)
         return;
     if (left_s <= 0)
-        say(problems, "node %" PRIu32 ": its certificate has expired", n->node);
+        problem_of_node(to, PROBLEM_CERTIFICATE_EXPIRED, n->node,
+                        "node %" PRIu32 ": its certificate has expired", n->node);
     else if (left_s < CERTIFICATE_DAYS_NOTE * (int64_t)DAY_S)
-        say(left_s < CERTIFICATE_DAYS_MIN * (int64_t)DAY_S ? problems : notes,
-            "node %" PRIu32 ": its certificate ends in %" PRId64 " days", n->node, left_s / DAY_S);
+        problem_of_node(to,
+                        left_s < CERTIFICATE_DAYS_MIN * (int64_t)DAY_S ? PROBLEM_CERTIFICATE_ENDING
+                                                                       : PROBLEM_CERTIFICATE_DUE,
+                        n->node, "node %" PRIu32 ": its certificate ends in %" PRId64 " days",
+                        n->node, left_s / DAY_S);
 }
 
 /* The answers may be this old. By default, events that are further ahead are refused after 5 s. */
 #define CLOCK_NS_MAX (3 * (int64_t)1000000000)
 
 static void judge_clock(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_NodeStatus *n,
-                        json_t *problems)
+                        const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s);
     int64_t ahead_ns = leader == NULL ? 0 : (int64_t)(n->unix_ns - leader->unix_ns);
 
     if (ahead_ns <= CLOCK_NS_MAX && ahead_ns >= -CLOCK_NS_MAX)
         return;
-    say(problems,
+    problem_of_node(
+        to, PROBLEM_CLOCK, n->node,
         "node %" PRIu32 ": its clock is %.0f s %s that of node %" PRIu32 ", which leads; set the "
         "one that is wrong",
         n->node, (double)llabs(ahead_ns) / 1e9, ahead_ns > 0 ? "ahead of" : "behind", leader->node);
@@ -215,7 +221,7 @@ static void judge_clock(const sluice_v1_ClusterStatusResponse *s, const sluice_v
 
 /* Logs that end at the same index have the same chain, if all their entries are committed. */
 static void judge_digests(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_NodeStatus *n,
-                          json_t *problems)
+                          const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s);
 
@@ -223,10 +229,11 @@ static void judge_digests(const sluice_v1_ClusterStatusResponse *s, const sluice
         leader->commit_index != leader->last_index ||
         memcmp(n->digest, leader->digest, sizeof n->digest) == 0)
         return;
-    say(problems,
-        "node %" PRIu32 ": its log to index %" PRIu64 " is not the leader's; replace that "
-        "node (its directory, once it is stopped, can be checked by sluice log verify)",
-        n->node, (uint64_t)n->last_index);
+    problem_of_node(to, PROBLEM_LOGS_DIFFER, n->node,
+                    "node %" PRIu32 ": its log to index %" PRIu64
+                    " is not the leader's; replace that "
+                    "node (its directory, once it is stopped, can be checked by sluice log verify)",
+                    n->node, (uint64_t)n->last_index);
 }
 
 #define STILL_MS_MAX 5000 /* much longer than fetching the missing entries takes */
@@ -261,64 +268,75 @@ const char *cluster_digest_problem(char ret[CLUSTER_PROBLEM_BYTES], uint32_t nod
     return ret;
 }
 
-static void judge_log(const sluice_v1_NodeStatus *n, json_t *problems)
+static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *to)
 {
     char problem[CLUSTER_PROBLEM_BYTES];
 
     if (cluster_log_problem(problem, n->node, n->leader, n->last_index, n->still_ms,
                             n->lost_node)[0] != '\0')
-        say(problems, "%s", problem);
+        problem_of_node(to, PROBLEM_LOG_STALLED, n->node, "%s", problem);
     if (n->differs_from != 0)
-        say(problems, "%s",
-            cluster_digest_problem(problem, n->node, n->differs_from, n->differs_at));
+        problem_of_node(to, PROBLEM_LOGS_DIFFER, n->node, "%s",
+                        cluster_digest_problem(problem, n->node, n->differs_from, n->differs_at));
 }
 
-void cluster_judge(const sluice_v1_ClusterStatusResponse *s, int64_t now_s, json_t *problems,
-                   json_t *notes)
+void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now_s,
+                           const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *first = NULL;
 
-    judge_members(s, problems);
+    judge_members(s, to);
     if (s->refuses[0] != '\0')
-        say(problems, "%s", s->refuses);
+        problem_say(to, PROBLEM_REFUSING, "", "%s", s->refuses);
     for (pb_size_t i = 0; i < s->members_count; i++) {
         const sluice_v1_ClusterMember *m = &s->members[i];
         char room[BYTES_TEXT_BYTES], log[BYTES_TEXT_BYTES];
 
         if (!m->has_status) {
-            say(problems, "node %" PRIu32 " is silent: %s", m->member.node, m->sentence);
+            problem_of_node(to, PROBLEM_NODE_DOWN, m->member.node, "node %" PRIu32 " is silent: %s",
+                            m->member.node, m->sentence);
             continue;
         }
         if (m->status.disk_full)
-            say(problems, "node %" PRIu32 ": its disk is full", m->member.node);
+            problem_of_node(to, PROBLEM_DISK_FULL, m->member.node,
+                            "node %" PRIu32 ": its disk is full", m->member.node);
         else if (m->status.disk_free_bytes < m->status.log_bytes / 8)
-            say(notes, "node %" PRIu32 ": its disk has room for %s, beside a log of %s",
-                m->member.node, bytes_text(room, m->status.disk_free_bytes),
-                bytes_text(log, m->status.log_bytes));
-        judge_log(&m->status, problems);
-        judge_certificate(&m->status, now_s, problems, notes);
+            problem_of_node(to, PROBLEM_DISK_LOW, m->member.node,
+                            "node %" PRIu32 ": its disk has room for %s, beside a log of %s",
+                            m->member.node, bytes_text(room, m->status.disk_free_bytes),
+                            bytes_text(log, m->status.log_bytes));
+        judge_log(&m->status, to);
+        judge_certificate(&m->status, now_s, to);
         if (m->status.tls_refused)
-            say(problems,
-                "node %" PRIu32 ": its new files for TLS are not in use; sluice status there says "
-                "why",
-                m->member.node);
+            problem_of_node(to, PROBLEM_TLS_FILES, m->member.node,
+                            "node %" PRIu32
+                            ": its new files for TLS are not in use; sluice status there says "
+                            "why",
+                            m->member.node);
         if (m->status.archive_problem)
-            say(notes,
-                "node %" PRIu32
-                ": its archive has a problem; sluice archive status there says which",
-                m->member.node);
-        judge_clock(s, &m->status, problems);
-        judge_digests(s, &m->status, problems);
+            problem_of_node(to, PROBLEM_NODE_ARCHIVE, m->member.node,
+                            "node %" PRIu32
+                            ": its archive has a problem; sluice archive status there says which",
+                            m->member.node);
+        judge_clock(s, &m->status, to);
+        judge_digests(s, &m->status, to);
         if (m->member.voter)
-            judge_zone(s, i, notes);
+            judge_zone(s, i, to);
         if (first != NULL && strcmp(first->version, m->status.version) != 0)
-            say(notes, "node %" PRIu32 " has version %s, node %" PRIu32 " %s", first->node,
-                first->version, m->status.node, m->status.version);
+            problem_say(to, PROBLEM_VERSIONS, "",
+                        "node %" PRIu32 " has version %s, node %" PRIu32 " %s", first->node,
+                        first->version, m->status.node, m->status.version);
         first = first == NULL ? &m->status : first;
         if (m->status.change[0] != '\0')
-            say(notes, "under way: %s", m->status.change);
+            problem_say(to, PROBLEM_CHANGE, "", "under way: %s", m->status.change);
     }
-    judge_epochs(s, problems);
-    judge_voters(s, problems, notes);
-    cluster_judge_regions(s, problems);
+    judge_epochs(s, to);
+    judge_voters(s, to);
+    cluster_judge_regions(s, to);
+}
+
+void cluster_judge(const sluice_v1_ClusterStatusResponse *s, int64_t now_s, json_t *problems,
+                   json_t *notes)
+{
+    cluster_find_problems(s, now_s, &(struct problem_sink){ .problems = problems, .notes = notes });
 }

@@ -85,28 +85,25 @@ json_t *cluster_regions_json(const sluice_v1_ClusterStatusResponse *s)
     return list;
 }
 
-void cluster_judge_regions(const sluice_v1_ClusterStatusResponse *s, json_t *problems)
+void cluster_judge_regions(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s);
     struct cluster_region all[CLUSTER_REGIONS];
-    char sentence[240];
 
     cluster_regions(s, all);
     if (leader != NULL && leader->change[0] == '\0' && all[0].voters > 0 && all[1].voters > 0) {
-        snprintf(sentence, sizeof sentence,
-                 "both regions vote, and no switchover is under way: end it by sluice cluster "
-                 "switchover --to %u",
-                 all[0].answer >= all[1].answer ? 1 : 2);
-        json_array_append_new(problems, json_string(sentence));
+        problem_say(to, PROBLEM_BOTH_REGIONS_VOTE, "",
+                    "both regions vote, and no switchover is under way: end it by sluice cluster "
+                    "switchover --to %u",
+                    all[0].answer >= all[1].answer ? 1 : 2);
     }
     for (unsigned i = 0; i < CLUSTER_REGIONS; i++) {
         const struct cluster_region *r = &all[i];
 
         if (r->members == 0 || r->voters > 0 || r->answer > r->members / 2)
             continue;
-        snprintf(sentence, sizeof sentence,
-                 "%u of %u nodes of region %u answer: nothing can be durable in both regions",
-                 r->answer, r->members, i + 1);
-        json_array_append_new(problems, json_string(sentence));
+        problem_say(to, PROBLEM_REGION_DOWN, "",
+                    "%u of %u nodes of region %u answer: nothing can be durable in both regions",
+                    r->answer, r->members, i + 1);
     }
 }

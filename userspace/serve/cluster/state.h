@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "proto/admin.pb.h"
+#include "serve/health/problem.h"
 
 #define CLUSTER_VOTERS_MIN 3u /* as in cluster/wire/member.h */
 #define CLUSTER_REGIONS    2u
@@ -41,7 +42,9 @@ const char *cluster_role(const sluice_v1_ClusterMember *m);
 #define CLUSTER_PLACE_BYTES 272u
 const char *cluster_place(char ret[CLUSTER_PLACE_BYTES], const char *address);
 
-/* Adds a sentence for each problem to JSON arrays: one for problems that make the cluster
+void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now_s,
+                           const struct problem_sink *to);
+/* Adds a sentence for each of these to JSON arrays: one for problems that make the cluster
  * unhealthy, and one for notes. */
 void cluster_judge(const sluice_v1_ClusterStatusResponse *s, int64_t now_s, json_t *problems,
                    json_t *notes);
@@ -75,7 +78,7 @@ struct cluster_loss cluster_loss_of(const struct cluster_region *r,
 
 /* An object for each region, if there are two. */
 json_t *cluster_regions_json(const sluice_v1_ClusterStatusResponse *s);
-void cluster_judge_regions(const sluice_v1_ClusterStatusResponse *s, json_t *problems);
+void cluster_judge_regions(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to);
 
 /* problems and notes stay the caller's. */
 json_t *cluster_status_json(const sluice_v1_ClusterStatusResponse *s, json_t *problems,

@@ -54,6 +54,11 @@ struct http_serve_config {
     void (*authorize)(void *arg, const struct http_request *request, int fd, const struct tls *tls,
                       struct http_access *ret);
     void *authorize_arg;
+    /* Writes the JSON of a route that shows the node's state, on a task's thread. Its arg is the
+     * source's; path and query still have their escapes. Returns 0, or a negative errno with a
+     * sentence: -EINVAL and -ENOENT are the client's fault. NULL: there are no such routes. */
+    int (*view)(void *arg, const char *path, const char *query, FILE *out,
+                char error[ADMIN_ERROR_BYTES]);
     struct bucket *warehouse; /* of the Iceberg catalog; borrowed. NULL: there is no catalog */
 };
 

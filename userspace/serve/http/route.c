@@ -15,6 +15,7 @@
 #include "serve/http/query_answer.h"
 #include "serve/http/state_answer.h"
 #include "serve/http/subscribe.h"
+#include "serve/http/view_answer.h"
 
 /* --- figures and health ----------------------------------------------------------------------- */
 
@@ -186,6 +187,15 @@ static const struct route {
     { "/", http_answer_page, true, false },
     { "/page.css", http_answer_page, true, false },
     { "/page.js", http_answer_page, true, false },
+    { "/problems", http_answer_view, false, true },
+    { "/history", http_answer_view, false, true },
+    { "/rules", http_answer_view, false, true },
+    { "/rules/", http_answer_view, false, true },
+    { "/alarms", http_answer_view, false, true },
+    { "/trace/", http_answer_view, false, true },
+    { "/deadletters", http_answer_view, false, true },
+    { "/subscriptions", http_answer_view, false, true },
+    { "/archive", http_answer_view, false, true },
     { "/events", http_answer_events, false, true },
     { "/events/", answer_event, false, false },
     { "/bars", http_answer_bars, false, true },

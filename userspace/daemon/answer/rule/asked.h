@@ -67,6 +67,7 @@ int rule_list(struct asked *a);
 int rule_history(struct asked *a);
 int rule_change(struct asked *a);
 int rule_trace(struct asked *a);
+int rule_recent(struct asked *a);
 int rule_letters(struct asked *a);
 int format_list(struct asked *a);
 int format_change(struct asked *a);

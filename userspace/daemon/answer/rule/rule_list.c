@@ -146,3 +146,24 @@ void pipeline_rules_status(struct pipeline *p, sluice_v1_StatusResponse *r)
 
     (void)cluster_call(p->cluster, look, &l);
 }
+
+struct summing {
+    const struct store *store;
+    struct rules_sums sums;
+};
+
+/* On the cluster thread. */
+static void sum(void *arg)
+{
+    struct summing *s = arg;
+
+    rules_add_up(store_rules(s->store), &s->sums);
+}
+
+uint64_t pipeline_rules_waiting_ns(struct pipeline *p)
+{
+    struct summing s = { .store = p->store };
+
+    (void)cluster_call(p->cluster, sum, &s);
+    return s.sums.waiting_ns;
+}

@@ -1,0 +1,145 @@
+"""test_problems.py - a follower's list of problems, in `sluice status`, `sluice top` and over HTTP, and the routes that
+show the state behind it. tests/unit/test_problems.c has the limits that take minutes to reach.
+"""
+import json
+import urllib.error
+import urllib.request
+
+import pytest
+
+from flow_rig import flow, machine
+from kept_node import acknowledge
+from rule_rig import ingestion_id, lines, put, reaches, send
+from sluice_cluster import Cluster
+from sluice_node import WAIT_S, Stream, ev, expect, expect_equal, free_port, wait_until
+from target_servers import Webhook
+
+SECRETS = ("in-the-path", "in-the-query", "in-a-header")
+MACHINE = machine(First={"Type": "Pass", "Result": "<b>", "Next": "Last"}, Last={"Type": "Succeed"})
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global cluster, node, hook
+    cluster, hook = Cluster("problems", 3, tls=False), Webhook()
+    for m in cluster:
+        m.http = free_port()
+        m.configure({**m.keys, "http.listen": "127.0.0.1:%d" % m.http})
+    cluster.start()
+    expect_equal(get("/problems", at=cluster[1])["problems"][0]["code"], "refusing", "a node without a cluster")
+    cluster.init()
+    leader = cluster.leader()
+    node = next(m for m in cluster if m is not leader)
+
+
+def get(path, status=200, at=None):
+    try:
+        answer = urllib.request.urlopen("http://127.0.0.1:%d%s" % ((at or node).http, path), timeout=WAIT_S)
+    except urllib.error.HTTPError as e:
+        answer = e
+    with answer:
+        text = answer.read().decode()
+    expect_equal(answer.status, status, "the status of %s: %s" % (path, text))
+    expect(not any(secret in text for secret in SECRETS), path, "shows a secret:", text)
+    return json.loads(text)
+
+
+def worries(problems):
+    """Without those that depend on the machine."""
+    return [p for p in problems if p["severity"] != "info" and p["code"] != "disk_low"]
+
+
+def has(*wanted):
+    def there():
+        found = worries(get("/problems")["problems"])
+        return [found] if [(p["code"], p["subject"]) for p in found] == list(wanted) else None
+    return wait_until(there, "the problems are %s" % (wanted,))[0]
+
+
+def test_a_flow_is_shown():
+    """a healthy cluster has no problem, and a follower shows a flow's machine, executions and steps"""
+    put(node, "steps", "flow", flow(MACHINE), trace=1)
+    send(node, "flow", range(5))
+    shown = reaches(node, "steps", delivered=5)
+    has()
+    one = get("/rules/steps")
+    expect_equal((one["flow"], one["pattern"], one["condition"]), (MACHINE, {"source": ["flow"]}, None), "its parts")
+    expect_equal([r["executions"] for r in get("/rules")["rules"]], [shown["executions"]], "the list")
+    places = [ingestion_id(node, "flow", n) for n in range(5)]
+    latest = get("/rules/steps/executions")["executions"]
+    expect_equal(sorted((x["ingestionId"], x["outcome"]) for x in latest), sorted((p, "succeeded") for p in places),
+                 "executions")
+    expect_equal(get("/rules/steps/executions?limit=2")["executions"], latest[:2], "the latest two")
+    trace = get("/trace/" + places[3])["trace"]
+    expect_equal(trace, lines(node, "rule", "trace", places[3]), "the trace")
+    expect_equal(trace[0]["steps"][-1]["output"], "<b>", "the last output")
+
+
+def test_a_failing_rule_is_the_same_everywhere():
+    """a failing rule, its dead letters and an alarm are listed by a follower, without the secrets of the target"""
+    hook.answer = 500
+    target = {"webhook": hook.url + "/in-the-path?key=in-the-query", "headers": {"X-Key": "in-a-header"}}
+    put(node, "store", "hook", target, retry={"attempts": 1}, breaker={"failures": 0})
+    put(node, "quiet", None, target, alarm="nodes_down < 1 in 1s", enabled=False)
+    send(node, "hook", range(5))
+    reaches(node, "store", deadLetters=5)
+    found = has(("rule_failing", "store"), ("dead_letters", "store"))
+    expect_equal(found[1], {"severity": "warning", "code": "dead_letters", "view": "deadletters", "subject": "store",
+                            "text": "the rule store has 5 dead letters",
+                            "command": "sluice deadletter list --rule store"}, "an entry")
+    for command in (("status",), ("top", "--once", "--interval", "10")):
+        expect_equal(worries(node.json(*command)["problems"]), found, "the list of " + command[0])
+        said = node.cli(*command).stdout.decode()
+        expect(all("PROBLEM: %s\n         see: %s\n" % (p["text"], p["command"]) in said for p in found), said)
+    for p in found:
+        node.cli(*p["command"].split()[1:])
+
+    expect_equal(get("/rules/store")["target"], "webhook " + hook.url.removesuffix("/hook"), "the target")
+    expect("500" in get("/rules")["rules"][-1]["error"], "the last error")
+    expect_equal({x["outcome"] for x in get("/rules/store/executions")["executions"]}, {"dead letter"}, "deliveries")
+    first = get("/deadletters?rule=store&limit=3")
+    rest = get("/deadletters?cursor=" + first["next"])
+    expect_equal((first["deadLetters"] + rest["deadLetters"], rest["next"]), (lines(node, "deadletter", "list"), None),
+                 "two pages of dead letters")
+
+    node.insist("rule", "delete", "store", "--force")
+    hook.answer = 200
+    node.insist("rule", "enable", "quiet")
+    has(("alarm_raised", "quiet"))
+    expect_equal([(a["name"], a["state"]) for a in get("/alarms")["alarms"]], [("quiet", "alarm")], "alarms")
+    expect_equal(get("/rules/quiet")["condition"], "nodes_down < 1 in 1s", "the condition")
+    node.insist("rule", "delete", "quiet")
+    has()
+
+
+def test_subscriptions_archive_and_wrong_requests():
+    """the other routes say what the commands say, and a wrong request gets a sentence"""
+    acknowledge(node, "risk")
+    expect_equal([(s["name"], s["position"], s["lagEvents"]) for s in get("/subscriptions")["subscriptions"]],
+                 [(s["name"], s["position"], s["lagEvents"]) for s in node.json("subscription", "list")], "positions")
+    tiers = get("/archive")
+    expect_equal((set(tiers["archive"]), tiers["table"]), (set(node.json("archive", "status")), None), "the archive")
+    node.insist("subscription", "delete", "risk")
+    for path in ("/rules/none", "/rules/none/executions", "/rules/steps/", "/rules//executions", "/trace/1-999999-0",
+                 "/deadletters?rule=none"):
+        expect(get(path, 404)["error"], path)
+    for path in ("/rules/%3Cb%3E", "/rules/%zz", "/rules/" + "x" * 200, "/trace/x", "/problems?limit=1",
+                 "/deadletters?limit=0", "/deadletters?limit=501", "/deadletters?cursor=1", "/deadletters?rule=%00"):
+        expect(get(path, 400)["error"], path)
+
+
+def test_refusals_and_lost_nodes():
+    """the history has what was stored and refused, many refusals are a problem, and lost nodes come before them"""
+    with Stream(node.port) as s:
+        s.batch([ev.Event(type=ev.TRADE, source="bad", id=b"%d" % n).SerializeToString() for n in range(200)])
+    has(("many_refusals", ""))
+    history = get("/history")
+    expect_equal({len(v) for v in history.values() if isinstance(v, list)}, {len(history["timeS"])}, "the lengths")
+    expect(max(history["refusedPerS"]) > 0 and max(history["eventsPerS"]) > 0 and any(history["latencyP99Ms"]), history)
+    others = [m for m in cluster if m is not node]
+    for m in others:
+        m.kill()
+
+    def codes():
+        return [p["code"] for p in worries(get("/problems")["problems"])]
+    wait_until(lambda: codes()[:4] == ["no_leader", "no_quorum", "node_down", "node_down"], "the worst come first")

@@ -1,0 +1,197 @@
+/*
+ * test_problems.c - the limits from which a state is a problem, the order of the list, and the ring
+ * of the last hour. tests/e2e/test_problems.py has a real cluster.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "serve/health/problem.h"
+#include "telemetry/timeline.h"
+
+#define NOW_S  1800000000ull
+#define AGO(s) ((NOW_S - (s)) * NS_PER_S)
+
+static sluice_v1_ProblemList list;
+static const struct problem_sink to = { .list = &list };
+static sluice_v1_StatusResponse status;
+static sluice_v1_ClusterStatusResponse cluster;
+static struct problem_limits limits;
+
+/* The codes that were found since the last call. */
+static const char *found(void)
+{
+    static char codes[2048];
+    size_t n = 0;
+
+    codes[0] = '\0';
+    for (pb_size_t i = 0; i < list.problems_count; i++)
+        n += (size_t)snprintf(codes + n, sizeof codes - n, "%s%s", i > 0 ? " " : "",
+                              list.problems[i].code);
+    memset(&list, 0, sizeof list);
+    return codes;
+}
+
+static const char *of_node(void)
+{
+    problems_check_node(&to, &status, &cluster, &limits, AGO(0));
+    return found();
+}
+
+static int two_healthy_regions(void **state)
+{
+    memset(&cluster, 0, sizeof cluster);
+    memset(&status, 0, sizeof status);
+    limits = (struct problem_limits){ .reserve_bytes = 1000, .archive_s = 900, .table_s = 900 };
+    status.node = 1;
+    status.commit_index = status.events = 5000;
+    status.disk_free_bytes = 2000;
+    cluster.members_count = 6;
+    for (uint32_t i = 0; i < 6; i++) {
+        sluice_v1_ClusterMember *m = &cluster.members[i];
+        sluice_v1_NodeStatus *n = &m->status;
+
+        m->has_status = true;
+        m->member.node = n->node = i + 1;
+        m->member.voter = i < 3;
+        snprintf(m->member.address, sizeof m->member.address, "host:1/%u/0", i / 3 + 1);
+        snprintf(n->role, sizeof n->role, "%s", i == 0 ? "leader" : "follower");
+        snprintf(n->zone, sizeof n->zone, "%u", i);
+        n->last_index = n->persisted_index = n->commit_index = n->applied_index = 5000;
+        n->last_time_ns = AGO(0);
+        cluster.members[0].status.members[cluster.members[0].status.members_count++] = m->member;
+    }
+    return 0;
+}
+
+static void a_region_is_behind_or_down(void **state)
+{
+    assert_string_equal(of_node(), "");
+    for (unsigned i = 3; i < 6; i++) {
+        cluster.members[i].status.last_time_ns = AGO(3600);
+        cluster.members[i].status.applied_index = cluster.members[i].status.persisted_index = 4999;
+    }
+    assert_string_equal(of_node(), ""); /* the first entry after a quiet hour is on its way */
+    for (unsigned i = 3; i < 6; i++)
+        cluster.members[i].status.applied_index = cluster.members[i].status.persisted_index = 4000;
+    assert_string_equal(of_node(), "region_behind node_behind node_behind node_behind");
+    for (unsigned i = 3; i < 6; i++)
+        cluster.members[i].has_status = false;
+    assert_string_equal(of_node(), "region_down node_down node_down node_down");
+}
+
+static void disks_and_certificates_warn_before_they_end(void **state)
+{
+    status.disk_free_bytes = 1999;
+    cluster.members[1].status.certificate_until_s = NOW_S + 20 * 86400;
+    assert_string_equal(of_node(), "disk_low certificate_due");
+    status.disk_free_bytes = 2000;
+    status.archive.disk_full_s = 3600;
+    cluster.members[1].status.certificate_until_s = NOW_S + 86400;
+    assert_string_equal(of_node(), "disk_low certificate_ending");
+    status.disk_full = cluster.members[0].status.disk_full = true;
+    strcpy(status.notes[status.notes_count++], "disk full: new events are refused");
+    assert_string_equal(of_node(), "disk_full certificate_ending");
+}
+
+static void the_archive_and_the_table_are_late_or_fail(void **state)
+{
+    status.archive.is_listed = status.table.is_loaded = true;
+    status.archive.safe_ns = AGO(7200);
+    status.archive.unsafe_events = 10;
+    limits.events_due = 4990;
+    status.table.behind_entries = 1;
+    status.table.behind_ns = 900 * NS_PER_S;
+    assert_string_equal(of_node(), ""); /* the ten events are new */
+    limits.events_due = 4991;
+    status.table.behind_ns = 901 * NS_PER_S;
+    assert_string_equal(of_node(), "archive_behind table_behind");
+    strcpy(status.archive.problem, "no");
+    strcpy(status.table.problem, "no");
+    cluster.members[0].status.archive_problem = true;
+    status.gaps.gaps = 1;
+    strcpy(status.notes[status.notes_count++], "no XDP");
+    strcpy(status.notes[status.notes_count++], "tree: it differs");
+    assert_string_equal(of_node(), "proofs archive_failing table_failing gaps_open note");
+}
+
+static void rules_and_subscriptions_stall_after_a_minute(void **state)
+{
+    static sluice_v1_SubscriptionEntry e = { .lag_events = 1, .lag_ns = 61 * NS_PER_S };
+    sluice_v1_RuleState r = { .enabled = true, .health.waiting_ns = AGO(60) };
+
+    e.position.moved_ns = AGO(1); /* it catches up */
+    problems_check_rule(&to, &r, 0, AGO(0));
+    problems_check_subscription(&to, &e, AGO(0));
+    problems_check_refusals(&to, 99, 0);
+    problems_check_refusals(&to, 100, 10000);
+    assert_string_equal(found(), "");
+    r.health.waiting_ns = e.position.moved_ns = AGO(61);
+    problems_check_refusals(&to, 100, 9900);
+    problems_check_subscription(&to, &e, AGO(0));
+    problems_check_rule(&to, &r, 0, AGO(0));
+    assert_string_equal(found(), "rule_behind subscription_stalled many_refusals");
+    r.enabled = false;
+    problems_check_rule(&to, &r, 1, AGO(0));
+    assert_string_equal(found(), "dead_letters");
+}
+
+static void a_full_list_keeps_the_worst_as_valid_text(void **state)
+{
+    json_t *json;
+
+    for (unsigned i = 0; i < 60; i++)
+        problem_say(&to, PROBLEM_RULE_FAILING, "r", "%u \xff\x1b", i);
+    problem_say(&to, PROBLEM_NO_LEADER, "", "first");
+    problem_say(&to, PROBLEM_NOTE, "", "last");
+    json = problems_json(&list);
+    assert_int_equal(json_array_size(json), 48);
+    assert_int_equal(list.left_out, 14);
+    assert_string_equal(list.problems[0].text, "first");
+    assert_string_equal(list.problems[47].text, "46 ??");
+    json_decref(json);
+    (void)found();
+}
+
+static void the_timeline_keeps_the_last_hour(void **state)
+{
+    static struct timeline t;
+    struct timeline_counts c = { .lag_ns = UINT64_MAX };
+    json_t *json;
+
+    for (uint64_t i = 1; i <= 1000; i++) {
+        c.unix_ns = c.monotonic_ns = i * TIMELINE_STEP_S * NS_PER_S;
+        c.log_events = c.figures.events = 50 * i;
+        timeline_add(&t, &c);
+        if (i == 100)
+            assert_int_equal(timeline_log_events_ago(&t, 900), 0);
+    }
+    json = timeline_json(&t);
+    assert_int_equal(json_array_size(json_object_get(json, "timeS")), 720);
+    assert_int_equal(json_integer_value(json_array_get(json_object_get(json, "timeS"), 0)), 1405);
+    assert_true(json_real_value(json_array_get(json_object_get(json, "eventsPerS"), 719)) == 10);
+    assert_true(json_is_null(json_array_get(json_object_get(json, "latencyP99Ms"), 0)));
+    assert_true(json_is_null(json_array_get(json_object_get(json, "lagSeconds"), 0)));
+    assert_true(timeline_last_minute(&t, TIMELINE_EVENTS) == 600);
+    assert_int_equal(timeline_log_events_ago(&t, 900), 50000 - 9000);
+    json_decref(json);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_region_is_behind_or_down, two_healthy_regions),
+        cmocka_unit_test_setup(disks_and_certificates_warn_before_they_end, two_healthy_regions),
+        cmocka_unit_test_setup(the_archive_and_the_table_are_late_or_fail, two_healthy_regions),
+        cmocka_unit_test(rules_and_subscriptions_stall_after_a_minute),
+        cmocka_unit_test(a_full_list_keeps_the_worst_as_valid_text),
+        cmocka_unit_test(the_timeline_keeps_the_last_hour),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,217 @@
+/*
+ * checks.c - decides which states of a node, a rule or a subscription are problems.
+ *
+ * The state of rules and subscriptions comes from the log, so followers find their problems, too.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/output/bytes_text.h"
+#include "serve/cluster/state.h"
+
+#define BEHIND_S        10u  /* of a node or a region */
+#define BEHIND_ENTRIES  100u /* fewer may be on their way, after a quiet time of any length */
+#define STALLED_S       60u  /* of a rule or a subscription */
+#define FLOW_STALLED_S  600u /* an execution may take five minutes by default */
+#define DISK_FULL_S     (6u * 3600u)
+#define REFUSED_MIN     100
+#define REFUSED_PERCENT 1
+
+static uint64_t age_s(uint64_t then_ns, uint64_t now_ns)
+{
+    return then_ns != 0 && now_ns > then_ns ? (now_ns - then_ns) / NS_PER_S : 0;
+}
+
+static const char *plural(uint64_t n) { return n == 1 ? "" : "s"; }
+
+/* Returns the place of a node's problem in the list, or the list's length. */
+static pb_size_t find(const sluice_v1_ProblemList *l, const char *code, uint32_t node)
+{
+    char subject[16];
+    pb_size_t at = 0;
+
+    snprintf(subject, sizeof subject, "%" PRIu32, node);
+    while (at < l->problems_count && (strcmp(l->problems[at].code, code) != 0 ||
+                                      strcmp(l->problems[at].subject, subject) != 0))
+        at++;
+    return at;
+}
+
+static bool has(const struct problem_sink *to, const char *code, uint32_t node)
+{
+    return find(to->list, code, node) < to->list->problems_count;
+}
+
+static void check_lags(const struct problem_sink *to, const sluice_v1_ClusterStatusResponse *c)
+{
+    const sluice_v1_NodeStatus *leader = cluster_leader(c);
+    struct cluster_region regions[CLUSTER_REGIONS];
+
+    for (pb_size_t i = 0; i < c->members_count; i++) {
+        const sluice_v1_NodeStatus *n = &c->members[i].status;
+        const struct cluster_lag lag = cluster_lag_of(n, c->members[i].has_status ? leader : NULL);
+
+        if (lag.entries > BEHIND_ENTRIES && lag.seconds > BEHIND_S &&
+            !has(to, "node_behind", n->node))
+            problem_of_node(to, PROBLEM_NODE_BEHIND, n->node,
+                            "node %" PRIu32 " is %.0f s behind the leader", n->node, lag.seconds);
+    }
+    cluster_regions(c, regions);
+    for (unsigned i = 0; i < CLUSTER_REGIONS && leader != NULL; i++) {
+        const struct cluster_loss loss = cluster_loss_of(&regions[i], leader);
+
+        if (loss.entries > BEHIND_ENTRIES && loss.seconds > BEHIND_S)
+            problem_say(to, PROBLEM_REGION_BEHIND, "",
+                        "region %u is behind: a failover to it would lose the events of %.0f s",
+                        i + 1, loss.seconds);
+    }
+}
+
+static void check_disk(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
+                       uint64_t reserve_bytes)
+{
+    const uint64_t full_s = s->archive.disk_full_s;
+    char a[BYTES_TEXT_BYTES], b[BYTES_TEXT_BYTES];
+
+    if (s->disk_full || s->commit_index == 0 || has(to, "disk_low", s->node))
+        return;
+    if (s->disk_free_bytes / 2 < reserve_bytes)
+        problem_of_node(to, PROBLEM_DISK_LOW, s->node,
+                        "node %" PRIu32 ": its disk has %s free, and events are refused below %s",
+                        s->node, bytes_text(a, s->disk_free_bytes), bytes_text(b, reserve_bytes));
+    else if (full_s != 0 && full_s < DISK_FULL_S)
+        problem_of_node(to, PROBLEM_DISK_LOW, s->node,
+                        "node %" PRIu32 ": its disk is full in %" PRIu64 " min, at its recent pace",
+                        s->node, full_s / 60);
+}
+
+static void check_archive_and_table(const struct problem_sink *to,
+                                    const sluice_v1_StatusResponse *s,
+                                    const struct problem_limits *limits, uint64_t now_ns)
+{
+    const sluice_v1_ArchiveStatus *a = &s->archive;
+    const sluice_v1_TableStatus *t = &s->table;
+    const uint64_t archived_s = age_s(a->safe_ns ?: s->retention.held_ns, now_ns);
+
+    if (a->problem[0] != '\0')
+        problem_say(to, PROBLEM_ARCHIVE_FAILING, "", "the archive: %s", a->problem);
+    else if (a->is_listed && s->events - a->unsafe_events < limits->events_due &&
+             archived_s > limits->archive_s)
+        problem_say(to, PROBLEM_ARCHIVE_BEHIND, "",
+                    "the bucket has nothing of the last %" PRIu64 " min, and lacks %" PRIu64
+                    " event%s",
+                    archived_s / 60, a->unsafe_events, plural(a->unsafe_events));
+    if (t->problem[0] != '\0')
+        problem_say(to, PROBLEM_TABLE_FAILING, "", "the table: %s", t->problem);
+    else if (t->is_loaded && t->behind_entries > 0 && t->behind_ns / NS_PER_S > limits->table_s)
+        problem_say(to, PROBLEM_TABLE_BEHIND, "", "the table is %llu min behind the log",
+                    t->behind_ns / NS_PER_S / 60);
+}
+
+static bool begins(const char *text, const char *with)
+{
+    return strncmp(text, with, strlen(with)) == 0;
+}
+
+static void check_notes(const struct problem_sink *to, const sluice_v1_StatusResponse *s)
+{
+    for (pb_size_t i = 0; i < s->notes_count; i++) {
+        const char *note = s->notes[i];
+        const bool of_proofs = begins(note, "tree:") || begins(note, "checkpoint");
+
+        if (!begins(note, "disk full:") || !has(to, "disk_full", s->node))
+            problem_say(to, of_proofs ? PROBLEM_PROOFS : PROBLEM_NOTE, "", "%s", note);
+    }
+}
+
+/* The node's own sentence about its archive replaces the one that sends operators to it. */
+static void drop_own_archive(sluice_v1_ProblemList *l, uint32_t node)
+{
+    const pb_size_t at = find(l, "node_archive", node);
+
+    if (at < l->problems_count)
+        memmove(&l->problems[at], &l->problems[at + 1],
+                (size_t)(--l->problems_count - at) * sizeof *l->problems);
+}
+
+void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
+                         const sluice_v1_ClusterStatusResponse *cluster,
+                         const struct problem_limits *limits, uint64_t now_ns)
+{
+    if (s->error[0] != '\0')
+        problem_of_node(to, PROBLEM_NODE_FAILED, s->node, "%s", s->error);
+    if (cluster->members_count > 0)
+        cluster_find_problems(cluster, (int64_t)(now_ns / NS_PER_S), to);
+    else if (s->refuses[0] != '\0')
+        problem_say(to, PROBLEM_REFUSING, "", "%s", s->refuses);
+    drop_own_archive(to->list, s->node);
+    check_lags(to, cluster);
+    check_disk(to, s, limits->reserve_bytes);
+    check_archive_and_table(to, s, limits, now_ns);
+    if (s->gaps.gaps > 0)
+        problem_say(to, PROBLEM_GAPS, "",
+                    "%" PRIu32 " open gap%s, with %" PRIu64 " missing batch%s", s->gaps.gaps,
+                    plural(s->gaps.gaps), s->gaps.missing, s->gaps.missing == 1 ? "" : "es");
+    for (pb_size_t i = 0; i < s->lines_count; i++) {
+        const sluice_v1_FeedLine *l = &s->lines[i];
+
+        if (l->problem[0] != '\0')
+            problem_say(to, PROBLEM_FEED_DOWN, "", "line %s of the feed %s: %s", l->line, l->feed,
+                        l->problem);
+    }
+    if (s->retention.clock[0] != '\0')
+        problem_of_node(to, PROBLEM_CLOCK, s->node, "%s", s->retention.clock);
+    check_notes(to, s);
+}
+
+void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleState *r,
+                         uint64_t letters, uint64_t now_ns)
+{
+    const bool is_flow = r->lists_unfinished || r->counts.executions_started > 0;
+    const char *what = r->is_alarm ? "alarm" : is_flow ? "flow" : "rule";
+    const uint64_t behind_s = age_s(r->health.waiting_ns, now_ns);
+
+    if (letters > 0)
+        problem_say(to, PROBLEM_DEAD_LETTERS, r->name, "the %s %s has %" PRIu64 " dead letter%s",
+                    what, r->name, letters, plural(letters));
+    if (!r->enabled)
+        return;
+    if (r->alarm.state == sluice_v1_RuleAlarm_State_ALARM)
+        problem_say(to, PROBLEM_ALARM, r->name, "the alarm %s is raised: %s", r->name,
+                    r->alarm.summary);
+    if (r->health.failing || r->health.breaker != sluice_v1_RuleHealth_Breaker_CLOSED)
+        problem_say(to, PROBLEM_RULE_FAILING, r->name, "the %s %s is failing: %s", what, r->name,
+                    r->health.error);
+    else if (behind_s > (is_flow ? FLOW_STALLED_S : STALLED_S))
+        problem_say(to, PROBLEM_RULE_BEHIND, r->name, "the %s %s is %" PRIu64 " s behind", what,
+                    r->name, behind_s);
+}
+
+void problems_check_subscription(const struct problem_sink *to,
+                                 const sluice_v1_SubscriptionEntry *e, uint64_t now_ns)
+{
+    const sluice_v1_NamedPosition *at = &e->position;
+    const uint64_t still_s = age_s(at->moved_ns, now_ns);
+    char share[48] = "";
+
+    if (e->lag_events == 0 || e->lag_events == UINT64_MAX || e->lag_ns / NS_PER_S <= STALLED_S ||
+        still_s <= STALLED_S)
+        return;
+    if (at->shares > 1)
+        snprintf(share, sizeof share, " (share %" PRIu32 "/%" PRIu32 ")", at->share, at->shares);
+    problem_say(to, PROBLEM_SUBSCRIPTION_STALLED, at->name,
+                "the subscription %s%s has not moved for %" PRIu64 " min, and is %" PRIu64
+                " event%s behind: %s",
+                at->name, share, still_s / 60, e->lag_events, plural(e->lag_events),
+                e->held ? "its program acknowledges nothing" : "no program reads it");
+}
+
+void problems_check_refusals(const struct problem_sink *to, double refused, double taken)
+{
+    if (refused >= REFUSED_MIN && refused * 100 >= (refused + taken) * REFUSED_PERCENT)
+        problem_say(to, PROBLEM_REFUSALS, "",
+                    "this node has refused or dropped about %.0f events and datagrams in the last "
+                    "minute, %.0f %% of all",
+                    refused, refused * 100 / (refused + taken));
+}

@@ -1,0 +1,21 @@
+/*
+ * state_json.h - the JSON that the commands and the HTTP port both give of a node's parts.
+ *
+ * Thread:  any; no state. JSON belongs to the caller.
+ */
+#ifndef SLUICE_SERVE_HEALTH_STATE_JSON_H
+#define SLUICE_SERVE_HEALTH_STATE_JSON_H
+
+#include <jansson.h>
+
+#include "proto/admin.pb.h"
+
+double archive_days_until_full(const sluice_v1_ArchiveStatus *s);
+json_t *archive_status_json(const sluice_v1_ArchiveStatus *s);
+json_t *table_status_json(const sluice_v1_TableStatus *s);
+
+/* Returns ret, or "first". */
+const char *subscription_position_text(const sluice_v1_NamedPosition *at, char ret[64]);
+json_t *subscription_json(const sluice_v1_SubscriptionEntry *e);
+
+#endif
