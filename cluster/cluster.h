@@ -89,7 +89,8 @@ struct cluster_common {
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
     _Atomic uint16_t old_member; /* one that is not known to speak PEER_VERSION_FLOWS, or 0 */
-    _Atomic uint16_t member_without_bars; /* the same for PEER_VERSION_BARS */
+    _Atomic uint16_t member_without_bars;  /* the same for PEER_VERSION_BARS */
+    _Atomic uint16_t member_without_audit; /* and for PEER_VERSION_AUDIT */
     _Atomic bool
         takes_ranges; /* all members are known to speak PEER_VERSION_GAPS; with peering only */
 };
@@ -263,6 +264,9 @@ struct cluster_config {
      * May be NULL. */
     void (*begun)(void *arg);
     void *begun_arg;
+    /* Answers from the node's sample of refusals, on the cluster thread. May be NULL. */
+    void (*refused)(void *arg, const sluice_v1_RefusedFilter *f, sluice_v1_RefusedPage *ret);
+    void *refused_arg;
 };
 
 /* The changes that an operator may ask of the leader, one at a time. If a change ends early, its
@@ -456,6 +460,10 @@ int cluster_ask_node(struct cluster *c, uint16_t node, const sluice_v1_NodeReque
  * is false, and sentence says why. Returns how many members there are, or 0 if this node belongs to
  * no cluster. */
 int cluster_members(struct cluster *c, uint64_t timeout_ns,
+                    sluice_v1_Member member[CLUSTER_MEMBERS_MAX],
+                    sluice_v1_NodeReply ret[CLUSTER_MEMBERS_MAX]);
+/* The same for any request. The reply of a member that does not answer it has a sentence. */
+int cluster_ask_all(struct cluster *c, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
                     sluice_v1_Member member[CLUSTER_MEMBERS_MAX],
                     sluice_v1_NodeReply ret[CLUSTER_MEMBERS_MAX]);
 /* The status of this node, also if it belongs to no cluster. ret_connected_ns may be NULL. It gets

@@ -74,6 +74,14 @@ _Static_assert(sizeof(struct block_range) == 112, "stored");
 
 /* desc.session_flags: the low four bits are the session. DESC_RETRY: see store/dedupe/dedupe.h. */
 enum { DESC_ID_ASSIGNED = 0x10, DESC_RETRY = 0x20 };
+/* Its two high bits say how the event came; 0: that was not recorded. Older readers ignore them. */
+enum {
+    DESC_ARRIVAL_SHIFT = 6,
+    DESC_ARRIVAL = 0xc0,
+    DESC_NATIVE = 0x40, /* over UDP or TCP */
+    DESC_HTTP = 0x80,   /* in our own form */
+    DESC_MAPPED = 0xc0, /* over HTTP, through a mapping or as an entry of PutEvents */
+};
 
 struct block_desc {
     struct key128 key;

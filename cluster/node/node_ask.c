@@ -367,7 +367,7 @@ static void all_ask(void *arg)
         ask_run(s->ask[i]);
 }
 
-int cluster_members(struct cluster *c, uint64_t timeout_ns,
+int cluster_ask_all(struct cluster *c, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
                     sluice_v1_Member member[CLUSTER_MEMBERS_MAX],
                     sluice_v1_NodeReply ret[CLUSTER_MEMBERS_MAX])
 {
@@ -384,13 +384,13 @@ int cluster_members(struct cluster *c, uint64_t timeout_ns,
         if (a == NULL)
             break;
         *a = (struct ask){ .c = c, .timeout_ns = timeout_ns, .node = (uint16_t)all.member[i].node };
-        a->request.which_body = sluice_v1_NodeRequest_status_tag;
+        a->request = *request;
         start.ask[start.n++] = a;
     }
     e = cluster_call(c, all_ask, &start);
     for (unsigned i = 0; i < start.n; i++) {
         struct ask *a = start.ask[i];
-        bool there;
+        bool there, has_answered = false;
 
         member[i] = all.member[i];
         ret[i] = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
@@ -399,12 +399,22 @@ int cluster_members(struct cluster *c, uint64_t timeout_ns,
         pthread_mutex_unlock(&c->lock);
         if (there) {
             ret[i] = a->reply;
+            has_answered = e == 0 && a->status == 0;
             free(a);
         }
-        if (!ret[i].has_status && ret[i].sentence[0] == '\0')
+        if (!has_answered && ret[i].sentence[0] == '\0')
             snprintf(ret[i].sentence, sizeof ret[i].sentence, "no answer");
     }
     return e < 0 ? e : (int)start.n;
+}
+
+int cluster_members(struct cluster *c, uint64_t timeout_ns,
+                    sluice_v1_Member member[CLUSTER_MEMBERS_MAX],
+                    sluice_v1_NodeReply ret[CLUSTER_MEMBERS_MAX])
+{
+    static const sluice_v1_NodeRequest status = { .which_body = sluice_v1_NodeRequest_status_tag };
+
+    return cluster_ask_all(c, &status, timeout_ns, member, ret);
 }
 
 struct all_heard {

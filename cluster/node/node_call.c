@@ -440,6 +440,21 @@ static void do_barrier(const struct node_caller *to)
         read_index_ask(to->c, answer_index, kept);
 }
 
+/* Refused bytes may be anybody's data, so only members get them. */
+static void do_refused(const struct node_caller *to, const sluice_v1_RefusedFilter *filter)
+{
+    const struct cluster_config *config = &to->c->config;
+    sluice_v1_NodeReply reply = { .has_refused = true };
+
+    if (to->ask == NULL && !to->remote.member) {
+        node_refuse(to, -EACCES, "only members may ask for refusals");
+        return;
+    }
+    if (config->refused != NULL)
+        config->refused(config->refused_arg, filter, &reply.refused);
+    node_answer(to, 0, &reply);
+}
+
 void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
 {
     sluice_v1_NodeReply reply = sluice_v1_NodeReply_init_zero;
@@ -479,6 +494,9 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         break;
     case sluice_v1_NodeRequest_begins_tag:
         do_begins(to, &request->body.begins);
+        break;
+    case sluice_v1_NodeRequest_refused_tag:
+        do_refused(to, &request->body.refused);
         break;
     case sluice_v1_NodeRequest_digest_tag:
         digests_answer(to, request->body.digest.index);

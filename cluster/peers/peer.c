@@ -148,6 +148,7 @@ static void peers_tell_workers(const struct peers *p)
 {
     const uint16_t node = peers_lacking(p, PEER_VERSION_FLOWS);
     const uint16_t without_bars = peers_lacking(p, PEER_VERSION_BARS);
+    const uint16_t without_audit = peers_lacking(p, PEER_VERSION_AUDIT);
     const bool takes_ranges = peers_lacking(p, PEER_VERSION_GAPS) == 0;
     struct cluster_common *to;
 
@@ -158,6 +159,8 @@ static void peers_tell_workers(const struct peers *p)
         atomic_store_explicit(&to->old_member, node, memory_order_relaxed);
     if (atomic_load_explicit(&to->member_without_bars, memory_order_relaxed) != without_bars)
         atomic_store_explicit(&to->member_without_bars, without_bars, memory_order_relaxed);
+    if (atomic_load_explicit(&to->member_without_audit, memory_order_relaxed) != without_audit)
+        atomic_store_explicit(&to->member_without_audit, without_audit, memory_order_relaxed);
     if (atomic_load_explicit(&to->takes_ranges, memory_order_relaxed) != takes_ranges)
         atomic_store_explicit(&to->takes_ranges, takes_ranges, memory_order_relaxed);
 }

@@ -120,6 +120,9 @@ ingest:
   # For how many sources the rates per source are kept; a power of two. Allowed: 1024 to
   # 1048576.
   sources_max: 65536
+  # How many first bytes of a refused event are kept in memory for `sluice refused`, which
+  # shows them to admins only. 0: none. Allowed: 0 to 256.
+  refused_bytes_max: 128
   # Multicast feeds by name, each with 1 to 4 named lines that carry the same datagrams. An
   # interface other than lo needs insecure: true and udp.allow. An example:
   #   equities:

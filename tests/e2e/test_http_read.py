@@ -221,7 +221,8 @@ def test_described():
     """openapi.json describes each path, parameter and answer"""
     api = get("/openapi.json")
     examples = {"calendar": "us_equities", "conditions": "cta", "listing-venue": "XNYS", "vwap": "true",
-                "fill": "false", "producer": "feed-1", "skip": 1,
+                "fill": "false", "producer": "feed-1", "skip": 1, "reason": "bad_request", "address": "127.0.0.1",
+                "identity": "feed-1", "id": "t-1", "transport": "http",
                 "from": "2020-01-01", "to": "now", "time-zone": "UTC", "where": '{"symbol": ["SYM1"]}',
                 "as-of": "9999999",
                 "type": "trade", "timeout": "10", "scan-max": "1000000", "limit": "3", "source": "feed-1",

@@ -14,6 +14,13 @@
 
 #include "net/admin_frame.h"
 
+static int next_request(int which)
+{
+    while (++which < ADMIN_REQUEST_BODY_MAX && !admin_request_is_known((uint32_t)which)) {
+    }
+    return which;
+}
+
 static struct admin_request request_of(enum admin_request_body which)
 {
     struct admin_request r = { .which = which };
@@ -66,7 +73,7 @@ static void every_request_comes_back_as_it_went(void **state)
 {
     int which;
 
-    for (which = ADMIN_STATUS; which <= ADMIN_REQUEST_BODY_MAX; which++) {
+    for (which = ADMIN_STATUS; which <= ADMIN_REQUEST_BODY_MAX; which = next_request(which)) {
         struct admin_request r = request_of(which), back;
         uint8_t frame[ADMIN_REQUEST_ENCODED_MAX];
         size_t head, body;
@@ -86,7 +93,7 @@ static void a_request_cut_anywhere_is_waited_for_and_never_taken(void **state)
 {
     int which;
 
-    for (which = ADMIN_STATUS; which <= ADMIN_REQUEST_BODY_MAX; which++) {
+    for (which = ADMIN_STATUS; which <= ADMIN_REQUEST_BODY_MAX; which = next_request(which)) {
         struct admin_request r = request_of(which), back;
         uint8_t frame[ADMIN_REQUEST_ENCODED_MAX];
         size_t head = 0, body = 0, cut;

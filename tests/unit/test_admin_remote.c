@@ -144,13 +144,12 @@ static const struct {
     { ADMIN_ARCHIVE, false },
     { ADMIN_GAPS, true },
     { ADMIN_GAPS_ACCEPT, false },
+    { ADMIN_WHY, true },
     { ADMIN_TABLE, false },
 };
 
 #define BRIEF_S  8 /* a slow machine must have connected by then */
 #define REQUESTS (sizeof requests / sizeof *requests)
-
-_Static_assert(REQUESTS == ADMIN_REQUEST_BODY_MAX, "every request is here");
 
 static void start_with_events(struct fixture *x)
 {
@@ -162,7 +161,11 @@ static void start_with_events(struct fixture *x)
 static void an_admin_may_ask_for_all(void **state)
 {
     struct fixture *x = *state;
+    size_t known = 0;
 
+    for (uint32_t which = 1; which <= ADMIN_REQUEST_BODY_MAX; which++)
+        known += admin_request_is_known(which);
+    assert_int_equal(known, REQUESTS);
     start_with_events(x);
     atomic_store(&x->fake.xdp.tap_ready, 1);
     for (size_t i = 0; i < REQUESTS; i++) {

@@ -70,7 +70,7 @@ static bool id_bytes(sluice_v1_GetRequest *r, const char *text)
     return true;
 }
 
-static int get_request(sluice_v1_GetRequest *r, const char *id, const char *source)
+int get_request(sluice_v1_GetRequest *r, const char *id, const char *source)
 {
     struct ingestion_id place;
 

@@ -38,6 +38,8 @@ static const struct command {
     { "deadletter", deadletter_main,
       "lists, redrives or drops the events that rules have given up" },
     { "get", get_main, "prints one event by its id" },
+    { "why", why_main, "tells what has happened to an event, also to one that is not stored" },
+    { "refused", refused_main, "lists recent refusals, with their senders and first bytes" },
     { "pattern", pattern_main, "tests event patterns, and explains why an event does not match" },
     { "index", index_main, "checks or rebuilds the files by which queries find events" },
     { "log", log_main, "checks a log on disk; lists operators' commands and removed events" },

@@ -196,12 +196,15 @@ struct config_feeds {
     struct config_line line[CONFIG_LINES_MAX];
 };
 
+#define CONFIG_REFUSED_BYTES_MAX 256u
+
 struct config_ingest {
     uint32_t workers; /* 0: see config_workers() */
     struct config_addresses address;
     uint32_t port;
     bool insecure;
     uint32_t sources_max; /* that per-source rates remember; a power of two */
+    uint32_t refused_bytes_max;
     struct config_feeds feeds;
     uint32_t feed_window; /* datagrams; a power of two */
     uint32_t feed_wait_ms;

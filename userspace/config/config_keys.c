@@ -136,6 +136,10 @@ const struct config_key config_keys[] = {
       "authenticated." },
     { "ingest.sources_max", TYPE_NUMBER, AT(ingest.sources_max), 1024, 1048576, "65536",
       "For how many sources the rates per source are kept; a power of two." },
+    { "ingest.refused_bytes_max", TYPE_NUMBER, AT(ingest.refused_bytes_max), 0,
+      CONFIG_REFUSED_BYTES_MAX, "128",
+      "How many first bytes of a refused event are kept in memory for `sluice refused`, which "
+      "shows them to admins only. 0: none." },
     { "ingest.feeds", TYPE_FEEDS, AT(ingest.feeds), NONE, "{}",
       "Multicast feeds by name, each with 1 to 4 named lines that carry the same datagrams. An "
       "interface other than lo needs insecure: true and udp.allow. An example:\n"

@@ -81,6 +81,11 @@ void pipeline_fail(void *arg, const char *sentence)
 }
 
 /* Cluster thread: the workers can be started. */
+static void on_refused(void *arg, const sluice_v1_RefusedFilter *f, sluice_v1_RefusedPage *ret)
+{
+    refusal_sample_find(arg, f, ret);
+}
+
 static void on_begun(void *arg)
 {
     struct pipeline *p = arg;
@@ -209,6 +214,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .version = SLUICE_VERSION,
         .begun = on_begun,
         .begun_arg = p,
+        .refused = on_refused,
+        .refused_arg = &p->refused,
     };
     struct cluster_app app;
     char sentence[LOG_ERROR_BYTES] = "";
@@ -310,6 +317,7 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
             .auth = p->auth,
             .traces = exporter_pool(p->exporter, i),
             .feed_producers = &p->feed_producers,
+            .refused = &p->refused,
             .take_reader = take_reader,
             .take_reader_arg = p,
             .take_http = pipeline_http_take,
@@ -482,6 +490,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
         p->link[i].wake.fd = p->bus_signal.wake.fd = -1;
     pthread_mutex_init(&p->policy_lock, NULL);
     pthread_mutex_init(&p->snapshot_lock, NULL);
+    refusal_sample_init(&p->refused, config->ingest.refused_bytes_max);
     pthread_mutex_init(&p->retention_lock, NULL);
     pthread_mutex_init(&p->files_lock, NULL);
     snprintf(p->log_dir, sizeof p->log_dir, "%s/log", config->data.dir);
@@ -624,6 +633,7 @@ void pipeline_stop(struct pipeline *p)
     archive_access_close(p->access);
     pthread_mutex_destroy(&p->policy_lock);
     pthread_mutex_destroy(&p->snapshot_lock);
+    refusal_sample_fini(&p->refused);
     pthread_mutex_destroy(&p->retention_lock);
     pthread_mutex_destroy(&p->files_lock);
     free(p);

@@ -59,6 +59,7 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
         auth_renew(h->auth);
     verdict = auth_identify(h->auth, &client, token.at, token.bytes, clock_unix_ns(), &who, &fault);
     ret->status = http_bearer_status(verdict, token, &why);
+    ret->is_admin = ret->status == 0 && (who.roles & ROLE_ADMIN) != 0;
     if (ret->status != 0)
         deny(ret, ret->status, why);
     else if ((who.roles & ROLE_READER) == 0)

@@ -374,6 +374,10 @@ static void turn(struct worker *w)
         atomic_load_explicit(&cluster_common(w->link)->old_member, memory_order_relaxed);
     w->stages.member_without_bars =
         atomic_load_explicit(&cluster_common(w->link)->member_without_bars, memory_order_relaxed);
+    w->stages.arrival = atomic_load_explicit(&cluster_common(w->link)->member_without_audit,
+                                             memory_order_relaxed) == 0
+                            ? DESC_NATIVE
+                            : 0;
     control(w);
     watch_flood(w);
     (void)blocks_collect(w);
@@ -466,6 +470,7 @@ int worker_open(struct worker **ret, const struct worker_config *config, char er
     w->wc = *config;
     w->config = config->config;
     w->link = config->link;
+    w->refusals->sample = config->refused;
     sem_init(&w->loop->begun, 0, 0);
     sem_init(&w->loop->snapshot.done, 0, 0);
     pthread_mutex_init(&w->loop->snapshot.lock, NULL);

@@ -45,6 +45,7 @@ struct worker_config {
     struct auth *auth;            /* NULL: none; the same */
     struct trace_pool *traces;    /* NULL: no tracing; the same */
     struct feed_producers *feed_producers; /* NULL: no producer is tracked; the same */
+    struct refusal_sample *refused;        /* NULL: single refusals are not kept; the same */
     /* Takes a connection whose client wants to read events, with its TLS or NULL, the Unix time
      * when its token ends, and the body of its Subscribe. Returns 0. After a negative errno, the
      * worker still owns the connection. */

@@ -93,10 +93,13 @@ static const pb_msgdesc_t *request_fields(uint32_t which)
         [ADMIN_GAPS] = sluice_v1_GapsRequest_fields,
         [ADMIN_GAPS_ACCEPT] = sluice_v1_GapsAcceptRequest_fields,
         [ADMIN_TABLE] = sluice_v1_TableRequest_fields,
+        [ADMIN_WHY] = sluice_v1_WhyRequest_fields,
     };
 
     return which < sizeof fields / sizeof *fields ? fields[which] : NULL;
 }
+
+bool admin_request_is_known(uint32_t which) { return request_fields(which) != NULL; }
 
 int admin_request_decode(struct admin_request *ret, const uint8_t *message, size_t bytes)
 {

@@ -56,8 +56,11 @@ enum admin_request_body {
     ADMIN_GAPS = 23,
     ADMIN_GAPS_ACCEPT = 24,
     ADMIN_TABLE = 25,
+    ADMIN_WHY = 33,
 };
-#define ADMIN_REQUEST_BODY_MAX ADMIN_TABLE
+#define ADMIN_REQUEST_BODY_MAX ADMIN_WHY
+/* Not all numbers up to that are in use. */
+bool admin_request_is_known(uint32_t which);
 
 /* Field numbers of AdminResponse. */
 enum admin_response_body {
@@ -83,8 +86,9 @@ enum admin_response_body {
     ADMIN_BODY_ARCHIVE = 22,
     ADMIN_BODY_GAPS = 23,
     ADMIN_BODY_TABLE = 24,
+    ADMIN_BODY_WHY = 33,
 };
-#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_TABLE
+#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_WHY
 
 struct admin_request {
     enum admin_request_body which;
@@ -113,6 +117,7 @@ struct admin_request {
         sluice_v1_GapsRequest gaps;
         sluice_v1_GapsAcceptRequest gaps_accept;
         sluice_v1_TableRequest table;
+        sluice_v1_WhyRequest why;
     };
 };
 

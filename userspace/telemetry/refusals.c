@@ -12,18 +12,21 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "config/config.h"
+#include "telemetry/refusal_sample.h"
 
 #define REPORT_ROW_NS      (60 * NS_PER_S)
 #define REPORT_INTERVAL_NS (10 * NS_PER_S) /* of all rows together ... */
 #define DATAGRAM_ROW_NS    NS_PER_MS /* a flood from forged addresses makes no more rows ... */
 #define BURST              16u       /* ... each after so many at once */
+#define SAMPLE_NS          (10 * NS_PER_MS) /* between two of a sender's rows in the sample ... */
+#define SAMPLE_BURST       (REFUSAL_SAMPLE_MAX / 4) /* ... after its whole part of it at once */
 
 _Static_assert(pb_arraysize(sluice_v1_LedgerResponse, refusals) == REFUSALS_MAX, "one size");
 _Static_assert(pb_membersize(sluice_v1_Refusal, address) >= INET6_ADDRSTRLEN, "an address fits");
 
-static bool rate_allows(uint64_t *tat_ns, uint64_t now_ns, uint64_t interval_ns)
+static bool rate_allows(uint64_t *tat_ns, uint64_t now_ns, uint64_t interval_ns, uint32_t burst)
 {
-    if (*tat_ns >= now_ns + BURST * interval_ns)
+    if (*tat_ns >= now_ns + burst * interval_ns)
         return false;
     *tat_ns = (*tat_ns > now_ns ? *tat_ns : now_ns) + interval_ns;
     return true;
@@ -45,28 +48,30 @@ static void plain_copy(char *to, size_t cap, const void *text, size_t bytes)
 
 #define COPY(to, text) plain_copy((to), sizeof(to), (text), (text) != NULL ? strlen(text) : 0)
 
-/* The place for a new row. */
-static uint32_t place_find(struct refusals *t, uint64_t sender, bool is_datagram)
+uint32_t refusal_place_take(struct refusal_place *place, uint32_t *n, uint32_t max,
+                            struct refusal_place row)
 {
     enum { ALL, SENDER, DATAGRAMS, GROUPS };
-    uint32_t rows[GROUPS] = { 0 }, oldest[GROUPS] = { 0 };
+    uint32_t rows[GROUPS] = { 0 }, oldest[GROUPS] = { 0 }, at;
 
-    for (uint32_t i = 0; i < t->n; i++) {
-        const bool is_in[GROUPS] = { true, t->sender[i] == sender,
-                                     is_datagram && strcmp(t->row[i].transport, "udp") == 0 };
+    for (uint32_t i = 0; i < *n; i++) {
+        const bool is_in[GROUPS] = { true, place[i].sender == row.sender,
+                                     row.is_datagram && place[i].is_datagram };
 
         for (unsigned g = 0; g < GROUPS; g++) {
-            if (is_in[g] && (rows[g]++ == 0 || t->row[i].last_ns < t->row[oldest[g]].last_ns))
+            if (is_in[g] && (rows[g]++ == 0 || place[i].used < place[oldest[g]].used))
                 oldest[g] = i;
         }
     }
-    return rows[SENDER] >= REFUSALS_MAX / 4      ? oldest[SENDER]
-           : rows[DATAGRAMS] >= REFUSALS_MAX / 2 ? oldest[DATAGRAMS]
-           : t->n == REFUSALS_MAX                ? oldest[ALL]
-                                                 : t->n++;
+    at = rows[SENDER] >= max / 4      ? oldest[SENDER]
+         : rows[DATAGRAMS] >= max / 2 ? oldest[DATAGRAMS]
+         : *n == max                  ? oldest[ALL]
+                                      : (*n)++;
+    place[at] = row;
+    return at;
 }
 
-static void row_begin(sluice_v1_Refusal *row, const struct refusal *r, uint64_t now_unix_ns)
+void refusal_row_begin(sluice_v1_Refusal *row, const struct refusal *r, uint64_t now_unix_ns)
 {
     *row = (sluice_v1_Refusal){ .first_ns = now_unix_ns };
     config_address_text(&r->ip, row->address);
@@ -74,6 +79,7 @@ static void row_begin(sluice_v1_Refusal *row, const struct refusal *r, uint64_t 
     COPY(row->identity, r->identity);
     COPY(row->reason, r->reason);
     COPY(row->member, r->member);
+    COPY(row->message, r->message);
     plain_copy(row->source, sizeof row->source, r->source, r->source_bytes);
 }
 
@@ -82,28 +88,30 @@ const sluice_v1_Refusal *refusals_add(struct refusals *t, const struct refusal *
 {
     const uint64_t sender = hash_more(XXH3_64bits(&r->ip, sizeof r->ip), r->identity);
     uint64_t key = XXH3_64bits_withSeed(r->source, r->source_bytes, sender);
+    const bool is_datagram = strcmp(r->transport, "udp") == 0;
     uint32_t i = 0;
 
     assert(r->transport != NULL && r->reason != NULL && t->n <= REFUSALS_MAX);
+    if (t->sample != NULL && rate_allows(&t->sample_tat_ns[is_datagram][sender % REFUSALS_RATES],
+                                         now_ns, SAMPLE_NS, SAMPLE_BURST))
+        refusal_sample_add(t->sample, r, sender, now_unix_ns);
     key = hash_more(hash_more(hash_more(key, r->transport), r->reason), r->member);
     while (i < t->n && t->key[i] != key)
         i++;
     if (i == t->n) {
-        const bool is_datagram = strcmp(r->transport, "udp") == 0;
-
-        if (is_datagram && !rate_allows(&t->datagram_tat_ns, now_ns, DATAGRAM_ROW_NS))
+        if (is_datagram && !rate_allows(&t->datagram_tat_ns, now_ns, DATAGRAM_ROW_NS, BURST))
             return NULL;
-        i = place_find(t, sender, is_datagram);
+        i = refusal_place_take(t->place, &t->n, REFUSALS_MAX,
+                               (struct refusal_place){ sender, 0, is_datagram });
         t->key[i] = key;
-        t->sender[i] = sender;
         t->report_ns[i] = 0;
-        row_begin(&t->row[i], r, now_unix_ns);
+        refusal_row_begin(&t->row[i], r, now_unix_ns);
     }
     t->row[i].count++;
-    t->row[i].last_ns = now_unix_ns;
+    t->place[i].used = t->row[i].last_ns = now_unix_ns;
     COPY(t->row[i].message, r->message);
     if (r->is_reported || now_ns < t->report_ns[i] ||
-        !rate_allows(&t->report_tat_ns, now_ns, REPORT_INTERVAL_NS))
+        !rate_allows(&t->report_tat_ns, now_ns, REPORT_INTERVAL_NS, BURST))
         return NULL;
     t->report_ns[i] = now_ns + REPORT_ROW_NS;
     return &t->row[i];

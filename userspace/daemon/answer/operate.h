@@ -123,6 +123,11 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
 int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
                   char error[ADMIN_ERROR_BYTES]);
 
+/* why/: the life of an event, and single refusals; their part of operate(). */
+int pipeline_why(struct pipeline *p, const sluice_v1_WhyRequest *request,
+                 const struct admin_asker *asker, struct admin_rule_answer *ret,
+                 char error[ADMIN_ERROR_BYTES]);
+
 /* manifest.c: writes the manifest into done->manifest, from the other members of done. Only with
  * TLS. Returns 0, or an error if there is none, or if it could not be kept. */
 int manifest_of_failover(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,

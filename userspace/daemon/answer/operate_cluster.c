@@ -680,6 +680,8 @@ int pipeline_operate(void *arg, const struct admin_request *request,
         return pipeline_gaps(p, &request->gaps, &ret->gaps, error);
     case ADMIN_GAPS_ACCEPT:
         return pipeline_gaps_accept(p, &request->gaps_accept, asker, &ret->gaps, error);
+    case ADMIN_WHY:
+        return pipeline_why(p, &request->why, asker, &ret->rule, error);
     case ADMIN_RULE:
         return pipeline_rule(p, &request->rule, asker, &ret->rule, error);
     default:

@@ -25,6 +25,7 @@
 #include "store/committed.h"
 #include "store/retention/plan.h"
 #include "table/table.h"
+#include "telemetry/refusal_sample.h"
 
 #define FULL_DISK_S         3u /* between two looks at whether a follower is stuck on a full disk */
 #define RETENTION_S         60u /* between two looks at what the log does not keep */
@@ -65,6 +66,7 @@ struct pipeline {
     struct bus_signal bus_signal;
     struct bus *bus;
     struct limits limits;
+    struct refusal_sample refused;
     struct feeds *multicast;    /* NULL: there are none */
     struct tls_context *tls;    /* NULL: no TLS anywhere */
     struct exporter *exporter;  /* of traces; NULL: off */

@@ -342,6 +342,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     }
     request.events = e->n;
     request.event_bytes = e->bytes;
+    request.arrival = x->is_put_events || x->form.format[0] != '\0' ? DESC_MAPPED : DESC_HTTP;
     request.batch = sequence_of(w, e->encoded, e->producer, e->seq, false);
     if (x->is_put_events) {
         request.is_retry = call.is_retry;

@@ -324,6 +324,7 @@ static bool wrong_event(struct reading *x, const char *text, size_t at, const ch
 
     x->ret->event = x->ret->n + 1;
     x->ret->line = line_of(text, at);
+    x->ret->at = (uint32_t)at;
     return refuse(x->ret, 400, "%s%s", error,
                   names_option ? ". In a URL, --NAME VALUE is ?NAME=VALUE" : "");
 }
@@ -345,6 +346,7 @@ static bool object_read(struct reading *x, const char *text, size_t bytes, size_
             return true;
         }
         x->ret->line = line_of(text, begin);
+        x->ret->at = (uint32_t)begin;
         return false;
     }
     id_bytes = x->key.bytes > 0 ? id_make(x, x->ret->n, id) : 0;
@@ -515,7 +517,7 @@ void http_events_read(struct http_reader *r, const struct http_form *form, const
     bool good = true;
 
     assert(key.bytes <= HTTP_KEY_BYTES_MAX && bytes <= r->body_bytes_max);
-    ret->n = ret->bytes = ret->status = ret->event = ret->line = ret->left_out = 0;
+    ret->n = ret->bytes = ret->status = ret->event = ret->line = ret->at = ret->left_out = 0;
     ret->member[0] = '\0';
     ret->has_arrival_times = false;
     r->used = 0;

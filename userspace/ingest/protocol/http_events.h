@@ -75,6 +75,7 @@ struct http_events {
     unsigned status; /* 0, or what to answer */
     uint32_t event;  /* the wrong one, from 1; 0: none of them */
     uint32_t line;   /* where it begins, from 1; 0: not known */
+    uint32_t at;     /* the same in bytes of the body, from 0, which it is if that is not known */
     char error[FORM_ERROR_BYTES_MAX];
     char
         member[sizeof((struct mapping_fault *)0)->member]; /* at fault; "": the error may name it */

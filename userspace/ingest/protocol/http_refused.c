@@ -9,9 +9,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json/json_check.h"
+#include "base/json/json_scan.h"
+#include "base/json/json_span.h"
 #include "import/event_form.h"
+#include "ingest/protocol/http_exchange.h"
 #include "ingest/transport/refused.h"
 #include "net/http/http_response.h"
+
+#define OBJECT_BYTES_MAX 2048u /* a longer event is not searched for its source and id */
 
 /* The sentences of import/ begin with `NAME: `, or say that there is no field or member "NAME".
  * Returns true for the latter. */
@@ -45,8 +51,9 @@ static void values_remove(const char *error, char ret[FORM_ERROR_BYTES_MAX])
                  last > first ? last + 1 : "");
 }
 
-void http_refused(struct worker *w, const struct connection *c, unsigned status, const char *member,
-                  const char *error)
+/* r has what is known of the body. */
+static void note(struct worker *w, const struct connection *c, unsigned status, const char *member,
+                 const char *error, struct refusal r)
 {
     char reason[40], found[FORM_NAME_BYTES_MAX + 1], message[FORM_ERROR_BYTES_MAX];
     const bool quotes_name = member_find(error, found);
@@ -55,8 +62,61 @@ void http_refused(struct worker *w, const struct connection *c, unsigned status,
     for (char *at = reason; *at != '\0'; at++)
         *at = *at == ' ' ? '_' : (char)tolower((uint8_t)*at);
     values_remove(error, message);
-    refused_on(w, c,
-               (struct refusal){ .reason = reason,
-                                 .member = member != NULL && member[0] != '\0' ? member : found,
-                                 .message = quotes_name ? error : message });
+    r.reason = reason;
+    r.member = member != NULL && member[0] != '\0' ? member : found;
+    r.message = quotes_name ? error : message;
+    refused_on(w, c, r);
+}
+
+void http_refused(struct worker *w, const struct connection *c, unsigned status, const char *member,
+                  const char *error)
+{
+    note(w, c, status, member, error, (struct refusal){ 0 });
+}
+
+/* Returns the length of a member that is a text or a number, or 0. */
+static uint32_t name_find(struct json_slice object, const char *name, char *room,
+                          const uint8_t **ret)
+{
+    const struct json_slice s = json_member(object, name, strlen(name));
+    const struct value v = s.at != NULL ? json_value(s, room) : (struct value){ 0 };
+
+    *ret = (const uint8_t *)v.text;
+    return v.kind == VALUE_TEXT || v.kind == VALUE_NUMBER ? v.bytes : 0;
+}
+
+/* Finds source and id, if r->data begins with a JSON object that is well-formed. */
+static void names_find(struct refusal *r, char room[2][OBJECT_BYTES_MAX])
+{
+    const char *text = (const char *)r->data;
+    const size_t bytes = r->bytes < OBJECT_BYTES_MAX ? r->bytes : OBJECT_BYTES_MAX;
+    struct json_span span = { 0 };
+    size_t end = 0, at;
+
+    if (bytes == 0 || text[0] != '{' || json_span(&span, text, bytes, &end) != JSON_SPAN_DONE ||
+        json_check(text, end, &at) != NULL)
+        return;
+    r->bytes = (uint32_t)end;
+    r->named_source_bytes =
+        name_find((struct json_slice){ text, text + end }, "source", room[0], &r->named_source);
+    r->id_bytes = name_find((struct json_slice){ text, text + end }, "id", room[1], &r->id);
+}
+
+void http_refused_events(struct worker *w, const struct connection *c,
+                         const struct http_exchange *x)
+{
+    const struct http_events *e = &w->http->events;
+    char room[2][OBJECT_BYTES_MAX];
+    struct refusal r = { 0 };
+
+    if (x->state == HTTP_ADMIT && x->form.coding == CODING_NONE) {
+        const uint32_t bytes = x->body_end - x->body_at;
+        const bool is_event = !x->is_put_events && e->event != 0 && e->at < bytes;
+
+        r.data = connection_in(w, c) + x->body_at + (is_event ? e->at : 0);
+        r.bytes = bytes - (is_event ? e->at : 0);
+        if (is_event)
+            names_find(&r, room);
+    }
+    note(w, c, e->status, e->member, e->error, r);
 }

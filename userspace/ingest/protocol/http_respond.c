@@ -78,7 +78,7 @@ static void refusal_write(struct worker *w, struct connection *c, struct http_ex
 
     w->ledger.frames_malformed++;
     if (!x->is_noted)
-        http_refused(w, c, e->status, e->member, e->error);
+        http_refused_events(w, c, x);
     connection_write(w, c, (const uint8_t *)reply, n);
     request_end(w, c, x);
     if (!keep_alive)

@@ -157,6 +157,10 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
         count_too_large(w, r->events);
         admit_refused(w, &request, sluice_v1_Reason_BATCH_TOO_LARGE);
     } else {
+        const uint8_t usual = w->stages.arrival;
+
+        if (usual != 0 && r->arrival != 0)
+            w->stages.arrival = r->arrival;
         w->stages.history = c->history;
         w->stages.extra_is_checked = r->extra_is_checked;
         w->stages.is_retry = r->is_retry;
@@ -165,6 +169,7 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
         sender_begin(w, c, r->events);
         sequence_admit(w, &r->batch, r->events, &request);
         w->stages.history = w->stages.is_retry = w->stages.extra_is_checked = false;
+        w->stages.arrival = usual;
     }
     if (late)
         admit_late_end(w);

@@ -21,6 +21,7 @@ struct tcp_request {
     uint32_t event_bytes;
     uint32_t answer_bytes; /* the room that its answer needs in the output */
     uint8_t durability;    /* enum Durability */
+    uint8_t arrival;       /* DESC_HTTP or DESC_MAPPED; 0: neither */
     bool extra_is_checked; /* as in struct stages */
     bool too_large;        /* there are more events than a request may have: it is refused */
     bool is_retry;         /* its events may be stored already, with other times of arrival */

@@ -63,7 +63,7 @@ static void event_add(const struct stages *s, struct block *b, const struct even
         .bytes = (uint16_t)bytes,
         .type = ev->type,
         .session_flags = (uint8_t)(ev->session | (ev->id_assigned ? DESC_ID_ASSIGNED : 0) |
-                                   (s->is_retry ? DESC_RETRY : 0)),
+                                   (s->is_retry ? DESC_RETRY : 0) | s->arrival),
         .symbol_hash = hash_symbol(ev->symbol.bytes > 0 ? (const void *)ev->symbol.data : "",
                                    ev->symbol.bytes),
     };

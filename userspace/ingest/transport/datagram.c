@@ -27,12 +27,24 @@ void datagram_count(struct worker *w, enum datagram_drop reason, uint32_t n)
     w->ledger.datagram_drop[reason] += n;
 }
 
+/* The bytes of a datagram that a ring drops are its whole frame. */
+static void note_refusal(struct worker *w, enum datagram_drop reason, const struct datagram *d)
+{
+    const struct slice payload =
+        d->packet != NULL ? (struct slice){ d->packet->udp + 8, d->packet->payload_bytes }
+                          : d->bytes;
+
+    refused_from(w, &(struct origin){ NULL, *datagram_sender(d) },
+                 (struct refusal){ .reason = datagram_drop_name(reason),
+                                   .data = payload.data,
+                                   .bytes = payload.bytes });
+}
+
 void datagram_discard(struct worker *w, enum datagram_drop reason, const struct datagram *d)
 {
     datagram_count(w, reason, 1);
     if (SENDERS_FAULTS >> reason & 1 && (d->packet != NULL || d->peer != NULL))
-        refused_from(w, &(struct origin){ NULL, *datagram_sender(d) },
-                     (struct refusal){ .reason = datagram_drop_name(reason) });
+        note_refusal(w, reason, d);
     if ((atomic_load_explicit(&w->tap->mask, memory_order_relaxed) >> reason & 1) != 0)
         tap_sample(w, reason, d);
 }

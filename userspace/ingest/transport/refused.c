@@ -109,5 +109,9 @@ void refused_event(struct worker *w, const struct origin *from, const struct eve
                                    .member = member_of(ev),
                                    .message = message,
                                    .source = ev->source.data,
-                                   .source_bytes = ev->source.bytes });
+                                   .source_bytes = ev->source.bytes,
+                                   .id = ev->id.data,
+                                   .id_bytes = ev->id.bytes,
+                                   .data = ev->raw.data,
+                                   .bytes = ev->raw.bytes });
 }

@@ -50,7 +50,7 @@ static bool is_change(const struct admin_request *r)
 static bool is_read(const struct admin_request *r)
 {
     return r->which == ADMIN_READ_POINT || r->which == ADMIN_CLUSTER_STATUS ||
-           r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS;
+           r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS || r->which == ADMIN_WHY;
 }
 
 static bool is_switchover(const struct admin_request *r)
@@ -130,6 +130,8 @@ static int operation_start(struct admin_answerer *a, struct admin_connection *c,
     o->source = &a->source;
     o->wake = a->tasks.wake;
     o->request = *r;
+    if (r->which == ADMIN_WHY)
+        o->request.why.filter.with_bytes = c->role != CERTIFICATE_READER;
     o->asker.uid = c->uid;
     memcpy(o->asker.name, c->name, sizeof o->asker.name);
     o->asker.wanted = &o->wanted;
@@ -214,6 +216,9 @@ static void send_answer(struct admin_connection *c, const struct admin_operation
     case ADMIN_GAPS:
     case ADMIN_GAPS_ACCEPT:
         connection_reply(c, true, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, &o->answer.gaps);
+        break;
+    case ADMIN_WHY:
+        connection_reply_bytes(c, ADMIN_BODY_WHY, o->answer.rule.data, o->answer.rule.bytes);
         break;
     case ADMIN_RULE:
         connection_reply_bytes(c, ADMIN_BODY_RULE, o->answer.rule.data, o->answer.rule.bytes);

@@ -40,6 +40,7 @@ struct http_access {
     char error[160];   /* why it may not */
     char headers[512]; /* whole lines, which end with CR LF, for any answer; may be "" */
     uint64_t until_s;  /* Unix time when its permission ends; 0: it does not */
+    bool is_admin;
 };
 
 struct http_serve_config {

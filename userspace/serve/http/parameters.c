@@ -18,7 +18,6 @@
 #define EXCHANGE_ZONE "America/New_York"
 #define TIMEOUT_S     60u
 #define TIMEOUT_S_MAX 86400u
-#define PREFIX        "/events/"
 
 #define COUNT_OF(a) (sizeof(a) / sizeof((a)[0]))
 
@@ -546,7 +545,9 @@ int parameters_subscribe(sluice_v1_Subscribe *ret, struct http_output *ret_outpu
 int event_path_read(struct event_path *ret, struct http_text path,
                     char error[PARAMETERS_ERROR_BYTES])
 {
-    const char *at = path.at + strlen(PREFIX), *end = path.at + path.bytes;
+    const char *at = (const char *)memchr(path.at + 1, '/', path.bytes - 1) + 1;
+    const char *end = path.at + path.bytes;
+    const int route = (int)(at - path.at);
     const char *slash = memchr(at, '/', (size_t)(end - at));
     struct http_text first = { at, (size_t)((slash != NULL ? slash : end) - at) };
     struct http_text id = { slash != NULL ? slash + 1 : end,
@@ -558,8 +559,9 @@ int event_path_read(struct event_path *ret, struct http_text path,
     if (slash == NULL) {
         if (http_unescape(first, false, text, sizeof text) < 0 ||
             ingestion_id_parse(&ret->place, text) < 0)
-            return REFUSE(error, "an event is /events/SOURCE/ID, or its place in the log, like "
-                                 "/events/1-42-7");
+            return REFUSE(error,
+                          "an event is %.*sSOURCE/ID, or its place in the log, like %.*s1-42-7",
+                          route, path.at, route, path.at);
         return 0;
     }
     if (http_unescape(first, false, ret->source, sizeof ret->source) <= 0)

@@ -73,7 +73,7 @@ struct gaps_parameters {
 int parameters_gaps(struct gaps_parameters *ret, const struct parameters_from *from,
                     char error[PARAMETERS_ERROR_BYTES]);
 
-/* /events/1-42-7, or /events/SOURCE/ID as in `sluice get`. */
+/* /events/1-42-7, or /events/SOURCE/ID as in `sluice get`; the same below /why/. */
 struct event_path {
     char source[65]; /* "": the place counts */
     uint8_t id[64];

@@ -16,6 +16,7 @@
 #include "serve/http/state_answer.h"
 #include "serve/http/subscribe.h"
 #include "serve/http/view_answer.h"
+#include "serve/http/why_answer.h"
 
 /* --- figures and health ----------------------------------------------------------------------- */
 
@@ -182,6 +183,8 @@ static const struct route {
     { "/openapi.json", answer_openapi, true, false },
     { "/cluster", http_answer_cluster, false, true },
     { "/refusals", http_answer_refusals, false, false },
+    { "/refused", http_answer_refused, false, true },
+    { "/why/", http_answer_why, false, true },
     { "/gaps", http_answer_gaps, false, false },
     { "/settings", http_answer_settings, false, false },
     { "/", http_answer_page, true, false },
