@@ -7,9 +7,10 @@ import time
 import pytest
 import requests
 
+from archive_rig import EAGER, freed
 from kept_node import subscribed
 from rule_rig import QUICK, put, reaches, send
-from sluice_cluster import Cluster
+from sluice_cluster import Cluster, Pki
 from sluice_node import WAIT_S, WORK, Node, Stream, expect, expect_equal, free_port, trade, wait_until
 from target_servers import Webhook
 
@@ -146,6 +147,36 @@ def test_pruned():
     place = get("/why/feed/1")["ingestionId"]
     node.cli("log", "prune", "--before", get("/why/web/own")["ingestionId"].split("-")[1], "--yes")
     expect_equal(node.json("why", place, code=1)["verdict"], "expired", place)
+
+
+def test_tiers():
+    """an event that only the bucket has is found by its id, with its flow and its row in the table"""
+    flow = os.path.join(WORK, "flow.json")
+    with open(flow, "w", encoding="utf-8") as f:
+        json.dump({"StartAt": "No", "States": {"No": {"Type": "Fail", "Error": "Rejected"}}}, f)
+    with Node("tiers", **EAGER, archive__url=os.path.join(WORK, "bucket"), table__url=os.path.join(WORK, "lake"),
+              table__delay_s_max=1) as kept:
+        kept.insist("rule", "set", "check", "--pattern", '{"source": ["feed"]}', "--target", "flow:" + flow)
+        send(kept, "feed", [1])
+        reaches(kept, "check", deadLetters=1)
+        freed(kept, int(kept.json("why", "feed", "1")["ingestionId"].split("-")[1]))
+        why = wait_until(lambda: (told := kept.json("why", "feed", "1"))["inTable"] and told, "the table has it")
+    expect_equal((why["tier"], why["durable"]["nodes"][0]["state"], why["received"]["transport"]),
+                 ("bucket", "archived", "native"), why)
+    expect("check (flow): failed" in story(why, "rule") and "Rejected" in story(why, "rule"), why)
+
+
+def test_roles_over_tls():
+    """a reader's certificate gets the refusal without its bytes"""
+    pki, address = Pki("roles-pki"), "127.0.0.1:%d" % free_port()
+    ca, cert, key = pki.node(1).values()
+    with Node("roles", tls__ca=ca, tls__cert=cert, tls__key=key, admin__listen=address) as secure:
+        with Stream(secure.port) as s:
+            s.batch([trade("feed", b"old", when=1)])
+        for role in "reader", "admin":
+            ca, cert, key = pki.client(role, role).values()
+            row, = refused("--address", address, "--ca", ca, "--cert", cert, "--key", key, at=secure)
+            expect_equal((row["id"], row["bytes"] is None), ("old", role == "reader"), row)
 
 
 def test_cluster():

@@ -1,5 +1,5 @@
 /*
- * why.c - `sluice why` and `sluice refused`: print what the node tells of an event, and of refusals.
+ * why.c - `sluice why` and `sluice refused`: print what a node tells of events and refusals.
  */
 #include <stdio.h>
 #include <string.h>

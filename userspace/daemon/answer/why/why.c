@@ -270,7 +270,10 @@ static int tell_event(struct why *w, const struct admin_asker *asker, char error
         tell_unknown_id(w);
         return 0;
     }
-    e = e ?: committed_open(&w->log, p->cluster, p->store, p->log_dir) ?: tell_place(w, by_id, asker);
+    if (e == 0)
+        e = committed_open(&w->log, p->cluster, p->store, p->log_dir);
+    if (e == 0)
+        e = tell_place(w, by_id, asker);
     return e < 0 ? refuse(error, e, "the log cannot be read: %s", tiers_strerror(e)) : 0;
 }
 
