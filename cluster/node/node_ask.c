@@ -87,6 +87,8 @@ static uint16_t ask_lacks(const struct ask *a)
         return peers_lacking(a->c->peers, PEER_VERSION_FLOWS);
     if (strncmp(r->body.setting.key, "gaps.", 5) == 0)
         return peers_lacking(a->c->peers, PEER_VERSION_GAPS);
+    if (strncmp(r->body.setting.key, "audit.", 6) == 0)
+        return peers_lacking(a->c->peers, PEER_VERSION_AUDIT);
     if (strcmp(r->body.setting.key, "log.packs") == 0)
         return peers_lacking(a->c->peers, PEER_VERSION_PACKS);
     return strncmp(r->body.setting.key, "risk.", 5) == 0

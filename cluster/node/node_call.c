@@ -382,7 +382,8 @@ static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n
 }
 
 /* Readers overlook an entry that they cannot read. */
-static void do_signed(const struct node_caller *to, const uint8_t *bytes, size_t n)
+static void do_proof_or_trail(const struct node_caller *to, enum log_type type,
+                              const uint8_t *bytes, size_t n)
 {
     const uint16_t lacking = peers_lacking(to->c->peers, PEER_VERSION_AUDIT);
 
@@ -390,16 +391,16 @@ static void do_signed(const struct node_caller *to, const uint8_t *bytes, size_t
     if (!node_leads(to))
         return;
     if (n == 0)
-        node_refuse(to, -EBADMSG, "the signed checkpoint is empty");
+        node_refuse(to, -EBADMSG, "the entry is empty");
     else if (lacking != 0)
         node_refuse(to, -EOPNOTSUPP,
-                    "node %u does not answer, or has an earlier release: the first signed "
-                    "checkpoint of a cluster needs all nodes, with this release",
-                    lacking);
+                    "node %u does not answer, or has an earlier release: the first %s of a "
+                    "cluster needs all nodes, with this release",
+                    lacking, type == LOG_SIGNED ? "signed checkpoint" : "entry of the audit trail");
     else if (!yield_allows_routine(to->c))
         node_refuse(to, -ENOSPC, "disk full: nothing was changed");
     else
-        (void)propose(to, LOG_SIGNED, bytes, n);
+        (void)propose(to, type, bytes, n);
 }
 
 static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
@@ -490,7 +491,11 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         do_gaps(to, request->body.gaps.bytes, request->body.gaps.size);
         break;
     case sluice_v1_NodeRequest_signed_entry_tag:
-        do_signed(to, request->body.signed_entry.bytes, request->body.signed_entry.size);
+        do_proof_or_trail(to, LOG_SIGNED, request->body.signed_entry.bytes,
+                          request->body.signed_entry.size);
+        break;
+    case sluice_v1_NodeRequest_trail_tag:
+        do_proof_or_trail(to, LOG_TRAIL, request->body.trail.bytes, request->body.trail.size);
         break;
     case sluice_v1_NodeRequest_begins_tag:
         do_begins(to, &request->body.begins);

@@ -11,6 +11,7 @@
 #include "cluster/peers/peer_internal.h"
 #include "cluster/repair/repair.h"
 #include "net/port.h"
+#include "base/audit/notes.h"
 
 #define TWICE_NS     (10 * NS_PER_S) /* between two sentences about it */
 #define DIRECT_BYTES (16u << 10)     /* from here on a payload is read to its place, not staged */
@@ -60,6 +61,19 @@ static void in_forget_message(struct peer_in *in)
     in->waits = false;
 }
 
+/* Ends a connection that has not shown that it is a member's. */
+static void in_turn_away(struct peer_in *in, const char *why)
+{
+    struct audit_note n = { .action = "login", .result = "refused", .detail = "peers" };
+    const char *address = in->link->address, *port = strrchr(address, ':');
+
+    assert(why != NULL);
+    AUDIT_SET(n.from, "%.*s", port != NULL ? (int)(port - address) : (int)strlen(address), address);
+    AUDIT_SET(n.message, "%s", why);
+    audit_note(AUDIT_LOGIN, &n);
+    in_close(in, why);
+}
+
 void in_close(struct peer_in *in, const char *error)
 {
     static struct report_limit limit;
@@ -99,7 +113,7 @@ static void in_refuse(struct peer_in *in, const struct refusal *r)
     uint64_t epoch = in->p->c->state.term >> CLUSTER_EPOCH_SHIFT;
 
     (void)in_say(in, frame, handshake_put_refusal(frame, sizeof frame, epoch, r));
-    in_close(in, r->sentence);
+    in_turn_away(in, r->sentence);
 }
 
 /* Returns what this node knows about the dialler. NULL: nothing, and the dialler is refused. A node
@@ -190,7 +204,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
     if (wrong == NULL)
         wrong = link_identity(in->link, h.node);
     if (wrong != NULL) {
-        in_close(in, wrong);
+        in_turn_away(in, wrong);
         return false;
     }
     in->node = h.node;
@@ -444,7 +458,7 @@ static bool in_is_missed(struct peer_in *in)
         in->looked |= e == 0;
         return false;
     }
-    in_close(in, tls ? "the peer does not speak TLS" : "this is not a frame of a Sluice node");
+    in_turn_away(in, tls ? "the peer does not speak TLS" : "this is not a frame of a Sluice node");
     return true;
 }
 
@@ -460,7 +474,7 @@ static int in_secure(struct peer_in *in)
     if (wrong != NULL) {
         if (e == 0)
             (void)in_say(in, words, (int)port_words(PORT_PEER, words));
-        in_close(in, wrong);
+        in_turn_away(in, wrong);
         return -ECONNRESET;
     }
     in->state = IN_HELLO;

@@ -146,6 +146,7 @@ static const struct {
     { ADMIN_GAPS_ACCEPT, false },
     { ADMIN_WHY, true },
     { ADMIN_TABLE, false },
+    { ADMIN_AUDIT, false },
 };
 
 #define BRIEF_S  8 /* a slow machine must have connected by then */

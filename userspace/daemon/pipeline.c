@@ -67,6 +67,8 @@
 #include "daemon/state/privileges.h"
 #include "daemon/state/relay.h"
 #include "net/tls/tls.h"
+#include "base/audit/notes.h"
+#include "daemon/state/trail/trail.h"
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
 
@@ -103,6 +105,7 @@ static void on_settings(void *arg, const struct settings *settings)
     _Static_assert((int)SETTINGS_PACKS_ON == PACKS_ON && (int)SETTINGS_PACKS_OFF == PACKS_OFF,
                    "passed on as it is");
     atomic_store(&p->packs, settings->log_packs);
+    audit_record_reads(settings->audit_reads != 0);
     if (policy_publish(p, settings) < 0)
         pipeline_fail(arg, "settings: out of memory");
 }
@@ -232,7 +235,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    e = store_start(p->store);
+    e = store_start(p->store) ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
     if (e == 0 && p->access->bucket != NULL)
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir);
     if (e == 0)
@@ -565,6 +568,7 @@ static void end_askers(struct pipeline *p)
     readers_stop(atomic_load(&p->readers));
     pipeline_http_stop(p);
     pipeline_gaps_stop(p);
+    trail_stop(p->trail);
     cluster_interrupt(p->cluster);
     archiver_stop(p->archiver);
     table_stop(p->table);
@@ -599,6 +603,7 @@ void pipeline_stop(struct pipeline *p)
         return;
     end_askers(p);
     end_ingest(p);
+    trail_close(p->trail);
     archiver_close(p->archiver);
     table_close(p->table);
     parts_close(p->parts);

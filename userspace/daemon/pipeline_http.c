@@ -45,7 +45,7 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
     struct auth_client client = { .certificate = tls != NULL ? tls_peer(tls) : NULL };
     enum auth_verdict verdict;
     enum token_fault fault;
-    struct identity who;
+    struct identity who = { 0 };
     const char *why;
 
     http_cors_lines(&p->config->http.cors, http_header(r, HEADER_ORIGIN), ret->headers);
@@ -59,7 +59,9 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
         auth_renew(h->auth);
     verdict = auth_identify(h->auth, &client, token.at, token.bytes, clock_unix_ns(), &who, &fault);
     ret->status = http_bearer_status(verdict, token, &why);
+    ret->ip = client.ip;
     ret->is_admin = ret->status == 0 && (who.roles & ROLE_ADMIN) != 0;
+    snprintf(ret->name, sizeof ret->name, "%.71s", who.name);
     if (ret->status != 0)
         deny(ret, ret->status, why);
     else if ((who.roles & ROLE_READER) == 0)

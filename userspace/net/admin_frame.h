@@ -57,6 +57,7 @@ enum admin_request_body {
     ADMIN_GAPS_ACCEPT = 24,
     ADMIN_TABLE = 25,
     ADMIN_WHY = 33,
+    ADMIN_AUDIT = 32,
 };
 #define ADMIN_REQUEST_BODY_MAX ADMIN_WHY
 /* Not all numbers up to that are in use. */
@@ -87,6 +88,7 @@ enum admin_response_body {
     ADMIN_BODY_GAPS = 23,
     ADMIN_BODY_TABLE = 24,
     ADMIN_BODY_WHY = 33,
+    ADMIN_BODY_AUDIT = 32,
 };
 #define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_WHY
 
@@ -118,6 +120,7 @@ struct admin_request {
         sluice_v1_GapsAcceptRequest gaps_accept;
         sluice_v1_TableRequest table;
         sluice_v1_WhyRequest why;
+        sluice_v1_AuditRequest audit;
     };
 };
 

@@ -21,6 +21,7 @@
 #include "cluster/log/tiers.h"
 #include "proto/wire.pb.h"
 #include "store/dedupe/archived.h"
+#include "store/follow/marks.h"
 #include "store/gaps/gaps.h"
 #include "store/learn.h"
 #include "store/saved.h"
@@ -172,8 +173,7 @@ static struct dedupe_events events_of(const struct block_desc *desc, const uint6
                                    n,          &desc->session_flags };
 }
 
-/* Called by the store thread. The first event had already left the index's table when the second
- * one came. */
+/* On the store thread. The first event had left the index's table when the second one came. */
 static void on_repeated(void *arg, struct dedupe_place first, struct dedupe_place again)
 {
     static struct report_limit limit;
@@ -465,6 +465,7 @@ static int store_apply(void *arg, const struct log_record *r, const void *payloa
             gaps_apply(s->gaps, s->config.feed_producers, r, payload);
         }
         dedupe_commit(s->dedupe, r->index);
+        marks_applied(r);
         tell_late(s);
     }
     return e;
@@ -601,8 +602,7 @@ static void fail(struct store *s, int error)
     s->config.failed(s->config.arg, sentence);
 }
 
-/* Sleeps unless there is work: it may have come before another thread could see that this one
- * sleeps. */
+/* Sleeps unless there is work, which may have come before others could see this thread sleep. */
 static void rest(struct store *s, const struct thread *t, struct wake *wake,
                  bool (*has_work)(struct dedupe *d), int timeout_ms)
 {

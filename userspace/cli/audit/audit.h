@@ -6,9 +6,18 @@
 
 #include "cli/common/ask.h"
 #include "cli/common/cli.h"
+#include "cli/common/times.h"
 
 struct audit_options {
-    struct cli_options common; /* its words are the subcommand's arguments */
+    struct cli_options common;          /* its words are the subcommand's arguments */
+    const char *from, *to, *zone, *dir; /* NULL: not given */
+    struct {
+        const char *actor, *action, *result, *cursor;
+        uint32_t limit;
+        bool csv;
+    } list;
 };
+
+int audit_list(const struct audit_options *o);
 
 #endif

@@ -295,6 +295,7 @@ static const struct settings_family families[] = {
     { .prefix = "log.packs", .set = settings_set_packs, .list = settings_list_packs },
     { .prefix = "gaps.producers", .set = settings_set_producers, .list = settings_list_producers },
     NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000),
+    { .prefix = "audit.reads", .set = settings_set_reads, .list = settings_list_reads },
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),

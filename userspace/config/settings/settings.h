@@ -42,6 +42,7 @@
  *   gaps.producers       NAME,NAME*,!NAME  producers whose batch numbers are tracked, or with ! are
  *                                         not; the first match decides. Without a match, those of
  *                                         multicast feeds are
+ *   audit.reads          off | on         the audit trail records reads of events
  *   gaps.wait_ms         10..3600000      1000: numbers that are missing for so long are a gap
  *   source.<network>     allow | deny     not listed
  *   limit.source_per_s   0..10000000      0: datagrams a second of one source; 0 is no limit
@@ -140,6 +141,7 @@ struct settings {
     uint8_t known[SETTINGS_TYPES];      /* 1: built in, or named; an unknown type is never taken */
     uint8_t durability[SETTINGS_TYPES]; /* enum settings_durability: its floor */
     char name[SETTINGS_TYPES][SETTINGS_NAME_BYTES];
+    uint64_t audit_reads; /* 1: the audit trail records reads of events */
     uint64_t skew_past_ms;
     uint64_t skew_future_ms;
     uint64_t retention_bytes, retention_disk_percent; /* 0: no limit */
@@ -165,7 +167,7 @@ _Static_assert(sizeof(struct settings_admit) == 12 && sizeof(struct settings_sou
                    sizeof(struct settings_overlay) ==
                        2 * SETTINGS_TYPES + SETTINGS_LIMITS + sizeof(struct settings_policy) &&
                    sizeof(struct settings) ==
-                       SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 84 + SETTINGS_VALUE_BYTES +
+                       SETTINGS_TYPES * (4 + SETTINGS_NAME_BYTES) + 92 + SETTINGS_VALUE_BYTES +
                            sizeof(struct settings_envelope) + sizeof(struct settings_policy) +
                            sizeof(struct settings_overlay),
                "no padding: compared as bytes");

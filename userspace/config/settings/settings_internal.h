@@ -55,6 +55,10 @@ void settings_list_unreachable(const struct settings *s, const struct settings_f
                                const struct settings_listing *l);
 
 /* settings_retention.c */
+int settings_set_reads(struct settings *s, const struct settings_family *f,
+                       const struct settings_change *c);
+void settings_list_reads(const struct settings *s, const struct settings_family *f,
+                         const struct settings_listing *l);
 int settings_set_packs(struct settings *s, const struct settings_family *f,
                        const struct settings_change *c);
 void settings_list_packs(const struct settings *s, const struct settings_family *f,

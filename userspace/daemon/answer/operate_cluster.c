@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "daemon/answer/operate.h"
+#include "daemon/state/trail/trail.h"
 
 #define STATUS_NS       (2 * NS_PER_S)  /* unless the request has another value */
 #define STATUS_NS_MAX   (30 * NS_PER_S) /* the most that a request may ask for */
@@ -676,6 +677,8 @@ int pipeline_operate(void *arg, const struct admin_request *request,
     case ADMIN_TABLE:
         return p->table != NULL ? table_answer(p->table, &request->table, &ret->table, error)
                                 : refuse(error, -ENOTSUP, "this node has no table: set table.url");
+    case ADMIN_AUDIT:
+        return trail_answer(p->trail, &request->audit, &ret->rule, error);
     case ADMIN_GAPS:
         return pipeline_gaps(p, &request->gaps, &ret->gaps, error);
     case ADMIN_GAPS_ACCEPT:

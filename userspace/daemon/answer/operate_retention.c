@@ -25,6 +25,7 @@
 #include "store/follow/position.h"
 #include "store/query/backlog.h"
 #include "store/retention/segments.h"
+#include "daemon/state/trail/trail.h"
 
 #define MEMBERS_NS_MAX (2 * NS_PER_S) /* until the others have said how full their disks are */
 #define REGION_LOOKS   20u            /* whether the other region has a prune */
@@ -258,6 +259,9 @@ bool retention_turn(struct pipeline *p)
         (plan.reason != PLAN_DAYS && plan.first > c.first_index &&
          after.pack_bytes != c.pack_bytes))
         return false;
+    if (e == 0 && c.state == CLUSTER_LEADER && plan.first > cluster_first_index(p->cluster) &&
+        !trail_releases(p->trail, plan.first))
+        return false;
     if (e == 0 && c.state == CLUSTER_LEADER)
         result = carry_out(p, &plan, cluster_first_index(p->cluster), sentence);
     if (e == 0)
@@ -441,6 +445,7 @@ int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
     if (request->dry_run)
         return 0;
     b.index = before;
+    (void)trail_releases(p->trail, before); /* an operator may have to free the disk all the same */
     e = begin(p, &b, asker, error);
     ret->waits_for_region = e == 0 && waits_for_region(p);
     return e;

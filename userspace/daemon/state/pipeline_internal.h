@@ -58,6 +58,7 @@ struct pipeline {
     struct archive_access *access;
     struct archiver *archiver; /* NULL: there is no bucket */
     struct table *table;       /* NULL: there is no table.url */
+    struct trail *trail;
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
     struct cluster_peering peering;

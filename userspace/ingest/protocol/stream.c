@@ -29,6 +29,7 @@
 #include "ingest/transport/refused.h"
 #include "ingest/transport/sender.h"
 #include "net/frame.h"
+#include "base/audit/notes.h"
 
 #define PROTOCOL 1u
 
@@ -181,6 +182,7 @@ static int take_subscribe(struct worker *w, struct connection *c, const struct f
     if (e < 0)
         return e == -ENOSPC ? sluice_v1_ErrorCode_ERROR_TOO_MANY_READERS
                             : sluice_v1_ErrorCode_ERROR_NOT_READY;
+    audit_read(c->who.name, &c->ip, "subscribe");
     c->fd = -1;
     c->tls = NULL;
     c->state = CONN_DEAD;

@@ -27,6 +27,7 @@
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/refused.h"
 #include "net/tls/tls.h"
+#include "base/audit/notes.h"
 
 #define REGION_KEEP_BYTES  4096u /* a quiet connection gives back memory above this */
 #define LINGER_NS          (1 * NS_PER_S)
@@ -36,12 +37,13 @@ void connection_refused(struct worker *w, const struct connection *c, struct rep
                         const char *event, const char *reason, const char *why)
 {
     char from[INET6_ADDRSTRLEN] = "?";
-    struct in6_addr peer;
+    struct in6_addr peer = { 0 };
 
     if (c->tls != NULL && tls_inner_from(c->tls) != NULL)
-        config_address_text(tls_inner_from(c->tls), from);
-    else if (endpoint_peer(c->fd, &peer))
+        peer = *tls_inner_from(c->tls);
+    if (!IN6_IS_ADDR_UNSPECIFIED(&peer) || endpoint_peer(c->fd, &peer))
         config_address_text(&peer, from);
+    audit_login(c->who.name, &peer, c->http ? "http" : "tcp", why);
     w->ledger.connections_refused++;
     refused_on(w, c, (struct refusal){ .reason = reason, .message = why, .is_reported = true });
     report_every(limit, REPORT_INTERVAL_NS, REPORT_WARN, event, "%s: %s", from, why);

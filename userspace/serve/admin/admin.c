@@ -323,6 +323,7 @@ static void take(struct admin *a, int fd, uint64_t now_ns)
     if (!a->config.allows(a->config.allows_arg, peer.uid)) {
         snprintf(sentence, sizeof sentence, "user %u may not administer this node (admin.uids)",
                  (unsigned)peer.uid);
+        audit_stranger(peer.uid, peer.pid, sentence);
         turn_away(fd, EACCES, sentence);
         return;
     }
@@ -336,7 +337,7 @@ static void take(struct admin *a, int fd, uint64_t now_ns)
         turn_away(fd, ENOMEM, "no memory for another admin connection");
         return;
     }
-    a->connections++;
+    a->connection[a->connections++]->pid = peer.pid;
 }
 
 static void take_remote(struct admin *a, int fd, uint64_t now_ns)

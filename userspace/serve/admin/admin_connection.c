@@ -277,6 +277,7 @@ static void answer(struct admin_answerer *a, struct admin_connection *c,
     case ADMIN_GAPS_ACCEPT:
     case ADMIN_TABLE:
     case ADMIN_WHY:
+    case ADMIN_AUDIT:
         operation_begin(a, c, r);
         break;
     case ADMIN_QUERY:
@@ -354,11 +355,14 @@ int connection_work(struct admin_answerer *a, struct admin_connection *c, uint64
     }
     c->in_bytes -= head + body;
     memmove(c->in, c->in + head + body, c->in_bytes);
-    if (remote_may(c, request.which))
+    if (remote_may(c, request.which)) {
+        audit_request(c, &request);
         answer(a, c, &request, now_ns);
-    else
+    } else {
+        audit_refusal(c, &request, -EACCES, "the certificate's role may not ask for this");
         connection_fail(c, EACCES, false, "%s, whose role is %s, may not ask for this", c->name,
                         certificate_role_name(c->role));
+    }
     return 1;
 }
 

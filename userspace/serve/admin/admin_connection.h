@@ -16,6 +16,7 @@
 #include "cluster/log/block.h"
 #include "serve/admin/admin.h"
 #include "serve/task.h"
+#include "base/audit/notes.h"
 
 #define ADMIN_UID_NOBODY UINT32_MAX
 
@@ -52,6 +53,7 @@ struct admin_connection {
     int fd;                     /* -1: none (fuzzer) */
     struct tls *tls;            /* NULL: by the socket */
     uid_t uid;                  /* the user, by the socket; else nobody's */
+    pid_t pid;                  /* its process */
     enum certificate_role role; /* over TLS, once it is ready */
     char name[CERTIFICATE_NAME_BYTES];
     struct in6_addr from; /* address, over TLS; IPv4 as ::ffff:a.b.c.d */
@@ -138,6 +140,17 @@ void connection_update(struct admin_connection *c, uint64_t now_ns);
 /* Answers with an error. fatal: closes the connection afterwards. */
 void connection_fail(struct admin_connection *c, int code, bool fatal, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+
+/* admin_audit.c. The note of a request; its action is empty if the request changes nothing. */
+struct audit_note audit_change(const struct admin_connection *c, const struct admin_request *r);
+/* Notes the change with its result, which is 0 or a negative errno. */
+void audit_result(struct audit_note *n, int result, const char *error);
+/* Notes a request that is refused before it begins. */
+void audit_refusal(const struct admin_connection *c, const struct admin_request *r, int code,
+                   const char *why);
+/* Notes a request that is let in, if it reads events and these are recorded. */
+void audit_request(const struct admin_connection *c, const struct admin_request *r);
+void audit_stranger(uid_t uid, pid_t pid, const char *why);
 
 /* Sends a response with that message as its body. */
 void connection_reply(struct admin_connection *c, bool done, enum admin_response_body which,

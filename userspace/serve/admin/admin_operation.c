@@ -27,6 +27,7 @@ struct admin_operation {
     struct wake *wake;
     struct admin_request request;
     struct admin_asker asker;
+    struct audit_note note;
     struct thread thread;
     _Atomic bool ended;
     unsigned waiting;    /* connections */
@@ -50,7 +51,8 @@ static bool is_change(const struct admin_request *r)
 static bool is_read(const struct admin_request *r)
 {
     return r->which == ADMIN_READ_POINT || r->which == ADMIN_CLUSTER_STATUS ||
-           r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS || r->which == ADMIN_WHY;
+           r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS || r->which == ADMIN_WHY ||
+           r->which == ADMIN_AUDIT;
 }
 
 static bool is_switchover(const struct admin_request *r)
@@ -90,6 +92,9 @@ static void operation_main(void *arg)
     struct admin_operation *o = arg;
 
     o->result = o->source->operate(o->source->arg, &o->request, &o->asker, &o->answer, o->error);
+    audit_result(&o->note, o->result, o->error);
+    if (o->result == 0 && o->note.action[0] != '\0')
+        audit_turn_wait();
     atomic_store(&o->ended, true);
     wake_up(o->wake);
 }
@@ -132,6 +137,9 @@ static int operation_start(struct admin_answerer *a, struct admin_connection *c,
     o->request = *r;
     if (r->which == ADMIN_WHY)
         o->request.why.filter.with_bytes = c->role != CERTIFICATE_READER;
+    o->note = audit_change(c, r);
+    if (o->note.entry_type != 0)
+        o->note.since_index = a->source.log.last(a->source.log.arg);
     o->asker.uid = c->uid;
     memcpy(o->asker.name, c->name, sizeof o->asker.name);
     o->asker.wanted = &o->wanted;
@@ -156,12 +164,19 @@ void operation_begin(struct admin_answerer *a, struct admin_connection *c,
     operations_reap(a);
     other = is_change(r) ? find_change(a, r) : NULL;
     if (other != NULL && memcmp(&other->request, r, sizeof *r) == 0) {
+        struct audit_note n = audit_change(c, r);
+
+        AUDIT_SET(n.result, "started");
+        AUDIT_SET(n.message, "the same change was under way already");
+        n.entry_type = 0;
+        audit_note(AUDIT_REFUSAL, &n);
         other->waiting++;
         atomic_store(&other->wanted, true);
         c->operation = other;
         return;
     }
     if (other != NULL && !may_begin(r, &other->request)) {
+        audit_refusal(c, r, -EBUSY, "this node carries out another change");
         connection_fail(c, EBUSY, false,
                         "this node carries out another change; sluice cluster status says which");
         return;
@@ -169,6 +184,8 @@ void operation_begin(struct admin_answerer *a, struct admin_connection *c,
     rc = operation_start(a, c, r);
     if (rc == 0 && other != NULL && is_switchover(r)) /* r takes its place */
         atomic_store(&other->wanted, false);
+    if (rc < 0)
+        audit_refusal(c, r, -EBUSY, "the node has no room for another request");
     if (rc == -EAGAIN)
         connection_fail(c, EBUSY, false, "%u requests of this kind are under way already",
                         places(c, r));
@@ -219,6 +236,9 @@ static void send_answer(struct admin_connection *c, const struct admin_operation
         break;
     case ADMIN_WHY:
         connection_reply_bytes(c, ADMIN_BODY_WHY, o->answer.rule.data, o->answer.rule.bytes);
+        break;
+    case ADMIN_AUDIT:
+        connection_reply_bytes(c, ADMIN_BODY_AUDIT, o->answer.rule.data, o->answer.rule.bytes);
         break;
     case ADMIN_RULE:
         connection_reply_bytes(c, ADMIN_BODY_RULE, o->answer.rule.data, o->answer.rule.bytes);

@@ -72,6 +72,7 @@ static void report(const struct admin_connection *c, const char *why)
     char from[INET6_ADDRSTRLEN];
 
     config_address_text(&c->from, from);
+    audit_login(c->name, &c->from, "admin", why);
     report_every(&limit, REFUSAL_INTERVAL_NS, REPORT_WARN, "admin_refused", "%s: %s", from, why);
 }
 

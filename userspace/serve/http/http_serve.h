@@ -40,6 +40,8 @@ struct http_access {
     char error[160];   /* why it may not */
     char headers[512]; /* whole lines, which end with CR LF, for any answer; may be "" */
     uint64_t until_s;  /* Unix time when its permission ends; 0: it does not */
+    char name[72];     /* of the client; may be "" */
+    struct in6_addr ip;
     bool is_admin;
 };
 

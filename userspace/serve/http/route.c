@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "event/event_json.h"
+#include "serve/http/audit_answer.h"
 #include "serve/http/catalog_answer.h"
 #include "serve/http/openapi.h"
 #include "serve/http/page.h"
@@ -186,6 +187,7 @@ static const struct route {
     { "/refused", http_answer_refused, false, true },
     { "/why/", http_answer_why, false, true },
     { "/gaps", http_answer_gaps, false, false },
+    { "/audit", http_answer_audit, false, true },
     { "/settings", http_answer_settings, false, false },
     { "/", http_answer_page, true, false },
     { "/page.css", http_answer_page, true, false },
@@ -229,8 +231,10 @@ void http_route(struct http_answerer *a, struct http_connection *c)
     const struct http_serve_config *config = a->config;
     const struct route *route = find_route(c->request.path);
 
-    if (route != NULL && !route->is_open && config->authorize != NULL)
+    if (route != NULL && !route->is_open && config->authorize != NULL) {
         config->authorize(config->authorize_arg, &c->request, c->fd, c->tls, &c->access);
+        http_audit_request(c);
+    }
     /* These come here only without workers. */
     if (c->request.method == METHOD_POST &&
         http_header(&c->request, HEADER_X_AMZ_TARGET).at != NULL)

@@ -1,0 +1,238 @@
+/*
+ * admin_audit.c - puts operators' requests into words for the audit trail.
+ *
+ * Definitions of rules and values of refused settings may have secrets, so they are left out, and
+ * so is all that an error quotes.
+ *
+ * Thread:  the server's; audit_result() also an operation's.
+ */
+#include <errno.h>
+#include <inttypes.h>
+
+#include "base/text.h"
+#include "serve/admin/admin_connection.h"
+
+#define ADD(n, ...)                                                                                \
+    ((void)!snprintf((n)->detail + strlen((n)->detail), sizeof(n)->detail - strlen((n)->detail),   \
+                     __VA_ARGS__))
+
+static void name(struct audit_note *n, const char *action, enum log_type type, const char *detail)
+{
+    AUDIT_SET(n->action, "%s", action);
+    AUDIT_SET(n->detail, "%s", detail);
+    n->entry_type = type;
+}
+
+static void describe_rule(struct audit_note *n, const sluice_v1_RuleRequest *r)
+{
+    static const char *const actions[_sluice_v1_RuleRequest_Kind_ARRAYSIZE] = {
+        [sluice_v1_RuleRequest_Kind_SET] = "rule set",
+        [sluice_v1_RuleRequest_Kind_DELETE] = "rule delete",
+        [sluice_v1_RuleRequest_Kind_ENABLE] = "rule enable",
+        [sluice_v1_RuleRequest_Kind_DISABLE] = "rule disable",
+        [sluice_v1_RuleRequest_Kind_REDRIVE] = "deadletter redrive",
+        [sluice_v1_RuleRequest_Kind_DROP] = "deadletter drop",
+        [sluice_v1_RuleRequest_Kind_FORMAT_SET] = "format set",
+        [sluice_v1_RuleRequest_Kind_FORMAT_DELETE] = "format delete",
+    };
+
+    if ((unsigned)r->kind >= sizeof actions / sizeof *actions || !actions[r->kind] || r->dry_run)
+        return;
+    name(n, actions[r->kind], LOG_RULES, r->name);
+    ADD(n, "%s%s%s", r->force ? " --force" : "", r->event[0] != '\0' ? " event " : "", r->event);
+}
+
+static void describe_members(struct audit_note *n, const sluice_v1_MembershipRequest *r)
+{
+    static const char *const actions[] = { "cluster change",   "cluster add",
+                                           "cluster remove",   "cluster replace",
+                                           "cluster transfer", "cluster switchover",
+                                           "cluster add" };
+
+    name(n, actions[(unsigned)r->kind < sizeof actions / sizeof *actions ? r->kind : 0], LOG_AUDIT,
+         "");
+    if (r->region != 0)
+        ADD(n, "region %" PRIu32, r->region);
+    if (r->old != 0)
+        ADD(n, "node %" PRIu32 " by ", r->old);
+    if (r->node != 0)
+        ADD(n, "node %" PRIu32 "%s%s", r->node, r->address[0] != '\0' ? " at " : "", r->address);
+    for (pb_size_t i = 0; i < r->all_count; i++)
+        ADD(n, "%snode %" PRIu32 " at %s", i > 0 ? ", " : "", r->all[i].node, r->all[i].address);
+    ADD(n, "%s%s", r->dead ? " --dead" : "", r->force ? " --force" : "");
+}
+
+static void describe_recovery(struct audit_note *n, const sluice_v1_RecoveryRequest *r)
+{
+    if (r->kind == sluice_v1_RecoveryRequest_Kind_RECONCILE)
+        name(n, "cluster reconcile", LOG_AUDIT, "");
+    if (r->kind != sluice_v1_RecoveryRequest_Kind_FAILOVER || r->dry_run)
+        return;
+    name(n, "cluster failover", LOG_AUDIT, "");
+    ADD(n, "region %" PRIu32 "%s", r->region, r->force ? " --force" : "");
+    for (pb_size_t i = 0; i < r->dead_count; i++)
+        ADD(n, " --dead %" PRIu32, r->dead[i]);
+}
+
+static void describe_prune(struct audit_note *n, const sluice_v1_PruneRequest *r)
+{
+    char time[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(time, r->before_ns);
+    if (r->before_index != 0)
+        AUDIT_SET(time, "%" PRIu64, r->before_index);
+    name(n, "log prune", LOG_BEGINS, r->confirm_clock ? "--confirm-clock" : "--before ");
+    ADD(n, "%s", r->confirm_clock ? "" : time);
+}
+
+static void describe_change(struct audit_note *n, const struct admin_request *r)
+{
+    const sluice_v1_SubscriptionSetRequest *s = &r->subscription_set;
+
+    if (r->which == ADMIN_SETTING_SET) {
+        name(n, "config set", LOG_SETTING, r->setting_set.key);
+        ADD(n, " %s", r->setting_set.value[0] != '\0' ? r->setting_set.value : "(the default)");
+    } else if (r->which == ADMIN_RULE) {
+        describe_rule(n, &r->rule);
+    } else if (r->which == ADMIN_CLUSTER_INIT) {
+        name(n, "cluster init", LOG_AUDIT, "nodes");
+        for (pb_size_t i = 0; i < r->cluster_init.members_count; i++)
+            ADD(n, " %" PRIu32, r->cluster_init.members[i].node);
+    } else if (r->which == ADMIN_CLUSTER_CHANGE) {
+        describe_members(n, &r->cluster_change);
+    } else if (r->which == ADMIN_RECOVERY) {
+        describe_recovery(n, &r->recovery);
+    } else if (r->which == ADMIN_SUBSCRIPTION_SET) {
+        name(n, s->remove ? "subscription delete" : "subscription seek", LOG_POSITIONS, s->name);
+        if (s->from_time_ns != 0)
+            text_time_put(n->message, s->from_time_ns);
+        if (!s->remove)
+            ADD(n, " --to %s",
+                s->after[0] != '\0' ? s->after
+                : s->from_time_ns   ? n->message
+                : s->from_first     ? "first"
+                                    : "now");
+    } else if (r->which == ADMIN_PRUNE && !r->prune.dry_run) {
+        describe_prune(n, &r->prune);
+    } else if (r->which == ADMIN_GAPS_ACCEPT) {
+        name(n, "gaps accept", LOG_GAPS,
+             r->gaps_accept.producer[0] != '\0' ? r->gaps_accept.producer : "--all");
+        if (r->gaps_accept.first == r->gaps_accept.last)
+            ADD(n, " %" PRIu64, r->gaps_accept.first);
+    } else if (r->which == ADMIN_ARCHIVE &&
+               r->archive.kind == sluice_v1_ArchiveRequest_Kind_FETCH) {
+        name(n, "archive fetch", 0, r->archive.name);
+    } else if (r->which == ADMIN_TABLE && r->table.kind == sluice_v1_TableRequest_Kind_REBUILD) {
+        name(n, "table rebuild", 0, "");
+    }
+}
+
+static void describe_read(struct audit_note *n, const struct admin_request *r)
+{
+    char time[TEXT_TIME_BYTES_MAX];
+
+    if (r->which == ADMIN_GET) {
+        name(n, "read events", 0, "get ");
+        ADD(n, "%s%s %.*s", r->get.ingestion_id, r->get.source, (int)r->get.id.size,
+            (const char *)r->get.id.bytes);
+    } else if (r->which == ADMIN_TAIL || r->which == ADMIN_TAIL_WHERE) {
+        name(n, "read events", 0, "tail");
+    } else if (r->which == ADMIN_TAP || r->which == ADMIN_WHY) {
+        name(n, "read events", 0, r->which == ADMIN_TAP ? "tap" : "why");
+    } else if (r->which == ADMIN_RULE && (r->rule.kind == sluice_v1_RuleRequest_Kind_TRACE ||
+                                          r->rule.kind == sluice_v1_RuleRequest_Kind_LETTERS)) {
+        name(n, "read events", 0,
+             r->rule.kind == sluice_v1_RuleRequest_Kind_TRACE ? "rule trace" : "deadletter list");
+    } else if (r->which == ADMIN_QUERY) {
+        name(n, "read events", 0, "query");
+        for (unsigned i = 0; i < 2; i++) {
+            const uint64_t ns = i == 0 ? r->query.from_ns : r->query.to_ns;
+
+            text_time_put(time, ns);
+            if (ns != 0)
+                ADD(n, " --%s %s", i == 0 ? "from" : "to", time);
+        }
+        for (pb_size_t i = 0; i < r->query.symbols_count; i++)
+            ADD(n, " --symbol %s", r->query.symbols[i]);
+    }
+}
+
+static struct audit_note note_of(const struct admin_connection *c)
+{
+    struct audit_note n = { .pid = (uint32_t)c->pid };
+
+    if (c->tls != NULL) {
+        AUDIT_SET(n.actor, "%s", c->name);
+        audit_address(&n, &c->from);
+    } else {
+        AUDIT_SET(n.actor, "uid %u", (unsigned)c->uid);
+        AUDIT_SET(n.from, "uid %u", (unsigned)c->uid);
+    }
+    return n;
+}
+
+struct audit_note audit_change(const struct admin_connection *c, const struct admin_request *r)
+{
+    struct audit_note n = note_of(c);
+
+    describe_change(&n, r);
+    n.time_ns = clock_unix_ns();
+    return n;
+}
+
+void audit_result(struct audit_note *n, int result, const char *error)
+{
+    const bool may_be_done = result == -ETIMEDOUT || result == -EAGAIN || result == -ESHUTDOWN ||
+                             result == -ECANCELED || result == -EIO || result == -ENOSPC;
+    const bool has_definition = !strcmp(n->action, "rule set") || !strcmp(n->action, "format set");
+    const size_t plain = strcspn(error, "\"");
+
+    if (n->action[0] == '\0')
+        return;
+    AUDIT_SET(n->result, result == 0 ? "ok" : may_be_done ? "failed" : "refused");
+    if (result == 0)
+        n->message[0] = '\0';
+    else if (error[0] == '\0' || (has_definition && result != -EACCES))
+        AUDIT_SET(n->message, "%s", strerror(-result));
+    else
+        AUDIT_SET(n->message, "%.*s%s", (int)plain, error, error[plain] != '\0' ? "\"...\"" : "");
+    if (result != 0 && !may_be_done && n->entry_type == LOG_SETTING)
+        n->detail[strcspn(n->detail, " =")] = '\0';
+    audit_note(result == 0 ? AUDIT_CHANGE : AUDIT_REFUSAL, n);
+}
+
+void audit_refusal(const struct admin_connection *c, const struct admin_request *r, int code,
+                   const char *why)
+{
+    struct audit_note n = audit_change(c, r);
+
+    if (n.action[0] == '\0' && code == -EACCES)
+        describe_read(&n, r);
+    if (n.action[0] == '\0' && code == -EACCES)
+        name(&n, r->which == ADMIN_AUDIT ? "audit list" : "request", 0, "");
+    n.since_index = UINT64_MAX >> 1; /* it has left no entry */
+    audit_result(&n, code, why);
+}
+
+void audit_request(const struct admin_connection *c, const struct admin_request *r)
+{
+    struct audit_note n;
+
+    if (!audit_records_reads())
+        return;
+    n = note_of(c);
+    describe_read(&n, r);
+    AUDIT_SET(n.result, "ok");
+    if (n.action[0] != '\0')
+        audit_note(AUDIT_READ, &n);
+}
+
+void audit_stranger(uid_t uid, pid_t pid, const char *why)
+{
+    struct audit_note n = note_of(&(struct admin_connection){ .uid = uid, .pid = pid });
+
+    name(&n, "login", 0, "admin socket");
+    AUDIT_SET(n.result, "refused");
+    AUDIT_SET(n.message, "%s", why);
+    audit_note(AUDIT_LOGIN, &n);
+}

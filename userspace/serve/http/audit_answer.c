@@ -1,0 +1,170 @@
+/*
+ * audit_answer.c - gives admins a page of the audit trail, and notes who reads events over HTTP.
+ */
+#include "serve/http/audit_answer.h"
+
+#include <stdlib.h>
+
+#include "archive/trail/list.h"
+#include "base/audit/notes.h"
+#include "base/text.h"
+#include "net/http/http_query.h"
+#include "serve/http/task_answer.h"
+
+#define NOT_ADMIN "only admins may read the audit trail"
+
+struct audit_task {
+    struct task_answer base;
+    const struct admin_source *source;
+    struct admin_request request;
+    bool is_csv;
+    int result;
+    char error[ADMIN_ERROR_BYTES];
+    union admin_operation_answer answer;
+};
+
+static void run(struct task *t)
+{
+    struct audit_task *q = (struct audit_task *)t;
+    const struct admin_asker asker = { .name = "" };
+
+    q->result = q->source->operate(q->source->arg, &q->request, &asker, &q->answer, q->error);
+}
+
+static void release(struct task *t) { free(t); }
+
+static void answer_csv(struct http_connection *c, const struct admin_rule_answer *a)
+{
+    json_t *page = json_loadb((const char *)a->data, a->bytes, 0, NULL);
+    const size_t used = strlen(c->access.headers);
+    char *text = NULL, line[96];
+    size_t bytes = 0;
+    FILE *out = page != NULL ? open_memstream(&text, &bytes) : NULL;
+
+    if (out != NULL)
+        trail_print_csv(out, json_object_get(page, "entries"), true);
+    snprintf(line, sizeof line, "Sluice-Next: %s\r\n", lines_text(page, "next"));
+    if (lines_text(page, "next")[0] != '\0' && used + strlen(line) < sizeof c->access.headers)
+        strcpy(c->access.headers + used, line);
+    if (out != NULL && fclose(out) == 0)
+        http_answer(c, 200, "text/csv; charset=utf-8", text, bytes);
+    else
+        http_refuse(c, 503, "no memory");
+    free(text);
+    json_decref(page);
+}
+
+static void finish(struct task_answer *t, struct http_connection *c)
+{
+    const struct audit_task *q = (struct audit_task *)t;
+
+    if (q->result < 0)
+        http_refuse(c, q->result == -EINVAL ? 400 : 503, "%s",
+                    q->error[0] != '\0' ? q->error : strerror(-q->result));
+    else if (q->is_csv)
+        answer_csv(c, &q->answer.rule);
+    else
+        http_answer(c, 200, "application/json", q->answer.rule.data, q->answer.rule.bytes);
+}
+
+#define TAKE(to) (http_unescape(value, true, to, sizeof to) >= 0)
+
+/* Returns NULL, or what is wrong. */
+static const char *read_parameter(struct audit_task *q, struct http_text name,
+                                  struct http_text value)
+{
+    sluice_v1_AuditRequest *r = &q->request.audit;
+    char text[64];
+    uint64_t n = 0;
+
+    if (http_text_is(name, "from") || http_text_is(name, "to"))
+        return http_unescape(value, false, text, sizeof text) >= 0 &&
+                       text_time(text, strlen(text), name.at[0] == 'f' ? &r->from_ns : &r->to_ns) ==
+                           0
+                   ? NULL
+                   : "from and to are times like 2026-12-21T14:30:00Z";
+    if (http_text_is(name, "limit")) {
+        (void)text_uint64(value.at, value.bytes, &n);
+        r->limit = (uint32_t)n;
+        return n > 0 && n <= TRAIL_PAGE_MAX ? NULL : "limit is a number from 1 to 1000";
+    }
+    if (http_text_is(name, "format")) {
+        q->is_csv = http_text_is(value, "csv");
+        return q->is_csv || http_text_is(value, "json") ? NULL : "format is json or csv";
+    }
+    return (http_text_is(name, "actor")    ? TAKE(r->actor)
+            : http_text_is(name, "action") ? TAKE(r->action)
+            : http_text_is(name, "result") ? TAKE(r->result)
+                                           : http_text_is(name, "cursor") && TAKE(r->cursor))
+               ? NULL
+               : "a parameter is too long, or is none of from, to, actor, action, result, limit, "
+                 "cursor and format";
+}
+
+void http_answer_audit(struct http_answerer *a, struct http_connection *c)
+{
+    struct http_text rest = c->request.query, name, value;
+    const char *wrong = NULL;
+    struct audit_task *q;
+
+    if (!c->access.is_admin) {
+        struct audit_note n = { .action = "audit list", .result = "refused", .message = NOT_ADMIN };
+
+        AUDIT_SET(n.actor, "%s", c->access.name);
+        audit_address(&n, &c->access.ip);
+        audit_note(AUDIT_REFUSAL, &n);
+        http_refuse(c, 403, NOT_ADMIN);
+        return;
+    }
+    q = calloc(1, sizeof *q);
+    while (q != NULL && wrong == NULL && http_query_next(&rest, &name, &value))
+        wrong = read_parameter(q, name, value);
+    if (q == NULL || wrong != NULL) {
+        http_refuse(c, q == NULL ? 503 : 400, "%s", wrong ?: "no memory");
+        free(q);
+        return;
+    }
+    q->base = (struct task_answer){ .task = { .run = run, .free = release }, .finish = finish };
+    q->source = &a->config->source;
+    q->request.which = ADMIN_AUDIT;
+    http_answer_by_task(a, c, &q->base);
+}
+
+static bool reads_events(struct http_text path)
+{
+    static const char *const begins[] = { "/events",      "/bars",     "/latest", "/book",
+                                          "/why",         "/refused",  "/proof",  "/trace",
+                                          "/deadletters", "/subscribe" };
+
+    for (size_t i = 0; i < sizeof begins / sizeof *begins; i++) {
+        if (path.bytes >= strlen(begins[i]) && memcmp(path.at, begins[i], strlen(begins[i])) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Only known parameters are kept, because a client may put its token into another one. */
+void http_audit_request(const struct http_connection *c)
+{
+    static const char *const kept[] = {
+        "symbol", "source", "type", "from", "to", "format", "name"
+    };
+    struct http_text rest = c->request.query, name, value;
+    char what[256];
+    size_t n;
+
+    if (c->access.status != 0)
+        audit_login(c->access.name, &c->access.ip, "http", c->access.error);
+    if (c->access.status != 0 || !audit_records_reads() || !reads_events(c->request.path))
+        return;
+    n = (size_t)snprintf(what, sizeof what, "GET %.*s", (int)c->request.path.bytes,
+                         c->request.path.at);
+    while (http_query_next(&rest, &name, &value)) {
+        for (size_t i = 0; i < sizeof kept / sizeof *kept && n < sizeof what; i++) {
+            if (http_text_is(name, kept[i]))
+                n += (size_t)snprintf(what + n, sizeof what - n, " %s=%.*s", kept[i],
+                                      (int)value.bytes, value.bytes > 0 ? value.at : "");
+        }
+    }
+    audit_read(c->access.name, &c->access.ip, what);
+}
