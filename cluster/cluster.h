@@ -431,6 +431,7 @@ struct cluster_tiers {
     uint64_t segment_bytes, pack_bytes;
     bool open; /* otherwise it waits, repairs or is fenced, and the numbers mean nothing */
     bool leads, lacks_room;
+    bool wants_tree; /* the cluster began with a release that keeps a Merkle tree */
     uint8_t log_id[16];
 };
 int cluster_tiers(struct cluster *c, struct cluster_tiers *ret);

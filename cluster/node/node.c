@@ -33,7 +33,8 @@ static struct proposal *genesis_new(struct cluster *c)
     sluice_v1_Genesis g = { .created_ns = node_unix_ns(c),
                             .format = BLOCK_VERSION,
                             .retention_days = RETENTION_DAYS,
-                            .packs = true };
+                            .packs = true,
+                            .tree = true };
     uint8_t bytes[sluice_v1_Genesis_size];
     size_t n;
 

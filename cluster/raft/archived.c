@@ -108,6 +108,7 @@ void archived_tell(struct cluster *c, struct cluster_tiers *ret)
     ret->segment_bytes = log_disk_bytes(c->log) - ret->pack_bytes;
     ret->leads = c->lead == LEAD_READY;
     ret->lacks_room = forget_lacks_room(c);
+    ret->wants_tree = c->engine->genesis.tree;
 }
 
 struct tiers_asked {

@@ -41,6 +41,7 @@ void begins_keep_highest(sluice_v1_Begins *b, const sluice_v1_Begins *before)
         b->last_event_epoch = before->last_event_epoch;
         b->last_event_index = before->last_event_index;
         b->last_event_slot = before->last_event_slot;
+        b->frontier = before->frontier;
     }
     if (b->clock_ns < before->clock_ns)
         b->clock_ns = before->clock_ns;

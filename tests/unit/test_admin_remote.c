@@ -146,6 +146,7 @@ static const struct {
     { ADMIN_GAPS_ACCEPT, false },
     { ADMIN_WHY, true },
     { ADMIN_TABLE, false },
+    { ADMIN_PROOF, true },
     { ADMIN_AUDIT, false },
 };
 

@@ -487,6 +487,7 @@ static void the_list_of_defaults_is_short_and_says_so(void **state)
         "retention.bytes",
         "retention.disk_percent",
         "log.packs",
+        "audit.tree",
         "gaps.producers",
         "gaps.wait_ms",
         "envelope.source",

@@ -105,6 +105,7 @@ static void on_settings(void *arg, const struct settings *settings)
     _Static_assert((int)SETTINGS_PACKS_ON == PACKS_ON && (int)SETTINGS_PACKS_OFF == PACKS_OFF,
                    "passed on as it is");
     atomic_store(&p->packs, settings->log_packs);
+    atomic_store(&p->tree_setting, settings->audit_tree);
     audit_record_reads(settings->audit_reads != 0);
     if (policy_publish(p, settings) < 0)
         pipeline_fail(arg, "settings: out of memory");
@@ -235,7 +236,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    e = store_start(p->store) ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
+    e = store_start(p->store) ?: pipeline_tree_start(p);
+    e = e ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
     if (e == 0 && p->access->bucket != NULL)
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir);
     if (e == 0)
@@ -572,6 +574,7 @@ static void end_askers(struct pipeline *p)
     cluster_interrupt(p->cluster);
     archiver_stop(p->archiver);
     table_stop(p->table);
+    tree_stop(p->tree);
     admin_close(p->admin);
     keeper_end(p);
     indexer_stop(p->indexer);
@@ -606,6 +609,8 @@ void pipeline_stop(struct pipeline *p)
     trail_close(p->trail);
     archiver_close(p->archiver);
     table_close(p->table);
+    tree_close(p->tree);
+    committed_close(p->tree_log);
     parts_close(p->parts);
     cluster_stop(p->cluster);
     for (unsigned i = 0; i < p->workers; i++)

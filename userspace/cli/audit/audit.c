@@ -6,17 +6,40 @@
 #include "cli/common/subcommand.h"
 
 static const char about[] =
-    "sluice audit list     lists who did what, newest first; only for admins\n"
+    "sluice audit list                lists who did what, newest first; only for admins\n"
+    "sluice audit prove ID            writes the proof that an event is in the log\n"
+    "sluice audit check FILE          verifies a proof; it needs only --key, and no node\n"
+    "sluice audit consistent OLD NEW  verifies that a checkpoint extends an earlier one\n"
     "\n"
-    "Shows who did what, and proves that nobody has changed the events.\n";
+    "Exit code 1 if a proof is cut, altered, from another cluster or signed with an unknown key,\n"
+    "or if the log was rolled back or has forked.\n";
 
-static const char examples[] =
-    "Examples:\n"
-    "  sluice audit list --result refused --from yesterday\n" CLI_EXIT_HELP;
+static const char examples[] = "Examples:\n"
+                               "  sluice audit list --result refused --from yesterday\n"
+                               "  sluice audit prove T-1 --source feed-a -o T-1.proof\n"
+                               "  sluice audit check T-1.proof --key cluster.keys\n"
+                               "  sluice audit consistent monday.checkpoint friday.checkpoint "
+                               "--key cluster.keys\n" CLI_EXIT_HELP;
+
+static int take_key(void *options, const char *name, const char *value)
+{
+    struct audit_options *o = options;
+
+    if (o->keys == AUDIT_KEYS_MAX)
+        return cli_usage("give --key at most %u times: a file may have many keys", AUDIT_KEYS_MAX);
+    o->key[o->keys++] = value;
+    return 0;
+}
 
 #define FLAG_STRUCT struct audit_options
 static const struct flag flags[] = {
     { .help = "Options:" },
+    { "key", "KEY", FLAG_CALL_ALL(take_key),
+      "a public key to trust, or a file of them; repeatable" },
+    { "source", "SOURCE", FLAG_TEXT(source), "ID is the id that this source gave the event" },
+    { "output", "FILE", FLAG_TEXT(output, .letter = 'o'), "write the proof to this file" },
+    { "regions", "N", FLAG_NUMBER(regions, 1, 2), "so many regions must have signed (default: 1)" },
+    { "wait-s", "N", FLAG_NUMBER(wait_s, 0, 86400), "wait so long for a checkpoint (default: 70)" },
     { "from", "TIME", FLAG_TEXT(from), "list: only entries of this time or later" },
     { "to", "TIME", FLAG_TEXT(to), "list: only entries before this time" },
     { "time-zone", "ZONE", FLAG_TEXT(zone), "the zone of these times (default: " TIMES_ZONE ")" },
@@ -42,13 +65,16 @@ static const struct audit_command {
     struct subcommand is;
     int (*run)(const struct audit_options *o);
 } commands[] = {
+    { { "prove", "source|output|regions|wait-s", 1, 1, "one id" }, audit_prove },
+    { { "check", "key|regions", 1, 1, "one file" }, audit_check },
+    { { "consistent", "key|output|regions|wait-s", 2, 2, "two files" }, audit_consistent },
     { { "list", "from|to|time-zone|actor|action|result|limit|cursor|csv|dir", 0, 0, "no argument" },
       audit_list },
 };
 
 int audit_main(int argc, char **argv)
 {
-    struct audit_options o = { 0 };
+    struct audit_options o = { .wait_s = 70 };
     const struct audit_command *c;
     const int rc = cli_parse(&command, argc, argv, &o, &o.common);
 

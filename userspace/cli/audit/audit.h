@@ -8,8 +8,14 @@
 #include "cli/common/cli.h"
 #include "cli/common/times.h"
 
+#define AUDIT_KEYS_MAX 16u
+
 struct audit_options {
-    struct cli_options common;          /* its words are the subcommand's arguments */
+    struct cli_options common; /* its words are the subcommand's arguments */
+    const char *key[AUDIT_KEYS_MAX];
+    size_t keys;
+    const char *source, *output;
+    uint32_t wait_s, regions;
     const char *from, *to, *zone, *dir; /* NULL: not given */
     struct {
         const char *actor, *action, *result, *cursor;
@@ -19,5 +25,8 @@ struct audit_options {
 };
 
 int audit_list(const struct audit_options *o);
+int audit_prove(const struct audit_options *o);
+int audit_check(const struct audit_options *o);
+int audit_consistent(const struct audit_options *o);
 
 #endif

@@ -150,7 +150,7 @@ int cli_unreadable(void)
     return cli_error(CLI_REFUSED, "the daemon's answer is not of this version");
 }
 
-int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret)
+int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *ret)
 {
     int rc = admin_client_next(c, ms, ret);
 
@@ -165,8 +165,15 @@ int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret)
         return cli_unreadable();
     if (rc < 0)
         return cli_error(CLI_UNREACHABLE, "the connection to the daemon broke: %s", strerror(-rc));
-    if (ret->error[0] == '\0' && ret->code == 0)
-        return CLI_OK;
+    return CLI_OK;
+}
+
+int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret)
+{
+    const int rc = cli_any_response_in(c, ms, ret);
+
+    if (rc != CLI_OK || (ret->error[0] == '\0' && ret->code == 0))
+        return rc;
     return cli_error(ret->code == ENOENT ? CLI_NEGATIVE : CLI_REFUSED, "%s",
                      ret->error[0] ? ret->error : strerror((int)ret->code));
 }

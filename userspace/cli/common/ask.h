@@ -32,6 +32,8 @@ int cli_ask(struct admin_client *c, const struct cli_options *o, const struct ad
 /* Reads the next response, which is in c's buffer until the next call. Waits at most so many ms, or
  * for ever with -1. Returns -1 if there was no response. */
 int cli_response_in(struct admin_client *c, int ms, struct admin_response *ret);
+/* The same, but it leaves a refusal to the caller. */
+int cli_any_response_in(struct admin_client *c, int ms, struct admin_response *ret);
 
 /* Reports an answer that cannot be decoded. */
 int cli_unreadable(void);

@@ -293,6 +293,7 @@ static const struct settings_family families[] = {
     ROOM("retention.bytes", retention_bytes, 64ull << 20, 1ull << 60),
     ROOM("retention.disk_percent", retention_disk_percent, 50, 95),
     { .prefix = "log.packs", .set = settings_set_packs, .list = settings_list_packs },
+    { .prefix = "audit.tree", .set = settings_set_packs, .list = settings_list_packs },
     { .prefix = "gaps.producers", .set = settings_set_producers, .list = settings_list_producers },
     NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000),
     { .prefix = "audit.reads", .set = settings_set_reads, .list = settings_list_reads },
@@ -363,8 +364,8 @@ static int change(struct settings *s, const char *key, const char *value, char *
         "there is no setting \"%.32s\"; known are type.NAME, class.TYPE, "
         "admit.TYPE, skew.past_ms, skew.future_ms, event.bytes_max, "
         "durability.TYPE, region.unreachable, region.wait_ms, region.stop_after_s, ingest.paused, "
-        "risk.PART, retention.LIMIT, log.packs, gaps.producers, gaps.wait_ms, envelope.MEMBER, "
-        "source.NETWORK, limit.source_per_s, limit.source_burst, "
+        "risk.PART, retention.LIMIT, log.packs, audit.tree, gaps.producers, gaps.wait_ms, "
+        "envelope.MEMBER, source.NETWORK, limit.source_per_s, limit.source_burst, "
         "limit.syn_per_s, limit.syn_burst, shadow, and shadow. before a key of "
         "class, admit, source or limit",
         key);

@@ -39,6 +39,8 @@
  *   log.packs            auto             sealed segments are packed if the cluster began with a
  *                                         release that has packs
  *                        on | off         they are, or no more of them are
+ *   audit.tree           auto | on | off  each node keeps a Merkle tree of the events; auto: if the
+ *                                         cluster began with a release that has one
  *   gaps.producers       NAME,NAME*,!NAME  producers whose batch numbers are tracked, or with ! are
  *                                         not; the first match decides. Without a match, those of
  *                                         multicast feeds are
@@ -152,7 +154,7 @@ struct settings {
     uint32_t ingest_paused;       /* 1: nothing is taken */
     uint32_t risk_memory_events;
     uint32_t risk_price, risk_size, risk_spread, risk_book;
-    uint32_t log_packs; /* enum settings_packs */
+    uint16_t log_packs, audit_tree; /* enum settings_packs */
     uint32_t gaps_wait_ms;
     char gaps_producers[SETTINGS_VALUE_BYTES];
     uint32_t retention_days;

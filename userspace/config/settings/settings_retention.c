@@ -76,6 +76,9 @@ static const char *const packs[] = {
     [SETTINGS_PACKS_OFF] = "off",
 };
 
+/* audit.tree takes the same words as log.packs. */
+static bool is_tree(const struct settings_family *f) { return f->prefix[0] == 'a'; }
+
 int settings_set_packs(struct settings *s, const struct settings_family *f,
                        const struct settings_change *c)
 {
@@ -83,18 +86,19 @@ int settings_set_packs(struct settings *s, const struct settings_family *f,
 
     if (settings_read_word(c->value, packs, 3, &number) < 0)
         return REFUSE(c->error, "%s must be auto, on or off, not \"%.40s\"", c->key, c->value);
-    s->log_packs = number;
+    *(is_tree(f) ? &s->audit_tree : &s->log_packs) = (uint16_t)number;
     return 0;
 }
 
 void settings_list_packs(const struct settings *s, const struct settings_family *f,
                          const struct settings_listing *l)
 {
+    const uint32_t value = is_tree(f) ? s->audit_tree : s->log_packs;
     struct setting_line line = { 0 };
 
-    assert(!l->shadow && s->log_packs <= SETTINGS_PACKS_OFF);
+    assert(!l->shadow && value <= SETTINGS_PACKS_OFF);
     snprintf(line.key, sizeof line.key, "%s", f->prefix);
-    snprintf(line.value, sizeof line.value, "%s", packs[s->log_packs]);
+    snprintf(line.value, sizeof line.value, "%s", packs[value]);
     snprintf(line.value_default, sizeof line.value_default, "%s", packs[SETTINGS_PACKS_AUTO]);
     l->line(l->arg, &line);
 }

@@ -94,6 +94,12 @@ void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 int pipeline_archive(struct pipeline *p, const sluice_v1_ArchiveRequest *request,
                      sluice_v1_ArchiveResponse *ret, char error[ADMIN_ERROR_BYTES]);
 
+/* operate_proof.c: its part of operate(); adds the tree's frontier to a new beginning, if known. */
+int pipeline_proof(struct pipeline *p, const sluice_v1_ProofRequest *request,
+                   struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES]);
+void pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
+                            sluice_v1_Begins *b);
+
 /* operate_gaps.c: its parts of status, of the ledger, of admin_source and of operate(). The first
  * one returns false if the cluster has never tracked a producer. */
 bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret);

@@ -683,6 +683,8 @@ int pipeline_operate(void *arg, const struct admin_request *request,
         return pipeline_gaps(p, &request->gaps, &ret->gaps, error);
     case ADMIN_GAPS_ACCEPT:
         return pipeline_gaps_accept(p, &request->gaps_accept, asker, &ret->gaps, error);
+    case ADMIN_PROOF:
+        return pipeline_proof(p, &request->proof, &ret->rule, error);
     case ADMIN_WHY:
         return pipeline_why(p, &request->why, asker, &ret->rule, error);
     case ADMIN_RULE:

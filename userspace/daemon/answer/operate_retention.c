@@ -218,6 +218,7 @@ static int64_t propose_beginning(struct pipeline *p, sluice_v1_Begins *b,
         const struct record_source log = committed_source(committed, pipeline_type_names, p);
 
         position_note_last_event(&log, b);
+        pipeline_note_frontier(p, &log, b);
         committed_close(committed);
     }
     return cluster_begins(p->cluster, b, sentence);

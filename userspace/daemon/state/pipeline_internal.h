@@ -23,6 +23,7 @@
 #include "store/apply.h"
 #include "store/index/indexer.h"
 #include "store/committed.h"
+#include "store/proof/tree.h"
 #include "store/retention/plan.h"
 #include "table/table.h"
 #include "telemetry/refusal_sample.h"
@@ -58,6 +59,10 @@ struct pipeline {
     struct archive_access *access;
     struct archiver *archiver; /* NULL: there is no bucket */
     struct table *table;       /* NULL: there is no table.url */
+    struct tree *tree;
+    struct committed *tree_log;
+    char tree_dir[CONFIG_PATH_BYTES + 16];
+    _Atomic unsigned tree_setting, tree_default; /* audit.tree, and what auto means once known */
     struct trail *trail;
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
@@ -115,6 +120,12 @@ struct pipeline {
     /* operate_node.c, admin thread only */
     struct committed *committed;
 };
+
+/* SETTINGS_PACKS_ON or _OFF; _AUTO while the node does not know its cluster yet. */
+static inline unsigned pipeline_wants_tree(struct pipeline *p)
+{
+    return p->tree_setting ?: p->tree_default;
+}
 
 /* pipeline.c. A node that can no longer keep its promises ends at once: nothing may be answered
  * after this. Any thread; arg is not used. */
@@ -175,6 +186,9 @@ int pipeline_http2_take(struct pipeline *p, int fd, struct tls *tls, const uint8
 void pipeline_gaps_start(struct pipeline *p);
 /* While the cluster still answers. */
 void pipeline_gaps_stop(struct pipeline *p);
+
+/* pipeline_tree.c */
+int pipeline_tree_start(struct pipeline *p);
 
 /* pipeline_rules.c. Starts the thread that runs the rules. */
 int pipeline_rules_start(struct pipeline *p);

@@ -53,7 +53,7 @@ struct admin_asker {
     const _Atomic bool *wanted;        /* false: no client waits for it, or it was replaced */
 };
 
-/* An encoded RuleResponse or WhyResponse. */
+/* An encoded RuleResponse, ProofResponse or WhyResponse. */
 struct admin_rule_answer {
     size_t bytes;
     uint8_t data[256u * 1024u];

@@ -52,7 +52,7 @@ static bool is_read(const struct admin_request *r)
 {
     return r->which == ADMIN_READ_POINT || r->which == ADMIN_CLUSTER_STATUS ||
            r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS || r->which == ADMIN_WHY ||
-           r->which == ADMIN_AUDIT;
+           r->which == ADMIN_PROOF || r->which == ADMIN_AUDIT;
 }
 
 static bool is_switchover(const struct admin_request *r)
@@ -233,6 +233,9 @@ static void send_answer(struct admin_connection *c, const struct admin_operation
     case ADMIN_GAPS:
     case ADMIN_GAPS_ACCEPT:
         connection_reply(c, true, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, &o->answer.gaps);
+        break;
+    case ADMIN_PROOF:
+        connection_reply_bytes(c, ADMIN_BODY_PROOF, o->answer.rule.data, o->answer.rule.bytes);
         break;
     case ADMIN_WHY:
         connection_reply_bytes(c, ADMIN_BODY_WHY, o->answer.rule.data, o->answer.rule.bytes);

@@ -13,6 +13,7 @@
 #include "serve/http/openapi.h"
 #include "serve/http/page.h"
 #include "serve/http/parameters.h"
+#include "serve/http/proof_answer.h"
 #include "serve/http/query_answer.h"
 #include "serve/http/state_answer.h"
 #include "serve/http/subscribe.h"
@@ -203,6 +204,8 @@ static const struct route {
     { "/archive", http_answer_view, false, true },
     { "/events", http_answer_events, false, true },
     { "/events/", answer_event, false, false },
+    { "/proof/", http_answer_proof, false, true },
+    { "/consistency/", http_answer_consistency, false, true },
     { "/bars", http_answer_bars, false, true },
     { "/latest", http_answer_latest, false, true },
     { "/book", http_answer_book, false, true },

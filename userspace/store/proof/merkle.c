@@ -16,15 +16,22 @@ bool merkle_same(const struct merkle_hash *a, const struct merkle_hash *b)
     return memcmp(a, b, sizeof *a) == 0;
 }
 
-struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event, size_t bytes)
+void merkle_leaf_head(uint8_t ret[MERKLE_LEAF_HEAD], const struct ingestion_id *at)
 {
     const uint64_t place[2] = { htobe64(at->epoch), htobe64(at->index) };
     const uint32_t slot = htobe32(at->slot);
-    uint8_t head[1 + MERKLE_LEAF_HEAD] = { 0, MERKLE_LEAF_VERSION };
+
+    ret[0] = MERKLE_LEAF_VERSION;
+    memcpy(ret + 1, place, sizeof place);
+    memcpy(ret + 1 + sizeof place, &slot, sizeof slot);
+}
+
+struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event, size_t bytes)
+{
+    uint8_t head[1 + MERKLE_LEAF_HEAD] = { 0 };
     struct merkle_hash h;
 
-    memcpy(head + 2, place, sizeof place);
-    memcpy(head + 2 + sizeof place, &slot, sizeof slot);
+    merkle_leaf_head(head + 1, at);
     sha256(h.bytes, head, sizeof head, event, bytes);
     return h;
 }

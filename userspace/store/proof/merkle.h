@@ -31,6 +31,7 @@ struct merkle_hash {
 };
 
 bool merkle_same(const struct merkle_hash *a, const struct merkle_hash *b);
+void merkle_leaf_head(uint8_t ret[MERKLE_LEAF_HEAD], const struct ingestion_id *at);
 struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event, size_t bytes);
 struct merkle_hash merkle_node(const struct merkle_hash *left, const struct merkle_hash *right);
 

@@ -19,13 +19,15 @@
 struct tree;
 
 struct tree_config {
-    const char *dir; /* is made */
+    const char *dir; /* borrowed; it is made */
     void *arg;
     /* Is the tree wanted now? */
     bool (*is_on)(void *arg);
     /* Does this record state a frontier? A node whose log lacks the tree's beginning goes on from
      * there. May be NULL. */
     bool (*frontier_of)(const struct log_record *record, const void *payload, struct frontier *ret);
+    /* The frontier that retention has recorded for the log's beginning. May be NULL. */
+    bool (*beginning)(void *arg, struct frontier *ret);
 };
 
 /* log: for the tree's own steps; it is copied. */
@@ -33,7 +35,11 @@ int tree_open(struct tree **ret, const struct tree_config *config, const struct 
 int tree_start(struct tree *t);
 /* One turn of the thread, for a tree that is not started. Returns whether there is more to do. */
 bool tree_do_work(struct tree *t);
-void tree_close(struct tree *t); /* safe on NULL */
+/* These two are safe on NULL. */
+void tree_stop(struct tree *t);
+void tree_close(struct tree *t);
+/* Is there a reason why the tree does not grow? */
+bool tree_problem(struct tree *t, char *ret, size_t bytes);
 
 /* The tree up to the last record that it has taken. Sign it only if ret->index is past all records
  * of earlier leaders: until then, one of them may still state another frontier. */
@@ -44,6 +50,8 @@ int tree_at(struct tree *t, const struct record_source *log, uint64_t index, str
 /* The number of an event's leaf. The event is in the log. */
 int tree_find(struct tree *t, const struct record_source *log, const struct ingestion_id *at,
               uint64_t *ret_leaf, char why[TREE_WHY_BYTES]);
+int tree_root(struct tree *t, const struct record_source *log, uint64_t size,
+              struct merkle_hash *ret, char why[TREE_WHY_BYTES]);
 /* Proofs in the tree of `size` leaves. */
 int tree_prove_inclusion(struct tree *t, const struct record_source *log, uint64_t leaf,
                          uint64_t size, struct merkle_path *ret, char why[TREE_WHY_BYTES]);

@@ -1,0 +1,489 @@
+/*
+ * test_tree.c - the Merkle tree against the recursive definitions of RFC 9162, a node's tree over a
+ * log in memory, and the files of proofs.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/file.h"
+#include "cluster/cluster.h"
+#include "store/proof/proof.h"
+#include "store/proof/tree.h"
+#include "tests/lib/event_log.h"
+#include "tests/lib/pack_rig.h"
+
+#define LEAVES_MAX 8192u
+#define SMALL      70u
+
+static struct {
+    char dir[64], why[TREE_WHY_BYTES];
+    struct chain chain;
+    uint64_t history, epoch, first, reads;
+    struct frontier beginning;
+    struct tree *tree;
+    struct merkle_hash leaf[LEAVES_MAX];
+    struct ingestion_id at[LEAVES_MAX];
+    uint64_t leaves;
+} t;
+
+/* --- the definitions -------------------------------------------------------------------------- */
+
+static uint64_t split(uint64_t n)
+{
+    uint64_t k = 1;
+
+    while (2 * k < n)
+        k *= 2;
+    return k;
+}
+
+static struct merkle_hash mth(uint64_t from, uint64_t n)
+{
+    struct merkle_hash half[2], h;
+
+    if (n == 1)
+        return t.leaf[from];
+    half[0] = mth(from, split(n));
+    half[1] = mth(from + split(n), n - split(n));
+    sha256(h.bytes, "\1", 1, half, sizeof half);
+    return h;
+}
+
+static void audit_path(uint64_t m, uint64_t from, uint64_t n, struct merkle_path *p)
+{
+    const uint64_t k = split(n);
+
+    if (n == 1)
+        return;
+    audit_path(m < k ? m : m - k, m < k ? from : from + k, m < k ? k : n - k, p);
+    p->hash[p->hashes++] = m < k ? mth(from + k, n - k) : mth(from, k);
+}
+
+static void subproof(uint64_t m, uint64_t from, uint64_t n, bool is_known, struct merkle_path *p)
+{
+    const uint64_t k = split(n);
+
+    if (m < n && m <= k)
+        subproof(m, from, k, is_known, p);
+    else if (m < n)
+        subproof(m - k, from + k, n - k, false, p);
+    if (m < n || !is_known)
+        p->hash[p->hashes++] = m == n ? mth(from, n) : m <= k ? mth(from + k, n - k) : mth(from, k);
+}
+
+static void assert_path(const struct merkle_path *a, const struct merkle_path *b)
+{
+    assert_int_equal(a->hashes, b->hashes);
+    assert_int_equal(memcmp(a->hash, b->hash, a->hashes * sizeof *a->hash), 0);
+}
+
+/* --- the log ---------------------------------------------------------------------------------- */
+
+static int log_get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
+{
+    if (index > t.chain.n || index < t.first)
+        return index > t.chain.n ? -EAGAIN : -ENOENT;
+    t.reads++;
+    *ret = t.chain.at[index - 1].record;
+    *ret_payload = t.chain.at[index - 1].payload;
+    return 0;
+}
+
+static void log_expiry(void *arg, struct expiry *ret)
+{
+    *ret = (struct expiry){ .first = t.first };
+}
+static uint64_t log_first(void *arg) { return t.first; }
+static uint64_t log_last(void *arg) { return t.chain.n; }
+static uint64_t log_history(void *arg) { return t.history; }
+
+static const struct record_source source = { .get = log_get,
+                                             .expiry = log_expiry,
+                                             .first = log_first,
+                                             .last = log_last,
+                                             .history = log_history };
+
+static void add_other(uint32_t type, const void *payload, size_t bytes)
+{
+    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | 1;
+    chain_add(&t.chain, type, payload, (uint32_t)bytes);
+}
+
+static void add(unsigned records, unsigned events)
+{
+    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | 1;
+    for (unsigned i = 0; i < records * events; i++) {
+        const struct event_log_event e = { 1, "feed", "id", "A", 1 + t.leaves, .size = 1 };
+        const struct ingestion_id at = { t.epoch, t.chain.n + 1, i % events };
+        uint8_t event[512], head[22] = { 0, 1, [9] = (uint8_t)at.epoch };
+        const size_t bytes = event_log_encode(event, &e);
+
+        head[16] = (uint8_t)(at.index >> 8), head[17] = (uint8_t)at.index;
+        head[20] = (uint8_t)(at.slot >> 8), head[21] = (uint8_t)at.slot;
+        sha256(t.leaf[t.leaves].bytes, head, sizeof head, event, bytes);
+        t.at[t.leaves++] = at;
+        chain_add_event(&t.chain, event, bytes, 1);
+        if (at.slot == events - 1)
+            chain_flush(&t.chain);
+    }
+}
+
+static void fail_over(uint64_t kept)
+{
+    while (t.chain.n > kept)
+        free((void *)t.chain.at[--t.chain.n].payload);
+    while (t.leaves > 0 && t.at[t.leaves - 1].index > kept)
+        t.leaves--;
+    t.history++;
+    t.epoch++;
+    add_other(LOG_SEAL, "", 0);
+}
+
+/* --- the tree --------------------------------------------------------------------------------- */
+
+static bool is_on(void *arg) { return true; }
+
+static bool frontier_of(const struct log_record *r, const void *payload, struct frontier *ret)
+{
+    return r->type == LOG_SIGNED && frontier_decode(ret, payload, r->payload_bytes) == 0;
+}
+
+static bool beginning(void *arg, struct frontier *ret)
+{
+    *ret = t.beginning;
+    return ret->first != 0;
+}
+
+static const char *path_of(const char *name)
+{
+    static char path[128];
+
+    snprintf(path, sizeof path, "%s/%s", t.dir, name);
+    return path;
+}
+
+static void restart(void)
+{
+    const struct tree_config config = { t.dir, NULL, is_on, frontier_of, beginning };
+
+    tree_close(t.tree);
+    assert_int_equal(tree_open(&t.tree, &config, &source), 0);
+}
+
+static void delete_files(void)
+{
+    unlink(path_of("base"));
+    unlink(path_of("tiles"));
+}
+
+static struct frontier catch_up(void)
+{
+    const struct merkle_hash wanted = mth(0, t.leaves);
+    struct merkle_hash root;
+    struct frontier f;
+
+    while (tree_do_work(t.tree)) {
+    }
+    assert_int_equal(tree_now(t.tree, &f), 0);
+    root = frontier_root(&f);
+    assert_true(f.first == 1 && f.index == t.chain.n && f.size == t.leaves);
+    assert_true(merkle_same(&root, &wanted));
+    return f;
+}
+
+static void assert_proves(uint64_t leaf, uint64_t size)
+{
+    struct merkle_path got, wanted = { 0 };
+    uint64_t found;
+
+    assert_int_equal(tree_find(t.tree, &source, &t.at[leaf], &found, t.why), 0);
+    assert_int_equal(found, leaf);
+    assert_int_equal(tree_prove_inclusion(t.tree, &source, leaf, size, &got, t.why), 0);
+    audit_path(leaf, 0, size, &wanted);
+    assert_path(&got, &wanted);
+    wanted.hashes = 0;
+    assert_int_equal(tree_prove_consistency(t.tree, &source, leaf, size, &got, t.why), 0);
+    if (leaf > 0)
+        subproof(leaf, 0, size, true, &wanted);
+    assert_path(&got, &wanted);
+}
+
+static void assert_proves_from(uint64_t first)
+{
+    catch_up();
+    for (uint64_t leaf = first; leaf < t.leaves; leaf += leaf % 256 < 255 ? 255 - leaf % 256 : 1) {
+        assert_proves(leaf, t.leaves);
+        assert_proves(leaf, leaf + 1 + (t.leaves - leaf - 1) / 2);
+    }
+}
+
+static int begin(void **state)
+{
+    memset(&t, 0, sizeof t);
+    t.epoch = t.first = 1;
+    assert_non_null(mkdtemp(strcpy(t.dir, "/tmp/sluice-tree-XXXXXX")));
+    add_other(LOG_SEAL, "", 0);
+    restart();
+    return 0;
+}
+
+static int end(void **state)
+{
+    tree_close(t.tree);
+    chain_fini(&t.chain);
+    delete_files();
+    return rmdir(t.dir);
+}
+
+/* --- tests ------------------------------------------------------------------------------------ */
+
+static int get_defined(void *arg, unsigned level, uint64_t number, struct merkle_hash *ret)
+{
+    *ret = mth(number << level, UINT64_C(1) << level);
+    return 0;
+}
+
+static bool checks(bool is_inclusion, const struct merkle_path *p, uint64_t m,
+                   const struct merkle_hash *from, uint64_t n, const struct merkle_hash *root)
+{
+    return (is_inclusion ? merkle_check_inclusion : merkle_check_consistency)(p, m, from, n, root);
+}
+
+static void assert_only_this_checks(bool is_inclusion, struct merkle_path p, uint64_t m, uint64_t n)
+{
+    const struct merkle_hash from = is_inclusion ? t.leaf[m] : mth(0, m), root = mth(0, n);
+
+    assert_true(checks(is_inclusion, &p, m, &from, n, &root));
+    assert_false(checks(is_inclusion, &p, m + 1, &from, n, &root));
+    assert_false(checks(is_inclusion, &p, m, &t.leaf[SMALL], n, &root));
+    assert_false(checks(is_inclusion, &p, m, &from, n, &t.leaf[SMALL]));
+    for (unsigned i = 0; i < p.hashes; i++) {
+        p.hash[i].bytes[i] ^= 1;
+        assert_false(checks(is_inclusion, &p, m, &from, n, &root));
+        p.hash[i].bytes[i] ^= 1;
+    }
+    p.hash[p.hashes++] = root;
+    assert_false(checks(is_inclusion, &p, m, &from, n, &root));
+    p.hashes -= p.hashes > 1 ? 2 : 0;
+    assert_false(checks(is_inclusion, &p, m, &from, n, &root));
+}
+
+static void all_small_trees_are_as_the_rfc_defines_them(void **state)
+{
+    const struct merkle_source s = { NULL, get_defined };
+    struct frontier f;
+
+    add(SMALL + 1, 1);
+    frontier_init(&f, 2);
+    for (uint64_t n = 1; n <= SMALL; n++) {
+        const struct merkle_hash wanted_root = mth(0, n);
+        struct merkle_hash root;
+
+        assert_int_equal(frontier_advance(&f, &t.chain.at[n].record, t.chain.at[n].payload), 0);
+        root = frontier_root(&f);
+        assert_true(merkle_same(&root, &wanted_root));
+        for (uint64_t m = 0; m < n; m++) {
+            struct merkle_path got, inclusion = { 0 }, consistency = { 0 };
+
+            audit_path(m, 0, n, &inclusion);
+            assert_int_equal(merkle_prove_inclusion(&s, m, n, &got), 0);
+            assert_path(&got, &inclusion);
+            assert_only_this_checks(true, got, m, n);
+            subproof(m + 1, 0, n, true, &consistency);
+            assert_int_equal(merkle_prove_consistency(&s, m + 1, n, &got), 0);
+            assert_path(&got, &consistency);
+            assert_only_this_checks(false, got, m + 1, n);
+        }
+    }
+}
+
+static void a_restart_reads_only_the_last_tile_again(void **state)
+{
+    struct stat st;
+
+    add(3, 700);
+    add_other(LOG_SEAL, "", 0);
+    add(60, 7);
+    assert_proves_from(0);
+    restart();
+    t.reads = 0;
+    catch_up();
+    assert_in_range(t.reads, 1, 40);
+    add(1, 40); /* a tile ends with this record */
+    catch_up();
+    restart();
+    assert_proves_from(0);
+    assert_int_equal(stat(path_of("tiles"), &st), 0);
+    assert_in_range(st.st_size, 1, t.leaves / 2);
+}
+
+static void a_failover_cuts_the_tree_also_of_a_node_that_was_down(void **state)
+{
+    struct frontier f;
+
+    add(30, 100);
+    catch_up();
+    fail_over(12);
+    assert_int_equal(tree_now(t.tree, &f), -EAGAIN);
+    assert_proves_from(0);
+    add(20, 100);
+    catch_up();
+    restart();
+    fail_over(3);
+    add(35, 100);
+    assert_proves_from(0);
+}
+
+static void damaged_rows_are_made_again(void **state)
+{
+    struct merkle_path path;
+    int fd;
+
+    add(21, 100);
+    catch_up();
+    fd = open(path_of("tiles"), O_WRONLY);
+    assert_int_equal(pwrite(fd, "rot", 3, 48), 3);
+    assert_int_equal(tree_prove_inclusion(t.tree, &source, 0, t.leaves, &path, t.why), -EAGAIN);
+    assert_proves_from(0);
+    assert_int_equal(pwrite(fd, "rot", 3, 14 * 48), 3); /* the root of all eight tiles */
+    restart();
+    assert_proves_from(0);
+    assert_int_equal(ftruncate(fd, 200), 0);
+    restart();
+    assert_proves_from(0);
+    close(fd);
+}
+
+static void an_edit_of_the_log_is_located(void **state)
+{
+    struct merkle_path path;
+
+    add(10, 100);
+    catch_up();
+    ((uint8_t *)t.chain.at[4].payload)[sizeof(struct block_header) + 3] ^= 1;
+    assert_int_equal(tree_prove_inclusion(t.tree, &source, 300, t.leaves, &path, t.why), -EUCLEAN);
+    assert_non_null(strstr(t.why, "records 4 to 7"));
+}
+
+static void the_oldest_events_keep_their_proofs_after_retention(void **state)
+{
+    struct merkle_path path;
+
+    add(30, 100);
+    catch_up();
+    assert_int_equal(tree_at(t.tree, &source, 14, &t.beginning, t.why), 0);
+    assert_int_equal(t.beginning.size, 1300);
+    t.first = 15;
+    add_other(LOG_SEAL, "", 0);
+    assert_proves_from(1300);
+    assert_int_equal(tree_prove_consistency(t.tree, &source, 1299, 3000, &path, t.why), -ENOENT);
+    restart();
+    assert_proves_from(1300);
+    delete_files();
+    restart();
+    t.beginning.first = 0; /* a new node learns it late */
+    assert_false(tree_do_work(t.tree));
+    t.beginning.first = 1;
+    add_other(LOG_BEGINS, "", 0);
+    assert_proves_from(1300);
+}
+
+static void a_node_without_the_beginning_goes_on_from_a_checkpoint(void **state)
+{
+    uint8_t bytes[FRONTIER_BYTES_MAX];
+    struct frontier f;
+    uint64_t leaf;
+
+    add(13, 100);
+    f = catch_up();
+    add(4, 100);
+    add_other(LOG_SIGNED, bytes, frontier_encode(&f, bytes));
+    add(4, 100);
+    t.first = 9;
+    delete_files();
+    restart();
+    assert_proves_from(1300);
+    assert_int_equal(tree_find(t.tree, &source, &t.at[1299], &leaf, t.why), -ENOENT);
+}
+
+static struct note_keys keys;
+
+static void sign(struct note *n, uint64_t size)
+{
+    static const uint8_t secret[NOTE_KEY_BYTES] = { 7 };
+    const struct merkle_hash root = mth(0, size);
+
+    *n = (struct note){ .cluster_id = { 1 }, .size = size, .epoch = 1, .index = 2, .time_ns = 1 };
+    memcpy(n->root, &root, sizeof root);
+    keys.n = 1;
+    keys.at[0] = (struct note_key){ .cluster_id = { 1 }, .node = 1, .region = 1 };
+    assert_int_equal(note_public_key(keys.at[0].bytes, secret), 0);
+    assert_int_equal(note_sign(&n->by[0], n, &keys.at[0], secret), 0);
+}
+
+static enum proof_finding check(const char *text, size_t bytes)
+{
+    static struct proof p;
+    char *exact = malloc(bytes ?: 1);
+    unsigned regions;
+    const enum proof_finding f = proof_parse(&p, memcpy(exact, text, bytes), bytes, t.why);
+
+    free(exact);
+    return f ?: proof_verify(&p, &keys, &regions, t.why);
+}
+
+static void no_cut_or_altered_file_is_valid(void **state)
+{
+    static char text[PROOF_BYTES_MAX];
+    static struct proof p;
+
+    add(1, 5);
+    for (unsigned kind = 0; kind < 2; kind++) {
+        size_t bytes;
+
+        p = (struct proof){ kind, .leaf = 3, .at = t.at[3], .event_bytes = 4, .event = "four" };
+        t.leaf[3] = merkle_leaf(&p.at, p.event, p.event_bytes);
+        sign(&p.old, 3);
+        sign(&p.note, 5);
+        if (p.is_consistency)
+            subproof(3, 0, 5, true, &p.path);
+        else
+            audit_path(3, 0, 5, &p.path);
+        bytes = proof_put(text, &p);
+        assert_int_equal(check(text, bytes), PROOF_VALID);
+        for (size_t i = 0; i < bytes; i++) {
+            assert_int_equal(check(text, i), PROOF_CUT);
+            text[i] ^= 1;
+            assert_int_not_equal(check(text, bytes), PROOF_VALID);
+            text[i] ^= 1;
+        }
+        keys.at[0].bytes[0] ^= 1;
+        assert_int_equal(check(text, bytes), PROOF_UNKNOWN_KEY);
+        keys.at[0].cluster_id[0]++;
+        assert_int_equal(check(text, bytes), PROOF_OTHER_CLUSTER);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(all_small_trees_are_as_the_rfc_defines_them),
+        TEST(a_restart_reads_only_the_last_tile_again),
+        TEST(a_failover_cuts_the_tree_also_of_a_node_that_was_down),
+        TEST(damaged_rows_are_made_again),
+        TEST(an_edit_of_the_log_is_located),
+        TEST(the_oldest_events_keep_their_proofs_after_retention),
+        TEST(a_node_without_the_beginning_goes_on_from_a_checkpoint),
+        TEST(no_cut_or_altered_file_is_valid),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,58 @@
+/*
+ * tiles.h - the upper levels of the Merkle tree on disk. A tile is a full subtree of 256 leaves.
+ *
+ * The file `base` has the frontier from which this node has the tree:
+ *
+ *   0       4         8     12     16       24        32
+ *   | magic | version | crc | zero | origin | witness | the frontier, as merkle.h encodes it |
+ *
+ * The file `tiles` has a row for each tile, followed by one for each larger subtree that this tile
+ * completes. The rows of a tree that began empty would have the numbers from 0 on; the file begins
+ * with number `origin`, and has a hole where retention has made rows needless.
+ *
+ *   0      32                          40      44
+ *   | hash | index << 16 | slot        | epoch | crc |     the place is that of the last leaf
+ *
+ * Numbers are little-endian. A row's CRC32C begins with its number, so it is valid only in its
+ * place. Rows are not synced: the log has all that is needed to make them again.
+ *
+ * Thread:  one writes. Others may read with a copy of the struct.
+ * Errors:  negative errno. -EILSEQ: a row is damaged.
+ */
+#ifndef SLUICE_STORE_PROOF_TILES_H
+#define SLUICE_STORE_PROOF_TILES_H
+
+#include "store/proof/merkle.h"
+
+#define TILE_LEVEL  8u
+#define TILE_LEAVES (1u << TILE_LEVEL)
+
+struct tiles {
+    int dir, fd;
+    struct frontier base; /* first 0: there is no tree */
+    uint64_t witness;     /* the caller's mark of the log that the base belongs to */
+    uint64_t origin;
+    uint64_t end; /* the number of the first tile that is not full */
+};
+
+/* Makes the directory if need be. Damaged or unknown files count as no tree. */
+int tiles_open(struct tiles *ret, const char *dir);
+void tiles_close(struct tiles *t);
+
+static inline uint64_t tiles_first(const struct tiles *t) { return t->base.size / TILE_LEAVES; }
+
+/* Drops all rows, and begins with this frontier. */
+int tiles_begin(struct tiles *t, const struct frontier *base, uint64_t witness);
+/* Frees the rows in front of a later frontier of the same tree, which lies within tile t->end. */
+int tiles_trim(struct tiles *t, const struct frontier *base, uint64_t witness);
+/* Drops the tiles from this one on. */
+int tiles_cut(struct tiles *t, uint64_t end);
+
+/* Stores tile t->end. f: the tree without that tile's last leaf. */
+int tiles_add(struct tiles *t, const struct frontier *f, struct merkle_hash last_leaf,
+              const struct ingestion_id *last);
+/* Reads a subtree of TILE_LEVEL or above that ends after the base. ret_last may be NULL. */
+int tiles_get(const struct tiles *t, unsigned level, uint64_t number, struct merkle_hash *ret,
+              struct ingestion_id *ret_last);
+
+#endif
