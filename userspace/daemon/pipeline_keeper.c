@@ -81,8 +81,11 @@ static void take_sample(struct pipeline *p)
 {
     struct timeline_counts c = { .unix_ns = clock_unix_ns(), .monotonic_ns = clock_monotonic_ns() };
     struct cluster_status status;
+    struct ledger run;
 
     pipeline_figures(p, &c.figures);
+    pipeline_ledger(p, &run, NULL);
+    c.figures.errors += run.connections_unauthenticated; /* whose events were never read */
     cluster_status(p->cluster, &status);
     c.log_events = status.events;
     c.lag_ns = p->config->peer.listen.port != 0 ? status.lag_ns : 0;

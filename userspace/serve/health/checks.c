@@ -211,7 +211,7 @@ void problems_check_refusals(const struct problem_sink *to, double refused, doub
 {
     if (refused >= REFUSED_MIN && refused * 100 >= (refused + taken) * REFUSED_PERCENT)
         problem_say(to, PROBLEM_REFUSALS, "",
-                    "this node has refused or dropped about %.0f events and datagrams in the last "
+                    "this node has refused about %.0f events, datagrams or senders in the last "
                     "minute, %.0f %% of all",
                     refused, refused * 100 / (refused + taken));
 }
