@@ -20,7 +20,7 @@ ROOMS = '''
     cluster/log/ cluster/wire/ cluster/core cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/
     cluster/node/ cluster/cluster.c
     event/ import/ import/json/ import/csv/ import/mapping/ import/file/ pattern/ client/ store/
-    archive/bucket/ archive/
+    archive/bucket/ archive/ signer/
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
     ingest/stages/ ingest/xdp/ ingest/core ingest/transport/ ingest/feed/ ingest/blocks/ ingest/protocol/
     ingest/worker.c

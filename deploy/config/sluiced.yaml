@@ -414,6 +414,14 @@ encryption:
   # A command that prints such lines, in place of the file.
   keys_command: ""
 
+audit:
+  # How often the leader signs a checkpoint of new events. 0: this node neither signs nor
+  # lists checkpoints. Allowed: 0 to 3600.
+  sign_interval_s: 50
+  # PEM file with the Ed25519 key that signs checkpoints. Empty: the node makes signing.key in
+  # its data directory.
+  key_file: ""
+
 dedupe:
   # Memory for recognising events that were sent before. Allowed: 16MiB to 1024GiB.
   memory_bytes_max: 256MiB

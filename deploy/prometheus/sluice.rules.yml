@@ -184,6 +184,23 @@ groups:
           summary: "{{ $labels.instance }} cannot keep the Iceberg table up to date"
           action: "docs/runbook.md#the-table-has-a-problem"
 
+  - name: sluice-checkpoints
+    rules:
+      - alert: SluiceCheckpointDiffers
+        expr: sluice_checkpoint_differs == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The events of {{ $labels.instance }} do not fit a signed checkpoint"
+          action: "docs/checkpoints.md#when-a-checkpoint-differs"
+
+      - alert: SluiceCheckpointsIncomplete
+        expr: sluice_checkpoint_problem == 1 and sluice_checkpoint_differs == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Checkpoints of {{ $labels.instance }} lack a signature, or do not reach the bucket"
+          action: "docs/checkpoints.md#how-they-are-made"
+
   - name: sluice-gaps
     rules:
       - alert: SluiceGap

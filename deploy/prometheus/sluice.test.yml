@@ -171,6 +171,20 @@ tests:
           - { labels: '{alertname="SluiceDiskFillsSlowly", instance="a"}', value: 1 }
           - { labels: '{alertname="SluiceArchiveDamaged", instance="c"}', value: 1 }
 
+  - name: one node differs from a signed checkpoint, and one cannot sign
+    interval: 1m
+    input_series:
+      - { series: 'sluice_checkpoint_differs{job="sluice", instance="a"}', values: "1x30" }
+      - { series: 'sluice_checkpoint_problem{job="sluice", instance="a"}', values: "1x30" }
+      - { series: 'sluice_checkpoint_differs{job="sluice", instance="b"}', values: "0x30" }
+      - { series: 'sluice_checkpoint_problem{job="sluice", instance="b"}', values: "1x30" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SluiceCheckpointDiffers", instance="a"}', value: 1 }
+          - { labels: '{alertname="SluiceCheckpointsIncomplete", instance="b"}', value: 1 }
+
   - name: one table has a lasting problem, and one a brief one
     interval: 1m
     input_series:

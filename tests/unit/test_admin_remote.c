@@ -148,6 +148,7 @@ static const struct {
     { ADMIN_TABLE, false },
     { ADMIN_PROOF, true },
     { ADMIN_AUDIT, false },
+    { ADMIN_SIGNED, true },
 };
 
 #define BRIEF_S  8 /* a slow machine must have connected by then */

@@ -397,6 +397,13 @@ const struct config_key config_keys[] = {
     { "encryption.keys_command", TYPE_PATH, AT(encryption.keys_command), NONE, "",
       "A command that prints such lines, in place of the file." },
 
+    { "audit.sign_interval_s", TYPE_NUMBER, AT(audit.sign_interval_s), 0, 3600, "50",
+      "How often the leader signs a checkpoint of new events. 0: this node neither signs nor "
+      "lists checkpoints." },
+    { "audit.key_file", TYPE_PATH, AT(audit.key_file), NONE, "",
+      "PEM file with the Ed25519 key that signs checkpoints. Empty: the node makes signing.key in "
+      "its data directory." },
+
     { "dedupe.memory_bytes_max", TYPE_SIZE, AT(dedupe.memory_bytes_max), 16 * MiB, 1024 * GiB,
       "256MiB", "Memory for recognising events that were sent before." },
     { "ledger.save_ms", TYPE_NUMBER, AT(ledger.save_ms), 10, 60000, "1000",

@@ -189,6 +189,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .log_dir = p->log_dir,
         .dedupe_memory_bytes_max = f->dedupe.memory_bytes_max,
         .feed_producers = &p->feed_producers,
+        .signed_marks = &p->signed_marks,
         .expects_copies = f->ingest.feeds.n > 0,
         .on_settings = on_settings,
         .on_rules = pipeline_on_rules,
@@ -572,6 +573,7 @@ static void end_askers(struct pipeline *p)
     pipeline_gaps_stop(p);
     trail_stop(p->trail);
     cluster_interrupt(p->cluster);
+    signer_stop(p->signer);
     archiver_stop(p->archiver);
     table_stop(p->table);
     tree_stop(p->tree);
@@ -607,6 +609,7 @@ void pipeline_stop(struct pipeline *p)
     end_askers(p);
     end_ingest(p);
     trail_close(p->trail);
+    signer_close(p->signer);
     archiver_close(p->archiver);
     table_close(p->table);
     tree_close(p->tree);

@@ -97,6 +97,7 @@ int pipeline_http_start(struct pipeline *p, char error[256])
         .tls = p->config->http.tls ? p->tls : NULL,
         .authorize = authorize,
         .authorize_arg = p,
+        .data_dir = p->config->data.dir,
         .view = pipeline_view,
     };
     struct http_serve *server;

@@ -1,5 +1,6 @@
 /*
- * pipeline_tree.c - starts the Merkle tree, and tells it whether it is wanted and where it begins.
+ * pipeline_tree.c - starts the Merkle tree and its signer, and tells the tree whether it is wanted
+ * and where it begins.
  */
 #include "daemon/state/pipeline_internal.h"
 #include "store/proof/signed_entry.h"
@@ -23,6 +24,22 @@ static bool beginning(void *arg, struct frontier *ret)
            frontier_decode(ret, b.frontier.bytes, b.frontier.size) == 0;
 }
 
+static int start_signer(struct pipeline *p)
+{
+    const struct signer_config config = {
+        .config = p->config,
+        .log_dir = p->log_dir,
+        .cluster = p->cluster,
+        .store = p->store,
+        .tree = p->tree,
+        .marks = &p->signed_marks,
+        .common = &p->link[0].common,
+        .bucket = p->access->bucket,
+    };
+
+    return signer_start(&p->signer, &config);
+}
+
 int pipeline_tree_start(struct pipeline *p)
 {
     const struct tree_config config = { p->tree_dir, p, is_on, signed_entry_frontier, beginning };
@@ -33,5 +50,5 @@ int pipeline_tree_start(struct pipeline *p)
         return e;
     snprintf(p->tree_dir, sizeof p->tree_dir, "%s/tree", p->config->data.dir);
     log = committed_source(p->tree_log, pipeline_type_names, p);
-    return tree_open(&p->tree, &config, &log) ?: tree_start(p->tree);
+    return tree_open(&p->tree, &config, &log) ?: tree_start(p->tree) ?: start_signer(p);
 }

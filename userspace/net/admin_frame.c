@@ -93,6 +93,7 @@ static const pb_msgdesc_t *request_fields(uint32_t which)
         [ADMIN_GAPS] = sluice_v1_GapsRequest_fields,
         [ADMIN_GAPS_ACCEPT] = sluice_v1_GapsAcceptRequest_fields,
         [ADMIN_TABLE] = sluice_v1_TableRequest_fields,
+        [ADMIN_SIGNED] = sluice_v1_SignedRequest_fields,
         [ADMIN_PROOF] = sluice_v1_ProofRequest_fields,
         [ADMIN_WHY] = sluice_v1_WhyRequest_fields,
         [ADMIN_AUDIT] = sluice_v1_AuditRequest_fields,

@@ -57,6 +57,7 @@ enum admin_request_body {
     ADMIN_GAPS_ACCEPT = 24,
     ADMIN_TABLE = 25,
     ADMIN_PROOF = 30,
+    ADMIN_SIGNED = 31,
     ADMIN_WHY = 33,
     ADMIN_AUDIT = 32,
 };
@@ -89,6 +90,7 @@ enum admin_response_body {
     ADMIN_BODY_GAPS = 23,
     ADMIN_BODY_TABLE = 24,
     ADMIN_BODY_PROOF = 30,
+    ADMIN_BODY_SIGNED = 31,
     ADMIN_BODY_WHY = 33,
     ADMIN_BODY_AUDIT = 32,
 };
@@ -121,6 +123,7 @@ struct admin_request {
         sluice_v1_GapsRequest gaps;
         sluice_v1_GapsAcceptRequest gaps_accept;
         sluice_v1_TableRequest table;
+        sluice_v1_SignedRequest signed_list;
         sluice_v1_ProofRequest proof;
         sluice_v1_WhyRequest why;
         sluice_v1_AuditRequest audit;

@@ -10,16 +10,23 @@ static const char about[] =
     "sluice audit prove ID            writes the proof that an event is in the log\n"
     "sluice audit check FILE          verifies a proof; it needs only --key, and no node\n"
     "sluice audit consistent OLD NEW  verifies that a checkpoint extends an earlier one\n"
+    "sluice audit checkpoint [INDEX]  prints the newest signed checkpoint, or that of a record\n"
+    "sluice audit keys                lists the nodes' public keys, as a file for --key\n"
+    "sluice audit verify DIR          compares a data directory, a backup or a bucket with kept\n"
+    "                                 checkpoints, and locates changes; it needs no node\n"
     "\n"
     "Exit code 1 if a proof is cut, altered, from another cluster or signed with an unknown key,\n"
     "or if the log was rolled back or has forked.\n";
 
-static const char examples[] = "Examples:\n"
-                               "  sluice audit list --result refused --from yesterday\n"
-                               "  sluice audit prove T-1 --source feed-a -o T-1.proof\n"
-                               "  sluice audit check T-1.proof --key cluster.keys\n"
-                               "  sluice audit consistent monday.checkpoint friday.checkpoint "
-                               "--key cluster.keys\n" CLI_EXIT_HELP;
+static const char examples[] =
+    "Examples:\n"
+    "  sluice audit list --result refused --from yesterday\n"
+    "  sluice audit keys > cluster.keys\n"
+    "  sluice audit verify /var/lib/sluice --checkpoint kept/* --key cluster.keys\n"
+    "  sluice audit prove T-1 --source feed-a -o T-1.proof\n"
+    "  sluice audit check T-1.proof --key cluster.keys\n"
+    "  sluice audit consistent monday.checkpoint friday.checkpoint "
+    "--key cluster.keys\n" CLI_EXIT_HELP;
 
 static int take_key(void *options, const char *name, const char *value)
 {
@@ -31,11 +38,24 @@ static int take_key(void *options, const char *name, const char *value)
     return 0;
 }
 
+static int take_checkpoint(void *options, const char *name, const char *value)
+{
+    struct audit_options *o = options;
+
+    if (o->checkpoints == AUDIT_KEYS_MAX)
+        return cli_usage("give --checkpoint once, and then all files");
+    o->checkpoint[o->checkpoints++] = value;
+    return 0;
+}
+
 #define FLAG_STRUCT struct audit_options
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "key", "KEY", FLAG_CALL_ALL(take_key),
       "a public key to trust, or a file of them; repeatable" },
+    { "checkpoint", "FILE...", FLAG_CALL_ALL(take_checkpoint),
+      "files or folders with signed checkpoints; repeatable" },
+    { "compare", "DIR", FLAG_TEXT(compare), "a second copy, by which changed events are named" },
     { "source", "SOURCE", FLAG_TEXT(source), "ID is the id that this source gave the event" },
     { "output", "FILE", FLAG_TEXT(output, .letter = 'o'), "write the proof to this file" },
     { "regions", "N", FLAG_NUMBER(regions, 1, 2), "so many regions must have signed (default: 1)" },
@@ -70,6 +90,9 @@ static const struct audit_command {
     { { "consistent", "key|output|regions|wait-s", 2, 2, "two files" }, audit_consistent },
     { { "list", "from|to|time-zone|actor|action|result|limit|cursor|csv|dir", 0, 0, "no argument" },
       audit_list },
+    { { "checkpoint", "", 0, 1, "at most one index" }, audit_checkpoint },
+    { { "keys", "", 0, 0, NULL }, audit_keys },
+    { { "verify", "key|checkpoint|compare", 1, INT_MAX, "a directory or a bucket" }, audit_verify },
 };
 
 int audit_main(int argc, char **argv)

@@ -14,6 +14,8 @@ struct audit_options {
     struct cli_options common; /* its words are the subcommand's arguments */
     const char *key[AUDIT_KEYS_MAX];
     size_t keys;
+    const char *checkpoint[AUDIT_KEYS_MAX], *compare;
+    size_t checkpoints;
     const char *source, *output;
     uint32_t wait_s, regions;
     const char *from, *to, *zone, *dir; /* NULL: not given */
@@ -28,5 +30,8 @@ int audit_list(const struct audit_options *o);
 int audit_prove(const struct audit_options *o);
 int audit_check(const struct audit_options *o);
 int audit_consistent(const struct audit_options *o);
+int audit_checkpoint(const struct audit_options *o);
+int audit_keys(const struct audit_options *o);
+int audit_verify(const struct audit_options *o);
 
 #endif

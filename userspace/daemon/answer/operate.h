@@ -113,6 +113,10 @@ int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *
 int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, uint32_t ranges,
                          uint64_t timeout_ns, char error[ADMIN_ERROR_BYTES]);
 
+/* operate_signed.c: the answer is the text to print. */
+int pipeline_signed(struct pipeline *p, const sluice_v1_SignedRequest *request,
+                    struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES]);
+
 /* rule/: rules, alarms and dead letters; their parts of operate() and of status. */
 int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
                   const struct admin_asker *asker, struct admin_rule_answer *ret,

@@ -679,6 +679,8 @@ int pipeline_operate(void *arg, const struct admin_request *request,
                                 : refuse(error, -ENOTSUP, "this node has no table: set table.url");
     case ADMIN_AUDIT:
         return trail_answer(p->trail, &request->audit, &ret->rule, error);
+    case ADMIN_SIGNED:
+        return pipeline_signed(p, &request->signed_list, &ret->rule, error);
     case ADMIN_GAPS:
         return pipeline_gaps(p, &request->gaps, &ret->gaps, error);
     case ADMIN_GAPS_ACCEPT:

@@ -365,6 +365,9 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
         table_status(p->table, &r->table);
     pipeline_rules_status(p, r);
     add_gaps(p, r);
+    r->has_signed_status = signer_status(p->signer, &r->signed_status);
+    if (r->signed_status.problem[0] != '\0')
+        add_note(r, r->signed_status.problem);
     status_workers(p, r);
     pipeline_xdp_line(p, r->xdp, sizeof r->xdp);
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++)

@@ -20,6 +20,7 @@
 #include "daemon/pipeline.h"
 #include "serve/admin/admin.h"
 #include "serve/subscribe/readers.h"
+#include "signer/signer.h"
 #include "store/apply.h"
 #include "store/index/indexer.h"
 #include "store/committed.h"
@@ -112,6 +113,9 @@ struct pipeline {
     struct plan retention;          /* the last one */
     bool retention_known;
     uint64_t unpacked_bytes_min, packer_gained_ns; /* 0: retention does not wait for the packer */
+
+    struct signer *signer; /* NULL: audit.sign_interval_s is 0 */
+    struct signed_marks signed_marks;
 
     struct feed_producers feed_producers;
     struct thread gaps; /* pipeline_gaps.c; it is started with policy_lock */

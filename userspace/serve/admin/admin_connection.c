@@ -276,6 +276,7 @@ static void answer(struct admin_answerer *a, struct admin_connection *c,
     case ADMIN_GAPS:
     case ADMIN_GAPS_ACCEPT:
     case ADMIN_TABLE:
+    case ADMIN_SIGNED:
     case ADMIN_PROOF:
     case ADMIN_WHY:
     case ADMIN_AUDIT:

@@ -237,6 +237,9 @@ static void send_answer(struct admin_connection *c, const struct admin_operation
     case ADMIN_PROOF:
         connection_reply_bytes(c, ADMIN_BODY_PROOF, o->answer.rule.data, o->answer.rule.bytes);
         break;
+    case ADMIN_SIGNED:
+        connection_reply_bytes(c, ADMIN_BODY_SIGNED, o->answer.rule.data, o->answer.rule.bytes);
+        break;
     case ADMIN_WHY:
         connection_reply_bytes(c, ADMIN_BODY_WHY, o->answer.rule.data, o->answer.rule.bytes);
         break;

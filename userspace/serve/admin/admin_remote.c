@@ -141,6 +141,7 @@ bool remote_may(const struct admin_connection *c, uint32_t which)
     case ADMIN_TAIL_WHERE:
     case ADMIN_SUBSCRIPTIONS:
     case ADMIN_GAPS:
+    case ADMIN_SIGNED:
     case ADMIN_PROOF:
     case ADMIN_WHY:
         return true;

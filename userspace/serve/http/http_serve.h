@@ -62,6 +62,7 @@ struct http_serve_config {
      * sentence: -EINVAL and -ENOENT are the client's fault. NULL: there are no such routes. */
     int (*view)(void *arg, const char *path, const char *query, FILE *out,
                 char error[ADMIN_ERROR_BYTES]);
+    const char *data_dir;     /* has the signed checkpoints; borrowed */
     struct bucket *warehouse; /* of the Iceberg catalog; borrowed. NULL: there is no catalog */
 };
 

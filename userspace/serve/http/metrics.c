@@ -275,6 +275,18 @@ static void put_table(struct writer *w, const sluice_v1_TableStatus *s)
         "Entries that retention removed before the table had their events.", s->overtaken_entries);
 }
 
+static void put_signed(struct writer *w, const sluice_v1_SignedStatus *s)
+{
+    one(w, GAUGE, "checkpoint_events", "Events that the newest signed checkpoint covers.", s->size);
+    one_seconds(w, GAUGE, "checkpoint_single_seconds",
+                "For how long signed checkpoints have had only one region's signature.",
+                s->single_ns);
+    one(w, GAUGE, "checkpoint_differs", "1 if this node's events do not fit a signed checkpoint.",
+        s->differs_at != 0);
+    one(w, GAUGE, "checkpoint_problem", "1 if the status has a note about signed checkpoints.",
+        s->problem[0] != '\0');
+}
+
 static void put_dedupe(struct writer *w, const sluice_v1_StatusResponse *s)
 {
     one(w, GAUGE, "dedupe_keys", "Event ids in the duplicate index.", s->dedupe_keys);
@@ -717,6 +729,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_log(&w, &m->status);
     put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);
+    put_signed(&w, &m->status.signed_status);
     put_dedupe(&w, &m->status);
     put_workers(&w, m);
     put_subscriptions(&w, m);

@@ -15,6 +15,7 @@
 #include "serve/http/parameters.h"
 #include "serve/http/proof_answer.h"
 #include "serve/http/query_answer.h"
+#include "serve/http/signed_answer.h"
 #include "serve/http/state_answer.h"
 #include "serve/http/subscribe.h"
 #include "serve/http/view_answer.h"
@@ -190,6 +191,9 @@ static const struct route {
     { "/gaps", http_answer_gaps, false, false },
     { "/audit", http_answer_audit, false, true },
     { "/settings", http_answer_settings, false, false },
+    { "/checkpoint", http_answer_checkpoint, false, false },
+    { "/checkpoints", http_answer_checkpoints, false, false },
+    { "/keys", http_answer_keys, false, false },
     { "/", http_answer_page, true, false },
     { "/page.css", http_answer_page, true, false },
     { "/page.js", http_answer_page, true, false },

@@ -104,7 +104,9 @@ static int find(struct rows *r, const char *data_dir, bool writes, uint64_t inde
     return e;
 }
 
-ssize_t signed_from(const char *data_dir, uint64_t index, struct note *ret, size_t room)
+/* Begins up to `back` rows before the one that covers the record. */
+static ssize_t get_notes(const char *data_dir, uint64_t index, size_t back, struct note *ret,
+                         size_t room)
 {
     struct rows r;
     struct row row;
@@ -112,9 +114,33 @@ ssize_t signed_from(const char *data_dir, uint64_t index, struct note *ret, size
     size_t n = 0;
     int e = find(&r, data_dir, false, index, &at);
 
+    at -= at < back ? at : back;
     while (e == 0 && n < room && at < r.n && (e = rows_get(&r, at++, &row)) == 0)
         ret[n++] = row.note;
     return rows_close(&r, e) < 0 ? e : (ssize_t)n;
+}
+
+ssize_t signed_from(const char *data_dir, uint64_t index, struct note *ret, size_t room)
+{
+    return get_notes(data_dir, index, 0, ret, room);
+}
+
+ssize_t signed_last(const char *data_dir, struct note *ret, size_t room)
+{
+    return get_notes(data_dir, UINT64_MAX, room, ret, room);
+}
+
+int signed_single_since(const char *data_dir, uint64_t *ret_ns)
+{
+    struct rows r;
+    struct row row;
+    uint64_t at;
+    int e = find(&r, data_dir, false, UINT64_MAX, &at);
+
+    *ret_ns = 0;
+    while (e == 0 && at > 0 && (e = rows_get(&r, --at, &row)) == 0 && note_signers(&row.note) == 1)
+        *ret_ns = row.note.time_ns;
+    return rows_close(&r, e);
 }
 
 int signed_covering(const char *data_dir, uint64_t index, struct note *ret)
@@ -182,18 +208,26 @@ ssize_t signed_keys(const char *data_dir, struct signed_key *ret, size_t room)
     return rows_close(&r, e) < 0 ? e : (ssize_t)n;
 }
 
-int signed_add_key(const char *data_dir, const struct signed_key *key)
+int signed_has_key(const char *data_dir, const struct note_key *key)
 {
     struct rows r;
     struct row row;
-    int e = rows_open(&r, data_dir, "keys", true);
+    int e = rows_open(&r, data_dir, "keys", false);
 
-    for (uint64_t i = 0; e == 0 && i < r.n; i++) {
-        e = rows_get(&r, i, &row);
-        if (e == 0 && memcmp(&row.key.key, &key->key, sizeof key->key) == 0)
-            return rows_close(&r, 0);
-    }
-    return rows_close(&r, e < 0 ? e : rows_put(&r, r.n, key, sizeof *key));
+    for (uint64_t i = 0; e == 0 && i < r.n; i++)
+        e = rows_get(&r, i, &row) ?: memcmp(&row.key.key, key, sizeof *key) == 0;
+    return rows_close(&r, e);
+}
+
+int signed_add_key(const char *data_dir, const struct signed_key *key)
+{
+    struct rows r;
+    int e = signed_has_key(data_dir, &key->key);
+
+    if (e != 0)
+        return e < 0 ? e : 0;
+    e = rows_open(&r, data_dir, "keys", true);
+    return rows_close(&r, e ?: rows_put(&r, r.n, key, sizeof *key));
 }
 
 int signed_keys_print(FILE *out, const char *data_dir)

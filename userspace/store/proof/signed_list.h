@@ -20,7 +20,8 @@
 
 #include "store/proof/note.h"
 
-#define SIGNED_FOLDER "signed"
+#define SIGNED_FOLDER   "signed"
+#define SIGNED_NONE_YET "there is no such signed checkpoint yet: see docs/checkpoints.md"
 
 struct signed_key {
     struct note_key key;
@@ -33,10 +34,16 @@ int signed_newest(const char *data_dir, struct note *ret);
 int signed_covering(const char *data_dir, uint64_t index, struct note *ret);
 /* That one and those after it, at most `room`. Returns their number. */
 ssize_t signed_from(const char *data_dir, uint64_t index, struct note *ret, size_t room);
+/* The newest `room` ones, oldest first. Returns their number. */
+ssize_t signed_last(const char *data_dir, struct note *ret, size_t room);
+/* The time from which all have only one signature; 0: the newest has two, or there is none. */
+int signed_single_since(const char *data_dir, uint64_t *ret_ns);
 /* The last one that does not cover this record. -ENOENT: there is none. */
 int signed_before(const char *data_dir, uint64_t index, struct note *ret);
 /* The newest `room` keys, oldest first. Returns their number. */
 ssize_t signed_keys(const char *data_dir, struct signed_key *ret, size_t room);
+/* Returns 1 or 0. */
+int signed_has_key(const char *data_dir, const struct note_key *key);
 /* Prints them as a file for --key: a comment and a key for each. */
 int signed_keys_print(FILE *out, const char *data_dir);
 

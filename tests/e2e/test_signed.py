@@ -1,0 +1,297 @@
+"""test_signed.py - nodes sign checkpoints, and `sluice audit verify` finds what root has changed in a log."""
+import functools
+import glob
+import hashlib
+import os
+import shutil
+import struct
+import subprocess
+
+import pytest
+import requests
+
+from archive_rig import EAGER, archived
+from sluice_cluster import Cluster
+from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, stored, trade, wait_until
+
+EVENTS = 5  # in each record
+SIGNING = {"audit__sign_interval_s": 1, "log__segment_bytes": "2MiB", "dedupe__memory_bytes_max": "16MiB"}
+
+
+def send(node, source):
+    return stored(node.port, [trade(source, b"id-%d" % i, i) for i in range(EVENTS)]).index
+
+
+def signed(node, index, signatures=1):
+    """Waits for a checkpoint that covers the record, and returns it."""
+    def there():
+        status = node.status().signed_status
+        return status.index >= index and status.signatures >= signatures
+    wait_until(there, "node %d has a checkpoint of record %d with %d signatures" % (node.number, index, signatures))
+    return node.json("audit", "checkpoint")
+
+
+def written(name, text):
+    path = os.path.join(WORK, name)
+    with open(path, "w", encoding="utf-8") as f:
+        f.write(text)
+    return path
+
+
+def keys_of(node):
+    return written("keys-%s" % os.path.basename(node.home), node.cli("audit", "keys").stdout.decode())
+
+
+def verify(node, where, notes, keys, *more, code=1):
+    kept = written("kept", "".join(n["note"] for n in notes))
+    return node.json("audit", "verify", where, "--checkpoint", kept, "--key", keys, *more, code=code)
+
+
+# --- what root can do ---
+
+
+@functools.cache
+def crc_of_byte(crc):
+    for _ in range(8):
+        crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc
+
+
+def crc32c(data, crc=0):
+    crc ^= 0xFFFFFFFF
+    for byte in data:
+        crc = crc_of_byte((crc ^ byte) & 0xFF) ^ crc >> 8
+    return crc ^ 0xFFFFFFFF
+
+
+def changed_block(block, change):
+    count, descriptors = struct.unpack_from("<II", block, 8)
+    events = []
+    for at in range(descriptors, descriptors + 40 * count, 40):
+        offset, size = struct.unpack_from("<IH", block, at + 28)
+        events.append((block[at:at + 40], block[offset:offset + size]))
+    body, table = bytearray(block[:64]), b""
+    events = change(events)
+    for descriptor, event in events:
+        table += descriptor[:28] + struct.pack("<IH", len(body), len(event)) + descriptor[34:]
+        body += event
+    body += bytes(-len(body) % 8)
+    struct.pack_into("<II", body, 8, len(events), len(body))
+    return bytes(body) + table
+
+
+def forge(data, index, change):
+    """Changes the events of one record, makes all checksums and the chain fit, and removes what was derived."""
+    for derived in ("tree", "dedupe", "checkpoint"):
+        shutil.rmtree(os.path.join(data, derived), ignore_errors=True)
+    (path,) = glob.glob(os.path.join(data, "log", "0*.seg"))
+    with open(path, "r+b") as f:
+        segment = bytearray(f.read())
+        before, at = bytes(segment[48:80]), 4096
+        seed = crc32c(before)
+        while segment[at:at + 4] == b"SLRD":
+            head = segment[at:at + 160]
+            (number,), (size,) = struct.unpack_from("<Q", head, 96), struct.unpack_from("<I", head, 124)
+            payload, room = bytes(segment[at + 160:at + 160 + size]), (160 + size + 4095) // 4096 * 4096
+            if number == index:
+                payload = changed_block(payload, change)
+                struct.pack_into("<I", head, 12, crc32c(payload))
+                head[124:160] = struct.pack("<I", len(payload)) + hashlib.sha256(payload).digest()
+            head[64:96] = before
+            struct.pack_into("<I", head, 4, crc32c(head[8:], crc32c(struct.pack("<Q", at), seed)))
+            before = hashlib.sha256(head[64:]).digest()
+            segment[at:at + room] = (head + payload).ljust(room, b"\0")
+            at += room
+        f.seek(0)
+        f.write(segment)
+
+
+CHANGES = {
+    "altered": lambda e: e[:2] + [(e[2][0], e[2][1].replace(b"XNAS", b"XNYS"))] + e[3:],
+    "removed": lambda e: e[:2] + e[3:],
+    "reordered": lambda e: e[:2] + [e[3], e[2]] + e[4:],
+    "inserted": lambda e: e[:2] + [(e[2][0], e[2][1].replace(b"id-2", b"id-9"))] + e[2:],
+}
+
+
+def copy_of(node, name):
+    return shutil.copytree(node.data, os.path.join(WORK, name, "data"))
+
+
+# --- one node ---
+
+
+@pytest.fixture(scope="module")
+def one():
+    """A stopped node with three records of events, a checkpoint after each, and a backup after the first."""
+    node = Node("one", http__listen="127.0.0.1:%d" % free_port(), **SIGNING)
+    node.start()
+    node.set("log.packs", "off")
+    node.cli("audit", "checkpoint", code=1)
+    node.records, node.notes, node.backup = [], [], os.path.join(WORK, "backup")
+    for source in "abc":
+        node.records.append(send(node, source))
+        node.notes.append(signed(node, node.records[-1]))
+        if source == "a":
+            node.cli("backup", node.backup)
+            os.remove(os.path.join(node.data, "signing.key"))
+            wait_until(lambda: len(node.json("audit", "keys")["keys"]) == 2, "a new key is announced")
+    node.public = keys_of(node)
+    node.stop()
+    return node
+
+
+def test_served(one):
+    """checkpoints and keys outlast a restart, and are served over HTTP"""
+    def get(path):
+        return requests.get("http://" + one.keys["http.listen"] + path, timeout=WAIT_S)
+    copy_of(one, "again")
+    with Node("again", **SIGNING, http__listen=one.keys["http.listen"]) as node:
+        expect_equal(get("/checkpoint").text, one.notes[-1]["note"], "the newest")
+        expect_equal([n["size"] for n in one.notes], [EVENTS, 2 * EVENTS, 3 * EVENTS], "sizes")
+        expect_equal(get("/checkpoints").json(), {"checkpoints": one.notes, "next": None}, "all")
+        expect_equal(get("/checkpoints?from=%d&limit=1" % one.records[1]).json(),
+                     {"checkpoints": one.notes[1:2], "next": one.notes[2]["index"]}, "a page")
+        expect_equal(node.json("audit", "checkpoint", str(one.records[1])), one.notes[1], "the one that covers")
+        expect_equal([get("/checkpoints?" + q).status_code for q in ("limit=0", "from=x", "to=1")], [400] * 3, "bad")
+        expect_equal(get("/keys").text, node.cli("audit", "keys").stdout.decode(), "the keys")
+        expect_equal(len(node.json("audit", "keys")["keys"]), 2, "keys, after one was changed")
+    expect_equal(os.stat(os.path.join(one.data, "signing.key")).st_mode & 0o777, 0o600, "the mode of the key")
+    expect_equal(glob.glob(one.backup + "/**/*.key", recursive=True), [], "keys in the backup")
+
+
+def test_untouched(one):
+    """an untouched log fits all checkpoints, across a change of the key"""
+    r = verify(one, one.data, one.notes, one.public, code=0)
+    expect_equal((r["result"], r["checkpoints"], r["events"]), ("ok", 3, 3 * EVENTS), "the result")
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_located(one, change):
+    """a change with a valid chain is found between two checkpoints, and named with a second copy"""
+    forged = copy_of(one, change)
+    forge(forged, one.records[1], CHANGES[change])
+    one.cli("log", "verify", forged)
+    r = verify(one, forged, one.notes, one.public)
+    expect_equal(r["suspect"], {"firstIndex": one.notes[0]["index"] + 1, "lastIndex": one.notes[1]["index"]}, "where")
+    expect_equal(verify(one, forged, one.notes, one.public, "--compare", one.data)["differences"],
+                 [{"ingestionId": "1-%d-2" % one.records[1], "change": change}], "the event")
+    expect_equal(verify(one, forged, one.notes, one.public, "--compare", forged)["differences"], [], "by a bad copy")
+
+
+def test_rollback(one):
+    """an older copy is a rollback"""
+    r = verify(one, one.backup, one.notes, one.public)
+    expect_equal((r["result"], r["checkpoints"]), ("rolled back", 1), "the result")
+
+
+def test_restored(one):
+    """a restored cluster has a new origin, and continues the tree"""
+    node = Node("restored", **SIGNING)
+    one.cli("restore", "--from", one.backup, "--to", node.data)
+    with node:
+        note = signed(node, send(node, "new"))
+        keys = keys_of(node)
+    expect(note["note"].split()[0] != one.notes[0]["note"].split()[0], "the origin", note)
+    expect_equal(verify(one, node.data, [one.notes[0], note], keys, code=0)["events"], 2 * EVENTS, "events")
+
+
+def test_bad_notes(one):
+    """a checkpoint that is cut, altered, of another cluster or by an unknown key is refused"""
+    note, keys = one.notes[2]["note"], [line for line in open(one.public, encoding="ascii") if line[0] != "#"]
+    origin = note.split("\n")[0]
+    for text, key, words in ((note[:-20], keys[1], "cut off"), (note.replace("\n15\n", "\n14\n"), keys[1], "altered"),
+                             (note.replace("\n15\n", "\n015\n"), keys[1], "not a signed checkpoint"),
+                             (note.replace(origin, "sluice/" + "0" * 32), keys[1], "another cluster"),
+                             (note, keys[0], "unknown key"), ("", keys[1], "cut off")):
+        said = one.cli("audit", "verify", one.data, "--checkpoint", written("bad", text), "--key", key.strip(), code=1)
+        expect(words in said.stderr.decode(), words, said.stderr)
+
+
+def test_forged_node_and_bucket(one):
+    """a node whose log was rewritten raises the alarm, and its bucket does not fit the checkpoints"""
+    forged, bucket = copy_of(one, "forged"), os.path.join(WORK, "forged-bucket")
+    forge(forged, one.records[1], CHANGES["altered"])
+    with Node("forged", **{**EAGER, **SIGNING}, archive__url=bucket) as node:
+        node.heard("checkpoint_differs")
+        wait_until(lambda: any(n.startswith("checkpoint differs") for n in node.status().notes), "the status says it")
+        node.set("log.packs", "on")
+        archived(node, send(node, "d"))
+        expect_equal(node.json("audit", "checkpoint"), one.notes[-1], "the newest checkpoint")
+    expect_equal(verify(one, bucket, one.notes, one.public, "--compare", one.data)["differences"],
+                 [{"ingestionId": "1-%d-2" % one.records[1], "change": "altered"}], "the event")
+
+
+def test_bucket_and_retention():
+    """the bucket gets checkpoints and keys, and a log without its beginning can be verified"""
+    bucket, key = os.path.join(WORK, "bucket"), os.path.join(WORK, "named.key")
+    written("named.key", "no key")
+    with Node("pruned", **{**EAGER, **SIGNING}, archive__url=bucket, audit__key_file=key) as node:
+        first = send(node, "a")
+        wait_until(lambda: any("not an Ed25519 key" in n for n in node.status().notes), "the status names the key")
+        subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
+        notes = [signed(node, first)]
+        archived(node, first)
+        second = send(node, "b")
+        notes += [signed(node, second), signed(node, send(node, "c"))]
+        archived(node, notes[-1]["index"])
+        wait_until(lambda: len(glob.glob(bucket + "/checkpoints/*.note")) == 3, "the bucket has the checkpoints")
+        (public,) = glob.glob(bucket + "/signers/*.pub")
+        r = node.json("audit", "verify", bucket, "--checkpoint", bucket + "/checkpoints", "--key", public)
+        expect_equal((r["checkpoints"], r["events"]), (3, 3 * EVENTS), "verified in the bucket")
+        node.insist("log", "prune", "--before", str(second), "--yes")
+        notes.append(signed(node, send(node, "d")))
+        archived(node, notes[-1]["index"])
+        wait_until(lambda: not glob.glob(bucket + "/packs/%020d-*" % 1), "the first pack is removed")
+    r = verify(node, bucket, notes, public, code=0)
+    expect(r["firstIndex"] > first and r["lastIndex"] == notes[-1]["index"] and r["events"] >= 2 * EVENTS, r)
+
+
+# --- two regions ---
+
+
+def test_two_regions():
+    """the other region signs, a failover cuts only what it has not signed, and a rewritten region is found"""
+    c = Cluster("regions", 6, tls=False, second_region=4, peer__insecure=True, **SIGNING)
+    first, second = [c[n] for n in (1, 2, 3)], [c[n] for n in (4, 5, 6)]
+    c.start()
+    c.init(1)
+    c.healthy()
+    c.leader().set("log.packs", "off")
+    record = send(c.leader(), "both")
+    both = [signed(m, record, 2) for m in c][0]
+    expect_equal([s["region"] for s in both["signers"]], [1, 2], "the regions that have signed")
+    wait_until(lambda: all(len(m.json("audit", "keys")["keys"]) == 6 for m in (c[1], c[4])), "all keys are announced")
+    keys = keys_of(c[4])
+
+    for m in second:
+        m.stop()
+    alone = signed(c[1], send(c.leader(), "alone"))
+    expect(len(alone["signers"]) == 1 and c[1].status().signed_status.single_ns > 0, alone)
+    for m in first:
+        m.stop()
+    for m in second:
+        m.start()
+    c[4].insist("cluster", "failover", "--to", "2", "--yes", also=("answer",))
+    for m in first:
+        m.start()
+    c[4].insist("cluster", "rejoin")
+    after = signed(c[1], send(c.leader(), "after"), 2)
+    wait_until(lambda: signed(c[1], after["index"], 2)["epoch"] == 2, "node 1 has a checkpoint of the new epoch")
+    after = signed(c[1], after["index"], 2)
+    expect_equal([s["region"] for s in after["signers"]], [2, 1], "the regions that have signed")
+    expect(b"withdraw the signed checkpoint of 10 events" in c[1].cli("log", "audit", c[1].data).stdout, "the log")
+    expect_equal([m.status().signed_status.differs_at for m in c], [0] * 6, "alarms")
+    c.stop()
+    verify(c[1], c[1].data, [both, after], keys, code=0)
+    verify(c[1], c[1].data, [both, alone], keys)
+
+    for m in first:
+        forge(m.data, record, CHANGES["removed"])
+        expect_equal(verify(m, m.data, [both, after], keys, "--compare", c[4].data)["differences"],
+                     [{"ingestionId": "1-%d-2" % record, "change": "removed"}], "the event")
+    c.start()
+    last = signed(c[4], send(c.leader(), "last"))
+    wait_until(lambda: all(m.status().signed_status.differs_at for m in first), "the rewritten nodes raise the alarm")
+    expect_equal(signed(c[4], last["index"])["signers"], last["signers"][:1], "the nodes that sign")
+    c.stop()

@@ -1,0 +1,96 @@
+/*
+ * audited.c - see audited.h.
+ */
+#include "cli/audit/audited.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+int audited_open(struct audited *a)
+{
+    a->buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
+    if (a->buf == NULL)
+        return -ENOMEM;
+    return log_reader_open(&a->reader, a->path) ?: log_reader_first(a->reader, &a->first);
+}
+
+void audited_close(struct audited *a)
+{
+    if (a->reader != NULL)
+        log_reader_close(a->reader);
+    free(a->buf);
+}
+
+static int get(struct audited *a, uint64_t index)
+{
+    return log_reader_get(a->reader, index, a->buf, LOG_RECORD_BYTES_MAX, &a->record, &a->payload);
+}
+
+int audited_beginning(struct audited *a, struct frontier *ret)
+{
+    int e = 0;
+
+    frontier_init(ret, 1);
+    for (uint64_t i = a->first; a->first > 1 && (e = get(a, i)) == 0; i++) {
+        if (!signed_entry_frontier(&a->record, a->payload, ret) || ret->index + 1 < a->first)
+            continue;
+        if (ret->first >= a->first)
+            frontier_init(ret, ret->first);
+        break;
+    }
+    return e;
+}
+
+int audited_advance(struct audited *a, struct frontier *f, uint64_t index)
+{
+    int e = 0;
+
+    while (e == 0 && f->index < index)
+        e = get(a, f->index + 1) ?: frontier_advance(f, &a->record, a->payload);
+    return e;
+}
+
+/* A record that is missing or damaged has no events. */
+static uint32_t get_events(struct audited *a, uint64_t index, struct block_view *ret)
+{
+    return get(a, index) == 0 && a->record.type == LOG_EVENTS &&
+                   block_view(ret, a->payload, a->record.payload_bytes) == 0
+               ? ret->header->events
+               : 0;
+}
+
+/* Is the event in `slot` of one block among these slots of the other? */
+static bool is_among(const struct block_view *v, uint32_t slot, const struct block_view *other,
+                     uint32_t from, uint32_t end)
+{
+    const struct block_desc *d = &v->desc[slot];
+
+    for (uint32_t i = from; i < end; i++) {
+        if (other->desc[i].bytes == d->bytes &&
+            memcmp(other->payload + other->desc[i].offset, v->payload + d->offset, d->bytes) == 0)
+            return true;
+    }
+    return false;
+}
+
+const char *audited_difference(struct audited *a, struct audited *good, uint64_t index,
+                               struct ingestion_id *ret)
+{
+    struct block_view is, was;
+    const uint32_t is_n = get_events(a, index, &is), was_n = get_events(good, index, &was);
+    uint32_t slot = 0;
+    bool stays, is_known;
+
+    *ret = (struct ingestion_id){ good->record.term >> CLUSTER_EPOCH_SHIFT, index, 0 };
+    if (is_n > 0 && was_n > 0 && a->record.term >> CLUSTER_EPOCH_SHIFT != ret->epoch)
+        return "altered";
+    while (slot < is_n && slot < was_n && is_among(&is, slot, &was, slot, slot + 1))
+        slot++;
+    ret->slot = slot;
+    if (slot == is_n || slot == was_n)
+        return is_n == was_n ? NULL : slot == is_n ? "removed" : "inserted";
+    stays = is_among(&was, slot, &is, slot, is_n);
+    is_known = is_among(&is, slot, &was, slot, was_n);
+    return stays ? (is_known ? "reordered" : "inserted") : is_known ? "removed" : "altered";
+}

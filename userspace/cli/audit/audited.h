@@ -1,0 +1,39 @@
+/*
+ * audited.h - for `sluice audit verify`: computes the tree of a log that nobody is trusted with,
+ * and finds the events in which two such logs differ.
+ */
+#ifndef SLUICE_CLI_AUDIT_AUDITED_H
+#define SLUICE_CLI_AUDIT_AUDITED_H
+
+#include <limits.h>
+
+#include "store/proof/signed_entry.h"
+
+struct audited {
+    const char *name;
+    char path[PATH_MAX];
+    struct log_reader *reader;
+    void *buf;
+    struct log_record record; /* the last one that was read */
+    const void *payload;
+    uint64_t first;
+};
+
+/* Opens a->path. Returns 0 or a negative errno. */
+int audited_open(struct audited *a);
+void audited_close(struct audited *a);
+
+/* The tree in front of the first record that can be checked. Where the log has lost its beginning,
+ * that is what a checkpoint in it states, which only a later, trusted one confirms. -ENOENT: there
+ * is none. */
+int audited_beginning(struct audited *a, struct frontier *ret);
+/* Takes the records up to `index`. After an error, the one that follows f->index is missing
+ * (-ENOENT) or cannot be read. */
+int audited_advance(struct audited *a, struct frontier *f, uint64_t index);
+
+/* Finds the first event of a record that is not as in the good log. Returns "altered", "removed",
+ * "inserted" or "reordered", or NULL if there is none. */
+const char *audited_difference(struct audited *a, struct audited *good, uint64_t index,
+                               struct ingestion_id *ret);
+
+#endif

@@ -1,0 +1,116 @@
+/*
+ * publish.c - see publish.h.
+ */
+#include "signer/publish.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "archive/catalog.h"
+#include "base/text.h"
+#include "store/proof/signed_list.h"
+
+#define TURN_NS  (500 * NS_PER_MS)
+#define RETRY_NS (5 * NS_PER_S)
+
+static struct bucket_object object_of(const struct note *n)
+{
+    struct bucket_object o = { .is_locked = true };
+
+    snprintf(o.name, sizeof o.name, "checkpoints/%020" PRIu64 "-e%" PRIu64 "-s%u.note", n->index,
+             n->epoch, note_signers(n));
+    return o;
+}
+
+static int create(struct publisher *p, struct bucket_object *o, const char *text)
+{
+    int e;
+
+    o->bytes = strlen(text);
+    e = bucket_create(p->config->bucket, &p->call, o, text);
+    return e == -EEXIST ? 0 : e;
+}
+
+/* They are written in order, so the bucket has all that precede the newest one that it has. */
+static int put_checkpoints(struct publisher *p)
+{
+    const char *dir = p->config->config->data.dir;
+    char text[NOTE_BYTES_MAX];
+    uint64_t from = UINT64_MAX;
+    struct bucket_object o;
+    struct note n;
+    int e;
+
+    while ((e = signed_before(dir, from, &n)) == 0) {
+        o = object_of(&n);
+        e = bucket_stat(p->config->bucket, &p->call, &o);
+        if (e != -ENOENT)
+            break;
+        from = n.index;
+    }
+    if (e < 0 && e != -ENOENT)
+        return e;
+    while ((e = signed_covering(dir, from, &n)) == 0) {
+        o = object_of(&n);
+        note_put(text, &n);
+        if ((e = create(p, &o, text)) < 0)
+            return e;
+        from = n.index + 1;
+    }
+    return e == -ENOENT ? 0 : e;
+}
+
+/* *done: the number of keys that the bucket has. */
+static int put_keys(struct publisher *p, ssize_t *done)
+{
+    struct signed_key *k = malloc(NOTE_KEYS_MAX * sizeof *k);
+    const ssize_t n =
+        k != NULL ? signed_keys(p->config->config->data.dir, k, NOTE_KEYS_MAX) : -ENOMEM;
+    int e = n < 0 ? (int)n : 0;
+
+    while (e == 0 && *done < n) {
+        struct bucket_object o = { .is_locked = true };
+        char text[NOTE_KEY_TEXT_BYTES + 1], hex[17] = "";
+
+        text_hex_put(hex, k[*done].key.bytes, 8);
+        snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k[*done].key.node, hex);
+        note_key_put(text, &k[*done].key);
+        memcpy(text + strlen(text), "\n", 2);
+        e = create(p, &o, text);
+        *done += e == 0;
+    }
+    free(k);
+    return e;
+}
+
+static void publisher_main(void *arg)
+{
+    struct publisher *p = arg;
+    uint64_t published = 0;
+    ssize_t keys = 0;
+    int e = 0;
+
+    while (thread_sleep_until(&p->thread, clock_monotonic_ns() + (e < 0 ? RETRY_NS : TURN_NS))) {
+        const uint64_t changes = p->changes;
+
+        if (changes == published)
+            continue;
+        p->call = (struct bucket_call){ .stop = &p->thread.stop };
+        e = catalog_check_owner(p->config->bucket, &p->call, cluster_id(p->config->cluster))
+                ?: put_keys(p, &keys) ?: put_checkpoints(p);
+        if (e == 0)
+            published = changes;
+        pthread_mutex_lock(&p->thread.lock);
+        snprintf(p->problem, sizeof p->problem, "%s",
+                 e == 0                   ? ""
+                 : p->call.why[0] != '\0' ? p->call.why
+                                          : strerror(-e));
+        pthread_mutex_unlock(&p->thread.lock);
+    }
+}
+
+int publisher_start(struct publisher *p, const struct signer_config *config)
+{
+    p->config = config;
+    return thread_start(&p->thread, "sluice-publish", publisher_main, p);
+}

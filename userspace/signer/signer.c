@@ -1,0 +1,544 @@
+/*
+ * signer.c - see signer.h.
+ *
+ * The list is also the node's memory of what it has signed. A checkpoint enters it only if both
+ * this one and the one before it fit the node's own tree, so the list never has two histories.
+ */
+#include "signer/signer.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/file.h"
+#include "base/report.h"
+#include "signer/publish.h"
+#include "signer/secret.h"
+#include "store/proof/signed_entry.h"
+#include "store/proof/signed_list.h"
+
+#define TURN_NS       (200 * NS_PER_MS)
+#define RETRY_NS      NS_PER_S
+#define ASK_NS        (2 * NS_PER_S)
+#define RANK_NS       (2 * NS_PER_S)  /* a node leaves the second signature to each lower one */
+#define SINGLE_NS_MAX (10 * NS_PER_S) /* until the status has a note */
+#define TURN_RECORDS  256u
+
+struct signer {
+    struct signer_config config;
+    const char *dir;
+    uint64_t interval_ns;
+    struct thread thread;
+    struct publisher publisher;
+    struct committed *committed;
+    struct record_source log;
+    sluice_v1_SignedStatus shown; /* with thread.lock */
+
+    struct cluster_status cluster;
+    sluice_v1_NodeStatus self;
+    uint64_t epoch;            /* for which the list is checked; 0: it is not yet */
+    uint64_t next;             /* the record to read */
+    struct note newest;        /* of the list; index 0: it is empty */
+    struct signed_entry entry; /* the last one in the log that has `newest`, or zeros */
+    uint64_t single_ns;        /* Unix time from which all have one signature; 0: they have not */
+    uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
+    uint64_t quiet_ns; /* until then nothing is due, so an error is no problem yet */
+    bool has_two_regions, has_led;
+    struct note differs; /* it does not fit the own tree; index 0: all do */
+    bool is_forked;      /* that one is in the list */
+
+    struct note_key key; /* node 0: there is none */
+    uint8_t secret[NOTE_KEY_BYTES];
+    char why[TREE_WHY_BYTES]; /* the problem of this turn */
+};
+
+__attribute__((format(printf, 3, 4))) static int fail(struct signer *s, int e, const char *format,
+                                                      ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(s->why, sizeof s->why, format, arguments);
+    va_end(arguments);
+    return e;
+}
+
+static int list_result(struct signer *s, int e)
+{
+    return e >= 0 ? e
+                  : fail(s, e, "the folder " SIGNED_FOLDER " of the data directory: %s",
+                         e == -EILSEQ ? "a file is damaged" : strerror(-e));
+}
+
+/* -EAGAIN: there is no leader just now, which is not the signer's problem. */
+static int ask(struct signer *s, const sluice_v1_NodeRequest *request)
+{
+    sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
+    int e = reply != NULL ? cluster_ask(s->config.cluster, request, ASK_NS, reply) : -ENOMEM;
+
+    if (e == 0)
+        e = cluster_wait(s->config.cluster, reply->index, ASK_NS);
+    if (e == -EOPNOTSUPP || e == -ENOSPC)
+        fail(s, e, "%.300s", reply->sentence);
+    else if (e < 0)
+        e = -EAGAIN;
+    free(reply);
+    return e;
+}
+
+static int commit(struct signer *s, struct signed_entry *entry)
+{
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_signed_entry_tag };
+
+    entry->version = SIGNED_ENTRY_VERSION;
+    request.body.signed_entry.size = (pb_size_t)signed_entry_bytes(entry);
+    memcpy(request.body.signed_entry.bytes, entry, signed_entry_bytes(entry));
+    return ask(s, &request);
+}
+
+static bool is_ours(const struct signer *s, const struct note *n)
+{
+    return memcmp(n->cluster_id, s->cluster.cluster_id, sizeof n->cluster_id) == 0;
+}
+
+/* Returns how many members of this region have a lower number, or -1 if `node` is no member. */
+static int look_at_members(struct signer *s, uint16_t node)
+{
+    bool is_member = false;
+    int rank = 0;
+
+    if (cluster_self(s->config.cluster, &s->self, NULL) < 0)
+        return 0;
+    s->has_two_regions = false;
+    for (pb_size_t i = 0; i < s->self.members_count; i++) {
+        struct member m;
+
+        is_member |= s->self.members[i].node == node;
+        if (member_parse(s->self.members[i].address, &m) != NULL)
+            continue;
+        s->has_two_regions |= m.region != s->cluster.region;
+        rank += m.region == s->cluster.region && s->self.members[i].node < node;
+    }
+    return is_member ? rank : -1;
+}
+
+/* --- comparing -------------------------------------------------------------------------------- */
+
+enum { FITS, DIFFERS, TOO_OLD };
+
+/* Returns one of these, or an error. */
+static int compare(struct signer *s, const struct note *n)
+{
+    char why[TREE_WHY_BYTES] = "";
+    struct frontier own;
+    const int e = tree_at(s->config.tree, &s->log, n->index, &own, why);
+
+    if (e == 0)
+        return signed_fits(n, &own) ? FITS : DIFFERS;
+    if (e == -EUCLEAN)
+        return DIFFERS;
+    if (e == -ENOENT)
+        return TOO_OLD;
+    return e == -EAGAIN ? e : fail(s, e, "%s", why[0] != '\0' ? why : strerror(-e));
+}
+
+static int raise_alarm(struct signer *s, const struct note *n, bool is_forked)
+{
+    if (s->differs.index == 0 || is_forked)
+        report_error("checkpoint_differs",
+                     "this node's events up to record %" PRIu64 " are not those that node %u has "
+                     "signed, so it signs nothing: see docs/checkpoints.md",
+                     n->index, n->by[0].node);
+    s->differs = *n;
+    s->is_forked = is_forked;
+    return is_forked ? -EUCLEAN : 0;
+}
+
+/* Does the own tree still extend the newest listed checkpoint? Only retention excuses a tree that
+ * cannot tell. */
+static int check_newest(struct signer *s)
+{
+    const int r = s->newest.index != 0 ? compare(s, &s->newest) : FITS;
+
+    if (r == DIFFERS ||
+        (r == TOO_OLD && s->newest.index >= committed_first(s->committed) &&
+         (s->newest.by[0].node == s->cluster.node || s->newest.by[1].node == s->cluster.node)))
+        return raise_alarm(s, &s->newest, true);
+    return r < 0 ? r : 0;
+}
+
+/* --- the list --------------------------------------------------------------------------------- */
+
+static int read_newest(struct signer *s)
+{
+    const int e = signed_newest(s->dir, &s->newest);
+
+    if (e == -ENOENT)
+        s->newest = (struct note){ 0 };
+    return list_result(s, e == -ENOENT ? 0 : e);
+}
+
+static int list(struct signer *s, const struct note *n)
+{
+    const int e = list_result(s, signed_add(s->dir, n));
+
+    if (e <= 0)
+        return e;
+    if (note_signers(n) == 2)
+        s->single_ns = 0;
+    else if (s->single_ns == 0)
+        s->single_ns = clock_unix_ns();
+    s->publisher.changes += s->cluster.state == CLUSTER_LEADER;
+    return read_newest(s);
+}
+
+/* Returns 1 if a forced failover has cut the checkpoint's record from the log, 0, or an error. */
+static int is_cut(struct signer *s, const struct note *n)
+{
+    struct epoch_end end;
+    int e;
+
+    if (n->index == 0 || n->epoch >= s->cluster.epoch)
+        return 0;
+    e = s->log.epoch_end(s->log.arg, n->epoch, s->log.last(s->log.arg), &end);
+    if (e < 0)
+        return fail(s, e, "the log cannot be read: %s", strerror(-e));
+    return n->index >= end.next || (end.epoch_last != 0 && end.epoch_last != n->epoch);
+}
+
+static int tell_cut(struct signer *s, const struct note *n)
+{
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_audit_tag };
+    sluice_v1_Audit *a = &request.body.audit;
+
+    *a = (sluice_v1_Audit){ .time_ns = clock_unix_ns(), .result = "a failover has cut it" };
+    snprintf(a->actor, sizeof a->actor, "node %u", s->cluster.node);
+    snprintf(a->command, sizeof a->command,
+             "withdraw the signed checkpoint of %" PRIu64 " events at record %" PRIu64 "-%" PRIu64
+             ", which only node %u had signed",
+             n->size, n->epoch, n->index, n->by[0].node);
+    return ask(s, &request);
+}
+
+/* At the start, and after a failover. */
+static int enter_epoch(struct signer *s)
+{
+    char path[PATH_MAX];
+    struct log_record r;
+    const void *payload;
+    int e;
+
+    if (committed_get(s->committed, s->log.last(s->log.arg), &r, &payload) < 0 ||
+        r.term >> CLUSTER_EPOCH_SHIFT != s->cluster.epoch)
+        return -EAGAIN;
+    snprintf(path, sizeof path, "%s/" SIGNED_FOLDER, s->dir);
+    e = mkdir(path, 0700) == 0 ? file_sync_path(AT_FDCWD, s->dir) : errno == EEXIST ? 0 : -errno;
+    e = list_result(s, e);
+    while (e == 0 && (e = read_newest(s)) == 0 && (e = is_cut(s, &s->newest)) == 1) {
+        if (note_signers(&s->newest) == 2)
+            return raise_alarm(s, &s->newest, true);
+        e = tell_cut(s, &s->newest) ?: list_result(s, signed_cut(s->dir, s->newest.index));
+    }
+    e = e ?: check_newest(s) ?: list_result(s, signed_single_since(s->dir, &s->single_ns));
+    if (e < 0)
+        return e;
+    s->epoch = s->cluster.epoch;
+    s->next = s->newest.index + 1;
+    s->entry = (struct signed_entry){ 0 };
+    s->differs = (struct note){ 0 };
+    return 0;
+}
+
+static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
+{
+    const struct note *n = &entry->note;
+    const bool is_new = n->index > s->newest.index;
+    int e = compare(s, n);
+
+    if (e < 0 || e == DIFFERS)
+        return e < 0 ? e : raise_alarm(s, n, false);
+    e = (is_new ? check_newest(s) : 0) ?: list(s, n);
+    if (e < 0)
+        return e;
+    if (n->index > s->differs.index)
+        s->differs = (struct note){ 0 };
+    if (note_signers(n) == 2)
+        s->waits_ns = 0;
+    if (note_is_same(n, &s->newest))
+        s->entry = *entry;
+    if (is_new && s->cluster.state != CLUSTER_LEADER)
+        s->sign_ns = clock_monotonic_ns() + s->interval_ns;
+    (void)look_at_members(s, s->cluster.node);
+    return 0;
+}
+
+static int take(struct signer *s, const struct log_record *r, const void *payload)
+{
+    struct signed_key key = { .time_ns = r->time_ns };
+    struct signed_entry entry;
+    int e = 0;
+
+    if (!signed_entry_read(&entry, r, payload))
+        return 0;
+    for (unsigned i = 0; e >= 0 && i < (note_signers(&entry.note) ?: 1); i++) {
+        key.key = entry.key[i];
+        e = list_result(s, signed_add_key(s->dir, &key));
+        s->publisher.changes += e > 0 && s->cluster.state == CLUSTER_LEADER;
+    }
+    return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry) : 0;
+}
+
+/* On the cluster thread. */
+static void skip_events(void *arg)
+{
+    struct signer *s = arg;
+
+    s->next = signed_marks_next(s->config.marks, s->next);
+}
+
+/* Reads up to the record `last`. Returns 1 if there is more to read. */
+static int follow(struct signer *s, uint64_t last)
+{
+    const uint64_t first = committed_first(s->committed);
+    const uint64_t local = store_base_index(s->config.store) + 1;
+    struct log_record r = { .type = LOG_SIGNED };
+    const void *payload;
+    int e = 0;
+
+    if (s->next < first || s->next < local)
+        s->next = first > local ? first : local;
+    for (unsigned i = 0; e == 0 && s->next <= last; i++) {
+        if (i == TURN_RECORDS)
+            return 1;
+        if (r.type == LOG_SIGNED && cluster_call(s->config.cluster, skip_events, s) < 0)
+            return -EAGAIN;
+        if (s->next > last)
+            break;
+        e = committed_get(s->committed, s->next, &r, &payload);
+        if (e == -EAGAIN || e == -ENOENT)
+            return -EAGAIN;
+        e = e < 0 ? fail(s, e, "the log cannot be read: %s", tiers_strerror(e))
+                  : take(s, &r, payload);
+        s->next += e == 0;
+    }
+    return e;
+}
+
+/* --- signing ---------------------------------------------------------------------------------- */
+
+/* Reads the key again, and announces it unless the list has it. */
+static int renew_key(struct signer *s)
+{
+    struct signed_entry entry = { .key = {
+                                      { .node = s->cluster.node, .region = s->cluster.region } } };
+    char why[NOTE_WHY_BYTES];
+    int e = secret_load(s->secret, s->config.config, why);
+
+    s->key.node = 0;
+    if (e < 0)
+        return fail(s, e, "%s", why);
+    memcpy(entry.key[0].cluster_id, s->cluster.cluster_id, sizeof s->cluster.cluster_id);
+    e = note_public_key(entry.key[0].bytes, s->secret)
+            ?: list_result(s, signed_has_key(s->dir, &entry.key[0]));
+    if (e == 0)
+        e = commit(s, &entry);
+    if (e < 0)
+        return e;
+    s->key = entry.key[0];
+    s->key_ns = clock_monotonic_ns() + s->interval_ns;
+    return 0;
+}
+
+/* Before the leader's own first record, an earlier leader may still have stated another tree. */
+static int sign_first(struct signer *s, const struct frontier *f)
+{
+    const struct merkle_hash root = frontier_root(f);
+    struct signed_entry entry = { .note = { .size = f->size, .index = f->index },
+                                  .key = { s->key } };
+    const uint64_t now_ns = clock_monotonic_ns();
+    struct log_record r;
+    const void *payload;
+    int e;
+
+    if (now_ns < s->sign_ns || f->size == 0 || f->index <= s->newest.index ||
+        (signed_fits(&s->newest, f) && is_ours(s, &s->newest)) ||
+        committed_get(s->committed, f->index, &r, &payload) < 0 || r.term != s->cluster.term)
+        return 0;
+    memcpy(entry.note.cluster_id, s->cluster.cluster_id, sizeof entry.note.cluster_id);
+    memcpy(entry.note.root, root.bytes, sizeof root.bytes);
+    entry.note.epoch = r.term >> CLUSTER_EPOCH_SHIFT;
+    entry.note.time_ns = r.time_ns;
+    entry.frontier_bytes = (uint32_t)frontier_encode(f, entry.frontier);
+    e = check_newest(s)
+            ?: note_sign(&entry.note.by[0], &entry.note, &s->key, s->secret) ?: commit(s, &entry);
+    if (e == 0)
+        s->sign_ns = now_ns + s->interval_ns;
+    return e;
+}
+
+/* Majorities of both regions must have the record, so that no failover can cut it. All of the text
+ * is compared with the own log, and it is in the list before the signature leaves the node. */
+static int sign_second(struct signer *s)
+{
+    const struct cluster_common *c = s->config.common;
+    const uint64_t now_ns = clock_monotonic_ns();
+    struct signed_entry entry = s->entry;
+    struct note *n = &entry.note;
+    struct log_record r;
+    const void *payload;
+    int e;
+
+    if (note_signers(n) != 1 || n->by[0].region == s->cluster.region || !is_ours(s, n) ||
+        c->region_epoch != s->epoch || c->region_index < n->index)
+        return 0;
+    s->waits_ns = s->waits_ns ?: now_ns;
+    e = look_at_members(s, s->cluster.node);
+    if (e < 0 || now_ns < s->waits_ns + (uint64_t)e * RANK_NS || s->key.node == 0 ||
+        committed_get(s->committed, n->index, &r, &payload) < 0)
+        return 0;
+    if (r.term >> CLUSTER_EPOCH_SHIFT != n->epoch || r.time_ns != n->time_ns)
+        return raise_alarm(s, n, false);
+    e = compare(s, n);
+    if (e != FITS)
+        return e == DIFFERS ? raise_alarm(s, n, true) : e < 0 ? e : 0;
+    entry.key[1] = s->key;
+    return note_sign(&n->by[1], n, &s->key, s->secret) ?: list(s, n) ?: commit(s, &entry);
+}
+
+/* --- the thread ------------------------------------------------------------------------------- */
+
+/* Returns 1 if there is more to do at once. */
+static int turn(struct signer *s)
+{
+    struct frontier f;
+    bool leads;
+    int e;
+
+    committed_rest(s->committed);
+    if (s->is_forked || tree_now(s->config.tree, &f) < 0)
+        return 0;
+    cluster_status(s->config.cluster, &s->cluster);
+    leads = s->cluster.state == CLUSTER_LEADER;
+    s->publisher.changes += leads && !s->has_led && s->newest.index != 0;
+    s->has_led = leads;
+    if (!leads && s->cluster.state != CLUSTER_FOLLOWER)
+        return 0;
+    e = (s->epoch != s->cluster.epoch ? enter_epoch(s) : 0) ?: follow(s, f.index);
+    if (e != 0)
+        return e;
+    /* The operator has removed the node that signed something else. */
+    if (s->differs.index != 0 && is_ours(s, &s->differs) &&
+        look_at_members(s, s->differs.by[0].node) < 0)
+        s->differs = (struct note){ 0 };
+    if (s->differs.index != 0)
+        return 0;
+    if (clock_monotonic_ns() >= s->key_ns || (s->key.node == 0 && s->newest.index != 0))
+        e = renew_key(s);
+    return e ?: sign_second(s) ?: leads && s->key.node != 0 ? sign_first(s, &f) : 0;
+}
+
+static void show(struct signer *s)
+{
+    const uint64_t now_ns = clock_unix_ns();
+    sluice_v1_SignedStatus t = {
+        .size = s->newest.size,
+        .index = s->newest.index,
+        .time_ns = s->newest.time_ns,
+        .signatures = note_signers(&s->newest),
+        .single_ns = s->single_ns != 0 && now_ns > s->single_ns ? now_ns - s->single_ns : 0,
+        .differs_at = s->differs.index,
+    };
+
+    if (t.differs_at != 0)
+        snprintf(t.problem, sizeof t.problem,
+                 "checkpoint differs: this node's events up to record %" PRIu64
+                 " are not those that node %u has signed, so it signs nothing; run sluice audit "
+                 "verify",
+                 t.differs_at, s->differs.by[0].node);
+    else if (s->why[0] != '\0' && clock_monotonic_ns() >= s->quiet_ns)
+        snprintf(t.problem, sizeof t.problem, "checkpoints are not signed: %.170s", s->why);
+    else if (s->has_two_regions && t.single_ns > SINGLE_NS_MAX)
+        snprintf(t.problem, sizeof t.problem,
+                 "checkpoints have had only one region's signature for %" PRIu64 " s",
+                 (uint64_t)(t.single_ns / NS_PER_S));
+    pthread_mutex_lock(&s->thread.lock);
+    s->shown = t;
+    pthread_mutex_unlock(&s->thread.lock);
+}
+
+static void signer_main(void *arg)
+{
+    struct signer *s = arg;
+    char why[NOTE_WHY_BYTES];
+    uint64_t pause_ns = TURN_NS;
+
+    (void)secret_load(s->secret, s->config.config, why); /* makes it; renew_key() has the errors */
+    while (thread_sleep_until(&s->thread, clock_monotonic_ns() + pause_ns)) {
+        s->why[0] = '\0';
+        pause_ns = turn(s) > 0 ? 0 : s->why[0] != '\0' ? RETRY_NS : TURN_NS;
+        show(s);
+    }
+}
+
+int signer_start(struct signer **ret, const struct signer_config *config)
+{
+    struct signer *s;
+    int e;
+
+    if (config->config->audit.sign_interval_s == 0)
+        return 0;
+    s = calloc(1, sizeof *s);
+    if (s == NULL)
+        return -ENOMEM;
+    s->config = *config;
+    s->dir = config->config->data.dir;
+    s->interval_ns = config->config->audit.sign_interval_s * NS_PER_S;
+    s->sign_ns = s->key_ns = s->quiet_ns = clock_monotonic_ns() + s->interval_ns;
+    e = committed_open(&s->committed, config->cluster, config->store, config->log_dir);
+    if (e == 0) {
+        s->log = committed_source(s->committed, NULL, NULL);
+        e = thread_start(&s->thread, "sluice-signer", signer_main, s);
+    }
+    if (e == 0 && config->bucket != NULL)
+        e = publisher_start(&s->publisher, &s->config);
+    if (e < 0)
+        signer_close(s);
+    else
+        *ret = s;
+    return e;
+}
+
+void signer_stop(struct signer *s)
+{
+    if (s == NULL)
+        return;
+    thread_stop(&s->thread, NULL);
+    thread_stop(&s->publisher.thread, NULL);
+}
+
+void signer_close(struct signer *s)
+{
+    if (s == NULL)
+        return;
+    signer_stop(s);
+    committed_close(s->committed);
+    explicit_bzero(s->secret, sizeof s->secret);
+    free(s);
+}
+
+bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret)
+{
+    if (s == NULL)
+        return false;
+    pthread_mutex_lock(&s->thread.lock);
+    *ret = s->shown;
+    pthread_mutex_unlock(&s->thread.lock);
+    pthread_mutex_lock(&s->publisher.thread.lock);
+    if (ret->problem[0] == '\0' && s->publisher.problem[0] != '\0')
+        snprintf(ret->problem, sizeof ret->problem, "checkpoints do not reach the bucket: %.160s",
+                 s->publisher.problem);
+    pthread_mutex_unlock(&s->publisher.thread.lock);
+    return true;
+}

@@ -1,0 +1,47 @@
+/*
+ * signer.h - signs checkpoints of the Merkle tree, and compares those of other nodes with it.
+ *
+ * The nodes speak through the log. The leader commits a checkpoint with its signature. Every node
+ * compares it with its own tree and lists it (store/proof/signed_list.h), and a node of the other
+ * region commits it again with a second signature. docs/checkpoints.md has the rules.
+ *
+ *   signer.c   the thread that reads and writes these entries
+ *   secret.c   the node's private key
+ *   publish.c  the thread that copies the list to the bucket
+ *
+ * Errors:  every step is tried again, and the status has the problem.
+ */
+#ifndef SLUICE_SIGNER_SIGNER_H
+#define SLUICE_SIGNER_SIGNER_H
+
+#include "archive/bucket/bucket.h"
+#include "config/config.h"
+#include "proto/admin.pb.h"
+#include "store/committed.h"
+#include "store/proof/signed_marks.h"
+#include "store/proof/tree.h"
+
+struct signer;
+
+/* All of it is borrowed. */
+struct signer_config {
+    const struct config *config;
+    const char *log_dir;
+    struct cluster *cluster;
+    struct store *store;
+    struct tree *tree;
+    const struct signed_marks *marks;
+    struct cluster_common *common;
+    struct bucket *bucket; /* NULL: there is none */
+};
+
+/* Starts nothing, and gives NULL, if audit.sign_interval_s is 0. */
+int signer_start(struct signer **ret, const struct signer_config *config);
+/* After cluster_interrupt(). Both are safe on NULL. */
+void signer_stop(struct signer *s);
+void signer_close(struct signer *s);
+
+/* Any thread. Returns false if s is NULL. */
+bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret);
+
+#endif
