@@ -71,7 +71,7 @@ def test_changes(node):
 def test_admins_only(node):
     """a reader is refused and listed, and bad parameters get a 400"""
     expect_equal(get(node, "/audit", "reader").status_code, 403, "a reader")
-    wait_until(lambda: listed(node, "--actor", "reader-1", "--action", "audit list", "--result", "refused"), "its entry")
+    wait_until(lambda: listed(node, "--actor", "reader-1", "--action", "audit list", "--result", "refused"), "an entry")
     for wrong in {"limit": 0}, {"cursor": "x"}, {"result": "fine"}, {"from": "then"}, {"colour": "red"}:
         expect_equal(get(node, "/audit", **wrong).status_code, 400, wrong)
 
