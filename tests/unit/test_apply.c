@@ -220,6 +220,8 @@ static void fill_settings(struct settings *s)
     settings_takes(s, "region.stop_after_s", "777");
     settings_takes(s, "ingest.paused", "1");
     settings_takes(s, "log.packs", "on");
+    settings_takes(s, "audit.tree", "on");
+    settings_takes(s, "audit.reads", "on");
     settings_takes(s, "gaps.producers", "!a,b*");
     settings_takes(s, "gaps.wait_ms", "777");
     settings_takes(s, "envelope.source", "x");
