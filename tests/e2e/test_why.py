@@ -24,7 +24,7 @@ def shared():
     identities = os.path.join(WORK, "identities.yaml")
     with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
         f.write("feed-a: { token: %s }\nanalyst: { token: %s, role: reader }\n" % (FEED, READER))
-    node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities)
+    node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities, audit__sign_interval_s=1)
     node.start()
 
 
@@ -93,6 +93,14 @@ def test_rules_and_subscriptions():
             expect(s.next().HasField("events"), name, "has begun")
     expect_equal({s["name"]: s["passed"] for s in node.json("why", "ruled", "2")["subscriptions"]},
                  {"early": False, "exact": True}, "subscriptions")
+
+
+def test_checkpoint():
+    """it names a checkpoint that the node serves"""
+    send(node, "signed", [1])
+    told = wait_until(lambda: get("/why/signed/1")["checkpoint"], "a checkpoint covers it")
+    served = get("/checkpoints?limit=1&from=" + get("/why/signed/1")["ingestionId"].split("-")[1])["checkpoints"][0]
+    expect_equal(told, {name: served[name] for name in told}, "the checkpoint")
 
 
 def test_not_there():
