@@ -19,7 +19,6 @@
 #include "serve/http/state_answer.h"
 #include "serve/http/subscribe.h"
 #include "serve/http/view_answer.h"
-#include "serve/http/why_answer.h"
 
 /* --- figures and health ----------------------------------------------------------------------- */
 

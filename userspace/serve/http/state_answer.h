@@ -13,6 +13,10 @@ void http_answer_settings(struct http_answerer *a, struct http_connection *c);
 void http_answer_refusals(struct http_answerer *a, struct http_connection *c);
 void http_answer_gaps(struct http_answerer *a, struct http_connection *c);
 
+/* `/why/...` and `/refused` ask all members, too. */
+void http_answer_why(struct http_answerer *a, struct http_connection *c);
+void http_answer_refused(struct http_answerer *a, struct http_connection *c);
+
 /* A gaps_ask_fn (store/gaps/gaps_json.h) for a struct admin_source. */
 int http_ask_gaps(const void *source, const sluice_v1_GapsRequest *request,
                   sluice_v1_GapsResponse *ret);
