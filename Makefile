@@ -134,7 +134,7 @@ FORMATS := $(sort $(wildcard userspace/import/formats/*.yaml))
 $(OUT)/userspace/import/mapping/mapping_set.o: $(FORMATS) userspace/import/formats
 $(OUT)/userspace/import/mapping/mapping_set.o: private CPPFLAGS += \
     -DFORMATS='$(foreach name,$(basename $(notdir $(FORMATS))),READY($(name)))'
-$(OUT)/userspace/serve/http/page.o: $(wildcard userspace/serve/http/page/*)
+$(OUT)/userspace/serve/http/page.o: $(wildcard $(addprefix userspace/serve/http/page/,*.* */*))
 
 $(CORE): $(LIB_OBJ)
 	@rm -f $@
@@ -254,10 +254,11 @@ check-netns: ## three, four and six daemons in network namespaces, with every fa
 	@deploy/deps.sh
 	@tests/run.sh netns
 
-test-web: ## install a browser and playwright-core from npm, and test the operators' page in it
+test-web: ## install a browser and tools from npm; lint the web page, check its types, and test it
 	@deploy/deps.sh web
 	@$(MAKE) -s -j$$(nproc) BUILD=release all
 	@cd tests/web && npm ci --silent --no-audit --no-fund
+	@tests/web/check.sh
 	@SLUICE_BIN=build/release node tests/web/test_page.js
 
 test-ecosystem: ## install programs from conda-forge (needs micromamba) and npm, and test Sluice with them

@@ -57,7 +57,7 @@ static void get(const char *path)
     close(fd);
 }
 
-/* As serve/http/page/page.js does it at a busy node. */
+/* As serve/http/page/views/events.js does it at a busy node. */
 static void *watch(void *unused)
 {
     for (unsigned s = 0; !atomic_load(&ends); s++) {

@@ -1,4 +1,4 @@
-// test_page.js - the operators' page in Chromium, at real nodes: one without events, one at work, one that asks for a
+// test_page.js - the console in Chromium, at real nodes: one without events, one at work, one that asks for a
 // token, and six in two regions, one of which goes down. Other pages use a node as docs/http-send.md says.
 //
 // SCREENSHOTS=DIR saves each of these states, wide and narrow, light and dark. CHROMIUM names another browser.
@@ -8,73 +8,194 @@ const assert = require('node:assert')
 const dgram = require('node:dgram')
 const fs = require('node:fs')
 const http = require('node:http')
+const net = require('node:net')
 const path = require('node:path')
 const { chromium } = require('playwright-core')
 const { Node, WAIT_MS, freePort, until } = require('./nodes')
 
 const HOSTILE = '<img src=x onerror="document.title=1">'
-let page, node, six
+let page, node, six, trades
 
 const sees = (selector, text) => page.locator(selector, { hasText: text }).first().waitFor()
 const texts = selector => page.locator(selector).allTextContents()
 const trade = (id, more) => ({ type: 'trade', source: 'feed-1', id, timestamp: new Date().toISOString(), symbol: 'AAPL', price: 187.5, size: 100, ...more })
 
-// The page fits a telephone in this state.
+const row = text => sees('tbody tr', text)
+const problem = text => sees('#health a', text)
+const field = name => page.getByLabel(name, { exact: true })
+const press = name => page.getByRole('button', { name, exact: true }).click()
+const VIEWS = ['overview', 'cluster', 'symbols', 'events', 'why', 'refusals', 'gaps', 'rules', 'deadletters', 'alarms', 'subscriptions', 'archive', 'audit', 'settings']
+
+async function open(view, query = {}) {
+  await page.evaluate(hash => new Promise(resolve => {
+    addEventListener('hashchange', () => resolve(), { once: true })
+    if (location.hash === hash) dispatchEvent(new Event('hashchange'))
+    else location.hash = hash
+  }), `#/${view}?${new URLSearchParams(query)}`)
+  await page.locator('[aria-busy]').first().waitFor({ state: 'detached' })
+}
+
+// In this state nothing reaches over the screen's edge or out of its card, and no text has become an element.
 async function fits(state) {
+  assert.equal(await page.locator('img').count(), 0)
   for (const [name, width] of [['narrow', 360], ['wide', 1400]]) {
     await page.setViewportSize({ width, height: 800 })
-    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, `the width of "${state}"`)
+    await page.waitForFunction(() => [...document.querySelectorAll('.plot:not([hidden]) .u-wrap')].every(plot => plot.clientWidth === plot.closest('.plot').clientWidth))
+    assert.deepEqual(await page.evaluate(() => [document.documentElement, ...document.querySelectorAll('.card, .problem, td')]
+      .filter(part => part.scrollWidth > part.clientWidth + 1).map(part => part.textContent.slice(0, 80))), [], `what is cut off in "${state}", ${name}`)
     for (const colorScheme of process.env.SCREENSHOTS ? ['dark', 'light'] : []) {
       await page.emulateMedia({ colorScheme })
-      await page.evaluate('Promise.all([refresh(), find()])') // draws the charts for this width
-      await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${state}-${name}-${colorScheme}.png`), fullPage: true })
+      await page.evaluate(() => new Promise(requestAnimationFrame))
+      await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${state}-${name}-${colorScheme}.png`), fullPage: true, clip: { x: 0, y: 0, width, height: 1400 } })
     }
   }
 }
 
-async function ask(fields) {
-  for (const name of ['Symbol', 'Source', 'From']) await page.getByLabel(name, { exact: true }).fill(fields[name] || '')
-  await page.getByRole('button', { name: 'Find' }).click()
-}
+// The values of the bar that the crosshair is on.
+const crosshair = () => texts('.u-legend .u-value')
 
 const tests = {
-  async 'a node without events says so'() {
-    node = await Node.make('one')
+  async 'every view of a node without events has its address, and says so'() {
+    node = await Node.make('one', () => ({ audit: { sign_interval_s: 1 } }))
     await page.goto(node.url)
-    await sees('#health', /^takes events/)
-    await sees('#ledger', 'No event has come')
-    await sees('#found', 'The log has no events yet')
-    await sees('.member', 'node 1 leader')
-    assert.equal(await page.locator('#environment').textContent(), 'test')
+    await sees('#health', 'No problems')
+    await sees('#view', 'No event has come')
+    await sees('#node', /^test node 1, region 1, leader/)
     await fits('empty')
+    assert.deepEqual(await page.locator('nav a').evaluateAll(links => links.map(a => a.hash.slice(2))), VIEWS)
+    for (const view of VIEWS) {
+      await open(view)
+      assert.deepEqual(await texts('.error'), [], view)
+      assert.equal(await page.locator('[aria-current]').getAttribute('href'), '#/' + view)
+    }
+    await open('events')
+    await sees('#events', 'The log has no events yet')
+    await open('nothing')
+    await sees('.error', 'There is no view "nothing"')
   },
   async 'events appear as they come, and the ledger is an equation'() {
-    // Ten trades in each minute of the last hour.
-    const hour = Array.from({ length: 600 }, (_, i) => trade('T-' + i, {
-      timestamp: new Date(Date.now() - (600 - i) * 6000).toISOString(),
-      price: (187 + Math.sin(i / 70) + Math.sin(i * 1.7) / 5).toFixed(2), size: 100 + i * i % 900
+    // Ten trades in each minute of five hours.
+    const end = Math.floor(Date.now() / 300000) * 300000
+    trades = Array.from({ length: 3000 }, (_, i) => trade('T-' + i, {
+      timestamp: new Date(end - (3000 - i) * 6000).toISOString(),
+      price: (187 + Math.sin(i / 270) + Math.sin(i / 37) / 3 + Math.sin(i * 1.7) / 9).toFixed(2), size: 100 + i * i % 900
     }))
-    await node.post(hour)
-    await node.post([...hour.slice(0, 90), ...Array.from({ length: 30 }, (_, i) => trade('old-' + i, { timestamp: '2001-01-01T00:00:00Z' }))])
-    await sees('.flow', 'trade 720 = 600 stored + 90 duplicates + 30 refused')
-    await sees('#events td', 'T-599')
-    await sees('#balance', 'All accounts balance')
-    await sees('.tile', /^[<>] [\d.]+ m?slatency, 99 %/)
-    await sees('.tile', /^[\d.]+ [MG]iBin segments$/)
-    await node.send('--generate', '3000', '--types', 'quote:3,book:1')
-    await sees('.flow', 'orderbook')
+    for (let i = 0; i < trades.length; i += 500) await node.post(trades.slice(i, i + 500))
+    await open('overview')
+    await node.post([...trades.slice(0, 90), ...Array.from({ length: 30 }, (_, i) => trade('old-' + i, { timestamp: '2001-01-01T00:00:00Z' }))])
+    await sees('.account', 'trade 3,120 = 3,000 stored + 90 duplicates + 30 refused')
+    await sees('#view', 'All accounts balance')
+    await sees('.tile', /^Latency, 99 %[<>] [\d.]+ m?s/)
+    await sees('.tile', /^Stored[\d.]+ [MG]iB$/)
+    await open('events')
+    await row('T-2999')
+    await page.getByRole('link', { name: 'Older' }).click()
+    await row('T-2949')
   },
-  async 'it names the reasons of what was refused and dropped'() {
-    const socket = dgram.createSocket('udp4')
+  async 'a symbol is found by keyboard alone, and its chart has the whole range'() {
+    await open('events')
+    await page.reload()
+    await until('the tab key reaches the form', async () => {
+      await page.keyboard.press('Tab')
+      return page.evaluate(() => document.activeElement.name === 'symbol')
+    })
+    await page.keyboard.type('AAPL')
+    await page.keyboard.press('Enter')
+    await sees('#bars', /^15[01] bars of 2m, from trades/)
+    assert.equal(await page.evaluate(() => document.activeElement.name), 'symbol')
+    assert(page.url().endsWith('#/events?symbol=AAPL'))
+    await row('T-2999')
+    await open('events', { symbol: 'AAPL', length: '1m' })
+    await sees('#bars', '300 bars of 1m')
+    await page.locator('.plot').press('ArrowLeft')
+    await page.locator('.plot').press('ArrowLeft')
+    assert.deepEqual((await crosshair()).slice(0, 2), [trades[2980].timestamp.slice(0, 19).replace('T', ' '), String(Number(trades[2980].price))])
+    await page.locator('.u-over').hover({ position: { x: 1, y: 50 } })
+    await sees('.u-legend', trades[0].timestamp.slice(11, 19))
+  },
+  async 'a zoom fetches shorter bars, and is part of the address'() {
+    await open('events', { symbol: 'AAPL' })
+    const { x, y } = await page.locator('.u-over').boundingBox()
+    await page.mouse.move(x + 300, y + 50)
+    await page.mouse.down()
+    await page.mouse.move(x + 400, y + 50, { steps: 2 })
+    await page.mouse.up()
+    await sees('#bars', 'bars of 15s')
+    await page.reload()
+    await sees('#bars', 'bars of 15s')
+    await press('Zoom out')
+    await sees('#bars', 'bars of 30s')
+    await press('Whole range')
+    await sees('#bars', 'bars of 2m')
+  },
+  async 'a symbol that has only stored bars gets a chart of them'() {
+    const begin = Math.floor(Date.now() / 300000) * 5 - 10
+    await node.post(Array.from({ length: 9 }, (_, i) => ({
+      type: 'bar', source: 'vendor', id: 'B-' + i, symbol: 'KO', length: '1m', open: 60, high: 62 + i, low: 59, close: 61, volume: 7,
+      timestamp: new Date((begin + i) * 60000).toISOString()
+    })))
+    await open('events', { symbol: 'KO' })
+    await row('barKO617vendor')
+    await sees('#bars', '9 stored bars of 60 s. The volume is 63')
+    await open('events', { symbol: 'KO', length: '5m' })
+    await sees('#bars', '2 bars of 5m, from stored bars. The volume is 63')
+  },
+  async 'a pattern selects events, and mistakes are named'() {
+    await open('events')
+    await field('Pattern').fill('{"id": ["T-7"]}')
+    await press('Find')
+    await until('one event is left', async () => (await texts('#events td:nth-child(7)')).join() === 'T-7')
+    await open('events', { where: '{"id": [T' })
+    await sees('#found .error', 'the pattern, line 1, column')
+    await open('events', { from: 'yesteryear' })
+    await sees('#found .error', 'yesteryear')
+    await open('events', { symbol: 'AAPL', where: HOSTILE })
+    await sees('#bars .error', 'the pattern')
+    assert(await page.locator('.plot').isHidden())
+  },
+  async 'a price keeps all its digits'() {
+    await node.post([trade('exact', { symbol: 'BTC', price: '1.000000000000000001' })])
+    await open('events', { symbol: 'BTC' })
+    await row('BTC1.000000000000000001')
+  },
+  async 'a row leads to the life of its event'() {
+    await open('events', { where: '{"id": ["T-7"]}' })
+    await page.locator('#events td:last-child a').click()
+    await sees('.lead', /^stored/)
+    await sees('.story li', /^durable/)
+    await sees('.facts', 'T-7')
+    await fits('why')
+    await open('why', { source: 'feed-1', id: 'never/sent' })
+    await sees('.lead', /^unknown/)
+  },
+  async 'ten thousand symbols are listed in pages, with last price and rate'() {
+    await node.send('--generate', '60000', '--symbols', '10000', '--types', 'trade:1,quote:1')
+    await node.post(Array.from({ length: 30 }, (_, i) => trade('Z-' + i, { symbol: '<img src=x>', price: 3.25 })))
+    await open('symbols')
+    await sees('#view', /[\d,]{5,} symbols/)
+    assert.equal(await page.locator('tbody tr').count(), 100)
+    await fits('symbols')
+    await page.getByRole('link', { name: 'Next' }).click()
+    await sees('#view', 'Page 2 of')
+    await open('symbols', { find: '<IMG' })
+    await row('<img src=x>3.251000.5/s')
+    await page.getByRole('link', { name: '<img src=x>' }).click()
+    await sees('#bars', 'from trades')
+    assert.equal(await page.locator('img').count(), 0)
+    await open('events', { symbol: 'AAA', type: 'quote' })
+    await sees('#bars', 'from the mid prices of quotes')
+  },
+  async 'it names what was refused and dropped, and shows the bytes as text'() {
+    const socket = dgram.createSocket('udp4'), member = '<img src=x onerror=document.title=1>'
     await new Promise(resolve => socket.send(Buffer.from([0xff]), node.port, '127.0.0.1', () => socket.close(resolve)))
-    await sees('.flow', 'datagrams 1 = 1 dropped')
-    await sees('#reasons tr', /^timestamp_pastevents30$/)
-    await sees('#reasons tr', /datagrams1$/)
-  },
-  async 'it names who was refused, and shows the member at fault as text'() {
-    const member = '<img src=x onerror=document.title=1>'
     await fetch(node.url + '/ingest', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ type: 'trade', [member]: 1 }) })
-    await sees('#refusals tr', '127.0.0.1httpbad_request' + member)
+    await open('overview')
+    await sees('.account', 'datagrams 1 = 1 dropped')
+    await row(/^timestamp_pastevents30$/)
+    await open('refusals')
+    await row('bad_request127.0.0.1 over http1' + member)
+    await sees('[aria-label="Recent refusals"] tr', member)
+    await fits('refusals')
   },
   async 'a gap is shown with its producer as text'() {
     await node.cli('config', 'set', 'gaps.producers', '*')
@@ -83,96 +204,124 @@ const tests = {
       const socket = dgram.createSocket('udp4')
       await new Promise(resolve => socket.send(heartbeat, node.port, '127.0.0.1', () => socket.close(resolve)))
     }
-    await sees('#gaps tr', HOSTILE + '1243')
-    await sees('#batches', '2 received, 0 recovered, 3 missing')
+    await open('gaps')
+    await sees('tbody tr', HOSTILE + '1243')
+    await sees('.tiles', 'Batches received2Recovered0Missing3')
     await fits('gaps')
     await node.cli('gaps', 'accept', '--all')
     await node.cli('config', 'set', 'gaps.producers', '')
-    await sees('#batches', '3 accepted. Open gaps: 0')
+    await sees('.tiles', 'Accepted as lost3Open gaps0')
   },
-  async 'rules are shown while there are some'() {
-    await node.cli('rule', 'set', 'quiet', '--alarm', 'nodes_down < 1 in 1s', '--target', `http://127.0.0.1:${await freePort()}/`, '--retry', '{attempts: 1}')
-    await sees('.tile', /^1alarms raised$/)
-    await sees('.tile', /^1dead letters$/)
+  async 'a failing rule turns the header, which leads to its cause and a command'() {
+    await sees('#health', 'No problems')
+    await node.cli('rule', 'set', 'store', '--pattern', '{"symbol": ["IBM"]}', '--target', `http://127.0.0.1:${await freePort()}/`)
+    await node.post([trade('for-the-rule', { symbol: 'IBM' })])
+    await problem('store')
+    await page.locator('#health a').first().click()
+    await sees('#problems code', 'store')
+    await sees('.tile', 'Statefailing')
+    await sees('.facts', /Last errorFailed to connect/)
+    await fits('rule')
+    await open('events', { symbol: 'AAPL', length: '2m', to: trades[2999].timestamp })
+    await fits('chart')
+  },
+  async 'an execution is drawn step by step, and its dead letter is listed'() {
+    fs.writeFileSync(path.join(node.home, 'flow.json'), JSON.stringify({
+      StartAt: 'Validate',
+      States: {
+        Validate: { Type: 'Pass', Next: 'Enrich' },
+        Enrich: { Type: 'Parallel', Next: 'Reject', Branches: ['Risk', 'Limits'].map((name, i) => ({ StartAt: name, States: { [name]: { Type: 'Wait', Seconds: i, End: true } } })) },
+        Reject: { Type: 'Fail', Error: 'OverLimit', Cause: HOSTILE }
+      }
+    }))
+    await node.cli('rule', 'set', 'market', '--pattern', '{"symbol": ["MSFT"]}', '--target', 'flow:flow.json', '--retry', '{attempts: 1}')
+    await node.post([trade('for-the-flow', { symbol: 'MSFT' })])
+    await open('deadletters', { rule: 'market' })
+    await row(/markettrade MSFT.*OverLimit/)
+    await sees('#view code', 'sluice deadletter redrive --rule market')
+    await fits('dead-letters')
+    await page.locator('tbody a').first().click()
+    await sees('.steps', HOSTILE)
+    await fits('execution')
+    assert.deepEqual((await texts('.steps b')).slice(0, 5), ['Validate', 'Enrich', 'Risk', 'Limits', 'Reject'])
+    await page.locator('.steps summary').first().click()
+    await sees('.steps pre', 'for-the-flow')
+    await open('rules')
+    await row(/^market.*flow/)
     await fits('rules')
-    await node.cli('rule', 'delete', 'quiet', '--force')
-    await page.locator('.tile', { hasText: 'dead letters' }).waitFor({ state: 'detached' })
   },
-  async 'settings come with their history'() {
+  async 'a raised alarm is shown, and the header is green again without it'() {
+    await node.cli('rule', 'set', 'quiet', '--alarm', 'nodes_down < 1 in 1s', '--target', `http://127.0.0.1:${await freePort()}/`, '--retry', '{attempts: 1}')
+    await open('alarms')
+    await row(/^quietalarm/)
+    await sees('#problems', 'quiet')
+    await fits('alarms')
+    await open('overview')
+    await sees('.tile', /^Alarms raised1$/)
+    await fits('problems')
+    for (const name of ['quiet', 'market', 'store']) await node.cli('rule', 'delete', name, '--force')
+    await sees('#health', 'No problems')
+  },
+  async 'a subscription is shown with its lag'() {
+    // Two frames, each after its size: Hello { protocol: 1, reads }, and Subscribe { from_first, name, session }.
+    const subscribe = [0x20, 1, 0x4a, 9, ...Buffer.from('risk-desk'), 0x51, ...Array(8).fill(1)]
+    const reader = net.connect(node.port, '127.0.0.1')
+    reader.write(Buffer.from([6, 0x0a, 4, 0x08, 1, 0x30, 1]))
+    reader.once('data', () => reader.write(Buffer.from([subscribe.length + 2, 0x22, subscribe.length, ...subscribe]))).resume()
+    await open('subscriptions')
+    await row(/^risk-deskconnected127.0.0.1.*\d\d,\d{3}/)
+    await fits('subscriptions')
+    reader.destroy()
+    await until('it is deleted', async () => (await node.attempt('subscription', 'delete', 'risk-desk')).code === 0)
+  },
+  async 'settings come with their history, and the audit trail says who changed them'() {
     for (const value of ['6400', '6500']) await node.cli('config', 'set', 'region.wait_ms', value)
-    await sees('#settings tr', 'region.wait_ms6500')
-    assert.deepEqual((await texts('#changes td:nth-child(3)')).slice(0, 2), ['6500', '6400'])
-    const changed = (await texts('#settings tr')).length
-    await page.getByLabel('also those at their defaults').check()
-    assert((await texts('#settings tr')).length > changed)
-    await page.getByLabel('also those at their defaults').uncheck()
-  },
-  async 'a symbol is found, with its prices and volumes, by keyboard alone'() {
-    await page.reload()
-    await until('the tab key reaches the form', async () => {
-      await page.keyboard.press('Tab')
-      return page.evaluate(() => document.activeElement.name === 'symbol')
-    })
-    await page.keyboard.type('AAPL')
-    await page.keyboard.press('Enter')
-    await page.locator('#bars .volume').nth(59).waitFor()
-    assert.deepEqual(new Set(await texts('#events td:nth-child(3)')), new Set(['AAPL']))
-    await fits('one')
-  },
-  async 'a symbol that has only stored bars gets a chart of them'() {
-    await node.post(Array.from({ length: 9 }, (_, i) => ({
-      type: 'bar', source: 'vendor', id: 'B-' + i, symbol: 'KO', length: '1m', open: 60, high: 62 + i, low: 59, close: 61, volume: 7,
-      timestamp: new Date((Math.floor(Date.now() / 300000) * 5 - 10 + i) * 60000).toISOString()
-    })))
-    await page.locator('[name=symbol]').fill('KO')
-    await page.keyboard.press('Enter')
-    await sees('#events tr', 'barKO617vendor')
-    assert.equal(await page.locator('#bars .volume').count(), 9)
-    await page.locator('[name=length]').selectOption('5m')
-    await page.locator('[name=symbol]').press('Enter')
-    await until('the bars are joined', async () => await page.locator('#bars .volume').count() === 2)
-    await page.locator('[name=length]').selectOption('1m')
-    await page.locator('[name=symbol]').fill('AAPL')
-    await page.keyboard.press('Enter')
-    await page.locator('#bars .volume').nth(59).waitFor()
+    await open('settings')
+    await row(/^region.wait_ms6500$/)
+    assert.deepEqual((await texts('[aria-label="Last changes"] td:nth-child(3)')).slice(0, 2), ['6500', '6400'])
+    const changed = await page.locator('tbody tr').count()
+    await field('Also those at their defaults').click()
+    await until('there are more', async () => await page.locator('tbody tr').count() > changed)
+    await open('audit', { action: 'config' })
+    await row(/config setok.*region.wait_ms 6500/)
+    await sees('.facts', 'Root hash')
+    await fits('audit')
   },
   async 'a command is copied, and keeps the focus while the page renews itself'() {
-    await page.getByRole('button', { name: 'Copy: sluice doctor' }).focus()
-    await page.evaluate('refreshSlowly()')
+    await open('cluster')
+    await page.getByRole('button', { name: 'Copy: sluice doctor' }).last().focus()
+    for (let i = 0; i < 2; i++) await page.waitForResponse(/\/cluster$/)
     await page.keyboard.press('Enter')
     await until('the clipboard has it', async () => await page.evaluate(() => navigator.clipboard.readText()) === 'sluice doctor')
   },
-  async 'the text of an event stays text'() {
-    await node.post([trade(HOSTILE, { source: HOSTILE })])
-    await ask({ Source: HOSTILE })
-    await sees('#events td', HOSTILE)
-    assert.equal(await page.locator('img').count(), 0)
+  async 'a view whose route is absent says so'() {
+    await page.route('**/alarms', route => route.continue({ url: node.url + '/absent' }), { times: 1 })
+    await open('alarms')
+    await sees('.error', 'This node cannot show this')
   },
-  async 'what cannot be asked is said'() {
-    await ask({ From: 'yesteryear' })
-    await sees('#found', 'yesteryear')
-    await ask({})
-  },
-  async 'a busy node is sampled'() {
+  async 'a busy node is sampled, and graphs begin with the past'() {
     const producer = node.launch('send', '--address', `127.0.0.1:${node.port}`, '--generate', '0', '--rate', '20000', '--source', 'busy')
-    await until('the page takes a sample', async () => {
-      await page.evaluate('find()')
-      return (await texts('#found'))[0].includes('a sample of the newest')
-    })
-    await sees('#events td', 'busy')
+    await open('events')
+    await sees('#found', 'a sample of the newest')
+    await row('busy')
+    await open('overview')
+    await page.reload()
+    await sees('.u-legend', /into the log[\d.]+K\/s/)
     await fits('busy')
     producer.kill()
-    await sees('#found', 'The newest come first')
+    const { timeS } = await (await fetch(node.url + '/history')).json()
+    await page.locator('.u-over').first().hover({ position: { x: 1, y: 20 } })
+    await sees('.u-legend', new Date(timeS[0] * 1000).toISOString().slice(11, 19))
   },
   async 'it says that the node is down, and goes on when it is back'() {
+    await open('events', { source: 'feed-1' })
     await node.stop()
     await sees('#health', 'The node does not answer')
     await page.locator('main.stale').waitFor()
     await fits('node-down')
     await node.start()
-    await sees('#health', /^takes events/)
-    await node.post([trade('after-the-restart')])
-    await sees('#events td', 'after-the-restart')
+    await node.post([trade('after-the-restart', { source: 'feed-1', symbol: 'GE' })])
+    await row('after-the-restart')
     await page.locator('main:not(.stale)').waitFor()
   },
   async 'the example of docs/http-read.md follows events, also over a restart'() {
@@ -200,45 +349,64 @@ const tests = {
         http: { listen: n.url.slice('http://'.length), cors: { origins: [`http://127.0.0.1:${port}`] } }
       }
     })
+    // The console's page has a route, and with one Playwright would answer the preflight itself.
+    const other = await page.context().newPage()
     const send = async (origin, id) => {
-      await page.goto(`http://${origin}:${port}/`)
-      return page.evaluate(([url, bearer, event]) => fetch(url + '/ingest', {
+      await other.goto(`http://${origin}:${port}/`)
+      return other.evaluate(([url, bearer, event]) => fetch(url + '/ingest', {
         method: 'POST', headers: { 'Content-Type': 'application/json', Authorization: 'Bearer ' + bearer }, body: JSON.stringify(event)
       }).then(answer => answer.status, error => error.name), [node.url, token, trade(id)])
     }
     assert.equal(await send('127.0.0.1', 'allowed'), 200)
     assert.equal(await send('localhost', 'stranger'), 'TypeError')
     site.close()
-    await page.goto(node.url)
+    await other.close()
+    await page.goto(node.url + '/#/events')
     await page.getByLabel('This node asks for a token').fill(token)
     await page.keyboard.press('Enter')
     await sees('#events td', 'allowed')
     await page.locator('#login').waitFor({ state: 'hidden' })
     assert.deepEqual(await texts('#events td:nth-child(7)'), ['allowed'])
+    for (const [name, content] of [['CSV', /^type,.*allowed/s], ['JSON', /^\{.*"allowed"/], ['Parquet', /^PAR1.*PAR1$/s]]) {
+      const [download] = await Promise.all([page.waitForEvent('download'), press(name)])
+      assert.match(fs.readFileSync(await download.path(), 'latin1'), content)
+    }
+    await node.stop()
+  },
+  async 'the archive shows the bucket and the table'() {
+    node = await Node.make('archive', n => {
+      const url = path.join(n.home, 'bucket')
+      fs.mkdirSync(url)
+      return { archive: { url, delay_s_max: 1 }, table: { url, delay_s_max: 1 } }
+    })
+    await node.send('--generate', '1234')
+    await page.goto(node.url + '/#/archive')
+    await sees('.tile', /^In segments[\d.]+ [MG]iB$/)
+    await sees('[aria-label=Bucket]', /Packs[1-9]/)
+    await sees('[aria-label="Iceberg table"]', 'Rows1,234')
+    await fits('archive')
     await node.stop()
   },
   async 'the lines of a feed have a table, and second copies are no loss'() {
     const port = await freePort(), [a, b, c] = [1, 2, 3].map(n => `239.1.1.${n}:${port}`)
-    assert(await page.locator('#feeds').isHidden())
     node = await Node.make('feeds', () => ({
       ingest: { feed_wait_ms: 50, feeds: { demo: { a: { group: a, interface: 'lo' }, b: { group: b, interface: 'lo' }, c: { group: c, interface: 'missing0' } } }, insecure: true, udp: { allow: ['127.0.0.0/8'] } }
     }))
     await page.goto(node.url)
     await node.cli('send', '--generate', '20', '--address', `${a},${b}`, '--interface', 'lo')
-    await sees('.flow', 'datagrams 40 = 20 read + 20 second copies')
-    await sees('#lines tr', /^democ00200 msdown/)
-    await sees('#lines tr', /^demob20.*silent for \d+ s$/)
-    assert.deepEqual(await texts('#lines th'), ['feed', 'line', 'datagrams', 'first', 'missed', 'lag', 'state'])
-    assert.equal(await page.locator('#reasons', { hasText: 'second_copy' }).count(), 0)
+    await sees('.account', 'datagrams 40 = 20 read + 20 second copies')
+    await row(/^democdown00200 ms/)
+    await row(/^demobsilent for \d+ s20/)
+    assert.equal(await page.locator('td', { hasText: 'second_copy' }).count(), 0)
     await fits('feeds')
     await node.stop()
   },
   async 'a node without a cluster says so'() {
     six = []
     for (const n of [1, 2, 3, 4, 5, 6]) six.push(await Node.make('six-' + n, undefined, n))
-    await page.goto(six[3].url)
-    await sees('#health', 'takes no events: the node is of no cluster yet')
-    await sees('#commands code', 'sluice cluster init')
+    await page.goto(six[3].url + '/#/cluster')
+    await problem('cluster')
+    await sees('.commands code', 'sluice cluster init')
     await fits('waiting')
   },
   async 'it shows both regions, and what a failover would lose'() {
@@ -248,21 +416,20 @@ const tests = {
     await sees('.region', /Region 1, active.*node 1.*node 2.*node 3/)
     await sees('.region', /Region 2, standby.*would lose nothing now.*node 4.*node 5.*node 6/)
     await sees('#node', 'node 4, region 2')
-    await sees('#commands code', 'sluice cluster switchover --to 2')
-    await sees('#events td', 'generate')
+    await sees('.commands code', 'sluice cluster switchover --to 2')
+    await sees('#health', 'No problems')
     await fits('six')
   },
   async 'it shows a region that is down, and its command brings the cluster back'() {
     for (const n of six.slice(0, 3)) await n.stop('SIGKILL')
     await sees('.region', /Region 1, active3 of its 3 nodes do not answer.*node 1 silent.*node 2 silent.*node 3 silent/)
-    await sees('#health', 'takes no events')
-    await sees('#commands code', /^sluice cluster failover --to 2$/)
+    await page.locator('#health a.critical[href="#/cluster"]').waitFor()
+    await sees('.commands code', /^sluice cluster failover --to 2$/)
     await fits('region-down')
-    const words = (await texts('#commands code')).find(text => text.endsWith('--to 2')).split(' ').slice(1)
+    const words = (await texts('.commands code')).find(text => text.endsWith('--to 2')).split(' ').slice(1)
     await until('the failover is done', async () => (await six[3].attempt(...words, '--yes')).code === 0)
-    await sees('#health', /^takes events/)
     await sees('.region', /Region 2, active.*node 4/)
-    await sees('#commands code', 'sluice cluster rejoin')
+    await sees('.commands code', 'sluice cluster rejoin')
   }
 }
 
@@ -272,6 +439,16 @@ async function main() {
   try {
     page = await (await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'] })).newPage()
     page.setDefaultTimeout(WAIT_MS)
+    page.on('request', request => { if (request.method() !== 'GET') errors.push(request.method() + ' ' + request.url()) })
+    // The forecast for the disk depends on all else that this machine writes.
+    await page.route('**/problems', async route => {
+      try {
+        const response = await route.fetch(), json = await response.json()
+        await route.fulfill({ response, json: { ...json, problems: json.problems?.filter(p => p.code !== 'disk_low') } })
+      } catch {
+        await route.abort().catch(() => {})
+      }
+    })
     page.on('pageerror', error => errors.push(error.stack))
     page.on('console', message => { if (/Content.Security/.test(message.text())) errors.push(message.text()) })
     for (const [name, test] of Object.entries(tests)) {

@@ -1,5 +1,5 @@
 /*
- * page.h - answers `/`: a web page for operators, in page/. It has no build step, and uses nothing
+ * page.h - answers `/` and `/page/`: the console, in page/. It has no build step, and uses nothing
  * but the other paths of this server.
  */
 #ifndef SLUICE_SERVE_HTTP_PAGE_H

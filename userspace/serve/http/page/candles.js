@@ -1,0 +1,129 @@
+// candles.js - the chart of one symbol over the whole range of a query. The range decides the length of the bars.
+import { button, make, note } from './elements.js'
+import { count, iso, seconds, short, unix } from './format.js'
+import { colour, plot, valueAxis, zoomOf, zoomText } from './plot.js'
+import { Refusal } from './requests.js'
+
+/** @typedef {import('./view.js').View} View */
+
+/** In seconds. @type {Record<string, number>} */
+export const LENGTHS = {
+  '1s': 1, '5s': 5, '15s': 15, '30s': 30, '1m': 60, '2m': 120, '5m': 300, '15m': 900, '30m': 1800, '1h': 3600, '4h': 14400, '1d': 86400, '1w': 604800
+}
+const BARS_MAX = 20000
+const BAR_PIXELS = 5
+const PARTS = /** @type {const} */ (['open', 'high', 'low', 'close', 'volume'])
+const TYPES = [['trade', 'trades'], ['_bar', 'stored bars'], ['quote', 'the mid prices of quotes']]
+const prices = new Intl.NumberFormat('en', { maximumSignificantDigits: 10 })
+
+/**
+ * The bars of the first type that has events.
+ * @param {View} view @param {Query} filter @param {number} room for so many bars
+ * @returns {Promise<{ bars: Bar[], length: number, text: string } | undefined>}
+ */
+async function load(view, filter, room) {
+  for (const [type, origin] of TYPES.filter(([name]) => !filter.type || String(filter.type).replace(/^bar$/, '_bar') === name)) {
+    const query = { ...filter, type }
+    const [last] = await view.events('/events', { ...query, limit: 1, order: 'newest' })
+    if (!last) continue
+    const [first = last] = await view.events('/events', { ...query, limit: 1 })
+    const span = unix(last.timestamp) - unix(first.timestamp), stored = (last.lengthNs ?? 0) / 1e9, wanted = LENGTHS[view.query.length ?? '']
+    const least = wanted ? Math.max(wanted, span / BARS_MAX) : span / room
+    const [name, length] = Object.entries(LENGTHS).find(([, s]) => s >= least && (!stored || s % stored === 0)) ?? ['1w', LENGTHS['1w']]
+    // Stored bars are joined only if the node can do it: they must divide the period, and lie within it.
+    if (!stored || stored < least) {
+      try {
+        const { bars } = await view.json('/bars', { ...query, length: name, price: type === 'quote' ? 'mid' : '' })
+        return { bars, length, text: `${count(bars.length, 'bar')} of ${name}, from ${origin}.` + (length > wanted ? ' Zoom in for shorter ones.' : '') }
+      } catch (error) {
+        if (!stored || !(error instanceof Refusal)) throw error
+      }
+    }
+    // Months differ by up to a tenth. A bar that was sent again replaces the earlier one.
+    const all = await view.events('/events', { ...query, limit: BARS_MAX, order: 'newest' })
+    const bars = [...new Map(all.filter(e => Math.abs((e.lengthNs ?? 0) / 1e9 / stored - 1) < 0.11).toReversed()
+      .map(e => [e.timestamp, { ...e, time: e.timestamp }])).values()]
+    return { bars, length: stored, text: `${count(bars.length, 'stored bar')} of ${seconds(stored)}.` + (all.length === BARS_MAX ? ' The range has older ones, too.' : '') }
+  }
+}
+
+/** Candles, and below them the volumes. @param {uPlot} u @param {number} length of a bar */
+function draw(u, length) {
+  const { ctx, bbox } = u, [up, down] = [colour('good')(), colour('bad')()], thin = Math.max(1, Math.round(devicePixelRatio))
+  const step = u.valToPos(length, 'x', true) - u.valToPos(0, 'x', true)
+  const side = Math.min(9 * thin, Math.max(0, Math.floor((step * 0.75 - thin) / 2)))
+  ctx.save()
+  ctx.beginPath()
+  ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height)
+  ctx.clip()
+  u.data[0].forEach((time, i) => {
+    const x = Math.round(u.valToPos(time, 'x', true))
+    const [open, high, low, close, volume] = PARTS.map((part, p) =>
+      Math.round(u.valToPos(u.data[p + 1][i] ?? NaN, part === 'volume' ? 'volume' : 'y', true)))
+    ctx.fillStyle = close > open ? down : up
+    ctx.globalAlpha = 0.3
+    ctx.fillRect(x - side, volume, 2 * side + thin, bbox.top + bbox.height - volume)
+    ctx.globalAlpha = 1
+    ctx.fillRect(x, high, thin, low - high)
+    ctx.fillRect(x - side, Math.min(open, close), 2 * side + thin, Math.max(thin, Math.abs(open - close)))
+  })
+  ctx.restore()
+}
+
+/** @param {View} view @param {Query} filter with one symbol @param {() => boolean} isPaused */
+export function candles(view, filter, isPaused) {
+  const body = view.card(String(filter.symbol)), said = make('div', { id: 'bars' })
+  const place = make('div', { class: 'plot', role: 'group', 'aria-label': 'Prices and volumes. The arrow keys move the crosshair.' })
+  const level = make('div', { class: 'level', hidden: true })
+  /** @type {Bar[]} */
+  let bars = []
+  let length = 1, isLoaded = false, range = zoomOf(view.query.zoom) ?? [0, 1]
+  /** Whole bars are chosen. @param {number[]} [to] */
+  const zoom = to => view.go({ ...view.query, zoom: zoomText(to && [Math.floor(to[0] / length) * length, Math.ceil(to[1] / length) * length]) })
+  /** @param {string} text @param {number} from @param {number} to as parts of the present range */
+  const move = (text, from, to) => button(text, () => { if (isLoaded) zoom([from, to].map(part => range[0] + part * (range[1] - range[0]))) })
+  body.append(make('div', { class: 'tools' }, said, make('div', { class: 'buttons' }, move('Earlier', -0.5, 0.5), move('Later', 0.5, 1.5),
+    move('Zoom in', 0.25, 0.75), move('Zoom out', -0.5, 1.5), button('Whole range', () => zoom()))), place)
+  // A bar is drawn at its time, so the axis begins half a bar earlier. Without the crosshair, the legend has the last bar.
+  const u = plot(place, view.signal, to => zoom(to?.map(time => time + length / 2)), {
+    height: 360,
+    padding: [10, 0, 0, 32],
+    cursor: { points: { show: false } },
+    legend: { markers: { show: false } },
+    scales: {
+      x: { range: () => [range[0] - length / 2, range[1] - length / 2] },
+      y: { range: (_, low, high) => { const span = high - low || Math.abs(high) / 100 || 1; return [low - 0.3 * span, high + 0.05 * span] } },
+      volume: { range: (_, _low, high) => [0, 5.5 * (high || 1)] }
+    },
+    axes: [valueAxis(prices.format, { side: 1 })],
+    series: [{ label: 'UTC', value: (_u, _v, _s, i) => (bars.length > 0 ? iso(unix((bars[i ?? -1] ?? bars[bars.length - 1]).time)).slice(0, 19).replace('T', ' ') : '–') },
+      ...PARTS.map(part => /** @type {uPlot.Series} */ ({
+        label: part, scale: part === 'volume' ? part : 'y', paths: () => null, points: { show: false },
+        value: (_u, _v, _s, i) => bars.at(i ?? -1)?.[part] ?? '–'
+      }))],
+    hooks: {
+      draw: [self => draw(self, length)],
+      setCursor: [self => {
+        const top = self.cursor.top ?? -1, { min = 0, max = 1 } = self.scales.y
+        level.hidden = top < 0
+        level.style.top = top + 'px'
+        level.textContent = self.posToVal(top, 'y').toFixed(Math.max(0, Math.min(18, 3 - Math.floor(Math.log10(max - min)))) || 0)
+      }]
+    }
+  })
+  u.over.append(level)
+  view.watch(said, async () => {
+    if (isLoaded && isPaused()) return
+    const found = await load(view, filter, Math.max(70, body.clientWidth / BAR_PIXELS))
+    bars = found?.bars ?? []
+    place.hidden = bars.length === 0
+    isLoaded = true
+    if (!found || bars.length === 0) return [note('This range has no prices.')]
+    const times = bars.map(b => unix(b.time)), volume = bars.reduce((sum, b) => sum + Number(b.volume ?? 0), 0)
+    length = found.length
+    range = zoomOf(view.query.zoom) ?? [times[0], times[times.length - 1] + length]
+    u.setData([times, ...PARTS.map(part => bars.map(b => (b[part] == null ? null : Number(b[part]))))])
+    u.setLegend({ idx: u.cursor.idx ?? undefined })
+    return [note(found.text, volume > 0 && ` The volume is ${short(volume)}.`)]
+  }, 3000, 30)
+}

@@ -1,0 +1,158 @@
+// main.js - the frame: the navigation, the header with the worst problem, and the view that the address names.
+import { badge, command, link, make, show, url } from './elements.js'
+import { sentence } from './format.js'
+import { record } from './metrics.js'
+import { Refusal, ask, reason, repeat } from './requests.js'
+import { View } from './view.js'
+import { alarms } from './views/alarms.js'
+import { archive } from './views/archive.js'
+import { audit } from './views/audit.js'
+import { cluster } from './views/cluster.js'
+import { deadLetters } from './views/dead_letters.js'
+import { events } from './views/events.js'
+import { execution } from './views/execution.js'
+import { gaps } from './views/gaps.js'
+import { overview } from './views/overview.js'
+import { refusals } from './views/refusals.js'
+import { rules } from './views/rules.js'
+import { settings } from './views/settings.js'
+import { subscriptions } from './views/subscriptions.js'
+import { symbols } from './views/symbols.js'
+import { story } from './views/why.js'
+
+/** @type {{ name: string, title: string, open: (view: View) => void, group?: string, below?: string, subject?: string }[]} */
+const VIEWS = [
+  { name: 'overview', title: 'Overview', open: overview },
+  { name: 'cluster', title: 'Cluster', open: cluster },
+  { name: 'symbols', title: 'Symbols', open: symbols, group: 'Data' },
+  { name: 'events', title: 'Events', open: events },
+  { name: 'why', title: 'Why', open: story },
+  { name: 'refusals', title: 'Refusals', open: refusals },
+  { name: 'gaps', title: 'Gaps', open: gaps },
+  { name: 'rules', title: 'Rules and flows', open: rules, group: 'Delivery', subject: 'name' },
+  { name: 'execution', title: 'Execution', open: execution, below: 'rules' },
+  { name: 'deadletters', title: 'Dead letters', open: deadLetters, subject: 'rule' },
+  { name: 'alarms', title: 'Alarms', open: alarms },
+  { name: 'subscriptions', title: 'Subscriptions', open: subscriptions },
+  { name: 'archive', title: 'Archive', open: archive, group: 'Records' },
+  { name: 'audit', title: 'Audit trail', open: audit },
+  { name: 'settings', title: 'Settings', open: settings }
+]
+
+/** @param {string} id */
+const $ = id => /** @type {HTMLElement} */ (document.getElementById(id))
+/** @param {string} name */
+const named = name => VIEWS.find(view => view.name === name)
+
+/** @type {Problem[]} the worst first */
+let problems = []
+let leftOut = 0
+let current = VIEWS[0]
+/** @type {Record<string, string | undefined>} */
+let query = {}
+let leaving = new AbortController()
+let session = new AbortController()
+
+/** The address of a problem's cause. @param {Problem} problem */
+function cause(problem) {
+  const { name, subject } = named(problem.view) ?? VIEWS[0]
+  return url('#/' + name, subject ? { [subject]: problem.subject } : {})
+}
+
+/** The overview has all problems. Each other view has its own, and that of one rule only the rule's. */
+function showProblems() {
+  const isAll = current === VIEWS[0], subject = query[current.subject ?? '']
+  const shown = problems.filter(p => isAll || (p.view === current.name && (!subject || p.subject === subject)))
+  show($('problems'), ...shown.map(p => make('div', { class: 'problem ' + p.severity },
+    make('p', {}, badge(p.severity), ' ', isAll && p.view !== current.name ? make('a', { href: cause(p) }, p.text) : p.text),
+    p.command && command(p.command))), isAll && leftOut > 0 && make('p', { class: 'note' }, `There are ${leftOut} more problems.`))
+  show($('nav'), ...VIEWS.filter(view => !view.below).flatMap(({ name, title, group }) => {
+    const worst = problems.find(p => p.view === name && p.severity !== 'info')
+    return [group && make('span', {}, group), make('a', {
+      href: '#/' + name, class: worst?.severity, title: worst?.text, 'aria-current': name === (current.below ?? current.name) && 'page'
+    }, title)]
+  }))
+}
+
+/** @param {AbortSignal} signal */
+async function checkHealth(signal) {
+  const [answer, unready] = await Promise.all([ask('/problems', signal).then(a => a.json()),
+    ask('/health/ready', signal).then(() => '', error => { if (error instanceof Refusal) return error.message; throw error })])
+  leftOut = answer.leftOut
+  problems = answer.problems.map((/** @type {Problem} */ p) => ({ ...p, text: sentence(p.text) }))
+  if (unready && problems[0]?.severity !== 'critical')
+    problems.unshift({ severity: 'critical', text: 'This node takes no events: ' + unready, view: 'cluster', command: 'sluice cluster status' })
+  const [worst, ...others] = problems.filter(p => p.severity !== 'info')
+  show($('health'), worst ? make('a', { class: 'pill ' + worst.severity, href: cause(worst) }, worst.text) : make('span', { class: 'pill' }, 'No problems'),
+    others.length > 0 && link(`${others.length + leftOut} more`, 'overview'))
+  $('main').classList.remove('stale')
+  showProblems()
+}
+
+/** @param {AbortSignal} signal */
+async function checkNode(signal) {
+  const now = record(await (await ask('/metrics', signal)).text())
+  const info = now.of('node_info')[0]?.labels ?? {}
+  const role = now.of('node_role').find(sample => sample.value === 1)?.labels.role
+  /** @param {string} name @param {string} unset */
+  const also = (name, unset) => (name && name !== unset ? ` (${name})` : '')
+  show($('node'), info.environment && make('span', { class: 'badge' }, info.environment),
+    ` node ${info.node}${also(info.node_name, 'node1')}, region ${info.region}${also(info.region_name, 'local')}, ${role}`)
+}
+
+function openView() {
+  const [, name, search] = /^#?\/?([^?]*)\??(.*)$/.exec(location.hash) ?? []
+  const last = current, focused = $('view').contains(document.activeElement) ? document.activeElement : null
+  current = named(name) ?? VIEWS[0]
+  query = Object.fromEntries(new URLSearchParams(search))
+  leaving.abort()
+  leaving = new AbortController()
+  document.title = current.title + ' – Sluice'
+  show($('title'), current.title)
+  showProblems()
+  // A reader who has left the audit trail needs no other token.
+  if (!$('main').classList.contains('stale')) $('login').hidden = true
+  $('view').replaceChildren()
+  if (name && !named(name)) $('view').append(make('p', { class: 'error card' }, `There is no view "${name}". This is the overview.`))
+  current.open(new View(current.name, query, $('view'), leaving.signal))
+  if (current !== last) scrollTo(0, 0)
+  if (!focused) return
+  // The view is new, so the focus goes to the twin of the control that had it.
+  const twin = [...$('view').querySelectorAll('input, select, button')].find(control => current === last && control.tagName === focused.tagName &&
+    (control.getAttribute('name') ?? control.textContent) === (focused.getAttribute('name') ?? focused.textContent))
+  const next = twin instanceof HTMLElement ? twin : $('main')
+  next.focus({ preventScroll: true })
+  if (twin instanceof HTMLInputElement && twin.type === 'text') twin.selectionStart = twin.value.length
+}
+
+function start() {
+  session.abort()
+  const { signal } = session = new AbortController()
+  const soon = () => AbortSignal.any([signal, AbortSignal.timeout(15000)])
+  repeat(signal, () => checkNode(soon()), () => { /* the header says it */ }, 1000)
+  repeat(signal, () => checkHealth(soon()), error => {
+    show($('health'), make('span', { class: 'pill critical' }, reason(error)))
+    $('main').classList.add('stale')
+  }, 2000)
+  openView()
+}
+
+addEventListener('hashchange', openView)
+addEventListener('unauthorized', () => { $('login').hidden = false })
+$('skip').addEventListener('click', () => $('main').focus())
+$('login').addEventListener('submit', event => {
+  const input = /** @type {HTMLInputElement} */ ($('token'))
+  event.preventDefault()
+  sessionStorage.setItem('token', input.value.replace(/[^!-~]/g, '')) // a header can have no other characters
+  input.value = ''
+  $('login').hidden = true
+  start()
+})
+// Only pages of localhost and HTTPS have a clipboard. Elsewhere, the text is selected for the keyboard.
+$('main').addEventListener('click', ({ target }) => {
+  const text = target instanceof Element && target.matches('.command button') && target.previousElementSibling
+  if (!text) return
+  getSelection()?.selectAllChildren(text)
+  navigator.clipboard?.writeText(text.textContent).catch(() => {})
+})
+start()

@@ -1,0 +1,63 @@
+// requests.js - asks the node, with the token if there is one. The page sends nothing but GET.
+
+/** The node has answered with an error. */
+export class Refusal extends Error {
+  /** @param {number} status @param {string} message */
+  constructor(status, message) {
+    super(message)
+    this.status = status
+  }
+}
+
+/** @param {unknown} error */
+export const needsToken = error => error instanceof Refusal && (error.status === 401 || error.status === 403)
+
+/** @param {unknown} error */
+export function reason(error) {
+  if (!(error instanceof Refusal)) return 'The node does not answer. This page tries again.'
+  return (needsToken(error) ? 'You may not see this: ' : '') + error.message
+}
+
+/** @param {string} path @param {AbortSignal} signal */
+export async function ask(path, signal) {
+  const token = sessionStorage.getItem('token')
+  const answer = await fetch(path, { headers: token ? { Authorization: 'Bearer ' + token } : {}, signal })
+  if (answer.ok) return answer
+  const { error = 'the node answers ' + answer.status } = await answer.json().catch(() => ({}))
+  const refusal = new Refusal(answer.status,
+    error.startsWith('there is nothing at this path') ? 'This node cannot show this. It may run an earlier release.' : error)
+  if (needsToken(refusal)) dispatchEvent(new Event('unauthorized'))
+  throw refusal
+}
+
+/** A price or a size that a number would round stays a text. @param {string} text */
+export const parse = text => JSON.parse(text, (key, value, /** @type {{ source?: string }} */ { source = '' } = {}) =>
+  (typeof value === 'number' && /(price|size|^open|^high|^low|^close|^volume)$/i.test(key) && source && source !== String(value) ? source : value))
+
+/**
+ * Works again and again until `signal` ends it, but not in a hidden tab. A turn begins when the last one has ended, so a
+ * slow node gets no more requests. The pause is at least `times` as long as the work took, because a query may read
+ * much of the log, and the node needs its time for events.
+ * @param {AbortSignal} signal @param {() => Promise<unknown>} work @param {(error: unknown) => void} failed @param {number} pauseMs
+ */
+export async function repeat(signal, work, failed, pauseMs, times = 0) {
+  while (!signal.aborted) {
+    if (document.hidden) {
+      await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }))
+      continue
+    }
+    const begun = performance.now()
+    let pause = pauseMs
+    try {
+      await work()
+      pause = Math.max(pause, times * (performance.now() - begun))
+    } catch (error) {
+      if (signal.aborted) return
+      // A failed fetch is a TypeError or a DOMException. So is a mistake in this page, which must not go unseen.
+      if (!(error instanceof Refusal || error instanceof DOMException || /fetch|network|load failed|stream/i.test(String(error)))) reportError(error)
+      failed(error)
+      if (needsToken(error)) pause = 30000 // each refused token is a line of the audit trail
+    }
+    await new Promise(resolve => setTimeout(resolve, pause))
+  }
+}

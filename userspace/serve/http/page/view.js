@@ -1,0 +1,88 @@
+// view.js - what a view gets: its parameters, a place for its cards, and requests that end when it is left.
+import { make, show, url } from './elements.js'
+import { Refusal, ask, parse, reason, repeat } from './requests.js'
+
+const QUERY_MS = 70000 // the node ends a query after a minute
+
+/** @typedef {{ name: string, label: string, hint?: string, choices?: string[], kind?: 'check' | 'long' }} Field */
+
+export class View {
+  /** @param {string} name @param {Record<string, string | undefined>} query @param {Element} root @param {AbortSignal} signal */
+  constructor(name, query, root, signal) {
+    this.name = name
+    this.query = query
+    this.root = root
+    this.signal = signal
+  }
+
+  /** Opens this view with other parameters. @param {Query} query */
+  go(query) {
+    const hash = url('#/' + this.name, query)
+    if (hash === location.hash) dispatchEvent(new Event('hashchange'))
+    else location.hash = hash
+  }
+
+  /** @param {string} path */
+  ask(path) {
+    return ask(path, AbortSignal.any([this.signal, AbortSignal.timeout(QUERY_MS)]))
+  }
+
+  /** @param {string} path @param {Query} [query] */
+  async json(path, query) {
+    const answer = parse(await (await this.ask(url(path, query))).text())
+    if (answer.complete === false) throw new Refusal(200, 'The query took too long. Ask for a shorter range.')
+    return answer
+  }
+
+  /** An answer without pages. @param {string} path @param {Query} query @returns {Promise<LogEvent[]>} */
+  async events(path, query) {
+    const text = await (await this.ask(url(path, { ...query, format: 'ndjson' }))).text()
+    return text.split('\n').filter(line => line.trim()).map(parse)
+  }
+
+  /** Adds a card, and returns its body. @param {string} title @param {string} kind `half` shares its row; `bare` has no frame */
+  card(title, kind = '') {
+    const body = make('div')
+    this.root.append(make('section', { class: 'card ' + kind, 'aria-label': title || undefined }, title && make('h2', {}, title), body))
+    return body
+  }
+
+  /**
+   * Keeps `body` current. A refusal takes its place. If the node is silent, the last figures stay.
+   * @param {Element} body @param {() => Promise<Child[] | void>} draw
+   */
+  watch(body, draw, pauseMs = 3000, times = 10) {
+    let isDrawn = false
+    if (!body.hasChildNodes()) show(body, make('p', { class: 'empty', 'aria-busy': 'true' }, 'Loading …'))
+    repeat(this.signal, async () => {
+      const children = await draw()
+      if (children) show(body, ...children)
+      isDrawn = true
+    }, error => {
+      if (error instanceof Refusal || !isDrawn) show(body, make('p', { class: 'error', role: 'alert' }, reason(error)))
+    }, pauseMs, times)
+  }
+
+  /** A form whose values are the view's parameters. @param {Field[]} fields @param {string} action */
+  form(fields, action = 'Find') {
+    const form = make('form', {}, ...fields.map(field => control(field, this.query[field.name] ?? '')), make('button', { class: 'primary' }, action))
+    form.addEventListener('submit', event => {
+      event.preventDefault()
+      this.go(Object.fromEntries([...new FormData(form)].map(([key, value]) => [key, String(value)])))
+    })
+    form.addEventListener('change', ({ target }) => {
+      if (target instanceof HTMLInputElement && target.type === 'checkbox') form.requestSubmit()
+    })
+    this.card('').append(form)
+    return form
+  }
+}
+
+/** The first of the choices is the default. @param {Field} field @param {string} value */
+function control({ name, label, hint, choices, kind }, value) {
+  if (kind === 'check') return make('label', { class: kind }, make('input', { name, type: 'checkbox', checked: value !== '' }), label)
+  return make('label', { class: kind }, label, choices
+    ? make('select', { name }, ...[...new Set([...choices, value || choices[0]])].map((choice, i) =>
+      make('option', { value: i > 0 ? choice : '', selected: choice === value }, choice)))
+    : make('input', { name, value, placeholder: hint, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off' }))
+}

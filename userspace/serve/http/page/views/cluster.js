@@ -1,0 +1,83 @@
+// cluster.js - the nodes of each region, and the commands that suit the cluster's state.
+import { bad, badge, commands, facts, make, note, show } from '../elements.js'
+import { bytes, count, number, seconds } from '../format.js'
+
+/** @param {Member} m */
+const isSilent = m => m.silent !== undefined
+/** @param {Region} r */
+const isDown = r => r.answer <= r.members / 2
+/** @param {number} n */
+const entries = n => count(n, 'entry', 'entries')
+
+/** @param {Member} m */
+function member(m) {
+  const lag = m.lagEntries === undefined ? 'not known' : m.lagEntries > 0 ? `${entries(m.lagEntries)}, ${seconds(m.lagSeconds)}` : 'none'
+  return make('div', { class: isSilent(m) ? 'member silent' : 'member' }, make('h3', {}, `node ${m.node} `, badge(m.role)),
+    facts(isSilent(m) ? [['Address', m.address], ['Problem', m.silent]]
+      : [['Address', m.address], ['Last index', number(m.lastIndex)], ['Lag', lag], ['Disk', bytes(m.diskFreeBytes) + ' free']]))
+}
+
+/** A silent member does not say its region, but only those of the active one vote. 0: it is not known. @param {Cluster} c @param {Member} m */
+function regionOf(c, m) {
+  if (!isSilent(m)) return m.region
+  if (c.regions.length === 0) return c.members.find(other => !isSilent(other))?.region ?? 0
+  const alike = c.members.filter(other => isSilent(other) && other.voter === m.voter).length
+  return c.regions.find(r => r.active === m.voter && r.members - r.answer === alike)?.region ?? 0
+}
+
+/** @param {Region} r */
+function regionNote(r) {
+  if (isDown(r)) return bad(`${r.members - r.answer} of its ${r.members} nodes do not answer.`)
+  if (r.active) return 'Its nodes vote.'
+  if (r.lossEntries === undefined) return 'Without a leader, the loss of a failover is not known.'
+  return r.lossEntries === 0 ? 'A failover to it would lose nothing now.'
+    : `A failover to it would lose ${entries(r.lossEntries)} now, of ${seconds(r.lossSeconds)}.`
+}
+
+/** @param {Cluster} c */
+const regions = c => [...new Set(c.members.map(m => regionOf(c, m)))].toSorted().map(region => {
+  const state = c.regions.find(r => r.region === region)
+  return make('section', { class: 'card region' },
+    make('h2', {}, region === 0 ? 'Other nodes' : `Region ${region}` + (state ? (state.active ? ', active' : ', standby') : '')),
+    state && note(regionNote(state)), make('div', { class: 'members' }, ...c.members.filter(m => regionOf(c, m) === region).map(member)))
+})
+
+/** Those for the cluster's state come first. @param {Cluster} c @returns {[string, string][]} */
+function advice(c) {
+  const standby = c.regions.find(r => !r.active), active = c.regions.find(r => r.active)
+  const next = Math.max(0, ...c.members.map(m => m.node)) + 1
+  /** @type {[string, string][]} */
+  const list = []
+  if (c.members.length === 0) list.push(['Make a cluster of three waiting nodes', 'sluice cluster init 1=HOST:7401 2=HOST:7401 3=HOST:7401'])
+  if (standby && active && !isDown(standby)) {
+    const to = standby.region
+    if (!isDown(active)) list.push([`Make region ${to} the active one, without a loss`, `sluice cluster switchover --to ${to}`])
+    list.push([`See what a failover would lose; at a node of region ${to}`, `sluice cluster failover --to ${to} --dry-run`])
+    if (isDown(active)) list.push([`Continue in region ${to}, if region ${active.region} is lost`, `sluice cluster failover --to ${to}`])
+  }
+  if (c.leader !== 0) {
+    if (c.regions.some(isDown)) list.push(['Wait until the lost region is back, and has the log', 'sluice cluster rejoin'])
+    else c.members.filter(isSilent).forEach((m, i) =>
+      list.push([`Put a new node in the place of node ${m.node}`, `sluice cluster replace ${m.node} ${next + i}=HOST:7401`]))
+    if (c.members.length > 1) list.push(['Let another node lead', 'sluice cluster transfer'])
+    else list.push(['Make three nodes of this one', `sluice cluster add ${next}=HOST:7401 ${next + 1}=HOST:7401`])
+  }
+  return [...list,
+    ['Send a thousand made-up events', 'sluice send --generate 1000'],
+    ['Change a setting on all nodes', 'sluice config set KEY VALUE'],
+    ['Copy the log of this running node', 'sluice backup /mnt/backup'],
+    ['See what removing old events would free', "sluice log prune --before '90 days ago' --dry-run"],
+    ['Find what on this host will hurt the node', 'sluice doctor'],
+    ['Collect everything that a colleague needs', 'sluice debug bundle sluice-debug.tar.gz']]
+}
+
+/** @param {import('../view.js').View} view */
+export function cluster(view) {
+  const body = view.card('', 'bare'), help = view.card('Commands', 'optional')
+  view.watch(body, async () => {
+    /** @type {Cluster} */
+    const c = await view.json('/cluster')
+    show(help, note('This page changes nothing. Run these on the node\'s machine.'), commands(advice(c)))
+    return [...regions(c), ...c.notes.map(text => note(text))]
+  }, 3000, 0)
+}

@@ -1,0 +1,19 @@
+// gaps.js - the batches of tracked producers that are missing.
+import { bad, link, note, table, tiles } from '../elements.js'
+import { moment, number } from '../format.js'
+
+/** @param {import('../view.js').View} view */
+export function gaps(view) {
+  const body = view.card('')
+  view.watch(body, async () => {
+    /** @type {{ totals: Record<string, number>, gaps: Gap[], more: boolean }} */
+    const { totals, gaps: open, more } = await view.json('/gaps', { limit: 200 })
+    return [tiles([['Batches received', number(totals.received)], ['Recovered', number(totals.recovered)],
+      ['Missing', totals.missing > 0 ? bad(number(totals.missing)) : '0'], ['Accepted as lost', number(totals.accepted)], ['Open gaps', number(totals.open)]]),
+    table(open, totals.received > 0 ? 'No gap is open.' : 'No tracked producer has sent a batch. The setting gaps.producers names them.', [
+      ['Producer', g => g.producer], ['Run', g => g.run, 'number'], ['First', g => g.first, 'number'], ['Last', g => g.last, 'number'],
+      ['Batches', g => number(g.batches), 'number'], ['From (UTC)', g => moment(g.from), 'number'], ['To (UTC)', g => moment(g.to), 'number'],
+      ['Events', g => link('of that time', 'events', { from: g.from, to: g.to }), 'number']]),
+    more && note('"sluice gaps" lists all.')]
+  })
+}

@@ -1,0 +1,46 @@
+// rules.js - all rules and flows, or one of them with its recent executions.
+import { bad, badge, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
+import { moment, number, quoted, seconds, unix } from '../format.js'
+
+/** @param {Rule} r */
+const letters = r => (r.deadLetters > 0 ? link(bad(number(r.deadLetters)), 'deadletters', { rule: r.name }) : '0')
+
+/** @param {import('../view.js').View} view @param {string} name */
+function one(view, name) {
+  const path = '/rules/' + encodeURIComponent(name), body = view.card(name), recent = view.card('Recent executions')
+  const definition = view.card('Definition', 'half optional')
+  view.watch(body, async () => {
+    /** @type {Rule} */
+    const r = await view.json(path)
+    show(definition, ...Object.entries({ Pattern: r.pattern, Condition: r.condition, 'State machine': r.flow })
+      .flatMap(([title, value]) => (value ? [note(title), code(value)] : [])), !r.pattern && !r.condition && note('The rule takes every event.'))
+    return [tiles([['State', badge(r.state)], ['Lag', seconds(r.lagSeconds)], ['Delivered', number(r.delivered)],
+      ['Failed attempts', number(r.failedAttempts)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
+      r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false]),
+    facts([['Target', r.target], ['Alarm', r.alarm?.summary], ['Last error', bad(r.error)], ['Failed at (UTC)', r.error && moment(r.errorTime)],
+      ['Resumes at (UTC)', moment(r.resumesTime)]])]
+  })
+  view.watch(recent, async () => {
+    /** @type {{ executions: Execution[], note: string }} */
+    const answer = await view.json(path + '/executions', { limit: 20 })
+    return [answer.note && note(answer.note), table(answer.executions, 'No execution is recorded. Successes are only sampled.', [
+      ['Begun (UTC)', x => link(moment(x.begunTime) || 'steps', 'execution', { id: x.ingestionId, rule: name }), 'whole'], ['Outcome', x => badge(x.outcome)],
+      ['Attempts', x => x.attempts, 'number'], ['Took', x => x.begunTime && x.endedTime && seconds(unix(x.endedTime) - unix(x.begunTime)), 'number'],
+      ['Error', x => x.error, 'text'], ['Why', x => why(x.ingestionId), 'number']])]
+  }, 5000)
+  show(view.card('Commands', 'half'), commands([['Show all of the rule', 'sluice rule show ' + quoted(name)],
+    ['Send its dead letters again', 'sluice deadletter redrive --rule ' + quoted(name)]]))
+}
+
+/** @param {import('../view.js').View} view */
+export function rules(view) {
+  if (view.query.name) return one(view, view.query.name)
+  view.watch(view.card(''), async () => {
+    /** @type {{ rules: Rule[], note: string }} */
+    const answer = await view.json('/rules')
+    return [answer.note && note(answer.note), table(answer.rules, 'There are no rules. "sluice rule set" makes one.', [
+      ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.state)], ['Target', r => r.target],
+      ['Lag', r => seconds(r.lagSeconds), 'number'], ['Delivered', r => number(r.delivered), 'number'],
+      ['Failed attempts', r => number(r.failedAttempts), 'number'], ['Dead letters', letters, 'number'], ['Last error', r => r.error, 'text']])]
+  })
+}
