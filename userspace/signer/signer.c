@@ -118,7 +118,7 @@ static int look_at_members(struct signer *s, uint16_t node)
         is_member |= s->self.members[i].node == node;
         if (member_parse(s->self.members[i].address, &m) != NULL)
             continue;
-        s->has_two_regions |= m.region != s->cluster.region;
+        s->has_two_regions |= m.region != 0 && m.region != s->cluster.region;
         rank += m.region == s->cluster.region && s->self.members[i].node < node;
     }
     return is_member ? rank : -1;
