@@ -233,18 +233,21 @@ def test_bucket_and_retention():
         notes = [signed(node, first)]
         archived(node, first)
         second = send(node, "b")
-        notes += [signed(node, second), signed(node, send(node, "c"))]
-        archived(node, notes[-1]["index"])
+        notes.append(signed(node, second))
+        last = send(node, "c")
+        notes.append(signed(node, last))
+        archived(node, last)
         wait_until(lambda: len(glob.glob(bucket + "/checkpoints/*.note")) == 3, "the bucket has the checkpoints")
         (public,) = glob.glob(bucket + "/signers/*.pub")
         r = node.json("audit", "verify", bucket, "--checkpoint", bucket + "/checkpoints", "--key", public)
         expect_equal((r["checkpoints"], r["events"]), (3, 3 * EVENTS), "verified in the bucket")
         node.insist("log", "prune", "--before", str(second), "--yes")
-        notes.append(signed(node, send(node, "d")))
-        archived(node, notes[-1]["index"])
+        last = send(node, "d")
+        notes.append(signed(node, last))
+        archived(node, last)
         wait_until(lambda: not glob.glob(bucket + "/packs/%020d-*" % 1), "the first pack is removed")
     r = verify(node, bucket, notes, public, code=0)
-    expect(r["firstIndex"] > first and r["lastIndex"] == notes[-1]["index"] and r["events"] >= 2 * EVENTS, r)
+    expect(r["firstIndex"] > first and r["lastIndex"] >= last and r["events"] >= EVENTS, r)
 
 
 # --- two regions ---

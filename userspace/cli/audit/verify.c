@@ -171,7 +171,8 @@ static int walk(const struct verify *v, struct audited *a, struct frontier *good
     for (*f = *good; *next < v->n; ++*next) {
         const int e = audited_advance(a, f, v->kept[*next].note.index);
 
-        if (e < 0 || !signed_fits(&v->kept[*next].note, f))
+        /* A copy may lack the last records of a checkpoint, if they have no events. */
+        if ((e < 0 && e != -ENOENT) || !signed_fits(&v->kept[*next].note, f))
             return e;
         *good = *f;
     }
