@@ -34,10 +34,12 @@ void pipeline_xdp_source(struct admin_source *ret);
  * memory. Any thread. */
 int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, void *each_arg);
 
-/* operate_node.c: adds a count to a list of at most max. */
+/* operate_ledger.c: as admin_source.ledger. */
+void pipeline_answer_ledger(void *arg, sluice_v1_LedgerResponse *r);
+/* operate_ledger.c: adds a count to a list of at most max. */
 void pipeline_add_count(sluice_v1_LedgerDrop *list, pb_size_t *n, size_t max, const char *name,
                         uint64_t count);
-/* operate_node.c: "trade", "type 70", "unknown". */
+/* operate_ledger.c: "trade", "type 70", "unknown". */
 void pipeline_type_name(const struct settings *s, unsigned type, char *ret, size_t bytes);
 
 /* operate_xdp.c: its parts of status ("native on eth0 (4 queues)") and ledger. */
