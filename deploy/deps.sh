@@ -3,7 +3,7 @@
 #
 # It starts no services. `deps.sh peers`: also the programs of others that `make bench-peers` measures.
 # `deps.sh deb`: also what `make deb` needs. `deps.sh web`: also a browser, for `make test-web`.
-# `deps.sh ecosystem`: also npm, for `make test-ecosystem`.
+# `deps.sh ecosystem`: also npm and Go, for `make test-ecosystem`.
 # Does nothing when all is there. libraft-dev 0.22.1 comes from <codename>-backports where the
 # release itself has another; that suite is added from the mirror that apt already uses here.
 # Exit: 0 all there; 1 something could not be had (said on stderr); 2 wrong system.
@@ -41,7 +41,7 @@ elif [ "${1-}" = deb ]; then
 elif [ "${1-}" = web ]; then
   packages+=(chromium npm)
 elif [ "${1-}" = ecosystem ]; then
-  packages+=(npm)
+  packages+=(npm golang-go golang-golang-x-mod-dev)
 fi
 # The engine's one version whose rules are known here, in any revision of Debian's.
 raft=0.22.1

@@ -129,6 +129,9 @@ stop_and_verify() {
 # archive_part PORT: when the node has stopped, another one archives its events.
 archive_part() { "${tied[@]}" "$here/archive.sh" "$bin" "$work" "127.0.0.1:$1" || wrong=1; }
 
+# proof_part PORT: and another one proves an event.
+proof_part() { "${tied[@]}" "$here/proof.sh" "$bin" "$work" "127.0.0.1:$1" || wrong=1; }
+
 # the_end BEGUN
 the_end() {
   awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "\n%.0f s. ", b - a }'

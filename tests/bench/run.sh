@@ -128,6 +128,11 @@ target archive_receipt_p99_ratio at-most 1.2
 for ticks in real real_20000; do target table_bytes_$ticks at-most 22; done
 for ticks in real generated; do target table_events_per_s_$ticks at-least 500000; done
 target table_ingest_ratio at-least 0.95
+target tree_ingest_ratio at-least 0.95
+target tree_bytes_per_event at-most 1
+target tree_large_proof_bytes at-most 2048
+target tree_proof_ms at-most 45 # these two add up
+target tree_large_proof_ms at-most 5
 target replay_live_p99_ratio at-most 1.5
 target query_id_ms_p50 at-most 0.1
 target query_symbol_1000_ms_p50 at-most 0.4

@@ -147,6 +147,20 @@ static json_t *event_json(const struct proof *p)
     return event;
 }
 
+/* The JSON has the id in base64, so it comes as text first. */
+static void print_event(const struct proof *p)
+{
+    struct event_names names;
+
+    if (event_names_find(&names, p->event, p->event_bytes) == 0 && names.id != NULL) {
+        fputs("id ", stdout);
+        event_print_id(stdout, names.id, names.id_bytes);
+        fputs(": ", stdout);
+    }
+    if (event_print_json(stdout, p->event, p->event_bytes) < 0)
+        puts("the event's bytes cannot be shown as JSON");
+}
+
 static int print_valid(const struct audit_options *o)
 {
     const struct proof *p = &w.proof;
@@ -174,8 +188,8 @@ static int print_valid(const struct audit_options *o)
                p->note.size);
     printf("cluster %s, up to %s, signed in %u region%s\n", cluster,
            cli_time(time, p->note.time_ns), w.regions, w.regions == 1 ? "" : "s");
-    if (!p->is_consistency && event_print_json(stdout, p->event, p->event_bytes) < 0)
-        puts("the event's bytes cannot be shown as JSON");
+    if (!p->is_consistency)
+        print_event(p);
     return cli_finish(CLI_OK);
 }
 

@@ -131,10 +131,11 @@ static void describe_read(struct audit_note *n, const struct admin_request *r)
 {
     char time[TEXT_TIME_BYTES_MAX];
 
-    if (r->which == ADMIN_GET) {
-        name(n, "read events", 0, "get ");
-        ADD(n, "%s%s %.*s", r->get.ingestion_id, r->get.source, (int)r->get.id.size,
-            (const char *)r->get.id.bytes);
+    if (r->which == ADMIN_GET || (r->which == ADMIN_PROOF && r->proof.has_event)) {
+        const sluice_v1_GetRequest *g = r->which == ADMIN_GET ? &r->get : &r->proof.event;
+
+        name(n, "read events", 0, r->which == ADMIN_GET ? "get " : "audit prove ");
+        ADD(n, "%s%s %.*s", g->ingestion_id, g->source, (int)g->id.size, (const char *)g->id.bytes);
     } else if (r->which == ADMIN_TAIL || r->which == ADMIN_TAIL_WHERE) {
         name(n, "read events", 0, "tail");
     } else if (r->which == ADMIN_TAP || r->which == ADMIN_WHY) {

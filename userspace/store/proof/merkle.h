@@ -6,7 +6,7 @@
  *   0         1       9       17     21
  *   | version | epoch | index | slot | the event as it is stored |
  *
- * A frontier is all that is needed to go on with a tree: one hash for each bit of its size. Encoded:
+ * A frontier is all that is needed to go on with a tree: a hash for each bit of its size. Encoded:
  *
  *   0       8       16     24
  *   | first | index | size | a hash for each bit that is set in size, the lowest first |
