@@ -76,6 +76,16 @@ def test_admins_only(node):
         expect_equal(get(node, "/audit", **wrong).status_code, 400, wrong)
 
 
+def test_definitions_and_steps(node):
+    """only admins get a rule's definition and steps, as on the admin port, and a reader's attempt is listed"""
+    for path, action in (("/rules/none", "rule show"), ("/rules/executions", "rule show"),
+                         ("/trace/1-99-0", "rule trace")):
+        expect_equal([get(node, path, role).status_code for role in ("reader", "admin")], [403, 404], path)
+        wait_until(lambda: listed(node, "--actor", "reader-1", "--action", action, "--result", "refused"), action)
+    paths = "/rules", "/deadletters", "/rules/none/executions"
+    expect_equal([get(node, path, "reader").status_code for path in paths], [200, 200, 404], "what readers may ask")
+
+
 def test_reads(node):
     """reads are listed while audit.reads is on, and users' text stays text"""
     get(node, "/events", "reader", symbol="EARLY")

@@ -1,16 +1,20 @@
 /*
- * fuzz_http_parameters.c - any text behind the '?' of /events, /bars and /subscribe, and any path
- * of an event.
+ * fuzz_http_parameters.c - any text after the '?' of a request, and any path of an event or a view.
  *
- * First byte: e, b and s for these three, p for the path. An accepted query is inside
- * its limits, and a refusal has a sentence.
+ * The first byte selects the route: see the end of this file. An input that begins with a slash is
+ * the path of a view, with its query. An accepted query is inside its limits, and a refusal has a
+ * sentence.
  */
 #include <assert.h>
 #include <errno.h>
 #include <stdint.h>
 #include <string.h>
 
+#include "archive/trail/list.h"
+#include "serve/health/view_request.h"
+#include "serve/http/audit_answer.h"
 #include "serve/http/parameters.h"
+#include "serve/http/state_answer.h"
 #include "store/bars/options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -29,6 +33,43 @@ static void check_query(const sluice_v1_QueryRequest *q, enum http_format format
     assert(memchr(q->pattern, '\0', sizeof q->pattern) != NULL);
 }
 
+#define HAS_END(text) (memchr(text, '\0', sizeof(text)) != NULL)
+
+static void check_view(const char *text, size_t bytes)
+{
+    const char *end = text + bytes, *mark = memchr(text, '?', bytes) ?: end;
+    const char *after = mark < end ? mark + 1 : end;
+    const struct http_text path = { text, (size_t)(mark - text) };
+    const enum view view = view_find(path);
+    static sluice_v1_RuleRequest r;
+
+    memset(&r, 0, sizeof r);
+    if (view == VIEW_NONE ||
+        view_request_read(&r, view, path, (struct http_text){ after, (size_t)(end - after) }) !=
+            NULL)
+        return;
+    assert(r.limit <= VIEW_LIMIT_MAX && HAS_END(r.name) && HAS_END(r.event));
+    assert((r.event[0] != '\0') == (view == VIEW_TRACE));
+    assert(r.name[0] != '\0' || (view != VIEW_RULE && view != VIEW_EXECUTIONS));
+}
+
+static void check_audit(struct http_text query)
+{
+    sluice_v1_AuditRequest r = { 0 };
+    bool is_csv = false;
+
+    if (http_audit_query_read(&r, &is_csv, query) == NULL)
+        assert(r.limit <= TRAIL_PAGE_MAX && HAS_END(r.actor) && HAS_END(r.cursor));
+}
+
+static void check_refused(struct http_text query)
+{
+    sluice_v1_WhyRequest r = { 0 };
+
+    if (http_refused_query_read(&r, query))
+        assert(!r.filter.with_bytes && r.filter.id.size <= sizeof r.filter.id.bytes);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static sluice_v1_QueryRequest query;
@@ -38,12 +79,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct http_output output;
     struct event_path event;
     struct ingestion_id place;
-    int e;
+    int e = 0;
 
     if (size < 1 || size > HTTP_HEAD_BYTES_MAX)
         return 0;
     from.query = (struct http_text){ (const char *)data + 1, size - 1 };
-    if (data[0] == 'p') {
+    if (data[0] == '/') {
+        check_view((const char *)data, size);
+    } else if (data[0] == 'a') {
+        check_audit(from.query);
+    } else if (data[0] == 'r') {
+        check_refused(from.query);
+    } else if (data[0] == 'p') {
         size = size < 1000 ? size : 1000;
         memcpy(path + 8, data + 1, size - 1);
         e = event_path_read(&event, (struct http_text){ path, 8 + size - 1 }, error);

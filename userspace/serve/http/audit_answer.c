@@ -9,9 +9,8 @@
 #include "base/audit/notes.h"
 #include "base/text.h"
 #include "net/http/http_query.h"
+#include "serve/health/view_request.h"
 #include "serve/http/task_answer.h"
-
-#define NOT_ADMIN "only admins may read the audit trail"
 
 struct audit_task {
     struct task_answer base;
@@ -70,10 +69,9 @@ static void finish(struct task_answer *t, struct http_connection *c)
 #define TAKE(to) (http_unescape(value, true, to, sizeof to) >= 0)
 
 /* Returns NULL, or what is wrong. */
-static const char *read_parameter(struct audit_task *q, struct http_text name,
+static const char *read_parameter(sluice_v1_AuditRequest *r, bool *is_csv, struct http_text name,
                                   struct http_text value)
 {
-    sluice_v1_AuditRequest *r = &q->request.audit;
     char text[64];
     uint64_t n = 0;
 
@@ -89,8 +87,8 @@ static const char *read_parameter(struct audit_task *q, struct http_text name,
         return n > 0 && n <= TRAIL_PAGE_MAX ? NULL : "limit is a number from 1 to 1000";
     }
     if (http_text_is(name, "format")) {
-        q->is_csv = http_text_is(value, "csv");
-        return q->is_csv || http_text_is(value, "json") ? NULL : "format is json or csv";
+        *is_csv = http_text_is(value, "csv");
+        return *is_csv || http_text_is(value, "json") ? NULL : "format is json or csv";
     }
     return (http_text_is(name, "actor")    ? TAKE(r->actor)
             : http_text_is(name, "action") ? TAKE(r->action)
@@ -101,24 +99,23 @@ static const char *read_parameter(struct audit_task *q, struct http_text name,
                  "cursor and format";
 }
 
+const char *http_audit_query_read(sluice_v1_AuditRequest *ret, bool *ret_is_csv,
+                                  struct http_text query)
+{
+    struct http_text name, value;
+    const char *wrong = NULL;
+
+    while (wrong == NULL && http_query_next(&query, &name, &value))
+        wrong = read_parameter(ret, ret_is_csv, name, value);
+    return wrong;
+}
+
 void http_answer_audit(struct http_answerer *a, struct http_connection *c)
 {
-    struct http_text rest = c->request.query, name, value;
-    const char *wrong = NULL;
-    struct audit_task *q;
+    struct audit_task *q = calloc(1, sizeof *q);
+    const char *wrong =
+        q != NULL ? http_audit_query_read(&q->request.audit, &q->is_csv, c->request.query) : NULL;
 
-    if (!c->access.is_admin) {
-        struct audit_note n = { .action = "audit list", .result = "refused", .message = NOT_ADMIN };
-
-        AUDIT_SET(n.actor, "%s", c->access.name);
-        audit_address(&n, &c->access.ip);
-        audit_note(AUDIT_REFUSAL, &n);
-        http_refuse(c, 403, NOT_ADMIN);
-        return;
-    }
-    q = calloc(1, sizeof *q);
-    while (q != NULL && wrong == NULL && http_query_next(&rest, &name, &value))
-        wrong = read_parameter(q, name, value);
     if (q == NULL || wrong != NULL) {
         http_refuse(c, q == NULL ? 503 : 400, "%s", wrong ?: "no memory");
         free(q);
@@ -128,6 +125,29 @@ void http_answer_audit(struct http_answerer *a, struct http_connection *c)
     q->source = &a->config->source;
     q->request.which = ADMIN_AUDIT;
     http_answer_by_task(a, c, &q->base);
+}
+
+bool http_admin_check(struct http_connection *c)
+{
+    const enum view view = view_find(c->request.path);
+    const char *action = view == VIEW_RULE                         ? "rule show"
+                         : view == VIEW_TRACE                      ? "rule trace"
+                         : http_text_is(c->request.path, "/audit") ? "audit list"
+                                                                   : NULL;
+    struct audit_note n = { .result = "refused", .message = "this needs the role admin" };
+
+    if (action == NULL || c->access.is_admin || c->access.status != 0)
+        return true;
+    AUDIT_SET(n.action, "%s", action);
+    AUDIT_SET(n.actor, "%s", c->access.name);
+    audit_address(&n, &c->access.ip);
+    audit_note(AUDIT_REFUSAL, &n);
+    c->access.status = 403;
+    AUDIT_SET(c->access.error, "only admins may read %s",
+              view == VIEW_RULE    ? "the definition of a rule"
+              : view == VIEW_TRACE ? "the steps of a rule"
+                                   : "the audit trail");
+    return false;
 }
 
 static bool reads_events(struct http_text path)

@@ -238,7 +238,8 @@ void http_route(struct http_answerer *a, struct http_connection *c)
 
     if (route != NULL && !route->is_open && config->authorize != NULL) {
         config->authorize(config->authorize_arg, &c->request, c->fd, c->tls, &c->access);
-        http_audit_request(c);
+        if (http_admin_check(c))
+            http_audit_request(c);
     }
     /* These come here only without workers. */
     if (c->request.method == METHOD_POST &&

@@ -272,20 +272,27 @@ static bool take_parameter(sluice_v1_WhyRequest *r, struct http_text name, struc
     return true;
 }
 
+bool http_refused_query_read(sluice_v1_WhyRequest *ret, struct http_text query)
+{
+    struct http_text name, value;
+
+    while (http_query_next(&query, &name, &value)) {
+        if (!take_parameter(ret, name, value))
+            return false;
+    }
+    return true;
+}
+
 void http_answer_refused(struct http_answerer *a, struct http_connection *c)
 {
-    struct http_text rest = c->request.query, name, value;
     sluice_v1_WhyRequest r = { 0 };
 
-    while (http_query_next(&rest, &name, &value)) {
-        if (!take_parameter(&r, name, value)) {
-            http_refuse(c, 400,
-                        "a parameter is unknown, or has a wrong value: there are reason, address, "
-                        "identity, source, id, transport, and limit (at least 1)");
-            return;
-        }
-    }
-    why_ask(a, c, &r);
+    if (http_refused_query_read(&r, c->request.query))
+        why_ask(a, c, &r);
+    else
+        http_refuse(c, 400,
+                    "a parameter is unknown, or has a wrong value: there are reason, address, "
+                    "identity, source, id, transport, and limit (at least 1)");
 }
 
 /* --- gaps ------------------------------------------------------------------------------------- */

@@ -16,6 +16,8 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c);
 /* `/why/...` and `/refused` ask all members, too. */
 void http_answer_why(struct http_answerer *a, struct http_connection *c);
 void http_answer_refused(struct http_answerer *a, struct http_connection *c);
+/* Fills in a zeroed struct. Returns false if a parameter is unknown or wrong. */
+bool http_refused_query_read(sluice_v1_WhyRequest *ret, struct http_text query);
 
 /* A gaps_ask_fn (store/gaps/gaps_json.h) for a struct admin_source. */
 int http_ask_gaps(const void *source, const sluice_v1_GapsRequest *request,
