@@ -199,8 +199,8 @@ static void a_response_over_the_limit_is_not_begun(void **state)
 
 static void fields_of_later_versions_are_skipped(void **state)
 {
-    static const uint8_t request[] = { 0xf2, 0x01, 1, 'x', 0x0a, 0, 0xf8, 0x01, 5 };
-    static const uint8_t response[] = { 0xf2, 0x01, 1, 'x', 0x18, 1 };
+    static const uint8_t request[] = { 0xe2, 0x03, 1, 'x', 0x0a, 0, 0xe8, 0x03, 5 };
+    static const uint8_t response[] = { 0xe2, 0x03, 1, 'x', 0x18, 1 };
     static const uint8_t two_bodies[] = { 0x22, 0, 0x2a, 0 };
     struct admin_request q;
     struct admin_response r;

@@ -145,8 +145,8 @@ static const struct {
     { ADMIN_GAPS, true },
     { ADMIN_GAPS_ACCEPT, false },
     { ADMIN_WHY, true },
-    { ADMIN_TABLE, false },
     { ADMIN_PROOF, true },
+    { ADMIN_TABLE, false },
     { ADMIN_AUDIT, false },
     { ADMIN_SIGNED, true },
 };
