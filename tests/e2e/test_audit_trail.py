@@ -1,17 +1,20 @@
 """test_audit_trail.py - `sluice audit list` and GET /audit show who did what, from where, and with which result."""
+import contextlib
 import csv
 import io
 import json
 import os
 import pathlib
 import socket
+import ssl
+import subprocess
 
 import pytest
 import requests
 
 from archive_rig import EAGER
-from sluice_cluster import Cluster
-from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
+from sluice_cluster import Cluster, Pki
+from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
 from wrong_clock import wrong_clock
 
 TOKENS = {"admin": "the-token-of-the-admin", "reader": "the-token-of-the-reader"}
@@ -64,6 +67,9 @@ def test_changes(node):
     expect_equal(listed(node, "--from", entries[0]["time"]), entries[:1], "by time")
     page = get(node, "/audit", limit=2).json()
     expect_equal(page["entries"], entries[:2], "the first page")
+    described = get(node, "/openapi.json").json()["paths"]["/audit"]["get"]["responses"]["200"]["content"]
+    items = described["application/json"]["schema"]["properties"]["entries"]["items"]
+    expect_equal(list(entries[0]), items["required"], "the described members")
     expect_equal(get(node, "/audit", cursor=page["next"]).json(), {"entries": entries[2:], "next": None}, "the second")
     expect_equal(len(node.cli("log", "audit", node.data).stdout.splitlines()), 1, "lines of `log audit`")
 
@@ -118,6 +124,32 @@ def test_flood(node):
     wait_until(lambda: sum(e["count"] for e in logins()) >= 600, "all attempts")
     expect_equal(sum(e["count"] for e in logins()), 600, "attempts")
     expect(len(logins()) <= 200 and "hunter2" not in json.dumps(logins()), logins())
+
+
+def test_certificates():
+    """over TLS, the actor is the certificate's name; a wrong role and a foreign certificate are listed"""
+    pki, address = Pki("pki"), "127.0.0.1:%d" % free_port()
+    admin, reader = pki.client("admin", "alice"), pki.client("reader", "bob")
+    stranger = Pki("other-pki").client("admin", "eve")
+    with Node("tls", admin__listen=address, dedupe__memory_bytes_max="16MiB",
+              **{"tls__" + k: v for k, v in pki.node(1).items()}) as node:
+        def ask(files, *args):
+            words = [word for k, v in files.items() for word in ("--" + k, v)]
+            return subprocess.run([os.path.join(BIN, "sluice"), *args, "--address", address, *words],
+                                  capture_output=True, timeout=WAIT_S, check=False).returncode
+        expect_equal([ask(who, "config", "set", "gaps.wait_ms", "504") != 0 for who in (admin, reader)],
+                     [False, True], "refused")
+        expect_equal([ask(who, "audit", "list") for who in (admin, reader)], [0, 4], "who may list")
+        wanted = {("alice", "config set", "ok"), ("bob", "config set", "refused"), ("bob", "audit list", "refused"),
+                  ("", "login", "refused")}
+        with socket.create_connection(address.split(":"), WAIT_S) as s:
+            foreign = ssl.create_default_context(cafile=admin["ca"])
+            foreign.load_cert_chain(stranger["cert"], stranger["key"])
+            with contextlib.suppress(OSError):  # the node's alert
+                foreign.wrap_socket(s, server_hostname="localhost").recv(1)
+        wait_until(lambda: listed(node, "--action", "login"), "the login")
+        expect_equal({(e["actor"], e["action"], e["result"]) for e in listed(node)}, wanted, "the entries")
+        expect_equal({e["from"] for e in listed(node)}, {"127.0.0.1"}, "the senders")
 
 
 @pytest.mark.parametrize("encrypted", [False, True])

@@ -265,6 +265,8 @@ def test_described():
     for path, methods in api["paths"].items():
         if "get" not in methods or path.startswith("/iceberg/"):  # see test_catalog.py
             continue
+        if path.startswith(("/audit", "/proof/", "/consistency/", "/checkpoint", "/keys")):  # they have their own tests
+            continue
         if path.startswith(("/rules/", "/trace/", "/deadletters")):  # see test_problems.py
             continue
         operation = methods["get"]

@@ -3,6 +3,7 @@
  */
 #include "cli/audit/audit.h"
 
+#include "base/file.h"
 #include "cli/common/subcommand.h"
 
 static const char about[] =
@@ -28,10 +29,16 @@ static const char examples[] =
     "  sluice audit consistent monday.checkpoint friday.checkpoint "
     "--key cluster.keys\n" CLI_EXIT_HELP;
 
+/* A file in PEM is the private key for TLS, as --key is in all other commands. */
 static int take_key(void *options, const char *name, const char *value)
 {
     struct audit_options *o = options;
+    char line[64];
 
+    if (file_read_line(value, line, sizeof line) && strncmp(line, "-----BEGIN", 10) == 0) {
+        o->common.tls.key = value;
+        return 0;
+    }
     if (o->keys == AUDIT_KEYS_MAX)
         return cli_usage("give --key at most %u times: a file may have many keys", AUDIT_KEYS_MAX);
     o->key[o->keys++] = value;
@@ -85,13 +92,14 @@ static const struct audit_command {
     struct subcommand is;
     int (*run)(const struct audit_options *o);
 } commands[] = {
-    { { "prove", "source|output|regions|wait-s", 1, 1, "one id" }, audit_prove },
+    { { "prove", "key|source|output|regions|wait-s", 1, 1, "one id" }, audit_prove },
     { { "check", "key|regions", 1, 1, "one file" }, audit_check },
     { { "consistent", "key|output|regions|wait-s", 2, 2, "two files" }, audit_consistent },
-    { { "list", "from|to|time-zone|actor|action|result|limit|cursor|csv|dir", 0, 0, "no argument" },
+    { { "list", "key|from|to|time-zone|actor|action|result|limit|cursor|csv|dir", 0, 0,
+        "no argument" },
       audit_list },
-    { { "checkpoint", "", 0, 1, "at most one index" }, audit_checkpoint },
-    { { "keys", "", 0, 0, NULL }, audit_keys },
+    { { "checkpoint", "key", 0, 1, "at most one index" }, audit_checkpoint },
+    { { "keys", "key", 0, 0, NULL }, audit_keys },
     { { "verify", "key|checkpoint|compare", 1, INT_MAX, "a directory or a bucket" }, audit_verify },
 };
 

@@ -135,7 +135,8 @@ static void describe_read(struct audit_note *n, const struct admin_request *r)
         const sluice_v1_GetRequest *g = r->which == ADMIN_GET ? &r->get : &r->proof.event;
 
         name(n, "read events", 0, r->which == ADMIN_GET ? "get " : "audit prove ");
-        ADD(n, "%s%s %.*s", g->ingestion_id, g->source, (int)g->id.size, (const char *)g->id.bytes);
+        ADD(n, "%s%s%s%.*s", g->ingestion_id, g->source, g->id.size > 0 ? " " : "", (int)g->id.size,
+            (const char *)g->id.bytes);
     } else if (r->which == ADMIN_TAIL || r->which == ADMIN_TAIL_WHERE) {
         name(n, "read events", 0, "tail");
     } else if (r->which == ADMIN_TAP || r->which == ADMIN_WHY) {

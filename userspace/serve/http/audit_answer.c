@@ -113,9 +113,12 @@ const char *http_audit_query_read(sluice_v1_AuditRequest *ret, bool *ret_is_csv,
 void http_answer_audit(struct http_answerer *a, struct http_connection *c)
 {
     struct audit_task *q = calloc(1, sizeof *q);
-    const char *wrong =
-        q != NULL ? http_audit_query_read(&q->request.audit, &q->is_csv, c->request.query) : NULL;
+    const char *wrong = NULL;
 
+    if (q != NULL) {
+        q->is_csv = http_accepts(c, "text/csv");
+        wrong = http_audit_query_read(&q->request.audit, &q->is_csv, c->request.query);
+    }
     if (q == NULL || wrong != NULL) {
         http_refuse(c, q == NULL ? 503 : 400, "%s", wrong ?: "no memory");
         free(q);
