@@ -146,9 +146,9 @@ static const struct {
     { ADMIN_GAPS_ACCEPT, false },
     { ADMIN_WHY, true },
     { ADMIN_PROOF, true },
+    { ADMIN_SIGNED, true },
     { ADMIN_TABLE, false },
     { ADMIN_AUDIT, false },
-    { ADMIN_SIGNED, true },
 };
 
 #define BRIEF_S  8 /* a slow machine must have connected by then */
