@@ -118,7 +118,7 @@ const tests = {
     const { x, y } = await page.locator('.u-over').boundingBox()
     await page.mouse.move(x + 300, y + 50)
     await page.mouse.down()
-    await page.mouse.move(x + 400, y + 50, { steps: 2 })
+    await page.mouse.move(x + 420, y + 50, { steps: 2 })
     await page.mouse.up()
     await sees('#bars', 'bars of 15s')
     await page.reload()
@@ -222,7 +222,8 @@ const tests = {
     await sees('.tile', 'Statefailing')
     await sees('.facts', /Last errorFailed to connect/)
     await fits('rule')
-    await open('events', { symbol: 'AAPL', length: '2m', to: trades[2999].timestamp })
+    await page.mouse.move(0, 0)
+    await open('events', { symbol: 'AAPL' })
     await fits('chart')
   },
   async 'an execution is drawn step by step, and its dead letter is listed'() {

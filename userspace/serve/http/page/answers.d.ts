@@ -18,7 +18,7 @@ interface Member {
   lastIndex: number, lagEntries?: number, lagSeconds: number, diskFreeBytes: number
 }
 interface Region { region: number, active: boolean, members: number, answer: number, lossEntries?: number, lossSeconds: number }
-interface Cluster { leader: number, members: Member[], regions: Region[], problems: string[], notes: string[] }
+interface Cluster { leader: number, members: Member[], regions: Region[] }
 interface Rule {
   name: string, enabled: boolean, state: string, target: string, delivered: number, failedAttempts: number, failed: number
   deadLetters: number, redriven: number, lagSeconds?: number, error?: string, errorTime?: string, resumesTime?: string

@@ -78,6 +78,6 @@ export function cluster(view) {
     /** @type {Cluster} */
     const c = await view.json('/cluster')
     show(help, note('This page changes nothing. Run these on the node\'s machine.'), commands(advice(c)))
-    return [...regions(c), ...c.notes.map(text => note(text))]
+    return regions(c)
   }, 3000, 0)
 }
