@@ -2,6 +2,7 @@
 import functools
 import glob
 import hashlib
+import itertools
 import os
 import shutil
 import struct
@@ -250,7 +251,36 @@ def test_bucket_and_retention():
     expect(r["firstIndex"] > first and r["lastIndex"] >= last and r["events"] >= EVENTS, r)
 
 
-# --- two regions ---
+# --- clusters ---
+
+
+def test_new_node():
+    """a node that has never had the first events continues the tree, and signs it"""
+    c = Cluster("grown", 3, tls=False, peer__insecure=True, **SIGNING)
+    c.start()
+    c.init(1)
+    c.healthy()
+    c.leader().set("log.packs", "off")
+    signed(c[1], send(c.leader(), "old"))
+    sources = map(str, itertools.count())
+
+    def removed():
+        stored(c.leader().port, [trade(next(sources), b"%d" % i, i, padding=500) for i in range(80)])
+        return not any(glob.glob(m.data + "/log/*-%016x.seg" % 1) for m in c)
+    for _ in range(50):
+        removed()
+    c.leader().insist("log", "prune", "--before", str(send(c.leader(), "kept")), "--yes")
+    wait_until(removed, "the first segment is removed")
+    new = c.member(4)
+    new.start()
+    c.leader().insist("cluster", "replace", "3", new.place, "--yes")
+    c[3].kill()
+    c.leader().insist("cluster", "transfer", "4")
+    record = send(new, "new")
+    note = signed(c[1], record)
+    expect_equal((note["signers"][0]["node"], note["size"]), (4, c[1].status().events), "the signer, and the size")
+    expect_equal([m.status().signed_status.differs_at for m in c.running()], [0] * 3, "alarms")
+    c.stop()
 
 
 def test_two_regions():

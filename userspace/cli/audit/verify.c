@@ -266,11 +266,11 @@ static const char *tell_bad(struct verify *v, const struct frontier *f, int e)
 static int print(struct verify *v, const char *result, bool json)
 {
     const int code = strcmp(result, "ok") == 0 ? CLI_OK : CLI_NEGATIVE;
-    json_t *suspect = json_null(), *sentence;
-    size_t i;
+    json_t *suspect = json_null();
 
     if (!json) {
-        json_array_foreach(v->sentences, i, sentence) puts(json_string_value(sentence));
+        for (size_t i = 0; i < json_array_size(v->sentences); i++)
+            puts(json_string_value(json_array_get(v->sentences, i)));
         return cli_finish(code);
     }
     if (v->next < v->n)
