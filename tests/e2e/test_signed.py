@@ -275,6 +275,7 @@ def test_new_node():
     new.start()
     c.leader().insist("cluster", "replace", "3", new.place, "--yes")
     c[3].kill()
+    signed(new, send(c.leader(), "seen"))
     c.leader().insist("cluster", "transfer", "4")
     record = send(new, "new")
     note = signed(c[1], record)
@@ -328,3 +329,19 @@ def test_two_regions():
     wait_until(lambda: all(m.status().signed_status.differs_at for m in first), "the rewritten nodes raise the alarm")
     expect_equal(signed(c[4], last["index"])["signers"], last["signers"][:1], "the nodes that sign")
     c.stop()
+
+
+def test_all_pruned():
+    """a node goes on signing after retention has removed its newest checkpoint, also for a new key"""
+    with Node("idle", **SIGNING) as node:
+        def prune():
+            node.set("gaps.wait_ms", str(node.status().commit_index + 100))  # a record after the checkpoint's
+            first = node.status().commit_index
+            node.insist("log", "prune", "--before", str(first), "--yes")
+            return first
+        signed(node, send(node, "a"))
+        prune()
+        expect_equal(signed(node, send(node, "b"))["size"], 2 * EVENTS, "the size")
+        first = prune()
+        os.remove(os.path.join(node.data, "signing.key"))
+        expect_equal(signed(node, first)["size"], 2 * EVENTS, "the size, without new events")

@@ -46,6 +46,7 @@ struct signer {
     uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
     uint64_t quiet_ns; /* until then nothing is due, so an error is no problem yet */
     bool has_two_regions, has_led;
+    bool signs_again;    /* a node may have joined, and cannot read `newest` in its log */
     struct note differs; /* it does not fit the own tree; index 0: all do */
     bool is_forked;      /* that one is in the list */
 
@@ -255,7 +256,7 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
 {
     const struct note *n = &entry->note;
     const bool is_new = n->index > s->newest.index;
-    int e = compare(s, n);
+    int e = is_new && n->size < s->newest.size ? DIFFERS : compare(s, n);
 
     if (e < 0 || e == DIFFERS)
         return e < 0 ? e : raise_alarm(s, n, false);
@@ -266,12 +267,21 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
         s->differs = (struct note){ 0 };
     if (note_signers(n) == 2)
         s->waits_ns = 0;
+    s->signs_again &= !is_new;
     if (note_is_same(n, &s->newest))
         s->entry = *entry;
     if (is_new && s->cluster.state != CLUSTER_LEADER)
         s->sign_ns = clock_monotonic_ns() + s->interval_ns;
     (void)look_at_members(s, s->cluster.node);
     return 0;
+}
+
+static uint64_t first_local(const struct signer *s)
+{
+    const uint64_t first = committed_first(s->committed);
+    const uint64_t local = store_base_index(s->config.store) + 1;
+
+    return first > local ? first : local;
 }
 
 static int take(struct signer *s, const struct log_record *r, const void *payload)
@@ -286,6 +296,7 @@ static int take(struct signer *s, const struct log_record *r, const void *payloa
         key.key = entry.key[i];
         e = list_result(s, signed_add_key(s->dir, &key));
         s->publisher.changes += e > 0 && s->cluster.state == CLUSTER_LEADER;
+        s->signs_again |= e > 0 && s->newest.index < first_local(s);
     }
     return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry) : 0;
 }
@@ -301,14 +312,13 @@ static void skip_events(void *arg)
 /* Reads up to the record `last`. Returns 1 if there is more to read. */
 static int follow(struct signer *s, uint64_t last)
 {
-    const uint64_t first = committed_first(s->committed);
-    const uint64_t local = store_base_index(s->config.store) + 1;
+    const uint64_t first = first_local(s);
     struct log_record r = { .type = LOG_SIGNED };
     const void *payload;
     int e = 0;
 
-    if (s->next < first || s->next < local)
-        s->next = first > local ? first : local;
+    if (s->next < first)
+        s->next = first;
     for (unsigned i = 0; e == 0 && s->next <= last; i++) {
         if (i == TURN_RECORDS)
             return 1;
@@ -351,6 +361,39 @@ static int renew_key(struct signer *s)
     return 0;
 }
 
+/* A tree that begins after record 1 may only be this node's part of the cluster's tree. It is the
+ * whole one if a checkpoint has confirmed it, or if the node has seen all members begin to sign. */
+static int check_beginning(struct signer *s, const struct frontier *f)
+{
+    struct signed_key *k;
+    ssize_t n;
+    int e = 0;
+
+    if (f->first == 1 || (s->newest.index != 0 && compare(s, &s->newest) == FITS))
+        return 0;
+    if (s->newest.index != 0 && f->first > s->newest.index)
+        return fail(s, -ENOENT,
+                    "the tree has begun anew with record %" PRIu64
+                    ", and does not extend the last checkpoint: see docs/checkpoints.md",
+                    f->first);
+    k = malloc(NOTE_KEYS_MAX * sizeof *k);
+    n = k != NULL ? signed_keys(s->dir, k, NOTE_KEYS_MAX) : 0;
+    (void)look_at_members(s, s->cluster.node);
+    for (pb_size_t m = 0; e == 0 && m < s->self.members_count; m++) {
+        ssize_t i = 0;
+
+        while (i < n && k[i].key.node != s->self.members[m].node)
+            i++;
+        if (i >= n)
+            e = fail(s, -ENOKEY,
+                     "this node lacks the tree's beginning and the key of node %u; start that "
+                     "node, or run sluice cluster transfer",
+                     s->self.members[m].node);
+    }
+    free(k);
+    return e;
+}
+
 /* Before the leader's own first record, an earlier leader may still have stated another tree. */
 static int sign_first(struct signer *s, const struct frontier *f)
 {
@@ -363,7 +406,7 @@ static int sign_first(struct signer *s, const struct frontier *f)
     int e;
 
     if (now_ns < s->sign_ns || f->size == 0 || f->index <= s->newest.index ||
-        (signed_fits(&s->newest, f) && is_ours(s, &s->newest)) ||
+        (signed_fits(&s->newest, f) && is_ours(s, &s->newest) && !s->signs_again) ||
         committed_get(s->committed, f->index, &r, &payload) < 0 || r.term != s->cluster.term)
         return 0;
     memcpy(entry.note.cluster_id, s->cluster.cluster_id, sizeof entry.note.cluster_id);
@@ -371,7 +414,7 @@ static int sign_first(struct signer *s, const struct frontier *f)
     entry.note.epoch = r.term >> CLUSTER_EPOCH_SHIFT;
     entry.note.time_ns = r.time_ns;
     entry.frontier_bytes = (uint32_t)frontier_encode(f, entry.frontier);
-    e = check_newest(s)
+    e = check_newest(s) ?: check_beginning(s, f)
             ?: note_sign(&entry.note.by[0], &entry.note, &s->key, s->secret) ?: commit(s, &entry);
     if (e == 0)
         s->sign_ns = now_ns + s->interval_ns;
