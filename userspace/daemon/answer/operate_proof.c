@@ -30,9 +30,13 @@ void pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
     uint8_t bytes[FRONTIER_BYTES_MAX];
     char why[TREE_WHY_BYTES];
     struct frontier f;
-    const size_t n =
-        tree_at(p->tree, log, b->index - 1, &f, why) == 0 ? frontier_encode(&f, bytes) : 0;
+    const struct timespec pause = { .tv_nsec = (long)(10 * NS_PER_MS) };
+    size_t n;
 
+    /* The tree has to take the records before they go, or it begins anew. */
+    for (unsigned i = 0; i < 500 && tree_now(p->tree, &f) == 0 && f.index + 1 < b->index; i++)
+        nanosleep(&pause, NULL);
+    n = tree_at(p->tree, log, b->index - 1, &f, why) == 0 ? frontier_encode(&f, bytes) : 0;
     b->frontier.size = n <= sizeof b->frontier.bytes ? (pb_size_t)n : 0;
     memcpy(b->frontier.bytes, bytes, b->frontier.size);
 }
