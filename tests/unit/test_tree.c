@@ -394,22 +394,75 @@ static void the_oldest_events_keep_their_proofs_after_retention(void **state)
     assert_proves_from(1300);
 }
 
-static void a_node_without_the_beginning_goes_on_from_a_checkpoint(void **state)
+static void state_frontier(const struct frontier *f)
 {
     uint8_t bytes[FRONTIER_BYTES_MAX];
+
+    add_other(LOG_SIGNED, bytes, frontier_encode(f, bytes));
+}
+
+static void a_node_without_the_beginning_goes_on_from_a_checkpoint(void **state)
+{
     struct frontier f;
     uint64_t leaf;
 
     add(13, 100);
     f = catch_up();
     add(4, 100);
-    add_other(LOG_SIGNED, bytes, frontier_encode(&f, bytes));
+    state_frontier(&f);
     add(4, 100);
     t.first = 9;
     delete_files();
     restart();
     assert_proves_from(1300);
     assert_int_equal(tree_find(t.tree, &source, &t.at[1299], &leaf, t.why), -ENOENT);
+}
+
+/* Or the other region would sign whatever the leader states. */
+static void no_stated_frontier_replaces_what_a_node_has_computed(void **state)
+{
+    struct frontier f, forged;
+
+    add(13, 100);
+    forged = f = catch_up();
+    forged.first = 2;
+    forged.hash[10].bytes[0] ^= 1;
+    state_frontier(&forged);
+    catch_up();
+
+    state_frontier(&f);
+    catch_up();
+    restart();
+    catch_up();
+    t.first = 15;
+    t.beginning = forged;
+    add(4, 100);
+    state_frontier(&forged);
+    catch_up();
+
+    t.beginning.first = 1;
+    add_other(LOG_BEGINS, "", 0);
+    catch_up();
+    assert_proves(1600, t.leaves);
+}
+
+static void a_new_tree_is_computed_from_the_own_log(void **state)
+{
+    struct merkle_hash root, wanted;
+    struct frontier f;
+
+    add(13, 100);
+    f = catch_up();
+    state_frontier(&f);
+    add(3, 100);
+    f = catch_up();
+    f.first = t.first = 16;
+    state_frontier(&f);
+    while (tree_do_work(t.tree)) {
+    }
+    assert_int_equal(tree_root(t.tree, &source, 300, &root, t.why), 0);
+    wanted = mth(1300, 300);
+    assert_true(merkle_same(&root, &wanted));
 }
 
 static struct note_keys keys;
@@ -470,6 +523,44 @@ static void no_cut_or_altered_file_is_valid(void **state)
     }
 }
 
+static void one_key_is_one_region_whatever_its_names(void **state)
+{
+    static const uint8_t secret[2][NOTE_KEY_BYTES] = { { 7 }, { 8 } };
+    struct note n;
+
+    add(1, 5);
+    sign(&n, 5);
+    for (int i = 0; i < 2; i++) {
+        keys.at[1] = (struct note_key){ .cluster_id = { 1 }, .node = 4, .region = 2 };
+        assert_int_equal(note_public_key(keys.at[1].bytes, secret[i]), 0);
+        assert_int_equal(note_sign(&n.by[1], &n, &keys.at[1], secret[i]), 0);
+        assert_int_equal(note_verify(&n, keys.at, 2, t.why), 1 + i);
+    }
+}
+
+static void only_signatures_of_witnesses_may_follow_a_note(void **state)
+{
+    static const char *const more[] = { "— witness.example AAAAAAAA\n",
+                                        "— approved by the bank\n",
+                                        "— \n",
+                                        "—  AAAAAAAA\n",
+                                        "— a+b AAAAAAAA\n",
+                                        "— a AAAA\n" };
+    char text[NOTE_BYTES_MAX];
+    struct note n;
+    size_t bytes;
+
+    add(1, 5);
+    sign(&n, 5);
+    bytes = note_put(text, &n);
+    for (size_t i = 0; i < sizeof more / sizeof *more; i++) {
+        strcpy(text + bytes, more[i]);
+        assert_int_equal(note_parse(&n, text, strlen(text)) == NULL, i == 0);
+    }
+    n.by[1] = n.by[0];
+    assert_non_null(note_parse(&n, text, note_put(text, &n)));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -482,7 +573,11 @@ int main(void)
         TEST(an_edit_of_the_log_is_located),
         TEST(the_oldest_events_keep_their_proofs_after_retention),
         TEST(a_node_without_the_beginning_goes_on_from_a_checkpoint),
+        TEST(no_stated_frontier_replaces_what_a_node_has_computed),
+        TEST(a_new_tree_is_computed_from_the_own_log),
         TEST(no_cut_or_altered_file_is_valid),
+        TEST(one_key_is_one_region_whatever_its_names),
+        TEST(only_signatures_of_witnesses_may_follow_a_note),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -157,15 +157,13 @@ static int raise_alarm(struct signer *s, const struct note *n, bool is_forked)
     return is_forked ? -EUCLEAN : 0;
 }
 
-/* Does the own tree still extend the newest listed checkpoint? Only retention excuses a tree that
- * cannot tell. */
+/* Does the own tree still extend the newest listed checkpoint? After retention, it may be
+ * unable to tell. */
 static int check_newest(struct signer *s)
 {
     const int r = s->newest.index != 0 ? compare(s, &s->newest) : FITS;
 
-    if (r == DIFFERS ||
-        (r == TOO_OLD && s->newest.index >= committed_first(s->committed) &&
-         (s->newest.by[0].node == s->cluster.node || s->newest.by[1].node == s->cluster.node)))
+    if (r == DIFFERS)
         return raise_alarm(s, &s->newest, true);
     return r < 0 ? r : 0;
 }
@@ -441,6 +439,9 @@ static int sign_second(struct signer *s)
     if (e < 0 || now_ns < s->waits_ns + (uint64_t)e * RANK_NS || s->key.node == 0 ||
         committed_get(s->committed, n->index, &r, &payload) < 0)
         return 0;
+    if (memcmp(s->key.bytes, entry.key[0].bytes, NOTE_KEY_BYTES) == 0)
+        return fail(s, 0, "this node has the same key as node %u of the other region",
+                    n->by[0].node);
     if (r.term >> CLUSTER_EPOCH_SHIFT != n->epoch || r.time_ns != n->time_ns)
         return raise_alarm(s, n, false);
     e = compare(s, n);

@@ -122,6 +122,17 @@ static const char *get_text(const char *text, struct note *n)
     return skip(skip(text, again), "\n");
 }
 
+/* Has the line a name without spaces, and then a key's id and a signature in base64? */
+static bool is_signature(const char *line)
+{
+    uint8_t bytes[NOTE_BYTES_MAX];
+    const char *name = skip(line, DASH);
+    const size_t n = name != NULL ? strcspn(name, " +\n") : 0;
+    const char *at = n > 0 ? skip(name + n, " ") : NULL;
+
+    return at != NULL && text_base64(at, strcspn(at, "\n"), bytes, sizeof bytes) > 4;
+}
+
 /* Returns NULL, or a sentence. */
 static const char *add_signature(struct note *n, const char *line)
 {
@@ -131,7 +142,7 @@ static const char *add_signature(struct note *n, const char *line)
     char again[LINE_BYTES];
     const char *at = skip(get_name(skip(line, DASH), &key), " ");
 
-    if (skip(line, DASH) == NULL)
+    if (!is_signature(line))
         return "a line after the text of the signed checkpoint is no signature";
     if (at == NULL || memcmp(key.cluster_id, n->cluster_id, sizeof key.cluster_id) != 0)
         return NULL;
@@ -146,6 +157,8 @@ static const char *add_signature(struct note *n, const char *line)
         return "a signature of the signed checkpoint is malformed";
     if (note_signers(n) == NOTE_SIGNERS_MAX)
         return "the signed checkpoint has signatures of more than two nodes";
+    if (n->by[0].node == s.node)
+        return "the signed checkpoint has two signatures of one node";
     n->by[note_signers(n)] = s;
     return NULL;
 }
@@ -318,7 +331,7 @@ int note_verify(const struct note *n, const struct note_key *keys, size_t keys_n
 {
     char origin[NOTE_NAME_BYTES] = "";
     bool knows_cluster = keys_n == 0;
-    unsigned regions = 0;
+    const struct note_key *by[NOTE_SIGNERS_MAX] = { 0 };
 
     for (size_t k = 0; k < keys_n; k++) {
         if (memcmp(keys[k].cluster_id, n->cluster_id, sizeof n->cluster_id) != 0)
@@ -333,11 +346,14 @@ int note_verify(const struct note *n, const struct note_key *keys, size_t keys_n
                          n->by[i].node);
                 return -EBADMSG;
             }
-            regions |= 1u << (n->by[i].region & 1);
+            by[i] = &keys[k];
         }
     }
-    if (regions != 0)
-        return __builtin_popcount(regions);
+    if (by[0] != NULL && by[1] != NULL && by[0]->region != by[1]->region &&
+        memcmp(by[0]->bytes, by[1]->bytes, NOTE_KEY_BYTES) != 0)
+        return 2;
+    if (by[0] != NULL || by[1] != NULL)
+        return 1;
     put_origin(origin, n->cluster_id);
     if (knows_cluster)
         snprintf(why, NOTE_WHY_BYTES, "node %u has signed the checkpoint with an unknown key",

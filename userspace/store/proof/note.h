@@ -76,8 +76,8 @@ size_t note_put(char ret[NOTE_BYTES_MAX], const struct note *n);
 const char *note_parse(struct note *ret, const char *text, size_t bytes);
 
 /* Every signature by one of the keys must be right, and there must be one. Returns the number of
- * regions that have signed with these keys. Otherwise it writes a sentence, and returns -EXDEV (all
- * keys are of other clusters), -ENOKEY or -EBADMSG. */
+ * regions that have signed with these keys; a key that both use counts once. Otherwise it writes a
+ * sentence, and returns -EXDEV (all keys are of other clusters), -ENOKEY or -EBADMSG. */
 int note_verify(const struct note *n, const struct note_key *keys, size_t keys_n,
                 char why[NOTE_WHY_BYTES]);
 

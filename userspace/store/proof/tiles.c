@@ -14,7 +14,7 @@
 struct base {
     uint32_t magic, version;
     uint32_t crc; /* of all bytes after it */
-    uint32_t zero;
+    uint32_t named;
     uint64_t origin, witness;
     uint8_t frontier[FRONTIER_BYTES_MAX];
 };
@@ -43,7 +43,7 @@ static uint32_t row_crc(const struct row *r, uint64_t number)
 
 static uint32_t base_crc(const struct base *b, size_t bytes)
 {
-    const size_t from = offsetof(struct base, zero);
+    const size_t from = offsetof(struct base, named);
 
     return crc32c(0, (const uint8_t *)b + from, bytes - from);
 }
@@ -63,6 +63,7 @@ static void load(struct tiles *t, uint64_t file_bytes)
     t->base = f;
     t->origin = b.origin;
     t->witness = b.witness;
+    t->is_named = b.named != 0;
     rows = b.origin + file_bytes / sizeof(struct row);
     t->end = rows / 2 > tiles_first(t) ? rows / 2 : tiles_first(t);
     while (row_of(t->end + 1) <= rows)
@@ -99,7 +100,8 @@ void tiles_close(struct tiles *t)
 
 static int save_base(struct tiles *t, const struct frontier *f, uint64_t witness, uint64_t origin)
 {
-    struct base b = { BASE_MAGIC, BASE_VERSION, .origin = origin, .witness = witness };
+    struct base b = { BASE_MAGIC, BASE_VERSION, .named = t->is_named, .origin = origin,
+                      .witness = witness };
     const size_t bytes = BASE_HEAD + frontier_encode(f, b.frontier);
     int e;
 
@@ -118,6 +120,7 @@ int tiles_begin(struct tiles *t, const struct frontier *base, uint64_t witness)
     int e = file_truncate(t->fd, 0) ?: file_sync(t->fd);
 
     t->base = (struct frontier){ 0 };
+    t->is_named = false;
     e = e ?: save_base(t, base, witness, row_of(base->size / TILE_LEAVES));
     t->end = tiles_first(t);
     return e;
@@ -131,6 +134,18 @@ int tiles_trim(struct tiles *t, const struct frontier *base, uint64_t witness)
     if (e == 0) /* a file system without holes only keeps the rows */
         (void)fallocate(t->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0,
                         (off_t)offset_of(t, row_of(tiles_first(t))));
+    return e;
+}
+
+int tiles_set_named(struct tiles *t)
+{
+    int e;
+
+    if (t->is_named)
+        return 0;
+    t->is_named = true;
+    e = save_base(t, &t->base, t->witness, t->origin);
+    t->is_named = e == 0;
     return e;
 }
 

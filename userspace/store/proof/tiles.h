@@ -3,8 +3,8 @@
  *
  * The file `base` has the frontier from which this node has the tree:
  *
- *   0       4         8     12     16       24        32
- *   | magic | version | crc | zero | origin | witness | the frontier, as merkle.h encodes it |
+ *   0       4         8     12      16       24        32
+ *   | magic | version | crc | named | origin | witness | the frontier, as merkle.h encodes it |
  *
  * The file `tiles` has a row for each tile, followed by one for each larger subtree that this tile
  * completes. The rows of a tree that began empty would have the numbers from 0 on; the file begins
@@ -32,7 +32,8 @@ struct tiles {
     struct frontier base; /* first 0: there is no tree */
     uint64_t witness;     /* the caller's mark of the log that the base belongs to */
     uint64_t origin;
-    uint64_t end; /* the number of the first tile that is not full */
+    uint64_t end;  /* the number of the first tile that is not full */
+    bool is_named; /* a signed checkpoint has named this tree's beginning */
 };
 
 /* Makes the directory if need be. Damaged or unknown files count as no tree. */
@@ -45,6 +46,8 @@ static inline uint64_t tiles_first(const struct tiles *t) { return t->base.size 
 int tiles_begin(struct tiles *t, const struct frontier *base, uint64_t witness);
 /* Frees the rows in front of a later frontier of the same tree, which lies within tile t->end. */
 int tiles_trim(struct tiles *t, const struct frontier *base, uint64_t witness);
+/* Sets is_named, until tiles_begin(). */
+int tiles_set_named(struct tiles *t);
 /* Drops the tiles from this one on. */
 int tiles_cut(struct tiles *t, uint64_t end);
 

@@ -137,11 +137,36 @@ static int resume(struct tree *t, uint64_t first)
     t->own.now = tiles->base;
     if (e == 0 && last.index != 0) {
         t->own.now.index = last.index - 1;
-        e = tree_read_frontier(t, &t->own, &t->own.now);
+        e = tree_read_frontier(t, end, &t->own.now);
     }
     if (e == 0)
         follow(t, last.index != 0 ? last.slot + 1 : 0);
     return e;
+}
+
+/* Does the tree give way to one with another beginning? Once a checkpoint has named it, it takes no
+ * hashes from anybody, or this node would sign what it has not computed. It then gives way only to
+ * a tree that begins with the log, for which *stated is made empty. */
+static bool gives_way(const struct tree *t, uint64_t first, struct frontier *stated)
+{
+    if (stated->first == t->own.now.first)
+        return false;
+    if (stated->first == first)
+        frontier_init(stated, first);
+    return stated->first == first || (first > 1 && !t->own.tiles.is_named);
+}
+
+/* Returns 1 if a frontier within the tree has the tree's own hashes for all full tiles. */
+static int fits_tiles(struct tree *t, const struct frontier *f)
+{
+    struct frontier own;
+    const int e = tree_read_frontier(t, f->size / TILE_LEAVES, &own);
+
+    for (unsigned level = TILE_LEVEL; e == 0 && level < MERKLE_LEVELS; level++) {
+        if ((f->size >> level & 1) && !merkle_same(&own.hash[level], &f->hash[level]))
+            return 0;
+    }
+    return e ?: 1;
 }
 
 /* Moves the base to the log's beginning. A new node may learn the frontier there only after it has
@@ -159,11 +184,15 @@ static int move_base(struct tree *t, uint64_t first)
     if (!find_beginning(t, first, &base))
         return 0;
     t->based_on = first;
-    if (base.first != tiles->base.first || base.index < tiles->base.index)
+    if (base.first != tiles->base.first)
+        return gives_way(t, first, &base) ? begin_with(t, &base) ?: 1 : 0;
+    if (base.index < tiles->base.index)
         return begin_with(t, &base) ?: 1;
     if (base.index == tiles->base.index || base.size > t->own.now.size ||
         base.size < tiles->base.size)
         return 0;
+    if ((e = fits_tiles(t, &base)) <= 0)
+        return e;
     e = read_witness(t, first, &witness);
     hide(t);
     return e ?: tiles_trim(tiles, &base, witness);
@@ -193,21 +222,26 @@ static int take_events(struct tree *t)
     return 0;
 }
 
-/* Only a tree with another beginning is replaced. Any other difference is for the checkpoints'
- * checks to report. */
-static bool states_other_tree(struct tree *t, uint64_t first, struct frontier *ret)
+/* Only a tree with another beginning is replaced, and then this returns 1. Any other difference is
+ * for the checkpoints' checks to report. */
+static int take_frontier(struct tree *t, uint64_t first)
 {
     const struct follower *f = &t->follower;
+    struct frontier stated;
 
-    return t->config.frontier_of != NULL && t->config.frontier_of(&f->record, f->payload, ret) &&
-           ret->first != t->own.now.first && ret->index + 1 >= first && ret->index < f->next;
+    if (t->config.frontier_of == NULL || !t->config.frontier_of(&f->record, f->payload, &stated))
+        return 0;
+    if (stated.first == t->own.now.first)
+        return tiles_set_named(&t->own.tiles);
+    if (stated.index + 1 < first || stated.index >= f->next || !gives_way(t, first, &stated))
+        return 0;
+    return begin_with(t, &stated) ?: 1;
 }
 
 /* Returns 1 if there are more records. */
 static int take_records(struct tree *t, uint64_t first)
 {
     struct follower *f = &t->follower;
-    struct frontier stated;
 
     for (size_t bytes = 0; bytes < TURN_BYTES;) {
         int e = follower_read(f, &t->log);
@@ -215,9 +249,8 @@ static int take_records(struct tree *t, uint64_t first)
         if (e != FOLLOWER_READ)
             return e < 0 ? e : 0;
         bytes += LOG_ALIGN + f->record.payload_bytes;
-        if (f->record.type != LOG_EVENTS && states_other_tree(t, first, &stated))
-            return begin_with(t, &stated) ?: 1;
-        if (f->record.type == LOG_EVENTS && (e = take_events(t)) < 0)
+        e = f->record.type == LOG_EVENTS ? take_events(t) : take_frontier(t, first);
+        if (e != 0)
             return e;
         if (f->record.type == LOG_BEGINS)
             t->looked_for = 0;

@@ -48,7 +48,7 @@ struct tree {
     char problem[TREE_WHY_BYTES];
 };
 
-/* The frontier in front of tile s->tiles.end, from the files alone. */
-int tree_read_frontier(struct tree *t, const struct tree_state *s, struct frontier *ret);
+/* The frontier in front of a tile, from the files alone. It sets only the size and the hashes. */
+int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret);
 
 #endif

@@ -183,12 +183,11 @@ static int view_close(struct view *v, int e)
     return e;
 }
 
-int tree_read_frontier(struct tree *t, const struct tree_state *s, struct frontier *ret)
+int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret)
 {
-    struct view v = { .tree = t, .generation = t->generation, .s = *s };
+    struct view v = { .tree = t, .generation = t->generation, .s = t->own };
 
-    return merkle_frontier(&(struct merkle_source){ &v, get_hash }, s->tiles.end * TILE_LEAVES,
-                           ret);
+    return merkle_frontier(&(struct merkle_source){ &v, get_hash }, tile * TILE_LEAVES, ret);
 }
 
 int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
