@@ -180,6 +180,19 @@ def test_located(one, change):
     expect_equal(verify(one, forged, one.notes, one.public, "--compare", forged)["differences"], [], "by a bad copy")
 
 
+@pytest.mark.parametrize("at", (16, 34, 36), ids=("time", "type", "symbol"))
+def test_hidden(one, at):
+    """an event that keeps its bytes, but is hidden from queries by its descriptor, is found"""
+    def hide(events):
+        descriptor = bytearray(events[2][0])
+        descriptor[at] ^= 2
+        return events[:2] + [(bytes(descriptor), events[2][1])] + events[3:]
+    forged = copy_of(one, "hidden-%d" % at)
+    forge(forged, one.records[1], hide)
+    r = verify(one, forged, one.notes, one.public)
+    expect(r["result"] == "altered" and any("In record %d," % one.records[1] in s for s in r["sentences"]), r)
+
+
 def test_rollback(one):
     """an older copy is a rollback"""
     r = verify(one, one.backup, one.notes, one.public)

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/log/block_lean.h"
+
 int audited_open(struct audited *a)
 {
     a->buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
@@ -42,12 +44,31 @@ int audited_beginning(struct audited *a, struct frontier *ret)
     return e;
 }
 
+/* Queries select events by their descriptors, which no leaf covers. */
+static int check_descriptors(const struct audited *a)
+{
+    struct block_view v;
+
+    if (a->record.type != LOG_EVENTS || block_view(&v, a->payload, a->record.payload_bytes) < 0)
+        return 0;
+    for (uint32_t i = 0; i < v.header->events; i++) {
+        const struct block_desc *d = &v.desc[i];
+        struct block_desc own;
+
+        if (block_describe(NULL, v.payload + d->offset, d->bytes, &own) &&
+            (d->timestamp_ns != own.timestamp_ns || d->type != own.type ||
+             d->symbol_hash != own.symbol_hash))
+            return -EUCLEAN;
+    }
+    return 0;
+}
+
 int audited_advance(struct audited *a, struct frontier *f, uint64_t index)
 {
     int e = 0;
 
     while (e == 0 && f->index < index)
-        e = get(a, f->index + 1) ?: frontier_advance(f, &a->record, a->payload);
+        e = get(a, f->index + 1) ?: check_descriptors(a) ?: frontier_advance(f, &a->record, a->payload);
     return e;
 }
 

@@ -28,7 +28,7 @@ void audited_close(struct audited *a);
  * is none. */
 int audited_beginning(struct audited *a, struct frontier *ret);
 /* Takes the records up to `index`. After an error, the one that follows f->index is missing
- * (-ENOENT) or cannot be read. */
+ * (-ENOENT), has a descriptor that does not fit its event (-EUCLEAN), or cannot be read. */
 int audited_advance(struct audited *a, struct frontier *f, uint64_t index);
 
 /* Finds the first event of a record that is not as in the good log. Returns "altered", "removed",

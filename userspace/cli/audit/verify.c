@@ -239,6 +239,11 @@ static const char *tell_bad(struct verify *v, const struct frontier *f, int e)
     if (e == -ENOENT)
         say(v, "It ends with record %" PRIu64 ": it was rolled back, or this copy is older.",
             f->index);
+    else if (e == -EUCLEAN)
+        say(v,
+            "In record %" PRIu64
+            ", an event is filed under another time, type or symbol than it has.",
+            f->index + 1);
     else if (e < 0)
         say(v, "Record %" PRIu64 " is damaged.", f->index + 1);
     else if (f->size != n->size)
@@ -257,6 +262,7 @@ static const char *tell_bad(struct verify *v, const struct frontier *f, int e)
     else
         say(v, "With --compare and a second copy, this command names the events.");
     return e == -ENOENT        ? "rolled back"
+           : e == -EUCLEAN     ? "altered"
            : e < 0             ? "damaged"
            : f->size < n->size ? "removed"
            : f->size > n->size ? "inserted"
@@ -306,7 +312,7 @@ static int run(struct verify *v, bool json)
     v->next = v->first;
     v->good = v->begins;
     e = walk(v, &v->log, &v->good, &v->next, &f);
-    if (e < 0 && e != -ENOENT && e != -EILSEQ && e != -EBADMSG)
+    if (e < 0 && e != -ENOENT && e != -EILSEQ && e != -EBADMSG && e != -EUCLEAN)
         return cli_error(CLI_REFUSED, "%s: record %" PRIu64 ": %s", v->log.name, f.index + 1,
                          tiers_strerror(e));
     tell_good(v);
