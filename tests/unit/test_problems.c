@@ -93,6 +93,8 @@ static void disks_and_certificates_warn_before_they_end(void **state)
     status.disk_free_bytes = 2000;
     status.archive.disk_full_s = 3600;
     cluster.members[1].status.certificate_until_s = NOW_S + 86400;
+    assert_string_equal(of_node(), "certificate_ending");
+    status.uptime_ns = 900 * NS_PER_S;
     assert_string_equal(of_node(), "disk_low certificate_ending");
     status.disk_full = cluster.members[0].status.disk_full = true;
     strcpy(status.notes[status.notes_count++], "disk full: new events are refused");

@@ -441,15 +441,6 @@ async function main() {
     page = await (await browser.newContext({ permissions: ['clipboard-read', 'clipboard-write'] })).newPage()
     page.setDefaultTimeout(WAIT_MS)
     page.on('request', request => { if (request.method() !== 'GET') errors.push(request.method() + ' ' + request.url()) })
-    // The forecast for the disk depends on all else that this machine writes.
-    await page.route('**/problems', async route => {
-      try {
-        const response = await route.fetch(), json = await response.json()
-        await route.fulfill({ response, json: { ...json, problems: json.problems?.filter(p => p.code !== 'disk_low') } })
-      } catch {
-        await route.abort().catch(() => {})
-      }
-    })
     page.on('pageerror', error => errors.push(error.stack))
     page.on('console', message => { if (/Content.Security/.test(message.text())) errors.push(message.text()) })
     for (const [name, test] of Object.entries(tests)) {

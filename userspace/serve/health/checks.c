@@ -10,11 +10,13 @@
 #include "base/output/bytes_text.h"
 #include "serve/cluster/state.h"
 
-#define BEHIND_S        10u  /* of a node or a region */
-#define BEHIND_ENTRIES  100u /* fewer may be on their way, after a quiet time of any length */
-#define STALLED_S       60u  /* of a rule or a subscription */
-#define FLOW_STALLED_S  600u /* an execution may take five minutes by default */
-#define DISK_FULL_S     (6u * 3600u)
+#define BEHIND_S       10u  /* of a node or a region */
+#define BEHIND_ENTRIES 100u /* fewer may be on their way, after a quiet time of any length */
+#define STALLED_S      60u  /* of a rule or a subscription */
+#define FLOW_STALLED_S 600u /* an execution may take five minutes by default */
+#define DISK_FULL_S    (6u * 3600u)
+#define DISK_PACE_NS                                                                               \
+    (900 * NS_PER_S) /* a node that has run for less knows only the pace of a burst */
 #define REFUSED_MIN     100
 #define REFUSED_PERCENT 1
 
@@ -80,7 +82,7 @@ static void check_disk(const struct problem_sink *to, const sluice_v1_StatusResp
         problem_of_node(to, PROBLEM_DISK_LOW, s->node,
                         "node %" PRIu32 ": its disk has %s free, and events are refused below %s",
                         s->node, bytes_text(a, s->disk_free_bytes), bytes_text(b, reserve_bytes));
-    else if (full_s != 0 && full_s < DISK_FULL_S)
+    else if (full_s != 0 && full_s < DISK_FULL_S && s->uptime_ns >= DISK_PACE_NS)
         problem_of_node(to, PROBLEM_DISK_LOW, s->node,
                         "node %" PRIu32 ": its disk is full in %" PRIu64 " min, at its recent pace",
                         s->node, full_s / 60);
