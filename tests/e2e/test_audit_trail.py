@@ -5,6 +5,7 @@ import io
 import json
 import os
 import pathlib
+import shutil
 import socket
 import ssl
 import subprocess
@@ -175,6 +176,17 @@ def test_days(encrypted):
         node.cli("log", "prune", "--before", "now", "--yes")
         os.remove(os.path.join(node.data, "trail", day.name))
         expect_equal(listed(node)[1:], entries, "after the prune")
+
+
+def test_late_copy():
+    """a node that begins its copy after a prune says that it lacks entries"""
+    with Node("late", dedupe__memory_bytes_max="16MiB") as node:
+        node.cli("config", "set", "gaps.wait_ms", "504")
+        node.cli("log", "prune", "--before", "now", "--yes")
+        expect_equal(listed(node, "--action", "trail"), [], "losses of a whole copy")
+    shutil.rmtree(os.path.join(node.data, "trail"))
+    with node:
+        wait_until(lambda: listed(node, "--action", "trail incomplete"), "the loss")
 
 
 def test_cluster():

@@ -14,7 +14,7 @@
 #include "base/text.h"
 #include "base/thread.h"
 
-#define ROWS_MAX     256u /* of changes, which are not joined while there is room */
+#define ROWS_MAX     256u /* of changes; successful ones are not joined while there is room */
 #define JOINED_ROWS  24u
 #define MEMBER_BYTES 64u /* of a name with its numbers */
 
@@ -94,9 +94,10 @@ static struct row *find_row(enum audit_class class, const struct audit_note *n)
     static const char *const result[] = { "started", "refused", "refused", "ok" };
     struct table *t = &tables[class];
     const bool is_full = t->n == (class == AUDIT_CHANGE ? ROWS_MAX : JOINED_ROWS);
+    const bool may_join = class != AUDIT_CHANGE || is_full || strcmp(n->result, "ok") != 0;
 
     assert(t->n <= ROWS_MAX);
-    for (unsigned i = 0; i < t->n && (class != AUDIT_CHANGE || is_full); i++) {
+    for (unsigned i = 0; i < t->n && may_join; i++) {
         if (are_equal(&t->row[i].note, n))
             return &t->row[i];
     }

@@ -200,7 +200,11 @@ void audit_result(struct audit_note *n, int result, const char *error)
         AUDIT_SET(n->message, "%.*s%s", (int)plain, error, error[plain] != '\0' ? "\"...\"" : "");
     if (result != 0 && !may_be_done && n->entry_type == LOG_SETTING)
         n->detail[strcspn(n->detail, " =")] = '\0';
-    audit_note(result == 0 ? AUDIT_CHANGE : AUDIT_REFUSAL, n);
+    /* If the change has left a record all the same, that has to stay in the list. A record of
+     * LOG_AUDIT only repeats a refusal. */
+    if (may_be_done || (result != 0 && n->entry_type != LOG_AUDIT))
+        n->entry_type = 0;
+    audit_note(result == 0 || may_be_done ? AUDIT_CHANGE : AUDIT_REFUSAL, n);
 }
 
 void audit_refusal(const struct admin_connection *c, const struct admin_request *r, int code,

@@ -52,7 +52,7 @@ static bool is_read(const struct admin_request *r)
 {
     return r->which == ADMIN_READ_POINT || r->which == ADMIN_CLUSTER_STATUS ||
            r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS || r->which == ADMIN_WHY ||
-           r->which == ADMIN_PROOF || r->which == ADMIN_AUDIT;
+           r->which == ADMIN_PROOF || r->which == ADMIN_SIGNED || r->which == ADMIN_AUDIT;
 }
 
 static bool is_switchover(const struct admin_request *r)

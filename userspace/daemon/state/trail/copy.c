@@ -113,6 +113,18 @@ static int find_position(struct trail_copy *c, uint64_t commit)
     return rewind_to(c, tiers.base >= tiers.first ? c->at.day - 1 : 0, commit);
 }
 
+/* A new copy of a log that has lost its beginning may lack a part of its first day, which may go to
+ * the bucket. It starts at the lost records, so that its first line tells of them. */
+static int begin(struct trail_copy *c, uint64_t commit)
+{
+    const bool is_new = days_position_read(c->days.dir).index == 0;
+    const int e = log_reader_open(&c->reader, c->log_dir) ?: find_position(c, commit) ?: cut(c);
+
+    if (e == 0 && is_new && c->at.index < cluster_first_index(c->cluster))
+        c->at.index = 0;
+    return e;
+}
+
 static int append(struct trail_copy *c, uint64_t day, const char *text, size_t bytes)
 {
     const int fd = open_day(c, day);
@@ -186,7 +198,7 @@ int trail_copy_turn(struct trail_copy *c)
     if (commit == 0)
         return -EAGAIN;
     if (c->reader == NULL)
-        e = log_reader_open(&c->reader, c->log_dir) ?: find_position(c, commit) ?: cut(c);
+        e = begin(c, commit);
     if (e == 0 && c->at.index < commit)
         e = copy_slice(c, commit);
     log_reader_rest(c->reader);
