@@ -248,7 +248,7 @@ def test_bucket_and_retention():
         archived(node, first)
         second = send(node, "b")
         notes.append(signed(node, second))
-        last = send(node, "c")
+        third = last = send(node, "c")
         notes.append(signed(node, last))
         archived(node, last)
         wait_until(lambda: len(glob.glob(bucket + "/checkpoints/*.note")) == 3, "the bucket has the checkpoints")
@@ -262,6 +262,7 @@ def test_bucket_and_retention():
         wait_until(lambda: not glob.glob(bucket + "/packs/%020d-*" % 1), "the first pack is removed")
     r = verify(node, bucket, notes, public, code=0)
     expect(r["firstIndex"] > first and r["lastIndex"] >= last and r["events"] >= EVENTS, r)
+    expect(r["firstIndex"] in (second, third, last), "what is checked begins with an event", r)
 
 
 # --- clusters ---
@@ -294,6 +295,20 @@ def test_new_node():
     note = signed(c[1], record)
     expect_equal((note["signers"][0]["node"], note["size"]), (4, c[1].status().events), "the signer, and the size")
     expect_equal([m.status().signed_status.differs_at for m in c.running()], [0] * 3, "alarms")
+    c.stop()
+
+
+def test_shared_key():
+    """a node does not give the second signature with the key of the first"""
+    key = os.path.join(WORK, "shared.key")
+    subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
+    c = Cluster("shared", 6, tls=False, second_region=4, peer__insecure=True, audit__key_file=key, **SIGNING)
+    c.start()
+    c.init(1)
+    c.healthy()
+    record = send(c.leader(), "a")
+    wait_until(lambda: any("the same key as node" in n for n in c[4].status().notes), "the status names the key")
+    expect_equal(len(signed(c[4], record)["signers"]), 1, "signatures")
     c.stop()
 
 

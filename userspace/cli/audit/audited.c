@@ -65,10 +65,15 @@ static int check_descriptors(const struct audited *a)
 
 int audited_advance(struct audited *a, struct frontier *f, uint64_t index)
 {
+    const uint64_t size = f->size;
     int e = 0;
 
-    while (e == 0 && f->index < index)
-        e = get(a, f->index + 1) ?: check_descriptors(a) ?: frontier_advance(f, &a->record, a->payload);
+    while (e == 0 && f->index < index) {
+        e = get(a, f->index + 1) ?: check_descriptors(a);
+        e = e ?: frontier_advance(f, &a->record, a->payload);
+        if (a->first_events == 0 && f->size > size)
+            a->first_events = f->index;
+    }
     return e;
 }
 

@@ -17,6 +17,7 @@ struct audited {
     struct log_record record; /* the last one that was read */
     const void *payload;
     uint64_t first;
+    uint64_t first_events; /* the first record with events that audited_advance() took, or 0 */
 };
 
 /* Opens a->path. Returns 0 or a negative errno. */

@@ -207,6 +207,14 @@ static void compare(struct verify *v)
     }
 }
 
+/* Root may have stated a frontier that includes the events of later records, and have removed them
+ * there. So after a stated frontier, nothing is known before the first event. */
+static uint64_t first_checked(const struct verify *v)
+{
+    return v->begins.size > 0 && v->log.first_events != 0 ? v->log.first_events
+                                                          : v->begins.index + 1;
+}
+
 static void tell_good(struct verify *v)
 {
     uint64_t both = 0;
@@ -217,11 +225,11 @@ static void tell_good(struct verify *v)
         say(v,
             "The log lacks its beginning, so nothing up to record %" PRIu64 " is checked. "
             "Checkpoints left out for that: %zu.",
-            v->begins.index, v->first);
+            first_checked(v) - 1, v->first);
     if (v->good.size == v->begins.size)
         return;
     say(v, "The %" PRIu64 " events in the records %" PRIu64 " to %" PRIu64 " are as signed.",
-        v->good.size - v->begins.size, v->begins.index + 1, v->good.index);
+        v->good.size - v->begins.size, first_checked(v), v->good.index);
     if (both != 0)
         say(v, "Both regions have signed up to record %" PRIu64 ".", both);
     else
@@ -285,7 +293,7 @@ static int print(struct verify *v, const char *result, bool json)
     return cli_print_json(json_pack("{s:s, s:I, s:I, s:I, s:I, s:o, s:O, s:O}", "result", result,
                                     "checkpoints", (json_int_t)(v->next - v->first), "events",
                                     (json_int_t)(v->good.size - v->begins.size), "firstIndex",
-                                    (json_int_t)v->begins.index + 1, "lastIndex",
+                                    (json_int_t)first_checked(v), "lastIndex",
                                     (json_int_t)v->good.index, "suspect", suspect, "differences",
                                     v->differences, "sentences", v->sentences),
                           code);
