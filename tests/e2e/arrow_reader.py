@@ -102,7 +102,7 @@ def read(data):
     (kind, schema, _), *batches = messages(data)
     assert kind == 1
     fields = schema.tables(1)
-    columns: dict[str, list] = {field.text(0): [] for field in fields}
+    columns = {field.text(0): [] for field in fields}
     for kind, batch, body in batches:
         places = list(batch.pairs(2))
         assert kind == 3 and all(at % 8 == 0 and at + n <= len(body) for at, n in places)

@@ -61,7 +61,7 @@ class Cursor:
         return fields
 
     def hybrid(self, bits, n):
-        numbers: list[int] = []
+        numbers = []
         while len(numbers) < n:
             head = self.varint()
             if head & 1:
@@ -151,7 +151,7 @@ def read_chunk(file, meta, path):
 
 def join(kind, names, chunks):
     """The rows of a list or a map, from the chunks of its fields."""
-    rows: list[Any] = []
+    rows = []
     repetition, definition, _ = chunks[0]
     assert all(c[0] == repetition and [min(d, 2) for d in c[1]] == definition for c in chunks)
     for repeated, defined, *entry in zip(repetition, definition, *(c[2] for c in chunks)):
@@ -179,7 +179,7 @@ def read(data):
     types = {paths[0][0][4].decode(): type_of(paths[0][0]) for paths in fields}
     ids = {".".join(e[4].decode() for e in path[:i + 1]): path[i][9]
            for path in leaves for i in range(len(path)) if 9 in path[i]}
-    columns: dict[str, list] = {name: [] for name in types}
+    columns = {name: [] for name in types}
     file = Cursor(data, 4)
     for group in footer[4]:
         metas, begin = (chunk[3] for chunk in group[1]), file.at
