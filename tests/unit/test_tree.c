@@ -45,7 +45,7 @@ static uint64_t split(uint64_t n)
 
 static struct merkle_hash mth(uint64_t from, uint64_t n)
 {
-    struct merkle_hash half[2], h;
+    struct merkle_hash half[2], h = { 0 };
 
     if (n == 1)
         return t.leaf[from];

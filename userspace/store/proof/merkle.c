@@ -29,7 +29,7 @@ void merkle_leaf_head(uint8_t ret[MERKLE_LEAF_HEAD], const struct ingestion_id *
 struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event, size_t bytes)
 {
     uint8_t head[1 + MERKLE_LEAF_HEAD] = { 0 };
-    struct merkle_hash h;
+    struct merkle_hash h = { 0 };
 
     merkle_leaf_head(head + 1, at);
     sha256(h.bytes, head, sizeof head, event, bytes);
@@ -39,7 +39,7 @@ struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event,
 struct merkle_hash merkle_node(const struct merkle_hash *left, const struct merkle_hash *right)
 {
     uint8_t text[1 + 2 * SHA256_BYTES] = { 1 };
-    struct merkle_hash h;
+    struct merkle_hash h = { 0 };
 
     memcpy(text + 1, left, SHA256_BYTES);
     memcpy(text + 1 + SHA256_BYTES, right, SHA256_BYTES);
@@ -49,7 +49,7 @@ struct merkle_hash merkle_node(const struct merkle_hash *left, const struct merk
 
 static struct merkle_hash empty_root(void)
 {
-    struct merkle_hash h;
+    struct merkle_hash h = { 0 };
 
     sha256(h.bytes, "", 0, NULL, 0);
     return h;

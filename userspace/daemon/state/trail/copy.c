@@ -51,7 +51,9 @@ static int cut(struct trail_copy *c)
     size_t kept = 0;
     int fd, e = set != NULL ? days_list_local(&c->days, set) : -ENOMEM;
 
-    for (uint64_t day = DAYS_MAX; e == 0 && kept == 0 && day-- > 0;) {
+    for (uint64_t left = DAYS_MAX; e == 0 && kept == 0 && left > 0; left--) {
+        const uint64_t day = left - 1;
+
         text.bytes = 0;
         if (!set->has[day] || (e = days_read_local(&c->days, day, &text)) < 0)
             continue;
