@@ -374,6 +374,20 @@ const tests = {
     }
     await node.stop()
   },
+  async 'a reader sees the state of a rule, but not its definition'() {
+    const token = 'the-token-of-a-reader'
+    node = await Node.make('reader', n => {
+      fs.writeFileSync(path.join(n.home, 'identities'), `bob: { token: ${token}, role: reader }\n`, { mode: 0o600 })
+      return { auth: { identities_file: path.join(n.home, 'identities') } }
+    })
+    await node.cli('rule', 'set', 'store', '--pattern', '{"symbol": ["IBM"]}', '--target', `http://127.0.0.1:${await freePort()}/`)
+    await page.goto(node.url)
+    await page.evaluate(text => sessionStorage.setItem('token', text), token)
+    await open('rules', { name: 'store' })
+    await sees('[aria-label=Definition]', 'only admins may read')
+    await sees('.tile', /^Delivered0$/)
+    await node.stop()
+  },
   async 'the archive shows the bucket and the table'() {
     node = await Node.make('archive', n => {
       const url = path.join(n.home, 'bucket')

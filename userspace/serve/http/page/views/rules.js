@@ -1,19 +1,41 @@
 // rules.js - all rules and flows, or one of them with its recent executions.
 import { bad, badge, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
 import { moment, number, quoted, seconds, unix } from '../format.js'
+import { Refusal, reason } from '../requests.js'
 
 /** @param {Rule} r */
 const letters = r => (r.deadLetters > 0 ? link(bad(number(r.deadLetters)), 'deadletters', { rule: r.name }) : '0')
+
+/** A rule without its definition. @param {import('../view.js').View} view @param {string} name */
+async function listed(view, name) {
+  /** @type {Rule[]} */
+  const all = [...(await view.json('/rules')).rules, ...(await view.json('/alarms')).alarms]
+  const rule = all.find(r => r.name === name)
+  if (!rule) throw new Refusal(404, 'There is no such rule.')
+  return rule
+}
 
 /** @param {import('../view.js').View} view @param {string} name */
 function one(view, name) {
   const path = '/rules/' + encodeURIComponent(name), body = view.card(name), recent = view.card('Recent executions')
   const definition = view.card('Definition', 'half optional')
+  let isReader = false // only admins get a definition, and each refusal is a line of the audit trail
+  const whole = async () => {
+    try {
+      /** @type {Rule} */
+      const r = await view.json(path)
+      show(definition, ...Object.entries({ Pattern: r.pattern, Condition: r.condition, 'State machine': r.flow })
+        .flatMap(([title, value]) => (value ? [note(title), code(value)] : [])), !r.pattern && !r.condition && note('The rule takes every event.'))
+      return r
+    } catch (error) {
+      if (!(error instanceof Refusal && error.status === 403)) throw error
+      isReader = true
+      show(definition, note(reason(error)))
+      return listed(view, name)
+    }
+  }
   view.watch(body, async () => {
-    /** @type {Rule} */
-    const r = await view.json(path)
-    show(definition, ...Object.entries({ Pattern: r.pattern, Condition: r.condition, 'State machine': r.flow })
-      .flatMap(([title, value]) => (value ? [note(title), code(value)] : [])), !r.pattern && !r.condition && note('The rule takes every event.'))
+    const r = await (isReader ? listed(view, name) : whole())
     return [tiles([['State', badge(r.state)], ['Lag', seconds(r.lagSeconds)], ['Delivered', number(r.delivered)],
       ['Failed attempts', number(r.failedAttempts)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
       r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false]),
