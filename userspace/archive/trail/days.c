@@ -168,7 +168,7 @@ static int append(const char *text, size_t bytes, void *buffer)
     return sink.write(sink.arg, text, bytes, ((struct byte_buffer *)buffer)->bytes);
 }
 
-int days_upload(struct days *d, uint64_t day)
+int days_upload(struct days *d, uint64_t day, bool takes_short)
 {
     struct byte_buffer text = { 0 }, encrypted = { 0 };
     const struct byte_buffer *body = d->ring != NULL ? &encrypted : &text;
@@ -177,6 +177,8 @@ int days_upload(struct days *d, uint64_t day)
     json_t *all = NULL;
     int e = days_read_local(d, day, &text) ?: days_settle(d, day, &text, &all);
 
+    if (e == 0 && !takes_short && lines_loss(all) != NULL)
+        e = -ENODATA;
     text.bytes = 0;
     for (size_t i = 0; e == 0 && i < json_array_size(all); i++) {
         if (json_dump_callback(json_array_get(all, i), append, &text, JSON_COMPACT) != 0 ||

@@ -54,7 +54,8 @@ int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to);
 int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to);
 /* As lines_settle(), but damage is an error. */
 int days_settle(struct days *d, uint64_t day, const struct byte_buffer *text, json_t **ret);
-/* Writes a local day to the bucket. One that is there already is no error. */
-int days_upload(struct days *d, uint64_t day);
+/* Writes a local day to the bucket. One that is there already is no error. Without
+ * takes_short, a day that tells of a loss is not written, and the result is -ENODATA. */
+int days_upload(struct days *d, uint64_t day, bool takes_short);
 
 #endif

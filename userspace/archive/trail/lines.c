@@ -135,7 +135,16 @@ void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first)
              "the log's entries %" PRIu64 " to %" PRIu64
              " were removed before this node had read them",
              first, r->index - 1);
-    print(&p, members_of(&p, "", 0, "trail incomplete", "", "failed", message));
+    print(&p, members_of(&p, "", 0, TRAIL_LOSS, "", "failed", message));
+}
+
+const json_t *lines_loss(const json_t *entries)
+{
+    for (size_t i = json_array_size(entries); i-- > 0;) {
+        if (strcmp(lines_text(json_array_get(entries, i), "action"), TRAIL_LOSS) == 0)
+            return json_array_get(entries, i);
+    }
+    return NULL;
 }
 
 /* covering: the later entries with `covers`, the nearest last. */

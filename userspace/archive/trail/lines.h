@@ -24,6 +24,7 @@
 #include "cluster/log/log.h"
 
 #define TRAIL_HEAD   "{\"trail\":1}\n"
+#define TRAIL_LOSS   "trail incomplete" /* the action of lines_print_loss() */
 #define TRAIL_DAY_NS 86400000000000ull
 
 struct trail_id {
@@ -39,6 +40,8 @@ void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first);
 json_t *lines_settle(const char *text, size_t bytes, size_t *ret_damaged);
 /* A member of an entry; "" if it is missing. */
 const char *lines_text(const json_t *entry, const char *name);
+/* The last entry of the array that tells of a loss, or NULL. */
+const json_t *lines_loss(const json_t *entries);
 bool lines_id(const json_t *entry, struct trail_id *ret);
 
 #endif

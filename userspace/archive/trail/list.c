@@ -21,6 +21,7 @@ struct page {
     uint64_t day, index, number; /* the cursor */
     json_t *entries;
     size_t bytes;
+    char warning[256];
 };
 
 static const char *day_key(char ret[24], uint64_t day)
@@ -114,7 +115,11 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
     struct byte_buffer text = { 0 };
     json_t *all = NULL;
     int e = read_day(d, p, oldest, recent, &text) ?: days_settle(d, p->day, &text, &all);
+    const json_t *loss = lines_loss(all);
 
+    if (loss != NULL && p->warning[0] == '\0')
+        snprintf(p->warning, sizeof p->warning, "the trail is incomplete before %.19sZ: %s",
+                 lines_text(loss, "time"), lines_text(loss, "message"));
     if (e == 0 && take_entries(p, all) < 0)
         e = FAIL(-ENOMEM, "there is no memory");
     json_decref(all);
@@ -192,7 +197,8 @@ int trail_list(struct days *d, const json_t *recent, const sluice_v1_AuditReques
         next = p->is_full
                    ? json_sprintf("%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->day, p->index, p->number)
                    : json_null();
-        *ret = json_pack("{s:O, s:o}", "entries", p->entries, "next", next);
+        *ret = json_pack("{s:O, s:o, s:s*}", "entries", p->entries, "next", next, "warning",
+                         p->warning[0] != '\0' ? p->warning : NULL);
         e = *ret != NULL ? 0 : FAIL(-ENOMEM, "there is no memory");
     }
     json_decref(p->entries);

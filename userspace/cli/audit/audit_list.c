@@ -19,6 +19,7 @@ struct listing {
     struct admin_request request;
     struct days days;
     json_t *recent, *page;
+    char warning[512];
 };
 
 #define TAKE(to, text) ((size_t)snprintf(to, sizeof to, "%s", (text) ?: "") < sizeof to)
@@ -54,13 +55,18 @@ static int read_log(struct listing *l, const char *log, uint64_t after, uint64_t
     struct log_reader *reader = NULL;
     struct log_record r;
     const void *payload;
-    uint64_t index = 0;
+    uint64_t index = 0, first;
     int e = buf == NULL ? -ENOMEM
                         : log_reader_open(&reader, log) ?: log_reader_first(reader, &index);
 
+    first = index;
     if (e == 0 && day > 0)
         e = log_reader_since(reader, day * TRAIL_DAY_NS, UINT64_MAX - 1, buf, LOG_RECORD_BYTES_MAX,
                              &index);
+    if (e == 0 && index <= first && first > after + 1)
+        snprintf(l->warning, sizeof l->warning,
+                 "the trail may be incomplete: the log's entries before %" PRIu64 " were removed",
+                 first);
     for (uint64_t i = index > after ? index : after + 1; e == 0; i++)
         e = log_reader_get(reader, i, buf, LOG_RECORD_BYTES_MAX, &r, &payload)
                 ?: trail_add_recent(l->recent, &r, payload);
@@ -176,12 +182,16 @@ static void print_table(const json_t *entries)
     free(t);
 }
 
-static int print(const struct audit_options *o, json_t *entries, const char *next)
+static int print(const struct audit_options *o, json_t *entries, const char *next,
+                 const char *warning)
 {
+    if (*warning != '\0')
+        fprintf(stderr, "warning: %s\n", warning);
     if (o->common.json)
-        return cli_print_json(
-            json_pack("{s:O, s:s?}", "entries", entries, "next", *next != '\0' ? next : NULL),
-            CLI_OK);
+        return cli_print_json(json_pack("{s:O, s:s?, s:s*}", "entries", entries, "next",
+                                        *next != '\0' ? next : NULL, "warning",
+                                        *warning != '\0' ? warning : NULL),
+                              CLI_OK);
     if (o->list.csv)
         trail_print_csv(stdout, entries, true);
     else if (json_array_size(entries) > 0)
@@ -213,11 +223,14 @@ int audit_list(const struct audit_options *o)
         if (rc == CLI_OK && (json_array_extend(entries, json_object_get(l->page, "entries")) != 0 ||
                              !TAKE(q->cursor, lines_text(l->page, "next"))))
             rc = cli_unreadable();
+        if (l->warning[0] == '\0')
+            snprintf(l->warning, sizeof l->warning, "%s", lines_text(l->page, "warning"));
+        utf8_make_plain(l->warning);
         if (q->cursor[0] == '\0' || json_array_size(entries) >= limit)
             break;
     }
     if (rc == CLI_OK)
-        rc = print(o, entries, q->cursor);
+        rc = print(o, entries, q->cursor, l->warning);
     json_decref(entries);
     json_decref(l->page);
     json_decref(l->recent);

@@ -32,19 +32,26 @@ static void run(struct task *t)
 
 static void release(struct task *t) { free(t); }
 
+static void add_header(struct http_connection *c, const char *name, const char *value)
+{
+    const size_t used = strlen(c->access.headers), room = sizeof c->access.headers - used;
+
+    if (*value != '\0' &&
+        (size_t)snprintf(c->access.headers + used, room, "%s: %s\r\n", name, value) >= room)
+        c->access.headers[used] = '\0';
+}
+
 static void answer_csv(struct http_connection *c, const struct admin_rule_answer *a)
 {
     json_t *page = json_loadb((const char *)a->data, a->bytes, 0, NULL);
-    const size_t used = strlen(c->access.headers);
-    char *text = NULL, line[96];
+    char *text = NULL;
     size_t bytes = 0;
     FILE *out = page != NULL ? open_memstream(&text, &bytes) : NULL;
 
     if (out != NULL)
         trail_print_csv(out, json_object_get(page, "entries"), true);
-    snprintf(line, sizeof line, "Sluice-Next: %s\r\n", lines_text(page, "next"));
-    if (lines_text(page, "next")[0] != '\0' && used + strlen(line) < sizeof c->access.headers)
-        strcpy(c->access.headers + used, line);
+    add_header(c, "Sluice-Next", lines_text(page, "next"));
+    add_header(c, "Sluice-Warning", json_object_get(page, "warning") != NULL ? "incomplete" : "");
     if (out != NULL && fclose(out) == 0)
         http_answer(c, 200, "text/csv; charset=utf-8", text, bytes);
     else

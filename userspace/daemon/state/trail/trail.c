@@ -21,6 +21,7 @@
 #define TURN_MS    1000
 #define ASK_NS     NS_PER_S
 #define RETRY_NS   (10 * NS_PER_S)
+#define SHORT_NS   (60 * NS_PER_S) /* for another node to upload what the leader has only in part */
 #define REPORT_NS  (600 * NS_PER_S)
 #define RELEASE_MS 3000
 #define LOOK_MS    20
@@ -215,39 +216,41 @@ static void writer_main(void *arg)
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
 /* A day's lines follow from committed records alone, and an object is only created, never replaced.
- * So it does not matter which leader comes first. A follower only frees its disk. */
-static int upload_days(struct trail *t, struct days *d, uint64_t today, bool leads)
+ * So any node that has the whole day may come first. Returns -ENODATA if a short day is left. */
+static int upload_days(struct trail *t, struct days *d, uint64_t today, bool takes_short)
 {
     struct days_set *local = calloc(2, sizeof *local), *uploaded = local + 1;
     char name[DAYS_NAME_BYTES];
-    bool has_listed = false;
+    bool has_listed = false, has_short = false;
     int e = local != NULL ? days_list_local(d, local) : -ENOMEM;
 
     for (uint64_t day = 0; e == 0 && day < today && day < DAYS_MAX; day++) {
         const bool is_old = day + LOCAL_DAYS < today;
 
-        if (!local->has[day] || (!leads && !is_old))
+        if (!local->has[day])
             continue;
         if (!has_listed)
             e = catalog_check_owner(d->bucket, &d->call, cluster_id(t->cluster))
                     ?: days_list_bucket(d, uploaded);
         has_listed = true;
         days_name(day, name);
-        if (e == 0 && leads && !uploaded->has[day])
+        if (e == 0 && !uploaded->has[day])
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
-                    ?: days_upload(d, day);
+                    ?: days_upload(d, day, takes_short);
         else if (e == 0 && is_old && uploaded->has[day])
             (void)file_remove(d->dir, name);
+        has_short |= e == -ENODATA;
+        e = e == -ENODATA ? 0 : e;
     }
     free(local);
-    return e;
+    return e == 0 && has_short ? -ENODATA : e;
 }
 
 static void uploader_main(void *arg)
 {
     static struct report_limit limit;
     struct trail *t = arg;
-    uint64_t freed_day = 0, pause_ns = NS_PER_S;
+    uint64_t pause_ns = NS_PER_S, short_ns = UINT64_MAX; /* from then on, a short day will do */
 
     while (thread_sleep_until(&t->uploader, clock_monotonic_ns() + pause_ns)) {
         const uint64_t today = atomic_load(&t->copied_day);
@@ -255,15 +258,20 @@ static void uploader_main(void *arg)
         struct cluster_tiers tiers;
         int e;
 
-        if (today == atomic_load(&t->uploaded_day) || cluster_tiers(t->cluster, &tiers) < 0 ||
-            (!tiers.leads && today == freed_day))
+        if (today == atomic_load(&t->uploaded_day) || cluster_tiers(t->cluster, &tiers) < 0)
             continue;
-        e = upload_days(t, &d, today, tiers.leads);
-        pause_ns = e < 0 && e != -ENOENT ? RETRY_NS : NS_PER_S;
-        freed_day = e == 0 ? today : freed_day;
-        if (e == 0 && tiers.leads)
+        e = upload_days(t, &d, today, tiers.leads && clock_monotonic_ns() >= short_ns);
+        /* With -ENOENT, the archiver has yet to claim the bucket. */
+        const bool waits = e == -ENOENT || e == -ENODATA;
+
+        pause_ns = e == 0 || (waits && tiers.leads) ? NS_PER_S : RETRY_NS;
+        if (e != -ENODATA || !tiers.leads)
+            short_ns = UINT64_MAX;
+        else if (short_ns == UINT64_MAX)
+            short_ns = clock_monotonic_ns() + SHORT_NS;
+        if (e == 0)
             atomic_store(&t->uploaded_day, today);
-        if (e < 0 && e != -ECANCELED && e != -ENOENT) /* the archiver has yet to claim the bucket */
+        if (e < 0 && e != -ECANCELED && !waits)
             report_every(&limit, REPORT_NS, REPORT_WARN, "audit_not_uploaded",
                          "a day of the audit trail is not in the bucket, and retention waits for "
                          "it: %s",
@@ -300,6 +308,13 @@ int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
     e = trail_list(&d, NULL, request, &page);
     if (e < 0)
         return text_fail(error, ADMIN_ERROR_BYTES, e, "%s", d.call.why);
+    if (atomic_load(&t->copy_fails))
+        json_object_set_new(
+            page, "warning",
+            json_sprintf("%s%sthis node cannot write its copy of the trail, so it lacks the newest "
+                         "entries: check its disk, or ask another node",
+                         lines_text(page, "warning"),
+                         json_object_get(page, "warning") != NULL ? "; " : ""));
     ret->bytes = json_dumpb(page, (char *)ret->data, sizeof ret->data, JSON_COMPACT);
     json_decref(page);
     return ret->bytes > 0 && ret->bytes <= sizeof ret->data ? 0 : -EMSGSIZE;

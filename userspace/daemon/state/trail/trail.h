@@ -1,6 +1,6 @@
 /*
  * trail.h - a node's audit trail: writes its notes (base/audit/notes.h) to the log, copies the
- * trail from the log to files, and on the leader uploads the finished days.
+ * trail from the log to files, and uploads the finished days.
  *
  * Lines that the log cannot take now are kept in DATA/trail/pending, which has the form of a
  * LOG_TRAIL, and are sent again.

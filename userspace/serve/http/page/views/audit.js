@@ -21,9 +21,10 @@ export function audit(view) {
   view.form([{ name: 'actor', label: 'Actor' }, { name: 'action', label: 'Action begins with', hint: 'config' },
     { name: 'result', label: 'Result', choices: ['all', 'ok', 'refused', 'failed', 'started'] }, { name: 'from', label: 'From', hint: 'yesterday' }, { name: 'to', label: 'To' }])
   view.watch(view.card(''), async () => {
-    /** @type {{ entries: AuditEntry[], next: string | null }} */
-    const { entries, next } = await view.json('/audit', { ...filter, cursor, limit: 100 })
-    return [table(entries, next ? 'This part of the trail has no such entry. Older parts may have.' : 'The trail has no such entry.', [
+    /** @type {{ entries: AuditEntry[], next: string | null, warning?: string }} */
+    const { entries, next, warning } = await view.json('/audit', { ...filter, cursor, limit: 100 })
+    const notes = warning ? [note(`Warning: ${warning}.`)] : []
+    return [...notes, table(entries, next ? 'This part of the trail has no such entry. Older parts may have.' : 'The trail has no such entry.', [
       ['Time (UTC)', e => moment(e.time), 'whole'], ['Actor', e => e.actor && link(e.actor, 'audit', { ...filter, actor: e.actor })], ['From', e => e.from],
       ['Node', e => e.node || '', 'number'], ['Action', e => e.action, 'whole'], ['Result', e => make('span', {}, badge(e.result), e.count > 1 && ` ${number(e.count)} times`)],
       ['Detail', e => (e.detail || e.message) && make('div', {}, mono(e.detail), e.message && make('div', { class: 'note' }, e.message)), 'text']]),
