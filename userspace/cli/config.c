@@ -228,6 +228,11 @@ static int set(const struct config_options *o)
     rc = cli_call(&o->common, &r, ADMIN_BODY_SETTING, sluice_v1_SettingEntry_fields, &e);
     if (rc != CLI_OK)
         return rc;
+    if (strcmp(e.key, "audit.tree") == 0 && strcmp(e.value, "off") == 0)
+        fputs("warning: if retention or a prune removes events while the tree is off, the tree "
+              "cannot "
+              "be continued, and no later checkpoint will be consistent with the earlier ones\n",
+              stderr);
     if (o->common.json)
         return cli_print_json(json_pack("{s:s, s:s, s:I}", "key", e.key, "value", e.value, "index",
                                         (json_int_t)e.index),

@@ -145,5 +145,7 @@ int pipeline_why(struct pipeline *p, const sluice_v1_WhyRequest *request,
 int manifest_of_failover(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,
                          sluice_v1_ClusterDone *done);
 int manifest_of_losses(struct pipeline *p, bool complete, sluice_v1_ClusterDone *done);
+/* Waits until this node has applied all that the leader has committed. */
+int pipeline_barrier(struct pipeline *p, char error[ADMIN_ERROR_BYTES]);
 
 #endif

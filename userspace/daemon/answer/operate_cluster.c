@@ -577,7 +577,7 @@ static int do_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *aske
 /* --- reads --------------------------------------------------------------------------------------
  */
 
-static int wait_for_barrier(struct pipeline *p, char error[ADMIN_ERROR_BYTES])
+int pipeline_barrier(struct pipeline *p, char error[ADMIN_ERROR_BYTES])
 {
     const sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_barrier_tag };
     sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
@@ -624,7 +624,7 @@ static int do_read_point(struct pipeline *p, const sluice_v1_ReadPointRequest *r
     if (self == NULL)
         return refuse(error, -ENOMEM, "no memory");
     if (request->barrier)
-        e = wait_for_barrier(p, error);
+        e = pipeline_barrier(p, error);
     cluster_status(p->cluster, &c);
     if (request->barrier)
         c.lag_ns = clock_monotonic_ns() - begun;

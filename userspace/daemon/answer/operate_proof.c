@@ -142,8 +142,8 @@ static ssize_t prove_sizes(struct pipeline *p, const struct record_source *log,
     return proof_put_hashes(proof_put_hashes(m->text, root, 2), path->hash, path->hashes) - m->text;
 }
 
-int pipeline_proof(struct pipeline *p, const sluice_v1_ProofRequest *request,
-                   struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
+static int prove(struct pipeline *p, const sluice_v1_ProofRequest *request,
+                 struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
 {
     struct committed *committed = NULL;
     struct making *m;
@@ -169,4 +169,22 @@ int pipeline_proof(struct pipeline *p, const sluice_v1_ProofRequest *request,
     committed_close(committed);
     free(m);
     return n < 0 ? (int)n : 0;
+}
+
+/* A follower may give a receipt before it has applied the event, so it catches up first. */
+int pipeline_proof(struct pipeline *p, const sluice_v1_ProofRequest *request,
+                   struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
+{
+    const int e = prove(p, request, ret, error);
+    char why[ADMIN_ERROR_BYTES];
+    struct cluster_status c;
+
+    cluster_status(p->cluster, &c);
+    if (e != -ENOENT || c.state == CLUSTER_LEADER)
+        return e;
+    if (pipeline_barrier(p, why) < 0)
+        return refuse(error, -ENODATA, "this node does not have the event, but it may lag: %.160s",
+                      why);
+    error[0] = '\0';
+    return prove(p, request, ret, error);
 }

@@ -218,7 +218,10 @@ static void tell_checkpoint(struct why *w)
 
     if (e < 0) {
         why_say(w, "checkpoint", "%s%s",
-                e == -ENOENT ? "no signed checkpoint covers it yet" : "not known: ",
+                e != -ENOENT ? "not known: "
+                : pipeline_wants_tree(w->p) == SETTINGS_PACKS_OFF
+                    ? "none, and none is signed while audit.tree is off"
+                    : "no signed checkpoint covers it yet",
                 e == -ENOENT ? "" : strerror(-e));
         why_set(w, "checkpoint", json_null());
         return;

@@ -1,0 +1,84 @@
+"""test_audit_missing.py - a node that lacks entries of the trail, or an event, says so or catches up."""
+import os
+import pathlib
+
+from archive_rig import EAGER, send
+from proof_rig import SIGNING, checkpoint, prove
+from sluice_cluster import Cluster
+from sluice_node import WORK, Node, expect, expect_equal, wait_until
+from wrong_clock import wrong_clock
+
+
+def page(node, *args):
+    return node.json("audit", "list", *args)
+
+
+def test_late_node():
+    """a node that joins after a prune warns whatever is asked, and as leader leaves the day to a node that has it"""
+    bucket, midnight = pathlib.Path(WORK, "bucket"), pathlib.Path(WORK, "midnight")
+    c = Cluster("late", 3, tls=False, peer__insecure=True, archive__url=str(bucket), **EAGER)
+    clock = wrong_clock(86400, str(midnight))
+    for m in c:
+        m.start(clock)
+    c.init()
+    c.healthy()
+    c.leader().set("gaps.wait_ms", "501")
+    first = send(c.leader(), "a", 1)
+    wait_until(lambda: all(page(m, "--action", "config")["entries"] for m in c), "the change at all nodes")
+    c.leader().insist("log", "prune", "--before", str(first), "--yes")
+    new = c.member(4)
+    new.start(clock)
+    c.leader().insist("cluster", "replace", "3", new.place, "--yes")
+    c[3].kill()
+    wait_until(lambda: "incomplete" in page(new, "--action", "config").get("warning", ""), "the warning")
+    expect(b"incomplete" in new.cli("audit", "list", "--csv", "--limit", "1").stderr, "beside a short page")
+    expect("warning" not in page(c[1]), "the first node has all")
+    c.leader().insist("cluster", "transfer", "4")
+    midnight.touch()
+    day, = wait_until(lambda: list(bucket.glob("audit/*.jsonl")), "the day")
+    expect(b"gaps.wait_ms 501" in day.read_bytes() and b"incomplete" not in day.read_bytes(), day.read_bytes())
+    wait_until(lambda: "warning" not in page(new) and page(new) == page(c[1]), "the whole trail at the new node")
+    c.stop()
+
+
+def test_copy_fails():
+    """a node that cannot write its copy of the trail warns until it can"""
+    with Node("stuck", dedupe__memory_bytes_max="16MiB") as node:
+        blocker = os.path.join(node.data, "trail", "position.new")
+        node.set("gaps.wait_ms", "501")
+        wait_until(lambda: page(node)["entries"], "the entry")
+        os.mkdir(blocker)
+        node.set("gaps.wait_ms", "502")
+        wait_until(lambda: "cannot write" in page(node).get("warning", ""), "the warning")
+        os.rmdir(blocker)
+        wait_until(lambda: "warning" not in page(node) and len(page(node)["entries"]) == 2, "both entries")
+
+
+def test_prove_at_follower():
+    """a follower proves an event right after its receipt, records that, and a node of no cluster denies nothing"""
+    c = Cluster("fresh", 3, tls=False, peer__insecure=True, **SIGNING)
+    c.start()
+    c.init()
+    c.healthy()
+    leader = c.leader()
+    follower = next(m for m in c if m is not leader)
+    leader.set("audit.reads", "on")
+    for source in "abc":
+        send(follower, source, 1)
+        prove(follower, source, 0)
+    wait_until(lambda: "audit prove c 0" in [e["detail"] for e in page(follower)["entries"]], "the read")
+    follower.cli("audit", "prove", "0", "--source", "none", code=1)
+    stranger = c.member(4)
+    stranger.start()
+    expect(b"may lag" in stranger.cli("audit", "prove", "0", "--source", "none", code=4).stderr, "no denial")
+    c.stop()
+
+
+def test_tree_off():
+    """switching the tree off warns, and `why` then promises no checkpoint"""
+    with Node("off", **SIGNING, dedupe__memory_bytes_max="16MiB") as node:
+        send(node, "a", 1)
+        checkpoint(node, 1)
+        expect(b"warning" in node.cli("config", "set", "audit.tree", "off").stderr, "the warning")
+        expect(b"audit.tree is off" in node.cli("why", "1-%d-0" % send(node, "b", 1)).stdout, "the reason")
+        expect_equal(node.cli("config", "set", "audit.tree", "on").stderr, b"", "no warning")
