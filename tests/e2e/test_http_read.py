@@ -26,7 +26,7 @@ begun_ns = time.time_ns() // 60_000_000_000 * 60_000_000_000 - HOUR_NS
 @pytest.fixture(scope="module", autouse=True)
 def shared():
     global node
-    node = Node("http", http__listen="127.0.0.1:%d" % port, http__readers_max=12)
+    node = Node("http", http__listen="127.0.0.1:%d" % port, http__readers_max=12, audit__sign_interval_s=1)
 
 
 def ask(path, status=200, method="GET", **headers):
@@ -262,17 +262,22 @@ def test_described():
             check(v, schema["items"], where)
         return None
 
+    wait_until(lambda: node.status().signed_status.size == node.status().events, "all events are signed")
+    size = node.status().signed_status.size
+    special = {"/checkpoints": {"from": 1},
+               "/audit": {"actor": "root", "action": "config set", "result": "ok", "from": "2020-01-01T00:00:00Z",
+                          "to": "2100-01-01T00:00:00Z", "cursor": get("/audit?limit=1")["next"]}}
     for path, methods in api["paths"].items():
         if "get" not in methods or path.startswith("/iceberg/"):  # see test_catalog.py
-            continue
-        if path.startswith(("/audit", "/proof/", "/consistency/", "/checkpoint", "/keys")):  # they have their own tests
             continue
         if path.startswith(("/rules/", "/trace/", "/deadletters")):  # see test_problems.py
             continue
         operation = methods["get"]
         parameters = [find(p) for p in operation["parameters"]]
         target = path.replace("{place}", examples["after"]).replace("{source}/{id}", "feed-1/t-1")
-        queries = [""] + [urlencode({p["name"]: p["schema"].get("enum", [examples.get(p["name"])])[0]})
+        target = target.replace("{old}/{new}", "1/%d" % size)
+        values = {**examples, **special.get(path, {})}
+        queries = [""] + [urlencode({p["name"]: p["schema"].get("enum", [values.get(p["name"])])[0]})
                           for p in parameters if p["in"] == "query"]
         for query in queries:
             if path == "/subscribe" and not query.startswith("to="):
