@@ -60,7 +60,7 @@ static int put_checkpoints(struct publisher *p)
     return e == -ENOENT ? 0 : e;
 }
 
-/* *done: the number of keys that the bucket has. */
+/* *done: the number of keys that the bucket has. A new one may be anywhere in the list. */
 static int put_keys(struct publisher *p, ssize_t *done)
 {
     struct signed_key *k = malloc(NOTE_KEYS_MAX * sizeof *k);
@@ -68,17 +68,18 @@ static int put_keys(struct publisher *p, ssize_t *done)
         k != NULL ? signed_keys(p->config->config->data.dir, k, NOTE_KEYS_MAX) : -ENOMEM;
     int e = n < 0 ? (int)n : 0;
 
-    while (e == 0 && *done < n) {
+    for (ssize_t i = 0; e == 0 && *done < n && i < n; i++) {
         struct bucket_object o = { .is_locked = true };
         char text[NOTE_KEY_TEXT_BYTES + 1], hex[17] = "";
 
-        text_hex_put(hex, k[*done].key.bytes, 8);
-        snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k[*done].key.node, hex);
-        note_key_put(text, &k[*done].key);
+        text_hex_put(hex, k[i].key.bytes, 8);
+        snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k[i].key.node, hex);
+        note_key_put(text, &k[i].key);
         memcpy(text + strlen(text), "\n", 2);
         e = create(p, &o, text);
-        *done += e == 0;
     }
+    if (e == 0)
+        *done = n;
     free(k);
     return e;
 }

@@ -47,6 +47,9 @@ struct signer {
     uint64_t quiet_ns; /* until then nothing is due, so an error is no problem yet */
     bool has_two_regions, has_led;
     bool signs_again;    /* a node may have joined, and cannot read `newest` in its log */
+    bool began_empty;    /* the list was, so the archive has most of it */
+    uint64_t skipped;    /* the last archived record that it has not read; 0: none */
+    uint64_t repeated;   /* this node has announced all keys again after that record */
     struct note differs; /* it does not fit the own tree; index 0: all do */
     bool is_forked;      /* that one is in the list */
 
@@ -245,6 +248,7 @@ static int enter_epoch(struct signer *s)
         return e;
     s->epoch = s->cluster.epoch;
     s->next = s->newest.index + 1;
+    s->began_empty = s->newest.index == 0;
     s->entry = (struct signed_entry){ 0 };
     s->differs = (struct note){ 0 };
     return 0;
@@ -274,14 +278,6 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
     return 0;
 }
 
-static uint64_t first_local(const struct signer *s)
-{
-    const uint64_t first = committed_first(s->committed);
-    const uint64_t local = store_base_index(s->config.store) + 1;
-
-    return first > local ? first : local;
-}
-
 static int take(struct signer *s, const struct log_record *r, const void *payload)
 {
     struct signed_key key = { .time_ns = r->time_ns };
@@ -290,11 +286,13 @@ static int take(struct signer *s, const struct log_record *r, const void *payloa
 
     if (!signed_entry_read(&entry, r, payload))
         return 0;
+    if (note_signers(&entry.note) == 0 && entry.note.time_ns != 0)
+        key.time_ns = entry.note.time_ns;
     for (unsigned i = 0; e >= 0 && i < (note_signers(&entry.note) ?: 1); i++) {
         key.key = entry.key[i];
         e = list_result(s, signed_add_key(s->dir, &key));
         s->publisher.changes += e > 0 && s->cluster.state == CLUSTER_LEADER;
-        s->signs_again |= e > 0 && s->newest.index < first_local(s);
+        s->signs_again |= e > 0 && s->newest.index < committed_first(s->committed);
     }
     return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry) : 0;
 }
@@ -307,10 +305,28 @@ static void skip_events(void *arg)
     s->next = signed_marks_next(s->config.marks, s->next);
 }
 
+/* Signing does not wait for an archive that cannot be read. Only a new follower does. A new leader
+ * may need the archive for a later record, too, to compare its checkpoint with the tree. */
+static bool skip_archive(struct signer *s, int e)
+{
+    const uint64_t base = store_base_index(s->config.store);
+
+    if (e != -EREMOTEIO || (s->began_empty ? s->cluster.state != CLUSTER_LEADER : s->next > base))
+        return false;
+    if (s->skipped == 0)
+        report_error("checkpoints_skipped",
+                     "the archive cannot be read from record %" PRIu64 " on, so this node may lack "
+                     "checkpoints and keys: see docs/checkpoints.md",
+                     s->next);
+    s->skipped = s->next > base ? s->next : base;
+    s->next = s->skipped + 1;
+    return true;
+}
+
 /* Reads up to the record `last`. Returns 1 if there is more to read. */
 static int follow(struct signer *s, uint64_t last)
 {
-    const uint64_t first = first_local(s);
+    const uint64_t first = committed_first(s->committed);
     struct log_record r = { .type = LOG_SIGNED };
     const void *payload;
     int e = 0;
@@ -329,6 +345,10 @@ static int follow(struct signer *s, uint64_t last)
             return -EAGAIN;
         e = e < 0 ? fail(s, e, "the log cannot be read: %s", tiers_strerror(e))
                   : take(s, &r, payload);
+        if (skip_archive(s, e)) {
+            s->why[0] = '\0';
+            return 1;
+        }
         s->next += e == 0;
     }
     return e;
@@ -357,6 +377,27 @@ static int renew_key(struct signer *s)
     s->key = entry.key[0];
     s->key_ns = clock_monotonic_ns() + s->interval_ns;
     return 0;
+}
+
+/* After retention, the leader announces all keys again, for new nodes and for restores. */
+static int repeat_keys(struct signer *s)
+{
+    const uint64_t first = committed_first(s->committed), last = s->log.last(s->log.arg);
+    struct signed_key *k;
+    ssize_t n;
+    int e;
+
+    if (s->newest.index == 0 || first <= s->repeated + 1)
+        return 0;
+    k = malloc(NOTE_KEYS_MAX * sizeof *k);
+    n = k != NULL ? signed_keys(s->dir, k, NOTE_KEYS_MAX) : -ENOMEM;
+    e = list_result(s, n < 0 ? (int)n : 0);
+    for (ssize_t i = 0; e == 0 && i < n; i++)
+        e = commit(s, &(struct signed_entry){ .note.time_ns = k[i].time_ns, .key = { k[i].key } });
+    free(k);
+    if (e == 0)
+        s->repeated = last;
+    return e;
 }
 
 /* A tree that begins after record 1 may only be this node's part of the cluster's tree. It is the
@@ -480,7 +521,8 @@ static int turn(struct signer *s)
         return 0;
     if (clock_monotonic_ns() >= s->key_ns || (s->key.node == 0 && s->newest.index != 0))
         e = renew_key(s);
-    return e ?: sign_second(s) ?: leads && s->key.node != 0 ? sign_first(s, &f) : 0;
+    e = e ?: sign_second(s) ?: leads && s->key.node != 0 ? sign_first(s, &f) : 0;
+    return e ?: leads ? repeat_keys(s) : 0;
 }
 
 static void show(struct signer *s)
@@ -507,6 +549,11 @@ static void show(struct signer *s)
         snprintf(t.problem, sizeof t.problem,
                  "checkpoints have had only one region's signature for %" PRIu64 " s",
                  (uint64_t)(t.single_ns / NS_PER_S));
+    else if (s->skipped != 0)
+        snprintf(t.problem, sizeof t.problem,
+                 "checkpoints and keys up to record %" PRIu64
+                 " may be missing on this node, which could not read the archive",
+                 s->skipped);
     pthread_mutex_lock(&s->thread.lock);
     s->shown = t;
     pthread_mutex_unlock(&s->thread.lock);

@@ -6,7 +6,7 @@
  *
  * A checkpoint comes with the keys of its signatures, in their order. It is in the log once with
  * the leader's signature, and once more with both. An entry that only announces a key has zeros for
- * the note, and no frontier.
+ * the note, and no frontier. If it repeats a key, the note has the time of the first announcement.
  *
  * Thread:  any.
  */

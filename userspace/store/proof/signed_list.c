@@ -195,6 +195,14 @@ int signed_cut(const char *data_dir, uint64_t index)
     return rows_close(&r, e < 0 ? e : file_sync(r.fd));
 }
 
+static int by_time(const void *left, const void *right)
+{
+    const struct signed_key *a = left, *b = right;
+
+    return a->time_ns != b->time_ns ? (a->time_ns > b->time_ns ? 1 : -1)
+                                    : a->key.node - b->key.node;
+}
+
 ssize_t signed_keys(const char *data_dir, struct signed_key *ret, size_t room)
 {
     struct rows r;
@@ -205,6 +213,7 @@ ssize_t signed_keys(const char *data_dir, struct signed_key *ret, size_t room)
 
     while (e == 0 && at < r.n && (e = rows_get(&r, at++, &row)) == 0)
         ret[n++] = row.key;
+    qsort(ret, n, sizeof *ret, by_time);
     return rows_close(&r, e) < 0 ? e : (ssize_t)n;
 }
 
@@ -222,12 +231,16 @@ int signed_has_key(const char *data_dir, const struct note_key *key)
 int signed_add_key(const char *data_dir, const struct signed_key *key)
 {
     struct rows r;
-    int e = signed_has_key(data_dir, &key->key);
+    struct row row;
+    uint64_t at = 0;
+    int e = rows_open(&r, data_dir, "keys", true);
 
-    if (e != 0)
-        return e < 0 ? e : 0;
-    e = rows_open(&r, data_dir, "keys", true);
-    return rows_close(&r, e ?: rows_put(&r, r.n, key, sizeof *key));
+    while (e == 0 && at < r.n && (e = rows_get(&r, at, &row)) == 0 &&
+           memcmp(&row.key.key, &key->key, sizeof key->key) != 0)
+        at++;
+    if (e == 0 && (at == r.n || key->time_ns < row.key.time_ns))
+        e = rows_put(&r, at, key, sizeof *key);
+    return rows_close(&r, e);
 }
 
 int signed_keys_print(FILE *out, const char *data_dir)

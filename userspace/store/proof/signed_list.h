@@ -50,6 +50,7 @@ int signed_keys_print(FILE *out, const char *data_dir);
 /* These are durable on return. The first two return 1 if they have changed the list, or 0. */
 /* Appends a checkpoint that is newer than all, or gives a known one its second signature. */
 int signed_add(const char *data_dir, const struct note *n);
+/* Appends a key, or gives a known one an earlier time. */
 int signed_add_key(const char *data_dir, const struct signed_key *key);
 /* Removes those that cover this record. */
 int signed_cut(const char *data_dir, uint64_t index);
