@@ -7,6 +7,7 @@ import ctypes
 import struct
 import zlib
 from decimal import Decimal
+from typing import NamedTuple
 
 zstd = ctypes.CDLL("libzstd.so.1")
 zstd.ZSTD_decompress.argtypes = (ctypes.c_char_p, ctypes.c_size_t, ctypes.c_char_p, ctypes.c_size_t)
