@@ -66,6 +66,7 @@ def test_cluster(s3):
     cluster = Cluster("three", tls=False, **settings(s3))
     cluster.start()
     cluster.init()
+    cluster.leader().insist("config", "set", "audit.tree", "off")  # for its tree, a new node reads all packs
     first = send(cluster.leader(), "one")
     for node in cluster:
         freed(node, first)

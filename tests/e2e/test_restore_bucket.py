@@ -155,8 +155,11 @@ def test_new_cluster():
     expect(done["bucket"]["firstLocalIndex"] > indexes[1], "the older records stay in the bucket")
     alone = Node("alone", **settings('""'))
     shutil.copytree(cluster[1].data, alone.data)
-    with without_store():
+    s3.awake.clear()
+    try:
         alone.start()
+    finally:
+        s3.awake.set()
     expect_equal(alone.cli("query", "--json").stdout.decode(), lines, "the events")
     expect("1234" in alone.cli("config", "get", "region.wait_ms").stdout.decode(), "the setting")
     expect_equal([stored(alone.port, events).duplicates for events in sent], [200] * 3, "duplicates")
