@@ -13,6 +13,7 @@ import tarfile
 import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
+import proof_rig
 import released_commands
 import released_requests
 from flow_rig import execution
@@ -281,6 +282,21 @@ def test_table(commit):
     node.cli("table", "verify")
     expect(files < set(os.listdir(data)), "a file is added")
     expect(node.json("table", "status")["writtenBytes"] < 10000, "and it is the only one that is written")
+
+
+@released("audit.tar.xz")
+def test_audit(commit):
+    """an auditor's proof holds, the tree goes on from it with the same key, and the trail is whole"""
+    home, expected = unpacked(commit, "audit")
+    old, key = os.path.join(home, "event.proof"), ("--key", os.path.join(home, "cluster.keys"))
+    node = kept_node(home, 1)
+    node.start()
+    holds(node, expected)
+    node.cli("audit", "check", old, *key)
+    node.cli("audit", "check", proof_rig.prove(node, "feed", 300), *key)
+    stored(node.port, [trade("feed", b"450")], host=node.host)
+    node.cli("audit", "consistent", old, proof_rig.prove(node, "feed", 450), *key)
+    wait_until(lambda: node.cli("audit", "list", "--json").stdout.decode() == expected["trail"], "the same trail")
 
 
 @released("archived.tar.xz")

@@ -18,6 +18,7 @@ and they have no certificates, so they do not age.
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     archived       a node with encrypted packs and stubs, its bucket, which is a directory, its backup, and their key
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
+    audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
@@ -46,6 +47,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(
 
 import archive_rig
 import flow_rig
+import proof_rig
 import released_commands
 import released_requests
 import rule_rig
@@ -355,6 +357,23 @@ def table(target: str) -> None:
     pack("table", home, expected, target)
 
 
+def audit(target: str) -> None:
+    home = os.path.join(WORK, "audit")
+    node = kept_node(home, 1, {"node.id": 1, "audit.sign_interval_s": 1})
+    node.start()
+    keep_events(node)
+    with node.stream() as s:
+        for n in range(450):
+            s.batch([trade("feed", b"%d" % n), trade("other", b"%d" % n)])
+    shutil.copy(proof_rig.prove(node, "feed", 449), os.path.join(home, "event.proof"))
+    shutil.copy(proof_rig.keys(node), os.path.join(home, "cluster.keys"))
+    node.cli("log", "prune", "--before", "250", "--yes")
+    wait_until(lambda: b"log prune" in node.cli("audit", "list").stdout, "the prune is in the trail")
+    expected = {**contents(node), "trail": node.cli("audit", "list", "--json").stdout.decode()}
+    node.stop()
+    pack("audit", home, expected, target)
+
+
 def three(target: str) -> None:
     cluster = KeptCluster("three", 3, write=True)
     cluster.start()
@@ -467,8 +486,8 @@ def make(target: str, *parts: str) -> None:
     print("written by", version)
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
-    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, table, three, regions,
-                  packed_regions, commands, cluster_commands, requests, protocol, configuration):
+    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, table, audit, three,
+                  regions, packed_regions, commands, cluster_commands, requests, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions)):
             write(target)
 
