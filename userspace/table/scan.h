@@ -16,7 +16,7 @@
 #include "table/progress.h"
 #include "table/sorter.h"
 
-/* What a step needs. */
+/* The inputs of a step. */
 struct scan_context {
     const struct record_source *log;
     struct iceberg *table;

@@ -35,7 +35,7 @@ struct table {
     sluice_v1_TableVerification verification;
 };
 
-/* What one thread needs to read the log and the table. */
+/* One thread's access to the log and the table. */
 struct access {
     struct committed *committed;
     struct record_source log;

@@ -30,7 +30,7 @@ enum mapped_kind {
     MAPPED_REFUSED,
 };
 
-/* What has become of a record. It is valid during the call of `take`. */
+/* The outcome of a record. It is valid during the call of `take`. */
 struct mapped {
     enum mapped_kind kind;
     uint64_t line;        /* as given with the record; of joined rows, with the first one */
@@ -43,7 +43,7 @@ struct mapped {
     const char *member; /* of a refusal, as in struct mapping_fault */
 };
 
-/* What the caller knows beside the records. The mapper borrows it, and the caller may change now_ns
+/* The facts that the records do not have. The mapper borrows it, and the caller may change now_ns
  * and the id at any time. */
 struct mapping_context {
     const char *source;         /* unless the mapping names one; at most 64 bytes */

@@ -41,7 +41,7 @@ struct draft {
     struct quick_json event;
 };
 
-/* What an input has said about a symbol so far. */
+/* The state of a symbol in one input. */
 struct symbol_memory {
     uint64_t hash, input;
     uint64_t snapshot_key; /* of the joined rows that came last, if they were a snapshot */

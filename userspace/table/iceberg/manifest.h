@@ -18,7 +18,7 @@
 #define ICEBERG_ROOT_BYTES           (CONFIG_BUCKET_TEXT_BYTES + 16u)
 #define ICEBERG_DAY_NS               86400000000000ull
 
-/* What all files of a table have in common. */
+/* The properties that all files of a table share. */
 struct iceberg_layout {
     char root[ICEBERG_ROOT_BYTES]; /* before a name in the bucket, this makes an absolute path */
     const char *schema, *spec;     /* JSON: the schema, and the fields of the partition spec */

@@ -11,7 +11,7 @@
 #define NAMESPACES "/v1/namespaces"
 #define ENDPOINT   " /v1/{prefix}/namespaces"
 
-/* What follows `start` in the text, or NULL. */
+/* The text after `start`, or NULL. */
 static const char *after(const char *text, const char *start)
 {
     return strncmp(text, start, strlen(start)) == 0 ? text + strlen(start) : NULL;

@@ -27,7 +27,7 @@ struct parquet_bound {
     uint8_t data[PARQUET_BOUND_BYTES];
 };
 
-/* What the file has in a column that has no children. */
+/* The statistics of a column that has no children. */
 struct parquet_column_summary {
     int32_t id;
     bool is_child;          /* of a list or a map */
@@ -57,7 +57,7 @@ int parquet_write(struct parquet *p, struct column_batch *b);
 /* Writes the footer. */
 int parquet_finish(struct parquet *p);
 
-/* What has been written so far. It is borrowed from the writer. */
+/* A summary of the file so far. It is borrowed from the writer. */
 const struct parquet_summary *parquet_summary(const struct parquet *p);
 
 #endif
