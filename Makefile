@@ -296,7 +296,7 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/run.sh build/release
 
-RELEASE ?= d02f2c5
+RELEASE ?= c889112c
 build/commit-%/build/release/sluiced:
 	@rm -rf build/commit-$* && mkdir -p build/commit-$*
 	@git archive -o build/commit-$*.tar $* && tar -xf build/commit-$*.tar -C build/commit-$* && rm build/commit-$*.tar

@@ -26,6 +26,7 @@
 #include "cluster/node/digests.h"
 #include "cluster/node/node_call.h"
 #include "cluster/node/packer.h"
+#include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
 
 #define DRAIN_NS_MAX (3 * NS_PER_S)
@@ -233,6 +234,7 @@ static int cluster_turn(struct cluster *c)
         e = node_turn(c);
         if (e >= 0) {
             done += e;
+            upgrade_turn(c);
             cluster_note_state(c);
             yield_report(c);
             cluster_pack(c);
@@ -407,6 +409,8 @@ static int cluster_open(struct cluster *c)
             return cluster_fail(c, e, "%s", error[0] != '\0' ? error : strerror(-e));
         c->environment.arg = c->peers;
     }
+    if (e == 0)
+        upgrade_open(c);
     if (e == 0 && node_waits(c))
         cluster_set_state(c, CLUSTER_WAITING);
     else if (e == 0)

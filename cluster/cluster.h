@@ -88,11 +88,10 @@ struct cluster_common {
                                       * is one region */
     /* An event with a timestamp above that is never looked up on the disk. */
     _Atomic uint64_t late_before_ns;
-    _Atomic uint16_t old_member; /* one that is not known to speak PEER_VERSION_FLOWS, or 0 */
-    _Atomic uint16_t member_without_bars;  /* the same for PEER_VERSION_BARS */
-    _Atomic uint16_t member_without_audit; /* and for PEER_VERSION_AUDIT */
-    _Atomic bool
-        takes_ranges; /* all members are known to speak PEER_VERSION_GAPS; with peering only */
+    _Atomic uint32_t old_member;           /* cluster_lacking() for PEER_VERSION_FLOWS */
+    _Atomic uint32_t member_without_gaps;  /* for PEER_VERSION_GAPS */
+    _Atomic uint32_t member_without_bars;  /* for PEER_VERSION_BARS */
+    _Atomic uint32_t member_without_audit; /* and for PEER_VERSION_AUDIT */
 };
 
 /* Between one worker and the cluster thread. Both rings hold struct block and are large enough for
@@ -481,6 +480,23 @@ void cluster_interrupt(struct cluster *c);
  * asked again, at any of them, until it returns 0; otherwise sentence says what is in the way. */
 int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned members,
                   char sentence[LOG_ERROR_BYTES]);
+
+/* Has the operator finished the upgrade that brought the formats of this version
+ * (cluster/wire/peer_frame.h)? From PEER_VERSION_FINISH on, all members read them then. Cheap; any
+ * thread. */
+bool cluster_writes(const struct cluster *c, uint16_t version);
+/* Says what keeps the cluster from writing these formats: a member that is not known to read them,
+ * CLUSTER_UNFINISHED, or 0 for nothing. -ESHUTDOWN is its error. Waits for the cluster thread. */
+int cluster_lacking(struct cluster *c, uint16_t version);
+#define CLUSTER_UNFINISHED (UINT16_MAX + 1u)
+/* The same as the beginning of a sentence. */
+struct cluster_lack {
+    char text[64];
+};
+struct cluster_lack cluster_lack(uint32_t lacking);
+/* Commits the end of the upgrade to this release. As cluster_propose_setting(). */
+int64_t cluster_finish_upgrade(struct cluster *c, const sluice_v1_Audit *audit,
+                               char sentence[LOG_ERROR_BYTES]);
 
 /* Highest index that readers may see. Cheap; any thread. */
 uint64_t cluster_commit_index(const struct cluster *c);

@@ -158,6 +158,10 @@ struct cluster {
     bool promised_here; /* by this process */
 #endif
 
+    /* raft/version.c and node/upgrade.c */
+    _Atomic uint16_t writes; /* formats up to this version may be written; it never falls */
+    uint16_t writes_saved;
+
     /* node/digests.c */
     uint64_t digests_ns;   /* when they are compared next */
     uint16_t differs_from; /* as in sluice.v1.NodeStatus */

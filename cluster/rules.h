@@ -36,8 +36,4 @@ static inline void cluster_rules_clear(struct cluster_rules *r)
 
 struct cluster;
 
-/* Returns a member that is not known to speak this version of cluster/wire/peer_frame.h; 0: there
- * is none; or -ESHUTDOWN. Waits for the cluster thread. */
-int cluster_lacking(struct cluster *c, uint16_t version);
-
 #endif

@@ -205,6 +205,8 @@ daemons() { # daemons BUILD:FILE...
     # A rolling upgrade needs another build.
     [ "$mode" = quick ] || build "$b" NEXT_VERSION all || return
   done
+  /usr/bin/python3 -B tests/e2e/releases.py # a test that needs one of them reports a failure
+  charge "building the earlier releases"
   side_by_side $(($(nproc) + 2)) "$limit_s" "$@"
 }
 

@@ -162,6 +162,7 @@ int found_take(struct cluster *c, const sluice_v1_Bootstrap *b, char sentence[LO
                    : REFUSE(sentence, -EEXIST, "node %u already belongs to another cluster",
                             c->config.node);
     c->beginning->given = begin;
+    c->beginning->version = b->version;
     c->beginning->is_given = true;
     return 0;
 }
@@ -314,6 +315,7 @@ static int found_decide(struct found *f)
     node_random(c, f->begin.cluster_id, sizeof f->begin.cluster_id);
     f->begin.time_ns = node_unix_ns(c);
     f->begin.members_count = (pb_size_t)f->members;
+    f->begin.version = PEER_VERSION_MAX;
     /* Puts the active region first, because the epoch begins in the first member's region. */
     for (unsigned i = 0; i < 2 * f->members; i++) {
         const sluice_v1_Member *m = &f->member[i % f->members];
@@ -329,6 +331,8 @@ static int found_decide(struct found *f)
         to->node = m->node;
         to->voter = active;
         voters += active;
+        if (s->peer_version < f->begin.version)
+            f->begin.version = s->peer_version;
         at++;
     }
     assert(at == f->members);

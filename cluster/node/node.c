@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "cluster/failover/failover.h"
+#include "cluster/peers/peer.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 
@@ -38,6 +39,9 @@ static struct proposal *genesis_new(struct cluster *c)
     uint8_t bytes[sluice_v1_Genesis_size];
     size_t n;
 
+    /* A new cluster begins with a finished upgrade, unless it has a node of an earlier release. */
+    if (c->beginning->version >= PEER_VERSION_MAX || peers_absent_or_older(c->peers) == 0)
+        g.version = PEER_VERSION_MAX;
     memcpy(g.cluster_id, state_log_id(&c->state), sizeof g.cluster_id);
     node_random(c, g.hash_key, sizeof g.hash_key);
     n = cluster_encode(bytes, sizeof bytes, sluice_v1_Genesis_fields, &g);

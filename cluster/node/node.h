@@ -12,6 +12,7 @@
  *   node_call_members.c   answers those to change the members
  *   node_call_recovery.c  answers those after the loss of a region
  *   node_ask.c            passes requests of this process to the node that has to answer
+ *   upgrade.c             decides whether a format may be written
  *   compare.c             the thread that compares events that came again in other bytes
  */
 #ifndef SLUICE_CLUSTER_NODE_H
@@ -69,6 +70,7 @@ struct beginning {
     uint8_t offer_id[16];           /* the cluster whose node is being asked about it */
     uint8_t offer_log_id[16];       /* the id with which that cluster's log began */
     uint64_t offer_epoch;           /* of that one */
+    uint32_t version;               /* that all nodes of `given` speak; 0: not known */
     bool is_given, is_offered, asks;
     bool has_place;  /* its membership says where it listens; grow.c */
     uint64_t sealed; /* the entry that ended a copied log; grow.c */

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "cluster/node/node_call.h"
 #include "cluster/node/node.h"
+#include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
 
 #define RETRY_NS       (50 * NS_PER_MS) /* until there is a leader again, for example */
@@ -70,30 +71,41 @@ static void on_reply(void *arg, const struct peer_answer *answered)
     ask_end(a, node_reply_decode(&a->reply, answered));
 }
 
-/* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
- * be known to support it, even if another node leads. */
-static uint16_t ask_lacks(const struct ask *a)
+/* Returns the version between nodes that brought a setting, or 0. */
+static uint16_t version_of_setting(const char *key)
 {
-    const sluice_v1_NodeRequest *r = &a->request;
+    if (strstr(key, "._other") != NULL || strncmp(key, "envelope.", 9) == 0)
+        return PEER_VERSION_FLOWS;
+    if (strncmp(key, "retention.", 10) == 0)
+        return PEER_VERSION_BEGINS;
+    if (strncmp(key, "gaps.", 5) == 0)
+        return PEER_VERSION_GAPS;
+    if (strncmp(key, "audit.", 6) == 0)
+        return PEER_VERSION_AUDIT;
+    if (strcmp(key, "log.packs") == 0)
+        return PEER_VERSION_PACKS;
+    return strncmp(key, "risk.", 5) == 0 ? PEER_VERSION_RISK : 0;
+}
 
-    assert(!a->answered);
-    if (r->which_body != sluice_v1_NodeRequest_setting_tag)
-        return 0;
-    if (strstr(r->body.setting.key, "._other") != NULL)
-        return peers_lacking(a->c->peers, PEER_VERSION_FLOWS);
-    if (strncmp(r->body.setting.key, "retention.", 10) == 0)
-        return peers_lacking(a->c->peers, PEER_VERSION_BEGINS);
-    if (strncmp(r->body.setting.key, "envelope.", 9) == 0)
-        return peers_lacking(a->c->peers, PEER_VERSION_FLOWS);
-    if (strncmp(r->body.setting.key, "gaps.", 5) == 0)
-        return peers_lacking(a->c->peers, PEER_VERSION_GAPS);
-    if (strncmp(r->body.setting.key, "audit.", 6) == 0)
-        return peers_lacking(a->c->peers, PEER_VERSION_AUDIT);
-    if (strcmp(r->body.setting.key, "log.packs") == 0)
-        return peers_lacking(a->c->peers, PEER_VERSION_PACKS);
-    return strncmp(r->body.setting.key, "risk.", 5) == 0
-               ? peers_lacking(a->c->peers, PEER_VERSION_RISK)
-               : 0;
+/* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
+ * be known to support it, even if another node leads. Nor could such a leader say why it does not
+ * finish an upgrade. Returns true if the request is refused. */
+static bool ask_refuse_early(const struct node_caller *self)
+{
+    const sluice_v1_NodeRequest *r = &self->ask->request;
+    const bool finishes = r->which_body == sluice_v1_NodeRequest_finish_tag;
+    const uint16_t version = r->which_body == sluice_v1_NodeRequest_setting_tag
+                                 ? version_of_setting(r->body.setting.key)
+                                 : 0;
+    const uint32_t lacking = finishes       ? peers_lacking(self->c->peers, PEER_VERSION_MAX)
+                             : version != 0 ? upgrade_lacking(self->c, version)
+                                            : 0;
+
+    assert(!self->ask->answered);
+    if (lacking != 0)
+        node_refuse(self, -EOPNOTSUPP, "%s: %s", cluster_lack(lacking).text,
+                    finishes ? NEEDS_ALL_NODES : "earlier releases do not know this setting");
+    return lacking != 0;
 }
 
 static void ask_run(void *arg)
@@ -108,13 +120,8 @@ static void ask_run(void *arg)
     a->next = c->asks;
     c->asks = a;
     a->reply = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
-    if (ask_lacks(a) != 0) {
-        node_refuse(
-            &self, -EOPNOTSUPP,
-            "node %u does not answer, or has an earlier release, which does not know this setting",
-            ask_lacks(a));
+    if (ask_refuse_early(&self))
         return;
-    }
     if (node == 0 && c->log != NULL)
         node = consensus_leader(c);
     if (node == 0 || node == c->config.node || c->peers == NULL) {
@@ -249,6 +256,15 @@ int64_t cluster_begins(struct cluster *c, const sluice_v1_Begins *b, char senten
     return ask_commit(c, &request, sentence);
 }
 
+int64_t cluster_finish_upgrade(struct cluster *c, const sluice_v1_Audit *audit,
+                               char sentence[LOG_ERROR_BYTES])
+{
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_finish_tag };
+
+    request.body.finish = *audit;
+    return ask_commit(c, &request, sentence);
+}
+
 /* --- this node ----------------------------------------------------------------------------------
  */
 
@@ -318,7 +334,8 @@ int cluster_beginning(struct cluster *c, sluice_v1_Begins *ret)
 
 struct lacking_asked {
     const struct cluster *c;
-    uint16_t version, node;
+    uint16_t version;
+    uint32_t node;
 };
 
 static void lacking_run(void *arg)
@@ -326,7 +343,7 @@ static void lacking_run(void *arg)
     struct lacking_asked *l = arg;
 
     assert(l->node == 0);
-    l->node = peers_lacking(l->c->peers, l->version);
+    l->node = upgrade_lacking(l->c, l->version);
 }
 
 int cluster_lacking(struct cluster *c, uint16_t version)
@@ -334,7 +351,7 @@ int cluster_lacking(struct cluster *c, uint16_t version)
     struct lacking_asked l = { c, version, 0 };
     const int e = cluster_call(c, lacking_run, &l);
 
-    return e < 0 ? e : l.node;
+    return e < 0 ? e : (int)l.node;
 }
 
 /* --- all members --------------------------------------------------------------------------------

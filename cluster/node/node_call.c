@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
@@ -149,6 +150,7 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
         memcpy(ret->cluster_id, c->state.cluster_id, sizeof ret->cluster_id);
     if (c->log == NULL)
         return;
+    ret->writes_version = c->have_genesis ? atomic_load(&c->writes) : 0;
     ret->first_index = log_first_index(c->log);
     ret->archived_first = archived_first(c);
     ret->last_index = log_last_index(c->log);
@@ -301,6 +303,23 @@ static void do_audit(const struct node_caller *to, const sluice_v1_Audit *audit)
     (void)propose(to, LOG_AUDIT, bytes, n);
 }
 
+/* A member that is away may be going back to its earlier release, so all must be there. */
+static void do_finish(const struct node_caller *to, const sluice_v1_Audit *asked)
+{
+    const uint16_t lacking = peers_absent_or_older(to->c->peers);
+    sluice_v1_Audit audit = *asked;
+
+    if (!node_leads(to))
+        return;
+    audit.finishes = PEER_VERSION_MAX;
+    if (to->c->engine->genesis.version >= PEER_VERSION_MAX)
+        node_answer(to, 0, &(sluice_v1_NodeReply){ .index = to->c->applied_index });
+    else if (lacking != 0)
+        node_refuse(to, -EOPNOTSUPP, "%s: " NEEDS_ALL_NODES, cluster_lack(lacking).text);
+    else
+        do_audit(to, &audit);
+}
+
 static bool decode_position_change(pb_istream_t *s, const pb_field_t *field, void **arg)
 {
     sluice_v1_PositionChange change;
@@ -385,7 +404,7 @@ static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n
 static void do_proof_or_trail(const struct node_caller *to, enum log_type type,
                               const uint8_t *bytes, size_t n)
 {
-    const uint16_t lacking = peers_lacking(to->c->peers, PEER_VERSION_AUDIT);
+    const uint32_t lacking = upgrade_lacking(to->c, PEER_VERSION_AUDIT);
 
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.signed_entry.bytes));
     if (!node_leads(to))
@@ -394,9 +413,9 @@ static void do_proof_or_trail(const struct node_caller *to, enum log_type type,
         node_refuse(to, -EBADMSG, "the entry is empty");
     else if (lacking != 0)
         node_refuse(to, -EOPNOTSUPP,
-                    "node %u does not answer, or has an earlier release: the first %s of a "
-                    "cluster needs all nodes, with this release",
-                    lacking, type == LOG_SIGNED ? "signed checkpoint" : "entry of the audit trail");
+                    "%s: the first %s of a cluster needs all nodes, with this release",
+                    cluster_lack(lacking).text,
+                    type == LOG_SIGNED ? "signed checkpoint" : "entry of the audit trail");
     else if (!yield_allows_routine(to->c))
         node_refuse(to, -ENOSPC, "disk full: nothing was changed");
     else
@@ -407,7 +426,7 @@ static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
 {
     uint8_t bytes[sluice_v1_Begins_size];
     const char *wrong;
-    uint16_t lacking;
+    uint32_t lacking;
     size_t n;
 
     if (!node_leads(to))
@@ -415,18 +434,17 @@ static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
     lacking =
         to->c->engine->begins_entry != 0 ? 0 : peers_lacking(to->c->peers, PEER_VERSION_BEGINS);
     if (lacking == 0 && b->archived != 0)
-        lacking = peers_lacking(to->c->peers, PEER_VERSION_PACKS);
+        lacking = upgrade_lacking(to->c, PEER_VERSION_PACKS);
     wrong = begins_check(to->c, b);
     if (wrong != NULL) {
         node_refuse(to, -EINVAL, "%s", wrong);
         return;
     }
     if (lacking != 0) {
-        node_refuse(
-            to, -EOPNOTSUPP,
-            "node %u does not answer, or has an earlier release: before anything is removed "
-            "from a log for the first time, all nodes must have this release",
-            lacking);
+        node_refuse(to, -EOPNOTSUPP,
+                    "%s: before anything is removed from a log for the first time, all nodes must "
+                    "have this release",
+                    cluster_lack(lacking).text);
         return;
     }
     n = cluster_encode(bytes, sizeof bytes, sluice_v1_Begins_fields, b);
@@ -474,6 +492,9 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         }
         e = found_take(to->c, &request->body.bootstrap, reply.sentence);
         node_answer(to, e, &reply);
+        break;
+    case sluice_v1_NodeRequest_finish_tag:
+        do_finish(to, &request->body.finish);
         break;
     case sluice_v1_NodeRequest_setting_tag:
         do_setting(to, &request->body.setting);

@@ -8,6 +8,8 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/peers/peer.h"
 
+#define NEEDS_ALL_NODES "an upgrade can only be finished while all nodes run this release"
+
 /* Reads a REPLY's body. Returns its status, or -EBADMSG if the body cannot be read. If there is
  * none, or if no answer came, ret's sentence says why. */
 int node_reply_decode(sluice_v1_NodeReply *ret, const struct peer_answer *a);

@@ -10,6 +10,7 @@
 
 #include "cluster/node/node.h"
 #include "cluster/node/node_call.h"
+#include "cluster/node/upgrade.h"
 #include "cluster/peers/peer.h"
 
 /* --- new nodes ----------------------------------------------------------------------------------
@@ -51,8 +52,8 @@ const char *node_newcomer(const struct cluster *c, uint32_t node, const char *pl
          (c->peers != NULL && peers_lacking(c->peers, PEER_VERSION_POSITIONS) == 0)))
         return older;
     /* The same holds for all that came with mappings, flows and packs, and after them. */
-    for (uint16_t version = PEER_VERSION_FLOWS; version <= PEER_VERSION_AUDIT; version++) {
-        if (s->peer_version < version && c->peers != NULL && peers_lacking(c->peers, version) == 0)
+    for (uint16_t version = PEER_VERSION_FLOWS; version <= PEER_VERSION_MAX; version++) {
+        if (s->peer_version < version && c->peers != NULL && upgrade_lacking(c, version) == 0)
             return older;
     }
     if (!node_address(place, s, address) || member_parse(address, ret) != NULL)

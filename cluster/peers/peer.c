@@ -27,13 +27,19 @@
 /* In the data directory. Its one byte is a version, and an empty one means PEER_VERSION_BEGINS. */
 #define UPGRADED_NAME "upgraded"
 
-struct handshake_self peers_self(const struct peers *p)
+/* After a finished upgrade, the cluster has no member of an earlier release. */
+static uint16_t version_of_members(const struct cluster *c)
+{
+    return cluster_writes(c, PEER_VERSION_FINISH) ? atomic_load(&c->writes) : PEER_VERSION_MIN;
+}
+
+struct handshake_self peers_self(const struct peers *p, bool for_call)
 {
     const struct cluster *c = p->c;
     struct handshake_self self = {
         .unix_s = node_unix_ns(c) / NS_PER_S,
         .node = c->config.node,
-        .version_min = PEER_VERSION_MIN,
+        .version_min = for_call ? PEER_VERSION_MIN : version_of_members(c),
         .version_max = PEER_VERSION_MAX,
     };
 
@@ -78,6 +84,8 @@ static uint16_t member_version(const struct peers *p, const struct peer_out *o)
         return PEER_VERSION_MAX;
     if (o->version != 0)
         return o->version;
+    if (cluster_writes(p->c, PEER_VERSION_FINISH))
+        return version_of_members(p->c);
     return p->upgraded == 0 && log_shows_upgrade(p->c->engine) ? PEER_VERSION_BEGINS : p->upgraded;
 }
 
@@ -87,6 +95,17 @@ uint16_t peers_lacking(const struct peers *p, uint16_t version)
     for (unsigned i = 0; p != NULL && i < PEER_OUT_MAX; i++) {
         if (member_version(p, p->out[i]) < version)
             return p->out[i]->known.node;
+    }
+    return 0;
+}
+
+uint16_t peers_absent_or_older(const struct peers *p)
+{
+    for (unsigned i = 0; p != NULL && i < PEER_OUT_MAX; i++) {
+        const struct peer_out *o = p->out[i];
+
+        if (o != NULL && o->member && (o->state != OUT_UP || o->version < PEER_VERSION_MAX))
+            return o->known.node;
     }
     return 0;
 }
@@ -142,27 +161,6 @@ static void peers_note_upgrade(struct peers *p)
         (void)!write(fd, &lowest, 1);
         close(fd);
     }
-}
-
-static void peers_tell_workers(const struct peers *p)
-{
-    const uint16_t node = peers_lacking(p, PEER_VERSION_FLOWS);
-    const uint16_t without_bars = peers_lacking(p, PEER_VERSION_BARS);
-    const uint16_t without_audit = peers_lacking(p, PEER_VERSION_AUDIT);
-    const bool takes_ranges = peers_lacking(p, PEER_VERSION_GAPS) == 0;
-    struct cluster_common *to;
-
-    if (p->c->config.links == 0)
-        return;
-    to = cluster_common(p->c->config.link);
-    if (atomic_load_explicit(&to->old_member, memory_order_relaxed) != node)
-        atomic_store_explicit(&to->old_member, node, memory_order_relaxed);
-    if (atomic_load_explicit(&to->member_without_bars, memory_order_relaxed) != without_bars)
-        atomic_store_explicit(&to->member_without_bars, without_bars, memory_order_relaxed);
-    if (atomic_load_explicit(&to->member_without_audit, memory_order_relaxed) != without_audit)
-        atomic_store_explicit(&to->member_without_audit, without_audit, memory_order_relaxed);
-    if (atomic_load_explicit(&to->takes_ranges, memory_order_relaxed) != takes_ranges)
-        atomic_store_explicit(&to->takes_ranges, takes_ranges, memory_order_relaxed);
 }
 
 /* --- who there is -------------------------------------------------------------------------------
@@ -638,7 +636,6 @@ int peers_turn(struct peers *p, uint64_t now_ns)
     }
     call_turn(p, now_ns);
     peers_note_upgrade(p);
-    peers_tell_workers(p);
     peers_tidy(p);
     return done;
 }

@@ -89,7 +89,9 @@ uint64_t peers_connected_ns(const struct peers *p, uint16_t node);
  * across restarts.
  * 0: all speak it. p may be NULL. */
 uint16_t peers_lacking(const struct peers *p, uint16_t version);
-/* The same, but only members count that this process has met. */
+/* A member that is not connected now, or has an earlier release; 0: there is none. */
+uint16_t peers_absent_or_older(const struct peers *p);
+/* As peers_lacking(), but only members count that this process has met. */
 bool peers_met_older(const struct peers *p, uint16_t version);
 
 /* The node's log was closed and opened again: its members may be others. p may be NULL. */

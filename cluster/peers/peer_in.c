@@ -4,6 +4,7 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -193,7 +194,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
 {
     _Alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
     struct cluster *c = in->p->c;
-    struct handshake_self self = peers_self(in->p);
+    struct handshake_self self;
     struct handshake_known stranger;
     struct welcome w = { .magic = HANDSHAKE_MAGIC, .node = c->config.node };
     struct refusal refusal;
@@ -208,6 +209,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
         return false;
     }
     in->node = h.node;
+    self = peers_self(in->p, sodium_is_zero(h.cluster_id, sizeof h.cluster_id));
     notes = handshake_check(&self, in_known(in, &h, &stranger), &h, &refusal);
     if (notes < 0) {
         in_refuse(in, &refusal);

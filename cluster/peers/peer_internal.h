@@ -188,7 +188,8 @@ struct peers {
     int final;         /* an error that came up in a callback */
 };
 
-struct handshake_self peers_self(const struct peers *p);
+/* A connection for a call may be to a node of any release. */
+struct handshake_self peers_self(const struct peers *p, bool for_call);
 struct peer_out *peers_out(const struct peers *p, uint16_t node); /* member or introduced */
 /* A node that we did not know of can be dialled at this address. */
 void peers_introduced(struct peers *p, const struct hello *h);

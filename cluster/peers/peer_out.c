@@ -132,7 +132,7 @@ static void out_hello(struct peer_out *o)
 {
     _Alignas(8) uint8_t frame[HANDSHAKE_FRAME_MAX];
     const struct cluster *c = o->p->c;
-    const struct handshake_self self = peers_self(o->p);
+    const struct handshake_self self = peers_self(o->p, o->call != 0);
     struct hello h = {
         .magic = HANDSHAKE_MAGIC,
         .version_min = self.version_min,
@@ -191,7 +191,7 @@ static void out_secure(struct peer_out *o)
 
 static void out_welcomed(struct peer_out *o, const struct peer_frame *f)
 {
-    struct handshake_self self = peers_self(o->p);
+    struct handshake_self self = peers_self(o->p, o->call != 0);
     struct refusal refusal;
     struct welcome w;
     const char *wrong = handshake_get_welcome(&w, f);

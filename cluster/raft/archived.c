@@ -100,7 +100,7 @@ void archived_tell(struct cluster *c, struct cluster_tiers *ret)
         return;
     ret->open = !c->repairing && !c->fenced && !c->state.copied && c->have_genesis;
     ret->base = c->config.log.base.index;
-    ret->settled = archived_settled(c);
+    ret->settled = cluster_writes(c, PEER_VERSION_PACKS) ? archived_settled(c) : 0;
     ret->archived = c->engine->begins.archived;
     ret->first_kept =
         region_keeps(c, c->engine->begins_entry) ? ret->first : c->engine->forget.archived_told;

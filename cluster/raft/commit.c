@@ -62,6 +62,7 @@ static int commit_genesis(struct cluster *c, const struct log_record *r, const v
     c->have_genesis = true;
     c->engine->genesis_index = r->index;
     cluster_take_hash_key(c, g.hash_key);
+    version_take(c);
     return 0;
 }
 
@@ -101,6 +102,10 @@ static int commit_apply(struct cluster *c, const struct log_record *r, const voi
         return consensus_changed(c, r->index, payload, r->payload_bytes);
     else if (r->type == LOG_BEGINS)
         return begins_apply(c, r, payload);
+    if (r->type != LOG_EVENTS) {
+        version_fold(&c->engine->genesis, r, payload);
+        version_take(c);
+    }
     return 0;
 }
 

@@ -23,6 +23,7 @@
  *   region.c             how far the log is durable in both regions
  *   lag.c                how far a read here may be behind, and whether the log here gets on
  *   confirmed.c          entries that this node had confirmed to a leader, and its disk has lost
+ *   version.c            up to which version the cluster may write formats
  *   yield.c              full disks: which entries get the last room, and who leads
  *
  * Thread: the node's.
@@ -214,6 +215,12 @@ void app_drop(struct cluster *c);
 /* So does what it has on disk, of all behind `last`. One that has applied no more than that is kept
  * as it is. -ENOSPC and -EDQUOT: ask again; others are final. */
 int app_roll_back(struct cluster *c, uint64_t last);
+
+/* version.c */
+void version_raise(struct cluster *c, uint32_t version);
+void version_take(struct cluster *c); /* from the state that is applied */
+/* Raises g->version if the record says so. */
+void version_fold(sluice_v1_Genesis *g, const struct log_record *r, const void *payload);
 
 /* begins.c */
 /* The log begins there from now on, or never did before (NULL). */

@@ -79,6 +79,7 @@ int checkpoint_fold(const struct cluster_app *app, struct cluster_checkpoint *k,
         m->positions_index = r->index;
         break;
     default:
+        version_fold(&m->genesis, r, payload);
         break;
     }
     if (!ok)

@@ -264,6 +264,7 @@ static int snapshot_use(struct cluster *c)
         c->engine->setting_index = m->history[m->history_count - 1].index;
     c->engine->positions_index = m->positions_index;
     begins_set(c, &m->begins, m->begins_entry);
+    version_take(c);
     return c->engine->kept.is ? 0 : c->app.load(c->app.arg, c->engine->checkpoint);
 }
 

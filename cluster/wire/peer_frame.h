@@ -33,9 +33,9 @@
 #define PEER_MAGIC       0x50434c53u /* "SLCP" */
 #define PEER_VERSION_MIN 1u
 #ifdef PLANT_NEXT_VERSION /* no bug: a build that knows one more, for rolling upgrades in tests */
-#define PEER_VERSION_MAX 11u
+#define PEER_VERSION_MAX 12u
 #else
-#define PEER_VERSION_MAX 10u
+#define PEER_VERSION_MAX 11u
 #endif
 #define PEER_VERSION_REGION    2u  /* knows REGION */
 #define PEER_VERSION_RECOVER   3u  /* knows RECOVER */
@@ -49,6 +49,9 @@
 #define PEER_VERSION_GAPS      8u  /* knows blocks with ranges, LOG_GAPS and the settings gaps.* */
 #define PEER_VERSION_BARS      9u  /* knows bars, cancels, corrections, and event_bounds.h */
 #define PEER_VERSION_AUDIT     10u /* knows LOG_SIGNED, and all else of `sluice audit` */
+#define PEER_VERSION_FINISH    11u /* release 0.4: knows `sluice cluster upgrade finish` */
+/* Formats up to this version, that of release 0.2, need no finished upgrade. */
+#define PEER_VERSION_UNASKED 5u
 
 #define PEER_HEADER_BYTES            32u
 #define PEER_ENTRIES_MAX             64u                  /* in one message */

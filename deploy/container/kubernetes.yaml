@@ -76,7 +76,7 @@ spec:
         seccompProfile: {type: Localhost, localhostProfile: sluice.json}
       containers:
         - name: sluiced
-          image: registry.example.org/sluice:0.1.0
+          image: registry.example.org/sluice:0.4.0
           command: [/bin/sh, -ec]
           args:
             - |

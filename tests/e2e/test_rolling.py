@@ -16,9 +16,10 @@ import sluice
 from archive_rig import freed
 from kept_node import read_to_end, subscribed
 from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_receipts, receipts, seeded
+from releases import earlier, has_history
 from rule_rig import ids, in_file, lines, put, reaches
 from sluice_cluster import Cluster
-from sluice_node import (BIN, ROOT, WORK, Node, Stream, client_frame, ev, expect, expect_equal, field, fields_of,
+from sluice_node import (BIN, WORK, Node, Stream, client_frame, ev, expect, expect_equal, field, fields_of,
                          free_port, places, stored, trade, wait_until, wire)
 
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
@@ -27,22 +28,8 @@ seed, _ = seeded()
 
 @pytest.fixture(scope="module", autouse=True)
 def history():
-    if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", "dd0f6d2"], capture_output=True, check=False).returncode:
+    if not has_history():
         pytest.skip("the repository's history is not here, so there is no earlier release to build")
-
-
-def earlier(commit, program="sluiced"):
-    """The binaries of a released commit."""
-    place = os.path.join(ROOT, "build", "earlier", commit)
-    binaries = os.path.join(place, "build", "release")
-    if not os.path.exists(os.path.join(binaries, program)):
-        os.makedirs(place, exist_ok=True)
-        archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=True)
-        subprocess.run(["tar", "-x", "-C", place], input=archive.stdout, check=True)
-        # Without optimisation it says the same, and compiles in less than half of the time.
-        subprocess.run(["make", "-s", "-j%d" % os.cpu_count(), "-C", place, "CFLAGS_release=-O0", "WARN=",
-                        "build/release/" + program], check=True, stdout=subprocess.DEVNULL)
-    return binaries
 
 
 def begin(cluster, commit):
@@ -180,6 +167,8 @@ def upgrade_regions(cluster, recorders):
     expect(subscribe(cluster[4]).events.events, "with all nodes of this build a subscription has a name")
     cluster[5].cli("config", "set", "risk.size", "0")
     set_rule(cluster[5], 0)
+    expect(b"upgrade is not finished" in set_greeting(cluster[5], 4).stderr, "a new key of a rule")
+    cluster[5].cli("cluster", "upgrade", "finish")
     set_greeting(cluster[5], 0)
 
 
@@ -338,7 +327,7 @@ def refuses_recent_parts(member):
     expect(said and all("node 1 does not answer, or has an earlier release" in m for m in said), said)
     said = member.cli("send", "--address", "127.0.0.1:%d" % member.port, "--generate", "1", "--types", "bar",
                       "--retry", "0", code=None).stdout
-    expect(b"sluice ledger names it" in said, said)
+    expect(b"sluice ledger says why" in said, said)
     for key, value in ("admit.bar", "drop"), ("shadow.class._bar", "0"), ("retention.days.bar", "1"):
         expect(b"node 1" in member.cli("config", "set", key, value, code=4).stderr, key)
     for key, value in ("type.bar", "65"), ("class.bar", "0"):  # a user's type, which all nodes know
@@ -422,6 +411,7 @@ def test_d02f2c5():
         expect(b"node 1" in two.cli("config", "set", "gaps.producers", "*", code=4).stderr, "gaps need all nodes")
         upgrade(cluster, recorders, one)
         first = work(cluster, 3, leader=two, other=one)
+        one.cli("cluster", "upgrade", "finish")
         set_greeting(one, 0)
         wait_until(lambda: not with_extra(two), "an event with unknown members is taken")
         wait_until(lambda: with_recent_parts(two, time.time_ns()) == {0}, "bars and longer values are taken")
@@ -429,6 +419,27 @@ def test_d02f2c5():
         check_receipts(m, recorders, first=first)
         m.ledger()
     wait_until(lambda: len({reaches(m, "lost")["deadLetters"] for m in cluster}) == 1, "all count the same letters")
+    cluster.stop()
+    for m in cluster:
+        m.verify()
+
+
+def test_c889112c():
+    """two regions go from c889112c to this build while a leader is killed, and go on signing and keeping their trail"""
+    cluster = Cluster("third", 6, second_region=4, audit__sign_interval_s=1)
+    begin(cluster, "c889112c")
+    with load(cluster, {1: 0, 3: wire.REGION, 5: 0}, events_a_turn=30) as recorders:
+        for member in reversed(list(cluster)):
+            upgrade(cluster, recorders, member)
+            expect_equal(with_recent_parts(member, member.number), {0}, "bars and longer values")
+            member.cli("config", "set", "no.such%d" % member.number, "1", code=4)
+            if member.number == 3:  # the voters are of both releases
+                kill_the_leader(cluster, recorders)
+        cluster[5].cli("cluster", "upgrade", "finish")
+    for m in cluster:
+        check_receipts(m, recorders)
+        wait_until(lambda m=m: m.cli("audit", "list").stdout.count(b"no.such") == 6, "the trail is whole")
+        expect(not {p["code"] for p in m.json("status")["problems"]} & {"proofs", "mixed_versions"}, "a problem")
     cluster.stop()
     for m in cluster:
         m.verify()
@@ -450,7 +461,10 @@ def test_gaps_are_off():
     old.stop()
     old.binaries = BIN
     old.start()
-    wait_until(lambda: not blames_old("status") and not blames_old("gaps"), "the note is gone")
+    cluster.healthy()
+    new.cli("cluster", "upgrade", "finish")
+    wait_until(lambda: all(b"not tracked" not in new.cli(c, code=None).stdout for c in ("status", "gaps")),
+               "the note is gone")
     cluster.stop()
 
 
@@ -466,6 +480,7 @@ def test_packs():
     with node:
         threads = pathlib.Path("/proc/%d/task" % node.process.pid).glob("*/comm")
         expect("sluice-pack\n" not in [t.read_text() for t in threads], "the node does not pack")
+        node.cli("cluster", "upgrade", "finish")
         node.cli("config", "set", "log.packs", "on")
         wait_until(lambda: len(list(pathlib.Path(node.data, "log").glob("0*.seg"))) == 1, "the segments are packed")
     node.configure(keys)

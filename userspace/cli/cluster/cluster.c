@@ -30,6 +30,7 @@ static const struct cluster_command {
     { { "manifest", "", 1, 1, "one file" }, cluster_manifest },
     { { "pause", "", 0, 0, "no argument" }, cluster_pause },
     { { "resume", "", 0, 0, "no argument" }, cluster_resume },
+    { { "upgrade", "", 1, 1, "the word finish" }, cluster_upgrade },
 };
 
 static const char about[] =
@@ -60,6 +61,8 @@ static const char about[] =
     "sluice cluster reconcile         offers the removed events to the log again\n"
     "sluice cluster manifest FILE     shows a statement of --manifest, and checks it with --ca\n"
     "sluice cluster pause, resume     makes all nodes refuse events, to be sent again later\n"
+    "sluice cluster upgrade finish    lets the cluster write the formats of this release, which\n"
+    "                                 all nodes must run; after that no node can go back\n"
     "\n"
     "NODE is a node's node.id, and HOST:PORT its peer.advertise or peer.listen. You can ask any\n"
     "member: it passes on what only the leader can do. You can repeat every command: finished\n"

@@ -4,7 +4,7 @@
  * cluster.c         the options, and the choice of the command
  * cluster_status.c  the output of `status` and `members`
  * cluster_region.c  the regions in `status`, and `switchover`
- * cluster_change.c  `init`, `add`, `remove`, `replace`, `transfer`
+ * cluster_change.c  `init`, `add`, `remove`, `replace`, `transfer`, `upgrade`
  * cluster_recovery.c  `failover`, `rejoin`, `orphans`, `reconcile`, `pause`, `resume`
  * cluster_manifest.c  `manifest`: the losses of a failover, signed
  */
@@ -37,6 +37,7 @@ int cluster_reconcile(const struct cluster_options *o);
 int cluster_manifest(const struct cluster_options *o);
 int cluster_pause(const struct cluster_options *o);
 int cluster_resume(const struct cluster_options *o);
+int cluster_upgrade(const struct cluster_options *o);
 
 /* Read arguments: a node's number; NODE=HOST:PORT. Return CLI_OK, or an exit code after an error
  * message. */

@@ -184,7 +184,7 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
                "%u at most)\n",
                SEND_EVENT_BYTES_MAX);
     if (t->by_reason[sluice_v1_Reason_UPGRADE_UNFINISHED])
-        puts("  (a node is not known to read such events; sluice ledger names it, and the cause)");
+        puts("  (such events wait for the end of an upgrade; sluice ledger says why)");
     if (t->degraded)
         printf("degraded    %" PRIu64 " (durable in the active region alone)\n", t->degraded);
     if (t->truncated)

@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "client/sluice.h"
 #include "daemon/answer/operate.h"
 #include "daemon/state/trail/trail.h"
 
@@ -558,6 +559,24 @@ static int do_reconcile(struct pipeline *p, const struct admin_asker *asker,
     return e;
 }
 
+static int do_finish_upgrade(struct pipeline *p, const struct admin_asker *asker,
+                             sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
+{
+    sluice_v1_Audit audit = { .time_ns = clock_unix_ns(),
+                              .command = "finish the upgrade to " SLUICE_VERSION,
+                              .result = "done" };
+    char sentence[LOG_ERROR_BYTES];
+    int64_t index;
+
+    pipeline_actor(p, asker, audit.actor, sizeof audit.actor);
+    index = cluster_finish_upgrade(p->cluster, &audit, sentence);
+    if (index < 0)
+        return refuse(error, (int)index, "%s", sentence);
+    snprintf(ret->sentence, sizeof ret->sentence,
+             "the upgrade to " SLUICE_VERSION " is finished: no node can go back");
+    return 0;
+}
+
 static int do_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,
                        const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
                        char error[ADMIN_ERROR_BYTES])
@@ -569,6 +588,8 @@ static int do_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *aske
         return do_orphans(p, ret, error);
     case sluice_v1_RecoveryRequest_Kind_RECONCILE:
         return do_reconcile(p, asker, ret, error);
+    case sluice_v1_RecoveryRequest_Kind_FINISH_UPGRADE:
+        return do_finish_upgrade(p, asker, ret, error);
     default:
         return refuse(error, -EINVAL, "no such request");
     }

@@ -276,8 +276,7 @@ static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
     if (r->has_gaps || p->multicast == NULL ||
         (node = cluster_lacking(p->cluster, PEER_VERSION_GAPS)) <= 0)
         return;
-    snprintf(note, sizeof note,
-             GAPS_OFF_NOTE ", because node %d does not answer, or has an earlier release", node);
+    snprintf(note, sizeof note, GAPS_OFF_NOTE ", because %s", cluster_lack((uint32_t)node).text);
     add_note(r, note);
 }
 
@@ -544,8 +543,8 @@ static int check_bar_setting(const struct settings_call *call, const char *key,
         return 0;
     if (node < 0)
         return node;
-    snprintf(sentence, LOG_ERROR_BYTES,
-             "node %d does not answer, or has an earlier release, which does not know bars", node);
+    snprintf(sentence, LOG_ERROR_BYTES, "%s: earlier releases do not know bars",
+             cluster_lack((uint32_t)node).text);
     return -EOPNOTSUPP;
 }
 

@@ -17,8 +17,8 @@
 /* A node of an earlier release would refuse the block. */
 static bool cluster_takes_ranges(const struct worker *w)
 {
-    return w->config->peer.listen.port == 0 ||
-           atomic_load_explicit(&cluster_common(w->link)->takes_ranges, memory_order_relaxed) ||
+    return atomic_load_explicit(&cluster_common(w->link)->member_without_gaps,
+                                memory_order_relaxed) == 0 ||
            atomic_load_explicit(&w->wc.feed_producers->log_has_ranges, memory_order_relaxed);
 }
 

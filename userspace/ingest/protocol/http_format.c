@@ -70,10 +70,8 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
     else if (n->mapping == NULL)
         snprintf(ret->error, sizeof ret->error, "this node cannot use the format %.400s", n->error);
     else
-        snprintf(ret->error, sizeof ret->error,
-                 "node %u does not answer, or has an earlier release: formats need all nodes, with "
-                 "this release",
-                 (unsigned)w->stages.old_member);
+        snprintf(ret->error, sizeof ret->error, "%s: formats need all nodes, with this release",
+                 cluster_lack(w->stages.old_member).text);
     return NULL;
 }
 

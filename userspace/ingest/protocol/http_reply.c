@@ -231,8 +231,7 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
     return at;
 }
 
-#define UPGRADE_MESSAGE                                                                            \
-    "a node of the cluster is not known to read such events; sluice ledger names it"
+#define UPGRADE_MESSAGE "such events wait for the end of an upgrade; sluice ledger says why"
 _Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES, "a reply has room for it");
 
 static const char *message_of(const struct http_ids *ids, const struct receipt *r)

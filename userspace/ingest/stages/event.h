@@ -95,8 +95,8 @@ struct stages {
     bool region_stops;            /* refuses all: the other region is out of reach for too long */
     bool region_fails;            /* events that need both regions are refused now ... */
     bool region_wanted;           /* ... and all these events need them, whatever their types */
-    uint16_t old_member;          /* a node that may not know Event.extra, or 0 */
-    uint16_t member_without_bars; /* one that may not take event_recent_part(), or 0 */
+    uint32_t old_member;          /* cluster_lacking(), for Event.extra */
+    uint32_t member_without_bars; /* the same for event_recent_part() */
     bool extra_is_checked;        /* a mapper has written the events, and has checked their JSON */
     bool history;                 /* an operator loads past events: skew.past_ms does not count */
     bool is_retry;                /* these events get DESC_RETRY */

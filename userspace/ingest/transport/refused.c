@@ -99,9 +99,8 @@ void refused_event(struct worker *w, const struct origin *from, const struct eve
     if (ev->reason == REASON(DECODE_BOUNDS) && ev->raw.bytes > bytes_max)
         snprintf(message, sizeof message, "the event " REFUSED_TOO_LONG, ev->raw.bytes, bytes_max);
     if (part != NULL && w->stages.member_without_bars != 0)
-        snprintf(message, sizeof message,
-                 "node %u does not answer, or has an earlier release, which cannot read %s",
-                 w->stages.member_without_bars, part);
+        snprintf(message, sizeof message, "%s: earlier releases cannot read %s",
+                 cluster_lack(w->stages.member_without_bars).text, part);
     if (ev->reason == REASON(SAMPLED_OUT)) /* the operator wants that, and no sender is at fault */
         return;
     refused_from(w, from,

@@ -66,6 +66,8 @@ static void describe_recovery(struct audit_note *n, const sluice_v1_RecoveryRequ
 {
     if (r->kind == sluice_v1_RecoveryRequest_Kind_RECONCILE)
         name(n, "cluster reconcile", LOG_AUDIT, "");
+    if (r->kind == sluice_v1_RecoveryRequest_Kind_FINISH_UPGRADE)
+        name(n, "cluster upgrade finish", LOG_AUDIT, "");
     if (r->kind != sluice_v1_RecoveryRequest_Kind_FAILOVER || r->dry_run)
         return;
     name(n, "cluster failover", LOG_AUDIT, "");

@@ -280,6 +280,21 @@ static void judge_log(const sluice_v1_NodeStatus *n, const struct problem_sink *
                         cluster_digest_problem(problem, n->node, n->differs_from, n->differs_at));
 }
 
+/* A follower may not have the entry yet that has finished the upgrade. */
+static void judge_upgrade(const sluice_v1_ClusterStatusResponse *s, const struct problem_sink *to)
+{
+    const sluice_v1_NodeStatus *leader = cluster_leader(s);
+    const sluice_v1_NodeStatus *n =
+        leader != NULL && leader->writes_version != 0 ? leader : &s->self;
+
+    if (n->writes_version != 0 && n->writes_version < s->self.peer_version)
+        problem_say(
+            to, PROBLEM_UPGRADE, "",
+            "the upgrade to %s is not finished, so nodes can still go back: once all run it "
+            "well, run sluice cluster upgrade finish",
+            s->self.version);
+}
+
 void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now_s,
                            const struct problem_sink *to)
 {
@@ -330,6 +345,7 @@ void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now
         if (m->status.change[0] != '\0')
             problem_say(to, PROBLEM_CHANGE, "", "under way: %s", m->status.change);
     }
+    judge_upgrade(s, to);
     judge_epochs(s, to);
     judge_voters(s, to);
     cluster_judge_regions(s, to);

@@ -63,6 +63,7 @@ static const struct kind {
     [PROBLEM_CERTIFICATE_DUE] = { INFO, "certificate_due", "cluster", "sluice cert --help" },
     [PROBLEM_CHANGE] = { INFO, "change_under_way", "cluster", "sluice cluster status" },
     [PROBLEM_VERSIONS] = { INFO, "mixed_versions", "cluster", "sluice cluster status" },
+    [PROBLEM_UPGRADE] = { INFO, "upgrade_unfinished", "cluster", "sluice cluster upgrade finish" },
     [PROBLEM_ONE_VOTER] = { INFO, "one_voter", "cluster", "sluice cluster add --help" },
     [PROBLEM_EVEN_VOTERS] = { INFO, "even_voters", "cluster", "sluice cluster status" },
     [PROBLEM_SHARED_ZONE] = { INFO, "shared_zone", "cluster", "sluice cluster status" },

@@ -53,10 +53,8 @@ static int check_set(struct asked *a)
     if (node < 0)
         return asked_refuse(a, node, "this node is being stopped");
     if (node > 0)
-        return asked_refuse(a, -EOPNOTSUPP,
-                            "node %d does not answer, or has an earlier release: formats need all "
-                            "nodes, with this release",
-                            node);
+        return asked_refuse(a, -EOPNOTSUPP, "%s: formats need all nodes, with this release",
+                            cluster_lack((uint32_t)node).text);
     e = mapping_compile(&m, r->name, r->text, strlen(r->text), error);
     if (e < 0)
         return asked_refuse(a, e, "%s", error);
@@ -66,9 +64,8 @@ static int check_set(struct asked *a)
         return asked_refuse(a, node, "this node is being stopped");
     if (node > 0)
         return asked_refuse(a, -EOPNOTSUPP,
-                            "node %d does not answer, or has an earlier release that does not know "
-                            "all keys of this mapping",
-                            node);
+                            "%s: earlier releases do not know all keys of this mapping",
+                            cluster_lack((uint32_t)node).text);
     if (!formats_have_room(&a->rules, r->name, strlen(r->text)))
         return asked_refuse(a, -ENOSPC, "a cluster has at most %u formats, with %u KiB together",
                             FORMATS_MAX, CLUSTER_FORMATS_BYTES >> 10);

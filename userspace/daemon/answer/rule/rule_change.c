@@ -22,11 +22,10 @@ static int check_members(struct asked *a, const char *name, uint16_t version, co
 
     if (node < 0)
         return asked_refuse(a, node, "this node is being stopped");
-    return node == 0 ? 0
-                     : asked_refuse(a, -EOPNOTSUPP,
-                                    "%s: node %d does not answer, or has an earlier release: "
-                                    "%s%s needs all nodes, with this release",
-                                    name, node, kind, part);
+    return node == 0
+               ? 0
+               : asked_refuse(a, -EOPNOTSUPP, "%s: %s: %s%s needs all nodes, with this release",
+                              name, cluster_lack((uint32_t)node).text, kind, part);
 }
 
 static int check_functions(struct asked *a, const struct rule_definition *d)

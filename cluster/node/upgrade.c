@@ -1,0 +1,81 @@
+/*
+ * upgrade.c - see upgrade.h.
+ */
+#include "cluster/node/upgrade.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/file.h"
+#include "cluster/peers/peer.h"
+#include "cluster/raft/consensus.h"
+
+#define FINISHED_NAME "finished"
+#define TRAIL_FOLDER  "trail" /* release 0.3 is the first that makes it, at each start */
+
+struct finished {
+    uint8_t directory_id[16];
+    uint8_t version;
+};
+_Static_assert(sizeof(struct finished) == 17 && PEER_VERSION_MAX <= UINT8_MAX, "as it is stored");
+
+/* The log has the version, too, so errors are ignored. */
+static void save(struct cluster *c)
+{
+    const int dir = open(c->config.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct finished f = { .version = (uint8_t)atomic_load(&c->writes) };
+
+    assert(f.version > c->writes_saved);
+    c->writes_saved = f.version;
+    if (dir < 0)
+        return;
+    memcpy(f.directory_id, c->state.directory_id, sizeof f.directory_id);
+    (void)file_replace(dir, FINISHED_NAME ".tmp", FINISHED_NAME, &f, sizeof f, true);
+    close(dir);
+}
+
+void upgrade_open(struct cluster *c)
+{
+    const int dir = open(c->config.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct finished f;
+
+    assert(c->writes_saved == 0);
+    version_raise(c, PEER_VERSION_UNASKED);
+    if (dir < 0)
+        return;
+    if (file_load(dir, FINISHED_NAME, &f, sizeof f) == (ssize_t)sizeof f &&
+        memcmp(f.directory_id, c->state.directory_id, sizeof f.directory_id) == 0) {
+        version_raise(c, f.version);
+        c->writes_saved = f.version;
+    } else if (faccessat(dir, TRAIL_FOLDER, F_OK, 0) == 0) {
+        version_raise(c, PEER_VERSION_AUDIT);
+    }
+    close(dir);
+    upgrade_turn(c);
+}
+
+uint32_t upgrade_lacking(const struct cluster *c, uint16_t version)
+{
+    return peers_lacking(c->peers, version) ?: cluster_writes(c, version) ? 0 : CLUSTER_UNFINISHED;
+}
+
+static void tell(_Atomic uint32_t *to, uint32_t lacking)
+{
+    if (atomic_load_explicit(to, memory_order_relaxed) != lacking)
+        atomic_store_explicit(to, lacking, memory_order_relaxed);
+}
+
+void upgrade_turn(struct cluster *c)
+{
+    struct cluster_common *to;
+
+    if (atomic_load_explicit(&c->writes, memory_order_relaxed) > c->writes_saved)
+        save(c);
+    if (c->config.links == 0)
+        return;
+    to = cluster_common(c->config.link);
+    tell(&to->old_member, upgrade_lacking(c, PEER_VERSION_FLOWS));
+    tell(&to->member_without_gaps, upgrade_lacking(c, PEER_VERSION_GAPS));
+    tell(&to->member_without_bars, upgrade_lacking(c, PEER_VERSION_BARS));
+    tell(&to->member_without_audit, upgrade_lacking(c, PEER_VERSION_AUDIT));
+}

@@ -1,0 +1,183 @@
+"""test_upgrade.py - until `sluice cluster upgrade finish`, a cluster writes nothing that keeps a node from going back.
+
+Skipped where the repository's history is missing, as the earlier releases are built from it.
+"""
+import os
+import re
+import shutil
+import time
+
+import pytest
+
+from releases import earlier, has_history
+from sluice_cluster import Cluster
+from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until, wire
+
+pytestmark = pytest.mark.skipif(not has_history(), reason="the repository's history is not here")
+
+
+def problems(node):
+    return {p["code"] for p in node.json("status")["problems"]}
+
+
+def restart(node, binaries):
+    node.stop()
+    node.binaries = binaries
+    node.start()
+
+
+def bar_reasons(node):
+    """Bars came with release 0.3."""
+    e = ev.Event(type=ev.BAR, source="bars", id=b"%d" % time.time_ns(), symbol="A", timestamp_ns=time.time_ns(),
+                 bar={"length_ns": 1})
+    with node.stream() as s:
+        return [x.reason for x in s.batch([e.SerializeToString()]).exceptions]
+
+
+def trail(node):
+    return node.cli("audit", "list").stdout
+
+
+def test_new_clusters_begin_finished():
+    """a new node and a new cluster remind of no upgrade, and finishing it again does no harm"""
+    cluster = Cluster("new", 3, tls=False)
+    cluster.start()
+    cluster.init(1)
+    cluster.healthy()
+    with Node("alone") as alone:
+        for node in alone, *cluster:
+            expect("upgrade_unfinished" not in problems(node), "a reminder")
+            node.cli("cluster", "upgrade", "finish")
+        expect(b"finish" not in alone.cli("log", "audit", alone.data).stdout, "an entry was written")
+        alone.cli("cluster", "upgrade", "start", code=2)
+    cluster.stop()
+
+
+def test_back_to_the_second_release():
+    """a node of 0.2 writes no trail, bar or pack before the upgrade is finished, and so can go back"""
+    node = Node("second", log__segment_bytes="1MiB")
+    node.binaries = earlier("d02f2c5")
+    keys = node.keys
+    with node:
+        for n in range(250):
+            stored(node.port, [trade("old", b"%d" % n)])
+    node.binaries = BIN
+    os.mkdir(bucket := os.path.join(WORK, "second-bucket"))
+    archiving = {**keys, "archive.url": bucket, "archive.local_days": 0, "archive.delay_s_max": 1}
+    node.configure(archiving)
+    for _ in range(2):  # the second start finds the folders that the first one has made
+        with node:
+            expect("upgrade_unfinished" in problems(node), "no reminder")
+            expect_equal(bar_reasons(node), [wire.UPGRADE_UNFINISHED], "a bar")
+            for key, value in ("log.packs", "on"), ("audit.tree", "on"), ("gaps.producers", "*"):
+                said = node.cli("config", "set", key, value, code=4).stderr
+                expect(b"sluice cluster upgrade finish" in said, said)
+            node.cli("config", "set", "no.such", "1", code=4)  # for the trail
+            wait_until(lambda: os.path.exists(os.path.join(node.data, "trail", "pending")), "the trail has tried")
+            stored(node.port, [trade("new", b"%d" % time.time_ns())])
+    node.configure(keys)
+    node.binaries = earlier("d02f2c5")
+    with node:
+        expect_equal(node.cli("query", "--count").stdout, b"252\n", "events")
+    node.configure(archiving)
+    node.binaries = BIN
+    with node:
+        node.cli("cluster", "upgrade", "finish")
+        expect("upgrade_unfinished" not in problems(node), "a reminder")
+        expect_equal(bar_reasons(node), [], "a bar")
+        wait_until(lambda: b"no.such" in trail(node), "the trail has the entries that waited")
+        expect(re.search(rb" ok +cluster upgrade finish", trail(node)), trail(node).decode())
+        wait_until(lambda: any(name.endswith(".stub") for name in os.listdir(node.data + "/log")), "a pack is uploaded")
+
+
+def test_third_release_keeps_its_formats():
+    """a node that began with 0.2 and has run 0.3 goes on with what that release wrote, and can go back to it"""
+    node = Node("third")
+    node.binaries = earlier("d02f2c5")
+    node.start()
+    restart(node, earlier("c889112c"))
+    restart(node, BIN)
+    expect("upgrade_unfinished" in problems(node), "no reminder")
+    expect_equal(bar_reasons(node), [], "a bar")
+    node.cli("config", "set", "no.such", "1", code=4)
+    wait_until(lambda: b"no.such" in trail(node), "the trail goes on")
+    restart(node, earlier("c889112c"))
+    expect_equal(node.cli("query", "--count").stdout, b"1\n", "events")
+    node.stop()
+
+
+def test_the_log_keeps_the_finished_upgrade():
+    """the upgrade stays finished in a checkpoint, in a base and in a restored log"""
+    node = Node("kept", log__segment_bytes="1MiB")
+    node.binaries = earlier("d02f2c5")
+    node.start()
+    restart(node, BIN)
+    node.cli("cluster", "upgrade", "finish")
+    for n in range(450):
+        stored(node.port, [trade("new", b"%d" % n)])
+    node.cli("log", "prune", "--before", "400", "--yes")
+    wait_until(lambda: os.path.exists(node.data + "/log/base"), "the entry is removed")
+    node.cli("backup", backup := os.path.join(WORK, "kept-backup"))
+    for lost in "finished", "checkpoint", ".":
+        node.stop()
+        os.remove(node.data + "/finished")
+        if lost != "finished":
+            shutil.rmtree(os.path.normpath(os.path.join(node.data, lost)))
+        if lost == ".":
+            node.cli("restore", "--from", backup, "--to", node.data)
+        node.start()
+        expect("upgrade_unfinished" not in problems(node), "a reminder without", lost)
+    node.stop()
+
+
+def test_cluster():
+    """three nodes of 0.3 are upgraded, one goes back, and after the end none can"""
+    cluster = Cluster("three", 3, tls=False)
+    one, two, three = cluster
+    for m in cluster:
+        m.binaries = earlier("c889112c")
+    cluster.start()
+    cluster.init(1)
+    cluster.healthy()
+
+    def refuses_finish(lacking):
+        for m in cluster:
+            if m.binaries == BIN and m is not lacking:
+                said = m.cli("cluster", "upgrade", "finish", code=4).stderr
+                expect(b"node %d does not answer, or has an earlier release" % lacking.number in said, said)
+
+    for m in one, two:
+        restart(m, BIN)
+    for turn, (leader, binaries) in enumerate(((three, BIN), (one, three.binaries), (one, BIN))):
+        cluster.healthy()
+        leader.insist("cluster", "transfer", str(leader.number))
+        stored(two.port, [trade("feed", b"%d" % turn)])
+        expect_equal(bar_reasons(two), [], "a bar")
+        expect_equal(problems(two) & {"mixed_versions", "upgrade_unfinished"},
+                     {"upgrade_unfinished"} | ({"mixed_versions"} if three.binaries != BIN else set()), "the status")
+        if three.binaries != BIN:
+            refuses_finish(three)
+        restart(three, binaries)
+    cluster.healthy()
+    three.kill()
+    wait_until(lambda: "node_down" in problems(one), "the leader misses the node")
+    refuses_finish(three)
+    three.start()
+    cluster.healthy()
+    two.cli("cluster", "upgrade", "finish")
+    cluster.together()
+    expect(not any("upgrade_unfinished" in problems(m) for m in cluster), "a reminder")
+
+    late = cluster.member(4)
+    late.binaries = earlier("c889112c")
+    late.start()
+    said = one.cli("cluster", "add", late.place, code=4).stderr
+    expect(b"upgrade it first" in said, said)
+    late.stop()
+    del cluster.members[4]
+    restart(three, earlier("c889112c"))
+    wait_until(lambda: b"speaks" in one.cli("cluster", "status", code=None).stdout, "the others refuse the node")
+    restart(three, BIN)
+    cluster.healthy()
+    expect_equal(three.cli("query", "--count", "--barrier").stdout, b"6\n", "events")
+    cluster.stop()
