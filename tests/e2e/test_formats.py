@@ -261,6 +261,9 @@ def test_commands():
            "a refused body")
     node.set("type.signal", "64")
     own = write("x.yaml", "fields: {type: t, body: b}")
+    dated = write("dated.yaml", "fields: {type: {value: trade}, id: n, price: p}")
+    expect(b'"symbol":"SAP"' in node.cli("format", "test", dated, "--symbol", "SAP", "--date", "2024-03-01",
+                                         "--time-zone", "UTC", text=b'{"n":1,"p":2}').stdout, "the options of test")
     expect(b'"type":"signal"' in node.cli("format", "test", own, text=b'{"t":"signal","b":"x"}').stdout, "an own type")
     expect("no format" in send("--json", "/dev/null", "--format", "nothing", code=2), "an unknown format")
 

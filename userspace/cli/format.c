@@ -302,7 +302,7 @@ static const struct format_command {
     { { "show", "", 1, 1, "the name of one format" }, format_show },
     { { "set", "", 2, 2, "a name and a file" }, format_set },
     { { "delete", "", 1, 1, "the name of one format" }, format_delete },
-    { { "test", "csv symbol date time-zone", 1, 2,
+    { { "test", "csv|symbol|date|time-zone", 1, 2,
         "a format or a mapping's file, and a body's file" },
       format_test },
 };
