@@ -1,15 +1,16 @@
 """released_commands.py - runs a script of `sluice` commands, and compares what it prints with an earlier release.
 
 A script has an exit code and the arguments in each line; `0|1` allows both. A line that begins with `until` is repeated
-until it has its exit code, and `kill` and `start` take the numbers of nodes. Words with @ stand for what differs from
-run to run: see words_of(). Of the events that `tail` has shown, @id and @quote are the places of the first and the
-last quote, and @last is that of the last one with the source `script`.
+until it has its exit code, and `kill` and `start` take the numbers of nodes. `>` saves the output in a file. Words with
+@ stand for what differs from run to run: see words_of(). Of the events that `tail` has shown, @id and @quote are the
+places of the first and the last quote, and @last is that of the last one with the source `script`.
 
 Of JSON output the shape is taken: the names of all members, and whether they are text, numbers, truth values, lists or
 objects. Of CSV the columns are taken. A later release may add members and further columns, and take away none.
 """
 import json
 import os
+import pathlib
 import shlex
 import tempfile
 
@@ -28,17 +29,27 @@ FILES = {"events.jsonl": EVENTS, "bad.jsonl": "this is no event\n", "events.csv"
          "ticks.csv": "Nr;Zeit;Kurs;Menge;Makler\n1;09:30:00.250;187,50;100;A\n2;09:30:01;187,75;5;B\n",
          "days.csv": "timestamp,symbol,price,size,remark\n13/02/2024 10:00:00,SAP,1875000,100,none\n",
          "pattern.json": '{"symbol": ["AAPL"]}', "event.json": '{"symbol": "AAPL", "price": 187.5}',
+         "mapping.yaml": "fields: {type: kind, source: {value: mapped}, id: n, symbol: s, price: p}",
+         "feed.json": '{"kind": "trade", "n": 1, "s": "A", "p": 1.50, "desk": "x"}',
+         "machine.json": '{"StartAt": "A", "States": {"A": {"Type": "Pass", "End": true}}}',
+         "bars.csv": '2024-03-01,1,3,1,2,"1,200"\n',
+         "lists.json": '{"trades": [{"symbol": "L", "price": 1, "size": 2}], "others": [{"a": 1}]}',
          "other.json": '{"symbol": "MSFT"}',
          "rules.yaml": "rules:\n- name: filed\n  pattern: {source: [none]}\n  target: {file: filed.jsonl}\n"}
 OPTIONAL = {"risk"}  # a score that is not known is left out
 
 
-def scripted_node(name):
-    """A running node with what scripts and requests expect to find."""
+def scripted_node(name, folder=""):
+    """A running node with what scripts and requests expect to find, and the keys in a release's folder."""
     out = os.path.join(WORK, name, "out")
     os.makedirs(os.path.join(out, "lost.jsonl"))  # no file can be written there
     node = Node(name, http__listen="127.0.0.1:%d" % free_port(), http__cors__origins='["https://charts.example.org"]',
                 rules__files_dir=out, log__segment_bytes="1MiB", dedupe__memory_bytes_max="16MiB")
+    if folder and os.path.exists(keys := os.path.join(folder, "keys.json")):
+        for store in "bucket", "warehouse":
+            os.mkdir(os.path.join(WORK, name, store))
+        with open(keys, encoding="utf-8") as f:
+            node.configure({**node.keys, **json.loads(f.read().replace("@dir", os.path.join(WORK, name)))})
     node.start()
     node.cli("config", "set", "type.imbalance", "64")
     return node
@@ -107,7 +118,7 @@ def words_of(node, cluster):
         with open(os.path.join(scratch, name), "w", encoding="utf-8") as f:
             f.write(text)
     words = {"@data": node.data, "@port": str(node.port), "@dir": scratch, "@socket": node.socket,
-             "@config": node.config}
+             "@config": node.config, "@bucket": node.keys.get("archive.url", "")}
     words.update({"@" + k: node.keys.get(k + ".listen", "").rpartition(":")[2] for k in ("http", "admin")})
     if cluster:
         words.update({"@place%d" % m.number: m.place for m in cluster})
@@ -117,7 +128,7 @@ def words_of(node, cluster):
 
 def values_in(text):
     """One JSON value, or one in each line."""
-    if text.startswith("{") and text.count("\n{"):
+    if text.startswith("{") and text.count("}\n{"):
         return [json.loads(row) for row in text.splitlines()]
     return [json.loads(text)] if text.strip() else []
 
@@ -137,9 +148,12 @@ def run(node, script, cluster=None):
         if line.startswith("until "):
             wait_until(lambda: node.cli(*args, code=None).returncode in codes, line)
             continue
+        saved = args.pop() if args[-2:-1] == [">"] and args.pop(-2) else None
         out = node.cli(*args, code=None)
+        if saved:
+            pathlib.Path(saved).write_bytes(out.stdout)
         text, form = out.stdout.decode(errors="replace"), None
-        if out.returncode in codes and line.endswith("--format csv"):
+        if out.returncode in codes and line.endswith(("--format csv", "--csv")):
             form = columns(text)
         elif out.returncode in codes and line.endswith(("--json", "--json-summary")):
             form = shape(values_in(text))

@@ -1,9 +1,11 @@
 """released_requests.py - sends a list of HTTP requests, and takes the form of each answer.
 
 A line has the status, the method and the target, then headers and the body of a POST, each after " | ". @now stands for
-the time in nanoseconds, @id for the place of the first event that was sent, and @event for a trade as protobuf. The
-forms are those of released_commands.py: a later release may add to them, and take nothing away.
+the time in nanoseconds, @id for the place of the first event that was sent, and @event for a trade as protobuf. A
+line that begins with `until` is repeated until it has its status. The forms are those of released_commands.py: a later
+release may add to them, and take nothing away.
 """
+import contextlib
 import gzip
 import http.client
 import json
@@ -11,7 +13,7 @@ import re
 import time
 
 from released_commands import columns, lines_of, shape
-from sluice_node import WAIT_S, trade
+from sluice_node import WAIT_S, trade, wait_until
 
 HEADERS = ("Access-Control-Allow-Origin", "Access-Control-Allow-Methods", "Access-Control-Allow-Headers", "Allow")
 
@@ -41,22 +43,29 @@ def form_of(target, kind, text):
     return readers[kind]() if kind in readers else "null"
 
 
+def ask(node, *request):
+    with contextlib.closing(http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)) as connection:
+        connection.request(*request)
+        answer = connection.getresponse()
+        return answer, answer.read().decode(errors="replace")
+
+
 def run(node, script):
     """Returns what released_commands.run() does, with statuses for exit codes."""
     done, now, place = [], str(time.time_ns()), ""
     for line in lines_of(script):
-        first, *headers = line.replace("@now", now).replace("@id", place).split(" | ")
+        first, *headers = line.removeprefix("until ").replace("@now", now).replace("@id", place).split(" | ")
         wanted, method, target = first.split()
         body = headers.pop().encode() if method == "POST" else None
         if body == b"@event":
             body = trade("web", b"protobuf")
         if "Content-Encoding: gzip" in headers:
             body = gzip.compress(body)
-        connection = http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)
-        connection.request(method, target, body, dict(header.split(": ", 1) for header in headers))
-        answer = connection.getresponse()
-        text, kind = answer.read().decode(errors="replace"), answer.getheader("Content-Type", "").partition(";")[0]
-        connection.close()
+        request = method, target, body, dict(header.split(": ", 1) for header in headers)
+        if line.startswith("until "):
+            wait_until(lambda: ask(node, *request)[0].status == int(wanted), line)
+        answer, text = ask(node, *request)
+        kind = answer.getheader("Content-Type", "").partition(";")[0]
         form = {"type": kind, "headers": {name: "header" for name in HEADERS if answer.getheader(name)},
                 "body": form_of(target, kind, text)}
         if method == "POST" and not place:

@@ -8,6 +8,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import tarfile
 
 import pytest
@@ -447,6 +448,17 @@ def test_reader(commit):
                  "the name again: [c] end\nall is acknowledged: [] end\nno pattern: [] refused\n", "its output")
 
 
+@released("program.py")
+def test_python_program(commit):
+    """a program that uses the Python package runs as it was written"""
+    node = released_commands.scripted_node("python-" + commit)
+    done = subprocess.run([sys.executable, "-B", os.path.join(RELEASED, commit, "program.py"),
+                           "127.0.0.1:%d" % node.port, "program"], capture_output=True, text=True, timeout=120,
+                          env={**os.environ, "PYTHONPATH": os.path.join(ROOT, "userspace", "python")}, check=False)
+    expect_equal(done.stdout, "2 0 1 [(2, 'INVALID')]\n0 2 1 [(2, 'INVALID')]\nTrue ID_CONFLICT\n"
+                 "AAPL 187.5 100 True {'desk': 'x'}\nAAPL 187.51 5 True {'desk': 'y'}\n", done.stderr)
+
+
 def follows(commit, name, run):
     """Runs NAME.txt, and finds in the answers all that NAME.json has."""
     with open(os.path.join(RELEASED, commit, name + ".json"), encoding="utf-8") as f:
@@ -463,7 +475,8 @@ def follows(commit, name, run):
 @released("commands.txt")
 def test_script(commit):
     """a script finds every command, option, exit code and member of JSON output that it knows"""
-    node = released_commands.with_readers(released_commands.scripted_node("script-" + commit))
+    node = released_commands.scripted_node("script-" + commit, os.path.join(RELEASED, commit))
+    released_commands.with_readers(node)
     follows(commit, "commands", lambda script: released_commands.run(node, script))
 
 
@@ -477,7 +490,8 @@ def test_cluster_script(commit):
 @released("requests.txt")
 def test_requests(commit):
     """HTTP clients find every route, parameter, status, member, column and metric that they know"""
-    node = released_commands.with_readers(released_commands.scripted_node("requests-" + commit))
+    node = released_commands.scripted_node("requests-" + commit, os.path.join(RELEASED, commit))
+    released_commands.with_readers(node)
     follows(commit, "requests", lambda script: released_requests.run(node, script))
 
 

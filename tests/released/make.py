@@ -447,7 +447,7 @@ def record(done: list[tuple[str, bool, int, Any, str]], target: str, name: str) 
 
 
 def commands(target: str) -> None:
-    node = released_commands.with_readers(released_commands.scripted_node("commands"))
+    node = released_commands.with_readers(released_commands.scripted_node("commands", target))
     record(released_commands.run(node, os.path.join(target, "commands.txt")), target, "commands")
     node.stop()
 
@@ -459,7 +459,7 @@ def cluster_commands(target: str) -> None:
 
 
 def requests(target: str) -> None:
-    node = released_commands.with_readers(released_commands.scripted_node("requests"))
+    node = released_commands.with_readers(released_commands.scripted_node("requests", target))
     record(released_requests.run(node, os.path.join(target, "requests.txt")), target, "requests")
     node.stop()
 
