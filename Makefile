@@ -191,6 +191,7 @@ $(addprefix $(OUT)/,unit/test_admin_query unit/test_admin_remote unit/test_http_
   LDFLAGS += -Wl,--wrap=query_answer
 $(OUT)/unit/test_query: LDFLAGS += -Wl,--wrap=sealed_walk_open,--wrap=sealed_read_record
 $(OUT)/fuzz/fuzz_sections: LDFLAGS += -Wl,--wrap=sealed_section
+$(OUT)/fuzz/fuzz_send: LDFLAGS += -Wl,--wrap=send_stop_begin,--wrap=send_stop_end
 
 $(OUT)/unit/%: $(OUT)/tests/unit/%.o $(TESTLIB) $(CORE)
 	@mkdir -p $(@D)
