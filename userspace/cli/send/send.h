@@ -183,6 +183,9 @@ struct send_events {
  * in any case. */
 int send_events_open(struct send_events *e, const struct send_options *o);
 void send_events_close(struct send_events *e);
+enum { SEND_MISSING_SOURCE = 1, SEND_MISSING_TIME = 2, SEND_MISSING_ID = 4 };
+/* Names the options that give these, each after "; and ". Returns ret. */
+const char *send_missing_say(const struct send_events *e, unsigned missing, char ret[512]);
 const struct lines *send_events_lines(const struct send_events *e);
 /* Returns false if the next event is not there yet, and may take long. */
 bool send_events_ready(struct send_events *e);

@@ -66,12 +66,29 @@ static int generated_next(struct send_events *e, struct send_batch *batch)
     return 1;
 }
 
+const char *send_missing_say(const struct send_events *e, unsigned missing, char ret[512])
+{
+    char *at = ret;
+
+    *at = '\0';
+    if ((missing & SEND_MISSING_SOURCE) != 0)
+        at = stpcpy(at, "; and has no source (--source NAME gives one to all that have none)");
+    if ((missing & SEND_MISSING_TIME) != 0)
+        at = stpcpy(at, "; and has no timestamp (--now gives the present to all that have none)");
+    if ((missing & SEND_MISSING_ID) != 0)
+        sprintf(at,
+                "; and has no id, so it could not be recognised if it were sent twice "
+                "(%s--allow-missing-ids sends it all the same)",
+                e->is_json ? "" : "--row-ids makes one of what the row says; ");
+    return ret;
+}
+
 /* Adds the fields from the options to an event from a file, and checks the required ones. */
 static int form_complete(struct send_events *e)
 {
     const struct send_options *o = e->options;
     sluice_v1_Event *event = &e->form.event;
-    const char *missing = NULL;
+    char text[512];
 
     if (!event->source[0] && e->source)
         strcpy(event->source, e->source);
@@ -79,20 +96,14 @@ static int form_complete(struct send_events *e)
         row_id_make(e->ids, event);
     if (event->timestamp_ns == 0 && o->now)
         event->timestamp_ns = clock_unix_ns();
-    if (!event->source[0])
-        missing = "source (--source NAME gives one to all that have none)";
-    else if (event->timestamp_ns == 0)
-        missing = "timestamp (--now gives the present to all that have none)";
-    else if (event->id.size == 0 && !o->allow_missing_ids)
-        missing = !e->is_json
-                      ? "id, so it could not be recognised if it were sent twice (--row-ids makes "
-                        "one of what the row says; --allow-missing-ids sends it all the same)"
-                      : "id, so it could not be recognised if it were sent twice "
-                        "(--allow-missing-ids sends it all the same)";
-    if (!missing)
-        return 0;
-    snprintf(e->error, sizeof(e->error), "line %ju: has no %s", (uintmax_t)e->place, missing);
-    return -EINVAL;
+    const unsigned missing = (!event->source[0] ? SEND_MISSING_SOURCE : 0) |
+                             (event->timestamp_ns == 0 ? SEND_MISSING_TIME : 0) |
+                             (event->id.size == 0 && !o->allow_missing_ids ? SEND_MISSING_ID : 0);
+
+    return missing == 0
+               ? 0
+               : text_refuse(e->error, sizeof(e->error), "line %ju: %s", (uintmax_t)e->place,
+                             send_missing_say(e, missing, text) + strlen("; and "));
 }
 
 const struct lines *send_events_lines(const struct send_events *e)

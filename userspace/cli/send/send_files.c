@@ -87,6 +87,19 @@ static int json_open(struct send_events *e)
     return 1;
 }
 
+/* The fields that every row would lack, once the header is in order. */
+static unsigned table_missing(const struct send_events *e)
+{
+    const struct send_options *o = e->options;
+    const struct csv_header *h = &e->csv.header;
+
+    if (o->recognises || !h->is_taken)
+        return 0;
+    return (o->source == NULL && !csv_header_has(h, "source") ? SEND_MISSING_SOURCE : 0) |
+           (!o->table.row_ids && !o->allow_missing_ids && !csv_header_has(h, "id") ? SEND_MISSING_ID
+                                                                                   : 0);
+}
+
 static int table_open(struct send_events *e)
 {
     const struct unpack *u = &e->unpack;
@@ -95,13 +108,15 @@ static int table_open(struct send_events *e)
     const char *foreign = rc < 0 && e->csv.row.lines.encoding == ENCODING_UTF8
                               ? foreign_by_text((const char *)u->head, u->head_end)
                               : NULL;
+    char missing[512];
 
     return rc == 0 ? 1
-                   : refuse(e, "%s",
+                   : refuse(e, "%s%s",
                             rc == -EIO             ? u->error
                             : foreign != NULL      ? foreign
                             : e->csv.error[0] != 0 ? e->csv.error
-                                                   : strerror(-rc));
+                                                   : strerror(-rc),
+                            send_missing_say(e, foreign == NULL ? table_missing(e) : 0, missing));
 }
 
 static void full_name_make(struct send_events *e)

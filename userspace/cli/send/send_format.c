@@ -99,10 +99,74 @@ struct mapping_context send_format_context(struct send_events *e)
     };
 }
 
+/* --- the options that a file needs ---------------------------------------------------------- */
+
+static int first_take(void *fault, const struct mapped *r)
+{
+    struct mapping_fault *f = fault;
+
+    if (r->kind == MAPPED_REFUSED)
+        snprintf(f->sentence, sizeof f->sentence, "%s", r->why);
+    return r->kind == MAPPED_SKIPPED ? 0 : -ECANCELED;
+}
+
+/* Returns the reason why the file or its first record is refused in this context, or "". */
+static struct mapping_fault first_try(struct send_events *e, struct mapping_context c)
+{
+    struct csv_row *row = e->is_json ? NULL : layout_rows(&e->layout);
+    struct mapping_fault fault = { "", "" };
+    size_t at = e->input.list_depth > 0 ? e->input.list_at + 1 : 0, bytes;
+    int rc;
+
+    c.is_recording = false;
+    c.number = NULL; /* it would remember what it has seen */
+    c.type_of = NULL;
+    c.take = first_take;
+    c.take_arg = &fault;
+    rc = mapper_begin(e->mapper, e->mapping, &c, &fault);
+    if (rc == 0 && row != NULL && csv_row_read(row) > 0)
+        rc = mapper_header(e->mapper, row, &fault);
+    if (rc >= 0 && row != NULL && row->cells > 0 && (rc == 0 || csv_row_read(row) > 0))
+        mapper_row(e->mapper, row, 1);
+    while (rc == 0 && e->is_json && (bytes = layout_record(&e->layout, &at)) > 0)
+        rc = mapper_object(e->mapper, e->layout.text + at - bytes, bytes, NULL, 1);
+    return fault;
+}
+
+/* A mapper stops at the first fact that it lacks. So each option is left out in turn, with stand-ins
+ * for the others. Returns how many are needed, and writes their sentences to e->error. */
+static unsigned needs_find(struct send_events *e)
+{
+    static const char *const names[] = { "--symbol", "--date ", "--time-zone", "--bar-length" };
+    static const char *const stand_ins[] = { "A", "2000-01-03", "UTC", "1d" };
+    const struct mapping_context given = send_format_context(e);
+    unsigned needs = 0;
+
+    if (first_try(e, given).sentence[0] == '\0')
+        return 0;
+    for (size_t i = 0, used = 0; i < sizeof names / sizeof *names; i++) {
+        struct mapping_context c = given;
+        const char **facts[] = { &c.symbol, &c.date, &c.zone, &c.bar_length };
+
+        for (size_t j = 0; j < sizeof names / sizeof *names; j++)
+            *facts[j] = *facts[j] == NULL && j != i ? stand_ins[j] : *facts[j];
+        const struct mapping_fault fault = first_try(e, c);
+
+        if (*facts[i] == NULL && strstr(fault.sentence, names[i]) != NULL)
+            used += (size_t)snprintf(e->error + used, sizeof e->error - used, "%s%s",
+                                     needs++ > 0 ? "; and " : "", fault.sentence);
+    }
+    return needs;
+}
+
+/* --- reading -------------------------------------------------------------------------------- */
+
 int send_format_open(struct send_events *e)
 {
     const struct send_options *o = e->options;
 
+    if (o->recognises && needs_find(e) > 1)
+        return -EINVAL;
     if (e->is_json)
         e->input.object_bytes_max = mapping_object_bytes_max(e->mapping);
     else if (!o->recognises)

@@ -48,7 +48,7 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes)
     fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
     text_plain_print(stderr, source, bytes);
     fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s\n", given,
-            !e->is_json ? "; --map COLUMN=- leaves the source column out" : "");
+            !e->is_json && !e->mapped ? "; --map COLUMN=- leaves the source column out" : "");
 }
 
 void send_notices_say(struct send_events *e)

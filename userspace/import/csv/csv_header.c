@@ -521,7 +521,8 @@ static int maps_check(struct csv_row *row, const struct table_options *o)
 
 /* The row was refused as a header, and its error says why. A title, notes or names of groups may
  * stand above the header: then one of the next rows names more columns, and the error says that. */
-static int below_look(struct csv_row *row, const struct table_options *o, unsigned known)
+static int below_look(struct csv_header *h, struct csv_row *row, const struct table_options *o,
+                      unsigned known)
 {
     uint64_t line = row->line_number;
     char *error = strdup(row->error);
@@ -540,6 +541,7 @@ static int below_look(struct csv_row *row, const struct table_options *o, unsign
             unsigned long long header = row->line_number;
 
             free(error);
+            h->is_taken = false;
             row->line_number = line;
             return csv_row_fail(row,
                                 ": is no header; line %llu seems to be it. Leave out what is "
@@ -620,6 +622,28 @@ static void columns_order(struct csv_header *h)
         }
 }
 
+/* Adds the options that the table needs to the error, of which rc says whether there is one. */
+static int needs_say(const struct csv_header *h, struct csv_row *row, const struct table_options *o,
+                     int rc)
+{
+    const char *const needs[] = {
+        h->has_day && !o->time_zone
+            ? "a column of days also needs --time-zone: the place of its clocks"
+            : NULL,
+        !h->has_type && !o->type ? "no column \"type\"; --type trade says what all rows are" : NULL
+    };
+
+    for (size_t i = 0; i < sizeof needs / sizeof *needs; i++) {
+        const size_t used = rc < 0 ? strlen(row->error) : 0;
+
+        if (needs[i] != NULL && rc < 0)
+            snprintf(row->error + used, row->error_bytes_max - used, "; and %s", needs[i]);
+        else if (needs[i] != NULL)
+            rc = csv_row_fail(row, ": %s", needs[i]);
+    }
+    return rc;
+}
+
 static int columns_take(struct csv_header *h, struct csv_row *row, const struct table_options *o)
 {
     bool refused[CSV_COLUMNS_MAX] = { false }, any = false;
@@ -642,17 +666,12 @@ static int columns_take(struct csv_header *h, struct csv_row *row, const struct 
             h->cells_min = i + 1;
     }
     h->cells = row->cells;
-    if (any && rc >= 0)
-        rc = refused_say(row, refused);
     if (rc < 0)
-        return rc == -EINVAL ? below_look(row, o, known) : rc;
+        return rc == -EINVAL ? below_look(h, row, o, known) : rc;
     columns_order(h);
-    if (h->has_day && !o->time_zone)
-        return csv_row_fail(row, ": a column of days also needs --time-zone: the place of its "
-                                 "clocks");
-    if (!h->has_type && !o->type)
-        return csv_row_fail(row, ": no column \"type\"; --type trade says what all rows are");
-    return 0;
+    h->is_taken = true;
+    rc = needs_say(h, row, o, any ? refused_say(row, refused) : 0);
+    return any ? below_look(h, row, o, known) : rc;
 }
 
 int csv_header_read(struct csv_header *h, struct csv_row *row, const struct table_options *o)

@@ -55,6 +55,7 @@ struct csv_header {
     unsigned columns;
     unsigned cells, cells_min; /* of a row; behind the last name nothing has to be */
     bool has_type, has_day;
+    bool is_taken;     /* all columns were looked at, also if some are refused */
     bool has_bars;     /* else columns such as `volume` are no fields */
     bool is_export;    /* Sluice has written the table: event/rows.h */
     int verbatim_cell; /* of an export: says that no text of the row has a guard; -1: none */

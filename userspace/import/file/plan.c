@@ -39,8 +39,9 @@ __attribute__((format(printf, 2, 3))) static void need(struct plan *p, const cha
 static bool is_field(const char *name, const char *field)
 {
     const char *own = name != NULL ? csv_name_field(name) : NULL;
+    const char *other = own != NULL ? csv_name_field(field) : NULL;
 
-    return own != NULL && strcmp(own, csv_name_field(field)) == 0;
+    return other != NULL && strcmp(own, other) == 0;
 }
 
 const struct survey_column *plan_column(const struct plan *p, const char *field)
@@ -119,15 +120,31 @@ static void field_assign(struct plan *p, const char *field)
     if (i < 0 || csv_name_field(field) == NULL)
         return;
     p->field[i] = field;
-    if (equal >= 0)
+    if (equal >= 0 && strcmp(p->survey.column[i].name, p->survey.column[equal].name) == 0)
+        need(p, "two columns are called \"%s\": --columns A,B,... gives all columns other names",
+             p->survey.column[i].name);
+    else if (equal >= 0)
         need(p, "\"%s\" and \"%s\" may both be the %s: --map COLUMN=%s says which",
              p->survey.column[i].name, p->survey.column[equal].name, field, field);
+}
+
+/* A time that is a date alone is a day, and then needs no zone. But with a zone, 2024-01-02 is a
+ * time by itself, and beside a day, eight digits may count from midnight. */
+static const char *field_of_map(const struct plan *p, const struct survey_column *c,
+                                const char *field)
+{
+    const struct table_options *o = &p->options;
+    const bool is_time =
+        c->looks == NUMBER_NONE ? o->time_zone != NULL : o->has_time_unit || o->date;
+
+    return is_field(field, "timestamp") && (c->first_kinds & SURVEY_DAY) != 0 && !is_time ? "day"
+                                                                                          : field;
 }
 
 static void maps_take(struct plan *p)
 {
     for (unsigned m = 0; m < p->options.maps; m++) {
-        const struct table_map *map = &p->options.map[m];
+        struct table_map *map = &p->options.map[m];
         char name[SURVEY_NAME_BYTES];
         int found = -1;
 
@@ -139,8 +156,10 @@ static void maps_take(struct plan *p)
         }
         if (found < 0)
             need(p, "there is no column \"%s\", which --map names", name);
-        else
-            p->field[found] = map->field;
+        if (strcmp(map->field, PLAN_LEFT_OUT) != 0 && csv_name_field(map->field) == NULL)
+            need(p, "\"%.60s\", which --map names, is no field of an event", map->field);
+        else if (found >= 0)
+            p->field[found] = map->field = field_of_map(p, &p->survey.column[found], map->field);
     }
 }
 

@@ -69,7 +69,8 @@ cases:
         fields:
           symbol: { from: $.stream, extract: "{symbol}@*", upper: true }
           id: { digest: [$.stream, lastUpdateId] }
-      - when: { $file.symbol: { exists: true } }
+      - fields:
+          symbol: [s, $file.symbol]
 
   - when: { e: [bookTicker, ""], u: { exists: true }, B: { exists: true } }
     fields:

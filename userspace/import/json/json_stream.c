@@ -65,7 +65,9 @@ static int wrapper_end(struct read_json *r)
                             "more follows the object whose list was read; send each "
                             "such object as a file of its own");
             if (last == '[' && (c == '{' || c == '[') && !r->lines.in.has_other_lists)
-                return fail(r, -EILSEQ, "the object has another list; --list NAME sends that one");
+                return fail(r, -EILSEQ,
+                            "the object has another list: --list with the name of the first one "
+                            "passes it over, and `jq -c '.NAME[]' FILE | sluice send -` sends it");
             in_text = c == '"';
             depth += (unsigned)((c == '{' || c == '[') - (c == '}' || c == ']'));
             last = c;

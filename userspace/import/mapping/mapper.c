@@ -75,11 +75,13 @@ void mapper_give_fault(struct mapper *x, uint64_t line)
 
 /* --- an input --------------------------------------------------------------------------------- */
 
-/* Gives each $file.NAME its text. Returns the name of one that is needed and has none, or NULL. */
-static const char *file_parts_find(struct mapper *x)
+enum { LACKS_SYMBOL = 1, LACKS_DATE = 2 };
+
+/* Gives each $file.NAME its text. Returns those that are needed and have none. */
+static unsigned file_parts_find(struct mapper *x)
 {
     const struct mapping *m = x->mapping;
-    const char *lacking = NULL;
+    unsigned lacking = 0;
 
     for (const struct mapping_path *p = m->path; m->slots > 0 && p < &m->path[m->paths]; p++) {
         const char *name = p->base == BASE_FILE ? p->text + strlen("$file.") : NULL;
@@ -101,7 +103,7 @@ static const char *file_parts_find(struct mapper *x)
             part.bytes = 0;
         x->file_part[p->slot].value = (struct value){ VALUE_TEXT, part.bytes, part.at };
         if (part.bytes == 0 && (is_symbol ? m->needs_symbol : is_date && m->needs_date))
-            lacking = name;
+            lacking |= is_symbol ? LACKS_SYMBOL : LACKS_DATE;
     }
     return lacking;
 }
@@ -122,10 +124,6 @@ static int options_take(struct mapper *x)
          local_day_read(DATE_ORDER_UNSAID, c->date, LOCAL_DATE_BYTES, &day, &unsaid) !=
              LOCAL_DATE_BYTES))
         return mapper_refuse(x, "", "--date is a day such as 2026-12-21");
-    if (c->zone == NULL && x->mapping->needs_zone)
-        return mapper_refuse(x, "",
-                             "the times of this format have no zone; --time-zone says which it is "
-                             "(UTC, Europe/Athens, +02:00, ...)");
     if (c->zone == NULL || (x->zone != NULL && strcmp(x->zone_name, c->zone) == 0))
         return 0;
     zone_close(x->zone);
@@ -135,8 +133,29 @@ static int options_take(struct mapper *x)
                                                   : mapper_refuse(x, "", "--time-zone: %s", why);
 }
 
-static const char *input_begin(struct mapper *x, const struct mapping *m,
-                               const struct mapping_context *c)
+/* Names all of them in one sentence. */
+static int lacking_refuse(struct mapper *x, unsigned lacking)
+{
+    static const char *const options[] = { "", "--symbol has", "--date has",
+                                           "--symbol and --date have" };
+    static const char *const facts[] = { "", "symbol", "date", "symbol and date" };
+    const struct mapping *m = x->mapping;
+    const char *zone = x->context->zone == NULL && m->needs_zone
+                           ? "; and the times of this format have no zone; --time-zone says which "
+                             "it is (UTC, Europe/Athens, +02:00, ...)"
+                           : "";
+
+    if (lacking == 0)
+        return *zone == '\0' ? 0 : mapper_refuse(x, "", "%s", zone + strlen("; and "));
+    if (x->context->file != NULL && m->file.at != m->file.end)
+        return mapper_refuse(x, "", "the file's name is not like %s, so %s to give the %s%s",
+                             m->file.at->written.at, options[lacking], facts[lacking], zone);
+    return mapper_refuse(x, "", "the records have no %s, so %s to give it%s", facts[lacking],
+                         options[lacking], zone);
+}
+
+static unsigned input_begin(struct mapper *x, const struct mapping *m,
+                            const struct mapping_context *c)
 {
     x->mapping = m;
     x->context = c;
@@ -154,16 +173,12 @@ static const char *input_begin(struct mapper *x, const struct mapping *m,
 int mapper_begin(struct mapper *x, const struct mapping *m, const struct mapping_context *c,
                  struct mapping_fault *fault)
 {
-    const char *lacking = input_begin(x, m, c);
+    const unsigned lacking = input_begin(x, m, c);
     int e = options_take(x);
 
     assert(x->source.bytes <= quick_text_bytes_max[SOURCE]);
-    if (e == 0 && lacking != NULL && c->file != NULL && m->file.at != m->file.end)
-        e = mapper_refuse(x, "", "the file's name is not like %s, so --%s has to give the %s",
-                          m->file.at->written.at, lacking, lacking);
-    else if (e == 0 && lacking != NULL)
-        e = mapper_refuse(x, "", "the records have no %s, so --%s has to give it", lacking,
-                          lacking);
+    if (e == 0)
+        e = lacking_refuse(x, lacking);
     if (e == 0 && m->has_content_ids)
         e = mapper_equal_events_begin(x);
     if (e < 0)

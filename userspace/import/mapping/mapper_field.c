@@ -229,6 +229,13 @@ __attribute__((noinline)) static int unchanged_take(struct mapper *x, const stru
     return rc;
 }
 
+/* A ready format ends with $file.symbol where only some of a vendor's records have a symbol. */
+static bool asks_for_symbol(const struct mapper *x, const struct mapping_field *f)
+{
+    return x->mapping->recognise != NULL && !f->optional && f->from.at != f->from.end &&
+           strcmp(f->from.end[-1].text, "$file.symbol") == 0;
+}
+
 /* Each field of each event passes here. */
 __attribute__((always_inline)) static inline int field_take(struct mapper *x,
                                                             const struct json_node *record,
@@ -258,6 +265,8 @@ __attribute__((always_inline)) static inline int field_take(struct mapper *x,
     }
     if (rc == 0 && f->fallback.bytes > 0)
         rc = mapper_value_set(x, f, f->name, f->fallback, level);
+    if (rc == 0 && f->member == SYMBOL && asks_for_symbol(x, f))
+        return mapper_refuse(x, "", "the record has no symbol, so --symbol has to give it");
     if (rc == 0 && (level != NULL ? f->member != ORDERS && !f->may_lack
                                   : mapping_field_is_required(f, x->draft->event.seen)))
         return mapper_refuse(x, member, "is missing, and the event needs it for its %s%s", f->name,
