@@ -73,16 +73,16 @@ static int wrong_unit(struct form *f, const struct form_field *field, const char
         if (ns >= YEAR_1980_NS && ns < YEAR_2100_NS)
             unit = units[i].name;
     }
-    return form_fail(
-        f,
-        "%s: %.*s would be %s in seconds, %s in milliseconds, %s in microseconds and "
-        "%s in nanoseconds. It was read in %s; %s%s%s. (How old and how new events "
-        "may be is set by skew.past_ms and skew.future_ms)",
-        field->name, SHOWN(text, bytes), date[FORM_TIME_S], date[FORM_TIME_MS], date[FORM_TIME_US],
-        date[FORM_TIME_NS], units[f->time_unit].words, unit ? "--time-unit " : "a date",
-        unit ? unit : "",
-        unit ? " reads it in another unit"
-             : " is written as 2026-12-21T10:00:00Z, and a table with times of day needs --date");
+    return form_fail(f,
+                     "%s: %.*s would be %s in seconds, %s in milliseconds, %s in microseconds and "
+                     "%s in nanoseconds. It was read in %s; %s%s%s. (How old and how new events "
+                     "may be is set by skew.past_ms and skew.future_ms)",
+                     field->name, SHOWN(text, bytes), date[FORM_TIME_S], date[FORM_TIME_MS],
+                     date[FORM_TIME_US], date[FORM_TIME_NS], units[f->time_unit].words,
+                     unit ? "--time-unit " : "a date", unit ? unit : "",
+                     unit ? " reads it in another unit"
+                          : " is written as 2026-12-21T10:00:00Z, and a table with times of day "
+                            "needs --date and --time-zone");
 }
 
 static int not_a_time(struct form *f, const struct form_field *field, const char *text,

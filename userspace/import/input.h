@@ -12,6 +12,8 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+struct csv_wide;
+
 struct input {
     FILE *file; /* only its descriptor is read, if it has one; NULL: the two functions */
     /* Returns the bytes that are there, and waits only if there are none. 0 is the end. */
@@ -20,10 +22,11 @@ struct input {
     void *arg;
     bool is_whole; /* with the functions: it ends where its writer ended, as a pipe may not */
 
-    char separator;         /* of a table; 0: the reader finds it */
-    uint32_t title_lines;   /* stand above the table, or above the JSON */
-    uint32_t units_line;    /* the number of a line with units, which is no row; or 0 */
-    bool has_end_separator; /* one more ends each row */
+    char separator;              /* of a table; 0: the reader finds it */
+    uint32_t title_lines;        /* stand above the table, or above the JSON */
+    uint32_t units_line;         /* the number of a line with units, which is no row; or 0 */
+    bool has_end_separator;      /* one more ends each row */
+    const struct csv_wide *wide; /* its columns for each ticker, or NULL */
     /* Says that a line is no row of the table. May be NULL. */
     bool (*is_skipped)(void *arg, const char *line, size_t bytes);
     void *skip_arg;

@@ -7,6 +7,7 @@
  * send_recognise.c finds out what a file has
  * send_events.c   reads events from JSON, CSV or the generator
  * send_format.c   reads them by a mapping
+ * send_futures.c  keeps a vendor's futures apart from its spot market
  * send_dry_run.c  shows how a file is understood
  * send_resume.c   notes how far each file is done, for a second start
  * send_rejects.c  keeps the rows that were left out
@@ -49,6 +50,7 @@
 #define SEND_BATCH_BYTES_FULL 36864u /* an event of usual size still fits after so many */
 #define SEND_EVENT_BYTES_MAX  60000u /* no node takes more, whatever event.bytes_max is */
 #define SEND_SOURCE           "file" /* of events for which nobody names one */
+#define SEND_FUTURES_SUFFIX   "_PERP"
 #define SEND_REASONS          128u
 #define SEND_ID_BYTES_MAX     64u
 
@@ -71,6 +73,9 @@ enum send_from {
     SEND_FROM_GENERATOR,
     SEND_FROM_FILES
 };
+
+/* Of a vendor who has the same symbols for spot and futures. */
+enum send_market { SEND_MARKET_PLAIN, SEND_MARKET_FUTURES, SEND_MARKET_UNKNOWN };
 
 struct send_options {
     enum send_from from;
@@ -109,9 +114,10 @@ struct send_options {
 struct send_totals {
     uint64_t events, batches, bytes; /* passed to the client or the socket */
     uint64_t answered, accepted, duplicates, refused, unanswered, unsent;
-    uint64_t truncated;   /* UDP receipts that only had counts */
-    uint64_t unconfirmed; /* stored, but the other region has not confirmed them as was wanted */
-    uint64_t degraded;    /* of accepted and duplicates: not durable in the other region */
+    uint64_t truncated;      /* UDP receipts that only had counts */
+    uint64_t unconfirmed;    /* stored, but the other region has not confirmed them as was wanted */
+    uint64_t degraded;       /* of accepted and duplicates: not durable in the other region */
+    uint64_t read_otherwise; /* of duplicates: stored as release 0.3 read them */
     uint64_t lines_bad;
     uint64_t scaled;     /* stored with whole numbers beside a scale; over UDP: sent */
     uint64_t lost_place; /* place of the first event that has to be sent again; UINT64_MAX: none */
@@ -127,6 +133,7 @@ struct send_batch {
     uint8_t id_bytes[SEND_BATCH_EVENTS_MAX];
     uint8_t id[SEND_BATCH_EVENTS_MAX][SEND_ID_BYTES_MAX];
     bool scaled[SEND_BATCH_EVENTS_MAX]; /* form.scaled */
+    bool keeps_old_ids;                 /* as in struct send_events */
     uint64_t due_ns;                    /* monotonic: when it should be sent */
     uint64_t place;                     /* of its first event */
     uint64_t ordinal;                   /* how many events of its file come before it */
@@ -151,6 +158,10 @@ struct send_events {
     char name[PATH_MAX + UNPACK_NAME_BYTES];
     char full_name[PATH_MAX + UNPACK_NAME_BYTES]; /* with all folders, which may name a symbol */
     bool is_open, is_json, is_planned;
+    enum send_market market;
+    /* Its events have more than release 0.3 read, and the digests that it gave them as ids. So a
+     * stored event with the same id and other contents is the same row. */
+    bool keeps_old_ids;
     struct input input;
     struct layout layout;
     struct plan *plan;
@@ -208,6 +219,12 @@ int send_member_next(struct send_events *e);
 /* Sets is_json, input, plan, mapping and kind. Returns 1, 0 if it is empty, or an error. */
 int send_recognise(struct send_events *e);
 
+/* --- send_futures.c --- */
+/* For a member that is recognised. */
+enum send_market send_market_find(const struct send_events *e);
+/* Adds SEND_FUTURES_SUFFIX to the symbol of a mapped event. Returns its new bytes. */
+size_t send_futures_rename(uint8_t *event, size_t bytes, const uint8_t *after_id);
+
 /* --- send_dry_run.c --- */
 /* Returns the exit code. */
 int send_dry_run(struct send_events *e);
@@ -254,7 +271,7 @@ void send_uuid_say(struct send_events *e);
 /* Warns once a run about an event whose own source overrides --source. */
 void send_source_say(struct send_events *e, const char *source, size_t bytes);
 /* Warns once a run about each enum csv_notice of the row that was read last. */
-void send_notices_say(struct send_events *e);
+void send_notices_say(struct send_events *e, unsigned of_row);
 /* A number has shown that earlier ones may have been misread. Removes the first of them that was
  * not sent yet from the batch, with all events behind it. Returns how many events that are. */
 size_t send_batch_cut(struct send_batch *batch);

@@ -52,10 +52,11 @@ static void columns_print(struct send_events *e)
                                : c->name;
 
         snprintf(number, sizeof number, "(%u)", i + 1);
-        snprintf(line, sizeof line, "%-26s %-32s %s", *name != '\0' ? name : number, c->first,
+        snprintf(line, sizeof line, "%-26s %-32s %s%s", *name != '\0' ? name : number, c->first,
                  !e->is_planned                            ? fields
                  : strcmp(p->field[i], PLAN_LEFT_OUT) == 0 ? "(left out)"
-                                                           : p->field[i]);
+                                                           : p->field[i],
+                 e->is_planned && p->options.volume_column == i + 1 ? ", volume" : "");
         comment_print("  ", line, strlen(line));
     }
     printf("#\n");

@@ -122,7 +122,10 @@ bool send_events_ready(struct send_events *e)
 
 uint64_t send_events_behind(const struct send_events *e)
 {
-    return e->place + !(e->is_json && send_events_lines(e)->number == e->place);
+    const struct csv_row *row = e->mapped ? &e->mapped->rows.row : &e->csv.row;
+
+    return e->place +
+           !(e->is_json ? send_events_lines(e)->number == e->place : row->tickers_left > 0);
 }
 
 /* Counts a row that is no event if it is a total or a note. */
@@ -179,6 +182,7 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
     e->json.to = batch->data + batch->bytes;
     e->json.cap = SEND_EVENT_BYTES_MAX;
     e->json.takes_uuids = e->uuid_said;
+    batch->keeps_old_ids = e->keeps_old_ids;
     int rc = form_read(e, batch);
 
     if (rc <= 0)
@@ -196,6 +200,14 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
 
         send_source_say(e, event.source, event.source_bytes);
         send_left_out_say(e);
+        if (e->mapped->lacks_volume)
+            send_notices_say(e, e->is_planned && plan_column(e->plan, "volume") == NULL &&
+                                        e->plan->options.volume_column == 0
+                                    ? CSV_NOTICE_NO_VOLUME
+                                    : CSV_NOTICE_EMPTY_VOLUME);
+        if (e->market == SEND_MARKET_FUTURES)
+            e->mapped_bytes = send_futures_rename(batch->data + batch->bytes, e->mapped_bytes,
+                                                  (const uint8_t *)event.id + event.id_bytes);
         batch->scaled[batch->n] = false;
         batch_took(batch, e->mapped_bytes, event.id, event.id_bytes);
         return 1;
@@ -211,7 +223,7 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
     if (e->form.uuid)
         send_uuid_say(e);
     send_source_say(e, e->form.event.source, strlen(e->form.event.source));
-    send_notices_say(e);
+    send_notices_say(e, e->csv.values.notices);
     batch->scaled[batch->n] = e->form.scaled;
     batch_took(batch, (size_t)bytes, e->form.event.id.bytes, e->form.event.id.size);
     return 1;

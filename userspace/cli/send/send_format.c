@@ -71,9 +71,9 @@ int send_format_find(struct send_events *e)
     return rc;
 }
 
-static int number_take(void *style, const char *text, size_t bytes, char *to)
+static int number_take(void *style, const char *text, size_t bytes, bool is_size, char *to)
 {
-    return number_respell(style, text, bytes, to);
+    return (is_size ? number_respell_size : number_respell)(style, text, bytes, to);
 }
 
 struct mapping_context send_format_context(struct send_events *e)
@@ -94,6 +94,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .zone = o->table.time_zone,
         .bar_length = e->plan != NULL ? e->plan->options.bar_length : o->table.bar_length,
         .date_order = o->table.date_order,
+        .may_change_unit = e->is_planned && !o->table.has_time_unit,
         .number = e->numbers.on ? number_take : NULL,
         .number_arg = &e->numbers,
     };
@@ -206,7 +207,9 @@ int send_format_next(struct send_events *e, struct send_batch *batch)
     e->next++;
     c->id = e->id;
     c->id_bytes = e->id_bytes;
-    n = mapped_file_next(e->mapped, batch->data + batch->bytes, SEND_EVENT_BYTES_MAX);
+    n = mapped_file_next(e->mapped, batch->data + batch->bytes,
+                         SEND_EVENT_BYTES_MAX -
+                             (e->market == SEND_MARKET_FUTURES ? strlen(SEND_FUTURES_SUFFIX) : 0));
     e->filtered += e->mapped->left_out;
     e->mapped->left_out = 0;
     e->mapped_bytes = n > 0 ? (size_t)n : 0;

@@ -51,7 +51,7 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes)
             !e->is_json && !e->mapped ? "; --map COLUMN=- leaves the source column out" : "");
 }
 
-void send_notices_say(struct send_events *e)
+void send_notices_say(struct send_events *e, unsigned of_row)
 {
     static const struct {
         enum csv_notice notice;
@@ -68,11 +68,19 @@ void send_notices_say(struct send_events *e)
         { CSV_NOTICE_NO_QUOTE_SIZE,
           "no column gives the size of a bid or an ask, so it is stored as 0; --map "
           "COLUMN=bid_size and --map COLUMN=ask_size name them" },
+        { CSV_NOTICE_NO_VOLUME, "no column gives the volume, so bars are stored with volume 0; "
+                                "--map COLUMN=volume names one" },
+        { CSV_NOTICE_EMPTY_VOLUME,
+          "this bar has no volume, and such bars are stored with volume 0" },
+        { CSV_NOTICE_SWAPPED, "the volume and its worth have changed places in this row, as its "
+                              "prices show; such rows get the volume from the other column" },
+        { CSV_NOTICE_OTHER_UNIT, "this time has another unit than the first one; each time is read "
+                                 "in the unit that gives a year from 1980 until now" },
         { CSV_NOTICE_GUARD,
           "a text begins with an apostrophe, as if guarded for spreadsheets, and is stored with "
           "it; only Sluice's own CSV, with its column ingestionId, loses such guards" },
     };
-    unsigned unsaid = e->csv.values.notices & ~e->notices_said;
+    unsigned unsaid = of_row & ~e->notices_said;
 
     e->notices_said |= unsaid;
     for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++)

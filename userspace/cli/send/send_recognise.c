@@ -55,6 +55,8 @@ static void layout_say(struct send_events *e)
         say(e, ", from line %u", l->title_lines + 1);
     if (l->units_line > 0)
         say(e, ", units in line %u", l->units_line);
+    if (l->wide.tickers > 0)
+        say(e, ", columns for %u ticker%s", l->wide.tickers, l->wide.tickers > 1 ? "s" : "");
     if (l->encoding != ENCODING_UTF8)
         say(e, ", UTF-16");
     if (e->unpack.kind != UNPACK_PLAIN)
@@ -98,6 +100,8 @@ static void plan_say(struct send_events *e)
         say(e, ", decimal commas");
     if (e->is_json && plan_column(p, "price") != NULL && plan_column(p, "size") == NULL)
         say(e, ", no member for the size, which is stored as 0");
+    if (o->volume_column > 0)
+        say(e, ", the volume from %s", p->survey.column[o->volume_column - 1].name);
     if (plan_column(p, "source") == NULL)
         say(e, ", source %s", e->source);
     if (plan_column(p, "id") == NULL && o->row_ids)
@@ -273,6 +277,20 @@ static bool is_intraday(struct send_events *e)
     return false;
 }
 
+/* --symbol wins over the only ticker, and so does a ready format that knows the header. */
+static int wide_take(struct send_events *e)
+{
+    struct csv_wide *w = &e->layout.wide;
+    int rc = 0;
+
+    e->input.wide = w;
+    w->hides_ticker = w->tickers == 1;
+    if (w->hides_ticker && e->mapping == NULL)
+        rc = ready_ask_row(e, 0);
+    w->hides_ticker &= rc > 0 || e->options->table.symbol != NULL;
+    return rc;
+}
+
 static int table_recognise(struct send_events *e)
 {
     struct plan *p = e->plan;
@@ -281,6 +299,8 @@ static int table_recognise(struct send_events *e)
 
     if (p->options.columns != NULL && l->has_header)
         l->title_lines++;
+    if (p->options.columns == NULL && layout_widen(l) && wide_take(e) < 0)
+        return -EINVAL;
     e->input.separator = l->separator;
     e->input.title_lines = l->title_lines;
     e->input.units_line = l->units_line;
@@ -288,7 +308,7 @@ static int table_recognise(struct send_events *e)
     e->input.skip_arg = e;
     if (survey_table(&p->survey, l, p->options.columns) < 0)
         return refuse(e, "%s", l->error);
-    rc = e->mapping != NULL ? 1 : ready_ask_table(e);
+    rc = e->mapping != NULL ? 1 : e->input.wide != NULL ? 0 : ready_ask_table(e);
     rc = rc == 0 && e->vendor != NULL ? vendor_take(e) : rc;
     if (rc > 0 && e->options->format == NULL && is_intraday(e)) {
         e->mapping = NULL;
@@ -515,5 +535,13 @@ int send_recognise(struct send_events *e)
             send_options_fit_mappings(o) ? ""
                                          : "; it says how types, columns, numbers and times are "
                                            "read, and the options for these do not apply");
+    e->market = rc > 0 ? send_market_find(e) : SEND_MARKET_PLAIN;
+    if (e->market == SEND_MARKET_FUTURES)
+        say(e, "; futures, so " SEND_FUTURES_SUFFIX
+               " is added to the symbol, unless --source names their source");
+    else if (e->market == SEND_MARKET_UNKNOWN)
+        say(e, "; if these are futures, --source NAME keeps them apart from spot");
+    e->keeps_old_ids =
+        e->market == SEND_MARKET_FUTURES || (e->is_planned && plan_id_has_volume_text(e->plan));
     return rc;
 }

@@ -222,6 +222,12 @@ int send_summary(struct send_run *r, int rc)
         send_scaled_say(&r->events, &t);
     else if (!is_whole(r, &t) && !r->failed)
         rest_print(r, &t);
+    if (t.read_otherwise > 0)
+        send_error(0,
+                   "warning: %" PRIu64 " of the duplicates stay as release 0.3 or other options "
+                   "have read them: bars without their volume, or futures under the symbol of "
+                   "spot. With another --source, they are stored a second time",
+                   t.read_otherwise);
     send_resume_fini(&r->resume, is_whole(r, &t));
     if (r->options->json_summary)
         summary_json(r, &t, s);

@@ -33,6 +33,7 @@ struct pending {
     TAILQ_ENTRY(pending) link;
     struct send_rows *rows;
     size_t n;
+    bool keeps_old_ids;
     bool scaled[SEND_BATCH_EVENTS_MAX];
     struct {
         uint8_t bytes;
@@ -63,6 +64,13 @@ static bool is_stored_only(const struct sluice_outcome *o)
     return o->reason == sluice_v1_Reason_REGION_UNREACHABLE && o->index > 0;
 }
 
+static uint32_t reason_of(const struct pending *p, const struct sluice_outcome *o)
+{
+    return p->keeps_old_ids && o->reason == sluice_v1_Reason_ID_CONFLICT
+               ? sluice_v1_Reason_DUPLICATE
+               : o->reason;
+}
+
 /* Writes `id index slot reason`, a line for each event. Flushed, so that it survives a kill of this
  * process. */
 static void receipts_write(struct send_tcp *t, const struct pending *p,
@@ -79,7 +87,7 @@ static void receipts_write(struct send_tcp *t, const struct pending *p,
         fprintf(t->receipts, " %llu %u %s\n", (unsigned long long)o->index, o->slot,
                 r->status != 0      ? "NO_RECEIPT"
                 : is_stored_only(o) ? "UNCONFIRMED"
-                                    : sluice_reason_name(o->reason));
+                                    : sluice_reason_name(reason_of(p, o)));
     }
     if (fflush(t->receipts) == 0 || t->receipts_errno != 0)
         return;
@@ -108,7 +116,7 @@ static void rejects_write(struct send_tcp *t, const struct pending *p,
     for (size_t i = 0; i < r->outcomes; i++) {
         const struct sluice_outcome *o = &r->outcome[i];
 
-        if (o->reason != 0 && o->reason != sluice_v1_Reason_DUPLICATE && !is_stored_only(o))
+        if (o->reason != 0 && reason_of(p, o) != sluice_v1_Reason_DUPLICATE && !is_stored_only(o))
             send_rows_reject(t->rejects, p->rows, i, sluice_reason_name(o->reason));
     }
 }
@@ -132,8 +140,9 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
         is_missing(t, p->ordinal);
     }
     for (size_t i = 0; i < r->outcomes; i++) {
-        uint32_t reason = r->outcome[i].reason;
+        uint32_t reason = reason_of(p, &r->outcome[i]);
 
+        t->totals.read_otherwise += reason != r->outcome[i].reason;
         if (reason == 0 || reason == sluice_v1_Reason_DUPLICATE) {
             t->totals.degraded += r->durability == SLUICE_DEGRADED;
             t->totals.scaled += p->scaled[i];
@@ -367,6 +376,7 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
     p->ordinal = batch->ordinal + from;
     p->rows = send_rows_copy(batch, from, n);
     p->n = n;
+    p->keeps_old_ids = batch->keeps_old_ids;
     memcpy(p->scaled, batch->scaled + from, n * sizeof(p->scaled[0]));
     for (size_t i = 0; i < ids; i++) {
         p->id[i].bytes = batch->id_bytes[from + i];

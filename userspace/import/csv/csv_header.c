@@ -488,13 +488,18 @@ static int refused_say(struct csv_row *row, const bool *refused)
                         first + 1, cell_name(row, first), others, maps, maps_bytes ? ")" : "");
 }
 
+static int json_say(struct csv_row *row)
+{
+    return csv_row_fail(row, ": this is JSON and no table; --json reads JSON lines");
+}
+
 /* Says what is wrong with a first line that names no column at all. */
 static int no_header_say(struct csv_row *row)
 {
     const char *first = cell_name(row, 0);
 
     if (*first == '{' || *first == '[')
-        return csv_row_fail(row, ": this is JSON and no table; --json reads JSON lines");
+        return json_say(row);
     for (unsigned i = 0; i < row->cells; i++)
         if (is_value(cell_name(row, i)))
             return csv_row_fail(
@@ -665,6 +670,8 @@ static int columns_take(struct csv_header *h, struct csv_row *row, const struct 
         if (*cell_name(row, i))
             h->cells_min = i + 1;
     }
+    if (rc >= 0 && o->volume_column > 0 && o->volume_column <= row->cells)
+        rc = column_add(h, row, o->volume_column - 1, "volume");
     h->cells = row->cells;
     if (rc < 0)
         return rc == -EINVAL ? below_look(h, row, o, known) : rc;
@@ -693,6 +700,8 @@ int csv_header_read(struct csv_header *h, struct csv_row *row, const struct tabl
     } while (rc > 0 && (row_is_blank(row) || is_separator_line(row)));
     if (rc == 0)
         return csv_row_fail(row, ": no header, which names the columns");
+    if (rc == -EINVAL && row->lines.record_bytes > 0 && *row->lines.record == '{')
+        return json_say(row);
     return rc < 0 ? rc : columns_take(h, row, o);
 }
 

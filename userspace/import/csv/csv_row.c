@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 
 #include "base/utf8.h"
+#include "import/csv/csv_wide.h"
 
 int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t error_bytes_max)
 {
@@ -20,7 +21,8 @@ int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t 
     *r = (struct csv_row){ .separator = in->separator != '\0' ? in->separator : ',',
                            .error = error,
                            .error_bytes_max = error_bytes_max,
-                           .text = calloc(1, CSV_ROW_BYTES_MAX + 1 + CSV_TEXT_SLACK) };
+                           .text = calloc(1, CSV_ROW_BYTES_MAX + 1 + CSV_TICKER_BYTES +
+                                                 CSV_TEXT_SLACK) };
     /* A file ends where its writer ended; a pipe, too, where its writer was stopped. */
     r->unended_last =
         in->file == NULL ? in->is_whole : fd < 0 || (fstat(fd, &s) == 0 && S_ISREG(s.st_mode));
@@ -299,10 +301,12 @@ static void previous_take(struct csv_row *r)
     r->line_count = 0;
 }
 
-void csv_row_back(struct csv_row *r) { r->line_count = 0; }
+void csv_row_back(struct csv_row *r) { r->line_count = r->tickers_left = 0; }
 
 bool csv_row_ready(struct csv_row *r)
 {
+    if (r->tickers_left > 0 && csv_wide_has_more(r))
+        return true;
     previous_take(r);
     return lines_ready(&r->lines);
 }
@@ -338,10 +342,12 @@ int csv_row_set(struct csv_row *r, const char *text)
 static bool is_skipped(const struct lines *l, const struct line *line)
 {
     return l->number <= l->in.title_lines || l->number == l->in.units_line ||
+           (l->in.wide != NULL && l->number <= l->in.wide->last_line &&
+            l->number != l->in.wide->names_line) ||
            (l->in.is_skipped != NULL && l->in.is_skipped(l->in.skip_arg, line->text, line->bytes));
 }
 
-int csv_row_read(struct csv_row *r)
+static int line_read(struct csv_row *r)
 {
     struct quotes q = { 0 };
     struct line line;
@@ -379,6 +385,20 @@ int csv_row_read(struct csv_row *r)
         r->cell[r->cells - 1].bytes == 0)
         r->cells--;
     return rc < 0 ? rc : 1;
+}
+
+int csv_row_read(struct csv_row *r)
+{
+    int rc;
+
+    if (r->lines.in.wide == NULL)
+        return line_read(r);
+    while (!csv_wide_has_more(r)) {
+        if ((rc = line_read(r)) <= 0 || (rc = csv_wide_begin(r)) < 0)
+            return rc;
+    }
+    csv_wide_give(r);
+    return 1;
 }
 
 bool csv_row_first_only(struct csv_row *r)

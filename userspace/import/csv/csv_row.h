@@ -30,6 +30,7 @@
 #define CSV_COLUMNS_MAX   256u
 #define CSV_ROW_BYTES_MAX 262144u
 #define CSV_TEXT_SLACK    16u /* so many bytes after a cell may be read */
+#define CSV_TICKER_BYTES  48u /* of csv_wide.h, with its NUL */
 
 struct csv_cell {
     uint32_t at, bytes; /* in text; terminated, and without its quotes */
@@ -56,6 +57,9 @@ struct csv_row {
     uint64_t no_rows_until; /* a line: none up to it is a row by itself, of those within quotes */
     char *error;            /* borrowed */
     size_t error_bytes_max;
+
+    struct csv_cell wide_cell[CSV_COLUMNS_MAX]; /* of the whole line, if it has several rows */
+    unsigned tickers_left;
 };
 
 int csv_row_init(struct csv_row *r, const struct input *in, char *error, size_t error_bytes_max);

@@ -17,17 +17,22 @@
 #include "import/event_form_private.h"
 #include "import/undefined.h"
 
-#define DAY_NS (86400 * NS_PER_S)
+#define DAY_NS       (86400 * NS_PER_S)
+#define YEAR_NS      (366 * DAY_NS)
+#define YEAR_1980_NS 315532800000000000u
 
 /* A trading day may begin on the evening before a long weekend, and a venue's time may be late. */
 #define DAYS_APART_MAX 7
 
-static int order_unsaid(struct form *f, const char *text, size_t bytes)
+static int order_unsaid(const struct csv_values *v, struct form *f, const char *text, size_t bytes)
 {
+    const bool lacks_zone = v->local.zone == NULL && strpbrk(text, "+ZzGU") == NULL;
+
     return form_fail(f,
                      "\"%.*s\": --date-order dmy or mdy says whether the day or the month comes "
-                     "first",
-                     SHOWN(text, bytes));
+                     "first%s",
+                     SHOWN(text, bytes),
+                     lacks_zone ? ", and --time-zone the zone of its clock" : "");
 }
 
 static int twice_or_never(struct form *f, const char *text, size_t bytes)
@@ -42,7 +47,7 @@ int csv_day_take(struct csv_values *v, struct form *f, const char *text, size_t 
 
     if (local_date_read(&v->local, text, bytes, v->day, &unsaid) != bytes) {
         if (unsaid)
-            return order_unsaid(f, text, bytes);
+            return order_unsaid(v, f, text, bytes);
         return form_fail(f,
                          "\"%.*s\" is no day like 2026-12-21 (the column of a day with its time "
                          "is a timestamp)",
@@ -155,6 +160,46 @@ static int number_set(struct csv_values *v, struct form *f, const struct form_fi
 
 /* --- the cell ------------------------------------------------------------------------------- */
 
+/* Later times are more likely digits of a date: 2024010209 would be in 2034. */
+bool csv_time_unit_find(const char *text, enum form_time_unit *ret)
+{
+    struct text_decimal d;
+    uint64_t ns;
+
+    if (text_decimal_round(text, strlen(text), TEXT_EXACT, &d) < 0)
+        return false;
+    for (enum form_time_unit unit = FORM_TIME_NS; unit <= FORM_TIME_S; unit++) {
+        if (form_time_ns(unit, d.digits, d.scale, &ns) == 0 && ns >= YEAR_1980_NS &&
+            ns < clock_unix_ns() + YEAR_NS) {
+            *ret = unit;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A number that is no time in the table's unit. CryptoDataDownload has its oldest rows in seconds. */
+static int other_unit_set(struct csv_values *v, struct form *f, const struct form_field *field,
+                          void *message, const char *text, size_t bytes)
+{
+    const enum form_time_unit planned = f->time_unit;
+    enum form_time_unit unit;
+
+    if (strspn(text, "0123456789.") != bytes || !csv_time_unit_find(text, &unit))
+        return -EINVAL;
+    if (v->options->has_time_unit)
+        return form_fail(f,
+                         "\"%.*s\" is a time in %s: without --time-unit, each time is read in the "
+                         "unit that it has",
+                         SHOWN(text, bytes), form_time_unit_name(unit));
+    f->time_unit = unit;
+    const int rc = form_set(f, field, message, text, bytes);
+
+    f->time_unit = planned;
+    v->notices |= CSV_NOTICE_OTHER_UNIT;
+    return rc;
+}
+
 int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *field,
                  void *message, const char *text, size_t bytes)
 {
@@ -173,8 +218,10 @@ int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *
         return form_set(f, field, message, utc, strlen(utc));
     f->printed &= strchr(text, ':') != NULL; /* a number is not what Sluice has printed */
     rc = form_set(f, field, message, text, bytes);
+    if (rc < 0 && v->options->is_planned)
+        rc = other_unit_set(v, f, field, message, text, bytes);
     if (rc < 0 && local_date_read(&v->local, text, bytes, date, &unsaid) == 0 && unsaid)
-        return order_unsaid(f, text, bytes);
+        return order_unsaid(v, f, text, bytes);
     if (rc < 0 && !v->local.zone && local_date_read(&v->local, text, bytes, date, &unsaid) &&
         !strpbrk(text, "+Zz"))
         return form_fail(f,

@@ -230,8 +230,9 @@ static int units_set(struct csv_values *v, struct form *f, const struct form_fie
 static int styled_set(struct csv_values *v, struct form *f, const struct form_field *field,
                       void *message, const char *text, size_t bytes)
 {
-    char number[NUMBER_BYTES_MAX + 1];
-    const int n = number_respell(&v->numbers, text, bytes, number);
+    char number[NUMBER_BYTES_MAX + 3];
+    const int n = (field->kind == FORM_SINT64 ? number_respell : number_respell_size)(
+        &v->numbers, text, bytes, number);
 
     if (n == -EDOM)
         return form_fail(f, "\"%.*s\" does not fit this table, whose decimal mark is a %s",
@@ -329,6 +330,32 @@ static int base64_body_set(struct form *f, const struct form_field *field, const
     return rc;
 }
 
+/* Interactive Brokers has -1 for a volume or a count that a bar does not have. */
+static bool is_none(const char *text, size_t bytes)
+{
+    struct text_decimal d;
+
+    if (text_decimal_round(text, bytes, TEXT_EXACT, &d) == 0)
+        return d.negative && d.digits == decimal_power((unsigned)d.scale);
+    return strpbrk(text, "0123456789") == NULL && is_undefined(text, bytes);
+}
+
+/* The column that a plan has found by its unit. Its text stays whole as an attribute, so it may lose
+ * the noise of floating point here. */
+static int found_volume_set(struct csv_values *v, struct form *f, const struct form_field *field,
+                            void *detail, const char *text, size_t bytes)
+{
+    const struct form_round round = f->round;
+    struct text_decimal d;
+
+    if (!round.on && text_decimal_round(text, bytes, TEXT_EXACT, &d) == -ERANGE)
+        f->round = (struct form_round){ .on = true, .decimals = DECIMAL_SCALE_MAX };
+    const int rc = plain_set(v, f, field, detail, text, bytes);
+
+    f->round = round;
+    return rc;
+}
+
 static int detail_take(struct csv_values *v, struct form *f, const struct csv_column *c,
                        const char *text, size_t bytes)
 {
@@ -354,7 +381,14 @@ static int detail_take(struct csv_values *v, struct form *f, const struct csv_co
         return base64_body_set(f, field, text, bytes);
     if (c->words != CSV_AS_IT_IS)
         return side_set(f, c, field, text, bytes);
-    return plain_set(v, f, field, detail, text, bytes);
+    if (tag == sluice_v1_Event_bar_tag && v->options->is_planned && field->kind == FORM_UINT64 &&
+        strcmp(field->name, "length_ns") != 0 && is_none(text, bytes)) {
+        v->notices |= c->is_size ? CSV_NOTICE_EMPTY_VOLUME : 0;
+        return 0;
+    }
+    return tag == sluice_v1_Event_bar_tag && c->is_size && v->options->volume_column > 0
+               ? found_volume_set(v, f, field, detail, text, bytes)
+               : plain_set(v, f, field, detail, text, bytes);
 }
 
 static int nothing_take(struct form *f, const struct csv_column *c, const char *text, size_t bytes)

@@ -25,6 +25,10 @@ enum csv_notice {
     CSV_NOTICE_NO_SIZE = 8,        /* no column gives the size of this trade, */
     CSV_NOTICE_NO_QUOTE_SIZE = 16, /* or of a side of this quote */
     CSV_NOTICE_GUARD = 32, /* a text looks guarded for spreadsheets, and the table is no export */
+    CSV_NOTICE_NO_VOLUME = 64,     /* no column gives the volume of this bar, */
+    CSV_NOTICE_EMPTY_VOLUME = 128, /* or its cell has none, */
+    CSV_NOTICE_SWAPPED = 256,      /* or has the turnover */
+    CSV_NOTICE_OTHER_UNIT = 512,   /* of a time */
 };
 
 struct csv_values {
@@ -57,6 +61,8 @@ bool csv_quick_take(const struct csv_values *v, struct form *f, const struct csv
                     const char *text, size_t bytes);
 
 /* csv_time.c; the texts are terminated. */
+/* Is it a number that is a time between 1980 and next year in some unit? */
+bool csv_time_unit_find(const char *text, enum form_time_unit *ret);
 int csv_day_take(struct csv_values *v, struct form *f, const char *text, size_t bytes);
 int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *field,
                  void *message, const char *text, size_t bytes);

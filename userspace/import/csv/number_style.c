@@ -130,3 +130,31 @@ int number_respell(struct number_style *s, const char *text, size_t bytes, char 
     memcpy(to, text, bytes);
     return (int)bytes;
 }
+
+/* A small m may be milli. */
+static const char letters[] = "KkMBT";
+static const char *const powers[] = { "e3", "e3", "e6", "e9", "e12" };
+
+size_t number_size_bytes(const char *text, size_t bytes)
+{
+    if (bytes < 2 || (uint8_t)*text - (unsigned)'0' > 9 ||
+        memchr(letters, text[bytes - 1], strlen(letters)) == NULL)
+        return bytes;
+    return memchr(text, 'e', bytes) == NULL && memchr(text, 'E', bytes) == NULL &&
+                   number_look(text, bytes - 1) != NUMBER_NONE
+               ? bytes - 1
+               : bytes;
+}
+
+int number_respell_size(struct number_style *s, const char *text, size_t bytes, char *to)
+{
+    const size_t before = number_size_bytes(text, bytes);
+    const int n = number_respell(s, text, before, to);
+
+    if (n < 0 || before == bytes)
+        return n;
+    const char *power = powers[strchr(letters, text[before]) - letters];
+
+    memcpy(to + n, power, strlen(power));
+    return n + (int)strlen(power);
+}

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/decimal.h"
+
 /* --- rows ----------------------------------------------------------------------------------- */
 
 static bool cell_is_blank(const struct csv_row *row, unsigned i)
@@ -152,7 +154,55 @@ static void notices_add(struct read_csv *r)
     if (e->type == sluice_v1_EventType_QUOTE &&
         ((q->bid_price != 0 && !r->has_bid_size) || (q->ask_price != 0 && !r->has_ask_size)))
         r->values.notices |= CSV_NOTICE_NO_QUOTE_SIZE;
+    if (e->which_detail != sluice_v1_Event_bar_tag)
+        return;
+    if (r->volume == NULL)
+        r->values.notices |= CSV_NOTICE_NO_VOLUME;
+    else if (r->volume->cell >= r->row.cells || cell_is_blank(&r->row, r->volume->cell))
+        r->values.notices |= CSV_NOTICE_EMPTY_VOLUME;
 }
+
+/* --- bars ----------------------------------------------------------------------------------- */
+
+/* Returns the cell's number roughly, or 0. */
+static double cell_number(const struct read_csv *r, unsigned i)
+{
+    struct number_style style = r->values.numbers;
+    const char *text = i < r->row.cells ? r->row.text + r->row.cell[i].at : "";
+    char number[NUMBER_BYTES_MAX + 3];
+
+    text += strspn(text, " \t");
+    const int n = strlen(text) <= NUMBER_BYTES_MAX
+                      ? number_respell_size(&style, text, strlen(text), number)
+                      : 0;
+
+    number[n > 0 ? n : 0] = '\0';
+    return strtod(number, NULL);
+}
+
+/* What was paid for a volume is that volume times a price of the bar. CryptoDataDownload has the two
+ * in each other's columns in its older rows. */
+static void volume_cell_choose(struct read_csv *r)
+{
+    const unsigned own = r->options.volume_column - 1, other = r->options.turnover_column - 1;
+    const double low = 0.98 * cell_number(r, r->low_cell),
+                 high = 1.02 * cell_number(r, r->high_cell);
+    const double a = cell_number(r, own), b = cell_number(r, other);
+    const bool is_swapped = b > 0 && a >= low * b && a <= high * b && (b < low * a || b > high * a);
+
+    r->volume->cell = is_swapped ? other : own;
+    r->values.notices |= is_swapped ? CSV_NOTICE_SWAPPED : 0;
+}
+
+/* Beside a volume of -1, an average price of -1 is none either. */
+static void vwap_mend(const struct read_csv *r, sluice_v1_Bar *b)
+{
+    if ((r->values.notices & CSV_NOTICE_EMPTY_VOLUME) != 0 &&
+        b->vwap == -(int64_t)decimal_power(b->price_scale) && b->vwap < b->low)
+        b->vwap = 0;
+}
+
+/* --- events --------------------------------------------------------------------------------- */
 
 /* Sets what the options say for rows that do not say it. */
 static int defaults_take(struct read_csv *r)
@@ -215,6 +265,8 @@ static int row_take(struct read_csv *r)
                    ? csv_row_fail(&r->row, ", column %u (%s): %s", r->header.column[0].cell + 1,
                                   r->header.column[0].name, f->error)
                    : csv_row_fail(&r->row, ": %s", f->error);
+    if (r->options.turnover_column > 0 && r->volume != NULL)
+        volume_cell_choose(r);
     for (; i < r->header.columns; i++) {
         const struct csv_column *c = &r->header.column[i];
 
@@ -223,6 +275,8 @@ static int row_take(struct read_csv *r)
     }
     if (defaults_take(r) < 0 || (r->header.is_export && export_finish(r) < 0) || form_finish(f) < 0)
         return csv_row_fail(&r->row, ": %s", f->error);
+    if (f->event.which_detail == sluice_v1_Event_bar_tag)
+        vwap_mend(r, &f->event.detail.bar);
     notices_add(r);
     if (r->ids && f->event.id.size == 0)
         row_id_make(r->ids, &f->event);
@@ -256,7 +310,21 @@ static int trailer_check(struct read_csv *r)
 static int ids_init(struct read_csv *r)
 {
     r->ids = calloc(1, sizeof(*r->ids));
-    return r->ids ? row_ids_init(r->ids) : -ENOMEM;
+    if (r->ids == NULL)
+        return -ENOMEM;
+    r->ids->lacks_volume = r->options.volume_column > 0;
+    return row_ids_init(r->ids);
+}
+
+static void bar_columns_find(struct read_csv *r)
+{
+    for (struct csv_column *c = r->header.column; c < r->header.column + r->header.columns; c++) {
+        const char *name = csv_column_field(c) != NULL ? csv_column_field(c)->name : "";
+
+        r->volume = strcmp(name, "volume") == 0 ? c : r->volume;
+        r->low_cell = strcmp(name, "low") == 0 ? c->cell : r->low_cell;
+        r->high_cell = strcmp(name, "high") == 0 ? c->cell : r->high_cell;
+    }
 }
 
 int read_csv_init(struct read_csv *r, const struct input *in, const struct table_options *options)
@@ -279,6 +347,7 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
     if (rc == 0)
         rc = csv_header_read(&r->header, &r->row, &r->options);
     r->row.columns = r->header.cells;
+    bar_columns_find(r);
     r->has_size = csv_header_has(&r->header, "size");
     r->has_bid_size = csv_header_has(&r->header, "bid_size");
     r->has_ask_size = csv_header_has(&r->header, "ask_size");
@@ -287,7 +356,7 @@ int read_csv_init(struct read_csv *r, const struct input *in, const struct table
     r->is_quick = !r->header.is_export;
     r->values.has_scales =
         csv_header_has(&r->header, "price_scale") || csv_header_has(&r->header, "size_scale");
-    r->row.is_row = r->header.is_export ? NULL : is_row;
+    r->row.is_row = r->header.is_export || in->wide != NULL ? NULL : is_row;
     r->row.context = r;
     return rc;
 }

@@ -9,6 +9,7 @@
  *
  *   lines.c       encodings, ends of lines
  *   csv_row.c     quotes, separators, cells
+ *   csv_wide.c    tables with columns for each ticker
  *   csv_header.c  which field a column is
  *   csv_value.c   how vendors write values
  *   csv_quick.c   the usual spellings, faster
@@ -46,6 +47,8 @@ struct read_csv {
     sluice_v1_EventType type;                  /* of options.type, once it is known */
     bool is_quick;                             /* csv_quick.c tries each cell first */
     bool has_size, has_bid_size, has_ask_size; /* are there such columns? */
+    struct csv_column *volume;                 /* of bars; NULL: there is none */
+    unsigned low_cell, high_cell;
     char error[FORM_ERROR_BYTES_MAX + 768];
 };
 

@@ -143,7 +143,7 @@ static void put_levels(struct text *t, const char *name, const sluice_v1_Level *
     }
 }
 
-static void put_detail(struct text *t, const sluice_v1_Event *e)
+static void put_detail(struct text *t, const sluice_v1_Event *e, bool has_volume)
 {
     const struct form_message *m = form_detail(e->which_detail);
     const uint8_t *detail = (const uint8_t *)&e->detail;
@@ -158,7 +158,8 @@ static void put_detail(struct text *t, const sluice_v1_Event *e)
 
     put(t, m->name, strlen(m->name) + 1);
     for (size_t i = 0; i < m->fields; i++)
-        if (m->field[i].kind != FORM_MESSAGE && !is_scale(&m->field[i]))
+        if (m->field[i].kind != FORM_MESSAGE && !is_scale(&m->field[i]) &&
+            (has_volume || strcmp(m->field[i].name, "volume") != 0))
             put_field(t, &m->field[i], detail + m->field[i].offset, price_scale, size_scale);
     if (e->which_detail == sluice_v1_Event_orderbook_tag) {
         put_levels(t, "bids", book->bids, book->bids_count, price_scale, size_scale);
@@ -185,7 +186,7 @@ static void put_attributes(struct text *t, const sluice_v1_Event *e)
     }
 }
 
-size_t row_id_say(const sluice_v1_Event *e, char ret[ROW_ID_TEXT_BYTES])
+size_t row_id_say(const sluice_v1_Event *e, bool has_volume, char ret[ROW_ID_TEXT_BYTES])
 {
     struct text t = { ret, ret + ROW_ID_TEXT_BYTES };
 
@@ -194,7 +195,7 @@ size_t row_id_say(const sluice_v1_Event *e, char ret[ROW_ID_TEXT_BYTES])
          f++)
         if (f->kind != FORM_BYTES && f->offset != offsetof(sluice_v1_Event, source))
             put_field(&t, f, (const uint8_t *)e + f->offset, 0, 0);
-    put_detail(&t, e);
+    put_detail(&t, e, has_volume);
     put_attributes(&t, e);
     return (size_t)(t.at - ret);
 }
@@ -254,7 +255,7 @@ void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event
 
 void row_id_make(struct row_ids *r, sluice_v1_Event *event)
 {
-    const size_t bytes = row_id_say(event, r->text);
+    const size_t bytes = row_id_say(event, !r->lacks_volume, r->text);
 
     row_id_put(r->text, bytes, seen_count(r, XXH3_64bits(r->text, bytes)), event);
 }

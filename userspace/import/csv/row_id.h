@@ -7,7 +7,8 @@
  * one has its number in the digest, and so has another id, the same each time.
  *
  * Ids are compared with those of earlier releases, so the digest never changes: a field that is
- * new is left out of it where it is 0 or empty, as all are.
+ * new is left out of it where it is 0 or empty, as all are. A bar's volume is left out where
+ * release 0.3 did not read it.
  *
  * Thread:  one reader, one thread.
  * Memory:  16 MiB, of which a short table touches little. Equal rows are told apart as long as
@@ -24,8 +25,9 @@
 
 struct row_ids {
     struct row_seen *now,
-        *before; /* two tables of rows: the older one is dropped when one is full */
-    size_t n;    /* in now */
+        *before;       /* two tables of rows: the older one is dropped when one is full */
+    size_t n;          /* in now */
+    bool lacks_volume; /* a bar's does not count; the caller's to set */
     char text[ROW_ID_TEXT_BYTES]; /* what the event says */
 };
 
@@ -37,7 +39,7 @@ void row_ids_fini(struct row_ids *r);
 void row_id_make(struct row_ids *r, sluice_v1_Event *event);
 
 /* Its two steps, for a caller that counts the equal rows before this one itself. */
-size_t row_id_say(const sluice_v1_Event *e, char ret[ROW_ID_TEXT_BYTES]);
+size_t row_id_say(const sluice_v1_Event *e, bool has_volume, char ret[ROW_ID_TEXT_BYTES]);
 void row_id_put(const char *text, size_t bytes, uint64_t before, sluice_v1_Event *event);
 
 #endif

@@ -37,7 +37,10 @@ struct table_options {
     const char *columns;       /* their names, with commas, if the table has no header */
     const char *bar_length;    /* of bars that have none */
     struct number_style numbers;
-    bool is_planned;  /* file/plan.h has filled these in */
+    bool is_planned; /* file/plan.h has filled these in */
+    /* From 1, or 0. The first is a bar's volume beside its own field, and does not count in its id.
+     * The second has what was paid for that. */
+    unsigned volume_column, turnover_column;
     bool day_is_time; /* a row has only a day, and happened at its beginning */
     enum date_order date_order;
     enum table_rest rest;

@@ -60,6 +60,7 @@ struct csv_row *layout_rows(struct layout *l)
                               .separator = l->separator,
                               .title_lines = l->title_lines,
                               .units_line = l->units_line,
+                              .wide = l->wide.tickers > 0 ? &l->wide : NULL,
                               .has_end_separator = l->has_end_separator };
 
     csv_row_fini(&l->row);
@@ -233,6 +234,20 @@ static int table_find(struct layout *l, char said)
     if (l->has_header)
         units_find(l);
     return 0;
+}
+
+bool layout_widen(struct layout *l)
+{
+    const uint32_t title_lines = l->title_lines, units_line = l->units_line;
+
+    l->title_lines = l->units_line = 0;
+    struct csv_row *row = layout_rows(l);
+    const bool is_wide = row != NULL && csv_wide_find(&l->wide, row);
+
+    l->title_lines = is_wide ? l->wide.first_line - 1 : title_lines;
+    l->units_line = is_wide ? 0 : units_line;
+    l->has_header |= is_wide;
+    return is_wide;
 }
 
 static bool is_word(const char *at, const char *end, const char *const *words)

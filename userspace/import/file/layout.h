@@ -9,7 +9,7 @@
 #ifndef SLUICE_IMPORT_FILE_LAYOUT_H
 #define SLUICE_IMPORT_FILE_LAYOUT_H
 
-#include "import/csv/csv_row.h"
+#include "import/csv/csv_wide.h"
 
 #define LAYOUT_LISTS_MAX  8u
 #define LAYOUT_NAME_BYTES 64u
@@ -32,6 +32,7 @@ struct layout {
     char separator;
     uint32_t title_lines, units_line; /* as in struct input */
     bool has_header;
+    struct csv_wide wide;   /* after layout_widen() */
     bool has_end_separator; /* the caller's, for layout_rows() */
 
     bool is_list;          /* the records are in a list at the top, */
@@ -50,6 +51,8 @@ int layout_find(struct layout *l, const void *head, size_t bytes, bool is_all,
                 enum layout_kind kind, char separator);
 void layout_fini(struct layout *l);
 
+/* Looks for a header with tickers, and from then on reads the table as csv_wide.h says. */
+bool layout_widen(struct layout *l);
 /* Begins to read the table's first rows from its header on, by csv_row_read(). Returns NULL without
  * memory. */
 struct csv_row *layout_rows(struct layout *l);

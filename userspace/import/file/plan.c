@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "import/csv/csv_header.h"
+#include "import/csv/csv_value.h"
 #include "import/event_form_private.h"
 #include "import/file/column_names.h"
 
@@ -361,10 +361,13 @@ static void times_settle(struct plan *p)
         o->date_order = DATE_ORDER_SERIAL;
     if (time != NULL && (time->first_kinds & SURVEY_EPOCH) != 0 && !o->has_time_unit)
         p->unit = time->unit;
-    if (time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
+    const bool lacks_date =
+        time != NULL && time->longest > 0 && day == NULL && o->date == NULL &&
         o->date_order != DATE_ORDER_SERIAL &&
         ((time->first_kinds & SURVEY_CLOCK) != 0 ||
-         ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit)))
+         ((time->first_kinds & TIMES) == 0 && time->looks != NUMBER_NONE && !o->has_time_unit));
+
+    if (lacks_date)
         need(p, "\"%s\" has no date: --date YYYY-MM-DD gives it%s%s", time->first,
              time->looks != NUMBER_NONE ? ", and --time-unit the unit of a count since midnight"
                                         : "",
@@ -375,7 +378,7 @@ static void times_settle(struct plan *p)
         (time != NULL && local_name_has_utc(time->name)))
         o->time_zone = "UTC";
     if (o->time_zone == NULL &&
-        (day != NULL || o->date != NULL || o->date_order == DATE_ORDER_SERIAL ||
+        (day != NULL || o->date != NULL || o->date_order == DATE_ORDER_SERIAL || lacks_date ||
          (time->first_kinds & (SURVEY_LOCAL | SURVEY_CLOCK)) != 0))
         need(p, "\"%s\" has no time zone: --time-zone names it (UTC, America/New_York, +03:00)",
              time->first);
@@ -472,6 +475,7 @@ static uint64_t row_time(const struct plan *p, const struct survey_column *const
 {
     char text[2 * SURVEY_VALUE_BYTES + 16] = "", utc[TEXT_TIME_BYTES_MAX], *at = text;
     struct text_decimal d;
+    enum form_time_unit unit = p->unit;
     uint64_t ns = 0;
 
     for (unsigned i = 0; i < 2; i++) {
@@ -484,9 +488,10 @@ static uint64_t row_time(const struct plan *p, const struct survey_column *const
         strcpy(at, " 00:00");
     if (local_time_read(local, text, strlen(text), utc) > 0)
         strcpy(text, utc);
+    csv_time_unit_find(text, &unit);
     if (text_time(text, strlen(text), &ns) < 0 &&
         text_decimal_round(text, strlen(text), TEXT_EXACT, &d) == 0 &&
-        form_time_ns(p->unit, d.digits, d.scale, &ns) < 0)
+        form_time_ns(unit, d.digits, d.scale, &ns) < 0)
         return 0;
     return ns;
 }
@@ -565,6 +570,10 @@ int plan_settle(struct plan *p, struct layout *l)
     p->error[0] = '\0';
     p->is_own = true;
     maps_take(p);
+    /* Above the dates of a wide table stands "Price", the name of its row. */
+    if (l->wide.tickers > 0 && p->field[0] == NULL &&
+        (p->survey.column[0].first_kinds & (TIMES | SURVEY_DAY)) != 0)
+        p->field[0] = values_fit(&p->survey.column[0], "day") ? "day" : "timestamp";
     type_find(p);
     time_assign(p);
     own_names_assign(p);
@@ -572,6 +581,10 @@ int plan_settle(struct plan *p, struct layout *l)
         if (type_has(p, usual[i]))
             field_assign(p, usual[i]);
     }
+    p->options.volume_column = p->options.turnover_column = 0;
+    if (plan_column(p, "open") != NULL && plan_column(p, "volume") == NULL &&
+        plan_column(p, "type") == NULL)
+        plan_volume_find(p);
     rest_assign(p);
     cancels_check(p);
     maps_make(p);

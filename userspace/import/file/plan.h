@@ -47,6 +47,12 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 bool plan_is_amount(const char *field);
 bool plan_is_size(const char *field);
 
+/* Is the volume missing in the ids of the bars, while the text that it comes from is in them? */
+bool plan_id_has_volume_text(const struct plan *p);
+
+/* plan_volume.c: sets options.volume_column and turnover_column, of the columns that are free. */
+void plan_volume_find(struct plan *p);
+
 /* plan_mapping.c: prints the mapping that reads the file as planned. */
 void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source,
                         FILE *out);

@@ -40,7 +40,8 @@ static void clock_print(FILE *out, const struct plan *p, const struct survey_col
     const struct table_options *o = &p->options;
 
     if (time != NULL && ((time->first_kinds & SURVEY_EPOCH) != 0 || o->has_time_unit))
-        fprintf(out, ", unit: %s", form_time_unit_name(p->unit));
+        fprintf(out, ", unit: %s",
+                time->has_other_unit && !o->has_time_unit ? "auto" : form_time_unit_name(p->unit));
     key_print(out, ", zone: ", o->time_zone, "");
     if (o->date_order != DATE_ORDER_UNSAID)
         fprintf(out, ", date_order: %s",
@@ -110,10 +111,10 @@ static void paths_print(FILE *out, const struct plan *p, unsigned column, const 
         path_print(out, p, &p->survey.column[column]);
 }
 
-static void field_print(FILE *out, const struct plan *p, unsigned i, bool is_json)
+static void field_print(FILE *out, const struct plan *p, unsigned i, const char *name, bool is_json)
 {
     const struct survey_column *c = &p->survey.column[i];
-    const char *field = csv_name_field(p->field[i]);
+    const char *field = csv_name_field(name);
 
     if (field == NULL || strcmp(field, "day") == 0 || strcmp(field, "timestamp_ns") == 0)
         return;
@@ -121,7 +122,7 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, bool is_jso
     const bool is_size = plan_is_size(field);
     const bool is_amount = plan_is_amount(field);
 
-    if (field == p->field[i] && strchr(field, '.') != NULL)
+    if (field == name && strchr(field, '.') != NULL)
         key_print(out, "  ", field, ": { from: ");
     else
         fprintf(out, "  %s: { from: ", is_time ? "venue_timestamp" : field);
@@ -132,12 +133,15 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, bool is_jso
     if (is_time)
         clock_print(out, p, c);
     if (strcmp(field, "aggressor") == 0)
-        side_print(out, p->field[i]);
+        side_print(out, name);
     if (is_amount && !is_size && p->options.price_decimals > 0)
         fprintf(out, ", %s: 1e-%d", p->scales_all ? "unit" : "whole_unit",
                 p->options.price_decimals);
     if (is_amount && p->round.on)
         fprintf(out, ", round: %u", p->round.decimals);
+    if (strcmp(field, "volume") == 0)
+        fprintf(out, ", none: [\"-1\", \"-1.0\", \"-\", \"NaN\", \"NULL\", \"null\"]%s",
+                p->options.volume_column > 0 ? ", in_id: false" : "");
     fputs(is_size ? ", default: 0 }\n" : " }\n", out);
 }
 
@@ -166,6 +170,12 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
         key_print(out, "  length: { value: ", o->bar_length, " }\n");
     time_print(out, p);
     for (unsigned i = 0; i < p->survey.columns; i++)
-        field_print(out, p, i, l->kind == LAYOUT_JSON);
+        field_print(out, p, i, p->field[i], l->kind == LAYOUT_JSON);
+    if (o->turnover_column > 0)
+        fputs("  # A mapping does not notice rows in which the volume and its worth have changed "
+              "places.\n",
+              out);
+    if (o->volume_column > 0)
+        field_print(out, p, o->volume_column - 1, "volume", l->kind == LAYOUT_JSON);
     fputs("rest: drop\n", out);
 }

@@ -11,31 +11,12 @@
 #include "base/clock.h"
 #include "base/json/json_tree.h"
 #include "base/text.h"
-#include "import/csv/local_time.h"
+#include "import/csv/csv_value.h"
 #include "import/csv/number_style.h"
 #include "import/event_form_private.h"
 
-#define DIGITS       "0123456789"
-#define YEAR_1980_NS 315532800000000000u
-#define YEAR_NS      (366 * 86400 * NS_PER_S)
-
-/* Later times are more likely digits of a date: 2024010209 would be in 2034. */
-static bool is_epoch(const char *text, enum form_time_unit *ret)
-{
-    struct text_decimal d;
-    uint64_t ns;
-
-    if (text_decimal_round(text, strlen(text), TEXT_EXACT, &d) < 0)
-        return false;
-    for (enum form_time_unit unit = FORM_TIME_NS; unit <= FORM_TIME_S; unit++) {
-        if (form_time_ns(unit, d.digits, d.scale, &ns) == 0 && ns >= YEAR_1980_NS &&
-            ns < clock_unix_ns() + YEAR_NS) {
-            *ret = unit;
-            return true;
-        }
-    }
-    return false;
-}
+#define DIGITS  "0123456789"
+#define YEAR_NS (366 * 86400 * NS_PER_S)
 
 static unsigned order_of(const char *text)
 {
@@ -75,7 +56,7 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
     if (digits == 5 && strchr(".,", text[5]) != NULL && atoi(text) >= LOCAL_SERIAL_1970 + 3652 &&
         (uint64_t)(atoi(text) - LOCAL_SERIAL_1970) * 86400 * NS_PER_S < clock_unix_ns() + YEAR_NS)
         return SURVEY_SERIAL;
-    if (digits >= 9 && is_epoch(text, ret_unit))
+    if (digits >= 9 && csv_time_unit_find(text, ret_unit))
         return SURVEY_EPOCH;
     for (const char *at = text; *at != '\0'; at++)
         marks += strchr("-/. ", *at) != NULL;
@@ -84,7 +65,7 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
                : 0;
 }
 
-static bool is_among(const char *text, const char *words)
+bool survey_is_among(const char *text, const char *words)
 {
     const size_t bytes = strlen(text);
     const char *at = strcasestr(words, text);
@@ -108,15 +89,15 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
     snprintf(text, sizeof text, "%.*s", (int)bytes, value);
     if (text[0] == '\0')
         return;
-    look = number_look(value, bytes);
+    look = number_look(value, number_size_bytes(value, bytes));
     kinds = time_kind(text, &unit);
     if (kinds == SURVEY_SERIAL && text[5] != '\0')
         kinds |= SURVEY_FRACTION;
     if (isalpha((unsigned char)*text))
-        kinds |= (is_among(text, " trade quote orderbook bar ") ? SURVEY_TYPE : 0) |
-                 (is_among(text, " bid ask a bids asks offer ") ? SURVEY_BOOK_SIDE : 0) |
-                 (is_among(text, " buy b buyer sell s seller a bid ask ") ? SURVEY_SIDE : 0);
-    if (text[strspn(text, "0.")] != '\0' && !is_among(text, " false f no n none null "))
+        kinds |= (survey_is_among(text, " trade quote orderbook bar ") ? SURVEY_TYPE : 0) |
+                 (survey_is_among(text, " bid ask a bids asks offer ") ? SURVEY_BOOK_SIDE : 0) |
+                 (survey_is_among(text, " buy b buyer sell s seller a bid ask ") ? SURVEY_SIDE : 0);
+    if (text[strspn(text, "0.")] != '\0' && !survey_is_among(text, " false f no n none null "))
         kinds |= SURVEY_SET;
     if (look != NUMBER_NONE && text[strspn(text, DIGITS ".-+eE")] != '\0')
         kinds |= SURVEY_ADORNED;
@@ -127,6 +108,7 @@ static void value_add(struct survey_column *c, const char *value, size_t bytes)
     }
     if ((kinds & ~c->kinds & SURVEY_EPOCH) != 0)
         c->unit = unit;
+    c->has_other_unit |= (kinds & SURVEY_EPOCH) != 0 && unit != c->unit;
     if (look >= NUMBER_MAY_POINT && c->doubt[0] == '\0')
         strcpy(c->doubt, text);
     c->kinds |= kinds;

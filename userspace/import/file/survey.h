@@ -40,6 +40,7 @@ struct survey_column {
     unsigned kinds, first_kinds;    /* of any value; of the first */
     unsigned looks;                 /* enum number_look of any value */
     enum form_time_unit unit;       /* of the first SURVEY_EPOCH */
+    bool has_other_unit;
     size_t longest;
 };
 
@@ -52,5 +53,8 @@ struct survey {
 int survey_table(struct survey *s, struct layout *l, const char *names);
 /* at: as for layout_record(). */
 void survey_json(struct survey *s, const struct layout *l, size_t at);
+
+/* Is it one of these words, which have blanks around them? Letter case does not count. */
+bool survey_is_among(const char *text, const char *words);
 
 #endif

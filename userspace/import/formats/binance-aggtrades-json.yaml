@@ -16,3 +16,7 @@ fields:
   trade_id: a
   sequence: a
   aggressor: { from: m, values: { true: sell, false: buy } }
+cases:
+  - when: { p: 0 }
+    skip: a placeholder without a price
+  - {}

@@ -25,3 +25,7 @@ fields:
   trade_id: agg_trade_id
   sequence: agg_trade_id
   aggressor: { from: is_buyer_maker, values: { true: sell, false: buy } }
+cases:
+  - when: { price: 0 }
+    skip: a placeholder without a price
+  - {}

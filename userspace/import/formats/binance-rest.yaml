@@ -10,6 +10,8 @@ rest: drop
 fields:
   symbol: $file.symbol
 cases:
+  - when: { price: 0 }
+    skip: a placeholder without a price
   - when: { isBuyerMaker: { exists: true } }
     fields:
       type: { value: trade }

@@ -14,6 +14,13 @@ each: [data, $]
 fields:
   symbol: s
 cases:
+  # Futures number these like trades. ADL is the automatic closing of positions.
+  - when: { e: [trade, aggTrade], X: [INSURANCE_FUND, ADL] }
+    skip: a transfer outside the order book
+  - when: { e: [trade, aggTrade], p: 0 }
+    skip: a placeholder without a price
+  - when: { e: [trade, aggTrade], X: NA }
+    skip: a placeholder without a price
   - when: { e: [trade, aggTrade] }
     fields:
       type: { value: trade }

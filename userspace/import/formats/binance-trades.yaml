@@ -24,3 +24,7 @@ fields:
   trade_id: id
   sequence: id
   aggressor: { from: is_buyer_maker, values: { true: sell, false: buy } }
+cases:
+  - when: { price: 0 }
+    skip: a placeholder without a price
+  - {}

@@ -5,9 +5,13 @@ input: csv
 columns: [time, price, volume]
 header: optional
 file: "{SYMBOL}.csv*"
-# Three numbers could be anything, unless they have the decimals of Kraken's files.
+# Three numbers could be anything, unless they have the decimals of Kraken's files. With eight
+# in both columns, they could still be a bid and an ask.
 recognise:
-  - when: { time: { like: "1#########" }, price: { like: "*.#####" }, volume: { like: "*.########" } }
+  - when:
+      time: { like: ["1#########", "1#########.*"] }
+      price: { like: ["*.#####", "*.######", "*.#######", "*.#########", "*.##########"] }
+      volume: { like: "*.########" }
   - file: ["*kraken*", "*kraken*/*", "TimeAndSales*/*"]
     when: { time: { like: ["1#########", "1#########.*"] }, volume: { exists: true } }
 

@@ -20,7 +20,7 @@ fields:
   high: [<HIGH>, High]
   low: [<LOW>, Low]
   close: [<CLOSE>, Close]
-  volume: { from: [<VOL>, Volume], default: 0 }
+  volume: { from: [<VOL>, Volume], none: ["-1", "-1.0", "-"], default: 0 }
 cases:
   - when: { <PER>: [D, ""] }
     fields:

@@ -18,7 +18,7 @@ fields:
   high: High
   low: Low
   close: Close
-  volume: Volume
+  volume: { from: Volume, none: ["-1", "-1.0", "-", "null"], default: 0 }
   attributes.adj_close: Adj Close
 cases:
   - when: { Close: ["null", ""] }

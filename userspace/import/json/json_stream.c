@@ -67,7 +67,7 @@ static int wrapper_end(struct read_json *r)
             if (last == '[' && (c == '{' || c == '[') && !r->lines.in.has_other_lists)
                 return fail(r, -EILSEQ,
                             "the object has another list: --list with the name of the first one "
-                            "passes it over, and `jq -c '.NAME[]' FILE | sluice send -` sends it");
+                            "passes it over; to send it, save it as a file of its own");
             in_text = c == '"';
             depth += (unsigned)((c == '{' || c == '[') - (c == '}' || c == ']'));
             last = c;

@@ -488,7 +488,9 @@ static bool header_fits(const struct mapper *x, struct mapping_words names, unsi
     for (const struct mapping_word *w = names.at; w != names.end; w++) {
         unsigned i = 1;
 
-        while (i <= x->columns && !csv_name_is(x->cell[i].name, w->written.at))
+        while (i <= x->columns && !csv_name_is(x->cell[i].name, w->written.at) &&
+               !mapping_pattern_fits(w->written.at, mapping_text(x->cell[i].name), NULL,
+                                     &(struct text){ 0 }))
             i++;
         if (i > x->columns)
             return false;

@@ -41,6 +41,7 @@ struct mapped {
      * NULL. */
     const char *why;
     const char *member; /* of a refusal, as in struct mapping_fault */
+    bool lacks_volume;  /* a bar whose record has none */
 };
 
 /* The facts that the records do not have. The mapper borrows it, and the caller may change now_ns
@@ -64,9 +65,10 @@ struct mapping_context {
     const char *symbol, *date, *zone;
     const char *bar_length; /* such as 5m, if neither a record nor the file's name has one */
     enum date_order date_order;
-    /* Respells a price or size, such as 1.234,5, in as many bytes or fewer. Returns how many, or a
+    bool may_change_unit; /* a time that does not fit the mapping's unit is read as with `auto` */
+    /* Respells a price or size, such as 1.234,5, in at most two bytes more. Returns how many, or a
      * negative number if it does not fit. */
-    int (*number)(void *arg, const char *text, size_t bytes, char *to);
+    int (*number)(void *arg, const char *text, size_t bytes, bool is_size, char *to);
     void *number_arg;
     uint32_t levels_max; /* a side of one event, if the cluster takes fewer than an event holds */
 

@@ -246,6 +246,10 @@ static size_t shortened_write(struct mapper *x, struct quick_json *q)
     size_t bytes;
 
     is_shorter |= scale_shorten(q, SIZE_SCALE);
+    if (x->mapping->id_lacks_volume && q->detail == sluice_v1_Event_bar_tag) {
+        q->seen &= ~(BIT(VOLUME) | BIT(SIZE_SCALE));
+        is_shorter = true;
+    }
     for (uint32_t i = 0; i < attributes; i++) {
         struct text *v = &q->attribute[i][1];
 
@@ -269,7 +273,7 @@ static bool row_id_copy(struct mapper *x, uint8_t to[ROW_ID_BYTES])
 
     if (!pb_decode(&in, sluice_v1_Event_fields, event))
         return false;
-    const size_t bytes = row_id_say(event, text);
+    const size_t bytes = row_id_say(event, !x->mapping->id_lacks_volume, text);
 
     row_id_put(text, bytes,
                mapper_equal_events_count(x->equal, XXH3_64bits(text, bytes), event->timestamp_ns),
@@ -325,11 +329,16 @@ ssize_t mapper_event_write(struct mapper *x, struct draft *d)
 
 void mapper_event_give(struct mapper *x, struct draft *d, size_t bytes)
 {
+    const bool lacks_volume = d->event.detail == sluice_v1_Event_bar_tag &&
+                              ((d->event.seen & BIT(VOLUME)) == 0 ||
+                               (d->has_default_volume && d->event.decimal[VOLUME].digits == 0));
+
     if (has_content_id(x, d))
         content_id_put(x, &d->event);
     x->events++;
     mapper_give(x, &(struct mapped){ MAPPED_EVENT, d->line, x->written, bytes, d->has_arrival_time,
-                                     .why = d->is_bare ? x->left_out.sentence : NULL });
+                                     .why = d->is_bare ? x->left_out.sentence : NULL,
+                                     .lacks_volume = lacks_volume });
 }
 
 static void context_take(struct mapper *x, struct draft *d)
@@ -417,7 +426,7 @@ void mapper_event_make(struct mapper *x, const struct mapping_case *k)
     struct draft *d = x->draft;
     struct quick_json *q = &d->event;
 
-    d->may_not_fit = d->needs_order = d->joins = d->is_bare = false;
+    d->may_not_fit = d->needs_order = d->joins = d->is_bare = d->has_default_volume = false;
     d->side[0].levels = d->side[1].levels = d->part = 0;
     d->line = x->line;
     d->extra = (struct event_extra){ .envelope = x->context->envelope };

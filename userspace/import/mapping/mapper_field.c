@@ -263,8 +263,10 @@ __attribute__((always_inline)) static inline int field_take(struct mapper *x,
         x->draft->event.seen |= BIT(LENGTH);
         return 1;
     }
-    if (rc == 0 && f->fallback.bytes > 0)
+    if (rc == 0 && f->fallback.bytes > 0) {
+        x->draft->has_default_volume |= f->member == VOLUME;
         rc = mapper_value_set(x, f, f->name, f->fallback, level);
+    }
     if (rc == 0 && f->member == SYMBOL && asks_for_symbol(x, f))
         return mapper_refuse(x, "", "the record has no symbol, so --symbol has to give it");
     if (rc == 0 && (level != NULL ? f->member != ORDERS && !f->may_lack

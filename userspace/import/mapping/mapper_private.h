@@ -33,6 +33,7 @@ struct draft {
     bool needs_order; /* its levels come in any order, and may be empty */
     bool joins;       /* the next rows may have more of its levels */
     bool has_arrival_time;
+    bool has_default_volume;
     bool is_bare; /* `invalid: store` has taken its detail away */
     uint64_t key; /* which those rows have in common */
     uint64_t line;

@@ -63,13 +63,23 @@ static int names_take(struct mapper *x, const struct csv_row *row)
     return 0;
 }
 
+/* OKX adds each name in Chinese: "price/\u4ef7\u683c". */
+static bool is_first_of_two(struct text column, const char *name)
+{
+    const size_t bytes = strlen(name);
+
+    return column.bytes > bytes + 1 && strncasecmp(column.at, name, bytes) == 0 &&
+           column.at[bytes] == '/' && (uint8_t)column.at[bytes + 1] > 127;
+}
+
 static bool has_a_name_of(const struct csv_row *row, const struct yaml_node *list)
 {
     for (const struct yaml_node *n = list->first; n != NULL; n = n->next) {
         for (unsigned i = 0; i < row->cells && n->text[0] != '\0'; i++) {
             const struct text cell = cell_text(row, i);
 
-            if (cell.bytes == strlen(n->text) && strncasecmp(cell.at, n->text, cell.bytes) == 0)
+            if ((cell.bytes == strlen(n->text) && strncasecmp(cell.at, n->text, cell.bytes) == 0) ||
+                is_first_of_two(cell, n->text))
                 return true;
         }
     }
@@ -129,7 +139,10 @@ static const struct json_node *cell_find(const struct mapper *x, const struct ma
     }
     /* People change the case and the blanks of a vendor's names, and it is still recognised. */
     for (unsigned i = 1; x->mapping->recognise != NULL && i <= x->columns; i++) {
-        if (csv_name_is(x->cell[i].name, is_one_step && p->step->name ? p->step->name : p->text))
+        const char *name = is_one_step && p->step->name ? p->step->name : p->text;
+
+        if (csv_name_is(x->cell[i].name, name) ||
+            is_first_of_two(mapping_text(x->cell[i].name), name))
             return &x->cell[i];
     }
     return is_one_step && p->step->name == NULL && p->step->number < x->columns &&

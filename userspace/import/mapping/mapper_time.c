@@ -23,11 +23,12 @@ static int number_time_read(const struct field_value *r, const struct text_decim
     if (unit == MAPPING_UNIT_UNSAID)
         return mapper_misfit(r,
                              "is a number, and the mapping gives no unit for it (s, ms, us or ns)");
-    if (unit != MAPPING_UNIT_AUTO)
-        return form_time_ns((enum form_time_unit)unit, d->digits, d->scale, ret) == 0 &&
-                       *ret >= YEAR_1971_NS && *ret < INT64_MAX
-                   ? 1
-                   : mapper_misfit(r, "is no time between 1971 and 2262 in the mapping's unit");
+    if (unit != MAPPING_UNIT_AUTO &&
+        form_time_ns((enum form_time_unit)unit, d->digits, d->scale, ret) == 0 &&
+        *ret >= YEAR_1971_NS && *ret < INT64_MAX)
+        return 1;
+    if (unit != MAPPING_UNIT_AUTO && (r->x->context == NULL || !r->x->context->may_change_unit))
+        return mapper_misfit(r, "is no time between 1971 and 2262 in the mapping's unit");
     for (enum form_time_unit u = FORM_TIME_NS; u <= FORM_TIME_S; u++) {
         if (form_time_ns(u, d->digits, d->scale, ret) == 0 && *ret >= YEAR_1980_NS &&
             *ret < YEAR_2100_NS)
@@ -120,7 +121,10 @@ static int time_of_day_read(const struct field_value *r, uint64_t *ret)
         date.v = mapper_scalar(n);
     if (date.v.bytes == 0)
         return mapper_refuse(r->x, date.member, "is missing, and the event needs it for its date%s",
-                             r->f->date.at->base == BASE_FILE ? "; --date gives one" : "");
+                             r->f->date.end[-1].base == BASE_FILE ||
+                                     r->f->date.at->base == BASE_FILE
+                                 ? "; --date gives one"
+                                 : "");
     if (local_day_read(l.order, date.v.at, date.v.bytes, &day, &unsaid) != date.v.bytes)
         return mapper_misfit(&date, unsaid ? "needs date_order: dmy or mdy, or --date-order"
                                            : "is not a date such as 2026-12-21");

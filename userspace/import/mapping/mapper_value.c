@@ -133,12 +133,12 @@ static int decimal_read(const struct field_value *r, struct decimal *ret)
 static int number_read(const struct field_value *r, struct decimal *ret)
 {
     const struct mapping_context *c = r->x->context; /* NULL while constants are tried */
-    char text[64], *comma;
+    char text[64 + 2], *comma;
     struct field_value respelled = { r->x, r->f, r->member, { text, r->v.bytes } };
     int bytes;
 
     if (c == NULL || (c->number == NULL && !r->x->mapping->has_decimal_comma) ||
-        r->v.at == r->f->fallback.at || r->f->values.at != NULL || r->v.bytes > sizeof text)
+        r->v.at == r->f->fallback.at || r->f->values.at != NULL || r->v.bytes + 2 > sizeof text)
         return decimal_read(r, ret);
     if (r->x->mapping->has_decimal_comma) {
         if (memchr(r->v.at, '.', r->v.bytes) != NULL)
@@ -146,7 +146,8 @@ static int number_read(const struct field_value *r, struct decimal *ret)
                                  "has a point, and the mapping says that decimals follow a comma");
         if ((comma = memchr(memcpy(text, r->v.at, r->v.bytes), ',', r->v.bytes)) != NULL)
             *comma = '.';
-    } else if ((bytes = c->number(c->number_arg, r->v.at, r->v.bytes, text)) >= 0) {
+    } else if ((bytes = c->number(c->number_arg, r->v.at, r->v.bytes,
+                                  (BIT(r->f->member) & PRICES) == 0, text)) >= 0) {
         respelled.v.bytes = (uint32_t)bytes;
     } else {
         return mapper_misfit(r, "is ambiguous, or not spelled like the other numbers of the file; "

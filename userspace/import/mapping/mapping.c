@@ -331,6 +331,8 @@ bool mapping_has_columns(const struct mapping *m) { return m->columns != NULL; }
 
 bool mapping_is_extended(const struct mapping *m) { return m->is_extended; }
 
+bool mapping_has_in_id(const struct mapping *m) { return m->has_in_id; }
+
 bool mapping_walks_lists(const struct mapping *m) { return m->walks_lists; }
 
 bool mapping_remembers(const struct mapping *m) { return m->remembers; }

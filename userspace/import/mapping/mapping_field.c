@@ -122,12 +122,13 @@ enum key {
     KEY_SPLIT,
     KEY_BITS,
     KEY_OTHERWISE,
+    KEY_IN_ID,
 };
 static const char *const keys[] = {
     "from",    "value", "default", "join",       "separator",  "digest", "values", "optional",
     "unit",    "round", "zone",    "fixed_zone", "date_order", "price",  "size",   "orders",
     "side",    "same",  "date",    "until",      "whole_unit", "empty",  "none",   "trim",
-    "extract", "upper", "split",   "bits",       "otherwise"
+    "extract", "upper", "split",   "bits",       "otherwise",  "in_id"
 };
 
 static bool is_time(const struct mapping_field *f)
@@ -172,6 +173,8 @@ static bool key_fits(const struct mapping_field *f, enum key key)
         return is_time(f);
     case KEY_UNTIL:
         return f->member == LENGTH;
+    case KEY_IN_ID:
+        return f->member == VOLUME;
     case KEY_EMPTY:
         return unchanged_place(f) != 0;
     default:
@@ -299,6 +302,11 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
     case KEY_DATE:
     case KEY_SAME:
         return compiler_paths_read(c, n, within, key == KEY_DATE ? &f->date : &f->same);
+    case KEY_IN_ID:
+        i = compiler_bool_read(c, n, &c->m->id_lacks_volume);
+        c->m->id_lacks_volume = !c->m->id_lacks_volume;
+        c->m->has_in_id = true;
+        return i;
     case KEY_EMPTY:
         f->unchanged = unchanged_place(f);
         c->m->remembers = true;

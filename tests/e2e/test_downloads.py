@@ -1,0 +1,278 @@
+"""test_downloads.py - files of bars and trades as people download them are stored with the right values, and those that
+release 0.3 has loaded are not stored again. The ids in this file are those that release 0.3 gives."""
+import decimal
+import itertools
+import json
+import os
+import re
+import subprocess
+
+import pytest
+
+from sluice_node import BIN, WAIT_S, WORK, Node
+
+D = decimal.Decimal
+MS = 1704153600000  # 2024-01-02
+sources = ("s%d" % n for n in itertools.count())
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node
+    with Node("downloads") as node:
+        yield
+
+
+def write(name, text, encoding="utf-8"):
+    path = os.path.join(WORK, name)
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "w", encoding=encoding) as f:
+        f.write(text + "\n")
+    return path
+
+
+def run(*args, code=0):
+    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, *args],
+                          capture_output=True, text=True, timeout=WAIT_S, env=dict(os.environ, XDG_STATE_HOME=WORK))
+    assert done.returncode == code, done.stderr
+    return done
+
+
+def send(*args, code=0):
+    done = run("--json-summary", *args, code=code)
+    return json.loads(done.stdout or "{}"), done.stderr
+
+
+def stored(*options):
+    return [json.loads(e, parse_float=D) for e in node.cli("query", "--json", *options).stdout.splitlines()]
+
+
+def load(path, *options, code=0):
+    """Returns the events of a new source, and the messages."""
+    source = next(sources)
+    said = send(path, "--source", source, *options, code=code)[1]
+    return stored("--order", "log", "--source", source), said
+
+
+def shown(path, *options):
+    return [json.loads(e, parse_float=D) for e in re.findall(r"(?m)^# line \d+: (.*)", run(path, "--dry-run", *options).stdout)]
+
+
+def pick(events, *names):
+    return [tuple(e.get(name) for name in names) if len(names) > 1 else e.get(names[0]) for e in events]
+
+
+def printed_mapping(path, *options):
+    return write("printed.yaml", run(path, "--dry-run", *options).stdout)
+
+
+# --- Binance --------------------------------------------------------------------------------------
+
+def test_placeholders_and_transfers_are_counted_and_are_no_trades():
+    trades = [("4.1", "MARKET"), ("0", "NA"), ("9", "INSURANCE_FUND"), ("1", "ADL"), ("0.000", "MARKET"), ("4.2", "RPI")]
+    path = write("stream", "\n".join(json.dumps({"e": "trade", "E": MS, "T": MS + i, "s": "HOLD", "t": i + 1, "p": p, "q": "1",
+                                                 "X": x, "m": False}) for i, (p, x) in enumerate(trades)))
+    summary, said = send(path)
+    assert (summary["accepted"], summary["filtered"]) == (2, 4) and "--source NAME keeps them apart" in said, said
+    assert pick(stored("--symbol", "HOLD", "--bars", "1m"), "low", "high", "volume") == [(D("4.1"), D("4.2"), 2)]
+    summary = send(write("HOLDUSDT-trades-1.csv", f"1,0.0,0.0,0.0,{MS},true\n2,4.1,1,4.1,{MS},true"))[0]
+    assert (summary["accepted"], summary["filtered"]) == (1, 1)
+
+
+KLINE = f"{MS},%s,3,1,2,5,{MS + 59999},10,4,1,2,0"
+KLINES = "open_time,open,high,low,close,volume,close_time,quote_volume,count,taker_buy_volume,taker_buy_quote_volume,ignore\n"
+
+
+@pytest.mark.parametrize("symbol, spot_name, spot, name, futures, old_id", [
+    ("AUSDT", "AUSDT-trades-1.csv", f"7,2,1,2,{MS},True,True", None,
+     f"id,price,qty,quote_qty,time,is_buyer_maker\n7,3,1,3,{MS},true", "7095b02113ae90874b623a69"),
+    ("BUSDT", "BUSDT-aggTrades-1.csv", f"7,2,1,8,9,{MS},True,True", None, f"7,3,1,8,9,{MS},true", "18116570c2c6c3b9fe0d06f4"),
+    ("CUSDT", "CUSDT-1m-2024-01.csv", KLINE % "1.00000000", None, KLINES + KLINE % "1.5", "d6b5e1c11d1c83108346f2f1"),
+    ("DUSDT", "DUSDT-1m-2024-01.csv", KLINE % "1", "futures/um/DUSDT-1m-2024-01.csv", KLINE % "1.5", "81534fa12de20786e4f747fe"),
+    ("EUSDT", "EUSDT_2024-01-02.csv", f"id,timestamp,price,volume,side\n1,{MS},2,1,buy", "EUSDT2024-01-02.csv",
+     "timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n1704153600.5,EUSDT,Buy,1,3,PlusTick,a,3", "3a73e9d219bda72ee8289b58"),
+])
+def test_futures_have_a_symbol_of_their_own_and_their_old_ids(symbol, spot_name, spot, name, futures, old_id):
+    send(write(spot_name, spot))
+    said = send(write(name or spot_name, futures))[1]
+    (of_spot,), (of_futures,) = stored("--symbol", symbol), stored("--symbol", symbol + "_PERP")
+    assert (of_futures["source"], of_futures["id"]) == (of_spot["source"], old_id) and "_PERP is added" in said, said
+
+
+def test_the_rest_trades_of_futures_are_known_by_a_missing_member():
+    trade = '[{"a":7,"p":"2","q":"1","f":8,"l":9,"T":%d,"m":true%s}]'
+    for more, symbol in (',"M":true', "RUSDT"), ("", "RUSDT_PERP"):
+        assert pick(shown(write("RUSDT-aggTrades-1.json", trade % (MS, more))), "symbol") == [symbol]
+
+
+def test_futures_that_have_a_name_keep_it():
+    row = f"7,3,1,3,{MS},true"
+    assert pick(shown(write("FUSD_PERP-trades-1.csv", row)), "symbol") == ["FUSD_PERP"]
+    assert pick(shown(write("FUSDT-trades-1.csv", row), "--symbol", "F"), "symbol") == ["F"]
+    assert pick(shown(write("FUSDT-trades-1.csv", row), "--source", "um"), "symbol", "source") == [("FUSDT", "um")]
+
+
+def test_futures_that_were_stored_under_the_symbol_of_spot_are_duplicates():
+    path, rejects = write("GUSDT-trades-1.csv", f"7,3,1,3,{MS},true"), os.path.join(WORK, "rejects")
+    send(path, "--source", "binance-trades")  # as release 0.3 reads it
+    summary, said = send(path, "--rejects", rejects)
+    assert (summary["accepted"], summary["duplicates"], summary["refused"], os.path.getsize(rejects)) == (0, 1, 0, 0)
+    assert "1 of the duplicates stay" in said and not stored("--symbol", "GUSDT_PERP"), said
+    assert pick(load(path)[0], "symbol") == ["GUSDT"]
+
+
+# --- volumes --------------------------------------------------------------------------------------
+
+def bars(symbol, names, *volumes):
+    return write("bars", f"unix,symbol,open,high,low,close,{names}\n" + "\n".join(
+        f"{MS + 86400000 * i},{symbol},100,110,90,105,{v}" for i, v in enumerate(volumes)))
+
+
+@pytest.mark.parametrize("symbol, names, cells, volume", [
+    ("BTC/USD", "Volume BTC,Volume USD", "2.5,250", D("2.5")), ("BTCUSDT", "Volume USDT,Volume BTC", "250,2.5", D("2.5")),
+    ("ETHBTC", "Volume BTC,Volume ETH", "200,2", 2), ("X", "Volume SOL,Volume USDT", "2,200", 2),
+    ("X", "base_volume,quote_volume", "2,200", 2), ("X", "volumefrom,volumeto", "2,200", 2), ("X", "vol_btc", "2", 2),
+    ("X", "tick_volume,real_volume", "7,2", 2), ("BTCUSD", "Volume BTC", "1.1368683772161603e-13", D("1.13687e-13")),
+    ("BTCUSD", "Volume USD", "200", None), ("X", "Volume MA,Volatility", "2,3", None), ("X", "note", "x", None),
+])
+def test_a_volume_is_found_by_its_unit_or_is_missed_with_a_warning(symbol, names, cells, volume):
+    events, said = load(bars(symbol, names, cells), "--bar-length", "1d")
+    assert pick(events, "volume") == [volume or 0] and ("warning: no column gives the volume" in said) == (not volume), said
+
+
+def test_a_volume_that_has_changed_places_with_its_worth_is_taken_from_there():
+    events, said = load(bars("BTC/USD", "Volume BTC,Volume USD", "2,200", "300,3", "0,0", "4,400"), "--bar-length", "1d")
+    assert pick(events, "volume") == [2, 3, 0, 4] and "line 3: warning: the volume and its worth" in said, said
+
+
+RECORD = {"unix": MS, "symbol": "BTCUSD", "open": 100, "high": 110, "low": 90, "close": 105, "Volume BTC": 2.5}
+
+
+@pytest.mark.parametrize("text, old_id", [
+    (",".join(RECORD) + "\n" + ",".join(map(str, RECORD.values())), "adea8518-0814-86b2-a498-3a6db71bda71"), (json.dumps(RECORD), "74d59c1172d419435dd03dae")])
+def test_bars_that_were_stored_without_their_volume_are_duplicates(text, old_id):
+    path, options = write("old", text), ("--bar-length", "1d", "--source", next(sources))
+    mapping = printed_mapping(path, *options)
+    assert pick(shown(path, *options) + shown(path, "--format", mapping), "id", "volume") == [(old_id, D("2.5"))] * 2
+    send(path, *options, "--map", "Volume BTC=attributes.Volume BTC")  # as release 0.3 reads it
+    summary, said = send(path, *options)
+    assert (summary["duplicates"], pick(stored(*options[2:]), "volume")) == (1, [0]) and "duplicates stay" in said, said
+
+
+def test_another_volume_under_the_same_id_is_a_conflict():
+    options = "--bar-length", "1d", "--source", next(sources), "--other-columns", "skip"
+    send(bars("BTCUSD", "Volume BTC", "2"), *options)
+    assert send(bars("BTCUSD", "Volume BTC", "3"), *options, code=1)[0]["refused_by_reason"] == {"ID_CONFLICT": 1}
+
+
+@pytest.mark.parametrize("name, text, options", [
+    ("a_d.csv", "Date,Open,High,Low,Close\n2024-01-02,1,3,1,2", ()),
+    ("AAA.csv", "Date,Open,High,Low,Close,Adj Close,Volume\n2024-01-02,1,3,1,2,2,-1", ()),
+    ("own", "type,id,timestamp,symbol,open,high,low,close,length\nbar,1,2024-01-02T00:00:00Z,A,1,3,1,2,1d", ("--csv",)),
+    ("empty", "Date,Ticker,Open,High,Low,Close,Volume\n2024-01-02,A,1,3,1,2,", ()),
+    ("json", json.dumps({**RECORD, "volume": -1}), ("--bar-length", "1d"))])
+def test_any_bar_without_a_volume_gets_a_warning(name, text, options):
+    said = send("--history", "--source", next(sources), *options, write(name, text))[1]
+    assert re.search("warning: .* stored with volume 0", said), said
+
+
+@pytest.mark.parametrize("separator, cells, volumes", [
+    (",", ["188.96K", "1.5M", "0.25B", "2T", "7k", "1234", "-", "", "-1", "-1.0"],
+     [188960, 1500000, 250000000, 2 * 10**12, 7000, 1234, 0, 0, 0, 0]),
+    (";", ["188,96K", "1.234,5K"], [188960, 1234500])])
+def test_volumes_may_have_a_letter_or_stand_for_none(separator, cells, volumes):
+    path = write("letters", "\n".join(separator.join(row) for row in [("Date", "Price", "Open", "High", "Low", "Vol.")] + [
+        ("2024-01-%02d" % (i + 1), "2", "1", "3", "1", cell) for i, cell in enumerate(cells)]))
+    assert pick(load(path, "--symbol", "A")[0], "volume") == volumes
+    source = next(sources)
+    send(path, "--format", printed_mapping(path, "--symbol", "A", "--source", source))
+    assert pick(stored("--source", source), "volume") == volumes
+
+
+@pytest.mark.parametrize("price, volume", [("2K", "5"), ("2", "5m"), ("2", "-2"), ("2", "-1K"), ("2", "1e3K"), ("2", '"1,234K"')])
+def test_other_letters_and_signs_are_refused(price, volume):
+    assert load(write("bad", f"Date,Ticker,Open,High,Low,Close,Volume\n2024-01-02,A,1,3,1,{price},{volume}"), code=4)[0] == []
+
+
+def test_minus_one_is_no_count_and_no_price_in_a_bar_without_volume():
+    (bar,), _ = load(bars("A", "volume,vwap,trades", "-1,-1.0,-1"), "--bar-length", "1d")
+    assert (bar["volume"], bar.get("vwap"), bar.get("trades")) == (0, None, None)
+
+
+# --- times ----------------------------------------------------------------------------------------
+
+@pytest.mark.parametrize("is_json", [False, True])
+def test_each_time_has_its_own_unit(is_json):
+    times = [MS, MS // 1000 + 1, (MS + 2000) * 1000, D(MS // 1000 + 3) + D("0.5")]
+    row = '{"time":%s,"symbol":"A","price":1,"size":1}' if is_json else "%s,A,1,1"
+    for n in 1, 7000 if is_json else 14000:  # the change is within the first 256 KiB, or after them
+        path = write("units", "\n".join(["time,symbol,price,size"][is_json:] + [row % t for t in times[:1] * n + times[1:]]))
+        source = next(sources)
+        send(path, "--source", source)
+        assert [e["timestamp"][17:21] for e in stored("--source", source, "--order", "newest", "--limit", "4")] == [
+            "03.5", "02.0", "01.0", "00.0"]
+
+
+# --- yfinance -------------------------------------------------------------------------------------
+
+FIELDS = "Close", "High", "Low", "Open", "Volume"
+DAYS = {"2024-01-02": {"C": (2, 4, 1, 3, 50), "7203.T": None, "^X": (22, 24, 21, 23, 0)},
+        "2024-01-03": {"C": (6, 8, 5, 7, 60), "7203.T": (12, 14, 11, 13, 70), "^X": None}}
+
+
+def wide(tickers, by_ticker=False, labels=("Price", "Ticker", "Date")):
+    columns = [(f, t) for t in tickers for f in FIELDS] if by_ticker else [(f, t) for f in FIELDS for t in tickers]
+    head = [[labels[0], *(f for f, _ in columns)], [labels[1], *(t for _, t in columns)]][::-1 if by_ticker else 1]
+    rows = [[day, *(str(bar[t][FIELDS.index(f)]) if bar[t] else "" for f, t in columns)] for day, bar in DAYS.items()]
+    return "\n".join(",".join(row) for row in head + [[label] + [""] * len(columns) for label in labels[2:]] + rows)
+
+
+@pytest.mark.parametrize("tickers", [["C"], ["7203.T"], ["C", "7203.T", "^X"]])
+@pytest.mark.parametrize("by_ticker, labels", [(False, ("Price", "Ticker", "Date")), (True, ("Price", "Ticker", "Date")),
+                                               (False, ("", "", "Date")), (False, ("Price", "Ticker"))])
+def test_each_ticker_of_yfinance_gets_its_bars(tickers, by_ticker, labels):
+    path = write("yfinance", wide(tickers, by_ticker, labels))
+    events = load(path)[0]
+    assert [(e["timestamp"][:10], e["symbol"], tuple(e[f.lower()] for f in FIELDS)) for e in events] == [
+        (day, t, bar[t]) for day, bar in DAYS.items() for t in tickers if bar[t]]
+    assert set(pick(events, "lengthNs")) == {86400 * 10**9}
+    assert pick(shown(path, "--format", printed_mapping(path)), "id") == pick(events, "id")
+
+
+def test_yfinance_within_a_day_and_under_another_symbol():
+    text = wide(["C"], labels=("Price", "Ticker", "Datetime")).split("\n2024")[0]
+    events = load(write("minutes", text + "".join(f"\n2024-01-02 09:3{m}:00-05:00,2,4,1,3,5" for m in range(7))), "--symbol", "D")[0]
+    assert pick(events, "timestamp", "symbol", "lengthNs")[6] == ("2024-01-02T14:36:00.000000000Z", "D", 60 * 10**9)
+
+
+def test_the_rows_of_a_second_download_do_not_get_the_ticker_of_the_first():
+    events, said = load(write("two", wide(["C"]) + "\n" + wide(["^X"])), "--skip-bad", code=4)
+    assert pick(events, "close") == [2, 6] and "line 6: another header" in said, said
+
+
+def test_a_run_that_ends_within_a_line_goes_on_at_that_line():
+    assert send(write("cut", wide(["C", "^X"]).replace(",22,", ",x,")), "--source", next(sources), code=4)[0]["next_line"] == 4
+
+
+# --- OKX and Kraken -------------------------------------------------------------------------------
+
+OKX = "trade_id/\u4ea4\u6613id,side/\u65b9\u5411,size/\u6570\u91cf,price/\u4ef7\u683c,created_time/\u65f6\u95f4\n"
+
+
+@pytest.mark.parametrize("header, encoding", [(OKX, "gbk"), (OKX, "utf-8"), ("", "ascii")])
+def test_the_older_files_of_okx_are_known(header, encoding):
+    events, said = load(write("A-USDT-trades-2024-01-02.csv", header + f"5,sell,0.25,10.5,{MS}", encoding))
+    assert pick(events, "symbol", "price", "size", "aggressor", "tradeId") == [("A-USDT", D("10.5"), D("0.25"), "sell", "5")]
+    assert "okx-trades" in said, said
+
+
+def test_a_table_with_the_english_names_of_okx_is_still_a_plain_one():
+    path = write("A-USDT-trades-2024-01-02.csv", f"trade_id,side,size,price,created_time\n5,sell,0.25,10.5,{MS}")
+    assert pick(shown(path, "--symbol", "A"), "source", "id") == [("file", "880f08ad-f7bf-86df-adae-d16dd236faa7")]
+
+
+@pytest.mark.parametrize("time, price", [("1704153600", "0.612340"), ("1704153600", "0.0812345"), ("1704153600.123456", "2.50000")])
+def test_kraken_has_more_decimals_for_cheap_coins(time, price):
+    (trade,), _ = load(write("AUSD.csv", f"{time},{price},150.00000000"))
+    assert (trade["symbol"], trade["price"], trade["size"]) == ("AUSD", D(price), 150)
+    assert trade["timestamp"].startswith("2024-01-02T00:00:00" + time[10:])
