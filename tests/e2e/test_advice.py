@@ -1,0 +1,233 @@
+"""test_advice.py - whoever does what a message of `sluice send` says gets the file stored, with one more start."""
+import decimal
+import glob
+import itertools
+import json
+import lzma
+import os
+import re
+import shlex
+import subprocess
+
+import pytest
+
+from sluice_node import BIN, WAIT_S, WORK, Node
+
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+AT, MS = "2024-01-02T14:30:00Z", "1704205800000"
+HEAD, OWN = "Time,Ticker,Last,Volume\n", "type,id,timestamp,symbol,price,size\n"
+OHLC, BAR = "Open,High,Low,Close", "1,3,1,2"
+MT5 = "<DATE>\t<TIME>\t<OPEN>\t<HIGH>\t<LOW>\t<CLOSE>\t<TICKVOL>\t<VOL>\t<SPREAD>\n"
+TARDIS = "exchange,symbol,timestamp,local_timestamp,id,side,price,amount"
+TICK = '{"time":%s,"symbol":"A","price":2}' % MS
+EVENT = '{"type":"trade","timestamp":"%s","symbol":"A","price":2,"size":5%%s}' % AT
+MAPPING = "input: csv\nids: content\nfields: {type: {value: trade}, symbol: s, price: p, timestamp: %s}"
+UTC, DAY = "--time-zone UTC", "--date 2024-01-02"
+
+# A file, the words of the first start (FILE is the file), the words that its message advises, and what the last event
+# then has unless it is a trade of A for 2 at AT. A word ~X takes X away again.
+CASES = [
+    # Plain tables.
+    (f"Time,Ticker,Last,Px\n{MS},A,1,2", "FILE", "--map Px=price"),
+    (f"Time,Ticker,Last,Last\n{MS},A,1,2", "FILE", "--columns time,symbol,other,price"),
+    (f"Time,Ticker,Last,Cancelled\n{MS},A,2,Y", "FILE", "--other-columns keep"),
+    (f"Time,Ticker,Last,Bid,Ask\n{MS},A,2,1,3", "FILE", "--type trade"),
+    (f"Time,Ticker,Side,Price\n{MS},A,bid,2", "FILE", "--type trade"),
+    (f"Wann,Kurs\n{MS},2", "FILE", "--map Wann=timestamp --map Kurs=price --symbol A"),
+    (f"Tag,Ticker,{OHLC}\n2024-01-02,A,{BAR}", "FILE", "--map Tag=timestamp --bar-length 1d",
+     {"timestamp": "2024-01-02T00:00", "close": 2}),
+    (f'Time,{OHLC},Volume\n01/02/2024 14:30,{BAR},"1,234"', "FILE",
+     f"--symbol A --date-order mdy {UTC} --thousands , --bar-length 1m", {"volume": 1234}),
+    (HEAD + f'{MS},A,"2,000",5', "FILE", "--decimal-comma"),
+    (HEAD + f'{MS},A,"2,5",5\n{MS},A,2.5,5\n{MS},A,2,5', "FILE --skip-bad", "--decimal-comma", {"price": 2}, 4),
+    (HEAD + "14:30:00,A,2,5", "FILE", f"{DAY} {UTC}"),
+    (HEAD + "52200,A,2,5", "FILE", f"{DAY} --time-unit s {UTC}"),
+    (HEAD + "45293.6041666667,A,2,5", "FILE", f"--date-order serial {UTC}"),
+    (HEAD + f"{MS},A,1,5\n{MS[:-3]},A,2,5", "FILE --time-unit ms", "~--time-unit"),
+    (f"A,2,{MS}", "FILE", "--columns symbol,price,time"),
+    (HEAD + f"{MS},A,2.0000000000000000000001,5", "FILE", "--round 8"),
+    (HEAD + f"{MS},A,0.001,5", "FILE --round 2", "~--round", {"price": decimal.Decimal("0.001")}),
+    (HEAD + f"{MS},A,200,5\n{MS},A,2.0,5", "FILE --price-unit 0.01", "--numbers value"),
+    (HEAD + f"{MS},A,2,5", "FILE --map Size=size --map Last=prize", "~--map"),
+    (HEAD + f"{MS},A,x,5\n{MS},A,2,5", "FILE", "--skip-bad", {"price": 2}, 4),
+    # Warnings.
+    (f"time,symbol,price,size\n{MS},OLD,2,5", "FILE --symbol A", "--map symbol=-"),
+    (f"time,type,symbol,price,size\n{MS},trade,A,2,5", "FILE --type quote", "--map type=- ~--type"),
+    (f"time,source,symbol,price,size\n{MS},other,A,2,5", "FILE", "--map source=-"),
+    ("day,time,symbol,price,size\n2023-05-05,14:30:00,A,2,5", f"FILE {DAY} {UTC}", "--map day=-"),
+    (f"Time,Ticker,Last,Stueck\n{MS},A,2,5", "FILE", "--map Stueck=size", {"size": 5}),
+    (f"Time,Ticker,Bid,Ask,B,A\n{MS},A,1,2,3,4", "FILE", "--map B=bid_size --map A=ask_size", {"askSize": 4}),
+    (f"Date,Ticker,{OHLC},Umsatz\n2024-01-02,A,{BAR},5", "FILE", "--map Umsatz=volume", {"volume": 5}),
+    ('{"date":"2024-01-02","symbol":"A","open":1,"high":3,"low":1,"close":2,"n":5}', "FILE --bar-length 1d",
+     "--map n=volume", {"volume": 5}),
+    # Formats.
+    (MT5 + "2024.01.02\t14:30:00\t1\t3\t1\t2\t5\t0\t3", "FILE", f"--symbol A {UTC} --bar-length 1m",
+     {"timestamp": AT[:-1], "symbol": "A", "lengthNs": 60 * 10**9}),
+    ("52200.0,4,7,3,20000,1", "FILE --format lobster", f"--symbol A {DAY}", {"timestamp": "2024-01-02T19:30"}),
+    ("52200.0,4,7,3,20000,1", "--csv FILE --format lobster", f"--symbol A {DAY}", {"timestamp": "2024-01-02T19:30"}),
+    ("[[1704205800,1,3,1,2,5]]", "FILE --format coinbase", "--symbol A --bar-length 1m", {"symbol": "A", "close": 2}),
+    ('{"e":"depthUpdate","E":%s,"s":"A","u":6,"b":[],"a":[["3","1"]]}\n{"lastUpdateId":7,"bids":[["1","2"]],"asks":[]}'
+     % MS, "FILE", "--symbol A", {"symbol": "A", "isSnapshot": True}),
+    (f"{TARDIS},a,b\nx,A,{MS}000,1,7,buy,2,5,1,1", "FILE", "--format tardis-trades"),
+    (f"{TARDIS},a,b\nx,A,{MS}000,1,7,buy,2,5,1,1", "FILE", "--type trade"),
+    (f"{MS[:-3]},2,5", "FILE --symbol A", "--format kraken"),
+    (f"{MS[:-3]},2,5", "FILE --symbol A --format binance", "--format kraken-trades"),
+    (f"{MS[:-3]},2,5", "--json FILE --symbol A --format kraken-trades", "~--json --csv FILE"),
+    (f"Date,{OHLC},Adj Close,Volume\n01/02/2024,{BAR},2,5", "FILE --symbol A", "--date-order mdy",
+     {"timestamp": "2024-01-02T00:00"}),
+    (f'Date,{OHLC},Adj Close,Volume\n2024-01-02,{BAR},2,"1,234"', "FILE --symbol A", "--thousands ,", {"volume": 1234}),
+    ("t,s,p\n14:30:00,A,2", "FILE --format MAPPING={from:t,date:$file.date,zone:UTC}", DAY),
+    ("t,s,p\n14:30:00,A,2", "FILE --format MAPPING={from:t,date:[d,$file.date],zone:UTC}", DAY),
+    # JSON.
+    ('{"x":[{"y":1}],"z":[%s]}' % TICK, "FILE", "--list z"),
+    ('{"z":[%s],"y":[{"a":1}]}' % ",".join([TICK] * 7000), "FILE", "--list z"),
+    ('{"type":"trade","symbol":"A","price":2}', "--json FILE ~--source", "--source NAME --now --allow-missing-ids",
+     {"price": 2}),
+    ('{"type":"TRADE","id":"a-1","timestampNs":"%s000000","symbol":"A","trade":{"price":2}}' % MS, "--json FILE",
+     "--text-ids"),
+    ('{"type":"TRADE","id":"0a1b2c3d-0000-4000-8000-000000000001","timestampNs":"%s000000","symbol":"A",'
+     '"trade":{"price":2}}' % MS, "--json FILE", "--base64-ids"),
+    (EVENT % ',"id":"1"', "--json FILE ~--history", "--history"),
+    ('{"type":"TRADE","id":"AQ==","timestampNs":"%s000000","symbol":"A","trade":{"price":2.0,"priceScale":2}}' % MS,
+     "--json FILE", "--numbers value"),
+    # Tables with --csv.
+    (f"time,ticker,price,Trade Volume\n{AT},A,2,x", "--csv FILE ~--source",
+     "--map time=timestamp --map ticker=symbol --other-columns skip --type trade --source NAME --row-ids"),
+    ("day,timestamp,symbol,price\n2024-01-02,14:30:00,A,2", "--csv FILE", f"{UTC} --type trade --row-ids"),
+    (f"type,timestamp,symbol,price\ntrade,{AT},A,2", "--csv FILE", "--row-ids"),
+    (f"trade,1,{AT},A,2", "--csv FILE", "--columns type,id,timestamp,symbol,price"),
+    (EVENT % ',"id":"1"', "--csv FILE", "~--csv --json FILE"),
+    ("price;a,symbol\n2;x,y", "--csv FILE --type trade --symbol A --row-ids --now --other-columns skip",
+     "--separator ;", {"price": 2}),
+    (OWN[:-1] + f",Price\ntrade,1,{AT},A,2,5,3", "--csv FILE", "--map Price=-"),
+    (OWN[:-1] + f",{'n' * 40}\ntrade,1,{AT},A,2,5,3", "--csv FILE --other-columns keep", f"--map {'n' * 40}=attributes.n"),
+    (OWN[:-1] + f",\ntrade,1,{AT},A,2,5,3", "--csv FILE", "--other-columns skip"),
+    (OWN[:-1] + f",m\ntrade,1,{AT},A,2,5,true", "--csv FILE --map m=aggressor", "~--map --map m=buyer_is_maker",
+     {"aggressor": "sell"}),
+    (OWN + f"trade,1,{AT},A,2,5", "--csv FILE --map Last=price", "~--map"),
+    (OWN + f'trade,1,{AT},A,"2,0",5', "--csv FILE", "--decimal-comma"),
+    (OWN + f'trade,1,{AT},A,"2,0",5\ntrade,2,{AT},A,1.000,5\ntrade,3,{AT},A,"2,0",5', "--csv FILE --skip-bad",
+     "--decimal-comma", {"price": 2}, 4),
+    (OWN + f"trade,1,{AT},A,2.0,5", "--csv FILE --decimal-comma", "~--decimal-comma"),
+    (OWN + f"trade,1,{MS},A,2,5", "--csv FILE", "--time-unit ms"),
+    (OWN + f"trade,1,{MS},A,2,5", f"--csv FILE {DAY} {UTC}", "--time-unit ms"),
+    (OWN + "trade,1,52200000,A,2,5", f"--csv FILE {DAY} {UTC}", "--time-unit ms"),
+    (OWN + "trade,1,143000,A,2,5", "--csv FILE", f"{DAY} {UTC}"),
+    (OWN + "trade,1,083000000,A,2,5", f"--csv FILE {DAY} --time-zone -06:00 --time-unit ms", "~--time-unit"),
+    (OWN + "trade,1,14:30:00,A,2,5", "--csv FILE", f"{DAY} {UTC}"),
+    (OWN + "trade,1,14:30:00,A,2,5", f"--csv FILE {DAY}", UTC),
+    (OWN + "trade,1,2024-01-02 14:30:00,A,2,5", "--csv FILE", UTC),
+    (OWN + "trade,1,01/02/2024 14:30:00,A,2,5", "--csv FILE", f"--date-order mdy {UTC}"),
+]
+# The message about each of these has a command.
+TABLE = (HEAD + f"{MS},A,2,5\n").encode()
+COMMANDS = [
+    ("Our report\n" + OWN + f"trade,1,{AT},A,2,5", "--csv FILE", r"(tail .*? --csv -)"),
+    (lzma.compress(TABLE), "FILE", r"(xzcat .*? -)"),
+    (subprocess.run(["zstd", "--long=31"], input=TABLE, capture_output=True, check=True).stdout, "FILE", 
+     r"(zstd .* send -)"),
+]
+# Messages that name an option and advise nothing, or whose advice the test in brackets follows.
+NO_ADVICE = [
+    "too many columns need", "--symbol is a text of", "--date is a day such", "--time-zone: ", 
+    "fits two formats",  # no file does
+    "dbn --csv",  # a program of Databento
+    "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
+    "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
+    "With another --source", "names their source", "keeps them apart",  # [test_downloads.py]
+    "--custom-type: ", "--dry-run takes", "--format is for", "with --format, the mapping",
+]
+sources = ("s%d" % n for n in itertools.count())
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node
+    with Node("advice") as node:
+        yield
+
+
+def write(name, text):
+    path = os.path.join(WORK, name)
+    with open(path, "wb") as f:
+        f.write(text if isinstance(text, bytes) else text.encode() + b"\n")
+    return path
+
+
+def options_of(words):
+    """Groups the words as options with their values, and carries out each ~."""
+    groups = []
+    for word in words:
+        if word.startswith("~"):
+            groups = [g for g in groups if g[0] != word[1:]]
+        elif word.startswith("--") or not groups or (word == "FILE" and groups[-1][0] not in ("--csv", "--json")):
+            groups.append([word])
+        else:
+            groups[-1].append(word)
+    return [word for group in groups for word in group]
+
+
+def start(text, words, command=None):
+    """Returns the exit code, all that was printed, and the source of the events."""
+    source, path = next(sources), write("file", text)
+    given = ["--address", "127.0.0.1:%d" % node.port, "--history", "--source", source]
+    words = [{"FILE": path, "NAME": source}.get(w, w) for w in options_of(given + words.split())]
+    words = [write("m.yaml", MAPPING % re.sub("([:,])", r"\1 ", w[8:])) if w[:8] == "MAPPING=" else w for w in words]
+    line = command.replace("FILE", path) + " " + shlex.join(given) if command else shlex.join(["sluice", "send", *words])
+    done = subprocess.run(line, shell=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=WAIT_S,
+                          env=dict(os.environ, XDG_STATE_HOME=WORK, PATH=os.path.abspath(BIN) + ":" + os.environ["PATH"]))
+    return done.returncode, done.stdout, source
+
+
+def last_event(source):
+    events = node.cli("query", "--json", "--order", "log", "--source", source).stdout.splitlines()
+    return json.loads(events[-1], parse_float=decimal.Decimal) if events else {}
+
+
+def has(event, wanted):
+    return all(event.get(k, "").startswith(v) if k == "timestamp" else event.get(k) == v
+               for k, v in (wanted or {"timestamp": AT[:-1], "symbol": "A", "price": 2}).items())
+
+
+def advice_in_the_source():
+    """The pieces of messages that name an option. The files that are left out only check the command line."""
+    paths = glob.glob(ROOT + "/userspace/import/**/*.[ch]", recursive=True) + glob.glob(ROOT + "/userspace/cli/send/*.c")
+    for path in paths:
+        if os.path.basename(path) in ("send.c", "send_table.c", "send_groups.c", "send_to.c", "send_rejects.c"):
+            continue
+        with open(path, encoding="utf-8") as f:
+            code = re.sub(r"/\*.*?\*/|'\\?.'|\\\n", "", f.read().replace("PRIu64", '"u"'), flags=re.S)
+        for literal in re.findall(r'(?:"(?:[^"\\\n]|\\.)*"\s*)+', code):
+            text = "".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', literal)).replace('\\"', '"')
+            if not any(words in text for words in NO_ADVICE):
+                yield from (piece for piece in re.split(r"%[-.*\d]*(?:ll|z|j)?[a-z]|\\n", text) if re.search("--[a-z]", piece))
+
+
+def test_each_piece_of_advice_is_complete_and_works():
+    said, faults = "", []
+    for text, first, advice, *more in CASES:
+        wanted, code = more + [None, 0][len(more):]
+        message = start(text, first)[1]
+        unnamed = [w for w in re.findall("--[a-z0-9-]+", advice) if w not in message and w not in first.split()]
+        got, second, source = start(text, first + " " + advice)
+        if unnamed or got != code or not has(last_event(source), wanted):
+            faults.append(f"{text[:200]}\n{first}\n{message}{advice}\n{second}{last_event(source)}\n")
+        said += message
+    assert not faults, "\n".join(faults)
+    for text, first, pattern in COMMANDS:
+        message = start(text, first)[1]
+        got, second, source = start(text, "", re.search(pattern, message, re.M)[1])
+        assert got == 0 and has(last_event(source), None), second
+        said += message
+    assert [piece for piece in advice_in_the_source() if piece not in said] == [], "no case follows this advice"
+
+
+@pytest.mark.parametrize("column", ["time", "symbol", "price", "size", "type", "id"])
+@pytest.mark.parametrize("field", ["-", "sise", "attributes.", "attributes.x", "day", "bids"])
+def test_any_column_may_be_mapped_to_anything(column, field):
+    record = {"time": MS, "symbol": "A", "price": 2, "size": 5, "type": "trade", "id": 1}
+    for text in ",".join(record) + "\n" + ",".join(map(str, record.values())), json.dumps(record):
+        done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--dry-run", write("any", text), "--map",
+                               f"{column}={field}"], capture_output=True, text=True, timeout=WAIT_S)
+        assert done.returncode in (0, 4), done
+        assert field != "sise" or '"sise", which --map names, is no field' in done.stderr, done
