@@ -213,6 +213,12 @@ def test_each_time_has_its_own_unit(is_json):
             "03.5", "02.0", "01.0", "00.0"]
 
 
+def test_a_row_whose_time_a_spreadsheet_has_lost_is_no_note():
+    for error in "#N/A", "#VALUE!", "########":
+        summary = send(write("lost", f"time,symbol,price,size\n{MS},A,1,1\n{error},A,2,1\n# a, b, c"), "--skip-bad", code=4)[0]
+        assert (summary["bad_lines"], summary["footers"]) == (1, 1)
+
+
 # --- yfinance -------------------------------------------------------------------------------------
 
 FIELDS = "Close", "High", "Low", "Open", "Volume"

@@ -326,6 +326,15 @@ bool layout_is_total(const char *line, size_t bytes, char separator)
            (cells_count(line, end, separator, &blank) <= 2 || blank > 0);
 }
 
+/* After the # of #N/A, #VALUE! and the like, with which a spreadsheet replaces a value. */
+static bool is_error(const char *at, const char *end)
+{
+    static const char *const words[] = { "n",   "na",   "value", "ref", "div",
+                                         "num", "name", "null",  NULL };
+
+    return is_word(at, end, words) || (end - at > 3 && memcmp(at, "###", 3) == 0);
+}
+
 bool layout_is_footer(const char *line, size_t bytes, char separator)
 {
     static const char *const words[] = { "sum", "average", "count", NULL };
@@ -333,6 +342,8 @@ bool layout_is_footer(const char *line, size_t bytes, char separator)
     unsigned blank;
     const unsigned cells = cells_count(line, end, separator, &blank);
 
+    if (at < end && *at == '#' && cells - blank > 2 && is_error(at + 1, end))
+        return false;
     if (at == end || *at == '#' || layout_is_total(line, bytes, separator))
         return at < end;
     if (is_word(at, end, words))
