@@ -101,8 +101,14 @@ def test_third_release_keeps_its_formats():
     expect_equal(bar_reasons(node), [], "a bar")
     node.cli("config", "set", "no.such", "1", code=4)
     wait_until(lambda: b"no.such" in trail(node), "the trail goes on")
+    with open(mapping := os.path.join(WORK, "in_id.yaml"), "w", encoding="ascii") as f:
+        f.write("fields: {type: {value: bar}, volume: {from: v, in_id: false}}\n")
+    expect(b"upgrade finish" in node.cli("format", "set", "new", mapping, code=4).stderr, "a new key of a mapping")
     restart(node, earlier("c889112c"))
     expect_equal(node.cli("query", "--count").stdout, b"1\n", "events")
+    restart(node, BIN)
+    node.cli("cluster", "upgrade", "finish")
+    node.cli("format", "set", "new", mapping)
     node.stop()
 
 
