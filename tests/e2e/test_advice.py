@@ -100,7 +100,8 @@ CASES = [
     ("price;a,symbol\n2;x,y", "--csv FILE --type trade --symbol A --row-ids --now --other-columns skip",
      "--separator ;", {"price": 2}),
     (OWN[:-1] + f",Price\ntrade,1,{AT},A,2,5,3", "--csv FILE", "--map Price=-"),
-    (OWN[:-1] + f",{'n' * 40}\ntrade,1,{AT},A,2,5,3", "--csv FILE --other-columns keep", f"--map {'n' * 40}=attributes.n"),
+    (OWN[:-1] + f",{'n' * 40}\ntrade,1,{AT},A,2,5,3", "--csv FILE --other-columns keep",
+     f"--map {'n' * 40}=attributes.n"),
     (OWN[:-1] + f",\ntrade,1,{AT},A,2,5,3", "--csv FILE", "--other-columns skip"),
     (OWN[:-1] + f",m\ntrade,1,{AT},A,2,5,true", "--csv FILE --map m=aggressor", "~--map --map m=buyer_is_maker",
      {"aggressor": "sell"}),
@@ -124,12 +125,12 @@ TABLE = (HEAD + f"{MS},A,2,5\n").encode()
 COMMANDS = [
     ("Our report\n" + OWN + f"trade,1,{AT},A,2,5", "--csv FILE", r"(tail .*? --csv -)"),
     (lzma.compress(TABLE), "FILE", r"(xzcat .*? -)"),
-    (subprocess.run(["zstd", "--long=31"], input=TABLE, capture_output=True, check=True).stdout, "FILE", 
+    (subprocess.run(["zstd", "--long=31"], input=TABLE, capture_output=True, check=True).stdout, "FILE",
      r"(zstd .* send -)"),
 ]
 # Messages that name an option and advise nothing, or whose advice the test in brackets follows.
 NO_ADVICE = [
-    "too many columns need", "--symbol is a text of", "--date is a day such", "--time-zone: ", 
+    "too many columns need", "--symbol is a text of", "--date is a day such", "--time-zone: ",
     "fits two formats",  # no file does
     "dbn --csv",  # a program of Databento
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
@@ -173,9 +174,10 @@ def start(text, words, command=None):
     given = ["--address", "127.0.0.1:%d" % node.port, "--history", "--source", source]
     words = [{"FILE": path, "NAME": source}.get(w, w) for w in options_of(given + words.split())]
     words = [write("m.yaml", MAPPING % re.sub("([:,])", r"\1 ", w[8:])) if w[:8] == "MAPPING=" else w for w in words]
-    line = command.replace("FILE", path) + " " + shlex.join(given) if command else shlex.join(["sluice", "send", *words])
+    line = command.replace("FILE", path) + " " + shlex.join(given) if command else "sluice send " + shlex.join(words)
     done = subprocess.run(line, shell=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=WAIT_S,
-                          env=dict(os.environ, XDG_STATE_HOME=WORK, PATH=os.path.abspath(BIN) + ":" + os.environ["PATH"]))
+                          env=dict(os.environ, XDG_STATE_HOME=WORK,
+                                   PATH=os.path.abspath(BIN) + ":" + os.environ["PATH"]))
     return done.returncode, done.stdout, source
 
 
@@ -191,8 +193,8 @@ def has(event, wanted):
 
 def advice_in_the_source():
     """The pieces of messages that name an option. The files that are left out only check the command line."""
-    paths = glob.glob(ROOT + "/userspace/import/**/*.[ch]", recursive=True) + glob.glob(ROOT + "/userspace/cli/send/*.c")
-    for path in paths:
+    paths = glob.glob(ROOT + "/userspace/import/**/*.[ch]", recursive=True)
+    for path in paths + glob.glob(ROOT + "/userspace/cli/send/*.c"):
         if os.path.basename(path) in ("send.c", "send_table.c", "send_groups.c", "send_to.c", "send_rejects.c"):
             continue
         with open(path, encoding="utf-8") as f:
@@ -200,7 +202,8 @@ def advice_in_the_source():
         for literal in re.findall(r'(?:"(?:[^"\\\n]|\\.)*"\s*)+', code):
             text = "".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', literal)).replace('\\"', '"')
             if not any(words in text for words in NO_ADVICE):
-                yield from (piece for piece in re.split(r"%[-.*\d]*(?:ll|z|j)?[a-z]|\\n", text) if re.search("--[a-z]", piece))
+                yield from (piece for piece in re.split(r"%[-.*\d]*(?:ll|z|j)?[a-z]|\\n", text)
+                            if re.search("--[a-z]", piece))
 
 
 def test_each_piece_of_advice_is_complete_and_works():

@@ -55,7 +55,8 @@ def load(path, *options, code=0):
 
 
 def shown(path, *options):
-    return [json.loads(e, parse_float=D) for e in re.findall(r"(?m)^# line \d+: (.*)", run(path, "--dry-run", *options).stdout)]
+    return [json.loads(e, parse_float=D)
+            for e in re.findall(r"(?m)^# line \d+: (.*)", run(path, "--dry-run", *options).stdout)]
 
 
 def pick(events, *names):
@@ -69,9 +70,11 @@ def printed_mapping(path, *options):
 # --- Binance --------------------------------------------------------------------------------------
 
 def test_placeholders_and_transfers_are_counted_and_are_no_trades():
-    trades = [("4.1", "MARKET"), ("0", "NA"), ("9", "INSURANCE_FUND"), ("1", "ADL"), ("0.000", "MARKET"), ("4.2", "RPI")]
-    path = write("stream", "\n".join(json.dumps({"e": "trade", "E": MS, "T": MS + i, "s": "HOLD", "t": i + 1, "p": p, "q": "1",
-                                                 "X": x, "m": False}) for i, (p, x) in enumerate(trades)))
+    trades = [("4.1", "MARKET"), ("0", "NA"), ("9", "INSURANCE_FUND"), ("1", "ADL"), ("0.000", "MARKET"),
+              ("4.2", "RPI")]
+    path = write("stream",
+                 "\n".join(json.dumps({"e": "trade", "E": MS, "T": MS + i, "s": "HOLD", "t": i + 1, "p": p, "q": "1",
+                                      "X": x, "m": False}) for i, (p, x) in enumerate(trades)))
     summary, said = send(path)
     assert (summary["accepted"], summary["filtered"]) == (2, 4) and "--source NAME keeps them apart" in said, said
     assert pick(stored("--symbol", "HOLD", "--bars", "1m"), "low", "high", "volume") == [(D("4.1"), D("4.2"), 2)]
@@ -80,17 +83,21 @@ def test_placeholders_and_transfers_are_counted_and_are_no_trades():
 
 
 KLINE = f"{MS},%s,3,1,2,5,{MS + 59999},10,4,1,2,0"
-KLINES = "open_time,open,high,low,close,volume,close_time,quote_volume,count,taker_buy_volume,taker_buy_quote_volume,ignore\n"
+KLINES = ("open_time,open,high,low,close,volume,close_time,quote_volume,count,taker_buy_volume,"
+          "taker_buy_quote_volume,ignore\n")
 
 
 @pytest.mark.parametrize("symbol, spot_name, spot, name, futures, old_id", [
     ("AUSDT", "AUSDT-trades-1.csv", f"7,2,1,2,{MS},True,True", None,
      f"id,price,qty,quote_qty,time,is_buyer_maker\n7,3,1,3,{MS},true", "7095b02113ae90874b623a69"),
-    ("BUSDT", "BUSDT-aggTrades-1.csv", f"7,2,1,8,9,{MS},True,True", None, f"7,3,1,8,9,{MS},true", "18116570c2c6c3b9fe0d06f4"),
+    ("BUSDT", "BUSDT-aggTrades-1.csv", f"7,2,1,8,9,{MS},True,True", None, f"7,3,1,8,9,{MS},true",
+     "18116570c2c6c3b9fe0d06f4"),
     ("CUSDT", "CUSDT-1m-2024-01.csv", KLINE % "1.00000000", None, KLINES + KLINE % "1.5", "d6b5e1c11d1c83108346f2f1"),
-    ("DUSDT", "DUSDT-1m-2024-01.csv", KLINE % "1", "futures/um/DUSDT-1m-2024-01.csv", KLINE % "1.5", "81534fa12de20786e4f747fe"),
+    ("DUSDT", "DUSDT-1m-2024-01.csv", KLINE % "1", "futures/um/DUSDT-1m-2024-01.csv", KLINE % "1.5",
+     "81534fa12de20786e4f747fe"),
     ("EUSDT", "EUSDT_2024-01-02.csv", f"id,timestamp,price,volume,side\n1,{MS},2,1,buy", "EUSDT2024-01-02.csv",
-     "timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n1704153600.5,EUSDT,Buy,1,3,PlusTick,a,3", "3a73e9d219bda72ee8289b58"),
+     "timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue\n1704153600.5,EUSDT,Buy,1,3,PlusTick,a,3",
+     "3a73e9d219bda72ee8289b58"),
 ])
 def test_futures_have_a_symbol_of_their_own_and_their_old_ids(symbol, spot_name, spot, name, futures, old_id):
     send(write(spot_name, spot))
@@ -129,7 +136,8 @@ def bars(symbol, names, *volumes):
 
 
 @pytest.mark.parametrize("symbol, names, cells, volume", [
-    ("BTC/USD", "Volume BTC,Volume USD", "2.5,250", D("2.5")), ("BTCUSDT", "Volume USDT,Volume BTC", "250,2.5", D("2.5")),
+    ("BTC/USD", "Volume BTC,Volume USD", "2.5,250", D("2.5")),
+    ("BTCUSDT", "Volume USDT,Volume BTC", "250,2.5", D("2.5")),
     ("ETHBTC", "Volume BTC,Volume ETH", "200,2", 2), ("X", "Volume SOL,Volume USDT", "2,200", 2),
     ("X", "base_volume,quote_volume", "2,200", 2), ("X", "volumefrom,volumeto", "2,200", 2), ("X", "vol_btc", "2", 2),
     ("X", "tick_volume,real_volume", "7,2", 2), ("BTCUSD", "Volume BTC", "1.1368683772161603e-13", D("1.13687e-13")),
@@ -137,11 +145,13 @@ def bars(symbol, names, *volumes):
 ])
 def test_a_volume_is_found_by_its_unit_or_is_missed_with_a_warning(symbol, names, cells, volume):
     events, said = load(bars(symbol, names, cells), "--bar-length", "1d")
-    assert pick(events, "volume") == [volume or 0] and ("warning: no column gives the volume" in said) == (not volume), said
+    assert pick(events, "volume") == [volume or 0]
+    assert ("warning: no column gives the volume" in said) == (not volume), said
 
 
 def test_a_volume_that_has_changed_places_with_its_worth_is_taken_from_there():
-    events, said = load(bars("BTC/USD", "Volume BTC,Volume USD", "2,200", "300,3", "0,0", "4,400"), "--bar-length", "1d")
+    path = bars("BTC/USD", "Volume BTC,Volume USD", "2,200", "300,3", "0,0", "4,400")
+    events, said = load(path, "--bar-length", "1d")
     assert pick(events, "volume") == [2, 3, 0, 4] and "line 3: warning: the volume and its worth" in said, said
 
 
@@ -149,7 +159,8 @@ RECORD = {"unix": MS, "symbol": "BTCUSD", "open": 100, "high": 110, "low": 90, "
 
 
 @pytest.mark.parametrize("text, old_id", [
-    (",".join(RECORD) + "\n" + ",".join(map(str, RECORD.values())), "adea8518-0814-86b2-a498-3a6db71bda71"), (json.dumps(RECORD), "74d59c1172d419435dd03dae")])
+    (",".join(RECORD) + "\n" + ",".join(map(str, RECORD.values())), "adea8518-0814-86b2-a498-3a6db71bda71"),
+    (json.dumps(RECORD), "74d59c1172d419435dd03dae")])
 def test_bars_that_were_stored_without_their_volume_are_duplicates(text, old_id):
     path, options = write("old", text), ("--bar-length", "1d", "--source", next(sources))
     mapping = printed_mapping(path, *options)
@@ -181,17 +192,19 @@ def test_any_bar_without_a_volume_gets_a_warning(name, text, options):
      [188960, 1500000, 250000000, 2 * 10**12, 7000, 1234, 0, 0, 0, 0]),
     (";", ["188,96K", "1.234,5K"], [188960, 1234500])])
 def test_volumes_may_have_a_letter_or_stand_for_none(separator, cells, volumes):
-    path = write("letters", "\n".join(separator.join(row) for row in [("Date", "Price", "Open", "High", "Low", "Vol.")] + [
-        ("2024-01-%02d" % (i + 1), "2", "1", "3", "1", cell) for i, cell in enumerate(cells)]))
+    rows = [("2024-01-%02d" % (i + 1), "2", "1", "3", "1", cell) for i, cell in enumerate(cells)]
+    path = write("letters", "\n".join(map(separator.join, [("Date", "Price", "Open", "High", "Low", "Vol."), *rows])))
     assert pick(load(path, "--symbol", "A")[0], "volume") == volumes
     source = next(sources)
     send(path, "--format", printed_mapping(path, "--symbol", "A", "--source", source))
     assert pick(stored("--source", source), "volume") == volumes
 
 
-@pytest.mark.parametrize("price, volume", [("2K", "5"), ("2", "5m"), ("2", "-2"), ("2", "-1K"), ("2", "1e3K"), ("2", '"1,234K"')])
+@pytest.mark.parametrize("price, volume",
+                         [("2K", "5"), ("2", "5m"), ("2", "-2"), ("2", "-1K"), ("2", "1e3K"), ("2", '"1,234K"')])
 def test_other_letters_and_signs_are_refused(price, volume):
-    assert load(write("bad", f"Date,Ticker,Open,High,Low,Close,Volume\n2024-01-02,A,1,3,1,{price},{volume}"), code=4)[0] == []
+    path = write("bad", f"Date,Ticker,Open,High,Low,Close,Volume\n2024-01-02,A,1,3,1,{price},{volume}")
+    assert load(path, code=4)[0] == []
 
 
 def test_minus_one_is_no_count_and_no_price_in_a_bar_without_volume():
@@ -206,7 +219,8 @@ def test_each_time_has_its_own_unit(is_json):
     times = [MS, MS // 1000 + 1, (MS + 2000) * 1000, D(MS // 1000 + 3) + D("0.5")]
     row = '{"time":%s,"symbol":"A","price":1,"size":1}' if is_json else "%s,A,1,1"
     for n in 1, 7000 if is_json else 14000:  # the change is within the first 256 KiB, or after them
-        path = write("units", "\n".join(["time,symbol,price,size"][is_json:] + [row % t for t in times[:1] * n + times[1:]]))
+        path = write("units",
+                     "\n".join(["time,symbol,price,size"][is_json:] + [row % t for t in times[:1] * n + times[1:]]))
         source = next(sources)
         send(path, "--source", source)
         assert [e["timestamp"][17:21] for e in stored("--source", source, "--order", "newest", "--limit", "4")] == [
@@ -215,7 +229,8 @@ def test_each_time_has_its_own_unit(is_json):
 
 def test_a_row_whose_time_a_spreadsheet_has_lost_is_no_note():
     for error in "#N/A", "#VALUE!", "########":
-        summary = send(write("lost", f"time,symbol,price,size\n{MS},A,1,1\n{error},A,2,1\n# a, b, c"), "--skip-bad", code=4)[0]
+        path = write("lost", f"time,symbol,price,size\n{MS},A,1,1\n{error},A,2,1\n# a, b, c")
+        summary = send(path, "--skip-bad", code=4)[0]
         assert (summary["bad_lines"], summary["footers"]) == (1, 1)
 
 
@@ -234,8 +249,9 @@ def wide(tickers, by_ticker=False, labels=("Price", "Ticker", "Date")):
 
 
 @pytest.mark.parametrize("tickers", [["C"], ["7203.T"], ["C", "7203.T", "^X"]])
-@pytest.mark.parametrize("by_ticker, labels", [(False, ("Price", "Ticker", "Date")), (True, ("Price", "Ticker", "Date")),
-                                               (False, ("", "", "Date")), (False, ("Price", "Ticker"))])
+@pytest.mark.parametrize("by_ticker, labels",
+                         [(False, ("Price", "Ticker", "Date")), (True, ("Price", "Ticker", "Date")),
+                          (False, ("", "", "Date")), (False, ("Price", "Ticker"))])
 def test_each_ticker_of_yfinance_gets_its_bars(tickers, by_ticker, labels):
     path = write("yfinance", wide(tickers, by_ticker, labels))
     events = load(path)[0]
@@ -247,7 +263,8 @@ def test_each_ticker_of_yfinance_gets_its_bars(tickers, by_ticker, labels):
 
 def test_yfinance_within_a_day_and_under_another_symbol():
     text = wide(["C"], labels=("Price", "Ticker", "Datetime")).split("\n2024")[0]
-    events = load(write("minutes", text + "".join(f"\n2024-01-02 09:3{m}:00-05:00,2,4,1,3,5" for m in range(7))), "--symbol", "D")[0]
+    text += "".join(f"\n2024-01-02 09:3{m}:00-05:00,2,4,1,3,5" for m in range(7))
+    events = load(write("minutes", text), "--symbol", "D")[0]
     assert pick(events, "timestamp", "symbol", "lengthNs")[6] == ("2024-01-02T14:36:00.000000000Z", "D", 60 * 10**9)
 
 
@@ -257,7 +274,8 @@ def test_the_rows_of_a_second_download_do_not_get_the_ticker_of_the_first():
 
 
 def test_a_run_that_ends_within_a_line_goes_on_at_that_line():
-    assert send(write("cut", wide(["C", "^X"]).replace(",22,", ",x,")), "--source", next(sources), code=4)[0]["next_line"] == 4
+    path = write("cut", wide(["C", "^X"]).replace(",22,", ",x,"))
+    assert send(path, "--source", next(sources), code=4)[0]["next_line"] == 4
 
 
 # --- OKX and Kraken -------------------------------------------------------------------------------
@@ -268,7 +286,8 @@ OKX = "trade_id/\u4ea4\u6613id,side/\u65b9\u5411,size/\u6570\u91cf,price/\u4ef7\
 @pytest.mark.parametrize("header, encoding", [(OKX, "gbk"), (OKX, "utf-8"), ("", "ascii")])
 def test_the_older_files_of_okx_are_known(header, encoding):
     events, said = load(write("A-USDT-trades-2024-01-02.csv", header + f"5,sell,0.25,10.5,{MS}", encoding))
-    assert pick(events, "symbol", "price", "size", "aggressor", "tradeId") == [("A-USDT", D("10.5"), D("0.25"), "sell", "5")]
+    assert pick(events, "symbol", "price", "size", "aggressor", "tradeId") == [
+        ("A-USDT", D("10.5"), D("0.25"), "sell", "5")]
     assert "okx-trades" in said, said
 
 
@@ -277,7 +296,8 @@ def test_a_table_with_the_english_names_of_okx_is_still_a_plain_one():
     assert pick(shown(path, "--symbol", "A"), "source", "id") == [("file", "880f08ad-f7bf-86df-adae-d16dd236faa7")]
 
 
-@pytest.mark.parametrize("time, price", [("1704153600", "0.612340"), ("1704153600", "0.0812345"), ("1704153600.123456", "2.50000")])
+@pytest.mark.parametrize("time, price",
+                         [("1704153600", "0.612340"), ("1704153600", "0.0812345"), ("1704153600.123456", "2.50000")])
 def test_kraken_has_more_decimals_for_cheap_coins(time, price):
     (trade,), _ = load(write("AUSD.csv", f"{time},{price},150.00000000"))
     assert (trade["symbol"], trade["price"], trade["size"]) == ("AUSD", D(price), 150)

@@ -76,10 +76,10 @@ const char *send_missing_say(const struct send_events *e, unsigned missing, char
     if ((missing & SEND_MISSING_TIME) != 0)
         at = stpcpy(at, "; and has no timestamp (--now gives the present to all that have none)");
     if ((missing & SEND_MISSING_ID) != 0)
-        sprintf(at,
-                "; and has no id, so it could not be recognised if it were sent twice "
-                "(%s--allow-missing-ids sends it all the same)",
-                e->is_json ? "" : "--row-ids makes one of what the row says; ");
+        snprintf(at, (size_t)(ret + 512 - at),
+                 "; and has no id, so it could not be recognised if it were sent twice "
+                 "(%s--allow-missing-ids sends it all the same)",
+                 e->is_json ? "" : "--row-ids makes one of what the row says; ");
     return ret;
 }
 

@@ -134,8 +134,8 @@ static struct mapping_fault first_try(struct send_events *e, struct mapping_cont
     return fault;
 }
 
-/* A mapper stops at the first fact that it lacks. So each option is left out in turn, with stand-ins
- * for the others. Returns how many are needed, and writes their sentences to e->error. */
+/* A mapper stops at the first fact that it lacks. So each option is left out in turn, with
+ * stand-ins for the others. Returns how many are needed; e->error gets their sentences. */
 static unsigned needs_find(struct send_events *e)
 {
     static const char *const names[] = { "--symbol", "--date ", "--time-zone", "--bar-length" };

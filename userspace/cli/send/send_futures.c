@@ -3,7 +3,7 @@
  *
  * Binance and Bybit call both BTCUSDT, and give their files the same names. Bars are made by
  * symbol, so the futures get another one. Their source and their ids stay those of the vendor's
- * symbol: a node knows an event by these, so a file that release 0.3 has loaded is not stored again.
+ * symbol: a node knows an event by these, so what release 0.3 has loaded is not stored again.
  *
  * The columns are those of https://github.com/binance/binance-public-data.
  */

@@ -178,7 +178,7 @@ bool csv_time_unit_find(const char *text, enum form_time_unit *ret)
     return false;
 }
 
-/* A number that is no time in the table's unit. CryptoDataDownload has its oldest rows in seconds. */
+/* A number that fails in the table's unit. CryptoDataDownload's oldest rows are in seconds. */
 static int other_unit_set(struct csv_values *v, struct form *f, const struct form_field *field,
                           void *message, const char *text, size_t bytes)
 {

@@ -340,8 +340,8 @@ static bool is_none(const char *text, size_t bytes)
     return strpbrk(text, "0123456789") == NULL && is_undefined(text, bytes);
 }
 
-/* The column that a plan has found by its unit. Its text stays whole as an attribute, so it may lose
- * the noise of floating point here. */
+/* The column that a plan has found by its unit. Its text stays whole as an attribute, so it may
+ * lose the noise of floating point here. */
 static int found_volume_set(struct csv_values *v, struct form *f, const struct form_field *field,
                             void *detail, const char *text, size_t bytes)
 {

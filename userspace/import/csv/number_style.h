@@ -40,7 +40,7 @@ enum number_look number_look(const char *text, size_t bytes);
  * it needs a style and none is known yet. */
 int number_respell(struct number_style *s, const char *text, size_t bytes, char *to);
 
-/* A size may end with K, M, B or T, as 188.96K does. Returns the bytes before that letter, or all. */
+/* A size may end with K, M, B or T, as 188.96K does. Returns the bytes before that, or all. */
 size_t number_size_bytes(const char *text, size_t bytes);
 /* As number_respell(), but the letter becomes an exponent, for which `to` needs two more bytes. */
 int number_respell_size(struct number_style *s, const char *text, size_t bytes, char *to);

@@ -180,8 +180,8 @@ static double cell_number(const struct read_csv *r, unsigned i)
     return strtod(number, NULL);
 }
 
-/* What was paid for a volume is that volume times a price of the bar. CryptoDataDownload has the two
- * in each other's columns in its older rows. */
+/* What was paid for a volume is that volume times a price of the bar. CryptoDataDownload has the
+ * two in each other's columns in its older rows. */
 static void volume_cell_choose(struct read_csv *r)
 {
     const unsigned own = r->options.volume_column - 1, other = r->options.turnover_column - 1;
