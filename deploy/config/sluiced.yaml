@@ -393,6 +393,9 @@ table:
   url: ""
   # The table's name. Clusters that share a table.url need different names.
   name: events
+  # The decimals of the table's prices and sizes. A table that exists gets them with `sluice
+  # table rebuild`. Allowed: 0 to 18.
+  decimals: 9
   # An event is in the table after this time at most. Allowed: 1 to 86400.
   delay_s_max: 300
   # The files of a past day are merged when it has had no new event for this time. Allowed: 1

@@ -301,7 +301,7 @@ struct config_archive {
 struct config_table {
     char url[CONFIG_BUCKET_TEXT_BYTES]; /* "": there is no table */
     char name[CONFIG_NAME_BYTES];
-    uint32_t delay_s_max, compact_after_s, snapshot_age_s_max;
+    uint32_t delay_s_max, compact_after_s, snapshot_age_s_max, decimals;
     uint64_t memory_bytes_max;
     bool clear_text;
 };

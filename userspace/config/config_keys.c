@@ -380,6 +380,9 @@ const struct config_key config_keys[] = {
       "credentials. Empty: no table." },
     { "table.name", TYPE_NAME, AT(table.name), NONE, "events",
       "The table's name. Clusters that share a table.url need different names." },
+    { "table.decimals", TYPE_NUMBER, AT(table.decimals), 0, 18, "9",
+      "The decimals of the table's prices and sizes. A table that exists gets them with `sluice "
+      "table rebuild`." },
     { "table.delay_s_max", TYPE_NUMBER, AT(table.delay_s_max), 1, 86400, "300",
       "An event is in the table after this time at most." },
     { "table.compact_after_s", TYPE_NUMBER, AT(table.compact_after_s), 1, 30 * 86400, "3600",

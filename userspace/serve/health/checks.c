@@ -109,6 +109,8 @@ static void check_archive_and_table(const struct problem_sink *to,
     else if (t->is_loaded && t->behind_entries > 0 && t->behind_ns / NS_PER_S > limits->table_s)
         problem_say(to, PROBLEM_TABLE_BEHIND, "", "the table is %llu min behind the log",
                     t->behind_ns / NS_PER_S / 60);
+    if (t->rounding[0] != '\0')
+        problem_say(to, PROBLEM_TABLE_ROUNDED, "", "%s", t->rounding);
 }
 
 static bool begins(const char *text, const char *with)

@@ -55,6 +55,7 @@ static const struct kind {
     [PROBLEM_NODE_ARCHIVE] = { WARNING, "node_archive", "archive", "sluice archive status" },
     [PROBLEM_ARCHIVE_BEHIND] = { WARNING, "archive_behind", "archive", "sluice archive status" },
     [PROBLEM_TABLE_BEHIND] = { WARNING, "table_behind", "archive", "sluice table status" },
+    [PROBLEM_TABLE_ROUNDED] = { WARNING, "table_rounded", "archive", "sluice table status" },
     [PROBLEM_REFUSALS] = { WARNING, "many_refusals", "refusals", "sluice ledger" },
     [PROBLEM_CERTIFICATE_ENDING] = { WARNING, "certificate_ending", "cluster",
                                      "sluice cert --help" },

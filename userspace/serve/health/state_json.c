@@ -60,6 +60,9 @@ json_t *table_status_json(const sluice_v1_TableStatus *s)
                                             NUMBER("epoch", s->epoch), NUMBER("index", s->index),
                                             NUMBER("behindEntries", s->behind_entries),
                                             NUMBER("behindNs", s->behind_ns)));
+    if (s->is_loaded)
+        json_object_update_new(o, json_pack("{s:I, s:s, s:s}", NUMBER("decimals", s->decimals),
+                                            "rounding", s->rounding, "outdated", s->outdated));
     if (s->is_loaded && s->committed_ns != 0)
         json_object_set_new(o, "committedTimeNs", json_integer((json_int_t)s->committed_ns));
     return o;

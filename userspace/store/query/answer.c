@@ -224,8 +224,8 @@ const char *query_sentence(int e)
         return "the book has too many levels, or too many of the symbol's events have one "
                "timestamp";
     case -ERANGE:
-        return "the prices or sizes of the book need more than 18 digits at one scale; ask for "
-               "fewer levels";
+        return "the prices or sizes of the book, or of a bid and its ask, need more than 18 digits "
+               "at one scale; ask for fewer levels, or for other symbols";
     case -EOPNOTSUPP:
         return "this version does not know that kind of query";
     default:
