@@ -157,6 +157,7 @@ def test_refusals():
            ({"type": "quote", "price": None, "size": None, "ask_price": 1, "bid_size": 1}, "bid_price is missing"),
            ({"time": NOW - 10 ** 17}, "TIMESTAMP_PAST"), ({"time": NOW + 10 ** 15}, "TIMESTAMP_FUTURE"),
            ({"symbol": "x" * 999}, "DECODE_BOUNDS"), ({"symbol": "x" * 99999}, "DECODE_BOUNDS"),
+           ({"symbol": None}, "symbol is missing: give symbol="), ({"region": "EU"}, "unknown columns: region"),
            ({"id": 0, "size": 7}, "ID_CONFLICT")]
     rows = trades(3000)
     for i, (change, _) in enumerate(bad):
@@ -174,11 +175,75 @@ def test_refusals():
 
 def test_rows_without_ids():
     """equal rows of one call are different events, and a second call finds them all, unless ids are random"""
-    rows = [{"time": NOW, "price": price, "size": 1} for price in (1.5, 1.5, 2, 1.5)]
+    rows = [{"time": NOW, "symbol": "A", "price": price, "size": 1} for price in (1.5, 1.5, 2, 1.5)]
     assert client.send(rows, source="nameless") == sluice.SendResult(accepted=4)
-    respelled = [{"Size": "1.0", "timestamp": NOW, "price": Decimal(row["price"])} for row in reversed(rows)]
+    respelled = [{"Size": "1.0", "timestamp": NOW, "symbol": "A", "price": Decimal(row["price"])} for row in rows[::-1]]
     assert client.send(respelled, source="nameless") == sluice.SendResult(duplicates=4)
     assert [client.send(rows, source="nameless", ids="random").accepted for _ in range(2)] == [4, 4]
+
+
+def test_own_columns():
+    """a user's `region` or `session` is kept like any other column, and does not give a row a second id"""
+    row = {"time": NOW, "symbol": "A", "price": 1, "size": 1}
+    own = {"region": "EU", "Session": "day", "node": "a", "risk": "low", "receive_time": "noon", "latency_ms": "3"}
+    client.send(row | own, source="own-columns", other_columns="keep")
+    assert stored("own-columns")[0].attributes == own
+    client.send(row, source="dropped")  # as release 0.3 has stored it
+    assert client.send(row | own, source="dropped", other_columns="keep", check=False).refusals[0][1] == "ID_CONFLICT"
+
+
+def test_no_symbol():
+    """each advice for a trade without a symbol works"""
+    row = {"time": NOW, "ticker": "A", "price": 1, "size": 1}
+    with pytest.raises(sluice.RefusedError, match='symbol="NAME" or rename=.* or symbol=""'):
+        client.send(row, source="symbols", other_columns="skip")
+    for advice in {"symbol": "B"}, {"rename": {"ticker": "symbol"}}, {"symbol": ""}:
+        client.send(row, source="symbols", other_columns="skip", **advice)
+    assert [e.symbol for e in stored("symbols")] == ["B", "A", None]
+    assert client.send(stored("symbols")).duplicates == 3
+
+
+def test_quiet_iterator():
+    """events are stored while their iterator waits, which stays on the caller's thread and may reuse its dict"""
+    def feed(row):
+        for burst in 0, 3:
+            for trade in trades(3, burst):
+                assert threading.current_thread() is threading.main_thread()
+                row.update(trade)
+                yield row
+            wait_until(lambda: ids(stored("quiet")) == list(range(burst + 3)), "the burst is stored")
+    assert client.send(feed({}), source="quiet") == sluice.SendResult(accepted=6)
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, ZeroDivisionError])
+def test_iterator_that_raises(error, caplog):
+    """all that it has given is stored, and refusals are logged"""
+    def feed():
+        yield from trades(5) + [{"price": 1}]
+        raise error
+    with pytest.raises(error):
+        client.send(feed(), source=error.__name__)
+    assert ids(stored(error.__name__)) == list(range(5)) and "1 rows were refused, such as row 5" in caplog.text
+
+
+def test_interrupt_between_iterator_and_node(caplog):
+    """Ctrl-C does not lose the event that is being encoded, and is logged if the cluster does not take the rest"""
+    class Interrupting(dict):
+        def values(self):
+            if interrupts:
+                signal.raise_signal(interrupts.pop())
+            return super().values()
+    interrupts = [signal.SIGINT]
+    with pytest.raises(KeyboardInterrupt):
+        client.send(iter(trades(2) + [Interrupting(trades(1, 2)[0])] + trades(1, 3)), source="interrupted")
+    assert ids(stored("interrupted")) == [0, 1, 2] and not caplog.text
+    interrupts, hasty = [signal.SIGINT], impatient(node, timeout=0.3)
+    node.cli("cluster", "pause")
+    with pytest.raises(KeyboardInterrupt):
+        hasty.send(iter([Interrupting(trades(1, 3)[0])]), source="interrupted")
+    wait_until(lambda: "sluice-send" not in [t.name for t in threading.enumerate()], "the thread has ended")
+    node.cli("cluster", "resume")
+    assert "later ones may not be stored" in caplog.text
 
 
 def test_acknowledgements():
@@ -310,7 +375,7 @@ def test_killed_leader():
         for i in range(6000):
             if i == 5000:
                 leader.kill()
-            yield {"time": NOW + i // 2, "price": 1, "size": 1}
+            yield {"time": NOW + i // 2, "symbol": "A", "price": 1, "size": 1}
     follower = connect(nodes[1])
     for i in range(10):
         follower.send(trades(1, i), source="own")

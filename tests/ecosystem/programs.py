@@ -46,6 +46,12 @@ def python():
                                    "pandas=3.0", "python-duckdb=1.5.1", "matplotlib-base", "pip"), "python")
 
 
+def oldest_python():
+    """The oldest interpreter and libraries that the package `sluice` allows."""
+    return os.path.join(from_conda("python-oldest", "python=3.10", "pyarrow=15.0", "pandas=2.1", "polars=1.2", "pip"),
+                        "python")
+
+
 def minio():
     return os.path.join(from_conda("minio", "minio-server"), "minio")
 

@@ -10,12 +10,13 @@ import json
 import random
 import re
 import socket
+import subprocess
 import sys
 import threading
 import time
 import traceback
 import warnings
-from decimal import Decimal
+from decimal import Decimal, getcontext
 
 import numpy as np
 import pandas as pd
@@ -27,6 +28,7 @@ import sluice
 
 NOW = (time.time_ns() // 10 ** 9 // 3600 - 1) * 3600 * 10 ** 9
 warnings.simplefilter("error")
+getcontext().prec = 76
 
 
 @contextlib.contextmanager
@@ -96,12 +98,141 @@ def columns_agree_with_rows():
             {"type": ["trade", "quote", "QUOTE", "x"]} if "type" in names else {})
         table = pa.table({name: pa.array(random.choices(pool + [None], [4 * len(pool)] + [1] * len(pool), k=201))
                           for name, pool in pools.items()}).slice(1)
-        options = dict(source="random-%d" % turn, history=True, check=False)
+        options = dict(source="random-%d" % turn, symbol=None if "symbol" in names else "A" * (turn % 3),
+                       history=True, check=False)
         first, second = client.send(table, **options), client.send(table.to_pylist(), **options)
         assert (first.refusals, first.accepted) == (second.refusals, second.duplicates), (pools, first, second, [
             (a, b) for a, b in zip(first.refusals, second.refusals) if a != b][:1])
         reasons |= {refusal.message for refusal in first.refusals} | {first.accepted > 0}
     assert True in reasons and len(reasons) > 20
+
+
+def ticks(n):
+    """Trades with texts of several lengths, and with empty cells."""
+    def texts(*pool):
+        return random.choices(pool, k=n)
+    return pa.table({"id": [str(i) for i in range(n)], "time": NOW + np.arange(n), "symbol": texts("A", "ÖMV", "BRK.B"),
+                     "price": texts(*map(Decimal, ("187.49", "-0.05", "3"))), "size": texts(1, 200),
+                     "conditions": texts("", None, "F", "I", "@ FT"), "venue": texts("", "XNAS", "Q", None),
+                     "trade_id": texts("", "7", "4711"), "aggressor": texts("buy", "", "sell"),
+                     "sequence": texts(None, 5, 2 ** 40), "attributes.desk": texts("", "zürich", "b")})
+
+
+def layouts():
+    """However Arrow holds a table, its rows are the same events. It is longer than one piece of the sender."""
+    table = ticks(17003).slice(3)
+    assert client.send(table, source="layouts").accepted == 17000
+    back = client.query(source="layouts").to_arrow()
+    for name in "symbol", "price", "size", "conditions", "venue", "trade_id", "aggressor", "sequence":
+        assert back[name].to_pylist() == [cell or None for cell in table[name].to_pylist()], name
+
+    def in_pieces(column):
+        return pa.chunked_array([column[:5], column[5:5], column[5:9001], column[9001:]])
+
+    def categories(column, kind=pa.string()):
+        """Each piece has a dictionary of its own, which is a slice, and has the nulls."""
+        pieces = [piece.dictionary_encode(null_encoding="encode") for piece in in_pieces(column).chunks]
+        return pa.chunked_array([pa.DictionaryArray.from_arrays(
+            piece.indices, pa.array(["unused"] + piece.dictionary.to_pylist(), kind)[1:]) for piece in pieces])
+    texts, binaries = [pa.large_string()], [pa.large_binary()]
+    if hasattr(pa, "string_view"):
+        texts, binaries = texts + [pa.string_view()], binaries + [pa.binary_view()]
+    changes = [in_pieces, categories, lambda column: categories(column, texts[-1])]
+    changes += [lambda column, kind=kind: pa.array(["x"] + column.to_pylist(), kind)[1:] for kind in texts]
+    changes += [lambda column, kind=kind: pa.array(["x"] + [text or None for text in column.to_pylist()], kind)[1:]
+                for kind in binaries]
+    others = [pa.table({name: change(column.chunk(0)) if column.type == pa.string() and name != "id" else column
+                        for name, column in zip(table.column_names, table.columns)}) for change in changes]
+    frame = table.to_pandas(types_mapper=pd.ArrowDtype)
+    for i, same in enumerate(others + [frame, frame.astype({"conditions": "string[pyarrow]", "venue": "category"}),
+                                       pl.from_arrow(table), table.to_reader(999), [table[:7], table[7:]]]):
+        assert client.send(same, source="layouts") == sluice.SendResult(duplicates=17000), i
+
+
+def by_command(frame, *more):
+    frame.to_csv("table.csv", index=False)
+    return subprocess.run([command, "send", "table.csv", "--address", addresses[0].split(",")[0], "--ca",
+                           options["ca"], "--cert", options["cert"], "--key", options["key"], "--token-file",
+                           options["token_file"], *more], capture_output=True, text=True, check=False)
+
+
+def like_the_command():
+    """`sluice send` and the package store the same events for the same table, and refuse the same tables."""
+    common = trades(999).drop(columns=["price", "size"]).assign(id=lambda f: f.index)
+    cents = 100 + np.arange(999) / 100
+    ask = pd.Series(cents).round(2).where(common.index % 5 > 0)
+    tables = {"trades": ticks(17000).to_pandas(types_mapper=pd.ArrowDtype).assign(region="EU", session="day"),
+              "quotes": common.assign(bid_price=99.5, bid_size=3, ask_price=ask, ask_size=ask * 0 + 7),
+              "bars": common[:99].assign(open=2, high=2.5, low=1.25, close=2, volume=0.5, length_ns=10 ** 9)}
+    for name, frame in tables.items():
+        ran = by_command(frame, "--source", "command-" + name)
+        assert ran.returncode == 0, ran.stderr
+        assert client.send(frame, source="package-" + name, other_columns="keep").accepted == len(frame)
+        one, other = (client.query(source=by + name).to_arrow().drop_columns(
+            ["source", "ingestion_id", "receive_time", "record_time", "risk"]) for by in ("command-", "package-"))
+        for column in one.column_names:
+            assert column == "attributes" or one[column].equals(other[column]), column
+        assert [dict(cell or ()) for cell in one["attributes"].to_pylist()] == [
+            dict(cell or ()) for cell in other["attributes"].to_pylist()]
+        assert "--symbol" in by_command(frame[:9].drop(columns="symbol"), "--source", "unsent").stderr
+        with raises(sluice.DataError, "no column 'symbol': give symbol="):
+            client.send(frame.drop(columns="symbol"), source="unsent", other_columns="skip")
+    assert stored("unsent") == []
+
+
+def own_columns():
+    """Columns with the names of what Sluice adds are the user's, except in an answer. A trade needs its symbol."""
+    frame = trades(3).assign(region=["EU", None, "US"], session="day", risk=5)
+    with raises(sluice.DataError, "unknown columns: region, session, risk"):
+        client.send(frame, source="own-columns")
+    assert client.send(frame, source="own-columns", other_columns="keep").accepted == 3
+    assert client.send(frame.to_dict("records"), source="own-columns", other_columns="keep").duplicates == 3
+    assert [e.attributes.get("region") for e in stored("own-columns")] == ["EU", None, "US"]
+    answer = client.query(source="own-columns").to_pandas()
+    assert client.send(answer.drop(columns="ingestion_id"), other_columns="keep").duplicates == 3
+    holes = trades(3).assign(symbol=["A", "", None])
+    with raises(sluice.RefusedError, "2 of 3 .*\n.*row 1: symbol is missing"):
+        client.send(holes, source="holes")
+    assert client.send(holes, source="holes", symbol="") == sluice.SendResult(accepted=2, duplicates=1)
+    assert client.send(client.query(source="holes").to_pandas()).duplicates == 3
+
+
+def quiet_streams():
+    """The small batches of an Arrow stream are stored while it waits for more."""
+    batch = pa.RecordBatch.from_pandas(trades(6))
+
+    def batches():
+        arrived = iter(client.subscribe(where={"source": ["quiet"]}, start="first"))
+        for at in 0, 3:
+            yield batch[at:at + 3]
+            reader = threading.Thread(target=lambda: list(itertools.islice(arrived, 3)), daemon=True)
+            reader.start()
+            reader.join(60)
+            assert not reader.is_alive(), "the batch is held"
+    assert client.send(pa.RecordBatchReader.from_batches(batch.schema, batches()), source="quiet").accepted == 6
+
+
+def exact_arithmetic():
+    """Exact frames compute exactly, also with 18 decimals, large sizes and empty sides, and keep their type."""
+    for name, bid in ("nine", Decimal("10.25")), ("eighteen", Decimal("4e-18")):
+        ask, size = bid + 2, Decimal(9 * 10 ** 18)
+        client.send([dict(time=NOW, bid_price=bid, bid_size=size, ask_price=ask, ask_size=2),
+                     dict(time=NOW + 1, ask_price=ask, ask_size=1)], source=name, symbol="A")
+        answer = client.query(source=name, type="quote")
+        whole = answer.to_pandas(exact=True)
+        assert whole.ask_price.dtype == pd.ArrowDtype(pa.decimal128(38, 9 if name == "nine" else 18))
+        for q in (whole, next(answer.iter_pandas(exact=True)), pd.concat([whole[:1], whole[1:]]).sort_values("time"),
+                  whole.groupby("time").last()):
+            mid = (q.ask_price + q.bid_price) / 2
+            for got, wanted in ((q.ask_price - q.bid_price, 2), (mid, bid + 1), (q.bid_price * q.bid_size, bid * size),
+                                (mid * q.bid_size * 10 - 1, (bid + 1) * size * 10 - 1), (1 - q.bid_price, 1 - bid),
+                                (q.bid_price * Decimal("0.5"), bid / 2), (q.bid_price * q.bid_price, bid * bid),
+                                ((q.ask_price - q.bid_price) / mid, round(2 / (bid + 1), 18))):
+                assert got.tolist() == [wanted, pd.NA], (got, wanted)
+            assert (q.ask_size * 0.5).tolist() == [1, 0.5] and q.ask_size.diff().iloc[1] == -1
+            assert (q.ask_price * q.ask_size).sum() == 3 * ask and (q.ask_price - q.bid_price)[:0].empty
+        q = answer.to_polars()
+        assert (q["ask_price"] - q["bid_price"]).to_list() == [2, None]
 
 
 def bad_frames():
@@ -283,11 +414,12 @@ def awkward_frames():
     assert [e.time_ns for e in stored("offset")] == [NOW, NOW + 1001]
     level = pa.struct([("price", pa.float32()), ("size", pa.float32())])
     client.send(pa.table({"time": [NOW], "bids": pa.array([[(187.49, 0.1)]], pa.list_(level)),
-                          "asks": pa.array([[(187.51, 1)]], pa.list_(pa.list_(pa.float32(), 2)))}), source="levels")
+                          "asks": pa.array([[(187.51, 1)]], pa.list_(pa.list_(pa.float32(), 2)))}), source="levels",
+                symbol="A")
     book, = stored("levels")
     assert (book.bids[0][:2], book.asks[0].price) == ((Decimal("187.49"), Decimal("0.1")), Decimal("187.51"))
     with raises(sluice.RefusedError, "2262"):
-        client.send(dict(time=np.datetime64("2600-01-01"), price=1, size=1), source="far", time_zone="UTC")
+        client.send(dict(time=np.datetime64("2600-01-01"), price=1, size=1), source="far", symbol="A", time_zone="UTC")
     client.send(dict(time=NOW, price=1, size=1), source="many", symbol="S7")
     assert len(client.latest(["S%d" % i for i in range(500)], source="many").to_arrow()) == 1
 
@@ -355,7 +487,7 @@ def through_failures():
 
 
 options = json.loads(sys.argv[1])
-addresses = options.pop("addresses")
+addresses, command = options.pop("addresses"), options.pop("command")
 with sluice.Client(addresses, **options) as client:
     assert "site-packages" in sluice.__file__
     for line in sys.stdin:

@@ -1,5 +1,5 @@
 """test_wheel.py - the wheel, installed outside the checkout beside pandas and Polars, against nodes with TLS and
-tokens. The cases that run in that Python are in python_cases.py.
+tokens. The cases that run in that Python are in python_cases.py, and run with the oldest and the newest libraries.
 """
 import json
 import os
@@ -13,10 +13,12 @@ import pytest
 import programs
 from pages import blocks
 from sluice_cluster import Cluster, Pki
-from sluice_node import ROOT, WORK, Node, at_end, free_port, wait_until
+from sluice_node import BIN, ROOT, WORK, Node, at_end, free_port, wait_until
 
-PYTHON, TOKENS = os.path.join(WORK, "venv/bin/python"), pathlib.Path(WORK, "tokens")
+AGES = {"newest": programs.python, "oldest": programs.oldest_python}
+PYTHON, TOKENS = os.path.join(WORK, "newest/bin/python"), pathlib.Path(WORK, "tokens")
 SECURE = dict(ingest__tcp__tls="true", http__tls="true", ingest__tcp__tokens_file=TOKENS)
+analysts: dict[str, "Analyst"] = {}
 
 
 def run(*command, where=WORK):
@@ -27,26 +29,27 @@ def run(*command, where=WORK):
 
 @pytest.fixture(scope="module", autouse=True)
 def shared():
-    global analyst
-    run(programs.python(), "-m", "venv", "--system-site-packages", "--without-pip", "venv")
     wheel = run("make", "-s", "--no-print-directory", "wheel", where=ROOT).strip()
-    run(PYTHON, "-m", "pip", "install", "--no-index", os.path.join(ROOT, wheel))
     TOKENS.write_text("0123456789abcdef\n")
     pki = Pki("pki")
-    node = Node("secure", http__listen="127.0.0.1:%d" % free_port(), **SECURE,
-                **{"tls__" + k: v for k, v in pki.node(1).items()})
-    node.start()
-    node.set("type.news", "64")
-    analyst = Analyst([node], pki)
+    keys = {"tls__" + k: v for k, v in pki.node(1).items()}
+    for age, python in AGES.items():
+        run(python(), "-m", "venv", "--system-site-packages", "--without-pip", age)
+        run(age + "/bin/python", "-m", "pip", "install", "--no-index", os.path.join(ROOT, wheel))
+        node = Node("secure-" + age, http__listen="127.0.0.1:%d" % free_port(), **SECURE, **keys)
+        node.start()
+        node.set("type.news", "64")
+        analysts[age] = Analyst([node], pki, age, age + "/bin/python")
 
 
 class Analyst:
-    def __init__(self, nodes, pki, name="ann"):
+    def __init__(self, nodes, pki, name="ann", python=PYTHON):
         self.nodes = nodes
         addresses = ["127.0.0.1:%d,https://%s" % (n.port, n.keys["http.listen"]) for n in nodes]
-        options = pki.client("admin", name) | {"token_file": str(TOKENS), "addresses": addresses}
+        options = pki.client("admin", name) | {"token_file": str(TOKENS), "addresses": addresses,
+                                               "command": os.path.abspath(os.path.join(BIN, "sluice"))}
         script = os.path.join(ROOT, "tests/ecosystem/python_cases.py")
-        self.process = subprocess.Popen([PYTHON, "-B", script, json.dumps(options)], cwd=WORK, text=True, bufsize=1,
+        self.process = subprocess.Popen([python, "-B", script, json.dumps(options)], cwd=WORK, text=True, bufsize=1,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         at_end(self.process.wait)
         at_end(self.process.kill)
@@ -73,9 +76,21 @@ def test_git_url():
 
 
 @pytest.mark.parametrize("case", ["kinds_of_tables", "columns_agree_with_rows", "bad_frames", "large_file",
-                                  "round_trip", "numbers", "questions", "cut_answers", "awkward_frames", "other_nodes"])
-def test_case(case):
-    analyst.run(case)
+                                  "round_trip", "numbers", "questions", "cut_answers", "awkward_frames", "other_nodes",
+                                  "layouts", "like_the_command", "own_columns", "quiet_streams", "exact_arithmetic"])
+@pytest.mark.parametrize("age", AGES)
+def test_case(age, case):
+    analysts[age].run(case)
+
+
+def test_oldest_is_what_the_wheel_allows():
+    allowed = re.findall(r"Requires-(?:Dist: (\w+)|Python: )>=([\d.]+)",
+                         pathlib.Path(ROOT, "userspace/python/backend.py").read_text())
+    assert len(allowed) == 4
+    for name, least in allowed:
+        found = run("oldest/bin/python", "-c", "import %s as m; print(m.__version__)" % name if name else
+                    "import sys; print(sys.version)")
+        assert found.startswith(least + "."), name
 
 
 def test_examples():

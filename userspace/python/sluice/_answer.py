@@ -170,10 +170,12 @@ def as_pandas(table: Any) -> Any:
     """Integers with gaps would become floats, and decimals slow objects."""
     import pandas
     import pyarrow
+
+    from ._decimals import DecimalsDtype
     nullable = {pyarrow.int64(): pandas.Int64Dtype(), pyarrow.int32(): pandas.Int32Dtype(),
                 pyarrow.bool_(): pandas.BooleanDtype()}
     return table.to_pandas(maps_as_pydicts="lossy", types_mapper=lambda kind: (
-        pandas.ArrowDtype(kind) if pyarrow.types.is_decimal(kind) else nullable.get(kind)))
+        DecimalsDtype(kind) if pyarrow.types.is_decimal(kind) else nullable.get(kind)))
 
 
 def as_polars(table: Any) -> Any:

@@ -11,10 +11,11 @@ from . import _protobuf as pb, _values as values
 from ._answer import Answer
 from ._errors import RequestError, SendResult
 from ._event import DETAILS, EPOCH
+from ._input import is_table, length
 from ._network import Cluster, Connection, Path
 from ._progress import Progress
 from ._rows import Rules
-from ._send import QUORUM, REGION, Sender, is_table, length
+from ._send import QUORUM, REGION, Sender
 from ._subscription import Subscription
 
 Names = str | Iterable[str] | None
@@ -82,7 +83,7 @@ class Client:
         data            A dict, an Event, a pandas or Polars DataFrame, Arrow data, the path of a Parquet file, or an
                         iterable of these.
         source, symbol, type
-                        The values for rows that have none.
+                        The values for rows that have none. With symbol="", trades and the like may lack theirs.
         time_zone       The zone of times that have none.
         rename          The names of members, by the names of columns.
         other_columns   Unknown columns are refused, skipped, or kept as attributes.
@@ -98,7 +99,7 @@ class Client:
                 raise RequestError(f"{given!r} is none of {', '.join(choices)}")
         zone = values.zone(str(time_zone)) if time_zone else None
         defaults = {name: value for name, value in (("source", source), ("symbol", symbol), ("type", type)) if value}
-        rules = Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data))
+        rules = Rules(defaults, rename or {}, other_columns, zone, ids == "random", is_table(data), symbol != "")
         with Progress("sent", self._progress, length(data)) as progress:
             kept = self._idle.pop((os.getpid(), history), None)
             if kept and time.monotonic() - kept.opened > REUSE_S:
@@ -111,7 +112,7 @@ class Client:
                     sender.connection = None
                 return result
             finally:
-                if sender.connection:
+                if sender.connection and not sender.is_abandoned:
                     sender.connection.close()
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,

@@ -79,6 +79,9 @@ def find_members(names: list[Any], is_time: list[bool], rules: rows.Rules) -> di
     for member, hint in ("time_ns", 'rename={"COLUMN": "time"}'), ("source", "source="), ("type", "type="):
         if member not in given:
             raise DataError(f"there is no column {member.removesuffix('_ns')!r}: give {hint}")
+    kind = TYPE_NAMES.get(rows.type_number(str(rules.default_type(members)), rules.own_types))
+    if kind and rules.needs_symbol and "symbol" not in given and not members.keys() & {"type", "ingestion_id"}:
+        raise DataError(f"there is no column 'symbol': {rows.NO_SYMBOL}")
     return members
 
 
@@ -87,7 +90,7 @@ def slices(data: Any, rules: rows.Rules) -> Iterator[Slice]:
         return from_pandas(data, rules)
     if isinstance(data, (str, os.PathLike)):
         return from_arrow(parquet(data).iter_batches(SLICE_ROWS, use_threads=False), rules)
-    if hasattr(type(data), "collect_schema"):  # Polars, whose own stream has views that Arrow cannot filter
+    if hasattr(type(data), "collect_schema"):  # Polars, whose own stream has views, which pyarrow 15 lacks
         return from_arrow(data.lazy().collect().to_arrow().to_batches(), rules)
     return from_arrow(pa.RecordBatchReader.from_stream(data), rules)
 
@@ -111,13 +114,27 @@ def with_floats_as(kind: Any, other: Any) -> Any:
     return other if kind in (pa.float16(), pa.float32()) else kind
 
 
+def whole(column: Array) -> Array:
+    """One array that begins where its buffers do, with the values of categories in their place.
+
+    Some of Arrow's functions misread a slice of an array, in pyarrow 15 to 23 `if_else` for texts. So none gets one.
+    """
+    parts = [part for part in column.chunks if len(part)] if isinstance(column, pa.ChunkedArray) else [column]
+    if pa.types.is_dictionary(column.type):
+        parts = [without_views(part.dictionary).take(whole(part.indices)) for part in parts]
+    return pa.concat_arrays([without_views(part) for part in parts])
+
+
+def without_views(column: Array) -> Array:
+    """Arrow can neither filter views nor take from them."""
+    kind = {"string_view": pa.large_string(), "binary_view": pa.large_binary()}.get(str(column.type))
+    return column.cast(kind) if kind else column
+
+
 def plain(column: Array, member: str, rules: rows.Rules) -> Array:
     """The column in one of few types: times as nanoseconds, categories as their values, and NaN and "" as null."""
-    if isinstance(column, pa.ChunkedArray):
-        column = column.combine_chunks()
-    if pa.types.is_dictionary(column.type):
-        return pc.take(plain(column.dictionary, member, rules), column.indices)
-    if str(column.type) in ("large_string", "string_view"):
+    column = whole(column)
+    if column.type == pa.large_string():
         column = column.cast(pa.string())
     if column.type == pa.string() and pc.min(pc.binary_length(column)).as_py() == 0:
         column = pc.if_else(pc.equal(column, ""), None, column)
@@ -305,6 +322,12 @@ class Columns:
                 self.unusual[chosen] |= part.unusual
         return out
 
+    def attributes(self, prefix: str) -> Iterator[Array]:
+        for name in sorted(name for name in self.columns if name.startswith(prefix)):
+            key = name.removeprefix(prefix)
+            self.unusual |= self.has(rows.ATTRIBUTE + key) & self.has(rows.APART + key)
+            yield self.each(name, lambda value: rows.attribute(key, value), b"", pa.binary())
+
     def encode(self) -> list[Array]:
         """As rows.encode()."""
         def type_number(name: Any) -> int:
@@ -321,11 +344,12 @@ class Columns:
         for name in self.columns.keys() & RARE:
             column = self.columns[name]
             self.unusual |= mask(column if column.type == pa.bool_() else column.is_valid())
-        rest = [fixed(4, times), delimited(5, self.texts("symbol")), self.details(types)]
-        for name in sorted(name for name in self.columns if name.startswith(rows.ATTRIBUTE)):
-            key = name.removeprefix(rows.ATTRIBUTE)
-            rest.append(self.each(name, lambda value: rows.attribute(key, value), b"", pa.binary()))
-        return [join(varints(1 << 3, types), delimited(2, source)), self.texts("id", rows.id_bytes), join(*rest)]
+        symbol = self.texts("symbol")
+        if self.rules.needs_symbol:
+            self.unusual |= mask(pc.equal(symbol, b"")) & ~self.has("ingestion_id")
+        rest = join(fixed(4, times), delimited(5, symbol), self.details(types), *self.attributes(rows.ATTRIBUTE))
+        return [join(varints(1 << 3, types), delimited(2, source)), self.texts("id", rows.id_bytes), rest,
+                join(pa.repeat(pa.scalar(b""), self.n), *self.attributes(rows.APART))]
 
 
 def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
@@ -346,16 +370,16 @@ def encode_slice(given: Slice, first_row: int, rules: rows.Rules) -> rows.Chunk:
             try:
                 encoded.append(rows.encode({name: column[at] for name, column in cells.items()}, rules))
             except ValueError as e:
-                encoded.append((None, None, None))
+                encoded.append((None,) * len(parts))
                 invalid.append(Refusal(number, "INVALID", str(e)))
         parts = [pc.replace_with_mask(part, unusual, pa.array(slow, pa.binary()))
                  for part, slow in zip(parts, zip(*encoded))]
         numbers, parts = numbers[mask(parts[0].is_valid())], [part.drop_null() for part in parts]
-    head, ids, rest = parts
+    head, ids, rest, apart = parts
     if len(head) == 0:
         return rows.Chunk([], [], invalid)
     if pc.any(nameless := pc.equal(ids, b"")).as_py():
         made = rules.ids(join(head, rest).filter(nameless).to_numpy(zero_copy_only=False).tolist())
         ids = pc.replace_with_mask(ids, nameless, pa.array(made, pa.binary()))
-    events = delimited(1, join(head, delimited(3, ids), rest))
+    events = delimited(1, join(head, delimited(3, ids), rest, apart))
     return rows.Chunk(numbers.tolist(), events.to_numpy(zero_copy_only=False).tolist(), invalid)

@@ -18,9 +18,12 @@ from ._errors import DataError, Refusal
 from ._event import CUSTOM, DETAILS, KINDS, OTHER, TYPE_NAMES, Detail, Event, read_event
 
 ATTRIBUTE = "attributes."
-# Sluice adds these, so they are not sent. A row with an ingestion id is taken as a copy of a stored event.
+# Before the name of an attribute that does not count for an id. Release 0.3 dropped these columns, and a row that it
+# has stored must not get a second id.
+APART = "apart."
+# Sluice adds these to a stored event, so they are not sent with its copy. In other rows they are unknown columns.
 ADDED = ("receive_time receive_time_ns record_time record_time_ns latency_ms session node region id_assigned risk "
-         "quote_time quote_time_ns").split()
+         "quote_time quote_time_ns log_position").split()
 MEMBERS = [field.name for field in dataclasses.fields(Event)] + ["body_base64", "other_type", "raw"] + ADDED
 TIMES = {"time": "time_ns", "timestamp": "time_ns", "timestampns": "time_ns", "venuetimestamp": "venue_timestamp_ns"}
 SPELLINGS = {name.replace("_", ""): name for name in MEMBERS} | TIMES
@@ -31,6 +34,15 @@ NEEDED = {"trade": ("price", "size"), "bar": ("open", "high", "low", "close", "l
 SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
 ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
 ID_DISTANCE = 1 << 18
+NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
+
+
+class Encoded(NamedTuple):
+    """The fields before the id, the id, the fields after it, and those that do not count for an id."""
+    head: bytes
+    ident: bytes
+    rest: bytes
+    apart: bytes
 
 
 class Chunk(NamedTuple):
@@ -38,6 +50,12 @@ class Chunk(NamedTuple):
     rows: list[int]
     events: list[bytes]
     invalid: list[Refusal]
+
+
+def is_copy(members: Iterable[str | None]) -> bool:
+    """Are these the members of a stored event? Users have a `session` or a `region` of their own, but none of these."""
+    names = {member.removesuffix("_ns") for member in members if member}
+    return "ingestion_id" in names or "id_assigned" in names or {"receive_time", "record_time"} <= names
 
 
 @dataclasses.dataclass(eq=False)
@@ -49,6 +67,7 @@ class Rules:
     zone: tzinfo | None
     random_ids: bool
     is_one_table: bool = False
+    needs_symbol: bool = True
     own_types: Mapping[str, int] = dataclasses.field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -66,11 +85,14 @@ class Rules:
             raise DataError(f"rename: there is no column {absent[0]!r}")
         found: dict[str, int] = {}
         unknown = []
-        for at, column in enumerate(columns):
-            name = self.rename.get(column, str(column))
-            member = name if name.startswith(ATTRIBUTE) else SPELLINGS.get(re.sub("[ _-]", "", name.lower()))
-            if member is None and self.other_columns == "keep":
-                member = ATTRIBUTE + name
+        names = [self.rename.get(column, str(column)) for column in columns]
+        members = [name if name.startswith(ATTRIBUTE) else SPELLINGS.get(re.sub("[ _-]", "", name.lower()))
+                   for name in names]
+        are_copies = is_copy(members)
+        for at, (column, name, member) in enumerate(zip(columns, names, members)):
+            if member is None or (member in ADDED and not are_copies):
+                prefix = ATTRIBUTE if member in (None, "log_position") else APART
+                member = prefix + name if self.other_columns == "keep" else None
             if member is None:
                 unknown.append(name)
             elif member in found:
@@ -221,8 +243,8 @@ def type_number(name: str, own_types: Mapping[str, int]) -> int:
     return int(name) if name.isdigit() else own_types.get(name.lower(), built_in.type if built_in else OTHER)
 
 
-def encode(given: Mapping[str, Any], rules: Rules) -> tuple[bytes, bytes, bytes]:
-    """The fields before the id, the id, and the fields after it. `given` has the names of members."""
+def encode(given: Mapping[str, Any], rules: Rules) -> Encoded:
+    """`given` has the names of members."""
     row: dict[str, Any] = rules.defaults | {name: v for name, v in given.items() if not values.is_missing(v)}
     if "raw" in row:  # a copy whose numbers its columns could not hold
         stored = read(row, "raw", read_event, {}).to_dict()
@@ -252,14 +274,21 @@ def encode(given: Mapping[str, Any], rules: Rules) -> tuple[bytes, bytes, bytes]
     if row.keys() & set(detail.names) or (kind and not is_whole):
         check_prices(row, kind)
         rest += detail_bytes(row, detail, rules.zone)
+        if kind and "symbol" not in row and "ingestion_id" not in row and rules.needs_symbol:
+            raise ValueError(f"symbol is missing: {NO_SYMBOL}")
     pairs = read(row, "attributes", attribute_pairs) or {}
     pairs |= {name.removeprefix(ATTRIBUTE): value for name, value in row.items() if name.startswith(ATTRIBUTE)}
     rest += b"".join(attribute(key, pairs[key]) for key in sorted(pairs))
+    apart = {name.removeprefix(APART): value for name, value in row.items() if name.startswith(APART)}
+    if twice := apart.keys() & pairs:
+        raise ValueError(f"{min(twice)} is both a column and an attribute")
     rest += pb.text(11, read(row, "traceparent", trace_bytes))
     rest += pb.text(12, pb.text(1, read(row, "extra", json_bytes)) + pb.number(2, is_whole)
                     + pb.text(3, type_name if number == OTHER else "") + pb.text(4, read(row, "envelope", json_bytes))
                     + pb.number(5, read(row, "timestamp_assigned", values.flag)))
-    return pb.number(1, number) + pb.text(2, read(row, "source", values.text)), read(row, "id", id_bytes) or b"", rest
+    head = pb.number(1, number) + pb.text(2, read(row, "source", values.text))
+    return Encoded(head, read(row, "id", id_bytes) or b"", rest,
+                   b"".join(attribute(key, apart[key]) for key in sorted(apart)))
 
 
 def amends(event: bytes) -> bool:
@@ -269,16 +298,23 @@ def amends(event: bytes) -> bool:
     return any(trade.names[field - 1] in ("cancels", "corrects") for field, _ in given)
 
 
-def encode_events(events: Iterable[Event | Mapping[str, Any]], first_row: int, rules: Rules) -> Chunk:
+def encode_event(event: Event | Mapping[str, Any], rules: Rules) -> Encoded | str:
+    """A text says why it is invalid."""
+    given = {name: v for name, v in event.to_dict().items() if name not in ADDED} if isinstance(event, Event) else event
+    cells = list(given.values())
+    try:
+        return encode({name: cells[at] for name, at in rules.members(tuple(given)).items()}, rules)
+    except ValueError as e:
+        return str(e)
+
+
+def chunk_of(events: Iterable[Encoded | str], first_row: int, rules: Rules) -> Chunk:
     chunk = Chunk([], [], [])
     for number, event in enumerate(events, first_row):
-        given = event.to_dict() if isinstance(event, Event) else event
-        cells = list(given.values())
-        try:
-            head, ident, rest = encode({name: cells[at] for name, at in rules.members(tuple(given)).items()}, rules)
-        except ValueError as e:
-            chunk.invalid.append(Refusal(number, "INVALID", str(e)))
+        if isinstance(event, str):
+            chunk.invalid.append(Refusal(number, "INVALID", event))
             continue
+        head, ident, rest, apart = event
         chunk.rows.append(number)
-        chunk.events.append(pb.message(1, head + pb.text(3, ident or rules.ids([head + rest])[0]) + rest))
+        chunk.events.append(pb.message(1, head + pb.text(3, ident or rules.ids([head + rest])[0]) + rest + apart))
     return chunk

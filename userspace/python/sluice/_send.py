@@ -5,21 +5,19 @@ and then the oldest events go first.
 """
 import bisect
 import collections
+import functools
 import itertools
-import os
-import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from . import _protobuf as pb
-from ._errors import DataError, Refusal, RefusedError, RollbackError, SendResult, UnavailableError, require
-from ._event import Event
-from ._network import Cluster, Connection, Patience
+from ._errors import Refusal, RefusedError, RollbackError, SendResult, UnavailableError
+from ._input import Handover, chunks, is_at_hand, items_of, piece_of
+from ._network import Cluster, Connection, Patience, log
 from ._progress import Progress
-from ._rows import Chunk, Rules, amends, encode_events
+from ._rows import Chunk, Rules, amends
 
 WINDOW = 32  # batches without a receipt
-LINGER_S = 0.1  # of a slow iterator, a batch takes the events of so long
 REFUSALS_MAX = 100_000
 STRAY_S = 1.0  # a node that takes nothing for so long is left for the next one
 QUORUM, REGION, DEGRADED = 1, 2, 3
@@ -54,54 +52,8 @@ class Batch(NamedTuple):
     events: list[bytes]
 
 
-def is_event(data: Any) -> bool:
-    return isinstance(data, (Event, Mapping))
-
-
-def is_table(data: Any) -> bool:
-    return isinstance(data, (str, os.PathLike)) or any(
-        hasattr(type(data), mark) for mark in ("__arrow_c_stream__", "iloc", "collect_schema"))
-
-
-def chunks(data: Any, rules: Rules) -> Iterator[Chunk]:
-    row = 0
-    if not (is_event(data) or is_table(data) or isinstance(data, Iterable)):
-        raise DataError(f"{type(data).__name__} is neither an event, nor a table, nor an iterable of these")
-    for are_events, items in itertools.groupby([data] if is_event(data) or is_table(data) else data, is_event):
-        if are_events:
-            while (chunk := encode_events(for_a_moment(items), row, rules)).rows or chunk.invalid:
-                row += len(chunk.rows) + len(chunk.invalid)
-                yield chunk
-            continue
-        for item in items:
-            if not is_table(item):
-                raise DataError(f"row {row} is neither a dict, an Event nor a table, but {type(item).__name__}")
-            require("sending a table", "pyarrow", "numpy")
-            from . import _frames
-            for columns in _frames.slices(item, rules):
-                yield _frames.encode_slice(columns, row, rules)
-                row += len(columns["time_ns"])
-
-
-def for_a_moment(events: Iterator[Any]) -> Iterator[Any]:
-    until = time.monotonic() + LINGER_S
-    for event in itertools.islice(events, 4096):
-        yield event
-        if time.monotonic() > until:
-            return
-
-
-def length(data: Any) -> int | None:
-    if isinstance(data, (str, os.PathLike)):
-        require("sending a Parquet file", "pyarrow", "numpy")
-        from . import _frames
-        return int(_frames.parquet(data).metadata.num_rows)
-    is_flat = is_table(data) or (isinstance(data, (list, tuple)) and all(map(is_event, data[:1])))
-    return len(data) if is_flat and hasattr(data, "__len__") else None
-
-
 class Sender:
-    """One call of `send`. The caller takes or closes `connection` afterwards."""
+    """One call of `send`. The caller takes or closes `connection` afterwards, unless `is_abandoned`."""
 
     def __init__(self, cluster: Cluster, connection: Connection | None, history: bool, durability: int,
                  progress: Progress) -> None:
@@ -111,6 +63,7 @@ class Sender:
         self.waiting: collections.deque[Batch] = collections.deque()
         self.sent: dict[int, Batch] = {}
         self.requests = 0
+        self.is_abandoned = False  # the call has ended, and its thread has not
         self.trouble: object = None  # why batches must be sent again
         self.stray_s = STRAY_S
         self.result = SendResult()
@@ -153,7 +106,37 @@ class Sender:
         while not (connection := self.connection):
             self.step(True)
         rules.own_types = {name.lower(): number for number, name in connection.types.items()}
-        for chunk in chunks(data, rules):
+        if is_at_hand(items := items_of(data)):
+            self.deliver(chunks((piece_of(item, rules) for item in items), rules), connection)
+        else:
+            self.follow(items, Handover(rules, functools.partial(self.deliver, connection=connection)))
+
+    def follow(self, items: Iterable[Any], handover: Handover) -> None:
+        """What the iterator has given is stored also if it raises, and after Ctrl-C."""
+        try:
+            handover.take(items)
+            handover.finish(None)
+        except BaseException as e:
+            self.settle(handover, None if isinstance(e, Exception) else self.cluster.timeout)
+            raise
+        if handover.error:
+            raise handover.error
+
+    def settle(self, handover: Handover, seconds: float | None) -> None:
+        """Waits for the receipts, or for another Ctrl-C. Logs what the exception under way does not tell."""
+        try:
+            handover.finish(seconds)
+        finally:
+            self.is_abandoned = not handover.has_ended.is_set()
+            if self.is_abandoned or handover.error:
+                log.warning("send has stopped after %d rows, and later ones may not be stored: %s", self.done(),
+                            handover.error or self.trouble or "they have no receipt yet")
+            for row, _, message in self.result.refusals[:1]:
+                log.warning("%d rows were refused, such as row %d: %s", self.result.refused, row, message)
+
+    def deliver(self, given: Iterable[Chunk], connection: Connection) -> None:
+        """The batches keep to the limits of this connection."""
+        for chunk in given:
             for refusal in chunk.invalid:
                 self.refuse(*refusal)
             ends = [0, *itertools.accumulate(map(len, chunk.events))]
@@ -173,6 +156,9 @@ class Sender:
 
     def step(self, wait: bool) -> None:
         """Connects, sends what it may, and takes a receipt if it has to `wait` or cannot send all."""
+        if self.is_abandoned:
+            self.leave()
+            raise UnavailableError("the call has ended")
         if self.trouble and not self.sent:
             self.pause()
         try:
