@@ -104,6 +104,24 @@ def test_a_crossed_book_says_so():
     expect(b"crossed" in node.cli("book", "X").stderr, "the remark")
 
 
+def test_bids_and_asks_that_come_separately_are_joined():
+    bid, ask = dict(bidPrice=9.5, bidSize=1, bidVenue="ARCX"), dict(askPrice=10.125, askSize=0.5, askVenue="XNAS")
+    higher, trade = dict(bid, bidPrice=10), dict(type="trade", price=10, size=1)
+    ticks = [bid, trade, ask, trade, higher, higher, trade, bid | ask, bid, trade, ask]
+    lines = [json.dumps(dict(type="quote", source="sides", id=str(i), symbol="SIDES", timestamp=at(10 + i)) | tick)
+             for i, tick in enumerate(ticks)]
+    node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port,
+             text="\n".join(lines).encode())
+
+    def sides(path, *args):
+        rows = everywhere(path + "&symbol=SIDES", "query", *args, "--symbol", "SIDES")
+        return [{name: row[name] for name in bid | ask if name in row} for row in rows]
+    expect_equal(sides("events?with-quote=true", "--with-quote"), [bid, bid | ask, higher | ask, bid], "the quotes")
+    expect_equal(sides("events?with-quote=true&from=" + at(16), "--with-quote", "--from", at(16)), [higher | ask, bid],
+                 "with sides from before the range")
+    expect_equal(sides("latest?type=quote", "--latest", "--type", "quote"), [bid | ask], "the last quote")
+
+
 def test_an_empty_answer_explains_as_of():
     said = node.cli("query", "--bars", "1d", "--as-of", at(9)).stderr
     expect(b"when the log took" in said, said)

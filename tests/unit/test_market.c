@@ -30,6 +30,7 @@
 #define LEVELS     24u
 
 enum { TRADE = 1, QUOTE, BOOK };
+enum { BOTH, BID, ASK };
 
 struct known {
     unsigned type, symbol, source;
@@ -37,6 +38,7 @@ struct known {
     uint32_t slot;
     unsigned trade_id, cancels, corrects; /* 0: none */
     bool is_snapshot, has_no_prices;
+    unsigned sides;
     unsigned levels;
     struct {
         uint8_t side, price, size;
@@ -45,6 +47,7 @@ struct known {
 
 struct given {
     const struct known *event, *quote;
+    const struct known *bid, *ask; /* from which the quote has its prices */
 };
 
 static struct {
@@ -121,8 +124,14 @@ static void add(struct known k)
 
     if (k.type == BOOK) {
         to = put_book(to, &k);
+    } else if (k.type == QUOTE) { /* its prices are its number, negative and with 0 to 2 zeros */
+        const uint64_t price = 2 * (m.n + 1) * decimal_power(m.n % 3) - 1;
+
+        to = wire_put_number(to, 1, k.sides != ASK ? price : 0);
+        to = wire_put_number(to, 3, k.sides != BID ? price : 0);
+        to = wire_put_number(wire_put_number(to, 5, m.n % 3), 10, k.sequence);
     } else {
-        to = wire_put_number(wire_put_number(to, 1, 200), k.type == TRADE ? 7 : 10, k.sequence);
+        to = wire_put_number(wire_put_number(to, 1, 200), 7, k.sequence);
         to = put_name(put_name(put_name(to, 8, 't', k.trade_id), 12, 't', k.cancels), 13, 't',
                       k.corrects);
     }
@@ -144,7 +153,7 @@ static void add(struct known k)
 }
 
 /* Symbols go quiet one after the other. Even ones have one source and sequences, odd ones two
- * sources and none. Each seventh has no quotes. */
+ * sources and none. Each seventh has no quotes, and most quotes of each fifth have one side. */
 static void add_ticks(unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
@@ -157,6 +166,7 @@ static void add_ticks(unsigned n)
                            .time_ns = START + (m.n / 8 - (late < m.n / 8 ? late : 0)) * 8 * STEP_NS,
                            .sequence = symbol % 2 == 0 ? 1 + below(5) : 0 };
 
+        k.sides = symbol % 5 == 0 && below(8) > 0 ? BID + below(2) : BOTH;
         k.trade_id = k.type == TRADE ? (unsigned)m.n + 1 : 0;
         add(k);
         if (k.type != TRADE || below(3) > 0)
@@ -208,11 +218,26 @@ static const struct known *known_of(const struct event_out *e)
     return &m.at[low];
 }
 
+static const struct known *known_by_price(int64_t price, unsigned scale)
+{
+    return price != 0 ? &m.at[-price / (int64_t)decimal_power(scale) - 1] : NULL;
+}
+
 static int on_event(void *arg, const struct event_out *e)
 {
     pb_istream_t in = pb_istream_from_buffer(e->event, e->event_bytes);
 
-    m.given[m.given_n++] = (struct given){ known_of(e), e->quote ? known_of(e->quote) : NULL };
+    m.given[m.given_n++] =
+        (struct given){ known_of(e), .quote = e->quote ? known_of(e->quote) : NULL };
+    if (e->quote != NULL || known_of(e)->type == QUOTE) {
+        const struct event_out *quote = e->quote ?: e;
+        const sluice_v1_Quote *q = &m.book.detail.quote;
+
+        in = pb_istream_from_buffer(quote->event, quote->event_bytes);
+        assert_true(pb_decode(&in, sluice_v1_Event_fields, &m.book));
+        m.given[m.given_n - 1].bid = known_by_price(q->bid_price, q->price_scale);
+        m.given[m.given_n - 1].ask = known_by_price(q->ask_price, q->price_scale);
+    }
     if (known_of(e)->type == BOOK)
         assert_true(pb_decode(&in, sluice_v1_Event_fields, &m.book));
     return below(300) == 0; /* the slice is full */
@@ -276,6 +301,23 @@ static bool is_later(const struct known *a, const struct known *b)
                                         : a > b;
 }
 
+static void expect_sides(const struct given *g, const struct known *quote,
+                         const sluice_v1_QueryRequest *r, uint64_t from_ns)
+{
+    const struct known *other = NULL;
+
+    if (quote == NULL || quote->type != QUOTE)
+        return;
+    for (const struct known *k = m.at; quote->sides != BOTH && k < m.at + m.n; k++)
+        if (k->symbol == quote->symbol && k->type == QUOTE && k->source == quote->source &&
+            k->sides != quote->sides && is_later(quote, k) && is_later(k, other) &&
+            is_chosen(k, r, from_ns))
+            other = k;
+    other = other != NULL && other->sides != BOTH ? other : NULL;
+    assert_ptr_equal(g->bid, quote->sides == ASK ? other : quote);
+    assert_ptr_equal(g->ask, quote->sides == BID ? other : quote);
+}
+
 static void expect_latest(const sluice_v1_QueryRequest *r)
 {
     const struct known *trade[SYMBOLS + 1] = { 0 }, *answer[SYMBOLS + 1][2] = { 0 };
@@ -300,6 +342,8 @@ static void expect_latest(const sluice_v1_QueryRequest *r)
         if (answer[i / 2][i % 2] != NULL)
             assert_ptr_equal(n < m.given_n ? m.given[n++].event : NULL, answer[i / 2][i % 2]);
     assert_int_equal(m.given_n, n);
+    for (size_t i = 0; i < n; i++)
+        expect_sides(&m.given[i], m.given[i].event, r, r->from_ns);
 }
 
 static int by_time(const void *a, const void *b)
@@ -341,6 +385,7 @@ static void expect_quotes(const sluice_v1_QueryRequest *r)
         assert_ptr_equal(m.given[row].event, trades[i]);
         assert_ptr_equal(m.given[row].quote,
                          trades[i]->trade_id != 0 ? in_force[trades[i]->symbol] : NULL);
+        expect_sides(&m.given[row], m.given[row].quote, r, 0);
     }
 }
 

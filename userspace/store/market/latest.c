@@ -45,13 +45,15 @@ static int list_symbol(struct market *m, const struct query *q, const struct nam
 {
     const struct event_out *trade = &s->last[LAST_TRADE].copy.out;
     const struct event_out *quote = &s->last[LAST_QUOTE].copy.out;
+    struct quote_sides *sides = NULL;
     int e = 0;
 
     if (trade->index != 0 && is_asked(q, LAST_TRADE))
         e = s->amended_ns >= trade->time_ns ? standing_trade_find(m, q, name)
                                             : event_list_add(&m->events, trade);
     if (e == 0 && quote->index != 0 && is_asked(q, LAST_QUOTE))
-        e = event_list_add(&m->events, quote);
+        e = quote_sides_complete(m, q, &sides, quote, &m->events);
+    quote_sides_free(sides);
     return e;
 }
 

@@ -142,6 +142,6 @@ void market_free(struct market *m)
         return;
     event_list_fini(&m->events);
     event_list_fini(&m->quotes);
-    last_events_fini(&m->in_force);
+    with_quote_forget(m);
     free(m);
 }

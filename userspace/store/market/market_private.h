@@ -8,6 +8,7 @@
 
 #include "store/market/last_events.h"
 #include "store/market/market.h"
+#include "store/market/quote_sides.h"
 
 #define MARKET_TRADES_MAX 4096u /* that get their quotes together */
 #define MARKET_NO_QUOTE   UINT32_MAX
@@ -29,6 +30,8 @@ struct market {
     struct query_place after;             /* the last trade that was prepared */
     struct last_events in_force;          /* it has seen the quotes of [seen_from_ns, seen_to_ns) */
     uint64_t seen_from_ns, seen_to_ns;
+    struct quote_sides **sides; /* for the first sides_n symbols of in_force */
+    size_t sides_n, sides_room;
     bool reads_all_quotes; /* also those that no trade gets */
 };
 
@@ -36,6 +39,9 @@ struct market {
 int latest_prepare(struct market *m);
 int with_quote_prepare(struct market *m);
 int book_prepare(struct market *m);
+
+/* Frees what is known of the quotes in force. */
+void with_quote_forget(struct market *m);
 
 /* The query for events of one type, with the other conditions of m's. */
 struct query market_query(const struct market *m, uint8_t type);

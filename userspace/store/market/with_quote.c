@@ -6,6 +6,7 @@
 
 #include <errno.h>
 
+#include "base/alloc.h"
 #include "proto/event.pb.h"
 #include "store/index/fields.h"
 
@@ -13,6 +14,7 @@
 
 struct joining {
     struct market *market;
+    struct query quotes;                   /* of any time */
     uint32_t symbol_of[MARKET_TRADES_MAX]; /* for each trade, its number in the table */
     bool amends[MARKET_TRADES_MAX]; /* its time is not that of its trade, so it gets no quote */
     size_t joined;                  /* trades, the oldest first */
@@ -45,6 +47,10 @@ static int on_trade(void *arg, const struct event_out *event)
         return (int)number;
     j->symbol_of[m->events.n] = (uint32_t)number;
     j->amends[m->events.n] = f.amends;
+    if (!ALLOC_GROW(m->sides, m->sides_room, (size_t)number + 1))
+        return -ENOMEM;
+    while (m->sides_n <= (size_t)number)
+        m->sides[m->sides_n++] = NULL;
     m->after = (struct query_place){ event->index, event->slot, event->epoch };
     m->is_last = false;
     return event_list_add(&m->events, event) ?: m->events.used >= TRADES_BYTES_MAX;
@@ -66,31 +72,38 @@ static int join_before(struct joining *j, uint64_t time_ns)
 
         if (has_quote &&
             (before == NULL || before->index != quote->index || before->slot != quote->slot))
-            e = event_list_add(&m->quotes, quote);
+            e = quote_sides_complete(m, &j->quotes, &m->sides[j->symbol_of[i]], quote, &m->quotes);
         m->quote_of[i] = has_quote ? (uint32_t)m->quotes.n - 1 : MARKET_NO_QUOTE;
     }
     return e;
 }
 
+static struct quote_sides *sides_of(const struct market *m, uint32_t symbol)
+{
+    return symbol < m->sides_n ? m->sides[symbol] : NULL;
+}
+
 static int on_quote(void *arg, const struct event_out *event)
 {
     struct joining *j = arg;
-    struct last_events *t = &j->market->in_force;
+    struct market *m = j->market;
+    struct last_events *t = &m->in_force;
     const struct name *last = &t->names.at[j->last_symbol];
     struct index_fields f;
     int64_t number = j->last_symbol;
 
     index_fields_read(&f, event->event, event->event_bytes);
-    if (f.which == 0) { /* it may have made the query leave out one with prices */
-        j->is_spoilt = !j->market->reads_all_quotes;
+    /* The query may have left out the quote that has the prices which this one lacks. */
+    j->is_spoilt = !m->reads_all_quotes && (f.which == 0 || quote_has_one_side(&f));
+    if (j->is_spoilt || f.which == 0)
         return j->is_spoilt;
-    }
     if (last->bytes != f.symbol_bytes || memcmp(last->text, f.symbol, f.symbol_bytes) != 0)
         number = last_events_number(t, f.symbol, f.symbol_bytes);
     if (number < 0)
         return (int)number;
     j->last_symbol = (uint32_t)number;
     return join_before(j, event->time_ns)
+               ?: quote_sides_offer(sides_of(m, j->last_symbol), event, &f)
                ?: newest_offer(&t->symbol[j->last_symbol].last[LAST_QUOTE], event);
 }
 
@@ -128,6 +141,8 @@ static int join(struct joining *j)
     int e;
 
     q.match = NULL; /* a pattern chooses the trades */
+    j->quotes = q;
+    j->quotes.from_ns = 0;
     if (m->seen_to_ns == 0)
         m->seen_from_ns = m->seen_to_ns = time_of(m, 0);
     q.from_ns = m->seen_to_ns;
@@ -137,7 +152,17 @@ static int join(struct joining *j)
     q.needed_arg = j;
     if (e == 0)
         e = market_read(m, &q, false, 0, (struct query_place){ 0 }, on_quote, j);
-    return e ?: join_before(j, UINT64_MAX);
+    return e != 0 || j->is_spoilt ? e : join_before(j, UINT64_MAX);
+}
+
+void with_quote_forget(struct market *m)
+{
+    last_events_fini(&m->in_force);
+    while (m->sides_n > 0)
+        quote_sides_free(m->sides[--m->sides_n]);
+    free(m->sides);
+    m->sides = NULL;
+    m->sides_room = m->seen_to_ns = 0;
 }
 
 static int prepare(struct market *m, bool is_anew)
@@ -149,10 +174,8 @@ static int prepare(struct market *m, bool is_anew)
     int e;
 
     event_list_clear(&m->quotes);
-    if (is_anew) { /* the table cannot go back in time */
-        last_events_fini(&m->in_force);
-        m->seen_to_ns = 0;
-    }
+    if (is_anew) /* the table cannot go back in time */
+        with_quote_forget(m);
     e = market_read(m, &trades, m->request->newest_first,
                     m->request->limit > 0 && left < MARKET_TRADES_MAX ? left : MARKET_TRADES_MAX,
                     m->after, on_trade, &j);

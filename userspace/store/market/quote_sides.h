@@ -1,0 +1,35 @@
+/*
+ * quote_sides.h - completes the quotes of feeds that send bids and asks separately.
+ *
+ * A quote with one side gets the other one from the last quote of its symbol and source that had
+ * only that side, unless a quote with both sides or none lies between them. So a side that a feed
+ * of whole quotes leaves empty stays empty.
+ *
+ * Thread:  one owner.
+ * Memory:  three quotes for each symbol and source that has had a quote with one side.
+ * Errors:  as market_private.h; -ERANGE: the two sides do not fit into one event.
+ */
+#ifndef SLUICE_STORE_MARKET_QUOTE_SIDES_H
+#define SLUICE_STORE_MARKET_QUOTE_SIDES_H
+
+#include "store/index/fields.h"
+#include "store/market/event_list.h"
+#include "store/query/query.h"
+
+struct market;
+struct quote_sides; /* what is known of one symbol, as a list by source; it begins as NULL */
+
+bool quote_has_one_side(const struct index_fields *quote);
+
+/* The list is right only as long as it is offered all later quotes of its symbol. */
+int quote_sides_offer(struct quote_sides *list, const struct event_out *quote,
+                      const struct index_fields *f);
+
+/* Adds the last quote of a symbol to `to`, with its other side if it has one. If the list does not
+ * know its source yet, that side is looked for among the quotes that q selects. */
+int quote_sides_complete(struct market *m, const struct query *q, struct quote_sides **list,
+                         const struct event_out *quote, struct event_list *to);
+
+void quote_sides_free(struct quote_sides *list);
+
+#endif
