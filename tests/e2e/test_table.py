@@ -5,10 +5,15 @@ import os
 import pathlib
 import subprocess
 import time
+from decimal import Decimal
 
+import pytest
+
+import parquet_reader
+from releases import earlier, has_history
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
-from table_rig import DAY_NS, EAGER, expect_table, metadata
+from table_rig import DAY_NS, EAGER, expect_table, files, metadata
 from wrong_clock import wrong_clock
 
 
@@ -49,6 +54,10 @@ def test_leaders():
                == [25], "the past day is one file")
     before = expect_table(follower, 185)
     expect(any(r["risk"] is not None for rows in before.values() for r in rows), "no row has a risk score")
+    rows = sorted((r for rows in before.values() for r in rows), key=lambda r: r["log_position"])
+    in_log = parquet_reader.read(follower.cli("query", "--order", "log", "--format", "parquet", "--columns",
+                                              "ingestion_id,log_position").stdout).rows()
+    expect_equal([{name: r[name] for name in in_log[0]} for r in rows], in_log, "the rows by log_position")
     expect_equal({p.stat().st_mode & 0o777 for p in url.glob("events/data/*.parquet")}, {0o640}, "the files' modes")
     os.truncate(min(before).removeprefix("file://"), 10)
     expect(b"has 10 bytes in place of" in follower.cli("table", "verify", code=1).stdout, "the damage is not named")
@@ -103,6 +112,69 @@ def test_types():
                         custom=ev.Custom(schema="s", body=b"{}")).SerializeToString() for i in range(6)]
         expect_equal(stored(node.port, own).accepted, 6, "accepted")
         expect_equal({r["type"] for rows in expect_table(node, 6).values() for r in rows}, {name}, "types")
+
+
+def tiny(ident, price, scale):
+    return ev.Event(type=ev.TRADE, source="tiny", id=ident, symbol="PEPE", timestamp_ns=time.time_ns(),
+                    trade=ev.Trade(price=price, price_scale=scale, size=1)).SerializeToString()
+
+
+def prices_in(node):
+    location = json.loads(node.insist("table", "status", "--wait", "--json").stdout)["location"]
+    return sorted(r["price"] for rows in files(location).values() for r in rows)
+
+
+def rounding(node):
+    return "".join(p["text"] for p in node.json("status")["problems"] if p["code"] == "table_rounded")
+
+
+def test_decimals():
+    """rounding is a problem, also after a restart, until its advice is followed; zeros at the end are no rounding"""
+    node = Node("decimals", table__url=os.path.join(WORK, "tiny"), **EAGER)
+    with node:
+        stored(node.port, [tiny(b"zeros", 5000, 12)])
+        expect_equal((prices_in(node), node.json("table", "status")["rounding"]), ([Decimal("5e-9")], ""), "exact")
+        stored(node.port, [tiny(b"small", 400, 12)])
+        expect_equal(prices_in(node), [0, Decimal("5e-9")], "the rounded prices")
+    with node:
+        wait_until(lambda: "set table.decimals to 10 on all nodes, restart them, and run `sluice table rebuild`"
+                   in rounding(node), "the problem is listed")
+        expect(b"has rounded prices" in node.cli("table", "status").stdout, "the status does not warn")
+    node.configure(node.keys | {"table.decimals": 10})
+    with node:
+        stored(node.port, [tiny(b"later", 6, 10)])
+        expect_equal(prices_in(node), [0, Decimal("1e-9"), Decimal("5e-9")], "the table keeps its decimals")
+        expect(b"has 9 decimals, and gets the 10" in node.cli("table", "status").stdout, "the status has no note")
+        node.cli("table", "rebuild")
+        stored(node.port, [tiny(b"last", 7, 10)])
+        expect_equal(prices_in(node), [Decimal(n) / 10 ** 10 for n in (4, 6, 7, 50)], "the exact prices")
+        expect_table(node, 4)
+        expect_equal([node.json("table", "status")[key] for key in ("decimals", "rounding", "outdated")], [10, "", ""],
+                     "the status")
+        wait_until(lambda: not rounding(node), "the problem is over")
+
+
+def test_way_back():
+    """until the upgrade is finished, release 0.3 can go on with the table, also after a rebuild"""
+    if not has_history():
+        pytest.skip("the repository's history is not here, so there is no earlier release to build")
+    url = os.path.join(WORK, "upgraded")
+    node = Node("upgrades", table__url=url, **EAGER)
+    keys = node.keys
+    for turn, is_old in enumerate((True, False, True, False)):
+        node.binaries = earlier("c889112c") if is_old else BIN
+        node.configure(keys if is_old else keys | {"table.decimals": 12})
+        with node:
+            stored(node.port, [tiny(b"%d" % turn, 4, 10)])
+            if turn == 1:
+                node.cli("table", "rebuild")
+                expect(b"upgrade finish` and `sluice table rebuild" in node.cli("table", "status").stdout, "no advice")
+            expect_equal(prices_in(node), [0] * (turn + 1), "the prices")
+    with node:
+        node.cli("cluster", "upgrade", "finish")
+        expect_equal(metadata(url + "/events")["properties"]["sluice.format"], "1", "the format before a rebuild")
+        node.cli("table", "rebuild")
+        expect(all(r["log_position"] for rows in expect_table(node, 4).values() for r in rows), "no positions")
 
 
 def test_others():

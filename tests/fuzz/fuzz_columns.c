@@ -90,7 +90,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 
     if (bytes == 0)
         return 0;
-    event_columns_of_table(&schema);
+    event_columns_of_table(&schema, (struct table_shape){ COLUMN_DECIMALS, true });
     schema.nanoseconds = bytes % 2 == 1;
     assert(event_batch_open(&b, &schema, bytes % 4 < 2) == 0);
     for (unsigned i = 0; e >= 0 && i < ROWS; i++)

@@ -29,13 +29,14 @@ static void check_file(const struct iceberg_file *f)
     free(w.data);
 }
 
-static void read_metadata(const uint8_t *data, size_t size, const json_t *empty)
+static void read_metadata(const uint8_t *data, size_t size, json_t *empty)
 {
     json_t *m = json_loadb((const char *)data, size, 0, NULL), *next;
     char why[BUCKET_WHY_BYTES];
 
     if (json_is_object(m)) {
-        (void)iceberg_metadata_check(m, empty, why);
+        if (iceberg_metadata_reshape(empty, iceberg_metadata_shape(m)) == 0)
+            (void)iceberg_metadata_check(m, empty, why);
         next = iceberg_metadata_next(m, false);
         if (iceberg_metadata_add(next, 1, 1, "", json_object()) == 0)
             (void)iceberg_metadata_expire(next, 1000);

@@ -413,7 +413,8 @@ static void test_another_owner_schema_or_place_is_refused(void **state)
 
     assert_int_equal(append(a, "a", 0), 0);
     expect_refusal(t[0], -EPERM, "another cluster (us)");
-    json_array_append_new(json_object_get(t[1]->empty, "schemas"), json_object());
+    json_array_append_new(json_object_get(t[0]->metadata, "schemas"), json_object());
+    assert_int_equal(iceberg_commit(t[0], &call, &(struct iceberg_change){ 0 }), 0);
     expect_refusal(t[1], -EUCLEAN, "another release");
     expect_refusal(t[2], -EUCLEAN, "file:///mnt/lake/t was written as s3://lake/t");
     for (int i = 0; i < 3; i++)

@@ -37,6 +37,7 @@ static struct {
     struct expiry expiry;
     const char *own_type;
     struct config_table table;
+    struct table_shape shape;
     struct site site;
     struct writer *writer;
     uint64_t now_ns; /* for both clocks */
@@ -198,6 +199,7 @@ static int begin(void **state)
 
     t = (typeof(t)){ .epoch = 1,
                      .now_ns = BEGIN_NS,
+                     .shape = { COLUMN_DECIMALS, true },
                      .table = { .name = "events",
                                 .delay_s_max = 60,
                                 .compact_after_s = 3600,
@@ -229,7 +231,7 @@ static int end(void **state)
 static bool step(struct writer *w, uint64_t epoch)
 {
     return writer_step(
-        w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, false, false });
+        w, &(struct writer_moment){ t.now_ns, t.now_ns, epoch, t.history, .shape = t.shape });
 }
 
 static void run(unsigned seconds)
@@ -560,6 +562,60 @@ static void appends_go_on_during_a_rebuild_and_readers_see_a_whole_table(void **
     assert_table(rows);
 }
 
+static void add_price_with_decimals(unsigned type, unsigned decimals)
+{
+    const struct event_log_event e = { type, "feed", "id", "A", BEGIN_NS, 4, 1, decimals, 0 };
+    uint8_t event[512];
+
+    t.chain.time_ns = t.now_ns;
+    chain_add_event(&t.chain, event, event_log_encode(event, &e), t.now_ns);
+    chain_flush(&t.chain);
+}
+
+static void rounding_is_known_for_as_long_as_the_table_has_its_files(void **state)
+{
+    add_price_with_decimals(TRADE, 11);
+    add_price_with_decimals(QUOTE, 14);
+    run(32);
+    restart();
+    run(1);
+    assert_int_equal(figures()->decimals_needed, 14);
+    expire(QUOTE, t.now_ns);
+    add_price_with_decimals(QUOTE, 9);
+    run(32);
+    assert_table(2);
+    assert_int_equal(figures()->decimals_needed, 11);
+}
+
+static void a_table_changes_its_shape_in_one_commit_whichever_call_fails(void **state)
+{
+    add_price_with_decimals(TRADE, 11);
+    run(32);
+    for (unsigned call = 1, rows = 2;; call++, rows++) {
+        const unsigned before = t.shape.decimals;
+
+        t.shape.decimals = before == 9 ? 11 : 9;
+        restart();
+        add(QUOTE, 1, 0, 1);
+        run(32);
+        assert_int_equal(figures()->state.shape.decimals, before);
+        request_rebuild();
+        restart();
+        t.fail_at = t.calls + (call + 1) / 2;
+        t.fails_late = call % 2;
+        run(3);
+        const bool has_failed = t.calls >= t.fail_at;
+
+        t.fail_at = 0;
+        run(65);
+        assert_table(rows);
+        assert_int_equal(figures()->state.shape.decimals, t.shape.decimals);
+        assert_int_equal(figures()->decimals_needed, t.shape.decimals == 9 ? 11 : 0);
+        if (!has_failed)
+            break;
+    }
+}
+
 static void a_cleaning_that_fails_does_not_end_a_rebuild(void **state)
 {
     add(TRADE, 3000, 0, 3);
@@ -678,53 +734,6 @@ static void files_follow_the_name_of_their_type(void **state)
     assert_table(10);
 }
 
-/* --- the plan --------------------------------------------------------------------------------- */
-
-/* How many of a finished day's files are chosen? All but the last one are compacted. */
-static size_t chosen(const uint64_t *rows, size_t n, uint64_t memory_bytes)
-{
-    struct data_file at[8];
-    struct data_files selection = { 0 };
-    const struct table_facts facts = { &(struct data_files){ at, n, n }, &(struct expiry){ 0 },
-                                       BEGIN_NS, .memory_bytes = memory_bytes };
-
-    for (size_t i = 0; i < n; i++)
-        at[i] = (struct data_file){
-            TODAY - 1,     TRADE,           i + 1 < n ? DATA_COMPACTED : 0, .first = i + 1,
-            .last = i + 1, .rows = rows[i], .memory_bytes = rows[i]
-        };
-    assert_int_equal(table_plan(&facts, &selection), 0);
-    n = selection.n;
-    data_files_fini(&selection);
-    return n;
-}
-
-static void a_large_day_is_written_again_only_for_many_late_events(void **state)
-{
-    assert_int_equal(chosen((uint64_t[]){ 1000000, 1 }, 2, UINT64_MAX), 0);
-    assert_int_equal(chosen((uint64_t[]){ 1000000, 50, 1 }, 3, UINT64_MAX), 2);
-    assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, UINT64_MAX), 3);
-    assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, 1000000), 2);
-}
-
-static void a_late_event_does_not_make_the_writer_read_months_of_the_log(void **state)
-{
-    struct data_file at[] = {
-        { TODAY - 99, TRADE, DATA_COMPACTED, .first = 1, .last = 100000000, .rows = 2 },
-        { TODAY - 99, TRADE, DATA_APPENDED, .first = 100000001, .last = 100000001, .rows = 1 },
-    };
-    const struct table_facts facts = { &(struct data_files){ at, 2, 2 }, &(struct expiry){ 0 },
-                                       .now_ns = BEGIN_NS };
-    struct data_files selection = { 0 };
-
-    assert_int_equal(table_plan(&facts, &selection), 0);
-    assert_int_equal(selection.n, 0);
-    at[1].rows = 2000;
-    assert_int_equal(table_plan(&facts, &selection), 0);
-    assert_int_equal(selection.n, 2);
-    data_files_fini(&selection);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
@@ -745,6 +754,8 @@ int main(void)
         TEST(a_log_that_was_put_back_from_a_copy_does_not_continue_the_table),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
         TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
+        TEST(rounding_is_known_for_as_long_as_the_table_has_its_files),
+        TEST(a_table_changes_its_shape_in_one_commit_whichever_call_fails),
         TEST(a_cleaning_that_fails_does_not_end_a_rebuild),
         TEST(verify_names_files_that_are_missing_cut_or_changed),
         TEST(verify_names_days_whose_counts_differ),
@@ -752,8 +763,6 @@ int main(void)
         TEST(expired_rows_leave_a_file_after_a_day_and_pruned_ones_at_once),
         TEST(retention_that_overtakes_the_writer_is_counted),
         TEST(files_follow_the_name_of_their_type),
-        cmocka_unit_test(a_large_day_is_written_again_only_for_many_late_events),
-        cmocka_unit_test(a_late_event_does_not_make_the_writer_read_months_of_the_log),
     };
 
     report_init(REPORT_ERROR, REPORT_TEXT, STDERR_FILENO);

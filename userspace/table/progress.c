@@ -11,9 +11,10 @@
 #define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
-enum { POSITION, EPOCH, PRUNED, EXPIRED };
+enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED };
 static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position", "sluice.writer-epoch",
-                                                      "sluice.pruned", "sluice.expired" };
+                                                      "sluice.pruned", "sluice.expired",
+                                                      "sluice.rounded" };
 
 static void raise_to(uint64_t *at, uint64_t value) { *at = value > *at ? value : *at; }
 
@@ -47,21 +48,55 @@ bool removed_is_back(const struct removed *r, const struct expiry *x)
     return r->pruned > x->first;
 }
 
+void rounded_note(struct rounded *r, const struct data_file *f, unsigned decimals)
+{
+    raise_to(&r->of[f->type].index, decimals > 0 ? f->last : 0);
+    raise_to(&r->of[f->type].decimals, decimals);
+}
+
+void rounded_add(struct rounded *r, const struct rounded *more)
+{
+    for (unsigned type = 0; type < SETTINGS_TYPES; type++) {
+        raise_to(&r->of[type].index, more->of[type].index);
+        raise_to(&r->of[type].decimals, more->of[type].decimals);
+    }
+}
+
+unsigned rounded_decimals(const struct rounded *r, const struct data_files *files)
+{
+    uint64_t decimals = 0;
+
+    for (size_t i = 0; i < files->n; i++) {
+        if (files->at[i].first <= r->of[files->at[i].type].index)
+            raise_to(&decimals, r->of[files->at[i].type].decimals);
+    }
+    return (unsigned)decimals;
+}
+
+/* Appends TYPE:INDEX:NUMBER, to a list that has room for all types. */
+static char *put_entry(char *to, unsigned type, uint64_t index, uint64_t number)
+{
+    *to = '\0';
+    if (index == 0)
+        return to;
+    return to + snprintf(to, PROGRESS_ENTRY_BYTES + 1, "%u:%" PRIu64 ":%" PRIu64 ",", type, index,
+                         number);
+}
+
 void progress_write(const struct progress *p, struct progress_text *ret)
 {
-    const char *const value[] = { ret->position, ret->epoch, ret->pruned, ret->expired };
-    char *to = ret->expired;
+    const char *const value[] = { ret->position, ret->epoch, ret->pruned, ret->expired,
+                                  ret->rounded };
+    char *expired = ret->expired, *rounded = ret->rounded;
 
     snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
              p->at.index, p->record_ns);
     snprintf(ret->epoch, sizeof ret->epoch, "%" PRIu64, p->writer_epoch);
     snprintf(ret->pruned, sizeof ret->pruned, "%" PRIu64, p->removed.pruned);
-    *to = '\0';
     for (unsigned type = 0; type < SETTINGS_TYPES; type++) {
-        if (p->removed.expired[type].index != 0)
-            to += snprintf(to, (size_t)(ret->expired + sizeof ret->expired - to),
-                           "%u:%" PRIu64 ":%" PRIu64 ",", type, p->removed.expired[type].index,
-                           p->removed.expired[type].record_ns);
+        expired = put_entry(expired, type, p->removed.expired[type].index,
+                            p->removed.expired[type].record_ns);
+        rounded = put_entry(rounded, type, p->rounded.of[type].index, p->rounded.of[type].decimals);
     }
     for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++)
         ret->property[i] = (struct iceberg_property){ key[i], value[i] };
@@ -74,20 +109,26 @@ static const char *take(const char *text, uint64_t *ret, char after)
     return text != NULL && *text == after ? text + 1 : NULL;
 }
 
+/* Reads the type that an entry of a list begins with. */
+static const char *take_type(const char *list, uint64_t *ret)
+{
+    list = take(list, ret, ':');
+    return list != NULL && *ret < SETTINGS_TYPES ? list : NULL;
+}
+
 static bool read_summary(const struct iceberg *table, struct progress *p)
 {
     const char *place = take(iceberg_summary(table, key[POSITION]), &p->at.epoch, '-');
     const char *list = iceberg_summary(table, key[EXPIRED]);
+    uint64_t type = 0;
 
-    while (list != NULL && *list != '\0') {
-        uint64_t type = 0;
-
-        list = take(list, &type, ':');
-        if (type >= SETTINGS_TYPES)
-            return false;
+    while (list != NULL && *list != '\0' && (list = take_type(list, &type)) != NULL)
         list = take(take(list, &p->removed.expired[type].index, ':'),
                     &p->removed.expired[type].record_ns, ',');
-    }
+    list = list != NULL ? iceberg_summary(table, key[ROUNDED]) ?: "" : NULL;
+    while (list != NULL && *list != '\0' && (list = take_type(list, &type)) != NULL)
+        list =
+            take(take(list, &p->rounded.of[type].index, ':'), &p->rounded.of[type].decimals, ',');
     return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
            take(iceberg_summary(table, key[EPOCH]), &p->writer_epoch, 0) &&
            take(iceberg_summary(table, key[PRUNED]), &p->removed.pruned, 0);

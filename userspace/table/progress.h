@@ -6,6 +6,8 @@
  *   sluice.writer-epoch  a leader of an earlier epoch must not write any more
  *   sluice.pruned        rows in front of this record were left out before they had expired
  *   sluice.expired       TYPE:INDEX:NS, for each type the last row that was left out for its age
+ *   sluice.rounded       TYPE:INDEX:DECIMALS, for each type the end of the last file with rounded
+ *                        values, and the decimals that all need. Release 0.3 drops this property
  *
  * Thread:  any; nothing is shared.
  */
@@ -15,7 +17,8 @@
 #include "store/follow/position.h"
 #include "table/data_file.h"
 
-#define PROGRESS_PROPERTIES 4u
+#define PROGRESS_PROPERTIES  5u
+#define PROGRESS_ENTRY_BYTES 46u /* of one type in a list */
 
 /* The rows that the table lacks because of retention. */
 struct removed {
@@ -25,16 +28,25 @@ struct removed {
     } expired[SETTINGS_TYPES];
 };
 
+/* The files in which prices or sizes are rounded. */
+struct rounded {
+    struct {
+        uint64_t index, decimals;
+    } of[SETTINGS_TYPES];
+};
+
 struct progress {
     struct ingestion_id at; /* index 0: in front of the log */
     uint64_t record_ns;     /* of that record; 0: not known */
     uint64_t writer_epoch;
     struct removed removed;
+    struct rounded rounded;
 };
 
 struct progress_text {
     struct iceberg_property property[PROGRESS_PROPERTIES];
-    char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * 46 + 1];
+    char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
+    char rounded[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
 };
 
 /* Notes rows up to this one, which x does not see. */
@@ -43,6 +55,12 @@ void removed_note(struct removed *r, const struct expiry *x, uint8_t type, uint6
 void removed_add(struct removed *r, const struct removed *more);
 /* Do readers see some of them again, because retention is longer now? */
 bool removed_is_back(const struct removed *r, const struct expiry *x);
+
+/* Notes a file whose values need so many decimals. 0: it has rounded none. */
+void rounded_note(struct rounded *r, const struct data_file *f, unsigned decimals);
+void rounded_add(struct rounded *r, const struct rounded *more);
+/* The decimals that these files need, or 0 if those with rounded values have all left. */
+unsigned rounded_decimals(const struct rounded *r, const struct data_files *files);
 
 void progress_write(const struct progress *p, struct progress_text *ret);
 /* Loads the table, its progress and its files. Errors are those of iceberg.h. */

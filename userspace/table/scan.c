@@ -178,7 +178,8 @@ static int write_file(struct scan *s, struct scan_context *c)
     struct sorter_file file;
     int e = ALLOC_GROW(s->written, s->written_room, s->written_n + 1) ? 0 : -ENOMEM;
 
-    e = e ?: sorter_seal(&s->sorter) ?: sorter_make_file(&s->sorter, c->names, &file);
+    e = e ?: sorter_seal(&s->sorter);
+    e = e ?: sorter_make_file(&s->sorter, iceberg_state(c->table).shape, c->names, &file);
     if (e < 0)
         return FAIL(c, e, "a Parquet file cannot be made: %s", strerror(-e));
     chosen = data_files_find(&s->selection, file.facts.day, file.facts.type, file.facts.first);
@@ -191,6 +192,7 @@ static int write_file(struct scan *s, struct scan_context *c)
     s->written[s->written_n++] = file.described;
     s->rows += file.described.rows;
     c->written_bytes += file.described.bytes;
+    rounded_note(&s->rounded, &file.facts, file.decimals_needed);
     sorter_pass(&s->sorter, &file);
     return 1;
 }

@@ -42,6 +42,7 @@ struct scan {
     size_t written_n, written_room;
     uint64_t rows;
     struct removed removed;
+    struct rounded rounded;
     struct ingestion_id at; /* the last record that it has read; index 0: none */
     uint64_t first_ns;      /* of the first record with events; 0: none */
     uint64_t overtaken;     /* records that were removed before it came to their events */

@@ -303,7 +303,8 @@ size_t sorter_files(const struct sorter *s)
     return files;
 }
 
-int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_file *ret)
+int sorter_make_file(const struct sorter *s, struct table_shape shape, type_name_fn names,
+                     struct sorter_file *ret)
 {
     const struct series *series = &s->series[s->next], *end = s->series + s->series_n;
     struct sorter_file f = {
@@ -317,7 +318,7 @@ int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_f
     int e;
 
     assert(sorter_is_sealed(s));
-    event_columns_of_table(&schema);
+    event_columns_of_table(&schema, shape);
     e = event_batch_open(&b, &schema, true)
             ?: parquet_open(&p, &schema, (struct column_sink){ collect, &f });
     for (; e == 0 && series < end && share_file(series, &s->series[s->next]); series++) {
@@ -332,6 +333,7 @@ int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_f
         data_type_name(f.described.type, f.facts.type, names);
         f.facts.checksum = crc32c(0, f.data, f.described.bytes);
         f.series_end = (size_t)(series - s->series);
+        f.decimals_needed = event_batch_decimals_needed(b);
         *ret = f;
     } else {
         free(f.data);

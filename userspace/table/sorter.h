@@ -36,6 +36,7 @@ struct sorter_file {
     struct iceberg_file described; /* for iceberg_write(), but without level and note */
     uint8_t *data;                 /* the caller frees it */
     size_t room, series_end;
+    unsigned decimals_needed; /* 0: no value is rounded */
 };
 
 void sorter_clear(struct sorter *s);
@@ -53,7 +54,8 @@ size_t sorter_files(const struct sorter *s);
 
 /* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which clears the
  * sorter after the last one. */
-int sorter_make_file(const struct sorter *s, type_name_fn names, struct sorter_file *ret);
+int sorter_make_file(const struct sorter *s, struct table_shape shape, type_name_fn names,
+                     struct sorter_file *ret);
 void sorter_pass(struct sorter *s, const struct sorter_file *made);
 
 #endif

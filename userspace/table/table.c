@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "base/thread.h"
+#include "cluster/wire/peer_frame.h"
 #include "table/verify.h"
 
 #define NICENESS 10 /* unlike step_back(): a busy machine must keep table.delay_s_max */
@@ -55,6 +56,14 @@ static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BY
         return text_fail(why, BUCKET_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));
     a->log = committed_source(a->committed, c->type_names, c->type_names_arg);
     return 0;
+}
+
+/* Of a table that is made now. While a node may go back to release 0.3, that must know it. */
+static struct table_shape wanted_shape(const struct table *t)
+{
+    return cluster_writes(t->config.cluster, PEER_VERSION_FINISH)
+               ? (struct table_shape){ t->config.config->table.decimals, true }
+               : TABLE_SHAPE_FIRST;
 }
 
 /* --- the writer's thread ---------------------------------------------------------------------- */
@@ -126,6 +135,7 @@ static bool write_table(struct table *t, struct writer *w, struct writer_moment 
         moment->unix_ns = clock_unix_ns();
         moment->is_asked = atomic_exchange(&t->is_asked, false);
         moment->had_table = t->had_table;
+        moment->shape = wanted_shape(t);
         is_busy = writer_step(w, moment);
     } while (is_busy && clock_monotonic_ns() < end_ns && !thread_stops(&t->thread));
     return is_busy;
@@ -181,6 +191,35 @@ static void put_state(sluice_v1_TableStatus *s, const struct iceberg_state *stat
     s->index = at->index;
 }
 
+/* Neither is a `problem`, since the table still follows the log. */
+static void put_shape(const struct table *t, sluice_v1_TableStatus *s, struct table_shape shape,
+                      unsigned decimals_needed)
+{
+    const unsigned decimals = t->config.config->table.decimals;
+    const bool is_finished = wanted_shape(t).has_log_position;
+    const char *remedy = is_finished ? "`sluice table rebuild`"
+                                     : "`sluice cluster upgrade finish` and `sluice table rebuild`";
+
+    s->decimals = shape.decimals;
+    s->rounding[0] = s->outdated[0] = '\0';
+    if (decimals_needed > decimals)
+        snprintf(s->rounding, sizeof s->rounding,
+                 "the table has rounded prices or sizes to %u decimals: set table.decimals to %u "
+                 "on all nodes, restart them, and run %s",
+                 shape.decimals, decimals_needed, remedy);
+    else if (decimals_needed > 0)
+        snprintf(s->rounding, sizeof s->rounding,
+                 "the table has rounded prices or sizes to %u decimals: run %s", shape.decimals,
+                 remedy);
+    if (s->version > 0 && shape.decimals != decimals)
+        snprintf(s->outdated, sizeof s->outdated,
+                 "the table has %u decimals, and gets the %u of table.decimals with %s",
+                 shape.decimals, decimals, remedy);
+    else if (s->version > 0 && is_finished && !shape.has_log_position)
+        snprintf(s->outdated, sizeof s->outdated, "the table gets the column log_position with %s",
+                 remedy);
+}
+
 static void put_lag(const struct table *t, sluice_v1_TableStatus *s, uint64_t entries,
                     uint64_t since_ns)
 {
@@ -211,8 +250,10 @@ static void put_writer(const struct table *t, sluice_v1_TableStatus *s)
                                   .overtaken_entries = f->overtaken };
     snprintf(s->location, sizeof s->location, "%s/%s", url, t->config.config->table.name);
     strcpy(s->problem, f->problem);
-    if (f->is_loaded)
+    if (f->is_loaded) {
         put_state(s, &f->state, &f->at);
+        put_shape(t, s, f->state.shape, f->decimals_needed);
+    }
 }
 
 void table_status(struct table *t, sluice_v1_TableStatus *ret)
@@ -280,6 +321,7 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
             p.at.index > 0 ? position_check(&a->log, &p.at, &fault) : FOLLOW_OK;
 
         put_state(s, &state, &p.at);
+        put_shape(t, s, state.shape, rounded_decimals(&p.rounded, &files));
         e = progress_lag(&p.at, &a->log, &a->last_event, &entries, &since_ns);
         if (e < 0)
             text_fail(c->why, sizeof c->why, e, "this node cannot read its log now");

@@ -140,11 +140,14 @@ static void move_to(const struct writer *w, struct progress *p, struct ingestion
 /* The state has changed. */
 static int take_state(struct writer *w)
 {
+    const int e = data_files_read(&w->files, w->table, &w->call);
+
     w->figures.state = iceberg_state(w->table);
+    w->figures.decimals_needed = rounded_decimals(&w->progress.rounded, &w->files);
     w->figures.at = w->progress.at;
     w->figures.is_loaded = true;
     w->had_table |= w->figures.state.version > 0;
-    return data_files_read(&w->files, w->table, &w->call);
+    return e;
 }
 
 /* Commits the scan's files, if there is one, in place of those for which goes() is true. */
@@ -220,7 +223,8 @@ static int begin_replacing(struct writer *w)
     const int e = position_of_record(log, last, &end);
 
     if (e == 0)
-        return begin_job(w, JOB_REPLACE, end, NULL);
+        return iceberg_reshape(w->table, &w->call, w->moment.shape)
+                   ?: begin_job(w, JOB_REPLACE, end, NULL);
     fault_unreadable(&fault, last, e);
     return FAIL(w, e, "%s", fault.message);
 }
@@ -254,7 +258,10 @@ static int finish_job(struct writer *w)
 
     if (is_whole)
         p.removed = (struct removed){ 0 };
+    if (w->job == JOB_REPLACE)
+        p.rounded = (struct rounded){ 0 };
     removed_add(&p.removed, &w->rewrite.removed);
+    rounded_add(&p.rounded, &w->rewrite.rounded);
     if (moves)
         move_to(w, &p, w->job_at);
     p.writer_epoch = w->epoch;
@@ -319,6 +326,9 @@ static int resume(struct writer *w, bool is_requested)
     p.writer_epoch = w->epoch;
     if (w->progress.writer_epoch < w->epoch && (e = commit(w, NULL, &p, NULL)) < 0)
         return e;
+    /* Iceberg cannot change a scale, and files of two shapes must never be in one snapshot. */
+    if (is_requested && !table_shape_is_same(w->figures.state.shape, w->moment.shape))
+        return begin_replacing(w);
     switch (p.at.index > 0 ? position_check(w->site.log, &p.at, &fault) : FOLLOW_OK) {
     case FOLLOW_OK:
         /* A data directory that was put back from a copy writes other records at the same place. */
@@ -368,6 +378,8 @@ static int load(struct writer *w)
     /* A directory that is not mounted looks empty, and must not be filled. */
     if (e == 0 && iceberg_state(w->table).version == 0 && w->had_table && !is_requested)
         e = site_fail_vanished(&w->call, iceberg_state(w->table).location);
+    if (e == 0 && iceberg_state(w->table).version == 0)
+        e = iceberg_reshape(w->table, &w->call, w->moment.shape);
     if (e == -EUCLEAN || e == -EPERM || e == -ENODEV)
         w->figures.is_loaded = false;
     if ((e == -EUCLEAN || e == -EPERM) && is_requested)
@@ -493,6 +505,7 @@ static int finish_append(struct writer *w)
     int e;
 
     note_removed(w, &p, &w->append.removed);
+    rounded_add(&p.rounded, &w->append.rounded);
     move_to(w, &p, w->append.at);
     e = commit(w, &w->append, &p, NULL);
     if (e < 0)

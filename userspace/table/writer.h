@@ -25,12 +25,14 @@ struct writer_moment {
     uint64_t history; /* of the log, read before the epoch */
     bool is_asked;    /* a request for a rebuild may just have been stored */
     bool had_table;   /* the node has seen a table at this place, perhaps before a restart */
+    struct table_shape shape; /* for a table that is made now */
 };
 
 struct writer_figures {
     struct iceberg_state state; /* its pointers are valid until the next step */
     struct ingestion_id at;
-    bool is_loaded; /* the two above are known */
+    unsigned decimals_needed; /* 0: no value is rounded */
+    bool is_loaded;           /* the three above are known */
     uint64_t rebuild_index;
     uint64_t commits, written_bytes, failures, overtaken;
     char problem[SITE_PROBLEM_BYTES];

@@ -51,6 +51,10 @@ void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool d
                      "retention has removed %" PRIu64 " entries before the table had their events",
                      s->overtaken_entries);
     }
+    if (s->outdated[0] != '\0')
+        columns_pair(t, "note", s->outdated);
+    if (s->rounding[0] != '\0')
+        columns_pair(t, "warning", s->rounding);
     if (s->problem[0] != '\0')
         columns_pair(t, "problem", s->problem);
 }

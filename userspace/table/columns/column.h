@@ -13,7 +13,7 @@
 
 #define COLUMNS_MAX      96u
 #define COLUMN_PRECISION 38u
-/* The product of two decimal(38,18) overflows in SQL engines, and some do not say so. */
+/* The default: the product of two decimal(38,18) overflows in SQL engines, in some silently. */
 #define COLUMN_DECIMALS 9u
 
 /* The comments have Iceberg's names. */
@@ -22,7 +22,7 @@ enum column_type {
     COLUMN_INT,     /* int */
     COLUMN_LONG,    /* long */
     COLUMN_TIME,    /* timestamptz */
-    COLUMN_DECIMAL, /* decimal(38,9) */
+    COLUMN_DECIMAL, /* decimal(38,DECIMALS) */
     COLUMN_TEXT,    /* string */
     COLUMN_BINARY,  /* binary */
     COLUMN_LIST,    /* a list of required structs, whose fields are the children */

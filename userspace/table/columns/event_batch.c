@@ -38,6 +38,7 @@ enum kind {
     KIND_ATTRIBUTES,
     KIND_OTHER_TYPE,
     KIND_RISK,
+    KIND_POSITION,
 };
 
 struct step {
@@ -85,6 +86,7 @@ static const struct step of_enrichment[] = {
     ENRICHMENT(REGION, INT, region),
     ENRICHMENT(ID_ASSIGNED, FLAG, id_assigned),
     ENRICHMENT(RISK, RISK, risk),
+    ENRICHMENT(LOG_POSITION, POSITION, ingestion_id),
 };
 
 static const struct step of_trade[] = {
@@ -189,6 +191,7 @@ struct event_batch {
     struct word word[EVENT_COLUMNS_END][WORDS];
     bool has_part[PARTS];
     bool groups_others;
+    unsigned decimals_needed;
     /* Of the row that is being added. */
     bool is_rounded, is_changed; /* a decimal; another value */
     unsigned price_scale, size_scale;
@@ -270,6 +273,8 @@ void event_batch_close(struct event_batch *b)
 
 struct column_batch *event_batch_rows(struct event_batch *b) { return &b->rows; }
 
+unsigned event_batch_decimals_needed(const struct event_batch *b) { return b->decimals_needed; }
+
 /* --- text ------------------------------------------------------------------------------------- */
 
 static void put_text(struct event_batch *b, struct column_vector *v, uint32_t row, const void *text,
@@ -330,13 +335,24 @@ static void put_member(struct event_batch *b, enum event_column column)
 
 /* --- numbers ---------------------------------------------------------------------------------- */
 
+static void note_rounded(struct event_batch *b, __int128 digits, unsigned scale)
+{
+    for (; digits % 10 == 0; digits /= 10)
+        scale--;
+    b->is_rounded = true;
+    b->decimals_needed = MAX(b->decimals_needed, scale);
+}
+
 INLINE void put_decimal(struct event_batch *b, struct column_vector *v, uint32_t row, uint64_t wire,
                         bool is_price)
 {
-    column_put_decimal(v, row,
-                       column_scaled(is_price ? (__int128)wire_unzigzag(wire) : (__int128)wire,
-                                     is_price ? b->price_scale : b->size_scale,
-                                     b->rows.schema.decimals, &b->is_rounded));
+    const __int128 digits = is_price ? (__int128)wire_unzigzag(wire) : (__int128)wire;
+    const unsigned scale = is_price ? b->price_scale : b->size_scale;
+    bool is_rounded = false;
+
+    column_put_decimal(v, row, column_scaled(digits, scale, b->rows.schema.decimals, &is_rounded));
+    if (is_rounded)
+        note_rounded(b, digits, scale);
 }
 
 /* 0 is null, and so is a number above max. */
@@ -365,6 +381,22 @@ INLINE int32_t risk_of(const struct event_field *f)
                ? (int32_t)(score & INT32_MAX)
                : 0;
 }
+
+/* From EPOCH-INDEX-SLOT. An index occurs once in a log, whatever its epoch is. */
+static int64_t log_position_of(const struct event_field *ingestion_id)
+{
+    uint64_t index = 0, number = 0;
+
+    for (size_t i = 0; i < ingestion_id->number; i++) {
+        const uint8_t c = ingestion_id->data[i];
+
+        index = c == '-' ? number : index;
+        number = c == '-' ? 0 : 10 * number + c - '0';
+    }
+    return (int64_t)(index << 16 | number);
+}
+
+_Static_assert(BLOCK_EVENTS_MAX <= 1u << 16, "a slot fits below its index");
 
 /* --- levels and attributes -------------------------------------------------------------------- */
 
@@ -482,6 +514,10 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
     case KIND_RISK:
         if (data != NULL)
             column_put_int(v, row, risk_of(&fields[s->field]));
+        break;
+    case KIND_POSITION:
+        if (data != NULL)
+            column_put_long(v, row, log_position_of(&fields[s->field]));
     }
 }
 

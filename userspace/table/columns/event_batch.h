@@ -30,6 +30,9 @@ void event_batch_close(struct event_batch *b);
 int event_batch_add(struct event_batch *b, const struct event_out *event,
                     const struct event_out *quote, const char *(*type_name)(unsigned type));
 
+/* The decimals that all prices and sizes so far would fit in, or 0 if none was rounded. */
+unsigned event_batch_decimals_needed(const struct event_batch *b);
+
 /* Its rows, to be written and then cleared. */
 struct column_batch *event_batch_rows(struct event_batch *b);
 

@@ -82,6 +82,7 @@ static const struct column columns[EVENT_COLUMNS_END] = {
     COLUMN(RAW, "raw", BINARY),
     COLUMN(QUOTE_TIME, "quote_time", TIME),
     COLUMN(QUOTE_TIME_NS, "quote_time_ns", LONG),
+    COLUMN(LOG_POSITION, "log_position", LONG),
 };
 
 _Static_assert(EVENT_COLUMNS_END <= COLUMNS_MAX, "a schema can have them all");
@@ -92,10 +93,11 @@ const struct column *event_column(enum event_column id)
     return &columns[id];
 }
 
-void event_columns_of_table(struct column_schema *ret)
+void event_columns_of_table(struct column_schema *ret, struct table_shape shape)
 {
-    *ret = (struct column_schema){ .decimals = COLUMN_DECIMALS };
+    *ret = (struct column_schema){ .decimals = shape.decimals };
     for (enum event_column id = EVENT_COLUMN_TIME; id < EVENT_COLUMNS_END; id++)
-        if (id != EVENT_COLUMN_QUOTE_TIME && id != EVENT_COLUMN_QUOTE_TIME_NS)
+        if (id != EVENT_COLUMN_QUOTE_TIME && id != EVENT_COLUMN_QUOTE_TIME_NS &&
+            (id != EVENT_COLUMN_LOG_POSITION || shape.has_log_position))
             ret->column[ret->columns++] = &columns[id];
 }

@@ -69,6 +69,7 @@ enum event_column {
     /* The table does not have these two: they are for a trade with its quote. */
     EVENT_COLUMN_QUOTE_TIME,
     EVENT_COLUMN_QUOTE_TIME_NS,
+    EVENT_COLUMN_LOG_POSITION,
     EVENT_COLUMNS_END,
 };
 
@@ -77,7 +78,21 @@ enum event_column {
 
 const struct column *event_column(enum event_column id);
 
-/* All columns of the table, with microseconds and COLUMN_DECIMALS. */
-void event_columns_of_table(struct column_schema *ret);
+/* What the columns of one table differ in from those of another. It is set when a table is made. */
+struct table_shape {
+    unsigned decimals;
+    bool has_log_position;
+};
+
+/* The only one that release 0.3 knows. */
+#define TABLE_SHAPE_FIRST ((struct table_shape){ COLUMN_DECIMALS, false })
+
+static inline bool table_shape_is_same(struct table_shape a, struct table_shape b)
+{
+    return a.decimals == b.decimals && a.has_log_position == b.has_log_position;
+}
+
+/* All columns of such a table, with microseconds. */
+void event_columns_of_table(struct column_schema *ret, struct table_shape shape);
 
 #endif

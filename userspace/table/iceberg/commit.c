@@ -275,6 +275,8 @@ int iceberg_commit(struct iceberg *t, struct bucket_call *c, const struct iceber
 
     if (e < 0)
         return e;
+    assert(change->is_fresh || t->version == 0 ||
+           table_shape_is_same(t->shape, iceberg_metadata_shape(t->metadata)));
     k.id = (int64_t)((uint64_t)arc4random() << 31 ^ arc4random()) | 1;
     k.is_dropped = calloc(t->manifests + 1, sizeof *k.is_dropped);
     e = k.is_dropped != NULL ? take_entries(&k) : ICEBERG_NO_MEMORY(c);

@@ -28,6 +28,7 @@ int iceberg_open(struct iceberg **ret, const struct iceberg_config *config,
     strcpy(t->name, config->name);
     warehouse_root(t->bucket, t->layout.root);
     t->empty = iceberg_metadata_make(config, t->layout.root);
+    t->shape = TABLE_SHAPE_FIRST;
     t->layout.schema = json_dumps(first_of(t->empty, "schemas"), JSON_COMPACT);
     t->layout.spec =
         json_dumps(json_object_get(first_of(t->empty, "partition-specs"), "fields"), JSON_COMPACT);
@@ -135,6 +136,22 @@ int iceberg_find_forks(struct iceberg *t, struct bucket_call *c, bool removes)
                           &(struct fork_search){ t, c, removes });
 }
 
+int iceberg_reshape(struct iceberg *t, struct bucket_call *c, struct table_shape shape)
+{
+    char *schema = iceberg_metadata_reshape(t->empty, shape) == 0
+                       ? json_dumps(first_of(t->empty, "schemas"), JSON_COMPACT)
+                       : NULL;
+
+    if (schema == NULL) {
+        t->standing = ICEBERG_UNKNOWN;
+        return ICEBERG_NO_MEMORY(c);
+    }
+    free((char *)t->layout.schema);
+    t->layout.schema = schema;
+    t->shape = shape;
+    return 0;
+}
+
 int iceberg_load(struct iceberg *t, struct bucket_call *c)
 {
     struct warehouse_versions v;
@@ -142,6 +159,7 @@ int iceberg_load(struct iceberg *t, struct bucket_call *c)
 
     forget(t);
     e = warehouse_newest(t->bucket, c, t->name, &t->version, &t->metadata);
+    e = e ?: iceberg_reshape(t, c, iceberg_metadata_shape(t->metadata));
     if (e == 0 && t->version > 0)
         e = iceberg_metadata_check(t->metadata, t->empty, c->why) ?: load_snapshot(t, c);
     e = e ?: iceberg_find_forks(t, c, false);
@@ -170,6 +188,7 @@ struct iceberg_state iceberg_state(const struct iceberg *t)
         .snapshots = iceberg_snapshots(t->metadata),
         .rows = t->rows,
         .bytes = t->bytes,
+        .shape = t->shape,
         .committed_ms = (uint64_t)iceberg_number(iceberg_current(t->metadata), "timestamp-ms"),
         .is_in_doubt = t->standing < ICEBERG_LOADED,
     };

@@ -27,6 +27,7 @@
 #define SLUICE_TABLE_ICEBERG_ICEBERG_H
 
 #include "archive/bucket/bucket.h"
+#include "table/columns/event_columns.h"
 
 #define ICEBERG_NAMESPACE     "sluice"
 #define ICEBERG_NOTE_BYTES    48u
@@ -100,6 +101,7 @@ struct iceberg_state {
     const struct iceberg_file *file; /* the live ones, in no order */
     size_t files, manifests, snapshots;
     uint64_t rows, bytes;
+    struct table_shape shape;
     uint64_t committed_ms; /* of the current snapshot, since 1970 */
     bool is_in_doubt;      /* it has to be loaded before the next change */
 };
@@ -119,6 +121,10 @@ int iceberg_load(struct iceberg *t, struct bucket_call *c);
 struct iceberg_state iceberg_state(const struct iceberg *t);
 /* A property of the current snapshot's summary, or NULL. Valid as long as the state. */
 const char *iceberg_summary(const struct iceberg *t, const char *key);
+
+/* Chooses the columns of a table that is still to be made: until the next load, only the first
+ * commit of a table or a fresh one may follow. A load takes the shape that it finds. */
+int iceberg_reshape(struct iceberg *t, struct bucket_call *c, struct table_shape shape);
 
 /* Stores f->bytes bytes as a data file, for this or a later commit. Sets f->day and f->name. */
 int iceberg_write(struct iceberg *t, struct bucket_call *c, struct iceberg_file *f,

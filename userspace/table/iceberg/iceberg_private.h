@@ -22,7 +22,8 @@ struct iceberg {
     struct bucket *bucket;
     char name[ICEBERG_NAME_MAX + 1];
     struct iceberg_layout layout;
-    json_t *empty; /* the metadata that a new table begins with */
+    struct table_shape shape;
+    json_t *empty; /* the metadata that a new table of that shape begins with */
 
     enum iceberg_standing standing;
     uint64_t version;

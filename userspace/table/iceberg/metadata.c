@@ -3,6 +3,7 @@
  */
 #include "table/iceberg/metadata.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,17 +11,19 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/decimal.h"
+#include "base/text.h"
 #include "base/text_fault.h"
-#include "table/columns/event_columns.h"
 
-#define FORMAT   "1"
+#define FORMAT   "sluice.format"
+#define DECIMALS "sluice.decimals"
 #define CHECKSUM "sluice.checksum"
 
 #define REFUSE(code, ...) text_fail(why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
-static json_t *struct_type(const struct column *const *column, unsigned columns);
+static json_t *struct_type(const struct column *const *column, unsigned columns, unsigned decimals);
 
-static json_t *type_of(const struct column *c)
+static json_t *type_of(const struct column *c, unsigned decimals)
 {
     static const char *const name[] = {
         [COLUMN_BOOL] = "boolean",     [COLUMN_INT] = "int",     [COLUMN_LONG] = "long",
@@ -30,22 +33,22 @@ static json_t *type_of(const struct column *c)
 
     switch (c->type) {
     case COLUMN_DECIMAL:
-        return json_sprintf("decimal(%u, %u)", COLUMN_PRECISION, COLUMN_DECIMALS);
+        return json_sprintf("decimal(%u, %u)", COLUMN_PRECISION, decimals);
     case COLUMN_LIST:
         for (unsigned i = 0; i < c->children; i++)
             child[i] = &c->child[i];
         return json_pack("{ss si so sb}", "type", "list", "element-id", c->element_id, "element",
-                         struct_type(child, c->children), "element-required", true);
+                         struct_type(child, c->children, decimals), "element-required", true);
     case COLUMN_MAP:
         return json_pack("{ss si so si so sb}", "type", "map", "key-id", c->child[0].id, "key",
-                         type_of(&c->child[0]), "value-id", c->child[1].id, "value",
-                         type_of(&c->child[1]), "value-required", c->child[1].required);
+                         type_of(&c->child[0], decimals), "value-id", c->child[1].id, "value",
+                         type_of(&c->child[1], decimals), "value-required", c->child[1].required);
     default:
         return json_string(name[c->type]);
     }
 }
 
-static json_t *struct_type(const struct column *const *column, unsigned columns)
+static json_t *struct_type(const struct column *const *column, unsigned columns, unsigned decimals)
 {
     json_t *fields = json_array();
     int e = 0;
@@ -54,7 +57,8 @@ static json_t *struct_type(const struct column *const *column, unsigned columns)
         const struct column *c = column[i];
 
         e |= json_array_append_new(fields, json_pack("{si ss sb so}", "id", c->id, "name", c->name,
-                                                     "required", c->required, "type", type_of(c)));
+                                                     "required", c->required, "type",
+                                                     type_of(c, decimals)));
     }
     if (e == 0)
         return json_pack("{ss so}", "type", "struct", "fields", fields);
@@ -68,17 +72,21 @@ static json_t *sort_field(int id)
                      "null-order", "nulls-first");
 }
 
-json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *root)
+static json_t *schema_of(struct table_shape shape)
 {
     struct column_schema columns;
     json_t *schema;
 
-    event_columns_of_table(&columns);
-    schema = struct_type(columns.column, columns.columns);
-    if (json_object_set_new(schema, "schema-id", json_integer(0)) < 0) {
-        json_decref(schema);
-        return NULL;
-    }
+    event_columns_of_table(&columns, shape);
+    schema = struct_type(columns.column, columns.columns, columns.decimals);
+    if (json_object_set_new(schema, "schema-id", json_integer(0)) == 0)
+        return schema;
+    json_decref(schema);
+    return NULL;
+}
+
+json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *root)
+{
     /* clang-format off */
     return json_pack("{si ss+ si si si s[o] si s[{si s[{ss ss si si} {ss ss si si}]}] si"
                      " si s[{si s[oo]}] s{ss ss ss ss} s[] s[] s[]}",
@@ -87,7 +95,7 @@ json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *r
         "last-sequence-number", 0,
         "last-column-id", EVENT_COLUMN_ID_MAX,
         "current-schema-id", 0,
-        "schemas", schema,
+        "schemas", schema_of(TABLE_SHAPE_FIRST),
         "default-spec-id", 0,
         "partition-specs", "spec-id", 0, "fields",
             "name", "time_day", "transform", "day", "field-id", 1000,
@@ -99,11 +107,36 @@ json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *r
         "sort-orders", "order-id", 1, "fields",
             sort_field(EVENT_COLUMN_SYMBOL), sort_field(EVENT_COLUMN_TIME),
         "properties",
-            "sluice.format", FORMAT, "sluice.owner", config->owner,
+            FORMAT, "1", "sluice.owner", config->owner,
             "write.parquet.compression-codec", "zstd",
             "gc.enabled", "false", /* Spark and Trino then refuse to remove files */
         "snapshots", "snapshot-log", "metadata-log");
     /* clang-format on */
+}
+
+int iceberg_metadata_reshape(json_t *empty, struct table_shape shape)
+{
+    const bool is_first = table_shape_is_same(shape, TABLE_SHAPE_FIRST);
+    json_t *properties = json_object_get(empty, "properties");
+
+    assert(is_first || shape.has_log_position);
+    json_object_del(properties, DECIMALS);
+    if (json_object_set_new(empty, "schemas", json_pack("[o]", schema_of(shape))) < 0 ||
+        json_object_set_new(properties, FORMAT, json_string(is_first ? "1" : "2")) < 0 ||
+        (!is_first &&
+         json_object_set_new(properties, DECIMALS, json_sprintf("%u", shape.decimals)) < 0))
+        return -ENOMEM;
+    return 0;
+}
+
+struct table_shape iceberg_metadata_shape(const json_t *m)
+{
+    const char *text = iceberg_text(json_object_get(m, "properties"), DECIMALS);
+    uint64_t decimals;
+
+    return text_number(text, &decimals) != NULL && decimals <= DECIMAL_SCALE_MAX
+               ? (struct table_shape){ (unsigned)decimals, true }
+               : TABLE_SHAPE_FIRST;
 }
 
 static json_t *random_uuid(void)
@@ -190,7 +223,7 @@ int iceberg_metadata_check(json_t *m, const json_t *empty, char why[BUCKET_WHY_B
     if (differs(m, empty, "location"))
         return REFUSE(-EUCLEAN, "the table %s was written as %.200s, and its paths lead there",
                       location, iceberg_text(m, "location"));
-    if (differs(properties, expected, "sluice.format") || differs(m, empty, "schemas"))
+    if (differs(properties, expected, FORMAT) || differs(m, empty, "schemas"))
         return REFUSE(-EUCLEAN, "the table %s has the format or the columns of another release",
                       location);
     return 0;

@@ -1,7 +1,8 @@
 /*
- * metadata.h - a table's vN.metadata.json, as a tree of jansson. Three properties are Sluice's:
+ * metadata.h - a table's vN.metadata.json, as a tree of jansson. These properties are Sluice's:
  *
- *   sluice.format    1
+ *   sluice.format    1: it has TABLE_SHAPE_FIRST; 2: it has log_position, and
+ *   sluice.decimals  so many decimals
  *   sluice.owner     the cluster that writes the table
  *   sluice.checksum  XXH3 of all the rest, written compactly with sorted keys
  *
@@ -18,8 +19,12 @@
 
 #include "table/iceberg/iceberg.h"
 
-/* The metadata of an empty table. `root` is that of struct iceberg_layout. */
+/* The metadata of an empty table with TABLE_SHAPE_FIRST. `root` is as in iceberg_layout. */
 json_t *iceberg_metadata_make(const struct iceberg_config *config, const char *root);
+/* Gives such metadata another shape. */
+int iceberg_metadata_reshape(json_t *empty, struct table_shape shape);
+/* The shape that m claims to have. iceberg_metadata_check() finds out whether it does. */
+struct table_shape iceberg_metadata_shape(const json_t *m);
 /* A copy that may be changed. If `is_new`, it has a UUID of its own. Its time is now, but never
  * before the time that it had. */
 json_t *iceberg_metadata_next(const json_t *m, bool is_new);

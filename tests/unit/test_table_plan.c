@@ -1,0 +1,70 @@
+/*
+ * test_table_plan.c - which of a table's files are written again.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "table/plan.h"
+
+#define TODAY    20000
+#define BEGIN_NS (TODAY * EXPIRY_DAY_NS + EXPIRY_DAY_NS / 2)
+#define TRADE    1u
+
+/* How many of a finished day's files are chosen? All but the last one are compacted. */
+static size_t chosen(const uint64_t *rows, size_t n, uint64_t memory_bytes)
+{
+    struct data_file at[8];
+    struct data_files selection = { 0 };
+    const struct table_facts facts = { &(struct data_files){ at, n, n }, &(struct expiry){ 0 },
+                                       BEGIN_NS, .memory_bytes = memory_bytes };
+
+    for (size_t i = 0; i < n; i++)
+        at[i] = (struct data_file){
+            TODAY - 1,     TRADE,           i + 1 < n ? DATA_COMPACTED : 0, .first = i + 1,
+            .last = i + 1, .rows = rows[i], .memory_bytes = rows[i]
+        };
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    n = selection.n;
+    data_files_fini(&selection);
+    return n;
+}
+
+static void a_large_day_is_written_again_only_for_many_late_events(void **state)
+{
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 1 }, 2, UINT64_MAX), 0);
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 50, 1 }, 3, UINT64_MAX), 2);
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, UINT64_MAX), 3);
+    assert_int_equal(chosen((uint64_t[]){ 1000000, 200000, 50000 }, 3, 1000000), 2);
+}
+
+static void a_late_event_does_not_make_the_writer_read_months_of_the_log(void **state)
+{
+    struct data_file at[] = {
+        { TODAY - 99, TRADE, DATA_COMPACTED, .first = 1, .last = 100000000, .rows = 2 },
+        { TODAY - 99, TRADE, DATA_APPENDED, .first = 100000001, .last = 100000001, .rows = 1 },
+    };
+    const struct table_facts facts = { &(struct data_files){ at, 2, 2 }, &(struct expiry){ 0 },
+                                       .now_ns = BEGIN_NS };
+    struct data_files selection = { 0 };
+
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 0);
+    at[1].rows = 2000;
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 2);
+    data_files_fini(&selection);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_large_day_is_written_again_only_for_many_late_events),
+        cmocka_unit_test(a_late_event_does_not_make_the_writer_read_months_of_the_log),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
