@@ -1,11 +1,13 @@
 """test_engines.py - query engines read one table, which six nodes wrote to MinIO while their leader was killed and
 their region failed over. Each runs its lines of docs/engines.md, and has to get the model's counts and sums."""
+import http.server
 import json
 import os
 import pathlib
 import random
 import re
 import subprocess
+import threading
 import time
 from decimal import Decimal
 
@@ -26,8 +28,10 @@ from trino_server import trino
 
 KEY, SECRET, REGION = "sluice-test", "not-a-secret", "us-east-1"
 STORE, CATALOG = "127.0.0.1:%d" % free_port(), "127.0.0.1:%d" % free_port()
-ENV = {"HOME": WORK, "PATH": os.environ["PATH"], "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET,
-       "AWS_REGION": REGION, "AWS_ENDPOINT_URL": "http://" + STORE, "AWS_EC2_METADATA_DISABLED": "true"}
+DECOY = "127.0.0.1", free_port()
+# The first three are the page's. The others keep an engine that ignores the page's endpoint from asking Amazon.
+ENV = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_REGION": REGION, "HOME": WORK,
+       "PATH": os.environ["PATH"], "AWS_ENDPOINT_URL": "http://%s:%d" % DECOY, "AWS_EC2_METADATA_DISABLED": "true"}
 IBM_TRADES = [("type", "=", "trade"), ("symbol", "=", "IBM")]
 SECTIONS = {"pyiceberg": ["pyiceberg"], "pyarrow": ["pyiceberg"], "pandas": ["pandas"],
             "polars": ["pyiceberg", "Polars"], "duckdb": ["pyiceberg", "DuckDB"]}
@@ -192,6 +196,25 @@ def lake():
             minio.kill()
 
 
+@pytest.fixture(autouse=True)
+def default_endpoint():
+    """Stands where Amazon would, and must get no request."""
+    class Decoy(http.server.BaseHTTPRequestHandler):
+        def log_request(self, *_):
+            strays.append(self.requestline)
+
+        def do_GET(self):
+            self.send_error(404)
+
+        do_HEAD = do_GET
+    strays = []
+    with http.server.ThreadingHTTPServer(DECOY, Decoy) as decoy:
+        threading.Thread(target=decoy.serve_forever, args=(0.02,)).start()
+        yield
+        decoy.shutdown()
+    expect_equal(strays, [], "the requests that did not go to the page's endpoint")
+
+
 def run(command, text, **env):
     done = subprocess.run(command, input=text, env={**ENV, **env}, cwd=WORK, capture_output=True, text=True,
                           timeout=5 * WAIT_S, check=False)
@@ -242,6 +265,11 @@ def test_metadata():
     expect_equal(seen["tables"], [["sluice", "asia"], ["sluice", "events"]], "the tables")
     expect_equal(seen["exists"], [True, False], "whether asia and africa exist")
     expect(re.search("read-only|does not support", seen["refusal"]), seen["refusal"])
+
+
+def test_spark_has_no_cache():
+    """Spark is not run here, so this only keeps the line without which its counts stand still"""
+    expect(re.search(r"lake.cache-enabled +false", lines_of("Spark", "properties")), "the catalog has a cache")
 
 
 def test_clickhouse():
