@@ -210,6 +210,10 @@ def quiet_streams():
             reader.join(60)
             assert not reader.is_alive(), "the batch is held"
     assert client.send(pa.RecordBatchReader.from_batches(batch.schema, batches()), source="quiet").accepted == 6
+    # A stream that fails ends the call, whatever follows it.
+    bad = pa.RecordBatch.from_pandas(trades(20000).assign(unknown=1))
+    with raises(sluice.DataError, "unknown"):
+        client.send(iter([pa.RecordBatchReader.from_batches(bad.schema, [bad]), batch, batch]), source="quiet")
 
 
 def exact_arithmetic():

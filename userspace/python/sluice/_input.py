@@ -114,14 +114,17 @@ class Handover:
                 require("sending a table", "pyarrow", "numpy")
                 import pyarrow
                 self.take(pyarrow.RecordBatchReader.from_stream(item), object())
-                continue
-            self.ahead += len(item) if stream else 1
-            if self.ahead >= AHEAD_ROWS or piece.kind == "table":  # the iterator may change a table afterwards
-                self.ahead = 0
-                self.queue.put((next(self.numbers), Piece("wait", None)))
-                self.caught_up.get()
-            if self.error:
+            else:
+                self.pace(len(item) if stream else 1, piece)
+            if self.error:  # the other thread has ended, and would not answer another wait
                 return
+
+    def pace(self, rows: int, piece: Piece) -> None:
+        self.ahead += rows
+        if self.ahead >= AHEAD_ROWS or piece.kind == "table":  # the iterator may change a table afterwards
+            self.ahead = 0
+            self.queue.put((next(self.numbers), Piece("wait", None)))
+            self.caught_up.get()
 
     def put(self, number: int, item: Any, stream: object) -> Piece | None:
         """None: the item is a stream, whose batches are to be taken."""
