@@ -182,7 +182,9 @@ int pack_list_segments(struct segment_list *to, const struct pack_name *name, co
     if (!ALLOC_GROW(to->at, to->room, to->n + p->segments))
         return -ENOMEM;
     for (const struct pack_segment *s = p->segment; s < p->segment + p->segments; s++) {
-        if (s->range.first >= name->first && s->range.last <= name->last)
+        /* A cut may have ended a stub inside a segment: see tiers_cut_stubs(). */
+        if (s->range.first >= name->first &&
+            (name->stub ? s->range.first : s->range.last) <= name->last)
             to->at[to->n++] =
                 (struct segment){ .epoch = s->epoch,
                                   .first = s->range.first,

@@ -77,6 +77,7 @@ static int add_records(struct feed *f, struct scan *s, const struct segment *nex
 static int add_segment(struct feed *f, const struct segment *s, const struct segment *next)
 {
     const enum pack_origin origin = f->request->origin;
+    const struct packed *p;
     struct packed *stub;
     struct scan scan;
     int e;
@@ -90,9 +91,14 @@ static int add_segment(struct feed *f, const struct segment *s, const struct seg
     e = scan_open(&scan, f->disk, s, false, f->buf);
     if (e < 0)
         return e;
-    e = tiers_is_packed(scan.file) && origin != PACK_FROM_RECORDS
-            ? add_frames(f, tiers_packed(f->disk, scan.file), next->first)
-            : add_records(f, &scan, next);
+    p = tiers_is_packed(scan.file) ? tiers_packed(f->disk, scan.file) : NULL;
+    if (p != NULL && p->file.name.stub && p->segment->range.last >= next->first)
+        e = tiers_unavailable("an archived segment ends elsewhere than this node's own one did, so "
+                              "it cannot copy that: use another node, or let another one lead");
+    else if (p != NULL && origin != PACK_FROM_RECORDS)
+        e = add_frames(f, p, next->first);
+    else
+        e = add_records(f, &scan, next);
     scan_close(&scan);
     return e;
 }

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/text_fault.h"
 
@@ -62,7 +63,8 @@ int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
                                           : strerror(-e));
     else
         e = pack_cache_get(cache, name->id, &p->source, given.ring, &p->pack, sentence);
-    if (e == 0 && (name->first < p->pack->range.first || name->last > p->pack->range.last))
+    if (e == 0 && (name->first < p->pack->range.first || name->last > p->pack->range.last ||
+                   (name->stub && name->first != p->pack->range.first)))
         e = text_fail(sentence, sizeof sentence, -EILSEQ,
                       "%s: the file's name does not match its content", p->file.text);
     if (e < 0)
@@ -178,10 +180,17 @@ static void put_records(const struct window *w, uint32_t seed, const struct pack
     }
 }
 
+uint64_t packed_last(const struct packed *p)
+{
+    return p->file.name.stub ? MIN(p->segment->range.last, p->file.name.last)
+                             : p->segment->range.last;
+}
+
 int64_t packed_read(struct packed *p, void *buf, size_t bytes, uint64_t offset)
 {
     const struct pack_segment *s = p->segment;
     const struct pack_frame *f = p->pack->frame + s->frame, *end = f + s->frames;
+    const uint64_t last = packed_last(p);
     struct window w = { buf, offset, offset + bytes };
 
     assert(s->frames > 0);
@@ -192,7 +201,7 @@ int64_t packed_read(struct packed *p, void *buf, size_t bytes, uint64_t offset)
     memset(buf, 0, w.to - w.from);
     if (w.from < LOG_ALIGN)
         put_header(&w, s);
-    for (; f < end && f->segment_offset < w.to; f++) {
+    for (; f < end && f->segment_offset < w.to && f->range.first <= last; f++) {
         struct cached_frame *c;
         int e;
 
@@ -202,7 +211,7 @@ int64_t packed_read(struct packed *p, void *buf, size_t bytes, uint64_t offset)
         if (e < 0)
             return e;
         put_records(&w, record_seed(s->range.before), c->record,
-                    f->range.last - f->range.first + 1);
+                    MIN(f->range.last, last) - f->range.first + 1);
         pack_cache_give_frame(p->cache, c);
     }
     return (int64_t)(w.to - w.from);
@@ -214,7 +223,7 @@ int packed_find(struct packed *p, uint64_t index, uint64_t *ret_offset)
     struct cached_frame *c;
     int e;
 
-    if (index < p->segment->range.first || index > p->segment->range.last)
+    if (index < p->segment->range.first || index > packed_last(p))
         return -ENOENT;
     assert(f != NULL);
     e = packed_take_frame(p, f, &c);

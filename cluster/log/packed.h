@@ -34,6 +34,9 @@ void packed_close(struct packed *p); /* safe on NULL */
 
 /* Unpacks a frame, or takes it from the cache. pack_cache_give_frame() must follow. */
 int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cached_frame **ret);
+/* The segment's last record that belongs to the log. A cut may have ended a stub before the
+ * segment's end, and the two functions below know nothing of the records after that. */
+uint64_t packed_last(const struct packed *p);
 /* With any alignment. Returns the bytes read, which are fewer only at the end of the file. */
 int64_t packed_read(struct packed *p, void *buf, size_t bytes, uint64_t offset);
 /* Where the record begins in the file. -ENOENT: the segment does not have it. */

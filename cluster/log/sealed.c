@@ -189,6 +189,14 @@ static void close_segment(struct disk *d, int file)
     }
 }
 
+/* Would the stub answer for s with records that a failover has cut from it? */
+static bool is_cut_within(const struct packed *p, const struct sealed_segment *s)
+{
+    const struct pack_name *name = &p->file.name;
+
+    return name->stub && name->last < p->pack->range.last && name->last + 1 < s->next;
+}
+
 static int open_in_pack(int dir, const struct sealed_segment *s, const char *name,
                         struct disk **ret_disk)
 {
@@ -201,6 +209,10 @@ static int open_in_pack(int dir, const struct sealed_segment *s, const char *nam
     file = tiers_expect(d, &s->pack, s->pack.first > 0);
     if (file == 0)
         file = d->ops->open(d, name, false);
+    if (tiers_is_packed(file) && is_cut_within(tiers_packed(d, file), s)) {
+        d->ops->close(d, file);
+        file = -ENOENT;
+    }
     if (tiers_is_packed(file))
         *ret_disk = d;
     else /* it may have got a file of its own just now */

@@ -48,16 +48,20 @@ int tiers_expect(struct disk *d, const struct pack_name *name, size_t n)
     return 0;
 }
 
+/* Stubs may overlap, and their segments may end at different records. A list may rely on any of
+ * them, so the longest one is opened. */
 int tiers_open_in(struct packed **ret, struct disk *d, const struct segment *s, bool stub)
 {
     const struct tiers *t = d->tiers;
+    struct packed *best = NULL;
     int result = -ENOENT;
 
     for (size_t i = 0; i < t->names && t->name[i].first <= s->first; i++) {
         struct packed *p;
         int e;
 
-        if (t->name[i].stub != stub || t->name[i].last < s->first)
+        if (t->name[i].stub != stub || t->name[i].last < s->first ||
+            (best != NULL && (!stub || t->name[i].last <= packed_last(best))))
             continue;
         e = packed_open(&p, d, t->cache, &t->name[i], NULL);
         if (e < 0) {
@@ -67,13 +71,18 @@ int tiers_open_in(struct packed **ret, struct disk *d, const struct segment *s, 
         p->segment = pack_segment_of(p->pack, s->first);
         p->waits = t->waits;
         if (p->segment->range.first == s->first &&
-            (p->segment->epoch == s->epoch || s->epoch == SEGMENT_STUB_EPOCH)) {
-            *ret = p;
-            return 0;
+            (p->segment->epoch == s->epoch || s->epoch == SEGMENT_STUB_EPOCH) &&
+            (best == NULL || packed_last(p) > packed_last(best))) {
+            packed_close(best);
+            best = p;
+        } else {
+            packed_close(p);
         }
-        packed_close(p);
     }
-    return result;
+    if (best == NULL)
+        return result;
+    *ret = best;
+    return 0;
 }
 
 int tiers_hash_key(struct disk *d, const struct segment *s, uint8_t ret[HASH_KEY_BYTES])

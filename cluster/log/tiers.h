@@ -87,8 +87,9 @@ bool tiers_is_named(struct disk *d, int file, const char *name);
 int tiers_prune(struct disk *d, uint64_t last);
 /* Durably drops the segments from this record on from the local packs, the last ones first. */
 int tiers_cut(struct disk *d, uint64_t first);
-/* Durably drops the stubs with records from this one on, but for their segments up to the base.
- * Readers would take them for the records that get these indexes later. */
+/* Durably drops the stubs with records from this one on, but for their records up to the base.
+ * Readers would take them for the records that get these indexes later. Another node has made a
+ * stub's segments, so its new name may end inside one. No reader gets a record beyond that name. */
 int tiers_cut_stubs(struct disk *d, uint64_t first, uint64_t base);
 /* Gives a packed segment a file of its own, durably. Records that cannot be read are damaged in
  * it. */

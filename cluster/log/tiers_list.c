@@ -161,7 +161,8 @@ static int add_pack(struct segment_list *to, struct disk *d, const struct pack_n
 }
 
 /* Keeps those of the segments from `from` on that have records after `covered`, and begin before
- * `end`. */
+ * `end`. They take the place of the entries that begin within them: that of a damaged pack, or the
+ * segments of a stub that divides the same records differently. */
 static void keep_new(struct segment_list *to, size_t from, size_t pack, uint64_t last,
                      uint64_t covered, uint64_t end)
 {
@@ -169,13 +170,11 @@ static void keep_new(struct segment_list *to, size_t from, size_t pack, uint64_t
 
     assert(from <= n);
     to->n = from;
-    if (from > 0 && from < n && to->at[from - 1].epoch == TIERS_LOST_EPOCH &&
-        to->at[from - 1].first == to->at[from].first)
-        to->n--; /* this pack has taken the place of a damaged one */
     for (size_t i = from; i < n && to->at[i].first < end; i++) {
-        if ((i + 1 < n ? to->at[i + 1].first - 1 : last) <= covered ||
-            (to->n > 0 && to->at[to->n - 1].first >= to->at[i].first))
+        if ((i + 1 < n ? to->at[i + 1].first - 1 : last) <= covered)
             continue;
+        while (to->n > 0 && to->at[to->n - 1].first >= to->at[i].first)
+            to->n--;
         to->at[i].pack = (uint32_t)pack;
         to->at[to->n++] = to->at[i];
     }
@@ -257,6 +256,23 @@ static bool is_brief(const struct segment_list *names, size_t i, uint64_t end, s
             names->index[0].first > name->last);
 }
 
+/* Each archived record before `end` has an entry, which either fails or is of a stub whose name has
+ * that record. Otherwise readers would miss events, and take their repetitions for new ones. */
+static void assert_whole(const struct segment_list *cold, const struct segment_list *names,
+                         uint64_t end)
+{
+    assert(names->archived_first >= end ||
+           (cold->n > 0 && cold->at[0].first <= names->archived_first));
+    for (size_t i = 0; i < cold->n; i++) {
+        const struct segment *s = &cold->at[i];
+        const uint64_t next = i + 1 < cold->n ? s[1].first : end;
+
+        assert(s->first < next);
+        assert(s->tier == SEGMENT_AWAY ||
+               (names->pack[s->pack].first <= s->first && next - 1 <= names->pack[s->pack].last));
+    }
+}
+
 /* The archived segments before record `end`, which is the first local one. */
 static int list_cold(struct segment_list *to, const struct segment_list *names, struct disk *d,
                      uint64_t end, struct detail detail)
@@ -289,9 +305,12 @@ static int list_cold(struct segment_list *to, const struct segment_list *names, 
             e = 0;
         }
     }
-    return e == 0 && covered + 1 < end && end != UINT64_MAX
-               ? add_unknown(to, covered + 1, SEGMENT_AWAY, 0)
-               : e;
+    if (e < 0 || end == UINT64_MAX)
+        return e;
+    e = covered + 1 < end ? add_unknown(to, covered + 1, SEGMENT_AWAY, 0) : 0;
+    if (e == 0)
+        assert_whole(to, names, end);
+    return e;
 }
 
 /* Appends the segments of both lists in their order. A file of its own hides a packed copy. */

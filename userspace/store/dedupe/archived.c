@@ -41,6 +41,7 @@ struct archived {
     struct spans *spans; /* NULL until they are listed */
     uint64_t listed_to, listed_ns;
     struct sealed_pack open; /* the last segment with a hit */
+    uint64_t open_next;      /* from this record on, it may differ from the log */
     uint64_t found_at;       /* an event that is sent again is often followed by its neighbour */
 };
 
@@ -286,25 +287,32 @@ static int find_in_frame(const struct sealed_pack *p, const struct pack_frame *f
     return e;
 }
 
+/* The segment may go on after its span, with records that a failover has cut from the log. */
 static int find_in_segment(struct archived *a, const struct span *s,
-                           const struct dedupe_question *q, struct entry *ret)
+                           const struct dedupe_question *asked, struct entry *ret)
 {
+    struct dedupe_question within = *asked;
+    const struct dedupe_question *q = &within;
     const struct sealed_pack *p = &a->open;
     const struct pack_frame *frame;
     uint32_t start = 0;
     int e = 0;
 
+    within.last = MIN(asked->last, s->segment.next - 1);
     if (s->events > 0 && !fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key))
         return 0;
     if (p->disk == NULL || p->segment->range.first != s->segment.first ||
-        p->segment->range.last + 1 < s->segment.next) {
+        a->open_next < s->segment.next) {
         sealed_pack_close(&a->open);
+        a->open_next = s->segment.next;
         e = sealed_pack_open(a->dir, &s->segment, a->waits, &a->open);
     }
     if (e < 0)
         return e;
-    if (p->segment->range.last + 1 < s->segment.next)
+    if (p->segment->range.last + 1 < s->segment.next) {
+        sealed_pack_close(&a->open);
         return -ENOENT;
+    }
     frame = p->pack->frame + p->segment->frame;
     if (a->found_at >= p->segment->range.first && a->found_at <= p->segment->range.last)
         start = (uint32_t)(pack_frame_of(p->pack, a->found_at) - frame);
