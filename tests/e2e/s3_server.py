@@ -1,7 +1,7 @@
 """s3_server.py - a small store like S3 on loopback, in memory, which misbehaves when a test says so.
 
 botocore checks the signatures. It has one bucket, with versions, Object Lock, ranges, conditional writes, lists in
-pages, lifecycle rules and objects that must be thawed.
+pages, lifecycle rules, a default encryption and objects that must be thawed.
 """
 import base64
 import dataclasses
@@ -22,6 +22,7 @@ from botocore.credentials import Credentials
 
 BUCKET, REGION, KEY, SECRET = "ticks", "eu-test-1", "TESTKEY", "test/secret+key"
 SLOW_S = 1.1
+SSE, MINIMUM_SIZE = "x-amz-server-side-encryption", "x-amz-transition-default-minimum-object-size"
 
 
 @dataclasses.dataclass
@@ -111,6 +112,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
                     status, headers, data = s.on_object(self.command, key, query, self.headers, body)
                 else:
                     status, headers, data = 200, {}, s.on_bucket(self.command, query, body).encode()
+                    if "lifecycle" in query and self.command == "PUT":
+                        s.minimum_size = self.headers.get(MINIMUM_SIZE, "all_storage_classes_128K")
+                    elif "lifecycle" in query:
+                        headers = {MINIMUM_SIZE: s.minimum_size}
         except Refusal as r:
             status, headers, data = r.status, {}, tag("Error", tag("Code", r.code), tag("Message", "No.")).encode()
         if fault == "drop":  # it is done, but the client does not learn it
@@ -137,7 +142,10 @@ class S3Server(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.endpoint = "http://127.0.0.1:%d" % self.server_port
         self.versions, self.conditional, self.encrypts, self.page, self.clock_s = versions, True, True, 3, 0
-        self.knows_start_after = True
+        self.knows_start_after, self.minimum_size = True, "all_storage_classes_128K"
+        self.invents_version_ids = False  # as Cloudflare R2 does
+        self.default_sse, self.refused_sse = None, set()  # None in that set: a policy demands the header
+        self.tells_sse = True
         self.keys = {KEY: (SECRET, None)}  # with the session token
         self.objects, self.requests, self.faults, self.lifecycle = {}, [], [], None
         self.lock, self.awake = threading.Lock(), threading.Event()
@@ -178,8 +186,8 @@ class S3Server(http.server.ThreadingHTTPServer):
 
     def headers_of(self, v):
         headers = {"ETag": '"%s"' % v.id[:8], **v.headers}
-        if self.versions:
-            headers["x-amz-version-id"] = v.id
+        if self.versions or self.invents_version_ids:
+            headers["x-amz-version-id"] = v.id if self.versions else hashlib.md5(v.data).hexdigest()
         if v.thaw:
             headers["x-amz-storage-class"] = "GLACIER"
         if v.thaw in ("thawing", "thawed"):
@@ -187,6 +195,8 @@ class S3Server(http.server.ThreadingHTTPServer):
         return headers
 
     def on_object(self, method, key, query, headers, body):
+        if self.invents_version_ids and query.pop("versionId", None) and method != "DELETE":
+            raise Refusal(501, "NotImplemented")
         versions = self.objects.get(key, [])
         v = next((v for v in reversed(versions) if query.get("versionId", v.id) == v.id), None)
         if method == "PUT":
@@ -195,6 +205,10 @@ class S3Server(http.server.ThreadingHTTPServer):
             if not self.encrypts and headers["x-amz-server-side-encryption"]:
                 raise Refusal(501, "NotImplemented")
             kept = {n.lower(): x for n, x in headers.items() if re.match("x-amz-(server-side|object-lock)", n, re.I)}
+            if self.default_sse:
+                kept.setdefault(SSE, self.default_sse)
+            if {headers[SSE], kept.get(SSE)} & self.refused_sse:
+                raise Refusal(403, "AccessDenied")
             return 200, self.headers_of(self.add(key, body, kept)), b""
         if method == "DELETE":
             if self.versions and "versionId" not in query:
@@ -231,7 +245,17 @@ class S3Server(http.server.ThreadingHTTPServer):
             elif self.lifecycle is None:
                 raise Refusal(404, "NoSuchLifecycleConfiguration")
             return self.lifecycle if method == "GET" else ""
+        if "encryption" in query:
+            if not self.tells_sse:
+                raise Refusal(403, "AccessDenied")
+            if not self.default_sse:
+                raise Refusal(404, "ServerSideEncryptionConfigurationNotFoundError")
+            return tag("ServerSideEncryptionConfiguration", tag("Rule", tag(
+                "ApplyServerSideEncryptionByDefault", tag("SSEAlgorithm", self.default_sse),
+                tag("KMSMasterKeyID", "the-owners") if self.default_sse == "aws:kms" else "")))
         every = "versions" in query
+        if every and self.invents_version_ids:
+            raise Refusal(501, "NotImplemented")
         rows = [(k, v) for k, versions in sorted(self.objects.items()) if k.startswith(query["prefix"])
                 for v in (versions[::-1] if every else versions[-1:]) if every or v.data is not None]
         after = query.get("continuation-token") or query.get("key-marker") or (

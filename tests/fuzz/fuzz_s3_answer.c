@@ -32,6 +32,8 @@ static void read_credentials(const char *text, size_t bytes)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    static const struct config_storage_class cool = { .name = "STANDARD_IA", .days = 30 }, none;
+    const struct config_storage_class *const class[] = { &cool, &none };
     const char *text = (const char *)data;
     char *terminated = strndup(text, size), *rules = NULL;
     struct catalog_object o;
@@ -48,6 +50,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             assert(!page.is_truncated || page.token[0] != '\0');
     }
     (void)s3_rules_copy(text, size, "sluice:a/packs/", to);
+    (void)s3_rules_have(text, size, "sluice:a/packs/", class);
+    (void)s3_encryption_read(text, size, &(struct s3_encryption){ 0 });
     fclose(to);
     assert(bytes <= size);
     assert(catalog_name_read(terminated, &o) < 0 || o.first <= o.last);

@@ -4,6 +4,8 @@
  *   cluster.json        {"format": 1, "cluster": ID}: whose archive this is
  *   encrypted           a sentence: a node had keys, so no pack may be written without them
  *   probe               tests the store, see bucket_probe()
+ *   first.json          {"first": INDEX}: the log has no older records. The entry that says so may
+ *                       reach the bucket after their packs have left it. Only this is replaced
  *   packs/STEM.pack     a pack. Its first segment has the section "base": the encoded checkpoint
  *                       of the record before it, unless it begins with record 1
  *   catalog/STEM.json   {"version": ID, "bytes": N, "verifiedBy": NODE}: a node has read this
@@ -17,7 +19,7 @@
  *
  * FIRST and LAST are indexes with 20 digits, and TIME is the last record's. TOTAL counts the events
  * since record 1. DIGEST is the beginning of the chain's digest at LAST. NODE has uploaded the
- * pack, and COPY counts its attempts. No object is ever overwritten.
+ * pack, and COPY counts its attempts. None of these is ever overwritten.
  *
  * A recent pack limits what a disaster loses. No node frees its records, and it is removed once a
  * larger pack has them.
@@ -31,6 +33,7 @@
 #include "archive/bucket/bucket.h"
 #include "cluster/log/tiers.h"
 
+#define CATALOG_OWNER        "cluster.json"
 #define CATALOG_PACKS        "packs/"
 #define CATALOG_BASE_SECTION TIERS_BASE_SECTION
 #define CATALOG_DIGEST_BYTES 8u
@@ -65,6 +68,7 @@ struct catalog_object {
         uint64_t checked_ns;      /* it was read whole then or later; 0: that is not known */
         uint64_t good_bytes;      /* its size when it was last found good; 0: not known */
         uint64_t retry_ns;        /* after a failure */
+        uint64_t verify_ns;       /* the same for its verification, which another node may do */
     } notes;
 };
 
@@ -122,6 +126,9 @@ int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_c
 int catalog_check_owner(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16]);
 /* Makes an empty bucket this cluster's, and checks again. */
 int catalog_claim(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16]);
+/* Notes the log's first record. The reader gives 0 if there is no such note. */
+int catalog_write_first(struct bucket *b, struct bucket_call *call, uint64_t first);
+int catalog_read_first(struct bucket *b, struct bucket_call *call, uint64_t *ret);
 /* From now on, nodes without keys refuse the archive. */
 int catalog_require_keys(struct bucket *b, struct bucket_call *call);
 /* For a node without keys. Returns -ENOKEY if the archive requires them. */

@@ -3,6 +3,7 @@
  */
 #include "archive/catalog.h"
 
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,8 +11,8 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 
-#define OWNER_NAME     "cluster.json"
 #define ENCRYPTED_NAME "encrypted"
+#define FIRST_NAME     "first.json"
 #define FORMAT         1
 #define JSON_BYTES_MAX 4096u
 
@@ -121,7 +122,7 @@ int catalog_remove(struct bucket *b, struct bucket_call *call, const struct cata
 
 int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_cluster_id[16])
 {
-    struct bucket_object o = { .name = OWNER_NAME };
+    struct bucket_object o = { .name = CATALOG_OWNER };
     const char *id = "";
     json_t *owner;
     int format = 0, e = json_get(b, call, &o, &owner);
@@ -130,7 +131,7 @@ int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_c
     if (e == 0 && format > FORMAT)
         e = FAIL(-EPROTONOSUPPORT, "%s has an archive of a later release of Sluice", bucket_url(b));
     else if (e == 0 && (format != FORMAT || text_hex(id, strlen(id), ret_cluster_id, 16) != 16))
-        e = FAIL(-EBADMSG, "%s/" OWNER_NAME " is not Sluice's, or is damaged", bucket_url(b));
+        e = FAIL(-EBADMSG, "%s/" CATALOG_OWNER " is not Sluice's, or is damaged", bucket_url(b));
     json_decref(owner);
     return e;
 }
@@ -152,13 +153,36 @@ int catalog_check_owner(struct bucket *b, struct bucket_call *call, const uint8_
 
 int catalog_claim(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16])
 {
-    struct bucket_object o = { .name = OWNER_NAME };
+    struct bucket_object o = { .name = CATALOG_OWNER };
     char id[33] = "", text[80];
 
     text_hex_put(id, cluster_id, 16);
     o.bytes = (uint64_t)snprintf(text, sizeof text, "{\"format\": %d, \"cluster\": \"%s\"}\n",
                                  FORMAT, id);
     return create(b, call, &o, text) ?: catalog_check_owner(b, call, cluster_id);
+}
+
+int catalog_write_first(struct bucket *b, struct bucket_call *call, uint64_t first)
+{
+    struct bucket_object o = { .name = FIRST_NAME };
+    char text[48];
+
+    o.bytes = (uint64_t)snprintf(text, sizeof text, "{\"first\": %" PRIu64 "}\n", first);
+    return bucket_replace(b, call, &o, text);
+}
+
+int catalog_read_first(struct bucket *b, struct bucket_call *call, uint64_t *ret)
+{
+    struct bucket_object o = { .name = FIRST_NAME };
+    json_t *note;
+    const int e = json_get(b, call, &o, &note);
+    const json_int_t first = json_integer_value(json_object_get(note, "first"));
+
+    json_decref(note);
+    if (e < 0 && e != -ENOENT)
+        return e;
+    *ret = first > 0 ? (uint64_t)first : 0;
+    return 0;
 }
 
 int catalog_require_keys(struct bucket *b, struct bucket_call *call)

@@ -56,11 +56,35 @@ static bool is_foreign(const struct config *c, const uint8_t owner[16])
     return is_other;
 }
 
-static void judge_features(struct doctor *d, const char *url, const struct bucket_features *f)
+static void judge_kms_key(struct doctor *d, const char *subject, const char *url,
+                          const struct bucket_features *f)
 {
+    if (!f->overrides_kms_key)
+        return;
+    doctor_say(d, DOCTOR_DANGER, subject, "%s has a KMS key, and archive.sse.mode overrides it",
+               url);
+    doctor_cost(d, "whoever may read the bucket needs no permission for that key");
+    doctor_mend(d, "set archive.sse.mode: auto, or name the key in archive.sse.kms_key");
+}
+
+static void judge_features(struct doctor *d, struct bucket *b, const struct bucket_features *f)
+{
+    struct bucket_object oldest = { .name = CATALOG_OWNER };
+    const char *url = bucket_url(b);
+
     doctor_say(d, DOCTOR_GOOD, "bucket", "%s takes conditional writes%s%s%s", url,
-               f->versions ? ", keeps versions" : "", f->encryption ? ", encrypts" : "",
+               f->versions ? ", keeps versions" : "",
+               f->kms_key      ? ", encrypts with a KMS key"
+               : f->encryption ? ", encrypts"
+                               : "",
                f->lock ? ", has Object Lock" : "");
+    judge_kms_key(d, "bucket", url, f);
+    if (f->kms_key && bucket_stat(b, &(struct bucket_call){ .attempts = 1 }, &oldest) == 0 &&
+        !oldest.has_kms_key) {
+        doctor_say(d, DOCTOR_NOTE, "bucket", "%s was begun without its KMS key", url);
+        doctor_cost(d, "that key does not protect the older packs");
+        doctor_mend(d, "move the archive to a new prefix, by changing archive.url");
+    }
     if (!f->versions && strncmp(url, "s3://", 5) == 0) {
         doctor_say(d, DOCTOR_NOTE, "bucket", "%s keeps no versions", url);
         doctor_cost(d, "a pack that somebody overwrites or deletes is gone");
@@ -88,7 +112,7 @@ static void check_bucket(struct doctor *d)
         doctor_say(d, DOCTOR_NOTE, "bucket", "the directory %s does not exist yet", bucket_url(b));
         doctor_mend(d, "mount it, or let the node make it");
     } else if ((e == 0 || e == -ENOENT) && bucket_probe(b, &call, &features) == 0) {
-        judge_features(d, bucket_url(b), &features);
+        judge_features(d, b, &features);
     } else {
         doctor_say(d, DOCTOR_DANGER, "bucket", "%s", call.why);
         doctor_cost(d, "nothing is archived, and archived events cannot be read");
@@ -113,6 +137,7 @@ static void check_table(struct doctor *d)
         doctor_mend(d, "make or mount it, so that the table's readers may list it");
     } else if (e == 0 && bucket_probe(b, &call, &features) == 0) {
         doctor_say(d, DOCTOR_GOOD, "table", "%s takes conditional writes", bucket_url(b));
+        judge_kms_key(d, "table", bucket_url(b), &features);
     } else {
         doctor_say(d, DOCTOR_DANGER, "table", "%s", call.why);
         doctor_cost(d, "the table gets no events while this node leads");

@@ -42,8 +42,10 @@ const char *bucket_url(const struct bucket *b) { return b->config.url; }
 int bucket_probe(struct bucket *b, struct bucket_call *c, struct bucket_features *ret)
 {
     struct bucket_object o = BUCKET_PROBE_OBJECT;
-    int e = b->kind->probe(b, c, ret);
+    int e;
 
+    *ret = (struct bucket_features){ 0 };
+    e = b->kind->probe(b, c, ret);
     if (e < 0)
         return e;
     e = bucket_create(b, c, &o, BUCKET_PROBE_TEXT);

@@ -44,12 +44,15 @@ struct bucket_object {
     uint64_t bytes;
     char storage_class[32]; /* "": the usual one */
     enum bucket_thaw thaw;  /* only bucket_stat() knows it */
+    bool has_kms_key;       /* the same */
     bool is_locked;         /* a write asks for the configured Object Lock */
     bool is_delete_marker;  /* only in a list of versions */
 };
 
 struct bucket_features {
     bool versions, encryption, lock;
+    bool kms_key;           /* it encrypts new objects with one */
+    bool overrides_kms_key; /* the configuration asks for another key than the bucket's own */
 };
 
 /* Checks and copies the configuration, but asks the store nothing. */
@@ -95,7 +98,7 @@ int bucket_remove(struct bucket *b, struct bucket_call *c, const struct bucket_o
 int bucket_thaw(struct bucket *b, struct bucket_call *c, const struct bucket_object *o,
                 unsigned days);
 /* Tells the store to move a folder's objects to the configured storage classes as they age. The
- * bucket's other lifecycle rules stay. */
+ * bucket's other lifecycle rules stay, and nothing is written if it has ours. */
 int bucket_set_lifecycle(struct bucket *b, struct bucket_call *c, const char *folder);
 
 #endif

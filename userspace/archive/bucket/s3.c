@@ -16,20 +16,52 @@
 #include "base/time/date.h"
 #include "net/transfer.h"
 
-#define PAGE_BYTES_MAX   (4u << 20) /* 1,000 keys with their owners and checksums */
-#define EMPTY_PAGES_MAX  1000u      /* in a row; a store sends some where it skips delete markers */
-#define OBJECT_BYTES_MAX (1ull << 46) /* more than any store takes */
-#define XMLNS            " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
+#define PAGE_BYTES_MAX    (4u << 20) /* 1,000 keys with their owners and checksums */
+#define EMPTY_PAGES_MAX   1000u /* in a row; a store sends some where it skips delete markers */
+#define OBJECT_BYTES_MAX  (1ull << 46) /* more than any store takes */
+#define SETTING_BYTES_MAX 8192u        /* of a short answer about the bucket */
+#define MINIMUM_SIZE      "x-amz-transition-default-minimum-object-size"
+#define XMLNS             " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
 
 static const char *header(const struct s3_request *r, const char *name)
 {
     return transfer_header(r->transfer, name) ?: "";
 }
 
+static bool is_kms(const char *algorithm) { return strncmp(algorithm, "aws:kms", 7) == 0; }
+
 static void add_version(struct s3_request *r, const struct bucket_object *o)
 {
     if (o->version[0] != '\0')
         s3_add_parameter(r, "versionId", o->version);
+}
+
+/* Whoever removed an old version by such an id would remove the object. */
+static int drop_false_version(const struct bucket *b, struct bucket_object *o, int e)
+{
+    if (b->s3->has_no_versions)
+        o->version[0] = '\0';
+    return e;
+}
+
+/* Reads o's version. A reader does not probe, and so learns here that the store has none. */
+static int run_on(struct bucket *b, struct bucket_call *c, struct s3_request *r,
+                  const struct bucket_object *o)
+{
+    const size_t n = strlen(r->query);
+    int e;
+
+    if (o->version[0] == '\0' || b->s3->has_no_versions)
+        return s3_run(b, c, r);
+    add_version(r, o);
+    e = s3_run(b, c, r);
+    r->query[n] = '\0';
+    if (r->status != 501)
+        return e;
+    e = s3_run(b, c, r);
+    if (e == 0)
+        b->s3->has_no_versions = true;
+    return e;
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */
@@ -45,6 +77,7 @@ static int on_written(struct s3_request *r)
     const char *version = header(r, "x-amz-version-id");
 
     w->is_encrypted = header(r, "x-amz-server-side-encryption")[0] != '\0';
+    w->object->has_kms_key = is_kms(header(r, "x-amz-server-side-encryption"));
     if (r->status != 200 || header(r, "ETag")[0] == '\0')
         return -EBADMSG;
     return s3_version_read(strcmp(version, "null") != 0 ? version : "", w->object->version);
@@ -88,32 +121,114 @@ static int put(struct bucket *b, struct bucket_call *c, struct written *w, const
 static int s3_write(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                     const void *data, bool replaces)
 {
-    return put(b, c, &(struct written){ .object = o }, data, replaces, b->s3->sse);
+    const int e = put(b, c, &(struct written){ .object = o }, data, replaces, b->s3->sse);
+
+    return drop_false_version(b, o, e);
+}
+
+/* --- the store's features --------------------------------------------------------------------- */
+
+/* The algorithm is empty if the bucket does not encrypt by itself. */
+static int ask_encryption(struct bucket *b, const struct bucket_call *c, struct s3_encryption *ret)
+{
+    char text[SETTING_BYTES_MAX];
+    struct s3_request r = { "GET", "ask for the encryption of",
+                            .query = "encryption=", .answer = text, .answer_room = sizeof text };
+    const int e = s3_run(b, &(struct bucket_call){ .stop = c->stop, .attempts = 1 }, &r);
+
+    *ret = (struct s3_encryption){ 0 };
+    if (strcmp(r.error.code, "ServerSideEncryptionConfigurationNotFoundError") == 0)
+        return 0;
+    return e ?: s3_encryption_read(text, r.answer_bytes, ret);
+}
+
+/* A policy may refuse writes that do not ask for encryption. But a KMS key that we may not use
+ * gives the same refusal, and asking for AES256 would then get around that key. */
+static int probe_refused(struct bucket *b, struct bucket_call *c, struct written *w)
+{
+    struct bucket_call second = { .stop = c->stop, .attempts = 1 };
+    struct s3_encryption own;
+    const int e = ask_encryption(b, c, &own);
+    const size_t n = strlen(c->why);
+
+    if (e == 0 && !is_kms(own.algorithm))
+        return put(b, &second, w, BUCKET_PROBE_TEXT, true, CONFIG_SSE_S3) == 0 ? 1 : -EACCES;
+    if (strstr(c->why, "AccessDenied") != NULL)
+        snprintf(c->why + n, sizeof c->why - n,
+                 "; %s, so allow kms:GenerateDataKey and kms:Decrypt. If its policy demands a "
+                 "header for encryption, set archive.sse.mode",
+                 e == 0 ? "the bucket has a KMS key" : "the bucket may have a KMS key");
+    return -EACCES;
 }
 
 /* A bucket that encrypts by itself keeps its own choice of key. */
+static int probe_encryption(struct bucket *b, struct bucket_call *c, struct written *w)
+{
+    int e = put(b, c, w, BUCKET_PROBE_TEXT, true, b->config.sse);
+
+    if (b->config.sse != CONFIG_SSE_AUTO)
+        return e;
+    if (e == -EACCES) {
+        e = probe_refused(b, c, w);
+    } else if (e == 0 && !w->is_encrypted) {
+        e = put(b, c, w, BUCKET_PROBE_TEXT, true, CONFIG_SSE_S3);
+        /* Only a refusal shows that there is no encryption. */
+        e = e == 0 ? 1 : e == -ENOTSUP || e == -EACCES ? 0 : e;
+    }
+    if (e >= 0)
+        b->s3->sse = e == 1 ? CONFIG_SSE_S3 : CONFIG_SSE_AUTO;
+    return e < 0 ? e : 0;
+}
+
+/* Without a key, a request for KMS gets the store's own one, and not the bucket's. */
+static bool overrides_kms_key(struct bucket *b, const struct bucket_call *c)
+{
+    const bool asks_for_s3 = b->config.sse == CONFIG_SSE_S3;
+    struct s3_encryption own;
+
+    return (asks_for_s3 || (b->config.sse == CONFIG_SSE_KMS && b->config.kms_key[0] == '\0')) &&
+           ask_encryption(b, c, &own) == 0 && is_kms(own.algorithm) &&
+           (asks_for_s3 || own.names_key);
+}
+
+/* Cloudflare R2 gives each write a version's id, but keeps no versions, and cannot list any. Other
+ * stores ignore the request, and list the objects. */
+static int probe_versions(struct bucket *b, struct bucket_call *c)
+{
+    char text[SETTING_BYTES_MAX], prefix[S3_KEY_BYTES];
+    struct s3_request r = { "GET", "list the versions in",
+                            .query = "max-keys=1&versions=", .answer = text,
+                            .answer_room = sizeof text };
+    int e;
+
+    snprintf(prefix, sizeof prefix, "%s" BUCKET_PROBE_NAME, b->s3->prefix);
+    s3_add_parameter(&r, "prefix", prefix);
+    e = s3_run(b, c, &r);
+    b->s3->has_no_versions =
+        e == -ENOTSUP || (e == 0 && memmem(text, r.answer_bytes, "<ListBucketResult", 17) != NULL);
+    return e == -ENOTSUP || e == -EACCES ? 0 : e;
+}
+
 static int s3_probe(struct bucket *b, struct bucket_call *c, struct bucket_features *ret)
 {
     struct bucket_object o = BUCKET_PROBE_OBJECT;
     struct s3_request lock = { "GET", "ask for the lock of", .query = "object-lock=" };
     struct bucket_call second = { .stop = c->stop, .attempts = 1 };
     struct written w = { .object = &o };
-    int e = put(b, c, &w, BUCKET_PROBE_TEXT, true, b->config.sse);
+    int e = probe_encryption(b, c, &w);
 
-    if (b->config.sse == CONFIG_SSE_AUTO && (e == -EACCES || (e == 0 && !w.is_encrypted))) {
-        const int with = put(b, e == 0 ? c : &second, &w, BUCKET_PROBE_TEXT, true, CONFIG_SSE_S3);
-
-        b->s3->sse = with == 0 ? CONFIG_SSE_S3 : CONFIG_SSE_AUTO;
-        /* Only a refusal shows that there is no encryption. */
-        e = with == -ENOTSUP || with == -EACCES || (with < 0 && e < 0) ? e : with;
-    }
+    if (e == 0 && o.version[0] != '\0')
+        e = probe_versions(b, c);
     if (e < 0)
         return e;
-    if (b->config.sse >= CONFIG_SSE_S3 && !w.is_encrypted)
-        return BUCKET_FAIL(c, -ENOTSUP, "%s ignores the request for server-side encryption",
-                           b->config.url);
+    if (b->config.sse >= CONFIG_SSE_S3 &&
+        !(b->config.sse == CONFIG_SSE_KMS ? o.has_kms_key : w.is_encrypted))
+        return BUCKET_FAIL(c, -ENOTSUP, "%s ignores the request for server-side encryption%s",
+                           b->config.url, b->config.sse == CONFIG_SSE_KMS ? " with a KMS key" : "");
     ret->encryption = w.is_encrypted;
-    ret->versions = o.version[0] != '\0';
+    ret->kms_key = o.has_kms_key;
+    ret->overrides_kms_key = overrides_kms_key(b, c);
+    ret->versions = o.version[0] != '\0' && !b->s3->has_no_versions;
     ret->lock = ret->versions && s3_run(b, &second, &lock) == 0;
     if (b->config.lock != CONFIG_LOCK_OFF && (!ret->versions || lock.status == 404))
         return BUCKET_FAIL(c, -ENOTSUP,
@@ -136,6 +251,7 @@ static int on_head(struct s3_request *r)
         o->bytes > OBJECT_BYTES_MAX || s3_version_read(header(r, "x-amz-storage-class"), class) < 0)
         return -EBADMSG;
     snprintf(o->storage_class, sizeof o->storage_class, "%.31s", class);
+    o->has_kms_key = is_kms(header(r, "x-amz-server-side-encryption"));
     if (restore[0] != '\0')
         o->thaw = strstr(restore, "\"true\"") != NULL ? BUCKET_THAWING : BUCKET_READABLE;
     else if (strcmp(class, "GLACIER") == 0 || strcmp(class, "DEEP_ARCHIVE") == 0 ||
@@ -171,9 +287,8 @@ static int s3_read(struct bucket *b, struct bucket_call *c, const struct bucket_
         .arg = &offset
     };
 
-    add_version(&r, o);
     s3_add_header(&r, "Range: bytes=%" PRIu64 "-%" PRIu64, offset, offset + bytes - 1);
-    return s3_run(b, c, &r);
+    return run_on(b, c, &r, o);
 }
 
 /* A refusal of HEAD has no text. A GET learns the reason, and renews the credentials if need be. */
@@ -181,14 +296,13 @@ static int s3_stat(struct bucket *b, struct bucket_call *c, struct bucket_object
 {
     struct s3_request r = { "HEAD", "read", o->name, .check = on_head, .arg = o };
     char byte;
-    int e;
+    int e = run_on(b, c, &r, o);
 
-    add_version(&r, o);
-    e = s3_run(b, c, &r);
-    if (e != -EACCES && e != -ENOTSUP)
-        return e;
-    e = s3_read(b, c, o, &byte, 1, 0);
-    return e == 0 || e == -ENOMEDIUM ? s3_run(b, c, &r) : e;
+    if (e == -EACCES || e == -ENOTSUP) {
+        e = s3_read(b, c, o, &byte, 1, 0);
+        e = e == 0 || e == -ENOMEDIUM ? run_on(b, c, &r, o) : e;
+    }
+    return drop_false_version(b, o, e);
 }
 
 struct listing {
@@ -288,10 +402,8 @@ static void print_escaped(FILE *to, const char *text)
     }
 }
 
-static void print_rule(FILE *to, const struct config_bucket *config, const char *id)
+static void print_rule(FILE *to, const struct config_storage_class *const class[2], const char *id)
 {
-    const struct config_storage_class *class[] = { &config->cool, &config->cold };
-
     fputs("<Rule><ID>", to);
     print_escaped(to, id);
     fputs("</ID><Filter><Prefix>", to);
@@ -305,30 +417,46 @@ static void print_rule(FILE *to, const struct config_bucket *config, const char 
     fputs("</Rule>", to);
 }
 
+/* The smallest object that moves is a setting of the bucket, which a write without it resets. */
+static int on_rules(struct s3_request *r)
+{
+    return s3_version_read(header(r, MINIMUM_SIZE), r->arg);
+}
+
 /* The store takes only the whole configuration, so ours is added to the rules that it has. */
 static int s3_set_lifecycle(struct bucket *b, struct bucket_call *c, const char *folder)
 {
-    struct s3_request get = { "GET", "read the lifecycle rules of",
-                              .query = "lifecycle=", .answer = malloc(PAGE_BYTES_MAX),
-                              .answer_room = PAGE_BYTES_MAX };
+    const struct config_storage_class *const class[] = { &b->config.cool, &b->config.cold };
+    char minimum_size[BUCKET_VERSION_BYTES] = "";
+    struct s3_request get = { "GET",
+                              "read the lifecycle rules of",
+                              .query = "lifecycle=",
+                              .answer = malloc(PAGE_BYTES_MAX),
+                              .answer_room = PAGE_BYTES_MAX,
+                              .check = on_rules,
+                              .arg = minimum_size };
     struct s3_request set = { "PUT", "set the lifecycle rules of", .query = "lifecycle=" };
     char id[S3_KEY_BYTES], *text = NULL;
     size_t bytes = 0;
+    bool has_ours;
     FILE *to = get.answer != NULL ? open_memstream(&text, &bytes) : NULL;
     int e = to != NULL ? s3_run(b, c, &get) : BUCKET_FAIL(c, -ENOMEM, "there is no memory");
 
     snprintf(id, sizeof id, "sluice:%s%s", b->s3->prefix, folder);
+    has_ours = e == 0 && s3_rules_have(get.answer, get.answer_bytes, id, class);
     if (e == 0 || strcmp(get.error.code, "NoSuchLifecycleConfiguration") == 0) {
         fputs("<LifecycleConfiguration" XMLNS ">", to);
         e = e == 0 && s3_rules_copy(get.answer, get.answer_bytes, id, to) < 0
                 ? BUCKET_FAIL(c, -EBADMSG, "the lifecycle rules of %s are not XML", b->config.url)
                 : 0;
-        print_rule(to, &b->config, id);
+        print_rule(to, class, id);
         fputs("</LifecycleConfiguration>", to);
     }
     if (to != NULL && fclose(to) != 0 && e == 0)
         e = BUCKET_FAIL(c, -ENOMEM, "there is no memory");
-    if (e == 0) {
+    if (minimum_size[0] != '\0')
+        s3_add_header(&set, MINIMUM_SIZE ": %s", minimum_size);
+    if (e == 0 && !has_ours) {
         set.body = text;
         set.body_bytes = bytes;
         e = s3_run(b, c, &set);

@@ -237,3 +237,74 @@ int s3_rules_copy(const char *text, size_t bytes, const char *id, FILE *to)
     }
     return e;
 }
+
+static bool child_is(struct span parent, const char *name, const char *wanted)
+{
+    char text[256];
+
+    return child_text(parent, name, text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+static bool has_transitions(struct span rule, const struct config_storage_class *const class[2])
+{
+    bool lacks[2] = { class[0] -> days > 0, class[1] -> days > 0 };
+    struct element e = { 0 };
+
+    while (element_next(&rule, &e) == 1) {
+        bool is_wanted = !is_named(&e, "Transition");
+
+        for (size_t i = 0; !is_wanted && i < 2; i++) {
+            char days[16];
+
+            snprintf(days, sizeof days, "%u", class[i] -> days);
+            is_wanted = lacks[i] && child_is(e.content, "Days", days) &&
+                        child_is(e.content, "StorageClass", class[i] -> name);
+            lacks[i] &= !is_wanted;
+        }
+        if (!is_wanted)
+            return false;
+    }
+    return !lacks[0] && !lacks[1];
+}
+
+bool s3_rules_have(const char *text, size_t bytes, const char *id,
+                   const struct config_storage_class *const class[2])
+{
+    struct element rule = { 0 };
+    struct span root;
+
+    if (!root_find(text, bytes, "LifecycleConfiguration", &root))
+        return false;
+    while (element_next(&root, &rule) == 1) {
+        if (is_named(&rule, "Rule") && child_is(rule.content, "ID", id))
+            return child_is(rule.content, "Status", "Enabled") &&
+                   has_transitions(rule.content, class);
+    }
+    return false;
+}
+
+/* Narrows an element's content to that of its first child with this name. */
+static bool child_find(struct span *parent, const char *name)
+{
+    struct element e = { 0 };
+    int found;
+
+    while ((found = element_next(parent, &e)) == 1 && !is_named(&e, name)) {
+    }
+    *parent = e.content;
+    return found == 1;
+}
+
+int s3_encryption_read(const char *text, size_t bytes, struct s3_encryption *ret)
+{
+    struct s3_encryption found;
+    struct span at;
+
+    if (!root_find(text, bytes, "ServerSideEncryptionConfiguration", &at) ||
+        !child_find(&at, "Rule") || !child_find(&at, "ApplyServerSideEncryptionByDefault") ||
+        !child_text(at, "SSEAlgorithm", found.algorithm, sizeof found.algorithm))
+        return -EBADMSG;
+    found.names_key = !child_is(at, "KMSMasterKeyID", "");
+    *ret = found;
+    return 0;
+}

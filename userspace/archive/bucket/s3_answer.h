@@ -1,5 +1,6 @@
 /*
- * s3_answer.h - reads the XML in the answers of a store like S3: errors, lists and lifecycle rules.
+ * s3_answer.h - reads the XML in the answers of a store like S3: errors, lists, lifecycle rules
+ * and the default encryption.
  *
  * Thread:  any; nothing is allocated.
  * Errors:  -EBADMSG for a document that is cut, malformed, or of another kind.
@@ -35,6 +36,17 @@ int s3_page_read(const char *text, size_t bytes, const char *prefix, const char 
 
 /* Copies the rules of a lifecycle configuration, except the one with this id. */
 int s3_rules_copy(const char *text, size_t bytes, const char *id, FILE *to);
+
+/* Is the rule with this id enabled, with just these transitions? A class without days is none. */
+bool s3_rules_have(const char *text, size_t bytes, const char *id,
+                   const struct config_storage_class *const class[2]);
+
+/* How a bucket encrypts an object whose writer does not say. */
+struct s3_encryption {
+    char algorithm[16]; /* "AES256", or one that begins with "aws:kms" */
+    bool names_key;     /* of the owner's, in place of the store's */
+};
+int s3_encryption_read(const char *text, size_t bytes, struct s3_encryption *ret);
 
 /* Copies a version id. One that would not fit into a query or a line of text is refused. */
 int s3_version_read(const char *text, char ret[BUCKET_VERSION_BYTES]);

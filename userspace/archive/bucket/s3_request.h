@@ -20,7 +20,8 @@ struct s3 {
     char path[260];   /* of the bucket: "/name/", or "/" if the host names it */
     char prefix[512]; /* "", or with a slash at its end */
     bool is_local;
-    _Atomic uint32_t sse; /* enum config_sse; AUTO sends no header */
+    _Atomic uint32_t sse;         /* enum config_sse; AUTO sends no header */
+    _Atomic bool has_no_versions; /* whatever its answers say */
     struct aws_provider provider;
     pthread_mutex_t lock;
     struct s3_connection *idle;

@@ -1,0 +1,102 @@
+"""test_stores.py - a node keeps what the bucket's owner has set up, and believes only what a store really does."""
+import json
+import os
+import subprocess
+
+import pytest
+
+from archive_rig import archived, expect_events, freed, in_store, problem, send, state, well
+from s3_server import KEY, REGION, SECRET, SSE, S3Server
+from sluice_node import BIN, Node, expect, expect_equal, wait_until
+
+
+@pytest.fixture
+def s3():
+    with S3Server() as server:
+        yield server
+
+
+def new_node(name, s3, **more):
+    return Node(name, **{**in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/prod"), **more})
+
+
+def doctor(node, code=None):
+    return node.cli("doctor", "--config", node.config, code=code).stdout.decode()
+
+
+def encryptions(s3):
+    with s3.lock:
+        return {v.headers.get(SSE) for versions in s3.objects.values() for v in versions if v.data is not None}
+
+
+@pytest.mark.parametrize("tells", (True, False))
+def test_kms_key_is_refused(s3, tells):
+    """a node that may not use the bucket's KMS key writes nothing, and the permission that it names mends that"""
+    s3.default_sse, s3.refused_sse, s3.tells_sse = "aws:kms", {"aws:kms"}, tells
+    with new_node("kms-%s" % tells, s3, table__url="s3://ticks/lake", table__delay_s_max=1) as node:
+        index = send(node, "one")
+        wait_until(lambda: state(node).problem or encryptions(s3), "it has tried")
+        expect_equal(doctor(node).count("allow kms:GenerateDataKey"), 2, "the doctor's findings for bucket and table")
+        expect_equal(encryptions(s3), set(), "what was written")
+        problem(node, "allow kms:GenerateDataKey and kms:Decrypt")
+        s3.refused_sse = set()
+        archived(node, index)
+        wait_until(lambda: s3.newest(".parquet"), "the table has the events")
+        expect("encrypts with a KMS key" in doctor(node), "the doctor names the key")
+    expect_equal(encryptions(s3), {"aws:kms"}, "what was written")
+
+
+def test_policy_demands_encryption(s3):
+    """a bucket without a KMS key gets the header that it demands; the doctor tells where a key is not used"""
+    s3.default_sse, s3.refused_sse = "AES256", {None}
+    node = new_node("policy", s3)
+    with node:
+        archived(node, send(node, "one"))
+    s3.default_sse, s3.refused_sse = "aws:kms", set()
+    expect("was begun without its KMS key" in doctor(node), "older objects")
+    for mode in "s3", "kms":
+        node.configure({**node.keys, "archive.sse.mode": mode})
+        expect("archive.sse.mode overrides it" in doctor(node, code=1), "the mode", mode)
+    node.configure({**node.keys, "archive.sse.kms_key": "the-owners"})
+    expect("overrides" not in doctor(node), "the advice mends it")
+
+
+def test_version_ids_without_versions(s3):
+    """packs are read and removed, and the table keeps its hint, in a store that only sends the ids of versions"""
+    s3.versions, s3.invents_version_ids = False, True
+    with new_node("ids", s3, table__url="s3://ticks/lake", table__delay_s_max=1) as node:
+        well(node)
+        expect(not state(node).has_versions and "keeps no versions" in doctor(node), "it believes in versions")
+        freed(node, send(node, "one"))
+        last = send(node, "two")
+        freed(node, last)
+        node.cli("table", "status", "--wait")
+        expect(len(s3.newest(".metadata.json")) > 1 and s3.newest("version-hint.text"), "the table's hint is gone")
+        node.insist("log", "prune", "--before", str(last), "--yes")
+        wait_until(lambda: not s3.newest("prod/packs/%020d-" % 1), "the first pack is removed")
+        expect_events(node, "two")
+        well(node)
+    done = subprocess.run([os.path.join(BIN, "sluice"), "query", "--dir", "s3://ticks/prod", "--source", "two",
+                           "--json", "--config", node.config], capture_output=True, timeout=300, check=True)
+    expect_equal([json.loads(line)["source"] for line in done.stdout.splitlines()], ["two"] * 200, "without a node")
+
+
+def test_lifecycle(s3):
+    """the rules are written only if ours has changed, and the bucket keeps its minimum size"""
+    def writes_of_a_start():
+        before = len(s3.requests)
+        with node:
+            wait_until(lambda: state(node).has_classes, "it has looked at the rules")
+        expect_equal(s3.minimum_size, "varies_by_storage_class", "the minimum size")
+        return sum(method == "PUT" and "lifecycle" in path for method, path in s3.requests[before:])
+
+    s3.lifecycle = "<LifecycleConfiguration><Rule><ID>of others</ID></Rule></LifecycleConfiguration>"
+    s3.minimum_size = "varies_by_storage_class"
+    node = new_node("lifecycle", s3)
+    expect_equal(writes_of_a_start(), 1, "the first start")
+    s3.lifecycle = s3.lifecycle.replace("<Status>", "<NoncurrentVersionExpiration/>\n<Status>")
+    expect_equal(writes_of_a_start(), 0, "the second start")
+    for days in 120, 0:
+        node.configure({**node.keys, "archive.cold.days": days})
+        expect_equal((writes_of_a_start(), writes_of_a_start()), (1, 0), "after a change")
+        expect_equal(("<Days>120<" in s3.lifecycle, "of others" in s3.lifecycle), (days > 0, True), s3.lifecycle)
