@@ -139,6 +139,23 @@ def test_packs_vanish():
         expect_events(node, "one")
 
 
+def test_history_is_missing(s3):
+    """a node has a problem for as long as it lacks a stub, although the bucket is whole and nothing has failed"""
+    node, released = Node("stubless", **settings(s3)), threading.Event()
+    with node:
+        freed(node, send(node, "one"))
+    for path in glob.glob(node.data + "/log/*.stub"):
+        os.remove(path)
+    s3.fault_for = lambda method, path: "/packs/" in path and released.wait(120) and None
+    with node:
+        wait_until(lambda: state(node).is_listed, "it has listed the bucket")
+        said = node.cli("archive", "status", code=None)
+        released.set()
+        expect(said.returncode == 1 and b"archived events from record 1 on" in said.stdout + said.stderr, said)
+        well(node)
+        expect_events(node, "one")
+
+
 def test_keys_are_lost():
     """a node that has lost its keys uploads nothing in the clear, and one with other keys says so"""
     bucket = pathlib.Path(WORK, "secret")

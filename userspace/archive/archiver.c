@@ -36,7 +36,8 @@ struct loop {
     bool has_written; /* so the next list has to differ */
     uint64_t gap;     /* its first record; 0: none */
     uint64_t poll_ns, next_ns, whole_ns, sample_ns;
-    uint64_t retry_ns; /* of the last step that has failed */
+    uint64_t retry_ns;    /* of the last step that has failed */
+    uint64_t noted_first; /* in the bucket, by this process */
     size_t sample;
 };
 
@@ -191,12 +192,14 @@ static int refresh(struct loop *l)
     if (e == 0) {
         pthread_mutex_lock(&a->thread.lock);
         changes = catalog_update(&a->catalog, &list, from, clock_monotonic_ns());
-        a->is_listed = true;
         a->listed_archived = archived;
         pthread_mutex_unlock(&a->thread.lock);
         e = changes < 0 ? FAIL(&a->call, changes, "there is no memory for the catalog")
                         : archiver_match_stubs(a, is_stale);
     }
+    pthread_mutex_lock(&a->thread.lock);
+    a->is_listed |= e >= 0;
+    pthread_mutex_unlock(&a->thread.lock);
     catalog_fini(&list);
     l->is_ours &= e >= 0;
     if (e < 0 && is_stale)
@@ -247,6 +250,22 @@ static int check(struct archiver *a, const struct catalog_object *o)
     return e == -ENOMEDIUM && (o->notes.good_bytes ?: o->bytes) == o->bytes ? 0 : e;
 }
 
+/* Tells readers of the bucket that its beginning is the log's, before a step that moves it. Without
+ * the note, they wait for the log's own entry, so a store that refuses it stops nothing. */
+static void note_first(struct loop *l, const struct archive_action *action)
+{
+    struct archiver *a = l->a;
+    const struct archive_facts *f = &a->facts;
+    struct bucket_call call = { .stop = a->call.stop };
+    const bool moves = action->step == ARCHIVE_REMOVE
+                           ? action->object->last < f->first
+                           : action->step == ARCHIVE_UPLOAD && action->first <= f->first;
+
+    if (moves && f->first_kept > 1 && f->first_kept > l->noted_first &&
+        catalog_write_first(a->bucket, &call, f->first_kept) == 0)
+        l->noted_first = f->first_kept;
+}
+
 static int take_step(struct loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
@@ -279,7 +298,9 @@ static int take_step(struct loop *l, const struct archive_action *action)
     if (e < 0 && (o != NULL || action->heals))
         l->retry_ns = retry_ns;
     pthread_mutex_lock(&a->thread.lock);
-    if (o != NULL && (e != 0 || action->step == ARCHIVE_REMOVE))
+    if (action->step == ARCHIVE_VERIFY && e != 0)
+        o->notes.verify_ns = retry_ns;
+    else if (o != NULL && (e != 0 || action->step == ARCHIVE_REMOVE))
         o->notes.retry_ns = retry_ns;
     if (action->step == ARCHIVE_STUB)
         o->notes.stub_lacks_room = e == -ENOSPC || e == -EDQUOT;
@@ -389,6 +410,7 @@ static int turn(struct loop *l)
         action = archive_plan(&a->facts);
         if (action.step == ARCHIVE_REST)
             return sample(l) ?: check_keys(l) ?: work;
+        note_first(l, &action);
         e = take_step(l, &action);
         work = 1;
     }

@@ -202,7 +202,7 @@ static struct archive_action verify(const struct archive_facts *f)
     CATALOG_EACH (o, f->catalog) {
         if (counts(f, o, WITH_UNVERIFIED | WITH_RECENT) && !o->has[CATALOG_ENTRY] &&
             o->last >= f->first && !(o->is_recent && o->last <= f->archived) &&
-            f->now_ns >= o->notes.retry_ns && is_my_turn(f, o))
+            f->now_ns >= o->notes.verify_ns && is_my_turn(f, o))
             return (struct archive_action){ ARCHIVE_VERIFY, .object = o };
     }
     return (struct archive_action){ 0 };

@@ -24,10 +24,23 @@ static struct archive_facts listed_facts(const struct archiver *a)
     return f;
 }
 
+/* With the lock. The first archived record that has no stub here; 0: there is none. */
+static uint64_t first_unreadable(const struct archiver *a)
+{
+    uint64_t end = MAX(a->stubs_end, a->facts.first - 1);
+
+    CATALOG_EACH (o, &a->catalog) {
+        if (o->notes.has_stub && o->first <= end + 1)
+            end = MAX(end, o->last);
+    }
+    return a->is_listed && end < a->facts.base ? end + 1 : 0;
+}
+
 void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatus *ret)
 {
     struct archive_coverage c = { 0 };
     struct archive_facts f;
+    uint64_t unreadable;
     bool is_stuck = false;
 
     COPY(ret->url, bucket_url(a->bucket));
@@ -60,12 +73,18 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     ret->missing_index = c.gap_first;
     COPY(ret->note, a->note);
     COPY(ret->problem, a->problem);
+    unreadable = first_unreadable(a);
     if (c.gap_first != 0)
         snprintf(ret->problem, sizeof ret->problem,
                  "the bucket has no good pack of the records %" PRIu64 " to %" PRIu64 ": %.400s",
                  c.gap_first, c.gap_last,
                  a->problem[0] != '\0' ? a->problem
                                        : "a node that still has them uploads them again");
+    else if (unreadable != 0)
+        snprintf(ret->problem, sizeof ret->problem,
+                 "this node cannot read or recognise the archived events from record %" PRIu64
+                 " on: %.400s",
+                 unreadable, a->problem[0] != '\0' ? a->problem : "it is fetching their stubs");
     else if (is_stuck && a->problem[0] == '\0')
         COPY(ret->problem, "a pack has waited for ten minutes for another node to verify it: do "
                            "all nodes have the same archive.url and keys?");

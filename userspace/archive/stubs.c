@@ -17,6 +17,7 @@ struct match {
     bool *has_stub; /* for each object of the catalog */
     int ours, stubs;
     uint64_t from; /* the lowest first record of a stub */
+    uint64_t end;  /* of the stubs that follow the log's beginning without a gap */
 };
 
 /* The object of exactly this range that is known to have the stub, or NULL. */
@@ -62,7 +63,8 @@ static int match_stub(void *arg, const struct pack_name *name)
                strcmp(l.url, bucket_url(a->bucket)) == 0) {
         m->ours++;
         (void)catalog_name_read(l.object.name, &named);
-        o = catalog_find(&a->catalog, &named);
+        /* A stub that a failover has shortened does not stand for its whole pack. */
+        o = named.last == name->last ? catalog_find(&a->catalog, &named) : NULL;
         pthread_mutex_lock(&a->thread.lock);
         if (o != NULL) {
             o->notes.fetched_until_s = l.fetched_until_s;
@@ -70,16 +72,20 @@ static int match_stub(void *arg, const struct pack_name *name)
         }
         pthread_mutex_unlock(&a->thread.lock);
     }
-    if ((o == NULL || !catalog_is_good(o)) && is_replaced(a, name))
+    if ((o == NULL || !catalog_is_good(o)) && is_replaced(a, name)) {
         (void)stub_remove(m->disk, name);
-    else if (o != NULL)
+        return 0;
+    }
+    if (o != NULL)
         m->has_stub[o - a->catalog.at] = true;
+    if (name->first <= m->end + 1)
+        m->end = MAX(m->end, name->last);
     return 0;
 }
 
 int archiver_match_stubs(struct archiver *a, bool all)
 {
-    struct match m = { a, .all = all, .from = UINT64_MAX };
+    struct match m = { a, .all = all, .from = UINT64_MAX, .end = a->facts.first - 1 };
     int e = archiver_open_log(a, &a->call, &m.disk);
 
     if (e < 0)
@@ -92,6 +98,7 @@ int archiver_match_stubs(struct archiver *a, bool all)
     m.disk->ops->fini(m.disk);
     pthread_mutex_lock(&a->thread.lock);
     a->facts.is_moving = m.stubs > m.ours;
+    a->stubs_end = e == 0 ? m.end : a->stubs_end;
     for (size_t i = 0; e == 0 && i < a->catalog.n; i++)
         a->catalog.at[i].notes.has_stub = m.has_stub[i];
     pthread_mutex_unlock(&a->thread.lock);
