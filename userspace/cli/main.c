@@ -8,6 +8,7 @@
 
 #include "base/distance.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
 #include "cli/common/log_dir.h"
 #include "cli/complete.h"
 #include "cli/manual.h"
@@ -218,7 +219,7 @@ int main(int argc, char **argv)
         return unknown(argv[1]);
     snprintf(name, sizeof name, "sluice %s", c->name); /* getopt_long() says it in its messages */
     argv[1] = name;
-    int rc = c->run(argc - 1, argv + 1);
+    int rc = incomplete_end(c->run(argc - 1, argv + 1));
 
     log_dir_stop();
     /* A shell continues its loop unless the signal itself ends this process. */

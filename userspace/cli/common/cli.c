@@ -13,6 +13,7 @@
 
 #include "base/output/bytes_text.h"
 #include "base/text.h"
+#include "cli/common/incomplete.h"
 
 const char *cli_name;
 
@@ -25,6 +26,9 @@ int cli_error(int code, const char *format, ...)
     vfprintf(stderr, format, args);
     va_end(args);
     fputc('\n', stderr);
+    va_start(args, format);
+    incomplete_hear(format, args);
+    va_end(args);
     return code;
 }
 
@@ -71,6 +75,7 @@ int cli_print_json(json_t *document, int code)
     size_t layout = isatty(STDOUT_FILENO) ? JSON_INDENT(2) : JSON_COMPACT;
 
     json_times_add(document);
+    incomplete_add(document);
     if (document == NULL || json_dumpf(document, stdout, layout | JSON_REAL_PRECISION(12)) < 0) {
         json_decref(document);
         return cli_error(CLI_REFUSED, "the output cannot be written");

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
 
 #define FLAG_STRUCT struct cli_options
 
@@ -49,6 +50,8 @@ int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
 
     cli_name = c->name;
     rc = command_line_parse(c, argc, argv, own, common, &common->words);
+    if (common->json)
+        incomplete_wants_json();
     if (rc == 0 && common->help) {
         (cli_take_help != NULL ? cli_take_help : command_line_print_help)(c);
         return cli_finish(CLI_OK);
