@@ -78,6 +78,11 @@ int log_copy_place(struct disk *d, uint64_t index, struct log_origin *ret,
 /* The same for the last good record. Returns 0, -ENOENT if there is none, or the disk's error. */
 int log_copy_end(struct disk *d, struct log_origin *ret);
 
+/* Does the log begin later than its base says, or end before its mark? Then there is a sentence. A
+ * node may be writing the log. Other errors are left to those who read it. */
+bool log_copy_lacks_beginning(struct disk *d, char error[LOG_ERROR_BYTES]);
+bool log_copy_lacks_end(struct disk *d, char error[LOG_ERROR_BYTES]);
+
 /* Prepares a copy as the beginning of a cluster. A node that is started on it uses the log, but
  * nothing else of the node that it comes from (state.h). May be called again, also after another
  * log was copied there. Returns 0, -EEXIST if a node has been started there, or the disk's

@@ -127,3 +127,30 @@ int log_copy_end(struct disk *d, struct log_origin *ret)
     segment_list_fini(&list);
     return e;
 }
+
+/* The base is read last, because a node writes it before it removes segments. */
+bool log_copy_lacks_beginning(struct disk *d, char error[LOG_ERROR_BYTES])
+{
+    struct segment_list list;
+    int e = segment_list_read(&list, d);
+    const uint64_t first = e == 0 && list.n > 0 && list.archived_first == 0 ? list.at[0].first : 0;
+    uint64_t base = 0;
+
+    segment_list_fini(&list);
+    e = first > 1 ? base_read_index(d, &base) : 0;
+    snprintf(error, LOG_ERROR_BYTES, "the records %" PRIu64 " to %" PRIu64 " are missing", base + 1,
+             first - 1);
+    return (e == 0 || e == -ENOENT) && base + 1 < first;
+}
+
+bool log_copy_lacks_end(struct disk *d, char error[LOG_ERROR_BYTES])
+{
+    struct mark m = { 0 };
+    struct log_origin end;
+    int e = twoslot_peek(d, SEGMENT_MARK, MARK_MAGIC, &m, sizeof m);
+
+    if (e < 0 || m.durable == 0)
+        return false;
+    e = log_copy_place(d, m.durable, &end, error);
+    return e == -ENOENT || e == -EILSEQ;
+}

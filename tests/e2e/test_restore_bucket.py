@@ -8,10 +8,11 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import threading
 
 import pytest
 
-from archive_rig import EAGER, archived, expect_events, freed, in_store, send
+from archive_rig import EAGER, archived, expect_events, freed, in_store, send, state
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, expect, expect_equal, stored, trade, wait_until
@@ -46,6 +47,25 @@ def restore(source, to, *args, **more):
 def refused(source, words, *args, code=1, **more):
     said = sluice("restore", "--from", source, "--to", path("refused"), *args, code=code, **more)
     expect(words in said and said.count("\n") == 1, "one sentence with", words, "but:", said)
+
+
+def incomplete(reason, *args, codes=(1,)):
+    """The command fails, and its JSON says why. Returns the sentence, and the lines before."""
+    done = subprocess.run(**command(*args, "--json"), capture_output=True, text=True, timeout=300)
+    expect(done.returncode in codes, "the exit code of", args, done)
+    *before, last = done.stdout.splitlines()
+    said = json.loads(last)
+    expect_equal((said["complete"], said["reason"]), (False, reason), "the JSON of %s" % (args,))
+    expect(said["problem"] in done.stderr, "the sentence:", said, done.stderr)
+    return said["problem"], before
+
+
+def no_reader_succeeds(reason, source):
+    """Returns the sentence."""
+    for words in (("log", "audit"), ("gaps", "--dir"),
+                  ("replay", "--target", source + "-replayed.json", "--speed", "max", "--dir")):
+        incomplete(reason, *words, source, codes=(1, 4))
+    return incomplete(reason, "query", "--dir", source)[0]
 
 
 def add_key(name, file="keys"):
@@ -230,12 +250,6 @@ def test_bad_buckets():
     packs[1].write_bytes(good)
     restore(bucket, "unverified")
 
-    headless, heads = as_directory("headless")
-    for file in pathlib.Path(headless).glob("*/%s.*" % heads[0].stem):
-        file.unlink()
-    said = subprocess.run(**command("query", "--dir", headless, "--count"), capture_output=True, text=True, check=True)
-    expect(said.stdout == "400\n" and "begins with record" in said.stderr, "it says where the bucket begins:", said)
-
     add_key("one", "wrong")
     refused(bucket, "is a different one", code=4, keys="wrong")
     refused(bucket, "is encrypted with the key 'one', but no key", code=4, keys=None)
@@ -243,6 +257,122 @@ def test_bad_buckets():
         freed(other, [send(other, "other%d" % n, 1) for n in range(40)][-1])
     shutil.copytree(path("others"), bucket, dirs_exist_ok=True)
     refused(bucket, "belongs to another cluster")
+
+
+def test_lost_beginning():
+    """no reader takes a bucket without its oldest packs for the log, and the advice restores the rest"""
+    bucket, packs = as_directory("headless")
+    for file in pathlib.Path(bucket).glob("*/%020d-*" % 1):
+        file.unlink()
+    for file in pathlib.Path(bucket).glob("*/%s.*" % packs[0].stem):
+        file.unlink()
+    incomplete("beginning", "restore", "--from", bucket, "--to", path("refused"), "--verify")
+    incomplete("beginning", "restore", "--from", bucket, "--to", path("refused"), "--at", str(indexes[1]))
+    incomplete("beginning", "restore", "--from", bucket, "--to", path("refused"), "--since", "2")
+    advice = no_reader_succeeds("beginning", bucket).split("`")[1].split()[2:]
+    restore(bucket, "rest", *advice)
+    expect_equal(sluice("query", "--dir", path("rest"), "--count"), "400\n", "the events after them")
+    shutil.rmtree(os.path.join(bucket, "catalog"))
+    expect_equal(sluice("query", "--dir", bucket, "--count"), "400\n", "the events of packs that were picked by hand")
+
+
+def test_pruned_beginning():
+    """what retention has removed is not missed, by the leader's note and by the log's own entry; more than that is"""
+    def count():
+        return sluice("query", "--dir", str(bucket), "--count")
+
+    bucket = pathlib.Path(path("pruned-bucket"))
+    node = Node("pruned", **EAGER, archive__url=str(bucket))
+    with node:
+        freed(node, send(node, "first"))
+        freed(node, second := send(node, "second"))
+        freed(node, send(node, "third"))
+    node.configure({**node.keys, "archive.delay_s_max": 3600})
+    with node:
+        node.insist("log", "prune", "--before", str(second), "--yes")
+        wait_until(lambda: not list(bucket.glob("*/%020d-*" % 1)), "the first pack is removed")
+    expect_equal(count(), "400\n", "before the entry is uploaded")
+    node.configure({**node.keys, "archive.delay_s_max": 1})
+    for events in 600, 800:  # the entry is in the last pack, and then in the state before it
+        with node:
+            freed(node, send(node, "to-%d" % events))
+        (bucket / "first.json").unlink(missing_ok=True)
+        expect_equal(count(), "%d\n" % events, "without the note")
+    for file in bucket.glob("*/*-*"):
+        if int(file.name.split("-")[0]) <= second:
+            file.unlink()
+    incomplete("beginning", "query", "--dir", str(bucket))
+
+
+def test_incomplete_backups():
+    """readers give what is left of a backup, but do not succeed"""
+    with Node("whole", log__segment_bytes="1MiB", dedupe__memory_bytes_max="16MiB") as node:
+        for n in range(450):
+            send(node, "s%d" % n, 1)
+        sluice("backup", path("whole-backup"), "--socket", node.socket, keys=None)
+
+    def copy(name):
+        shutil.copytree(path("whole-backup"), path(name))
+        return sorted(pathlib.Path(path(name), "log").glob("0*.seg"))
+
+    copy("no-beginning")[0].unlink()
+    copy("no-middle")[1].unlink()
+    for words in ("query",), ("replay", "--target", path("middle.json"), "--speed", "max"):
+        incomplete("damaged", *words, "--dir", path("no-middle"))
+    copy("no-end")[-1].unlink()
+    with copy("rotten-end")[-1].open("r+b") as segment:
+        segment.seek(2 * 4096 + 150)
+        segment.write(b"rotten")
+    copy("not-done")
+    pathlib.Path(path("not-done"), "unfinished").touch()
+    for name, reason in (("no-beginning", "beginning"), ("no-end", "end"), ("rotten-end", "end"),
+                         ("not-done", "unfinished")):
+        no_reader_succeeds(reason, path(name))
+        expect(incomplete(reason, "query", "--dir", path(name))[1], "the events that are left of", name)
+        incomplete(reason if name.startswith("no-") else "damaged", "restore", "--from", path(name),
+                   "--to", path(name + "-restored"), codes=(1, 4))
+    expect_equal(sluice("query", "--dir", path("whole-backup"), "--count"), "450\n", "the whole backup")
+
+
+def test_abandoned_end():
+    """packs that a failover has cut are never read as the log, and the advice restores what lies before them"""
+    bucket, packs = as_directory("abandoned")
+    for pack in pathlib.Path(bucket, "packs").iterdir():
+        if pack.name >= packs[2].name[:20]:
+            pathlib.Path(bucket, "catalog", pack.stem + ".cut").write_text("cut")
+    incomplete("abandoned", "restore", "--from", bucket, "--to", path("refused"))
+    incomplete("abandoned", "restore", "--from", bucket, "--to", path("refused"), "--at", str(indexes[2]))
+    restore(bucket, "kept", *no_reader_succeeds("abandoned", bucket).split("`")[1].split()[2:])
+    expect_equal(sluice("query", "--dir", path("kept"), "--count"), "400\n", "the events before them")
+
+
+def test_slow_verification():
+    """nodes that cannot verify the copied history take its stubs as soon as the restored node has verified it"""
+    def hold(method, name):
+        if method == "PUT" and "/catalog/%020d-" % 1 in name:
+            held.append(len(store.requests))
+            released.wait(120)
+
+    held, released = [], threading.Event()
+    with Node("noisy", **EAGER, archive__url=path("noisy-old")) as old:
+        for _ in range(3):
+            freed(old, max(stored(old.port, [trade("noise", os.urandom(60), i) for _ in range(200)]).index
+                           for i in range(8)))
+        freed(old, send(old, "last"))
+    with S3Server() as store:
+        store.fault_for = hold
+        cluster = Cluster("slow", tls=False, archive__pack_bytes="64KiB",
+                          **in_store(store.endpoint, REGION, KEY, SECRET, "s3://ticks/new"))
+        restore(path("noisy-old"), cluster[1].data)
+        cluster.start()
+        cluster[1].insist("cluster", "init", "--from", cluster[1].data, *(node.place for node in cluster))
+        wait_until(lambda: held and sum("prefix=new%2Fpacks" in name and "token" not in name
+                                        for _, name in store.requests[held[0]:]) >= 6, "the others have seen the pack")
+        released.set()
+        for node in cluster:
+            wait_until(lambda: node.cli("query", "--count", code=None).stdout == b"5000\n", "the node has the history")
+            wait_until(lambda: not state(node).problem, "the status has no problem")
+        cluster.stop()
 
 
 def test_other_histories():

@@ -65,8 +65,8 @@ def test_marked_at_once():
     """the packs of the abandoned history are marked while the other region is away"""
     cluster, bucket = failed_over("away")
     wait_until(lambda: cluster[6].json("archive", "list")[-1]["state"] == "cut", "the last pack is marked")
-    warning = cluster[6].cli("query", "--dir", bucket, "--count").stderr.decode()
-    last = re.search(r"has abandoned: only the records up to (\d+)", warning)[1]
+    warning = cluster[6].cli("query", "--dir", bucket, "--count", code=1).stderr.decode()
+    last = re.search(r"has abandoned .*`sluice restore --at (\d+)`", warning)[1]
     restored = os.path.join(WORK, "restored")
     expect_equal(cluster[6].cli("restore", "--from", bucket, "--to", restored, "--at", last).stderr, b"", "warnings")
     expect_equal(cluster[6].cli("query", "--dir", restored, "--count").stdout, b"200\n", "events")

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/text_fault.h"
@@ -24,15 +25,10 @@ struct walk {
     for (struct catalog_object *o = (w)->catalog.at + (w)->from;                                   \
          o < (w)->catalog.at + (w)->catalog.n && o->first <= (index); o++)
 
-/* A pack that a failover has cut counts only until the bucket has a record of the new epoch. */
 static bool counts(const struct walk *w, const struct catalog_object *o)
 {
-    const struct pack_chain *c = w->chain;
-
-    if (o->has[CATALOG_CUT] &&
-        (o->first != w->end + 1 || (c->n > 0 && o->time_s < c->at[c->n - 1].object.time_s)))
-        return false;
-    return o->last > w->end && (o->has[CATALOG_PACK] || o->has[CATALOG_ENTRY]);
+    return o->last > w->end && !o->has[CATALOG_CUT] &&
+           (o->has[CATALOG_PACK] || o->has[CATALOG_ENTRY]);
 }
 
 static int rank(const struct catalog_object *o)
@@ -167,6 +163,50 @@ static void note_end(const struct walk *w)
                  w->end + 1, c->resumes - 1);
 }
 
+/* Has the chain gone on after the failover that has cut this pack? A clock may have been wrong, so
+ * the epochs count, too. */
+static bool is_overtaken(struct pack_chain *c, const struct catalog_object *o)
+{
+    const struct pack_chain_link *last = &c->at[c->n - 1];
+    struct object_reader r;
+    bool is;
+
+    if (o->time_s < last->object.time_s)
+        return true;
+    is = object_open(&r, c->bucket, &c->call, c->ring, o) == 0 &&
+         r.pack->range.last_term >> CLUSTER_EPOCH_SHIFT < last->range.last_term >>
+             CLUSTER_EPOCH_SHIFT;
+    object_close(&r);
+    return is;
+}
+
+/* A cut pack may begin with records that the log has kept, and does not say where those end. So the
+ * chain lacks them until the cluster has uploaded again. */
+static void note_cut(const struct walk *w)
+{
+    struct pack_chain *c = w->chain;
+
+    CATALOG_EACH (o, &w->catalog) {
+        if (c->is_broken || !o->has[CATALOG_CUT] || o->last <= w->end ||
+            (c->n > 0 && is_overtaken(c, o)))
+            continue;
+        c->is_broken = c->is_cut = true;
+        snprintf(c->problem, sizeof c->problem,
+                 "a failover has abandoned its packs from record %" PRIu64 " on", o->first);
+    }
+}
+
+static int note_lost(const struct walk *w, uint64_t since)
+{
+    struct pack_chain *c = w->chain;
+    const uint64_t begin = c->n > 0 && !c->is_selection ? c->at[0].range.first : 1;
+    uint64_t first = begin;
+    const int e = begin > MAX(since, 1) ? pack_chain_find_first(c, &w->catalog, begin, &first) : 0;
+
+    c->lost = first < begin ? MAX(first, since) : 0;
+    return e;
+}
+
 static int follow(struct walk *w)
 {
     struct pack_chain *c = w->chain;
@@ -199,8 +239,10 @@ int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs)
         w.from++;
     if (e == 0 && w.from < w.catalog.n) {
         w.end = w.catalog.at[w.from].first - 1;
-        e = follow(&w);
+        e = follow(&w) ?: note_lost(&w, since);
     }
+    if (e == 0)
+        note_cut(&w);
     catalog_fini(&w.catalog);
     return e;
 }
@@ -209,7 +251,7 @@ void pack_chain_fini(struct pack_chain *c)
 {
     free(c->at);
     c->at = NULL;
-    c->n = c->room = c->resumes = 0;
-    c->is_broken = false;
+    c->n = c->room = c->resumes = c->lost = 0;
+    c->is_broken = c->is_cut = false;
     c->problem[0] = '\0';
 }

@@ -7,6 +7,7 @@
  * whole.
  *
  *   pack_chain.c        chooses the packs
+ *   pack_chain_first.c  finds out where the log begins
  *   pack_chain_files.c  writes them into a directory
  *
  * Thread:  one, which may wait.
@@ -38,18 +39,21 @@ struct pack_chain {
     struct bucket_call call;
     void (*progress)(void *arg, uint64_t done, uint64_t all); /* in packs; may be NULL */
     void *arg;
+    bool is_selection; /* the packs were picked by hand, so they may begin anywhere */
 
     struct pack_chain_link *at;
     size_t n, room;
     /* Why the chain ends before the bucket does; "": it does not. */
     char problem[BUCKET_WHY_BYTES];
     bool is_broken;   /* else only an upload that no node has verified is left out */
+    bool is_cut;      /* it is broken, because a failover has cut the packs that follow */
     uint64_t resumes; /* the first record of the next pack after the break; 0: there is none */
+    uint64_t lost;    /* the log has records from this one on before the chain; 0: it has none */
 };
 
-/* Begins with the oldest pack that has the record `since`, or a later one. A gap or a damaged pack
- * ends the chain, and is no error. `stubs` gets a stub of each pack, whose sections stay in the
- * bucket. It may be NULL. */
+/* Begins with the oldest pack that has the record `since`, or a later one. A gap, a damaged pack or
+ * a cut one ends the chain, and is no error. `stubs` gets a stub of each pack, whose sections stay
+ * in the bucket. It may be NULL. */
 int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs);
 void pack_chain_fini(struct pack_chain *c);
 
@@ -66,6 +70,10 @@ int pack_chain_write_stub(struct pack_chain *c, struct disk *d, size_t link, boo
 ssize_t pack_chain_find_stub(const struct pack_chain *c, struct disk *d, const char *file,
                              size_t end);
 
+/* For pack_chain.c: the log's first record, as far as the bucket knows. It looks no further once
+ * that is `enough`. */
+int pack_chain_find_first(struct pack_chain *c, const struct catalog *catalog, uint64_t enough,
+                          uint64_t *ret);
 /* For pack_chain.c: writes the bytes of an open pack from held_from on. */
 int pack_chain_write_file(struct pack_chain *c, struct disk *d, struct object_reader *r,
                           uint64_t held_from);

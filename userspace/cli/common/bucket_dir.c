@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
 #include "cluster/log/tiers.h"
 
 #define TRIES_MAX 4u /* while a cluster replaces its recent packs */
@@ -28,7 +29,7 @@ static bool has(const char *dir, const char *name)
 bool bucket_dir_is(const char *name)
 {
     return strncmp(name, "s3://", 5) == 0 || strncmp(name, "file://", 7) == 0 ||
-           (!has(name, "log") && (has(name, "cluster.json") || has(name, CATALOG_PACKS)));
+           (!has(name, "log") && (has(name, CATALOG_OWNER) || has(name, CATALOG_PACKS)));
 }
 
 /* --- the temporary directory ------------------------------------------------------------------ */
@@ -102,8 +103,8 @@ int bucket_dir_refuse(const struct bucket_dir *b, int e)
                          "%.*s: run `aws s3api restore-object` for it, and repeat the command when "
                          "the store has finished",
                          (int)(advice - why), why);
-    return cli_error(e == -EILSEQ || e == -EXDEV || e == -ENODATA ? CLI_NEGATIVE : CLI_REFUSED,
-                     "%s: %s", b->name, why);
+    cli_error(CLI_REFUSED, "%s: %s", b->name, why);
+    return e == -EILSEQ || e == -EXDEV || e == -ENODATA ? incomplete_note("damaged") : CLI_REFUSED;
 }
 
 static int refuse_broken(const struct bucket_dir *b)
@@ -118,20 +119,24 @@ static int refuse_broken(const struct bucket_dir *b)
     if (c->resumes > 0)
         snprintf(after, sizeof after, "; `sluice restore --since %" PRIu64 "` takes those after it",
                  c->resumes);
-    return cli_error(CLI_NEGATIVE, "%s has a gap: %s%s%s", b->name, c->problem, before, after);
+    if (c->is_cut)
+        cli_error(CLI_NEGATIVE, "%s is incomplete until its cluster uploads again: %s%s", b->name,
+                  c->problem, before);
+    else
+        cli_error(CLI_NEGATIVE, "%s has a gap: %s%s%s", b->name, c->problem, before, after);
+    return incomplete_note(c->is_cut ? "abandoned" : "gap");
 }
 
-static void warn_of_cut(const struct bucket_dir *b)
+static int refuse_lost(const struct bucket_dir *b)
 {
-    const struct pack_chain_link *l = b->chain.at, *end = l + b->last + 1;
+    const uint64_t first = b->chain.at[0].range.first;
 
-    while (l < end && !l->object.has[CATALOG_CUT])
-        l++;
-    if (l < end)
-        fprintf(stderr,
-                "%s ends with a history that a failover has abandoned: only the records up to "
-                "%" PRIu64 " are certainly in the cluster's log (`sluice restore --at`)\n",
-                b->name, l->new_first - 1);
+    cli_error(CLI_NEGATIVE,
+              "%s lacks its beginning: no pack has the records %" PRIu64 " to %" PRIu64
+              ", and retention has not removed them; `sluice restore --since %" PRIu64
+              "` takes those after them",
+              b->name, b->chain.lost, first - 1, first);
+    return incomplete_note("beginning");
 }
 
 /* --- the chain -------------------------------------------------------------------------------- */
@@ -160,7 +165,7 @@ static int fill(struct bucket_dir *b, struct disk *d)
 
     b->work = "following the chain";
     e = pack_chain_read(c, b->since, b->for_queries ? d : NULL);
-    if (e < 0 || c->n == 0 || !find_last(b))
+    if (e < 0 || c->n == 0 || c->lost > 0 || !find_last(b))
         return e < 0 ? e : 1;
     b->first = pack_chain_first_local(c, b->last);
     b->work = "fetching the last records";
@@ -196,7 +201,9 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
     if (e != CLI_OK)
         return e;
     *c = (struct pack_chain){ access->bucket, access->ring, .progress = bucket_dir_progress,
-                              .arg = b };
+                              .arg = b,
+                              .is_selection =
+                                  has(b->name, CATALOG_PACKS) && !has(b->name, "catalog") };
     b->told_ns = clock_monotonic_ns();
     for (unsigned i = 0; i < TRIES_MAX; i++) {
         const char *problem;
@@ -209,6 +216,8 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
     }
     if (e < 0)
         return bucket_dir_refuse(b, e);
+    if (c->lost > 0)
+        return refuse_lost(b);
     if (e > 0 && !c->is_broken)
         return cli_error(CLI_REFUSED, "%s has no packs%s: is that the cluster's archive.url?",
                          b->name, b->since > 0 ? " from that record on" : "");
@@ -219,6 +228,5 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
                 c->at[0].range.first);
     if (c->problem[0] != '\0' && !c->is_broken && b->last + 1 == c->n)
         fprintf(stderr, "an upload that no node had verified is left out: %s\n", c->problem);
-    warn_of_cut(b);
     return CLI_OK;
 }

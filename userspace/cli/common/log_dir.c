@@ -8,15 +8,19 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "cli/common/bucket_dir.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
+#include "cluster/log/copy.h"
 #include "cluster/log/log_keys.h"
 
 /* These last as long as the process. */
 static struct config *config;
 static struct archive_access *given;
 static struct bucket_dir view;
+static const char *checked; /* by check_whole() */
 
 #define TAKE(to, text) ((size_t)snprintf(to, sizeof to, "%s", (text) ?: "") < sizeof to)
 
@@ -95,13 +99,43 @@ int log_dir_find(const char *dir, const char *file, char ret[PATH_MAX], bool *re
                ?: log_dir_access(file, NULL, NULL) ?: log_dir_check_keys(ret);
 }
 
+/* What there is may be all that is left, so it is read all the same. */
+static void check_whole(const char *dir, const char *log)
+{
+    char error[LOG_ERROR_BYTES], mark[PATH_MAX + 16];
+    const char *reason = NULL;
+    struct disk *d;
+
+    if (disk_uring_open_shared(&d, log) < 0)
+        return;
+    tiers_set_reach(d, TIERS_READER);
+    snprintf(mark, sizeof mark, "%s/../" LOG_DIR_UNFINISHED, log);
+    if (access(mark, F_OK) == 0 && log_copy_look(d) != COPY_BEGUN) {
+        reason = "unfinished";
+        strcpy(error, "it is a copy that was never completed");
+    } else if (log_copy_lacks_beginning(d, error)) {
+        reason = "beginning";
+    } else if (log_copy_lacks_end(d, error)) {
+        reason = "end";
+    }
+    d->ops->fini(d);
+    if (reason != NULL) {
+        cli_error(CLI_NEGATIVE, "%s is incomplete: %s", dir, error);
+        incomplete_note(reason);
+    }
+}
+
 int log_dir_or_bucket(const char *dir, const char *file, char ret[PATH_MAX])
 {
     bool in_data;
     int rc = CLI_OK;
 
-    if (!bucket_dir_is(dir))
-        return log_dir_find(dir, file, ret, &in_data);
+    if (!bucket_dir_is(dir)) {
+        rc = log_dir_find(dir, file, ret, &in_data);
+        if (rc == CLI_OK && dir != checked)
+            check_whole(checked = dir, ret);
+        return rc;
+    }
     if (view.name == NULL) {
         view = (struct bucket_dir){ .name = dir, .for_queries = true };
         rc = log_dir_access(file, dir, NULL) ?: bucket_dir_make(&view, given);

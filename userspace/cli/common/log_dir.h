@@ -17,6 +17,8 @@
     "A bucket's endpoint and credentials come from --config FILE, or from AWS's usual "            \
     "variables.\n"
 
+#define LOG_DIR_UNFINISHED "unfinished" /* beside the log of a copy, until that is complete */
+
 struct archive_access;
 
 /* Lets this process read encrypted and archived packs. bucket: the one that it is about to read, or
@@ -31,7 +33,8 @@ int log_dir_check_keys(const char *log);
 int log_dir_path(const char *dir, char ret[PATH_MAX], bool *ret_in_data);
 /* The same, with the two steps above. */
 int log_dir_find(const char *dir, const char *config, char ret[PATH_MAX], bool *ret_in_data);
-/* The same for a reader of records, which may also be given a bucket. */
+/* The same for a reader of records, which may also be given a bucket. A directory that lacks
+ * the beginning or the end of its log is reported, and is no error: see incomplete.h. */
 int log_dir_or_bucket(const char *dir, const char *config, char ret[PATH_MAX]);
 
 /* After one of these: the calendars of that configuration. May be NULL. */

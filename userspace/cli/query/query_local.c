@@ -8,6 +8,7 @@
 
 #include "cli/common/bucket_dir.h"
 #include "cli/common/gaps_dir.h"
+#include "cli/common/incomplete.h"
 #include "cli/common/log_dir.h"
 #include "cli/query/query.h"
 #include "cluster/log/tiers.h"
@@ -57,6 +58,8 @@ int query_local(struct query_options *o)
     sluice_v1_QueryEnd end;
     int rc = log_dir_or_bucket(o->dir, o->common.config, log), e;
 
+    if (o->format == QUERY_JSON)
+        incomplete_wants_json();
     if (rc != CLI_OK)
         return rc;
     from.calendars = log_dir_calendars();
@@ -77,8 +80,12 @@ int query_local(struct query_options *o)
         from.last = o->last;
     e = query_answer(&from, &o->request, &sink, &result, error);
     parts_close(from.parts);
-    if (e < 0)
-        return cli_error(e == -EIO ? CLI_REFUSED : CLI_NEGATIVE, "%s", query_print_error(o, error));
+    if (e < 0) {
+        rc = cli_error(e == -EIO ? CLI_REFUSED : CLI_NEGATIVE, "%s", query_print_error(o, error));
+        return e == -EILSEQ || e == -EREMOTEIO || (e == -ENOENT && o->request.after_index == 0)
+                   ? incomplete_note("damaged")
+                   : rc;
+    }
     end = (sluice_v1_QueryEnd){ .events = result.events,
                                 .scanned = result.events_read,
                                 .late = result.late,

@@ -16,11 +16,12 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
+#include "cli/common/log_dir.h"
 #include "cli/restore/backup_note.h"
 #include "cluster/raft/checkpoint.h"
 
 #define WRITES_MAX 8u
-#define UNFINISHED "unfinished"
 
 static bool exists(const char *dir, const char *name)
 {
@@ -42,7 +43,7 @@ static bool is_empty(DIR *dir)
     return true;
 }
 
-bool copy_dir_is_unfinished(const char *path) { return exists(path, UNFINISHED); }
+bool copy_dir_is_unfinished(const char *path) { return exists(path, LOG_DIR_UNFINISHED); }
 
 static int look(struct copy_dir *d)
 {
@@ -88,7 +89,7 @@ static int make(const struct copy_dir *d)
     char path[PATH_MAX];
     int fd, e;
 
-    if (snprintf(path, sizeof path, "%s/" UNFINISHED, d->path) >= (int)sizeof path)
+    if (snprintf(path, sizeof path, "%s/" LOG_DIR_UNFINISHED, d->path) >= (int)sizeof path)
         return -ENAMETOOLONG;
     fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
@@ -195,7 +196,12 @@ int copy_dir_fill(struct copy_dir *d, const struct log_copy *c, uint64_t bytes,
         fputs("\r\033[K", stderr);
     if (e == -ENOSPC || e == -EDQUOT)
         return copy_dir_refuse_full(d);
-    return e < 0 ? cli_error(e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED, "%s", error) : CLI_OK;
+    if (e >= 0)
+        return CLI_OK;
+    cli_error(CLI_REFUSED, "%s", error);
+    if (e == -ENOENT && !c->live)
+        incomplete_note("end");
+    return e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED;
 }
 
 int copy_dir_finish(struct copy_dir *d, const uint8_t log_id[COPY_LOG_ID_BYTES], uint64_t term)
@@ -212,7 +218,7 @@ int copy_dir_end(const struct copy_dir *d)
     char path[PATH_MAX];
     int e = 0;
 
-    if (snprintf(path, sizeof path, "%s/" UNFINISHED, d->path) < (int)sizeof path &&
+    if (snprintf(path, sizeof path, "%s/" LOG_DIR_UNFINISHED, d->path) < (int)sizeof path &&
         unlink(path) < 0 && errno != ENOENT)
         e = -errno;
     if (e == 0)

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/hex.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
 #include "cli/common/log_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/backup_note.h"
@@ -221,8 +222,11 @@ static int open_source(struct restore *o)
         tiers_set_reach(o->disk, TIERS_WHOLE);
         e = log_copy_id(o->disk, o->log_id, &genesis);
     }
-    if (e == -ENOENT)
-        return cli_error(CLI_REFUSED, "%s: there is no log, or not its beginning", o->from);
+    if (e == -ENOENT) {
+        cli_error(CLI_REFUSED, "%s: there is no log, or not its beginning", o->from);
+        incomplete_note("beginning");
+        return CLI_REFUSED;
+    }
     if (e < 0)
         return cli_error(e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED, "%s: %s", o->from,
                          e == -EILSEQ ? "the log's beginning is damaged" : tiers_strerror(e));
@@ -396,5 +400,6 @@ int restore_main(int argc, char **argv)
         return rc;
     if (o.from == NULL || o.to == NULL)
         return cli_usage("it takes --from DIR and --to NEW_DIR");
-    return run(&o);
+    rc = run(&o);
+    return rc == CLI_NEGATIVE ? incomplete_note("damaged") : rc;
 }
