@@ -19,7 +19,7 @@
 #include "base/hex.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
-#include "cluster/log/pack_file.h"
+#include "cluster/log/packed.h"
 #include "cluster/log/record.h"
 #include "cluster/pack/pack_writer.h"
 
@@ -49,12 +49,16 @@ static int read_head(int file, struct orphan_head *ret)
 
     if (e < 0)
         return e;
-    if (ret->magic != ORPHAN_MAGIC ||
-        (ret->version != ORPHAN_VERSION && ret->version != ORPHAN_VERSION_PACKED) ||
-        ret->crc != head_crc(ret) || ret->first == 0 || ret->last < ret->first ||
-        ret->last == UINT64_MAX)
+    if (ret->magic != ORPHAN_MAGIC || ret->version < ORPHAN_VERSION ||
+        ret->version > ORPHAN_VERSION_ENCRYPTED || ret->crc != head_crc(ret) || ret->first == 0 ||
+        ret->last < ret->first || ret->last == UINT64_MAX)
         return -EILSEQ;
     return 0;
+}
+
+static struct keyring *ring_of(const struct orphan_head *h)
+{
+    return h->version == ORPHAN_VERSION_ENCRYPTED ? packed_access()->ring : NULL;
 }
 
 /* --- setting aside ------------------------------------------------------------------------------
@@ -138,7 +142,9 @@ int orphan_create(struct cluster *c, uint64_t first, uint64_t last, uint64_t int
     o->offset = LOG_ALIGN;
     o->own = 0;
     o->head = head;
-    if (pack_marker_exists(c->disk))
+    if (packed_access()->ring != NULL && cluster_writes(c, PEER_VERSION_FINISH))
+        o->head.version = ORPHAN_VERSION_ENCRYPTED;
+    else if (pack_marker_exists(c->disk))
         o->head.version = ORPHAN_VERSION_PACKED;
     memcpy(o->head.cluster_id, c->state.cluster_id, sizeof o->head.cluster_id);
     members = consensus_newest_members(c, m);
@@ -246,14 +252,14 @@ static int write_records(struct cluster *c, struct pack_writer *w)
 }
 
 /* The log is cut next, so the pack is read back first. -EIO: it does not have the records. */
-static int check_pack(const struct byte_buffer *b, const uint8_t after[SHA256_BYTES])
+static int check_pack(const struct byte_buffer *b, const struct orphan_head *h)
 {
     const struct byte_source source = byte_source_memory(b->data, b->bytes, NEW);
     char error[PACK_ERROR_BYTES];
     struct pack *p = NULL;
-    int e = pack_open(&p, &source, NULL, error) ?: pack_verify(p, &source, error);
+    int e = pack_open(&p, &source, ring_of(h), error) ?: pack_verify(p, &source, error);
 
-    if (e == -EILSEQ || (e == 0 && memcmp(p->range.after, after, SHA256_BYTES) != 0))
+    if (e == -EILSEQ || (e == 0 && memcmp(p->range.after, h->after, SHA256_BYTES) != 0))
         e = -EIO;
     pack_close(p);
     return e;
@@ -268,10 +274,10 @@ static int write_pack(struct cluster *c)
     char error[PACK_ERROR_BYTES];
     struct pack_writer *w = NULL;
     uint64_t bytes;
-    int e = pack_writer_open(&w, &sink, c->genesis_hash_key, NULL, error);
+    int e = pack_writer_open(&w, &sink, c->genesis_hash_key, ring_of(&o->head), error);
 
     if (e == 0)
-        e = write_records(c, w) ?: pack_writer_finish(w, NULL) ?: check_pack(&b, o->head.after);
+        e = write_records(c, w) ?: pack_writer_finish(w, NULL) ?: check_pack(&b, &o->head);
     pack_writer_close(w);
     bytes = b.bytes;
     assert(bytes <= PACK_BYTES_MAX);
@@ -289,7 +295,7 @@ int orphan_write(struct cluster *c)
     int e;
 
     assert(o->file >= 0);
-    e = o->head.version == ORPHAN_VERSION_PACKED ? write_pack(c) : write_records(c, NULL);
+    e = o->head.version >= ORPHAN_VERSION_PACKED ? write_pack(c) : write_records(c, NULL);
     if (e == 0 && o->next > o->head.last)
         return finish(c);
     if (e < 0)
@@ -326,7 +332,7 @@ struct orphan_reader {
     struct orphan_head head;
     uint8_t digest[SHA256_BYTES];
     void *buf;
-    /* Version 2: the pack in buf, and its frame with the next record. */
+    /* From version 2 on: the pack in buf, and its frame with the next record. */
     struct pack *pack;
     struct unpacker *unpacker;
     const struct pack_frame *frame;
@@ -410,9 +416,9 @@ int orphan_reader_open(struct orphan_reader **ret, const char *dir, const char *
     return 0;
 }
 
-static int read_pack(struct orphan_reader *r, char error[PACK_ERROR_BYTES])
+/* Reads the bytes of the next pack. */
+static int load_pack(struct orphan_reader *r, struct byte_source *ret)
 {
-    struct byte_source source;
     uint64_t bytes;
     int e = file_read(r->file, &bytes, sizeof bytes, r->offset);
 
@@ -422,12 +428,20 @@ static int read_pack(struct orphan_reader *r, char error[PACK_ERROR_BYTES])
     r->pack = NULL;
     free(r->buf);
     r->buf = malloc(bytes);
-    source = byte_source_memory(r->buf, bytes, OPEN);
+    *ret = byte_source_memory(r->buf, bytes, "the file");
     e = r->buf != NULL ? file_read(r->file, r->buf, bytes, r->offset + sizeof bytes) : -ENOMEM;
-    if (e == 0)
-        e = pack_open(&r->pack, &source, NULL, error);
     r->offset += sizeof bytes + bytes;
-    return e == -ENOKEY || e == -EPROTONOSUPPORT ? -EILSEQ : e;
+    return e;
+}
+
+static int read_pack(struct orphan_reader *r)
+{
+    const bool is_encrypted = r->head.version == ORPHAN_VERSION_ENCRYPTED;
+    struct byte_source source;
+    const int e =
+        load_pack(r, &source) ?: pack_open(&r->pack, &source, ring_of(&r->head), packed_error());
+
+    return (e == -ENOKEY && !is_encrypted) || e == -EPROTONOSUPPORT ? -EILSEQ : e;
 }
 
 static int read_frame(struct orphan_reader *r)
@@ -439,7 +453,7 @@ static int read_frame(struct orphan_reader *r)
 
     r->frame = NULL;
     if (e == 0 && (r->pack == NULL || r->next > r->pack->range.last))
-        e = read_pack(r, error);
+        e = read_pack(r);
     if (e < 0)
         return e;
     f = pack_frame_of(r->pack, r->next);
@@ -477,7 +491,7 @@ int orphan_reader_next(struct orphan_reader *r, struct log_record *ret, const vo
     assert(r->next >= r->head.first);
     if (r->next > r->head.last)
         return memcmp(r->digest, r->head.after, SHA256_BYTES) == 0 ? 0 : -EILSEQ;
-    if (r->head.version == ORPHAN_VERSION_PACKED)
+    if (r->head.version >= ORPHAN_VERSION_PACKED)
         return next_packed(r, ret, ret_payload);
     e = file_read(r->file, r->buf, LOG_HEADER_BYTES, r->offset);
     if (e < 0)
@@ -512,6 +526,42 @@ void orphan_reader_close(struct orphan_reader *r)
     unpacker_close(r->unpacker);
     free(r->buf);
     free(r);
+}
+
+/* The key may have been rotated while the file was written. */
+static int tell_keys(struct orphan_reader *r, const char *name, log_keys_fn each, void *arg)
+{
+    struct cipher_key key = { 0 }, before = { 0 };
+    char error[PACK_ERROR_BYTES];
+    struct byte_source source;
+    int e = 0;
+
+    if (r->head.version != ORPHAN_VERSION_ENCRYPTED)
+        return each(arg, &key, name, r->head.last);
+    while (e == 0 && r->offset - LOG_ALIGN < r->head.bytes) {
+        e = load_pack(r, &source) ?: pack_read_key(&source, &key, error);
+        if (e == 0 && strcmp(key.id, before.id) != 0)
+            e = each(arg, &key, name, r->head.last);
+        before = key;
+    }
+    return e;
+}
+
+int orphan_keys_each(const char *dir, log_keys_fn each, void *arg)
+{
+    struct orphan_file *file = calloc(ORPHANS_MAX, sizeof *file);
+    const int n = file != NULL ? orphan_list(dir, file, ORPHANS_MAX) : -ENOMEM;
+    int e = n < 0 ? n : 0;
+
+    for (int i = 0; e == 0 && i < n; i++) {
+        struct orphan_reader *r = NULL;
+
+        e = orphan_reader_open(&r, dir, file[i].name) ?: tell_keys(r, file[i].name, each, arg);
+        e = e == -EILSEQ || e == -ENOENT ? 0 : e;
+        orphan_reader_close(r);
+    }
+    free(file);
+    return e;
 }
 
 int orphan_mark_reconciled(const char *dir, const char *name)

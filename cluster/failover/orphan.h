@@ -15,22 +15,26 @@
  *
  * In version 1, the records are the bytes of the node's segments. A node that has packs writes
  * version 2, because its disk may have no room for the records unpacked. Each pack (pack/pack.h)
- * has about 4 MiB of records as one segment, and is not encrypted. The chain goes from head.before
- * to head.after. A file has its name only when all of it is durable.
+ * has about 4 MiB of records as one segment. Version 3 is version 2 with encrypted packs, which a
+ * node with keys writes once the cluster's upgrade is finished. The chain goes from head.before to
+ * head.after. A file has its name only when all of it is durable.
  *
  * Thread: a struct is its owner's. Memory: LOG_RECORD_BYTES_MAX when it is read, or one pack and
- * its unpacker. Errors: negative errno; -EILSEQ: the file is damaged.
+ * its unpacker. Errors: negative errno; -EILSEQ: the file is damaged; -ENOKEY: its key is missing
+ * or wrong, and tiers_strerror() says which. The keys are those of tiers_set_access().
  */
 #ifndef SLUICE_CLUSTER_ORPHAN_H
 #define SLUICE_CLUSTER_ORPHAN_H
 
 #include "cluster/log/log.h"
+#include "cluster/log/log_keys.h"
 
-#define ORPHAN_MAGIC          0x4e524f53u /* "SORN" */
-#define ORPHAN_VERSION        1u
-#define ORPHAN_VERSION_PACKED 2u
-#define ORPHAN_NAME_BYTES     96u
-#define ORPHANS_MAX           256u /* files that are listed */
+#define ORPHAN_MAGIC             0x4e524f53u /* "SORN" */
+#define ORPHAN_VERSION           1u
+#define ORPHAN_VERSION_PACKED    2u
+#define ORPHAN_VERSION_ENCRYPTED 3u
+#define ORPHAN_NAME_BYTES        96u
+#define ORPHANS_MAX              256u /* files that are listed */
 
 struct orphan_head {
     uint32_t magic, version;
@@ -63,6 +67,9 @@ struct orphan_file {
  * more, those that are not reconciled before the others; or a negative errno; a directory that is
  * not there has none. */
 int orphan_list(const char *dir, struct orphan_file *ret, int max);
+
+/* As log_keys_each(), for the files under dir. A file is told once for each of its keys. */
+int orphan_keys_each(const char *dir, log_keys_fn each, void *arg);
 
 /* Reads a file from its beginning; every record is checked, and the last digest at the end. dir:
  * the data directory, or NULL: name is a path. */

@@ -28,6 +28,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cluster/log/block_lean.h"
+#include "cluster/log/tiers.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
 #include "proto/event.pb.h"
@@ -477,7 +478,9 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
                    c->config.node, r->report.files, r->report.accepted, r->report.duplicates,
                    r->report.conflicts);
     if (r->ended && is_idle(r) && r->broken < 0)
-        return end(c, r->broken, "node %u: %s is damaged", c->config.node, r->file[r->at].name);
+        return end(c, r->broken, "node %u: %s %s%s", c->config.node, r->file[r->at].name,
+                   r->broken == -ENOKEY ? "needs its key: " : "is damaged",
+                   r->broken == -ENOKEY ? tiers_error() : "");
     /* Where the other region was not there for one file, it is not waited for again. */
     if (r->ended && is_idle(r) && !is_safe(c) && r->report.kept == 0 &&
         now_ns < r->progress_ns + PATIENCE_NS)

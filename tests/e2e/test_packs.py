@@ -193,6 +193,43 @@ def test_cut_packs():
     expect(b"damaged" in cluster[1].cli("log", "show", copy, code=1).stderr, "a damaged file is noticed")
 
 
+def test_encrypted_orphans():
+    """a node with keys that starts after a failover encrypts what it sets aside, and the commands read it with them"""
+    keys = os.path.join(WORK, "orphan-keys")
+    with open(os.open(keys, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as f:
+        f.write("one %s\n" % os.urandom(32).hex())
+    cluster = Cluster("secret", 6, tls=False, second_region=4, encryption__keys_file=keys)
+    one, two = ([cluster[n] for n in numbers] for numbers in ((1, 2, 3), (4, 5, 6)))
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    cluster.together()
+    for node in two:
+        node.kill()
+    send_singly(cluster.leader(), "secret", 1100)  # more than one pack of the file has
+    cluster.together()
+    for node in one:
+        node.kill()
+    for node in two:
+        node.start()
+    cluster[4].insist("cluster", "failover", "--to", "2", "--yes")
+    for node in one:
+        node.launch()
+    cluster[4].cli("cluster", "rejoin")
+    orphan, = glob.glob(os.path.join(cluster[1].data, "orphans", "orphan-*"))
+    refused = cluster[1].cli("log", "show", orphan, code=4)
+    expect(not refused.stdout and b"the key 'one'" in refused.stderr and b"--config" in refused.stderr, refused)
+    shown = cluster[1].cli("log", "show", orphan, "--config", cluster[1].config).stdout
+    expect_equal(shown.count(b"secret"), 1100, "events in the file")
+    expect_equal(cluster[4].json("cluster", "reconcile")["accepted"], 1100, "reconciled")
+    cluster.stop()
+    alone = os.path.join(WORK, "only-orphans")
+    shutil.copytree(os.path.join(cluster[1].data, "orphans"), os.path.join(alone, "orphans"))
+    os.mkdir(os.path.join(alone, "log"))
+    expect_equal([(k["id"], k["files"], k["given"]) for k in cluster[1].json("log", "keys", alone)["keys"]],
+                 [("one", 1, False)], "the keys that the orphans need")
+
+
 def test_cut_stubs():
     """a failover that gives up nodes cuts archived records, and neither a node nor the bucket answers with them"""
     bucket = os.path.join(WORK, "given-up-bucket")

@@ -12,6 +12,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/log_dir.h"
 #include "cli/print/columns.h"
+#include "cluster/failover/orphan.h"
 
 struct keys {
     const struct archive_access *access;
@@ -68,12 +69,16 @@ static int count_bucket(struct keys *k, const char *name)
 
 static int count_directory(struct keys *k, const char *dir)
 {
-    char log[PATH_MAX];
+    char log[PATH_MAX], data[PATH_MAX + 4];
     bool in_data;
     const int rc = log_dir_path(dir, log, &in_data);
-    const int e = rc == CLI_OK ? log_keys_each(log, count, k) : 0;
+    int e;
 
-    return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", log, strerror(-e)) : rc;
+    if (rc != CLI_OK)
+        return rc;
+    snprintf(data, sizeof data, "%s/..", log);
+    e = log_keys_each(log, count, k) ?: orphan_keys_each(in_data ? dir : data, count, k);
+    return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", dir, strerror(-e)) : CLI_OK;
 }
 
 static int print_json(const struct keys *k)

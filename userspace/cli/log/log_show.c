@@ -9,6 +9,7 @@
 #include "cli/common/cli.h"
 #include "cli/print/print_event.h"
 #include "cluster/failover/orphan.h"
+#include "cluster/log/tiers.h"
 #include "store/event_out.h"
 
 static int print_one(const struct event_out *e, bool json)
@@ -59,5 +60,8 @@ int log_show(const char *path, bool json)
     orphan_reader_close(r);
     if (e == -EILSEQ || e == -EBADMSG)
         return cli_error(CLI_NEGATIVE, "%s: it is damaged behind what was printed", path);
+    if (e == -ENOKEY)
+        return cli_error(CLI_REFUSED, "%s: %s: give --config FILE, or set $SLUICE_KEYS_FILE", path,
+                         tiers_error());
     return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", path, strerror(-e)) : cli_finish(CLI_OK);
 }

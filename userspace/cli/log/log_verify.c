@@ -181,7 +181,7 @@ int log_main(int argc, char **argv)
     if (c == &commands[PRUNE])
         return prune_run(&o, &prune);
     if (c == &commands[SHOW])
-        return log_show(o.words.arg[0], o.json);
+        return log_dir_access(o.config, NULL, NULL) ?: log_show(o.words.arg[0], o.json);
     if (c == &commands[KEYS])
         return log_keys(o.words.arg[0], &o);
     if (c == &commands[AUDIT])
