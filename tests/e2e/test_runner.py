@@ -26,6 +26,10 @@ FILES = {
           late: () => { setImmediate(() => { throw new SyntaxError('late'); }); },
           rejects: () => { Promise.reject(new Error('lost')); },
           circle: async (event) => { event.self = event; return event; },
+          halves: async () => { throw new RangeError('\\u{1f600}'.slice(0, 1)); },
+          foreign: async () => { throw require('vm').runInNewContext('new URIError("far")'); },
+          alike: async () => { throw { name: 'Alike', message: 'm', stack: 's' }; },
+          empty: () => Promise.reject(),
           large: async () => 'x'.repeat(7 << 20),
           exits: () => process.exit(3),
           spins: () => { for (;;); },
@@ -37,6 +41,15 @@ FILES = {
         export const handler = async (event, context) =>
           [ready, context.functionName, context.clientContext.custom.key, context.getRemainingTimeInMillis() > 0];
     """,
+    "typescript.js": """
+        Object.defineProperty(exports, '__esModule', { value: true });
+        exports.default = async () => 'default';
+    """,
+    "folder/index.js": "exports.handler = async () => 'folder';",
+    "typed/package.json": '{"type": "module"}',
+    "typed/index.js": "await null; export default async () => 'typed';",
+    "unsettled.cjs": "exports.handler = async () => new Promise(() => {});",
+    "misspelt.js": "exports.handler = (;",
     "token": "open-sesame\n",
 }
 MODULES = {
@@ -55,6 +68,18 @@ def handler(event, context):
         return [context.function_name, context.client_context.custom["key"], decimal.Decimal("2.5"), event["n"]]
     return {1, 2}
 """,
+    "values": """
+import collections, decimal, enum, logging
+logging.getLogger().handlers[0].setFormatter(logging.Formatter("%(aws_request_id)s"))
+Quote = collections.namedtuple("Quote", "bid ask")
+Side = enum.IntEnum("Side", "BUY")
+D = decimal.Decimal
+def handler(event, context):
+    context.log(context.tenant_id)
+    logging.getLogger().handlers[0].handle(record := logging.makeLogRecord({}))
+    assert record.aws_request_id == context.aws_request_id
+    return eval(event)
+""",
     "app/relative": "from .main import handler\n",
     "broken": "import missing_library\n",
 }
@@ -63,7 +88,8 @@ def handler(event, context):
 @pytest.fixture(scope="module", autouse=True)
 def shared():
     global port
-    os.mkdir(os.path.join(WORK, "app"))
+    for folder in "app", "folder", "typed":
+        os.mkdir(os.path.join(WORK, folder))
     for name, text in [*FILES.items(), *((name + ".py", text) for name, text in MODULES.items())]:
         with open(os.path.join(WORK, name), "w", encoding="utf-8") as f:
             f.write(text)
@@ -101,10 +127,37 @@ def test_every_kind_of_handler_answers_on_one_connection():
     ("js", "throws", "RangeError"), ("js", "refuses", "TypeError"), ("js", "late", "SyntaxError"),
     ("js", "rejects", "Runtime.UnhandledPromiseRejection"), ("js", "circle", "Runtime.MarshalError"),
     ("js", "large", "Function.ResponseSizeTooLarge"), ("js", "exits", "Runtime.ExitError"),
+    ("js", "halves", "RangeError"), ("js", "foreign", "URIError"), ("js", "alike", "Alike"), ("js", "empty", "string"),
     ("py", "throws", "KeyError"), ("py", "set", "Runtime.MarshalError")])
 def test_a_failure_has_its_name_and_harms_no_later_call(name, way, error):
     expect_equal(invoke(name, {"way": way})[0], error, "the error")
     expect_equal(invoke(name, {"way": "async" if name == "js" else "context", "n": 1})[0], 200, "the next call")
+
+
+def test_results_are_written_as_by_the_runtime_of_lambda():
+    cases = {'[D("98765432.123456789"), D("1.10"), D("1E+30"), D("-NaN")]': b"[98765432.123456789, 1.10, 1E+30, NaN]",
+             '{"q": [Quote(D(10), (1, 2))]}': b'{"q": [{"bid": 10, "ask": [1, 2]}]}',
+             '{b"k": b"YWJj", 2: Side.BUY, None: 0.1, True: 1e999}':
+             b'{"k": "YWJj", "2": 1, "null": 0.1, "true": Infinity}',
+             'b"a\\nb\\xff"': b"a\nb\xff"}
+    with runner(f"py={WORK}/values.handler") as other:
+        connection = http.client.HTTPConnection("127.0.0.1", other, timeout=WAIT_S)
+        for source, wanted in cases.items():
+            connection.request("POST", "/2015-03-31/functions/py/invocations", json.dumps(source))
+            expect_equal(connection.getresponse().read(), wanted, source)
+        for source in '[b"\\xff"]', "{(1, 2): 3}", "(a := [], a.append(a))":
+            error, body = invoke("py", json.dumps(source), connection)
+            expect(error == "Runtime.MarshalError" and body["requestId"] and "Unable" in body["errorMessage"], body)
+
+
+def test_modules_are_loaded_as_by_the_runtime_of_lambda():
+    handlers = {"default": "typescript.default", "folder": "folder.handler", "typed": "typed/index.default",
+                "never": "unsettled.handler"}
+    with runner(*(f"{name}={WORK}//{handler}" for name, handler in handlers.items())) as other:
+        connection = http.client.HTTPConnection("127.0.0.1", other, timeout=WAIT_S)
+        for name in "default", "folder", "typed":
+            expect_equal(invoke(name, {}, connection), (200, name), name)
+        expect_equal(invoke("never", {}, connection)[0], "Runtime.NodeJsExit", "a promise that is never settled")
 
 
 def test_calls_overlap_in_processes_of_their_own():
@@ -174,6 +227,7 @@ def test_a_token_is_checked_and_a_busy_loop_is_killed():
 
 @pytest.mark.parametrize("arguments, code, words", [
     (["f=broken.handler"], 1, "No module named 'missing_library'"), (["f=common.other"], 1, "exports no function"),
+    (["f=values.other"], 1, "Runtime.HandlerNotFound"), (["f=misspelt.handler"], 1, "Runtime.UserCodeSyntaxError"),
     (["f=absent.handler"], 2, "has no absent.js"), (["--listen", "0.0.0.0:0", "f=broken.f"], 2, "--token-file is")])
 def test_it_does_not_start_with_a_mistake(arguments, code, words):
     done = subprocess.run([RUNNER, "--listen", "127.0.0.1:0", *arguments], cwd=WORK, capture_output=True, text=True,

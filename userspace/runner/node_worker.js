@@ -6,18 +6,26 @@
 const net = require('net');
 const readline = require('readline');
 const url = require('url');
+const util = require('util');
 
 const [file, exported, descriptor] = process.argv.slice(2);
 const runner = new net.Socket({ fd: Number(descriptor) });
 let finishCurrent = null; // of the call that is under way
 
+// Libraries and other realms make errors that are no instances of Error.
+function isError(value) {
+  return util.types.isNativeError(value) || value instanceof Error ||
+    ['name', 'message', 'stack'].every((member) => value?.[member] && typeof value[member] === 'string');
+}
+
 function errorJson(error, type) {
-  const isError = error instanceof Error;
-  return JSON.stringify({
-    errorType: type || (isError ? error.name : typeof error),
-    errorMessage: isError ? error.message : String(error),
-    trace: isError && typeof error.stack === 'string' ? error.stack.split('\n') : [],
-  });
+  try {
+    return JSON.stringify(isError(error)
+      ? { errorType: type || error.name, errorMessage: error.message, trace: error.stack?.split('\n') ?? [] }
+      : { errorType: type || typeof error, errorMessage: error.toString(), trace: [] });
+  } catch {
+    return JSON.stringify({ errorType: type || 'handled', errorMessage: 'the error cannot be read' });
+  }
 }
 
 function resultLine(result) {
@@ -48,7 +56,7 @@ function contextOf(call, callback) {
     getRemainingTimeInMillis: () => Math.max(0, call.deadlineMs - Date.now()),
     done: callback,
     succeed: (result) => callback(null, result),
-    fail: (error) => callback(error || 'handled'),
+    fail: (error) => callback(error ?? 'handled'),
   };
 }
 
@@ -69,7 +77,7 @@ function invoke(handler, call) {
   try {
     const result = handler(JSON.parse(call.event), contextOf(call, callback), callback);
     if (result && typeof result.then === 'function') {
-      result.then(succeed, fail);
+      result.then(succeed, (error) => fail(error ?? 'handled'));
     } else if (handler.length < 3 && isData(result)) {
       succeed(result);
     }
@@ -87,21 +95,50 @@ function giveUp(error, type) {
   finishCurrent('X' + errorJson(error, type));
 }
 
+// import() would show a CommonJS module's exports as its `default`, in place of exports.default.
+async function moduleOf() {
+  try {
+    if (!file.endsWith('.mjs')) {
+      return require(file);
+    }
+  } catch (error) {
+    if (!['ERR_REQUIRE_ESM', 'ERR_REQUIRE_ASYNC_MODULE'].includes(error?.code)) {
+      throw error;
+    }
+  }
+  return import(url.pathToFileURL(require.resolve(file)).href);
+}
+
 async function load() {
-  const loaded = await import(url.pathToFileURL(file).href);
+  const loaded = await moduleOf();
   const find = (root) => exported.split('.').reduce((object, name) => object && object[name], root);
-  const handler = find(loaded) || find(loaded.default);
-  if (typeof handler !== 'function') {
-    throw new Error(`${file} exports no function ${exported}`);
+  const handler = [loaded, loaded?.default, { default: loaded }].map(find).find((found) => typeof found === 'function');
+  if (handler === undefined) {
+    throw Object.assign(new Error(`${file} exports no function ${exported}`), { name: 'Runtime.HandlerNotFound' });
   }
   return handler;
 }
 
+function loadErrorType(error) {
+  if (error instanceof SyntaxError) {
+    return 'Runtime.UserCodeSyntaxError';
+  }
+  return error?.code === 'MODULE_NOT_FOUND' ? 'Runtime.ImportModuleError' : undefined;
+}
+
+// The handler has nothing left to wait for, and has not answered.
+function unansweredLine(handler) {
+  return handler.constructor?.name === 'AsyncFunction'
+    ? 'E' + errorJson("the handler's promise was never settled", 'Runtime.NodeJsExit') : 'Rnull';
+}
+
 runner.on('close', () => process.exit(0));
 load().then((handler) => {
-  process.on('beforeExit', () => finishCurrent && finishCurrent('Rnull'));
+  process.on('beforeExit', () => finishCurrent && finishCurrent(unansweredLine(handler)));
   process.on('uncaughtException', (error) => giveUp(error));
-  process.on('unhandledRejection', (error) => giveUp(error, 'Runtime.UnhandledPromiseRejection'));
+  process.on('unhandledRejection', (reason) => {
+    giveUp(Object.assign(new Error(reason), { reason }), 'Runtime.UnhandledPromiseRejection');
+  });
   readline.createInterface({ input: runner }).on('line', (line) => invoke(handler, JSON.parse(line)));
   runner.write('R\n');
-}, (error) => runner.write('E' + errorJson(error, 'Runtime.ImportModuleError') + '\n'));
+}, (error) => runner.write('E' + errorJson(error, loadErrorType(error)) + '\n'));

@@ -48,7 +48,8 @@ class Refusal(Exception):
 
 class Worker:
     """A process with a loaded handler. It gets a line of JSON for each call. It answers each, and its start, with a
-    line that has R and the result, or E and the error. X is like E, but the process must not be used again."""
+    line that has R and the result, or E and the error. X is like E, but the process must not be used again. B is
+    like R, but the result is in base64."""
 
     def __init__(self, process: asyncio.subprocess.Process, reader: asyncio.StreamReader, writer: asyncio.StreamWriter):
         self.process, self.reader, self.writer = process, reader, writer
@@ -59,7 +60,10 @@ class Worker:
                 line = await self.reader.readuntil(b"\n")
             if line.startswith(b"X"):
                 self.stop()
-            return Result(line[1:-1], not line.startswith(b"R"))
+            body = base64.b64decode(line[1:]) if line.startswith(b"B") else line[1:-1]
+            if len(body) > BODY_BYTES_MAX:
+                raise asyncio.LimitOverrunError("", len(body))
+            return Result(body, not line.startswith((b"R", b"B")))
         except TimeoutError:
             result = failure("Sandbox.Timedout", f"Task timed out after {timeout_s:.2f} seconds")
         except asyncio.LimitOverrunError:
@@ -105,6 +109,10 @@ class Function:
         path = os.path.join(self.root, *module.split("."))
         if os.path.isfile(path + ".py") or os.path.isfile(os.path.join(path, "__init__.py")):
             return [sys.executable, "-u", "-B", os.path.join(HERE, "python_worker.py"), module, attribute]
+        # As on Lambda, a module may also have no ending, be a folder, or be an installed package.
+        for path in (os.path.join(self.root, script), os.path.join(self.root, "node_modules", script)):
+            if any(os.path.isfile(path + rest) for rest in ("", "/index.js", "/package.json")):
+                return ["node", os.path.join(HERE, "node_worker.js"), path, export]
         raise ValueError(f"{self.name}: {self.root} has no {script}.js, .mjs, .cjs or .py")
 
     async def add_worker(self) -> Result:
@@ -119,7 +127,7 @@ class Function:
         except OSError as error:
             ours.close()
             return failure("Runtime.InvalidEntrypoint", f"{self.command[0]} cannot be started: {error.strerror}")
-        worker = Worker(process, *await asyncio.open_connection(sock=ours, limit=BODY_BYTES_MAX + 1))
+        worker = Worker(process, *await asyncio.open_connection(sock=ours, limit=BODY_BYTES_MAX * 4 // 3 + 8))
         self.workers.add(worker)
         loaded = await worker.answer(LOAD_S)
         if loaded.failed:
