@@ -30,6 +30,38 @@ def test_check_lists_the_functions_or_names_the_place():
     expect(':2:27: state "A": Output is not supported: it belongs to JSONata' in said, said)
 
 
+def machine(*states, **more):
+    """States that follow each other, and are called S0, S1 and so on."""
+    named = {f"S{n}": state | ({} if state["Type"] == "Choice" else {"Next": f"S{n + 1}"})
+             for n, state in enumerate(states)}
+    return {"StartAt": "S0", "States": named | {f"S{len(states)}": {"Type": "Succeed"}}, **more}
+
+
+def wait(seconds):
+    return {"Type": "Wait", "Seconds": seconds}
+
+
+def beside(*seconds):
+    return {"Type": "Parallel", "Branches": [{"StartAt": f"B{n}", "States": {f"B{n}": wait(n) | {"End": True}}}
+                                             for n in seconds]}
+
+
+@pytest.mark.parametrize("definition, verdict", [
+    (machine(wait(299)), "good"), (machine(wait(300)), "S0"), (machine(wait(600), TimeoutSeconds=3600), "S0"),
+    (machine(wait(20), TimeoutSeconds=10), "S0"), (machine(wait(200), wait(200)), "S1"),
+    (machine(beside(200, 201)), "good"), (machine(beside(1, 200), wait(200)), "S1"), (machine(beside(1, 400)), "B400"),
+    (machine({"Type": "Choice", "Choices": [{"Variable": "$.a", "IsPresent": True, "Next": "S2"}], "Default": "S1"},
+             wait(600)), "warning"),
+    (machine({"Type": "Wait", "Timestamp": "2080-01-01T00:00:00Z"}), "warning"),
+    (machine({"Type": "Wait", "Timestamp": "2020-01-01T00:00:00Z"}), "good")])
+def test_check_knows_which_waits_cannot_end_in_time(definition, verdict):
+    text = json.dumps(definition)
+    said = flow("check", "-", text=text, code=0 if verdict in ("good", "warning") else 2)
+    expect(said.endswith(": good\n") if verdict == "good" else verdict in said and "States.Timeout" in said, said)
+    run = flow("test", "-", "--event", "event.json", text=text, code=0 if verdict == "good" else 1)
+    expect_equal("States.Timeout" in run, verdict != "good", "the end of an execution")
+
+
 def test_a_mock_file_answers_and_waits_are_skipped():
     run = flow(*TEST, "event.json", "--mock", "mocks.json", "--case", "market#TableDown", "--json")
     expect_equal([(step["atMs"], step["attempt"]) for step in run["steps"]

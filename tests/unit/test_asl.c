@@ -50,6 +50,10 @@ static char *unquoted(const char *text)
 static void on_call(void *context, struct asl_call *call)
 {
     static const char thrown[] = "{\"errorType\":\"Oops\",\"errorMessage\":\"no\"}";
+    static const char odd[] =
+        "{\"errorMessage\":\"\\ud83d \xff \\\"errorType\\\":\\\"No\\\"\",\"a\":"
+        "{\"errorType\":\"No\"},\"a\":NaN,\"errorType\":\"Oops\",\"trace\":[\"cu";
+    static const char half[] = "\"\\ud83d \\ud83d\\ude00 \\ude00 \\\\ud83d\"";
     char name[65];
 
     snprintf(name, sizeof name, "%.*s", (int)call->function.bytes, call->function.at);
@@ -59,6 +63,10 @@ static void on_call(void *context, struct asl_call *call)
         seen.open_max += ++seen.open > seen.open_max;
     else if (strcmp(name, "throw") == 0 || (strcmp(name, "flaky") == 0 && call->attempt < 3))
         asl_call_throw(call, thrown, sizeof thrown - 1);
+    else if (strcmp(name, "stammer") == 0)
+        asl_call_throw(call, odd, sizeof odd - 1);
+    else if (strcmp(name, "half") == 0)
+        asl_call_return(call, half, sizeof half - 1);
     else if (strcmp(name, "crash") == 0)
         asl_call_throw(call, "\xff", 1);
     else if (strcmp(name, "turns") == 0)
@@ -175,6 +183,10 @@ static void paths_select_one_value_or_a_list(void **state)
         { "$.l[0]['n','p','q']", "{`n`:`x`,`p`:1}" },
         { "$..p", "[1,2.50,2]" },
         { "$.l[?(@.p == 2.5)].n", "[`y`]" },
+        { "$.l[?(@.p == '+.25e1')].n", "[`y`]" },
+        { "$.l[?(@.p != '1')].n", "[`y`,`z`]" },
+        { "$.l[?(@.p in ['1', '2.5x', '.', '', '2e'])].n", "[`x`]" },
+        { "$.l[?('2.50' == @.p || '1.0' == @.p || @.p < '9')].n", "[`y`]" },
         { "$.l[?(@.p)].n", "[`x`,`y`]" },
         { "$.l[?(!@.p)].n", "[`z`]" },
         { "$.l[?(@.p<$.o.p || (@.n >= 'y' && @.p != 2.5))].n", "[`x`,`z`]" },
@@ -312,6 +324,9 @@ static void a_choice_compares_values_of_its_operators_type(void **state)
 
 /* --- tasks and errors ------------------------------------------------------------------------- */
 
+#define ECHO                                                                                       \
+    ONE(INVOKE ",`Parameters`:{`FunctionName`:`echo`,`Payload.$`:`$`},`OutputPath`:`$.Payload`")
+
 static void results_and_errors_have_the_shapes_of_aws(void **state)
 {
     check(ONE(INVOKE ",`Parameters`:{`FunctionName.$`:`$.f`,`Payload.$`:`$.p`},`ResultSelector`:"
@@ -321,6 +336,14 @@ static void results_and_errors_have_the_shapes_of_aws(void **state)
                      "`OutputPath`:`$['Payload','StatusCode']`"),
           "1", "{`Payload`:``,`StatusCode`:202}");
     check(ONE(INVOKE ",`Parameters`:{`FunctionName.$`:`$`}"), "`../x`", "!cannot be `../x`");
+    check(ECHO, "`{\\`a\\`: [1.50]}`", "{`a`:[1.50]}");
+    check(ECHO, "`17`", "17");
+    check(ECHO, "`{no JSON`", "`{no JSON`");
+    check(ECHO, "``", "``");
+    check(ECHO, "null", "{}");
+    check(ONE(ARN("echo")), "`17`", "`17`");
+    check(CAUGHT(ARN("stammer"), "`Oops`"), "1", "{`caught`:`Oops`}");
+    check(ONE(ARN("half")), "1", "`\ufffd \U0001f600 \ufffd \\\\ud83d`");
     check(ONE(ARN("silent")), "1", "null");
     check(ONE(ARN("throw")), "1", "!Oops: {`errorType`:`Oops`,`errorMessage`:`no`}");
     check(ONE(ARN("crash")), "1", "!Lambda.Unknown");

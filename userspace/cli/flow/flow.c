@@ -84,11 +84,27 @@ static int refuse(const struct text_file *t, const struct text_fault *f)
 
 static int check(struct trial *t)
 {
-    json_t *tasks = t->o->common.json ? json_array() : NULL;
+    const struct asl_late_wait late =
+        asl_machine_late_wait(t->machine, FLOW_TIMEOUT_S, clock_unix_ns());
     const struct asl_task *task;
+    struct text_fault f;
+    json_t *tasks;
 
+    if (late.state != NULL) {
+        text_fault(&f, t->definition.data, late.at,
+                   "%sstate \"%s\": the wait ends after %jd seconds at the earliest, but an "
+                   "execution must end within %jd, so %s with States.Timeout",
+                   late.is_fatal ? "" : "warning: ", late.state, (intmax_t)late.end_s,
+                   (intmax_t)late.limit_s,
+                   late.is_fatal ? "none can succeed, and one that waits fails"
+                                 : "one that waits there fails");
+        (void)refuse(&t->definition, &f);
+        if (late.is_fatal)
+            return CLI_USAGE;
+    }
+    tasks = t->o->common.json ? json_array() : NULL;
     if (tasks == NULL)
-        printf("%s: good\n", t->definition.name);
+        printf("%s: good%s\n", t->definition.name, late.state != NULL ? ", with a warning" : "");
     for (size_t i = 0; (task = asl_machine_task(t->machine, i)) != NULL; i++) {
         const char *name = calls_task_name(task) ?: "a function whose name it computes";
 
@@ -103,7 +119,9 @@ static int check(struct trial *t)
         puts(task->kind == ASL_OTHER ? ", which the rule must map to a target" : "");
     }
     return tasks != NULL
-               ? cli_print_json(json_pack("{s:b, s:o}", "good", 1, "tasks", tasks), CLI_OK)
+               ? cli_print_json(json_pack("{s:b, s:o, s:s*}", "good", 1, "tasks", tasks, "warning",
+                                          late.state != NULL ? f.sentence : NULL),
+                                CLI_OK)
                : cli_finish(CLI_OK);
 }
 

@@ -9,29 +9,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/json/json_tree.h"
-
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
-/* Copies the errorType of a body like those of Lambda's runtimes, if it has one. */
 static bool read_error_type(const struct function_reply *r, char ret[FUNCTION_ERROR_BYTES])
 {
-    struct text_fault fault;
-    struct json_tree t;
-    bool found = false;
-
-    if (json_tree_read(&t, r->body, r->bytes, &fault) == 0 &&
-        t.node[1].value.kind == VALUE_OBJECT) {
-        JSON_EACH (n, &t, &t.node[1]) {
-            if (n->value.kind != VALUE_TEXT || n->value.bytes == 0 ||
-                strcmp(n->name, "errorType") != 0)
-                continue;
-            snprintf(ret, FUNCTION_ERROR_BYTES, "%s", n->value.text);
-            found = true;
-        }
-    }
-    json_tree_fini(&t);
-    return found;
+    return asl_error_type((struct asl_text){ r->body ?: "", r->bytes }, ret, FUNCTION_ERROR_BYTES);
 }
 
 /* The header is like "ResourceNotFoundException:http://...", or "namespace#Name". */

@@ -65,6 +65,19 @@ void asl_machine_free(struct asl_machine *m);
 /* The Task states, from 0 on. NULL after the last one. */
 const struct asl_task *asl_machine_task(const struct asl_machine *m, size_t i);
 
+/* A Wait state that cannot end within the time of an execution. */
+struct asl_late_wait {
+    const char *state; /* NULL: there is none */
+    uint32_t at;       /* where it stands in the definition, for text_fault() */
+    int64_t end_s;     /* the earliest end, after the execution's beginning */
+    int64_t limit_s;
+    bool is_fatal; /* because of such states, no execution can ever succeed */
+};
+
+/* Finds the first one. limit_s and now_ns are as timeout_ns and now_ns of struct asl_start. */
+struct asl_late_wait asl_machine_late_wait(const struct asl_machine *m, int64_t limit_s,
+                                           uint64_t now_ns);
+
 /* --- what an execution tells its host --------------------------------------------------------- */
 
 /* One attempt of a task. The pointer is valid until the call is answered or cancelled. The texts
@@ -167,6 +180,9 @@ void asl_call_result(struct asl_call *call, const char *json, size_t bytes);
 /* The body of an answer with X-Amz-Function-Error. Its errorType is the error, or else
  * Lambda.Unknown, and the body is the cause. */
 void asl_call_throw(struct asl_call *call, const char *body, size_t bytes);
+/* Copies the errorType of such a body, as far as it fits. It is found whatever is wrong with the
+ * other members, which have the function's own words. False: there is none. */
+bool asl_error_type(struct asl_text body, char *ret, size_t ret_bytes);
 /* Any other failure, such as Lambda.ServiceException or States.Timeout. error is terminated. The
  * cause may be any bytes, and is cut at 32 KiB. */
 void asl_call_fail(struct asl_call *call, const char *error, const char *cause, size_t cause_bytes);

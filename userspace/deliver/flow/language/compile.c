@@ -336,6 +336,7 @@ static void state_read(struct compiler *c, const struct json_node *node, struct 
     struct asl_reader *r = &c->r;
 
     r->state = s->name;
+    s->at = node->at;
     if (!type_read(r, node, s))
         return;
     s->ends = s->type == ASL_SUCCEED || s->type == ASL_FAIL;

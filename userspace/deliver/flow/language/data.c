@@ -4,6 +4,7 @@
 #include "deliver/flow/language/data.h"
 
 #include <assert.h>
+#include <ctype.h>
 
 #include "base/json/json_text.h"
 #include "base/time/date.h"
@@ -89,7 +90,7 @@ void asl_node_put(struct buffer *out, const struct json_tree *t, const struct js
     }
 }
 
-int asl_data_read(struct buffer *out, struct asl_text json, struct text_fault *fault)
+static int strict_read(struct buffer *out, struct asl_text json, struct text_fault *fault)
 {
     struct json_tree tree;
     int rc = json_tree_read(&tree, json.at, json.bytes, fault);
@@ -98,6 +99,42 @@ int asl_data_read(struct buffer *out, struct asl_text json, struct text_fault *f
         asl_node_put(out, &tree, &tree.node[1]);
     json_tree_fini(&tree);
     return out->failed ? -ENOMEM : rc;
+}
+
+/* 'h' for the escape of a pair's first half, 'l' for that of its second half, or 0. */
+static char half_at(const char *at, const char *end)
+{
+    if (end - at < 6 || at[0] != '\\' || at[1] != 'u' || (at[2] | 0x20) != 'd' ||
+        !isxdigit((unsigned char)at[4]) || !isxdigit((unsigned char)at[5]))
+        return 0;
+    return memchr("89abAB", at[3], 6) != NULL ? 'h' : memchr("cdefCDEF", at[3], 8) ? 'l' : 0;
+}
+
+int asl_data_read(struct buffer *out, struct asl_text json, struct text_fault *fault)
+{
+    struct buffer copy = { 0 };
+    int rc = strict_read(out, json, fault);
+    bool is_mended = false;
+
+    if (rc != -EINVAL || json.bytes > JSON_TREE_BYTES_MAX)
+        return rc;
+    asl_put(&copy, json);
+    for (size_t i = 0; i < copy.bytes; i++) {
+        char *const at = copy.at + i, *const end = copy.at + copy.bytes;
+        const char half = half_at(at, end);
+
+        if (half == 'h' && half_at(at + 6, end) == 'l') {
+            i += 11;
+        } else if (half != 0) {
+            memcpy(at + 2, (const char[]){ 'f', 'f', 'f', 'd' }, 4);
+            is_mended = true;
+        } else {
+            i += *at == '\\';
+        }
+    }
+    rc = copy.failed ? -ENOMEM : is_mended ? strict_read(out, asl_text_in(&copy), fault) : rc;
+    buffer_fini(&copy);
+    return rc;
 }
 
 /* --- finding ---------------------------------------------------------------------------------- */

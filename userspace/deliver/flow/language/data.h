@@ -42,7 +42,8 @@ static inline void asl_put(struct buffer *out, struct asl_text t)
     buffer_put(out, t.at, t.bytes);
 }
 
-/* These append. The first one returns 0, -EINVAL or -ENOMEM. */
+/* These append. The first one returns 0, -EINVAL or -ENOMEM. It reads half a surrogate pair, which
+ * JavaScript writes for an emoji that was cut in two, as U+FFFD. */
 int asl_data_read(struct buffer *out, struct asl_text json, struct text_fault *fault);
 void asl_node_put(struct buffer *out, const struct json_tree *t, const struct json_node *node);
 /* Bytes that are not UTF-8 become U+FFFD. */

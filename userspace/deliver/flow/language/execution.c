@@ -222,5 +222,8 @@ void asl_call_result(struct asl_call *call, const char *json, size_t bytes)
 
 void asl_call_throw(struct asl_call *call, const char *body, size_t bytes)
 {
-    answer(call, PHASE_THROWN, body, bytes, ASL_DATA_BYTES_MAX);
+    char type[ASL_ERROR_BYTES_MAX];
+    const bool has_type = asl_error_type((struct asl_text){ body ?: "", bytes }, type, sizeof type);
+
+    asl_call_fail(call, has_type ? type : "Lambda.Unknown", body, bytes);
 }

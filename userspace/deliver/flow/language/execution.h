@@ -31,7 +31,6 @@ enum asl_phase {
     PHASE_CALLING, /* a step in this phase means that the call's time is over */
     PHASE_RETURNED,
     PHASE_RESULT,
-    PHASE_THROWN,
     PHASE_FAILED,
     PHASE_FORKED, /* it starts more branches, or joins them */
 };

@@ -7,6 +7,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/utf8.h"
+
 #define NAME_BYTES_MAX      64u
 #define QUALIFIER_BYTES_MAX 128u
 
@@ -112,7 +114,24 @@ static struct asl_text inside(struct asl_text v)
     return asl_kind(v) == VALUE_TEXT ? (struct asl_text){ v.at + 1, v.bytes - 2 } : ASL_TEXT("");
 }
 
-bool asl_call_fill(struct asl_eval *e, struct asl_call *call, struct asl_text input)
+/* As on AWS, a text that is JSON is passed as that JSON, and any other one as a string. */
+static struct asl_text payload_of(struct asl_eval *e, struct asl_text v, struct buffer *own)
+{
+    struct buffer plain = { 0 };
+    struct text_fault unused;
+
+    if (asl_kind(v) != VALUE_TEXT)
+        return asl_kind(v) == VALUE_NULL ? ASL_TEXT("{}") : v;
+    asl_plain_put(&plain, v);
+    if (asl_fits(e, &plain) && asl_spend(e, 8 * v.bytes) &&
+        asl_data_read(own, asl_text_in(&plain), &unused) != -EINVAL && asl_fits(e, own))
+        v = asl_text_in(own);
+    buffer_fini(&plain);
+    return v;
+}
+
+bool asl_call_fill(struct asl_eval *e, struct asl_call *call, struct asl_text input,
+                   struct buffer *own)
 {
     call->function = call->qualifier = ASL_TEXT("");
     call->payload = input;
@@ -128,7 +147,7 @@ bool asl_call_fill(struct asl_eval *e, struct asl_call *call, struct asl_text in
         bool valid = true;
 
         if (asl_same(p.name, ASL_TEXT("\"Payload\""))) {
-            call->payload = p.value;
+            call->payload = payload_of(e, p.value, own);
         } else if (asl_same(p.name, ASL_TEXT("\"FunctionName\""))) {
             valid = function_split(inside(p.value), &call->function, &call->qualifier);
         } else if (asl_same(p.name, ASL_TEXT("\"Qualifier\""))) {
@@ -143,7 +162,46 @@ bool asl_call_fill(struct asl_eval *e, struct asl_call *call, struct asl_text in
     }
     if (qualifier.at != NULL)
         call->qualifier = qualifier;
-    return true;
+    return !e->failed;
+}
+
+/* The end of the string that begins at `at`, or that of the text. */
+static const char *string_end(const char *at, const char *end)
+{
+    for (at++; at < end && *at != '"'; at++)
+        at += *at == '\\' && at + 1 < end;
+    return at + (at < end);
+}
+
+bool asl_error_type(struct asl_text body, char *ret, size_t ret_bytes)
+{
+    const char *const end = body.at + body.bytes;
+    struct buffer json = { 0 }, plain = { 0 };
+    struct asl_text name = ASL_NONE;
+    struct text_fault unused;
+    bool is_value = false;
+    long depth = 0;
+
+    for (const char *at = body.at, *next; at < end && plain.bytes == 0; at = next) {
+        next = *at == '"' ? string_end(at, end) : at + 1;
+        depth += (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
+        is_value = *at == ':' || (is_value && *at != ',');
+
+        const struct asl_text token = { at, (size_t)(next - at) };
+
+        if (*at != '"' || depth != 1)
+            continue;
+        if (is_value && asl_same(name, ASL_TEXT("\"errorType\"")) && token.bytes <= 6 * ret_bytes &&
+            asl_data_read(&json, token, &unused) == 0)
+            asl_plain_put(&plain, asl_text_in(&json));
+        json.bytes = 0;
+        name = is_value ? ASL_NONE : token;
+    }
+    snprintf(ret, ret_bytes, "%s", buffer_text(&plain));
+    utf8_end_whole(ret);
+    buffer_fini(&json);
+    buffer_fini(&plain);
+    return ret[0] != '\0';
 }
 
 /* AWS also lists the headers of the HTTP answer, in SdkHttpMetadata. */

@@ -12,8 +12,10 @@
 
 /* Reads the Resource of a Task state, and checks its Parameters against it. */
 bool asl_task_read(struct asl_reader *r, const struct json_node *state, struct asl_task *ret);
-/* Sets the function, the qualifier and the payload of a call from the task's input. */
-bool asl_call_fill(struct asl_eval *e, struct asl_call *call, struct asl_text input);
+/* Sets the function, the qualifier and the payload of a call from the task's input. The payload is
+ * a part of that, or of `own`, which is empty. */
+bool asl_call_fill(struct asl_eval *e, struct asl_call *call, struct asl_text input,
+                   struct buffer *own);
 /* Appends the task's result for this answer of its function. */
 void asl_result_put(struct buffer *out, const struct asl_call *call, struct asl_text answer);
 

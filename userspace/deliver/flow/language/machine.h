@@ -51,6 +51,7 @@ struct asl_state {
     const char *name, *type_name;
     enum asl_type type;
     uint32_t index; /* in its scope */
+    uint32_t at;    /* where it stands in the definition */
     bool ends;
     const struct asl_state *next; /* Next or Default */
     const struct asl_transition *choices, *catchers;

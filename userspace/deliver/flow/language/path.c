@@ -39,15 +39,63 @@ static struct asl_text operand_get(const struct search *q, const struct asl_oper
                     o->path->root == ROOT_CURRENT ? current : q->input);
 }
 
+static const char *digits_skip(const char *at)
+{
+    while (*at >= '0' && *at <= '9')
+        at++;
+    return at;
+}
+
+/* The number in a string, in any spelling that Java's BigDecimal reads; or ASL_NONE. */
+static struct asl_text number_in(struct asl_text string)
+{
+    const char *const from = string.at + 1 + (string.at[1] == '+');
+    const char *const digits = from + (string.at[1] == '-');
+    const char *at = digits_skip(digits);
+    const bool has_point = *at == '.';
+
+    at = has_point ? digits_skip(at + 1) : at;
+    if (at - digits == has_point)
+        return ASL_NONE;
+    if (*at == 'e' || *at == 'E') {
+        const char *const exponent = at + 1 + (at[1] == '+' || at[1] == '-');
+
+        if ((at = digits_skip(exponent)) == exponent)
+            return ASL_NONE;
+    }
+    return *at == '"' ? (struct asl_text){ from, (size_t)(at - from) } : ASL_NONE;
+}
+
+/* As in the JsonPath library of Step Functions, the right side is converted to the kind of the left
+ * one, if these are a number and a string. */
+static bool is_alike(struct asl_eval *e, struct asl_text a, struct asl_text b)
+{
+    if (asl_kind(a) == VALUE_TEXT && asl_kind(b) == VALUE_NUMBER)
+        return asl_same((struct asl_text){ a.at + 1, a.bytes - 2 }, b);
+    if (asl_kind(a) == VALUE_NUMBER && asl_kind(b) == VALUE_TEXT)
+        b = number_in(b);
+    return a.at != NULL && asl_equal(e, a, b);
+}
+
+static bool is_among(struct asl_eval *e, struct asl_text v, struct asl_text list)
+{
+    for (struct asl_entry entry = { .whole = list };
+         asl_kind(list) == VALUE_LIST && asl_spend(e, 0) && asl_entry_next(&entry);) {
+        if (is_alike(e, v, entry.value))
+            return true;
+    }
+    return false;
+}
+
 static bool compares(struct asl_eval *e, enum asl_filter_kind kind, struct asl_text a,
                      struct asl_text b)
 {
     int order;
 
     if (kind == FILTER_EQUAL || kind == FILTER_UNEQUAL)
-        return (a.at != NULL && asl_equal(e, a, b)) == (kind == FILTER_EQUAL);
+        return is_alike(e, a, b) == (kind == FILTER_EQUAL);
     if (kind == FILTER_IN || kind == FILTER_NOT_IN)
-        return asl_contains(e, b, a) == (kind == FILTER_IN);
+        return is_among(e, a, b) == (kind == FILTER_IN);
     if (asl_kind(a) != asl_kind(b) || (asl_kind(a) != VALUE_NUMBER && asl_kind(a) != VALUE_TEXT))
         return false;
     order = asl_order(a, b);

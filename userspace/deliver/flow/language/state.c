@@ -121,7 +121,7 @@ static void call_begin(struct asl_turn *t, struct asl_text input, struct asl_tex
                                  .attempt = b->attempt,
                                  .deadline_ns = t->now_ns + (uint64_t)timeout_s * NS_PER_S,
                                  .last_ns = t->x->deadline_ns };
-    if (t->e.failed || !asl_call_fill(&t->e, &b->call, parameters) ||
+    if (t->e.failed || !asl_call_fill(&t->e, &b->call, parameters, emptied(t, FOR_RESULT)) ||
         !size_check(t, b->call.payload.bytes, "payload"))
         return;
     asl_trace(t, b, (struct asl_step){ .kind = ASL_STEP_CALLED, .data = b->call.payload });
@@ -136,20 +136,6 @@ static void call_time_out(struct asl_turn *t)
     t->x->host->on_cancel(t->x->context, &t->b->call);
     asl_fail(&t->e, ASL_TIMEOUT, "the task \"%s\" got no answer within its TimeoutSeconds",
              t->b->state->name);
-}
-
-static void thrown_read(struct asl_turn *t, struct asl_text body)
-{
-    struct buffer *json = emptied(t, FOR_INPUT), *error = emptied(t, FOR_RESULT);
-    struct asl_text type = ASL_NONE;
-    struct text_fault unused;
-
-    if (asl_data_read(json, body, &unused) == 0)
-        type = asl_member(asl_text_in(json), ASL_TEXT("\"errorType\""));
-    if (asl_kind(type) == VALUE_TEXT && type.bytes <= ASL_ERROR_BYTES_MAX)
-        asl_plain_put(error, type);
-    body.bytes = body.bytes < ASL_CAUSE_BYTES_MAX ? body.bytes : ASL_CAUSE_BYTES_MAX;
-    asl_fail_with(&t->e, error->bytes > 0 ? asl_text_in(error) : ASL_TEXT("Lambda.Unknown"), body);
 }
 
 static void result_read(struct asl_turn *t, struct asl_text body, bool wrapped)
@@ -178,8 +164,6 @@ static void call_end(struct asl_turn *t)
     asl_spend(&t->e, 8 * body.bytes);
     if (b->phase == PHASE_FAILED)
         asl_fail_with(&t->e, asl_value_text(error), body);
-    else if (b->phase == PHASE_THROWN)
-        thrown_read(t, body);
     else
         result_read(t, body, b->phase == PHASE_RETURNED && b->call.task->kind == ASL_LAMBDA_INVOKE);
     asl_value_drop(t->x, &answer);
