@@ -544,6 +544,9 @@ int form_finish(struct form *f)
         f->event.type != sluice_v1_EventType_BAR)
         return form_fail(
             f, "has a bar, and another type (the built-in one is also called " EXTRA_BAR_NAME ")");
+    if (f->event.which_detail == sluice_v1_Event_trade_tag &&
+        f->event.detail.trade.cancels[0] != '\0' && f->event.detail.trade.corrects[0] != '\0')
+        return form_fail(f, "both cancels and corrects a trade");
     if (f->extra.json.at == NULL && (f->extra.is_whole || f->extra.envelope.at != NULL))
         return form_fail(f, "has extraIsWhole or an envelope, but no extra");
     return 0;

@@ -128,6 +128,9 @@ static bool detail_find(struct quick_json *q, bool is_whole)
     if ((named & ~allowed) != 0)
         return false;
     q->seen &= ~q->undefined;
+    if (has(q, CANCELS) && has(q, CORRECTS) && q->text[CANCELS].bytes > 0 &&
+        q->text[CORRECTS].bytes > 0)
+        return false;
     if (q->printed || q->detail > sluice_v1_Event_quote_tag)
         return true;
     if (q->detail == sluice_v1_Event_trade_tag)

@@ -190,6 +190,8 @@ def json_bytes(value: Any) -> bytes:
 
 def check_prices(row: Mapping[str, Any], kind: str) -> None:
     """A missing price never becomes 0."""
+    if row.get("cancels") and row.get("corrects"):
+        raise ValueError("a trade either cancels or corrects another one")
     needed = () if "cancels" in row else NEEDED.get(kind, ())
     if kind == "quote":
         needed = tuple(f"{of}_price" for of in ("bid", "ask") if (read(row, f"{of}_size", values.scaled) or [0])[0])
