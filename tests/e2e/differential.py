@@ -22,10 +22,11 @@ import event_pb2
 
 
 def without_bar():
-    """Event as it was before bars: unless the type is BAR, field 13 is an unknown field."""
+    """Event as it was before bars: unless the type is BAR, field 13 is an unknown field. So is field 12."""
     file = descriptor_pb2.FileDescriptorProto.FromString(event_pb2.DESCRIPTOR.serialized_pb)
     fields = next(m for m in file.message_type if m.name == "Event").field
-    fields.remove(next(f for f in fields if f.name == "bar"))
+    for name in "bar", "extra":
+        fields.remove(next(f for f in fields if f.name == name))
     pool = descriptor_pool.DescriptorPool()
     pool.Add(file)
     make = getattr(message_factory, "GetMessageClass", None) or message_factory.MessageFactory(pool).GetPrototype

@@ -111,6 +111,7 @@ def test_a_wrong_bar_is_named(change, words):
     ({"type": ev.ORDERBOOK, "orderbook": {"bids": [{"price": 1}] * 1001}}, "DECODE_BOUNDS")])
 def test_the_node_refuses(parts, reason):
     e = ev.Event.FromString(trade("wrong", b"1"))
+    e.trade.price = e.trade.size = 0  # beside these, other data in the fields 12 and 13 is the producer's own
     e.MergeFrom(ev.Event(**parts))
     with node.stream() as s:
         expect_equal(only_reason(s.batch([e.SerializeToString()])), {reason}, "the reason")

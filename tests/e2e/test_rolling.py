@@ -315,6 +315,7 @@ def with_recent_parts(member, turn):
              {"type": ev.ORDERBOOK, "orderbook": {"asks": [{"price": 1}] * 51}}]
     events = [ev.Event.FromString(trade("recent", b"%d-%d" % (turn, n))) for n in range(len(parts))]
     for e, part in zip(events, parts):
+        e.trade.price = e.trade.size = 0  # a cancel with a price may be an earlier producer's trade
         e.MergeFrom(ev.Event(**part))
     with member.stream() as s:
         refused = [x.reason for x in s.batch([e.SerializeToString() for e in events]).exceptions]

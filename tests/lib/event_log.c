@@ -119,6 +119,7 @@ void event_log_add_bytes(struct event_log *l, const uint8_t *event, size_t bytes
                                               .offset = l->bytes,
                                               .bytes = (uint16_t)bytes,
                                               .type = (uint8_t)type,
+                                              .session_flags = DESC_NATIVE,
                                               .symbol_hash = hash_symbol(symbol, strlen(symbol)) };
     l->desc[l->events].key.lo = l->events + 1;
     l->bytes += (uint32_t)bytes;

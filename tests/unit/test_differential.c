@@ -25,6 +25,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/protobuf/event_known.h"
 #include "tests/lib/edit.h"
 #include "tests/lib/line.h"
 #include "tests/lib/sample.h"
@@ -217,7 +218,9 @@ static char *trade_print(char *to, const sluice_v1_Trade *t)
     to += sprintf(to, "%" PRIu64 " ", t->sequence);
     to = word(to, t->trade_id);
     to = word(to + sprintf(to, "%d ", (int)t->aggressor), t->currency);
-    to = word(word(to, t->cancels), t->corrects);
+    const bool is_own = t->cancels[0] != '\0' && t->corrects[0] != '\0';
+
+    to = word(word(to, is_own ? "" : t->cancels), is_own ? "" : t->corrects);
     return to + sprintf(to, "%" PRIu64, t->venue_timestamp_ns);
 }
 
@@ -334,7 +337,7 @@ static int python_run(char *const argv[], const char *in, const char *out)
 
 static void messages_write(const char *path)
 {
-    static struct edit e;
+    static struct edit e, known;
     FILE *f = fopen(path, "wb");
 
     assert_non_null(f);
@@ -342,6 +345,10 @@ static void messages_write(const char *path)
         uint64_t n;
 
         message_make(&e, i);
+        /* Only a library with the producer's definitions reads its own fields. */
+        known.bytes = event_known_copy(known.data, e.data, e.bytes);
+        if (known.bytes < e.bytes)
+            e = known;
         for (n = e.bytes; n >= 0x80; n >>= 7)
             putc((int)(n & 0x7f) | 0x80, f);
         putc((int)n, f);

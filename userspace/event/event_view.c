@@ -13,7 +13,7 @@
 
 _Static_assert(sluice_v1_Event_enrichment_tag < EVENT_TOP_FIELDS, "the last field of Event");
 _Static_assert(sluice_v1_Trade_corrects_tag < EVENT_DETAIL_FIELDS, "the longest detail");
-_Static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last field");
+_Static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last member");
 
 /* Reads a field; of one that is there twice the last counts, as protobuf has it. */
 static bool field_read(struct wire *w, struct event_field *field, uint32_t fields)
@@ -152,13 +152,16 @@ static const struct event_field *part(struct event_view *v, bool *is_read, uint3
     return field;
 }
 
-void event_trade_fields_check(struct event_field *field, const struct event_field *trade)
+void event_trade_fields_check(struct event_field *field, const struct event_view *v)
 {
+    const struct event_field *trade = &v->top[sluice_v1_Event_trade_tag];
+    const struct event_field *added = &v->top[sluice_v1_Event_enrichment_tag];
     struct event_field *cancels = &field[sluice_v1_Trade_cancels_tag];
     struct event_field *corrects = &field[sluice_v1_Trade_corrects_tag];
 
     if ((cancels->number | corrects->number) != 0 &&
-        !event_trade_amends(trade->data, trade->number))
+        (!event_trade_amends(trade->data, trade->number) ||
+         (added->data != NULL && event_has_own_trade_fields(added->data, added->number))))
         *cancels = *corrects = (struct event_field){ 0 };
 }
 
@@ -168,7 +171,7 @@ const struct event_field *event_detail(struct event_view *v)
         return v->in;
     part(v, &v->detail_is_read, v->detail, v->in, EVENT_DETAIL_FIELDS);
     if (v->detail == sluice_v1_Event_trade_tag)
-        event_trade_fields_check(v->in, &v->top[v->detail]);
+        event_trade_fields_check(v->in, v);
     return v->in;
 }
 

@@ -374,10 +374,9 @@ static void turn(struct worker *w)
         atomic_load_explicit(&cluster_common(w->link)->old_member, memory_order_relaxed);
     w->stages.member_without_bars =
         atomic_load_explicit(&cluster_common(w->link)->member_without_bars, memory_order_relaxed);
-    w->stages.arrival = atomic_load_explicit(&cluster_common(w->link)->member_without_audit,
-                                             memory_order_relaxed) == 0
-                            ? DESC_NATIVE
-                            : 0;
+    w->stages.arrival = DESC_NATIVE;
+    w->stages.omits_arrival = atomic_load_explicit(&cluster_common(w->link)->member_without_audit,
+                                                   memory_order_relaxed) != 0;
     control(w);
     watch_flood(w);
     (void)blocks_collect(w);

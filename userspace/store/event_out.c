@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/protobuf/event_known.h"
 #include "base/protobuf/field_walk.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
@@ -63,6 +64,10 @@ void event_out_make(struct event_out *ret, const struct log_record *record,
     to = wire_put_fixed64(to, sluice_v1_Enrichment_record_time_ns_tag, record->time_ns);
     to = wire_put_number(to, sluice_v1_Enrichment_id_assigned_tag,
                          (d->session_flags & DESC_ID_ASSIGNED) != 0);
+    ret->arrival = d->session_flags & DESC_ARRIVAL;
+    if (ret->arrival == 0) /* see index_fields_at() */
+        to = wire_put_number(to, sluice_v1_Enrichment_own_trade_fields_tag,
+                             event_may_be_trade(event, d->bytes));
     ret->enrichment[0] = sluice_v1_Event_enrichment_tag << 3 | WIRE_LENGTH;
     ret->enrichment[1] = (uint8_t)(to - from);
     ret->enrichment_bytes = (uint32_t)(to - ret->enrichment);

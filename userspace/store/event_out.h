@@ -27,6 +27,7 @@ struct event_out {
     uint32_t slot;
     uint32_t event_bytes;
     uint32_t enrichment_bytes;
+    uint8_t arrival; /* its DESC_ARRIVAL */
     uint8_t enrichment[EVENT_OUT_ENRICHMENT_MAX];
 };
 

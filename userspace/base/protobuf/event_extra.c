@@ -37,15 +37,20 @@ static const char *type_check(const char *name, uint32_t bytes)
     return NULL;
 }
 
+static bool is_flag(uint32_t number)
+{
+    return number == sluice_v1_Extra_is_whole_tag ||
+           number == sluice_v1_Extra_timestamp_assigned_tag;
+}
+
 static const char *field_read(struct event_extra *x, struct wire *w, uint32_t number, unsigned type)
 {
     const uint8_t *data;
     uint32_t bytes;
     uint64_t flag;
 
-    if (number == sluice_v1_Extra_is_whole_tag ||
-        number == sluice_v1_Extra_timestamp_assigned_tag) {
-        if (type != WIRE_VARINT || !wire_varint(w, &flag))
+    if (is_flag(number)) {
+        if (type != WIRE_VARINT || !wire_varint(w, &flag) || (flag > 1 && x->json.at == NULL))
             return malformed;
         *(number == sluice_v1_Extra_is_whole_tag ? &x->is_whole : &x->timestamp_assigned) =
             flag != 0;
@@ -92,6 +97,33 @@ const char *event_extra_read(struct event_extra *ret, const uint8_t *data, size_
         return "only an event that has the producer's whole object can be of an unknown type";
     *ret = x;
     return NULL;
+}
+
+bool event_extra_is_meant(const uint8_t *data, size_t bytes)
+{
+    struct wire w = wire_init(data, bytes);
+    uint32_t number, n;
+    bool has_json = false;
+    unsigned type;
+
+    while (wire_left(&w) > 0) {
+        if (!wire_tag(&w, &number, &type) ||
+            (number <= sluice_v1_Extra_timestamp_assigned_tag &&
+             type != (is_flag(number) ? WIRE_VARINT : WIRE_LENGTH)))
+            return false;
+        if (number != sluice_v1_Extra_json_tag && number != sluice_v1_Extra_envelope_tag) {
+            if (!wire_skip(&w, type))
+                return false;
+        } else if (wire_bytes(&w, &data, &n)) {
+            const char *end = (const char *)data + n;
+            const char *first = json_blanks_skip((const char *)data, end);
+
+            has_json |= first < end && (*first == '{' || *first == '[');
+        } else {
+            return false;
+        }
+    }
+    return has_json;
 }
 
 bool event_extra_of(struct event_extra *ret, const uint8_t *event, size_t bytes)

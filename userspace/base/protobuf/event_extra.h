@@ -1,8 +1,9 @@
 /*
  * event_extra.h - reads, checks and writes Event.extra, the members that Sluice does not know.
  *
- * Earlier releases stored any bytes under this field number, as an unknown field. So readers of the
- * log check it as the workers do, and treat an event whose field does not pass as one without it.
+ * Earlier releases stored any bytes under this field number, as an unknown field, and their
+ * producers still send them. So readers of the log check it as the workers do, and treat an event
+ * whose field does not pass as one without it.
  *
  * Any thread; nothing is allocated, and a struct event_extra borrows its texts.
  */
@@ -23,6 +24,14 @@
  * means the type BAR. */
 #define EXTRA_BAR_NAME "_bar"
 
+/* The envelope of an event that was on EventBridge's bus has these members. If the event was loaded
+ * from a table, one more has the rest of its item, and does not count when events are compared. */
+#define EXTRA_BUS_MEMBERS                                                                          \
+    {                                                                                              \
+        "source", "detail-type", "time", "resources"                                               \
+    }
+#define EXTRA_ITEM_NAME "item"
+
 struct event_extra {
     struct json_slice json, envelope; /* objects; `at` is NULL if there is none */
     const char *type;
@@ -32,6 +41,10 @@ struct event_extra {
 
 /* Reads the content of the field. Returns NULL, or a sentence that says what is wrong. */
 const char *event_extra_read(struct event_extra *ret, const uint8_t *data, size_t bytes);
+
+/* Whether that content was meant as an Extra, valid or not: it is a message with the types of one,
+ * and has a text that begins like JSON. A worker refuses no other data under this number. */
+bool event_extra_is_meant(const uint8_t *data, size_t bytes);
 
 /* Finds the field in an event, and reads it. False: it has none that is valid. */
 bool event_extra_of(struct event_extra *ret, const uint8_t *event, size_t bytes);

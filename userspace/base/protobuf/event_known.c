@@ -46,8 +46,48 @@ bool event_trade_amends(const uint8_t *trade, size_t bytes)
     return texts == 1;
 }
 
-/* Copies the fields of a message but those in `left_out`, which has a bit for each number. */
-static uint8_t *fields_copy(uint8_t *to, struct wire w, uint32_t left_out, bool is_event)
+/* The content of the first length-delimited field with that number; empty if there is none. */
+static struct wire message_in(struct wire w, uint32_t wanted)
+{
+    const uint8_t *data;
+    uint32_t number, bytes;
+
+    while (wire_next_bytes(&w, &number, &data, &bytes)) {
+        if (number == wanted)
+            return wire_init(data, bytes);
+    }
+    return wire_init(NULL, 0);
+}
+
+static bool has_number(struct wire w, uint32_t wanted)
+{
+    uint32_t number;
+    uint64_t value;
+
+    while (wire_next_varint(&w, &number, &value)) {
+        if (number == wanted)
+            return value != 0;
+    }
+    return false;
+}
+
+bool event_may_be_trade(const uint8_t *event, size_t bytes)
+{
+    const struct wire trade = message_in(wire_init(event, bytes), sluice_v1_Event_trade_tag);
+
+    return event_trade_amends(trade.at, wire_left(&trade)) &&
+           (has_number(trade, sluice_v1_Trade_price_tag) ||
+            has_number(trade, sluice_v1_Trade_size_tag));
+}
+
+bool event_has_own_trade_fields(const uint8_t *enrichment, size_t bytes)
+{
+    return has_number(wire_init(enrichment, bytes), sluice_v1_Enrichment_own_trade_fields_tag);
+}
+
+/* Copies the fields of a message but those in `left_out`, which has a bit for each number.
+ * trade_is_plain: it is an event whose trade is neither a cancel nor a correction. */
+static uint8_t *fields_copy(uint8_t *to, struct wire w, uint32_t left_out, bool trade_is_plain)
 {
     const uint8_t *from = w.at, *trade;
     uint32_t number, bytes;
@@ -58,8 +98,8 @@ static uint8_t *fields_copy(uint8_t *to, struct wire w, uint32_t left_out, bool 
 
         if (!wire_skip(&w, type))
             break;
-        if (is_event && number == sluice_v1_Event_trade_tag && type == WIRE_LENGTH &&
-            wire_bytes(&value, &trade, &bytes) && !event_trade_amends(trade, bytes)) {
+        if (trade_is_plain && number == sluice_v1_Event_trade_tag && type == WIRE_LENGTH &&
+            wire_bytes(&value, &trade, &bytes)) {
             uint8_t *const body = to + (trade - from);
 
             bytes =
@@ -78,7 +118,12 @@ static uint8_t *fields_copy(uint8_t *to, struct wire w, uint32_t left_out, bool 
 size_t event_known_copy(uint8_t *to, const uint8_t *event, size_t bytes)
 {
     const uint32_t left_out = event_is_bar(event, bytes) ? 0 : 1u << sluice_v1_Event_bar_tag;
-    const uint8_t *end = fields_copy(to, wire_init(event, bytes), left_out, true);
+    const struct wire all = wire_init(event, bytes);
+    const struct wire trade = message_in(all, sluice_v1_Event_trade_tag);
+    const struct wire added = message_in(all, sluice_v1_Event_enrichment_tag);
+    const uint8_t *end = fields_copy(to, all, left_out,
+                                     !event_trade_amends(trade.at, wire_left(&trade)) ||
+                                         event_has_own_trade_fields(added.at, wire_left(&added)));
 
     assert(end <= to + bytes);
     return (size_t)(end - to);

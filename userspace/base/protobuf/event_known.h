@@ -2,7 +2,9 @@
  * event_known.h - tells bars, cancels and corrections from other data under their field numbers.
  *
  * Earlier releases did not know Event.bar, Trade.cancels and Trade.corrects, and stored any data
- * there. Such data stays an unknown field, unless it has just the form that the field has now.
+ * there. Such data stays an unknown field, unless it has just the form that the field has now. A
+ * trade with a price or a size can have that form by chance, and more than its bytes decide then:
+ * how it came (store/index/fields.h), and what else its source sends (store/bars/amenders.h).
  */
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_KNOWN_H
 #define SLUICE_BASE_PROTOBUF_EVENT_KNOWN_H
@@ -26,6 +28,12 @@ bool event_is_bar(const uint8_t *event, size_t bytes);
 
 /* Whether a Trade cancels or corrects another one, in a form that a node takes today. */
 bool event_trade_amends(const uint8_t *trade, size_t bytes);
+
+/* Whether the event has such a Trade with a price or a size, whose text may be the producer's. */
+bool event_may_be_trade(const uint8_t *event, size_t bytes);
+
+/* Whether this Enrichment says that the text is the producer's own. */
+bool event_has_own_trade_fields(const uint8_t *enrichment, size_t bytes);
 
 /* Copies an event without such other data, for pb_decode(). Returns the bytes of the copy, which
  * are never more. */

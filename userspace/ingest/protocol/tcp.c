@@ -159,7 +159,7 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
     } else {
         const uint8_t usual = w->stages.arrival;
 
-        if (usual != 0 && r->arrival != 0)
+        if (r->arrival != 0)
             w->stages.arrival = r->arrival;
         w->stages.history = c->history;
         w->stages.extra_is_checked = r->extra_is_checked;

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_known.h"
 #include "ingest/stages/stages.h"
 #include "store/dedupe/dedupe.h"
 
@@ -42,6 +43,12 @@ uint32_t batch_delta_ns(const struct block *b, uint64_t receive_time_ns)
     return delta < UINT32_MAX ? (uint32_t)delta : UINT32_MAX;
 }
 
+/* Without that record, a cancel or a correction with a price would count as a trade for ever. */
+static inline uint8_t arrival_of(const struct stages *s, const struct event *ev)
+{
+    return s->omits_arrival && !event_may_be_trade(ev->raw.data, ev->raw.bytes) ? 0 : s->arrival;
+}
+
 static void event_add(const struct stages *s, struct block *b, const struct event *ev)
 {
     uint32_t i = b->events;
@@ -63,7 +70,7 @@ static void event_add(const struct stages *s, struct block *b, const struct even
         .bytes = (uint16_t)bytes,
         .type = ev->type,
         .session_flags = (uint8_t)(ev->session | (ev->id_assigned ? DESC_ID_ASSIGNED : 0) |
-                                   (s->is_retry ? DESC_RETRY : 0) | s->arrival),
+                                   (s->is_retry ? DESC_RETRY : 0) | arrival_of(s, ev)),
         .symbol_hash = hash_symbol(ev->symbol.bytes > 0 ? (const void *)ev->symbol.data : "",
                                    ev->symbol.bytes),
     };

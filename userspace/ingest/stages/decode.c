@@ -14,7 +14,7 @@
  * It accepts less than protobuf does, and never more, so every protobuf library reads an event that
  * has passed decode and validate in the same way. Unknown fields are skipped, and stay in the
  * event's bytes. So do fields that earlier releases did not know, if they cannot be ours: see
- * event_known.h.
+ * event_known.h and event_extra.h. Only a library that has the producer's definitions reads these.
  *
  * Thread:  the worker of the struct stages.
  * Memory:  none; the slices borrow ev->raw.
@@ -25,6 +25,7 @@
 #include <string.h>
 
 #include "base/protobuf/event_bounds.h"
+#include "base/protobuf/event_extra.h"
 #include "base/protobuf/event_known.h"
 #include "base/protobuf/short_text.h"
 #include "base/protobuf/wire.h"
@@ -317,9 +318,24 @@ static unsigned level_read(struct wire w, uint8_t *out)
     return message_decode(&level_message, w, out);
 }
 
+/* Reads a trade again that has failed for that reason, now without `cancels` and `corrects`. If it
+ * has a price or a size, their numbers hold the producer's own data. */
+__attribute__((noinline, cold)) static unsigned
+plain_trade_read(struct wire w, sluice_v1_Trade *out, unsigned reason)
+{
+    static const struct message plain = { trade_field, sluice_v1_Trade_cancels_tag, sizeof *out };
+
+    memset(out, 0, sizeof *out);
+    if (message_rest(&plain, w, 0, (uint8_t *)out) != REASON(REASON_NONE))
+        return reason;
+    return out->price != 0 || out->size != 0 ? REASON(REASON_NONE) : reason;
+}
+
 static unsigned trade_read(struct wire w, sluice_v1_Trade *out)
 {
-    return message_decode(&trade_message, w, (uint8_t *)out);
+    const unsigned reason = message_decode(&trade_message, w, (uint8_t *)out);
+
+    return reason == REASON(REASON_NONE) ? reason : plain_trade_read(w, out, reason);
 }
 
 static unsigned quote_read(struct wire w, sluice_v1_Quote *out)
@@ -520,10 +536,24 @@ INLINE uint32_t seen_bit(const struct event *ev, uint32_t number)
     return 1u << number;
 }
 
+/* Whether the event has anything under the number of `extra` that was meant as one. */
+static bool means_extra(const struct event *ev)
+{
+    struct wire w = wire_init(ev->raw.data, ev->raw.bytes);
+    const uint8_t *data;
+    uint32_t number, bytes;
+
+    while (wire_next_bytes(&w, &number, &data, &bytes)) {
+        if (number == sluice_v1_Event_extra_tag && event_extra_is_meant(data, bytes))
+            return true;
+    }
+    return false;
+}
+
 /* Takes fields in any order. */
 static unsigned event_rest(struct event *ev, struct wire w, uint32_t seen)
 {
-    int is_bar = -1; /* not looked up yet; the type may come last */
+    int is_bar = -1, has_extra = -1; /* not looked up yet; the type may come last */
     uint32_t number;
     unsigned type, reason;
 
@@ -532,8 +562,11 @@ static unsigned event_rest(struct event *ev, struct wire w, uint32_t seen)
             return REASON(DECODE_MALFORMED);
         if (number == sluice_v1_Event_bar_tag && is_bar < 0)
             is_bar = event_is_bar(ev->raw.data, ev->raw.bytes);
+        if (number == sluice_v1_Event_extra_tag && has_extra < 0)
+            has_extra = means_extra(ev);
         if (number >= sizeof event_wire || event_wire[number] == 0 ||
-            (number == sluice_v1_Event_bar_tag && !is_bar)) {
+            (number == sluice_v1_Event_bar_tag && !is_bar) ||
+            (number == sluice_v1_Event_extra_tag && !has_extra)) {
             if (!wire_skip(&w, type))
                 return REASON(DECODE_MALFORMED);
             continue;

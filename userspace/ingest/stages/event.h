@@ -100,7 +100,8 @@ struct stages {
     bool extra_is_checked;        /* a mapper has written the events, and has checked their JSON */
     bool history;                 /* an operator loads past events: skew.past_ms does not count */
     bool is_retry;                /* these events get DESC_RETRY */
-    uint8_t arrival;              /* their DESC_ARRIVAL; 0 while a member is older than that */
+    uint8_t arrival;              /* their DESC_ARRIVAL ... */
+    bool omits_arrival;           /* ... which is not recorded while a member is older than that */
     uint64_t late_before_ns;      /* an event up to this timestamp is late: see late.c ... */
     bool late;                    /* ... and there was one since this was last set to false */
     struct block *open; /* batch fills it; the caller makes sure that a run's events fit */

@@ -6,6 +6,7 @@
  *   detail       The built-in types carry theirs; a user's type carries Custom or nothing.
  *   extra        as event.proto says, and only when all members of the cluster know it. With the
  *                producer's whole object, the detail may be missing, and the type may be OTHER.
+ *                Data that was not meant as an Extra is the producer's own, and is ignored.
  *   source       1..64 bytes: with the id it is the event's identity.
  *   strings      UTF-8, or libraries refuse the whole event when it is read back; without NUL, or
  *                two sources would look like one to programs in C.
@@ -20,7 +21,8 @@
  *   aggressor    one that we know.
  *   order book a snapshot's levels are strictly ordered, best first, and each has a size. Other
  *                books are sets of changes, in any order. Crossed books are real.
- *   trade        cancels another one, or corrects one, or neither.
+ *   trade        cancels another one, or corrects one, or neither. With a price or a size, texts in
+ *                both fields are the producer's own.
  *   bar          has a length, and its high is not below its low. Open and close may lie outside:
  *                vendors take them from auctions and settlements.
  *   enrichment   absent, because only Sluice sets it.
@@ -57,7 +59,7 @@ static bool trade_valid(const sluice_v1_Trade *t)
 {
     return t->price_scale <= SCALE_MAX && t->size_scale <= SCALE_MAX && price_valid(t->price) &&
            size_valid(t->size) && t->aggressor <= sluice_v1_Side_SELL &&
-           (t->cancels[0] == 0 || t->corrects[0] == 0);
+           (t->cancels[0] == 0 || t->corrects[0] == 0 || t->price != 0 || t->size != 0);
 }
 
 static bool quote_valid(const sluice_v1_Quote *q)
@@ -131,7 +133,9 @@ const char *event_recent_part(const struct event *ev)
         return "a symbol of more than 32 bytes";
     switch (ev->detail) {
     case sluice_v1_Event_trade_tag:
-        if (ev->trade.cancels[0] != 0 || ev->trade.corrects[0] != 0)
+        /* With a price or a size, it may be the trade of a producer that is as old as that node. */
+        if ((ev->trade.cancels[0] != 0 || ev->trade.corrects[0] != 0) && ev->trade.price == 0 &&
+            ev->trade.size == 0)
             return "a cancel or a correction";
         if (strlen(ev->trade.trade_id) > EVENT_OLD_TRADE_ID_BYTES_MAX)
             return "a trade id of more than 32 bytes";
@@ -182,6 +186,14 @@ static inline bool detail_matches(const struct event *ev)
     }
 }
 
+static inline unsigned detail_check(const struct event *ev)
+{
+    if (detail_matches(ev))
+        return REASON(REASON_NONE);
+    return ev->type == sluice_v1_EventType_OTHER ? REASON(TYPE_UNKNOWN)
+                                                 : REASON(TYPE_DETAIL_MISMATCH);
+}
+
 /* Rules trust the envelope's source, so the sender needs the right to it, too. As for PutEvents,
  * its first 64 bytes count. */
 static bool envelope_is_permitted(const struct stages *s, const struct event *ev,
@@ -199,7 +211,7 @@ static bool envelope_is_permitted(const struct stages *s, const struct event *ev
     return identities_permit(s->identities, ev->sender, source, strlen(source));
 }
 
-/* Takes the place of detail_matches() for an event that has `extra`. */
+/* Takes the place of detail_check() for an event that has `extra`. */
 __attribute__((noinline)) static unsigned extra_check(const struct stages *s,
                                                       const struct event *ev)
 {
@@ -207,8 +219,12 @@ __attribute__((noinline)) static unsigned extra_check(const struct stages *s,
 
     if (s->extra_is_checked && s->old_member == 0)
         return REASON(REASON_NONE);
-    if (event_extra_read(&x, ev->extra.data, ev->extra.bytes) != NULL ||
-        (x.type != NULL && ev->type != sluice_v1_EventType_OTHER))
+    if (event_extra_read(&x, ev->extra.data, ev->extra.bytes) != NULL)
+        return event_extra_is_meant(ev->extra.data, ev->extra.bytes) ? REASON(EXTRA_INVALID)
+                                                                     : detail_check(ev);
+    if (x.json.at == NULL && !x.timestamp_assigned)
+        return detail_check(ev);
+    if (x.type != NULL && ev->type != sluice_v1_EventType_OTHER)
         return REASON(EXTRA_INVALID);
     if (!detail_matches(ev) && !(x.is_whole && ev->detail == 0))
         return REASON(TYPE_DETAIL_MISMATCH);
@@ -269,8 +285,7 @@ static unsigned event_check(const struct stages *s, const struct event *ev)
         if (reason != REASON(REASON_NONE))
             return reason;
     } else if (!detail_matches(ev)) {
-        return ev->type == sluice_v1_EventType_OTHER ? REASON(TYPE_UNKNOWN)
-                                                     : REASON(TYPE_DETAIL_MISMATCH);
+        return detail_check(ev);
     }
     if (ev->source.bytes == 0)
         return REASON(SOURCE_MISSING);

@@ -140,9 +140,27 @@ def amends(values: list[Any]) -> bool:
             and texts[0].decode(errors="ignore").encode() == texts[0])
 
 
-def read_detail(data: bytes, detail: Detail, out: dict[str, Any]) -> None:
+def read_extra(data: Any) -> dict[str, Any]:
+    """The members that field 12 of an event gives. It has none if it is a field of the producer's own."""
+    try:
+        extra = dict(pb.fields(data))
+        out = {key: json.loads(extra[field], parse_float=Decimal)
+               for field, key in ((1, "extra"), (4, "envelope")) if extra.get(field)}
+        name = extra.get(3, b"").decode()
+    except (ValueError, TypeError, AttributeError, RecursionError):
+        return {}
+    if "extra" not in out:
+        is_only_flag = extra.get(5) == 1 and not any(extra.get(field) for field in range(1, 5))
+        return {"timestamp_assigned": True} if is_only_flag else {}
+    if not all(isinstance(value, dict) for value in out.values()) or (name and not extra.get(2)):
+        return {}
+    return out | ({"type": name} if name else {}) | {"extra_is_whole": bool(extra.get(2)) or None,
+                                                     "timestamp_assigned": bool(extra.get(5)) or None}
+
+
+def read_detail(data: bytes, detail: Detail, out: dict[str, Any], own_trade_fields: bool = False) -> None:
     fields = pb.fields(data)
-    if detail.type == 1 and not amends([value for field, value in fields if field in (12, 13)]):
+    if detail.type == 1 and (own_trade_fields or not amends([value for field, value in fields if field in (12, 13)])):
         fields = [(field, value) for field, value in fields if field < 12]
     given = {detail.names[field - 1]: value for field, value in fields if field <= len(detail.names)}
     price_scale, size_scale = given.pop("price_scale", 0), given.pop("size_scale", 0)
@@ -185,20 +203,16 @@ def read_event(data: bytes, own_types: Mapping[int, str]) -> Event:
     detail = DETAILS[name] if number in TYPE_NAMES else CUSTOM
     if number in TYPE_NAMES and name in own_types.values():
         out["type"] = "_" + name
+    added = dict(pb.fields(top.get(15, b"")))
     if detail.field in top:
-        read_detail(top[detail.field], detail, out)
+        read_detail(top[detail.field], detail, out, bool(added.get(9)))
     if 10 in top:
         pairs = (dict(pb.fields(pair)) for field, pair in fields if field == 10)
         out["attributes"] = {pair.get(1, b"").decode(): pair.get(2, b"").decode() for pair in pairs}
     if trace := top.get(11, b"").hex():
         out["traceparent"] = f"00-{trace[:32]}-{trace[32:48]}-{trace[48:]}"
     if 12 in top:
-        extra = dict(pb.fields(top[12]))
-        out.update({key: json.loads(extra[field], parse_float=Decimal)
-                    for field, key in ((1, "extra"), (4, "envelope")) if extra.get(field)},
-                   type=extra.get(3, b"").decode() or out["type"], extra_is_whole=bool(extra.get(2)) or None,
-                   timestamp_assigned=bool(extra.get(5)) or None)
-    added = dict(pb.fields(top.get(15, b"")))
+        out.update(read_extra(top[12]))
     return Event(**out, ingestion_id=added.get(1, b"").decode(), receive_time_ns=added.get(2), node=added.get(3),
                  region=added.get(4), session=SESSIONS.get(added.get(5, 0)), record_time_ns=added.get(6),
                  id_assigned=bool(added.get(7)), risk=dict(pb.fields(added[8])).get(1, 0) if 8 in added else None)

@@ -5,7 +5,7 @@
  * has the id and no other venue, and changes the trade to which that leads, if that is at most
  * WINDOW_NS older. So the amendments of the range and of the WINDOW_NS after it are collected
  * first; the indexes count them by minute. Then the trades of their symbols are read, to find those
- * that they name.
+ * that they name. An event that turns out to be a trade (amenders.h) is left to ticks.c.
  */
 #include "store/bars/amendments.h"
 
@@ -18,7 +18,7 @@
 #include "proto/event.pb.h"
 #include "store/bars/making.h"
 
-#define WINDOW_NS      (7ull * PERIODS_DAY_S * NS_PER_S)
+#define WINDOW_NS      (AMENDERS_DAYS * NS_PER_S * PERIODS_DAY_S)
 #define AMENDMENTS_MAX 500000u
 #define VENUE_NONE     UINT32_MAX
 #define VENUE_ANY      (UINT32_MAX - 1)
@@ -130,10 +130,13 @@ static int collect_event(void *arg, const struct event_out *event, bool matches)
     struct finding *f = arg;
     struct amendment *a;
     struct detail d;
-    const int e = making_detail(f->making, event, sluice_v1_Event_trade_tag, &d);
+    const int is_trade = making_is_trade(f->making, event);
+    const int e = is_trade == 0 ? making_detail(f->making, event, sluice_v1_Event_trade_tag, &d)
+                                : MIN(is_trade, 0);
     const bool cancels = e == 1 && detail_bytes(&d, sluice_v1_Trade_cancels_tag) > 0;
     const int64_t venue = e == 1 ? venue_of(f->making, &d) : 0;
 
+    f->making->has_hidden_trades |= is_trade == 1;
     if (e <= 0)
         return e;
     if (f->n == AMENDMENTS_MAX)
@@ -242,7 +245,9 @@ static int offer_trade(void *arg, const struct event_out *event)
 {
     struct finding *f = arg;
     struct detail d;
-    const int e = making_detail(f->making, event, sluice_v1_Event_trade_tag, &d);
+    const int is_trade = f->making->has_hidden_trades ? making_is_trade(f->making, event) : 1;
+    const int e =
+        is_trade == 1 ? making_detail(f->making, event, sluice_v1_Event_trade_tag, &d) : is_trade;
     const int64_t venue = e == 1 ? venue_of(f->making, &d) : e;
 
     if (e == 1 && venue >= 0) {
@@ -327,7 +332,7 @@ static int find_trades(struct finding *f)
     begin_searches(f);
     first_ns = f->at[0].at.ns;
     q->match = NULL;
-    q->amendments = AMENDMENTS_NONE;
+    q->amendments = f->making->has_hidden_trades ? AMENDMENTS_TOO : AMENDMENTS_NONE;
     q->from_ns = MAX(range->from_ns, first_ns - MIN(first_ns, WINDOW_NS));
     q->to_ns = MIN(range->to_ns - 1, f->at[f->n - 1].at.ns) + 1;
     choose_symbols(f, false);
@@ -365,6 +370,7 @@ static int find(struct making *m, uint64_t ahead_ns)
     struct finding f = { .making = m, .query = m->query };
     int e;
 
+    m->amenders = (struct amenders){ .parts = m->parts, .query = &m->query };
     f.query.amendments = AMENDMENTS_ONLY;
     f.query.to_ns += MIN(ahead_ns, UINT64_MAX - f.query.to_ns);
     e = making_run(m, &f.query, collect, &f);
@@ -376,7 +382,10 @@ static int find(struct making *m, uint64_t ahead_ns)
     }
     free(f.at);
     free(f.search);
-    return e;
+    if (m->has_hidden_trades)
+        m->query.amendments = AMENDMENTS_TOO;
+    m->result->late |= m->amenders.is_late;
+    return e ?: m->amenders.is_late;
 }
 
 int amendments_find(struct making *m) { return find(m, WINDOW_NS); }

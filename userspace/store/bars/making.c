@@ -15,6 +15,7 @@ void making_fini(struct making *m)
     bar_set_fini(&m->set);
     names_fini(&m->symbols);
     names_fini(&m->names);
+    amenders_fini(&m->amenders);
     free(m->changes.at);
     free(m->stale);
 }
@@ -62,6 +63,13 @@ int making_detail(struct making *m, const struct event_out *event, uint32_t whic
     *ret = (struct detail){ .source = (uint32_t)source, .symbol = (uint32_t)symbol };
     read_fields(ret, wire_init(f.detail, f.detail_bytes));
     return m->names.n + m->symbols.n <= 2 * QUERY_GROUPS_MAX ? 1 : -E2BIG;
+}
+
+int making_is_trade(struct making *m, const struct event_out *event)
+{
+    struct index_fields f;
+
+    return amenders_read(&m->amenders, event, &f) ?: !f.amends;
 }
 
 bool making_trade(const struct making *m, const struct detail *d, struct trade *ret)

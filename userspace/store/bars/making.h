@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "proto/admin.pb.h"
+#include "store/bars/amenders.h"
 #include "store/bars/amendments.h"
 #include "store/bars/bar_set.h"
 #include "store/bars/conditions.h"
@@ -54,6 +55,8 @@ struct making {
     struct period period; /* the one that was found last */
     const struct calendar *period_calendar;
     struct changes changes;
+    struct amenders amenders;
+    bool has_hidden_trades; /* in the indexes' kinds of amendments */
     struct stale_minute *stale;
     uint32_t stales, stales_room;
     struct bar_set set;
@@ -69,6 +72,8 @@ void making_fini(struct making *m);
 /* which: the field of the event that has the detail. Returns 1, 0 if it has none, or -ENOMEM. */
 int making_detail(struct making *m, const struct event_out *event, uint32_t which,
                   struct detail *ret);
+/* For an event of a query for trades. Returns 1 if it is one, 0 if it amends one, or an error. */
+int making_is_trade(struct making *m, const struct event_out *event);
 /* False if its scales are not valid. */
 bool making_trade(const struct making *m, const struct detail *d, struct trade *ret);
 /* Finds the number and the calendar of the venue in that field. */

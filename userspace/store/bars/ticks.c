@@ -88,10 +88,12 @@ static int on_trade(void *arg, const struct event_out *event, bool matches)
     const struct change *change = amendments_change(&m->changes, event);
     struct detail d;
     struct trade t;
-    const int e = (change != NULL ? change->counts : matches)
-                      ? making_detail(m, event, sluice_v1_Event_trade_tag, &d)
-                      : 0;
+    int e = change != NULL ? change->counts : matches;
 
+    if (e == 1 && m->has_hidden_trades)
+        e = making_is_trade(m, event);
+    if (e == 1)
+        e = making_detail(m, event, sluice_v1_Event_trade_tag, &d);
     if (e <= 0 || !making_trade(m, &d, &t))
         return MIN(e, 0);
     a->has_sequences |= d.number[sluice_v1_Trade_sequence_tag] != 0;
@@ -242,7 +244,9 @@ static int add_row(void *arg, uint32_t row)
     return e;
 }
 
-/* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`. */
+/* The bars of an index do not distinguish sources, and before version 5 they ignore `sequence`.
+ * They also lack the trades in its kinds of amendments. Whether a summary has any cannot be learnt
+ * from its frames, whose kinds are made anew; these were read for the amendments anyway. */
 static int may_use_minutes(struct adding *a, const struct opened *o, bool *ret)
 {
     struct index_kind kind;
@@ -253,8 +257,12 @@ static int may_use_minutes(struct adding *a, const struct opened *o, bool *ret)
     for (uint32_t i = 0; *ret && i < o->index->header.kinds; i++) {
         e = index_get_kind(o->index, i, &kind);
         *ret = e == 0;
-        if (e < 0 || kind.type != sluice_v1_EventType_TRADE || (kind.flags & KIND_AMENDS) != 0)
+        if (e < 0 || kind.type != sluice_v1_EventType_TRADE)
             continue;
+        if ((kind.flags & KIND_AMENDS) != 0) {
+            *ret = !a->making->has_hidden_trades && !part_has_frames(o->part);
+            continue;
+        }
         *ret = opened_wants(o, i);
         a->has_sequences |= (kind.flags & KIND_SEQUENCED) != 0;
     }

@@ -174,7 +174,7 @@ static int take_event(struct index_build *b, const struct block_view *view, uint
     int64_t symbol, kind, copy = 0;
     int score;
 
-    index_fields_read(&f, view->payload + d->offset, d->bytes);
+    index_fields_at(&f, view, slot);
     score = b->risk != NULL ? risk_take_event(b->risk, &f) : scores[slot];
     symbol = names_get_hinted(&b->symbols, &hint->symbol, 0, f.symbol, f.symbol_bytes);
     kind = names_get_hinted(&b->kinds, &hint->kind,

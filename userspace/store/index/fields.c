@@ -116,7 +116,9 @@ void index_fields_read(struct index_fields *ret, const uint8_t *event, size_t by
     ret->amends = ret->which == sluice_v1_Event_trade_tag && (texts & EVENT_AMENDMENT_BITS) != 0 &&
                   event_trade_amends(ret->detail, ret->detail_bytes);
     ret->has_trade = ret->which == sluice_v1_Event_trade_tag && !ret->amends;
-    if (!ret->has_trade)
+    ret->may_be_trade = ret->amends && event_may_be_trade(event, bytes);
+    ret->texts = texts;
+    if (ret->which != sluice_v1_Event_trade_tag)
         return;
     ret->price = wire_unzigzag(ret->number[sluice_v1_Trade_price_tag]);
     ret->price_scale = (uint32_t)ret->number[sluice_v1_Trade_price_scale_tag];

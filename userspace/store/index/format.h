@@ -51,6 +51,9 @@
  * node. Numbers are little-endian. Sections without a meaning yet (SECTIONS_MAX) are empty; a
  * reader ignores those it does not know.
  *
+ * Release 0.3 took some trades of earlier ones for cancels and corrections (fields.h), so such a
+ * kind may have trades, too, which the bars and scores of that index leave out.
+ *
  * Before version 5, kinds have no flags, and bars ignore `sequence`, so queries do not use them.
  * Versions 2 and 3 are read, too, but their copies are not used. They have a sum for each event,
  * and their entries of events are time, step, kind, and the symbol's row or a copy. The header of

@@ -214,6 +214,7 @@ static bool log_begins_late(int dir)
 
 int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
 {
+    struct index_maker once = { 0 };
     void *image = NULL;
     struct index *x;
     size_t bytes;
@@ -221,12 +222,15 @@ int index_verify(int dir, const struct sealed_segment *s, struct index_maker *m)
 
     if (e < 0)
         return e;
+    m = m ?: &once;
     e = index_make(dir, s, m, &image, &bytes);
     if (e == 0)
         e = compare(x, image, bytes);
     if (e == -EILSEQ && image != NULL &&
-        (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir)))
+        (x->header.version < INDEX_VERSION || x->header.risk_origin != 1 || log_begins_late(dir) ||
+         (m->risk != NULL && risk_has_own_fields(m->risk))))
         e = index_check(x);
+    index_maker_rest(&once);
     free(image);
     index_close(x);
     return e;

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "proto/event.pb.h"
+#include "store/bars/amenders.h"
 #include "store/bars/amendments.h"
-#include "store/index/fields.h"
 
 struct going_back {
     struct market *market;
@@ -16,6 +16,7 @@ struct going_back {
     struct query unfiltered; /* the same without the pattern */
     int64_t surplus;         /* matching trades, less the amendments that may take one away */
     uint64_t from_ns;
+    struct amenders amenders;
     struct changes changes;
     struct newest trade;
     const struct change *change; /* of that trade */
@@ -30,18 +31,15 @@ static int count_back(void *arg, const struct event_out *event)
 {
     struct going_back *g = arg;
     struct index_fields f;
-    uint64_t numbers[FIELDS_NUMBERS];
-    const int e = matches(g, event);
+    const int e = amenders_read(&g->amenders, event, &f) ?: matches(g, event);
 
     if (e < 0 || (g->surplus > 0 && event->time_ns < g->from_ns))
         return e < 0 ? e : 1;
     g->from_ns = event->time_ns;
-    index_fields_read(&f, event->event, event->event_bytes);
     if (f.has_trade)
         g->surplus += e;
     else if (f.amends)
-        g->surplus -= e == 0 || (index_fields_numbers(numbers, f.detail, f.detail_bytes) &
-                                 1u << sluice_v1_Trade_cancels_tag) != 0;
+        g->surplus -= e == 0 || (f.texts & 1u << sluice_v1_Trade_cancels_tag) != 0;
     return 0;
 }
 
@@ -54,8 +52,9 @@ static int offer_standing(void *arg, const struct event_out *event)
 
     if (event->time_ns < g->trade.copy.out.time_ns)
         return 1;
-    index_fields_read(&f, event->event, event->event_bytes);
-    e = !f.has_trade ? 0 : change != NULL ? change->counts : matches(g, event);
+    e = amenders_read(&g->amenders, event, &f);
+    if (e == 0 && f.has_trade)
+        e = change != NULL ? change->counts : matches(g, event);
     return e > 0 ? newest_offer(&g->trade, event) : e;
 }
 
@@ -81,6 +80,8 @@ static int find(struct going_back *g)
     g->asked.from_ns = g->unfiltered.from_ns = g->from_ns;
     e = e ?: amendments_within(m->parts, &g->asked, m->result, &g->changes);
     e = e ?: read_back(g, offer_standing);
+    m->result->late |= g->amenders.is_late;
+    e = e ?: g->amenders.is_late;
     if (e != 0 || g->trade.copy.out.index == 0)
         return e;
     g->change = amendments_change(&g->changes, &g->trade.copy.out);
@@ -104,7 +105,9 @@ int standing_trade_find(struct market *m, const struct query *q, const struct na
     memcpy(g.asked.symbol[0].text, symbol->text, symbol->bytes);
     g.unfiltered = g.asked;
     g.unfiltered.match = NULL;
+    g.amenders = (struct amenders){ .parts = m->parts, .query = &g.unfiltered };
     e = find(&g);
+    amenders_fini(&g.amenders);
     free(g.changes.at);
     newest_fini(&g.trade);
     return e;

@@ -41,7 +41,7 @@ static int on_trade(void *arg, const struct event_out *event)
     struct index_fields f;
     int64_t number;
 
-    index_fields_read(&f, event->event, event->event_bytes);
+    index_fields_of(&f, event);
     number = last_events_number(&m->in_force, f.symbol, f.symbol_bytes);
     if (number < 0)
         return (int)number;

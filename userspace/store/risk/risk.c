@@ -31,6 +31,7 @@ struct risk {
     struct risk_weights weights;
     bool begun_late; /* the log's beginning is missing, and RISK_BEGUN_EVENTS have not come yet */
     bool placed;     /* the digest is set; otherwise no record was taken yet */
+    bool has_own_fields;
     uint64_t origin, next;
     uint8_t digest[SHA256_BYTES];
     uint64_t now; /* counts events that have a symbol */
@@ -261,6 +262,8 @@ int risk_take_event(struct risk *r, const struct index_fields *f)
     unsigned score;
     bool is_known;
 
+    if (f->may_be_trade && f->has_trade)
+        r->has_own_fields = true;
     risk_sight_of(&sight, f);
     if (name_bytes == 0 || (!sight.has_price && !sight.has_sides))
         return 0;
@@ -287,6 +290,8 @@ int risk_take_event(struct risk *r, const struct index_fields *f)
     return is_known ? (int)score : (int)RISK_UNKNOWN;
 }
 
+bool risk_has_own_fields(const struct risk *r) { return r->has_own_fields; }
+
 static int take_events(struct risk *r, const struct log_record *record, const void *payload,
                        uint8_t *scores)
 {
@@ -296,7 +301,7 @@ static int take_events(struct risk *r, const struct log_record *record, const vo
     for (uint32_t i = 0; e >= 0 && i < view.header->events; i++) {
         struct index_fields f;
 
-        index_fields_read(&f, view.payload + view.desc[i].offset, view.desc[i].bytes);
+        index_fields_at(&f, &view, i);
         e = risk_take_event(r, &f);
         scores[i] = (uint8_t)(e < 0 ? 0 : e);
     }

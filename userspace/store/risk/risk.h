@@ -55,6 +55,8 @@ int risk_take(struct risk *r, const struct log_record *record, const void *paylo
  * one, and then their record to risk_take(), with scores NULL. Returns the score, or -ENOMEM. */
 struct index_fields;
 int risk_take_event(struct risk *r, const struct index_fields *f);
+/* Has it taken a trade, since it was opened, that release 0.3 took for a cancel or a correction? */
+bool risk_has_own_fields(const struct risk *r);
 
 /* --- its place -------------------------------------------------------------------------------- */
 

@@ -547,7 +547,7 @@ INLINE void put_message(struct event_batch *b, enum part part, unsigned steps)
         return;
     }
     if (parts[part].field == sluice_v1_Event_trade_tag)
-        event_trade_fields_check(in, f);
+        event_trade_fields_check(in, &b->view);
     b->price_scale = (unsigned)in[parts[part].price_scale].number;
     b->size_scale = (unsigned)in[parts[part].size_scale].number;
     take_steps(b, parts[part].step, steps, in);

@@ -1,0 +1,153 @@
+"""test_own_fields.py - producers' own protobuf fields, under numbers that release 0.2 left free and 0.3 has taken."""
+import glob
+import json
+import subprocess
+import time
+
+import pytest
+from google.protobuf import descriptor_pb2
+
+import sluice
+from releases import earlier, has_history
+from sluice_node import BIN, Node, ev, expect, expect_equal, field, number_field, stored, wait_until, wire
+
+BEGIN_NS = time.time_ns() // (86400 * 10**9) * 86400 * 10**9 - 86400 * 10**9
+IN_TRADE = [field(12, b"book-7"), field(13, b"desk"), field(12, b"a") + field(13, b"b"), field(12, b"a") * 2,
+            field(12, b"x" * 65), field(13, b"\xff\x00"), number_field(12, 7) + field(13, b"desk"), field(100, b"own")]
+IN_EVENT = [field(12, b"book-7"), field(12, b"hi"), field(12, b"(1"), number_field(12, 7), field(12, b"a") * 2,
+            field(12, field(1, b"book") + number_field(2, 7)), field(12, number_field(2, 1)), b"\x61" + bytes(8),
+            field(12, b'{"a": 1}'), field(13, b"book-7"), field(14, b"x"), field(100, b"own")]
+sent = 0
+needs_history = pytest.mark.skipif(not has_history(), reason="the repository's history is not here")
+
+
+def trade(symbol, in_trade=b"", in_event=b"", **values):
+    global sent
+    sent += 1
+    head = ev.Event(type=ev.TRADE, source="desk", id=b"%d" % sent, symbol=symbol, timestamp_ns=BEGIN_NS + sent * 10**8)
+    return head.SerializeToString() + field(6, ev.Trade(**values).SerializeToString() + in_trade) + in_event
+
+
+def of_0_2(symbol):
+    """Twenty trades of the size 5, with all kinds of own fields."""
+    return [trade(symbol, *own, price=100 + n * n, size=5, trade_id=f"t{n}")
+            for n, own in enumerate([(f, b"") for f in IN_TRADE] + [(b"", f) for f in IN_EVENT])]
+
+
+def totals(node, symbol):
+    """The volume and the trades of its bars, which must be the same from the index and from single events."""
+    found = [node.json("query", "--symbol", symbol, "--bars", "1d", *more) for more in ((), ("--vwap",))]
+    expect_equal(*[(bar["volume"], bar["trades"]) for bar in found], "both ways to a bar")
+    return found[0]["volume"], found[0]["trades"]
+
+
+def events(node, *words):
+    return [json.loads(line) for line in node.cli("query", "--json", *words).stdout.splitlines()]
+
+
+def seal(node):
+    def has_index():
+        stored(node.port, [trade("FILL", in_event=field(100, bytes(15000)), price=1) for _ in range(4)])
+        return glob.glob(node.data + "/log/*.idx")
+    wait_until(has_index, "the segment has an index")
+
+
+@needs_history
+@pytest.mark.parametrize("kept_by", ["0.2", "0.3 in an index", "0.3 in a pack"])
+def test_stored_trades_of_0_2_give_the_same_answers(kept_by):
+    node = Node("stored-" + kept_by[-4:].strip(), log__segment_bytes="1MiB")
+    node.binaries = earlier("d02f2c5")
+    with node:
+        stored(node.port, [trade("OLD", price=99 + n % 3, size=5, trade_id="7") for n in range(300)] + of_0_2("OLD") +
+               [trade("OLD", field(12, b"7"), price=900, size=5)])
+        old = subprocess.run([earlier("d02f2c5", "sluice") + "/sluice", "query", "--symbol", "OLD", "--json"],
+                             env={"SLUICE_SOCKET": node.socket}, capture_output=True, check=True)
+    before = [json.loads(line) for line in old.stdout.splitlines()]
+    if kept_by != "0.2":
+        node.binaries = earlier("c889112c")
+        with node:
+            seal(node)
+    if kept_by == "0.3 in a pack":
+        node.configure({**node.keys, "log.pack_padded_after_s": 0, "log.pack_after_s": 0})
+        with node:
+            node.cli("config", "set", "log.packs", "on")
+            wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segment is packed")
+    node.binaries = BIN
+    with node, sluice.Client("127.0.0.1:%d" % node.port) as client:
+        expect_equal(totals(node, "OLD"), (321 * 5, 321), "the bar")
+        after = events(node, "--symbol", "OLD")
+        scores = [[e.pop("risk", None) for e in of][-21:] for of in (before, after)]
+        if kept_by == "0.2":  # the scores that 0.3 has written stay
+            expect(scores[0] == scores[1] and scores[0][-1] > 0, scores)
+        expect_equal([pair for pair in zip(before, after, strict=True) if pair[0] != pair[1]], [], "changed events")
+        expect_equal([e["price"] for e in events(node, "--latest", "--symbol", "OLD")], [900], "the last trade")
+        expect_equal(events(node, "--where", '{"cancels": [{"exists": true}]}'), [], "cancels")
+        for words in ("--format", "csv"), ("--format", "parquet", "--columns", "cancels,corrects"), ():
+            said = node.cli("query", "--symbol", "OLD", *words).stdout
+            expect(b"book-7" not in said and b" cancels " not in said, words, said[-2000:])
+        read = list(client.subscribe(where={"symbol": ["OLD"]}, start="first", end="now"))
+        expect_equal({(e.size, e.cancels, e.corrects, e.extra) for e in read}, {(5, None, None, None)}, "in Python")
+    node.cli("index", "verify", node.data)
+
+
+def test_producers_of_0_2_and_of_0_3_go_on():
+    node = Node("producers", log__segment_bytes="1MiB")
+
+    def check():
+        expect_equal([totals(node, symbol) for symbol in ("ANY", "ALL", "REAL")], [(100, 20), (15, 3), (9, 2)], "bars")
+        expect_equal({e["symbol"]: e["price"] for e in events(node, "--latest", "--symbol", "ALL", "--symbol", "REAL")},
+                     {"ALL": 3, "REAL": 30}, "the last trades")
+
+    with node, node.stream() as s:
+        any_kind = [trade("ANY", *own, price=1, size=5)
+                    for own in [(f,) for f in IN_TRADE] + [(b"", f) for f in IN_EVENT]]
+        own = [trade("ALL", field(12 + n % 2, b"book-7"), price=n, size=5, trade_id=str(n)) for n in (1, 2, 3, 4)]
+        real = [trade("REAL", price=n, size=n, trade_id=str(n)) for n in (1, 2, 3, 4)] + [
+            trade("REAL", cancels="1"), trade("REAL", cancels="4", price=4, size=4),
+            trade("REAL", corrects="3", price=30, size=7), trade("REAL", corrects="unknown", price=77, size=77)]
+        expect_equal(s.batch(any_kind + own + real + [trade("ALL", cancels="4")]).refused, 0, "refused events")
+        for raw, reason in ((trade("BAD", cancels="1", corrects="2"), wire.VALUE_OUT_OF_RANGE),
+                            (trade("BAD", cancels="x" * 65), wire.DECODE_BOUNDS),
+                            (trade("BAD", b"", field(12, field(1, b'{"a":')), price=1), wire.EXTRA_INVALID),
+                            (trade("BAD", b"", field(12, b"a") + field(12, field(1, b"{}")), price=1),
+                             wire.FIELD_REPEATED)):
+            expect_equal([e.reason for e in s.batch([raw]).exceptions], [reason], raw)
+        both = dict(type="trade", source="a", timestamp=BEGIN_NS, price=1, size=1, cancels="1", corrects="2")
+        node.cli("send", "--json", "-", "--address", "127.0.0.1:%d" % node.port, text=json.dumps(both).encode(), code=4)
+        check()
+        seal(node)
+        check()
+
+
+@needs_history
+def test_producers_of_0_2_go_on_while_the_upgrade_is_unfinished():
+    node = Node("unfinished")
+    node.binaries = earlier("d02f2c5")
+    with node:
+        stored(node.port, [trade("REAL", price=1, size=1, trade_id="1")])
+    node.binaries = BIN
+    with node, node.stream() as s:
+        own = [trade("OWN", f, price=1, size=5) for f in IN_TRADE]
+        expect_equal(s.batch(own + [trade("REAL", corrects="1", price=2, size=7)]).refused, 0, "refused trades")
+        expect_equal([totals(node, "OWN"), totals(node, "REAL")], [(40, 8), (7, 1)], "bars")
+        expect_equal(s.batch([trade("EVENT", b"", f, price=1) for f in IN_EVENT]).refused, 0, "refused events")
+    node.binaries = earlier("d02f2c5")
+    with node:
+        expect_equal(len(list(node.tail())), 10 + len(IN_EVENT), "events after the way back")
+
+
+def test_every_message_leaves_the_numbers_from_100_on_to_users():
+    for message in descriptor_pb2.FileDescriptorProto.FromString(ev.DESCRIPTOR.serialized_pb).message_type:
+        expect_equal([(r.start, r.end) for r in message.reserved_range], [(100, 2**29)], message.name)
+
+    own = field(100, b"own") + number_field(2**29 - 1, 1)
+    details = [(ev.TRADE, 6, b"\x08\x02"), (ev.QUOTE, 7, b"\x08\x02"), (ev.ORDERBOOK, 8, field(1, b"\x08\x02" + own)),
+               (ev.BAR, 13, b"\x40\x01"), (64, 9, field(1, b"s"))]
+    raw = [ev.Event(type=kind, source="s", id=b"%d" % kind, timestamp_ns=BEGIN_NS).SerializeToString() +
+           field(number, detail + own) + field(12, field(1, b"{}") + own) + own for kind, number, detail in details]
+    with Node("reserved") as node:
+        node.cli("config", "set", "type.own", "64")
+        stored(node.port, raw)
+        expect_equal([e["extra"] for e in events(node)], [{}] * len(raw), "the events")
+        given = b"".join(event for _, _, event in node.tail())
+        expect(all(event in given for event in raw), "their bytes")
