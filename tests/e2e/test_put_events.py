@@ -69,7 +69,10 @@ def test_members():
     one, two = envelopes(node, "all")
     expect_equal([one[k] for k in ("id", "source", "resources", "time", "event-bus-name")],
                  [first, "shop", ["a", 'b"\n'], "2001-02-03T04:05:06Z", "market"], "the envelope")
-    expect(detail.items() <= one["detail"].items(), one)
+    expect_equal([one["detail"], two["detail"]], [detail, {"n": [1]}], "the details, to which nothing is added")
+    lacking = '{"detail-type": ["all"], ' \
+              '"detail": {"timestamp": [{"exists": false}], "ingestionId": [{"exists": false}]}}'
+    expect_equal(node.json("query", "--where", lacking)["id"], second, "the event without a timestamp")
     expect_equal((two["id"], two["source"], two["detail"]["n"], "event-bus-name" in two),
                  (second, long_source, [1], False), "the other")
     found = node.cli("query", "--format", "json", "--where", '{"event-bus-name": ["market"], "detail-type": ["all"]}')

@@ -129,9 +129,9 @@ struct value envelope_added_value(struct event_view *v, unsigned added)
     return added == 0 ? arrival(v, sizeof "2026-12-24T14:30:00.000" - 1) : own(v, "id");
 }
 
+bool envelope_adds(struct event_view *v) { return event_view_extra(v)->envelope.at == NULL; }
+
 bool envelope_added_replace(struct event_view *v)
 {
-    const struct event_extra *x = event_view_extra(v);
-
-    return x->timestamp_assigned && x->envelope.at == NULL;
+    return envelope_adds(v) && event_view_extra(v)->timestamp_assigned;
 }

@@ -42,8 +42,10 @@ struct value envelope_value(struct event_view *v, enum envelope_member member);
 #define ENVELOPE_ADDED 2u
 extern const char *const envelope_added_name[ENVELOPE_ADDED];
 struct value envelope_added_value(struct event_view *v, unsigned added);
+/* They are not added if the event has an envelope of its own: the bus never changes a detail. */
+bool envelope_adds(struct event_view *v);
 /* Do they take the place of the producer's members of these names? They do for an event with the
- * time of arrival, unless it came by PutEvents. Other events get only those that they lack. */
+ * time of arrival. Other events get only those that they lack. */
 bool envelope_added_replace(struct event_view *v);
 
 /* Until this is called, the defaults are those of a new cluster. */

@@ -170,7 +170,7 @@ static void put_detail(struct out *o, struct event_view *v, const struct value *
         put_json(o, (struct json_slice){ name.at, own.end });
         first = false;
     }
-    for (unsigned i = 0; i < ENVELOPE_ADDED; i++) {
+    for (unsigned i = 0; i < ENVELOPE_ADDED && envelope_adds(v); i++) {
         const struct value value = envelope_added_value(v, i);
 
         if (has[i] || value.kind == VALUE_NONE)

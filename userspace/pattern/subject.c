@@ -86,7 +86,7 @@ __attribute__((noinline)) static struct spot slice_member(const struct subject *
     for (unsigned i = 0; object->is_detail && i < ENVELOPE_ADDED; i++)
         if (strlen(envelope_added_name[i]) == bytes &&
             memcmp(envelope_added_name[i], path, bytes) == 0 &&
-            (found.at == NULL || envelope_added_replace(s->event)))
+            (found.at == NULL ? envelope_adds(s->event) : envelope_added_replace(s->event)))
             return (struct spot){ .value = envelope_added_value(s->event, i), .member = -1 };
     return slice_spot(s, found);
 }
