@@ -13,10 +13,14 @@ from target_servers import Webhook
 
 EXAMPLE = os.path.join(ROOT, "deploy/examples/aws")
 BEFORE = "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n"
-# The rule "back" delivers the six bodies and the two items of the export.
+# The rule "back" delivers the six bodies, the two items of the export, and the new event of the replay.
 AFTER = """
-until sluice rule show back --json | grep -Eq '"delivered": ?8'; do sleep 0.1; done
-sluice rule show market --json >market.json
+until sluice rule show back --json | grep -Eq '"delivered": ?9'; do sleep 0.1; done
+until sluice rule show market --json | tee market.json | grep -Eq '"succeeded": ?6'; do sleep 0.1; done
+sluice query --symbol OLDCO --source market.data --shape envelope >envelopes.jsonl
+sluice query --symbol OLDCO --source market.data --json >old.jsonl
+sluice send --json export.jsonl --format dynamodb --history --address 127.0.0.1:7400 | tee again.txt
+sluice ledger --json >ledger.json
 sluice rule list --json >rules.json
 kill %1
 wait %1
@@ -40,11 +44,24 @@ def test_the_example_and_the_steps_of_a_move():
         with open(os.path.join(where, name), "w", encoding="utf-8") as f:
             f.write(moved(read(EXAMPLE, name)))
     page = read(ROOT, "docs/aws.md")
-    shell(BEFORE + moved("".join(blocks(page, "sh"))) + AFTER, where, "".join(blocks(page, "text")).splitlines())
+    said = shell(BEFORE + moved("".join(blocks(page, "sh")) + AFTER), where, "".join(blocks(page, "text")).splitlines())
+
+    expect("\n3\n" in said, "the count of step 4", said)
+    expect("duplicates  2" in read(where, "again.txt"), read(where, "again.txt"))
+    expect_equal(json.loads(read(where, "ledger.json"))["refusals"], [], "refusals")
+    replayed, envelopes, old = ([json.loads(line) for line in read(where, name).splitlines()]
+                                for name in ("replay.jsonl", "envelopes.jsonl", "old.jsonl"))
+    for sent, got, event in zip(replayed, envelopes[1:], old[1:], strict=True):
+        names = "source", "detail-type", "time", "resources", "detail"
+        expect_equal([got[name] for name in names], [sent[name] for name in names], "an event of the bus")
+        expect_equal(event["timestamp"][:23], sent["detail"]["timestamp"][:23], "its time")
+    item = old[0]["envelope"]["item"]
+    expect_equal((item["PK"], item["eventData"]["enrichment"]["risk_score"]), ("EVENT#trade", 1), "the rest of an item")
 
     market = json.loads(read(where, "market.json"))
     expect_equal(market["definition"]["pattern"], json.loads(read(EXAMPLE, "pattern.json")), "the rule's pattern")
-    expect_equal([market["executions"][k] for k in ("started", "succeeded")], [5, 5], "executions; the export has none")
+    expect_equal([market["executions"][k] for k in ("started", "succeeded")], [6, 6],
+                 "executions: none for the export, and one for the replay")
     expect_equal(sorted(r["name"] for r in json.loads(read(where, "rules.json"))), ["back", "errors", "market", "slow"],
                  "the rules")
     expect_equal(read(where, "sluice-out/runner.log").count("is compensated after RangeError"), 1, "alerts")

@@ -247,6 +247,24 @@ def test_dynamodb():
                  "open")
 
 
+def test_events_of_the_bus():
+    """an item and a replay give one event; an item with a type and a time of its own stays what it was"""
+    bus = {"id": "b-1", "source": "shop", "detail-type": "sale", "time": time.strftime("%FT%TZ", time.gmtime()),
+           "detail": {"type": "trade", "symbol": "BUS", "price": "3"}}
+
+    def typed(v):
+        return {"M": {name: typed(of) for name, of in v.items()}} if isinstance(v, dict) else {"S": v}
+
+    def load(**item):
+        return send("--json", write("bus.json", json.dumps(typed(item)["M"])), "--format", "dynamodb")
+    expect_equal(curl(node, "/ingest?format=eventbridge", "-d", json.dumps(bus))["accepted"], 1, "the replay")
+    expect_equal(load(PK="a", eventData=bus | {"added": "x"})["duplicates"], 1, "the item")
+    found = node.json("query", "--symbol", "BUS", "--shape", "envelope")
+    expect_equal({name: found[name] for name in bus}, bus, "its envelope")
+    load(type="own-item", timestamp=bus["time"], eventData=bus)
+    expect_equal(node.json("query", "--type", "own-item")["extra"]["eventData"], bus, "the other item")
+
+
 def test_commands():
     """mistakes have a place, and ready formats stay as they are"""
     said = node.cli("format", "set", "x", write("x.yaml", "fields:\n  type: t\n  prise: p\n"), code=2).stderr.decode()

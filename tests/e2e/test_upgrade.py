@@ -11,7 +11,7 @@ import pytest
 
 from releases import earlier, has_history
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until, wire
+from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until, wire
 
 pytestmark = pytest.mark.skipif(not has_history(), reason="the repository's history is not here")
 
@@ -104,6 +104,8 @@ def test_third_release_keeps_its_formats():
     with open(mapping := os.path.join(WORK, "in_id.yaml"), "w", encoding="ascii") as f:
         f.write("fields: {type: {value: bar}, volume: {from: v, in_id: false}}\n")
     expect(b"upgrade finish" in node.cli("format", "set", "new", mapping, code=4).stderr, "a new key of a mapping")
+    bus = os.path.join(ROOT, "userspace/import/formats/eventbridge.yaml")
+    expect(b"upgrade finish" in node.cli("format", "set", "bus", bus, code=4).stderr, "a new input of a mapping")
     restart(node, earlier("c889112c"))
     expect_equal(node.cli("query", "--count").stdout, b"1\n", "events")
     restart(node, BIN)

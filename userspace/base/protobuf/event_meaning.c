@@ -448,6 +448,27 @@ int event_meaning_read(struct event_meaning *ret, const void *event, size_t byte
     return 0;
 }
 
+static bool has_item(struct json_slice envelope)
+{
+    return json_member(envelope, EXTRA_ITEM_NAME, strlen(EXTRA_ITEM_NAME)).at != NULL;
+}
+
+/* If only one of them has an item, they are one event of the bus that has come in two ways. */
+static bool envelopes_same(struct json_slice a, struct json_slice b)
+{
+    static const char *const names[] = EXTRA_BUS_MEMBERS;
+
+    if (has_item(a) == has_item(b) || a.at == NULL || b.at == NULL)
+        return json_same(a, b);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        const size_t bytes = strlen(names[i]);
+
+        if (!json_same(json_member(a, names[i], bytes), json_member(b, names[i], bytes)))
+            return false;
+    }
+    return true;
+}
+
 enum event_likeness event_meaning_compare(const struct event_meaning *a,
                                           const struct event_meaning *b)
 {
@@ -460,7 +481,7 @@ enum event_likeness event_meaning_compare(const struct event_meaning *a,
             return EVENT_OTHER;
     }
     return json_same(a->extra.json, b->extra.json) &&
-                   json_same(a->extra.envelope, b->extra.envelope)
+                   envelopes_same(a->extra.envelope, b->extra.envelope)
                ? EVENT_SAME
                : EVENT_OTHER;
 }

@@ -1,7 +1,8 @@
 description: a DynamoDB table's export in DynamoDB JSON, with one event in each item
 
 input: dynamodb
-# An item may have the producer's members itself, or in one of these maps.
+# An item may have the producer's members itself, or in one of these maps. Or it has an event of
+# EventBridge's bus in the map eventData, which is then read as the format eventbridge reads it.
 within: [detail, data, event.detail, event, $]
 
 fields:

@@ -307,7 +307,13 @@ static void root_set(struct mapper *x, const struct json_node *root)
 
 void mapper_record(struct mapper *x, const struct json_node *root)
 {
+    const struct json_node *bus = NULL;
+
     root_set(x, root);
+    if (x->mapping->input >= MAPPING_DYNAMODB && (bus = mapper_bus_find(x, root)) != NULL) {
+        root_set(x, bus);
+        x->scope.item = root;
+    }
     case_apply(x, &x->mapping->kase[0]);
 }
 

@@ -404,6 +404,8 @@ static int event_make(struct mapper *x, const struct mapping_case *k, struct dra
         refused_note(x, k);
         return -EINVAL;
     }
+    if (x->scope.item != NULL && mapper_bus_take(x, d) < 0)
+        return -EINVAL;
     context_take(x, d);
     if (d->joins)
         return mapper_book_join(x);

@@ -56,6 +56,7 @@ struct symbol_memory {
 /* Where paths begin. */
 struct scope {
     const struct json_node *root, *parent, *record;
+    const struct json_node *item;  /* not NULL: it is or has the record, an event of the bus */
     const struct json_node *keyed; /* the member whose name is $key */
 };
 
@@ -80,6 +81,7 @@ struct mapper {
     bool holds;
     size_t field_bytes; /* of x->written, before the extra */
     struct text source; /* the context's */
+    char bus_source[65];
     struct mapping_fault fault;
     struct mapping_fault left_out; /* the first one that cost the event its detail */
 
@@ -261,6 +263,12 @@ struct symbol_memory *mapper_symbol_memory(struct mapper *x, const struct quick_
 int mapper_equal_events_begin(struct mapper *x);
 /* How many events with this hash, and so with this time, the input has had before. */
 uint32_t mapper_equal_events_count(struct equal_events *e, uint64_t hash, uint64_t time_ns);
+
+/* mapper_bus.c */
+/* The event of EventBridge's bus that this object is or has, or NULL. */
+const struct json_node *mapper_bus_find(struct mapper *x, const struct json_node *item);
+/* Gives the draft of such a record its detail, envelope, source and id. */
+int mapper_bus_take(struct mapper *x, struct draft *d);
 
 /* mapper_dynamodb.c: writes x->tree to x->plain without DynamoDB's types. Returns its bytes. */
 ssize_t mapper_dynamodb_unwrap(struct mapper *x);

@@ -205,7 +205,7 @@ static int top_read(struct compiler *c, const struct yaml_node *n)
     case DOCUMENTATION:
         return compiler_text_read(c, n, &m->documentation);
     case INPUT:
-        m->input = (enum mapping_input)CHOICE("json", "csv", "dynamodb");
+        m->input = (enum mapping_input)CHOICE("json", "csv", "dynamodb", "eventbridge");
         return i;
     case SEPARATOR:
         m->separator = ",;|\t"[CHOICE(",", ";", "|", "tab") > 0 ? i : 0];
@@ -331,7 +331,10 @@ bool mapping_has_columns(const struct mapping *m) { return m->columns != NULL; }
 
 bool mapping_is_extended(const struct mapping *m) { return m->is_extended; }
 
-bool mapping_has_in_id(const struct mapping *m) { return m->has_in_id; }
+bool mapping_needs_finish(const struct mapping *m)
+{
+    return m->has_in_id || m->input == MAPPING_EVENTBRIDGE;
+}
 
 bool mapping_walks_lists(const struct mapping *m) { return m->walks_lists; }
 

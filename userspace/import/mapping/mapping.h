@@ -36,7 +36,7 @@ bool mapping_has_columns(const struct mapping *m);
 /* Has it a key that nodes before PEER_VERSION_BARS do not know? Only such a mapping reads lists. */
 bool mapping_is_extended(const struct mapping *m);
 /* Has it a key that nodes before PEER_VERSION_FINISH do not know? */
-bool mapping_has_in_id(const struct mapping *m);
+bool mapping_needs_finish(const struct mapping *m);
 /* Does it find the events within an object by itself? */
 bool mapping_walks_lists(const struct mapping *m);
 /* Do its events depend on earlier records, so that an input has to be read from its beginning? */

@@ -134,7 +134,7 @@ struct mapping_case {
     struct mapping_words file, header;                          /* of `recognise` */
 };
 
-enum mapping_input { MAPPING_JSON, MAPPING_CSV, MAPPING_DYNAMODB };
+enum mapping_input { MAPPING_JSON, MAPPING_CSV, MAPPING_DYNAMODB, MAPPING_EVENTBRIDGE };
 enum mapping_rest { MAPPING_KEEP, MAPPING_WHOLE, MAPPING_DROP, MAPPING_REFUSE };
 
 struct mapping {
