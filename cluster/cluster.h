@@ -412,9 +412,12 @@ const uint8_t *cluster_id(const struct cluster *c);
 void cluster_status(struct cluster *c, struct cluster_status *ret);
 /* Runs fn on the cluster thread. -ESHUTDOWN when it has ended. */
 int cluster_call(struct cluster *c, void (*fn)(void *arg), void *arg);
-/* Commits a setting (already checked), here or at the leader. Returns its index or a negative
- * errno, with a sentence. */
-int64_t cluster_propose_setting(struct cluster *c, const sluice_v1_Setting *setting,
+/* The epoch of all state that is read from now on, for a request that is computed from it. A fenced
+ * node first gets up to 3 s, and at most timeout_ns, to enter the next one. 0: it has none. */
+uint64_t cluster_epoch(struct cluster *c, uint64_t timeout_ns);
+/* Commits a setting (already checked) in that epoch, here or at the leader. Returns its index or a
+ * negative errno, with a sentence. */
+int64_t cluster_propose_setting(struct cluster *c, uint64_t epoch, const sluice_v1_Setting *setting,
                                 char sentence[LOG_ERROR_BYTES]);
 /* The last LOG_BEGINS that is applied here; all zero: there is none. */
 int cluster_beginning(struct cluster *c, sluice_v1_Begins *ret);
@@ -447,10 +450,16 @@ void cluster_note_archive(struct cluster *c, bool has_problem);
 int cluster_follow_removals(struct cluster *c, uint64_t timeout_ns);
 /* Lets the log begin at b->index, here or at the leader; 0 leaves it where it is, and so it is with
  * b->clock_ns and b->archived. As cluster_propose_setting(). */
-int64_t cluster_begins(struct cluster *c, const sluice_v1_Begins *b,
+int64_t cluster_begins(struct cluster *c, uint64_t epoch, const sluice_v1_Begins *b,
                        char sentence[LOG_ERROR_BYTES]);
 /* The request of an operator, at any node: answered here, or by the leader. Fills in ret. Returns
- * 0, or a negative errno with ret->sentence. Waits for timeout_ns at most. */
+ * 0, or a negative errno with ret->sentence. Waits for timeout_ns at most.
+ *
+ * `epoch` was read before the state that the request is computed from. No other epoch gets the
+ * request, however often it is retried or forwarded: the result is -ESTALE then. */
+int cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request,
+                   uint64_t timeout_ns, sluice_v1_NodeReply *ret);
+/* The same in cluster_epoch(), for a request that follows from no state or names its epoch. */
 int cluster_ask(struct cluster *c, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
                 sluice_v1_NodeReply *ret);
 /* The same once, of one node; 0: of this one. */

@@ -29,7 +29,8 @@
 struct ask {
     struct cluster *c;
     sluice_v1_NodeRequest request;
-    uint16_t node; /* 0: the leader */
+    uint16_t node;  /* 0: the leader */
+    uint64_t epoch; /* 0: any, for a request to one node about itself */
     uint64_t timeout_ns;
     sluice_v1_NodeReply reply;
     int status;
@@ -112,7 +113,7 @@ static void ask_run(void *arg)
 {
     struct ask *a = arg;
     struct cluster *c = a->c;
-    const struct node_caller self = { .c = c, .ask = a };
+    const struct node_caller self = { .c = c, .ask = a, .epoch = a->epoch };
     uint16_t node = a->node;
     uint8_t bytes[sluice_v1_NodeRequest_size];
     int e;
@@ -120,7 +121,8 @@ static void ask_run(void *arg)
     a->next = c->asks;
     c->asks = a;
     a->reply = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
-    if (ask_refuse_early(&self))
+    /* A CALL carries this node's epoch to the leader. */
+    if (!node_shares_epoch(&self) || ask_refuse_early(&self))
         return;
     if (node == 0 && c->log != NULL)
         node = consensus_leader(c);
@@ -153,8 +155,9 @@ static bool ask_wait(struct ask *a, uint64_t until_ns)
 }
 
 /* Sends a request once. If the wait itself ends with -ETIMEDOUT, a must not be used any more. */
-static int ask_once(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
-                    uint64_t until_ns, sluice_v1_NodeReply *ret)
+static int ask_once(struct cluster *c, uint16_t node, uint64_t epoch,
+                    const sluice_v1_NodeRequest *request, uint64_t until_ns,
+                    sluice_v1_NodeReply *ret)
 {
     struct ask *a = calloc(1, sizeof *a);
     uint64_t now = clock_monotonic_ns();
@@ -163,7 +166,7 @@ static int ask_once(struct cluster *c, uint16_t node, const sluice_v1_NodeReques
 
     if (a == NULL)
         return -ENOMEM;
-    *a = (struct ask){ .c = c, .request = *request, .node = node };
+    *a = (struct ask){ .c = c, .request = *request, .node = node, .epoch = epoch };
     a->timeout_ns = until_ns > now ? until_ns - now : 1;
     e = cluster_call(c, ask_run, a);
     if (e < 0) {
@@ -186,45 +189,79 @@ static int ask_once(struct cluster *c, uint16_t node, const sluice_v1_NodeReques
     return e;
 }
 
+struct epoch_asked {
+    const struct cluster *c;
+    uint64_t epoch;
+    bool is_fenced;
+};
+
+static void epoch_run(void *arg)
+{
+    struct epoch_asked *a = arg;
+
+    a->epoch = a->c->state.term >> CLUSTER_EPOCH_SHIFT;
+    a->is_fenced = a->c->fenced;
+}
+
+/* Returns false if there is no time for another attempt. */
+static bool pause_before(uint64_t until_ns)
+{
+    if (clock_monotonic_ns() + RETRY_NS > until_ns)
+        return false;
+    nanosleep(&(struct timespec){ .tv_nsec = (long)RETRY_NS }, NULL);
+    return true;
+}
+
+uint64_t cluster_epoch(struct cluster *c, uint64_t timeout_ns)
+{
+    const uint64_t until = clock_monotonic_ns() + (timeout_ns < FENCED_NS ? timeout_ns : FENCED_NS);
+    struct epoch_asked a = { .c = c };
+
+    while (cluster_call(c, epoch_run, &a) == 0 && a.is_fenced && !cluster_is_over(c) &&
+           pause_before(until)) {
+    }
+    return a.epoch;
+}
+
+int cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request,
+                   uint64_t timeout_ns, sluice_v1_NodeReply *ret)
+{
+    const uint64_t until = clock_monotonic_ns() + timeout_ns;
+
+    for (;;) {
+        int e;
+
+        *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
+        e = ask_once(c, 0, epoch, request, until, ret);
+        if (e != -EAGAIN && e != -ENOTCONN)
+            return e;
+        if (cluster_is_over(c))
+            return -ESHUTDOWN;
+        if (!pause_before(until))
+            return e;
+    }
+}
+
 int cluster_ask(struct cluster *c, const sluice_v1_NodeRequest *request, uint64_t timeout_ns,
                 sluice_v1_NodeReply *ret)
 {
-    const uint64_t until = clock_monotonic_ns() + timeout_ns;
-    const struct timespec pause = { .tv_nsec = (long)RETRY_NS };
-    uint64_t fenced = 0;
-    int e;
-
-    for (;;) {
-        uint64_t now;
-
-        *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
-        e = ask_once(c, 0, request, until, ret);
-        now = clock_monotonic_ns();
-        fenced = e != -ESTALE ? 0 : fenced != 0 ? fenced : now;
-        if ((e != -EAGAIN && e != -ENOTCONN && e != -ESTALE) ||
-            (fenced != 0 && now > fenced + FENCED_NS) || now + RETRY_NS > until)
-            break;
-        if (cluster_is_over(c))
-            return -ESHUTDOWN;
-        nanosleep(&pause, NULL);
-    }
-    return e;
+    return cluster_ask_in(c, cluster_epoch(c, timeout_ns), request, timeout_ns, ret);
 }
 
 int cluster_ask_node(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
                      uint64_t timeout_ns, sluice_v1_NodeReply *ret)
 {
     *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
-    return ask_once(c, node != 0 ? node : c->config.node, request,
+    return ask_once(c, node != 0 ? node : c->config.node, 0, request,
                     clock_monotonic_ns() + timeout_ns, ret);
 }
 
 /* The change is in force here, too, when this returns. */
-static int64_t ask_commit(struct cluster *c, const sluice_v1_NodeRequest *request,
+static int64_t ask_commit(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request,
                           char sentence[LOG_ERROR_BYTES])
 {
     sluice_v1_NodeReply reply;
-    int e = cluster_ask(c, request, SETTING_NS_MAX, &reply);
+    int e = cluster_ask_in(c, epoch, request, SETTING_NS_MAX, &reply);
 
     if (e == 0) {
         e = cluster_wait(c, reply.index, SETTING_NS_MAX);
@@ -239,21 +276,22 @@ static int64_t ask_commit(struct cluster *c, const sluice_v1_NodeRequest *reques
     return e < 0 ? e : (int64_t)reply.index;
 }
 
-int64_t cluster_propose_setting(struct cluster *c, const sluice_v1_Setting *setting,
+int64_t cluster_propose_setting(struct cluster *c, uint64_t epoch, const sluice_v1_Setting *setting,
                                 char sentence[LOG_ERROR_BYTES])
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_setting_tag };
 
     request.body.setting = *setting;
-    return ask_commit(c, &request, sentence);
+    return ask_commit(c, epoch, &request, sentence);
 }
 
-int64_t cluster_begins(struct cluster *c, const sluice_v1_Begins *b, char sentence[LOG_ERROR_BYTES])
+int64_t cluster_begins(struct cluster *c, uint64_t epoch, const sluice_v1_Begins *b,
+                       char sentence[LOG_ERROR_BYTES])
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_begins_tag };
 
     request.body.begins = *b;
-    return ask_commit(c, &request, sentence);
+    return ask_commit(c, epoch, &request, sentence);
 }
 
 int64_t cluster_finish_upgrade(struct cluster *c, const sluice_v1_Audit *audit,
@@ -262,7 +300,7 @@ int64_t cluster_finish_upgrade(struct cluster *c, const sluice_v1_Audit *audit,
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_finish_tag };
 
     request.body.finish = *audit;
-    return ask_commit(c, &request, sentence);
+    return ask_commit(c, cluster_epoch(c, SETTING_NS_MAX), &request, sentence);
 }
 
 /* --- this node ----------------------------------------------------------------------------------

@@ -193,6 +193,15 @@ static void do_status(const struct node_caller *to, const sluice_v1_NodeStatusRe
 /* --- what the leader does -----------------------------------------------------------------------
  */
 
+/* A failover may have cut all that a request was computed from. */
+bool node_shares_epoch(const struct node_caller *to)
+{
+    if (to->epoch == 0 || to->epoch == to->c->state.term >> CLUSTER_EPOCH_SHIFT)
+        return true;
+    node_refuse(to, -ESTALE, "a failover has begun another epoch meanwhile: ask again");
+    return false;
+}
+
 /* A node's certificate does not allow changes to a cluster, because nodes of other clusters and
  * removed nodes have one, too. Such nodes may ask for this node's identity, or give it a beginning
  * while it waits. */
@@ -205,7 +214,7 @@ bool node_leads(const struct node_caller *to)
         return false;
     }
     if (c->log != NULL && consensus_leads(c) && c->lead == LEAD_READY)
-        return true;
+        return node_shares_epoch(to);
     if (c->repairing)
         node_refuse(to, -EAGAIN, "node %u is repairing its log", c->config.node);
     else if (c->log == NULL)
@@ -548,7 +557,7 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
 static void node_called(struct cluster *c, const struct peer_caller *from, const void *body,
                         size_t bytes)
 {
-    const struct node_caller to = { .c = c, .remote = *from };
+    const struct node_caller to = { .c = c, .remote = *from, .epoch = from->epoch };
     sluice_v1_NodeRequest request = sluice_v1_NodeRequest_init_zero;
     pb_istream_t in = pb_istream_from_buffer(body, bytes);
 

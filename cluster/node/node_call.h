@@ -33,6 +33,7 @@ struct node_caller {
     struct cluster *c;
     struct ask *ask; /* NULL: remote */
     struct peer_caller remote;
+    uint64_t epoch; /* to which the request is bound; 0: to none */
 };
 
 /* Passes the answer to the thread in this process that has asked; node_ask.c. */
@@ -47,7 +48,9 @@ void node_refuse(const struct node_caller *to, int status, const char *format, .
  * memory; the request is answered then. */
 struct node_caller *node_keep_caller(const struct node_caller *to);
 
-/* Does this node lead, and may the caller change the cluster? Otherwise the request is answered. */
+/* Is this node in the epoch of the request? Otherwise the request is answered. */
+bool node_shares_epoch(const struct node_caller *to);
+/* Does this node lead that epoch, and may the caller change the cluster? The same. */
 bool node_leads(const struct node_caller *to);
 
 /* node_call_members.c */

@@ -48,6 +48,7 @@ struct hello;
 /* The connection that a call came from. It may be closed before the answer is ready. */
 struct peer_caller {
     uint64_t connection, id;
+    uint64_t epoch; /* in which it has sent the call */
     uint16_t node;
     bool member; /* of this cluster, and by a connection of it */
 };

@@ -190,6 +190,7 @@ void call_received(struct peer_in *in, const void *body, size_t bytes)
     const struct peer_out *o = peers_out(in->p, in->node);
     struct peer_caller from = {
         .connection = in->number,
+        .epoch = in->message->frame.epoch,
         .node = in->node,
         .member = !in->calls_only && o != NULL && o->member,
     };

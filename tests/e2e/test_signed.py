@@ -13,7 +13,7 @@ import requests
 
 from archive_rig import EAGER, archived
 from sluice_cluster import Cluster
-from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, stored, trade, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, stored, trade, wait_until
 
 EVENTS = 5  # in each record
 SIGNING = {"audit__sign_interval_s": 1, "log__segment_bytes": "2MiB", "dedupe__memory_bytes_max": "16MiB"}
@@ -373,3 +373,57 @@ def test_all_pruned():
         first = prune()
         os.remove(os.path.join(node.data, "signing.key"))
         expect_equal(signed(node, first)["size"], 2 * EVENTS, "the size, without new events")
+
+
+def test_nothing_enters_the_next_epoch():
+    """a checkpoint and a setting that wait for a leader while their node rejoins are not sent to the new one"""
+    c = Cluster("stale", 6, tls=False, second_region=4, peer__insecure=True, **SIGNING)
+    first, second = [c[n] for n in (1, 2, 3)], [c[n] for n in (4, 5, 6)]
+    c.start()
+    c.init(1)
+    c.healthy()
+    signed(c[4], send(c.leader(), "both"), 2)
+    for m in first:
+        m.pause()
+    c[4].insist("cluster", "failover", "--to", "2", "--yes", also=("answer",))
+    for source in range(40):  # the new log is the longer one
+        last = send(c.leader(second), "new-%d" % source)
+    signed(c[4], last)
+    for m in second:
+        m.stop()
+    for m in first:
+        m.resume()
+    old = c.leader(first)
+    others, key = [m for m in first if m is not old], os.path.join(old.data, "signing.key")
+
+    def slow_key():
+        """The signer reads its key between looking at the tree and signing it, so a FIFO holds it there."""
+        os.mkfifo(key + ".fifo", 0o600)
+        os.rename(key + ".fifo", key)
+    with open(key, encoding="ascii") as f:
+        secret = f.read()
+    slow_key()
+    with open(key, "w", encoding="ascii") as slow:
+        send(old, "cut")
+        slow_key()
+        slow.write(secret)
+    with open(key, "w", encoding="ascii") as slow:  # a later turn, whose tree has those events
+        os.rename(written("secret", secret), key)
+        for m in others:
+            m.pause()
+        wait_until(lambda: old.json("status", code=None)["role"] != "leader", "it gives up the lead")
+        setting = subprocess.Popen([os.path.join(BIN, "sluice"), "config", "set", "gaps.wait_ms", "777", "--socket",
+                                    old.socket], stderr=subprocess.PIPE)
+        for m in second:
+            m.start()
+        wait_until(lambda: old.json("status", code=None)["epoch"] == 2, "it is in the new epoch")
+        slow.write(secret)
+    expect(setting.wait(WAIT_S) != 0, "the setting was made in another epoch")
+    for m in others:
+        m.resume()
+    c[4].insist("cluster", "rejoin")
+    last = send(c.leader(), "after")
+    expect_equal([signed(m, last)["size"] for m in c], [42 * EVENTS] * 6, "the events that are signed")
+    expect_equal([m.number for m in c if "checkpoint_differs" in m.said()], [], "nodes with the alarm")
+    expect(b"gaps.wait_ms 777" not in c[4].cli("log", "audit", c[4].data).stdout, "the setting is in the log")
+    c.stop()

@@ -98,7 +98,7 @@ static int64_t set_key(const char *key, const char *value)
 
     snprintf(s.key, sizeof s.key, "%s", key);
     snprintf(s.value, sizeof s.value, "%s", value);
-    index = cluster_propose_setting(t.cluster, &s, sentence);
+    index = cluster_propose_setting(t.cluster, cluster_epoch(t.cluster, 0), &s, sentence);
     assert_true(index > 0);
     return index;
 }
@@ -398,7 +398,7 @@ static void an_event_below_the_beginning_is_new_once_more(void **state)
         at[i] = send_block(1000, i * 1000)->index;
     for (unsigned turn = 0; turn < 4; turn++) {
         begins.index = at[4 + turn];
-        assert_true(cluster_begins(t.cluster, &begins, sentence) > 0);
+        assert_true(cluster_begins(t.cluster, cluster_epoch(t.cluster, 0), &begins, sentence) > 0);
         assert_false(finds((3 + turn) * 1000));
         assert_true(finds((4 + turn) * 1000));
         for (unsigned i = 0; i < 6; i++) /* a checkpoint */

@@ -446,8 +446,10 @@ static void a_setting_is_an_entry_and_is_applied(void **state)
     test_app_start(&t);
     strncpy(s.key, "skew.past_ms", sizeof s.key - 1);
     strncpy(s.value, "1000", sizeof s.value - 1);
-    assert_int_equal(cluster_propose_setting(t.cluster, &s, sentence), 4);
-    assert_int_equal(cluster_propose_setting(t.cluster, &s, sentence), 5);
+    assert_int_equal(cluster_propose_setting(t.cluster, cluster_epoch(t.cluster, 0), &s, sentence),
+                     4);
+    assert_int_equal(cluster_propose_setting(t.cluster, cluster_epoch(t.cluster, 0), &s, sentence),
+                     5);
     assert_int_equal(cluster_commit_index(t.cluster), 5);
 }
 

@@ -169,7 +169,7 @@ static void what_is_forgotten_says_nothing(void **state)
 
     make_event(3);
     assert_int_equal(compare(forgotten, 3, other), COMPARE_SAME);
-    assert_true(cluster_begins(t.cluster, &begins, sentence) > 0);
+    assert_true(cluster_begins(t.cluster, cluster_epoch(t.cluster, 0), &begins, sentence) > 0);
     assert_int_equal(compare(forgotten, 3, other), COMPARE_UNKNOWN);
     make_event(1003);
     assert_int_equal(compare(held, 3, other), COMPARE_SAME);

@@ -279,7 +279,8 @@ static void a_setting_can_be_changed_at_any_node(void **state)
         int64_t index;
 
         snprintf(s.value, sizeof s.value, "%d", 1000 + i);
-        index = cluster_propose_setting(rig_app[i].cluster, &s, sentence);
+        index = cluster_propose_setting(rig_app[i].cluster, cluster_epoch(rig_app[i].cluster, 0),
+                                        &s, sentence);
         if (index < 0)
             fail_msg("node %d: %s", i + 1, sentence);
         assert_true(index > last);
@@ -339,6 +340,26 @@ static void one_that_died_while_it_began_waits_again(void **state)
     leave_empty_segment(&rig_app[0]);
     test_app_start(&rig_app[0]);
     assert_int_equal(peers_rig_state(0), CLUSTER_WAITING);
+}
+
+static void a_request_of_another_epoch_is_not_committed(void **state)
+{
+    const sluice_v1_Setting s = { .key = "gaps.wait_ms", .value = "501" };
+    char sentence[LOG_ERROR_BYTES];
+
+    (void)state;
+    peers_rig_start();
+    peers_rig_found(0);
+    peers_rig_together(peers_rig_leader());
+    for (int i = 0; i < NODES; i++) {
+        struct cluster *c = rig_app[i].cluster;
+        const uint64_t epoch = cluster_epoch(c, 0);
+
+        assert_int_equal(cluster_propose_setting(c, epoch + 1, &s, sentence), -ESTALE);
+        assert_int_equal(cluster_begins(c, epoch + 1, &(sluice_v1_Begins){ .index = 2 }, sentence),
+                         -ESTALE);
+        assert_non_null(strstr(sentence, "another epoch"));
+    }
 }
 
 static void a_member_can_be_added_again_and_again(void **state)
@@ -467,6 +488,7 @@ int main(void)
         TEST(a_setting_can_be_changed_at_any_node),
         TEST(what_cannot_become_a_cluster_is_refused),
         TEST(one_that_died_while_it_began_waits_again),
+        TEST(a_request_of_another_epoch_is_not_committed),
         TEST(a_member_can_be_added_again_and_again),
         TEST(how_far_a_node_is_behind_is_known),
         TEST(own_events_are_counted_apart),

@@ -182,7 +182,7 @@ static void begin_at(uint64_t index)
     sluice_v1_Begins b = { .index = index };
     char sentence[LOG_ERROR_BYTES];
 
-    assert_true(cluster_begins(t.cluster, &b, sentence) > 0);
+    assert_true(cluster_begins(t.cluster, cluster_epoch(t.cluster, 0), &b, sentence) > 0);
 }
 
 static void a_name_behind_the_beginning_is_told_once_and_continues_there(void **state)

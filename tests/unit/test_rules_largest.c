@@ -229,8 +229,8 @@ static void the_largest_state_reaches_a_restarted_node_and_new_members(void **st
     assert_true(status_of(0).checkpoint_index >= checkpoint);
     assert_has_all(0, last);
 
-    begins =
-        cluster_begins(app[0].cluster, &(sluice_v1_Begins){ .index = checkpoint + 1 }, sentence);
+    begins = cluster_begins(app[0].cluster, cluster_epoch(app[0].cluster, 0),
+                            &(sluice_v1_Begins){ .index = checkpoint + 1 }, sentence);
     assert_true(begins > 0);
     fill_segment((uint64_t)begins);
     assert_true(wait_for_base(0, last) > PEER_POST_MAX * 3 / 2);

@@ -213,10 +213,13 @@ static int record(struct archiver *a, const struct catalog_object *o)
 {
     sluice_v1_Begins b = { .archived = o->last, .reason = "archived" };
     char sentence[LOG_ERROR_BYTES] = "";
+    const uint64_t epoch = cluster_epoch(a->cluster, 0);
     int64_t index;
 
+    if (cluster_history(a->cluster) != a->history)
+        return FAIL(&a->call, -EAGAIN, "a failover has cut the log since the pack was chosen");
     snprintf(b.actor, sizeof b.actor, "node %u", a->facts.node);
-    index = cluster_begins(a->cluster, &b, sentence);
+    index = cluster_begins(a->cluster, epoch, &b, sentence);
     if (index < 0)
         return FAIL(&a->call, (int)index, "the log cannot record that a pack is archived: %s",
                     sentence[0] != '\0' ? sentence : strerror((int)-index));

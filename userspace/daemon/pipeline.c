@@ -58,6 +58,7 @@
 
 #include "base/alloc.h"
 #include "base/calendar/calendar.h"
+#include "base/audit/notes.h"
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text_fault.h"
@@ -239,6 +240,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
     e = store_start(p->store) ?: pipeline_tree_start(p);
     e = e ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
+    audit_notes_follow(&p->link[0].common.region_epoch);
     if (e == 0 && p->access->bucket != NULL)
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir);
     if (e == 0)

@@ -136,7 +136,8 @@ static bool turn(struct reporter *r, bool is_last)
     reports = r->looked_n > 0 || r->waiting_n == GAPS_ENTRY_RANGES || (is_last && r->waiting_n > 0);
     if (reports || r->due_n > 0) {
         cluster_status(r->p->cluster, &status);
-        if (reports)
+        e = cluster_call(r->p->cluster, look, r); /* what is due has to be of that epoch */
+        if (e == 0 && reports)
             e = report_received(r, status.epoch);
         if (e == 0 && r->due_n > 0 && status.state == CLUSTER_LEADER) {
             e = open_due(r, status.epoch);

@@ -80,7 +80,9 @@ static int list_result(struct signer *s, int e)
 static int ask(struct signer *s, const sluice_v1_NodeRequest *request)
 {
     sluice_v1_NodeReply *reply = calloc(1, sizeof *reply);
-    int e = reply != NULL ? cluster_ask(s->config.cluster, request, ASK_NS, reply) : -ENOMEM;
+    int e = reply != NULL
+                ? cluster_ask_in(s->config.cluster, s->cluster.epoch, request, ASK_NS, reply)
+                : -ENOMEM;
 
     if (e == 0)
         e = cluster_wait(s->config.cluster, reply->index, ASK_NS);
@@ -148,8 +150,14 @@ static int compare(struct signer *s, const struct note *n)
     return e == -EAGAIN ? e : fail(s, e, "%s", why[0] != '\0' ? why : strerror(-e));
 }
 
+/* A failover during this turn may have put another history under the comparison. */
 static int raise_alarm(struct signer *s, const struct note *n, bool is_forked)
 {
+    struct cluster_status now;
+
+    cluster_status(s->config.cluster, &now);
+    if (now.epoch != s->cluster.epoch || now.state == CLUSTER_FENCED)
+        return -EAGAIN;
     if (s->differs.index == 0 || is_forked)
         report_error("checkpoint_differs",
                      "this node's events up to record %" PRIu64 " are not those that node %u has "
@@ -502,9 +510,9 @@ static int turn(struct signer *s)
     int e;
 
     committed_rest(s->committed);
+    cluster_status(s->config.cluster, &s->cluster); /* the epoch, before the tree */
     if (s->is_forked || tree_now(s->config.tree, &f) < 0)
         return 0;
-    cluster_status(s->config.cluster, &s->cluster);
     leads = s->cluster.state == CLUSTER_LEADER;
     s->publisher.changes += leads && !s->has_led && s->newest.index != 0;
     s->has_led = leads;

@@ -138,6 +138,29 @@ void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first)
     print(&p, members_of(&p, "", 0, TRAIL_LOSS, "", "failed", message));
 }
 
+void lines_carry_over(FILE *out, const char *text, size_t bytes, uint64_t epoch)
+{
+    for (const char *end; (end = memchr(text, '\n', bytes)) != NULL; text = end + 1) {
+        json_t *line = json_loadb(text, (size_t)(end - text), 0, NULL);
+        const char *at = strchr(lines_text(line, "key"), '@');
+        uint64_t answered;
+
+        if (at != NULL && text_number(at + 1, &answered) != NULL && answered < epoch &&
+            strcmp(lines_text(line, "result"), "ok") == 0) {
+            json_object_del(line, "covers");
+            json_object_del(line, "since");
+            json_object_set_new(line, "message",
+                                json_string("a failover may have cut this change"));
+            (void)json_dumpf(line, out, JSON_COMPACT);
+        } else {
+            (void)fwrite(text, 1, (size_t)(end - text), out);
+        }
+        fputc('\n', out);
+        json_decref(line);
+        bytes -= (size_t)(end + 1 - text);
+    }
+}
+
 const json_t *lines_loss(const json_t *entries)
 {
     for (size_t i = json_array_size(entries); i-- > 0;) {

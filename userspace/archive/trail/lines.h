@@ -6,7 +6,8 @@
  * A line in the log has no id yet. It has further members, which lines_settle() removes:
  *
  *   key            unique to the line. A node that cannot tell whether its entry was committed
- *                  sends it again, and only the first line with a key counts
+ *                  sends it again, and only the first line with a key counts. That of a change ends
+ *                  with "@" and the epoch in which it was answered
  *   covers, since  the request may have left entries of this type in the log, after this index
  *   entry          the line was made from an entry of this type. It counts only if no line of the
  *                  same actor covers it: its node crashed, or had an earlier release
@@ -35,6 +36,9 @@ struct trail_id {
 void lines_print(FILE *out, const struct log_record *r, const void *payload);
 /* Prints that the records from `first` up to r were removed before this node had read them. */
 void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first);
+/* Copies whole lines that wait for the log of this epoch. A change that was answered in an earlier
+ * one says that it may have been cut, and covers no record: its index is of another log. */
+void lines_carry_over(FILE *out, const char *text, size_t bytes, uint64_t epoch);
 /* Reads whole lines, and returns an array of the entries that count, or NULL without memory.
  * *ret_damaged: the number of lines that are no entry. */
 json_t *lines_settle(const char *text, size_t bytes, size_t *ret_damaged);

@@ -20,7 +20,7 @@
 
 struct row {
     struct audit_note note;
-    uint64_t count, last_ns, serial;
+    uint64_t count, last_ns, serial, epoch;
 };
 
 static struct table {
@@ -35,6 +35,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct wake *taker;
 static uint32_t own_node;
 static uint64_t own_run;
+static const _Atomic uint64_t *own_epoch;
 static _Atomic uint64_t notes;
 static _Atomic bool reads;
 static pthread_cond_t turned = PTHREAD_COND_INITIALIZER;
@@ -49,6 +50,14 @@ void audit_notes_open(struct wake *wake, uint32_t node, uint64_t run)
     taker = wake;
     own_node = node;
     own_run = run;
+    own_epoch = NULL;
+    pthread_mutex_unlock(&lock);
+}
+
+void audit_notes_follow(const _Atomic uint64_t *epoch)
+{
+    pthread_mutex_lock(&lock);
+    own_epoch = epoch;
     pthread_mutex_unlock(&lock);
 }
 
@@ -129,6 +138,7 @@ void audit_note(enum audit_class class, const struct audit_note *n)
         if (r->count++ == 0) {
             r->note.time_ns = time_ns;
             r->serial = serial;
+            r->epoch = own_epoch != NULL && class == AUDIT_CHANGE ? atomic_load(own_epoch) : 0;
         }
     }
     pthread_mutex_unlock(&lock);
@@ -178,7 +188,8 @@ static size_t put_line(char line[AUDIT_LINE_BYTES], struct row *r)
     char time[TEXT_TIME_BYTES_MAX], from[sizeof n->from + 16], *to = line;
 
     AUDIT_SET(from, n->pid != 0 ? "%s pid %" PRIu32 : "%s", n->from, n->pid);
-    to += snprintf(to, MEMBER_BYTES, "{\"key\":\"%" PRIx64 "-%" PRIx64 "\"", own_run, r->serial);
+    to += snprintf(to, MEMBER_BYTES, "{\"key\":\"%" PRIx64 "-%" PRIx64, own_run, r->serial);
+    to += snprintf(to, MEMBER_BYTES, r->epoch != 0 ? "@%" PRIu64 "\"" : "\"", r->epoch);
     text_time_put(time, n->time_ns);
     to = put_member(put_member(put_member(to, "time", time), "actor", n->actor), "from", from);
     to += snprintf(to, MEMBER_BYTES, ",\"node\":%" PRIu32, own_node);

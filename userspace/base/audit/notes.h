@@ -40,6 +40,8 @@ struct audit_note {
 
 /* wake: of the thread that takes the lines; NULL ends the noting. run: unique to this process. */
 void audit_notes_open(struct wake *wake, uint32_t node, uint64_t run);
+/* Until the noting ends, the key of a change's line ends with "@" and the epoch of its answer. */
+void audit_notes_follow(const _Atomic uint64_t *epoch);
 void audit_record_reads(bool on);
 bool audit_records_reads(void);
 

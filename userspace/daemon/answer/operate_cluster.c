@@ -317,6 +317,7 @@ static int do_change(struct pipeline *p, const sluice_v1_MembershipRequest *aske
         clock_monotonic_ns() + (may_be_long(asked) ? CHANGE_NS_MAX : SHORT_NS_MAX);
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_membership_tag };
     sluice_v1_MembershipRequest *m = &request.body.membership;
+    const uint64_t epoch = cluster_epoch(p->cluster, ASK_NS_MAX);
     struct cluster_status now;
     sluice_v1_NodeReply *reply;
     int e;
@@ -336,7 +337,7 @@ static int do_change(struct pipeline *p, const sluice_v1_MembershipRequest *aske
     *m = *asked;
     pipeline_actor(p, asker, m->actor, sizeof m->actor);
     for (;;) {
-        e = cluster_ask(p->cluster, &request, ASK_NS_MAX, reply);
+        e = cluster_ask_in(p->cluster, epoch, &request, ASK_NS_MAX, reply);
         if ((e != -EBUSY && e != -ETIMEDOUT) || clock_monotonic_ns() >= until ||
             !atomic_load(asker->wanted) || is_other_way(m, reply->sentence))
             break;

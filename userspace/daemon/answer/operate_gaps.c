@@ -94,7 +94,7 @@ int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, uint32_t 
     entry->head.version = GAPS_VERSION;
     request.body.gaps.size = (pb_size_t)gaps_entry_bytes(ranges);
     memcpy(request.body.gaps.bytes, entry, request.body.gaps.size);
-    e = cluster_ask(p->cluster, &request, timeout_ns, reply);
+    e = cluster_ask_in(p->cluster, entry->head.epoch, &request, timeout_ns, reply);
     if (e == 0)
         e = cluster_wait(p->cluster, reply->index, timeout_ns);
     if (e < 0)
@@ -108,18 +108,15 @@ int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *
                          char error[ADMIN_ERROR_BYTES])
 {
     struct gaps_entry entry = {
-        .head.kind = GAPS_ACCEPT,
+        .head = { .kind = GAPS_ACCEPT, .epoch = cluster_epoch(p->cluster, ACCEPT_NS) },
         .range[0] = { .first = request->first, .last = request->last, .run = request->run },
     };
-    struct cluster_status status;
     uint64_t before;
     int e;
 
     if (!pipeline_gaps_status(p, &ret->status) || ret->status.gaps == 0)
         return 0;
     before = ret->status.counts.accepted;
-    cluster_status(p->cluster, &status);
-    entry.head.epoch = status.epoch;
     pipeline_actor(p, asker, entry.head.actor, sizeof entry.head.actor);
     strcpy(entry.range[0].producer, request->producer);
     e = pipeline_gaps_commit(p, &entry, 1, ACCEPT_NS, error);

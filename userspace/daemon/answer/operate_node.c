@@ -551,6 +551,7 @@ static int check_bar_setting(const struct settings_call *call, const char *key,
 static int64_t set(struct settings_call *call, const sluice_v1_Setting *change,
                    char sentence[LOG_ERROR_BYTES])
 {
+    const uint64_t epoch = cluster_epoch(call->p->cluster, UINT64_MAX);
     int64_t index = cluster_call(call->p->cluster, settings_run, call);
 
     _Static_assert(LOG_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "for both");
@@ -559,7 +560,7 @@ static int64_t set(struct settings_call *call, const sluice_v1_Setting *change,
     if (index == 0)
         index = check_bar_setting(call, change->key, sentence);
     if (index == 0)
-        index = cluster_propose_setting(call->p->cluster, change, sentence);
+        index = cluster_propose_setting(call->p->cluster, epoch, change, sentence);
     if (index <= 0 || has_effect(call, (uint64_t)index))
         return index;
     snprintf(sentence, LOG_ERROR_BYTES,

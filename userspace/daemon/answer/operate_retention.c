@@ -209,7 +209,7 @@ static void report(const struct plan *plan, const struct cluster_status *c, int6
 }
 
 /* Returns as cluster_begins(). */
-static int64_t propose_beginning(struct pipeline *p, sluice_v1_Begins *b,
+static int64_t propose_beginning(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
                                  char sentence[LOG_ERROR_BYTES])
 {
     struct committed *committed;
@@ -221,11 +221,11 @@ static int64_t propose_beginning(struct pipeline *p, sluice_v1_Begins *b,
         pipeline_note_frontier(p, &log, b);
         committed_close(committed);
     }
-    return cluster_begins(p->cluster, b, sentence);
+    return cluster_begins(p->cluster, epoch, b, sentence);
 }
 
-static int64_t carry_out(struct pipeline *p, const struct plan *plan, uint64_t first,
-                         char sentence[LOG_ERROR_BYTES])
+static int64_t carry_out(struct pipeline *p, uint64_t epoch, const struct plan *plan,
+                         uint64_t first, char sentence[LOG_ERROR_BYTES])
 {
     sluice_v1_Begins b = { .index = plan->first > first ? plan->first : 0,
                            .clock_ns = plan->clock_ns };
@@ -235,7 +235,7 @@ static int64_t carry_out(struct pipeline *p, const struct plan *plan, uint64_t f
     snprintf(b.actor, sizeof b.actor, "node %" PRIu32, p->config->node.id);
     snprintf(b.reason, sizeof b.reason, "%s",
              b.index != 0 ? plan_reason_name(plan->reason) : "the time is right");
-    return propose_beginning(p, &b, sentence);
+    return propose_beginning(p, epoch, &b, sentence);
 }
 
 bool retention_turn(struct pipeline *p)
@@ -264,7 +264,7 @@ bool retention_turn(struct pipeline *p)
         !trail_releases(p->trail, plan.first))
         return false;
     if (e == 0 && c.state == CLUSTER_LEADER)
-        result = carry_out(p, &plan, cluster_first_index(p->cluster), sentence);
+        result = carry_out(p, c.epoch, &plan, cluster_first_index(p->cluster), sentence);
     if (e == 0)
         report(&plan, &c, result, sentence);
     pthread_mutex_lock(&p->retention_lock);
@@ -385,14 +385,14 @@ static int find_beginning(struct pipeline *p, const sluice_v1_PruneRequest *requ
     return 0;
 }
 
-static int begin(struct pipeline *p, sluice_v1_Begins *b, const struct admin_asker *asker,
-                 char error[ADMIN_ERROR_BYTES])
+static int begin(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
+                 const struct admin_asker *asker, char error[ADMIN_ERROR_BYTES])
 {
     char sentence[LOG_ERROR_BYTES] = "";
     int64_t index;
 
     pipeline_actor(p, asker, b->actor, sizeof b->actor);
-    index = propose_beginning(p, b, sentence);
+    index = propose_beginning(p, epoch, b, sentence);
     if (index < 0)
         return refuse(error, (int)index, "%.*s", (int)ADMIN_ERROR_BYTES - 1,
                       sentence[0] != '\0' ? sentence : strerror((int)-index));
@@ -410,7 +410,7 @@ static int confirm_clock(struct pipeline *p, const struct admin_asker *asker,
     if (c.last_time_ns == 0)
         return refuse(error, -EAGAIN, "this node has read no record yet: ask again, or another");
     ret->clock_ns = b.clock_ns = c.last_time_ns;
-    return begin(p, &b, asker, error);
+    return begin(p, c.epoch, &b, asker, error);
 }
 
 /* A region that is well gets the entry within a round trip. */
@@ -431,6 +431,7 @@ int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
                    char error[ADMIN_ERROR_BYTES])
 {
     sluice_v1_Begins b = { .reason = "prune" };
+    const uint64_t epoch = cluster_epoch(p->cluster, request->dry_run ? 0 : UINT64_MAX);
     uint64_t first = cluster_first_index(p->cluster), before;
     int e;
 
@@ -447,7 +448,7 @@ int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
         return 0;
     b.index = before;
     (void)trail_releases(p->trail, before); /* an operator may have to free the disk all the same */
-    e = begin(p, &b, asker, error);
+    e = begin(p, epoch, &b, asker, error);
     ret->waits_for_region = e == 0 && waits_for_region(p);
     return e;
 }

@@ -230,7 +230,7 @@ static int change(struct pipeline *p, uint64_t epoch, const sluice_v1_PositionCh
         return refuse(error, -ENOMEM, "no memory");
     request.body.positions.size = (pb_size_t)positions_encode(
         epoch, c, &n, request.body.positions.bytes, sizeof request.body.positions.bytes);
-    e = cluster_ask(p->cluster, &request, CHANGE_NS, reply);
+    e = cluster_ask_in(p->cluster, epoch, &request, CHANGE_NS, reply);
     if (e == 0)
         e = cluster_wait(p->cluster, reply->index, CHANGE_NS);
     if (e < 0)
@@ -254,8 +254,7 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
 {
     sluice_v1_PositionChange c = { .kind = request->remove ? sluice_v1_PositionChange_Kind_REMOVE
                                                            : sluice_v1_PositionChange_Kind_SEEK };
-    uint64_t history = cluster_history(p->cluster);
-    struct cluster_status status;
+    const uint64_t epoch = cluster_epoch(p->cluster, UINT64_MAX);
     struct known *known;
     int e = take_known(p, &known, error);
 
@@ -267,11 +266,8 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
     free(known);
     if (e == 0 && !request->remove)
         e = find_place(p, request, &c, error);
-    cluster_status(p->cluster, &status);
-    if (e == 0 && cluster_history(p->cluster) != history)
-        e = refuse(error, -EAGAIN, "a failover has cut the log of this node: ask again");
     if (e == 0)
-        e = change(p, status.epoch, &c, &known, error);
+        e = change(p, epoch, &c, &known, error);
     if (e < 0)
         return e;
     if (!is_done(&known->positions, &c))

@@ -282,7 +282,7 @@ static int write_changes(struct holds *h, uint64_t epoch, char *ret_sentence, si
         return -ENOMEM;
     request.body.positions.size = (pb_size_t)positions_encode(
         epoch, h->change, &h->n, request.body.positions.bytes, sizeof request.body.positions.bytes);
-    e = cluster_ask(h->config.cluster, &request, ASK_NS, reply);
+    e = cluster_ask_in(h->config.cluster, epoch, &request, ASK_NS, reply);
     if (e == 0)
         e = cluster_wait(h->config.cluster, reply->index, ASK_NS);
     if (e == 0)

@@ -69,14 +69,35 @@ static void add_notes(struct byte_buffer *to, enum audit_take how)
     free(text);
 }
 
+/* The lines are facts about requests, so no failover drops them. They are made fit for its log. */
+static int carry_over(struct byte_buffer *u, uint64_t epoch)
+{
+    char *text = NULL;
+    size_t bytes = 0;
+    FILE *out = open_memstream(&text, &bytes);
+
+    if (out != NULL && u->bytes > 0)
+        lines_carry_over(out, (const char *)u->data, u->bytes, epoch);
+    if (out == NULL || fclose(out) != 0) {
+        free(text);
+        return -ENOMEM;
+    }
+    free(u->data);
+    *u = (struct byte_buffer){ (uint8_t *)text, bytes, bytes };
+    return 0;
+}
+
 /* Commits the first unsent lines, or an entry without lines if there are none. */
 static int commit_lines(struct trail *t)
 {
     struct byte_buffer *u = &t->unsent;
     const size_t room = sizeof t->request.body.trail.bytes - HEAD_BYTES;
+    const uint64_t epoch = cluster_epoch(t->cluster, 0);
+    int e = carry_over(u, epoch);
     size_t n = u->bytes < room ? u->bytes : room;
-    int e;
 
+    if (e < 0)
+        return e;
     while (n > 0 && u->data[n - 1] != '\n')
         n--;
     if (n == 0) /* what is left is no line, so the file was damaged */
@@ -87,7 +108,7 @@ static int commit_lines(struct trail *t)
     if (n > 0)
         memcpy(t->request.body.trail.bytes + HEAD_BYTES, u->data, n);
     t->reply.sentence[0] = '\0';
-    e = cluster_ask(t->cluster, &t->request, ASK_NS, &t->reply);
+    e = cluster_ask_in(t->cluster, epoch, &t->request, ASK_NS, &t->reply);
     if (e < 0)
         return e;
     if (n > 0)
