@@ -91,6 +91,9 @@ auth:
   # File with the sources and rates of producers, and with tokens: docs/auth.md has an
   # example. It is read again when it changes. Empty: every producer may write every source.
   identities_file: ""
+  # Programs on this machine may send and read without a token or a certificate. false: they
+  # need one, and datagrams from a loopback address are dropped. The admin socket stays open.
+  local_access: true
 
 admin:
   # The Unix socket that `sluice` connects to. Empty: admin.sock in data.dir.

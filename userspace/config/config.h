@@ -117,6 +117,7 @@ struct config_jwt {
 struct config_auth {
     struct config_jwt jwt;
     char identities_file[CONFIG_PATH_BYTES];
+    bool local_access;
 };
 
 struct config_peer {
