@@ -15,7 +15,7 @@ from sluice_node import WAIT_S, WORK, Node, Stream, expect, expect_equal, free_p
 from target_servers import Webhook
 
 URL = "http://127.0.0.1:%d" % free_port()
-READER, FEED = "the-token-of-a-reader", "the-token-of-feed-a"
+READER, FEED, ADMIN = "the-token-of-a-reader", "the-token-of-feed-a", "the-token-of-an-admin"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -24,6 +24,7 @@ def shared():
     identities = os.path.join(WORK, "identities.yaml")
     with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
         f.write("feed-a: { token: %s }\nanalyst: { token: %s, role: reader }\n" % (FEED, READER))
+        f.write("ops: { token: %s, role: admin }\n" % ADMIN)
     node = Node(http__listen=URL[len("http://"):], auth__identities_file=identities, audit__sign_interval_s=1)
     node.start()
 
@@ -129,8 +130,8 @@ def test_refused():
     expect_equal(node.json("why", "tcp", "hex:1b5b324a", code=1)["refused"][0]["reason"], "timestamp_past", "over TCP")
     row, = wait_until(lambda: refused("--transport", "udp"), "the datagram")
     expect_equal((row["bytes"], row["size"]), ("{\\x1b\\xff\\\\" + "x" * 124, 204), "its bytes")
-    expect_equal(get("/refused?source=web&id=typo")["refused"], why["refused"], "over HTTP")
-    for answer in get("/refused", READER), get("/why/web/typo", READER):
+    expect_equal(get("/refused?source=web&id=typo", ADMIN)["refused"], why["refused"], "over HTTP")
+    for answer in get("/refused", READER), get("/why/web/typo", READER), get("/refused"):
         expect(answer["bytesHidden"] and {r["bytes"] for r in answer["refused"]} == {None}, answer)
         expect("<b>" not in json.dumps(answer), answer)
     text = node.cli("refused").stdout.decode()
@@ -146,7 +147,7 @@ def test_flood():
     rows = refused()
     expect_equal((len(refused("--source", "flood")), len(refused("--id", "typo"))), (256, 1), "rows")
     expect_equal([r["time"] for r in rows], sorted((r["time"] for r in rows), reverse=True), "the order")
-    first = get("/refused?limit=13")
+    first = get("/refused?limit=13", ADMIN)
     expect_equal((first["refused"], first["more"]), (rows[:13], True), "the newest ones")
 
 

@@ -71,6 +71,7 @@ static int clear(void **state)
 static void configure(const char *identities)
 {
     memset(&config, 0, sizeof config);
+    config.auth.local_access = true;
     token_rules(&config.auth.jwt);
     put_keys(0, 1);
     if (identities != NULL)

@@ -118,7 +118,9 @@ static void ask(struct program *p, const sluice_v1_Subscribe *q)
     n = frame_put_subscribe(p->buf, sizeof p->buf, q);
     assert_true(n > 0 && frame_parse_client(&f, p->buf, (size_t)n, FRAME_MAX) == 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fd), 0);
-    assert_int_equal(reader_open(&p->reader, fd[0], NULL, INT64_MAX, f.body, f.body_bytes, holds),
+    assert_int_equal(reader_open(&p->reader, fd[0], NULL,
+                                 &(struct identity){ .roles = ROLE_READER, .until_s = INT64_MAX },
+                                 f.body, f.body_bytes, holds),
                      0);
     p->fd = fd[1];
     p->bytes = 0;
@@ -126,7 +128,7 @@ static void ask(struct program *p, const sluice_v1_Subscribe *q)
         struct pollfd wait = { .fd = p->fd, .events = POLLIN };
 
         assert_true(turns < TURNS_MAX);
-        (void)reader_work(p->reader, &source, clock_monotonic_ns());
+        (void)reader_work(p->reader, &source, NULL, clock_monotonic_ns());
         if (poll(&wait, 1, TURN_MS) == 0)
             continue;
         n = read(p->fd, p->buf + p->bytes, sizeof p->buf - p->bytes);
@@ -248,7 +250,7 @@ static void a_name_moves_to_the_end_past_events_that_it_does_not_want(void **sta
 
     (void)state;
     ask(&p, &q);
-    goes_on = reader_work(p.reader, &source, clock_monotonic_ns());
+    goes_on = reader_work(p.reader, &source, NULL, clock_monotonic_ns());
     leave(&p);
     assert_false(goes_on);
     holds_close(holds); /* it writes the last change, and waits until that is applied */

@@ -254,14 +254,14 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
 }
 
 /* On a worker's thread. */
-static int take_reader(void *arg, int fd, struct tls *tls, int64_t until_s,
+static int take_reader(void *arg, int fd, struct tls *tls, const struct identity *who,
                        const uint8_t *subscribe, uint32_t subscribe_bytes)
 {
     struct readers *readers = atomic_load(&((struct pipeline *)arg)->readers);
 
     if (readers == NULL)
         return ((struct pipeline *)arg)->config->ingest.tcp.readers_max == 0 ? -ENOSPC : -EAGAIN;
-    return readers_take(readers, fd, tls, until_s, subscribe, subscribe_bytes);
+    return readers_take(readers, fd, tls, who, subscribe, subscribe_bytes);
 }
 
 static int start_readers(struct pipeline *p)
@@ -275,6 +275,7 @@ static int start_readers(struct pipeline *p)
                    : cores / 8 < READERS_THREADS_MAX ? cores / 8
                                                      : READERS_THREADS_MAX,
         .connections_max = p->config->ingest.tcp.readers_max,
+        .auth = p->auth,
         .type_names = pipeline_type_names,
         .type_names_arg = p,
     };

@@ -3,7 +3,7 @@
  * may use it.
  *
  * Reading takes the role of a reader, by certificate or token (net/auth/auth.h). Where neither is
- * asked for, all programs on this machine may read, and no others.
+ * asked for, all programs on this machine may read, unless auth.local_access is off, and no others.
  *
  * Thread:  start and stop; pipeline_http_take() a worker's; the functions of the server's source
  *          its own.
@@ -53,6 +53,7 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
         client.ip = *tls_inner_from(tls);
     else
         (void)endpoint_peer(fd, &client.ip);
+    auth_client_at(&client, p->config);
     if (r->is_forwarded)
         auth_client_forwarded(&client, p->config);
     if (h->auth != NULL)
@@ -62,8 +63,13 @@ static void authorize(void *arg, const struct http_request *r, int fd, const str
     ret->ip = client.ip;
     ret->is_admin = ret->status == 0 && (who.roles & ROLE_ADMIN) != 0;
     snprintf(ret->name, sizeof ret->name, "%.71s", who.name);
+    ret->auth = h->auth;
+    ret->who = who;
+    ret->roles = who.roles & ROLE_READER;
     if (ret->status != 0)
         deny(ret, ret->status, why);
+    else if (tls != NULL && tls_peer_expired(tls, clock_unix_ns()))
+        deny(ret, 403, "the certificate has expired, or its CA is not trusted any more");
     else if ((who.roles & ROLE_READER) == 0)
         deny(ret, 403,
              who.is_forwarded && who.name[0] == '\0'

@@ -14,6 +14,7 @@
 
 #include "cluster/cluster.h"
 #include "config/config.h"
+#include "net/auth/identity.h"
 #include "ingest/stages/admission.h"
 #include "ingest/stages/limits.h"
 #include "ingest/xdp/prefilter.h"
@@ -46,10 +47,10 @@ struct worker_config {
     struct trace_pool *traces;    /* NULL: no tracing; the same */
     struct feed_producers *feed_producers; /* NULL: no producer is tracked; the same */
     struct refusal_sample *refused;        /* NULL: single refusals are not kept; the same */
-    /* Takes a connection whose client wants to read events, with its TLS or NULL, the Unix time
-     * when its token ends, and the body of its Subscribe. Returns 0. After a negative errno, the
+    /* Takes a connection whose client wants to read events, with its TLS or NULL, who that client
+     * is, and the body of its Subscribe. Returns 0. After a negative errno, the
      * worker still owns the connection. */
-    int (*take_reader)(void *arg, int fd, struct tls *tls, int64_t until_s,
+    int (*take_reader)(void *arg, int fd, struct tls *tls, const struct identity *who,
                        const uint8_t *subscribe, uint32_t subscribe_bytes);
     void *take_reader_arg;
     /* Takes a connection whose HTTP request is not for a worker, with its TLS or NULL, and the

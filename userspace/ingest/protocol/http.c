@@ -33,6 +33,7 @@
 #include "ingest/protocol/http_respond.h"
 #include "ingest/protocol/tcp.h"
 #include "ingest/transport/refused.h"
+#include "ingest/transport/sender.h"
 #include "net/http/http_cors.h"
 #include "net/http/http_response.h"
 
@@ -326,6 +327,11 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     if (!blocks_allow_streams(w)) { /* before the body is read in vain */
         connection_pause(w, c, PAUSE_BLOCK);
         return false;
+    }
+    /* The head was authorised before the body came. A signature is checked below. */
+    if ((x->is_put_events ? sender_certificate_lapsed(w, c) : sender_lapsed(w, c)) != 0) {
+        http_respond_error(w, c, x, 401, AUTH_ENDED);
+        return true;
     }
     ns = clock_monotonic_ns();
     e->producer.bytes = 0;

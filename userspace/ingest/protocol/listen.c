@@ -26,6 +26,7 @@
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/inner.h"
 #include "ingest/transport/refused.h"
+#include "ingest/transport/sender.h"
 #include "ingest/transport/reserve.h"
 #include "ingest/xdp/prefilter.h"
 #include "net/frame.h"
@@ -382,6 +383,9 @@ static void look_at(struct worker *w, struct connection *c)
 {
     const struct config_tcp *limit = &w->config->ingest.tcp;
     uint64_t now = w->now_ns, frame_max = limit->frame_s_max * NS_PER_S;
+    const unsigned lapsed = c->state != CONN_OPEN       ? 0
+                            : c->frames->outlives_token ? sender_certificate_lapsed(w, c)
+                                                        : sender_lapsed(w, c);
 
     if (connection_owes(c) && now - c->output_ns > limit->output_s_max * NS_PER_S)
         timed_out(w, c, 0);
@@ -394,11 +398,8 @@ static void look_at(struct worker *w, struct connection *c)
     else if (c->state == CONN_OPEN && c->requests == 0 && c->pause == PAUSE_NONE &&
              now - c->active_ns > limit->idle_s_max * NS_PER_S)
         timed_out(w, c, sluice_v1_ErrorCode_ERROR_IDLE_TIMEOUT);
-    else if (c->state == CONN_OPEN && c->tls != NULL && tls_peer_expired(c->tls, w->now_unix_ns))
-        connection_finish(w, c, sluice_v1_ErrorCode_ERROR_NOT_PERMITTED);
-    else if (c->state == CONN_OPEN && !c->frames->outlives_token &&
-             w->now_unix_ns / NS_PER_S >= (uint64_t)c->who.until_s)
-        connection_finish(w, c, sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED);
+    else if (lapsed != 0)
+        connection_finish(w, c, lapsed);
     else if (c->frames->waited != NULL && (c->pause == PAUSE_BLOCK || c->pause == PAUSE_LATE) &&
              now - c->paused_ns > CONNECTION_PATIENCE_NS)
         c->frames->waited(w, c);

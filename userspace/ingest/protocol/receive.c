@@ -243,6 +243,10 @@ static enum admit serve(struct worker *w, const struct datagram *d)
     w->turn_events++;
     if (line != NONE32)
         return arbiter_arrive(w, d, line, &f) ? serve_feed(w, &f) : ADMIT_OK;
+    if (!w->config->auth.local_access && config_address_is_loopback(datagram_sender(d))) {
+        datagram_discard(w, DROP_SOURCE_DENIED, d);
+        return ADMIT_OK;
+    }
     return d->bytes.data[0] != 0x08 ? serve_batch(w, d) : serve_event(w, d);
 }
 

@@ -117,7 +117,7 @@ static int take_hello(struct worker *w, struct connection *c, const struct frame
                            : sluice_v1_ErrorCode_ERROR_NOT_PERMITTED;
     /* Live feeds have to be within skew.past_ms, because a feed that is years late has a wrong
      * clock or unit. An operator may state that old times are intended. */
-    if (hello.history && (c->who.roles & ROLE_ADMIN) == 0)
+    if (hello.history && !c->who.is_local && (c->who.roles & ROLE_ADMIN) == 0)
         return sluice_v1_ErrorCode_ERROR_HISTORY_NOT_PERMITTED;
     c->history = hello.history;
     c->reads = hello.reads;
@@ -177,8 +177,8 @@ static int take_subscribe(struct worker *w, struct connection *c, const struct f
         return TAKE_LATER;
     }
     e = w->wc.take_reader == NULL ? -EAGAIN
-                                  : w->wc.take_reader(w->wc.take_reader_arg, c->fd, c->tls,
-                                                      c->who.until_s, f->body, f->body_bytes);
+                                  : w->wc.take_reader(w->wc.take_reader_arg, c->fd, c->tls, &c->who,
+                                                      f->body, f->body_bytes);
     if (e < 0)
         return e == -ENOSPC ? sluice_v1_ErrorCode_ERROR_TOO_MANY_READERS
                             : sluice_v1_ErrorCode_ERROR_NOT_READY;
@@ -239,8 +239,11 @@ static uint32_t frame_max(const struct worker *w)
 /* Takes the frames in data that can be taken now. Returns their bytes. */
 static size_t take(struct worker *w, struct connection *c, const uint8_t *data, size_t bytes)
 {
+    const unsigned lapsed = c->state == CONN_OPEN ? sender_lapsed(w, c) : 0;
     size_t at = 0;
 
+    if (lapsed != 0)
+        connection_finish(w, c, lapsed);
     while (at < bytes && takes(c)) {
         struct frame f;
         int error, rc = frame_parse_client(&f, data + at, bytes - at, frame_max(w));

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "ingest/transport/error_frame.h"
+#include "net/auth/auth.h"
 #include "net/frame.h"
 #include "net/tls/tls.h"
 
@@ -22,7 +23,7 @@ const char *error_frame_text(unsigned code)
     case sluice_v1_ErrorCode_ERROR_UNAUTHENTICATED:
         return "the token is not accepted";
     case sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED:
-        return "the token has expired: connect again with a new one";
+        return AUTH_ENDED;
     case sluice_v1_ErrorCode_ERROR_TOO_MANY_CONNECTIONS:
         return "ingest.tcp.connections_max is reached: try again later";
     case sluice_v1_ErrorCode_ERROR_IDLE_TIMEOUT:

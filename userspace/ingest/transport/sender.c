@@ -3,7 +3,7 @@
  *
  * A client's name leads to an entry of auth.identities_file, whose rules validate.c applies to each
  * event. Senders without a name have the entry of their network. The file may change while a client
- * is connected, so its entry is looked up again after each change.
+ * is connected, so its token and its entry are looked up again after each change.
  *
  * Thread:  the worker's.
  * Counts:  connections_unauthenticated, connections_refused. Reports one line a second at most.
@@ -17,15 +17,18 @@
 #include "ingest/transport/endpoint.h"
 #include "net/tls/tls.h"
 
-static struct auth_client client_of(struct connection *c)
+static struct auth_client client_of(const struct worker *w, struct connection *c)
 {
+    struct auth_client client = { .certificate = c->tls != NULL ? tls_peer(c->tls) : NULL };
+
     if (c->tls != NULL && tls_inner_from(c->tls) != NULL)
         c->ip = *tls_inner_from(c->tls);
     if (IN6_IS_ADDR_UNSPECIFIED(&c->ip))
         (void)endpoint_peer(c->fd, &c->ip);
     c->entry_version = 0;
-    return (struct auth_client){ .certificate = c->tls != NULL ? tls_peer(c->tls) : NULL,
-                                 .ip = c->ip };
+    client.ip = c->ip;
+    auth_client_at(&client, w->config);
+    return client;
 }
 
 void sender_refused(struct worker *w, const struct connection *c, enum token_fault fault,
@@ -43,7 +46,7 @@ void sender_refused(struct worker *w, const struct connection *c, enum token_fau
 static enum auth_verdict identify(struct worker *w, struct connection *c, const uint8_t *token,
                                   size_t bytes, const char *producer, bool is_forwarded)
 {
-    struct auth_client client = client_of(c);
+    struct auth_client client = client_of(w, c);
     enum auth_verdict verdict;
     char sentence[320];
     enum token_fault fault;
@@ -63,7 +66,7 @@ static enum auth_verdict identify(struct worker *w, struct connection *c, const 
 enum token_fault sender_identify_signed(struct worker *w, struct connection *c,
                                         const struct sigv4_received *s, struct http_text body)
 {
-    const struct auth_client client = client_of(c);
+    const struct auth_client client = client_of(w, c);
 
     return auth_identify_signed(w->auth, &client, s, body.at, body.bytes, w->now_unix_ns, &c->who);
 }
@@ -98,6 +101,26 @@ bool sender_has_role(struct worker *w, const struct connection *c, enum identity
              c->who.name[0] != '\0' ? " " : "", c->who.name, role == ROLE_READER ? "read" : "send");
     connection_refused(w, c, &limit, "client_refused", "role_not_permitted", why);
     return false;
+}
+
+/* Clients connect again after ERROR_TOKEN_EXPIRED, with the files that they have by then. */
+unsigned sender_certificate_lapsed(const struct worker *w, const struct connection *c)
+{
+    if (c->tls == NULL || !tls_peer_expired(c->tls, w->now_unix_ns))
+        return 0;
+    return tls_peer_withdrawn(c->tls) ? sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED
+                                      : sluice_v1_ErrorCode_ERROR_NOT_PERMITTED;
+}
+
+unsigned sender_lapsed(const struct worker *w, struct connection *c)
+{
+    const unsigned roles = (c->reads ? ROLE_READER : ROLE_PRODUCER) |
+                           (c->history && !c->who.is_local ? ROLE_ADMIN : 0);
+
+    if (w->auth != NULL && ((int64_t)(w->now_unix_ns / NS_PER_S) >= c->who.until_s ||
+                            !auth_holds(w->auth, &c->who, roles)))
+        return sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED;
+    return sender_certificate_lapsed(w, c);
 }
 
 static void begin(struct worker *w, uint32_t entry, uint32_t n)

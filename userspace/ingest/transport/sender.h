@@ -28,6 +28,12 @@ void sender_refused(struct worker *w, const struct connection *c, enum token_fau
 /* Has this client the role? If not, says so in the node's log. */
 bool sender_has_role(struct worker *w, const struct connection *c, enum identity_role role);
 
+/* Does the client still have what it was let in with? Returns 0, or the ErrorCode with which its
+ * connection ends. */
+unsigned sender_lapsed(const struct worker *w, struct connection *c);
+/* The same for its certificate alone. */
+unsigned sender_certificate_lapsed(const struct worker *w, const struct connection *c);
+
 /* The next n events are this client's, or come in a datagram from that address. */
 void sender_begin(struct worker *w, struct connection *c, uint32_t n);
 void sender_begin_datagram(struct worker *w, const struct in6_addr *ip, uint32_t n);

@@ -7,12 +7,13 @@
  *   JSON Web Token, or one     its subject    its own; with a certificate, what both permit
  *   of auth.identities_file
  *   ingest.tcp.tokens_file     -              as without a token
- *   nothing                    -              sends; on this machine it may do everything, as on
- *                                             the admin socket
+ *   nothing                    -              sends; on this machine it also reads and loads
+ *                                             history, and is an admin if the node has no token,
+ *                                             identity or TLS
  *
  * A token is required if there is a tokens_file. So it is of a client without a certificate if JSON
  * Web Tokens are accepted, or if it comes over TLS. One that is shown without need has to be good,
- * too.
+ * too. Without auth.local_access, being on this machine permits nothing.
  *
  * A proxy on this machine makes all its clients local. So once the node has any token, identity or
  * TLS, a request that says it was forwarded counts as one from another machine. Like those, it
@@ -20,7 +21,8 @@
  *
  * Each thread that asks has a view of its own. It holds the files in use, so asking takes no lock,
  * and the last good tokens by the SHA-256 of all their bytes, so a client that shows one with every
- * request costs a hash. A view forgets its tokens when a file changes.
+ * request costs a hash. A view forgets its tokens when a file changes, and auth_holds() then asks
+ * again for the clients that are connected.
  *
  * Thread:  auth_refresh() one at a time; a view belongs to one thread.
  * Memory:  a view has some 300 KB. A good token that is known allocates nothing.
@@ -40,6 +42,9 @@
 #include "net/auth/identities.h"
 #include "net/auth/identity.h"
 #include "net/auth/token_fault.h"
+
+/* For a client whose connection ends. It may have got a new token or certificate meanwhile. */
+#define AUTH_ENDED "the token has expired, or the client's rights were withdrawn: connect again"
 
 #define AUTH_ERROR_BYTES 768u
 #define AUTH_SIGNATURE_S 300 /* the time of a signature may differ so much from ours */
@@ -63,7 +68,11 @@ struct auth_client {
     const struct certificate *certificate; /* tls_peer(), also that of a stranger; NULL: no TLS */
     struct in6_addr ip;                    /* IPv4 as a mapped address */
     bool is_forwarded, needs_proof;        /* auth_client_forwarded() */
+    bool is_guarded, closes_local;         /* auth_client_at() */
 };
+
+/* The client has come to a node with this configuration. */
+void auth_client_at(struct auth_client *client, const struct config *config);
 
 /* The client's request has a forwarding header. */
 void auth_client_forwarded(struct auth_client *client, const struct config *config);
@@ -89,9 +98,14 @@ enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *c
                                 const void *token, size_t bytes, uint64_t now_unix_ns,
                                 struct identity *ret, enum token_fault *ret_fault);
 
-/* The same for a signed request, by the access keys of auth.identities_file. Returns TOKEN_GOOD,
- * TOKEN_UNKNOWN_KEY, TOKEN_BAD_SIGNATURE, TOKEN_EXPIRED or TOKEN_TOO_EARLY. With the last two, *ret
- * has a name, but no role. */
+/* For a client that stays connected: does its token still give it its name and all these roles, by
+ * the files that the view has? Its expiry is left to the caller. Costs a comparison unless a file
+ * has changed. v may be NULL. */
+bool auth_holds(const struct auth_view *v, struct identity *who, unsigned roles);
+
+/* As auth_identify() for a signed request, by the access keys of auth.identities_file.
+ * Returns TOKEN_GOOD, TOKEN_UNKNOWN_KEY, TOKEN_BAD_SIGNATURE, TOKEN_EXPIRED or TOKEN_TOO_EARLY.
+ * With the last two, *ret has a name, but no role. */
 enum token_fault auth_identify_signed(const struct auth_view *v, const struct auth_client *client,
                                       const struct sigv4_received *s, const void *body,
                                       size_t bytes, uint64_t now_unix_ns, struct identity *ret);

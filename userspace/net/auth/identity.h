@@ -19,10 +19,22 @@ enum identity_role {
     ROLE_ALL = 7,      /* what an admin has */
 };
 
+/* What is kept of a token, to ask for it again when the files have changed. */
+struct identity_proof {
+    enum { SHOWN_NO_TOKEN, SHOWN_OWN_TOKEN, SHOWN_JWT } kind;
+    uint8_t digest[32]; /* SHA-256 of our own token, or of the key that has signed the other */
+    unsigned claimed;   /* the roles in the claims of a JSON Web Token */
+    bool is_notice;     /* such a token gets no role that it does not claim */
+    unsigned limit;     /* the roles that a certificate leaves to it; 0: it gives none */
+    uint32_t version;   /* auth_version() of the last check */
+};
+
 struct identity {
     unsigned roles;    /* enum identity_role, or-ed */
     bool is_forwarded; /* by a proxy, so that its address is not that of the connection */
-    int64_t until_s;   /* Unix time from which on it does not count any more; INT64_MAX: none */
+    bool is_local;     /* it has its roles because it runs on this machine */
+    struct identity_proof proof;
+    int64_t until_s; /* Unix time from which on it does not count any more; INT64_MAX: none */
     char name[IDENTITY_NAME_BYTES]; /* "": it has none */
 };
 

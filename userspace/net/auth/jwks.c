@@ -11,6 +11,7 @@
 #include <openssl/evp.h>
 #include <openssl/param_build.h>
 #include <stdbool.h>
+#include <openssl/x509.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -204,6 +205,16 @@ static bool has_id(const struct jwks *s, const char *id)
     return false;
 }
 
+static bool take_digest(struct jwk *k)
+{
+    uint8_t *der = NULL;
+    const int n = i2d_PUBKEY(k->key, &der);
+    const bool ok = n > 0 && EVP_Digest(der, (size_t)n, k->digest, NULL, EVP_sha256(), NULL) == 1;
+
+    OPENSSL_free(der);
+    return ok;
+}
+
 static void add(struct jwks *s, const json_t *o)
 {
     struct jwk k = { .key = NULL };
@@ -212,6 +223,8 @@ static void add(struct jwks *s, const json_t *o)
     assert(s->n < JWKS_KEYS_MAX);
     if (why == NULL && has_id(s, k.id))
         why = "an earlier key has the same kid";
+    if (why == NULL && !take_digest(&k))
+        why = "there is no memory for it";
     ERR_clear_error();
     if (why == NULL) {
         assert(k.key != NULL);

@@ -40,6 +40,7 @@ struct jwk {
     char id[JWK_ID_BYTES]; /* "": it has none */
     enum jwt_algorithm algorithm;
     EVP_PKEY *key;
+    uint8_t digest[32]; /* SHA-256 of the key */
 };
 
 struct jwks {

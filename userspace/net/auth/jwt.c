@@ -316,19 +316,14 @@ static const char *name_of(const struct config_jwt *rules, const json_t *claims)
     return json_string_value(name);
 }
 
-static unsigned all_roles(const struct config_jwt *rules, const struct identities *identities,
-                          const json_t *claims, const char *name)
+unsigned jwt_roles(const struct config_jwt *rules, const struct identities *identities,
+                   const struct identity *who)
 {
-    const unsigned listed = identities_jwt_role(identities, name);
-    unsigned claimed = 0;
+    const unsigned listed = identities_jwt_role(identities, who->name);
 
-    for (uint32_t i = 0; i < rules->role_claims.n; i++)
-        claimed |= roles_of(rules->role_prefix, claim_at(claims, rules->role_claims.at[i]));
-    if (claimed != 0)
-        return listed != 0 ? claimed & listed : claimed;
-    /* A notice about somebody, such as a logout token, has that name too (RFC 8417), and not every
-     * issuer says so in the header. */
-    if (json_object_get(claims, "events") != NULL)
+    if (who->proof.claimed != 0)
+        return listed != 0 ? who->proof.claimed & listed : who->proof.claimed;
+    if (who->proof.is_notice)
         return 0;
     _Static_assert(ROLE_PRODUCER == 1 && ROLE_READER == 2, "the choices of auth.jwt.default_role");
     return listed != 0 ? listed : rules->default_role;
@@ -351,11 +346,15 @@ static enum token_fault check_claims(const struct config_jwt *rules,
         fault = check_times(claims, rules->leeway_s, now_s, &ret->until_s);
     if (fault != TOKEN_GOOD)
         return fault;
-    ret->roles = all_roles(rules, identities, claims, name);
-    if (ret->roles == 0)
-        return TOKEN_NO_ROLE;
     memcpy(ret->name, name, strlen(name) + 1);
-    return TOKEN_GOOD;
+    for (uint32_t i = 0; i < rules->role_claims.n; i++)
+        ret->proof.claimed |=
+            roles_of(rules->role_prefix, claim_at(claims, rules->role_claims.at[i]));
+    /* A notice about somebody, such as a logout token, has that name too (RFC 8417), and not every
+     * issuer says so in the header. */
+    ret->proof.is_notice = json_object_get(claims, "events") != NULL;
+    ret->roles = jwt_roles(rules, identities, ret);
+    return ret->roles != 0 ? TOKEN_GOOD : TOKEN_NO_ROLE;
 }
 
 /* --- all of it ------------------------------------------------------------------------------
@@ -365,7 +364,7 @@ enum token_fault jwt_verify(const struct config_jwt *rules, const struct jwks *k
                             const struct identities *identities, const char *token, size_t bytes,
                             int64_t now_s, struct identity *ret)
 {
-    struct identity who = { .name = "" };
+    struct identity who = { .proof.kind = SHOWN_JWT };
     const struct jwk *key = NULL;
     enum token_fault fault;
     struct parts p;
@@ -385,6 +384,7 @@ enum token_fault jwt_verify(const struct config_jwt *rules, const struct jwks *k
     o = object_of(&p.claims);
     if (o == NULL)
         return TOKEN_MALFORMED;
+    memcpy(who.proof.digest, key->digest, sizeof key->digest);
     fault = check_claims(rules, identities, o, now_s, &who);
     json_decref(o);
     if (fault == TOKEN_GOOD)

@@ -45,6 +45,10 @@ enum token_fault jwt_verify(const struct config_jwt *rules, const struct jwks *k
                             const struct identities *identities, const char *token, size_t bytes,
                             int64_t now_s, struct identity *ret);
 
+/* The roles that a verified token has with these identities. */
+unsigned jwt_roles(const struct config_jwt *rules, const struct identities *identities,
+                   const struct identity *who);
+
 /* Has the text the form of such a token: three parts with dots between them? */
 bool jwt_looks_like_one(const char *token, size_t bytes);
 

@@ -18,6 +18,7 @@
 #define SEEN_MAX  1024u
 
 _Static_assert((SEEN_MAX & (SEEN_MAX - 1)) == 0 && SEEN_MAX % SEEN_WAYS == 0, "whole sets");
+_Static_assert(sizeof((struct identity_proof *)0)->digest == TOKEN_DIGEST_BYTES, "it is copied");
 _Static_assert(CERTIFICATE_NAME_BYTES <= IDENTITY_NAME_BYTES, "a certificate's name fits");
 
 /* A good token that was shown before. */
@@ -163,7 +164,8 @@ static bool is_own(const struct auth_view *v, const uint8_t d[TOKEN_DIGEST_BYTES
     const struct identities *i = auth_identities(v);
     const uint32_t e = i != NULL ? identities_find_token(i, d) : IDENTITY_NONE;
 
-    *ret = (struct identity){ .until_s = INT64_MAX };
+    *ret = (struct identity){ .until_s = INT64_MAX, .proof.kind = SHOWN_OWN_TOKEN };
+    memcpy(ret->proof.digest, d, sizeof ret->proof.digest);
     if (e == IDENTITY_NONE)
         return tokens != NULL && token_list_has(tokens, d);
     ret->roles = i->at[e].role;
@@ -241,9 +243,20 @@ static bool has_certificate(const struct auth_client *c)
     return c->certificate != NULL && c->certificate->role != CERTIFICATE_ROLES;
 }
 
+static bool is_guarded(const struct config *config)
+{
+    return auth_is_configured(config) || config->tls.ca[0] != '\0';
+}
+
+void auth_client_at(struct auth_client *client, const struct config *config)
+{
+    client->is_guarded = is_guarded(config);
+    client->closes_local = !config->auth.local_access;
+}
+
 void auth_client_forwarded(struct auth_client *client, const struct config *config)
 {
-    client->is_forwarded = auth_is_configured(config) || config->tls.ca[0] != '\0';
+    client->is_forwarded = is_guarded(config);
     client->needs_proof = client->is_forwarded && !config->http.insecure;
 }
 
@@ -255,8 +268,10 @@ static void without_token(const struct auth_client *c, struct identity *ret)
         ret->roles = roles_of(c->certificate->role);
         memcpy(ret->name, c->certificate->name, sizeof c->certificate->name);
     } else {
-        ret->roles =
-            config_address_is_loopback(&c->ip) && !c->is_forwarded ? ROLE_ALL : ROLE_PRODUCER;
+        ret->is_local = config_address_is_loopback(&c->ip) && !c->is_forwarded && !c->closes_local;
+        ret->roles = !ret->is_local  ? ROLE_PRODUCER
+                     : c->is_guarded ? ROLE_PRODUCER | ROLE_READER
+                                     : ROLE_ALL;
     }
 }
 
@@ -265,7 +280,8 @@ static bool needs_token(const struct auth_view *v, const struct auth_client *c)
     if (v != NULL && part_of(v, AUTH_TOKENS) != NULL)
         return true;
     return !has_certificate(c) &&
-           (c->certificate != NULL || c->needs_proof || (v != NULL && takes_jwt(v)));
+           (c->certificate != NULL || c->needs_proof || (v != NULL && takes_jwt(v)) ||
+            (c->closes_local && config_address_is_loopback(&c->ip)));
 }
 
 enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *client,
@@ -289,13 +305,53 @@ enum auth_verdict auth_identify(struct auth_view *v, const struct auth_client *c
     verdict = check(v, token, bytes, now_unix_ns, &by_token, ret_fault);
     if (verdict != AUTH_GOOD)
         return verdict;
+    by_token.proof.version = v->version;
+    by_token.proof.limit = by_token.roles == 0 ? 0 : has_certificate(client) ? who.roles : ROLE_ALL;
     if (by_token.roles != 0) {
-        if (has_certificate(client))
-            by_token.roles &= who.roles;
         who = by_token;
+        who.roles &= who.proof.limit;
     }
+    who.proof = by_token.proof;
     *ret = who;
     return AUTH_GOOD;
+}
+
+/* While the issuer cannot be reached, nothing says that it has withdrawn a key. */
+static bool has_key(const struct auth_view *v, const struct identity_proof *p)
+{
+    const struct jwks *keys = part_of(v, AUTH_KEYS);
+
+    for (unsigned i = 0; keys != NULL && i < keys->n; i++) {
+        if (memcmp(keys->at[i].digest, p->digest, sizeof p->digest) == 0)
+            return true;
+    }
+    return keys == NULL;
+}
+
+/* The roles that a client's token gives it now. */
+static unsigned roles_now(const struct auth_view *v, const struct identity *who)
+{
+    const struct identity_proof *p = &who->proof;
+    struct identity now;
+
+    if (p->kind == SHOWN_JWT)
+        return has_key(v, p)
+                   ? jwt_roles(&v->auth->config->auth.jwt, auth_identities(v), who) & p->limit
+                   : 0;
+    if (!is_own(v, p->digest, &now))
+        return 0;
+    if (p->limit == 0) /* it was in tokens_file, and must not have become somebody's */
+        return now.roles == 0 ? who->roles : 0;
+    return strcmp(now.name, who->name) == 0 ? now.roles & p->limit : 0;
+}
+
+bool auth_holds(const struct auth_view *v, struct identity *who, unsigned roles)
+{
+    if (v != NULL && who->proof.kind != SHOWN_NO_TOKEN && who->proof.version != v->version) {
+        who->roles = roles_now(v, who);
+        who->proof.version = v->version;
+    }
+    return (who->roles & roles) == roles;
 }
 
 enum token_fault auth_identify_signed(const struct auth_view *v, const struct auth_client *client,

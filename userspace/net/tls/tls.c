@@ -39,6 +39,9 @@ struct tls {
     uint32_t silent;
     uint32_t handshake_bytes;
     struct certificate peer;
+    struct tls_context *context;
+    uint64_t anchor; /* tls_key_mark() of the CA that vouches for the peer; 0: there is none */
+    int64_t until_s; /* the end of the first certificate of its chain that ends */
     bool peer_known, takes_strangers;
     bool offers_http2, http2;
     struct in6_addr from; /* tls_new_inner() */
@@ -317,6 +320,18 @@ static int judge_write(struct tls *t, int rc)
 
 /* --- begin and end -------------------------------------------------------------------------- */
 
+static void note_chain(struct tls *t, const STACK_OF(X509) * chain)
+{
+    int64_t s;
+
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        if (certificate_time(X509_get0_notAfter(sk_X509_value(chain, i)), &s) == 0 &&
+            s < t->until_s)
+            t->until_s = s;
+    }
+    t->anchor = tls_key_mark(sk_X509_value(chain, sk_X509_num(chain) - 1));
+}
+
 /* After OpenSSL's own checks of each certificate, and for the peer's own also ours. */
 static int on_verify(int ok, X509_STORE_CTX *store)
 {
@@ -335,6 +350,7 @@ static int on_verify(int ok, X509_STORE_CTX *store)
         X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
         return 0;
     }
+    note_chain(t, X509_STORE_CTX_get0_chain(store));
     t->peer_known = true;
     return 1;
 }
@@ -358,6 +374,9 @@ static int new (struct tls **ret, struct tls_context *x, bool server, int fd)
         return -ENOMEM;
     }
     t->fd = fd;
+    t->until_s = INT64_MAX;
+    t->context = x;
+    x->users++;
     t->wants = server ? POLLIN : POLLOUT;
     BIO_set_data(bio, t);
     BIO_set_init(bio, 1);
@@ -425,6 +444,10 @@ int tls_new_inner(struct tls **ret, const struct tls *outer, const struct in6_ad
     t->fd = -1;
     t->ready = true;
     t->peer = outer->peer;
+    t->anchor = outer->anchor;
+    t->until_s = outer->until_s;
+    t->context = outer->context;
+    t->context->users++;
     t->peer_known = outer->peer_known;
     t->from = *from;
     *ret = t;
@@ -441,6 +464,7 @@ void tls_free(struct tls *t)
     if (t == NULL)
         return;
     SSL_free(t->ssl);
+    tls_context_free(t->context);
     free(t->in.at);
     free(t->out.at);
     free(t);
@@ -484,9 +508,18 @@ const struct certificate *tls_peer(const struct tls *t)
     return &t->peer;
 }
 
+bool tls_peer_withdrawn(const struct tls *t)
+{
+    for (unsigned i = 0; t->anchor != 0 && i < CERTIFICATE_LIST_MAX; i++) {
+        if (t->context->trusted[i] == t->anchor)
+            return false;
+    }
+    return t->anchor != 0;
+}
+
 bool tls_peer_expired(const struct tls *t, uint64_t now_unix_ns)
 {
-    return t->ready && (int64_t)(now_unix_ns / NS_PER_S) > t->peer.until_s;
+    return t->ready && ((int64_t)(now_unix_ns / NS_PER_S) > t->until_s || tls_peer_withdrawn(t));
 }
 
 short tls_wants(const struct tls *t) { return t->wants; }

@@ -99,7 +99,9 @@ int tls_handshake(struct tls *t);
 bool tls_is_ready(const struct tls *t); /* has it been done? */
 /* A stranger has the role CERTIFICATE_ROLES, and no name. */
 const struct certificate *tls_peer(const struct tls *t);
-/* Has the time of the peer's certificate run out since? A connection outlives it otherwise. */
+/* Has the context stopped trusting the CA of the peer's certificate? */
+bool tls_peer_withdrawn(const struct tls *t);
+/* That, or has a certificate of the peer's chain run out? A connection outlives both otherwise. */
 bool tls_peer_expired(const struct tls *t, uint64_t now_unix_ns);
 
 /* After -EAGAIN: POLLIN or POLLOUT. */

@@ -4,6 +4,7 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +13,43 @@
 static const char *const *paths(const struct tls_context *x)
 {
     return (const char *const *)x->files.path;
+}
+
+uint64_t tls_key_mark(const X509 *ca)
+{
+    uint8_t digest[EVP_MAX_MD_SIZE] = { 0 };
+    uint64_t mark;
+
+    (void)X509_pubkey_digest(ca, EVP_sha256(), digest, NULL);
+    memcpy(&mark, digest, sizeof mark);
+    return mark | 1;
+}
+
+static void note_trusted(struct tls_context *x)
+{
+    STACK_OF(X509_OBJECT) *all = X509_STORE_get0_objects(SSL_CTX_get_cert_store(x->ctx));
+    const int n = sk_X509_OBJECT_num(all);
+    uint64_t mark[CERTIFICATE_LIST_MAX];
+
+    assert(n <= (int)CERTIFICATE_LIST_MAX);
+    for (int i = 0; i < n; i++)
+        mark[i] = tls_key_mark(X509_OBJECT_get0_X509(sk_X509_OBJECT_value(all, i)));
+    for (unsigned at = 0; at < CERTIFICATE_LIST_MAX; at++) {
+        int i = 0;
+
+        while (i < n && mark[i] != x->trusted[at])
+            i++;
+        if (i < n)
+            mark[i] = 0;
+        else
+            x->trusted[at] = 0;
+    }
+    for (int i = 0, at = 0; i < n; i++) {
+        while (mark[i] != 0 && x->trusted[at] != 0)
+            at++;
+        if (mark[i] != 0)
+            x->trusted[at] = mark[i];
+    }
 }
 
 int tls_context_new(struct tls_context **ret, const struct tls_files *f,
@@ -24,22 +62,25 @@ int tls_context_new(struct tls_context **ret, const struct tls_files *f,
     assert(f->ca && f->cert && f->key);
     if (x == NULL)
         return tls_refuse(error, -ENOMEM, "no memory for TLS");
+    x->users = 1;
     pthread_mutex_init(&x->refreshing, NULL);
     pthread_mutex_init(&x->lock, NULL);
     if (watch_init(&x->files, path, TLS_FILES) == 0)
         rc = tls_files_read(&x->ctx, &x->who, paths(x), error);
     else
         rc = tls_refuse(error, -ENOMEM, "no memory for TLS");
-    if (rc < 0)
+    if (rc < 0) {
         tls_context_free(x);
-    else
-        *ret = x;
-    return rc;
+        return rc;
+    }
+    note_trusted(x);
+    *ret = x;
+    return 0;
 }
 
 void tls_context_free(struct tls_context *x)
 {
-    if (x == NULL)
+    if (x == NULL || atomic_fetch_sub(&x->users, 1) > 1)
         return;
     SSL_CTX_free(x->ctx);
     watch_fini(&x->files);
@@ -107,6 +148,7 @@ int tls_context_refresh(struct tls_context *x, enum watch_when when, char error[
 
             x->ctx = c;
             x->who = who;
+            note_trusted(x);
             c = old;
             rc = 1;
         }

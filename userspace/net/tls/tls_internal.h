@@ -21,7 +21,14 @@ struct tls_context {
     SSL_CTX *ctx;               /* has a count of its users: connections keep theirs */
     struct tls_identity who;
     char problem[TLS_ERROR_BYTES];
+    _Atomic unsigned users; /* its owner and its connections */
+    /* tls_key_mark() of the CAs in use; 0: free. One that stays keeps its place, so connections
+     * look for theirs without the lock. */
+    _Atomic uint64_t trusted[CERTIFICATE_LIST_MAX];
 };
+
+/* Stands for the key of a CA, also after its certificate was renewed. Never 0. */
+uint64_t tls_key_mark(const X509 *ca);
 
 /* What is in use now; to be freed. */
 SSL_CTX *tls_context_take(struct tls_context *x);

@@ -106,10 +106,13 @@ void remote_expire(struct admin_answerer *a, struct admin_connection *c)
 {
     if (c->tls == NULL || c->closing || !tls_peer_expired(c->tls, clock_unix_ns()))
         return;
-    report(c, "the certificate has expired");
+    report(c, tls_peer_withdrawn(c->tls) ? "the certificate's CA is not trusted any more"
+                                         : "the certificate has expired");
     tap_stop(a, c);
     c->tail.on = false;
-    connection_fail(c, EACCES, true, "your certificate has expired");
+    connection_fail(c, EACCES, true,
+                    tls_peer_withdrawn(c->tls) ? "your certificate's CA is not trusted any more"
+                                               : "your certificate has expired");
 }
 
 bool remote_wants_events(const struct admin_connection *c)

@@ -146,6 +146,8 @@ bool http_admin_check(struct http_connection *c)
                                                                    : NULL;
     struct audit_note n = { .result = "refused", .message = "this needs the role admin" };
 
+    if (action != NULL && c->access.is_admin)
+        c->access.roles = c->access.who.roles & ROLE_ADMIN;
     if (action == NULL || c->access.is_admin || c->access.status != 0)
         return true;
     AUDIT_SET(n.action, "%s", action);

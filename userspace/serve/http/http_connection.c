@@ -357,10 +357,14 @@ static void look(struct http_connection *c)
     const uint64_t unix_ns = clock_unix_ns();
     const char *why;
 
-    if (c->tls != NULL && tls_peer_expired(c->tls, unix_ns))
+    if (c->access.auth != NULL)
+        auth_renew(c->access.auth);
+    if ((c->access.until_s != 0 && unix_ns / NS_PER_S >= c->access.until_s) ||
+        !auth_holds(c->access.auth, &c->access.who, c->access.roles) ||
+        (c->tls != NULL && tls_peer_withdrawn(c->tls)))
+        why = AUTH_ENDED;
+    else if (c->tls != NULL && tls_peer_expired(c->tls, unix_ns))
         why = "the certificate has expired";
-    else if (c->access.until_s != 0 && unix_ns / NS_PER_S >= c->access.until_s)
-        why = "the token has expired: connect again with a new one";
     else
         return;
     if (c->stream->kind->end != NULL)

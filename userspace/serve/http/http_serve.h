@@ -22,6 +22,7 @@
 #define SLUICE_SERVE_HTTP_HTTP_SERVE_H
 
 #include "config/config.h"
+#include "net/auth/auth.h"
 #include "net/http/http_request.h"
 #include "net/tls/tls.h"
 #include "serve/admin/admin.h"
@@ -43,6 +44,10 @@ struct http_access {
     char name[72];     /* of the client; may be "" */
     struct in6_addr ip;
     bool is_admin;
+    /* Before each piece of a long answer, `who` must still have these roles. NULL: no tokens. */
+    struct auth_view *auth;
+    struct identity who;
+    unsigned roles;
 };
 
 struct http_serve_config {

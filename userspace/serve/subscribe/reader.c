@@ -34,16 +34,16 @@ struct reader {
     struct hold *hold;   /* of a subscription with a name */
     uint8_t in[ACK_MAX]; /* a part of one */
     size_t in_bytes;
-    bool closing;    /* no new frames are made */
-    bool broken;     /* nothing can be sent any more */
-    int64_t until_s; /* when its token ends */
+    bool closing; /* no new frames are made */
+    bool broken;  /* nothing can be sent any more */
+    struct identity who;
     size_t out_at, out_bytes;
     uint8_t out[HEAD_ROOM + FRAME_BODY_MAX];
     struct output output;
 };
 
-int reader_open(struct reader **ret, int fd, struct tls *tls, int64_t until_s, const uint8_t *body,
-                uint32_t body_bytes, struct holds *holds)
+int reader_open(struct reader **ret, int fd, struct tls *tls, const struct identity *who,
+                const uint8_t *body, uint32_t body_bytes, struct holds *holds)
 {
     pb_istream_t in = pb_istream_from_buffer(body, body_bytes);
     struct reader *r = calloc(1, sizeof *r);
@@ -57,7 +57,7 @@ int reader_open(struct reader **ret, int fd, struct tls *tls, int64_t until_s, c
     }
     r->fd = fd;
     r->tls = tls;
-    r->until_s = until_s;
+    r->who = *who;
     r->holds = holds;
     if (!pb_decode(&in, sluice_v1_Subscribe_fields, r->request)) {
         free(r->request);
@@ -352,15 +352,17 @@ static void take_input(struct reader *r, const struct record_source *log)
 }
 
 /* Before each frame: has the client's permission ended? */
-static void look(struct reader *r)
+static void look(struct reader *r, struct auth_view *auth)
 {
     const uint64_t unix_ns = clock_unix_ns();
 
-    if (r->tls != NULL && tls_peer_expired(r->tls, unix_ns))
+    if (auth != NULL)
+        auth_renew(auth);
+    if ((int64_t)(unix_ns / NS_PER_S) >= r->who.until_s ||
+        !auth_holds(auth, &r->who, ROLE_READER) || (r->tls != NULL && tls_peer_withdrawn(r->tls)))
+        put_code(r, sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED, AUTH_ENDED);
+    else if (r->tls != NULL && tls_peer_expired(r->tls, unix_ns))
         put_code(r, sluice_v1_ErrorCode_ERROR_NOT_PERMITTED, "the certificate has expired");
-    else if ((int64_t)(unix_ns / NS_PER_S) >= r->until_s)
-        put_code(r, sluice_v1_ErrorCode_ERROR_TOKEN_EXPIRED,
-                 "the token has expired: connect again with a new one");
 }
 
 void reader_stop(struct reader *r)
@@ -371,11 +373,12 @@ void reader_stop(struct reader *r)
     send_some(r);
 }
 
-bool reader_work(struct reader *r, const struct record_source *log, uint64_t now_ns)
+bool reader_work(struct reader *r, const struct record_source *log, struct auth_view *auth,
+                 uint64_t now_ns)
 {
     take_input(r, log);
     if (!r->broken && !r->closing && !has_output(r))
-        look(r);
+        look(r, auth);
     if (!r->broken && !r->closing && !has_output(r))
         make_frame(r, log, now_ns);
     send_some(r);

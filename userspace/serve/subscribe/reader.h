@@ -7,17 +7,18 @@
 #ifndef SLUICE_SERVE_SUBSCRIBE_READER_H
 #define SLUICE_SERVE_SUBSCRIBE_READER_H
 
+#include "net/auth/auth.h"
 #include "net/tls/tls.h"
 #include "serve/subscribe/holds.h"
 #include "serve/subscribe/subscription.h"
 
 struct reader;
 
-/* Owns fd and tls, which may be NULL. until_s: Unix time when the client's token ends.
+/* Owns fd and tls, which may be NULL. Copies who.
  * body: of the Subscribe frame. Borrows holds. Returns 0 or
  * -ENOMEM, and then fd and tls stay the caller's. */
-int reader_open(struct reader **ret, int fd, struct tls *tls, int64_t until_s, const uint8_t *body,
-                uint32_t body_bytes, struct holds *holds);
+int reader_open(struct reader **ret, int fd, struct tls *tls, const struct identity *who,
+                const uint8_t *body, uint32_t body_bytes, struct holds *holds);
 void reader_close(struct reader *r);
 /* The same, but the caller owns fd and tls again. */
 void reader_give_back(struct reader *r);
@@ -26,7 +27,8 @@ void reader_stop(struct reader *r);
 
 /* Does a bounded piece of work: takes the client's input, makes the next frame when the last one
  * was sent, and sends as much as the socket takes. Returns false when it has ended. */
-bool reader_work(struct reader *r, const struct record_source *log, uint64_t now_ns);
+bool reader_work(struct reader *r, const struct record_source *log, struct auth_view *auth,
+                 uint64_t now_ns);
 
 /* Would reader_work() do something without new input? */
 bool reader_is_due(const struct reader *r, const struct record_source *log, uint64_t now_ns);

@@ -18,6 +18,7 @@ struct serving {
     bool watched;
     struct committed *committed;
     struct record_source log; /* of that */
+    struct auth_view *auth;   /* NULL: there are no tokens */
 };
 
 struct readers {
@@ -32,7 +33,9 @@ static void on_turn(void *arg) { committed_rest(((struct serving *)arg)->committ
 
 static bool on_work(void *arg, void *reader, uint64_t now_ns)
 {
-    return reader_work(reader, &((struct serving *)arg)->log, now_ns);
+    struct serving *s = arg;
+
+    return reader_work(reader, &s->log, s->auth, now_ns);
 }
 
 static bool on_is_due(void *arg, const void *reader, uint64_t now_ns)
@@ -84,7 +87,7 @@ static int serving_start(struct readers *r, struct serving *s)
     if (e < 0)
         return e;
     s->log = committed_source(s->committed, r->config.type_names, r->config.type_names_arg);
-    e = loop_start(&s->loop, &loop);
+    e = auth_view_open(&s->auth, r->config.auth) ?: loop_start(&s->loop, &loop);
     s->commits.fd = s->loop.wake.fd;
     if (e == 0)
         e = cluster_watch(r->config.cluster, &s->commits);
@@ -101,6 +104,8 @@ static void serving_stop(struct readers *r, struct serving *s)
     s->watched = false;
     committed_close(s->committed);
     s->committed = NULL;
+    auth_view_close(s->auth);
+    s->auth = NULL;
 }
 
 int readers_open(struct readers **ret, const struct readers_config *config)
@@ -149,7 +154,7 @@ void readers_close(struct readers *r)
     free(r);
 }
 
-int readers_take(struct readers *r, int fd, struct tls *tls, int64_t until_s,
+int readers_take(struct readers *r, int fd, struct tls *tls, const struct identity *who,
                  const uint8_t *subscribe, uint32_t subscribe_bytes)
 {
     struct loop *l = &r->serving[atomic_fetch_add(&r->next, 1) % r->config.threads].loop;
@@ -158,7 +163,7 @@ int readers_take(struct readers *r, int fd, struct tls *tls, int64_t until_s,
 
     if (!loop_reserve(l))
         return -ENOSPC;
-    (void)reader_open(&reader, fd, tls, until_s, subscribe, subscribe_bytes, r->holds);
+    (void)reader_open(&reader, fd, tls, who, subscribe, subscribe_bytes, r->holds);
     e = loop_take(l, fd, reader);
     if (e == -ESHUTDOWN)
         reader_give_back(reader);

@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 #include "cluster/cluster.h"
+#include "net/auth/auth.h"
 #include "net/tls/tls.h"
 
 #define READERS_THREADS_MAX 8u
@@ -31,6 +32,7 @@ struct readers_config {
     const char *log_dir;
     unsigned threads; /* 1..READERS_THREADS_MAX */
     unsigned connections_max;
+    struct auth *auth; /* NULL: there are no tokens */
     /* As of struct record_source. */
     const char *(*(*type_names)(void *arg))(unsigned type);
     void *type_names_arg;
@@ -44,11 +46,11 @@ int readers_open(struct readers **ret, const struct readers_config *config);
 void readers_stop(struct readers *r);
 void readers_close(struct readers *r);
 
-/* Takes over the connection: a non-blocking socket, its TLS in memory or NULL, the Unix time when
- * the client's token ends (INT64_MAX: never), and the body of a Subscribe, which is copied. Returns
+/* Takes over the connection: a non-blocking socket, its TLS in memory or NULL, who the client
+ * is, and the body of a Subscribe, which are copied. Returns
  * 0. After -ENOMEM, -ENOSPC (connections_max) or -ESHUTDOWN, the caller still owns the connection.
  * Any thread. */
-int readers_take(struct readers *r, int fd, struct tls *tls, int64_t until_s,
+int readers_take(struct readers *r, int fd, struct tls *tls, const struct identity *who,
                  const uint8_t *subscribe, uint32_t subscribe_bytes);
 
 /* The number of connections. Any thread. */
