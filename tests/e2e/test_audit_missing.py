@@ -1,4 +1,5 @@
 """test_audit_missing.py - a node that lacks entries of the trail, or an event, says so or catches up."""
+import json
 import os
 import pathlib
 
@@ -10,7 +11,11 @@ from wrong_clock import wrong_clock
 
 
 def page(node, *args):
-    return node.json("audit", "list", *args)
+    done = node.cli("audit", "list", *args, "--json", code=None)
+    expect(done.stdout, "no page", done.stderr)
+    answer = json.loads(done.stdout)
+    expect_equal(done.returncode, 1 if "warning" in answer else 0, "the exit code")
+    return answer
 
 
 def test_late_node():
@@ -31,7 +36,7 @@ def test_late_node():
     c.leader().insist("cluster", "replace", "3", new.place, "--yes")
     c[3].kill()
     wait_until(lambda: "incomplete" in page(new, "--action", "config").get("warning", ""), "the warning")
-    expect(b"incomplete" in new.cli("audit", "list", "--csv", "--limit", "1").stderr, "beside a short page")
+    expect(b"incomplete" in new.cli("audit", "list", "--csv", "--limit", "1", code=1).stderr, "beside a short page")
     expect("warning" not in page(c[1]), "the first node has all")
     c.leader().insist("cluster", "transfer", "4")
     midnight.touch()

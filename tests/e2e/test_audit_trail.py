@@ -175,7 +175,10 @@ def test_days(encrypted):
         wait_until(lambda: listed(node, "--dir", str(bucket), "--config", node.config) == entries, "the bucket's list")
         node.cli("log", "prune", "--before", "now", "--yes")
         os.remove(os.path.join(node.data, "trail", day.name))
-        expect_equal(listed(node)[1:], entries, "after the prune")
+        after = listed(node)
+        expect_equal([e["action"] for e in after[:2]], ["trail edited", "log prune"], "the newest entries")
+        expect_equal(after[2:], entries, "after the prune")
+    node.cli("log", "verify", node.data, "--config", node.config)
 
 
 def test_late_copy():
@@ -186,7 +189,8 @@ def test_late_copy():
         expect_equal(listed(node, "--action", "trail"), [], "losses of a whole copy")
     shutil.rmtree(os.path.join(node.data, "trail"))
     with node:
-        wait_until(lambda: listed(node, "--action", "trail incomplete"), "the loss")
+        wait_until(lambda: node.json("audit", "list", "--action", "trail incomplete", code=None)["entries"], "the loss")
+    node.cli("log", "verify", node.data)
 
 
 def test_cluster():

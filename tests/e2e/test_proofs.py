@@ -63,6 +63,29 @@ def test_findings():
     expect_equal(finding(node, "check", saved(proof), "--key", own, "--regions", "2"), "one region", "the finding")
 
 
+def test_witnesses():
+    """16 signatures by unknown keys, of any size and in any name, leave a proof and a checkpoint valid"""
+    with Node("witnesses", **SIGNING) as node:
+        send(node, "a", 3)
+        note, own = pathlib.Path(checkpoint(node, 3)).read_bytes(), keys(node)
+        proof = pathlib.Path(prove(node, "a", 1)).read_bytes()
+    text, _, signature = note.partition(b"\n\n")
+    origin = text.split(b"\n")[0]
+    for name, size in ((b"witness-%d.example", 5), (b"witness-%d.example", 2432), (b"witness-%d.example", 300000),
+                       (origin + b"/region-1/node-%d", 68), (origin + b"/region-1/node-%d", 2432)):
+        others = b"".join("— ".encode() + name % n + b" " + base64.b64encode(os.urandom(size)) + b"\n"
+                          for n in range(1, 17))
+        for signatures in (signature + others, others + signature):
+            cosigned = saved(text + b"\n\n" + signatures)
+            expect_equal(finding(node, "check", saved(proof.replace(signature, signatures)), "--key", own), "valid",
+                         "the proof")
+            expect_equal(finding(node, "consistent", cosigned, cosigned, "--key", own), "valid", "two checkpoints")
+            node.cli("audit", "verify", node.data, "--checkpoint", cosigned, "--key", own)
+        for signatures in (others, others + signature[:-6] + b"\n", signature + others[:-3] + b"!\n"):
+            expect(finding(node, "check", saved(proof.replace(signature, signatures)), "--key", own) != "valid",
+                   "a proof without a good signature, or with a line that is none")
+
+
 def test_rollback():
     """a node that was put back to an earlier copy has rolled back, and has forked once it has as many events"""
     node = Node("rollback", **SIGNING)

@@ -1,9 +1,11 @@
 """test_signed.py - nodes sign checkpoints, and `sluice audit verify` finds what root has changed in a log."""
+import contextlib
 import functools
 import glob
 import hashlib
 import itertools
 import os
+import pathlib
 import shutil
 import struct
 import subprocess
@@ -11,7 +13,7 @@ import subprocess
 import pytest
 import requests
 
-from archive_rig import EAGER, archived
+from archive_rig import EAGER, archived, freed
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, stored, trade, wait_until
 
@@ -265,6 +267,43 @@ def test_bucket_and_retention():
     expect(r["firstIndex"] in (second, third, last), "what is checked begins with an event", r)
 
 
+@pytest.mark.parametrize("lost", ("oldest", "unsigned"))
+def test_missing_packs(lost):
+    """packs that retention has not removed are missed, also if the checkpoints that are given do not need them"""
+    bucket = os.path.join(WORK, "bucket-" + lost)
+    with Node("lost-" + lost, **{**EAGER, **SIGNING}, archive__url=bucket) as node:
+        records, notes = [], []
+        for source in "abcd":
+            records.append(send(node, source))
+            notes.append(signed(node, records[-1]))
+            freed(node, records[-1])
+        keys = keys_of(node)
+    where, kept, record = (bucket, notes, 1) if lost == "oldest" else (node.data, notes[:1], records[2])
+    verify(node, where, kept, keys, "--config", node.config, code=0)
+    for path in glob.glob(bucket + "/packs/*") + glob.glob(bucket + "/catalog/*"):
+        first, last = map(int, os.path.basename(path).split("-")[:2])
+        if first <= record <= last:
+            os.remove(path)
+    shutil.rmtree(os.path.join(node.data, "cache"), ignore_errors=True)
+    done = node.cli("audit", "verify", where, "--checkpoint", os.path.join(WORK, "kept"), "--key", keys, "--config",
+                    node.config, code=1)
+    expect(b"retention" in done.stdout + done.stderr if lost == "oldest" else b"cannot be read" in done.stdout, done)
+
+
+def test_pruned_log_is_checked_whole():
+    """the events between the beginning that retention has left and the next checkpoint are checked, too"""
+    with Node("whole", **{**SIGNING, "audit__sign_interval_s": 3}) as node:
+        node.set("log.packs", "off")
+        for n in range(600):  # more than a segment
+            first = send(node, "old-%d" % n)
+        last = send(node, "kept")
+        note, keys = signed(node, last), keys_of(node)
+        node.insist("log", "prune", "--before", str(first), "--yes")
+        wait_until(lambda: not glob.glob(node.data + "/log/*-%016x.seg" % 1), "the first segment is removed")
+    r = verify(node, node.data, [note], keys, code=0)
+    expect(r["firstIndex"] <= first and r["events"] >= 2 * EVENTS, r)
+
+
 # --- clusters ---
 
 
@@ -375,6 +414,12 @@ def test_all_pruned():
         expect_equal(signed(node, first)["size"], 2 * EVENTS, "the size, without new events")
 
 
+def threads(node):
+    for task in pathlib.Path("/proc/%d/task" % node.process.pid).iterdir():
+        with contextlib.suppress(OSError):
+            yield (task / "comm").read_text("ascii")
+
+
 def test_nothing_enters_the_next_epoch():
     """a checkpoint and a setting that wait for a leader while their node rejoins are not sent to the new one"""
     c = Cluster("stale", 6, tls=False, second_region=4, peer__insecure=True, **SIGNING)
@@ -386,44 +431,46 @@ def test_nothing_enters_the_next_epoch():
     for m in first:
         m.pause()
     c[4].insist("cluster", "failover", "--to", "2", "--yes", also=("answer",))
-    for source in range(40):  # the new log is the longer one
+    for source in range(300):  # the new log is the longer one
         last = send(c.leader(second), "new-%d" % source)
     signed(c[4], last)
     for m in second:
-        m.stop()
+        m.pause()
     for m in first:
         m.resume()
     old = c.leader(first)
     others, key = [m for m in first if m is not old], os.path.join(old.data, "signing.key")
-
-    def slow_key():
-        """The signer reads its key between looking at the tree and signing it, so a FIFO holds it there."""
-        os.mkfifo(key + ".fifo", 0o600)
-        os.rename(key + ".fifo", key)
     with open(key, encoding="ascii") as f:
         secret = f.read()
-    slow_key()
+    feed = subprocess.Popen([os.path.join(BIN, "sluice"), "send", "--generate", "9999", "--rate", "50", "--batch", "1",
+                             "--address", "127.0.0.1:%d" % old.port], stdout=subprocess.DEVNULL)
+    signed(old, send(old, "cut"))
+    # The signer reads its key between looking at the tree and signing it, so a FIFO holds it there.
+    os.mkfifo(key + ".fifo", 0o600)
+    os.rename(key + ".fifo", key)
     with open(key, "w", encoding="ascii") as slow:
-        send(old, "cut")
-        slow_key()
-        slow.write(secret)
-    with open(key, "w", encoding="ascii") as slow:  # a later turn, whose tree has those events
         os.rename(written("secret", secret), key)
+        feed.kill()
+        feed.wait()
         for m in others:
             m.pause()
         wait_until(lambda: old.json("status", code=None)["role"] != "leader", "it gives up the lead")
         setting = subprocess.Popen([os.path.join(BIN, "sluice"), "config", "set", "gaps.wait_ms", "777", "--socket",
                                     old.socket], stderr=subprocess.PIPE)
-        for m in second:
-            m.start()
-        wait_until(lambda: old.json("status", code=None)["epoch"] == 2, "it is in the new epoch")
+        wait_until(lambda: "sluice-operator\n" in threads(old), "the request has arrived")
         slow.write(secret)
-    expect(setting.wait(WAIT_S) != 0, "the setting was made in another epoch")
+    for m in second:
+        m.resume()
+    setting.communicate(timeout=WAIT_S)
     for m in others:
         m.resume()
     c[4].insist("cluster", "rejoin")
-    last = send(c.leader(), "after")
-    expect_equal([signed(m, last)["size"] for m in c], [42 * EVENTS] * 6, "the events that are signed")
-    expect_equal([m.number for m in c if "checkpoint_differs" in m.said()], [], "nodes with the alarm")
+    send(c.leader(), "after")
+
+    def alarmed():
+        return [m.number for m in c if "checkpoint_differs" in m.stderr(100000)]
+    wait_until(lambda: alarmed() or all(m.status().signed_status.size == 302 * EVENTS for m in c), "all is signed")
+    expect_equal(alarmed(), [], "nodes with the alarm")
+    expect(setting.returncode != 0, "the setting was made in another epoch")
     expect(b"gaps.wait_ms 777" not in c[4].cli("log", "audit", c[4].data).stdout, "the setting is in the log")
     c.stop()

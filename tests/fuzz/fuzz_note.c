@@ -15,6 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
     const struct log_record r = { .type = LOG_SIGNED,
                                   .index = UINT64_MAX,
+                                  .term = 1ull << CLUSTER_EPOCH_SHIFT,
                                   .payload_bytes = (uint32_t)bytes };
     char text[NOTE_BYTES_MAX], why[NOTE_WHY_BYTES];
     struct note n, again;
@@ -32,6 +33,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         assert(memcmp(text, data, (size_t)(strstr(text, "\n\n") - text)) == 0);
         assert(note_verify(&n, keys.at, 0, why) < 0);
     }
+    keys.n = 0; /* so every signature is by an unknown key */
+    if (note_parse_for(&again, (const char *)data, bytes, &keys) == NULL)
+        assert(note_parse(&n, text, note_put(text, &again)) == NULL);
     (void)signed_entry_frontier(&r, data, &f);
     return 0;
 }

@@ -20,12 +20,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(frontier_encode(&f, encoded) == size && memcmp(encoded, data, size) == 0);
         frontier_append(&f, 0, frontier_root(&f));
     }
-    if (proof_parse(&p, (const char *)data, size, why) != PROOF_VALID)
+    if (proof_parse(&p, (const char *)data, size, NULL, why) != PROOF_VALID)
         return 0;
     (void)proof_fits(&p);
     if (note_signers(&p.note) == 0 || (p.is_consistency && note_signers(&p.old) == 0))
         return 0;
-    assert(proof_parse(&again, text, proof_put(text, &p), why) == PROOF_VALID);
+    assert(proof_parse(&again, text, proof_put(text, &p), NULL, why) == PROOF_VALID);
     assert(proof_fits(&again) == proof_fits(&p) && note_is_same(&again.note, &p.note));
     return 0;
 }

@@ -1,13 +1,33 @@
 /*
  * fuzz_trail.c - any bytes as a LOG_TRAIL, and as the file of a day: the lines that a record gives
- * are never damaged, and all entries can be printed.
+ * are never damaged, and all entries can be printed. Also as the file of the digests.
  */
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "archive/trail/check.h"
 #include "archive/trail/list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
+
+static void check_day(const struct log_record *r, const uint8_t *data, size_t bytes)
+{
+    const struct byte_buffer file = { (uint8_t *)strndup((const char *)data, bytes),
+                                      strnlen((const char *)data, bytes), 0 };
+    struct day_digests digests = { 0 };
+    struct byte_buffer right = { 0 };
+    struct trail_pass pass = { 0 };
+
+    if (!digests_parse(&digests, (const char *)file.data))
+        assert(digests.n == 0);
+    if (trail_pass_add(&pass, r, data) == 0)
+        (void)trail_pass_day(&pass, 0, &file, digests_find(&digests, 0), &right);
+    json_decref(pass.lines);
+    free(right.data);
+    free(digests.at);
+    free(file.data);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
@@ -24,6 +44,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     all = lines_settle((const char *)data, bytes, &damaged);
     trail_print_csv(out, all, true);
     json_decref(all);
+    lines_carry_over(out, (const char *)data, bytes, 2);
+    check_day(&r, data, bytes);
     fclose(out);
     free(text);
     return 0;

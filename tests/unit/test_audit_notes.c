@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "archive/trail/lines.h"
 #include "serve/admin/admin_connection.h"
 
 static struct wake wake;
@@ -57,11 +58,30 @@ static void only_a_success_stands_for_the_record_of_its_change(void **state)
     assert_non_null(strstr(take_lines(), "\"covers\""));
 }
 
+static void a_change_that_waits_through_a_failover_stands_for_no_record(void **state)
+{
+    static const _Atomic uint64_t epoch = 1;
+    char carried[1024];
+
+    audit_notes_follow(&epoch);
+    end_change(0);
+    take_lines();
+    for (uint64_t now = 1; now <= 2; now++) {
+        FILE *out = fmemopen(carried, sizeof carried, "w");
+
+        lines_carry_over(out, text, strlen(text), now);
+        assert_int_equal(fclose(out), 0);
+        assert_int_equal(strstr(carried, "\"covers\"") != NULL, now == epoch);
+        assert_int_equal(strstr(carried, "a failover may have cut") != NULL, now != epoch);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(refusals_do_not_displace_a_change_that_may_have_happened),
         cmocka_unit_test(only_a_success_stands_for_the_record_of_its_change),
+        cmocka_unit_test(a_change_that_waits_through_a_failover_stands_for_no_record),
     };
 
     audit_notes_open(&wake, 1, 1);

@@ -485,7 +485,7 @@ static enum proof_finding check(const char *text, size_t bytes)
     static struct proof p;
     char *exact = malloc(bytes ?: 1);
     unsigned regions;
-    const enum proof_finding f = proof_parse(&p, memcpy(exact, text, bytes), bytes, t.why);
+    const enum proof_finding f = proof_parse(&p, memcpy(exact, text, bytes), bytes, NULL, t.why);
 
     free(exact);
     return f ?: proof_verify(&p, &keys, &regions, t.why);

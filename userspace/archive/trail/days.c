@@ -175,7 +175,7 @@ int days_upload(struct days *d, uint64_t day, bool takes_short)
     struct bucket_object o = object_of(day);
     char why[KEYRING_ERROR_BYTES];
     json_t *all = NULL;
-    int e = days_read_local(d, day, &text) ?: days_settle(d, day, &text, &all);
+    int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &all);
 
     if (e == 0 && !takes_short && lines_loss(all) != NULL)
         e = -ENODATA;

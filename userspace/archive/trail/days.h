@@ -3,6 +3,7 @@
  *
  *   DATA/trail/2026-12-21.jsonl   the lines of that day, as lines_print() has made them
  *   DATA/trail/position           "1 INDEX TERM DAY\n": the version, and the last record read
+ *   DATA/trail/digests            see digests.h
  *   BUCKET/audit/2026-12-21.jsonl the settled lines of a finished day. With keys, it has the form
  *                                 of base/crypto/encrypted_file.h. It is never overwritten
  *
@@ -24,6 +25,7 @@
 #define DAYS_POSITION   "position"
 #define DAYS_NAME_BYTES 24u
 #define DAYS_MAX        65536u
+#define DAYS_LOCAL      31u /* a day that the bucket has stays so long on the disk */
 
 struct days_position {
     uint64_t index, term, day;
@@ -39,6 +41,9 @@ struct days {
     struct bucket *bucket; /* NULL: none */
     struct keyring *ring;  /* NULL: no keys */
     struct bucket_call call;
+    /* For a listing and an upload: reads a local day into an empty buffer, and vouches for it. */
+    int (*read)(struct days *d, uint64_t day, struct byte_buffer *to);
+    void *arg;
 };
 
 void days_name(uint64_t day, char ret[DAYS_NAME_BYTES]);

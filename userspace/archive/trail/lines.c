@@ -138,6 +138,34 @@ void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first)
     print(&p, members_of(&p, "", 0, TRAIL_LOSS, "", "failed", message));
 }
 
+void lines_print_edit(FILE *out, const struct log_record *r)
+{
+    struct printer p = { out, r, 0 };
+
+    print(&p, members_of(&p, "", 0, TRAIL_LOSS, "", "failed",
+                         "this node's copy of the day was edited, and its log does not have these "
+                         "entries any more"));
+}
+
+size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64_t number)
+{
+    const char *end;
+    size_t at = 0;
+
+    while (at < bytes && (end = memchr(text + at, '\n', bytes - at)) != NULL) {
+        json_t *line = json_loadb(text + at, (size_t)(end - text) - at, 0, NULL);
+        struct trail_id id;
+        const bool is_later =
+            lines_id(line, &id) && (id.index > index || (id.index == index && id.number >= number));
+
+        json_decref(line);
+        if (is_later)
+            break;
+        at = (size_t)(end - text) + 1;
+    }
+    return at;
+}
+
 void lines_carry_over(FILE *out, const char *text, size_t bytes, uint64_t epoch)
 {
     for (const char *end; (end = memchr(text, '\n', bytes)) != NULL; text = end + 1) {

@@ -36,6 +36,10 @@ struct trail_id {
 void lines_print(FILE *out, const struct log_record *r, const void *payload);
 /* Prints that the records from `first` up to r were removed before this node had read them. */
 void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first);
+/* The same for lines before r that were edited, and cannot be made anew. */
+void lines_print_edit(FILE *out, const struct log_record *r);
+/* The bytes of the whole lines in front of the first one with this index and number, or later. */
+size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64_t number);
 /* Copies whole lines that wait for the log of this epoch. A change that was answered in an earlier
  * one says that it may have been cut, and covers no record: its index is of another log. */
 void lines_carry_over(FILE *out, const char *text, size_t bytes, uint64_t epoch);

@@ -24,7 +24,7 @@ struct page {
     char warning[256];
 };
 
-static const char *day_key(char ret[24], uint64_t day)
+const char *trail_day_key(char ret[TRAIL_KEY_BYTES], uint64_t day)
 {
     *text_uint64_put(ret, day) = '\0';
     return ret;
@@ -32,7 +32,7 @@ static const char *day_key(char ret[24], uint64_t day)
 
 int trail_add_recent(json_t *recent, const struct log_record *r, const void *payload)
 {
-    char key[24], *text = NULL;
+    char key[TRAIL_KEY_BYTES], *text = NULL;
     size_t bytes = 0;
     FILE *out = open_memstream(&text, &bytes);
     int e;
@@ -41,7 +41,7 @@ int trail_add_recent(json_t *recent, const struct log_record *r, const void *pay
         return -ENOMEM;
     lines_print(out, r, payload);
     e = fclose(out);
-    day_key(key, r->time_ns / TRAIL_DAY_NS);
+    trail_day_key(key, r->time_ns / TRAIL_DAY_NS);
     if (e == 0 && bytes > 0 && json_object_get(recent, key) == NULL)
         e = json_object_set_new(recent, key, json_array());
     if (e == 0 && bytes > 0)
@@ -98,7 +98,7 @@ static int read_day(struct days *d, struct page *p, uint64_t oldest, const json_
     if (p->uploaded.has[p->day] && (!p->local.has[p->day] || p->day == oldest))
         return days_read_bucket(d, p->day, text);
     if (p->local.has[p->day])
-        e = days_read_local(d, p->day, text);
+        e = d->read(d, p->day, text);
     while (text->bytes > 0 && text->data[text->bytes - 1] != '\n') /* it is being written */
         text->bytes--;
     for (size_t i = 0; e == 0 && i < json_array_size(recent); i++) {
@@ -115,8 +115,16 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
     struct byte_buffer text = { 0 };
     json_t *all = NULL;
     int e = read_day(d, p, oldest, recent, &text) ?: days_settle(d, p->day, &text, &all);
-    const json_t *loss = lines_loss(all);
+    const json_t *loss;
+    json_t *uploaded;
 
+    text.bytes = 0;
+    if (lines_loss(all) != NULL && d->bucket != NULL && days_read_bucket(d, p->day, &text) == 0 &&
+        days_settle(d, p->day, &text, &uploaded) == 0) { /* another node may have had it all */
+        json_decref(all);
+        all = uploaded;
+    }
+    loss = lines_loss(all);
     if (loss != NULL && p->warning[0] == '\0')
         snprintf(p->warning, sizeof p->warning, "the trail is incomplete before %.19sZ: %s",
                  lines_text(loss, "time"), lines_text(loss, "message"));
@@ -134,13 +142,13 @@ static int walk(struct days *d, struct page *p)
     const uint64_t from = p->request->from_ns / TRAIL_DAY_NS;
     uint64_t oldest = 0;
     unsigned days = 0;
-    char key[24];
+    char key[TRAIL_KEY_BYTES];
     int e = days_list_local(d, &p->local);
 
     while (oldest < DAYS_MAX && !p->local.has[oldest])
         oldest++;
     for (; e == 0 && p->day + 1 >= from; p->day--, p->index = UINT64_MAX) {
-        const json_t *recent = json_object_get(p->recent, day_key(key, p->day));
+        const json_t *recent = json_object_get(p->recent, trail_day_key(key, p->day));
 
         if (!p->has_listed_bucket && p->day <= oldest) {
             p->has_listed_bucket = (e = days_list_bucket(d, &p->uploaded)) == 0;

@@ -16,6 +16,10 @@
 #define TRAIL_PAGE_BYTES (240u << 10)
 #define TRAIL_PAGE_DAYS  31u
 
+#define TRAIL_KEY_BYTES 24u
+
+/* A day's number as text. Returns ret. */
+const char *trail_day_key(char ret[TRAIL_KEY_BYTES], uint64_t day);
 /* recent: NULL, or lines that the directory does not have yet, in an object by the day's number. */
 int trail_list(struct days *d, const json_t *recent, const sluice_v1_AuditRequest *request,
                json_t **ret);

@@ -17,7 +17,7 @@ static const char about[] =
     "                                 checkpoints, and locates changes; it needs no node\n"
     "\n"
     "Exit code 1 if a proof is cut, altered, from another cluster or signed with an unknown key,\n"
-    "or if the log was rolled back or has forked.\n";
+    "if the log was rolled back or has forked, or if a check or a list is incomplete.\n";
 
 static const char examples[] =
     "Examples:\n"

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "archive/trail/check.h"
 #include "archive/trail/list.h"
 #include "base/clock.h"
 #include "base/file.h"
@@ -48,8 +49,19 @@ static int read_request(const struct audit_options *o, sluice_v1_AuditRequest *r
                : rc;
 }
 
-/* Reads the records after that index, and from that day on. */
-static int read_log(struct listing *l, const char *log, uint64_t after, uint64_t day)
+static int log_result(struct listing *l, int e, uint64_t lost_before)
+{
+    if (lost_before != 0 && l->warning[0] == '\0')
+        snprintf(l->warning, sizeof l->warning,
+                 "the trail may be incomplete: the log's entries before %" PRIu64 " were removed",
+                 lost_before);
+    return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", l->o->dir,
+                             e == -ENOENT ? "there is no log" : tiers_strerror(e))
+                 : CLI_OK;
+}
+
+/* Reads the records from that day on. */
+static int read_log(struct listing *l, const char *log, uint64_t day)
 {
     void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
     struct log_reader *reader = NULL;
@@ -63,21 +75,26 @@ static int read_log(struct listing *l, const char *log, uint64_t after, uint64_t
     if (e == 0 && day > 0)
         e = log_reader_since(reader, day * TRAIL_DAY_NS, UINT64_MAX - 1, buf, LOG_RECORD_BYTES_MAX,
                              &index);
-    if (e == 0 && index <= first && first > after + 1)
-        snprintf(l->warning, sizeof l->warning,
-                 "the trail may be incomplete: the log's entries before %" PRIu64 " were removed",
-                 first);
-    for (uint64_t i = index > after ? index : after + 1; e == 0; i++)
+    for (uint64_t i = index; e == 0; i++)
         e = log_reader_get(reader, i, buf, LOG_RECORD_BYTES_MAX, &r, &payload)
                 ?: trail_add_recent(l->recent, &r, payload);
     if (e == -ENOENT && index > 0) /* the end */
         e = 0;
     log_reader_close(reader);
     free(buf);
-    return e < 0 ? cli_error(CLI_REFUSED, "%s: %s", l->o->dir,
-                             e == -ENOENT ? "there is no log" : tiers_strerror(e))
-                 : CLI_OK;
+    return log_result(l, e, index <= first && first > 1 ? first : 0);
 }
+
+static void on_edited(void *arg, const char *sentence)
+{
+    struct listing *l = arg;
+
+    snprintf(l->warning, sizeof l->warning, "%s; this list has the log's entries instead",
+             sentence);
+}
+
+/* trail_check() has read the files, and `recent` has what is right in them. */
+static int read_nothing(struct days *d, uint64_t day, struct byte_buffer *to) { return 0; }
 
 /* The days that are not uploaded yet come from the packs, if there are any. */
 static int open_bucket(struct listing *l)
@@ -98,7 +115,7 @@ static int open_bucket(struct listing *l)
         return cli_error(CLI_REFUSED, "%s: %s", l->o->dir, l->days.call.why);
     if (day > 0 && !has_packs)
         return CLI_OK;
-    return log_dir_or_bucket(l->o->dir, l->o->common.config, log) ?: read_log(l, log, 0, day);
+    return log_dir_or_bucket(l->o->dir, l->o->common.config, log) ?: read_log(l, log, day);
 }
 
 static int open_directory(struct listing *l)
@@ -107,12 +124,15 @@ static int open_directory(struct listing *l)
     const bool is_bucket = bucket_dir_is(dir);
     const struct archive_access *access;
     char log[PATH_MAX], path[PATH_MAX + 16];
+    struct trail_check check = { log, TRAIL_UNCOPIED, on_edited, .arg = l };
     int rc = log_dir_access(l->o->common.config, is_bucket ? dir : NULL, &access);
 
     if (rc != CLI_OK)
         return rc;
-    l->days = (struct days){ .dir = -1, .bucket = access->bucket, .ring = access->ring };
-    l->recent = json_object();
+    l->days = (struct days){
+        .dir = -1, .bucket = access->bucket, .ring = access->ring, .read = read_nothing
+    };
+    check.right = l->recent = json_object();
     if (is_bucket)
         return open_bucket(l);
     rc = log_dir_or_bucket(dir, l->o->common.config, log);
@@ -120,7 +140,8 @@ static int open_directory(struct listing *l)
         return rc;
     snprintf(path, sizeof path, "%s/../" DAYS_FOLDER, log);
     l->days.dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return read_log(l, log, days_position_read(l->days.dir).index, 0);
+    rc = trail_check(&check);
+    return log_result(l, rc, check.lost_before);
 }
 
 static int take_page(void *arg, const struct admin_response *r)
@@ -185,13 +206,15 @@ static void print_table(const json_t *entries)
 static int print(const struct audit_options *o, json_t *entries, const char *next,
                  const char *warning)
 {
+    const int code = *warning != '\0' ? CLI_NEGATIVE : CLI_OK;
+
     if (*warning != '\0')
         fprintf(stderr, "warning: %s\n", warning);
     if (o->common.json)
         return cli_print_json(json_pack("{s:O, s:s?, s:s*}", "entries", entries, "next",
                                         *next != '\0' ? next : NULL, "warning",
                                         *warning != '\0' ? warning : NULL),
-                              CLI_OK);
+                              code);
     if (o->list.csv)
         trail_print_csv(stdout, entries, true);
     else if (json_array_size(entries) > 0)
@@ -200,7 +223,7 @@ static int print(const struct audit_options *o, json_t *entries, const char *nex
         puts("there are no such entries");
     if (*next != '\0' && fflush(stdout) == 0)
         fprintf(stderr, "older entries: repeat the command with --cursor %s\n", next);
-    return cli_finish(CLI_OK);
+    return cli_finish(code);
 }
 
 int audit_list(const struct audit_options *o)

@@ -25,7 +25,8 @@
 static struct work {
     struct note_keys keys;
     struct proof proof;
-    char text[PROOF_BYTES_MAX + 1];
+    struct text_file file; /* witnesses may have made it much longer than a node's text */
+    char text[PROOF_BYTES_MAX];
     size_t bytes;
     unsigned regions;
     char why[ADMIN_ERROR_BYTES];
@@ -50,16 +51,18 @@ static int load_keys(const struct audit_options *o)
 /* Mail and version control may have added carriage returns. */
 static int load_text(const char *path)
 {
-    const ssize_t n = text_file_bytes(path, w.text, sizeof w.text);
+    struct text_file *f = &w.file;
+    size_t n = 0;
+    int rc;
 
-    if (n < 0)
-        return cli_error(CLI_REFUSED, "%s: %s", path, strerror((int)-n));
-    w.bytes = 0;
-    for (ssize_t i = 0; i < n; i++) {
-        if (w.text[i] != '\r' || i + 1 == n || w.text[i + 1] != '\n')
-            w.text[w.bytes++] = w.text[i];
+    free(f->data);
+    rc = text_file_whole(f, path);
+    for (size_t i = 0; i < f->bytes; i++) {
+        if (f->data[i] != '\r' || i + 1 == f->bytes || f->data[i + 1] != '\n')
+            f->data[n++] = f->data[i];
     }
-    return CLI_OK;
+    f->bytes = n;
+    return rc;
 }
 
 static int save_text(const char *path)
@@ -222,7 +225,7 @@ int audit_prove(const struct audit_options *o)
     uint32_t error = 0;
 
     for (unsigned looks = 0; rc == CLI_OK && (rc = ask(o, &q, &error)) == CLI_OK; looks++) {
-        if (error == 0 && proof_parse(&w.proof, w.text, w.bytes, w.why) != PROOF_VALID)
+        if (error == 0 && proof_parse(&w.proof, w.text, w.bytes, NULL, w.why) != PROOF_VALID)
             return cli_unreadable();
         if (error == 0 && !lacks_region(o, note_signers(&w.proof.note)))
             return save_text(o->output);
@@ -239,7 +242,7 @@ int audit_check(const struct audit_options *o)
 
     if (rc != CLI_OK)
         return rc;
-    f = proof_parse(&w.proof, w.text, w.bytes, w.why);
+    f = proof_parse(&w.proof, w.file.data, w.file.bytes, &w.keys, w.why);
     return f == PROOF_VALID ? conclude(o) : report(o, proof_finding_name(f));
 }
 
@@ -254,10 +257,10 @@ static int load_note(const struct audit_options *o, const char *path, struct not
 
     if (rc != CLI_OK)
         return rc;
-    if (proof_parse(&proof, w.text, w.bytes, why) == PROOF_VALID)
+    if (proof_parse(&proof, w.file.data, w.file.bytes, &w.keys, why) == PROOF_VALID)
         *ret = proof.note;
-    else if ((wrong = note_parse(ret, w.text, w.bytes)) != NULL)
-        f = w.bytes == 0 || w.text[w.bytes - 1] != '\n' ? PROOF_CUT : PROOF_ALTERED;
+    else if ((wrong = note_parse_for(ret, w.file.data, w.file.bytes, &w.keys)) != NULL)
+        f = w.file.bytes == 0 || w.file.data[w.file.bytes - 1] != '\n' ? PROOF_CUT : PROOF_ALTERED;
     f = f ?: proof_verify_note(ret, &w.keys, &w.regions, why);
     snprintf(w.why, sizeof w.why, "%.200s: %s", path, wrong ?: f != PROOF_VALID ? why : "");
     return f == PROOF_VALID ? CLI_OK : report(o, proof_finding_name(f));

@@ -4,10 +4,16 @@
 #include "cli/audit/audited.h"
 
 #include <errno.h>
+#include <pb_decode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/log/block_lean.h"
+#include "cluster/log/disk.h"
+#include "cluster/log/segment.h"
+#include "cluster/log/tiers.h"
+#include "proto/entry.pb.h"
 
 int audited_open(struct audited *a)
 {
@@ -40,6 +46,54 @@ int audited_beginning(struct audited *a, struct frontier *ret)
         if (ret->first >= a->first)
             frontier_init(ret, ret->first);
         break;
+    }
+    return e;
+}
+
+/* Returns 1 if a segment begins after this record, or 0. */
+static int goes_on(const struct audited *a, uint64_t index)
+{
+    struct segment_list list = { 0 };
+    struct disk *d;
+    int e = disk_uring_open_beside(&d, a->path);
+
+    if (e < 0)
+        return e;
+    tiers_set_reach(d, TIERS_ALL);
+    e = segment_list_read(&list, d) ?: list.n > 0 && list.at[list.n - 1].first > index;
+    segment_list_fini(&list);
+    d->ops->fini(d);
+    return e;
+}
+
+static void take_begins(struct audited *a, struct frontier *beginning)
+{
+    pb_istream_t in = pb_istream_from_buffer(a->payload, a->record.payload_bytes);
+    struct frontier f;
+    sluice_v1_Begins b;
+
+    if (!pb_decode_ex(&in, sluice_v1_Begins_fields, &b, PB_DECODE_NULLTERMINATED))
+        return;
+    a->begins = MAX(a->begins, b.index);
+    if (b.index >= a->first && frontier_decode(&f, b.frontier.bytes, b.frontier.size) == 0 &&
+        f.index + 1 == b.index && f.first == beginning->first && f.index < beginning->index)
+        *beginning = f;
+}
+
+int audited_survey(struct audited *a, struct frontier *beginning)
+{
+    int e;
+
+    a->begins = 1;
+    for (a->end = a->first; (e = get(a, a->end)) == 0; a->end++) {
+        if (a->record.type == LOG_BEGINS)
+            take_begins(a, beginning);
+    }
+    if (e == -ENOENT || e == -EILSEQ) /* the last write may be unfinished */
+        e = goes_on(a, a->end) != 0 ? e : 0;
+    for (uint64_t i = MAX(a->first, a->begins); beginning->size > 0 && i <= beginning->index; i++) {
+        if (get(a, i) == 0 && a->record.type == LOG_EVENTS)
+            a->unchecked = i;
     }
     return e;
 }

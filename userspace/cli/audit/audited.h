@@ -18,6 +18,9 @@ struct audited {
     const void *payload;
     uint64_t first;
     uint64_t first_events; /* the first record with events that audited_advance() took, or 0 */
+    uint64_t begins;       /* by audited_survey(): retention has removed what lies before it */
+    uint64_t unchecked;    /* by the same: a record with events that the beginning hides, or 0 */
+    uint64_t end;          /* by the same: the first record that it could not read */
 };
 
 /* Opens a->path. Returns 0 or a negative errno. */
@@ -28,6 +31,9 @@ void audited_close(struct audited *a);
  * that is what a checkpoint in it states, which only a later, trusted one confirms. -ENOENT: there
  * is none. */
 int audited_beginning(struct audited *a, struct frontier *ret);
+/* Reads the whole log. Moves the beginning back to where retention has noted the tree, if
+ * that is earlier. Returns an error if a record before the log's end is missing or unreadable. */
+int audited_survey(struct audited *a, struct frontier *beginning);
 /* Takes the records up to `index`. After an error, the one that follows f->index is missing
  * (-ENOENT), has a descriptor that does not fit its event (-EUCLEAN), or cannot be read. */
 int audited_advance(struct audited *a, struct frontier *f, uint64_t index);

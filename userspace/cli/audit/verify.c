@@ -9,10 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/trail/check.h"
 #include "cli/audit/audit.h"
 #include "cli/audit/audited.h"
 #include "cli/common/bucket_dir.h"
 #include "cli/common/log_dir.h"
+#include "cli/common/text_file.h"
 
 #define DIFFERENCES_MAX 20u
 
@@ -47,7 +49,7 @@ static int keep(struct verify *v, const char *path, const char *text, size_t byt
 {
     char why[NOTE_WHY_BYTES];
     struct kept k;
-    const char *wrong = note_parse(&k.note, text, bytes);
+    const char *wrong = note_parse_for(&k.note, text, bytes, &v->keys);
 
     if (wrong != NULL)
         return cli_error(CLI_NEGATIVE, "%s: %s", path, wrong);
@@ -69,26 +71,16 @@ static int keep(struct verify *v, const char *path, const char *text, size_t byt
 /* A file may have many notes. Only the first line of each begins with the origin. */
 static int load_file(struct verify *v, const char *path)
 {
-    FILE *in = fopen(path, "re");
-    char text[2 * NOTE_BYTES_MAX];
-    size_t bytes = 0;
-    int rc = CLI_OK;
+    struct text_file f;
+    int rc = text_file_whole(&f, path);
 
-    if (in == NULL)
-        return cli_error(CLI_REFUSED, "%s: %s", path, strerror(errno));
-    for (bool more = true; rc == CLI_OK && more;) {
-        const char *next;
-        size_t n;
+    for (size_t at = 0, end = 0; rc == CLI_OK && (at == 0 || at < f.bytes); at = end) {
+        const char *next = memmem(f.data + at, f.bytes - at, "\nsluice/", 8);
 
-        bytes += fread(text + bytes, 1, sizeof text - bytes, in);
-        next = memmem(text, bytes, "\nsluice/", 8);
-        more = next != NULL;
-        n = more ? (size_t)(next + 1 - text) : bytes;
-        rc = ferror(in) ? cli_error(CLI_REFUSED, "%s: %s", path, strerror(errno))
-                        : keep(v, path, text, n);
-        memmove(text, text + n, bytes -= n);
+        end = next != NULL ? (size_t)(next + 1 - f.data) : f.bytes;
+        rc = keep(v, path, f.data + at, end - at);
     }
-    fclose(in);
+    free(f.data);
     return rc;
 }
 
@@ -277,6 +269,43 @@ static const char *tell_bad(struct verify *v, const struct frontier *f, int e)
                                : "altered";
 }
 
+/* All checkpoints fit. Returns false if the log has more, or should have, than they have checked.
+ * survey: the result of audited_survey(). */
+static bool is_complete(struct verify *v, int survey)
+{
+    const struct audited *a = &v->log;
+    const size_t said = json_array_size(v->sentences);
+
+    if (survey < 0)
+        say(v, "FAILED: the log goes on, but record %" PRIu64 " %s.", a->end,
+            survey == -ENOENT ? "is missing" : "cannot be read");
+    else if (a->first > a->begins)
+        say(v,
+            "FAILED: the records %" PRIu64 " to %" PRIu64
+            " are missing, and the log does not say that retention has removed them.",
+            a->begins, a->first - 1);
+    if (a->unchecked != 0)
+        say(v, "FAILED: the log has events up to record %" PRIu64 " that cannot be checked.",
+            a->unchecked);
+    return json_array_size(v->sentences) == said;
+}
+
+static void on_edited(void *v, const char *sentence) { say(v, "FAILED: %s.", sentence); }
+
+/* The audit trail is not in the tree, so it is compared with the log. */
+static const char *check_trail(struct verify *v)
+{
+    const size_t said = json_array_size(v->sentences);
+    const int e =
+        bucket_dir_is(v->log.name)
+            ? 0
+            : trail_check(&(struct trail_check){ v->log.path, TRAIL_ALL, on_edited, .arg = v });
+
+    if (e < 0)
+        say(v, "FAILED: the audit trail cannot be compared with the log: %s.", tiers_strerror(e));
+    return e < 0 ? "incomplete" : json_array_size(v->sentences) > said ? "altered" : "ok";
+}
+
 static int print(struct verify *v, const char *result, bool json)
 {
     const int code = strcmp(result, "ok") == 0 ? CLI_OK : CLI_NEGATIVE;
@@ -302,13 +331,14 @@ static int print(struct verify *v, const char *result, bool json)
 static int run(struct verify *v, bool json)
 {
     struct frontier f;
-    int e = audited_beginning(&v->log, &v->begins);
+    int e = audited_beginning(&v->log, &v->begins), survey;
 
     if (e < 0)
         return cli_error(CLI_NEGATIVE, "%s begins with record %" PRIu64 ", and %s", v->log.name,
                          v->log.first,
                          e == -ENOENT ? "has no signed checkpoint from which the tree can go on"
                                       : tiers_strerror(e));
+    survey = audited_survey(&v->log, &v->begins);
     while (v->first < v->n && v->kept[v->first].note.index < v->begins.index)
         v->first++;
     /* A checkpoint follows its record in the log, so retention cannot have removed this one. */
@@ -327,7 +357,7 @@ static int run(struct verify *v, bool json)
     if (v->next < v->n)
         return print(v, tell_bad(v, &f, e), json);
     if (v->good.size > v->begins.size)
-        return print(v, "ok", json);
+        return print(v, is_complete(v, survey) ? check_trail(v) : "incomplete", json);
     say(v, "FAILED: these checkpoints cover no event that can be checked here.");
     return print(v, "unchecked", json);
 }

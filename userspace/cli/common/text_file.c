@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/encoding.h"
 #include "base/file.h"
 #include "cli/common/cli.h"
@@ -14,6 +15,26 @@ ssize_t text_file_bytes(const char *path, void *ret, size_t bytes_max)
 {
     return strcmp(path, "-") == 0 ? file_load_fd(STDIN_FILENO, ret, bytes_max)
                                   : file_load(AT_FDCWD, path, ret, bytes_max);
+}
+
+int text_file_whole(struct text_file *ret, const char *path)
+{
+    const bool is_stdin = strcmp(path, "-") == 0;
+    const int fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd < 0 ? -errno : 1;
+    size_t room = 0;
+
+    *ret = (struct text_file){ .name = path };
+    while (n > 0) {
+        n = ret->bytes >= 1u << 30 ? -EFBIG
+            : !ALLOC_GROW(ret->data, room, ret->bytes + 4096)
+                ? -ENOMEM
+                : file_load_fd(fd, ret->data + ret->bytes, room - ret->bytes);
+        ret->bytes += n > 0 ? (size_t)n : 0;
+    }
+    if (fd >= 0 && !is_stdin)
+        close(fd);
+    return n < 0 ? cli_error(CLI_REFUSED, "%s: %s", path, strerror((int)-n)) : CLI_OK;
 }
 
 /* Reads a file of at most bytes_max bytes. On failure, prints the reason on stderr and returns

@@ -17,6 +17,9 @@ struct text_file {
  * "-". Returns CLI_OK, or code after an error message on stderr. */
 int text_file_read(struct text_file *ret, const char *path, size_t bytes_max, int code);
 
+/* Reads all of it as it is, up to 1 GiB. Returns CLI_OK, or CLI_REFUSED after a message. */
+int text_file_whole(struct text_file *ret, const char *path);
+
 /* Reads up to bytes_max bytes as they are; "-" is stdin. Returns their number, or a negative
  * errno. */
 ssize_t text_file_bytes(const char *path, void *ret, size_t bytes_max);

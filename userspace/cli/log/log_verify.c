@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/trail/check.h"
 #include "base/hex.h"
 #include "cli/common/cli.h"
 #include "cli/common/log_dir.h"
@@ -27,8 +28,9 @@ static const char about[] =
     "\n"
     "DIR is the data directory, or the log directory in it. audit and keys also read a "
     "bucket.\n" LOG_DIR_HELP "\n"
-    "verify checks every segment, record, checksum and digest, the hash chain, the mark, and the\n"
-    "term and vote. It changes nothing. Stop the daemon first. Exit code 1 if anything is wrong.\n"
+    "verify checks every segment, record, checksum and digest, the hash chain, the mark, the\n"
+    "term and vote, and the copy of the audit trail. It changes nothing. Stop the daemon first.\n"
+    "Exit code 1 if anything is wrong.\n"
     "An incomplete write at the end of the log, which was never acknowledged, is reported, but\n"
     "is not wrong: the next start removes it.\n";
 
@@ -52,6 +54,7 @@ static const struct command_line command = {
 
 struct findings {
     json_t *list; /* with --json */
+    uint64_t of_trail;
 };
 
 static void on_problem(void *arg, const char *sentence)
@@ -62,6 +65,12 @@ static void on_problem(void *arg, const char *sentence)
         json_array_append_new(f->list, json_string(sentence));
     else
         printf("problem: %s\n", sentence);
+}
+
+static void on_edited(void *arg, const char *sentence)
+{
+    on_problem(arg, sentence);
+    ((struct findings *)arg)->of_trail++;
 }
 
 static void print_text(const struct log_verify_report *r)
@@ -139,7 +148,12 @@ static int verify(const char *dir, bool of_node, bool json)
         r.problems++;
         rc = -EILSEQ;
     }
-    code = rc == 0 ? CLI_OK : CLI_NEGATIVE;
+    if (rc == 0 && r.records > 0 &&
+        (rc = trail_check(&(struct trail_check){ dir, TRAIL_LOCAL, on_edited, .arg = &f })) ==
+            -EILSEQ)
+        on_edited(&f, "trail: it cannot be compared with the log");
+    r.problems += f.of_trail;
+    code = rc == 0 && f.of_trail == 0 ? CLI_OK : CLI_NEGATIVE;
 
     if ((rc < 0 && rc != -EILSEQ) || !holds_log(dir, &r)) {
         json_decref(f.list);

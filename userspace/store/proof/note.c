@@ -21,6 +21,7 @@
 #define ED25519        1 /* the type of a key */
 #define TEXT_BYTES     256u
 #define LINE_BYTES     192u
+#define PIECE_BYTES    96u /* of a signature, which is decoded piece by piece; a node's has one */
 #define KEYS_BYTES_MAX (1u << 20)
 
 static char *put_origin(char *at, const uint8_t cluster_id[16])
@@ -122,71 +123,109 @@ static const char *get_text(const char *text, struct note *n)
     return skip(skip(text, again), "\n");
 }
 
-/* Has the line a name without spaces, and then a key's id and a signature in base64? */
-static bool is_signature(const char *line)
+/* Has the line a name without spaces, and then a key's id and a signature in base64? Returns the
+ * bytes of these two, or 0. ret gets the first ones. */
+static size_t get_signature(const char *line, uint8_t ret[PIECE_BYTES])
 {
-    uint8_t bytes[NOTE_BYTES_MAX];
     const char *name = skip(line, DASH);
     const size_t n = name != NULL ? strcspn(name, " +\n") : 0;
     const char *at = n > 0 ? skip(name + n, " ") : NULL;
+    const size_t length = at != NULL ? strcspn(at, "\n") : 0, step = text_base64_bytes(PIECE_BYTES);
+    uint8_t later[PIECE_BYTES] = { 0 };
+    size_t bytes = 0;
 
-    return at != NULL && text_base64(at, strcspn(at, "\n"), bytes, sizeof bytes) > 4;
+    for (size_t i = 0; i < length; i += step) {
+        const bool is_last = length - i <= step;
+        const ssize_t got =
+            text_base64(at + i, is_last ? length - i : step, i == 0 ? ret : later, PIECE_BYTES);
+
+        if (got < 0 || (!is_last && got != PIECE_BYTES))
+            return 0;
+        bytes += (size_t)got;
+    }
+    return bytes > 4 ? bytes : 0;
 }
 
-/* Returns NULL, or a sentence. */
-static const char *add_signature(struct note *n, const char *line)
+static bool is_key_of(const struct note_key *key, const struct note_signature *s);
+
+/* Without keys, every signature in the name of a node counts. */
+static bool is_unknown(const struct note_keys *keys, const struct note *n,
+                       const struct note_signature *s)
+{
+    for (size_t i = 0; keys != NULL && i < keys->n; i++) {
+        if (memcmp(keys->at[i].cluster_id, n->cluster_id, sizeof n->cluster_id) == 0 &&
+            is_key_of(&keys->at[i], s))
+            return false;
+    }
+    return keys != NULL;
+}
+
+/* Returns NULL, or a sentence. A signature by an unknown key is kept while there is room, so that
+ * a message can name its node. */
+static const char *add_signature(struct note *n, const char *line, const struct note_keys *keys)
 {
     struct note_signature s = { 0 };
-    uint8_t both[sizeof s.key_id + sizeof s.bytes];
+    uint8_t both[PIECE_BYTES] = { 0 };
     struct note_key key;
     char again[LINE_BYTES];
     const char *at = skip(get_name(skip(line, DASH), &key), " ");
+    unsigned place = note_signers(n);
+    bool is_other;
 
-    if (!is_signature(line))
+    if (get_signature(line, both) == 0)
         return "a line after the text of the signed checkpoint is no signature";
     if (at == NULL || memcmp(key.cluster_id, n->cluster_id, sizeof key.cluster_id) != 0)
         return NULL;
-    if (get_base64(at, both, sizeof both) == NULL)
-        return "a signature of the signed checkpoint is malformed";
     s.node = key.node;
     s.region = key.region;
     memcpy(s.key_id, both, sizeof s.key_id);
     memcpy(s.bytes, both + sizeof s.key_id, sizeof s.bytes);
     put_signature(again, n, &s);
+    is_other = is_unknown(keys, n, &s);
     if (skip(line, again) == NULL)
-        return "a signature of the signed checkpoint is malformed";
-    if (note_signers(n) == NOTE_SIGNERS_MAX)
+        return is_other ? NULL : "a signature of the signed checkpoint is malformed";
+    if (is_other && (place == NOTE_SIGNERS_MAX || n->by[0].node == s.node))
+        return NULL;
+    for (unsigned i = place; !is_other && i-- > 0;) {
+        if ((place == NOTE_SIGNERS_MAX || n->by[i].node == s.node) &&
+            is_unknown(keys, n, &n->by[i]))
+            place = i;
+    }
+    if (place == NOTE_SIGNERS_MAX)
         return "the signed checkpoint has signatures of more than two nodes";
-    if (n->by[0].node == s.node)
+    if (n->by[!place].node == s.node)
         return "the signed checkpoint has two signatures of one node";
-    n->by[note_signers(n)] = s;
+    n->by[place] = s;
     return NULL;
+}
+
+const char *note_parse_for(struct note *ret, const char *text, size_t bytes,
+                           const struct note_keys *keys)
+{
+    const char *at, *wrong;
+    struct note n = { 0 };
+    char *copy;
+
+    if (bytes == 0 || text[bytes - 1] != '\n' || memchr(text, '\0', bytes) != NULL)
+        return "the signed checkpoint is cut off, or is not text";
+    copy = strndup(text, bytes);
+    if (copy == NULL)
+        return "there is no memory for the signed checkpoint";
+    at = get_text(copy, &n);
+    wrong = at == NULL ? "the text is not a signed checkpoint of Sluice" : NULL;
+    for (; wrong == NULL && *at != '\0'; at = strchr(at, '\n') + 1)
+        wrong = add_signature(&n, at, keys);
+    free(copy);
+    if (wrong == NULL && note_signers(&n) == 0)
+        wrong = "no node of its cluster has signed the checkpoint";
+    if (wrong == NULL)
+        *ret = n;
+    return wrong;
 }
 
 const char *note_parse(struct note *ret, const char *text, size_t bytes)
 {
-    char copy[NOTE_BYTES_MAX];
-    struct note n = { 0 };
-    const char *at;
-
-    if (bytes >= sizeof copy)
-        return "the text is too long for a signed checkpoint";
-    if (bytes == 0 || text[bytes - 1] != '\n' || memchr(text, '\0', bytes) != NULL)
-        return "the signed checkpoint is cut off, or is not text";
-    *(char *)mempcpy(copy, text, bytes) = '\0';
-    at = get_text(copy, &n);
-    if (at == NULL)
-        return "the text is not a signed checkpoint of Sluice";
-    for (; *at != '\0'; at = strchr(at, '\n') + 1) {
-        const char *wrong = add_signature(&n, at);
-
-        if (wrong != NULL)
-            return wrong;
-    }
-    if (note_signers(&n) == 0)
-        return "no node of its cluster has signed the checkpoint";
-    *ret = n;
-    return NULL;
+    return note_parse_for(ret, text, bytes, NULL);
 }
 
 /* --- keys ------------------------------------------------------------------------------------- */

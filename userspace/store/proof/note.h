@@ -22,7 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define NOTE_BYTES_MAX       8192u /* with the signatures of witnesses */
+#define NOTE_BYTES_MAX       1024u /* as note_put() writes it */
 #define NOTE_NAME_BYTES      72u
 #define NOTE_KEY_TEXT_BYTES  128u
 #define NOTE_KEY_BYTES       32u
@@ -71,9 +71,12 @@ bool note_is_same(const struct note *a, const struct note *b);
 
 /* Writes the note with its signatures and a NUL, and returns its length. */
 size_t note_put(char ret[NOTE_BYTES_MAX], const struct note *n);
-/* Reads exactly one note. Signatures whose names are not of the cluster's nodes are skipped.
- * Nothing is verified. Returns NULL, or a sentence. */
+/* Reads exactly one note, of any length. Signatures whose names are not of the cluster's nodes are
+ * skipped. Nothing is verified. Returns NULL, or a sentence. */
 const char *note_parse(struct note *ret, const char *text, size_t bytes);
+/* The same for a verifier. No signature by another key than these spoils the note. */
+const char *note_parse_for(struct note *ret, const char *text, size_t bytes,
+                           const struct note_keys *keys);
 
 /* Every signature by one of the keys must be right, and there must be one. Returns the number of
  * regions that have signed with these keys; a key that both use counts once. Otherwise it writes a

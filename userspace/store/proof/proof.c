@@ -129,7 +129,7 @@ static bool may_begin(const char *text, size_t bytes, const char *line)
 }
 
 enum proof_finding proof_parse(struct proof *ret, const char *text, size_t bytes,
-                               char why[NOTE_WHY_BYTES])
+                               const struct note_keys *keys, char why[NOTE_WHY_BYTES])
 {
     const char *const end = text + bytes, *at, *last, *signatures, *wrong = NULL;
 
@@ -152,8 +152,8 @@ enum proof_finding proof_parse(struct proof *ret, const char *text, size_t bytes
     if (at == NULL)
         return say(why, PROOF_ALTERED, "its path is no list of hashes");
     if (ret->is_consistency)
-        wrong = note_parse(&ret->old, at + 1, (size_t)(last - at - 2));
-    wrong = wrong ?: note_parse(&ret->note, last, (size_t)(end - last));
+        wrong = note_parse_for(&ret->old, at + 1, (size_t)(last - at - 2), keys);
+    wrong = wrong ?: note_parse_for(&ret->note, last, (size_t)(end - last), keys);
     return wrong != NULL ? say(why, PROOF_ALTERED, wrong) : PROOF_VALID;
 }
 

@@ -19,7 +19,7 @@
 #include "store/proof/merkle.h"
 #include "store/proof/note.h"
 
-#define PROOF_BYTES_MAX (112u * 1024u)
+#define PROOF_BYTES_MAX (112u * 1024u) /* as proof_put() writes it */
 
 struct proof {
     bool is_consistency;
@@ -46,9 +46,9 @@ const char *proof_finding_name(enum proof_finding finding);
 
 /* Returns the length. The text is terminated. */
 size_t proof_put(char ret[PROOF_BYTES_MAX], const struct proof *p);
-/* Verifies nothing, so PROOF_VALID is only about the form. */
+/* Verifies nothing, so PROOF_VALID is only about the form. keys may be NULL: note_parse_for(). */
 enum proof_finding proof_parse(struct proof *ret, const char *text, size_t bytes,
-                               char why[NOTE_WHY_BYTES]);
+                               const struct note_keys *keys, char why[NOTE_WHY_BYTES]);
 /* Does the path lead to the checkpoint's root? */
 bool proof_fits(const struct proof *p);
 /* Verifies the signatures and the path. *ret_regions have signed each checkpoint. */

@@ -17,8 +17,8 @@ bool signed_entry_read(struct signed_entry *ret, const struct log_record *r, con
         signed_entry_bytes(ret) > r->payload_bytes || ret->key[0].node == 0)
         return false;
     signers = note_signers(&ret->note);
-    /* A leader signs in its own epoch. A node of release 0.3 may have carried its checkpoint through
-     * a failover, which has cut the events. */
+    /* A leader signs in its own epoch. A node of release 0.3 may have carried its checkpoint
+     * through a failover, which has cut the events. */
     if (signers == 1 && ret->note.epoch != r->term >> CLUSTER_EPOCH_SHIFT)
         return false;
     return signers == 0 || (ret->note.by[0].node != 0 && ret->note.index < r->index &&

@@ -1,11 +1,11 @@
 /*
- * copy.c - appends the trail's lines to the file of their day, and cuts off what a crash or a
- * failover has left there.
+ * copy.c - reads the trail's lines from the log: the new ones, those after what a crash or a
+ * failover has cut, and those of days that are in doubt.
  */
 #include "daemon/state/trail/copy.h"
 
 #include <stdlib.h>
-#include <sys/stat.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/file.h"
@@ -13,60 +13,6 @@
 
 #define SLICE_NS (200 * NS_PER_MS)
 #define SAVE_NS  (60 * NS_PER_S) /* how often a position without new lines is saved */
-
-/* Returns the bytes of the whole lines before that index. */
-static size_t bytes_before(const struct byte_buffer *text, uint64_t index)
-{
-    const uint8_t *end;
-    size_t at = 0;
-
-    while (at < text->bytes && (end = memchr(text->data + at, '\n', text->bytes - at)) != NULL) {
-        json_t *line = json_loadb((char *)text->data + at, (size_t)(end - text->data) - at, 0, 0);
-        struct trail_id id;
-        const bool is_later = lines_id(line, &id) && id.index >= index;
-
-        json_decref(line);
-        if (is_later)
-            break;
-        at = (size_t)(end - text->data) + 1;
-    }
-    return at;
-}
-
-static int open_day(const struct trail_copy *c, uint64_t day)
-{
-    char name[DAYS_NAME_BYTES];
-    int fd;
-
-    days_name(day, name);
-    fd = openat(c->days.dir, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    return fd >= 0 ? fd : -errno;
-}
-
-/* Removes the lines after the position. */
-static int cut(struct trail_copy *c)
-{
-    struct days_set *set = calloc(1, sizeof *set);
-    struct byte_buffer text = { 0 };
-    size_t kept = 0;
-    int fd, e = set != NULL ? days_list_local(&c->days, set) : -ENOMEM;
-
-    for (uint64_t left = DAYS_MAX; e == 0 && kept == 0 && left > 0; left--) {
-        const uint64_t day = left - 1;
-
-        text.bytes = 0;
-        if (!set->has[day] || (e = days_read_local(&c->days, day, &text)) < 0)
-            continue;
-        kept = bytes_before(&text, c->at.index + 1);
-        if (kept == text.bytes || (e = fd = open_day(c, day)) < 0)
-            continue;
-        e = file_truncate(fd, kept) ?: file_sync(fd);
-        close(fd);
-    }
-    free(text.data);
-    free(set);
-    return e;
-}
 
 /* Moves the position before the first record of that day that the log has. */
 static int rewind_to(struct trail_copy *c, uint64_t day, uint64_t commit)
@@ -94,7 +40,7 @@ static int find_position(struct trail_copy *c, uint64_t commit)
     const void *payload;
     int e = cluster_tiers(c->cluster, &tiers);
 
-    c->at = days_position_read(c->days.dir);
+    c->at = days_position_read(c->files.days.dir);
     if (e < 0 || !tiers.open)
         return -EAGAIN;
     if (c->at.index == 0) {
@@ -119,25 +65,12 @@ static int find_position(struct trail_copy *c, uint64_t commit)
  * the bucket. It starts at the lost records, so that its first line tells of them. */
 static int begin(struct trail_copy *c, uint64_t commit)
 {
-    const bool is_new = days_position_read(c->days.dir).index == 0;
-    const int e = log_reader_open(&c->reader, c->log_dir) ?: find_position(c, commit) ?: cut(c);
+    const bool is_new = days_position_read(c->files.days.dir).index == 0;
+    int e = log_reader_open(&c->reader, c->log_dir) ?: find_position(c, commit);
 
+    e = e ?: trail_files_cut(&c->files, c->at.index);
     if (e == 0 && is_new && c->at.index < cluster_first_index(c->cluster))
         c->at.index = 0;
-    return e;
-}
-
-static int append(struct trail_copy *c, uint64_t day, const char *text, size_t bytes)
-{
-    const int fd = open_day(c, day);
-    struct stat st;
-    int e;
-
-    if (fd < 0)
-        return fd;
-    e = fstat(fd, &st) < 0 ? -errno : file_write(fd, text, bytes, (uint64_t)st.st_size);
-    e = e ?: file_sync(fd) ?: st.st_size == 0 ? file_sync_dir(c->days.dir) : 0;
-    close(fd);
     return e;
 }
 
@@ -179,12 +112,70 @@ static int copy_slice(struct trail_copy *c, uint64_t commit)
     if (out != NULL && fclose(out) != 0)
         e = -ENOMEM;
     if (e == 0 && bytes > 0)
-        e = append(c, c->at.day, text, bytes);
+        e = trail_files_append(&c->files, c->at.day, text, bytes);
     if (e == 0 && (bytes > 0 || day != c->at.day || now_ns > c->saved_ns + SAVE_NS)) {
-        e = days_position_write(c->days.dir, &c->at);
+        e = trail_files_save(&c->files, c->at.index)
+                ?: days_position_write(c->files.days.dir, &c->at);
         c->saved_ns = now_ns;
     }
     free(text);
+    return e;
+}
+
+/* Begins with the last record before the first day in doubt. Archived records are only fetched for
+ * a file that is known to be changed. */
+static int begin_pass(struct trail_copy *c)
+{
+    void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
+    struct cluster_tiers tiers;
+    struct log_record r;
+    const void *payload;
+    uint64_t low, since = 0;
+    int e = buf == NULL                                            ? -ENOMEM
+            : cluster_tiers(c->cluster, &tiers) < 0 || !tiers.open ? -EAGAIN
+                                                                   : 0;
+
+    c->pass_day = c->files.doubt;
+    if (e == 0 && c->pass_day > 0)
+        e = log_reader_since(c->reader, c->pass_day * TRAIL_DAY_NS, c->at.index, buf,
+                             LOG_RECORD_BYTES_MAX, &since);
+    free(buf);
+    if (e < 0)
+        return e;
+    low = c->files.is_changed ? tiers.first : MAX(tiers.first, tiers.base + 1);
+    return log_reader_get(c->reader, since > low ? since - 1 : low, NULL, LOG_RECORD_BYTES_MAX, &r,
+                          &payload)
+               ?: trail_pass_add(&c->pass, &r, payload);
+}
+
+static void end_pass(struct trail_copy *c)
+{
+    json_decref(c->pass.lines);
+    c->pass = (struct trail_pass){ 0 };
+}
+
+/* Makes the lines of the days in doubt again, for a limited time. */
+static int check_slice(struct trail_copy *c)
+{
+    const uint64_t until_ns = clock_monotonic_ns() + SLICE_NS;
+    struct log_record r;
+    const void *payload;
+    int e = c->pass.first.index == 0 ? begin_pass(c) : 0;
+
+    while (e == 0 && c->pass.last < c->at.index) {
+        if (clock_monotonic_ns() >= until_ns)
+            return 0;
+        e = log_reader_get(c->reader, marks_next(c->pass.last, c->at.index), NULL,
+                           LOG_RECORD_BYTES_MAX, &r, &payload)
+                ?: trail_pass_add(&c->pass, &r, payload);
+    }
+    if (e == 0 && c->pass.last == c->at.index)
+        e = trail_files_settle(&c->files, &c->pass, c->pass_day,
+                               c->has_bucket && c->at.day > DAYS_LOCAL ? c->at.day - DAYS_LOCAL
+                                                                       : 0);
+    else if (e == 0) /* the log begins after the position, until the next record is copied */
+        e = -EAGAIN;
+    end_pass(c);
     return e;
 }
 
@@ -203,14 +194,17 @@ int trail_copy_turn(struct trail_copy *c)
         e = begin(c, commit);
     if (e == 0 && c->at.index < commit)
         e = copy_slice(c, commit);
+    if (e == 0 && c->at.index >= commit && c->files.doubt != TRAIL_NO_DOUBT)
+        e = check_slice(c);
     log_reader_rest(c->reader);
     if (e < 0)
         trail_copy_fini(c);
-    return e < 0 ? e : c->at.index < commit;
+    return e < 0 ? e : c->at.index < commit || c->files.doubt != TRAIL_NO_DOUBT;
 }
 
 void trail_copy_fini(struct trail_copy *c)
 {
     log_reader_close(c->reader);
     c->reader = NULL;
+    end_pass(c);
 }

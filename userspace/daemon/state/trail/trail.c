@@ -25,7 +25,7 @@
 #define REPORT_NS  (600 * NS_PER_S)
 #define RELEASE_MS 3000
 #define LOOK_MS    20
-#define LOCAL_DAYS 31u /* a day that the bucket has stays so long on the disk */
+#define DOUBT_MS   5000 /* a listing waits so long for files to be compared with the log */
 
 struct trail {
     struct wake wake;
@@ -46,10 +46,11 @@ struct trail {
     _Atomic uint64_t uploaded_day; /* the bucket has all local days before it */
 };
 
-static struct days days_of(const struct trail *t, const _Atomic bool *stop)
+static struct days days_of(struct trail *t, const _Atomic bool *stop)
 {
-    return (struct days){ t->copy.days.dir, t->access->bucket, t->access->ring,
-                          .call = { .stop = stop, .attempts = 2 } };
+    return (struct days){ t->copy.files.days.dir, t->access->bucket,
+                          t->access->ring,        .call = { .stop = stop, .attempts = 2 },
+                          trail_files_read,       &t->copy.files };
 }
 
 /* --- to the log ------------------------------------------------------------------------------- */
@@ -130,7 +131,7 @@ static void save_pending(struct trail *t, bool is_last)
     if (sink.write(sink.arg, TRAIL_HEAD, HEAD_BYTES, 0) == 0 &&
         sink.write(sink.arg, t->unsent.data, t->unsent.bytes, all.bytes) == 0) {
         add_notes(&all, AUDIT_COPY_ALL);
-        if (all.bytes > HEAD_BYTES && file_replace(t->copy.days.dir, PENDING ".new", PENDING,
+        if (all.bytes > HEAD_BYTES && file_replace(t->copy.files.days.dir, PENDING ".new", PENDING,
                                                    all.data, all.bytes, true) == 0) {
             t->has_pending = true;
             t->saved_notes = notes;
@@ -145,11 +146,11 @@ static int load_pending(struct trail *t)
     struct stat st;
     ssize_t n;
 
-    if (fstatat(t->copy.days.dir, PENDING, &st, 0) < 0 || (size_t)st.st_size <= HEAD_BYTES)
+    if (fstatat(t->copy.files.days.dir, PENDING, &st, 0) < 0 || (size_t)st.st_size <= HEAD_BYTES)
         return 0;
     if (!ALLOC_GROW(u->data, u->room, (size_t)st.st_size))
         return -ENOMEM;
-    n = file_load(t->copy.days.dir, PENDING, u->data, (size_t)st.st_size);
+    n = file_load(t->copy.files.days.dir, PENDING, u->data, (size_t)st.st_size);
     t->has_pending = n > (ssize_t)HEAD_BYTES && memcmp(u->data, TRAIL_HEAD, HEAD_BYTES) == 0;
     if (t->has_pending)
         memmove(u->data, u->data + HEAD_BYTES, u->bytes = (size_t)n - HEAD_BYTES);
@@ -169,7 +170,7 @@ static void write_notes(struct trail *t, enum audit_take how)
     while (e == 0 && t->unsent.bytes > 0)
         e = commit_lines(t);
     if (e == 0 && t->has_pending)
-        t->has_pending = file_remove(t->copy.days.dir, PENDING) < 0;
+        t->has_pending = file_remove(t->copy.files.days.dir, PENDING) < 0;
     if (e == 0)
         return;
     save_pending(t, false);
@@ -186,8 +187,8 @@ static void finish_day(struct trail *t)
 
     days_name(t->copy.at.day, name);
     if (t->access->bucket != NULL && clock_unix_ns() / TRAIL_DAY_NS > t->copy.at.day &&
-        faccessat(t->copy.days.dir, name, F_OK, 0) == 0 && cluster_tiers(t->cluster, &tiers) == 0 &&
-        tiers.leads)
+        faccessat(t->copy.files.days.dir, name, F_OK, 0) == 0 &&
+        cluster_tiers(t->cluster, &tiers) == 0 && tiers.leads)
         (void)commit_lines(t);
 }
 
@@ -241,12 +242,11 @@ static void writer_main(void *arg)
 static int upload_days(struct trail *t, struct days *d, uint64_t today, bool takes_short)
 {
     struct days_set *local = calloc(2, sizeof *local), *uploaded = local + 1;
-    char name[DAYS_NAME_BYTES];
     bool has_listed = false, has_short = false;
     int e = local != NULL ? days_list_local(d, local) : -ENOMEM;
 
     for (uint64_t day = 0; e == 0 && day < today && day < DAYS_MAX; day++) {
-        const bool is_old = day + LOCAL_DAYS < today;
+        const bool is_old = day + DAYS_LOCAL < today;
 
         if (!local->has[day])
             continue;
@@ -254,12 +254,11 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
             e = catalog_check_owner(d->bucket, &d->call, cluster_id(t->cluster))
                     ?: days_list_bucket(d, uploaded);
         has_listed = true;
-        days_name(day, name);
         if (e == 0 && !uploaded->has[day])
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
                     ?: days_upload(d, day, takes_short);
         else if (e == 0 && is_old && uploaded->has[day])
-            (void)file_remove(d->dir, name);
+            trail_files_remove(&t->copy.files, day);
         has_short |= e == -ENODATA;
         e = e == -ENODATA ? 0 : e;
     }
@@ -281,9 +280,13 @@ static void uploader_main(void *arg)
 
         if (today == atomic_load(&t->uploaded_day) || cluster_tiers(t->cluster, &tiers) < 0)
             continue;
-        e = upload_days(t, &d, today, tiers.leads && clock_monotonic_ns() >= short_ns);
-        /* With -ENOENT, the archiver has yet to claim the bucket. */
-        const bool waits = e == -ENOENT || e == -ENODATA;
+        d.read = trail_files_read_sure;
+        trail_files_look(&t->copy.files);
+        e = t->copy.files.doubt < today && t->copy.files.is_changed
+                ? -EAGAIN
+                : upload_days(t, &d, today, tiers.leads && clock_monotonic_ns() >= short_ns);
+        /* -ENOENT: the archiver has yet to claim the bucket. -EAGAIN: a day is in doubt. */
+        const bool waits = e == -ENOENT || e == -EAGAIN || e == -ENODATA;
 
         pause_ns = e == 0 || (waits && tiers.leads) ? NS_PER_S : RETRY_NS;
         if (e != -ENODATA || !tiers.leads)
@@ -317,6 +320,46 @@ bool trail_releases(struct trail *t, uint64_t index)
 
 /* --- the rest --------------------------------------------------------------------------------- */
 
+static void add_warning(json_t *page, const char *text)
+{
+    json_object_set_new(page, "warning",
+                        json_sprintf("%s%s%s", lines_text(page, "warning"),
+                                     json_object_get(page, "warning") != NULL ? "; " : "", text));
+}
+
+/* Reading a file may put it in doubt. Then the page is made again when that is settled. */
+static int list(struct trail *t, struct days *d, const sluice_v1_AuditRequest *request,
+                json_t **ret)
+{
+    struct trail_files *f = &t->copy.files;
+    int e;
+
+    for (int ms = 0;;) {
+        const uint64_t doubts = f->doubts;
+        bool was_sure;
+
+        trail_files_look(f);
+        was_sure = f->doubt == TRAIL_NO_DOUBT;
+        json_decref(*ret);
+        *ret = NULL;
+        e = trail_list(d, NULL, request, ret);
+        if (was_sure && doubts == f->doubts)
+            return e;
+        if (ms >= DOUBT_MS || t->copy_fails || thread_stops(&t->writer))
+            break;
+        do {
+            wake_up(&t->wake);
+            (void)poll(NULL, 0, LOOK_MS);
+            ms += LOOK_MS;
+        } while (f->doubt != TRAIL_NO_DOUBT && ms < DOUBT_MS && !thread_stops(&t->writer));
+        audit_turn_wait(); /* for the entry that tells of an edit */
+    }
+    if (e == 0)
+        add_warning(*ret, "this node has not yet compared its copy of the trail with the log: try "
+                          "again later, or ask another node");
+    return e;
+}
+
 int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
                  struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
 {
@@ -326,16 +369,12 @@ int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
 
     if (request->cursor[0] == '\0')
         audit_turn_wait();
-    e = trail_list(&d, NULL, request, &page);
+    e = list(t, &d, request, &page);
     if (e < 0)
         return text_fail(error, ADMIN_ERROR_BYTES, e, "%s", d.call.why);
     if (atomic_load(&t->copy_fails))
-        json_object_set_new(
-            page, "warning",
-            json_sprintf("%s%sthis node cannot write its copy of the trail, so it lacks the newest "
-                         "entries: check its disk, or ask another node",
-                         lines_text(page, "warning"),
-                         json_object_get(page, "warning") != NULL ? "; " : ""));
+        add_warning(page, "this node cannot write its copy of the trail, so it lacks the newest "
+                          "entries: check its disk, or ask another node");
     ret->bytes = json_dumpb(page, (char *)ret->data, sizeof ret->data, JSON_COMPACT);
     json_decref(page);
     return ret->bytes > 0 && ret->bytes <= sizeof ret->data ? 0 : -EMSGSIZE;
@@ -347,19 +386,21 @@ int trail_start(struct trail **ret, struct cluster *cluster, struct archive_acce
     struct trail *t = *ret = ALLOC_ALIGNED(struct trail);
     char path[CONFIG_PATH_BYTES + 16];
     uint64_t run = clock_unix_ns();
-    int e;
+    int dir, e;
 
     if (t == NULL)
         return -ENOMEM;
     t->cluster = t->copy.cluster = cluster;
     t->access = access;
     t->copy.log_dir = log_dir;
+    t->copy.has_bucket = access->bucket != NULL;
     snprintf(path, sizeof path, "%s/" DAYS_FOLDER, access->config->data.dir);
     (void)mkdir(path, 0700);
-    t->copy.days.dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (t->copy.days.dir < 0) /* a node has to start on a full disk */
+    dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir < 0) /* a node has to start on a full disk */
         report_warn("audit_behind", "%s: %s: this node lists no audit trail until it is restarted",
                     path, strerror(errno));
+    trail_files_init(&t->copy.files, dir);
     (void)!getrandom(&run, sizeof run, GRND_NONBLOCK);
     e = wake_open(&t->wake) ?: load_pending(t);
     if (e == 0)
@@ -386,8 +427,7 @@ void trail_close(struct trail *t)
     save_pending(t, true);
     audit_notes_open(NULL, 0, 0);
     trail_copy_fini(&t->copy);
-    if (t->copy.days.dir >= 0)
-        close(t->copy.days.dir);
+    trail_files_fini(&t->copy.files);
     wake_close(&t->wake);
     free(t->unsent.data);
     free(t);
