@@ -23,6 +23,7 @@
 #include "cluster/failover/failover.h"
 #include "cluster/node/node.h"
 #include "cluster/node/compare.h"
+#include "cluster/node/clocks.h"
 #include "cluster/node/digests.h"
 #include "cluster/node/node_call.h"
 #include "cluster/node/packer.h"
@@ -246,7 +247,7 @@ static int cluster_turn(struct cluster *c)
         e = peers_turn(c->peers, clock_monotonic_ns());
         done += e;
     }
-    return e < 0 ? e : done;
+    return e < 0 ? e : done + clocks_turn(c, clock_monotonic_ns());
 }
 
 /* The work of one turn usually leaves some for the next: an entry that has arrived has to be
@@ -425,6 +426,7 @@ static void cluster_main(void *arg)
 
     c->loop->begun_ns = clock_monotonic_ns();
     c->begun_unix_ns = clock_unix_ns();
+    c->time.slept_ns = clock_slept_ns();
     e = cluster_open(c);
     if (e < 0) {
         cluster_fail(c, e, "start: %s", strerror(-e)); /* keeps the first sentence */
@@ -567,6 +569,9 @@ static void status_fill(void *arg)
     r->start_ns = c->loop->start_ns;
     memcpy(r->cluster_id, c->state.cluster_id, sizeof r->cluster_id);
     r->term = c->state.term;
+    r->time_ns = log_time_now(c);
+    r->unix_ns = node_unix_ns(c);
+    r->alone = c->time.alone;
     r->lag_ns = UINT64_MAX;
     r->epoch = c->state.term >> CLUSTER_EPOCH_SHIFT;
     int64_t free_bytes = c->disk->ops->free_bytes(c->disk);
@@ -606,6 +611,10 @@ static void status_fill(void *arg)
     r->differs_at = c->differs_at;
     r->lost_node = confirmed_lost_node(c);
 }
+
+static void believe_clock(void *arg) { log_time_believe(arg); }
+
+void cluster_believe_clock(struct cluster *c) { (void)cluster_call(c, believe_clock, c); }
 
 void cluster_status(struct cluster *c, struct cluster_status *ret)
 {

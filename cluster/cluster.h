@@ -156,6 +156,8 @@ enum cluster_apply {
 
 struct cluster_app {
     void *arg;
+    /* Gets the cluster's time (raft/log_time.h) at least once a second. May be NULL. */
+    _Atomic uint64_t *time_ns;
     /* Can n more events be admitted now? 0, or -ENOSPC / -EAGAIN; another negative errno stops the
      * node. */
     int (*ready)(void *arg, size_t n);
@@ -369,6 +371,9 @@ struct cluster_status {
     uint64_t still_ns;     /* for how long the log has not grown, though more is committed */
     uint16_t lost_node;    /* of a leader: it lacks what it had confirmed for long; 0: none */
     uint64_t last_time_ns; /* Unix, of the last record that is applied; 0: none in this run */
+    uint64_t time_ns;      /* the cluster's time (raft/log_time.h) */
+    uint64_t unix_ns;      /* this node's clock at that moment */
+    bool alone;            /* no other member's clock counts */
     uint16_t leader;       /* 0: not known */
     uint16_t differs_from; /* a member whose committed entries are not this node's; 0: none */
     uint64_t differs_at;   /* at or before this index */
@@ -448,6 +453,8 @@ void cluster_note_archive(struct cluster *c, bool has_problem);
 /* For a node whose disk has no room for a LOG_BEGINS: asks the other members where their logs
  * begin, and has the same segments removed here. Returns 0 or a negative errno. */
 int cluster_follow_removals(struct cluster *c, uint64_t timeout_ns);
+/* An operator says that the clock of this node is right: see log_time_believe(). */
+void cluster_believe_clock(struct cluster *c);
 /* Lets the log begin at b->index, here or at the leader; 0 leaves it where it is, and so it is with
  * b->clock_ns and b->archived. As cluster_propose_setting(). */
 int64_t cluster_begins(struct cluster *c, uint64_t epoch, const sluice_v1_Begins *b,

@@ -103,6 +103,23 @@ enum lead {
     LEAD_READY, /* takes blocks */
 };
 
+/* For raft/log_time.h. An offset is a Unix time minus the time since the machine's start. */
+struct log_time {
+    bool begun;
+    bool alone;   /* there is no other member */
+    bool settled; /* the clocks in the middle have agreed */
+    int64_t offset_ns;
+    uint64_t slept_ns;     /* by the machine, which its monotonic clock does not count */
+    uint64_t ahead_ns;     /* since when the clocks are ahead of the steady time; 0: they are not */
+    uint64_t turn_ns;      /* of the next turn */
+    uint64_t ask_ns;       /* node/clocks.c */
+    struct log_time_peer { /* what a member has said last */
+        uint16_t node;
+        int64_t offset_ns;
+        uint64_t heard_ns;
+    } peer[CLUSTER_MEMBERS_MAX];
+};
+
 struct engine;
 struct fetch;
 struct repair;
@@ -140,6 +157,7 @@ struct cluster {
     uint64_t lead_index;
     uint64_t heard_ms;     /* a leader of this term spoke */
     uint64_t last_time_ns; /* of the last record applied */
+    struct log_time time;
     uint8_t genesis_hash_key[HASH_KEY_BYTES];
     bool have_genesis;
 

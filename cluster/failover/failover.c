@@ -513,7 +513,7 @@ static int copy_turn(struct cluster *c, uint64_t now_ns)
                               .index = f->log.index,
                               .term = f->log.term,
                               .source = f->best };
-    uint64_t now_unix = node_unix_ns(c);
+    uint64_t now_unix = log_time_now(c);
     int e;
 
     memcpy(q.digest, f->log.digest, sizeof q.digest);

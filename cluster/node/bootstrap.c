@@ -275,6 +275,24 @@ static int check_copies(struct found *f)
     return 0;
 }
 
+/* This node's clock, unless most of the others are far behind it. */
+static uint64_t first_time_ns(const struct found *f)
+{
+    const uint64_t own_ns = node_unix_ns(f->c);
+    uint64_t latest_ns = 0;
+    unsigned behind = 0;
+
+    for (unsigned i = 0; i < f->members; i++) {
+        const uint64_t ns = f->status[i].unix_ns;
+
+        if (ns != 0 && ns + LOG_TIME_NEAR_NS < own_ns) {
+            behind++;
+            latest_ns = ns > latest_ns ? ns : latest_ns;
+        }
+    }
+    return behind > f->members / 2 ? latest_ns : own_ns;
+}
+
 /* Returns the beginning that one of the nodes has already, or makes a new one. */
 static int found_decide(struct found *f)
 {
@@ -313,7 +331,7 @@ static int found_decide(struct found *f)
         return 0;
     }
     node_random(c, f->begin.cluster_id, sizeof f->begin.cluster_id);
-    f->begin.time_ns = node_unix_ns(c);
+    f->begin.time_ns = first_time_ns(f);
     f->begin.members_count = (pb_size_t)f->members;
     f->begin.version = PEER_VERSION_MAX;
     /* Puts the active region first, because the epoch begins in the first member's region. */

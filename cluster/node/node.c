@@ -31,7 +31,7 @@
 
 static struct proposal *genesis_new(struct cluster *c)
 {
-    sluice_v1_Genesis g = { .created_ns = node_unix_ns(c),
+    sluice_v1_Genesis g = { .created_ns = log_time_now(c),
                             .format = BLOCK_VERSION,
                             .retention_days = RETENTION_DAYS,
                             .packs = true,
@@ -266,6 +266,7 @@ static const struct node_step {
      * is needed. NULL: always UINT64_MAX. */
     uint64_t (*deadline_ns)(const struct cluster *c, uint64_t now_ns);
 } steps[] = {
+    { NODE_ANY, log_time_turn, NULL },
     { NODE_REPAIRS, repair_turn, repair_deadline_ns },
     /* Before the next two, because they would tell other nodes of a log that has lost its end. */
     { NODE_OPEN | STEP_ENDS_TURN, confirmed_turn, NULL },

@@ -13,6 +13,7 @@
  *   node_call_recovery.c  answers those after the loss of a region
  *   node_ask.c            passes requests of this process to the node that has to answer
  *   upgrade.c             decides whether a format may be written
+ *   clocks.c              asks the other members what their clocks show
  *   compare.c             the thread that compares events that came again in other bytes
  */
 #ifndef SLUICE_CLUSTER_NODE_H

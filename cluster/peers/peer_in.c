@@ -234,6 +234,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
     if (in->calls_only) {
         in->p->handler->offered(c, &h);
     } else {
+        log_time_heard(c, h.node, h.unix_s * NS_PER_S); /* before any vote of that node */
         peers_introduced(in->p, &h);
         in_dial_back(in);
         in_heard(in, h.epoch);

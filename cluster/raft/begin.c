@@ -75,7 +75,7 @@ int consensus_bootstrap(struct cluster *c)
         e = configuration_begin(c, false, bytes, sizeof bytes);
     if (e > 0)
         e = append_first(c, LOG_CHANGE, bytes, (size_t)e, term,
-                         b != NULL ? b->time_ns : node_unix_ns(c));
+                         b != NULL ? b->time_ns : log_time_now(c));
     if (e == 0) {
         c->state.bootstrapped = 1;
         e = state_write(c);
@@ -127,7 +127,7 @@ int consensus_take_over(struct cluster *c, unsigned members)
     const unsigned all = c->config.bootstrap != NULL ? c->config.bootstrap->members : 1;
     uint8_t change[CLUSTER_CONFIGURATION_BYTES_MAX], audit[sluice_v1_Audit_size];
     uint8_t begins[sluice_v1_Begins_size];
-    uint64_t now_ns = node_unix_ns(c), last_ns = log_last_time_ns(c->log);
+    const uint64_t now_ns = log_time_next(c);
     uint64_t last = log_last_term(c->log) >> CLUSTER_EPOCH_SHIFT;
     uint64_t epoch = members == 1 ? draw_epoch(c, last) : state_next_epoch(last, c->config.region);
     uint64_t term = epoch << CLUSTER_EPOCH_SHIFT;
@@ -139,15 +139,13 @@ int consensus_take_over(struct cluster *c, unsigned members)
     if (epoch > PEER_RECOVER_EPOCH_MAX)
         return cluster_fail(c, -EOVERFLOW,
                             "the copied log cannot be continued: the epochs are used up");
-    if (now_ns < last_ns) /* the log's time never goes back */
-        now_ns = last_ns;
     audit_bytes = describe(c, now_ns, audit);
     if (e == 0) /* first: guard_has_epoch() */
         e = append_first(c, LOG_CHANGE, change, (size_t)bytes, term, now_ns);
     if (e == 0)
         e = append_first(c, LOG_AUDIT, audit, audit_bytes, term, now_ns);
     if (e == 0 && members == 1) /* the first time */
-        e = append_first(c, LOG_BEGINS, begins, keep_all(c, now_ns, begins), term, now_ns);
+        e = append_first(c, LOG_BEGINS, begins, keep_all(c, log_time_now(c), begins), term, now_ns);
     if (e == 0) {
         c->state.term = term;
         c->state.voted_for = 0;

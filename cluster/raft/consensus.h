@@ -22,6 +22,7 @@
  *   read_index.c         the index that a read has to wait for
  *   region.c             how far the log is durable in both regions
  *   lag.c                how far a read here may be behind, and whether the log here gets on
+ *   log_time.c           the cluster's time, by which records are dated
  *   confirmed.c          entries that this node had confirmed to a leader, and its disk has lost
  *   version.c            up to which version the cluster may write formats
  *   yield.c              full disks: which entries get the last room, and who leads
@@ -32,6 +33,7 @@
 #define SLUICE_CLUSTER_CONSENSUS_H
 
 #include "cluster/core.h"
+#include "cluster/raft/log_time.h"
 #include "cluster/log/segment.h"
 #include "cluster/raft/aside.h"
 #include "cluster/raft/forward.h"

@@ -200,11 +200,9 @@ static int propose_write(struct cluster *c, struct appended *entry)
 
 static void propose_stamp(struct cluster *c, struct log_record *r, uint64_t index)
 {
-    uint64_t now = node_unix_ns(c);
-
     r->index = index;
     r->term = c->state.term;
-    r->time_ns = now > log_last_time_ns(c->log) ? now : log_last_time_ns(c->log);
+    r->time_ns = log_time_next(c);
 }
 
 int propose_taken(struct cluster *c, uint64_t index)

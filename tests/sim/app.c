@@ -131,6 +131,7 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
         *e = (struct committed){ .term = r->term, .in_term = n->c->state.term, .known = true };
         memcpy(e->sha256, r->payload_sha256, sizeof e->sha256);
         e->time_ns = r->time_ns;
+        clock_check(r);
         e->begins = retention_behind(h, r, payload);
         if (r->index > h->committed)
             h->committed = r->index;

@@ -36,8 +36,7 @@ static uint64_t sim_unix(void *arg)
 {
     const struct sim_node *n = arg;
 
-    return 1790000000ull * NS_PER_S + sim_monotonic(arg) - NS_PER_S +
-           (uint64_t)(n->clock_ns + (int64_t)NS_PER_S * 3600);
+    return SIM_UNIX_NS + sim_monotonic(arg) - NS_PER_S + (uint64_t)n->clock_ns;
 }
 
 void sim_random(void *arg, void *ret, size_t bytes)
@@ -121,7 +120,7 @@ void machine_start(struct sim_node *n)
                                                   sim_send,      sim_post, n };
     int e;
 
-    n->applied = n->changing = n->region_known = 0;
+    n->applied = n->changing = n->region_known = n->greeted = 0;
     n->led = n->fetching = n->opened = false;
     rot_at_start(n);
     app_start(n, &app);

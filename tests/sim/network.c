@@ -211,15 +211,18 @@ static bool has_as_member(unsigned node, unsigned other)
     return n > 0 && members_find(m, (unsigned)n, (uint16_t)other) != NULL;
 }
 
-/* Tells the node's epoch, and nothing else, to a member, or to a node that has it as a member and
- * has connected to it. */
+/* Tells the node's epoch to a member, or to a node that has it as a member and has connected to
+ * it. The latter also learns what its clock shows. */
 static void ping(unsigned from, unsigned to)
 {
     struct cluster *c = sim.node[from].c, *other = sim.node[to].c;
 
-    if (from == to || c == NULL || other == NULL || c->state.term <= other->state.term ||
-        sim.now_ns < sim.link[from][to].blocked_ns || sim.now_ns < sim.node[from].stopped_ns ||
-        sim.now_ns < sim.node[to].stopped_ns)
+    if (from == to || c == NULL || other == NULL || sim.now_ns < sim.link[from][to].blocked_ns ||
+        sim.now_ns < sim.node[from].stopped_ns || sim.now_ns < sim.node[to].stopped_ns)
+        return;
+    if (has_as_member(to, from))
+        log_time_heard(other, (uint16_t)from, node_unix_ns(c));
+    if (c->state.term <= other->state.term)
         return;
     if (!has_as_member(from, to) && !has_as_member(to, from))
         return;
@@ -255,6 +258,7 @@ void deliver(unsigned from, unsigned to)
         decode(m, from);
     repair_introduced(n->c, (uint16_t)from); /* by the HELLO of its connection */
     ping_all();
+    clock_greet(from, to);
     if (!recovery_hears(n->c, (uint16_t)from, m->type, m->epoch)) {
         e = 0;
     } else if (m->type >= PEER_POST_FIRST) {

@@ -239,7 +239,7 @@ static void chaos(void)
         n->stopped_ns = sim.now_ns + between(50 * NS_PER_MS, 2 * NS_PER_S);
         trace("node %u is stopped", number_of(n));
     } else {
-        n->clock_ns = (int64_t)between(0, 1200 * NS_PER_S) - (int64_t)(600 * NS_PER_S);
+        clock_jump(n, (int64_t)between(0, 1200 * NS_PER_S) - (int64_t)(600 * NS_PER_S));
     }
 }
 

@@ -49,6 +49,7 @@
 #define LINK_MAX    4096 /* messages under way on one link */
 #define DURABLE_MAX 4096
 #define FAULTS_NS   (20ull * NS_PER_S)
+#define SIM_UNIX_NS (1790003600ull * NS_PER_S) /* by a right clock, when a run begins */
 #define HEAL_NS     (30ull * NS_PER_S)
 #define EVENTS_MAX  20u
 #define EVENT_BYTES 64u
@@ -135,6 +136,7 @@ struct sim_node {
     char dir[64], dedupe_dir[80];
     uint64_t turn_ns, disk_ns, up_ns, stopped_ns, slow_ns;
     int64_t clock_ns;    /* off the true time */
+    uint64_t greeted;    /* by these nodes since its start, a bit each */
     int64_t drift;       /* of its monotonic clock, in 1/1024 */
     uint64_t full_ns;    /* its disk is full until then; 0: it is not */
     uint64_t fails_at;   /* the operation of its disk that fails; 0: none */
@@ -451,6 +453,12 @@ void rot_remember(struct sim_node *n);
 void rot_at_start(struct sim_node *n);
 void rot_running(struct sim_node *n);
 void rot_scrub(struct sim_node *n);
+
+/* clocks.c */
+void clock_jump(struct sim_node *n, int64_t ns);
+/* As the HELLO of a connection does, before its first message. */
+void clock_greet(unsigned from, unsigned to);
+void clock_check(const struct log_record *r);
 
 /* history.c */
 /* Of the epoch of this term, in which node n is. */

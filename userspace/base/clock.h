@@ -21,6 +21,14 @@ static inline uint64_t clock_read(clockid_t id)
 
 static inline uint64_t clock_monotonic_ns(void) { return clock_read(CLOCK_MONOTONIC); }
 
+/* For how long the machine has been suspended, which the monotonic clock does not count. */
+static inline uint64_t clock_slept_ns(void)
+{
+    const uint64_t up_ns = clock_read(CLOCK_BOOTTIME), awake_ns = clock_monotonic_ns();
+
+    return up_ns > awake_ns ? up_ns - awake_ns : 0;
+}
+
 /* Unix time; may jump. */
 static inline uint64_t clock_unix_ns(void) { return clock_read(CLOCK_REALTIME); }
 

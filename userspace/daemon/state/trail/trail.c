@@ -182,13 +182,14 @@ static void write_notes(struct trail *t, enum audit_take how)
 /* A day is finished when the log has a record of a later one, so a silent log is given one. */
 static void finish_day(struct trail *t)
 {
-    struct cluster_tiers tiers;
+    struct cluster_status c;
     char name[DAYS_NAME_BYTES];
 
     days_name(t->copy.at.day, name);
-    if (t->access->bucket != NULL && clock_unix_ns() / TRAIL_DAY_NS > t->copy.at.day &&
-        faccessat(t->copy.files.days.dir, name, F_OK, 0) == 0 &&
-        cluster_tiers(t->cluster, &tiers) == 0 && tiers.leads)
+    if (t->access->bucket == NULL || faccessat(t->copy.files.days.dir, name, F_OK, 0) < 0)
+        return;
+    cluster_status(t->cluster, &c);
+    if (c.state == CLUSTER_LEADER && c.time_ns / TRAIL_DAY_NS > t->copy.at.day)
         (void)commit_lines(t);
 }
 
