@@ -182,9 +182,9 @@ static void events_expire_to_the_nanosecond_and_segments_behind_all_their_events
             continue;
         /* The next one goes right behind the moment that the plan names. */
         assert_int_equal(p.next.first, first);
-        facts.clock_ns = facts.record_ns = p.next_ns;
+        facts.unix_ns = facts.clock_ns = facts.record_ns = p.next_ns;
         assert_int_equal(plan_of(&facts).first, first);
-        facts.clock_ns = facts.record_ns = p.next_ns + 1;
+        facts.unix_ns = facts.clock_ns = facts.record_ns = p.next_ns + 1;
         assert_true(plan_of(&facts).first > first);
     }
 }
@@ -346,11 +346,11 @@ static void a_clock_that_jumps_ahead_lets_a_day_expire_at_most(void **state)
     fill_days();
     expire(0, 30);
     facts = facts_now();
-    facts.record_ns += DAY;
+    facts.unix_ns = facts.record_ns += DAY;
     p = plan_of(&facts);
     assert_false(p.clock_leaps);
     assert_int_equal(p.clock_ns, facts.record_ns);
-    facts.record_ns += 1000 * DAY;
+    facts.unix_ns = facts.record_ns += 1000 * DAY;
     p = plan_of(&facts);
     assert_true(p.clock_leaps);
     assert_int_equal(p.clock_ns, 0);
@@ -363,7 +363,7 @@ static void a_clock_that_jumps_ahead_lets_a_day_expire_at_most(void **state)
     assert_int_equal(p.first, 10);
 }
 
-static void an_old_log_is_believed_unless_it_is_ahead_of_the_clock(void **state)
+static void an_old_log_is_believed_unless_its_settings_are_as_old(void **state)
 {
     struct plan_facts facts;
 
@@ -374,9 +374,32 @@ static void an_old_log_is_believed_unless_it_is_ahead_of_the_clock(void **state)
     facts.clock_ns = 0;
     assert_int_equal(plan_of(&facts).clock_ns, facts.record_ns);
     assert_int_equal(look(0, 0, facts.record_ns).since_ns_max, 0); /* until the cluster agrees */
-    facts.unix_ns = facts.record_ns - 2 * DAY;
+    facts.begun_ns = facts.record_ns - DAY;
+    assert_int_equal(plan_of(&facts).clock_ns, facts.record_ns);
+    facts.begun_ns = history.ns[1];
     assert_true(plan_of(&facts).clock_leaps);
     assert_int_equal(plan_of(&facts).clock_ns, 0);
+    assert_int_equal(plan_of(&facts).first, 1);
+}
+
+static void a_log_that_is_ahead_lets_nothing_expire_early(void **state)
+{
+    static struct expiry_now now;
+    struct plan_facts facts;
+    struct expiry x;
+
+    (void)state;
+    fill_days();
+    expire(0, 30);
+    facts = facts_now();
+    facts.clock_ns = facts.record_ns += 1000 * DAY; /* an earlier release has confirmed it */
+    assert_int_equal(plan_of(&facts).first, 1);
+    expiry_set_days(&now, &settings);
+    now.clock_ns = facts.clock_ns;
+    now.record_ns = facts.record_ns;
+    now.time_ns = facts.unix_ns;
+    expiry_look(&x, &now);
+    assert_int_equal(x.since_ns_max, facts.unix_ns - 30 * DAY);
 }
 
 static void the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire(void **state)
@@ -456,7 +479,8 @@ int main(void)
         cmocka_unit_test_setup(
             open_dead_letters_keep_their_segments_from_aging_but_not_from_the_size_limits, set_up),
         cmocka_unit_test_setup(a_clock_that_jumps_ahead_lets_a_day_expire_at_most, set_up),
-        cmocka_unit_test_setup(an_old_log_is_believed_unless_it_is_ahead_of_the_clock, set_up),
+        cmocka_unit_test_setup(a_log_that_is_ahead_lets_nothing_expire_early, set_up),
+        cmocka_unit_test_setup(an_old_log_is_believed_unless_its_settings_are_as_old, set_up),
         cmocka_unit_test_setup(
             the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire, set_up),
         cmocka_unit_test_setup(what_lies_below_the_beginning_is_gone_whatever_its_age, set_up),

@@ -126,8 +126,7 @@ static void set_beginning(struct store *s, const sluice_v1_Begins *b)
                                        b->last_event_slot };
 
     expiry_set_first(&s->expiry, b->index, &last);
-    if (b->clock_ns > s->expiry.clock_ns)
-        s->expiry.clock_ns = b->clock_ns;
+    expiry_set_clock(&s->expiry, b->clock_ns);
 }
 
 /* Every node forgets the events below the beginning at this entry. */
@@ -537,6 +536,7 @@ void store_app(struct store *s, struct cluster_app *ret)
         .has_all = s->config.expects_copies ? store_has_all : NULL,
         .looked_up = store_looked_up,
         .late_before_ns = store_late_before_ns,
+        .time_ns = &s->expiry.time_ns,
         .withdraw = store_withdraw,
         .cut = store_cut,
         .apply = store_apply,

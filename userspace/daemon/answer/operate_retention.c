@@ -20,17 +20,21 @@
 #include "archive/archiver.h"
 #include "base/clock.h"
 #include "base/report.h"
+#include "base/text.h"
 #include "cluster/node/packer_limits.h"
 #include "daemon/answer/operate.h"
 #include "store/follow/position.h"
 #include "store/query/backlog.h"
+#include "store/query/loss.h"
 #include "store/retention/segments.h"
 #include "daemon/state/trail/trail.h"
 
 #define MEMBERS_NS_MAX (2 * NS_PER_S) /* until the others have said how full their disks are */
 #define REGION_LOOKS   20u            /* whether the other region has a prune */
 #define REGION_LOOK_MS 50
-#define PACKER_NS      (30 * NS_PER_S) /* it is waited for so long without progress */
+#define PACKER_NS      (30 * NS_PER_S)  /* it is waited for so long without progress */
+#define COUNT_NS_MAX   (20 * NS_PER_S)  /* for the events that a change would remove */
+#define APART_NS_MAX   (600 * NS_PER_S) /* an operator's clock and the cluster's time */
 #define REPORT_NS      (3600 * NS_PER_S)
 
 _Static_assert(CLUSTER_MEMBERS_MAX <= PLAN_DISKS_MAX, "a plan has room for each member's disk");
@@ -41,12 +45,19 @@ struct settings_copy {
     const struct store *store;
     struct settings *ret;
     uint64_t letters; /* as in struct plan_facts */
+    uint64_t set_ns;  /* when retention was last set; 0: not known */
 };
 
 static void copy_settings(void *arg)
 {
     struct settings_copy *c = arg;
+    size_t n;
+    const sluice_v1_Setting *history = store_history(c->store, &n);
 
+    for (; n > 0 && c->set_ns == 0; n--) {
+        if (strncmp(history[n - 1].key, "retention.days", strlen("retention.days")) == 0)
+            c->set_ns = history[n - 1].time_ns;
+    }
     *c->ret = *store_settings(c->store);
     c->letters = rules_oldest_letter(store_rules(c->store));
 }
@@ -71,8 +82,8 @@ static void ask_disks(struct pipeline *p, struct plan_facts *f)
     free(reply);
 }
 
-/* The plan knows only segments with an index, and the log may begin in the middle of one. */
-static void find_held(const struct pipeline *p, struct plan *plan)
+/* Leaves *ret_ns as it is if the record cannot be read at once. */
+static void find_time(const struct pipeline *p, uint64_t index, uint64_t *ret_ns)
 {
     void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
     struct log_reader *r = NULL;
@@ -83,8 +94,8 @@ static void find_held(const struct pipeline *p, struct plan *plan)
     if (buf != NULL && snprintf(dir, sizeof dir, "%s/log", p->config->data.dir) < (int)sizeof dir &&
         log_reader_open(&r, dir) == 0) {
         log_reader_do_not_wait(r);
-        if (log_reader_get(r, plan->first, buf, LOG_RECORD_BYTES_MAX, &record, &payload) == 0)
-            plan->held_ns = record.time_ns;
+        if (log_reader_get(r, index, buf, LOG_RECORD_BYTES_MAX, &record, &payload) == 0)
+            *ret_ns = record.time_ns;
     }
     log_reader_close(r);
     free(buf);
@@ -149,42 +160,60 @@ static bool waits_for_packer(struct pipeline *p, uint64_t unpacked, uint64_t beg
     return waits;
 }
 
+/* segments_close() must follow, also after an error. */
+static int plan_segments(struct pipeline *p, const struct cluster_status *c, uint64_t clock_ns,
+                         const struct settings_copy *copy, bool asks_disks,
+                         struct segments *segments, struct plan *ret)
+{
+    struct plan_facts f = { .settings = copy->ret,
+                            .first = cluster_first_index(p->cluster),
+                            .clock_ns = clock_ns,
+                            .begun_ns = copy->set_ns,
+                            .record_ns = c->last_time_ns,
+                            .unix_ns = c->time_ns,
+                            .letters = copy->letters,
+                            .log_bytes = c->log_bytes,
+                            .unused_bytes = c->log_bytes - c->content_bytes,
+                            .segment = segments_get,
+                            .arg = segments };
+    int e;
+
+    if (clock_ns == 0 && f.begun_ns == 0)
+        find_time(p, f.first, &f.begun_ns);
+    if (asks_disks && f.settings->retention_disk_percent > 0)
+        ask_disks(p, &f);
+    e = segments_open(segments, parts_dir(p->parts), f.first);
+    if (e == 0 && f.disks > 0)
+        f.index_bytes = segments_index_bytes(segments);
+    return e ?: plan_make(ret, &f);
+}
+
+static bool has_archive(const struct pipeline *p, const sluice_v1_Begins *now)
+{
+    return p->archiver != NULL || now->archived >= cluster_first_index(p->cluster);
+}
+
 /* Returns 0, -EAGAIN while it waits for the packer, or another error. */
 static int make_plan(struct pipeline *p, const struct cluster_status *c,
                      const sluice_v1_Begins *now, struct plan *ret)
 {
     struct settings *settings = malloc(sizeof *settings);
-    struct settings_copy copy = { p->store, settings, 0 };
-    struct plan_facts f = { .settings = settings,
-                            .first = cluster_first_index(p->cluster),
-                            .clock_ns = now->clock_ns,
-                            .record_ns = c->last_time_ns,
-                            .unix_ns = clock_unix_ns(),
-                            .log_bytes = c->log_bytes,
-                            .unused_bytes = c->log_bytes - c->content_bytes,
-                            .segment = segments_get };
+    struct settings_copy copy = { .store = p->store, .ret = settings };
     struct segments segments = { 0 };
     uint64_t unpacked = 0, begun_ns = 0;
     int e = settings != NULL ? cluster_call(p->cluster, copy_settings, &copy) : -ENOMEM;
 
-    if (e == 0 && (p->archiver != NULL || now->archived >= f.first))
+    if (e == 0 && has_archive(p, now))
         lift_size_limits(p, now->archived, settings);
     if (e == 0 && tell_packer(p, settings, &begun_ns) && !c->disk_full)
         unpacked = c->log_bytes - c->pack_bytes;
-    if (e == 0 && settings->retention_disk_percent > 0 && c->state == CLUSTER_LEADER)
-        ask_disks(p, &f);
     if (e == 0)
-        e = segments_open(&segments, parts_dir(p->parts), f.first);
-    if (e == 0 && f.disks > 0)
-        f.index_bytes = segments_index_bytes(&segments);
-    f.arg = &segments;
-    f.letters = copy.letters;
-    if (e == 0)
-        e = plan_make(ret, &f);
+        e = plan_segments(p, c, now->clock_ns, &copy, c->state == CLUSTER_LEADER, &segments, ret);
     if (e == 0 && waits_for_packer(p, packing_may_help(ret, &segments) ? unpacked : 0, begun_ns))
         e = -EAGAIN;
+    /* The plan knows only segments with an index, and the log may begin in the middle of one. */
     if (e == 0 && (ret->held_ns == 0 || ret->next.first != ret->first))
-        find_held(p, ret);
+        find_time(p, ret->first, &ret->held_ns);
     segments_close(&segments);
     free(settings);
     return e;
@@ -285,15 +314,55 @@ void retention_follow(struct pipeline *p)
 }
 
 /* The plan may be a minute old, but expiry stops, and goes on, at once. */
-static bool clock_leaps_now(struct pipeline *p, const struct plan *plan)
+static bool clock_leaps_now(struct pipeline *p, const struct cluster_status *c,
+                            const struct plan *plan)
 {
-    struct cluster_status c;
     sluice_v1_Begins now;
 
-    if (plan->trusted_ns == 0 || cluster_beginning(p->cluster, &now) < 0)
-        return false;
+    return plan->trusted_ns != 0 && cluster_beginning(p->cluster, &now) == 0 &&
+           (c->last_time_ns < c->time_ns ? c->last_time_ns : c->time_ns) >
+               (now.clock_ns != 0 ? now.clock_ns : plan->trusted_ns) + EXPIRY_DAY_NS;
+}
+
+static bool has_jumped(const struct cluster_status *c)
+{
+    return c->alone && c->unix_ns > c->time_ns + NS_PER_S;
+}
+
+/* Says the gravest thing that is wrong with the time. */
+static void judge_time(struct pipeline *p, const struct plan *plan, char *ret, size_t bytes)
+{
+    char time[TEXT_TIME_BYTES_MAX];
+    struct cluster_status c;
+    int64_t ahead_s;
+
     cluster_status(p->cluster, &c);
-    return c.last_time_ns > (now.clock_ns != 0 ? now.clock_ns : plan->trusted_ns) + EXPIRY_DAY_NS;
+    ahead_s = (int64_t)(c.unix_ns - c.time_ns) / (int64_t)NS_PER_S;
+    text_time_put(time, c.last_time_ns);
+    if (c.time_ns != 0 && c.last_time_ns > c.time_ns + EXPIRY_AHEAD_NS)
+        snprintf(
+            ret, bytes,
+            "the log's time is %" PRIu64 " s ahead, and stands still until %s. If the clocks "
+            "are right, wait until then, or go on with a copy: `sluice backup BACKUP`, `sluice "
+            "restore --from BACKUP --to NEW_DIR --set-time-back`",
+            (uint64_t)((c.last_time_ns - c.time_ns) / NS_PER_S), time);
+    else if (has_jumped(&c))
+        snprintf(ret, bytes,
+                 "this node's clock has jumped %" PRId64
+                 " s ahead, and the log does not follow it: "
+                 "set the clock, or if it is right, run `sluice log prune --confirm-clock`",
+                 ahead_s);
+    else if (clock_leaps_now(p, &c, plan))
+        snprintf(
+            ret, bytes,
+            "the time of the log has leapt by more than a day, to %s, so events do not expire: "
+            "if that time is right, run `sluice log prune --confirm-clock`",
+            time);
+    else if (llabs(ahead_s) >= (int64_t)(EXPIRY_AHEAD_NS / NS_PER_S))
+        snprintf(ret, bytes,
+                 "this node's clock is %lld s %s the cluster's time, by which the log goes on: set "
+                 "the clock that is wrong",
+                 llabs(ahead_s), ahead_s > 0 ? "ahead of" : "behind");
 }
 
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
@@ -307,6 +376,8 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
     pthread_mutex_unlock(&p->retention_lock);
     r->has_retention = true;
     r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index };
+    plan.trusted_ns = known ? plan.trusted_ns : 0;
+    judge_time(p, &plan, r->retention.clock, sizeof r->retention.clock);
     if (!known)
         return;
     r->retention.held_ns = plan.held_ns;
@@ -316,10 +387,6 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
         r->retention.next_bytes = plan.next.bytes;
         r->retention.next_until_ns = plan.next.last_ns;
     }
-    if (clock_leaps_now(p, &plan))
-        snprintf(r->retention.clock, sizeof r->retention.clock,
-                 "the time of the log has leapt by more than a day, so events do not expire: if "
-                 "the clocks are right now, run `sluice log prune --confirm-clock`");
 }
 
 /* --- by an operator --------------------------------------------------------------------------- */
@@ -355,8 +422,10 @@ static int find_beginning(struct pipeline *p, const sluice_v1_PruneRequest *requ
                           uint64_t *ret, char error[ADMIN_ERROR_BYTES])
 {
     uint64_t last = cluster_commit_index(p->cluster);
+    struct cluster_status c;
     int e;
 
+    cluster_status(p->cluster, &c);
     *ret = request->before_index;
     if (last == 0)
         return refuse(error, -EAGAIN,
@@ -366,10 +435,17 @@ static int find_beginning(struct pipeline *p, const sluice_v1_PruneRequest *requ
         if (request->before_ns == 0)
             return refuse(error, -EINVAL, "it is not said what to remove");
         /* A mistyped year must not empty the log. The operator's clock may be a little ahead. */
-        if (request->before_ns > clock_unix_ns() + 60 * NS_PER_S)
-            return refuse(
-                error, -EINVAL,
-                "that time is in the future: --before now removes all but the last record");
+        if (request->before_ns > c.time_ns + 60 * NS_PER_S)
+            return refuse(error, -EINVAL, "that time is in the future: %s",
+                          c.unix_ns > c.time_ns + 60 * NS_PER_S
+                              ? "this node's clock is ahead, see sluice status"
+                              : "--before now removes all but the last record");
+        if (request->now_ns > c.time_ns + APART_NS_MAX)
+            return refuse(error, -EINVAL,
+                          "your clock is %" PRIu64
+                          " s ahead of the cluster's time, so younger events "
+                          "would go than you mean: set the clock that is wrong, or give a date",
+                          (uint64_t)((request->now_ns - c.time_ns) / NS_PER_S));
         parts_begin(p->parts, first);
         e = parts_find_time(p->parts, last, request->before_ns - 1, ret);
         if (e < 0)
@@ -400,17 +476,118 @@ static int begin(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
     return 0;
 }
 
-static int confirm_clock(struct pipeline *p, const struct admin_asker *asker,
-                         sluice_v1_PruneResponse *ret, char error[ADMIN_ERROR_BYTES])
+/* Where the log would begin under the limits for size and disk. */
+static int foresee_room(struct pipeline *p, const struct cluster_status *c, uint64_t clock_ns,
+                        const struct settings_copy *copy, struct expiry *after, bool *ret_at_most)
 {
-    sluice_v1_Begins b = { .reason = "the clock is right" };
+    struct segments segments = { 0 };
+    struct plan plan;
+    int e = plan_segments(p, c, clock_ns, copy, true, &segments, &plan);
+
+    if (e == 0 && (plan.reason == PLAN_BYTES || plan.reason == PLAN_DISK)) {
+        after->first = plan.first;
+        *ret_at_most =
+            copy->ret->log_packs != SETTINGS_PACKS_OFF && packing_may_help(&plan, &segments);
+    }
+    segments_close(&segments);
+    return e;
+}
+
+static int count_loss(struct pipeline *p, const struct expiry *before, const struct expiry *after,
+                      sluice_v1_PruneResponse *ret)
+{
+    const struct query all = { .to_ns = UINT64_MAX,
+                               .last = cluster_commit_index(p->cluster),
+                               .history = cluster_history(p->cluster),
+                               .expiry = before,
+                               .deadline_ns = clock_monotonic_ns() + COUNT_NS_MAX };
+    struct loss loss;
+    int e;
+
+    parts_follow(p->parts, all.history);
+    parts_begin(p->parts, before->first);
+    e = loss_count(&loss, p->parts, &all, after);
+    if (e < 0)
+        return e;
+    ret->events = loss.events;
+    ret->from_ns = loss.from_ns;
+    ret->to_ns = loss.to_ns;
+    if (loss.young > 0)
+        snprintf(ret->doubt, sizeof ret->doubt,
+                 "by their own timestamps, %" PRIu64 " of them are too young to go", loss.young);
+    return 0;
+}
+
+/* Finds the events that go with that setting or, without one, if the time is confirmed. */
+static int foresee_with(struct pipeline *p, const sluice_v1_SettingSetRequest *set,
+                        struct settings_copy *copy, sluice_v1_PruneResponse *ret,
+                        char error[ADMIN_ERROR_BYTES])
+{
+    char sentence[SETTINGS_ERROR_BYTES];
+    struct expiry before, after;
     struct cluster_status c;
+    sluice_v1_Begins now;
+    int e = 0;
 
     cluster_status(p->cluster, &c);
-    if (c.last_time_ns == 0)
+    if (cluster_commit_index(p->cluster) == 0 || cluster_beginning(p->cluster, &now) < 0 ||
+        cluster_call(p->cluster, copy_settings, copy) < 0)
         return refuse(error, -EAGAIN, "this node has read no record yet: ask again, or another");
-    ret->clock_ns = b.clock_ns = c.last_time_ns;
-    return begin(p, c.epoch, &b, asker, error);
+    store_expiry(p->store, &before);
+    ret->clock_ns = set == NULL && c.alone ? c.unix_ns : c.time_ns;
+    if (set != NULL) {
+        if (settings_check(copy->ret, set->key, set->value, sentence) < 0)
+            return refuse(error, -EINVAL, "%.*s", (int)ADMIN_ERROR_BYTES - 1, sentence);
+        ret->clock_ns = expiry_time_ns(c.time_ns, now.clock_ns ?: c.time_ns);
+        expiry_add(&before, copy->ret, ret->clock_ns); /* these go anyway */
+        (void)settings_apply(copy->ret, set->key, set->value);
+    }
+    after = before;
+    expiry_add(&after, copy->ret, ret->clock_ns);
+    if (set != NULL && !has_archive(p, &now) &&
+        (strcmp(set->key, "retention.bytes") == 0 ||
+         strcmp(set->key, "retention.disk_percent") == 0))
+        e = foresee_room(p, &c, now.clock_ns, copy, &after, &ret->at_most);
+    if (e == 0 && memcmp(&before, &after, sizeof after) != 0)
+        e = count_loss(p, &before, &after, ret);
+    if (set == NULL && has_jumped(&c))
+        snprintf(ret->doubt, sizeof ret->doubt, "the node's clock has jumped while it was running");
+    return e < 0 ? refuse(error, -EAGAIN, "the events cannot be counted now: %s", strerror(-e)) : 0;
+}
+
+static int foresee(struct pipeline *p, const sluice_v1_SettingSetRequest *set,
+                   sluice_v1_PruneResponse *ret, char error[ADMIN_ERROR_BYTES])
+{
+    struct settings_copy copy = { .store = p->store, .ret = malloc(sizeof(struct settings)) };
+    const int e = copy.ret != NULL ? foresee_with(p, set, &copy, ret, error)
+                                   : refuse(error, -ENOMEM, "out of memory");
+
+    free(copy.ret);
+    return e;
+}
+
+/* Confirms the cluster's time, and never that of a log that is ahead of it. */
+static int confirm_clock(struct pipeline *p, bool despite_doubt, const struct admin_asker *asker,
+                         sluice_v1_PruneResponse *ret, char error[ADMIN_ERROR_BYTES])
+{
+    sluice_v1_Begins b = { .reason = "the clock is right" }, now;
+    struct cluster_status c;
+    const int e = despite_doubt ? 0 : foresee(p, NULL, ret, error);
+
+    if (e < 0)
+        return e;
+    if (ret->events > 0 && ret->doubt[0] != '\0')
+        return refuse(error, -EPERM,
+                      "this would remove %" PRIu64
+                      " events, but %s: `sluice` of this release shows "
+                      "them with --dry-run, and takes --yes",
+                      (uint64_t)ret->events, ret->doubt);
+    cluster_believe_clock(p->cluster);
+    cluster_status(p->cluster, &c);
+    if (c.last_time_ns == 0 || cluster_beginning(p->cluster, &now) < 0)
+        return refuse(error, -EAGAIN, "this node has read no record yet: ask again, or another");
+    ret->clock_ns = b.clock_ns = c.time_ns;
+    return b.clock_ns > now.clock_ns ? begin(p, c.epoch, &b, asker, error) : 0;
 }
 
 /* A region that is well gets the entry within a round trip. */
@@ -435,8 +612,11 @@ int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
     uint64_t first = cluster_first_index(p->cluster), before;
     int e;
 
+    if (request->dry_run &&
+        (request->confirm_clock || request->if_confirmed || request->has_if_set))
+        return foresee(p, request->has_if_set ? &request->if_set : NULL, ret, error);
     if (request->confirm_clock)
-        return confirm_clock(p, asker, ret, error);
+        return confirm_clock(p, request->despite_doubt, asker, ret, error);
     parts_follow(p->parts, cluster_history(p->cluster));
     e = find_beginning(p, request, first, &before, error);
     if (e < 0)

@@ -76,6 +76,24 @@ static int take_names(struct asking *a, char error[ANSWER_ERROR_BYTES])
     return 0;
 }
 
+/* The log may have taken a record that is dated in the future at any time since the one before. */
+static int find_as_of(const struct asking *a, uint64_t *ret, char error[ANSWER_ERROR_BYTES])
+{
+    const uint64_t present_ns = clock_unix_ns() + EXPIRY_AHEAD_NS, last = a->from->last;
+    uint64_t present = 0;
+    int e = parts_find_time(a->from->parts, last, a->request->as_of_ns, ret);
+
+    if (e < 0 || *ret >= last || a->request->as_of_ns > present_ns)
+        return e;
+    e = parts_find_time(a->from->parts, last, present_ns, &present);
+    if (e < 0 || present > *ret)
+        return e;
+    return refuse(
+        error, -EINVAL,
+        "the log's last records are dated in the future, so it is not known which of them "
+        "it had at that time: give an index or an event's id");
+}
+
 static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
 {
     const sluice_v1_QueryRequest *r = a->request;
@@ -113,7 +131,7 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     if (r->as_of_index != 0 && r->as_of_index < q->last)
         q->last = r->as_of_index;
     if (r->as_of_ns != 0 && r->market != sluice_v1_QueryRequest_Market_LATEST) {
-        e = parts_find_time(a->from->parts, a->from->last, r->as_of_ns, &index);
+        e = find_as_of(a, &index, error);
         if (e < 0)
             return e;
         q->last = index < q->last ? index : q->last;

@@ -12,6 +12,12 @@ void expiry_set_days(struct expiry_now *now, const struct settings *s)
         atomic_store_explicit(&now->days[t], (uint16_t)settings_days(s, t), memory_order_relaxed);
 }
 
+void expiry_set_clock(struct expiry_now *now, uint64_t clock_ns)
+{
+    if (clock_ns > now->clock_ns)
+        now->clock_ns = clock_ns;
+}
+
 /* A reader that sees the new beginning also sees its last event. One that sees only the new last
  * event takes more events for missed, and never fewer. */
 void expiry_set_first(struct expiry_now *now, uint64_t first,
@@ -25,26 +31,38 @@ void expiry_set_first(struct expiry_now *now, uint64_t first,
     now->first = first;
 }
 
+static void keep_days(struct expiry *x, uint32_t type, uint64_t days, uint64_t time_ns)
+{
+    const uint64_t kept_ns = days * EXPIRY_DAY_NS;
+
+    if (kept_ns > 0 && time_ns > kept_ns + x->since_ns[type])
+        x->since_ns[type] = time_ns - kept_ns;
+    if (x->since_ns[type] > x->since_ns_max)
+        x->since_ns_max = x->since_ns[type];
+}
+
 void expiry_look(struct expiry *ret, const struct expiry_now *now)
 {
     uint64_t clock_ns = atomic_load_explicit(&now->clock_ns, memory_order_relaxed);
     uint64_t record_ns = atomic_load_explicit(&now->record_ns, memory_order_relaxed);
-    uint64_t time_ns = expiry_time_ns(record_ns, clock_ns);
+    uint64_t told_ns = atomic_load_explicit(&now->time_ns, memory_order_relaxed);
     uint64_t first = now->first, place = now->pruned_place;
 
+    if (told_ns > 0 && record_ns > told_ns + EXPIRY_AHEAD_NS)
+        record_ns = told_ns;
     *ret = (struct expiry){
         .first = first,
         .last_pruned = { now->pruned_epoch, place / BLOCK_EVENTS_MAX, place % BLOCK_EVENTS_MAX },
     };
-    for (uint32_t t = 0; clock_ns > 0 && t < SETTINGS_TYPES; t++) {
-        uint64_t kept_ns =
-            atomic_load_explicit(&now->days[t], memory_order_relaxed) * EXPIRY_DAY_NS;
+    for (uint32_t t = 0; clock_ns > 0 && t < SETTINGS_TYPES; t++)
+        keep_days(ret, t, atomic_load_explicit(&now->days[t], memory_order_relaxed),
+                  expiry_time_ns(record_ns, clock_ns));
+}
 
-        if (kept_ns > 0 && time_ns > kept_ns)
-            ret->since_ns[t] = time_ns - kept_ns;
-        if (ret->since_ns[t] > ret->since_ns_max)
-            ret->since_ns_max = ret->since_ns[t];
-    }
+void expiry_add(struct expiry *x, const struct settings *s, uint64_t time_ns)
+{
+    for (uint32_t t = 0; t < SETTINGS_TYPES; t++)
+        keep_days(x, t, settings_days(s, t), time_ns);
 }
 
 bool expiry_sees_event(const struct expiry *x, uint64_t index, uint64_t record_ns,

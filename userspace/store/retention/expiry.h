@@ -3,6 +3,7 @@
  *
  * An event is gone when it lies below the log's beginning, or when the log took it longer ago than
  * the settings keep its type. The log's own time counts, not the node's clock, so all nodes agree.
+ * Only if that is ahead of the cluster's time (cluster/raft/log_time.h), the latter counts.
  * The segment that holds the event may stay on the disk for longer (plan.h).
  *
  * Thread:  struct expiry_now is written by the cluster thread, and read by any. A struct expiry is
@@ -20,17 +21,21 @@
 #include "config/settings/settings.h"
 #include "store/event_out.h"
 
-#define EXPIRY_DAY_NS 86400000000000ull
+#define EXPIRY_DAY_NS   86400000000000ull
+#define EXPIRY_AHEAD_NS 5000000000ull /* a record may be so much later than a clock that is right */
 
 struct expiry_now {
     _Atomic uint64_t first;     /* the log's beginning; 0: it was never moved */
     _Atomic uint64_t clock_ns;  /* the log's time was found right up to here; 0: never yet */
     _Atomic uint64_t record_ns; /* of the last record that is applied */
+    _Atomic uint64_t time_ns;   /* the cluster's; 0: not known */
     _Atomic uint64_t pruned_epoch, pruned_place; /* struct expiry's last_pruned */
     _Atomic uint16_t days[SETTINGS_TYPES];
 };
 
 void expiry_set_days(struct expiry_now *now, const struct settings *s);
+/* The log's time was found right up to there, if that is a step forward. */
+void expiry_set_clock(struct expiry_now *now, uint64_t clock_ns);
 /* Moves the log's beginning, if that is a step forward. last_pruned: as in struct expiry. */
 void expiry_set_first(struct expiry_now *now, uint64_t first,
                       const struct ingestion_id *last_pruned);
@@ -52,6 +57,8 @@ static inline uint64_t expiry_time_ns(uint64_t record_ns, uint64_t clock_ns)
 }
 
 void expiry_look(struct expiry *ret, const struct expiry_now *now);
+/* Also hides the events that these settings do not keep at that time. */
+void expiry_add(struct expiry *x, const struct settings *s, uint64_t time_ns);
 
 static inline bool expiry_sees(const struct expiry *x, uint64_t index, uint64_t record_ns,
                                uint8_t type)

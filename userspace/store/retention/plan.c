@@ -110,18 +110,33 @@ static bool any_expires(const struct settings *s)
     return false;
 }
 
-/* Returns the moment from which ages are counted. Before the log's time was ever found right, it is
- * compared with the node's clock: if a clock has once jumped ahead, the log's time has stayed
- * there. */
+/* A log that a wrong clock has put ahead is only as old as the cluster's time says. */
+static uint64_t last_ns(const struct plan_facts *f)
+{
+    return f->record_ns < f->unix_ns ? f->record_ns : f->unix_ns;
+}
+
+/* A log's time is first found right long before its settings let an event expire. If it was not,
+ * it has leapt. */
+static uint64_t first_clock_ns(const struct plan_facts *f)
+{
+    for (uint32_t t = 1; f->begun_ns > 0 && t < SETTINGS_TYPES; t++) {
+        const uint64_t days = settings_days(f->settings, t);
+
+        if (days > 0 && last_ns(f) > f->begun_ns + days * EXPIRY_DAY_NS)
+            return f->begun_ns;
+    }
+    return last_ns(f) > f->begun_ns ? last_ns(f) : f->begun_ns;
+}
+
+/* Returns the moment from which ages are counted. */
 static uint64_t judge_clock(struct plan *p, const struct plan_facts *f)
 {
-    uint64_t clock_ns = f->clock_ns;
+    const uint64_t clock_ns = f->clock_ns > 0 ? f->clock_ns : first_clock_ns(f);
 
-    if (clock_ns == 0)
-        clock_ns = f->unix_ns < f->record_ns ? f->unix_ns : f->record_ns;
     p->trusted_ns = any_expires(f->settings) ? clock_ns : 0;
-    p->clock_leaps = f->record_ns > clock_ns + EXPIRY_DAY_NS && any_expires(f->settings);
-    return expiry_time_ns(f->record_ns, clock_ns);
+    p->clock_leaps = last_ns(f) > clock_ns + EXPIRY_DAY_NS && any_expires(f->settings);
+    return expiry_time_ns(last_ns(f), clock_ns);
 }
 
 /* oldest_ns: when the log took its first record; 0: not known. As long as the log is younger than a
@@ -130,9 +145,9 @@ static void step_clock(struct plan *p, const struct plan_facts *f, uint64_t olde
 {
     uint64_t before_ns = f->clock_ns > 0 ? f->clock_ns : oldest_ns;
 
-    if (before_ns > 0 && !p->clock_leaps && f->record_ns >= before_ns + PLAN_CLOCK_STEP_NS &&
+    if (before_ns > 0 && !p->clock_leaps && last_ns(f) >= before_ns + PLAN_CLOCK_STEP_NS &&
         any_expires(f->settings))
-        p->clock_ns = f->record_ns;
+        p->clock_ns = last_ns(f);
 }
 
 int plan_make(struct plan *ret, const struct plan_facts *f)
