@@ -16,6 +16,7 @@
 #include "cli/common/times.h"
 #include "cli/restore/backup_note.h"
 #include "cli/restore/from_bucket.h"
+#include "cli/restore/time_back.h"
 #include "cluster/log/tiers.h"
 
 static const char about[] =
@@ -44,7 +45,8 @@ static const char examples[] =
 
 struct restore {
     const char *from, *to, *at, *zone;
-    bool verify, link;
+    bool verify, link, set_time_back;
+    uint64_t dated; /* the first record that has got another time; or 0 */
     uint64_t check_mb;
     struct bucket_dir bucket; /* without a chain: the source is none */
     uint64_t unread;          /* the last record of its packs that were not read whole; or 0 */
@@ -74,6 +76,9 @@ static const struct flag flags[] = {
     { "link", NULL, FLAG_BOOL(link),
       "on the file system of DIR, make hard links to full segments instead of\n"
       "copies" },
+    { "set-time-back", NULL, FLAG_BOOL(set_time_back),
+      "give records that a wrong clock has dated in the future the time at\n"
+      "which their events were received" },
     { "config", "FILE", FLAG_TEXT(common.config),
       "a node's configuration, for its keys and its store" },
     { .help = "For a bucket:" },
@@ -115,6 +120,22 @@ static int refuse_beyond_bucket(const struct restore *o)
                      o->from, end->last, cli_time(time, end->last_time_ns), o->at);
 }
 
+/* The log may have taken a record that is dated in the future at any time since the one before. */
+static int check_next(const struct restore *o, uint64_t index, uint64_t time_ns)
+{
+    const uint64_t now_ns = clock_unix_ns();
+    char time[CLI_TIME_BYTES];
+
+    if (time_ns <= now_ns || o->point.ns > now_ns)
+        return CLI_OK;
+    return cli_error(
+        CLI_REFUSED,
+        "%s: record %" PRIu64 " is dated %s, which is in the future, so it is not "
+        "known what the log had at %s. Without --at, everything in it is restored; --at "
+        "also takes an index",
+        o->from, index, cli_time(time, time_ns), o->at);
+}
+
 static int find_point(struct restore *o, struct log_reader *r, void *buf)
 {
     char asked[CLI_TIME_BYTES], there[CLI_TIME_BYTES];
@@ -147,14 +168,17 @@ static int find_point(struct restore *o, struct log_reader *r, void *buf)
     }
     if (e == 0) {
         o->last = after - 1;
-        return CLI_OK;
+        e = log_reader_get(r, after, buf, LOG_RECORD_BYTES_MAX, &record, &payload);
+        if (e == 0)
+            return check_next(o, after, record.time_ns);
     }
     if (e != -ENOENT)
         return cli_error(CLI_NEGATIVE,
                          "%s: the log ends before %s, or is damaged there: see sluice log verify",
                          o->from, cli_time(asked, o->point.ns));
     if (o->note.index > 0 && o->point.ns <= o->note.time_ns)
-        return CLI_OK; /* then the log had no later records */
+        return o->bucket.chain.n > 0 ? check_next(o, o->note.index + 1, o->note.time_ns)
+                                     : CLI_OK; /* then the log had no later records */
     /* Only now, because the log's time may be ahead of this machine's. */
     if (o->point.ns > clock_unix_ns())
         return cli_usage("--at: %s is in the future; a time without a zone was read in %s",
@@ -194,6 +218,8 @@ static int find_source(struct restore *o)
 {
     bool in_data;
 
+    if (bucket_dir_is(o->from) && o->set_time_back)
+        return cli_usage("--set-time-back takes a backup or a data directory, and no bucket");
     if (bucket_dir_is(o->from))
         return fetch_bucket(o);
     return o->bucket.since > 0 ? cli_usage("--since is for a bucket")
@@ -317,6 +343,9 @@ static int print(const struct restore *o, const struct log_copied *r)
                               CLI_OK);
     printf("%s has everything up to record %" PRIu64 ", of %s\n", o->to, r->index,
            cli_time(time, r->time_ns));
+    if (o->dated > 0)
+        printf("the records from %" PRIu64 " on were dated in the future, and have new times\n",
+               o->dated);
     if (first > 1)
         printf("it begins with record %" PRIu64 ": %s %s\n", first, o->from,
                o->bucket.since > 1 ? "was not asked for older ones" : "has no older ones");
@@ -361,6 +390,8 @@ static int copy(struct restore *o)
         rc = copy_dir_fill(&o->target, &c, copy_dir_bytes(o->log), &copied);
     if (rc == CLI_OK)
         rc = check_digest(o, &copied);
+    if (rc == CLI_OK && o->set_time_back)
+        rc = time_back(o->disk, o->target.disk, o->log_id, &copied, &o->dated);
     if (rc == CLI_OK)
         rc = copy_dir_finish(&o->target, o->log_id, copied.term);
     if (rc == CLI_OK)
