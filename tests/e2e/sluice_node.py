@@ -420,7 +420,7 @@ class Node:
     # What a user has.
     def cli(self, *args, code=0, text=None):
         done = subprocess.run([os.path.join(BIN, "sluice"), *args], capture_output=True, timeout=300,
-                              env=dict(os.environ, SLUICE_SOCKET=self.socket), input=text)
+                              env=dict(os.environ, SLUICE_SOCKET=self.socket), input=text or b"")
         if code is not None and done.returncode != code:
             raise Failed("sluice %s: exit %d, wanted %d\n%s%s" % (
                 " ".join(args), done.returncode, code, done.stdout[-2000:].decode(errors="replace"),

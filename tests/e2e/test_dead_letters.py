@@ -12,6 +12,7 @@ import pytest
 from rule_rig import QUICK, ids, in_file, ingestion_id, lines, put, reaches, send
 from sluice_node import WORK, Node, expect, expect_equal, wait_until
 from target_servers import Webhook
+from terminal import at_terminal
 
 OUT = os.path.join(WORK, "out")
 N = 700  # more than one answer and one entry hold
@@ -81,6 +82,11 @@ def test_drop():
     node.cli("deadletter", "drop", code=2)
     node.cli("deadletter", "drop", "--all", "--rule", "store", code=2)
     node.cli("deadletter", "drop", "--rule", "nobody", code=1)
+    for command in ("deadletter", "drop", "--all"), ("rule", "delete", "store", "--force"):
+        told = b"%d dead letters, given up from" % (N - 14)
+        expect(told in node.cli(*command, "--dry-run").stderr, "a dry run of", command)
+        no = at_terminal(node, b"n", *command)
+        expect(no.returncode == 4 and told in no.stderr, no)
     expect_equal(node.json("deadletter", "drop", "--all", "--dry-run")["letters"], N - 14, "a dry run")
     expect_equal(node.json("deadletter", "drop", ingestion_id(node, "lost", 0))["letters"], 1, "by id")
     expect_equal(node.json("deadletter", "drop", "--where", '{"symbol": ["SYM0", "SYM7"]}')["letters"], 13,

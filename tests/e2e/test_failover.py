@@ -18,6 +18,7 @@ from recorder import Recorder, all_have_receipts, check_receipts, more_receipts,
 from sluice_cluster import Cluster
 from sluice_node import (BIN, WORK, Stream, at_end, ev, expect, expect_equal, fields_of, only_reason, trade, wait_until,
                          wire)
+from terminal import at_terminal
 
 seed, _ = seeded()
 LATER = {wire.NOT_LEADER, wire.OVERLOADED, wire.STOPPING, wire.REGION_UNREACHABLE}
@@ -169,6 +170,9 @@ def test_lost_by_kill():
     log = log_of(cluster[1])
     expect(not any(source == "alone" for source, _ in log), "what region 1 had alone is in the log")
     expect(cluster[4].status().applied_index < lost, "the log has grown past the backup")
+    expect_equal(cluster[4].json("backup", backup, "--dry-run")["events"], 30, "what the backup would lose")
+    no = at_terminal(cluster[4], b"n", "backup", backup)
+    expect(no.returncode == 4 and b"loses 30 events, taken from" in no.stderr, no)
     expect(b"a failover has removed" in cluster[4].cli("backup", backup).stderr, "the backup says what it replaces")
     expect(b"alone" not in cluster[4].cli("query", "--dir", backup, "--group-by", "source").stdout, "in the backup")
     files = as_json(2, "orphans")["orphans"]
@@ -176,6 +180,8 @@ def test_lost_by_kill():
     expect_equal({(f["events"], f["epoch"], f["into"], f["reconciled"]) for f in files}, {(30, 1, 2, False)}, "what")
     text = asked(4, "orphans")
     expect("30 events" in text and "of epoch 1" in text, text)
+    text = asked(4, "remove", "2", "--force", "--dry-run")
+    expect("set aside 30 events, taken from" in text, text)
     text = asked(4, "remove", "2", "--yes", code=4)
     expect("node 2 has set aside 30 events" in text, text)
     # Two of them are sent again by their producer, before the operator has it done; one in other bytes.

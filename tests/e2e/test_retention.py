@@ -127,7 +127,7 @@ def test_age():
 
 
 def test_leap_while_running():
-    """the status tells of a leap of the log's time at once, and not only with the next plan"""
+    """the status tells of a jump of the clock at once, and not only with the next plan"""
     node = Node("leap")
     jump = node.data + ".jump"
     node.start(wrong_clock(2 * DAY_S, once=jump))
@@ -135,7 +135,7 @@ def test_leap_while_running():
     node.cli("log", "prune", "--confirm-clock")
     open(jump, "wb").close()
     send(node, "after", 1)
-    expect(b"--confirm-clock" in node.cli("status").stdout, "the status tells of the leap")
+    expect(b"--confirm-clock" in node.cli("status").stdout, "the status tells of the jump")
     node.stop()
 
 
@@ -253,10 +253,12 @@ def test_size():
     node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--generate", "800000")
     indexed(node)
     before = count(node)
+    would = node.json("config", "set", "retention.bytes", "67108864", "--dry-run")
     node.cli("config", "set", "retention.bytes", "67108864")  # the leader looks at once
     wait_until(lambda: node.json("status")["firstIndex"] > 1, "the oldest events go")
     left = count(node)
     expect(before / 3 < left < before, left, "events are left of", before)
+    expect_equal(would["events"], before - left, "what the dry run has said")
     node.ledger()
     node.stop()
     node.verify()

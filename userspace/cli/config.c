@@ -10,6 +10,7 @@
 
 #include "base/protobuf/field_walk.h"
 #include "cli/common/cli.h"
+#include "cli/common/confirm.h"
 #include "cli/common/read_point.h"
 #include "cli/common/subcommand.h"
 #include "cli/print/columns.h"
@@ -38,7 +39,7 @@ static const char examples[] = "Examples:\n"
 struct config_options {
     struct cli_options common;
     const char *file;
-    bool sample;
+    bool sample, dry_run, yes;
 };
 
 #define FLAG_STRUCT struct config_options
@@ -47,6 +48,9 @@ static const struct flag flags[] = {
     { "file", "FILE", FLAG_TEXT(file), "with show: this file; needs no daemon" },
     { "sample", NULL, FLAG_BOOL(sample),
       "with show: a commented file with every key at its default" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run),
+      "with set: show which events the change would remove, and change nothing" },
+    { "yes", NULL, FLAG_BOOL(yes), "with set: do not ask before events are removed" },
     { .help = "With get and history:" },
     { .name = NULL },
 };
@@ -225,6 +229,13 @@ static int set(const struct config_options *o)
                          sizeof r.setting_set.value - 1);
     snprintf(r.setting_set.key, sizeof r.setting_set.key, "%s", key);
     snprintf(r.setting_set.value, sizeof r.setting_set.value, "%s", value);
+    if (o->dry_run || strncmp(key, "retention.", strlen("retention.")) == 0) {
+        const sluice_v1_PruneRequest change = { .has_if_set = true, .if_set = r.setting_set };
+
+        rc = confirm_expiry(&o->common, &change, o->dry_run, o->yes, &(bool){ false });
+        if (rc >= 0)
+            return rc;
+    }
     rc = cli_call(&o->common, &r, ADMIN_BODY_SETTING, sluice_v1_SettingEntry_fields, &e);
     if (rc != CLI_OK)
         return rc;

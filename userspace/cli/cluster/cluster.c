@@ -18,8 +18,8 @@ static const struct cluster_command {
     { { "status", "", 0, 0, "no argument" }, cluster_show_status },
     { { "members", "", 0, 0, "no argument" }, cluster_show_members },
     { { "add", "standby|yes", 1, 7, "one to seven nodes, each as NODE=HOST:PORT" }, cluster_add },
-    { { "remove", "yes|dead|force", 1, 1, "one node" }, cluster_remove },
-    { { "replace", "yes|dead|force", 2, 2, "a node and NEW=HOST:PORT" }, cluster_replace },
+    { { "remove", "yes|dry-run|dead|force", 1, 1, "one node" }, cluster_remove },
+    { { "replace", "yes|dry-run|dead|force", 2, 2, "a node and NEW=HOST:PORT" }, cluster_replace },
     { { "transfer", "yes", 0, 1, "at most one node" }, cluster_transfer },
     { { "switchover", "to", 0, 0, "no node" }, cluster_switchover },
     { { "failover", "to|yes|dry-run|manifest|dead|force", 0, 6, "at most six nodes" },
@@ -110,7 +110,7 @@ static const struct flag flags[] = {
       "kept log ends; that of `orphans` counts the lost events, once the lost\n"
       "nodes are back" },
     { "dry-run", NULL, FLAG_BOOL(dry_run),
-      "with failover: show what it would find and might lose; change nothing" },
+      "with remove, replace and failover: show what might be lost; change nothing" },
     { "force", NULL, FLAG_BOOL(force),
       "with failover: also if the other region has a leader that answers, or if\n"
       "silent voters may have committed events that no other node has;\n"

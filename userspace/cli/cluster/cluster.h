@@ -44,8 +44,6 @@ int cluster_upgrade(const struct cluster_options *o);
 int cluster_parse_node(const char *text, uint32_t *ret);
 int cluster_parse_member(const char *text, uint32_t *ret_node, char *ret_address, size_t bytes);
 
-/* Asks for a confirmation, unless --yes was given. Says first what would be lost. */
-int cluster_confirm(const struct cluster_options *o, const char *what);
 /* Sends the request of `status`. */
 int cluster_fetch_status(const struct cluster_options *o, sluice_v1_ClusterStatusResponse *ret);
 

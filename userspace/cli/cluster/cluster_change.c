@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "cli/cluster/cluster.h"
+#include "cli/common/confirm.h"
 #include "cluster/log/copy.h"
 
 #define LOOK_MS        1000 /* between two questions what the change waits for */
@@ -129,19 +130,57 @@ int cluster_carry_out(const struct cluster_options *o, const struct admin_reques
     return rc;
 }
 
-int cluster_confirm(const struct cluster_options *o, const char *what)
+/* Says what only that node has: the events that it has set aside, and not offered again. */
+static int describe_orphans(const struct cluster_options *o, uint32_t node, char *ret, size_t bytes)
 {
-    char line[16];
+    const struct admin_request r = { .which = ADMIN_RECOVERY,
+                                     .recovery.kind = sluice_v1_RecoveryRequest_Kind_ORPHANS };
+    sluice_v1_ClusterDone *done = cli_alloc(sizeof *done);
+    uint64_t events = 0, from_ns = UINT64_MAX, to_ns = 0;
+    char amount[CONFIRM_TEXT_BYTES];
+    const int rc = cluster_ask_long(o, &r, done);
+    bool is_silent = false;
 
-    if (o->yes)
-        return CLI_OK;
-    if (!isatty(STDIN_FILENO))
-        return cli_error(
-            CLI_USAGE, "%s\nThere is no terminal to ask for confirmation: --yes confirms it", what);
-    fprintf(stderr, "%s\nGo on? [y/N] ", what);
-    if (fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y'))
-        return CLI_OK;
-    return cli_error(CLI_REFUSED, "nothing was changed");
+    for (pb_size_t i = 0; rc == CLI_OK && i < done->orphans_count; i++) {
+        const sluice_v1_Orphan *f = &done->orphans[i];
+
+        if (f->node != node || f->reconciled || f->events == 0)
+            continue;
+        events += f->events;
+        from_ns = f->first_time_ns < from_ns ? f->first_time_ns : from_ns;
+        to_ns = f->last_time_ns > to_ns ? f->last_time_ns : to_ns;
+    }
+    for (pb_size_t i = 0; rc == CLI_OK && i < done->silent_count; i++)
+        is_silent |= done->silent[i] == node;
+    if (is_silent)
+        snprintf(ret, bytes, " It does not answer, so it is not known which events only it has.");
+    else
+        snprintf(ret, bytes, " It has set aside %s, which the log lacks.",
+                 confirm_amount(amount, events, "event", "taken", from_ns, to_ns));
+    free(done);
+    return rc;
+}
+
+/* Carries out r, which takes that node out, if the operator agrees. Without --force and --dead, the
+ * daemon refuses it if that would lose an event. */
+static int take_out(const struct cluster_options *o, const struct admin_request *r, uint32_t node,
+                    const char *change)
+{
+    char what[3 * CONFIRM_TEXT_BYTES];
+    const int at = snprintf(what, sizeof what, "%s", change);
+    int rc = CLI_OK;
+
+    if (o->dry_run || (!o->yes && (o->force || o->dead)))
+        rc = describe_orphans(o, node, what + at, sizeof what - (size_t)at);
+    if (rc == CLI_OK && o->dry_run && o->common.json)
+        return cli_print_json(json_pack("{s:s, s:b}", "result", what, "dryRun", true), CLI_OK);
+    if (rc == CLI_OK && o->dry_run) {
+        puts(what);
+        return cli_finish(CLI_OK);
+    }
+    if (rc == CLI_OK && !o->yes)
+        rc = confirm(false, CONFIRM_NEEDS_YES, what);
+    return rc == CLI_OK ? cluster_carry_out(o, r) : rc;
 }
 
 /* --- commands -----------------------------------------------------------------------------------
@@ -241,9 +280,7 @@ int cluster_remove(const struct cluster_options *o)
              "Node %u will no longer be a member: it has no vote, and gets no more of the log. Its "
              "data directory stays as it is.",
              r.cluster_change.node);
-    if (rc == CLI_OK)
-        rc = cluster_confirm(o, what);
-    return rc == CLI_OK ? cluster_carry_out(o, &r) : rc;
+    return rc == CLI_OK ? take_out(o, &r, r.cluster_change.node, what) : rc;
 }
 
 int cluster_replace(const struct cluster_options *o)
@@ -264,9 +301,7 @@ int cluster_replace(const struct cluster_options *o)
              "Node %u at %s will get the whole log and, in the active region, a vote; then node %u "
              "will no longer be a member. Its data directory stays as it is.",
              m->node, m->address, m->old);
-    if (rc == CLI_OK)
-        rc = cluster_confirm(o, what);
-    return rc == CLI_OK ? cluster_carry_out(o, &r) : rc;
+    return rc == CLI_OK ? take_out(o, &r, m->old, what) : rc;
 }
 
 int cluster_transfer(const struct cluster_options *o)

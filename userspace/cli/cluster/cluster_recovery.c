@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "cli/cluster/cluster.h"
+#include "cli/common/confirm.h"
 
 #define REJOIN_LOOK_NS (500 * 1000000l)
 #define REJOIN_S_MAX   600
@@ -43,7 +44,7 @@ static void describe(const sluice_v1_FailoverReport *r, const sluice_v1_Recovery
         ret, bytes,
         "Region %" PRIu32 ": %" PRIu32 " node%s answer%s. It has the log to index %" PRIu64
         ", at node %" PRIu32 "; that entry is of %s, and %s. Events with a receipt for `quorum` "
-        "after it are missing; %s.\n%s",
+        "after it are missing, and only the lost nodes know how many; %s.\n%s",
         asked->region, r->answering, r->answering == 1 ? "" : "s", r->answering == 1 ? "s" : "",
         (uint64_t)r->index, r->node, cli_time(time, (uint64_t)r->last_time_ns), since,
         asked->dead_count > 0 ? "EVENTS THAT ONLY THE NODES DECLARED DEAD HAVE ARE LOST, even with "
@@ -109,7 +110,7 @@ static int fail_over(const struct cluster_options *o, sluice_v1_ClusterDone *don
         return rc;
     }
     describe(&done->failover, q, what, sizeof what);
-    rc = cluster_confirm(o, what);
+    rc = o->yes ? CLI_OK : confirm(false, CONFIRM_NEEDS_YES, what);
     q->dry_run = false;
     if (rc == CLI_OK)
         rc = cluster_ask_long(o, &r, done);

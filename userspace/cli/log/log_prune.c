@@ -9,8 +9,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/common/confirm.h"
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
+
+#define DAY_NS (86400 * NS_PER_S)
 
 #define FLAG_STRUCT struct prune_options
 const struct flag prune_flags[] = {
@@ -22,22 +25,26 @@ const struct flag prune_flags[] = {
       "the zone of the time (default: America/New_York); `local` is this\n"
       "machine's" },
     { "dry-run", NULL, FLAG_BOOL(dry_run), "only show what would go" },
-    { "yes", NULL, FLAG_BOOL(yes), "do it: the events cannot be brought back" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask, although the events cannot be brought back" },
     { "confirm-clock", NULL, FLAG_BOOL(confirm_clock),
-      "the time of the log is right, although it has leapt: events expire\n"
-      "again" },
+      "the clocks are right, although the time has leapt: events expire again" },
     { .name = NULL },
 };
 
 static int read_point(const struct prune_options *o, sluice_v1_PruneRequest *ret)
 {
-    struct as_of point;
-    int rc = times_read_point("before", o->before, o->zone, clock_unix_ns(), &point);
+    const uint64_t now_ns = clock_unix_ns();
+    struct as_of point, earlier; /* as it would have been read a day ago */
+    int rc = times_read_point("before", o->before, o->zone, now_ns, &point);
 
     if (rc != CLI_OK)
         return rc;
     if (point.event.index != 0 || (point.index == 0 && point.ns == 0))
         return cli_usage("--before takes a time, or the index of a record");
+    rc = times_read_point("before", o->before, o->zone, now_ns - DAY_NS, &earlier);
+    if (rc != CLI_OK)
+        return rc;
+    ret->now_ns = earlier.ns != point.ns ? now_ns : 0;
     ret->before_index = point.index;
     ret->before_ns = point.index == 0 ? point.ns : 0;
     return CLI_OK;
@@ -78,20 +85,41 @@ static int print_text(const sluice_v1_PruneResponse *r, bool done)
     return cli_finish(CLI_OK);
 }
 
-static int confirm_clock(const struct cli_options *common)
+static int confirm_clock(const struct cli_options *common, const struct prune_options *o)
 {
     struct admin_request r = { .which = ADMIN_PRUNE, .prune = { .confirm_clock = true } };
+    const sluice_v1_PruneRequest change = { .if_confirmed = true };
     char time[CLI_TIME_BYTES];
     sluice_v1_PruneResponse answer;
-    int rc = cli_call(common, &r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &answer);
+    int rc = confirm_expiry(common, &change, o->dry_run, o->yes, &r.prune.despite_doubt);
 
+    if (rc >= 0)
+        return rc;
+    rc = cli_call(common, &r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &answer);
     if (rc != CLI_OK)
         return rc;
     if (common->json)
         return cli_print_json(json_pack("{s:I}", "clockTimeNs", (json_int_t)answer.clock_ns),
                               CLI_OK);
-    printf("events expire again: the log's time is right at %s\n", cli_time(time, answer.clock_ns));
+    printf("events expire again: the time is right at %s\n", cli_time(time, answer.clock_ns));
     return cli_finish(CLI_OK);
+}
+
+/* Afterwards, r removes exactly the events that were shown. */
+static int ask(const struct cli_options *common, struct admin_request *r)
+{
+    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
+    sluice_v1_PruneResponse goes;
+    int rc;
+
+    r->prune.dry_run = true;
+    rc = cli_call(common, r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &goes);
+    if (rc != CLI_OK)
+        return rc;
+    r->prune = (sluice_v1_PruneRequest){ .before_index = goes.first_index };
+    snprintf(what, sizeof what, "This removes %s. Only a backup can bring them back.",
+             confirm_amount(amount, goes.events, "event", "taken", goes.from_ns, goes.to_ns));
+    return confirm(false, CONFIRM_NEEDS_YES, what);
 }
 
 int prune_run(const struct cli_options *common, const struct prune_options *o)
@@ -101,16 +129,15 @@ int prune_run(const struct cli_options *common, const struct prune_options *o)
     int rc;
 
     cli_name = "log prune";
-    if (o->confirm_clock && (o->before != NULL || o->dry_run))
-        return cli_usage("--confirm-clock stands alone");
+    if (o->confirm_clock && o->before != NULL)
+        return cli_usage("--confirm-clock takes no --before");
     if (o->confirm_clock)
-        return confirm_clock(common);
+        return confirm_clock(common, o);
     if (o->before == NULL)
         return cli_usage("--before says what to remove");
-    if (!o->dry_run && !o->yes)
-        return cli_usage("the events cannot be brought back: look at them with "
-                         "--dry-run, and then remove them with --yes");
     rc = read_point(o, &r.prune);
+    if (rc == CLI_OK && !o->dry_run && !o->yes)
+        rc = ask(common, &r);
     if (rc == CLI_OK)
         rc = cli_call(common, &r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &answer);
     if (rc != CLI_OK)

@@ -5,16 +5,19 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "archive/access.h"
 #include "base/hex.h"
 #include "cli/common/cli.h"
+#include "cli/common/confirm.h"
 #include "cli/common/log_dir.h"
 #include "cli/restore/backup_keys.h"
 #include "cli/restore/backup_note.h"
 #include "cli/restore/copy_dir.h"
 #include "cli/restore/node_log.h"
+#include "cluster/log/block.h"
 #include "cluster/raft/epoch_end.h"
 
 static const char about[] =
@@ -36,7 +39,7 @@ static const char examples[] =
 struct backup {
     struct cli_options common;
     uint64_t mb_per_s;
-    bool link, skip_archived;
+    bool link, skip_archived, dry_run, yes;
     const struct archive_access *access;
     struct node_log node;
     struct backup_note note; /* from the existing backup; index 0: there is none */
@@ -57,6 +60,10 @@ static const struct flag flags[] = {
       "of copies" },
     { "skip-archived", NULL, FLAG_BOOL(skip_archived),
       "leave out the events that only the bucket has" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run),
+      "only show which events DIR would lose, because a failover has taken them\n"
+      "from the cluster" },
+    { "yes", NULL, FLAG_BOOL(yes), "do not ask before DIR loses such events" },
     { .name = NULL },
 };
 
@@ -237,13 +244,15 @@ static int print(const struct backup *b, const struct log_copied *r)
     return cli_finish(CLI_OK);
 }
 
-/* Records get their time from the leader's clock. So only a leader that has nothing more in its log
+/* Records get their time from the leader. So only a leader that has nothing more in its log
  * can say that no record of an earlier time than now will follow. */
 static uint64_t complete_until_ns(const struct backup *b, const struct log_copied *copied)
 {
     bool has_all =
         strcmp(b->node.status.role, "leader") == 0 && b->node.status.last_index == copied->index;
 
+    if (b->node.status.retention.clock[0] != '\0') /* the log may not follow this machine's clock */
+        return copied->time_ns;
     return has_all && b->node.asked_ns > copied->time_ns ? b->node.asked_ns : copied->time_ns;
 }
 
@@ -263,6 +272,63 @@ static void warn_of_removed(const struct backup *b)
                 "they are in its records %" PRIu64 " to %" PRIu64 "; `sluice restore --at %" PRIu64
                 "` leaves them out\n",
                 b->kept + 1, end.index, b->kept);
+}
+
+struct replaced {
+    uint64_t events, from_ns, to_ns;
+};
+
+/* Goes back from the backup's end, as long as the node has other records there. */
+static void count_replaced(const struct backup *b, struct replaced *ret)
+{
+    struct log_reader *ours = NULL, *nodes = NULL;
+    struct log_origin end = { .index = 0 };
+
+    if (log_copy_end(b->target.disk, &end) < 0 || log_reader_open_on(&ours, b->target.disk) < 0 ||
+        log_reader_open_on(&nodes, b->node.disk) < 0)
+        end.index = 0;
+    for (uint64_t index = end.index; index > b->kept; index--) {
+        struct log_record r, theirs;
+        const void *payload, *other;
+        struct block_view v;
+
+        if (log_reader_get(ours, index, NULL, LOG_RECORD_BYTES_MAX, &r, &payload) < 0 ||
+            (index <= b->node.last &&
+             log_reader_get(nodes, index, NULL, LOG_RECORD_BYTES_MAX, &theirs, &other) == 0 &&
+             theirs.term == r.term))
+            break;
+        if (r.type != LOG_EVENTS || block_view(&v, payload, r.payload_bytes) < 0)
+            continue;
+        ret->events += v.header->events;
+        ret->from_ns = r.time_ns;
+        ret->to_ns = ret->to_ns ?: r.time_ns;
+    }
+    log_reader_close(ours);
+    log_reader_close(nodes);
+}
+
+/* Returns -1 if the backup is to be made, or an exit code. */
+static int confirm_replaced(const struct backup *b)
+{
+    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
+    struct replaced r = { 0 };
+
+    if (b->replaced > 0)
+        count_replaced(b, &r);
+    snprintf(what, sizeof what, "The backup %s %s.%s", b->dry_run ? "would lose" : "loses",
+             confirm_amount(amount, r.events, "event", "taken", r.from_ns, r.to_ns),
+             r.events > 0
+                 ? " A failover has cut them from the log; give another directory to keep them."
+                 : "");
+    if (!b->dry_run)
+        return r.events > 0 ? confirm(b->yes, CONFIRM_GOES_ON, what) ?: -1 : -1;
+    if (b->common.json)
+        return cli_print_json(json_pack("{s:b, s:I, s:I, s:I}", "removed", false, "events",
+                                        (json_int_t)r.events, "fromTimeNs", (json_int_t)r.from_ns,
+                                        "toTimeNs", (json_int_t)r.to_ns),
+                              CLI_OK);
+    puts(what);
+    return cli_finish(CLI_OK);
 }
 
 static int copy(struct backup *b)
@@ -316,9 +382,9 @@ int backup_main(int argc, char **argv)
         rc = log_dir_access(b.common.config, NULL, &b.access) ?: node_log_open(&b.node, &b.common);
     if (rc == CLI_OK)
         rc = check_target(&b);
-    if (rc == CLI_OK)
+    if (rc == CLI_OK && !(b.dry_run && b.target.was == COPY_TARGET_NEW))
         rc = open_target(&b);
-    if (rc == CLI_OK)
+    if (rc == CLI_OK && (rc = confirm_replaced(&b)) < 0)
         rc = copy(&b);
     copy_dir_close(&b.target);
     node_log_close(&b.node);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cli/common/confirm.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/type_names.h"
 #include "cli/common/where.h"
@@ -34,6 +35,7 @@ struct letters_options {
     struct cli_options common;
     sluice_v1_RuleRequest request;
     bool all, chosen; /* --all; --rule or --where */
+    bool yes;
     uint64_t printed;
 };
 
@@ -68,6 +70,7 @@ static const struct flag flags[] = {
       "with redrive: events a second at most, for each rule" },
     { "dry-run", NULL, FLAG_BOOL(request.dry_run),
       "with redrive and drop: only counts the letters" },
+    { "yes", NULL, FLAG_BOOL(yes), "with drop: does not ask" },
     { .name = NULL },
 };
 
@@ -123,6 +126,44 @@ static int list(struct letters_options *o)
                                              : rc;
 }
 
+struct given_up {
+    uint64_t from_ns, to_ns;
+};
+
+static int note_letter(void *arg, const sluice_v1_RuleEventStep *s, const uint8_t *event,
+                       size_t bytes)
+{
+    struct given_up *g = arg;
+
+    if (g->from_ns == 0 || s->step.ended_ns < g->from_ns)
+        g->from_ns = s->step.ended_ns;
+    if (s->step.ended_ns > g->to_ns)
+        g->to_ns = s->step.ended_ns;
+    return CLI_OK;
+}
+
+int rule_confirm_drop(const struct cli_options *o, const sluice_v1_RuleRequest *chosen,
+                      bool dry_run, bool yes)
+{
+    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
+    sluice_v1_RuleRequest r = *chosen;
+    struct given_up g = { 0 };
+    struct rule_answers a = { .arg = &g, .step = note_letter };
+    int rc;
+
+    r.kind = KIND(LETTERS);
+    r.dry_run = r.force = false;
+    rc = rule_ask(o, &r, &a);
+    if (rc == CLI_REFUSED && !dry_run) /* letters that cannot be read can still be dropped */
+        return confirm(yes, CONFIRM_GOES_ON, "It is not known which dead letters this drops.");
+    if (rc != CLI_OK || a.steps == 0)
+        return rc;
+    snprintf(what, sizeof what, "This %s %s. Their events stay in the log.",
+             dry_run ? "would drop" : "drops",
+             confirm_amount(amount, a.steps, "dead letter", "given up", g.from_ns, g.to_ns));
+    return confirm(yes || dry_run, CONFIRM_GOES_ON, what);
+}
+
 static int mark(struct letters_options *o, sluice_v1_RuleRequest_Kind kind, const char *done)
 {
     const bool chosen = o->chosen || o->request.event[0] != '\0';
@@ -134,6 +175,10 @@ static int mark(struct letters_options *o, sluice_v1_RuleRequest_Kind kind, cons
                                 : "choose the letters by an id, --rule or --where; or say --all");
     o->request.kind = kind;
     o->request.limit = 0;
+    rc = kind == KIND(DROP) ? rule_confirm_drop(&o->common, &o->request, o->request.dry_run, o->yes)
+                            : CLI_OK;
+    if (rc != CLI_OK)
+        return rc;
     rc = rule_ask(&o->common, &o->request, &a);
     if (rc != CLI_OK)
         return a.answer.letters == 0 || o->request.dry_run
@@ -165,7 +210,7 @@ static const struct letters_command {
     { { "show", "rule", 1, 1, "one ingestion id, like 1-4711-0" }, list },
     { { "redrive", "rule|where|all|dry-run|rate", 0, 1, "one ingestion id, like 1-4711-0" },
       redrive },
-    { { "drop", "rule|where|all|dry-run", 0, 1, "one ingestion id, like 1-4711-0" }, drop },
+    { { "drop", "rule|where|all|dry-run|yes", 0, 1, "one ingestion id, like 1-4711-0" }, drop },
 };
 
 int deadletter_main(int argc, char **argv)

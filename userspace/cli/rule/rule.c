@@ -87,8 +87,11 @@ static const struct flag flags[] = {
       "the zone of times without one (default: America/New_York)" },
     { "samples", "N", FLAG_NUMBER(samples, 0, SAMPLES_MAX),
       "with test: prints so many events (default 5)" },
-    { "dry-run", NULL, FLAG_BOOL(dry_run), "with set: checks the rules, and changes nothing" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run),
+      "with set: checks the rules, and changes nothing; with delete: only counts\n"
+      "the rule's dead letters" },
     { "force", NULL, FLAG_BOOL(force), "with delete: drops the rule's dead letters" },
+    { "yes", NULL, FLAG_BOOL(yes), "with delete --force: does not ask" },
     { .name = NULL },
 };
 
@@ -113,7 +116,7 @@ static const struct rule_command {
       rule_test },
     { { "enable", "from|time-zone", 1, 1, "the name of one rule" }, rule_enable },
     { { "disable", "", 1, 1, "the name of one rule" }, rule_disable },
-    { { "delete", "force", 1, 1, "the name of one rule" }, rule_delete },
+    { { "delete", "force|dry-run|yes", 1, 1, "the name of one rule" }, rule_delete },
     { { "history", "", 0, 1, "the name of one rule" }, rule_print_history },
     { { "trace", "", 1, 1, "the ingestion id of one event" }, rule_print_trace },
 };

@@ -31,7 +31,7 @@ struct rule_options {
     const char *key[RULE_KEYS];
     const char *file, *from, *to, *zone;
     uint32_t samples;
-    bool dry_run, force;
+    bool dry_run, force, yes;
     bool only_tries; /* so the rule needs no target */
 };
 
@@ -56,6 +56,10 @@ int rule_disable(const struct rule_options *o);
 int rule_delete(const struct rule_options *o);
 /* Has the daemon check the rules, with each other and with its own. *ret_place: the log's end. */
 int rule_check(const struct rule_options *o, const struct rule_source *s, uint64_t *ret_place);
+
+/* deadletter.c: says which letters `chosen` means, if any, and asks whether they may be dropped. */
+int rule_confirm_drop(const struct cli_options *o, const sluice_v1_RuleRequest *chosen,
+                      bool dry_run, bool yes);
 
 /* rule_show.c */
 int rule_print_list(const struct rule_options *o);

@@ -160,7 +160,9 @@ static int change(const struct rule_options *o, sluice_v1_RuleRequest_Kind kind,
     int rc = read_from(o, &r);
 
     snprintf(r.name, sizeof r.name, "%s", o->name);
-    if (rc == CLI_OK)
+    if (rc == CLI_OK && (o->force || o->dry_run))
+        rc = rule_confirm_drop(&o->common, &r, o->dry_run, o->yes);
+    if (rc == CLI_OK && !o->dry_run)
         rc = rule_ask(&o->common, &r, &a);
     if (rc == CLI_OK && o->common.json)
         return cli_print_json(json_pack("{s:s, s:s}", "name", o->name, "result", result), rc);
@@ -171,4 +173,8 @@ static int change(const struct rule_options *o, sluice_v1_RuleRequest_Kind kind,
 
 int rule_enable(const struct rule_options *o) { return change(o, KIND(ENABLE), "enabled"); }
 int rule_disable(const struct rule_options *o) { return change(o, KIND(DISABLE), "disabled"); }
-int rule_delete(const struct rule_options *o) { return change(o, KIND(DELETE), "deleted"); }
+
+int rule_delete(const struct rule_options *o)
+{
+    return change(o, KIND(DELETE), o->dry_run ? "unchanged" : "deleted");
+}

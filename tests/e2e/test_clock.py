@@ -1,0 +1,298 @@
+"""test_clock.py - one wrong clock does not move the log's time, and commands ask before they remove events."""
+import json
+import os
+import pathlib
+import re
+import subprocess
+import time
+
+import pytest
+
+from sluice_cluster import Cluster
+from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
+from terminal import at_terminal
+from wrong_clock import wrong_clock
+
+HOUR_S, DAY_S = 3600, 86400
+YEARS_S = 730 * DAY_S
+
+
+def send(node, source, n=10, shift_s=0):
+    when = time.time_ns() + shift_s * 10 ** 9
+    return stored(node.port, [trade(source, b"%d" % i, i, when=when) for i in range(n)]).index
+
+
+def fill(node):
+    return send(node, "filler-%d" % time.monotonic_ns(), 1)
+
+
+def count(node, *args):
+    return int(node.cli("query", "--count", *args).stdout)
+
+
+def ahead_s(node):
+    """How far the record of the last event is ahead of the right time."""
+    node.insist("query", "--count", "--barrier")
+    last = list(node.tail(node.status().first_index))[-1][2]
+    return ev.Event.FromString(last).enrichment.record_time_ns / 1e9 - time.time()
+
+
+def said(node):
+    return node.json("status")["retention"]["clock"]
+
+
+def advice(node):
+    """The commands that the status advises."""
+    return [command.split() for command in re.findall(r"`sluice ([^`]*)`", said(node))]
+
+
+def cluster_with(name, *clocks):
+    c = Cluster(name, 3, tls=False)
+    for m, clock in zip(c, clocks):
+        m.start(clock)
+    c.init()
+    c.healthy()
+    return c
+
+
+def lead(c, number):
+    c[number].insist("cluster", "transfer", str(number))
+    wait_until(lambda: c[number].status().role == "leader", "it leads")
+
+
+@pytest.mark.parametrize("shift_s", [YEARS_S, 8 * HOUR_S])
+def test_one_clock_jumps(shift_s):
+    """neither as leader nor as a follower that forwards does a node move the log's time, and it says what is wrong"""
+    jump = pathlib.Path(WORK, "jump-%d" % shift_s)
+    c = cluster_with("jump-%d" % shift_s, wrong_clock(shift_s, str(jump)), (), ())
+    lead(c, 1)
+    send(c[2], "before")
+    jump.touch()
+    send(c[2], "led")
+    expect("ahead of the cluster's time" in said(c[1]) and not said(c[2]), said(c[1]), said(c[2]))
+    c[1].cli("log", "prune", "--confirm-clock", "--yes")
+    lead(c, 2)
+    send(c[1], "forwarded", shift_s=shift_s)
+    jump.unlink()
+    send(c[2], "after")
+    c.together()
+    expect(ahead_s(c[2]) < 3, "the log's time")
+    expect_equal([(said(m), count(m, "--as-of", "now")) for m in c], [("", 40)] * 3, "status and events")
+    c.stop()
+
+
+def test_wrong_from_the_start():
+    """a node that starts with a wrong clock makes a cluster, and leads it, by the time of the others"""
+    c = Cluster("start", 3, tls=False)
+    for m in c:
+        m.start(wrong_clock(500) if m.number == 1 else ())
+    c.init()
+    c.leader()
+    c[1].stop()
+    c[1].start(wrong_clock(500))
+    lead(c, 1)
+    send(c[2], "led")
+    expect(ahead_s(c[1]) < 3, "the log's time")
+    c.stop()
+
+
+def test_all_clocks_are_corrected():
+    """the log follows when all clocks jump, and events expire when an operator has confirmed that"""
+    jump = pathlib.Path(WORK, "all")
+    c = cluster_with("all", *[wrong_clock(7 * DAY_S, str(jump))] * 3)
+    one = c.leader()
+    one.set("retention.days", "5")
+    one.cli("log", "prune", "--confirm-clock")
+    send(one, "old")
+    jump.touch()
+    wait_until(lambda: not any(said(m) for m in c), "all follow their clocks")
+    send(one, "new", shift_s=7 * DAY_S)
+    expect(ahead_s(one) > 7 * DAY_S - 60 and "leapt" in said(one), said(one))
+    expect_equal(count(one), 20, "events before the time is confirmed")
+    one.cli("log", "prune", "--confirm-clock", "--yes")
+    expect_equal((count(one), count(one, "--source", "new")), (10, 10), "events after that")
+    c.stop()
+
+
+def test_alone():
+    """a single node goes on by its monotonic clock, and a script cannot confirm a jump that would cost events"""
+    jump = pathlib.Path(WORK, "alone")
+    node = Node("single")
+    node.start(wrong_clock(YEARS_S, str(jump)))
+    send(node, "before")
+    jump.touch()
+    send(node, "during", shift_s=YEARS_S)
+    expect(ahead_s(node) < 3 and "has jumped" in said(node), said(node))
+    refused = node.cli(*advice(node)[0], code=2)
+    expect(b"removes 20 events, taken from" in refused.stderr, refused)
+    both_wrong = subprocess.run([*wrong_clock(YEARS_S), os.path.join(BIN, "sluice"), *advice(node)[0]], input=b"",
+                                env=dict(os.environ, SLUICE_SOCKET=node.socket), capture_output=True, check=False)
+    expect(both_wrong.returncode == 2 and b"has jumped" in both_wrong.stderr, both_wrong)
+    jump.unlink()
+    send(node, "after")
+    expect_equal((said(node), count(node, "--as-of", "now")), ("", 30), "when the clock is right again")
+    node.stop()
+
+
+def test_clock_set_after_the_start():
+    """a single node that starts with a clock far in the past follows it as soon as it is set"""
+    back = pathlib.Path(WORK, "back")
+    node = Node("late")
+    with node:
+        send(node, "before")
+    back.touch()
+    node.start(wrong_clock(-YEARS_S, str(back)))
+    back.unlink()
+    wait_until(lambda: not said(node), "the log follows the clock")
+    since = time.time()
+    send(node, "after")
+    expect(ahead_s(node) + time.time() >= since, "the log's time goes on")
+    node.stop()
+
+
+def test_young_log_and_a_wrong_start():
+    """a start with a wrong clock lets nothing expire, also before the log's time was ever found right"""
+    node = Node("young", log__segment_age_s_max=1)
+    with node:
+        send(node, "young")
+        wait_until(lambda: fill(node) and list(pathlib.Path(node.data, "log").glob("*.idx")), "a segment is sealed")
+    node.start(wrong_clock(YEARS_S))
+    wait_until(lambda: "leapt" in said(node), "the status tells of the leap")
+    node.cli(*advice(node)[0], code=2)
+    expect_equal(count(node, "--source", "young"), 10, "events")
+    node.stop()
+
+
+def log_ahead(name, shift_s):
+    """A running node with a right clock, whose log was dated ahead after its first ten events."""
+    node = Node(name, log__segment_age_s_max=1, log__segment_bytes="1MiB")
+    with node:
+        send(node, "before")
+    node.start(wrong_clock(shift_s))
+    send(node, "during", shift_s=shift_s)
+    node.stop()
+    node.start()
+    send(node, "after")
+    return node
+
+
+def undated(node):
+    events = [ev.Event.FromString(raw) for _, _, raw in node.tail()]
+    for e in events:
+        e.enrichment.ClearField("record_time_ns")
+    return events
+
+
+def go_back(node, name):
+    """Follows the advice, and returns a node on the result."""
+    new = Node(name, log__segment_bytes="1MiB")
+    places = {"BACKUP": os.path.join(WORK, name + "-backup"), "NEW_DIR": new.data}
+    commands = advice(node)
+    expect_equal([c[0] for c in commands], ["backup", "restore"], "the advice")
+    for command in commands:
+        node.cli(*[places.get(word, word) for word in command])
+    new.verify()
+    new.start()
+    send(new, "new")
+    expect(ahead_s(new) < 3 and not said(new), said(new))
+    return new
+
+
+@pytest.mark.parametrize("shift_s", [YEARS_S, 8 * HOUR_S])
+def test_log_ahead(shift_s):
+    """a log that is ahead says so, loses nothing, gives no part of its events for a time, and has a way back"""
+    node = log_ahead("ahead-%d" % shift_s, shift_s)
+    expect("log's time is" in said(node), said(node))
+    expect("clock" in [p["code"] for p in node.json("status")["problems"]], "it is a listed problem")
+    node.cli("log", "prune", "--confirm-clock")
+    node.cli("config", "set", "retention.days", "1")
+    expect_equal(count(node), 30, "events")
+    expect(b"in the future" in node.cli("query", "--count", "--as-of", "now", code=4).stderr, "--as-of")
+    backup = node.data + "-backup"
+    node.cli("backup", backup)
+    refused = node.cli("restore", "--from", backup, "--to", node.data + "-now", "--at", "now", code=4)
+    expect(b"in the future" in refused.stderr, refused)
+    new = go_back(node, "back-%d" % shift_s)
+    expect_equal(undated(new)[:30], undated(node), "the same events, with the same ids")
+    expect_equal(count(new, "--as-of", "now"), 40, "events")
+    new.stop()
+    node.stop()
+
+
+def test_way_back_of_a_pruned_log():
+    """the time can be set back although all records from before the jump are removed"""
+    node = log_ahead("pruned", YEARS_S)
+
+    def segments():
+        return sorted(pathlib.Path(node.data, "log").glob("*.seg"))
+    node.set("log.packs", "off")
+    before = set(segments())
+    wait_until(lambda: fill(node) and set(segments()) - before, "a new segment")
+    node.cli("log", "prune", "--before", str(send(node, "kept")), "--yes")
+    wait_until(lambda: fill(node) and not before & set(segments()),
+               "the old segments are removed")
+    new = go_back(node, "pruned-back")
+    expect_equal(count(new, "--source", "kept", "--as-of", "now"), 10, "events")
+    new.stop()
+    node.stop()
+
+
+def aged(name):
+    """A running node that has taken ten trades ten days ago, ten quotes three days ago, and ten trades now."""
+    node = Node(name)
+    node.start(wrong_clock(-10 * DAY_S))
+    send(node, "old", shift_s=-10 * DAY_S)
+    node.stop()
+    node.start(wrong_clock(-3 * DAY_S))
+    quote = ev.Event(type=ev.QUOTE, source="quotes", symbol="AAPL", timestamp_ns=time.time_ns() - 3 * DAY_S * 10 ** 9)
+    quote.quote.bid_price, quote.quote.ask_price, quote.quote.bid_size, quote.quote.ask_size = 10, 11, 1, 1
+    stored(node.port, [quote.SerializeToString() + ev.Event(id=b"%d" % i).SerializeToString() for i in range(10)])
+    node.stop()
+    node.start()
+    send(node, "new")
+    return node
+
+
+def days_ago(answer, key):
+    return round((time.time() - answer[key] / 1e9) / DAY_S)
+
+
+def test_settings_ask():
+    """a setting that removes events says how many and from when, asks at a terminal, and lets a script go on"""
+    node = aged("settings")
+    node.cli("log", "prune", "--confirm-clock")
+    for key, value, wanted in ("days", "2", (20, 10, 2)), ("days", "5", (10, 10, 5)), ("days.quote", "1", (10, 3, 1)):
+        would = node.json("config", "set", "retention." + key, value, "--dry-run")
+        expect_equal((would["events"], days_ago(would, "fromTimeNs"), days_ago(would, "toTimeNs")), wanted, key)
+    expect_equal(node.json("config", "set", "retention.days", "11", "--dry-run")["events"], 0, "nothing is that old")
+    node.cli("config", "set", "retention.days", "many", "--dry-run", code=4)
+    no = at_terminal(node, b"n", "config", "set", "retention.days", "5")
+    expect(no.returncode == 4 and b"removes 10 events, taken from" in no.stderr and b"Go on?" in no.stderr, no)
+    expect_equal(count(node), 30, "events after dry runs and a no")
+    expect_equal(at_terminal(node, b"y", "config", "set", "retention.days", "5").returncode, 0, "a yes")
+    expect(b"removes 10 events" in node.cli("config", "set", "retention.days", "2").stderr, "a script is told")
+    expect_equal(count(node), 10, "events")
+    node.stop()
+
+
+def test_prune_asks():
+    """log prune asks in both forms, and refuses an age that a wrong clock has turned into a time"""
+    node = aged("prune")
+    node.cli("log", "prune", "--confirm-clock")
+    node.stop()
+    node.start(wrong_clock(360 * DAY_S))
+    would = node.json("log", "prune", "--confirm-clock", "--dry-run")
+    expect_equal((would["events"], days_ago(would, "fromTimeNs")), (10, 10), "a dry run")
+    expect_equal(at_terminal(node, b"n", "log", "prune", "--confirm-clock").returncode, 4, "a no")
+    node.stop()
+    node.start()
+    wrong = subprocess.run([*wrong_clock(5 * DAY_S), os.path.join(BIN, "sluice"), "log", "prune", "--before",
+                            "6 days ago", "--yes"], env=dict(os.environ, SLUICE_SOCKET=node.socket),
+                           capture_output=True, check=False)
+    expect(wrong.returncode == 4 and b"your clock" in wrong.stderr, wrong)
+    expect(b"removes 10 events" in node.cli("log", "prune", "--before", "6 days ago", code=2).stderr, "a script")
+    expect_equal(at_terminal(node, b"", "log", "prune", "--before", "6 days ago").returncode, 4, "no answer")
+    expect_equal(count(node), 30, "events")
+    done = at_terminal(node, b"y", "log", "prune", "--before", "6 days ago", "--json")
+    expect_equal((json.loads(done.stdout)["events"], count(node)), (10, 20), "a yes")
+    node.stop()
