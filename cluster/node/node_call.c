@@ -316,13 +316,14 @@ static void do_audit(const struct node_caller *to, const sluice_v1_Audit *audit)
 static void do_finish(const struct node_caller *to, const sluice_v1_Audit *asked)
 {
     const uint16_t lacking = peers_absent_or_older(to->c->peers);
+    const sluice_v1_NodeReply done = { .index = to->c->applied_index };
     sluice_v1_Audit audit = *asked;
 
     if (!node_leads(to))
         return;
     audit.finishes = PEER_VERSION_MAX;
     if (to->c->engine->genesis.version >= PEER_VERSION_MAX)
-        node_answer(to, 0, &(sluice_v1_NodeReply){ .index = to->c->applied_index });
+        node_answer(to, 0, &done);
     else if (lacking != 0)
         node_refuse(to, -EOPNOTSUPP, "%s: " NEEDS_ALL_NODES, cluster_lack(lacking).text);
     else

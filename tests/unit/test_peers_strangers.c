@@ -42,7 +42,7 @@ static void node_says(int fd, int i, uint16_t n, const uint8_t cluster_id[16], u
 {
     struct hello h = { .magic = HANDSHAKE_MAGIC,
                        .version_min = PEER_VERSION_MIN,
-                       .version_max = PEER_VERSION_MIN,
+                       .version_max = PEER_VERSION_MAX,
                        .directory_id = { 9 },
                        .process = 9,
                        .connection = 1,
