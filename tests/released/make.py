@@ -3,9 +3,9 @@
 
     SLUICE_BIN=DIRECTORY_OF_THE_RELEASE'S_BINARIES tests/released/make.py tests/released/COMMIT [PART...]
 
-Without a PART it writes all but `upgraded` and `regions`. These parts are archives, each with what the log held at the
-end (`expected.json`: the chain's digest, and a hash over the place and bytes of every event). No event in them expires,
-and they have no certificates, so they do not age.
+Without a PART it writes all but `upgraded`, `regions` and `packed_regions`. These parts are archives, each with what
+the log held at the end (`expected.json`: the chain's digest, and a hash over the place and bytes of every event).
+No event in them expires, and they have no certificates, so they do not age.
 
     one            a node alone: every type of event, assigned ids, settings, a policy, indexes, risk scores
     upgraded       in place of `one`: that of dd0f6d2, as the binaries have taken it over. Its dedupe index has files,
@@ -16,12 +16,13 @@ and they have no certificates, so they do not age.
     subscriptions  named subscriptions, with positions in a checkpoint and after it
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
-    archived       a node with encrypted packs and stubs, its bucket, which is a directory, its backup, and their key
+    archived       a pruned node with encrypted packs and stubs, its bucket (a directory), its backup, and their key
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
+    secret_regions the same with keys, so their orphans are encrypted
 
 The other parts record the interfaces:
 
@@ -304,22 +305,31 @@ def gaps(target: str) -> None:
     pack("gaps", home, expected, target)
 
 
+def write_keys(*homes: str) -> None:
+    key = os.urandom(32).hex()
+    for home in homes:
+        with open(os.open(os.path.join(home, "keys"), os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as f:
+            f.write("test %s\n" % key)
+
+
 def archived(target: str) -> None:
     home = os.path.join(WORK, "archived")
     os.makedirs(os.path.join(home, "bucket"))
-    with open(os.open(os.path.join(home, "keys"), os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as f:
-        f.write("test %s\n" % os.urandom(32).hex())
+    write_keys(home)
     for days, numbers in ((0, range(300)), (36500, range(300, 600))):  # the later events stay on the node
         node = with_bucket(home, {"archive.local_days": days, "archive.delay_s_max": 1, "log.pack_padded_after_s": 0})
         node.start()
         keep_events(node)
         node.cli("config", "set", "type.imbalance", "64")
+        if days:
+            node.cli("log", "prune", "--before", "250", "--yes")
         with node.stream() as s:
             index = [s.batch([event(n)]).index for n in numbers][-1]
         (archive_rig.archived if days else archive_rig.freed)(node, index)
         if not days:
             node.stop()
     wait_until(lambda: {".pack", ".stub"} <= {os.path.splitext(n)[1] for n in os.listdir(node.data + "/log")}, "a pack")
+    wait_until(lambda: os.path.exists(home + "/bucket/first.json"), "the bucket knows the log's beginning")
     with contextlib.chdir(home):
         node.cli("backup", "backup", "--config", node.config)
     expected = {**contents(node), "answers": answers_of(node)}
@@ -393,9 +403,13 @@ def three(target: str) -> None:
     pack("three", os.path.join(WORK, "three"), expected, target)
 
 
-def two_regions(target: str, packed: bool) -> None:
-    cluster = KeptCluster("regions", 6, second_region=4, write=True,
-                          more={"log.pack_padded_after_s": 0} if packed else {})
+def two_regions(target: str, packed: bool, secret: bool = False) -> None:
+    more: dict[str, Any] = {"log.pack_padded_after_s": 0} if packed else {}
+    if secret:
+        more["encryption.keys_file"] = "./keys"
+    cluster = KeptCluster("regions", 6, second_region=4, write=True, more=more)
+    if secret:
+        write_keys(*(os.path.join(WORK, "regions", str(n)) for n in range(1, 7)))
     cluster.start()
     cluster.init()
     cluster.healthy()
@@ -435,6 +449,10 @@ def regions(target: str) -> None:
 
 def packed_regions(target: str) -> None:
     two_regions(target, True)
+
+
+def secret_regions(target: str) -> None:
+    two_regions(target, True, True)
 
 
 def record(done: list[tuple[str, bool, int, Any, str]], target: str, name: str) -> None:
@@ -487,8 +505,9 @@ def make(target: str, *parts: str) -> None:
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, table, audit, three,
-                  regions, packed_regions, commands, cluster_commands, requests, protocol, configuration):
-        if write.__name__ in parts or (not parts and write not in (upgraded, regions)):
+                  regions, packed_regions, secret_regions, commands, cluster_commands, requests, protocol,
+                  configuration):
+        if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 
 
