@@ -122,6 +122,17 @@ def test_bids_and_asks_that_come_separately_are_joined():
     expect_equal(sides("latest?type=quote", "--latest", "--type", "quote"), [bid | ask], "the last quote")
 
 
+def test_sides_that_do_not_fit_together_spoil_no_answer():
+    ticks = [dict(bidPrice=9.5, bidSize=0.1 + 0.2), dict(askPrice=10, askSize=200), dict(type="trade", price=9, size=1)]
+    lines = [json.dumps(dict(type="quote", source="unfit", id=str(i), symbol="UNFIT", timestamp=at(10 + i)) | tick)
+             for i, tick in enumerate(ticks)]
+    node.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % node.port,
+             text="\n".join(lines).encode())
+    for path, *args in ("events?with-quote=true", "--with-quote"), ("latest?type=quote", "--latest", "--type", "quote"):
+        rows = everywhere(path + "&symbol=UNFIT", "query", *args, "--symbol", "UNFIT")
+        expect_equal([(row.get("bidSize"), row["askSize"]) for row in rows], [(None, 200)], path)
+
+
 def test_an_empty_answer_explains_as_of():
     said = node.cli("query", "--bars", "1d", "--as-of", at(9)).stderr
     expect(b"when the log took" in said, said)

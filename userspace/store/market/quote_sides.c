@@ -164,6 +164,7 @@ static uint8_t *put_fields(uint8_t *to, const uint8_t *message, size_t bytes, ui
     return to;
 }
 
+/* If the numbers of the two sides do not fit at one scale, it adds the quote as it is stored. */
 static int add_joined(struct event_list *list, const struct event_out *quote, enum side side,
                       const struct event_out *other)
 {
@@ -172,7 +173,7 @@ static int add_joined(struct event_list *list, const struct event_out *quote, en
     uint8_t *detail = malloc(2 * room), *to;
     struct event_out joined = *quote;
     struct index_fields of[2];
-    int e = -ERANGE;
+    int e;
 
     if (detail == NULL)
         return -ENOMEM;
@@ -190,8 +191,8 @@ static int add_joined(struct event_list *list, const struct event_out *quote, en
         *to++ = sluice_v1_Event_quote_tag << 3 | WIRE_LENGTH;
         to = mempcpy(wire_put_varint(to, detail_bytes), detail, detail_bytes);
         joined.event_bytes = (uint32_t)(to - joined.event);
-        e = event_list_add(list, &joined);
     }
+    e = event_list_add(list, &joined);
     free(detail);
     return e;
 }

@@ -7,7 +7,7 @@
  *
  * Thread:  one owner.
  * Memory:  three quotes for each symbol and source that has had a quote with one side.
- * Errors:  as market_private.h; -ERANGE: the two sides do not fit into one event.
+ * Errors:  as market_private.h.
  */
 #ifndef SLUICE_STORE_MARKET_QUOTE_SIDES_H
 #define SLUICE_STORE_MARKET_QUOTE_SIDES_H
