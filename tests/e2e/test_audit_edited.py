@@ -10,7 +10,7 @@ from archive_rig import send
 from proof_rig import SIGNING, checkpoint, keys
 from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
 
-SMALL = {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB", **SIGNING}
+SMALL = SIGNING | {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB"}
 FORGED = b'{"id":"1-%d-9","time":"2026-01-01T00:00:00Z","actor":"bob","action":"config set","result":"ok"}\n'
 EDITS = {
     "changed": lambda text: text.replace(b"wait_ms 501", b"wait_ms 901"),

@@ -183,7 +183,7 @@ def like_the_command():
 def own_columns():
     """Columns with the names of what Sluice adds are the user's, except in an answer. A trade needs its symbol."""
     frame = trades(3).assign(region=["EU", None, "US"], session="day", risk=5)
-    with raises(sluice.DataError, "unknown columns: region, session, risk"):
+    with raises(sluice.DataError, "unknown columns: region, session, risk.*0.3 skipped region, session, risk"):
         client.send(frame, source="own-columns")
     assert client.send(frame, source="own-columns", other_columns="keep").accepted == 3
     assert client.send(frame.to_dict("records"), source="own-columns", other_columns="keep").duplicates == 3

@@ -35,6 +35,8 @@ SIDES = {"buy": 1, "b": 1, "1": 1, "sell": 2, "s": 2, "2": 2, "n": 0}
 ROUGH = "rough_"  # before the name of a time: a second column for it, which may have only microseconds
 ID_DISTANCE = 1 << 18
 NO_SYMBOL = 'give symbol="NAME" or rename={"COLUMN": "symbol"}, or symbol="" for events that have none'
+DROPPED_BEFORE = ('. Release 0.3 skipped %s by itself: if it has stored these rows, give "skip", because rename would '
+                  "store rows without an id a second time")
 
 
 class Encoded(NamedTuple):
@@ -104,8 +106,10 @@ class Rules:
             elif member not in ADDED:
                 found[member] = at
         if unknown and self.other_columns != "skip":
+            dropped = [name for name, member in zip(names, members) if name in unknown and member in ADDED]
             raise DataError(f"unknown columns: {', '.join(unknown)}. Say what they are with rename={{...}}, or give "
-                            'other_columns="skip", or "keep" to store them as attributes')
+                            'other_columns="skip", or "keep" to store them as attributes'
+                            + (DROPPED_BEFORE % ", ".join(dropped) if dropped else ""))
         return found
 
     def default_type(self, members: Iterable[str]) -> str | None:
