@@ -34,21 +34,34 @@ static void save(struct cluster *c)
     close(dir);
 }
 
+/* At the first start of this release. Release 0.3 wrote its formats once all members had it. */
+static void take_earlier(struct cluster *c, int dir)
+{
+    int file;
+
+    if (faccessat(dir, TRAIL_FOLDER, F_OK, 0) == 0 && peers_noted(c->peers) >= PEER_VERSION_AUDIT)
+        version_raise(c, PEER_VERSION_AUDIT);
+    else if ((file = file_create(dir, FINISHED_NAME)) >= 0)
+        close(file); /* even if save() finds no room, the next start does not come here */
+}
+
 void upgrade_open(struct cluster *c)
 {
     const int dir = open(c->config.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct finished f;
+    ssize_t n;
 
     assert(c->writes_saved == 0);
     version_raise(c, PEER_VERSION_UNASKED);
     if (dir < 0)
         return;
-    if (file_load(dir, FINISHED_NAME, &f, sizeof f) == (ssize_t)sizeof f &&
+    n = file_load(dir, FINISHED_NAME, &f, sizeof f);
+    if (n == (ssize_t)sizeof f &&
         memcmp(f.directory_id, c->state.directory_id, sizeof f.directory_id) == 0) {
         version_raise(c, f.version);
         c->writes_saved = f.version;
-    } else if (faccessat(dir, TRAIL_FOLDER, F_OK, 0) == 0) {
-        version_raise(c, PEER_VERSION_AUDIT);
+    } else if (n == -ENOENT) {
+        take_earlier(c, dir);
     }
     close(dir);
     upgrade_turn(c);

@@ -110,6 +110,8 @@ uint16_t peers_absent_or_older(const struct peers *p)
     return 0;
 }
 
+uint16_t peers_noted(const struct peers *p) { return p != NULL ? p->upgraded : PEER_VERSION_MAX; }
+
 bool peers_met_older(const struct peers *p, uint16_t version)
 {
     for (unsigned i = 0; p != NULL && i < PEER_OUT_MAX; i++) {

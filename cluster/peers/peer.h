@@ -92,6 +92,8 @@ uint64_t peers_connected_ns(const struct peers *p, uint16_t node);
 uint16_t peers_lacking(const struct peers *p, uint16_t version);
 /* A member that is not connected now, or has an earlier release; 0: there is none. */
 uint16_t peers_absent_or_older(const struct peers *p);
+/* The lowest version among the members, as this node has last noted it; 0: it has no such note. */
+uint16_t peers_noted(const struct peers *p);
 /* As peers_lacking(), but only members count that this process has met. */
 bool peers_met_older(const struct peers *p, uint16_t version);
 

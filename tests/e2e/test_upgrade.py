@@ -114,6 +114,66 @@ def test_third_release_keeps_its_formats():
     node.stop()
 
 
+@pytest.mark.parametrize("fault", ["unwritten", "foreign"])
+def test_own_trail_folder(fault):
+    """a node that lacks its note of the version does not take the folder that it has made for one of 0.3"""
+    node = Node(fault)
+    node.binaries = earlier("d02f2c5")
+    node.start()
+    if fault == "unwritten":
+        os.mkdir(node.data + "/finished.tmp")  # as on a full disk, the note cannot be written
+    restart(node, BIN)
+    wait_until(lambda: os.path.exists(node.data + "/trail"), "the folder is made")
+    node.stop()
+    if fault == "unwritten":
+        os.rmdir(node.data + "/finished.tmp")
+    else:
+        with open(node.data + "/finished", "r+b") as note:
+            note.write(b"another directory"[:16])
+    with node:
+        expect_equal(bar_reasons(node), [wire.UPGRADE_UNFINISHED], "a bar")
+
+
+def test_one_member_has_run_the_third_release():
+    """a member that has run 0.3 beside nodes of 0.2 does not end their way back"""
+    cluster = Cluster("mixed", 3, tls=False)
+    one, two, three = cluster
+    for m in cluster:
+        m.binaries = earlier("d02f2c5")
+    cluster.start()
+    cluster.init(1)
+    for m, binaries in (three, earlier("c889112c")), (three, BIN), (one, BIN), (two, BIN):
+        cluster.healthy()
+        restart(m, binaries)
+    cluster.healthy()
+    three.insist("cluster", "transfer", "3")
+    said = three.cli("config", "set", "log.packs", "on", code=4).stderr
+    expect(b"sluice cluster upgrade finish" in said, said)
+    expect_equal(bar_reasons(three), [wire.UPGRADE_UNFINISHED], "a bar")
+    stored(three.port, [trade("feed", b"1")])
+    restart(one, earlier("d02f2c5"))
+    cluster.healthy()
+    expect_equal(one.cli("query", "--count", "--barrier").stdout, b"1\n", "events")
+    cluster.stop()
+
+
+def test_all_members_have_run_the_third_release():
+    """a cluster that began with 0.2 goes on taking bars, if it took them with 0.3"""
+    cluster = Cluster("all", 3, tls=False)
+    for m in cluster:
+        m.binaries = earlier("d02f2c5")
+    cluster.start()
+    cluster.init(1)
+    for binaries in earlier("c889112c"), BIN:
+        for m in cluster:
+            cluster.healthy()
+            restart(m, binaries)
+        cluster.healthy()
+        for m in cluster:
+            wait_until(lambda: bar_reasons(m) == [], "node %d takes a bar" % m.number)
+    cluster.stop()
+
+
 def test_the_log_keeps_the_finished_upgrade():
     """the upgrade stays finished in a checkpoint, in a base and in a restored log"""
     node = Node("kept", log__segment_bytes="1MiB")
