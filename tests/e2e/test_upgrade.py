@@ -2,6 +2,7 @@
 
 Skipped where the repository's history is missing, as the earlier releases are built from it.
 """
+import glob
 import os
 import re
 import shutil
@@ -248,4 +249,40 @@ def test_cluster():
     restart(three, BIN)
     cluster.healthy()
     expect_equal(three.cli("query", "--count", "--barrier").stdout, b"6\n", "events")
+    cluster.stop()
+
+
+def test_orphans_wait():
+    """a node with keys does not encrypt its orphans before the upgrade is finished, so 0.3 can reconcile them"""
+    keys = os.path.join(WORK, "orphan-keys")
+    with open(os.open(keys, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as f:
+        f.write("one %s\n" % os.urandom(32).hex())
+    cluster = Cluster("orphans", 6, tls=False, second_region=4, encryption__keys_file=keys)
+    first, second = ([cluster[n] for n in numbers] for numbers in ((1, 2, 3), (4, 5, 6)))
+    for m in cluster:
+        m.binaries = earlier("c889112c")
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    cluster.together()
+    for m in second:
+        m.kill()
+    stored(cluster.leader().port, [trade("set-aside", b"1")])
+    cluster.together()
+    for m in cluster:
+        m.binaries = BIN
+    for m in first:
+        m.kill()
+    for m in second:
+        m.start()
+    cluster[4].insist("cluster", "failover", "--to", "2", "--yes")
+    for m in first:
+        m.launch()
+    cluster[4].cli("cluster", "rejoin")
+    for m in first:
+        orphan, = glob.glob(os.path.join(m.data, "orphans", "orphan-*"))
+        expect(b"set-aside" in m.cli("log", "show", orphan).stdout, "the file needs no key")
+        restart(m, earlier("c889112c"))
+    cluster[4].cli("cluster", "rejoin")
+    expect_equal(cluster[4].json("cluster", "reconcile")["accepted"], 1, "reconciled")
     cluster.stop()
