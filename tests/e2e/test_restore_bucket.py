@@ -304,6 +304,20 @@ def test_pruned_beginning():
     incomplete("beginning", "query", "--dir", str(bucket))
 
 
+def test_stale_note():
+    """the note of a prune that the log does not have, as after a failover that took it back, hides no loss"""
+    bucket = pathlib.Path(path("stale-bucket"))
+    node = Node("stale", **EAGER, archive__url=str(bucket))
+    with node:
+        freed(node, send(node, "first"))
+    (bucket / "first.json").write_text('{"first": 1000}')
+    with node:
+        freed(node, send(node, "second"))
+    for file in bucket.glob("*/%020d-*" % 1):
+        file.unlink()
+    incomplete("beginning", "query", "--dir", str(bucket))
+
+
 def test_incomplete_backups():
     """readers give what is left of a backup, but do not succeed"""
     with Node("whole", log__segment_bytes="1MiB", dedupe__memory_bytes_max="16MiB") as node:

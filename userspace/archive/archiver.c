@@ -38,6 +38,7 @@ struct loop {
     uint64_t poll_ns, next_ns, whole_ns, sample_ns;
     uint64_t retry_ns;    /* of the last step that has failed */
     uint64_t noted_first; /* in the bucket, by this process */
+    uint64_t noted_epoch; /* in which it has compared that note with the log */
     size_t sample;
 };
 
@@ -269,6 +270,21 @@ static void note_first(struct loop *l, const struct archive_action *action)
         l->noted_first = f->first_kept;
 }
 
+/* A failover that gives up nodes may take back a prune. Its note would then hide lost packs. */
+static void take_back_first(struct loop *l, uint64_t epoch)
+{
+    struct archiver *a = l->a;
+    struct bucket_call call = { .stop = a->call.stop };
+    uint64_t noted;
+
+    if (!a->facts.leads || l->noted_epoch == epoch ||
+        catalog_read_first(a->bucket, &call, &noted) < 0)
+        return;
+    l->noted_first = 0;
+    if (noted <= a->facts.first || catalog_write_first(a->bucket, &call, a->facts.first) == 0)
+        l->noted_epoch = epoch;
+}
+
 static int take_step(struct loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
@@ -405,6 +421,7 @@ static int turn(struct loop *l)
         struct cluster_status status;
 
         cluster_status(a->cluster, &status);
+        take_back_first(l, status.epoch);
         e = archiver_compare_all(a, status.epoch);
         l->has_written = e > 0;
         if (e != 0)
