@@ -281,8 +281,11 @@ def test_table(commit):
     stored(node.port, [trade("later", b"1")], host=node.host)
     node.cli("table", "status", "--wait")
     node.cli("table", "verify")
-    expect(files < set(os.listdir(data)), "a file is added")
-    expect(node.json("table", "status")["writtenBytes"] < 10000, "and it is the only one that is written")
+    now = set(os.listdir(data))
+    expect(now - files, "a file is added")
+    # The files of the day on which the table was made are merged once that day is over.
+    before, after = ({name for name in names if name.startswith("2024-")} for names in (files, now))
+    expect(before and before == after, "the files of earlier days are not written again:", before, after)
 
 
 @released("audit.tar.xz")
