@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from proof_rig import SIGNING, checkpoint, keys, prove
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from terminal import at_terminal
@@ -235,6 +236,45 @@ def test_way_back_of_a_pruned_log():
     expect_equal(count(new, "--source", "kept", "--as-of", "now"), 10, "events")
     new.stop()
     node.stop()
+
+
+@pytest.mark.parametrize("how", ["copied", "linked", "encrypted"])
+def test_way_back_with_packs_and_checkpoints(how):
+    """the time is set back from the middle of a pack, the source stays whole, and no checkpoint raises an alarm"""
+    settings = {"log__segment_bytes": "1MiB", "dedupe__memory_bytes_max": "16MiB", **SIGNING}
+    if how == "encrypted":
+        secret = pathlib.Path(WORK, "pack-keys")
+        secret.write_text("one %s\n" % ("ab" * 32), encoding="ascii")
+        secret.chmod(0o600)
+        settings["encryption__keys_file"] = str(secret)
+    node, new = Node("packs-" + how, **settings), Node("packs-back-" + how, **settings)
+    with node:
+        send(node, "before")
+        early = checkpoint(node, 10)
+    node.configure({**node.keys, "log.pack_padded_after_s": 0, "log.pack_after_s": 0})
+    backup, config = node.data + "-backup", ("--config", node.config)
+    node.wrap = wrong_clock(8 * HOUR_S)
+    with node:
+        send(node, "during", shift_s=8 * HOUR_S)
+        for n in range(400):  # two segments
+            send(node, "filler-%d" % n, 1, 8 * HOUR_S)
+        late, old_keys, events = checkpoint(node, 420), keys(node), undated(node)
+        wait_until(lambda: len(list(pathlib.Path(node.data, "log").glob("0*.seg"))) == 1, "all but one are packed")
+        node.cli("backup", backup, *config)
+    node.cli("restore", "--from", backup, "--to", new.data, "--set-time-back", "--verify", *config,
+             *(["--link"] if how == "linked" else []))
+    for place in backup, new.data:
+        node.cli("log", "verify", place, *config)
+        node.cli("audit", "verify", place, "--checkpoint", early, "--checkpoint", late, "--key", old_keys, *config)
+    with new:
+        send(new, "new")
+        expect_equal(undated(new)[:420], events, "the same events, with the same ids")
+        expect_equal(count(new, "--as-of", "now"), 430, "events")
+        signed = ("--checkpoint", checkpoint(new, 430), "--key", keys(new))
+        new.cli("audit", "check", prove(new, "during", 3), *signed[2:])
+        expect("checkpoint_differs" not in new.stderr(1000) and not said(new), new.stderr(), said(new))
+        new.cli("audit", "list")
+    new.cli("audit", "verify", new.data, *signed, *config)
 
 
 def aged(name):
