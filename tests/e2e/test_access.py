@@ -16,6 +16,7 @@ from sluice_cluster import Pki
 from sluice_node import (BIN, WAIT_S, WORK, Node, Stream, client_frame, expect, expect_equal, free_port, only_reason,
                          trade, wait_until, wire)
 from token_issuer import AUDIENCE, ISSUER, Key, key_set
+from wrong_clock import wrong_clock
 
 SMALL = {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB"}
 TOKEN, OTHER = "the-token-that-is-tested", "the-token-that-stays-good"
@@ -159,13 +160,19 @@ def context(files, ca):
     return c
 
 
-def test_withdrawn_ca():
-    """producers, subscriptions over TCP, HTTP/1.1 and HTTP/2, and a remote tail end when their CA is taken out"""
-    own, other, admin = Pki("own"), Pki("other"), "127.0.0.1:%d" % free_port()
-    files, theirs = own.node(1), other.client("admin", "ann")
+@pytest.mark.parametrize("how", ("withdrawn", "expired"))
+def test_certificate_ends(how):
+    """producers, subscriptions over TCP, HTTP/1.1 and HTTP/2, and a remote tail end when their CA is taken out, and
+    when their certificate expires"""
+    own, other, admin = Pki("own-" + how), Pki("other-" + how), "127.0.0.1:%d" % free_port()
+    other.cert("create-client", "--role", "admin", "--name", "ann", "--days", "1")
+    files, theirs = own.node(1), other.files("admin-ann")
+    later, later_s = pathlib.Path(WORK, "later-" + how), 2 * 86400 if how == "expired" else 0
     trusted = written("both.crt", "".join(pathlib.Path(f["ca"]).read_text("ascii") for f in (files, theirs)))
-    with Node("ca", tls__ca=trusted, tls__cert=files["cert"], tls__key=files["key"], ingest__tcp__tls="true",
-              http__listen="127.0.0.1:%d" % free_port(), http__tls="true", admin__listen=admin, **SMALL) as node:
+    node = Node(how, tls__ca=trusted, tls__cert=files["cert"], tls__key=files["key"], ingest__tcp__tls="true",
+                http__listen="127.0.0.1:%d" % free_port(), http__tls="true", admin__listen=admin, **SMALL)
+    node.wrap = wrong_clock(later_s, str(later))
+    with node:
         tls, options = context(theirs, files["ca"]), ["--cert", theirs["cert"], "--key", theirs["key"]]
         desk = hello(node, tls=context(own.client("producer", "desk"), files["ca"]))
         producer, reader = hello(node, tls=tls), subscribed(node, tls=tls)
@@ -179,17 +186,22 @@ def test_withdrawn_ca():
         try:
             for f in followers:
                 expect(any(b"open" in line for line in f.stdout), "the first event", f.args)
-            shutil.copy(files["ca"], trusted)
-            reload(node, "tls_taken")
-            expect_equal(desk.batch([trade("secret", ident())]).accepted, 1, "events of a client whose CA stays")
+            if how == "withdrawn":
+                shutil.copy(files["ca"], trusted)
+                reload(node, "tls_taken")
+            later.touch()
+            now = time.time_ns() + later_s * 10 ** 9
+            producer.send_batch([trade("late", ident(), when=now)])
+            expect_equal(desk.batch([trade("secret", ident(), when=now)]).accepted, 1, "events of a good client")
             for f in followers:
                 expect(not any(b"secret" in line for line in f.stdout), "it still reads", f.args)
         finally:
             for f in followers:
                 f.kill()
                 f.communicate()
-        expect_end(producer)
-        expect_end(reader)
+        for s in producer, reader:
+            expect_end(s, wire.ERROR_NOT_PERMITTED if how == "expired" else wire.ERROR_TOKEN_EXPIRED)
+        expect_equal(node.status().events, 2, "events")
 
 
 # --- programs on the node's machine ---
