@@ -8,7 +8,8 @@ import requests
 
 from archive_rig import send
 from proof_rig import SIGNING, checkpoint, keys
-from sluice_node import WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
+from releases import earlier, has_history
+from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
 
 SMALL = SIGNING | {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB"}
 FORGED = b'{"id":"1-%d-9","time":"2026-01-01T00:00:00Z","actor":"bob","action":"config set","result":"ok"}\n'
@@ -99,3 +100,25 @@ def test_after_retention(original, how):
         page = node.json("audit", "list", code=1 if how == "changed" else 0)
         expect_equal(changes(page), [] if how == "changed" else original.changes, "what is believed")
     node.cli("log", "verify", node.data)
+
+
+@pytest.mark.skipif(not has_history(), reason="release 0.3 is built from the repository's history")
+@pytest.mark.parametrize("prunes", (False, True))
+def test_back_to_0_3(prunes):
+    """what release 0.3 adds to the files, without digests, is not taken for an edit"""
+    node = Node("back-%d" % prunes, **SMALL)
+    for turn, binaries in enumerate([earlier("c889112c"), BIN] * 2):
+        node.binaries = binaries
+        with node:
+            node.set("gaps.wait_ms", str(501 + turn))
+            wait_until(lambda: len(changes(node.json("audit", "list"))) == turn + 1, "all changes are listed")
+            if prunes and turn == 2:
+                for n in range(600):  # more than a segment
+                    last = send(node, "b%d" % n, 1)
+                node.insist("log", "prune", "--before", str(last), "--yes")
+                wait_until(lambda: not list(pathlib.Path(node.data, "log").glob("*-%016x.seg" % 1)), "a segment goes")
+            expect_equal(node.json("audit", "list", "--action", "trail")["entries"], [], "edits")
+        expect_equal(pathlib.Path(node.data, "trail", "digests").exists(), turn > 0, "digests")
+        node.verify()
+        expect_equal(len(changes(node.json("audit", "list", "--dir", node.data))), turn + 1, "changes in the files")
+    expect("audit_edited" not in node.stderr(1000), node.stderr(1000))
