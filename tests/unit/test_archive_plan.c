@@ -107,6 +107,18 @@ static void test_each_pack_is_read_again_before_its_records_are_freed(void **sta
     EXPECT(FREE, 0, 20);
 }
 
+static void test_a_log_that_is_ahead_is_uploaded_in_time(void **state)
+{
+    struct catalog_object *one = add(1, 10, 1, "vs"), *two = add(11, 20, 1, "vs");
+
+    one->bytes = two->bytes = f.pack_bytes;
+    f.archived = 20;
+    f.settled = 22;
+    EXPECT(REST, 0, 0); /* the next pack is whole soon */
+    one->time_s = two->time_s = NOW_S + DAY_S;
+    EXPECT(UPLOAD, 21, 22);
+}
+
 static void test_a_fetched_pack_stays_until_the_bucket_has_a_good_one(void **state)
 {
     struct catalog_object *o = add(1, 10, 1, "vs");
@@ -275,6 +287,7 @@ int main(void)
         TEST(test_a_full_disk_is_freed_also_if_it_has_no_room_for_the_stub),
         TEST(test_the_forecast_follows_the_last_day_through_steps),
         TEST(test_each_pack_is_read_again_before_its_records_are_freed),
+        TEST(test_a_log_that_is_ahead_is_uploaded_in_time),
         TEST(test_a_fetched_pack_stays_until_the_bucket_has_a_good_one),
         TEST(test_a_cut_pack_gets_no_stub_and_is_removed_only_by_retention),
         TEST(test_retention_removes_a_pack_only_when_no_failover_can_undo_it),

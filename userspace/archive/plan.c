@@ -128,7 +128,8 @@ static struct archive_action upload_of(const struct archive_facts *f, struct arc
     return a;
 }
 
-/* While whole packs fill in less than the allowed delay, recent ones would only double the work. */
+/* While whole packs fill in less than the allowed delay, recent ones would only double the work.
+ * The times of a log that is ahead do not tell how fast they fill. */
 static bool fills_soon(const struct archive_facts *f, uint64_t end)
 {
     const struct catalog_object *before = NULL, *last = NULL;
@@ -140,7 +141,7 @@ static bool fills_soon(const struct archive_facts *f, uint64_t end)
         }
     }
     return before != NULL && last->bytes >= f->pack_bytes &&
-           before->time_s + f->delay_s_max > f->now_s &&
+           before->time_s + f->delay_s_max > f->now_s && last->time_s < f->now_s + f->delay_s_max &&
            f->settled - end <= last->last - last->first;
 }
 
