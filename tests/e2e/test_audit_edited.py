@@ -6,12 +6,14 @@ import shutil
 import pytest
 import requests
 
-from archive_rig import send
+from archive_rig import freed, send
 from proof_rig import SIGNING, checkpoint, keys
 from releases import earlier, has_history
 from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, wait_until
+from wrong_clock import wrong_clock
 
 SMALL = SIGNING | {"dedupe__memory_bytes_max": "16MiB", "log__segment_bytes": "2MiB"}
+needs_history = pytest.mark.skipif(not has_history(), reason="the repository's history is not here")
 FORGED = b'{"id":"1-%d-9","time":"2026-01-01T00:00:00Z","actor":"bob","action":"config set","result":"ok"}\n'
 EDITS = {
     "changed": lambda text: text.replace(b"wait_ms 501", b"wait_ms 901"),
@@ -102,7 +104,7 @@ def test_after_retention(original, how):
     node.cli("log", "verify", node.data)
 
 
-@pytest.mark.skipif(not has_history(), reason="release 0.3 is built from the repository's history")
+@needs_history
 @pytest.mark.parametrize("prunes", (False, True))
 def test_back_to_0_3(prunes):
     """what release 0.3 adds to the files, without digests, is not taken for an edit"""
@@ -121,4 +123,38 @@ def test_back_to_0_3(prunes):
         expect_equal(pathlib.Path(node.data, "trail", "digests").exists(), turn > 0, "digests")
         node.verify()
         expect_equal(len(changes(node.json("audit", "list", "--dir", node.data))), turn + 1, "changes in the files")
+    expect("audit_edited" not in node.stderr(1000), node.stderr(1000))
+
+
+@needs_history
+def test_day_that_0_3_has_removed():
+    """release 0.3 removes an old day that the bucket has, and leaves its digest; without a bucket, none may go"""
+    def with_old_day(name, **more):
+        node = Node(name, **SMALL, **more)
+        node.wrap = wrong_clock(-33 * 86400)
+        for node.binaries in earlier("c889112c"), BIN:
+            with node:
+                node.set("gaps.wait_ms", "501")
+                node.cli("audit", "list")
+        old, = pathlib.Path(node.data, "trail").glob("*.jsonl")
+        node.wrap, node.binaries = (), earlier("c889112c")
+        with node:
+            node.set("gaps.wait_ms", "502")
+            node.cli("audit", "list")
+            if more:
+                freed(node, send(node, "a", 1))
+        return node, old
+
+    node, old = with_old_day("unarchived")
+    old.unlink()
+    expect(b"is missing" in node.cli("log", "verify", node.data, code=1).stdout, "without a bucket")
+    bucket = pathlib.Path(WORK, "bucket")
+    bucket.mkdir()
+    node, old = with_old_day("archived", archive__url=bucket, archive__delay_s_max=1, archive__local_days=0)
+    with node:
+        wait_until(lambda: not old.exists(), "the old day is removed")
+    node.verify()
+    node.binaries = BIN
+    with node:
+        expect_equal(len(changes(node.json("audit", "list"))), 3, "changes")
     expect("audit_edited" not in node.stderr(1000), node.stderr(1000))

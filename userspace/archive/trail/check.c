@@ -93,6 +93,7 @@ struct checker {
     uint64_t local, local_day; /* the first record that is not archived, and its day */
     uint64_t begins;           /* retention has let the log begin here */
     bool has_position;         /* otherwise a failover has cut what the files were copied from */
+    bool has_bucket;           /* the log says that it has archived a pack */
 };
 
 /* Reads on to the log's end, which moves while a node runs. */
@@ -109,8 +110,10 @@ static int read_on(struct checker *k)
         sluice_v1_Begins b;
 
         if (r.type == LOG_BEGINS &&
-            pb_decode_ex(&in, sluice_v1_Begins_fields, &b, PB_DECODE_NULLTERMINATED))
+            pb_decode_ex(&in, sluice_v1_Begins_fields, &b, PB_DECODE_NULLTERMINATED)) {
             k->begins = MAX(k->begins, b.index);
+            k->has_bucket |= b.archived != 0;
+        }
         if (r.index == k->local)
             k->local_day = r.time_ns / TRAIL_DAY_NS;
         k->has_position |= r.index == k->position.index && r.term == k->position.term;
@@ -215,14 +218,15 @@ static bool is_right(const struct checker *k, const struct byte_buffer *file,
 
 static int check_day(struct checker *k, uint64_t day)
 {
-    const struct day_digest *digest = digests_find(&k->digests, day);
     struct byte_buffer file = { 0 }, right = { 0 };
     char key[TRAIL_KEY_BYTES];
     int e = read_file(k, day, &file);
-    const bool is_missing = e == -ENOENT;
+    const bool is_missing = e == -ENOENT, is_old = day + DAYS_LOCAL < k->position.day;
+    /* Release 0.3 leaves the digest of a day that it removes, and so may a crash. */
+    const struct day_digest *digest =
+        is_missing && is_old && k->has_bucket ? NULL : digests_find(&k->digests, day);
     /* A node removes old days that the bucket has, and begins its copy with its own records. */
-    const bool is_spared =
-        is_missing && digest == NULL && (day + DAYS_LOCAL < k->position.day || day < k->local_day);
+    const bool is_spared = is_missing && digest == NULL && (is_old || day < k->local_day);
 
     e = (is_missing ? 0 : e) ?: read_on(k) ?: trail_pass_day(&k->pass, day, &file, digest, &right);
     if (e == 0 && !is_spared &&
