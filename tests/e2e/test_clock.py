@@ -331,6 +331,7 @@ def test_prune_asks():
                            capture_output=True, check=False)
     expect(wrong.returncode == 4 and b"your clock" in wrong.stderr, wrong)
     expect(b"removes 10 events" in node.cli("log", "prune", "--before", "6 days ago", code=2).stderr, "a script")
+    expect(b"--yes" in node.cli("log", "prune", "--before", "1", code=2).stderr, "a script, although nothing would go")
     expect_equal(at_terminal(node, b"", "log", "prune", "--before", "6 days ago").returncode, 4, "no answer")
     expect_equal(count(node), 30, "events")
     done = at_terminal(node, b"y", "log", "prune", "--before", "6 days ago", "--json")

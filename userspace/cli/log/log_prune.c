@@ -114,8 +114,8 @@ static int ask(const struct cli_options *common, struct admin_request *r)
 
     r->prune.dry_run = true;
     rc = cli_call(common, r, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields, &goes);
-    if (rc != CLI_OK)
-        return rc;
+    if (rc != CLI_OK) /* a script learns that it lacks --yes before the day on which it counts */
+        return isatty(STDIN_FILENO) ? rc : confirm(false, CONFIRM_NEEDS_YES, "nothing was changed");
     r->prune = (sluice_v1_PruneRequest){ .before_index = goes.first_index };
     snprintf(what, sizeof what, "This removes %s. Only a backup can bring them back.",
              confirm_amount(amount, goes.events, "event", "taken", goes.from_ns, goes.to_ns));
