@@ -128,6 +128,18 @@ def test_futures_that_were_stored_under_the_symbol_of_spot_are_duplicates():
     assert pick(load(path)[0], "symbol") == ["GUSDT"]
 
 
+@pytest.mark.parametrize("symbol, row, suffix", [("PUSDT", f"7,3,1,3,{MS},true", "_PERP"), ("QUSDT", f"7,3,1,3,{MS},True,True", "")])
+def test_the_printed_copy_of_a_format_gives_the_events_of_a_direct_send(symbol, row, suffix):
+    path = write(symbol + "-trades-1.csv", row)
+    mapping = printed_mapping(path, "--format", printed_mapping(path))
+    assert (send(path, "--format", mapping)[0]["accepted"], send(path)[0]["duplicates"]) == (1, 1)
+    assert pick(stored("--symbol", symbol, "--symbol", symbol + "_PERP"), "source", "symbol") == [("binance-trades", symbol + suffix)]
+    assert pick(shown(path, "--format", mapping, "--source", "own"), "source") == ["own"]
+    with open(mapping) as f:
+        of_0_3 = write("old.yaml", re.sub("# based on.*", "", f.read()))
+    assert pick(shown(path, "--format", of_0_3), "source", "symbol") == [("file", symbol)]
+
+
 # --- volumes --------------------------------------------------------------------------------------
 
 def bars(symbol, names, *volumes):

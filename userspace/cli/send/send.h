@@ -51,6 +51,7 @@
 #define SEND_EVENT_BYTES_MAX  60000u /* no node takes more, whatever event.bytes_max is */
 #define SEND_SOURCE           "file" /* of events for which nobody names one */
 #define SEND_FUTURES_SUFFIX   "_PERP"
+#define SEND_BASED_ON         "# based on: " /* a line of a printed mapping: its ready format */
 #define SEND_REASONS          128u
 #define SEND_ID_BYTES_MAX     64u
 
@@ -182,6 +183,7 @@ struct send_events {
     const char *vendor;          /* --format names one, and each member gets the format that fits */
     struct mapping *own_mapping; /* of --format, or made for this member */
     char *own_text;
+    char based_on[64]; /* the ready format that its file names, or "" */
     struct mapping_set *ready;
     struct mapper *mapper;               /* tries them */
     uint64_t members, footers, filtered; /* in the whole run */

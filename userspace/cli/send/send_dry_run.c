@@ -103,6 +103,11 @@ static const char *old_comments_skip(const char *text)
 
 static void mapping_print(const struct send_events *e)
 {
+    if (!e->is_planned && e->mapping_text != NULL && e->mapping_name != NULL)
+        printf("#\n# Send with the options of this run. The next line gives the events the source "
+               "and the\n# symbols of that format: without it, they are no duplicates of a direct "
+               "send.\n" SEND_BASED_ON "%s\n",
+               e->mapping_name);
     if (e->is_planned)
         plan_mapping_print(e->plan, &e->layout, e->source, stdout);
     else if (e->mapping_text != NULL)

@@ -143,7 +143,7 @@ static int member_open(struct send_events *e)
     e->form.text_ids = o->text_ids;
     e->form.time_unit = o->time_unit;
     e->mapping = o->format != NULL && e->vendor == NULL ? e->own_mapping : NULL;
-    e->mapping_name = o->format_name;
+    e->mapping_name = e->based_on[0] != '\0' ? e->based_on : o->format_name;
     e->mapping_text = o->format != NULL ? e->own_text : NULL;
     e->numbers = o->table.numbers;
     e->numbers.on |= o->table.decimal_comma;

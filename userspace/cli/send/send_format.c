@@ -36,6 +36,18 @@ int send_format_check(struct send_options *o)
     return 0;
 }
 
+/* A printed copy of a ready format gives the events of that format. One that release 0.3 has
+ * printed lacks the line, and keeps the source that its events have. */
+static void based_on_find(struct send_events *e)
+{
+    const char *line = strstr(e->own_text, SEND_BASED_ON);
+
+    if (line == NULL || (line > e->own_text && line[-1] != '\n') ||
+        sscanf(line + strlen(SEND_BASED_ON), "%63s", e->based_on) != 1 ||
+        mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, e->based_on) == NULL)
+        e->based_on[0] = '\0';
+}
+
 int send_format_find(struct send_events *e)
 {
     const struct send_options *o = e->options;
@@ -66,6 +78,8 @@ int send_format_find(struct send_events *e)
         snprintf(e->own_text, MAPPING_TEXT_BYTES_MAX + 1, "%s", text);
     rc = name == NULL ? mapped_file_mapping(&e->own_mapping, o->format, e->own_text)
                       : mapped_file_compile(&e->own_mapping, name, text, strlen(text));
+    if (rc == 0 && name == NULL)
+        based_on_find(e);
     if (rc == 0 && mapping_is_for_csv(e->own_mapping) && o->from == SEND_FROM_JSON)
         return cli_usage("the format %s is for tables: give the file with --csv", o->format);
     return rc;

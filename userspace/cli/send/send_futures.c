@@ -72,8 +72,8 @@ enum send_market send_market_find(const struct send_events *e)
                        : NULL;
 
     /* A cluster's own format may have the name of a ready one. */
-    if (ready == NULL || strcmp(ready, e->mapping_text) != 0 || e->options->source != NULL ||
-        e->options->from != SEND_FROM_FILES)
+    if (ready == NULL || (format != e->based_on && strcmp(ready, e->mapping_text) != 0) ||
+        e->options->source != NULL || e->options->from != SEND_FROM_FILES)
         return SEND_MARKET_PLAIN;
     if (strcmp(format, "bybit-trades") == 0)
         return is_bybit_perpetual(&e->plan->survey) ? SEND_MARKET_FUTURES : SEND_MARKET_PLAIN;

@@ -529,7 +529,9 @@ int send_recognise(struct send_events *e)
     e->is_json = e->layout.kind == LAYOUT_JSON;
     rc = e->is_json ? json_recognise(e) : table_recognise(e);
     if (rc > 0 && e->mapping != NULL && !e->is_planned)
-        say(e, ": the format %s", e->mapping_name != NULL ? e->mapping_name : o->format);
+        say(e, ": the format %s%s%s",
+            e->mapping_name != NULL && e->based_on[0] == '\0' ? e->mapping_name : o->format,
+            e->based_on[0] != '\0' ? ", based on " : "", e->based_on);
     if (rc > 0 && o->format == NULL && e->mapping_name != NULL)
         say(e, " (%s)%s", mapping_description(e->mapping),
             send_options_fit_mappings(o) ? ""
