@@ -135,7 +135,7 @@ NO_ADVICE = [
     "dbn --csv",  # a program of Databento
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
     "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
-    "With another --source", "names their source", "keeps them apart",  # [test_downloads.py]
+    "With another --source", "keeps them apart",  # [test_downloads.py]
     "--custom-type: ", "--dry-run takes", "--format is for", "with --format, the mapping",
 ]
 sources = ("s%d" % n for n in itertools.count())

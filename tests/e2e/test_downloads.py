@@ -140,6 +140,22 @@ def test_the_printed_copy_of_a_format_gives_the_events_of_a_direct_send(symbol, 
     assert pick(shown(path, "--format", of_0_3), "source", "symbol") == [("file", symbol)]
 
 
+@pytest.mark.parametrize("folder, suffix, close", [("markPriceKlines", "_MARK", 2), ("indexPriceKlines", "_INDEX", 3),
+                                                   ("premiumIndexKlines", "_PREMIUM", -1), ("downloads", "_REFERENCE", 4)])
+def test_computed_prices_are_not_the_bars_of_the_market(folder, suffix, close):
+    row = f"{MS},1.00000000,5,-2,{close},0,{MS + 59999},0,12,0,0,0"
+    path, old = (write(f"futures/um/{folder}/{s}-1m-2024-01.csv", KLINES + row) for s in ("MUSDT", "NUSDT"))
+    send(path)
+    assert pick(stored("--symbol", "MUSDT" + suffix), "close") == [close] and not stored("--symbol", "MUSDT", "--symbol", "MUSDT_PERP")
+    assert pick(shown(path, "--source", "um") + shown(path, "--symbol", "M"), "symbol") == ["MUSDT" + suffix, "M"]
+    send(old, "--symbol", "NUSDT")  # as release 0.3 reads it
+    assert send(old)[0]["duplicates"] == 1
+
+
+def test_a_market_without_trades_keeps_its_symbol():
+    assert pick(shown(write("futures/OUSDT-1m-2024-01.csv", f"{MS},2,2,2,2,0,{MS + 59999},0,0,0,0,0")), "symbol") == ["OUSDT_PERP"]
+
+
 # --- volumes --------------------------------------------------------------------------------------
 
 def bars(symbol, names, *volumes):

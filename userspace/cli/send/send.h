@@ -50,7 +50,6 @@
 #define SEND_BATCH_BYTES_FULL 36864u /* an event of usual size still fits after so many */
 #define SEND_EVENT_BYTES_MAX  60000u /* no node takes more, whatever event.bytes_max is */
 #define SEND_SOURCE           "file" /* of events for which nobody names one */
-#define SEND_FUTURES_SUFFIX   "_PERP"
 #define SEND_BASED_ON         "# based on: " /* a line of a printed mapping: its ready format */
 #define SEND_REASONS          128u
 #define SEND_ID_BYTES_MAX     64u
@@ -76,7 +75,15 @@ enum send_from {
 };
 
 /* Of a vendor who has the same symbols for spot and futures. */
-enum send_market { SEND_MARKET_PLAIN, SEND_MARKET_FUTURES, SEND_MARKET_UNKNOWN };
+enum send_market {
+    SEND_MARKET_PLAIN,
+    SEND_MARKET_FUTURES,
+    SEND_MARKET_UNKNOWN,
+    SEND_MARKET_MARK, /* from here on: prices that the vendor computes, and nobody trades at */
+    SEND_MARKET_INDEX,
+    SEND_MARKET_PREMIUM,
+    SEND_MARKET_REFERENCE, /* one of these three */
+};
 
 struct send_options {
     enum send_from from;
@@ -224,8 +231,11 @@ int send_recognise(struct send_events *e);
 /* --- send_futures.c --- */
 /* For a member that is recognised. */
 enum send_market send_market_find(const struct send_events *e);
-/* Adds SEND_FUTURES_SUFFIX to the symbol of a mapped event. Returns its new bytes. */
-size_t send_futures_rename(uint8_t *event, size_t bytes, const uint8_t *after_id);
+/* What its symbols end with, or "". */
+const char *send_market_suffix(enum send_market market);
+/* Adds that to the symbol of a mapped event. Returns its new bytes. */
+size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes,
+                          const uint8_t *after_id);
 
 /* --- send_dry_run.c --- */
 /* Returns the exit code. */

@@ -205,9 +205,10 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
                                         e->plan->options.volume_column == 0
                                     ? CSV_NOTICE_NO_VOLUME
                                     : CSV_NOTICE_EMPTY_VOLUME);
-        if (e->market == SEND_MARKET_FUTURES)
-            e->mapped_bytes = send_futures_rename(batch->data + batch->bytes, e->mapped_bytes,
-                                                  (const uint8_t *)event.id + event.id_bytes);
+        if (*send_market_suffix(e->market) != '\0')
+            e->mapped_bytes =
+                send_market_rename(e->market, batch->data + batch->bytes, e->mapped_bytes,
+                                   (const uint8_t *)event.id + event.id_bytes);
         batch->scaled[batch->n] = false;
         batch_took(batch, e->mapped_bytes, event.id, event.id_bytes);
         return 1;

@@ -222,8 +222,7 @@ int send_format_next(struct send_events *e, struct send_batch *batch)
     c->id = e->id;
     c->id_bytes = e->id_bytes;
     n = mapped_file_next(e->mapped, batch->data + batch->bytes,
-                         SEND_EVENT_BYTES_MAX -
-                             (e->market == SEND_MARKET_FUTURES ? strlen(SEND_FUTURES_SUFFIX) : 0));
+                         SEND_EVENT_BYTES_MAX - strlen(send_market_suffix(e->market)));
     e->filtered += e->mapped->left_out;
     e->mapped->left_out = 0;
     e->mapped_bytes = n > 0 ? (size_t)n : 0;

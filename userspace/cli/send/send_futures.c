@@ -29,6 +29,27 @@ static enum send_market klines_market(const struct send_events *e)
                : SEND_MARKET_UNKNOWN;
 }
 
+/* Klines of mark prices, of the index and of the premium have the names and the columns of the
+ * market's own. Their prices move and their count is set, but they never have a volume. */
+static enum send_market reference_market(const struct send_events *e)
+{
+    const struct survey *s = &e->plan->survey;
+    const struct survey_column *high = &s->column[2], *low = &s->column[3], *volume = &s->column[5],
+                               *count = &s->column[8];
+
+    if (s->columns < 9 || (volume->kinds & SURVEY_SET) != 0)
+        return SEND_MARKET_PLAIN;
+    if (strcasestr(e->full_name, "/markPriceKlines/") != NULL)
+        return SEND_MARKET_MARK;
+    if (strcasestr(e->full_name, "/indexPriceKlines/") != NULL)
+        return SEND_MARKET_INDEX;
+    if (strcasestr(e->full_name, "/premiumIndexKlines/") != NULL)
+        return SEND_MARKET_PREMIUM;
+    return (count->kinds & SURVEY_SET) != 0 || strcmp(high->first, low->first) != 0
+               ? SEND_MARKET_REFERENCE
+               : SEND_MARKET_PLAIN;
+}
+
 /* Only spot trades say whether they had the best price. */
 static enum send_market binance_market(const struct send_events *e, const char *format)
 {
@@ -73,8 +94,15 @@ enum send_market send_market_find(const struct send_events *e)
 
     /* A cluster's own format may have the name of a ready one. */
     if (ready == NULL || (format != e->based_on && strcmp(ready, e->mapping_text) != 0) ||
-        e->options->source != NULL || e->options->from != SEND_FROM_FILES)
+        e->options->from != SEND_FROM_FILES)
         return SEND_MARKET_PLAIN;
+    const enum send_market reference =
+        strcmp(format, "binance-klines") == 0 && e->options->table.symbol == NULL
+            ? reference_market(e)
+            : SEND_MARKET_PLAIN;
+
+    if (reference != SEND_MARKET_PLAIN || e->options->source != NULL)
+        return reference;
     if (strcmp(format, "bybit-trades") == 0)
         return is_bybit_perpetual(&e->plan->survey) ? SEND_MARKET_FUTURES : SEND_MARKET_PLAIN;
     /* One recording may have both markets, and books that no message tells apart. */
@@ -88,16 +116,29 @@ enum send_market send_market_find(const struct send_events *e)
     return binance_market(e, format + 8);
 }
 
-/* A mapper writes the time and the symbol after the id. */
-size_t send_futures_rename(uint8_t *event, size_t bytes, const uint8_t *after_id)
+const char *send_market_suffix(enum send_market market)
 {
+    static const char *const suffixes[] = {
+        [SEND_MARKET_FUTURES] = "_PERP",        [SEND_MARKET_MARK] = "_MARK",
+        [SEND_MARKET_INDEX] = "_INDEX",         [SEND_MARKET_PREMIUM] = "_PREMIUM",
+        [SEND_MARKET_REFERENCE] = "_REFERENCE",
+    };
+
+    return suffixes[market] != NULL ? suffixes[market] : "";
+}
+
+/* A mapper writes the time and the symbol after the id. */
+size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes,
+                          const uint8_t *after_id)
+{
+    const char *suffix = send_market_suffix(market);
     uint8_t *symbol = event + (after_id - event) + 1 + sizeof(uint64_t);
     uint8_t *end = symbol + 2 + symbol[1];
 
     if (symbol[0] >> 3 != sluice_v1_Event_symbol_tag)
         return bytes;
-    memmove(end + strlen(SEND_FUTURES_SUFFIX), end, (size_t)(event + bytes - end));
-    memcpy(end, SEND_FUTURES_SUFFIX, strlen(SEND_FUTURES_SUFFIX));
-    symbol[1] += strlen(SEND_FUTURES_SUFFIX);
-    return bytes + strlen(SEND_FUTURES_SUFFIX);
+    memmove(end + strlen(suffix), end, (size_t)(event + bytes - end));
+    memcpy(end, suffix, strlen(suffix));
+    symbol[1] += strlen(suffix);
+    return bytes + strlen(suffix);
 }

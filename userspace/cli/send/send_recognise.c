@@ -538,12 +538,16 @@ int send_recognise(struct send_events *e)
                                          : "; it says how types, columns, numbers and times are "
                                            "read, and the options for these do not apply");
     e->market = rc > 0 ? send_market_find(e) : SEND_MARKET_PLAIN;
+    const char *suffix = send_market_suffix(e->market);
+
     if (e->market == SEND_MARKET_FUTURES)
-        say(e, "; futures, so " SEND_FUTURES_SUFFIX
-               " is added to the symbol, unless --source names their source");
+        say(e, "; futures, so %s is added to the symbol", suffix);
+    else if (e->market >= SEND_MARKET_MARK)
+        say(e, "; mark, index or premium prices%s, so %s is added to the symbol",
+            e->market == SEND_MARKET_REFERENCE ? " outside the folder that tells which" : "",
+            suffix);
     else if (e->market == SEND_MARKET_UNKNOWN)
         say(e, "; if these are futures, --source NAME keeps them apart from spot");
-    e->keeps_old_ids =
-        e->market == SEND_MARKET_FUTURES || (e->is_planned && plan_id_has_volume_text(e->plan));
+    e->keeps_old_ids = *suffix != '\0' || (e->is_planned && plan_id_has_volume_text(e->plan));
     return rc;
 }
