@@ -135,7 +135,7 @@ NO_ADVICE = [
     "dbn --csv",  # a program of Databento
     "--format NAME reads it by a mapping",  # [test_files.py: ..._by_the_printed_mapping]
     "to send the rest, add", "--restart sends",  # [test_send.sh, test_files.py: a second start]
-    "With another --source", "keeps them apart",  # [test_downloads.py]
+    "keeps them apart",  # [test_downloads.py]
     "--custom-type: ", "--dry-run takes", "--format is for", "with --format, the mapping",
 ]
 sources = ("s%d" % n for n in itertools.count())
@@ -210,10 +210,11 @@ def test_each_piece_of_advice_is_complete_and_works():
     said, faults = "", []
     for text, first, advice, *more in CASES:
         wanted, code = more + [None, 0][len(more):]
-        message = start(text, first)[1]
+        first_code, message, _ = start(text, first)
         unnamed = [w for w in re.findall("--[a-z0-9-]+", advice) if w not in message and w not in first.split()]
         got, second, source = start(text, first + " " + advice)
-        if unnamed or got != code or not has(last_event(source), wanted):
+        is_late = first_code == 0 and "may store them a second time" not in message
+        if unnamed or is_late or got != code or not has(last_event(source), wanted):
             faults.append(f"{text[:200]}\n{first}\n{message}{advice}\n{second}{last_event(source)}\n")
         said += message
     assert not faults, "\n".join(faults)

@@ -125,6 +125,7 @@ def test_futures_that_were_stored_under_the_symbol_of_spot_are_duplicates():
     summary, said = send(path, "--rejects", rejects)
     assert (summary["accepted"], summary["duplicates"], summary["refused"], os.path.getsize(rejects)) == (0, 1, 0, 0)
     assert "1 of the duplicates stay" in said and not stored("--symbol", "GUSDT_PERP"), said
+    assert "No load mends them" in said and "--source" not in said, said
     assert pick(load(path)[0], "symbol") == ["GUSDT"]
 
 

@@ -278,6 +278,8 @@ int send_error(int code, const char *format, ...) __attribute__((format(printf, 
 /* Uses the names of types from the server. Over UDP (t is NULL) there are none. Returns 0, or an
  * exit code after an error message on stderr. */
 int send_types_open(struct send_events *e, struct send_tcp *t);
+/* The end of a message that advises an option while the rows are being stored without it. */
+const char *send_advice_end(const struct send_events *e);
 /* Warns once a run about an id that looks like a UUID. */
 void send_uuid_say(struct send_events *e);
 /* Warns once a run about an event whose own source overrides --source. */

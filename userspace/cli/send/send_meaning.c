@@ -24,6 +24,13 @@ int send_error(int code, const char *format, ...)
     return code;
 }
 
+const char *send_advice_end(const struct send_events *e)
+{
+    return e->options->dry_run ? ""
+                               : ". This run stores the rows as they are: a load with other "
+                                 "options does not replace them, and may store them a second time";
+}
+
 void send_uuid_say(struct send_events *e)
 {
     const sluice_v1_Event_id_t *id = &e->form.event.id;
@@ -41,14 +48,16 @@ void send_uuid_say(struct send_events *e)
 void send_source_say(struct send_events *e, const char *source, size_t bytes)
 {
     const char *given = e->options->source;
+    const bool is_table = !e->is_json && !e->mapped;
 
     if (!given || e->source_said || (strlen(given) == bytes && memcmp(given, source, bytes) == 0))
         return;
     e->source_said = true;
     fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
     text_plain_print(stderr, source, bytes);
-    fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s\n", given,
-            !e->is_json && !e->mapped ? "; --map COLUMN=- leaves the source column out" : "");
+    fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s%s\n", given,
+            is_table ? "; --map COLUMN=- leaves the source column out" : "",
+            is_table ? send_advice_end(e) : "");
 }
 
 void send_notices_say(struct send_events *e, unsigned of_row)
@@ -85,8 +94,8 @@ void send_notices_say(struct send_events *e, unsigned of_row)
     e->notices_said |= unsaid;
     for (size_t i = 0; unsaid && i < sizeof notices / sizeof *notices; i++)
         if (unsaid & notices[i].notice)
-            fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s\n", e->name, e->place,
-                    notices[i].text);
+            fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: %s%s\n", e->name, e->place,
+                    notices[i].text, strstr(notices[i].text, "--") ? send_advice_end(e) : "");
 }
 
 int send_types_open(struct send_events *e, struct send_tcp *t)

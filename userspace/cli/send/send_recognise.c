@@ -547,7 +547,8 @@ int send_recognise(struct send_events *e)
             e->market == SEND_MARKET_REFERENCE ? " outside the folder that tells which" : "",
             suffix);
     else if (e->market == SEND_MARKET_UNKNOWN)
-        say(e, "; if these are futures, --source NAME keeps them apart from spot");
+        say(e, "; if these are futures, --source NAME keeps them apart from spot%s",
+            send_advice_end(e));
     e->keeps_old_ids = *suffix != '\0' || (e->is_planned && plan_id_has_volume_text(e->plan));
     return rc;
 }
