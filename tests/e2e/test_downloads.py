@@ -241,6 +241,11 @@ def test_minus_one_is_no_count_and_no_price_in_a_bar_without_volume():
     assert (bar["volume"], bar.get("vwap"), bar.get("trades")) == (0, None, None)
 
 
+def test_rounded_volumes_that_have_changed_places_are_mended_too():
+    path = bars("BTC/USD", "Volume BTC,Volume USD", "5,0", "1.45,0.01", "0.4,0", "140,1", "0.01,1.45", "7,0")
+    assert pick(load(path, "--bar-length", "1d")[0], "volume") == [5, D("0.01"), 0, 1, D("0.01"), 7]
+
+
 # --- times ----------------------------------------------------------------------------------------
 
 @pytest.mark.parametrize("is_json", [False, True])

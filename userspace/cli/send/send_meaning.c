@@ -82,7 +82,8 @@ void send_notices_say(struct send_events *e, unsigned of_row)
         { CSV_NOTICE_EMPTY_VOLUME,
           "this bar has no volume, and such bars are stored with volume 0" },
         { CSV_NOTICE_SWAPPED, "the volume and its worth have changed places in this row, as its "
-                              "prices show; such rows get the volume from the other column" },
+                              "prices show; rows get the volume from the other column until one "
+                              "shows the usual order" },
         { CSV_NOTICE_OTHER_UNIT, "this time has another unit than the first one; each time is read "
                                  "in the unit that gives a year from 1980 until now" },
         { CSV_NOTICE_GUARD,

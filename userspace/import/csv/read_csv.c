@@ -180,18 +180,27 @@ static double cell_number(const struct read_csv *r, unsigned i)
     return strtod(number, NULL);
 }
 
-/* What was paid for a volume is that volume times a price of the bar. CryptoDataDownload has the
- * two in each other's columns in its older rows. */
+/* What was paid for a volume is that volume times a price of the bar. Both may be rounded. */
+static bool is_worth(double worth, double volume, double low, double high)
+{
+    const double rounding = 0.01;
+
+    return worth + rounding >= 0.98 * low * (volume - rounding) &&
+           worth - rounding <= 1.02 * high * (volume + rounding);
+}
+
+/* CryptoDataDownload has the two in each other's columns in its older rows. A row that does not
+ * show their order has that of the row before. */
 static void volume_cell_choose(struct read_csv *r)
 {
     const unsigned own = r->options.volume_column - 1, other = r->options.turnover_column - 1;
-    const double low = 0.98 * cell_number(r, r->low_cell),
-                 high = 1.02 * cell_number(r, r->high_cell);
+    const double low = cell_number(r, r->low_cell), high = cell_number(r, r->high_cell);
     const double a = cell_number(r, own), b = cell_number(r, other);
-    const bool is_swapped = b > 0 && a >= low * b && a <= high * b && (b < low * a || b > high * a);
 
-    r->volume->cell = is_swapped ? other : own;
-    r->values.notices |= is_swapped ? CSV_NOTICE_SWAPPED : 0;
+    if (a > 0 && b > 0 && is_worth(a, b, low, high) != is_worth(b, a, low, high))
+        r->is_swapped = is_worth(a, b, low, high);
+    r->volume->cell = r->is_swapped ? other : own;
+    r->values.notices |= r->is_swapped ? CSV_NOTICE_SWAPPED : 0;
 }
 
 /* Beside a volume of -1, an average price of -1 is none either. */

@@ -49,6 +49,7 @@ struct read_csv {
     bool has_size, has_bid_size, has_ask_size; /* are there such columns? */
     struct csv_column *volume;                 /* of bars; NULL: there is none */
     unsigned low_cell, high_cell;
+    bool is_swapped; /* the last row had its volume in the column of the turnover */
     char error[FORM_ERROR_BYTES_MAX + 768];
 };
 
