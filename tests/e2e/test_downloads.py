@@ -199,10 +199,12 @@ def test_bars_that_were_stored_without_their_volume_are_duplicates(text, old_id)
     assert (summary["duplicates"], pick(stored(*options[2:]), "volume")) == (1, [0]) and "duplicates stay" in said, said
 
 
-def test_another_volume_under_the_same_id_is_a_conflict():
+def test_bars_whose_volume_was_skipped_are_duplicates():
     options = "--bar-length", "1d", "--source", next(sources), "--other-columns", "skip"
-    send(bars("BTCUSD", "Volume BTC", "2"), *options)
-    assert send(bars("BTCUSD", "Volume BTC", "3"), *options, code=1)[0]["refused_by_reason"] == {"ID_CONFLICT": 1}
+    path = bars("BTCUSD", "Volume BTC", "2")
+    send(path, *options, "--map", "Volume BTC=-")  # as release 0.3 reads it
+    summary, said = send(path, *options)
+    assert summary["duplicates"] == 1 and "without their volume or with another one" in said, said
 
 
 @pytest.mark.parametrize("name, text, options", [

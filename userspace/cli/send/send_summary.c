@@ -225,9 +225,9 @@ int send_summary(struct send_run *r, int rc)
     if (t.read_otherwise > 0)
         send_error(0,
                    "warning: %" PRIu64 " of the duplicates stay as release 0.3 or other options "
-                   "have read them: bars without their volume, or futures and their indexes "
-                   "under the symbol of spot. No load mends them: one with other options may "
-                   "store them a second time, and queries then count both",
+                   "have read them: bars without their volume or with another one, or futures and "
+                   "their indexes under the symbol of spot. No load mends them: one with other "
+                   "options may store them a second time, and queries then count both",
                    t.read_otherwise);
     send_resume_fini(&r->resume, is_whole(r, &t));
     if (r->options->json_summary)

@@ -47,8 +47,8 @@ const struct survey_column *plan_column(const struct plan *p, const char *field)
 bool plan_is_amount(const char *field);
 bool plan_is_size(const char *field);
 
-/* Is the volume missing in the ids of the bars, while the text that it comes from is in them? */
-bool plan_id_has_volume_text(const struct plan *p);
+/* Do the ids come from all of a bar but its volume? */
+bool plan_id_lacks_volume(const struct plan *p);
 
 /* plan_volume.c: sets options.volume_column and turnover_column, of the columns that are free. */
 void plan_volume_find(struct plan *p);

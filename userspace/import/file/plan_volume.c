@@ -77,10 +77,7 @@ void plan_volume_find(struct plan *p)
     p->options.turnover_column = paid != NULL ? 1 + (unsigned)(paid - p->survey.column) : 0;
 }
 
-bool plan_id_has_volume_text(const struct plan *p)
+bool plan_id_lacks_volume(const struct plan *p)
 {
-    const unsigned i = p->options.volume_column;
-
-    return i > 0 && p->field[i - 1] == p->attribute[i - 1] && p->options.row_ids &&
-           plan_column(p, "id") == NULL;
+    return p->options.volume_column > 0 && p->options.row_ids && plan_column(p, "id") == NULL;
 }
