@@ -41,6 +41,8 @@ CASES = [
     (HEAD + f'{MS},A,"2,000",5', "FILE", "--decimal-comma"),
     (HEAD + f'{MS},A,"2,5",5\n{MS},A,2.5,5\n{MS},A,2,5', "FILE --skip-bad", "--decimal-comma", {"price": 2}, 4),
     (HEAD + "14:30:00,A,2,5", "FILE", f"{DAY} {UTC}"),
+    (HEAD + "2024-01-02 08-PM,A,2,5", "FILE", UTC, {"timestamp": "2024-01-02T20:00:00"}),
+    (f"Date,Symbol,{OHLC}\n2024-01-02 12-AM,A,{BAR}", "FILE", f"{UTC} --bar-length 1h", {"timestamp": "2024-01-02T00:00:00"}),
     (HEAD + "52200,A,2,5", "FILE", f"{DAY} --time-unit s {UTC}"),
     (HEAD + "45293.6041666667,A,2,5", "FILE", f"--date-order serial {UTC}"),
     (HEAD + f"{MS},A,1,5\n{MS[:-3]},A,2,5", "FILE --time-unit ms", "~--time-unit"),

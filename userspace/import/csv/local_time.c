@@ -186,13 +186,13 @@ static size_t decimals_take(struct clock *c)
     return n;
 }
 
-/* H:MM, with seconds and decimals or without, and AM or PM. */
+/* H:MM, with seconds and decimals or without, and AM or PM. Or an hour alone, as in 08-PM. */
 static bool colons_take(struct clock *c, size_t hour_digits)
 {
     bool is_pm;
 
     c->at += hour_digits + 1;
-    if (!two_digits_take(c, &c->minute))
+    if (c->at[-1] == ':' && !two_digits_take(c, &c->minute))
         return false;
     if (char_take(c, ':') && (!two_digits_take(c, &c->second) ||
                               ((char_take(c, '.') || char_take(c, ',')) && !decimals_take(c))))
@@ -308,12 +308,18 @@ static int fraction_read(const struct local_time *l, int32_t day, const char *at
     return local_moment(l, day, ms * NS_PER_MS, ret_ns) < 0 ? -EINVAL : 1;
 }
 
+bool local_is_half_day(const char *text, size_t bytes)
+{
+    return bytes == 3 && (strncasecmp(text, "-AM", 3) == 0 || strncasecmp(text, "-PM", 3) == 0);
+}
+
 int local_clock_read(const struct local_time *l, int32_t day, const char *text, size_t bytes,
                      uint64_t *ret_ns)
 {
     struct clock c = { .at = text, .end = text + bytes };
     const size_t digits = digits_read(text, c.end, 2, &c.hour);
-    const bool has_colon = digits > 0 && digits < bytes && text[digits] == ':';
+    const bool has_colon = digits > 0 && digits < bytes &&
+                           (text[digits] == ':' || local_is_half_day(text + digits, bytes - digits));
     int64_t clock_s, unix_s;
     int offset_s;
 

@@ -85,4 +85,7 @@ bool local_is_packed(const char *text, size_t bytes, int32_t *ret_day);
 /* Does the name of a column say that its times are in UTC? */
 bool local_name_has_utc(const char *name);
 
+/* Is it the end of an hour such as 08-PM? */
+bool local_is_half_day(const char *text, size_t bytes);
+
 #endif

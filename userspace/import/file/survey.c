@@ -45,6 +45,8 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
 
     if (local_is_packed(text, strlen(text), &day))
         return SURVEY_LOCAL;
+    if (strlen(text) > 12 && local_is_half_day(text + strlen(text) - 3, 3))
+        return order_of(text) | SURVEY_LOCAL;
     if (colon != NULL && digits == 8 && text[8] == '-') /* FIX */
         return has_zone(colon) ? SURVEY_ZONED : SURVEY_LOCAL;
     if (colon != NULL)
