@@ -62,6 +62,7 @@ CASES = [
     (f"Date,Ticker,{OHLC},Umsatz\n2024-01-02,A,{BAR},5", "FILE", "--map Umsatz=volume", {"volume": 5}),
     ('{"date":"2024-01-02","symbol":"A","open":1,"high":3,"low":1,"close":2,"n":5}', "FILE --bar-length 1d",
      "--map n=volume", {"volume": 5}),
+    (f"Date,Ticker,{OHLC},tick_volume,real_volume\n2024-01-02,A,{BAR},5000,0", "FILE", "--map tick_volume=volume", {"volume": 5000}),
     # Formats.
     (MT5 + "2024.01.02\t14:30:00\t1\t3\t1\t2\t5\t0\t3", "FILE", f"--symbol A {UTC} --bar-length 1m",
      {"timestamp": AT[:-1], "symbol": "A", "lengthNs": 60 * 10**9}),

@@ -194,7 +194,7 @@ struct send_events {
     struct mapping_set *ready;
     struct mapper *mapper;               /* tries them */
     uint64_t members, footers, filtered; /* in the whole run */
-    bool uuid_said, source_said, left_out_said;
+    bool uuid_said, source_said, left_out_said, ticks_said;
     unsigned notices_said; /* enum csv_notice */
     char error[2048];
     uint64_t place; /* place of the event that was read last */
@@ -286,6 +286,8 @@ void send_uuid_say(struct send_events *e);
 void send_source_say(struct send_events *e, const char *source, size_t bytes);
 /* Warns once a run about each enum csv_notice of the row that was read last. */
 void send_notices_say(struct send_events *e, unsigned of_row);
+/* Warns once a run about a recognised file with a count of ticks beside a volume of 0. */
+void send_ticks_say(struct send_events *e);
 /* A number has shown that earlier ones may have been misread. Removes the first of them that was
  * not sent yet from the batch, with all events behind it. Returns how many events that are. */
 size_t send_batch_cut(struct send_batch *batch);

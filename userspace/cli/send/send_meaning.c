@@ -99,6 +99,32 @@ void send_notices_say(struct send_events *e, unsigned of_row)
                     notices[i].text, strstr(notices[i].text, "--") ? send_advice_end(e) : "");
 }
 
+void send_ticks_say(struct send_events *e)
+{
+    const struct plan *p = e->plan;
+    const struct survey_column *ticks = NULL;
+    bool has_zeros = false;
+
+    for (const struct survey_column *c = p->survey.column; c < p->survey.column + p->survey.columns;
+         c++) {
+        if (strcasestr(c->name, "vol") == NULL)
+            continue;
+        if ((c->kinds & SURVEY_SET) == 0)
+            has_zeros = true;
+        else if (strcasestr(c->name, "tick") != NULL)
+            ticks = c;
+        else
+            return;
+    }
+    if (ticks == NULL || !has_zeros || e->ticks_said ||
+        (e->is_planned ? plan_column(p, "volume") == ticks : e->mapping_name == NULL))
+        return;
+    e->ticks_said = true;
+    send_error(0, "%s: warning: the first bars only count ticks, and are stored with volume 0%s%s",
+               e->name, e->is_planned ? "; --map COLUMN=volume takes the ticks instead" : "",
+               e->is_planned ? send_advice_end(e) : "");
+}
+
 int send_types_open(struct send_events *e, struct send_tcp *t)
 {
     const char *name = e->options->custom_type;
