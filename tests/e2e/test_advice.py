@@ -238,3 +238,8 @@ def test_any_column_may_be_mapped_to_anything(column, field):
                                f"{column}={field}"], capture_output=True, text=True, timeout=WAIT_S)
         assert done.returncode in (0, 4), done
         assert field != "sise" or '"sise", which --map names, is no field' in done.stderr, done
+
+
+def test_no_zone_is_advised_for_what_is_no_time_with_one_either():
+    code, message, _ = start(OWN + "trade,1,2024-01-02 noon,A,2,5", "--csv FILE")
+    assert code == 4 and "noon" in message and "--time-zone" not in message, message

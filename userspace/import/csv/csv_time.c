@@ -35,6 +35,19 @@ static int order_unsaid(const struct csv_values *v, struct form *f, const char *
                      lacks_zone ? ", and --time-zone the zone of its clock" : "");
 }
 
+/* A name such as EST counts only in the right zone, so that cannot be tried. */
+static bool lacks_only_zone(const struct csv_values *v, const char *text, size_t bytes)
+{
+    struct local_time l = { .order = v->local.order };
+    char error[128];
+    uint64_t ns;
+    const bool is_time = local_time_open(&l, NULL, "UTC", error, sizeof error) < 0 ||
+                         local_time_ns(&l, text, bytes, &ns) != 0;
+
+    local_time_close(&l);
+    return is_time || text[bytes - 1] == 'T';
+}
+
 static int twice_or_never(struct form *f, const char *text, size_t bytes)
 {
     return form_fail(f, "\"%.*s\" is in an hour that clocks there show twice or never",
@@ -223,7 +236,7 @@ int csv_time_set(struct csv_values *v, struct form *f, const struct form_field *
     if (rc < 0 && local_date_read(&v->local, text, bytes, date, &unsaid) == 0 && unsaid)
         return order_unsaid(v, f, text, bytes);
     if (rc < 0 && !v->local.zone && local_date_read(&v->local, text, bytes, date, &unsaid) &&
-        !strpbrk(text, "+Zz"))
+        !strpbrk(text, "+Zz") && lacks_only_zone(v, text, bytes))
         return form_fail(f,
                          "\"%.*s\" has no time zone; --time-zone says that of all times (UTC, "
                          "America/New_York, ...)",
