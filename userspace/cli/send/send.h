@@ -47,9 +47,9 @@
 #define SEND_BATCH_EVENTS_MAX 1000u
 #define SEND_BATCH_BYTES_MAX                                                                       \
     61440u /* of events; the frame that servers take by default is 64 KiB */
-#define SEND_BATCH_BYTES_FULL 36864u /* an event of usual size still fits after so many */
-#define SEND_EVENT_BYTES_MAX  60000u /* no node takes more, whatever event.bytes_max is */
-#define SEND_SOURCE           "file" /* of events for which nobody names one */
+#define SEND_BATCH_BYTES_FULL 36864u         /* an event of usual size still fits after so many */
+#define SEND_EVENT_BYTES_MAX  60000u         /* no node takes more, whatever event.bytes_max is */
+#define SEND_SOURCE           "file"         /* of events for which nobody names one */
 #define SEND_BASED_ON         "# based on: " /* a line of a printed mapping: its ready format */
 #define SEND_REASONS          128u
 #define SEND_ID_BYTES_MAX     64u

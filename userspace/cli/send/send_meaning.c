@@ -41,8 +41,8 @@ void send_uuid_say(struct send_events *e)
     fprintf(
         stderr,
         "sluice send: %s: line %ju: the id %.*s looks like a UUID and is taken as text. Earlier "
-        "releases read it as base64: --base64-ids does so, for files that were sent with them\n",
-        e->name, (uintmax_t)e->place, (int)id->size, (const char *)id->bytes);
+        "releases read it as base64: --base64-ids does so, for files that were sent with them%s\n",
+        e->name, (uintmax_t)e->place, (int)id->size, (const char *)id->bytes, send_advice_end(e));
 }
 
 void send_source_say(struct send_events *e, const char *source, size_t bytes)
@@ -55,8 +55,8 @@ void send_source_say(struct send_events *e, const char *source, size_t bytes)
     e->source_said = true;
     fprintf(stderr, "sluice send: %s: line %" PRIu64 ": warning: the source \"", e->name, e->place);
     text_plain_print(stderr, source, bytes);
-    fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s%s\n", given,
-            is_table ? "; --map COLUMN=- leaves the source column out" : "",
+    fprintf(stderr, "\" overrides --source %s, which is only for events that have none%s%s\n",
+            given, is_table ? "; --map COLUMN=- leaves the source column out" : "",
             is_table ? send_advice_end(e) : "");
 }
 

@@ -318,8 +318,9 @@ int local_clock_read(const struct local_time *l, int32_t day, const char *text, 
 {
     struct clock c = { .at = text, .end = text + bytes };
     const size_t digits = digits_read(text, c.end, 2, &c.hour);
-    const bool has_colon = digits > 0 && digits < bytes &&
-                           (text[digits] == ':' || local_is_half_day(text + digits, bytes - digits));
+    const bool has_colon =
+        digits > 0 && digits < bytes &&
+        (text[digits] == ':' || local_is_half_day(text + digits, bytes - digits));
     int64_t clock_s, unix_s;
     int offset_s;
 
