@@ -129,32 +129,37 @@ def test_futures_that_were_stored_under_the_symbol_of_spot_are_duplicates():
     assert pick(load(path)[0], "symbol") == ["GUSDT"]
 
 
-@pytest.mark.parametrize("symbol, row, suffix", [("PUSDT", f"7,3,1,3,{MS},true", "_PERP"), ("QUSDT", f"7,3,1,3,{MS},True,True", "")])
+@pytest.mark.parametrize("symbol, row, suffix", [
+    ("PUSDT", f"7,3,1,3,{MS},true", "_PERP"), ("QUSDT", f"7,3,1,3,{MS},True,True", "")])
 def test_the_printed_copy_of_a_format_gives_the_events_of_a_direct_send(symbol, row, suffix):
     path = write(symbol + "-trades-1.csv", row)
     mapping = printed_mapping(path, "--format", printed_mapping(path))
     assert (send(path, "--format", mapping)[0]["accepted"], send(path)[0]["duplicates"]) == (1, 1)
-    assert pick(stored("--symbol", symbol, "--symbol", symbol + "_PERP"), "source", "symbol") == [("binance-trades", symbol + suffix)]
+    assert pick(stored("--symbol", symbol, "--symbol", symbol + "_PERP"), "source", "symbol") == [
+        ("binance-trades", symbol + suffix)]
     assert pick(shown(path, "--format", mapping, "--source", "own"), "source") == ["own"]
     with open(mapping) as f:
         of_0_3 = write("old.yaml", re.sub("# based on.*", "", f.read()))
     assert pick(shown(path, "--format", of_0_3), "source", "symbol") == [("file", symbol)]
 
 
-@pytest.mark.parametrize("folder, suffix, close", [("markPriceKlines", "_MARK", 2), ("indexPriceKlines", "_INDEX", 3),
-                                                   ("premiumIndexKlines", "_PREMIUM", -1), ("downloads", "_REFERENCE", 4)])
+@pytest.mark.parametrize("folder, suffix, close", [
+    ("markPriceKlines", "_MARK", 2), ("indexPriceKlines", "_INDEX", 3),
+    ("premiumIndexKlines", "_PREMIUM", -1), ("downloads", "_REFERENCE", 4)])
 def test_computed_prices_are_not_the_bars_of_the_market(folder, suffix, close):
     row = f"{MS},1.00000000,5,-2,{close},0,{MS + 59999},0,12,0,0,0"
     path, old = (write(f"futures/um/{folder}/{s}-1m-2024-01.csv", KLINES + row) for s in ("MUSDT", "NUSDT"))
     send(path)
-    assert pick(stored("--symbol", "MUSDT" + suffix), "close") == [close] and not stored("--symbol", "MUSDT", "--symbol", "MUSDT_PERP")
+    assert pick(stored("--symbol", "MUSDT" + suffix), "close") == [close]
+    assert not stored("--symbol", "MUSDT", "--symbol", "MUSDT_PERP")
     assert pick(shown(path, "--source", "um") + shown(path, "--symbol", "M"), "symbol") == ["MUSDT" + suffix, "M"]
     send(old, "--symbol", "NUSDT")  # as release 0.3 reads it
     assert send(old)[0]["duplicates"] == 1
 
 
 def test_a_market_without_trades_keeps_its_symbol():
-    assert pick(shown(write("futures/OUSDT-1m-2024-01.csv", f"{MS},2,2,2,2,0,{MS + 59999},0,0,0,0,0")), "symbol") == ["OUSDT_PERP"]
+    path = write("futures/OUSDT-1m-2024-01.csv", f"{MS},2,2,2,2,0,{MS + 59999},0,0,0,0,0")
+    assert pick(shown(path), "symbol") == ["OUSDT_PERP"]
 
 
 # --- volumes --------------------------------------------------------------------------------------
