@@ -160,6 +160,14 @@ def test_young_log_and_a_wrong_start():
     node.start(wrong_clock(YEARS_S))
     wait_until(lambda: "leapt" in said(node), "the status tells of the leap")
     node.cli(*advice(node)[0], code=2)
+    for key, days in ("retention.days", "365"), ("retention.days", "60"), ("retention.days.trade", "90"):
+        node.cli("config", "set", key, days)
+    node.cli("log", "prune", "--before", "2", "--yes")  # removes no event, and retention then takes a turn
+    expect("leapt" in said(node), "a setting does not confirm the time")
+    expect_equal(count(node, "--source", "young"), 10, "events")
+    node.stop()
+    node.start(wrong_clock(YEARS_S))
+    wait_until(lambda: "leapt" in said(node), "nor does it after a restart")
     expect_equal(count(node, "--source", "young"), 10, "events")
     node.stop()
 

@@ -100,6 +100,7 @@ static int apply_setting(struct store *s, const struct log_record *r, const void
         return 0;
     change.index = r->index;
     saved_add_history(s->history, &s->history_n, &change);
+    expiry_note_change(&s->expiry, &s->settings, r->time_ns);
     tell_settings(s);
     return 0;
 }
@@ -120,15 +121,6 @@ static int apply_genesis(struct store *s, const struct log_record *r, const void
     return 0;
 }
 
-static void set_beginning(struct store *s, const sluice_v1_Begins *b)
-{
-    const struct ingestion_id last = { b->last_event_epoch, b->last_event_index,
-                                       b->last_event_slot };
-
-    expiry_set_first(&s->expiry, b->index, &last);
-    expiry_set_clock(&s->expiry, b->clock_ns);
-}
-
 /* Every node forgets the events below the beginning at this entry. */
 static int apply_begins(struct store *s, const struct log_record *r, const void *payload)
 {
@@ -140,7 +132,7 @@ static int apply_begins(struct store *s, const struct log_record *r, const void 
         return -EBADMSG;
     dedupe_commit(s->dedupe, r->index);
     dedupe_forget(s->dedupe, b.index);
-    set_beginning(s, &b);
+    expiry_set_beginning(&s->expiry, &b);
     if (b.keeps_all && r->index > s->loaded_index) {
         settings_keep_all(&s->settings);
         tell_settings(s);
@@ -266,7 +258,7 @@ static void store_close(void *arg)
     archived_close(atomic_exchange(&s->spare, NULL));
     pthread_rwlock_unlock(&s->lock);
     settings_init(&s->settings);
-    s->expiry.first = s->expiry.clock_ns = s->expiry.record_ns = 0;
+    s->expiry.first = s->expiry.clock_ns = s->expiry.record_ns = s->expiry.begun_ns = 0;
     s->history_n = s->positions.n = 0;
     cluster_rules_clear(s->rules);
     cluster_gaps_clear(s->gaps);
@@ -515,7 +507,7 @@ static int store_load(void *arg, const struct cluster_checkpoint *c)
     rules_copy(s->rules, &c->rules);
     tell_rules(s);
     s->expiry.record_ns = m->record_time_ns;
-    set_beginning(s, &m->begins);
+    expiry_set_beginning(&s->expiry, &m->begins);
     tell_settings(s);
     return 0;
 }

@@ -44,20 +44,17 @@ _Static_assert(CLUSTER_MEMBERS_MAX <= PLAN_DISKS_MAX, "a plan has room for each 
 struct settings_copy {
     const struct store *store;
     struct settings *ret;
-    uint64_t letters; /* as in struct plan_facts */
-    uint64_t set_ns;  /* when retention was last set; 0: not known */
+    uint64_t letters;  /* as in struct plan_facts */
+    uint64_t begun_ns; /* the same */
 };
 
 static void copy_settings(void *arg)
 {
     struct settings_copy *c = arg;
-    size_t n;
-    const sluice_v1_Setting *history = store_history(c->store, &n);
+    struct expiry expiry;
 
-    for (; n > 0 && c->set_ns == 0; n--) {
-        if (strncmp(history[n - 1].key, "retention.days", strlen("retention.days")) == 0)
-            c->set_ns = history[n - 1].time_ns;
-    }
+    store_expiry(c->store, &expiry);
+    c->begun_ns = expiry.begun_ns;
     *c->ret = *store_settings(c->store);
     c->letters = rules_oldest_letter(store_rules(c->store));
 }
@@ -168,7 +165,7 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
     struct plan_facts f = { .settings = copy->ret,
                             .first = cluster_first_index(p->cluster),
                             .clock_ns = clock_ns,
-                            .begun_ns = copy->set_ns,
+                            .begun_ns = copy->begun_ns,
                             .record_ns = c->last_time_ns,
                             .unix_ns = c->time_ns,
                             .letters = copy->letters,

@@ -12,23 +12,31 @@ void expiry_set_days(struct expiry_now *now, const struct settings *s)
         atomic_store_explicit(&now->days[t], (uint16_t)settings_days(s, t), memory_order_relaxed);
 }
 
-void expiry_set_clock(struct expiry_now *now, uint64_t clock_ns)
+/* Later changes do not count, or one that follows a leap of the time would confirm it. */
+void expiry_note_change(struct expiry_now *now, const struct settings *s, uint64_t time_ns)
 {
-    if (clock_ns > now->clock_ns)
-        now->clock_ns = clock_ns;
+    bool before = false, after = false;
+
+    for (uint32_t t = 1; t < SETTINGS_TYPES; t++) {
+        before |= now->days[t] > 0;
+        after |= settings_days(s, t) > 0;
+    }
+    if (after && !before)
+        now->begun_ns = time_ns;
 }
 
 /* A reader that sees the new beginning also sees its last event. One that sees only the new last
  * event takes more events for missed, and never fewer. */
-void expiry_set_first(struct expiry_now *now, uint64_t first,
-                      const struct ingestion_id *last_pruned)
+void expiry_set_beginning(struct expiry_now *now, const sluice_v1_Begins *b)
 {
-    if (first <= now->first)
-        return;
-    now->pruned_epoch = last_pruned->epoch;
-    now->pruned_place =
-        last_pruned->index * BLOCK_EVENTS_MAX + last_pruned->slot % BLOCK_EVENTS_MAX;
-    now->first = first;
+    if (b->index > now->first) {
+        now->pruned_epoch = b->last_event_epoch;
+        now->pruned_place =
+            b->last_event_index * BLOCK_EVENTS_MAX + b->last_event_slot % BLOCK_EVENTS_MAX;
+        now->first = b->index;
+    }
+    if (b->clock_ns > now->clock_ns)
+        now->clock_ns = b->clock_ns;
 }
 
 static void keep_days(struct expiry *x, uint32_t type, uint64_t days, uint64_t time_ns)
@@ -53,6 +61,7 @@ void expiry_look(struct expiry *ret, const struct expiry_now *now)
     *ret = (struct expiry){
         .first = first,
         .last_pruned = { now->pruned_epoch, place / BLOCK_EVENTS_MAX, place % BLOCK_EVENTS_MAX },
+        .begun_ns = atomic_load_explicit(&now->begun_ns, memory_order_relaxed),
     };
     for (uint32_t t = 0; clock_ns > 0 && t < SETTINGS_TYPES; t++)
         keep_days(ret, t, atomic_load_explicit(&now->days[t], memory_order_relaxed),

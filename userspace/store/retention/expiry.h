@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 #include "config/settings/settings.h"
+#include "proto/entry.pb.h"
 #include "store/event_out.h"
 
 #define EXPIRY_DAY_NS   86400000000000ull
@@ -29,16 +30,16 @@ struct expiry_now {
     _Atomic uint64_t clock_ns;  /* the log's time was found right up to here; 0: never yet */
     _Atomic uint64_t record_ns; /* of the last record that is applied */
     _Atomic uint64_t time_ns;   /* the cluster's; 0: not known */
+    _Atomic uint64_t begun_ns;  /* as in struct expiry */
     _Atomic uint64_t pruned_epoch, pruned_place; /* struct expiry's last_pruned */
     _Atomic uint16_t days[SETTINGS_TYPES];
 };
 
 void expiry_set_days(struct expiry_now *now, const struct settings *s);
-/* The log's time was found right up to there, if that is a step forward. */
-void expiry_set_clock(struct expiry_now *now, uint64_t clock_ns);
-/* Moves the log's beginning, if that is a step forward. last_pruned: as in struct expiry. */
-void expiry_set_first(struct expiry_now *now, uint64_t first,
-                      const struct ingestion_id *last_pruned);
+/* Before expiry_set_days(), for settings that a record of that time has changed. */
+void expiry_note_change(struct expiry_now *now, const struct settings *s, uint64_t time_ns);
+/* Takes the log's beginning and the time that was found right, each if it is a step forward. */
+void expiry_set_beginning(struct expiry_now *now, const sluice_v1_Begins *b);
 
 struct expiry {
     uint64_t first;
@@ -47,6 +48,7 @@ struct expiry {
     struct ingestion_id last_pruned;
     uint64_t since_ns[SETTINGS_TYPES]; /* what the log took earlier is gone; 0: nothing is */
     uint64_t since_ns_max;             /* what it took then or later is there, whatever its type */
+    uint64_t begun_ns; /* when a setting first let any type expire; 0: not since this node began */
 };
 
 /* The moment from which ages are counted: the time of the log's last record, but at most a day

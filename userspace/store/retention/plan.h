@@ -41,7 +41,7 @@ struct plan_facts {
     const struct settings *settings;
     uint64_t first;        /* the log's beginning */
     uint64_t clock_ns;     /* its time was found right up to here; 0: never yet */
-    uint64_t begun_ns;     /* then: since when it has these settings; 0: not known */
+    uint64_t begun_ns;     /* then: since when any type expires; 0: not known */
     uint64_t record_ns;    /* of its last record */
     uint64_t unix_ns;      /* the cluster's time */
     uint64_t letters;      /* dead letters keep the records from here on from aging; 0: none */
