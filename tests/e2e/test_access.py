@@ -233,6 +233,27 @@ def test_local_is_no_admin(guard):
         expect_equal(welcomes(node), [True] * 3, "welcomes")
 
 
+@pytest.mark.parametrize("key, empty", ((IDS, ""), (IDS, "# nobody\n"), (IDS, "---\n# nobody\n"),
+                                        ("ingest__tcp__tokens_file", "")))
+def test_last_one_removed(key, empty):
+    """the last token of a file ends like any other, and a client without a token gains nothing by that"""
+    name, full = "last-%s" % ident().decode(), entry("admin") if key == IDS else TOKEN + "\n"
+    news = "identities_" if key == IDS else "tokens_"
+    with Node(name, http__listen="127.0.0.1:%d" % free_port(), **{key: written(name + ".txt", full)}, **SMALL) as node:
+        producer, reader = hello(node, TOKEN), subscribed(node, TOKEN)
+        expect_equal(producer.batch([trade("feed", ident())]).accepted, 1, "events, while it may send")
+        written(name + ".txt", empty)
+        reload(node, news)
+        expect_equal(welcomes(node, TOKEN), [False] * 3, "welcomes")
+        expect_equal(statuses(node, TOKEN)[1:], [401] * 5, "statuses")
+        expect_end(producer)
+        expect_end(reader)
+        expect_equal(statuses(node)[1:], [200, 403, 403, 403, 200] if key == IDS else [401] * 5, "without a token")
+        written(name + ".txt", full)
+        reload(node, news)
+        expect_equal(welcomes(node, TOKEN), [True] * 3, "welcomes, when it is back")
+
+
 def test_local_access_closed():
     """without auth.local_access, a local program needs a token for everything but health"""
     with Node("closed", http__listen="127.0.0.1:%d" % free_port(), auth__local_access="false",

@@ -394,12 +394,12 @@ static void a_token_must_be_one_of_the_file(void **state)
         is_welcome(&r, right[i]);
     assert_int_equal(rig_snapshot(&r)->connections_unauthenticated, 7);
     assert_int_equal(r.snap.ledger.connections_refused, 7);
-    /* While it runs: a file without a token is refused, another one counts. */
+    /* While it runs: a file without a token lets nobody in, and a missing one changes nothing. */
     assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), 0);
     write_tokens(path, "\n\r\n");
-    assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), -EINVAL);
-    assert_non_null(strstr(error, "has no token in it"));
-    is_welcome(&r, "first");
+    assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), 1);
+    breaks(&r, "the last token is gone", false, frame, rig_hello(frame, 1, "first"),
+           sluice_v1_ErrorCode_ERROR_UNAUTHENTICATED);
     write_tokens(path, "next\n");
     assert_int_equal(auth_refresh(r.auth, AUTH_TOKENS, WATCH_CHANGED, error), 1);
     is_welcome(&r, "next");

@@ -163,6 +163,8 @@ static int begin(struct auth *a, enum auth_file file, char error[AUTH_ERROR_BYTE
     rc = watch_init(&a->watch[file], &path, 1);
     if (rc == 0)
         rc = load(a, file, &it, error);
+    if (rc == -ENODATA) /* a start with an empty file of identities is taken for a mistake */
+        return -EINVAL;
     return rc < 0 ? rc : take(a, file, it);
 }
 
@@ -232,12 +234,8 @@ int auth_refresh(struct auth *a, enum auth_file file, enum watch_when when,
     if (w->n == 0 || !watch_due(w, when))
         return 0;
     rc = load(a, file, &it, error);
-    if (rc == 0 && file == AUTH_TOKENS && ((const struct token_list *)it)->n == 0) {
-        free(it);
-        snprintf(error, AUTH_ERROR_BYTES, "%s %.200s has no token in it: it may be half of a file",
-                 kind[file].key, w->path[0]);
-        rc = -EINVAL;
-    }
+    if (rc == -ENODATA && file == AUTH_IDENTITIES) /* the last one was removed */
+        rc = parse_identities(&it, w->path[0], "{}", 2, error);
     if (rc == 0 && take(a, file, it) < 0) {
         snprintf(error, AUTH_ERROR_BYTES, "no memory for %.200s", w->path[0]);
         rc = -ENOMEM;

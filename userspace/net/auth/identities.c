@@ -337,6 +337,13 @@ static int read_all(struct reading *r, const struct yaml_node *root)
     return rc;
 }
 
+/* Nothing but blanks, comments and "---". */
+static bool is_empty(const struct yaml_doc *doc)
+{
+    return doc->nodes == 0 || (doc->node[0].type == YAML_SCALAR && doc->node[0].text[0] == '\0');
+}
+
+/* Returns -ENODATA for an empty file. */
 int identities_parse(struct identities **ret, const char *file, const char *text, size_t bytes,
                      char error[IDENTITIES_ERROR_BYTES])
 {
@@ -347,7 +354,7 @@ int identities_parse(struct identities **ret, const char *file, const char *text
 
     if (rc == 0 && (doc.nodes == 0 || doc.node[0].type != YAML_MAPPING)) {
         snprintf(error, IDENTITIES_ERROR_BYTES, "%.200s has no names in it", file);
-        rc = -EINVAL;
+        rc = is_empty(&doc) ? -ENODATA : -EINVAL;
     }
     for (const struct yaml_node *e = rc == 0 ? doc.node[0].first : NULL; e != NULL; e = e->next)
         n++;
