@@ -466,6 +466,11 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
     } else if (from == b->forward.to && h->outcome == PEER_DISK_FULL) {
         propose_refuse(b, sluice_v1_Reason_DISK_FULL);
         forward_end(c, b);
+    } else if (from == b->forward.to && h->outcome == PEER_OVERLOADED) {
+        /* OVERLOADED says that it is not in the log, but another sending may be committed. */
+        propose_refuse(b, b->forward.again ? sluice_v1_Reason_NOT_LEADER
+                                           : sluice_v1_Reason_OVERLOADED);
+        forward_end(c, b);
     } else if (from == b->forward.to) {
         b->forward.due_ns = node_now_ns(c) + b->forward.delay_ms * NS_PER_MS;
         if (!goes_alone(c, b)) {

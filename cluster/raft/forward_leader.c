@@ -104,6 +104,14 @@ static int post_again(struct cluster *c, uint16_t to, const struct peer_forward 
     return e == -EAGAIN ? 0 : e;
 }
 
+/* A node of release 0.3 does not know PEER_OVERLOADED. It asks again until it gives up. */
+static enum peer_outcome outcome_of_refusal(const struct cluster *c, uint32_t reason)
+{
+    if (reason == sluice_v1_Reason_OVERLOADED && cluster_writes(c, PEER_VERSION_FINISH))
+        return PEER_OVERLOADED;
+    return reason == sluice_v1_Reason_DISK_FULL ? PEER_DISK_FULL : PEER_AGAIN;
+}
+
 /* Returns 1 when the room is free again, 0: later, or a negative errno. */
 static int room_answer(struct cluster *c, struct room *room)
 {
@@ -115,7 +123,7 @@ static int room_answer(struct cluster *c, struct room *room)
 
     assert(room->state == ROOM_ANSWERED && b->events > 0);
     if (b->refuse_reason != 0) {
-        h.outcome = b->refuse_reason == sluice_v1_Reason_DISK_FULL ? PEER_DISK_FULL : PEER_AGAIN;
+        h.outcome = outcome_of_refusal(c, b->refuse_reason);
     } else {
         assert(b->exceptions == b->events - b->accepted);
         h.index = b->index;

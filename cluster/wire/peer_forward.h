@@ -52,9 +52,10 @@ static inline uint32_t peer_place_next(uint32_t place)
 }
 
 enum peer_outcome {
-    PEER_DECIDED = 1,   /* committed, but for the exceptions */
-    PEER_AGAIN = 2,     /* not taken, or cut again: by whoever leads, later */
-    PEER_DISK_FULL = 3, /* refused */
+    PEER_DECIDED = 1,    /* committed, but for the exceptions */
+    PEER_AGAIN = 2,      /* not taken, or cut again: by whoever leads, later */
+    PEER_DISK_FULL = 3,  /* refused */
+    PEER_OVERLOADED = 4, /* refused: the archive cannot be asked; from PEER_VERSION_FINISH on */
     PEER_OUTCOME_END
 };
 

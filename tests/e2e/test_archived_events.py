@@ -147,3 +147,28 @@ def test_new_leader(s3):
     theirs, its = (node.cli("query", "--barrier", "--json").stdout for node in (cluster[1], new))
     expect(b'"risk"' in its and its == theirs, "both nodes have the same events and scores")
     cluster.stop()
+
+
+def test_follower_without_bucket(s3):
+    """a follower soon refuses archived events while the bucket is silent, and knows them when it is back"""
+    cluster = Cluster("silent", tls=False, **settings(s3))
+    cluster.start()
+    cluster.init()
+    cluster.leader().set("skew.past_ms", "3600000")
+    first = stored(cluster.leader().port, OLD)
+    for node in cluster:
+        freed(node, first.index)
+    cluster.stop()
+    for node in cluster:
+        shutil.rmtree(os.path.join(node.data, "dedupe"))
+    s3.awake.clear()
+    cluster.start()
+    leader = cluster.leader()
+    follower = next(node for node in cluster if node is not leader)
+    stored(follower.port, [trade("live", b"1")])
+    begun = time.monotonic()
+    expect(set(only_reason(send(follower, OLD))) <= {"OVERLOADED", "NOT_LEADER"}, "archived events that come again")
+    expect(time.monotonic() - begun < 20, "the refusal comes long before the follower gives up")
+    s3.awake.set()
+    expect_duplicates(follower, first)
+    cluster.stop()

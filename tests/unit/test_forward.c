@@ -172,6 +172,25 @@ static void answers_leave_in_the_order_of_the_blocks(void **state)
     assert_int_equal(t.block[1]->refuse_reason, sluice_v1_Reason_DISK_FULL);
 }
 
+static void overloaded_is_said_only_of_a_block_that_was_sent_once(void **state)
+{
+    (void)state;
+    node_rig_start(false);
+    node_rig_follow(OTHER);
+    node_rig_submit(0);
+    node_rig_submit(1);
+    node_rig_turn();
+    assert_int_equal(say(0, OTHER, PEER_OVERLOADED, 0), 0);
+    assert_int_equal(say(1, OTHER, PEER_AGAIN, 0), 0);
+    node_rig_later_ms(20);
+    assert_int_equal(say(2, OTHER, PEER_OVERLOADED, 0), 0);
+    node_rig_turn();
+    for (unsigned i = 0; i < 2; i++)
+        assert_ptr_equal(node_rig_answer(), t.block[i]);
+    assert_int_equal(t.block[0]->refuse_reason, sluice_v1_Reason_OVERLOADED);
+    assert_int_equal(t.block[1]->refuse_reason, sluice_v1_Reason_NOT_LEADER);
+}
+
 static void what_does_not_fit_into_the_window_waits(void **state)
 {
     (void)state;
@@ -406,6 +425,7 @@ int main(void)
         TEST(what_was_left_out_is_an_exception_of_the_request_that_waits_for_it),
         TEST(nothing_of_a_block_may_be_new),
         TEST(answers_leave_in_the_order_of_the_blocks),
+        TEST(overloaded_is_said_only_of_a_block_that_was_sent_once),
         TEST(what_does_not_fit_into_the_window_waits),
         TEST(without_an_answer_the_same_block_is_sent_again),
         TEST(one_that_does_not_take_it_is_asked_again_more_and_more_rarely),
