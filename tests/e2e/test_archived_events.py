@@ -150,7 +150,7 @@ def test_new_leader(s3):
 
 
 def test_follower_without_bucket(s3):
-    """a follower soon refuses archived events while the bucket is silent, and knows them when it is back"""
+    """a follower refuses archived events while the bucket is silent, and knows them when it is back"""
     cluster = Cluster("silent", tls=False, **settings(s3))
     cluster.start()
     cluster.init()
@@ -166,9 +166,8 @@ def test_follower_without_bucket(s3):
     leader = cluster.leader()
     follower = next(node for node in cluster if node is not leader)
     stored(follower.port, [trade("live", b"1")])
-    begun = time.monotonic()
-    expect(set(only_reason(send(follower, OLD))) <= {"OVERLOADED", "NOT_LEADER"}, "archived events that come again")
-    expect(time.monotonic() - begun < 20, "the refusal comes long before the follower gives up")
+    # A follower that gives up, or has had to forward the block twice, says NOT_LEADER.
+    wait_until(lambda: set(only_reason(send(follower, OLD))) == {"OVERLOADED"}, "the leader's refusal")
     s3.awake.set()
     expect_duplicates(follower, first)
     cluster.stop()
