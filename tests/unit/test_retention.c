@@ -380,6 +380,9 @@ static void an_old_log_is_believed_unless_its_settings_are_as_old(void **state)
     assert_true(plan_of(&facts).clock_leaps);
     assert_int_equal(plan_of(&facts).clock_ns, 0);
     assert_int_equal(plan_of(&facts).first, 1);
+    expire(0, 365); /* longer than the leap, which is then neither reported nor believed */
+    assert_false(plan_of(&facts).clock_leaps);
+    assert_int_equal(plan_of(&facts).clock_ns, 0);
 }
 
 static void a_log_that_is_ahead_lets_nothing_expire_early(void **state)

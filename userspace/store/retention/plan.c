@@ -140,11 +140,14 @@ static uint64_t judge_clock(struct plan *p, const struct plan_facts *f)
 }
 
 /* oldest_ns: when the log took its first record; 0: not known. As long as the log is younger than a
- * step, nothing has to be said about its time. */
+ * step, nothing has to be said about its time. A leap before the first step is never found right,
+ * although it is only reported once it would let an event expire. */
 static void step_clock(struct plan *p, const struct plan_facts *f, uint64_t oldest_ns)
 {
     uint64_t before_ns = f->clock_ns > 0 ? f->clock_ns : oldest_ns;
 
+    if (f->clock_ns == 0 && f->begun_ns > 0 && last_ns(f) > f->begun_ns + EXPIRY_DAY_NS)
+        return;
     if (before_ns > 0 && !p->clock_leaps && last_ns(f) >= before_ns + PLAN_CLOCK_STEP_NS &&
         any_expires(f->settings))
         p->clock_ns = last_ns(f);
