@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/job/job.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "base/thread.h"
@@ -33,6 +34,12 @@
 #define DRAIN_NS_MAX (3 * NS_PER_S)
 #define TURNS_NS_MAX (100 * NS_PER_US) /* of turns in a row, without a look at the descriptors */
 
+/* What JOB_ON_LOG tells of. */
+struct log_news {
+    uint64_t commit, applied, persisted, history, first, first_kept, first_local, base, region;
+    uint64_t segment, repaired, state, writes, lacks_room;
+};
+
 struct cluster_loop {
     uv_loop_t uv;
     uv_prepare_t prepare;
@@ -46,6 +53,7 @@ struct cluster_loop {
     bool packer_tried;
     bool started;                  /* has led once */
     enum cluster_state told_state; /* the last one that was told */
+    struct log_news news;          /* the same, to the jobs */
     uint64_t drain_ns; /* monotonic: until then what was taken may be committed; 0: no limit */
 };
 
@@ -263,6 +271,31 @@ static int cluster_turns(struct cluster *c)
     return done;
 }
 
+static void cluster_tell_jobs(struct cluster *c)
+{
+    struct log_news now = { .state = c->loop->told_state };
+
+    if (c->log != NULL && c->raft_open)
+        now = (struct log_news){ cluster_commit_index(c),
+                                 c->applied_index,
+                                 log_persisted_index(c->log),
+                                 cluster_history(c),
+                                 cluster_first_index(c),
+                                 c->engine->forget.archived_told,
+                                 log_first_index(c->log),
+                                 c->config.log.base.index,
+                                 c->engine->region.index,
+                                 log_segment_first(c->log),
+                                 c->repair->segments,
+                                 c->loop->told_state,
+                                 c->writes,
+                                 forget_lacks_room(c) };
+    if (memcmp(&now, &c->loop->news, sizeof now) == 0)
+        return;
+    c->loop->news = now;
+    jobs_tell(JOB_ON_LOG);
+}
+
 static bool cluster_may_stop(const struct cluster *c)
 {
     if (c->log == NULL || c->repairing)
@@ -291,6 +324,7 @@ static void on_prepare(uv_prepare_t *p)
         uv_stop(&c->loop->uv);
         return;
     }
+    cluster_tell_jobs(c);
     wake_prepare(&c->wake);
     more = done > 0 ||
            (c->log != NULL && !consensus_is_quiet(c) && !propose_idle(c) &&

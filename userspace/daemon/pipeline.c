@@ -60,6 +60,7 @@
 #include "base/calendar/calendar.h"
 #include "base/audit/notes.h"
 #include "base/clock.h"
+#include "base/job/job.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "client/sluice.h"
@@ -68,7 +69,6 @@
 #include "daemon/state/privileges.h"
 #include "daemon/state/relay.h"
 #include "net/tls/tls.h"
-#include "base/audit/notes.h"
 #include "daemon/state/trail/trail.h"
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
@@ -110,6 +110,7 @@ static void on_settings(void *arg, const struct settings *settings)
     audit_record_reads(settings->audit_reads != 0);
     if (policy_publish(p, settings) < 0)
         pipeline_fail(arg, "settings: out of memory");
+    jobs_tell(JOB_ON_SETTINGS);
 }
 
 static void wake_cluster(void *arg)

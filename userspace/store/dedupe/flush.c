@@ -26,7 +26,7 @@ static int flush_start(struct dedupe *d)
     f->bucket = f->replaced = 0;
     f->stash_at = 0;
     f->stashed = table_read_stash(&d->table, f->above, f->to, f->stash);
-    return job_start(d, &f->job, keys, f->above, f->to, NULL);
+    return run_job_start(d, &f->job, keys, f->above, f->to, NULL);
 }
 
 /* Entry i was forgotten, and the same event came again. */
@@ -57,7 +57,7 @@ static int flush_step(struct dedupe *d)
     }
     f->job.written = f->bucket == d->table.buckets;
     if (e < 0)
-        job_abort(d, &f->job);
+        run_job_abort(d, &f->job);
     return e < 0 ? e : 1;
 }
 
@@ -70,11 +70,11 @@ static int flush_end(struct dedupe *d)
 
     assert(f->stash_at == f->stashed);
     if (count == 0) { /* the events were withdrawn, and a run without a key is not written */
-        job_abort(d, &f->job);
+        run_job_abort(d, &f->job);
         d->tried = f->to;
         return 1;
     }
-    r = job_install(d, &f->job, d->runs->count, 0);
+    r = run_job_install(d, &f->job, d->runs->count, 0);
     if (r < 0)
         return r;
     atomic_fetch_add_explicit(&d->written_first_bytes, run_file_bytes(out), memory_order_relaxed);
@@ -101,5 +101,5 @@ int dedupe_write(struct dedupe *d)
 void flush_fini(struct dedupe *d)
 {
     if (d->flush.job.active)
-        job_abort(d, &d->flush.job);
+        run_job_abort(d, &d->flush.job);
 }

@@ -45,14 +45,14 @@ struct run_set {
     struct run *run[]; /* oldest first */
 };
 
-struct job {
+struct run_job {
     bool active, written; /* in use; all added, to be finished */
     struct run *out;
     struct run_writer writer;
 };
 
 struct flush_job {
-    struct job job;
+    struct run_job job;
     uint64_t above, to; /* the indexes */
     uint64_t bucket;    /* the next one */
     uint64_t replaced;  /* entries that were forgotten, and came again: only the later is written */
@@ -62,7 +62,7 @@ struct flush_job {
 };
 
 struct merge_job {
-    struct job job;
+    struct run_job job;
     uint32_t inputs;
     uint64_t keys;                       /* of all inputs */
     uint64_t first;                      /* entries below this index are left out */
@@ -222,11 +222,11 @@ void runs_publish(struct dedupe *d, struct run_set *next);
 int runs_write_manifest(const struct dedupe *d, const struct run_set *s);
 
 /* Starts a new run for at most `keys` events of the log's indexes above `from`. */
-int job_start(struct dedupe *d, struct job *j, uint64_t keys, uint64_t from, uint64_t to,
-              const struct run_times *times);
-void job_abort(struct dedupe *d, struct job *j);
+int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to,
+                  const struct run_times *times);
+void run_job_abort(struct dedupe *d, struct run_job *j);
 /* Puts the run in place of the n runs from `at` on, on disk and in memory. */
-int job_install(struct dedupe *d, struct job *j, uint32_t at, uint32_t n);
+int run_job_install(struct dedupe *d, struct run_job *j, uint32_t at, uint32_t n);
 
 /* True if nobody works on the run, and the times of its events are known. */
 bool run_is_free(struct run *r);

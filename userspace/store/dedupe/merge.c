@@ -160,7 +160,7 @@ static int merge_start(struct dedupe *d, struct merge_job *m, uint32_t at, uint3
         if (r < 0)
             return dedupe_condemn(d, m->input[i], r);
     }
-    r = job_start(d, &m->job, m->keys, from, m->input[n - 1]->info.to, &times);
+    r = run_job_start(d, &m->job, m->keys, from, m->input[n - 1]->info.to, &times);
     for (uint32_t i = 0; i < n && r > 0; i++)
         m->input[i]->busy = true;
     return r;
@@ -231,7 +231,7 @@ static int merge_step(struct dedupe *d, struct merge_job *m)
             r = dedupe_condemn(d, m->input[i], -EILSEQ);
     m->job.written = r == 0;
     if (r < 0) {
-        job_abort(d, &m->job);
+        run_job_abort(d, &m->job);
         merge_release(m);
         return r;
     }
@@ -247,7 +247,7 @@ static int merge_install(struct dedupe *d, struct merge_job *m)
     while (s->run[at] != m->input[0])
         at++;
     assert(at + m->inputs <= s->count && s->run[at + m->inputs - 1] == m->input[m->inputs - 1]);
-    r = job_install(d, &m->job, at, m->inputs);
+    r = run_job_install(d, &m->job, at, m->inputs);
     merge_release(m);
     runs_let_go(d, s);
     return r;
@@ -310,5 +310,5 @@ void merge_fini(struct dedupe *d)
 {
     for (uint32_t i = 0; i < MERGE_JOBS; i++)
         if (d->merge[i].job.active)
-            job_abort(d, &d->merge[i].job);
+            run_job_abort(d, &d->merge[i].job);
 }

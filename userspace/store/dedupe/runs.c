@@ -161,8 +161,8 @@ int runs_remove(struct dedupe *d, const struct run_set *before, uint32_t at, uin
     return e;
 }
 
-int job_start(struct dedupe *d, struct job *j, uint64_t keys, uint64_t from, uint64_t to,
-              const struct run_times *times)
+int run_job_start(struct dedupe *d, struct run_job *j, uint64_t keys, uint64_t from, uint64_t to,
+                  const struct run_times *times)
 {
     struct run_info info = { .log_id = d->log_id, .seq = d->seq_next, .from = from, .to = to };
     int e;
@@ -182,7 +182,7 @@ int job_start(struct dedupe *d, struct job *j, uint64_t keys, uint64_t from, uin
     return 1;
 }
 
-void job_abort(struct dedupe *d, struct job *j)
+void run_job_abort(struct dedupe *d, struct run_job *j)
 {
     run_writer_abort(&j->writer);
     runs_free(d, j->out);
@@ -190,7 +190,7 @@ void job_abort(struct dedupe *d, struct job *j)
 }
 
 /* Takes back a run that is complete but could not be made part of the set. */
-static int job_discard(struct dedupe *d, struct job *j, int error)
+static int job_discard(struct dedupe *d, struct run_job *j, int error)
 {
     char name[RUN_NAME_BYTES];
 
@@ -201,13 +201,13 @@ static int job_discard(struct dedupe *d, struct job *j, int error)
     return error;
 }
 
-int job_install(struct dedupe *d, struct job *j, uint32_t at, uint32_t n)
+int run_job_install(struct dedupe *d, struct run_job *j, uint32_t at, uint32_t n)
 {
     struct run_set *before;
     int e = run_writer_finish(&j->writer);
 
     if (e < 0) {
-        job_abort(d, j);
+        run_job_abort(d, j);
         return e;
     }
     before = runs_hold(d);

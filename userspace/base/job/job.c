@@ -1,0 +1,329 @@
+/*
+ * job.c - the runner of job.h.
+ *
+ * All jobs sleep on one futex, each with a bit of its own and the bits of its events. So the cluster
+ * thread wakes them without a lock that a thread of the lowest priority might hold.
+ */
+#include "base/job/job.h"
+
+#include <linux/futex.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+
+#include "base/report.h"
+
+#define EVENTS    3u
+#define NICE_LOW  10
+#define NICE_IDLE 19
+#define REPORT_NS (600 * NS_PER_S) /* between two warnings about one failure */
+
+/* Of linux/ioprio.h: the whole header is for the kernel's side. */
+#define IOPRIO_WHO_PROCESS 1
+#define IOPRIO_IDLE        (3 << 13)
+
+_Static_assert(JOB_ON_CONSUMER == 1 << (EVENTS - 1), "each event has a counter");
+
+/* `armed` has the events that a step may have missed, so only the first one of each is counted. */
+static _Alignas(64) _Atomic unsigned armed;
+static _Alignas(64) _Atomic uint32_t bell, told[EVENTS];
+
+static pthread_mutex_t list_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct job *list;
+static unsigned started;
+
+static void run(struct job *j);
+
+/* --- the system as the driver ----------------------------------------------------------------- */
+
+static uint64_t system_now_ns(const struct job *j) { return clock_monotonic_ns(); }
+static uint64_t system_unix_ns(const struct job *j) { return clock_unix_ns(); }
+static uint32_t system_random(const struct job *j) { return arc4random(); }
+static void system_join(struct job *j) { thread_join(&j->thread); }
+
+/* Where the system refuses a priority, the job is as well without. */
+static void system_main(void *arg)
+{
+    struct job *j = arg;
+
+    if (j->kind->priority != JOB_NORMAL)
+        (void)setpriority(PRIO_PROCESS, (id_t)gettid(),
+                          j->kind->priority == JOB_LOW ? NICE_LOW : NICE_IDLE);
+    if (j->kind->priority == JOB_IDLE)
+        (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, gettid(), IOPRIO_IDLE);
+    run(j);
+}
+
+static int system_start(struct job *j, void (*unused)(struct job *j))
+{
+    char name[16];
+
+    snprintf(name, sizeof name, "sluice-%s", j->kind->name);
+    return thread_start(&j->thread, name, system_main, j);
+}
+
+static void system_wait(struct job *j, const _Atomic uint32_t *word, uint32_t seen, uint32_t bits,
+                        uint64_t until_ns)
+{
+    const struct timespec until = clock_timespec(until_ns);
+
+    (void)syscall(SYS_futex, word, FUTEX_WAIT_BITSET_PRIVATE, seen,
+                  until_ns == THREAD_FOREVER ? NULL : &until, NULL, bits);
+}
+
+static void system_ring(const _Atomic uint32_t *word, uint32_t bits)
+{
+    (void)syscall(SYS_futex, word, FUTEX_WAKE_BITSET_PRIVATE, INT32_MAX, NULL, NULL, bits);
+}
+
+static const struct job_driver *driver = &(const struct job_driver){
+    system_now_ns, system_unix_ns, system_random, system_start,
+    system_join,   system_wait,    system_ring,
+};
+
+void jobs_drive(const struct job_driver *d)
+{
+    assert(list == NULL);
+    driver = d;
+}
+
+uint64_t job_now_ns(const struct job *j) { return driver->now_ns(j); }
+uint64_t job_unix_ns(const struct job *j) { return driver->unix_ns(j); }
+uint32_t job_random(const struct job *j) { return driver->random(j); }
+
+/* --- waking and sleeping ---------------------------------------------------------------------- */
+
+static void ring(uint32_t bits)
+{
+    bell++;
+    driver->ring(&bell, bits);
+}
+
+void job_wake(struct job *j)
+{
+    const uint32_t bit = atomic_exchange(&j->is_woken, true) ? 0 : j->bit;
+
+    if (bit != 0)
+        ring(bit);
+}
+
+void jobs_tell(unsigned events)
+{
+    assert(events < 1u << EVENTS);
+    atomic_thread_fence(memory_order_seq_cst);
+    if ((armed & events) == 0)
+        return;
+    events &= atomic_fetch_and(&armed, ~events);
+    for (unsigned i = 0; i < EVENTS; i++)
+        told[i] += events >> i & 1;
+    if (events != 0)
+        ring(events);
+}
+
+static uint32_t count_told(unsigned events)
+{
+    uint32_t n = 0;
+
+    for (unsigned i = 0; i < EVENTS; i++)
+        n += events >> i & 1 ? told[i] : 0;
+    return n;
+}
+
+/* Sleeps until the step is due. An event after `seen` makes it due at paced_ns. */
+static void rest(struct job *j, unsigned events, uint32_t seen, uint64_t paced_ns)
+{
+    for (;;) {
+        const uint32_t rung = bell;
+
+        if (events != 0 && count_told(events) != seen) {
+            job_due(j, paced_ns);
+            events = 0;
+        }
+        if (job_stops(j) || j->is_woken || job_now_ns(j) >= j->due_ns)
+            return;
+        driver->wait(j, &bell, rung, j->bit | events, j->due_ns);
+    }
+}
+
+bool job_sleep_until(struct job *j, uint64_t at_ns)
+{
+    j->progress_ns = 0;
+    for (uint32_t rung = bell; !job_stops(j) && job_now_ns(j) < at_ns; rung = bell)
+        driver->wait(j, &bell, rung, j->bit, at_ns);
+    job_progress(j);
+    return !job_stops(j);
+}
+
+void job_due(struct job *j, uint64_t at_ns) { j->due_ns = MIN(j->due_ns, at_ns); }
+void job_progress(struct job *j) { j->progress_ns = MAX(job_now_ns(j), 1); }
+
+/* --- steps ------------------------------------------------------------------------------------ */
+
+int job_fail(struct job *j, int e, const char *format, ...)
+{
+    va_list ap;
+
+    assert(e < 0);
+    va_start(ap, format);
+    vsnprintf(j->why, sizeof j->why, format, ap);
+    va_end(ap);
+    return e;
+}
+
+/* A failure ends only with a step that succeeds, since one that waits has shown nothing. */
+static void note_result(struct job *j, int e, uint64_t now_ns)
+{
+    const struct job_kind *k = j->kind;
+    struct job_status *s = &j->status;
+    const bool fails = e < 0 && e != -EAGAIN, has_failed = j->failures_in_row > 0;
+    const char *what = fails ? k->failure : NULL;
+
+    pthread_mutex_lock(&list_lock);
+    s->steps++;
+    s->failures += fails;
+    if (!has_failed && (fails || s->state != JOB_WAITS))
+        j->since_ns = now_ns;
+    j->failures_in_row = e >= 0 ? 0 : j->failures_in_row + fails;
+    s->state = e >= 0 ? JOB_RESTS : j->failures_in_row > 1 ? JOB_FAILS : JOB_WAITS;
+    if (e >= 0)
+        s->text[0] = '\0';
+    else if (fails || !has_failed)
+        snprintf(s->text, sizeof s->text, "%s%s%.*s", what ?: "", what != NULL ? ": " : "",
+                 (int)(sizeof s->text - 3 - strlen(what ?: "")),
+                 j->why[0] != '\0' || !fails ? j->why : strerror(-e));
+    j->progress_ns = 0;
+    pthread_mutex_unlock(&list_lock);
+    if (fails && (!has_failed || now_ns >= j->reported_ns + REPORT_NS)) {
+        report_warn(k->report, "%s", s->text);
+        j->reported_ns = now_ns;
+    } else if (has_failed && e >= 0) {
+        report_info("job_recovered", "the job %s works again", k->name);
+    }
+}
+
+static void run(struct job *j)
+{
+    const struct job_kind *k = j->kind;
+
+    while (!job_stops(j)) {
+        const uint32_t seen = count_told(k->events);
+        uint64_t now_ns;
+        int e;
+
+        armed |= k->events;
+        j->is_woken = false;
+        j->due_ns = THREAD_FOREVER;
+        j->why[0] = '\0';
+        job_progress(j);
+        e = k->step(j->arg, j);
+        if (job_stops(j))
+            break;
+        now_ns = job_now_ns(j);
+        note_result(j, e, now_ns);
+        j->retry_ns = e >= 0 ? 0 : MIN(MAX(2 * j->retry_ns, k->retry_ns_min), k->retry_ns_max);
+        if (e < 0 && e != -EAGAIN)
+            j->due_ns = THREAD_FOREVER;
+        if (e != 0)
+            job_due(j, now_ns + j->retry_ns);
+        rest(j, e >= 0 || e == -EAGAIN ? k->events : 0, seen, now_ns + k->pace_ns);
+    }
+}
+
+/* --- the list --------------------------------------------------------------------------------- */
+
+static struct job **place_of(const struct job *j)
+{
+    struct job **at = &list;
+
+    while (*at != NULL && *at != j)
+        at = &(*at)->next;
+    return at;
+}
+
+/* Returns whether it was in the list. */
+static bool unlist(struct job *j)
+{
+    struct job **at;
+    bool was_listed;
+
+    pthread_mutex_lock(&list_lock);
+    at = place_of(j);
+    was_listed = *at != NULL;
+    if (was_listed)
+        *at = j->next;
+    pthread_mutex_unlock(&list_lock);
+    return was_listed;
+}
+
+int job_start(struct job *j, const struct job_kind *kind, void *arg)
+{
+    int e;
+
+    assert(strlen(kind->name) <= 8 && kind->report != NULL && kind->events < 1u << EVENTS);
+    assert(kind->retry_ns_min > 0 && kind->retry_ns_min <= kind->retry_ns_max);
+    assert(kind->failure == NULL || strlen(kind->failure) < JOB_TEXT_BYTES / 2);
+    pthread_mutex_lock(&list_lock);
+    assert(*place_of(j) == NULL);
+    j->kind = kind;
+    j->arg = arg;
+    j->next = NULL;
+    j->bit = 1u << (EVENTS + started++ % (32 - EVENTS));
+    j->thread.stop = false;
+    j->status = (struct job_status){ kind, .state = JOB_RESTS };
+    j->retry_ns = j->failures_in_row = 0;
+    *place_of(j) = j;
+    pthread_mutex_unlock(&list_lock);
+    e = driver->start(j, run);
+    if (e < 0)
+        (void)unlist(j);
+    return e;
+}
+
+void job_stop(struct job *j)
+{
+    if (!unlist(j))
+        return;
+    j->thread.stop = true;
+    ring(j->bit);
+    driver->join(j);
+}
+
+/* With the lock. */
+static void fill_status(const struct job *j, struct job_status *ret)
+{
+    const uint64_t progress_ns = j->progress_ns, now_ns = job_now_ns(j);
+    const uint64_t patience_ns = j->kind->patience_ns ?: JOB_PATIENCE_NS;
+
+    *ret = j->status;
+    if (ret->state != JOB_RESTS) {
+        ret->for_ns = now_ns - j->since_ns;
+    } else if (progress_ns != 0) {
+        ret->state = JOB_WORKS;
+        ret->for_ns = now_ns - progress_ns;
+    }
+    if (ret->state != JOB_FAILS && ret->for_ns > patience_ns)
+        ret->state = JOB_STALLS;
+}
+
+void job_status(struct job *j, struct job_status *ret)
+{
+    *ret = (struct job_status){ .state = JOB_RESTS };
+    pthread_mutex_lock(&list_lock);
+    if (*place_of(j) != NULL)
+        fill_status(j, ret);
+    pthread_mutex_unlock(&list_lock);
+}
+
+void jobs_each(void (*fn)(void *arg, const struct job_status *s), void *arg)
+{
+    struct job_status s;
+
+    pthread_mutex_lock(&list_lock);
+    for (const struct job *j = list; j != NULL; j = j->next) {
+        fill_status(j, &s);
+        fn(arg, &s);
+    }
+    pthread_mutex_unlock(&list_lock);
+}
