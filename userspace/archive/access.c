@@ -59,6 +59,15 @@ static uint64_t first_of(const struct locator *l)
     return catalog_name_read(l->object.name, &o) >= 0 ? o.first : 0;
 }
 
+static void suspect(struct archive_access *a, const struct locator *l)
+{
+    atomic_store(&a->suspect, first_of(l));
+    pthread_mutex_lock(&a->lock);
+    if (a->archiver != NULL)
+        job_wake(a->archiver);
+    pthread_mutex_unlock(&a->lock);
+}
+
 static int on_fetch(void *arg, struct bucket_call *call, const char *locator, void *buf,
                     size_t *bytes, uint64_t offset)
 {
@@ -87,7 +96,7 @@ static int on_fetch(void *arg, struct bucket_call *call, const char *locator, vo
     }
     /* An object's name is long, and some readers have little room for the sentence. */
     if (e == -ENOENT || e == -EILSEQ) {
-        atomic_store(&a->suspect, first_of(&l));
+        suspect(a, &l);
         snprintf(call->why, sizeof call->why,
                  "the pack that begins with record %" PRIu64 " is %s in %.300s", first_of(&l),
                  e == -ENOENT ? "missing" : "truncated", l.url);
@@ -115,7 +124,7 @@ static void on_refused(void *arg, const char *locator, uint64_t offset)
 
     cache_forget(a->cache, locator);
     if (locator_read(locator, &l) == 0)
-        atomic_store(&a->suspect, first_of(&l));
+        suspect(a, &l);
 }
 
 int archive_access_open(struct archive_access **ret, const struct config *config,

@@ -15,6 +15,7 @@
 
 #include "archive/cache.h"
 #include "archive/catalog.h"
+#include "base/job/job.h"
 #include "config/config.h"
 
 #define ACCESS_BUCKETS_MAX 8u
@@ -28,6 +29,7 @@ struct archive_access {
     _Atomic uint64_t suspect;
 
     pthread_mutex_t lock;
+    struct job *archiver; /* a suspect wakes it; NULL: there is none */
     struct bucket *other[ACCESS_BUCKETS_MAX];
 };
 

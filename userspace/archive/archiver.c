@@ -1,5 +1,5 @@
 /*
- * archiver.c - the archiver's loop: it looks at the log, lists the bucket, and takes the steps that
+ * archiver.c - the archiver's job: it looks at the log, lists the bucket, and takes the steps that
  * the plan gives.
  *
  * Nodes learn of each other's work only from the bucket. A node lists it when its log has changed,
@@ -7,14 +7,12 @@
  */
 #include <inttypes.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/statvfs.h>
 
 #include "archive/archiver_private.h"
 #include "base/report.h"
 
-#define NICENESS        10                /* unlike step_back(): a busy machine must upload */
-#define LOOK_NS         (100 * NS_PER_MS) /* at the log */
+#define LOOK_NS         (100 * NS_PER_MS) /* between two looks at a log that changes */
 #define POLL_NS_MIN     (250 * NS_PER_MS) /* between two lists */
 #define POLL_NS_MAX     (60 * NS_PER_S)
 #define BACKOFF_NS_MAX  (10 * NS_PER_S) /* the same, after failures */
@@ -23,31 +21,18 @@
 #define LOCKED_RETRY_NS (3600 * NS_PER_S)
 #define HEAL_RETRY_NS   (60 * NS_PER_S)
 #define HELPER_NS       (15 * NS_PER_S) /* that a node has to fill a gap alone */
-#define REPORT_NS       (600 * NS_PER_S)
-#define PAGE_OBJECTS    1000u /* so many are listed with one request */
+#define PAGE_OBJECTS    1000u           /* so many are listed with one request */
 #define SAMPLE_BYTES    (4u << 20)
-
-/* The thread's own memory of its turns. Times are monotonic. */
-struct loop {
-    struct archiver *a;
-    bool is_probed, is_ours, was_ours, has_right_keys;
-    bool leads;       /* when the gap was noted */
-    bool has_healed;  /* a part of the gap, so it goes on at once */
-    bool has_written; /* so the next list has to differ */
-    uint64_t gap;     /* its first record; 0: none */
-    uint64_t poll_ns, next_ns, whole_ns, sample_ns;
-    uint64_t retry_ns;    /* of the last step that has failed */
-    uint64_t noted_first; /* in the bucket, by this process */
-    uint64_t noted_epoch; /* in which it has compared that note with the log */
-    size_t sample;
-};
 
 static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
 void archiver_limit(struct archiver *a, uint64_t bytes, uint64_t disk_percent)
 {
+    if (a->limit_bytes == bytes && a->limit_percent == disk_percent)
+        return;
     a->limit_bytes = bytes;
     a->limit_percent = disk_percent;
+    job_wake(&a->job);
 }
 
 static bool is_short_of_room(struct archiver *a, uint64_t log_bytes)
@@ -77,7 +62,7 @@ static int look_at_log(struct archiver *a)
     has_changed = runs_short > f->runs_short || t.first != f->first ||
                   t.first_kept != f->first_kept || t.base != f->base || t.settled != f->settled ||
                   t.archived != f->archived || t.leads != f->leads || t.lacks_room > f->lacks_room;
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     a->history = history;
     f->first = t.first;
     f->first_kept = t.first_kept;
@@ -88,9 +73,9 @@ static int look_at_log(struct archiver *a)
     f->leads = t.leads;
     f->runs_short = runs_short;
     f->lacks_room = t.lacks_room;
-    f->now_s = clock_unix_ns() / NS_PER_S;
-    f->now_ns = clock_monotonic_ns();
-    pthread_mutex_unlock(&a->thread.lock);
+    f->now_s = job_unix_ns(&a->job) / NS_PER_S;
+    f->now_ns = job_now_ns(&a->job);
+    pthread_mutex_unlock(&a->job.thread.lock);
     return has_changed;
 }
 
@@ -101,9 +86,9 @@ static void look_at_members(struct archiver *a)
 
     for (pb_size_t i = 0; i < n; i++)
         a->member[i] = (uint16_t)s->members[i].node;
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     a->facts.members = n;
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     free(s);
 }
 
@@ -121,7 +106,7 @@ static int probe(struct archiver *a)
     a->call.why[0] = '\0';
     if (wants_classes && strncmp(config->url, "s3://", 5) == 0)
         classes = bucket_set_lifecycle(a->bucket, &a->call, CATALOG_PACKS);
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     a->features = features;
     a->has_classes = classes == 0;
     a->note[0] = '\0';
@@ -130,12 +115,12 @@ static int probe(struct archiver *a)
                  "packs stay in their first storage class (to accept that, set archive.cool.days "
                  "and archive.cold.days to 0): %.380s",
                  a->call.why);
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     return 0;
 }
 
 /* A directory that is not mounted looks like an empty bucket, and must not be filled. */
-static int check_bucket(struct loop *l)
+static int check_bucket(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const int owner = catalog_check_owner(a->bucket, &a->call, cluster_id(a->cluster));
@@ -160,7 +145,7 @@ static int check_bucket(struct loop *l)
 }
 
 /* Older objects only change by damage and by retention, so a long list is seldom read whole. */
-static uint64_t list_from(struct loop *l, bool is_stale)
+static uint64_t list_from(struct archiver_loop *l, bool is_stale)
 {
     const struct archiver *a = l->a;
     const struct archive_facts *f = &a->facts;
@@ -179,7 +164,7 @@ static uint64_t list_from(struct loop *l, bool is_stale)
 }
 
 /* Returns 1 if the catalog has changed. */
-static int refresh(struct loop *l)
+static int refresh(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const bool is_stale = atomic_exchange(&a->is_stale, false);
@@ -191,16 +176,16 @@ static int refresh(struct loop *l)
     if (e == 0 && list.n == 0 && (a->catalog.n > 0 || a->facts.leads))
         e = check_bucket(l);
     if (e == 0) {
-        pthread_mutex_lock(&a->thread.lock);
-        changes = catalog_update(&a->catalog, &list, from, clock_monotonic_ns());
+        pthread_mutex_lock(&a->job.thread.lock);
+        changes = catalog_update(&a->catalog, &list, from, job_now_ns(&a->job));
         a->listed_archived = archived;
-        pthread_mutex_unlock(&a->thread.lock);
+        pthread_mutex_unlock(&a->job.thread.lock);
         e = changes < 0 ? FAIL(&a->call, changes, "there is no memory for the catalog")
                         : archiver_match_stubs(a, is_stale);
     }
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     a->is_listed |= e >= 0;
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     catalog_fini(&list);
     l->is_ours &= e >= 0;
     if (e < 0 && is_stale)
@@ -256,7 +241,7 @@ static int check(struct archiver *a, const struct catalog_object *o)
 
 /* Tells readers of the bucket that its beginning is the log's, before a step that moves it. Without
  * the note, they wait for the log's own entry, so a store that refuses it stops nothing. */
-static void note_first(struct loop *l, const struct archive_action *action)
+static void note_first(struct archiver_loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
     const struct archive_facts *f = &a->facts;
@@ -271,7 +256,7 @@ static void note_first(struct loop *l, const struct archive_action *action)
 }
 
 /* A failover that gives up nodes may take back a prune. Its note would then hide lost packs. */
-static void take_back_first(struct loop *l, uint64_t epoch)
+static void take_back_first(struct archiver_loop *l, uint64_t epoch)
 {
     struct archiver *a = l->a;
     struct bucket_call call = { .stop = a->call.stop };
@@ -285,7 +270,7 @@ static void take_back_first(struct loop *l, uint64_t epoch)
         l->noted_epoch = epoch;
 }
 
-static int take_step(struct loop *l, const struct archive_action *action)
+static int take_step(struct archiver_loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
     struct catalog_object *o = action->object;
@@ -313,10 +298,10 @@ static int take_step(struct loop *l, const struct archive_action *action)
         atomic_store(&a->access->suspect, o->first);
     if (e > 0 || e == -ENOMEDIUM || action->heals)
         retry_ns = e > 0 ? LOCKED_RETRY_NS : HEAL_RETRY_NS;
-    retry_ns += clock_monotonic_ns();
+    retry_ns += job_now_ns(&a->job);
     if (e < 0 && (o != NULL || action->heals))
         l->retry_ns = retry_ns;
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     if (action->step == ARCHIVE_VERIFY && e != 0)
         o->notes.verify_ns = retry_ns;
     else if (o != NULL && (e != 0 || action->step == ARCHIVE_REMOVE))
@@ -329,14 +314,14 @@ static int take_step(struct loop *l, const struct archive_action *action)
         o->notes.good_bytes = o->bytes;
     }
     if ((action->step == ARCHIVE_VERIFY || action->step == ARCHIVE_CHECK) && e == 0) {
-        o->notes.checked_ns = clock_monotonic_ns();
+        o->notes.checked_ns = job_now_ns(&a->job);
         o->notes.good_bytes = o->bytes;
     }
     if (action->step == ARCHIVE_FREE)
         a->facts.freed = action->last;
     if (action->heals && e < 0)
         a->facts.heal_ns = retry_ns;
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     l->has_healed |= action->heals && e == 0;
     l->has_written = e == 0 && (action->step == ARCHIVE_UPLOAD || action->step == ARCHIVE_VERIFY);
     return e < 0 ? e : 0;
@@ -344,7 +329,7 @@ static int take_step(struct loop *l, const struct archive_action *action)
 
 /* Checks a pack that a reader suspects, and one more after each pause of the scrub. If the suspect
  * is good, its stub may describe an earlier object of that name. */
-static int sample(struct loop *l)
+static int sample(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const uint64_t suspect = atomic_exchange(&a->access->suspect, 0);
@@ -371,7 +356,7 @@ static int sample(struct loop *l)
 }
 
 /* A wrong key would otherwise be noticed only by the first reader of old events. */
-static int check_keys(struct loop *l)
+static int check_keys(struct archiver_loop *l)
 {
     const int e = l->has_right_keys ? 0 : archiver_check_keys(l->a);
 
@@ -380,7 +365,7 @@ static int check_keys(struct loop *l)
 }
 
 /* Other nodes help one after the other, and only while the gap does not shrink. */
-static void note_gap(struct loop *l)
+static void note_gap(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const struct archive_facts *f = &a->facts;
@@ -391,22 +376,22 @@ static void note_gap(struct loop *l)
         return;
     for (unsigned i = 0; i < f->members; i++)
         turns += f->member[i] <= f->node;
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     l->has_healed &= gap != 0;
     a->facts.heal_ns = f->leads || l->has_healed ? 0 : f->now_ns + turns * HELPER_NS;
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     l->retry_ns = 0;
     l->gap = gap;
     l->leads = f->leads;
 }
 
 /* Returns 1 if it has done or seen something new. */
-static int turn(struct loop *l)
+static int turn(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const bool has_written = l->has_written;
     int work = refresh(l), e = 0;
-    const uint64_t end_ns = clock_monotonic_ns() + TURN_NS;
+    const uint64_t end_ns = job_now_ns(&a->job) + TURN_NS;
 
     l->has_written = false;
     if (work < 0)
@@ -416,7 +401,7 @@ static int turn(struct loop *l)
                     bucket_url(a->bucket));
     look_at_members(a);
     while (e == 0 && !l->has_written && look_at_log(a) >= 0 && a->facts.now_ns < end_ns &&
-           !thread_stops(&a->thread)) {
+           !job_stops(&a->job)) {
         struct archive_action action;
         struct cluster_status status;
 
@@ -432,13 +417,14 @@ static int turn(struct loop *l)
             return sample(l) ?: check_keys(l) ?: work;
         note_first(l, &action);
         e = take_step(l, &action);
+        job_progress(&a->job);
         work = 1;
     }
     return e ?: work;
 }
 
 /* Does this node wait for another one, or for the time to try again? */
-static bool waits(const struct loop *l)
+static bool waits(const struct archiver_loop *l)
 {
     const struct archive_facts *f = &l->a->facts;
     const struct catalog_object *newest = archive_plan_coverage(f).newest;
@@ -453,62 +439,84 @@ static bool waits(const struct loop *l)
 }
 
 /* A failure stays in the status while its pack waits for the next attempt. */
-static void note_result(struct loop *l, int e)
+static void note_result(struct archiver_loop *l, int e)
 {
     struct archiver *a = l->a;
-    static struct report_limit limit;
     const bool is_over = e >= 0 && a->problem[0] != '\0' && (a->facts.now_ns > l->retry_ns);
     sluice_v1_ArchiveStatus status = sluice_v1_ArchiveStatus_init_zero;
 
-    if (e < 0) {
-        a->failures++;
-        limit.next_ns = a->problem[0] == '\0' ? 0 : limit.next_ns;
-        report_every(&limit, REPORT_NS, REPORT_WARN, "archive_failed", "%s", a->call.why);
-    } else if (is_over) {
+    a->failures += e < 0;
+    if (is_over)
         report_info("archive", "%s works again", bucket_url(a->bucket));
-    }
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     if (e < 0 || is_over)
         snprintf(a->problem, sizeof a->problem, "%s", e < 0 ? a->call.why : "");
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     archiver_status(a, 0, &status);
     cluster_note_archive(a->cluster, status.problem[0] != '\0');
 }
 
-static void run(void *arg)
+static uint64_t pause_after(const struct archiver_loop *l, int e)
+{
+    const uint64_t pause_ns = l->a->config->log.scrub_pause_s * NS_PER_S;
+
+    if (e != 0)
+        return POLL_NS_MIN;
+    if (waits(l) || l->a->problem[0] != '\0')
+        return min(l->poll_ns * 3 / 2, min(pause_ns, BACKOFF_NS_MAX));
+    return min(pause_ns, POLL_NS_MAX);
+}
+
+static bool has_news(const struct archiver *a) { return a->is_stale || a->access->suspect != 0; }
+
+/* Most changes of the log mean nothing to the archive, and cost no request. */
+static int step(void *arg, struct job *j)
 {
     struct archiver *a = arg;
-    const uint64_t pause_ns = a->config->log.scrub_pause_s * NS_PER_S;
-    struct loop l = { a, .poll_ns = POLL_NS_MIN, .sample_ns = clock_monotonic_ns() + pause_ns,
-                      .sample = arc4random() };
-    bool has_failed = false;
+    struct archiver_loop *l = &a->loop;
+    const int changed = look_at_log(a);
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
-    while (thread_sleep_until(&a->thread, l.has_written ? 0 : clock_monotonic_ns() + LOOK_NS)) {
-        const int changed = look_at_log(a);
-        int e;
-
-        if (!has_failed && (changed > 0 || a->is_stale || a->access->suspect != 0)) {
-            l.next_ns -= l.next_ns > 0 ? l.poll_ns - POLL_NS_MIN : 0;
-            l.poll_ns = POLL_NS_MIN;
-        }
-        if (changed < 0 || (a->facts.now_ns < l.next_ns && !l.has_written))
-            continue;
-        e = turn(&l);
-        if (thread_stops(&a->thread))
-            break;
-        note_result(&l, e);
-        if (e < 0)
-            l.poll_ns = has_failed ? min(2 * l.poll_ns, BACKOFF_NS_MAX) : POLL_NS_MIN;
-        else if (e > 0 || has_failed)
-            l.poll_ns = POLL_NS_MIN;
-        else if (waits(&l) || a->problem[0] != '\0')
-            l.poll_ns = min(l.poll_ns * 3 / 2, min(pause_ns, BACKOFF_NS_MAX));
-        else
-            l.poll_ns = min(pause_ns, POLL_NS_MAX);
-        has_failed = e < 0;
-        l.next_ns = clock_monotonic_ns() + l.poll_ns;
+    if (l->sample_ns == 0) {
+        l->sample_ns = job_now_ns(j) + a->config->log.scrub_pause_s * NS_PER_S;
+        l->sample = job_random(j);
     }
+    if (changed < 0)
+        return job_fail(j, -EAGAIN, "the log is not open");
+    if (changed > 0)
+        l->poll_ns = POLL_NS_MIN;
+    if (l->has_written || l->turn_ns == 0 || a->facts.now_ns >= l->turn_ns + l->poll_ns ||
+        (has_news(a) && a->facts.now_ns >= l->turn_ns + POLL_NS_MIN)) {
+        const int e = turn(l);
+
+        if (job_stops(j))
+            return 0;
+        note_result(l, e);
+        l->poll_ns = pause_after(l, e);
+        l->turn_ns = job_now_ns(j);
+        if (e < 0)
+            return job_fail(j, e == -EAGAIN ? -EBUSY : e, "%s", a->call.why);
+    }
+    job_due(j, l->turn_ns + (l->has_written ? 0 : has_news(a) ? POLL_NS_MIN : l->poll_ns));
+    return a->problem[0] != '\0' ? job_fail(j, -EAGAIN, "%s", a->problem) : 0;
+}
+
+static const struct job_kind archive_job = {
+    .name = "archive",
+    .report = "archive_failed",
+    .problem = "archive_failing",
+    .priority = JOB_LOW,
+    .events = JOB_ON_LOG,
+    .pace_ns = LOOK_NS,
+    .retry_ns_min = POLL_NS_MIN,
+    .retry_ns_max = BACKOFF_NS_MAX,
+    .step = step,
+};
+
+static void tell_access(struct archiver *a, struct job *j)
+{
+    pthread_mutex_lock(&a->access->lock);
+    a->access->archiver = j;
+    pthread_mutex_unlock(&a->access->lock);
 }
 
 int archiver_start(struct archiver **ret, struct archive_access *access, struct cluster *cluster,
@@ -530,17 +538,19 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
         .facts = { &a->catalog, .node = (uint16_t)access->config->node.id, .member = a->member,
                    .pack_bytes = config->pack_bytes, .local_bytes_max = config->local_bytes_max,
                    .local_days = config->local_days, .delay_s_max = config->delay_s_max },
-        .call = { .stop = &a->thread.stop },
+        .loop = { a, .poll_ns = POLL_NS_MIN },
+        .call = { .stop = &a->job.thread.stop },
     };
     cluster_seal_by(cluster, config->delay_s_max * NS_PER_S);
     *ret = a;
-    return thread_start(&a->thread, "sluice-archive", run, a);
+    tell_access(a, &a->job);
+    return job_start(&a->job, &archive_job, a);
 }
 
 void archiver_stop(struct archiver *a)
 {
     if (a != NULL)
-        thread_stop(&a->thread, NULL);
+        job_stop(&a->job);
 }
 
 void archiver_close(struct archiver *a)
@@ -548,6 +558,7 @@ void archiver_close(struct archiver *a)
     if (a == NULL)
         return;
     archiver_stop(a);
+    tell_access(a, NULL);
     catalog_fini(&a->catalog);
     free(a->state);
     free(a);

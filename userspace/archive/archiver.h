@@ -1,5 +1,5 @@
 /*
- * archiver.h - a node's thread for the bucket. It carries out the steps of plan.h, and samples the
+ * archiver.h - a node's job for the bucket. It carries out the steps of plan.h, and samples the
  * packs for damage.
  *
  * Nothing else in the node waits for it. While the bucket is slow or away, the log stays on the
@@ -21,7 +21,7 @@ struct archiver;
 /* access has a bucket. Borrows all but the app, of which it uses fold(). */
 int archiver_start(struct archiver **ret, struct archive_access *access, struct cluster *cluster,
                    const struct cluster_app *app, const char *log_dir);
-/* Ends the thread, and the requests that are under way. Both are safe on NULL. */
+/* Ends the job, and the requests that are under way. Both are safe on NULL. */
 void archiver_stop(struct archiver *a);
 void archiver_close(struct archiver *a);
 

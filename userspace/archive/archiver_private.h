@@ -9,11 +9,27 @@
 #include "archive/archiver.h"
 #include "archive/object.h"
 #include "archive/plan.h"
+#include "base/job/job.h"
 #include "base/text_fault.h"
-#include "base/thread.h"
 #include "cluster/log/disk.h"
 
 #define FAIL(call, code, ...) text_fail((call)->why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
+
+/* The job's memory of its turns. Times are monotonic. */
+struct archiver_loop {
+    struct archiver *a;
+    bool is_probed, is_ours, was_ours, has_right_keys;
+    bool leads;                /* when the gap was noted */
+    bool has_healed;           /* a part of the gap, so it goes on at once */
+    bool has_written;          /* so the next list has to differ */
+    uint64_t gap;              /* its first record; 0: none */
+    uint64_t turn_ns, poll_ns; /* the end of the last turn, and the pause after it */
+    uint64_t whole_ns, sample_ns;
+    uint64_t retry_ns;    /* of the last step that has failed */
+    uint64_t noted_first; /* in the bucket, by this process */
+    uint64_t noted_epoch; /* in which it has compared that note with the log */
+    size_t sample;
+};
 
 struct archiver {
     struct archive_access *access;
@@ -22,10 +38,10 @@ struct archiver {
     struct cluster *cluster;
     struct cluster_app app;
     const char *log_dir;
-    struct thread thread;
+    struct job job;
     _Atomic uint64_t limit_bytes, limit_percent; /* see archiver_limit() */
 
-    /* Only the archiver's thread changes these, and it holds thread.lock for that. */
+    /* Only the job changes these, and it holds job.thread.lock for that. */
     struct catalog catalog;
     struct archive_facts facts;
     struct bucket_features features;
@@ -40,7 +56,8 @@ struct archiver {
     uint64_t stubs_from;       /* under that lock: no stub begins before this record */
     _Atomic uint64_t uploaded_bytes, failures;
 
-    /* The archiver's thread only. */
+    /* The job's own. */
+    struct archiver_loop loop;
     struct bucket_call call;
     uint16_t member[CLUSTER_MEMBERS_MAX];
     struct cluster_checkpoint *state; /* upload.c: after the last record that it has folded */

@@ -46,7 +46,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     COPY(ret->url, bucket_url(a->bucket));
     ret->uploaded_bytes = a->uploaded_bytes;
     ret->failures = a->failures;
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     ret->is_listed = a->is_listed;
     f = listed_facts(a);
     if (a->is_listed)
@@ -57,7 +57,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
         ret->bucket_packs += o->has[CATALOG_PACK];
         if (catalog_is_usable(o) && !o->has[CATALOG_ENTRY] && o->last > a->facts.archived) {
             ret->unverified_packs++;
-            is_stuck |= o->notes.seen_ns + VERIFY_NS_MAX < clock_monotonic_ns();
+            is_stuck |= o->notes.seen_ns + VERIFY_NS_MAX < job_now_ns(&a->job);
         }
     }
     if (c.newest != NULL) {
@@ -88,7 +88,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     else if (is_stuck && a->problem[0] == '\0')
         COPY(ret->problem, "a pack has waited for ten minutes for another node to verify it: do "
                            "all nodes have the same archive.url and keys?");
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
 }
 
 static void describe(const struct archiver *a, const struct catalog_object *o,
@@ -165,7 +165,7 @@ static int verify(struct archiver *a, struct bucket_call *call, const struct cat
 static int fetch(struct archiver *a, struct bucket_call *call, const struct catalog_object *o,
                  uint32_t days, sluice_v1_ArchivePack *ret)
 {
-    const uint64_t until_s = clock_unix_ns() / NS_PER_S + (uint64_t)days * DAY_S;
+    const uint64_t until_s = job_unix_ns(&a->job) / NS_PER_S + (uint64_t)days * DAY_S;
     struct cluster_status c;
     struct bucket_object object;
     int e = ret->is_local || o->is_recent ? 0 : catalog_locate(a->bucket, call, o, &object);
@@ -194,8 +194,10 @@ static int act(struct archiver *a, struct bucket_call *call,
                       ? verify(a, call, o, ret)
                       : fetch(a, call, o, request->days > 0 ? request->days : 1, ret);
 
-    if (e < 0 || o->has[CATALOG_BAD] || request->kind == sluice_v1_ArchiveRequest_Kind_FETCH)
+    if (e < 0 || o->has[CATALOG_BAD] || request->kind == sluice_v1_ArchiveRequest_Kind_FETCH) {
         atomic_store(&a->is_stale, true);
+        job_wake(&a->job);
+    }
     if (e != -EILSEQ && e != -ENOENT && e != -ENOMEDIUM)
         return e;
     ret->state = e == -EILSEQ ? STATE(DAMAGED) : e == -ENOENT ? STATE(MISSING) : STATE(FROZEN);
@@ -207,9 +209,9 @@ static bool is_needless(struct archiver *a, const struct catalog_object *o)
 {
     bool is;
 
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     is = o->last < a->facts.first || archive_plan_is_replaced(&a->facts, o);
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     return is;
 }
 
@@ -217,14 +219,14 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
                     sluice_v1_ArchiveResponse *ret, char why[BUCKET_WHY_BYTES])
 {
     const bool lists = request->kind == sluice_v1_ArchiveRequest_Kind_LIST;
-    struct bucket_call call = { .stop = &a->thread.stop };
+    struct bucket_call call = { .stop = &a->job.thread.stop };
     const struct catalog_object *found;
     struct catalog_object o;
     const bool is_named = catalog_name_read(request->name, &o) == CATALOG_PACK;
     int e = 0;
 
     memset(ret, 0, sizeof *ret);
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     found = is_named ? catalog_find(&a->catalog, &o) : NULL;
     if (!a->is_listed) {
         e = FAIL(&call, -EAGAIN, "%s",
@@ -237,7 +239,7 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
         o = found != NULL ? *found : o;
         describe(a, &o, &ret->packs[ret->packs_count++]);
     }
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     if (!lists && ret->packs_count > 0 && !o.has[CATALOG_CUT])
         e = act(a, &call, request, &o, &ret->packs[0]);
     if (e > 0 && ret->packs[0].state == STATE(MISSING) && is_needless(a, &o))

@@ -65,12 +65,12 @@ static int match_stub(void *arg, const struct pack_name *name)
         (void)catalog_name_read(l.object.name, &named);
         /* A stub that a failover has shortened does not stand for its whole pack. */
         o = named.last == name->last ? catalog_find(&a->catalog, &named) : NULL;
-        pthread_mutex_lock(&a->thread.lock);
+        pthread_mutex_lock(&a->job.thread.lock);
         if (o != NULL) {
             o->notes.fetched_until_s = l.fetched_until_s;
             o->notes.good_bytes = o->notes.good_bytes ?: l.object.bytes;
         }
-        pthread_mutex_unlock(&a->thread.lock);
+        pthread_mutex_unlock(&a->job.thread.lock);
     }
     if ((o == NULL || !catalog_is_good(o)) && is_replaced(a, name)) {
         (void)stub_remove(m->disk, name);
@@ -96,12 +96,12 @@ int archiver_match_stubs(struct archiver *a, bool all)
     a->stubs_from = e == 0 ? m.from : 0;
     pthread_mutex_unlock(&a->stub_lock);
     m.disk->ops->fini(m.disk);
-    pthread_mutex_lock(&a->thread.lock);
+    pthread_mutex_lock(&a->job.thread.lock);
     a->facts.is_moving = m.stubs > m.ours;
     a->stubs_end = e == 0 ? m.end : a->stubs_end;
     for (size_t i = 0; e == 0 && i < a->catalog.n; i++)
         a->catalog.at[i].notes.has_stub = m.has_stub[i];
-    pthread_mutex_unlock(&a->thread.lock);
+    pthread_mutex_unlock(&a->job.thread.lock);
     free(m.has_stub);
     return e < 0 ? FAIL(&a->call, e, "cannot list the stubs: %s", strerror(-e)) : m.ours;
 }
@@ -113,7 +113,7 @@ static int check_key(void *arg, const struct cipher_key *key, const char *file, 
     const int e = key->id[0] != '\0' ? cipher_init(&c, a->access->ring, key, file, a->call.why) : 0;
 
     cipher_fini(&c);
-    return e == -ENOKEY ? e : thread_stops(&a->thread);
+    return e == -ENOKEY ? e : job_stops(&a->job);
 }
 
 /* Damage is the scrub's business. */

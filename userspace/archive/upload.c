@@ -99,8 +99,7 @@ static int state_fold(struct upload *u, const struct sealed_segment *s)
     int e = sealed_walk_open(&w, disk_uring_dir(u->disk), s, false);
 
     while (e == 0 && (e = sealed_walk_next(&w, &record, &payload, &offset)) == 1)
-        e = thread_stops(&u->a->thread) ? -ECANCELED
-                                        : checkpoint_fold(&u->a->app, k, &record, payload);
+        e = job_stops(&u->a->job) ? -ECANCELED : checkpoint_fold(&u->a->app, k, &record, payload);
     k->message.index = record.index;
     k->message.term = record.term;
     k->message.record_time_ns = record.time_ns;
@@ -163,7 +162,11 @@ static int state_add(struct upload *u, struct pack_writer *w)
 
 /* --- the pack --------------------------------------------------------------------------------- */
 
-static bool goes_on(void *arg, uint64_t bytes) { return !thread_stops(arg); }
+static bool goes_on(void *arg, uint64_t bytes)
+{
+    job_progress(arg);
+    return !job_stops(arg);
+}
 
 /* A replacement may lack the state: a restore to a later point does not need it. */
 static int pack_make(struct upload *u, const struct archive_action *action,
@@ -181,7 +184,7 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     /* A replacement should not end a little before the damaged pack does. */
     e = e
             ?: pack_segments(w, u->disk, u->first, action->last,
-                             a->facts.pack_bytes * (action->heals ? 2 : 1), goes_on, &a->thread,
+                             a->facts.pack_bytes * (action->heals ? 2 : 1), goes_on, &a->job,
                              &last);
     if (e == 0 && last < u->first)
         e = -ENOENT;

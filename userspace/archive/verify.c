@@ -113,14 +113,14 @@ int archiver_compare_all(struct archiver *a, uint64_t epoch)
                 return e;
             continue;
         }
-        e = thread_stops(&a->thread) ? -ECANCELED : archiver_compare(a, &a->call, o);
+        e = job_stops(&a->job) ? -ECANCELED : archiver_compare(a, &a->call, o);
         e = e == -EXDEV ? mark_if_cut(a, o, epoch) : e;
         /* Nothing is recorded or freed because of a damaged pack, so it need not be ours. */
         if (e != 0 && !(o->has[CATALOG_BAD] && (e == -EXDEV || e == -EAGAIN)))
             return e;
-        pthread_mutex_lock(&a->thread.lock);
+        pthread_mutex_lock(&a->job.thread.lock);
         o->notes.compared_epoch = epoch;
-        pthread_mutex_unlock(&a->thread.lock);
+        pthread_mutex_unlock(&a->job.thread.lock);
     }
     return 0;
 }
