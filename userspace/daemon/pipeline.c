@@ -70,6 +70,7 @@
 #include "daemon/state/relay.h"
 #include "net/tls/tls.h"
 #include "daemon/state/trail/trail.h"
+#include "store/follow/marks.h"
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
 
@@ -493,6 +494,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
     if (p == NULL)
         goto fail;
     p->config = config;
+    p->consumers.skip = marks_next;
     p->started_ns = clock_monotonic_ns();
     p->workers = config_workers(config);
     assert(p->workers <= CLUSTER_WORKERS_MAX);

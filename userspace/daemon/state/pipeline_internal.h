@@ -24,6 +24,7 @@
 #include "store/apply.h"
 #include "store/index/indexer.h"
 #include "store/committed.h"
+#include "store/follow/consumer.h"
 #include "store/proof/tree.h"
 #include "store/retention/plan.h"
 #include "table/table.h"
@@ -60,6 +61,7 @@ struct pipeline {
     struct archive_access *access;
     struct archiver *archiver; /* NULL: there is no bucket */
     struct table *table;       /* NULL: there is no table.url */
+    struct consumers consumers;
     struct tree *tree;
     struct committed *tree_log;
     char tree_dir[CONFIG_PATH_BYTES + 16];

@@ -1,0 +1,214 @@
+/*
+ * test_consumer.c - a consumer of a log in memory: what it is told, and what it holds.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <string.h>
+
+#include "cluster/cluster.h"
+#include "store/follow/consumer.h"
+
+#define RECORDS 32u
+
+static struct world {
+    uint64_t epoch[RECORDS], first, last, history, archived;
+    bool bucket_is_away;
+    struct consumer_place saved;
+    int save_error;
+    char told[256];
+    struct consumers all;
+    struct consumer c;
+    struct job job;
+} w;
+
+#define TELL(...) snprintf(w.told + strlen(w.told), sizeof w.told - strlen(w.told), __VA_ARGS__)
+
+static int get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
+{
+    if (index < w.first || index > w.last)
+        return index > w.last ? -EAGAIN : -ENOENT;
+    if (index <= w.archived && w.bucket_is_away)
+        return -EREMOTEIO;
+    *ret = (struct log_record){ .index = index,
+                                .term = w.epoch[index] << CLUSTER_EPOCH_SHIFT | 1,
+                                .time_ns = index,
+                                .type = LOG_TRAIL };
+    *ret_payload = "";
+    return 0;
+}
+
+static int epoch_end(void *arg, uint64_t epoch, uint64_t later, struct epoch_end *ret)
+{
+    uint64_t i = 1;
+
+    while (w.epoch[i] <= epoch)
+        i++;
+    *ret = (struct epoch_end){ i, w.epoch[i], w.epoch[i - 1] };
+    return 0;
+}
+
+static void expiry(void *arg, struct expiry *ret) { *ret = (struct expiry){ .first = w.first }; }
+static uint64_t first(void *arg) { return w.first; }
+static uint64_t last(void *arg) { return w.last; }
+static uint64_t history(void *arg) { return w.history; }
+static uint64_t archived(void *arg) { return w.archived; }
+
+static const struct record_source source = { .get = get,
+                                             .expiry = expiry,
+                                             .first = first,
+                                             .last = last,
+                                             .history = history,
+                                             .archived = archived,
+                                             .epoch_end = epoch_end };
+
+static int load(void *arg, struct consumer_place *ret)
+{
+    *ret = w.saved;
+    return 0;
+}
+
+static int take_back(void *arg, enum follow_code why, uint64_t kept)
+{
+    if (why == FOLLOW_AHEAD)
+        return -EAGAIN;
+    TELL("back to %d, ", (int)kept);
+    w.saved = (struct consumer_place){ .at = { w.epoch[kept], kept, POSITION_RECORD_END } };
+    return 0;
+}
+
+static int missed(void *arg, uint64_t from, uint64_t to)
+{
+    TELL("missed %d-%d, ", (int)from, (int)to - 1);
+    return 0;
+}
+
+static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
+{
+    TELL("%d ", (int)r->index);
+    return 0;
+}
+
+static int save(void *arg, const struct consumer_place *place)
+{
+    if (w.save_error == 0)
+        w.saved = *place;
+    return w.save_error;
+}
+
+static const struct consumer_kind kind = { "test", false, load, take_back, missed, take, save };
+
+static void write_from(uint64_t from, uint64_t to, uint64_t epoch)
+{
+    w.history += from <= w.last;
+    for (w.last = to; from <= to; from++)
+        w.epoch[from] = epoch;
+}
+
+static void expect(int result, const char *told, uint64_t held)
+{
+    char names[32];
+    int e;
+
+    w.told[0] = '\0';
+    while ((e = consumer_step(&w.c, &w.job, UINT64_MAX)) == 1)
+        assert_true(strlen(w.told) < 100);
+    assert_int_equal(e, result);
+    assert_string_equal(w.told, told);
+    assert_int_equal(log_holds_allow(&w.all, RECORDS, names, sizeof names), held);
+    assert_string_equal(names, "test");
+}
+
+static void restart(void) { consumer_init(&w.c, &kind, NULL, &source, &w.all); }
+
+static int set_up(void **state)
+{
+    w = (struct world){ .first = 1 };
+    write_from(1, 5, 1);
+    restart();
+    expect(0, "1 2 3 4 5 ", 6);
+    return 0;
+}
+
+static void a_restart_waits_for_the_log_and_repeats_nothing(void **state)
+{
+    restart();
+    w.last = 3;
+    expect(-EAGAIN, "", 0);
+    write_from(4, 7, 1);
+    expect(0, "6 7 ", 8);
+}
+
+static void a_failover_takes_back(void **state)
+{
+    write_from(4, 6, 2);
+    expect(0, "back to 3, 4 5 6 ", 7);
+}
+
+static void a_prune_does_not_hide_a_failover(void **state)
+{
+    write_from(4, 9, 2);
+    w.first = 8;
+    restart();
+    expect(0, "back to 3, missed 4-7, 8 9 ", 10);
+}
+
+static void another_copy_of_the_log_begins_anew(void **state)
+{
+    w.saved.time_ns++;
+    restart();
+    expect(0, "back to 0, 1 2 3 4 5 ", 6);
+}
+
+static void what_is_not_saved_is_held_and_comes_again(void **state)
+{
+    write_from(6, 7, 1);
+    w.save_error = -ENOSPC;
+    expect(-ENOSPC, "6 7 ", 6);
+    w.save_error = 0;
+    expect(0, "6 7 ", 8);
+}
+
+static void only_archived_records_need_the_bucket(void **state)
+{
+    write_from(6, 7, 1);
+    w.bucket_is_away = true;
+    w.archived = 6;
+    restart();
+    expect(-EREMOTEIO, "", 6);
+    w.archived = 5;
+    expect(0, "6 7 ", 8);
+}
+
+static void all_that_are_in_the_way_are_named(void **state)
+{
+    char names[32];
+
+    log_hold_move(log_hold_get(&w.all, "other"), 3);
+    assert_int_equal(log_holds_allow(&w.all, 7, names, sizeof names), 3);
+    assert_string_equal(names, "test, other");
+    log_hold_move(log_hold_get(&w.all, "other"), 7);
+    consumer_release(&w.c);
+    assert_int_equal(log_holds_allow(&w.all, 7, names, sizeof names), 7);
+    assert_string_equal(names, "");
+}
+
+#define T(name) cmocka_unit_test_setup(name, set_up)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        T(a_restart_waits_for_the_log_and_repeats_nothing),
+        T(a_failover_takes_back),
+        T(a_prune_does_not_hide_a_failover),
+        T(another_copy_of_the_log_begins_anew),
+        T(what_is_not_saved_is_held_and_comes_again),
+        T(only_archived_records_need_the_bucket),
+        T(all_that_are_in_the_way_are_named),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
