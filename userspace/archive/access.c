@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "archive/locator.h"
 #include "base/crypto/keyring.h"
 #include "base/text_fault.h"
 #include "cluster/log/tiers.h"
@@ -30,8 +29,8 @@ static int open_other(struct archive_access *a, const struct locator *l, struct 
     return bucket_open(ret, &config, call->why);
 }
 
-static int bucket_of(struct archive_access *a, const struct locator *l, struct bucket **ret,
-                     struct bucket_call *call)
+int archive_access_bucket(struct archive_access *a, const struct locator *l, struct bucket **ret,
+                          struct bucket_call *call)
 {
     unsigned i = 0;
     int e = 0;
@@ -68,6 +67,23 @@ static void suspect(struct archive_access *a, const struct locator *l)
     pthread_mutex_unlock(&a->lock);
 }
 
+/* Only a node with an archiver can be asked to fetch. */
+static void name_thaw(struct archive_access *a, const struct locator *l, char why[BUCKET_WHY_BYTES])
+{
+    const int n = snprintf(why, BUCKET_WHY_BYTES,
+                           "these events are in an offline storage class of the bucket, and must "
+                           "be thawed first: ");
+
+    pthread_mutex_lock(&a->lock);
+    if (a->archiver != NULL)
+        snprintf(why + n, BUCKET_WHY_BYTES - (size_t)n, "run `sluice archive fetch %" PRIu64 "`",
+                 first_of(l));
+    else
+        snprintf(why + n, BUCKET_WHY_BYTES - (size_t)n,
+                 "run `aws s3api restore-object` for %.200s/%s", l->url, l->object.name);
+    pthread_mutex_unlock(&a->lock);
+}
+
 static int on_fetch(void *arg, struct bucket_call *call, const char *locator, void *buf,
                     size_t *bytes, uint64_t offset)
 {
@@ -81,7 +97,8 @@ static int on_fetch(void *arg, struct bucket_call *call, const char *locator, vo
         return text_refuse(call->why, sizeof call->why, "a stub does not say where its pack is");
     left = offset < l.object.bytes ? l.object.bytes - offset : 0;
     *bytes = left < *bytes ? left : *bytes;
-    e = bucket_of(a, &l, &b, call) ?: bucket_read(b, call, &l.object, buf, *bytes, offset);
+    e = archive_access_bucket(a, &l, &b, call)
+            ?: bucket_read(b, call, &l.object, buf, *bytes, offset);
     /* In a copy of the bucket, the versions have other ids. The reader checks the chain anyway. */
     if (b != NULL && (e == -ENOENT || e == -ENOTSUP) && l.object.version[0] != '\0') {
         l.object.version[0] = '\0';
@@ -102,10 +119,7 @@ static int on_fetch(void *arg, struct bucket_call *call, const char *locator, vo
                  e == -ENOENT ? "missing" : "truncated", l.url);
     }
     if (e == -ENOMEDIUM)
-        snprintf(call->why, sizeof call->why,
-                 "these events are in an offline storage class of the bucket, and must be thawed "
-                 "first: run `sluice archive fetch %" PRIu64 "`",
-                 first_of(&l));
+        name_thaw(a, &l, call->why);
     return e;
 }
 

@@ -15,6 +15,7 @@
 
 #include "archive/cache.h"
 #include "archive/catalog.h"
+#include "archive/locator.h"
 #include "base/job/job.h"
 #include "config/config.h"
 
@@ -36,6 +37,9 @@ struct archive_access {
 /* Borrows the configuration. Loads the keys, but asks no bucket. */
 int archive_access_open(struct archive_access **ret, const struct config *config,
                         char why[BUCKET_WHY_BYTES]);
+/* The bucket at the locator's place. It stays open as long as the access. */
+int archive_access_bucket(struct archive_access *a, const struct locator *l, struct bucket **ret,
+                          struct bucket_call *call);
 /* Ends all waiting for the bucket. Both are safe on NULL. */
 void archive_access_stop(struct archive_access *a);
 void archive_access_close(struct archive_access *a);

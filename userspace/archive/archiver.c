@@ -96,25 +96,13 @@ static void look_at_members(struct archiver *a)
 
 static int probe(struct archiver *a)
 {
-    const struct config_bucket *config = bucket_config(a->bucket);
-    const bool wants_classes = config->cool.days + config->cold.days > 0;
     struct bucket_features features;
-    int e = bucket_probe(a->bucket, &a->call, &features), classes = -ENOTSUP;
+    const int e = bucket_probe(a->bucket, &a->call, &features);
 
     if (e < 0)
         return e;
-    a->call.why[0] = '\0';
-    if (wants_classes && strncmp(config->url, "s3://", 5) == 0)
-        classes = bucket_set_lifecycle(a->bucket, &a->call, CATALOG_PACKS);
     pthread_mutex_lock(&a->job.thread.lock);
     a->features = features;
-    a->has_classes = classes == 0;
-    a->note[0] = '\0';
-    if (classes < 0 && a->call.why[0] != '\0')
-        snprintf(a->note, sizeof a->note,
-                 "packs stay in their first storage class (to accept that, set archive.cool.days "
-                 "and archive.cold.days to 0): %.380s",
-                 a->call.why);
     pthread_mutex_unlock(&a->job.thread.lock);
     return 0;
 }
@@ -289,7 +277,7 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
     else if (action->step == ARCHIVE_RECORD)
         e = record(a, o);
     else if (action->step == ARCHIVE_STUB)
-        e = archiver_write_stub(a, &a->call, o, 0);
+        e = archiver_write_stub(a, a->bucket, &a->call, o, 0);
     else if (action->step == ARCHIVE_REMOVE)
         e = remove_files(a, o);
     else
@@ -348,7 +336,7 @@ static int sample(struct archiver_loop *l)
             e = archiver_check(a, &a->call, o, o->first == suspect ? UINT64_MAX : SAMPLE_BYTES);
         if (e == 0 && o->first == suspect && catalog_is_good(o) && o->notes.has_stub &&
             o->notes.fetched_until_s == 0)
-            e = archiver_write_stub(a, &a->call, o, 0);
+            e = archiver_write_stub(a, a->bucket, &a->call, o, 0);
     }
     if (e == -EILSEQ || e == -ENOENT)
         atomic_store(&a->is_stale, true);
@@ -399,6 +387,7 @@ static int turn(struct archiver_loop *l)
     if (has_written && work == 0)
         return FAIL(&a->call, -EIO, "%s has confirmed a write, but does not list the object",
                     bucket_url(a->bucket));
+    work |= archiver_prepare_cold(a);
     look_at_members(a);
     while (e == 0 && !l->has_written && look_at_log(a) >= 0 && a->facts.now_ns < end_ns &&
            !job_stops(&a->job)) {

@@ -31,6 +31,14 @@ struct archiver_loop {
     size_t sample;
 };
 
+struct archiver_cold {
+    bool has_tried_rule;
+    _Atomic bool has_thawed; /* a request has found a pack readable that a move may wait for */
+    uint64_t done;     /* this round has passed the packs that begin up to there; 0: none is on */
+    uint64_t retry_ns; /* no round begins before then */
+    char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
+};
+
 struct archiver {
     struct archive_access *access;
     struct bucket *bucket;
@@ -59,6 +67,7 @@ struct archiver {
     /* The job's own. */
     struct archiver_loop loop;
     struct bucket_call call;
+    struct archiver_cold cold;
     uint16_t member[CLUSTER_MEMBERS_MAX];
     struct cluster_checkpoint *state; /* upload.c: after the last record that it has folded */
 };
@@ -68,6 +77,10 @@ static inline uint64_t archiver_room_wanted(const struct archiver *a, uint64_t l
 {
     return a->config->log.disk_free_bytes_min + 4 * a->config->log.segment_bytes + log_bytes / 4;
 }
+
+/* cold.c. For the archiver's thread, after a list. Returns 1 if it has more to do, or 0. */
+int archiver_prepare_cold(struct archiver *a);
+bool archiver_may_freeze(const struct archiver *a);
 
 /* upload.c */
 int archiver_upload(struct archiver *a, const struct archive_action *action);
@@ -94,7 +107,7 @@ int archiver_match_stubs(struct archiver *a, bool all);
 /* Do this node's keys open all its stubs and packs? -ENOKEY if not. */
 int archiver_check_keys(struct archiver *a);
 /* With a time, the stub keeps the whole pack until then. */
-int archiver_write_stub(struct archiver *a, struct bucket_call *call,
+int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
                         const struct catalog_object *o, uint64_t fetched_until_s);
 
 #endif

@@ -88,17 +88,34 @@ int object_read_key(struct bucket *b, struct bucket_call *call, const struct cat
     return e;
 }
 
-int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
-                struct keyring *ring, const struct catalog_object *o)
+static int open_pack(struct object_reader *r, struct keyring *ring, const struct catalog_object *o)
 {
     char error[PACK_ERROR_BYTES];
-    const int e =
-        locate(r, b, call, o) ?: result(r, pack_open(&r->pack, &r->source, ring, error), error);
+    int e;
 
+    pack_close(r->pack);
+    r->pack = NULL;
+    e = result(r, pack_open(&r->pack, &r->source, ring, error), error);
     if (e == 0 && (r->pack->range.first != o->first || r->pack->range.last != o->last ||
                    memcmp(r->pack->range.after, o->digest, sizeof o->digest) != 0))
         return FAIL(r, -EILSEQ, "%s has other records than its name says", r->object.name);
     return e;
+}
+
+int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
+                struct keyring *ring, const struct catalog_object *o)
+{
+    return locate(r, b, call, o) ?: open_pack(r, ring, o);
+}
+
+int object_open_by_tail(struct object_reader *r, struct keyring *ring,
+                        const struct catalog_object *o, void *tail, uint64_t bytes)
+{
+    free(r->window);
+    r->window = tail;
+    r->window_end = r->object.bytes;
+    r->window_at = bytes <= r->window_end ? r->window_end - bytes : r->window_end;
+    return open_pack(r, ring, o);
 }
 
 void object_close(struct object_reader *r)
@@ -141,13 +158,26 @@ int object_read_base(struct object_reader *r, void **ret, size_t *ret_bytes)
     return result(r, pack_read_section(r->pack, &r->source, s, ret, error), error);
 }
 
-int object_keep_tail(struct object_reader *r, const struct catalog_object *o)
+/* The copy is never replaced, so the very bytes that are written are checked. */
+int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o)
 {
-    const struct pack_extent *last = &r->pack->frame[r->pack->frames - 1].extent;
-    const uint64_t at = last->offset + last->bytes, bytes = r->object.bytes - at;
+    const uint64_t at = r->pack->sections_offset, bytes = r->object.bytes - at;
+    const bool has_it = r->window != NULL && r->window_at <= at && r->window_end == at + bytes;
+    char error[PACK_ERROR_BYTES];
+    int e = (has_it ? 0 : window_fill(r, &r->object, at, bytes, at)) ?: open_pack(r, ring, o);
 
-    return window_fill(r, &r->object, at, bytes, at)
-               ?: catalog_write(r->bucket, r->call, o, CATALOG_TAIL, r->window, bytes);
+    for (uint32_t i = 0; e == 0 && i < r->pack->sections; i++) {
+        void *data = NULL;
+
+        e = result(r, pack_read_section(r->pack, &r->source, &r->pack->section[i], &data, error),
+                   error);
+        free(data);
+    }
+    if (e == 0 && (r->window_at > at || r->window_end != at + bytes))
+        e = FAIL(r, -EILSEQ, "%s was altered while it was read", r->object.name);
+    return e
+               ?: catalog_write(r->bucket, r->call, o, CATALOG_TAIL,
+                                r->window + (at - r->window_at), bytes);
 }
 
 int object_load(struct object_reader *r)

@@ -29,6 +29,9 @@ struct object_reader {
  * pack come from the catalog, if it has them. object_close() is due in every case. */
 int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                 struct keyring *ring, const struct catalog_object *o);
+/* After -ENOMEDIUM: opens it with a copy of its last bytes, and takes that. */
+int object_open_by_tail(struct object_reader *r, struct keyring *ring,
+                        const struct catalog_object *o, void *tail, uint64_t bytes);
 void object_close(struct object_reader *r);
 
 /* The key that the pack needs. It is not opened for that. */
@@ -41,7 +44,7 @@ int object_verify(struct object_reader *r, uint64_t bytes_max);
 /* The encoded checkpoint before its first record, for free(). -ENODATA: the pack has none. */
 int object_read_base(struct object_reader *r, void **ret, size_t *ret_bytes);
 /* Copies all that follows the last frame into the catalog. */
-int object_keep_tail(struct object_reader *r, const struct catalog_object *o);
+int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o);
 /* Puts the whole pack into memory, so that the source no longer needs the bucket. */
 int object_load(struct object_reader *r);
 

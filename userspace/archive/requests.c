@@ -8,6 +8,7 @@
 
 #include "archive/archiver_private.h"
 #include "base/time/date.h"
+#include "cluster/log/stub.h"
 
 #define VERIFY_NS_MAX (600 * NS_PER_S)
 
@@ -85,6 +86,8 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
                  "this node cannot read or recognise the archived events from record %" PRIu64
                  " on: %.400s",
                  unreadable, a->problem[0] != '\0' ? a->problem : "it is fetching their stubs");
+    else if (a->cold.problem[0] != '\0' && a->problem[0] == '\0')
+        COPY(ret->problem, a->cold.problem);
     else if (is_stuck && a->problem[0] == '\0')
         COPY(ret->problem, "a pack has waited for ten minutes for another node to verify it: do "
                            "all nodes have the same archive.url and keys?");
@@ -113,26 +116,84 @@ static void describe(const struct archiver *a, const struct catalog_object *o,
     COPY(ret->storage_class, o->storage_class);
 }
 
+/* The packs that stubs name in another bucket, after a restore or a move. */
+struct elsewhere {
+    struct archiver *a;
+    struct disk *disk;
+    uint64_t from; /* those that begin before this record are left out */
+    size_t n, room, next;
+    struct far_pack {
+        struct catalog_object object;
+        struct locator locator;
+    } * at;
+};
+
+static int add_far(void *arg, const struct pack_name *name)
+{
+    struct elsewhere *w = arg;
+    struct far_pack *p = &w->at[w->n];
+    char text[STUB_LOCATOR_BYTES];
+
+    if (name->first < w->from || stub_locator(w->disk, name, text) < 0 ||
+        locator_read(text, &p->locator) < 0 ||
+        strcmp(p->locator.url, bucket_url(w->a->bucket)) == 0)
+        return 0;
+    (void)catalog_name_read(p->locator.object.name, &p->object);
+    p->object.has[CATALOG_ENTRY] = true;
+    p->object.bytes = p->locator.object.bytes;
+    p->object.notes.has_stub = true;
+    p->object.notes.fetched_until_s = p->locator.fetched_until_s;
+    return ++w->n == w->room;
+}
+
+static int elsewhere_read(struct elsewhere *w, struct bucket_call *call)
+{
+    int e;
+
+    w->at = calloc(w->room, sizeof *w->at);
+    e = w->at != NULL ? archiver_open_log(w->a, call, &w->disk)
+                      : FAIL(call, -ENOMEM, "there is no memory");
+    if (e < 0)
+        return e;
+    e = stub_list(w->disk, add_far, w);
+    w->disk->ops->fini(w->disk);
+    return e < 0 ? FAIL(call, e, "cannot list the stubs: %s", strerror(-e)) : 0;
+}
+
+/* Makes a gap the next pack that is elsewhere, or ends it before that pack. */
+static void narrow(struct elsewhere *w, struct catalog_object *gap)
+{
+    while (w->next < w->n && w->at[w->next].object.last < gap->first)
+        w->next++;
+    if (w->next < w->n && w->at[w->next].object.first <= gap->first)
+        *gap = w->at[w->next].object;
+    else if (w->next < w->n)
+        gap->last = MIN(gap->last, w->at[w->next].object.first - 1);
+}
+
 /* With the lock. Packs that only wait for their removal are left out. Archived records that have
- * no file at all are listed as a missing pack of node 0. */
-static void list(struct archiver *a, const struct catalog_object *after,
+ * no file at all are listed as missing: as their pack elsewhere, or as one of node 0. */
+static void list(struct archiver *a, const struct catalog_object *after, struct elsewhere *w,
                  sluice_v1_ArchiveResponse *ret)
 {
     size_t i = after == NULL ? 0
                              : catalog_position(&a->catalog, after) +
                                    (catalog_find(&a->catalog, after) != NULL);
     const struct archive_facts f = listed_facts(a);
-    uint64_t end = MAX(f.first - 1, after != NULL && after->node == 0 ? after->last : 0);
+    const bool follows_gap =
+        after != NULL && (after->node == 0 || (w->n > 0 && w->at[0].object.first == after->first));
+    uint64_t end = MAX(f.first - 1, follows_gap ? after->last : 0);
 
     for (size_t earlier = 0; earlier < i; earlier++)
         end = MAX(end, a->catalog.at[earlier].has[CATALOG_CUT] ? 0 : a->catalog.at[earlier].last);
     while (ret->packs_count < pb_arraysize(sluice_v1_ArchiveResponse, packs)) {
         const struct catalog_object *o = i < a->catalog.n ? &a->catalog.at[i++] : NULL;
-        const struct catalog_object gap = { end + 1,
-                                            o != NULL ? MIN(o->first - 1, f.archived) : f.archived,
-                                            .time_s = o != NULL ? o->time_s : f.now_s };
+        struct catalog_object gap = { end + 1,
+                                      o != NULL ? MIN(o->first - 1, f.archived) : f.archived,
+                                      .time_s = o != NULL ? o->time_s : f.now_s };
 
         if (gap.first <= gap.last) {
+            narrow(w, &gap);
             describe(a, &gap, &ret->packs[ret->packs_count++]);
             end = gap.last;
             i -= o != NULL;
@@ -162,38 +223,45 @@ static int verify(struct archiver *a, struct bucket_call *call, const struct cat
     return e;
 }
 
-static int fetch(struct archiver *a, struct bucket_call *call, const struct catalog_object *o,
-                 uint32_t days, sluice_v1_ArchivePack *ret)
+static int fetch(struct archiver *a, struct bucket *b, struct bucket_call *call,
+                 const struct catalog_object *o, uint32_t days, sluice_v1_ArchivePack *ret)
 {
-    const uint64_t until_s = job_unix_ns(&a->job) / NS_PER_S + (uint64_t)days * DAY_S;
+    const uint64_t until_s = clock_unix_ns() / NS_PER_S + (uint64_t)days * DAY_S;
     struct cluster_status c;
     struct bucket_object object;
-    int e = ret->is_local || o->is_recent ? 0 : catalog_locate(a->bucket, call, o, &object);
+    int e = ret->is_local || o->is_recent ? 0 : catalog_locate(b, call, o, &object);
 
     if (e < 0 || ret->is_local || o->is_recent)
         return e;
     if (object.thaw != BUCKET_READABLE) {
         ret->state = STATE(THAWING);
-        return object.thaw == BUCKET_FROZEN ? bucket_thaw(a->bucket, call, &object, days) : 0;
+        return object.thaw == BUCKET_FROZEN ? bucket_thaw(b, call, &object, days) : 0;
+    }
+    if (b != a->bucket) {
+        cache_forget(a->access->cache, NULL);
+        atomic_store(&a->cold.has_thawed, true);
     }
     cluster_status(a->cluster, &c);
     if (c.disk_free_bytes < object.bytes + archiver_room_wanted(a, c.log_bytes))
         return FAIL(call, -ENOSPC, "the disk has no room for %s beside the log", object.name);
-    e = archiver_write_stub(a, call, o, until_s);
+    e = archiver_write_stub(a, b, call, o, until_s);
     ret->fetched_until_ns = e == 0 ? until_s * NS_PER_S : 0;
     return e;
 }
 
+/* far: where the pack is, if this bucket lacks it; may be NULL. */
 static int act(struct archiver *a, struct bucket_call *call,
                const sluice_v1_ArchiveRequest *request, const struct catalog_object *o,
-               sluice_v1_ArchivePack *ret)
+               const struct locator *far, sluice_v1_ArchivePack *ret)
 {
-    const int e = o->node == 0
-                      ? FAIL(call, -ENOENT, "%s has no pack of them", bucket_url(a->bucket))
-                  : request->kind == sluice_v1_ArchiveRequest_Kind_VERIFY
-                      ? verify(a, call, o, ret)
-                      : fetch(a, call, o, request->days > 0 ? request->days : 1, ret);
+    const bool verifies = request->kind == sluice_v1_ArchiveRequest_Kind_VERIFY;
+    struct bucket *b = a->bucket;
+    int e = far != NULL ? archive_access_bucket(a->access, far, &b, call) : 0;
 
+    if (o->node == 0 || (far != NULL && verifies))
+        e = FAIL(call, -ENOENT, "%s has no pack of them", bucket_url(a->bucket));
+    else if (e == 0)
+        e = verifies ? verify(a, call, o, ret) : fetch(a, b, call, o, request->days ?: 1, ret);
     if (e < 0 || o->has[CATALOG_BAD] || request->kind == sluice_v1_ArchiveRequest_Kind_FETCH) {
         atomic_store(&a->is_stale, true);
         job_wake(&a->job);
@@ -215,6 +283,16 @@ static bool is_needless(struct archiver *a, const struct catalog_object *o)
     return is;
 }
 
+static bool is_moving(struct archiver *a)
+{
+    bool is;
+
+    pthread_mutex_lock(&a->job.thread.lock);
+    is = a->facts.is_moving;
+    pthread_mutex_unlock(&a->job.thread.lock);
+    return is;
+}
+
 int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
                     sluice_v1_ArchiveResponse *ret, char why[BUCKET_WHY_BYTES])
 {
@@ -223,25 +301,36 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
     const struct catalog_object *found;
     struct catalog_object o;
     const bool is_named = catalog_name_read(request->name, &o) == CATALOG_PACK;
-    int e = 0;
+    struct elsewhere w = { a, .from = is_named ? o.first : 0,
+                           .room = lists ? pb_arraysize(sluice_v1_ArchiveResponse, packs) + 1 : 1 };
+    const struct locator *far = NULL;
+    int e;
 
     memset(ret, 0, sizeof *ret);
+    e = is_moving(a) ? elsewhere_read(&w, &call) : 0;
+    if (is_named && w.n > 0 && strcmp(w.at[0].locator.object.name, request->name) == 0)
+        far = &w.at[0].locator;
     pthread_mutex_lock(&a->job.thread.lock);
     found = is_named ? catalog_find(&a->catalog, &o) : NULL;
-    if (!a->is_listed) {
-        e = FAIL(&call, -EAGAIN, "%s",
-                 a->problem[0] != '\0' ? a->problem : "this node has not listed the bucket yet");
+    far = found == NULL ? far : NULL;
+    found = far != NULL ? &w.at[0].object : found;
+    if (e < 0 || !a->is_listed) {
+        e = e
+                ?: FAIL(&call, -EAGAIN, "%s",
+                        a->problem[0] != '\0' ? a->problem
+                                              : "this node has not listed the bucket yet");
     } else if (request->kind > sluice_v1_ArchiveRequest_Kind_FETCH || request->days > 36500) {
         e = FAIL(&call, -EINVAL, "this node does not know that request");
     } else if (lists) {
-        list(a, is_named ? &o : NULL, ret);
+        list(a, is_named ? &o : NULL, &w, ret);
     } else if (found != NULL || (is_named && o.node == 0)) { /* or else it was removed meanwhile */
         o = found != NULL ? *found : o;
         describe(a, &o, &ret->packs[ret->packs_count++]);
     }
     pthread_mutex_unlock(&a->job.thread.lock);
     if (!lists && ret->packs_count > 0 && !o.has[CATALOG_CUT])
-        e = act(a, &call, request, &o, &ret->packs[0]);
+        e = act(a, &call, request, &o, far, &ret->packs[0]);
+    free(w.at);
     if (e > 0 && ret->packs[0].state == STATE(MISSING) && is_needless(a, &o))
         ret->packs_count = 0;
     else if (e > 0)

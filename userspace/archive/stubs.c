@@ -142,18 +142,18 @@ static int read_unless_cut(void *arg, void *buf, size_t bytes, uint64_t offset)
     return byte_source_read(&r->source, buf, bytes, offset);
 }
 
-int archiver_write_stub(struct archiver *a, struct bucket_call *call,
+int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
                         const struct catalog_object *o, uint64_t fetched_until_s)
 {
     char locator[STUB_LOCATOR_BYTES];
     struct object_reader r;
     struct stub_source source = { a, &r, a->history };
     struct disk *d;
-    int e = object_open(&r, a->bucket, call, a->access->ring, o);
+    int e = object_open(&r, b, call, a->access->ring, o);
 
     if (e == 0 && fetched_until_s != 0)
         e = object_load(&r) ?: object_verify(&r, UINT64_MAX);
-    e = e ?: locator_write(locator, sizeof locator, a->bucket, call, &r.object, fetched_until_s);
+    e = e ?: locator_write(locator, sizeof locator, b, call, &r.object, fetched_until_s);
     e = e ?: archiver_open_log(a, call, &d);
     if (e == 0) {
         const struct byte_source from = { read_unless_cut, &source, r.source.bytes, r.source.name };

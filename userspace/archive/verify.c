@@ -150,16 +150,10 @@ static int open_checked(struct object_reader *r, const struct archiver *a, struc
     return e == -EILSEQ ? mark_bad(a, call, o) : e;
 }
 
-static bool may_freeze(const struct config_storage_class *c)
-{
-    return c->days > 0 && (strcmp(c->name, "GLACIER") == 0 || strcmp(c->name, "DEEP_ARCHIVE") == 0);
-}
-
 /* The chain leads through every record to the last digest, so that one vouches for all. */
 int archiver_verify(const struct archiver *a, struct bucket_call *call,
                     const struct catalog_object *o)
 {
-    const struct config_bucket *config = bucket_config(a->bucket);
     struct object_reader r;
     int e = open_checked(&r, a, call, o, UINT64_MAX);
 
@@ -170,8 +164,8 @@ int archiver_verify(const struct archiver *a, struct bucket_call *call,
              r.object.name);
         e = mark_bad(a, call, o);
     }
-    if (e == 0 && !o->is_recent && (may_freeze(&config->cool) || may_freeze(&config->cold)))
-        e = object_keep_tail(&r, o);
+    if (e == 0 && !o->is_recent && archiver_may_freeze(a))
+        e = object_keep_tail(&r, a->access->ring, o);
     if (e == 0)
         e = catalog_write_entry(a->bucket, call, o, &r.object, a->config->node.id);
     object_close(&r);
