@@ -27,7 +27,7 @@
 #include <raft.h>
 #include <stdatomic.h>
 
-#include "base/thread.h"
+#include "base/job/job.h"
 #include "cluster/cluster.h"
 #include "cluster/wire/peer_message.h"
 #include "cluster/wire/peer_frame.h"
@@ -207,6 +207,7 @@ struct cluster {
     struct comparer *comparer;                   /* NULL: there is none */
     struct compare_link compare;                 /* to the comparer, for reconcile.c */
     _Atomic uint64_t scrub_wanted, scrub_passes; /* to be read next, 0: nothing; that have ended */
+    struct job scrub_job;
 
     /* Other threads see these, and reach the cluster thread by them: core.c. */
     _Atomic uint64_t commit_public, history_public, first_public;
@@ -262,5 +263,12 @@ static inline void node_random(const struct cluster *c, void *ret, size_t bytes)
 
 /* Other threads read the key, so it is not written again when the log is opened again. */
 void cluster_take_hash_key(struct cluster *c, const uint8_t key[HASH_KEY_BYTES]);
+
+/* Has the segment of this record checked next. Any thread. */
+static inline void cluster_want_scrub(struct cluster *c, uint64_t index)
+{
+    atomic_store(&c->scrub_wanted, index);
+    job_wake(&c->scrub_job);
+}
 
 #endif

@@ -240,7 +240,7 @@ static void note_failure(struct packer *p, int e)
     if (e == -ESTALE || e == -ENOENT || e == -ECANCELED || e == -ESHUTDOWN || e == -EAGAIN)
         return;
     if (e == -EILSEQ && p->policy.rewrite == 0)
-        atomic_store(&p->c->scrub_wanted, p->job.request.first);
+        cluster_want_scrub(p->c, p->job.request.first);
     report_every(&limit, 3600 * NS_PER_S, REPORT_WARN, "pack_failed",
                  "the segments from index %" PRIu64 " on cannot be packed yet: %s",
                  p->job.request.first, p->job.error);

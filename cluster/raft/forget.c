@@ -204,7 +204,7 @@ static int put_off(struct cluster *c, int e, uint64_t index)
     forget_close(c);
     c->engine->forget.retry_ns = node_now_ns(c) + RETRY_NS;
     if (e == -EILSEQ || e == -ENOENT || e == -EIO)
-        atomic_store(&c->scrub_wanted, index);
+        cluster_want_scrub(c, index);
     report_every(&limit, 3600 * NS_PER_S, REPORT_WARN, "retention",
                  "the old segment with record %" PRIu64 " cannot be removed yet: %s", index,
                  e == -EILSEQ ? "it is damaged" : strerror(-e));

@@ -93,7 +93,7 @@ int fetch_offer(struct cluster *c, struct raft_install_snapshot *m)
     if (e == 0 && entry.record->type != LOG_CHANGE)
         e = -EILSEQ;
     if (e == -EILSEQ || e == -ENOENT) { /* or its file is gone */
-        atomic_store(&c->scrub_wanted, index);
+        cluster_want_scrub(c, index);
         report_warn("offer", "entry %" PRIu64 " is damaged here: no snapshot is offered", index);
         return -EAGAIN;
     }
@@ -668,7 +668,7 @@ static int fetch_serve(struct cluster *c, struct fetch_request *r, uint64_t now_
 
     if (bytes < 0) {
         if (bytes == -EILSEQ)
-            atomic_store(&c->scrub_wanted, next);
+            cluster_want_scrub(c, next);
         r->node = 0;
         return 0;
     }

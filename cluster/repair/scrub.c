@@ -1,5 +1,5 @@
 /*
- * scrub.c - the thread that looks for rot: one pass after the other over all segments but the last,
+ * scrub.c - the job that looks for rot: one pass after the other over all segments but the last,
  * with every check that a start makes, at a bounded rate and the lowest priority, reading past the
  * page cache. Packed segments are read like the others, and then the rest of each pack and stub.
  *
@@ -14,11 +14,9 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "base/clock.h"
 #include "base/report.h"
-#include "base/step_back.h"
-#include "base/thread.h"
 #include "cluster/log/pack_check.h"
 #include "cluster/log/stub.h"
 #include "cluster/log/tiers.h"
@@ -26,25 +24,29 @@
 
 #define SCRUB_BUSY_NS  (100 * NS_PER_MS) /* another one is being mended */
 #define SCRUB_AGAIN_NS (1 * NS_PER_S)    /* what was asked for is not looked at more often */
+#define SCRUB_RETRY_NS (600 * NS_PER_S)  /* the pause after a pass that could not read all */
 
 struct scrub {
     struct cluster *c;
     struct disk *disk;
     uint64_t bytes_per_s, pause_ns, segment_bytes;
-    uint64_t due_ns; /* when what was read is paid for */
-    struct thread thread;
+    uint64_t due_ns;  /* when what was read is paid for */
+    uint64_t next;    /* the pass goes on with this record's segment; 0: with the packs */
+    uint64_t pass_ns; /* but not before then */
+    char trouble[JOB_TEXT_BYTES]; /* until a pass has been without one */
+    bool has_trouble;             /* this pass */
 };
 
 /* So many bytes were read. */
 static bool pace(void *arg, uint64_t bytes)
 {
     struct scrub *s = arg;
-    uint64_t now = clock_monotonic_ns();
+    uint64_t now = job_now_ns(&s->c->scrub_job);
 
     if (s->due_ns < now)
         s->due_ns = now;
     s->due_ns += (uint64_t)((double)bytes * (double)NS_PER_S / (double)s->bytes_per_s);
-    return thread_sleep_until(&s->thread, s->due_ns);
+    return job_sleep_until(&s->c->scrub_job, s->due_ns);
 }
 
 struct found {
@@ -71,24 +73,23 @@ static bool tell(struct scrub *s, const struct log_damage *damage)
 }
 
 /* The segment of record index. Returns where to go on, 0: there is none behind it. */
-static uint64_t look(struct scrub *s, uint64_t index, bool *ret_go_on)
+static uint64_t look(struct scrub *s, struct job *j, uint64_t index)
 {
-    static struct report_limit limit;
     struct log_damage damage;
     uint64_t next = 0;
     int e = log_check_segment(s->disk, index, s->segment_bytes, pace, s, &damage, &next);
 
     if (e == -EILSEQ)
         e = log_check_segment(s->disk, index, s->segment_bytes, pace, s, &damage, &next);
-    if (e == -ECANCELED) {
-        *ret_go_on = false;
-    } else if (e == -EILSEQ && damage.first > 0 && !tell(s, &damage)) {
-        *ret_go_on = thread_sleep_until(&s->thread, clock_monotonic_ns() + SCRUB_BUSY_NS);
+    if (e == -EILSEQ && damage.first > 0 && !tell(s, &damage)) {
+        (void)job_sleep_until(j, job_now_ns(j) + SCRUB_BUSY_NS);
         return index;
-    } else if (e < 0 && e != -ENOENT && e != -EILSEQ) {
-        report_every(&limit, NS_PER_S, REPORT_WARN, "scrub",
-                     "the segment of record %" PRIu64 " cannot be looked at: %s", index,
-                     tiers_strerror(e));
+    }
+    if (e < 0 && e != -ENOENT && e != -EILSEQ) {
+        snprintf(s->trouble, sizeof s->trouble,
+                 "the segment of record %" PRIu64 " cannot be looked at: %s", index,
+                 tiers_strerror(e));
+        s->has_trouble = true;
     }
     return next;
 }
@@ -105,52 +106,50 @@ static void on_damaged(void *arg, const struct pack_name *name, const char *sent
         atomic_store(&s->c->pack_wanted, name->first);
 }
 
-static bool look_at_packs(struct scrub *s)
+static void end_pass(struct scrub *s, struct job *j)
 {
-    static struct report_limit limit;
     const int e = pack_check_all(s->disk, &(struct pack_check){ on_damaged, pace, s });
 
-    if (e < 0 && e != -ECANCELED)
-        report_every(&limit, NS_PER_S, REPORT_WARN, "scrub", "the packs cannot be looked at: %s",
-                     tiers_strerror(e));
-    return e != -ECANCELED;
+    if (e < 0)
+        snprintf(s->trouble, sizeof s->trouble, "the packs cannot be looked at: %s",
+                 tiers_strerror(e));
+    else if (!s->has_trouble)
+        s->trouble[0] = '\0';
+    s->has_trouble = false;
+    s->next = 1;
+    s->pass_ns =
+        job_now_ns(j) + (s->trouble[0] != '\0' ? MIN(s->pause_ns, SCRUB_RETRY_NS) : s->pause_ns);
+    atomic_fetch_add(&s->c->scrub_passes, 1);
 }
 
-/* Between two passes, until something is asked for. */
-static bool rest(struct scrub *s)
-{
-    uint64_t end = clock_monotonic_ns() + s->pause_ns, now;
-    bool go_on = true;
-
-    while (go_on && atomic_load(&s->c->scrub_wanted) == 0 && (now = clock_monotonic_ns()) < end)
-        go_on =
-            thread_sleep_until(&s->thread, end - now > SCRUB_AGAIN_NS ? now + SCRUB_AGAIN_NS : end);
-    return go_on;
-}
-
-static void scrub_main(void *arg)
+/* One segment that cannot be read does not keep the others from being checked. */
+static int step(void *arg, struct job *j)
 {
     struct scrub *s = arg;
-    uint64_t next = 1, wanted;
-    bool go_on = true;
+    const uint64_t wanted = atomic_exchange(&s->c->scrub_wanted, 0);
 
-    step_back();
-    while (go_on) {
-        wanted = atomic_exchange(&s->c->scrub_wanted, 0);
-        if (wanted != 0) {
-            (void)look(s, wanted, &go_on);
-            go_on = go_on && thread_sleep_until(&s->thread, clock_monotonic_ns() + SCRUB_AGAIN_NS);
-            continue;
-        }
-        if (next != 0)
-            next = look(s, next, &go_on);
-        if (next == 0 && go_on && (go_on = look_at_packs(s))) {
-            atomic_fetch_add(&s->c->scrub_passes, 1);
-            next = 1;
-            go_on = rest(s);
-        }
+    if (wanted != 0) {
+        (void)look(s, j, wanted);
+        (void)job_sleep_until(j, job_now_ns(j) + SCRUB_AGAIN_NS);
+    } else if (s->next == 0) {
+        end_pass(s, j);
+    } else if (job_now_ns(j) >= s->pass_ns) {
+        s->next = look(s, j, s->next);
     }
+    if (s->trouble[0] != '\0')
+        job_fail_in_part(j, s->trouble);
+    job_due(j, s->pass_ns);
+    return 0;
 }
+
+static const struct job_kind scrub_job = {
+    "scrub",
+    "scrub",
+    .priority = JOB_IDLE,
+    .retry_ns_min = SCRUB_AGAIN_NS,
+    .retry_ns_max = SCRUB_AGAIN_NS,
+    .step = step,
+};
 
 int scrub_start(struct scrub **ret, struct cluster *c)
 {
@@ -164,12 +163,13 @@ int scrub_start(struct scrub **ret, struct cluster *c)
         return s == NULL ? -ENOMEM : -ENAMETOOLONG;
     }
     s->c = c;
+    s->next = 1;
     s->bytes_per_s = c->config.scrub_bytes_per_s;
     s->pause_ns = c->config.scrub_pause_ms * NS_PER_MS;
     s->segment_bytes = c->config.log.segment_bytes;
     e = disk_uring_open_beside(&s->disk, dir);
     if (e == 0) {
-        e = thread_start(&s->thread, "sluice-scrub", scrub_main, s);
+        e = job_start(&c->scrub_job, &scrub_job, s);
         if (e < 0)
             s->disk->ops->fini(s->disk);
     }
@@ -186,7 +186,7 @@ void scrub_stop(struct scrub *s)
     if (s == NULL)
         return;
     assert(s->disk != NULL);
-    thread_stop(&s->thread, NULL);
+    job_stop(&s->c->scrub_job);
     s->disk->ops->fini(s->disk);
     free(s);
 }

@@ -2,8 +2,8 @@
  * scrub.h - reads what is old of the log again and again, so that rot is found while others still
  * have what it took.
  *
- * Thread:  its own; what is said otherwise.  Memory:  SCAN_BYTES while a segment is read.
- * Errors:  a disk that cannot be read is reported, and tried again with the next pass.
+ * Thread:  the job's; what is said otherwise.  Memory:  SCAN_BYTES while a segment is read.
+ * Errors:  a disk that cannot be read is the job's failure, and is tried again with the next pass.
  */
 #ifndef SLUICE_CLUSTER_SCRUB_H
 #define SLUICE_CLUSTER_SCRUB_H

@@ -36,6 +36,18 @@ static const struct command_line command = {
     .more = examples,
 };
 
+static json_t *jobs_json(const sluice_v1_StatusResponse *s)
+{
+    json_t *list = json_array();
+
+    for (const sluice_v1_JobStatus *j = s->jobs; j < s->jobs + s->jobs_count; j++)
+        json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:s, s:I, s:I}", "name", j->name,
+                                              "state", j->state, "forNs", (json_int_t)j->for_ns,
+                                              "text", j->text, "steps", (json_int_t)j->steps,
+                                              "failures", (json_int_t)j->failures));
+    return list;
+}
+
 static json_t *workers_json(const sluice_v1_StatusResponse *s)
 {
     json_t *list = json_array();
@@ -176,6 +188,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s)
     json_object_set_new(o, "notes", list = json_array());
     for (i = 0; i < s->notes_count; i++)
         json_array_append_new(list, json_string(s->notes[i]));
+    json_object_set_new(o, "jobs", jobs_json(s));
     return o;
 }
 

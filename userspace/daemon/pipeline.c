@@ -30,9 +30,9 @@
  *   deliver   deliver/bus.h: its own map rules    committed records     events for other systems
  *   table     table/writer.c             table    committed records     Parquet files, snapshots
  *   gaps      pipeline_gaps.c            gaps     numbers of batches    records of gaps
- *   keep      pipeline_keeper.c          keeper   ledgers               the ledger file
+ *   keep      pipeline_keeper.c          ledger   ledgers               the ledger file
  *             pipeline_policy.c          keeper   settings              the policy in the driver
- *             pipeline_files.c           keeper   files                 certificates, tokens
+ *             pipeline_files.c           files    files                 certificates, tokens
  *             net/auth/issuer.c          issuer   an https address      keys of JSON Web Tokens
  *   trace     trace/exporter.c           traces   times of requests     spans for a collector
  *
@@ -96,8 +96,8 @@ static void on_begun(void *arg)
 
     pthread_mutex_lock(&p->policy_lock);
     p->begun = true;
-    pthread_cond_broadcast(&p->keeper_wake);
     pthread_mutex_unlock(&p->policy_lock);
+    job_wake(&p->keeper[KEEPER_MAIN]);
 }
 
 static void on_settings(void *arg, const struct settings *settings)
@@ -540,7 +540,7 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
     if (e == 0)
         e = start_servers(p, error);
     if (e == 0)
-        e = keeper_start(p);
+        e = keeper_start(p) ?: pipeline_retention_start(p);
     if (e < 0)
         goto fail;
     *ret = p;
@@ -585,6 +585,7 @@ static void end_askers(struct pipeline *p)
     tree_stop(p->tree);
     admin_close(p->admin);
     keeper_end(p);
+    job_stop(&p->retain);
     indexer_stop(p->indexer);
 }
 
@@ -596,7 +597,7 @@ static void end_ingest(struct pipeline *p)
     cluster_drain(p->cluster);
     if (p->workers_started > 0) {
         drain_workers(p);
-        keeper_save_ledger(p, true);
+        keeper_close_ledger(p);
     }
     pipeline_http2_stop(p);
     cluster_halt(p->cluster);

@@ -1,5 +1,5 @@
 /*
- * pipeline_gaps.c - the thread that writes LOG_GAPS entries. On every node it reports the numbers
+ * pipeline_gaps.c - the job that writes LOG_GAPS entries. On every node it reports the numbers
  * of batches that brought no new event. On the leader it opens the gaps that have waited for
  * gaps.wait_ms. It exists only where producers are tracked.
  *
@@ -24,6 +24,8 @@ struct reporter {
     unsigned next_worker;
     struct gaps_entry received, due;
     uint32_t due_n;
+    bool has_looked, has_unopened; /* gaps, due or not */
+    char error[ADMIN_ERROR_BYTES];
     sluice_v1_GapCounts counts;
 };
 
@@ -43,7 +45,8 @@ static void look(void *arg)
     }
     r->waiting_n = kept;
     r->looked_n = looked;
-    r->due_n = gaps_due(g, clock_unix_ns() - wait_ns, r->due.range);
+    r->has_unopened = gaps_due(g, UINT64_MAX, r->due.range) > 0;
+    r->due_n = r->has_unopened ? gaps_due(g, job_unix_ns(&r->p->gaps) - wait_ns, r->due.range) : 0;
     r->counts = g->counts;
 }
 
@@ -64,7 +67,6 @@ static bool collect(struct reporter *r)
 /* After a failover, the events of which a range had duplicates may be gone. */
 static int report_received(struct reporter *r, uint64_t epoch)
 {
-    char error[ADMIN_ERROR_BYTES];
     uint32_t n = 0;
     int e;
 
@@ -73,7 +75,7 @@ static int report_received(struct reporter *r, uint64_t epoch)
         if (r->waiting[i].epoch == 0 || r->waiting[i].epoch == epoch)
             r->received.range[n++] = r->waiting[i].range;
     }
-    e = n > 0 ? pipeline_gaps_commit(r->p, &r->received, n, ASK_NS, error) : 0;
+    e = n > 0 ? pipeline_gaps_commit(r->p, &r->received, n, ASK_NS, r->error) : 0;
     if (e == 0)
         r->waiting_n = 0;
     return e;
@@ -83,11 +85,10 @@ static int open_due(struct reporter *r, uint64_t epoch)
 {
     static struct report_limit limit;
     const struct block_range *first = &r->due.range[0];
-    char error[ADMIN_ERROR_BYTES];
     int e;
 
     r->due.head = (struct gaps_head){ .kind = GAPS_OPEN, .epoch = epoch };
-    e = pipeline_gaps_commit(r->p, &r->due, r->due_n, ASK_NS, error);
+    e = pipeline_gaps_commit(r->p, &r->due, r->due_n, ASK_NS, r->error);
     if (e == 0 && first->first == first->last)
         report_every(&limit, MESSAGE_NS, REPORT_WARN, "gap",
                      "the batch %" PRIu64
@@ -122,8 +123,8 @@ static void tell_limits(const sluice_v1_GapCounts *before, const sluice_v1_GapCo
 }
 
 /* A range waits for one turn, because this node may not have applied its first copy yet. Returns
- * true if there is more to do at once. */
-static bool turn(struct reporter *r, bool is_last)
+ * 1 if there is more to do at once. */
+static int turn(struct reporter *r, bool is_last)
 {
     const sluice_v1_GapCounts before = r->counts;
     bool more = collect(r), reports;
@@ -131,8 +132,10 @@ static bool turn(struct reporter *r, bool is_last)
     int e = 0;
 
     if (cluster_call(r->p->cluster, look, r) < 0)
-        return false;
-    tell_limits(&before, &r->counts);
+        return 0;
+    if (r->has_looked)
+        tell_limits(&before, &r->counts);
+    r->has_looked = true;
     reports = r->looked_n > 0 || r->waiting_n == GAPS_ENTRY_RANGES || (is_last && r->waiting_n > 0);
     if (reports || r->due_n > 0) {
         cluster_status(r->p->cluster, &status);
@@ -145,36 +148,46 @@ static bool turn(struct reporter *r, bool is_last)
         }
     }
     r->looked_n = r->waiting_n;
-    return more && e == 0;
+    return e ?: more;
 }
 
-static void reporter_main(void *arg)
+/* Why the log takes no entry is a problem of its own, so the job merely waits. */
+static int step(void *arg, struct job *j)
 {
     struct reporter *r = arg;
-    bool more = false;
+    const int e = turn(r, false);
 
-    (void)cluster_call(r->p->cluster, look, r);
-    while (thread_sleep_until(&r->p->gaps, more ? 0 : clock_monotonic_ns() + TURN_NS))
-        more = turn(r, false);
-    (void)turn(r, true);
-    free(r);
+    if (r->waiting_n > 0 || r->has_unopened)
+        job_due(j, job_now_ns(j) + TURN_NS);
+    return e < 0 ? job_fail(j, -EAGAIN, "the log takes no entry about gaps: %s", r->error) : e;
 }
 
-void pipeline_gaps_start(struct pipeline *p)
+int pipeline_gaps_start(struct pipeline *p)
 {
-    struct reporter *r;
+    static const struct job_kind kind = { "gaps",
+                                          "gaps_failed",
+                                          .events = JOB_ON_LOG | JOB_ON_RANGES,
+                                          .pace_ns = TURN_NS,
+                                          .retry_ns_min = TURN_NS,
+                                          .retry_ns_max = NS_PER_S,
+                                          .step = step };
+    int e;
 
-    if (p->gaps.started || p->gaps_stop ||
+    if (p->reporter != NULL || p->gaps_stop ||
         (p->policy->admission.settings.gaps_producers[0] == '\0' &&
          p->config->ingest.feeds.n == 0 && p->multicast == NULL &&
          !atomic_load(&p->feed_producers.log_has_ranges)))
-        return;
-    r = calloc(1, sizeof *r);
-    if (r == NULL)
-        return; /* the keeper comes again */
-    r->p = p;
-    if (thread_start(&p->gaps, "sluice-gaps", reporter_main, r) < 0)
-        free(r);
+        return 0;
+    p->reporter = calloc(1, sizeof *p->reporter);
+    if (p->reporter == NULL)
+        return -ENOMEM;
+    p->reporter->p = p;
+    e = job_start(&p->gaps, &kind, p->reporter);
+    if (e < 0) {
+        free(p->reporter);
+        p->reporter = NULL;
+    }
+    return e;
 }
 
 void pipeline_gaps_stop(struct pipeline *p)
@@ -182,5 +195,9 @@ void pipeline_gaps_stop(struct pipeline *p)
     pthread_mutex_lock(&p->policy_lock);
     p->gaps_stop = true;
     pthread_mutex_unlock(&p->policy_lock);
-    thread_stop(&p->gaps, NULL);
+    job_stop(&p->gaps);
+    if (p->reporter != NULL)
+        (void)turn(p->reporter, true);
+    free(p->reporter);
+    p->reporter = NULL;
 }

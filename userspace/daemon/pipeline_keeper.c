@@ -1,14 +1,15 @@
 /*
- * pipeline_keeper.c - the keeper, a thread for a node's chores: it saves the ledger, pushes the
- * policy into the driver, looks at the interfaces, certificates and retention, keeps the last
- * hour's figures, and starts the workers of a node that had to wait for its cluster.
+ * pipeline_keeper.c - the jobs for a node's chores. The keeper starts what had to wait, pushes the
+ * policy into the driver, and looks at the interfaces. The others save the ledger, look at
+ * certificates and tokens, and keep the last hour's figures.
  */
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/report.h"
-#include "base/thread.h"
 #include "daemon/answer/operate.h"
+
+#define PORTS_LOOK_NS NS_PER_S
+#define LEDGER_REPORT "ledger_not_saved"
 
 void keeper_open_ledger(struct pipeline *p)
 {
@@ -29,18 +30,30 @@ void keeper_open_ledger(struct pipeline *p)
                     (unsigned long long)lost);
 }
 
-void keeper_save_ledger(struct pipeline *p, bool closed)
+static int save_ledger(struct pipeline *p, bool closed)
 {
-    static struct report_limit limit;
     struct ledger l;
-    int e;
 
     pipeline_ledger(p, &l, NULL);
     ledger_add(&l, &p->ledger_before);
-    e = ledger_file_save(&p->ledger_file, &l, p->ledger_since_ns, closed);
+    return ledger_file_save(&p->ledger_file, &l, p->ledger_since_ns, closed);
+}
+
+void keeper_close_ledger(struct pipeline *p)
+{
+    const int e = save_ledger(p, true);
+
     if (e < 0)
-        report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "ledger_not_saved", "%s: %s",
-                     p->ledger_file.path, strerror(-e));
+        report_warn(LEDGER_REPORT, "%s: %s", p->ledger_file.path, strerror(-e));
+}
+
+static int ledger_step(void *arg, struct job *j)
+{
+    struct pipeline *p = arg;
+    const int e = save_ledger(p, false);
+
+    job_due(j, job_now_ns(j) + p->config->ledger.save_ms * NS_PER_MS);
+    return e < 0 ? job_fail(j, e, "%s: %s", p->ledger_file.path, strerror(-e)) : 0;
 }
 
 /* Somebody may have taken the program away, or the interface. */
@@ -74,15 +87,54 @@ static void start_late(struct pipeline *p)
     p->log_events_before = status.events;
     if (pipeline_start_workers(p, error) < 0)
         pipeline_fail(p, error);
+    job_wake(&p->keeper[KEEPER_TIMELINE]);
     report_info("ready", "node %u takes events in", p->config->node.id);
 }
 
-static void take_sample(struct pipeline *p)
+static int keeper_step(void *arg, struct job *j)
 {
-    struct timeline_counts c = { .unix_ns = clock_unix_ns(), .monotonic_ns = clock_monotonic_ns() };
+    struct pipeline *p = arg;
+    bool starts, pushes;
+    int e;
+
+    pthread_mutex_lock(&p->policy_lock);
+    starts = p->begun && p->workers_started == 0;
+    pushes = policy_pending(p);
+    e = pipeline_gaps_start(p);
+    pthread_mutex_unlock(&p->policy_lock);
+    if (starts)
+        start_late(p);
+    else if (p->workers_started > 0 && p->push_error < 0) /* memory was short, say */
+        policy_push_first(p);
+    else if (pushes)
+        policy_push(p);
+    if (p->prefilter != NULL) {
+        look_at_ports(p);
+        job_due(j, job_now_ns(j) + PORTS_LOOK_NS);
+    }
+    if (p->push_error < 0)
+        return job_fail(j, p->push_error, "the driver keeps the previous policy: %s",
+                        strerror(-p->push_error));
+    return e < 0 ? job_fail(j, -ENOMEM, "gaps are not recorded: %s", strerror(-e)) : 0;
+}
+
+/* Files that are refused have their own problem, since those in use go on working. */
+static int files_step(void *arg, struct job *j)
+{
+    files_look(arg, WATCH_SETTLED);
+    job_due(j, job_now_ns(j) + FILES_LOOK_S * NS_PER_S);
+    return 0;
+}
+
+static int timeline_step(void *arg, struct job *j)
+{
+    struct pipeline *p = arg;
+    struct timeline_counts c = { .unix_ns = job_unix_ns(j), .monotonic_ns = job_now_ns(j) };
     struct cluster_status status;
     struct ledger run;
 
+    if (p->workers_started == 0)
+        return 0;
     pipeline_figures(p, &c.figures);
     pipeline_ledger(p, &run, NULL);
     c.figures.errors += run.connections_unauthenticated; /* whose events were never read */
@@ -91,81 +143,34 @@ static void take_sample(struct pipeline *p)
     c.lag_ns = p->config->peer.listen.port != 0 ? status.lag_ns : 0;
     c.rules_waiting_ns = pipeline_rules_waiting_ns(p);
     timeline_add(&p->timeline, &c);
+    job_due(j, c.monotonic_ns + TIMELINE_STEP_S * NS_PER_S);
+    return 0;
 }
 
-static uint64_t earliest(uint64_t a, uint64_t b) { return a < b ? a : b; }
-
-/* With policy_lock, except while it works. */
-static void keeper_main(void *arg)
-{
-    struct pipeline *p = arg;
-    uint64_t save_ns = p->config->ledger.save_ms * NS_PER_MS;
-    uint64_t save_at = clock_monotonic_ns() + save_ns, look_at = p->prefilter ? 0 : UINT64_MAX;
-    uint64_t files_at = files_any(p) ? 0 : UINT64_MAX, retain_at = 0;
-    uint64_t follow_at = 0, sample_at = 0;
-    uint64_t settings = UINT64_MAX; /* the version with which was retained last */
-
-    pthread_mutex_lock(&p->policy_lock);
-    while (!p->keeper_stop) {
-        uint64_t now = clock_monotonic_ns();
-        bool start = p->begun && p->workers_started == 0;
-        bool look = now >= look_at, save = now >= save_at, files = now >= files_at;
-        bool follow = now >= follow_at, sample = now >= sample_at && p->workers_started > 0;
-        bool push = policy_pending(p) && !start;
-        bool retain = now >= retain_at || settings != p->policy->number;
-        /* The last one could not be put there: memory was short, say. */
-        bool again = p->workers_started > 0 && p->push_error < 0 && (push || look);
-
-        /* `again` comes only with push or look. */
-        if (!start && !push && !save && !look && !files && !retain && !follow && !sample) {
-            uint64_t at = earliest(earliest(look_at, files_at), earliest(save_at, retain_at));
-
-            at = p->workers_started > 0 ? earliest(at, sample_at) : at;
-            (void)thread_wait(&p->keeper_wake, &p->policy_lock, earliest(at, follow_at));
-            continue;
-        }
-        settings = p->policy->number;
-        pipeline_gaps_start(p);
-        pthread_mutex_unlock(&p->policy_lock);
-        if (start)
-            start_late(p);
-        if (again)
-            policy_push_first(p);
-        else if (push)
-            policy_push(p);
-        if (look)
-            look_at_ports(p);
-        if (files)
-            files_look(p, WATCH_SETTLED);
-        if (save)
-            keeper_save_ledger(p, false);
-        if (retain)
-            retain_at = now + (retention_turn(p) ? RETENTION_S : 1) * NS_PER_S;
-        if (follow)
-            retention_follow(p);
-        if (sample) {
-            take_sample(p);
-            sample_at = now + TIMELINE_STEP_S * NS_PER_S;
-        }
-        follow_at = follow ? clock_monotonic_ns() + FULL_DISK_S * NS_PER_S : follow_at;
-        files_at = files ? now + FILES_LOOK_S * NS_PER_S : files_at;
-        look_at = look ? now + NS_PER_S : look_at;
-        save_at = save ? now + save_ns : save_at;
-        pthread_mutex_lock(&p->policy_lock);
-    }
-    pthread_mutex_unlock(&p->policy_lock);
-}
+#define CHORE .retry_ns_min = NS_PER_S, .retry_ns_max = NS_PER_S
+static const struct job_kind chores[KEEPER_JOBS] = {
+    /* The log may bring the first tracked producer. */
+    [KEEPER_MAIN] = { "keeper", "policy_not_pushed", .events = JOB_ON_LOG, .pace_ns = NS_PER_S,
+                      CHORE, .step = keeper_step },
+    [KEEPER_LEDGER] = { "ledger", LEDGER_REPORT, "the ledger cannot be saved", CHORE,
+                        .step = ledger_step },
+    [KEEPER_FILES] = { "files", "files_not_read", CHORE, .step = files_step },
+    [KEEPER_TIMELINE] = { "timeline", "timeline_not_kept", CHORE, .step = timeline_step },
+};
 
 int keeper_start(struct pipeline *p)
 {
-    return thread_start(&p->keeper, "sluice-keeper", keeper_main, p);
+    int e = 0;
+
+    for (unsigned i = 0; e == 0 && i < KEEPER_JOBS; i++) {
+        if (i != KEEPER_FILES || files_any(p))
+            e = job_start(&p->keeper[i], &chores[i], p);
+    }
+    return e;
 }
 
 void keeper_end(struct pipeline *p)
 {
-    pthread_mutex_lock(&p->policy_lock);
-    p->keeper_stop = true;
-    pthread_cond_broadcast(&p->keeper_wake);
-    pthread_mutex_unlock(&p->policy_lock);
-    thread_join(&p->keeper);
+    for (unsigned i = 0; i < KEEPER_JOBS; i++)
+        job_stop(&p->keeper[i]);
 }

@@ -7,34 +7,17 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "base/report.h"
+#include "base/job/job.h"
 #include "base/text.h"
 #include "base/text_fault.h"
-#include "base/thread.h"
 #include "cluster/wire/peer_frame.h"
 #include "table/verify.h"
 
-#define NICENESS 10 /* unlike step_back(): a busy machine must keep table.delay_s_max */
-#define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at an idle log */
+#define NICENESS 10                /* of the verifier */
+#define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at a log that grows */
 #define HINT_NS  (3 * NS_PER_S)
 #define PEEK_S   10u /* at most between two looks for a table that the node has not seen yet */
 #define LATE_NS  (30 * NS_PER_S) /* beyond table.delay_s_max: the lag is a problem */
-
-struct table {
-    struct table_config config;
-    struct bucket *bucket;
-    struct thread thread, verifier;
-    _Atomic bool is_asked, had_table;
-    uint64_t peek_ns; /* of the writer's thread */
-    bool is_remembered;
-
-    /* With thread.lock. */
-    char owner[33]; /* "": the node belongs to no cluster yet */
-    uint16_t leader;
-    struct writer_figures figures;
-    uint64_t behind_entries, behind_since_ns;
-    sluice_v1_TableVerification verification;
-};
 
 /* One thread's access to the log and the table. */
 struct access {
@@ -44,13 +27,34 @@ struct access {
     struct last_event last_event;
 };
 
+struct table {
+    struct table_config config;
+    struct bucket *bucket;
+    struct job job;
+    struct thread verifier;
+    _Atomic bool is_asked, had_table;
+
+    /* The job's. */
+    struct access access;
+    struct writer *writer; /* NULL: the node has not led yet */
+    uint64_t peek_ns;
+    bool is_remembered;
+
+    /* With job.thread.lock. */
+    char owner[33]; /* "": the node belongs to no cluster yet */
+    uint16_t leader;
+    struct writer_figures figures;
+    uint64_t behind_entries, behind_since_ns;
+    sluice_v1_TableVerification verification;
+};
+
 static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BYTES])
 {
     const struct table_config *c = &t->config;
     int e;
 
     *a = (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
-                                    &t->thread.stop } };
+                                    &t->job.thread.stop } };
     e = committed_open(&a->committed, c->cluster, c->store, c->log_dir);
     if (e < 0)
         return text_fail(why, BUCKET_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));
@@ -66,7 +70,7 @@ static struct table_shape wanted_shape(const struct table *t)
                : TABLE_SHAPE_FIRST;
 }
 
-/* --- the writer's thread ---------------------------------------------------------------------- */
+/* --- the job ---------------------------------------------------------------------------------- */
 
 /* Returns whether the node leads, and has applied all that earlier leaders committed. */
 static bool look_at_cluster(struct table *t, struct writer_moment *moment)
@@ -80,11 +84,11 @@ static bool look_at_cluster(struct table *t, struct writer_moment *moment)
     moment->epoch = status.epoch;
     if (status.state == CLUSTER_LEADER)
         (void)cluster_tiers(cluster, &tiers);
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->job.thread.lock);
     t->leader = status.leader;
     if (t->owner[0] == '\0' && status.commit_index > 0)
         text_hex_put(t->owner, status.cluster_id, sizeof status.cluster_id);
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->job.thread.lock);
     return tiers.open && tiers.leads && t->owner[0] != '\0';
 }
 
@@ -98,11 +102,11 @@ static void publish(struct table *t, struct writer *w, struct access *a)
         (void)progress_lag(&f->at, &a->log, &a->last_event, &entries, &since_ns);
     else if (f->is_loaded)
         entries = a->log.last(a->log.arg) - f->at.index;
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->job.thread.lock);
     t->figures = *f;
     t->behind_entries = f->is_loaded ? entries : 0;
     t->behind_since_ns = f->is_loaded ? since_ns : 0;
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->job.thread.lock);
 }
 
 /* Followers remember the table too, since any of them may lead after a restart. */
@@ -113,67 +117,85 @@ static void remember_table(struct table *t, bool leads)
     const uint32_t pause_s =
         config->table.delay_s_max < PEEK_S ? config->table.delay_s_max : PEEK_S;
     const bool is_seen = t->figures.is_loaded && t->figures.state.version > 0;
-    struct bucket_call c = { .stop = &t->thread.stop, .attempts = 1 };
+    struct bucket_call c = { .stop = &t->job.thread.stop, .attempts = 1 };
 
     if (t->is_remembered || (leads && !is_seen) ||
-        (clock_monotonic_ns() < t->peek_ns && (t->had_table || !is_seen)))
+        (job_now_ns(&t->job) < t->peek_ns && (t->had_table || !is_seen)))
         return;
     if (is_seen || site_has_hint(&site, &c, 1) > 0)
         t->had_table = true;
     t->is_remembered = t->had_table && site_remember(&site, config->data.dir) == 0;
-    t->peek_ns = clock_monotonic_ns() + pause_s * NS_PER_S;
+    t->peek_ns = job_now_ns(&t->job) + pause_s * NS_PER_S;
 }
 
 /* Takes steps until the next look at the cluster. Returns whether there is more to do. */
 static bool write_table(struct table *t, struct writer *w, struct writer_moment *moment)
 {
-    const uint64_t end_ns = clock_monotonic_ns() + LOOK_NS;
+    const uint64_t end_ns = job_now_ns(&t->job) + LOOK_NS;
     bool is_busy;
 
     do {
-        moment->now_ns = clock_monotonic_ns();
-        moment->unix_ns = clock_unix_ns();
+        moment->now_ns = job_now_ns(&t->job);
+        moment->unix_ns = job_unix_ns(&t->job);
         moment->is_asked = atomic_exchange(&t->is_asked, false);
         moment->had_table = t->had_table;
         moment->shape = wanted_shape(t);
         is_busy = writer_step(w, moment);
-    } while (is_busy && clock_monotonic_ns() < end_ns && !thread_stops(&t->thread));
+    } while (is_busy && job_now_ns(&t->job) < end_ns && !job_stops(&t->job));
     return is_busy;
 }
 
-static void run(void *arg)
+static int open_writer(struct table *t)
+{
+    char why[BUCKET_WHY_BYTES];
+    const int e = access_open(&t->access, t, why) ?: writer_open(&t->writer, &t->access.site, why);
+
+    if (e == 0)
+        return 0;
+    committed_close(t->access.committed);
+    t->access.committed = NULL;
+    pthread_mutex_lock(&t->job.thread.lock);
+    strcpy(t->figures.problem, why);
+    pthread_mutex_unlock(&t->job.thread.lock);
+    return job_fail(&t->job, e, "%s", why);
+}
+
+static int step(void *arg, struct job *j)
 {
     struct table *t = arg;
     struct writer_moment moment;
-    struct writer *w = NULL;
-    struct access a = { 0 };
-    char why[BUCKET_WHY_BYTES];
-    bool is_busy = false;
+    const bool leads = look_at_cluster(t, &moment);
+    int e = leads && t->writer == NULL ? open_writer(t) : 0;
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
-    do {
-        const bool leads = look_at_cluster(t, &moment);
-
-        if (leads && w == NULL &&
-            (access_open(&a, t, why) < 0 || writer_open(&w, &a.site, why) < 0)) {
-            committed_close(a.committed);
-            a.committed = NULL;
-            pthread_mutex_lock(&t->thread.lock);
-            strcpy(t->figures.problem, why);
-            pthread_mutex_unlock(&t->thread.lock);
+    if (t->writer != NULL) {
+        if (leads) {
+            e = write_table(t, t->writer, &moment);
+            job_due(j, writer_due_ns(t->writer));
+        } else {
+            writer_resign(t->writer);
         }
-        if (w != NULL) {
-            is_busy = leads && write_table(t, w, &moment);
-            if (!leads)
-                writer_resign(w);
-            publish(t, w, &a);
-            committed_rest(a.committed);
-        }
-        remember_table(t, leads);
-    } while (thread_sleep_until(&t->thread, is_busy ? 0 : clock_monotonic_ns() + LOOK_NS));
-    writer_close(w);
-    committed_close(a.committed);
+        publish(t, t->writer, &t->access);
+        committed_rest(t->access.committed);
+        if (t->figures.problem[0] != '\0')
+            job_fail_in_part(j, t->figures.problem);
+    }
+    remember_table(t, leads);
+    if (!t->is_remembered && t->peek_ns > job_now_ns(j))
+        job_due(j, t->peek_ns);
+    return e;
 }
+
+static const struct job_kind table_job = {
+    "table",
+    "table_failed",
+    .problem = "table_failing",
+    JOB_LOW,
+    .events = JOB_ON_LOG | JOB_ON_SETTINGS,
+    .pace_ns = LOOK_NS,
+    .retry_ns_min = LOOK_NS,
+    .retry_ns_max = 10 * NS_PER_S,
+    .step = step,
+};
 
 /* --- the status ------------------------------------------------------------------------------- */
 
@@ -258,10 +280,10 @@ static void put_writer(const struct table *t, sluice_v1_TableStatus *s)
 
 void table_status(struct table *t, sluice_v1_TableStatus *ret)
 {
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->job.thread.lock);
     put_writer(t, ret);
     put_lag(t, ret, t->behind_entries, t->behind_since_ns);
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->job.thread.lock);
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -275,7 +297,7 @@ static int await_hint(struct table *t, const struct site *site, struct bucket_ca
 
     while ((e = site_has_hint(site, c, version)) == 0) {
         if (clock_monotonic_ns() > end_ns ||
-            !thread_sleep_until(&t->thread, clock_monotonic_ns() + LOOK_NS / 4))
+            !thread_sleep_until(&t->job.thread, clock_monotonic_ns() + LOOK_NS / 4))
             return text_fail(c->why, sizeof c->why, -EAGAIN,
                              "version-hint.text does not lead to the table's newest version yet");
     }
@@ -349,12 +371,12 @@ static void run_verifier(void *arg)
 
     (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
     if (access_open(&a, t, why) == 0) {
-        table_verify(&a.site, &t->thread.lock, &t->verification);
+        table_verify(&a.site, &t->job.thread.lock, &t->verification);
     } else {
-        pthread_mutex_lock(&t->thread.lock);
+        pthread_mutex_lock(&t->job.thread.lock);
         strcpy(t->verification.error, why);
         t->verification.is_running = false;
-        pthread_mutex_unlock(&t->thread.lock);
+        pthread_mutex_unlock(&t->job.thread.lock);
     }
     committed_close(a.committed);
 }
@@ -364,7 +386,7 @@ static int begin_verification(struct table *t, char why[BUCKET_WHY_BYTES])
 {
     int e;
 
-    if (t->verification.is_running || thread_stops(&t->thread))
+    if (t->verification.is_running || job_stops(&t->job))
         return 0;
     thread_join(&t->verifier);
     t->verification = (sluice_v1_TableVerification){ 0 };
@@ -376,7 +398,7 @@ static int begin_verification(struct table *t, char why[BUCKET_WHY_BYTES])
 int table_answer(struct table *t, const sluice_v1_TableRequest *request,
                  sluice_v1_TableResponse *ret, char why[BUCKET_WHY_BYTES])
 {
-    struct bucket_call c = { .stop = &t->thread.stop, .attempts = 1 };
+    struct bucket_call c = { .stop = &t->job.thread.stop, .attempts = 1 };
     struct access a = { 0 };
     struct cluster_status node;
     int e = 0;
@@ -385,7 +407,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     if (node.state == CLUSTER_FENCED)
         return text_fail(why, BUCKET_WHY_BYTES, -EPERM,
                          "this node is fenced, so ask another: %.300s", node.note);
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->job.thread.lock);
     if (t->owner[0] == '\0')
         e = text_fail(why, BUCKET_WHY_BYTES, -EAGAIN, "this node has no log yet: ask again");
     else if (request->kind == sluice_v1_TableRequest_Kind_VERIFY)
@@ -393,7 +415,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     *ret = (sluice_v1_TableResponse){ .has_status = true, .has_verification = true };
     ret->verification = t->verification;
     put_writer(t, &ret->status);
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->job.thread.lock);
     if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)
         return e;
     e = access_open(&a, t, why);
@@ -402,6 +424,7 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
         strcpy(why, c.why);
         ret->status.rebuilds = true;
         atomic_store(&t->is_asked, true);
+        job_wake(&t->job);
     } else if (e == 0) {
         const int looked = look_at_table(t, &a, &c, node.epoch, ret);
 
@@ -432,14 +455,14 @@ int table_start(struct table **ret, const struct table_config *config, char why[
         site_is_remembered(&(struct site){ .table = &config->config->table, .bucket = t->bucket },
                            config->config->data.dir);
     t->had_table = t->is_remembered;
-    return thread_start(&t->thread, "sluice-table", run, t);
+    return job_start(&t->job, &table_job, t);
 }
 
 void table_stop(struct table *t)
 {
     if (t == NULL)
         return;
-    thread_stop(&t->thread, NULL);
+    job_stop(&t->job);
     thread_join(&t->verifier);
 }
 
@@ -448,6 +471,8 @@ void table_close(struct table *t)
     if (t == NULL)
         return;
     table_stop(t);
+    writer_close(t->writer);
+    committed_close(t->access.committed);
     bucket_close(t->bucket);
     free(t);
 }

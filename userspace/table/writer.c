@@ -20,7 +20,6 @@
 #define RETRY_NS_MAX     (10 * NS_PER_S)
 #define TRIAL_NS         (60 * NS_PER_S)
 #define UNREADABLE_NS    (3600 * NS_PER_S) /* until such a file is tried again */
-#define REPORT_NS        (600 * NS_PER_S)
 
 #define FAIL(w, e, ...) text_fail((w)->call.why, sizeof(w)->call.why, e, __VA_ARGS__)
 
@@ -60,6 +59,7 @@ struct writer {
     /* While it has work, the cleaning and the job rest for as long as their last step took. */
     bool is_appending, has_to_rest;
     uint64_t rest_until_ns;
+    bool owes_plan; /* the last step had none, so the plan has not seen what it saw */
 
     enum job job;
     struct scan rewrite;
@@ -555,7 +555,6 @@ static bool is_on_trial(const struct writer *w, enum part part)
 
 static void note_result(struct writer *w, enum part part, int e)
 {
-    static struct report_limit limit;
     struct part_state *p = &w->part[part];
     const bool is_first = p->retry_ns == 0;
     /* A failed cleaning may cost the other parts their work, so it becomes rare. */
@@ -564,8 +563,6 @@ static void note_result(struct writer *w, enum part part, int e)
     if (e >= 0) {
         if (is_first || is_on_trial(w, part))
             return;
-        if (p->problem[0] != '\0')
-            report_info("table", "this problem is over: %s", p->problem);
         p->problem[0] = '\0';
         p->retry_ns = 0;
         return;
@@ -577,9 +574,7 @@ static void note_result(struct writer *w, enum part part, int e)
     if (e == -ECANCELED || (is_first && (e == -ESTALE || e == -EAGAIN)))
         return; /* these are usual after a change of leader */
     w->figures.failures++;
-    limit.next_ns = p->problem[0] == '\0' ? 0 : limit.next_ns;
     site_explain(p->problem, part == PART_LOAD || e == -EUCLEAN ? e : 0, w->call.why);
-    report_every(&limit, REPORT_NS, REPORT_WARN, "table_failed", "%s", p->problem);
 }
 
 static bool yields(enum part part) { return part == PART_CLEAN || part == PART_JOB; }
@@ -613,6 +608,7 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
         w->part[PART_LOAD].due_ns = w->part[PART_LOOK].due_ns = 0;
     log->expiry(log->arg, &w->context.expiry);
     w->context.names = log->type_names(log->arg);
+    w->owes_plan = !is_due(w, PART_PLAN);
     for (enum part part = 0; part < PARTS && (part == PART_LOAD || w->is_loaded); part++) {
         int e;
 
@@ -625,6 +621,24 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
         w->is_appending = part == PART_APPEND ? e > 0 : w->is_appending;
     }
     return is_busy;
+}
+
+static uint64_t sooner(const struct writer *w, uint64_t at_ns, uint64_t other_ns)
+{
+    return other_ns > w->moment.now_ns ? min(at_ns, other_ns) : at_ns;
+}
+
+/* The regular look at the bucket also lets the plan see what has merely become old. */
+uint64_t writer_due_ns(const struct writer *w)
+{
+    uint64_t at_ns = w->moment.now_ns + (w->is_loaded ? LOOK_NS_MAX : RETRY_NS_MIN);
+
+    for (enum part part = 0; part < PARTS; part++) {
+        if (part != PART_PLAN || w->owes_plan || w->part[part].retry_ns > 0)
+            at_ns = sooner(w, at_ns, w->part[part].due_ns);
+    }
+    at_ns = sooner(w, sooner(w, at_ns, w->commit_ns), w->rest_until_ns);
+    return sooner(w, sooner(w, at_ns, w->job_due_ns), w->trim_ns);
 }
 
 void writer_resign(struct writer *w)

@@ -44,6 +44,8 @@ void writer_close(struct writer *w); /* safe on NULL */
 
 /* Returns true if the next step should follow at once. */
 bool writer_step(struct writer *w, const struct writer_moment *moment);
+/* Otherwise it is due at this time, or when the log or the settings change. */
+uint64_t writer_due_ns(const struct writer *w);
 /* The node does not lead any more: frees the memory of all work that is not committed. */
 void writer_resign(struct writer *w);
 

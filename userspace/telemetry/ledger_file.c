@@ -85,6 +85,7 @@ int ledger_file_open(struct ledger_file *f, const char *dir, struct ledger *ret,
     int e;
 
     *ret_lost = 0;
+    f->is_saved = false;
     memset(ret, 0, sizeof *ret);
     if (snprintf(f->path, sizeof f->path, "%s/ledger", dir) >= (int)sizeof f->path ||
         snprintf(f->tmp, sizeof f->tmp, "%s/ledger.new", dir) >= (int)sizeof f->tmp)
@@ -109,7 +110,10 @@ int ledger_file_save(struct ledger_file *f, const struct ledger *l, uint64_t sin
 {
     const size_t bytes = offsetof(struct ledger_image, word) + sizeof *l;
     struct ledger_image image;
+    int e;
 
+    if (f->is_saved && !closed && memcmp(l, &f->saved, sizeof *l) == 0)
+        return 0;
     memset(&image, 0, sizeof image);
     image.magic = LEDGER_FILE_MAGIC;
     image.version = LEDGER_FILE_VERSION;
@@ -117,5 +121,8 @@ int ledger_file_save(struct ledger_file *f, const struct ledger *l, uint64_t sin
     image.since_ns = since_ns;
     image.ledger = *l;
     image.crc = image_crc(&image, WORDS);
-    return file_replace(AT_FDCWD, f->tmp, f->path, &image, bytes, false);
+    e = file_replace(AT_FDCWD, f->tmp, f->path, &image, bytes, false);
+    f->saved = *l;
+    f->is_saved = e == 0 && !closed;
+    return e;
 }

@@ -6,8 +6,8 @@
  * Version 4. Counters are only ever added at the ledger's end: what a file lacks is 0, and what it
  * has beyond ours is left out. Version 3 had room for fewer reasons to drop a datagram; it is read.
  *
- * Written under a temporary name, synced and renamed. It is saved from time to time and, closed, at
- * a clean stop. After a crash it says what was in flight at the last save: those events are carried
+ * Written under a temporary name, synced and renamed. It is saved when it has changed and, closed,
+ * at a clean stop. After a crash it says what was in flight at the last save: those events are carried
  * on as `unaccounted`. If the process dies, the counts since the last save are lost. They are lost
  * in every term alike, so the account still balances. The log itself shows which events are
  * committed.
@@ -23,6 +23,8 @@
 
 struct ledger_file {
     char path[PATH_MAX], tmp[PATH_MAX];
+    struct ledger saved;
+    bool is_saved; /* by this run, and not closed */
 };
 
 /* Reads <dir>/ledger into ret and ret_since_ns (left alone when there is none yet). ret_lost:
@@ -31,6 +33,7 @@ struct ledger_file {
 int ledger_file_open(struct ledger_file *f, const char *dir, struct ledger *ret,
                      uint64_t *ret_since_ns, uint64_t *ret_lost);
 
+/* Writes nothing if the file has this account already. */
 int ledger_file_save(struct ledger_file *f, const struct ledger *l, uint64_t since_ns, bool closed);
 
 #endif

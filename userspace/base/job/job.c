@@ -14,17 +14,13 @@
 #include <sys/syscall.h>
 
 #include "base/report.h"
+#include "base/step_back.h"
 
-#define EVENTS    3u
+#define EVENTS    4u
 #define NICE_LOW  10
-#define NICE_IDLE 19
 #define REPORT_NS (600 * NS_PER_S) /* between two warnings about one failure */
 
-/* Of linux/ioprio.h: the whole header is for the kernel's side. */
-#define IOPRIO_WHO_PROCESS 1
-#define IOPRIO_IDLE        (3 << 13)
-
-_Static_assert(JOB_ON_CONSUMER == 1 << (EVENTS - 1), "each event has a counter");
+_Static_assert(JOB_ON_RANGES == 1 << (EVENTS - 1), "each event has a counter");
 
 /* `armed` has the events that a step may have missed, so only the first one of each is counted. */
 static _Alignas(64) _Atomic unsigned armed;
@@ -48,11 +44,10 @@ static void system_main(void *arg)
 {
     struct job *j = arg;
 
-    if (j->kind->priority != JOB_NORMAL)
-        (void)setpriority(PRIO_PROCESS, (id_t)gettid(),
-                          j->kind->priority == JOB_LOW ? NICE_LOW : NICE_IDLE);
-    if (j->kind->priority == JOB_IDLE)
-        (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, gettid(), IOPRIO_IDLE);
+    if (j->kind->priority == JOB_LOW)
+        (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE_LOW);
+    else if (j->kind->priority == JOB_IDLE)
+        step_back();
     run(j);
 }
 
@@ -172,6 +167,12 @@ int job_fail(struct job *j, int e, const char *format, ...)
     return e;
 }
 
+void job_fail_in_part(struct job *j, const char *why)
+{
+    (void)job_fail(j, -EIO, "%s", why);
+    j->fails_in_part = true;
+}
+
 /* A failure ends only with a step that succeeds, since one that waits has shown nothing. */
 static void note_result(struct job *j, int e, uint64_t now_ns)
 {
@@ -182,11 +183,13 @@ static void note_result(struct job *j, int e, uint64_t now_ns)
 
     pthread_mutex_lock(&list_lock);
     s->steps++;
-    s->failures += fails;
+    s->failures += fails && !(j->fails_in_part && has_failed);
     if (!has_failed && (fails || s->state != JOB_WAITS))
         j->since_ns = now_ns;
     j->failures_in_row = e >= 0 ? 0 : j->failures_in_row + fails;
-    s->state = e >= 0 ? JOB_RESTS : j->failures_in_row > 1 ? JOB_FAILS : JOB_WAITS;
+    s->state = e >= 0                                      ? JOB_RESTS
+               : j->failures_in_row + j->fails_in_part > 1 ? JOB_FAILS
+                                                           : JOB_WAITS;
     if (e >= 0)
         s->text[0] = '\0';
     else if (fails || !has_failed)
@@ -216,12 +219,13 @@ static void run(struct job *j)
         j->is_woken = false;
         j->due_ns = THREAD_FOREVER;
         j->why[0] = '\0';
+        j->fails_in_part = false;
         job_progress(j);
         e = k->step(j->arg, j);
         if (job_stops(j))
             break;
         now_ns = job_now_ns(j);
-        note_result(j, e, now_ns);
+        note_result(j, j->fails_in_part ? -EIO : e, now_ns);
         j->retry_ns = e >= 0 ? 0 : MIN(MAX(2 * j->retry_ns, k->retry_ns_min), k->retry_ns_max);
         if (e < 0 && e != -EAGAIN)
             j->due_ns = THREAD_FOREVER;

@@ -28,6 +28,7 @@ enum job_event {
     JOB_ON_LOG = 1,      /* a commit, or a change of role, history, segments or settled part */
     JOB_ON_SETTINGS = 2, /* a replicated setting has changed */
     JOB_ON_CONSUMER = 4, /* a consumer of the log has moved */
+    JOB_ON_RANGES = 8,   /* a worker has the numbers of a batch without new events */
 };
 
 struct job;
@@ -72,6 +73,7 @@ struct job {
     _Atomic uint64_t progress_ns; /* of the step that is under way; 0: there is none */
     uint64_t due_ns, retry_ns, reported_ns;
     char why[JOB_TEXT_BYTES];
+    bool fails_in_part;
     struct job_status status; /* these three change under the lock of the list of jobs */
     uint64_t since_ns;
     unsigned failures_in_row;
@@ -102,6 +104,8 @@ uint32_t job_random(const struct job *j);
 void job_due(struct job *j, uint64_t at_ns);
 /* Says why the step fails, or with -EAGAIN what it waits for. Returns e. */
 int job_fail(struct job *j, int e, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* A part of the work fails, and the rest goes on without backoff. Each step has to say it again. */
+void job_fail_in_part(struct job *j, const char *why);
 /* A long step is not stuck. */
 void job_progress(struct job *j);
 /* For a step that limits its own rate. Counts as progress. Returns false if the job is to end. */

@@ -77,12 +77,12 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
                               const struct admin_asker *asker, sluice_v1_SubscriptionsResponse *ret,
                               char error[ADMIN_ERROR_BYTES]);
 
-/* operate_retention.c: what the log does not keep any more. retention_turn() is the keeper's, about
+/* operate_retention.c: what the log does not keep any more. retention_turn() is its job's, about
  * once a minute: the leader lets the log begin where the settings say. Returns false if the node
  * knows of no committed entry yet, or is removing segments, so that it is worth trying again
  * soon. */
 bool retention_turn(struct pipeline *p);
-/* The keeper's, every few seconds: a full follower removes what the others have removed. */
+/* The same job's, every few seconds: a full follower removes what the others have removed. */
 void retention_follow(struct pipeline *p);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,

@@ -13,6 +13,7 @@
 #include "base/file.h"
 #include "client/sluice.h"
 #include "cluster/wire/peer_frame.h"
+#include "base/utf8.h"
 #include "daemon/answer/operate.h"
 #include "daemon/state/relay.h"
 #include "store/gaps/list.h"
@@ -302,6 +303,23 @@ static void add_cluster_notes(const struct cluster_status *c, sluice_v1_StatusRe
         add_note(r, "of no cluster yet: it waits for sluice cluster init, or to be added to one");
 }
 
+static void add_job(void *arg, const struct job_status *s)
+{
+    static const char *const states[] = { "resting", "working", "waiting", "failing", "stalled" };
+    sluice_v1_StatusResponse *r = arg;
+    sluice_v1_JobStatus *j = &r->jobs[r->jobs_count];
+
+    assert(r->jobs_count < sizeof r->jobs / sizeof *r->jobs);
+    r->jobs_count++;
+    *j = (sluice_v1_JobStatus){ .for_ns = s->for_ns, .steps = s->steps, .failures = s->failures };
+    snprintf(j->name, sizeof j->name, "%s", s->kind->name);
+    snprintf(j->state, sizeof j->state, "%s", states[s->state]);
+    snprintf(j->text, sizeof j->text, "%.*s", (int)sizeof j->text - 1, s->text);
+    utf8_make_plain(j->text);
+    if (s->state >= JOB_FAILS)
+        snprintf(j->problem, sizeof j->problem, "%s", s->kind->problem ?: "job_failing");
+}
+
 static void on_status(void *arg, sluice_v1_StatusResponse *r)
 {
     struct pipeline *p = arg;
@@ -367,6 +385,7 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     r->has_signed_status = signer_status(p->signer, &r->signed_status);
     if (r->signed_status.problem[0] != '\0')
         add_note(r, r->signed_status.problem);
+    jobs_each(add_job, r);
     status_workers(p, r);
     pipeline_xdp_line(p, r->xdp, sizeof r->xdp);
     for (uint32_t i = 0; i < prefilter_ports(p->prefilter); i++)

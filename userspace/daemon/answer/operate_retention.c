@@ -6,7 +6,7 @@
  * leader carries it out: it proposes where the log begins, and all nodes free their disks. A
  * follower without room for that entry asks the others what they have removed.
  *
- * Thread:  retention_turn() and retention_follow() on the keeper's, the rest on any.
+ * Thread:  retention_turn() and retention_follow() on their job's, the rest on any.
  * Errors:  a plan that cannot be made or carried out is made again a minute later.
  */
 #include <errno.h>

@@ -7,7 +7,7 @@
  * takes what has been left alone since the last one, so that a certificate that is written before
  * its key, or a file of which there is half, is not even complained of.
  *
- * Thread:  keeper, and main for SIGHUP, in turn (files_lock); start.
+ * Thread:  the job `files`, and main for SIGHUP, in turn (files_lock); start.
  */
 #include <stdio.h>
 #include <string.h>

@@ -9,7 +9,7 @@
 #include "net/auth/auth.h"
 #include "telemetry/ledger_file.h"
 #include "telemetry/timeline.h"
-#include "base/thread.h"
+#include "base/job/job.h"
 #include "net/tls/tls.h"
 #include "telemetry/trace/exporter.h"
 #include "deliver/bus.h"
@@ -52,6 +52,8 @@ struct policy_version {
     struct policy_version *older;
 };
 
+enum { KEEPER_MAIN, KEEPER_LEDGER, KEEPER_FILES, KEEPER_TIMELINE, KEEPER_JOBS };
+
 struct pipeline {
     const struct config *config;
     char log_dir[CONFIG_PATH_BYTES + 16], dedupe_dir[CONFIG_PATH_BYTES + 16];
@@ -70,7 +72,8 @@ struct pipeline {
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
     struct cluster_peering peering;
-    unsigned workers, workers_started;
+    unsigned workers;
+    _Atomic unsigned workers_started;
     struct cluster_link link[CLUSTER_LINKS_MAX]; /* the workers', then one for the rules */
     struct bus_signal bus_signal;
     struct bus *bus;
@@ -99,18 +102,19 @@ struct pipeline {
     int push_error;
     pthread_cond_t pushed_wake;
 
-    pthread_mutex_t snapshot_lock; /* admin and keeper threads ask the workers in turn */
+    pthread_mutex_t snapshot_lock; /* admin and jobs ask the workers in turn */
     struct ledger_file ledger_file;
     struct ledger ledger_before; /* earlier runs on this directory */
     uint64_t ledger_since_ns;
-    struct timeline timeline; /* the keeper fills it */
+    struct timeline timeline;
     _Atomic uint64_t log_events_before;
     uint64_t started_ns; /* monotonic */
-    struct thread keeper;
-    bool keeper_stop, begun;            /* both with policy_lock */
+    struct job keeper[KEEPER_JOBS];
+    bool begun;                         /* with policy_lock */
     bool port_lost[XDP_INTERFACES_MAX]; /* the keeper has said so */
-    pthread_cond_t keeper_wake;
 
+    struct job retain; /* pipeline_retention.c */
+    uint64_t retain_ns, retained_settings;
     pthread_mutex_t retention_lock; /* operate_retention.c */
     struct plan retention;          /* the last one */
     bool retention_known;
@@ -120,8 +124,9 @@ struct pipeline {
     struct signed_marks signed_marks;
 
     struct feed_producers feed_producers;
-    struct thread gaps; /* pipeline_gaps.c; it is started with policy_lock */
-    bool gaps_stop;     /* with policy_lock */
+    struct job gaps; /* pipeline_gaps.c; it is started with policy_lock */
+    struct reporter *reporter;
+    bool gaps_stop; /* with policy_lock */
 
     /* operate_node.c, admin thread only */
     struct committed *committed;
@@ -144,8 +149,11 @@ int keeper_start(struct pipeline *p);
 void keeper_end(struct pipeline *p);
 /* Before the keeper starts. */
 void keeper_open_ledger(struct pipeline *p);
-/* By the keeper; with `closed`, after it has ended. */
-void keeper_save_ledger(struct pipeline *p, bool closed);
+/* After it has ended. */
+void keeper_close_ledger(struct pipeline *p);
+
+/* pipeline_retention.c */
+int pipeline_retention_start(struct pipeline *p);
 
 /* pipeline_ledger.c. Adds this run's counts to a zeroed message; arg is the pipeline. */
 void pipeline_figures(void *arg, sluice_v1_RuleFigures *ret);
@@ -187,9 +195,9 @@ bool pipeline_http2_has_room(void *arg);
 int pipeline_http2_take(struct pipeline *p, int fd, struct tls *tls, const uint8_t *data,
                         size_t bytes);
 
-/* pipeline_gaps.c. Starts the thread that writes gaps to the log, unless it runs or no producer is
+/* pipeline_gaps.c. Starts the job that writes gaps to the log, unless it runs or no producer is
  * tracked. With policy_lock. */
-void pipeline_gaps_start(struct pipeline *p);
+int pipeline_gaps_start(struct pipeline *p);
 /* While the cluster still answers. */
 void pipeline_gaps_stop(struct pipeline *p);
 

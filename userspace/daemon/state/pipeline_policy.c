@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/report.h"
 #include "daemon/state/pipeline_internal.h"
 #include "event/event_envelope.h"
 #include "import/mapping/mapping_set.h"
@@ -73,8 +72,8 @@ int policy_publish(struct pipeline *p, const struct settings *settings)
         if (p->worker[i] != NULL)
             worker_set_admission(p->worker[i], &v->admission);
     }
-    pthread_cond_broadcast(&p->keeper_wake);
     pthread_mutex_unlock(&p->policy_lock);
+    job_wake(&p->keeper[KEEPER_MAIN]);
     return 0;
 }
 
@@ -85,7 +84,6 @@ bool policy_pending(const struct pipeline *p)
 
 void policy_push(struct pipeline *p)
 {
-    static struct report_limit limit;
     struct policy_version *v;
     int e;
 
@@ -93,9 +91,6 @@ void policy_push(struct pipeline *p)
     v = p->pushing = p->policy;
     pthread_mutex_unlock(&p->policy_lock);
     e = prefilter_push(p->prefilter, &v->admission);
-    if (e < 0)
-        report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "policy_not_pushed",
-                     "the driver keeps the previous policy: %s", strerror(-e));
     pthread_mutex_lock(&p->policy_lock);
     p->pushing = NULL;
     /* Who waits for one that cannot be pushed is told so; the keeper tries again. */

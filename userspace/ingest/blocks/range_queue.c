@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/job/job.h"
 
 #define ITEMS (2 * RANGE_QUEUE_MAX)
 
@@ -43,6 +44,8 @@ void range_queue_add(struct worker *w, const struct block *b)
         else
             atomic_fetch_add_explicit(&q->unreported, r->last - r->first + 1, memory_order_relaxed);
     }
+    if (b->ranges > 0)
+        jobs_tell(JOB_ON_RANGES);
 }
 
 bool worker_take_range(struct worker *w, struct worker_range *ret)

@@ -129,6 +129,27 @@ static void check_notes(const struct problem_sink *to, const sluice_v1_StatusRes
     }
 }
 
+/* A part with a code of its own may have said more about the same failure already. */
+static void check_job(const struct problem_sink *to, const sluice_v1_JobStatus *j)
+{
+    const enum problem_kind known = problem_kind_of(j->problem);
+    const enum problem_kind kind = known < PROBLEM_KINDS ? known : PROBLEM_JOB_FAILING;
+
+    if (j->problem[0] == '\0')
+        return;
+    for (pb_size_t i = 0; i < to->list->problems_count; i++) {
+        const sluice_v1_Problem *p = &to->list->problems[i];
+
+        if (strcmp(p->code, j->problem) == 0 && p->subject[0] == '\0')
+            return;
+    }
+    if (strcmp(j->state, "stalled") == 0)
+        problem_say(to, kind, j->name, "the job %s has made no progress for %llu min%s%s", j->name,
+                    j->for_ns / NS_PER_S / 60, j->text[0] != '\0' ? ": " : "", j->text);
+    else
+        problem_say(to, kind, j->name, "the job %s fails: %s", j->name, j->text);
+}
+
 /* The node's own sentence about its archive replaces the one that sends operators to it. */
 static void drop_own_archive(sluice_v1_ProblemList *l, uint32_t node)
 {
@@ -167,6 +188,8 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     if (s->retention.clock[0] != '\0')
         problem_of_node(to, PROBLEM_CLOCK, s->node, "%s", s->retention.clock);
     check_notes(to, s);
+    for (pb_size_t i = 0; i < s->jobs_count; i++)
+        check_job(to, &s->jobs[i]);
 }
 
 void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleState *r,

@@ -43,6 +43,7 @@ static const struct kind {
     [PROBLEM_PROOFS] = { WARNING, "proofs", "audit", "sluice audit checkpoint" },
     [PROBLEM_ARCHIVE_FAILING] = { WARNING, "archive_failing", "archive", "sluice archive status" },
     [PROBLEM_TABLE_FAILING] = { WARNING, "table_failing", "archive", "sluice table status" },
+    [PROBLEM_JOB_FAILING] = { WARNING, "job_failing", "overview", "sluice status" },
     [PROBLEM_FEED_DOWN] = { WARNING, "feed_down", "overview", "sluice top" },
     [PROBLEM_REGION_BEHIND] = { WARNING, "region_behind", "cluster", "sluice cluster status" },
     [PROBLEM_NODE_BEHIND] = { WARNING, "node_behind", "cluster", "sluice cluster status" },
@@ -77,13 +78,13 @@ static bool is_note(enum problem_kind kind)
     return kinds[kind].severity == INFO || kind == PROBLEM_DISK_LOW || kind == PROBLEM_NODE_ARCHIVE;
 }
 
-static bool is_less_bad(const sluice_v1_Problem *p, enum problem_kind kind)
+enum problem_kind problem_kind_of(const char *code)
 {
-    for (unsigned k = 0; k <= kind; k++) {
-        if (strcmp(kinds[k].code, p->code) == 0)
-            return false;
-    }
-    return true;
+    enum problem_kind kind = 0;
+
+    while (kind < PROBLEM_KINDS && strcmp(kinds[kind].code, code) != 0)
+        kind++;
+    return kind;
 }
 
 /* A full list loses its last one. */
@@ -92,7 +93,7 @@ static void insert(sluice_v1_ProblemList *l, enum problem_kind kind, const sluic
     const pb_size_t room = sizeof l->problems / sizeof *l->problems;
     pb_size_t at = l->problems_count;
 
-    while (at > 0 && is_less_bad(&l->problems[at - 1], kind))
+    while (at > 0 && problem_kind_of(l->problems[at - 1].code) > kind)
         at--;
     if (l->problems_count == room)
         l->left_out++;

@@ -45,6 +45,7 @@ enum problem_kind {
     PROBLEM_PROOFS,
     PROBLEM_ARCHIVE_FAILING,
     PROBLEM_TABLE_FAILING,
+    PROBLEM_JOB_FAILING,
     PROBLEM_FEED_DOWN,
     PROBLEM_REGION_BEHIND,
     PROBLEM_NODE_BEHIND,
@@ -83,6 +84,9 @@ void problem_say(const struct problem_sink *to, enum problem_kind kind, const ch
 /* The same with a node as the subject. */
 void problem_of_node(const struct problem_sink *to, enum problem_kind kind, uint32_t node,
                      const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* PROBLEM_KINDS if there is no such code. */
+enum problem_kind problem_kind_of(const char *code);
 
 json_t *problems_json(const sluice_v1_ProblemList *list);
 

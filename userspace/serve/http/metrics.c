@@ -287,6 +287,19 @@ static void put_signed(struct writer *w, const sluice_v1_SignedStatus *s)
         s->problem[0] != '\0');
 }
 
+static void put_jobs(struct writer *w, const sluice_v1_JobStatus *all, pb_size_t n)
+{
+    family(w, GAUGE, "job_problem", "1 if a background job fails, or makes no progress.");
+    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
+        sample(w, "name", j->name, j->problem[0] != '\0');
+    family(w, COUNTER, "job_steps", "Steps that it has taken, since the start.");
+    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
+        sample(w, "name", j->name, j->steps);
+    family(w, COUNTER, "job_failures", "Those that have failed.");
+    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
+        sample(w, "name", j->name, j->failures);
+}
+
 static void put_dedupe(struct writer *w, const sluice_v1_StatusResponse *s)
 {
     one(w, GAUGE, "dedupe_keys", "Event ids in the duplicate index.", s->dedupe_keys);
@@ -730,6 +743,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);
     put_signed(&w, &m->status.signed_status);
+    put_jobs(&w, m->status.jobs, m->status.jobs_count);
     put_dedupe(&w, &m->status);
     put_workers(&w, m);
     put_subscriptions(&w, m);

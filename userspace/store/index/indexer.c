@@ -10,16 +10,15 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/file.h"
+#include "base/job/job.h"
 #include "base/report.h"
-#include "base/step_back.h"
-#include "base/thread.h"
 #include "store/index/journal.h"
 #include "store/index/make.h"
 #include "store/index/state.h"
 
 #define LOOK_NS    NS_PER_S
+#define IDLE_NS    (5 * NS_PER_S) /* others may remove an index, without a change of the log */
 #define AGAIN_NS   (60 * NS_PER_S)
 #define RENEW_NS   (5 * NS_PER_S) /* between two looks, so that new segments get their turn */
 #define LOOK_SHARE 50u            /* a look takes at most this part of the time */
@@ -27,9 +26,9 @@
 /* A segment that was looked at. */
 struct seen {
     struct sealed_segment segment;
-    uint64_t again_ns; /* 0: its index is good */
-    uint64_t origin;   /* of the scores in that index (format.h) */
-    uint64_t tried;    /* the origin with which it was to be renewed last */
+    bool is_good;    /* its index */
+    uint64_t origin; /* of the scores in that index (format.h) */
+    uint64_t tried;  /* the origin with which it was to be renewed last */
 };
 
 struct indexer {
@@ -37,9 +36,9 @@ struct indexer {
     struct seen *seen; /* in the order of the log */
     size_t seen_n;
     struct index_maker maker;
-    struct seen journaled; /* the last segment when the journal was written, or could not be */
+    struct seen journaled;              /* the last segment when the journal was written */
     _Atomic uint64_t segments, without; /* for indexer_count() */
-    struct thread thread;
+    struct job job;
 };
 
 static bool is_same(const struct sealed_segment *a, const struct sealed_segment *b)
@@ -71,13 +70,13 @@ static int remember(struct indexer *x, const struct sealed_list *list)
 
         while (k < x->seen_n && x->seen[k].segment.first < s->first)
             k++;
-        seen[i] = (struct seen){ .segment = *s, .again_ns = 1 };
+        seen[i] = (struct seen){ .segment = *s };
         if (k < x->seen_n && is_same(&x->seen[k].segment, s))
             seen[i] = x->seen[k];
         seen[i].segment = *s;
         /* An index was removed because the segment has changed, or has to be, as it is packed. */
-        if (s->has_index != (s->tier == SEALED_PLAIN) && seen[i].again_ns == 0)
-            seen[i].again_ns = 1;
+        if (s->has_index != (s->tier == SEALED_PLAIN))
+            seen[i].is_good = false;
     }
     free(x->seen);
     x->seen = seen;
@@ -95,12 +94,16 @@ static void look_at_packed(struct indexer *x, struct seen *s)
         (void)file_remove(x->dir, name);
     if (s + 1 == x->seen + x->seen_n || s[1].segment.tier == SEALED_PLAIN)
         s->origin = state_index_origin(x->dir, &s->segment);
-    s->again_ns = 0;
+    s->is_good = true;
 }
 
-static void look_at(struct indexer *x, struct seen *s)
+static const char *explain(int e)
 {
-    static struct report_limit limit;
+    return e == -EILSEQ ? "the log is damaged there, or is being changed" : strerror(-e);
+}
+
+static int look_at(struct indexer *x, struct seen *s)
+{
     struct index *index;
     int e = s->segment.has_index ? index_open_valid(&index, x->dir, &s->segment) : -ENOENT;
 
@@ -111,45 +114,41 @@ static void look_at(struct indexer *x, struct seen *s)
         e = index_save(x->dir, &s->segment, &x->maker);
         s->origin = e == 0 ? risk_origin(x->maker.risk) : 0;
     }
-    s->segment.has_index = e == 0;
-    s->again_ns = e == 0 ? 0 : clock_monotonic_ns() + AGAIN_NS;
-    if (e < 0 && e != -ECANCELED)
-        report_every(&limit, AGAIN_NS, REPORT_WARN, "index_not_made",
-                     "the segment that begins with index %llu has no index yet, so queries have to "
-                     "read all of it: %s",
-                     (unsigned long long)s->segment.first,
-                     e == -EILSEQ ? "it is damaged, or is being changed" : strerror(-e));
+    s->is_good = s->segment.has_index = e == 0;
+    if (e == 0)
+        return 0;
+    return job_fail(&x->job, e,
+                    "the segment that begins with index %llu has no index yet, so queries have to "
+                    "read all of it: %s",
+                    (unsigned long long)s->segment.first, explain(e));
 }
 
-/* Brings the journal to the end of the last sealed segment. Returns whether there was work. */
-static bool keep_journal(struct indexer *x)
+/* Brings the journal to the end of the last sealed segment. Returns 1 if there was work. */
+static int keep_journal(struct indexer *x)
 {
-    static struct report_limit limit;
     const struct seen *last = &x->seen[x->seen_n - 1];
     struct seen *done = &x->journaled;
     uint8_t digest[SHA256_BYTES];
     int e;
 
-    if (is_same(&done->segment, &last->segment) && done->origin == last->origin &&
-        (done->again_ns == 0 || clock_monotonic_ns() < done->again_ns))
-        return false;
+    if (is_same(&done->segment, &last->segment) && done->origin == last->origin)
+        return 0;
     e = sealed_digest(x->dir, &last->segment, digest);
     if (e == 0)
-        e = state_reach(&x->maker.risk, x->dir, last->segment.next, digest, &x->thread.stop);
+        e = state_reach(&x->maker.risk, x->dir, last->segment.next, digest, &x->job.thread.stop);
     if (e == 0)
         e = journal_save(x->dir, x->maker.risk, digest);
     if (e == -EEXIST) { /* the next index begins with that better state */
         index_maker_rest(&x->maker);
         e = 0;
     }
+    if (e < 0) /* retention or the packer may just have taken the segment */
+        return job_fail(&x->job, e == -ENOENT ? -EAGAIN : e,
+                        "the state of the risk score was not saved, so it has to be computed from "
+                        "the log: %s",
+                        explain(e));
     *done = *last;
-    done->again_ns = e == 0 ? 0 : clock_monotonic_ns() + AGAIN_NS;
-    if (e < 0 && e != -ECANCELED && e != -ENOENT)
-        report_every(&limit, AGAIN_NS, REPORT_WARN, "risk_state_not_saved",
-                     "the state of the risk score was not saved, so it has to be computed from the "
-                     "log: %s",
-                     e == -EILSEQ ? "the log is damaged, or is being changed" : strerror(-e));
-    return true;
+    return 1;
 }
 
 /* The origin that the scores of segment i could have. It is 0 if there is no better one than what
@@ -169,7 +168,7 @@ static void renew(struct indexer *x, struct seen *s)
     int e = state_digest_before(x->dir, &s->segment, digest);
 
     if (e == 0)
-        e = state_reach(&x->maker.risk, x->dir, s->segment.first, digest, &x->thread.stop);
+        e = state_reach(&x->maker.risk, x->dir, s->segment.first, digest, &x->job.thread.stop);
     if (e == 0 && s->origin != 0 && risk_origin(x->maker.risk) >= s->origin)
         return;
     if (e == 0)
@@ -180,18 +179,17 @@ static void renew(struct indexer *x, struct seen *s)
         report_every(&limit, AGAIN_NS, REPORT_WARN, "index_not_renewed",
                      "the segment that begins with index %llu keeps its old risk scores until the "
                      "next start: %s",
-                     (unsigned long long)s->segment.first,
-                     e == -EILSEQ ? "it is damaged, or is being changed" : strerror(-e));
+                     (unsigned long long)s->segment.first, explain(e));
 }
 
 /* Renews indexes of version 2 for a while, and those that were made from their state in the
  * meantime. Returns whether there was work. */
 static bool renew_some(struct indexer *x)
 {
-    uint64_t until = clock_monotonic_ns() + RENEW_NS;
+    uint64_t until = job_now_ns(&x->job) + RENEW_NS;
     bool worked = false;
 
-    for (size_t i = 0; i < x->seen_n && !thread_stops(&x->thread); i++) {
+    for (size_t i = 0; i < x->seen_n && !job_stops(&x->job); i++) {
         struct seen *s = &x->seen[i];
         uint64_t origin = origin_before(x, i);
 
@@ -201,7 +199,7 @@ static bool renew_some(struct indexer *x)
         s->tried = origin;
         renew(x, s);
         worked = true;
-        if (clock_monotonic_ns() >= until)
+        if (job_now_ns(&x->job) >= until)
             break;
     }
     return worked;
@@ -225,13 +223,9 @@ void indexer_count(const struct indexer *x, uint64_t *ret_segments, uint64_t *re
     *ret_without = x != NULL ? atomic_load(&x->without) : 0;
 }
 
-/* Makes missing indexes. Returns how long it took to read the directory. */
-static uint64_t look(struct indexer *x)
+static int list_segments(struct indexer *x)
 {
-    uint64_t start = clock_monotonic_ns(), took;
     struct sealed_list list;
-    bool looked = false, complete;
-    size_t i;
     int e = sealed_list_read_brief(&list, x->dir);
 
     if (e == 0) {
@@ -240,44 +234,66 @@ static uint64_t look(struct indexer *x)
         e = remember(x, &rest);
     }
     sealed_list_fini(&list);
-    took = clock_monotonic_ns() - start;
-    /* Each index needs the state at the end of the one before it. */
-    for (i = 0; e == 0 && i < x->seen_n && !thread_stops(&x->thread); i++) {
-        struct seen *s = &x->seen[i];
-
-        if (s->again_ns != 0 && clock_monotonic_ns() >= s->again_ns) {
-            (s->segment.tier == SEALED_PLAIN ? look_at : look_at_packed)(x, s);
-            looked = true;
-        }
-        if (s->again_ns != 0)
-            break;
-    }
-    count(x);
-    complete = e == 0 && i > 0 && i == x->seen_n;
-    if (complete)
-        looked |= keep_journal(x);
-    if (complete && renew_some(x)) {
-        (void)keep_journal(x);
-        looked = true;
-    }
-    if (!looked) /* under load, the next segment is soon complete */
-        index_maker_rest(&x->maker);
-    return took;
+    return e < 0 ? job_fail(&x->job, e, "the log cannot be listed: %s", strerror(-e)) : 0;
 }
 
-static void indexer_main(void *arg)
+/* Each index needs the state at the end of the one before it. Returns 1 if there was work. */
+static int make_missing(struct indexer *x)
+{
+    int e = 0, worked = 0;
+
+    for (struct seen *s = x->seen; e == 0 && s < x->seen + x->seen_n; s++) {
+        if (s->is_good)
+            continue;
+        if (job_stops(&x->job))
+            return -ECANCELED;
+        if (s->segment.tier == SEALED_PLAIN)
+            e = look_at(x, s);
+        else
+            look_at_packed(x, s);
+        job_progress(&x->job);
+        worked = 1;
+    }
+    return e ?: worked;
+}
+
+/* Returns 1 if there was work. Indexes are renewed even if the journal cannot be written. */
+static int keep_scores(struct indexer *x)
+{
+    const int e = keep_journal(x);
+
+    return renew_some(x) ? keep_journal(x) ?: 1 : e;
+}
+
+static int step(void *arg, struct job *j)
 {
     struct indexer *x = arg;
+    const uint64_t start_ns = job_now_ns(j);
+    const int listed = list_segments(x);
+    const uint64_t took_ns = job_now_ns(j) - start_ns;
+    int e = listed ?: make_missing(x);
 
-    step_back();
-    while (!thread_stops(&x->thread)) {
-        uint64_t took = look(x);
-
-        (void)thread_sleep_until(&x->thread,
-                                 clock_monotonic_ns() +
-                                     (took * LOOK_SHARE > LOOK_NS ? took * LOOK_SHARE : LOOK_NS));
-    }
+    count(x);
+    if (e >= 0 && x->seen_n > 0)
+        e = keep_scores(x) ?: e;
+    if (e <= 0) /* under load, the next segment is soon complete */
+        index_maker_rest(&x->maker);
+    if (took_ns * LOOK_SHARE > LOOK_NS)
+        (void)job_sleep_until(j, job_now_ns(j) + took_ns * LOOK_SHARE - LOOK_NS);
+    job_due(j, job_now_ns(j) + (e > 0 ? LOOK_NS : IDLE_NS));
+    return e < 0 ? e : 0;
 }
+
+static const struct job_kind index_job = {
+    "index",
+    "index_not_made",
+    .priority = JOB_IDLE,
+    .events = JOB_ON_LOG,
+    .pace_ns = LOOK_NS,
+    .retry_ns_min = LOOK_NS,
+    .retry_ns_max = AGAIN_NS,
+    .step = step,
+};
 
 int indexer_start(struct indexer **ret, const char *dir)
 {
@@ -287,13 +303,13 @@ int indexer_start(struct indexer **ret, const char *dir)
     if (x == NULL)
         return -ENOMEM;
     x->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    x->maker.stop = &x->thread.stop;
+    x->maker.stop = &x->job.thread.stop;
     if (x->dir < 0) {
         e = -errno;
         free(x);
         return e;
     }
-    e = thread_start(&x->thread, "sluice-index", indexer_main, x);
+    e = job_start(&x->job, &index_job, x);
     if (e < 0) {
         close(x->dir);
         free(x);
@@ -307,7 +323,7 @@ void indexer_stop(struct indexer *x)
 {
     if (x == NULL)
         return;
-    thread_stop(&x->thread, NULL);
+    job_stop(&x->job);
     close(x->dir);
     index_maker_rest(&x->maker);
     free(x->seen);

@@ -1,15 +1,15 @@
 /*
- * indexer.h - the thread that keeps an index beside every sealed segment, until it is packed.
+ * indexer.h - the job that keeps an index beside every sealed segment, until it is packed.
  *
- * It looks at the log's directory once a second (more rarely when that takes long), and makes
+ * It looks at the log's directory once a second (more rarely when idle, or if that takes long), and makes
  * missing and damaged indexes, also for segments from before there were indexes. It begins with the
  * oldest, because each index has the state that the next one needs. Nothing waits for it: a query
  * makes missing indexes in memory. Then it saves the state of the risk score in the journal, and
  * replaces indexes whose scores are outdated, which stay in use until then.
  *
- * Thread:  its own, with the lowest priority for processor and disk.
+ * Thread:  the job's, with the lowest priority for processor and disk.
  * Memory:  as make.h, for one segment; 100 bytes for each segment on the node.
- * Errors:  reported; an index that could not be made is tried again after a minute.
+ * Errors:  the job's.
  */
 #ifndef SLUICE_STORE_INDEX_INDEXER_H
 #define SLUICE_STORE_INDEX_INDEXER_H
