@@ -1,31 +1,24 @@
 /*
  * apply.c - see apply.h.
  */
-#include "store/apply.h"
+#include "store/apply_private.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <pb_decode.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/report.h"
-#include "base/thread.h"
-#include "base/wake.h"
 #include "cluster/log/tiers.h"
 #include "proto/wire.pb.h"
-#include "store/dedupe/archived.h"
 #include "store/follow/marks.h"
 #include "store/gaps/gaps.h"
-#include "store/learn.h"
 #include "store/saved.h"
-#include "store/share.h"
 
 _Static_assert((int)DEDUPE_NEW == (int)VERDICT_COMMITTED, "verdicts are stored as they come");
 _Static_assert((int)DEDUPE_DUPLICATE == (int)VERDICT_DUPLICATE, "verdicts are stored as they come");
@@ -38,45 +31,6 @@ _Static_assert(sizeof((sluice_v1_Setting *)0)->key == SETTINGS_KEY_BYTES &&
 _Static_assert(SETTINGS_LINES_MAX <= CLUSTER_SETTINGS_MAX, "a checkpoint holds every setting");
 
 #define HASH_AHEAD_BYTES 2048u
-#define STORE_RETRY_MS   200 /* after a full disk */
-/* Writing a run takes a core for a tenth of a second or longer, and the rings in front of the
- * workers hold fewer events than come in that time. So the other threads go first, but only as far
- * as runs do not fall behind. */
-#define STORE_NICE 5
-
-struct store {
-    struct store_config config;
-    struct dedupe *dedupe;
-    uint8_t hash_key[HASH_KEY_BYTES];
-    bool have_hash_key;
-    struct settings settings;
-    struct expiry_now expiry;
-    bool settings_told; /* since the index was closed; the workers start with the defaults */
-    uint64_t log_first; /* the log's beginning, as the checkpoint has it; 0: not known */
-    uint64_t log_end; /* when the index was opened: up to there, the settings are at least as new */
-    sluice_v1_Setting history[STORE_HISTORY_MAX];
-    size_t history_n;
-    struct positions positions;
-    struct cluster_rules *rules;
-    struct cluster_gaps *gaps;
-    uint64_t loaded_index; /* settings, positions and rules up to here came with the checkpoint */
-    struct dedupe_place first[BLOCK_EVENTS_MAX];
-    uint64_t content[BLOCK_EVENTS_MAX]; /* of the entry content_index */
-    uint64_t content_index;
-    _Atomic uint64_t late_before_ns;
-    struct wake wake, look_up_wake;
-    struct thread thread, look_up_thread;
-    struct learner learner;
-    _Atomic uint64_t base_index; /* the node has no entries up to here */
-    uint64_t event_ns_max;       /* as in a checkpoint */
-    struct archived *archived;   /* the look-up thread's; NULL: it was not needed yet */
-    /* Kept from one `get` to the next. A second one at the same time makes its own. */
-    struct archived *_Atomic spare;
-    atomic_bool opened;
-    /* Every thread but the cluster thread takes the read lock to use the index. Opening and closing
-     * it takes the write lock. */
-    pthread_rwlock_t lock;
-};
 
 /* --- settings --------------------------------------------------------------------------------- */
 
@@ -210,6 +164,8 @@ static void store_based(void *arg, uint64_t index)
     s->base_index = index;
     if (s->dedupe != NULL)
         dedupe_archive(s->dedupe, index);
+    wake_up(&s->wake);
+    wake_up(&s->look_up_wake);
 }
 
 static int store_open(void *arg, const uint8_t cluster_id[16], uint64_t last_index,
@@ -273,6 +229,7 @@ static void store_opened(void *arg)
 
     atomic_store(&s->opened, true);
     wake_up(&s->wake);
+    wake_up(&s->look_up_wake);
 }
 
 static int store_ready(void *arg, size_t n)
@@ -542,119 +499,7 @@ void store_app(struct store *s, struct cluster_app *ret)
     };
 }
 
-/* --- the threads ------------------------------------------------------------------------------ */
-
-int store_do_work(struct store *s)
-{
-    int e;
-
-    pthread_rwlock_rdlock(&s->lock);
-    e = atomic_load(&s->opened) ? dedupe_do_work(s->dedupe) : 0;
-    pthread_rwlock_unlock(&s->lock);
-    return e;
-}
-
-int store_look_up(struct store *s)
-{
-    int e;
-
-    pthread_rwlock_rdlock(&s->lock);
-    e = atomic_load(&s->opened) ? dedupe_look_up(s->dedupe) : 0;
-    pthread_rwlock_unlock(&s->lock);
-    return e;
-}
-
-/* New events wait for writes, but not for merges. So merges get only a share of the time, and a
- * node with much to merge does not slow down its producers. */
-static int store_turn(struct store *s, struct share *merges)
-{
-    uint64_t begun_ns = clock_monotonic_ns();
-    int e = 0;
-
-    pthread_rwlock_rdlock(&s->lock);
-    if (atomic_load(&s->opened)) {
-        e = dedupe_write(s->dedupe);
-        if (e == 0 && !share_rests(merges, begun_ns)) {
-            if (s->config.log_dir != NULL)
-                e = learner_do_work(&s->learner, s->dedupe, s->config.log_dir);
-            if (e == 0)
-                e = dedupe_merge(s->dedupe);
-            if (e > 0)
-                share_took(merges, begun_ns, clock_monotonic_ns());
-        }
-    }
-    pthread_rwlock_unlock(&s->lock);
-    return e;
-}
-
-static void fail(struct store *s, int error)
-{
-    char sentence[256];
-
-    snprintf(sentence, sizeof sentence, "dedupe index: %s", strerror(-error));
-    s->config.failed(s->config.arg, sentence);
-}
-
-/* Sleeps unless there is work, which may have come before others could see this thread sleep. */
-static void rest(struct store *s, const struct thread *t, struct wake *wake,
-                 bool (*has_work)(struct dedupe *d), int timeout_ms)
-{
-    struct pollfd p = { .fd = wake->fd, .events = POLLIN };
-    bool work;
-
-    wake_prepare(wake);
-    pthread_rwlock_rdlock(&s->lock);
-    work = atomic_load(&s->opened) && has_work != NULL && has_work(s->dedupe);
-    pthread_rwlock_unlock(&s->lock);
-    if (!work && !thread_stops(t))
-        poll(&p, 1, timeout_ms);
-    wake_done(wake);
-    wake_drain(wake);
-}
-
-static void store_main(void *arg)
-{
-    struct store *s = arg;
-    struct share merges = { 0 };
-
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), STORE_NICE);
-    while (!thread_stops(&s->thread)) {
-        int e = store_turn(s, &merges);
-        uint64_t now_ns = clock_monotonic_ns();
-
-        if (e < 0 && e != -ENOSPC) {
-            fail(s, e);
-            return;
-        }
-        if (e > 0 && !share_rests(&merges, now_ns))
-            continue;
-        if (e > 0)
-            wake_up(&s->look_up_wake); /* there may be another filter to read */
-        rest(s, &s->thread, &s->wake, e < 0 ? NULL : dedupe_is_due,
-             share_rests(&merges, now_ns) ? (int)((merges.rests_until_ns - now_ns) / NS_PER_MS) + 1
-                                          : STORE_RETRY_MS);
-    }
-}
-
-static void look_up_main(void *arg)
-{
-    struct store *s = arg;
-
-    while (!thread_stops(&s->look_up_thread)) {
-        int e = store_look_up(s);
-
-        if (e < 0) {
-            fail(s, e);
-            return;
-        }
-        if (e == DEDUPE_ANSWERED && s->config.looked_up != NULL)
-            s->config.looked_up(s->config.arg);
-        if (e == DEDUPE_WAITS)
-            rest(s, &s->look_up_thread, &s->look_up_wake, NULL, DEDUPE_WAIT_MS);
-        if (e == 0)
-            rest(s, &s->look_up_thread, &s->look_up_wake, dedupe_is_asked, STORE_RETRY_MS);
-    }
-}
+/* --- the store itself ------------------------------------------------------------------------- */
 
 int store_init(struct store **ret, const struct store_config *config)
 {
@@ -682,21 +527,6 @@ int store_init(struct store **ret, const struct store_config *config)
     cluster_gaps_clear(s->gaps);
     e = wake_open(&s->wake);
     return e < 0 ? e : wake_open(&s->look_up_wake);
-}
-
-int store_start(struct store *s)
-{
-    int e = thread_start(&s->thread, "sluice-store", store_main, s);
-
-    return e < 0 ? e : thread_start(&s->look_up_thread, "sluice-lookup", look_up_main, s);
-}
-
-void store_stop(struct store *s)
-{
-    if (s == NULL)
-        return;
-    thread_stop(&s->thread, &s->wake);
-    thread_stop(&s->look_up_thread, &s->look_up_wake);
 }
 
 void store_fini(struct store *s)
