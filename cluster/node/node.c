@@ -231,8 +231,11 @@ static int persisted_turn(struct cluster *c, uint64_t now_ns)
 
 static int tick_turn(struct cluster *c, uint64_t now_ns) { return consensus_tick(c); }
 
+/* A leader that can have no peers has no heartbeats to send. */
 static uint64_t tick_deadline_ns(const struct cluster *c, uint64_t now_ns)
 {
+    if (c->environment.send == NULL && c->lead == LEAD_READY && !forget_lacks_room(c))
+        return now_ns + NS_PER_S;
     return c->engine->raft_timeout_ms * NS_PER_MS;
 }
 
