@@ -201,6 +201,17 @@ groups:
           summary: "Checkpoints of {{ $labels.instance }} lack a signature, or do not reach the bucket"
           action: "docs/checkpoints.md#how-they-are-made"
 
+  - name: sluice-jobs
+    rules:
+      # The archive, the table and the checkpoints have alerts of their own.
+      - alert: SluiceJobFails
+        expr: sluice_job_problem{name!~"archive|table|signer|publish"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The job {{ $labels.name }} of {{ $labels.instance }} fails, or makes no progress"
+          action: "docs/jobs.md#when-a-job-fails"
+
   - name: sluice-gaps
     rules:
       - alert: SluiceGap

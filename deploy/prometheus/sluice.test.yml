@@ -185,6 +185,17 @@ tests:
           - { labels: '{alertname="SluiceCheckpointDiffers", instance="a"}', value: 1 }
           - { labels: '{alertname="SluiceCheckpointsIncomplete", instance="b"}', value: 1 }
 
+  - name: one job fails for long, and one briefly
+    interval: 1m
+    input_series:
+      - { series: 'sluice_job_problem{job="sluice", instance="a", name="ledger"}', values: "1x30" }
+      - { series: 'sluice_job_problem{job="sluice", instance="b", name="index"}', values: "0x25 1x5" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SluiceJobFails", instance="a"}', value: 1 }
+
   - name: one table has a lasting problem, and one a brief one
     interval: 1m
     input_series:
