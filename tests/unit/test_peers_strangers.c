@@ -304,20 +304,24 @@ static void who_calls_when_descriptors_are_short_is_answered_later(void **state)
     sluice_v1_NodeRequest r = { .which_body = sluice_v1_NodeRequest_status_tag };
     sluice_v1_NodeReply reply = sluice_v1_NodeReply_init_zero;
     struct rlimit before, none;
+    ssize_t answered;
     int fd, lead;
 
     (void)state;
     peers_rig_start();
     peers_rig_found(0);
     lead = peers_rig_leader();
+    peers_rig_together(lead); /* so the nodes have opened their files and connections */
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    none = (struct rlimit){ (rlim_t)fd + 1, before.rlim_max };
+    /* Below all but the standard streams, since the nodes may still close a descriptor. */
+    none = (struct rlimit){ STDERR_FILENO + 1, before.rlim_max };
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &none), 0);
     stranger_says(fd, lead, NULL, 0);
     peers_rig_blocks(lead, 50, 0);
-    assert_int_equal(recv(fd, &reply, 1, MSG_DONTWAIT), -1);
+    answered = recv(fd, &reply, 1, MSG_DONTWAIT);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
+    assert_int_equal(answered, -1);
     stranger_is_welcome(fd);
     assert_int_equal(call(fd, &r, &reply), 0);
     close(fd);
