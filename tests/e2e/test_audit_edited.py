@@ -104,6 +104,25 @@ def test_after_retention(original, how):
     node.cli("log", "verify", node.data)
 
 
+def test_position_that_was_not_saved(original):
+    """a copy that has told of a loss, and then could not save its position, is not called edited"""
+    node = copy_of(original, "unsaved")
+    trail = pathlib.Path(node.data, "trail")
+    (trail / "position.new").mkdir()
+    with node:
+        node.set("gaps.wait_ms", "503")
+        node.heard("audit_behind")
+        last = [send(node, "c%d" % n, 1) for n in range(3)][-1]
+        node.insist("log", "prune", "--before", str(last), "--yes")
+        wait_until(lambda: any(b"trail incomplete" in f.read_bytes() for f in trail.glob("*.jsonl")), "the loss is told")
+    node.cli("log", "verify", node.data)
+    (trail / "position.new").rmdir()
+    with node:
+        wait_until(lambda: "cannot write" not in node.json("audit", "list", code=None).get("warning", ""), "it goes on")
+    node.cli("log", "verify", node.data)
+    expect(not list(trail.glob("*.edited")), "the node has believed its copy")
+
+
 @needs_history
 @pytest.mark.parametrize("prunes", (False, True))
 def test_back_to_0_3(prunes):

@@ -180,11 +180,19 @@ static int find_local(struct checker *k, uint64_t first)
     return e == -ENOENT || e == -EILSEQ ? 0 : e;
 }
 
+static int pass_from(struct checker *k, uint64_t index)
+{
+    json_decref(k->pass.lines);
+    k->pass = (struct trail_pass){ 0 };
+    k->next = index;
+    return read_on(k);
+}
+
 static int make_pass(struct checker *k)
 {
     const struct trail_check *c = k->check;
     uint64_t first = 0, from, day = 0;
-    const uint64_t loss = find_loss(k, &day);
+    uint64_t loss = find_loss(k, &day);
     int e = log_reader_open(&k->reader, c->log) ?: log_reader_first(k->reader, &first);
 
     e = e ?: find_local(k, first);
@@ -194,16 +202,20 @@ static int make_pass(struct checker *k)
            : c->reach == TRAIL_UNCOPIED ? MAX(first, MIN(k->local, k->position.index + 1))
                                         : k->local;
     k->check->lost_before = first > k->position.index + 1 ? first : 0;
-    k->next = MAX(from, MIN(loss, k->position.index));
-    k->has_position = k->position.index < k->next;
-    e = read_on(k);
+    /* A full disk or a crash may have left a true loss in the files, and the position before it. */
+    if (loss > MAX(from, k->position.index)) {
+        e = pass_from(k, loss);
+        k->has_position = true;
+        if (e < 0 || loss <= k->begins)
+            return e;
+    }
+    loss = MAX(from, MIN(loss, k->position.index));
+    k->has_position = k->position.index < loss;
+    e = pass_from(k, loss);
     if (e < 0 || k->pass.first.index <= MAX(from, k->begins))
         return e;
     tell(k, day, "was edited: it says that records were removed which the log has");
-    json_decref(k->pass.lines);
-    k->pass = (struct trail_pass){ 0 };
-    k->next = from;
-    return read_on(k);
+    return pass_from(k, from);
 }
 
 /* The file has to have the right lines up to the position, and may have later ones. */

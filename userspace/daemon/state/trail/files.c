@@ -197,6 +197,9 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
         if (kept < text.bytes)
             e = cut_day(f, day, &text, kept, index);
     }
+    /* The digests may be ahead of the position, and would deny a loss that is added next. */
+    if (e == 0 && f->digests.n > 0)
+        e = save(f, index, true);
     pthread_mutex_unlock(&f->lock);
     free(text.data);
     free(set);
