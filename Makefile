@@ -197,9 +197,17 @@ $(OUT)/unit/%: $(OUT)/tests/unit/%.o $(TESTLIB) $(CORE)
 	@mkdir -p $(@D)
 	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
 
-$(OUT)/sim: $(patsubst %.c,$(OUT)/%.o,$(wildcard tests/sim/*.c)) $(TESTLIB) $(CORE)
+SIM_OBJ := $(patsubst %.c,$(OUT)/%.o,$(wildcard tests/sim/*.c))
+$(OUT)/sim: $(SIM_OBJ) $(TESTLIB) $(CORE)
 	@echo "  LD $@"
 	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
+# The simulator with counters in the files COVERED (tests/sim/coverage.sh).
+$(OUT)/coverage/%.o: %.c $(OUT)/%.o
+	@mkdir -p $(@D)
+	@$(CC) $(CPPFLAGS) $(filter-out -O2 -g -D_FORTIFY_SOURCE=2 -MD -MP,$(CFLAGS)) --coverage -c -o $@ $<
+$(OUT)/coverage/sim: $(SIM_OBJ) $(COVERED:%.c=$(OUT)/coverage/%.o) $(TESTLIB) $(CORE)
+	@$(CC) $(LDFLAGS) --coverage -o $@ $^ $(LDLIBS)
 
 $(OUT)/bench/bench_rules $(OUT)/peers/nats: LDLIBS += -lnats
 $(OUT)/bench/%: $(OUT)/tests/bench/%.o $(TESTLIB) $(CORE)
