@@ -14,7 +14,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/job/job.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "base/thread.h"
@@ -26,6 +25,7 @@
 #include "cluster/node/compare.h"
 #include "cluster/node/clocks.h"
 #include "cluster/node/digests.h"
+#include "cluster/node/news.h"
 #include "cluster/node/node_call.h"
 #include "cluster/node/packer.h"
 #include "cluster/node/upgrade.h"
@@ -33,12 +33,6 @@
 
 #define DRAIN_NS_MAX (3 * NS_PER_S)
 #define TURNS_NS_MAX (100 * NS_PER_US) /* of turns in a row, without a look at the descriptors */
-
-/* What JOB_ON_LOG tells of. */
-struct log_news {
-    uint64_t commit, applied, persisted, history, first, first_kept, first_local, base, region;
-    uint64_t segment, repaired, state, writes, lacks_room;
-};
 
 struct cluster_loop {
     uv_loop_t uv;
@@ -271,31 +265,6 @@ static int cluster_turns(struct cluster *c)
     return done;
 }
 
-static void cluster_tell_jobs(struct cluster *c)
-{
-    struct log_news now = { .state = c->loop->told_state };
-
-    if (c->log != NULL && c->raft_open)
-        now = (struct log_news){ cluster_commit_index(c),
-                                 c->applied_index,
-                                 log_persisted_index(c->log),
-                                 cluster_history(c),
-                                 cluster_first_index(c),
-                                 c->engine->forget.archived_told,
-                                 log_first_index(c->log),
-                                 c->config.log.base.index,
-                                 c->engine->region.index,
-                                 log_segment_first(c->log),
-                                 c->repair->segments,
-                                 c->loop->told_state,
-                                 c->writes,
-                                 forget_lacks_room(c) };
-    if (memcmp(&now, &c->loop->news, sizeof now) == 0)
-        return;
-    c->loop->news = now;
-    jobs_tell(JOB_ON_LOG);
-}
-
 static bool cluster_may_stop(const struct cluster *c)
 {
     if (c->log == NULL || c->repairing)
@@ -324,7 +293,7 @@ static void on_prepare(uv_prepare_t *p)
         uv_stop(&c->loop->uv);
         return;
     }
-    cluster_tell_jobs(c);
+    news_tell(c, c->loop->told_state, &c->loop->news);
     wake_prepare(&c->wake);
     more = done > 0 ||
            (c->log != NULL && !consensus_is_quiet(c) && !propose_idle(c) &&
@@ -600,7 +569,7 @@ static void status_fill(void *arg)
     struct cluster *c = s->c;
     struct cluster_status *r = s->ret;
 
-    r->start_ns = c->loop->start_ns;
+    r->start_ns = c->loop != NULL ? c->loop->start_ns : 0; /* a simulated node has no loop */
     memcpy(r->cluster_id, c->state.cluster_id, sizeof r->cluster_id);
     r->term = c->state.term;
     r->time_ns = log_time_now(c);

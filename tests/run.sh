@@ -192,7 +192,7 @@ simulated() {
     build release '' build/release/sim && check sim 12000 env "$huge" build/release/sim -n 20000 -j "$(nproc)"
     check sim-mutants 6000 tests/sim/mutants.sh
   else
-    build release '' build/release/sim && check sim 400 env "$huge" build/release/sim -s "$((sample % 3 * 45 + 1))" -n 60 -j "$(nproc)"
+    build release '' build/release/sim && check sim 400 env "$huge" build/release/sim -s "$((sample % 3 * 45 + 1))" -n 60 -r -j "$(nproc)"
   fi
 }
 

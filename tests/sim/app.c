@@ -221,7 +221,7 @@ void app_start(struct sim_node *n, struct cluster_app *ret)
         .dedupe_run_keys_max = RUN_KEYS,
         .dedupe_filter_bytes_max = FILTER_BYTES,
         .on_settings = on_settings,
-        .find_archived = sim.archives ? archive_find : NULL,
+        .log_dir = sim.archives ? n->log_dir : NULL,
         .failed = app_failed,
         .arg = n,
     };
@@ -290,7 +290,6 @@ static void check_event(struct sim_node *n, uint32_t number)
     const struct accepted *a = &sim.newest->event[number];
     struct dedupe_place is = a->place, p;
     struct store_find f;
-    struct entry archived;
     int found;
 
     if (is.index < retention_at(sim.newest, sim.newest->committed))
@@ -298,9 +297,9 @@ static void check_event(struct sim_node *n, uint32_t number)
 
     store_find_recent(n->store, "sim", 3, &number, sizeof number, &f);
     found = store_find(n->store, &f);
+    if (found == -EINPROGRESS)
+        found = store_find_archived(n->store, &f);
     p = f.place;
-    if (found == -EINPROGRESS && (found = archive_find(n, &f.archive, &archived)) == 1)
-        p = (struct dedupe_place){ entry_index(&archived), entry_slot(&archived) };
 
     if (found < 0)
         violation("node %u: event %u cannot be looked up: %s", number_of(n), number,
@@ -317,6 +316,7 @@ void app_check_end(struct sim_node *n, struct sim_node *other)
 {
     size_t history, others;
 
+    machine_enter(n);
     /* Checks a part of them on each node, because every one is searched in files. */
     for (uint32_t number = (uint32_t)between(1, CHECKED_STEP); number <= sim.number;
          number += CHECKED_STEP)

@@ -56,8 +56,7 @@ static int copy(const struct log_copy *c, bool may_fail, bool *ret_fault,
     return e;
 }
 
-/* The log on that disk is the history's, from its beginning up to there. */
-static void check_log(struct disk *d, const struct history *h, uint64_t last, const char *what)
+uint64_t backup_check_log(struct disk *d, const struct history *h, uint64_t last, const char *what)
 {
     static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct log_reader *r;
@@ -79,6 +78,7 @@ static void check_log(struct disk *d, const struct history *h, uint64_t last, co
             violation("%s has an entry %" PRIu64 " that was not committed", what, i);
     }
     log_reader_close(r);
+    return first;
 }
 
 static void back_up(struct sim_node *n)
@@ -97,11 +97,11 @@ static void back_up(struct sim_node *n)
     if (backup.disk == NULL)
         backup.disk = test_disk_make(draw(UINT64_MAX));
     c.to = backup.disk;
+    machine_enter(n);
     e = copy(&c, true, &fault, error);
     trace("node %u: a backup up to entry %" PRIu64 ": %s", number_of(n), c.last,
           e == 0 ? "done" : error);
-    /* The bucket is away, or a stub is missing. The packs here also lack the state before them, so
-     * they give no backup once retention has removed the first one. */
+    /* The bucket is away, or a stub is missing. */
     fault = fault || (sim.archives && (e == -EREMOTEIO || e == -EAGAIN));
     if (e < 0 && !fault && e != -ESTALE && !(e == -EILSEQ && sim.rotten == number_of(n)))
         violation("node %u cannot be backed up: %s", number_of(n), error);
@@ -112,7 +112,7 @@ static void back_up(struct sim_node *n)
     if (fault && backup.history != h)
         backup.history = NULL; /* a part may be replaced: the next backup has to mend it */
     if (backup.history != NULL)
-        check_log(backup.disk, backup.history, backup.last, "the backup");
+        backup_check_log(backup.disk, backup.history, backup.last, "the backup");
     if (e == -ESTALE && chance(50))
         backup_close(); /* the operator begins another one */
 }
@@ -264,7 +264,7 @@ static void restore(void)
         log_verify_disk(c.to, on_problem, (char[]){ "a restored log" }, &report) < 0 ||
         report.last_index != c.last)
         violation("the restored log does not end with entry %" PRIu64, c.last);
-    check_log(c.to, h, c.last, "a restored log");
+    backup_check_log(c.to, h, c.last, "a restored log");
     start(&r, c.to);
     check_id(r.c->state.cluster_id);
     check_events(&r, h, report.first_index, c.last);
@@ -278,10 +278,11 @@ static void restore(void)
 
 void backup_perhaps(struct sim_node *n)
 {
-    if (sim.seed % 3 != 1 || !chance(20))
+    if (!sim.backs_up || !chance(20))
         return;
     if (n->c != NULL && n->opened && !n->c->fenced && !n->c->repairing && n->fails_at == 0)
         back_up(n);
+    machine_enter(&sim.node[0]);
     if (backup.history != NULL && backup.restores < RESTORES_MAX && chance(35))
         restore();
 }

@@ -1,7 +1,7 @@
 /*
  * clocks.c - clocks that jump.
  *
- * In a third of the seeds, any clock jumps by up to ten minutes. In the others only one does, by up
+ * In a third of the runs, any clock jumps by up to ten minutes. In the others only one does, by up
  * to two years, also while its node is down, and no record may be dated ahead of the right clocks.
  */
 #include "tests/sim/sim.h"
@@ -10,14 +10,11 @@
 
 #define YEARS 100000 /* times ten minutes are nearly two of them */
 
-/* A node that begins alone has to believe its clock. */
-static bool one_is_wrong(void) { return sim.seed % 3 != 0 && !sim.grows; }
-
 void clock_jump(struct sim_node *n, int64_t ns)
 {
     static const int64_t scale[] = { 0, 1, 48, YEARS };
 
-    if (one_is_wrong()) {
+    if (sim.has_one_wrong_clock) {
         n = &sim.node[1 + sim.seed / 3 % 3];
         ns *= scale[(uint64_t)ns % 4];
     }
@@ -40,7 +37,7 @@ void clock_check(const struct log_record *r)
 {
     const uint64_t right_ns = SIM_UNIX_NS + sim.now_ns + sim.now_ns * sim.drift / 1024;
 
-    if (one_is_wrong() && r->time_ns > right_ns + 2 * LOG_TIME_NEAR_NS)
+    if (sim.has_one_wrong_clock && r->time_ns > right_ns + 2 * LOG_TIME_NEAR_NS)
         violation("entry %" PRIu64 " is dated %" PRIu64 " s ahead, by one wrong clock", r->index,
                   (uint64_t)((r->time_ns - right_ns) / NS_PER_S));
 }

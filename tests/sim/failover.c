@@ -16,6 +16,8 @@ static void ended(void *arg, int result, const struct failover_report *r)
 
     trace("failover, of node %u: %s (%d)", number_of(n), r->sentence, result);
     sim.failed_over += result == 0;
+    if (result == 0)
+        reach(RARE_FAILOVER);
     for (unsigned i = 1; result == 0 && i <= sim.nodes; i++)
         sim.node[i].removed = operator_role(n->c, i) < 0;
     if (result == 0 && n->c->state.term >> CLUSTER_EPOCH_SHIFT != r->epoch)

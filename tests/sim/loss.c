@@ -104,6 +104,7 @@ void loss_of_machine(struct sim_node *n)
     machine_crash(n);
     n->gone = true;
     n->up_ns = UINT64_MAX;
+    reach(RARE_MACHINE_LOST);
     sim.lost++;
     sim.nodes++;
     new->up_ns = sim.now_ns + between(NS_PER_MS, NS_PER_S);
@@ -210,6 +211,18 @@ void loss_of_most(void)
           dead[0], dead[1], i, d->fresh[0], d->fresh[1]);
 }
 
+bool loss_awaits_most(void)
+{
+    if (sim.most_ns == 0 || sim.now_ns < sim.most_ns || sim.now_ns >= sim.most_ns + MOST_WAIT_NS ||
+        sim.declared.survivor != 0)
+        return false;
+    loss_of_most();
+    sim.chaos_ns = sim.now_ns + between(NS_PER_MS, 10 * NS_PER_MS);
+    if (sim.declared.survivor != 0)
+        sim.failover_ns = sim.now_ns + between(NS_PER_MS, 2 * NS_PER_S);
+    return true;
+}
+
 bool loss_is_declared(void)
 {
     const struct declared *d = &sim.declared;
@@ -236,6 +249,8 @@ void loss_offer(uint64_t epoch)
         struct sim_node *n = &sim.node[sim.declared.fresh[k]];
 
         if (n->up_ns == UINT64_MAX && n->c == NULL && n->join_epoch == 0) {
+            if (sim.archives)
+                reach(RARE_DEAD_WITH_BUCKET);
             n->join_epoch = epoch;
             n->up_ns = sim.now_ns + between(NS_PER_MS, NS_PER_S);
         }

@@ -11,13 +11,14 @@
 #include <string.h>
 
 #include "cluster/log/log_private.h"
+#include "cluster/node/node_call.h"
 #include "proto/wire.pb.h"
 #include "tests/lib/test_disk.h"
 
 unsigned number_of(const struct sim_node *n) { return (unsigned)(n - sim.node); }
 
 /* A node's own time, which runs faster or slower than the true one. */
-static uint64_t sim_monotonic(void *arg)
+uint64_t machine_monotonic_ns(void *arg)
 {
     const struct sim_node *n = arg;
 
@@ -25,18 +26,26 @@ static uint64_t sim_monotonic(void *arg)
 }
 
 /* The true time at which node n has this time. */
-static uint64_t true_time(const struct sim_node *n, uint64_t monotonic_ns)
+uint64_t machine_true_ns(const struct sim_node *n, uint64_t monotonic_ns)
 {
     if (monotonic_ns > UINT64_MAX / 2)
         return UINT64_MAX;
+    if (monotonic_ns < NS_PER_S)
+        return 0;
     return (monotonic_ns - NS_PER_S) * 1024 / (uint64_t)(1024 + n->drift) + 2;
 }
 
-static uint64_t sim_unix(void *arg)
+uint64_t machine_unix_ns(void *arg)
 {
     const struct sim_node *n = arg;
 
-    return SIM_UNIX_NS + sim_monotonic(arg) - NS_PER_S + (uint64_t)n->clock_ns;
+    return SIM_UNIX_NS + machine_monotonic_ns(arg) - NS_PER_S + (uint64_t)n->clock_ns;
+}
+
+void machine_enter(struct sim_node *n)
+{
+    sim.current = n;
+    archive_enter(n);
 }
 
 void sim_random(void *arg, void *ret, size_t bytes)
@@ -88,6 +97,7 @@ void machine_make_blocks(void)
 void machine_make(struct sim_node *n)
 {
     n->disk = test_disk_make(draw(UINT64_MAX));
+    beside_make(n);
     if (sim.drift > 0)
         n->drift = (int64_t)draw(2 * sim.drift + 1) - (int64_t)sim.drift;
     if (ring_init(&n->link.submit, BLOCKS) < 0 || ring_init(&n->link.answer, BLOCKS) < 0 ||
@@ -116,12 +126,16 @@ void machine_start(struct sim_node *n)
         .fetch_bytes_per_s = sim.fetch_bytes_per_s,
     };
     struct cluster_app app;
-    const struct node_environment environment = { sim_monotonic, sim_unix, sim_random,
-                                                  sim_send,      sim_post, n };
+    const struct node_environment environment = {
+        machine_monotonic_ns, machine_unix_ns, sim_random, sim_send, sim_post, n
+    };
     int e;
 
     n->applied = n->changing = n->region_known = n->greeted = 0;
     n->led = n->fetching = n->opened = false;
+    n->fiber_ns = UINT64_MAX;
+    machine_enter(n);
+    archive_open(n);
     rot_at_start(n);
     app_start(n, &app);
     n->c = node_new(&config, &app, &environment);
@@ -138,9 +152,29 @@ void machine_start(struct sim_node *n)
     test_disk_stall(n->disk, true);
     n->scrub_ns = sim.now_ns + NS_PER_S;
     n->pack_ns = sim.packs ? sim.now_ns : UINT64_MAX;
-    n->archive_ns = sim.archives ? sim.now_ns : UINT64_MAX;
     n->turn_ns = sim.now_ns;
     n->disk_ns = UINT64_MAX;
+    archive_start(n);
+}
+
+void machine_end(struct sim_node *n)
+{
+    struct sim_node *before = sim.current;
+
+    machine_enter(n);
+    fibers_kill(n);
+    archive_stop(n);
+    packs_stop(n);
+    if (n->c->asks != NULL)
+        node_calls_end(n->c);
+    sim.forwarded += n->c->engine->forward.sent;
+    sim.resent += n->c->engine->forward.resent;
+    node_free(n->c);
+    n->c = NULL;
+    app_stop(n);
+    archive_close(n);
+    n->is_dying = false;
+    machine_enter(before);
 }
 
 void machine_crash(struct sim_node *n)
@@ -162,17 +196,11 @@ void machine_crash(struct sim_node *n)
     region_remember(n);
     readers_lost(n);
     test_disk_power_cut(n->disk);
-    packs_stop(n);
-    archive_stop(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         link_break(number_of(n), i);
         link_break(i, number_of(n));
     }
-    sim.forwarded += n->c->engine->forward.sent;
-    sim.resent += n->c->engine->forward.resent;
-    node_free(n->c);
-    n->c = NULL;
-    app_stop(n);
+    machine_end(n);
     operator_crashed(n);
     while (ring_pop(&n->link.submit) != NULL || ring_pop(&n->link.answer) != NULL) {
     }
@@ -226,6 +254,7 @@ static void check_fetching(struct sim_node *n)
               log_last_index(n->c->log), f->to.index);
     } else if (!n->c->fetching && n->fetching) {
         sim.fetched++;
+        reach(RARE_FETCH);
         trace("node %u has fetched, log to %" PRIu64, number_of(n), log_last_index(n->c->log));
     }
     n->fetching = n->c->fetching;
@@ -321,11 +350,27 @@ bool machine_check(struct sim_node *n, int e)
     return false;
 }
 
+/* As the cluster thread does before it sleeps. */
+static void tell_jobs(struct sim_node *n)
+{
+    struct cluster *c = n->c;
+    const uint64_t commit = n->news.commit;
+
+    c->run_state = c->repairing            ? CLUSTER_REPAIRING
+                   : c->fenced             ? CLUSTER_FENCED
+                   : c->lead == LEAD_READY ? CLUSTER_LEADER
+                                           : CLUSTER_FOLLOWER;
+    news_tell(c, c->run_state, &n->news);
+    if (n->news.commit != commit)
+        fibers_tell(n);
+}
+
 void machine_run(struct sim_node *n)
 {
     uint64_t applied = n->c->applied_index;
     int e;
 
+    machine_enter(n);
     retention_fault(n);
     do {
         if (n->opened)
@@ -354,7 +399,8 @@ void machine_run(struct sim_node *n)
         check_fetching(n);
         take_answers(n);
     }
-    n->turn_ns = true_time(n, node_deadline_ns(n->c, sim_monotonic(n)));
+    tell_jobs(n);
+    n->turn_ns = machine_true_ns(n, node_deadline_ns(n->c, machine_monotonic_ns(n)));
     if (n->turn_ns <= sim.now_ns)
         n->turn_ns = sim.now_ns + 1000;
     if (n->disk_ns == UINT64_MAX && test_disk_in_flight(n->disk) > 0)
@@ -372,7 +418,7 @@ void machine_disk(struct sim_node *n)
         sim.link[i][number_of(n)].waits = false;
     test_disk_stall(n->disk, false);
     if (n->opened)
-        ok = machine_check(n, log_do_work(n->c->log, sim_monotonic(n)));
+        ok = machine_check(n, log_do_work(n->c->log, machine_monotonic_ns(n)));
     if (!ok)
         return;
     test_disk_stall(n->disk, true);

@@ -54,6 +54,7 @@ static int source_get(void *arg, uint64_t index, struct log_record *ret, const v
         return -EAGAIN;
     if (log_reader == NULL && log_reader_open_on(&log_reader, n->disk) < 0)
         violation("no memory");
+    machine_enter(n);
     log_reader_bound(log_reader, source_last(n));
     tiers_set_reach(n->disk, TIERS_ALL);
     e = log_reader_get(log_reader, index, buf, sizeof buf, ret, ret_payload);

@@ -18,15 +18,20 @@
 
 /* --- the leader is told ----------------------------------------------------------------------- */
 
-void retention_propose(struct sim_node *n, const sluice_v1_Begins *b)
+/* A node that has rot and has missed a failover would have to be replaced, which the operator here
+ * cannot do. tests/unit/test_failover_rot.c has that case. */
+bool retention_may_move(const struct sim_node *n)
+{
+    return sim.rotten == 0 || sim.node[sim.rotten].epoch >= n->epoch;
+}
+
+static void retention_propose(struct sim_node *n, const sluice_v1_Begins *b)
 {
     uint8_t bytes[sluice_v1_Begins_size];
     pb_ostream_t out = pb_ostream_from_buffer(bytes, sizeof bytes);
     struct proposal *p;
 
-    /* A node that has rot and has missed a failover would have to be replaced, which the operator
-     * here cannot do. tests/unit/test_failover_rot.c has that case. */
-    if (sim.rotten != 0 && sim.node[sim.rotten].epoch < n->epoch)
+    if (!retention_may_move(n))
         return;
     if (!pb_encode(&out, sluice_v1_Begins_fields, b))
         violation("a beginning cannot be written: %s", PB_GET_ERROR(&out));
@@ -180,6 +185,7 @@ static void look_at_base(struct sim_node *n, uint64_t applied)
     if (n->c->engine->forget.archived_first > 0) {
         archive_check(n, sim.newest, base);
         sim.freed++;
+        reach(RARE_FREED);
     } else if (base >= retention_at(sim.newest, sim.newest->committed) && !sim.fails_over) {
         violation("node %u has given up entry %" PRIu64 ", which retention keeps", number_of(n),
                   base);
@@ -187,6 +193,7 @@ static void look_at_base(struct sim_node *n, uint64_t applied)
     if (base > applied) {
         n->adopted_ns = sim.now_ns;
         sim.adopted++;
+        reach(RARE_BASE_ADOPTED);
     }
     sim.pruned++;
 }

@@ -2,8 +2,6 @@
  * sim.c - a simulator of a cluster: the real nodes (cluster/), on disks in memory, in a network and
  * a time of its own, with everything that can go wrong following from a seed.
  *
- *   sim [-s FIRST] [-n SEEDS] [-j JOBS] [-1] [-v]    -1: until one fails; -v: with a trace
- *
  * One seed is one run, in a process of its own. It has a phase of faults (power cuts, of one or
  * all, partitions, one-way too, rot, old files that come back, slow disks, full ones, ones that
  * fail and ones that lie about flushing, machines that are lost, broken connections, stopped
@@ -34,7 +32,7 @@
  *
  * A seed that fails prints one line and its trace is printed by `sim -s SEED -v`.
  *
- * An eighth of the seeds begins with a single node, which the operator makes one of several.
+ * An eighth of the runs begins with a single node, which the operator makes one of several.
  *
  * Links behave like TCP: in order, without duplicates, and a broken connection loses all messages
  * that are under way. Checkpoints and dedupe indexes are files of the real file system (in
@@ -44,24 +42,19 @@
 #include <errno.h>
 #include <ftw.h>
 #include <inttypes.h>
-#include <limits.h>
-#include <malloc.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "base/report.h"
 #include "cluster/log/log_private.h"
 #include "tests/lib/test_disk.h"
 #include "tests/sim/sim.h"
 
 #define DIRS "/dev/shm/sluice-sim-%d-%u" /* process, node */
 
-struct sim sim;
+struct sim sim = { .current = sim.node };
 
 /* --- chance, time and trace ------------------------------------------------------------------- */
 
@@ -178,7 +171,7 @@ static void chaos(void)
     struct sim_node *n;
     uint64_t what;
 
-    if (lie_goes_on())
+    if (lie_goes_on() || loss_awaits_most())
         return;
     if (sim.cut != NULL) {
         if (sim.cut->c != NULL)
@@ -190,8 +183,9 @@ static void chaos(void)
     n = victim();
     what = draw(100);
     sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
-    if (chance(10))
+    if (chance(10) && sim.now_ns > sim.most_ns)
         rot_running(n);
+    bucket_fault();
     backup_perhaps(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         rot_remember(&sim.node[i]);
@@ -252,6 +246,7 @@ static void heal(void)
         (sim.failover_ns != UINT64_MAX && sim.failover_ns > sim.now_ns + NS_PER_S))
         sim.failover_ns = sim.now_ns + NS_PER_S;
     trace("all heals");
+    bucket_heal();
     for (unsigned i = 1; i <= sim.nodes; i++) {
         struct sim_node *n = &sim.node[i];
 
@@ -290,7 +285,7 @@ static uint64_t node_next(const struct sim_node *n)
         at = n->store_ns;
     if (n->scrub_ns < at)
         at = n->scrub_ns;
-    at = earlier(at, earlier(n->pack_ns, n->archive_ns));
+    at = earlier(at, earlier(n->pack_ns, n->fiber_ns));
     for (unsigned i = 1; i <= sim.nodes; i++) {
         const struct link *l = &sim.link[i][number_of(n)];
 
@@ -300,8 +295,9 @@ static uint64_t node_next(const struct sim_node *n)
     return later(at, n->stopped_ns);
 }
 
-static void node_do(struct sim_node *n)
+static void node_work(struct sim_node *n)
 {
+    machine_enter(n);
     if (n->c == NULL) {
         machine_start(n);
         return;
@@ -322,8 +318,8 @@ static void node_do(struct sim_node *n)
         rot_scrub(n);
         return;
     }
-    if (earlier(n->pack_ns, n->archive_ns) <= sim.now_ns) {
-        (n->pack_ns <= sim.now_ns ? packs_step : archive_step)(n);
+    if (earlier(n->pack_ns, n->fiber_ns) <= sim.now_ns) {
+        (n->pack_ns <= sim.now_ns ? packs_step : fibers_step)(n);
         return;
     }
     if (n->disk_ns <= sim.now_ns) {
@@ -360,7 +356,7 @@ void sim_step(void)
     }
     sim.now_ns = later(at, sim.now_ns);
     if (next != NULL)
-        node_do(next);
+        node_work(next);
     else if (at == sim.client_ns)
         client_send();
     else if (at == sim.operator.next_ns)
@@ -461,6 +457,8 @@ static void check_end(void)
                       sim.node[m[i].node].c->engine->begins.archived);
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
+    if (sim.archives)
+        archive_check_restore(m, n);
 }
 
 static int remove_one(const char *path, const struct stat *s, int flag, struct FTW *f)
@@ -471,7 +469,7 @@ static int remove_one(const char *path, const struct stat *s, int flag, struct F
 
 void remove_dir(const char *dir) { nftw(dir, remove_one, 8, FTW_DEPTH | FTW_PHYS); }
 
-static void remove_dirs(pid_t pid)
+void remove_dirs(pid_t pid)
 {
     char dir[64];
 
@@ -481,49 +479,14 @@ static void remove_dirs(pid_t pid)
     }
 }
 
-/* In half of the runs, nodes forget old entries so soon, and are down for so long, that others have
- * to fetch the log. */
-static void draw_kind(void)
-{
-    sim.segment_age_ns = 5 * NS_PER_S;
-    if (chance(50)) {
-        sim.trailing = (unsigned)between(5, 100);
-        sim.segment_age_ns = between(NS_PER_S / 2, 3 * NS_PER_S);
-        sim.long_percent = (unsigned)between(0, 50);
-        sim.to_leader_percent = (unsigned)between(0, 80);
-        if (chance(75))
-            sim.fetch_bytes_per_s = between(100 << 10, 500 << 10);
-    }
-    if (chance(50))
-        sim.rot_percent = (unsigned)between(5, 60);
-    if (chance(50))
-        sim.loss_percent = (unsigned)between(5, 40);
-    if (chance(50))
-        sim.drift = between(1, 20);
-    sim.forgets = chance(40);
-}
-
 static void sim_open(uint64_t seed)
 {
     sim.seed = sim.random = seed;
-    sim.remembers = seed % 4 == 3;
-    sim.has_rules = seed % 5 < 2;
-    sim.grows = seed % 8 == 5;
-    sim.packs = seed % 7 < 4;
-    sim.archives = seed % 7 < 2;
-    sim.remembers &= !sim.archives; /* no table is filled from the archive */
-    sim.local_days = seed % 7 == 0;
-    sim.pack_bytes = 20u << 10 << seed % 3;
-    archive_open();
-    sim.two = chance(30) && !sim.grows;
-    sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
-    sim.nodes = sim.two ? 2 * FOUNDERS + chance(50) : chance(70) ? FOUNDERS + JOINERS : FOUNDERS;
-    sim.spare_region = (uint8_t)between(1, 2);
-    sim.wan_ns = between(5 * NS_PER_MS, 80 * NS_PER_MS);
     remove_dirs(getpid()); /* of a process of that number that was killed */
     sim_random(NULL, sim.bootstrap.cluster_id, sizeof sim.bootstrap.cluster_id);
     sim.bootstrap.time_ns = 1790000000ull * NS_PER_S;
-    draw_kind();
+    kind_draw();
+    archive_open(sim.current);
     for (unsigned i = 1; i <= NODES; i++) {
         if (i <= sim.founders)
             sim.bootstrap.member[sim.bootstrap.members++] = operator_member(i);
@@ -532,20 +495,16 @@ static void sim_open(uint64_t seed)
     }
     for (unsigned i = 1; i <= sim.nodes; i++)
         machine_start(&sim.node[i]);
-    sim.chaos_ns = 2 * NS_PER_S;
-    sim.operator.next_ns = sim.grows ? between(NS_PER_S, 5 * NS_PER_S) : NS_PER_S;
-    sim.fails_over = sim.two && chance(60);
-    sim.failover_ns = sim.fails_over ? between(2 * NS_PER_S, 8 * NS_PER_S) : UINT64_MAX;
-    if (!sim.two && !sim.grows && sim.nodes > FOUNDERS && chance(5))
-        plan_begin();
-    sim.lies = !sim.two && chance(30);
+    kind_schedule();
     readers_open();
 }
 
 static void sim_close(void)
 {
     backup_close();
-    archive_close();
+    machine_enter(&sim.node[0]);
+    sim.node[0].is_dying = true;
+    archive_close(&sim.node[0]);
     for (unsigned i = 1; i <= NODES; i++) {
         struct sim_node *n = &sim.node[i];
 
@@ -553,12 +512,7 @@ static void sim_close(void)
             link_break(i, j);
         if (n->c != NULL) {
             test_disk_stall(n->disk, false);
-            sim.forwarded += n->c->engine->forward.sent;
-            sim.resent += n->c->engine->forward.resent;
-            packs_stop(n);
-            archive_stop(n);
-            node_free(n->c);
-            app_stop(n);
+            machine_end(n);
         }
         test_disk_free(n->disk);
         free(n->old.bytes);
@@ -570,6 +524,7 @@ static void sim_close(void)
         ring_fini(&n->link.answer);
         wake_close(&n->link.wake);
     }
+    bucket_free();
 }
 
 static void say_nodes(void)
@@ -627,6 +582,29 @@ static bool all_reconciled(void)
 
 static bool all_together(void) { return together() && all_answered() && all_mended(); }
 
+/* Returns the first member with a job that has not caught up, or 0. */
+static unsigned lagging(const char **ret_why, const char **ret_problem)
+{
+    struct member m[CLUSTER_MEMBERS_MAX];
+
+    for (int i = newest_members(m); i-- > 0;) {
+        struct sim_node *n = &sim.node[m[i].node];
+
+        *ret_problem = fibers_problem(n);
+        *ret_why = archive_lag(n, ret_problem) ?: *ret_problem;
+        if (*ret_why != NULL)
+            return m[i].node;
+    }
+    return 0;
+}
+
+static bool all_caught_up(void)
+{
+    const char *why, *problem;
+
+    return all_together() && lagging(&why, &problem) == 0;
+}
+
 /* Runs until the condition holds, or for that many stretches of healing. It is checked once a
  * millisecond. */
 static bool step_until(unsigned stretches, bool (*is_so)(void))
@@ -652,9 +630,44 @@ static void say_readers(void)
           sim.reader_twins);
 }
 
-static void run(uint64_t seed)
+static void say_counts(void)
+{
+    trace("%u events, %" PRIu64 " duplicates, %" PRIu64 " conflicts, %" PRIu64
+          " blocks withdrawn, %" PRIu64 " waits for room, %" PRIu64 " indexes rebuilt, %" PRIu64
+          " steps of the stores, %" PRIu64 " entries with positions, the log began anew %" PRIu64
+          " times, segments removed %" PRIu64 " times, %" PRIu64 " bases of others, %" PRIu64
+          " events forgotten, %u stored again",
+          sim.number, sim.duplicates, sim.conflicts, sim.withdrawn, sim.waits, sim.rebuilds,
+          sim.store_works, sim.positions, sim.beginnings, sim.pruned, sim.adopted, sim.forgotten,
+          sim.newest->formers);
+    say_readers();
+    trace("%" PRIu64 " packs were made; archived entries were freed %" PRIu64 " times", sim.packed,
+          sim.freed);
+    trace("rules moved on %" PRIu64 " times, with %" PRIu64 " dead letters", sim.rule_moves,
+          sim.letters);
+    if (sim.mended > 0)
+        reach(RARE_ROT_MENDED);
+    if (sim.orphans > 0)
+        reach(RARE_ORPHANS);
+}
+
+/* No fault is left, so a job must not even have a problem. */
+static void await_jobs(void)
+{
+    const char *why, *problem;
+    unsigned node;
+
+    if (!all_together() || step_until((unsigned)(sim.now_ns / HEAL_NS) + 4, all_caught_up) ||
+        !all_together() || (node = lagging(&why, &problem)) == 0)
+        return;
+    violation("node %u does not catch up, and lists %s problem: %s", node,
+              problem != NULL ? "a" : "no", why);
+}
+
+void sim_run(uint64_t seed)
 {
     bool quiet; /* members change although the log has no other new entries */
+    unsigned stretches;
 
     sim_open(seed);
     quiet = chance(50);
@@ -684,9 +697,11 @@ static void run(uint64_t seed)
     (void)step_until(3, all_reconciled); /* another epoch may have the members of before */
     sim.operator.next_ns = UINT64_MAX;
     (void)step_until(3, all_together);
-    if (together() && !step_until(4, readers_finish))
+    await_jobs();
+    stretches = (unsigned)later(4, sim.now_ns / HEAL_NS + 1);
+    if (together() && !step_until(stretches, readers_finish))
         violation("a reader does not get to the end of the log");
-    (void)step_until(4, all_together);
+    (void)step_until(stretches, all_together);
     say_nodes();
     if (!all_answered())
         violation("a block has no answer");
@@ -697,19 +712,7 @@ static void run(uint64_t seed)
                   sim.newest->committed);
     check_end();
     history_check_end();
-    trace("%u events, %" PRIu64 " duplicates, %" PRIu64 " conflicts, %" PRIu64
-          " blocks withdrawn, %" PRIu64 " waits for room, %" PRIu64 " indexes rebuilt, %" PRIu64
-          " steps of the stores, %" PRIu64 " entries with positions, the log began anew %" PRIu64
-          " times, segments removed %" PRIu64 " times, %" PRIu64 " bases of others, %" PRIu64
-          " events forgotten, %u stored again",
-          sim.number, sim.duplicates, sim.conflicts, sim.withdrawn, sim.waits, sim.rebuilds,
-          sim.store_works, sim.positions, sim.beginnings, sim.pruned, sim.adopted, sim.forgotten,
-          sim.newest->formers);
-    say_readers();
-    trace("%" PRIu64 " packs were made; archived entries were freed %" PRIu64 " times", sim.packed,
-          sim.freed);
-    trace("rules moved on %" PRIu64 " times, with %" PRIu64 " dead letters", sim.rule_moves,
-          sim.letters);
+    say_counts();
     sim_close();
     trace("%" PRIu64 " entries, %" PRIu64 " receipts, %" PRIu64 " refused, %" PRIu64
           " elections, %" PRIu64 " crashes, %" PRIu64 " messages, %" PRIu64 " of %" PRIu64
@@ -724,77 +727,4 @@ static void run(uint64_t seed)
           sim.fetched, sim.fetches, sim.rots, sim.mended, sim.restored, sim.fulls, sim.failures,
           sim.lost, sim.lied, sim.failed_over, sim.failovers, sim.rejoined, sim.orphans,
           sim.reconciled, sim.grown);
-}
-
-#define JOBS_MAX 64u
-
-static struct {
-    pid_t pid; /* 0: none */
-    uint64_t seed;
-} job[JOBS_MAX];
-
-/* Waits for the next run that ends. Returns its job. */
-static unsigned wait_for_one(uint64_t *bad)
-{
-    int status = 0;
-    pid_t pid = wait(&status);
-    unsigned i = 0;
-
-    while (job[i].pid != pid)
-        i++;
-    remove_dirs(pid);
-    if (WIFSIGNALED(status)) /* it has not printed the reason itself */
-        printf("seed %" PRIu64 " ended by signal %d\n", job[i].seed, WTERMSIG(status));
-    *bad += status != 0;
-    job[i].pid = 0;
-    return i;
-}
-
-int main(int argc, char **argv)
-{
-    uint64_t first = (uint64_t)time(NULL) * 1000, seeds = 0, bad = 0, done = 0;
-    unsigned jobs = 1, running = 0;
-    bool until_bad = false, given = false;
-    int opt;
-
-    while ((opt = getopt(argc, argv, "s:n:j:1v")) != -1) {
-        if (opt == 's')
-            first = strtoull(optarg, NULL, 10), given = true;
-        else if (opt == 'n')
-            seeds = strtoull(optarg, NULL, 10);
-        else if (opt == 'j' && atoi(optarg) > 0 && atoi(optarg) <= (int)JOBS_MAX)
-            jobs = (unsigned)atoi(optarg);
-        else if (opt == '1')
-            until_bad = true;
-        else if (opt == 'v')
-            sim.verbose = true;
-        else
-            return 2;
-    }
-    /* Every start of a node needs large buffers, so free memory is kept and not given back. */
-    mallopt(M_MMAP_THRESHOLD, 1 << 30);
-    mallopt(M_TRIM_THRESHOLD, INT_MAX);
-    report_init(REPORT_ERROR, REPORT_TEXT, 2); /* the trace says what happens */
-    machine_make_blocks();
-    if (seeds == 0)
-        seeds = given ? 1 : 100;
-    for (uint64_t seed = first; seed < first + seeds && !(until_bad && bad > 0); seed++) {
-        unsigned at = running < jobs ? running++ : wait_for_one(&bad);
-
-        fflush(stdout);
-        job[at].seed = seed;
-        job[at].pid = fork();
-        if (job[at].pid == 0) {
-            run(seed);
-            exit(0);
-        }
-        if (job[at].pid < 0)
-            return 1;
-        if (++done % 1000 == 0)
-            printf("%" PRIu64 " seeds begun, %" PRIu64 " failed\n", done, bad);
-    }
-    for (; running > 0; running--)
-        (void)wait_for_one(&bad);
-    printf("%" PRIu64 " seeds from %" PRIu64 ", %" PRIu64 " failed\n", done, first, bad);
-    return bad > 0;
 }

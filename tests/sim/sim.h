@@ -1,6 +1,8 @@
 /*
  * sim.h - shared by the simulator's files: the state of one run.
  *
+ * main.c     the command, and the counts of rare paths
+ * kind.c     draws the faults and features of a run
  * sim.c      the order of events, and faults; a run and its end
  * machine.c  the nodes on their disks, and their checks
  * app.c      the store on them, and its checks
@@ -12,7 +14,10 @@
  * rule_checks.c checks of the rules' places and dead letters
  * retention.c moves the log's beginning, and knows what is forgotten
  * packs.c    the nodes pack their segments
- * archive.c  they upload them to a bucket, and free them
+ * archive.c  their archivers upload them and free them; checks of the bucket
+ * bucket.c   the store, and its faults
+ * fibers.c   runs the nodes' jobs as coroutines
+ * beside.c   lets the jobs read and write the disks in memory
  * backup.c   backups and restores, and nodes that start on restored logs
  * network.c  the links between them
  * rot.c      flips bits and brings back old files on the disks, and searches for damage loss.c
@@ -31,34 +36,78 @@
 #include <stdint.h>
 
 #include "base/clock.h"
+#include "base/job/job.h"
 #include "cluster/failover/failover.h"
+#include "cluster/node/news.h"
 #include "cluster/node/node.h"
 #include "cluster/repair/repair.h"
 #include "cluster/log/segment.h"
+#include "config/config.h"
 #include "store/apply.h"
 #include "store/dedupe/entry.h"
 
-#define NODES       9 /* at most, with the replacements of lost nodes */
-#define FOUNDERS    3
-#define JOINERS     2  /* more events, from the beginning of the log; or none */
-#define BLOCKS      16 /* of a node's workers; more than are forwarded at a time */
-#define INDEX_MAX   20000
-#define TERMS_MAX   20000
-#define NUMBERS_MAX 100000 /* events */
-#define AGAIN_MAX   4096
-#define LINK_MAX    4096 /* messages under way on one link */
-#define DURABLE_MAX 4096
-#define FAULTS_NS   (20ull * NS_PER_S)
-#define SIM_UNIX_NS (1790003600ull * NS_PER_S) /* by a right clock, when a run begins */
-#define HEAL_NS     (30ull * NS_PER_S)
-#define EVENTS_MAX  20u
-#define EVENT_BYTES 64u
-#define EPOCHS_MAX  128u
-#define TYPE_QUOTE  2u        /* of some events; the others are trades */
-#define READER_NAME "reader-" /* the names of readers.c begin so */
+#define NODES        9 /* at most, with the replacements of lost nodes */
+#define FOUNDERS     3
+#define JOINERS      2  /* more events, from the beginning of the log; or none */
+#define BLOCKS       16 /* of a node's workers; more than are forwarded at a time */
+#define INDEX_MAX    20000
+#define TERMS_MAX    20000
+#define NUMBERS_MAX  100000 /* events */
+#define AGAIN_MAX    4096
+#define LINK_MAX     4096 /* messages under way on one link */
+#define DURABLE_MAX  4096
+#define FAULTS_NS    (20ull * NS_PER_S)
+#define SIM_UNIX_NS  (1790003600ull * NS_PER_S) /* by a right clock, when a run begins */
+#define HEAL_NS      (30ull * NS_PER_S)
+#define MOST_WAIT_NS (4ull * NS_PER_S) /* for a moment at which most of a region may be lost */
+#define EVENTS_MAX   20u
+#define EVENT_BYTES  64u
+#define EPOCHS_MAX   128u
+#define TYPE_QUOTE   2u        /* of some events; the others are trades */
+#define READER_NAME  "reader-" /* the names of readers.c begin so */
 
 #define RULE_NAMES       3u    /* "0", "1", ... */
 #define RULE_LETTERS_MAX 8192u /* that one rule ever has */
+
+/* The linker leads the product's calls of `name` to __wrap_name (see the Makefile). */
+#define WRAP(name) extern __typeof__(name) __real_##name, __wrap_##name
+
+/* Paths that only some runs reach. Each should be in a tenth of them, or more. */
+#define RARE_PATHS(X)                                                                              \
+    X(FETCH, "a node fetches the log")                                                             \
+    X(ROT_MENDED, "rot is mended")                                                                 \
+    X(MACHINE_LOST, "a machine is lost")                                                           \
+    X(FAILOVER, "a failover")                                                                      \
+    X(ORPHANS, "events are set aside")                                                             \
+    X(DEAD_WITH_BUCKET, "a failover without dead nodes, with a bucket")                            \
+    X(BASE_ADOPTED, "a node takes another one's base")                                             \
+    X(FREED, "archived entries are freed")                                                         \
+    X(JOB_DISK_FAILS, "a disk fails under a job")                                                  \
+    X(CRASH_IN_REQUEST, "a node crashes in a request to the bucket")                               \
+    X(BUCKET_AWAY, "the bucket is away")                                                           \
+    X(ANSWER_LOST, "the bucket's answer is lost")                                                  \
+    X(MISREAD, "a read of a pack is garbled")                                                      \
+    X(FROZEN_READ, "a frozen pack is read")                                                        \
+    X(RECENT_PACK, "a recent pack is uploaded")                                                    \
+    X(PACK_MARKED_BAD, "a pack is marked as damaged")                                              \
+    X(PACK_REPLACED, "an archived pack is uploaded again")                                         \
+    X(RESTORE, "a restore from the bucket")                                                        \
+    X(RESTORE_AFTER_PRUNE, "the same after a prune")
+
+#define RARE_NAME(name, text) RARE_##name,
+enum rare { RARE_PATHS(RARE_NAME) RARES };
+
+enum bucket_fault {
+    BUCKET_IS_SLOW,
+    BUCKET_GOES_AWAY,
+    BUCKET_LOSES_ANSWERS,
+    BUCKET_DAMAGES_WRITES,
+    BUCKET_GARBLES_READS,
+    BUCKET_LOSES_PACKS,
+    BUCKET_GARBLES_PACKS,
+    BUCKET_FREEZES_PACKS,
+    BUCKET_FAULTS
+};
 
 struct message {
     uint64_t due_ns;
@@ -133,7 +182,7 @@ struct sim_node {
     uint64_t last_block, last_block_term; /* the last one in the log: where, and by whose term */
     uint64_t led_ns;                      /* when it last did */
     uint64_t receipts;                    /* since all has healed */
-    char dir[64], dedupe_dir[80];
+    char dir[64], dedupe_dir[80], log_dir[80];
     uint64_t turn_ns, disk_ns, up_ns, stopped_ns, slow_ns;
     int64_t clock_ns;    /* off the true time */
     uint64_t greeted;    /* by these nodes since its start, a bit each */
@@ -158,8 +207,10 @@ struct sim_node {
     void (*work_done)(struct cluster *, int);
     uint64_t work_ns;
     uint64_t scrub_ns, scrub_index; /* the next segment; when */
-    uint64_t pack_ns, archive_ns;   /* of the next steps */
-    bool opened;                    /* its log is whole */
+    uint64_t pack_ns, fiber_ns;     /* of the next steps */
+    struct log_news news;
+    bool is_dying; /* its fibers unwind */
+    bool opened;   /* its log is whole */
     enum { RECONCILE_NOT, RECONCILES, RECONCILED } reconciles;
     bool fenced;
     uint64_t epoch, epoch_ns; /* when that, or the one before, was another */
@@ -274,9 +325,14 @@ struct sim {
     bool forgets;                 /* the log's beginning moves, in this run */
     uint64_t beginnings, pruned, adopted, forgotten; /* times; by nodes, of others; events */
     bool packs, archives;                            /* in this run */
-    uint64_t pack_bytes;                             /* of the archive's configuration */
-    uint32_t local_days;
-    uint64_t packed, freed; /* times */
+    struct config_archive archive;
+    uint32_t scrub_pause_s;
+    bool has_versions;                  /* the bucket */
+    unsigned bucket_faults;             /* a bit for each enum bucket_fault */
+    bool backs_up, has_one_wrong_clock; /* in this run */
+    uint64_t most_ns;         /* from then on, most of a region is to be lost; 0: only by chance */
+    struct sim_node *current; /* whose code runs; node 0 is the operator's machine */
+    uint64_t packed, freed;   /* times */
     uint64_t duplicates, conflicts, withdrawn, waits, rebuilds, store_works, lookups;
     uint64_t fetches, fetched;  /* begun; done */
     uint64_t forwarded, resent; /* by processes that have ended */
@@ -303,7 +359,16 @@ struct sim {
 
 extern struct sim sim;
 
+/* main.c */
+void reach(enum rare path);
+
+/* kind.c */
+void kind_draw(void);
+void kind_schedule(void); /* the first faults, once the nodes run */
+
 /* sim.c */
+void sim_run(uint64_t seed);
+void remove_dirs(pid_t pid);
 uint64_t draw(uint64_t below);
 uint64_t between(uint64_t low, uint64_t high);
 bool chance(unsigned percent);
@@ -359,7 +424,7 @@ void rule_checks_delivered(struct applied *a, uint64_t placed, uint32_t slot);
 
 /* retention.c */
 void retention_send(struct sim_node *leader);
-void retention_propose(struct sim_node *leader, const sluice_v1_Begins *b);
+bool retention_may_move(const struct sim_node *leader);
 /* Before a turn: the disk may fail while the node writes a new base. */
 void retention_fault(struct sim_node *n);
 /* Where the log begins, as entries up to there say; 0: they say nothing. And once that one more is
@@ -389,18 +454,41 @@ bool packs_survives(struct sim_node *n);
 uint64_t packs_rot(struct sim_node *n, uint64_t last, bool is_down);
 
 /* archive.c */
-void archive_open(void);
-void archive_step(struct sim_node *n);
+void archive_draw(void);
+/* A node's way to the bucket is open before and after its archiver. */
+void archive_open(struct sim_node *n);
+void archive_start(struct sim_node *n);
 void archive_stop(struct sim_node *n);
+void archive_close(struct sim_node *n);
+void archive_enter(const struct sim_node *n);
 /* The bucket must have the history's entries from the log's beginning up to there. */
 void archive_check(const struct sim_node *n, const struct history *h, uint64_t last);
-/* As dedupe_config.find_archived, from the committed log. */
-int archive_find(void *node, const struct dedupe_question *q, struct entry *ret);
-void archive_close(void);
+/* Says why its archiver has not caught up, or NULL. Sets *ret_problem if it lists a problem. */
+const char *archive_lag(struct sim_node *n, const char **ret_problem);
+void archive_check_restore(const struct member *m, int members);
+
+/* bucket.c */
+void bucket_fault(void); /* perhaps */
+void bucket_heal(void);
+void bucket_free(void);
+
+/* fibers.c */
+void fibers_open(void);
+void fibers_step(struct sim_node *n);
+void fibers_tell(struct sim_node *n);           /* it has had a turn */
+void fibers_kill(struct sim_node *n);           /* before its jobs are stopped */
+const char *fibers_problem(struct sim_node *n); /* of a job that fails or stalls, or NULL */
+/* Lets time pass, if a fiber calls it. Returns false if its node has crashed. */
+bool fiber_pause(uint64_t ns);
+
+/* beside.c */
+void beside_make(struct sim_node *n);
 
 /* backup.c */
 void backup_perhaps(struct sim_node *n);
 void backup_close(void);
+/* The log on that disk is the history's, up to there. Returns its first entry. */
+uint64_t backup_check_log(struct disk *d, const struct history *h, uint64_t last, const char *what);
 
 /* operator.c */
 void operator_ask(void);
@@ -429,7 +517,8 @@ bool loss_may_be_full(void); /* any disk, as far as a node knows */
 void loss_fail_write(struct sim_node *n, unsigned within);
 bool loss_has_failed(const struct sim_node *n);
 void loss_of_machine(struct sim_node *n);
-void loss_of_most(void); /* of a region, for good; perhaps */
+void loss_of_most(void);     /* of a region, for good; perhaps */
+bool loss_awaits_most(void); /* then there must be no other faults now */
 /* Is there still a failover to do, if those are lost? */
 bool loss_is_declared(void);
 bool loss_is_offered(void); /* to those that are new, a place, once */
@@ -486,6 +575,11 @@ void machine_make_blocks(void); /* once, for all runs: each has a copy of what i
 void machine_make(struct sim_node *n);
 unsigned number_of(const struct sim_node *n);
 void sim_random(void *arg, void *ret, size_t bytes);
+uint64_t machine_monotonic_ns(void *node);
+uint64_t machine_unix_ns(void *node);
+uint64_t machine_true_ns(const struct sim_node *n, uint64_t monotonic_ns);
+void machine_enter(struct sim_node *n); /* its code runs from now on */
+void machine_end(struct sim_node *n);   /* its process */
 void machine_start(struct sim_node *n);
 void machine_crash(struct sim_node *n);
 void machine_run(struct sim_node *n);

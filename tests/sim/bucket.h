@@ -1,0 +1,33 @@
+/*
+ * bucket.h - the objects of the simulated store, for bucket.c and the checks of archive.c.
+ */
+#ifndef SLUICE_TESTS_SIM_BUCKET_H
+#define SLUICE_TESTS_SIM_BUCKET_H
+
+#include "archive/catalog.h"
+
+/* One version of an object. The list is in the order of the names, and the newest one is first. */
+struct stored {
+    struct stored *next;
+    struct bucket_object object;
+    uint8_t *data;
+    uint64_t last_term;                                            /* of a pack */
+    enum { HARM_NONE, HARM_LOST, HARM_GARBLED, HARM_FROZEN } harm; /* until all heals */
+    uint64_t garbled_at;
+    bool is_damaged;   /* from its beginning */
+    bool was_harmed;   /* so that a node may have found it lost or damaged */
+    bool was_misread;  /* on the way, which happens only once */
+    bool was_verified; /* a pack whose entry was written */
+};
+
+extern struct stored *stored_list;
+
+#define STORED_EACH(s) for (struct stored *s = stored_list; s != NULL; s = s->next)
+
+/* archive.c. A node is about to add that object, or to remove that one for good. */
+void archive_on_write(struct stored *s);
+void archive_on_remove(struct stored *s);
+/* Do other packs have all the records of this one? */
+bool archive_is_replaced(const struct stored *s);
+
+#endif

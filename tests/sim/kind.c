@@ -1,0 +1,72 @@
+/*
+ * kind.c - draws the features of a run and the kinds of its faults. A run that lacks some faults
+ * gets further with the others than one that has them all.
+ */
+#include "tests/sim/sim.h"
+
+static void draw_features(void)
+{
+    sim.has_rules = chance(40);
+    sim.grows = chance(12);
+    sim.packs = chance(60);
+    sim.archives = sim.packs && chance(60);
+    sim.remembers = chance(25) && !sim.archives; /* no table is filled from the archive */
+    sim.forgets = chance(sim.archives ? 55 : 35);
+    sim.backs_up = chance(33);
+    sim.two = chance(sim.archives ? 55 : 20) && !sim.grows;
+    sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
+    sim.nodes = sim.two ? 2 * FOUNDERS + chance(50) : chance(70) ? FOUNDERS + JOINERS : FOUNDERS;
+    sim.spare_region = (uint8_t)between(1, 2);
+    sim.wan_ns = between(5 * NS_PER_MS, 80 * NS_PER_MS);
+    if (sim.archives)
+        archive_draw();
+}
+
+/* In half of the runs, nodes forget old entries so soon, and are down for so long, that others have
+ * to fetch the log. */
+static void draw_faults(void)
+{
+    sim.segment_age_ns = 5 * NS_PER_S;
+    if (chance(50)) {
+        sim.trailing = (unsigned)between(5, 100);
+        sim.segment_age_ns = between(NS_PER_S / 2, 3 * NS_PER_S);
+        sim.long_percent = (unsigned)between(0, 50);
+        sim.to_leader_percent = (unsigned)between(0, 80);
+        if (chance(75))
+            sim.fetch_bytes_per_s = between(100 << 10, 500 << 10);
+    }
+    sim.fails_over = sim.two && chance(sim.archives ? 90 : 60);
+    if (sim.fails_over && chance(sim.archives ? 80 : 20))
+        sim.most_ns = between(5 * NS_PER_S, 12 * NS_PER_S);
+    if (sim.most_ns != 0) /* it needs a moment at which all nodes are well */
+        sim.long_percent = 0;
+    if (chance(50) && sim.most_ns == 0)
+        sim.rot_percent = (unsigned)between(5, 60);
+    if (chance(50))
+        sim.loss_percent = (unsigned)between(5, 40);
+    if (chance(50))
+        sim.drift = between(1, 20);
+    sim.has_one_wrong_clock = chance(67) && !sim.grows; /* a single node has to believe its own */
+    sim.lies = !sim.two && chance(30);
+}
+
+void kind_draw(void)
+{
+    draw_features();
+    draw_faults();
+    trace("%u nodes%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
+          sim.two ? ", two regions" : "", sim.has_rules ? ", rules" : "",
+          sim.forgets ? ", retention" : "", sim.packs ? ", packs" : "",
+          sim.archives ? ", an archive" : "", sim.bucket_faults);
+}
+
+void kind_schedule(void)
+{
+    sim.chaos_ns = 2 * NS_PER_S;
+    sim.operator.next_ns = sim.grows ? between(NS_PER_S, 5 * NS_PER_S) : NS_PER_S;
+    sim.failover_ns = sim.fails_over ? between(2 * NS_PER_S, 8 * NS_PER_S) : UINT64_MAX;
+    if (sim.most_ns != 0)
+        sim.operator.next_ns = sim.failover_ns = sim.most_ns + MOST_WAIT_NS;
+    if (!sim.two && !sim.grows && sim.nodes > FOUNDERS && chance(5))
+        plan_begin();
+}

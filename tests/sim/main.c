@@ -1,0 +1,150 @@
+/*
+ * main.c - the simulator's command: runs each seed in a process of its own, and counts the runs
+ * that have reached each rare path.
+ *
+ *   sim [-s FIRST] [-n SEEDS] [-j JOBS] [-1] [-r] [-v]
+ *
+ *   -1  stops when a seed has failed
+ *   -r  fails if no run has reached one of the rare paths. So that chance cannot cause that, it
+ *       first goes on with up to three times as many seeds again
+ *   -v  prints a trace
+ */
+#include "tests/sim/sim.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <malloc.h>
+#include <stdarg.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/report.h"
+
+static _Atomic uint64_t *reached; /* by so many runs; all processes share it */
+
+void reach(enum rare path)
+{
+    static bool is_counted[RARES];
+
+    reached[path] += !is_counted[path];
+    is_counted[path] = true;
+}
+
+static bool has_missed(void)
+{
+    for (unsigned i = 0; i < RARES; i++) {
+        if (reached[i] == 0)
+            return true;
+    }
+    return false;
+}
+
+static void say_reached(void)
+{
+#define RARE_TEXT(name, text) text,
+    static const char *const text[] = { RARE_PATHS(RARE_TEXT) };
+
+    for (unsigned i = 0; i < RARES; i++) {
+        printf("%6" PRIu64 " runs: %s\n", (uint64_t)reached[i], text[i]);
+    }
+}
+
+WRAP(report_warn);
+void __wrap_report_warn(const char *event, const char *format, ...)
+{
+    char text[REPORT_LINE_BYTES];
+    va_list a;
+
+    if (!sim.verbose)
+        return;
+    va_start(a, format);
+    vsnprintf(text, sizeof text, format, a);
+    va_end(a);
+    trace("node %u warns of %s: %s", number_of(sim.current), event, text);
+}
+
+#define JOBS_MAX 64u
+
+static struct {
+    pid_t pid; /* 0: none */
+    uint64_t seed;
+} job[JOBS_MAX];
+
+/* Waits for the next run that ends. Returns its job. */
+static unsigned wait_for_one(uint64_t *bad)
+{
+    int status = 0;
+    pid_t pid = wait(&status);
+    unsigned i = 0;
+
+    while (job[i].pid != pid)
+        i++;
+    remove_dirs(pid);
+    if (WIFSIGNALED(status)) /* it has not printed the reason itself */
+        printf("seed %" PRIu64 " ended by signal %d\n", job[i].seed, WTERMSIG(status));
+    *bad += status != 0;
+    job[i].pid = 0;
+    return i;
+}
+
+int main(int argc, char **argv)
+{
+    uint64_t first = (uint64_t)time(NULL) * 1000, seeds = 0, bad = 0, done = 0;
+    unsigned jobs = 1, running = 0;
+    bool until_bad = false, given = false, needs_all = false;
+    int opt;
+
+    while ((opt = getopt(argc, argv, "s:n:j:1rv")) != -1) {
+        if (opt == 's')
+            first = strtoull(optarg, NULL, 10), given = true;
+        else if (opt == 'n')
+            seeds = strtoull(optarg, NULL, 10);
+        else if (opt == 'j' && atoi(optarg) > 0 && atoi(optarg) <= (int)JOBS_MAX)
+            jobs = (unsigned)atoi(optarg);
+        else if (opt == '1')
+            until_bad = true;
+        else if (opt == 'r')
+            needs_all = true;
+        else if (opt == 'v')
+            sim.verbose = true;
+        else
+            return 2;
+    }
+    /* Every start of a node needs large buffers, so free memory is kept and not given back. */
+    mallopt(M_MMAP_THRESHOLD, 1 << 30);
+    mallopt(M_TRIM_THRESHOLD, INT_MAX);
+    report_init(REPORT_ERROR, REPORT_TEXT, 2); /* the trace says what happens */
+    reached = mmap(NULL, RARES * sizeof *reached, PROT_READ | PROT_WRITE,
+                   MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (reached == MAP_FAILED)
+        return 1;
+    machine_make_blocks();
+    fibers_open();
+    if (seeds == 0)
+        seeds = given ? 1 : 100;
+    for (uint64_t seed = first;
+         seed < first + seeds * (needs_all && has_missed() ? 4 : 1) && !(until_bad && bad > 0);
+         seed++) {
+        unsigned at = running < jobs ? running++ : wait_for_one(&bad);
+
+        fflush(stdout);
+        job[at].seed = seed;
+        job[at].pid = fork();
+        if (job[at].pid == 0) {
+            sim_run(seed);
+            exit(0);
+        }
+        if (job[at].pid < 0)
+            return 1;
+        if (++done % 1000 == 0)
+            printf("%" PRIu64 " seeds begun, %" PRIu64 " failed\n", done, bad);
+    }
+    for (; running > 0; running--)
+        (void)wait_for_one(&bad);
+    if (done > 1)
+        say_reached();
+    printf("%" PRIu64 " seeds from %" PRIu64 ", %" PRIu64 " failed%s\n", done, first, bad,
+           needs_all && has_missed() ? ", and a rare path was never reached" : "");
+    return bad > 0 || (needs_all && has_missed());
+}
