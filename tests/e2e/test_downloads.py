@@ -154,7 +154,15 @@ def test_computed_prices_are_not_the_bars_of_the_market(folder, suffix, close):
     assert not stored("--symbol", "MUSDT", "--symbol", "MUSDT_PERP")
     assert pick(shown(path, "--source", "um") + shown(path, "--symbol", "M"), "symbol") == ["MUSDT" + suffix, "M"]
     send(old, "--symbol", "NUSDT")  # as release 0.3 reads it
-    assert send(old)[0]["duplicates"] == 1
+    assert send(old)[0]["accepted" if suffix == "_INDEX" else "duplicates"] == 1
+    assert send(old, "--restart")[0]["duplicates"] == 1
+
+
+def test_equal_bars_of_mark_price_and_index_are_both_stored():
+    for folder in "markPriceKlines", "indexPriceKlines":
+        path = write(f"futures/um/{folder}/EUSDT-1m-2024-01.csv", f"{KLINES}{MS},1,1,1,1,0,{MS + 59999},0,60,0,0,0")
+        assert send(path)[0]["accepted"] == 1
+    assert pick(stored("--symbol", "EUSDT_MARK", "--symbol", "EUSDT_INDEX"), "symbol") == ["EUSDT_MARK", "EUSDT_INDEX"]
 
 
 def test_a_market_without_trades_keeps_its_symbol():

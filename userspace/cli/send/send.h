@@ -234,8 +234,8 @@ enum send_market send_market_find(const struct send_events *e);
 /* What its symbols end with, or "". */
 const char *send_market_suffix(enum send_market market);
 /* Adds that to the symbol of a mapped event. Returns its new bytes. */
-size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes,
-                          const uint8_t *after_id);
+size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes, size_t id_at,
+                          size_t id_bytes);
 
 /* --- send_dry_run.c --- */
 /* Returns the exit code. */

@@ -206,9 +206,9 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
                                     ? CSV_NOTICE_NO_VOLUME
                                     : CSV_NOTICE_EMPTY_VOLUME);
         if (*send_market_suffix(e->market) != '\0')
-            e->mapped_bytes =
-                send_market_rename(e->market, batch->data + batch->bytes, e->mapped_bytes,
-                                   (const uint8_t *)event.id + event.id_bytes);
+            e->mapped_bytes = send_market_rename(
+                e->market, batch->data + batch->bytes, e->mapped_bytes,
+                (size_t)((const uint8_t *)event.id - (batch->data + batch->bytes)), event.id_bytes);
         batch->scaled[batch->n] = false;
         batch_took(batch, e->mapped_bytes, event.id, event.id_bytes);
         return 1;

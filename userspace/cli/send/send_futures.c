@@ -3,7 +3,8 @@
  *
  * Binance and Bybit call both BTCUSDT, and give their files the same names. Bars are made by
  * symbol, so the futures get another one. Their source and their ids stay those of the vendor's
- * symbol: a node knows an event by these, so what release 0.3 has loaded is not stored again.
+ * symbol: a node knows an event by these, so what release 0.3 has loaded is not stored again. Only
+ * the index gets other ids, since its bar can have the same cells as that of the mark price.
  *
  * The columns are those of https://github.com/binance/binance-public-data.
  */
@@ -128,15 +129,21 @@ const char *send_market_suffix(enum send_market market)
 }
 
 /* A mapper writes the time and the symbol after the id. */
-size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes,
-                          const uint8_t *after_id)
+size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes, size_t id_at,
+                          size_t id_bytes)
 {
     const char *suffix = send_market_suffix(market);
-    uint8_t *symbol = event + (after_id - event) + 1 + sizeof(uint64_t);
+    uint8_t *symbol = event + id_at + id_bytes + 1 + sizeof(uint64_t);
     uint8_t *end = symbol + 2 + symbol[1];
 
     if (symbol[0] >> 3 != sluice_v1_Event_symbol_tag)
         return bytes;
+    for (size_t i = 0; market == SEND_MARKET_INDEX && i < id_bytes / 2; i++) {
+        const uint8_t first = event[id_at + i]; /* backwards, it is as unique and as long */
+
+        event[id_at + i] = event[id_at + id_bytes - 1 - i];
+        event[id_at + id_bytes - 1 - i] = first;
+    }
     memmove(end + strlen(suffix), end, (size_t)(event + bytes - end));
     memcpy(end, suffix, strlen(suffix));
     symbol[1] += strlen(suffix);
