@@ -69,8 +69,10 @@ static int begin(struct trail_copy *c, uint64_t commit)
     int e = log_reader_open(&c->reader, c->log_dir) ?: find_position(c, commit);
 
     e = e ?: trail_files_cut(&c->files, c->at.index);
-    if (e == 0 && is_new && c->at.index < cluster_first_index(c->cluster))
+    if (e == 0 && is_new && c->at.index < cluster_first_index(c->cluster)) {
         c->at.index = 0;
+        e = trail_files_save(&c->files, 0); /* or the digests would deny that loss */
+    }
     return e;
 }
 
