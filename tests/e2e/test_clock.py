@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from archive_rig import EAGER, freed
 from proof_rig import SIGNING, checkpoint, keys, prove
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
@@ -170,6 +171,23 @@ def test_young_log_and_a_wrong_start():
     wait_until(lambda: "leapt" in said(node), "nor does it after a restart")
     expect_equal(count(node, "--source", "young"), 10, "events")
     node.stop()
+
+
+def test_young_log_whose_beginning_is_archived():
+    """the same holds when the first record is only in the bucket, which is away"""
+    bucket = pathlib.Path(WORK, "young-bucket")
+    bucket.mkdir()
+    node = Node("young-archived", archive__url=str(bucket), **EAGER)
+    with node:
+        freed(node, send(node, "young"))
+    away = bucket.rename(bucket.with_name("young-away"))
+    node.start(wrong_clock(YEARS_S))
+    wait_until(lambda: "leapt" in said(node) or node.status().first_index > 1, "retention has taken a turn")
+    expect_equal(node.status().first_index, 1, "the log's beginning")
+    away.rename(bucket)
+    node.stop()
+    with node:
+        expect_equal(count(node, "--source", "young"), 10, "events")
 
 
 def log_ahead(name, shift_s):

@@ -144,7 +144,7 @@ static uint64_t judge_clock(struct plan *p, const struct plan_facts *f)
  * although it is only reported once it would let an event expire. */
 static void step_clock(struct plan *p, const struct plan_facts *f, uint64_t oldest_ns)
 {
-    uint64_t before_ns = f->clock_ns > 0 ? f->clock_ns : oldest_ns;
+    const uint64_t before_ns = f->clock_ns ?: oldest_ns ?: f->begun_ns;
 
     if (f->clock_ns == 0 && f->begun_ns > 0 && last_ns(f) > f->begun_ns + EXPIRY_DAY_NS)
         return;

@@ -130,3 +130,15 @@ int segments_get(void *arg, size_t i, struct plan_segment *ret)
     ret->index_bytes = index_bytes(s->dir, at);
     return 1;
 }
+
+int segments_first_ns(struct segments *s, uint64_t *ret)
+{
+    struct plan_segment segment;
+    int e;
+
+    for (size_t i = 0; (e = segments_get(s, i, &segment)) == 1 && segment.next <= s->first; i++) {
+    }
+    if (e >= 0)
+        *ret = e == 1 ? segment.first_ns : 0;
+    return e < 0 ? e : 0;
+}

@@ -23,6 +23,10 @@ void segments_close(struct segments *s);
 /* The disk space of all their indexes. */
 uint64_t segments_index_bytes(const struct segments *s);
 
+/* When the log took the first record of its oldest segment. It is 0 if that is not known, and then
+ * no segment goes for its age. */
+int segments_first_ns(struct segments *s, uint64_t *ret);
+
 /* For struct plan_facts; arg: a struct segments. */
 int segments_get(void *arg, size_t i, struct plan_segment *ret);
 
