@@ -1,13 +1,20 @@
 """test_holdings.py - all that a bucket holds survives Glacier, a move and a restore, and the drill shows that."""
+import json
 import os
+import pathlib
 import re
+import shutil
 import subprocess
 
 import pytest
 
-from archive_rig import expect_events, freed, in_store, send, state, well
+from archive_rig import EAGER, expect_events, freed, in_store, problem, send, state, well
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_node import BIN, WORK, Node, expect, expect_equal, wait_until
+from wrong_clock import wrong_clock
+
+DAY_S = 86400
+FOLDERS = "audit", "checkpoints", "signers"
 
 
 @pytest.fixture
@@ -27,6 +34,12 @@ def sluice(*args, code=0):
                                "HOME": WORK, "TMPDIR": WORK})
     expect_equal(done.returncode, code, "the exit code of %s: %s" % (args, done.stderr))
     return done
+
+
+def drill(*args, code=0):
+    said = json.loads(sluice("archive", "drill", *args, "--json", code=code).stdout)
+    expect_equal(said["restorable"], code == 0, "the verdict")
+    return said
 
 
 def packs(s3, prefix):
@@ -59,6 +72,7 @@ def test_glacier_is_chosen_later(s3):
     rule = next(i for i, path in enumerate(writes) if "lifecycle" in path)
     expect(any(stems[0] + "tail" in path for path in writes[:rule]), "the ends come before the rule:", writes)
     two.thaw = "frozen"
+    expect_equal(drill("--config", old.config)["frozenPacks"], 2, "frozen packs in the drill")
 
     new = Node("restored", **settings(s3, "new"))
     sluice("restore", "--from", "s3://ticks/old", "--to", new.data, "--config", new.config)
@@ -80,3 +94,161 @@ def test_glacier_is_chosen_later(s3):
         new.cli("archive", "fetch", "--to", "now", "--wait")
         well(new)
         expect_events(new, "one")
+
+
+def add_key(name):
+    path = os.path.join(WORK, "keys")
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "w", encoding="ascii") as f:
+        f.write("%s %s\n" % (name, os.urandom(32).hex()))
+    return path
+
+
+def keys_of(bucket):
+    return [k["id"] for k in json.loads(sluice("log", "keys", str(bucket), "--json").stdout)["keys"]]
+
+
+def objects(bucket):
+    return {str(p.relative_to(bucket)) for folder in FOLDERS for p in bucket.glob(folder + "/[!.]*")}
+
+
+def has_old_entry(node):
+    return b"region.wait_ms 1234" in node.cli("audit", "list", "--action", "config").stdout
+
+
+def copy_of(bucket, name):
+    return pathlib.Path(shutil.copytree(bucket, os.path.join(WORK, name)))
+
+
+@pytest.fixture(scope="module")
+def aged():
+    """A stopped node, and its bucket. Only that has a day of the trail, with the key `one`; `two` is newer."""
+    bucket = pathlib.Path(WORK, "aged-bucket")
+    node = Node("aged", **EAGER, archive__url=str(bucket), encryption__keys_file=add_key("one"),
+                audit__sign_interval_s=1)
+    node.wrap = wrong_clock(-40 * DAY_S)
+    with node:
+        node.cli("config", "set", "region.wait_ms", "1234")
+        has_old_entry(node)
+    node.wrap = []
+    with node:
+        freed(node, send(node, "one"))
+        wait_until(lambda: all(any(bucket.glob(f + "/[!.]*")) for f in FOLDERS), "the bucket has all kinds")
+        freed(node, send(node, "two"))  # so that the packs reach beyond a checkpoint
+    with node:
+        day = next(bucket.glob("audit/*.jsonl")).name
+        wait_until(lambda: not os.path.exists(node.data + "/trail/" + day), "the node removes the old day")
+    add_key("two")
+    return node, bucket
+
+
+def twin(node, name, url):
+    other = Node(name)
+    other.configure({**node.keys, **other.keys, "archive.url": str(url)})
+    return other
+
+
+def test_move(aged):
+    """all kinds arrive, with the newest key, and the status fails until then, also across a restart"""
+    node, old = aged
+    new, away = pathlib.Path(WORK, "moved-bucket"), pathlib.Path(WORK, "away")
+    only_days = copy_of(old, "only-days")
+    shutil.rmtree(only_days / "packs")
+    expect_equal(keys_of(only_days), ["one"], "the keys of the trail")
+    moved = twin(node, "moved", new)
+    shutil.copytree(node.data, moved.data, dirs_exist_ok=True)
+    day = next(old.glob("audit/*.jsonl"))
+    good = day.read_bytes()
+    day.write_bytes(good[:-1])
+    with moved:
+        problem(moved, day.name)
+        expect_equal(objects(old) - objects(new), {"audit/" + day.name}, "what is not copied")
+    day.write_bytes(good)
+    old.rename(away)
+    try:
+        with moved:
+            problem(moved, "it has no archive now")
+            moved.cli("archive", "status", code=1)
+    finally:
+        away.rename(old)
+    pack = min(p for p in old.glob("packs/*.pack") if ".recent" not in p.name)
+    stem = pack.stem.replace("-n1-", "-n9-")
+    cut = [old / "catalog" / (stem + ".cut"), old / "packs" / (stem + ".pack")]
+    for path in cut:
+        shutil.copy(pack, path)
+    with moved:
+        well(moved)
+        for path in cut:
+            path.unlink()
+            (new / path.relative_to(old)).unlink()
+        expect_equal(objects(old) - objects(new), set(), "what is not copied")
+        expect(has_old_entry(moved), "the old entry")
+    expect_equal(keys_of(new), ["two"], "the keys of the new bucket")
+    new.rename(away)  # by hand, so nothing is left to copy from
+    moved.configure({**moved.keys, "archive.url": str(away)})
+    with moved:
+        well(moved)
+
+
+def test_restore_brings_the_trail(aged):
+    """the new cluster copies what lies before its point"""
+    node, old = aged[0], copy_of(aged[1], "restore-source")
+    new, before = pathlib.Path(WORK, "restored-bucket"), objects(old)
+    shutil.copy(next(old.glob("audit/*.jsonl")), old / "audit" / "2099-01-01.jsonl")
+    restored = twin(node, "with-trail", new)
+    said = sluice("restore", "--from", str(old), "--to", restored.data, "--config", restored.config, "--json")
+    last = json.loads(said.stdout)["lastIndex"]
+    before -= {name for name in before if name.endswith(".note") and int(re.search(r"\d+", name)[0]) > last}
+    expect_equal({name.split("/")[0] for name in before}, set(FOLDERS), "the kinds")
+    with restored:
+        well(restored)
+        expect_equal(objects(old) & objects(new), before, "the copied objects")
+        shutil.rmtree(old)
+        expect(has_old_entry(restored), "the old entry")
+
+
+def test_drill(aged):
+    """it changes nothing, and fails for damage to each kind and for a missing key"""
+    node, bucket = aged[0], copy_of(aged[1], "drilled")
+    files = sorted(bucket.rglob("*"))
+    said = drill(str(bucket), "--config", node.config)
+    expect(all(said["holdings"][kind] > 0 for kind in ("packs", "trailDays", "publicKeys", "signedCheckpoints")), said)
+    expect("would work" in sluice("archive", "drill", "--config", node.config).stdout, "the text")
+    expect_equal(sorted(bucket.rglob("*")), files, "the bucket's files")
+    expect_equal(drill(str(bucket), code=4)["reason"], "unreadable", "without keys")
+    for folder in ("packs", *FOLDERS):
+        path = min(p for p in bucket.glob(folder + "/[!.]*") if ".recent" not in p.name)
+        good = path.read_bytes()
+        path.write_bytes(good[:50] + bytes([good[50] ^ 0x40]) + good[51:] if folder != "audit" else good[:-1])
+        expect(path.name in drill(str(bucket), "--config", node.config, code=1)["problem"], "it names", path)
+        if folder == "audit":
+            sluice("restore", "--from", str(bucket), "--to", WORK + "/verified", "--config", node.config, "--verify",
+                   code=1)
+        path.write_bytes(good)
+
+
+def test_node_finds_damage(aged):
+    """`archive verify` reads all kinds"""
+    node, bucket = aged
+    day = next(bucket.glob("audit/*.jsonl"))
+    good = day.read_bytes()
+    with node:
+        well(node)
+        node.cli("archive", "verify")
+        day.write_bytes(good[:-1])
+        bad = [(o["name"], o["state"]) for o in node.json("archive", "verify", code=1) if "problem" in o]
+        day.write_bytes(good)
+        expect_equal(bad, [("audit/" + day.name, "damaged")], "the bad objects")
+
+
+def test_drill_asks_the_node(s3):
+    """a bucket that has lost its newest packs with their entries is not taken for whole"""
+    with Node("asked", **settings(s3, "asked")) as node:
+        freed(node, send(node, "one"))
+        earlier = s3.newest("asked/")
+        freed(node, send(node, "two"))
+        with S3Server() as copy:  # the node's own bucket stays whole, or it would mend that
+            copy.objects = {k: [v] for k, v in earlier.items()}
+            config = pathlib.Path(WORK, "copy.yaml")
+            config.write_text(pathlib.Path(node.config).read_text().replace(s3.endpoint, copy.endpoint))
+            drill("s3://ticks/asked", "--config", str(config))
+            expect_equal(drill("--config", str(config), code=1)["reason"], "end", "the reason")

@@ -17,6 +17,7 @@
 #include "cluster/log/packed.h"
 
 #include "archive/catalog.h"
+#include "archive/holdings/places.h"
 #include "archive/locator.h"
 #include "cluster/pack/pack_format.h"
 #include "tests/lib/pack_rig.h"
@@ -204,6 +205,7 @@ static void read_text(bool is_name, const uint8_t *data, size_t size)
     struct catalog_object o;
     struct pack_name name;
     struct locator l;
+    static struct places places;
 
     if (is_name && pack_name_parse(text, &name)) {
         pack_name_format(&name, again);
@@ -211,6 +213,8 @@ static void read_text(bool is_name, const uint8_t *data, size_t size)
     }
     if (!is_name && locator_read(text, &l) == 0)
         assert(catalog_name_read(l.object.name, &o) == CATALOG_PACK);
+    if (!is_name && places_parse(&places, (const char *)data, size) == 0)
+        assert(places.n <= PLACES_MAX && (places.n == 0 || places.at[0].at.object.name[0] != '\0'));
     free(text);
 }
 

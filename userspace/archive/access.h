@@ -28,6 +28,7 @@ struct archive_access {
     struct cache *cache;
     /* The first record of a pack that a reader found damaged or missing; 0: none. */
     _Atomic uint64_t suspect;
+    _Atomic bool awaits_objects; /* an earlier bucket may have some that this one lacks */
 
     pthread_mutex_t lock;
     struct job *archiver; /* a suspect wakes it; NULL: there is none */

@@ -388,6 +388,8 @@ static int turn(struct archiver_loop *l)
         return FAIL(&a->call, -EIO, "%s has confirmed a write, but does not list the object",
                     bucket_url(a->bucket));
     work |= archiver_prepare_cold(a);
+    if (!atomic_exchange(&a->may_move, true))
+        job_wake(&a->move_job);
     look_at_members(a);
     while (e == 0 && !l->has_written && look_at_log(a) >= 0 && a->facts.now_ns < end_ns &&
            !job_stops(&a->job)) {
@@ -538,8 +540,10 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
 
 void archiver_stop(struct archiver *a)
 {
-    if (a != NULL)
-        job_stop(&a->job);
+    if (a == NULL)
+        return;
+    job_stop(&a->move_job);
+    job_stop(&a->job);
 }
 
 void archiver_close(struct archiver *a)
@@ -549,6 +553,7 @@ void archiver_close(struct archiver *a)
     archiver_stop(a);
     tell_access(a, NULL);
     catalog_fini(&a->catalog);
+    free(a->mover);
     free(a->state);
     free(a);
 }

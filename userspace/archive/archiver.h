@@ -21,6 +21,10 @@ struct archiver;
 /* access has a bucket. Borrows all but the app, of which it uses fold(). */
 int archiver_start(struct archiver **ret, struct archive_access *access, struct cluster *cluster,
                    const struct cluster_app *app, const char *log_dir);
+/* The job that copies an earlier bucket's other objects. The first call comes before
+ * archiver_start(), while the stubs still name that bucket, and the second one after it. */
+void archiver_prepare_move(const struct config *config, const char *log_dir);
+int archiver_start_move(struct archiver *a);
 /* Ends the job, and the requests that are under way. Both are safe on NULL. */
 void archiver_stop(struct archiver *a);
 void archiver_close(struct archiver *a);

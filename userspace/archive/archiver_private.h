@@ -64,6 +64,12 @@ struct archiver {
     uint64_t stubs_from;       /* under that lock: no stub begins before this record */
     _Atomic uint64_t uploaded_bytes, failures;
 
+    /* mover.c. Its sentences change under job.thread.lock. */
+    struct job move_job;
+    struct mover *mover;
+    _Atomic bool may_move; /* the bucket was found to be this cluster's */
+    char move_problem[BUCKET_WHY_BYTES], move_note[BUCKET_WHY_BYTES];
+
     /* The job's own. */
     struct archiver_loop loop;
     struct bucket_call call;

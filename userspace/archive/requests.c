@@ -7,10 +7,13 @@
 #include <sys/param.h>
 
 #include "archive/archiver_private.h"
+#include "archive/holdings/holdings.h"
 #include "base/time/date.h"
 #include "cluster/log/stub.h"
 
 #define VERIFY_NS_MAX (600 * NS_PER_S)
+
+#define VERIFY_OBJECTS 200 /* in one request */
 
 #define STATE(name) sluice_v1_ArchivePack_State_##name
 
@@ -25,10 +28,11 @@ static struct archive_facts listed_facts(const struct archiver *a)
     return f;
 }
 
-/* With the lock. The first archived record that has no stub here; 0: there is none. */
-static uint64_t first_unreadable(const struct archiver *a)
+/* With the lock. The first archived record after `end` that has no stub of this bucket here; 0:
+ * there is none. */
+static uint64_t first_without_stub(const struct archiver *a, uint64_t end)
 {
-    uint64_t end = MAX(a->stubs_end, a->facts.first - 1);
+    end = MAX(end, a->facts.first - 1);
 
     CATALOG_EACH (o, &a->catalog) {
         if (o->notes.has_stub && o->first <= end + 1)
@@ -72,20 +76,26 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     ret->has_lock = a->features.lock;
     ret->has_classes = a->has_classes;
     ret->missing_index = c.gap_first;
-    COPY(ret->note, a->note);
+    COPY(ret->note, a->move_note[0] != '\0' ? a->move_note : a->note);
     COPY(ret->problem, a->problem);
-    unreadable = first_unreadable(a);
+    unreadable = first_without_stub(a, a->stubs_end);
     if (c.gap_first != 0)
         snprintf(ret->problem, sizeof ret->problem,
                  "the bucket has no good pack of the records %" PRIu64 " to %" PRIu64 ": %.400s",
                  c.gap_first, c.gap_last,
                  a->problem[0] != '\0' ? a->problem
-                                       : "a node that still has them uploads them again");
+                 : f.is_moving ? "the move from the earlier bucket is incomplete, so keep that"
+                               : "a node that still has them uploads them again");
     else if (unreadable != 0)
         snprintf(ret->problem, sizeof ret->problem,
                  "this node cannot read or recognise the archived events from record %" PRIu64
                  " on: %.400s",
                  unreadable, a->problem[0] != '\0' ? a->problem : "it is fetching their stubs");
+    else if (a->move_problem[0] != '\0' && a->problem[0] == '\0')
+        COPY(ret->problem, a->move_problem);
+    else if (f.is_moving && first_without_stub(a, 0) != 0 && a->problem[0] == '\0')
+        COPY(ret->problem, "the move from the earlier bucket is incomplete, so keep that: this "
+                           "node's stubs still name it");
     else if (a->cold.problem[0] != '\0' && a->problem[0] == '\0')
         COPY(ret->problem, a->cold.problem);
     else if (is_stuck && a->problem[0] == '\0')
@@ -283,6 +293,36 @@ static bool is_needless(struct archiver *a, const struct catalog_object *o)
     return is;
 }
 
+/* Checks the next objects of that kind after a name, up to the first bad one. The answer has the
+ * last one that was checked, with their number as its events. */
+static int verify_objects(struct archiver *a, const struct holding *k, const char *after,
+                          sluice_v1_ArchiveResponse *ret, char why[BUCKET_WHY_BYTES])
+{
+    struct bucket_call call = { .stop = &a->job.thread.stop, .why = "there is no memory" };
+    struct holdings h = { a->bucket, a->access->ring, .call = &call };
+    struct bucket_object *page = calloc(VERIFY_OBJECTS, sizeof *page);
+    const int n = page != NULL ? holding_list(&h, k, after, page, VERIFY_OBJECTS) : -ENOMEM;
+    sluice_v1_ArchivePack *p = &ret->packs[0];
+    int e = n < 0 ? n : 0;
+
+    for (int i = 0; e == 0 && i < n; i++) {
+        e = holding_check(&h, k, &page[i]);
+        COPY(p->name, page[i].name);
+        p->events++;
+        ret->packs_count = 1;
+    }
+    free(page);
+    free(h.keys);
+    if (e < 0 && (n < 0 || !holding_fails_alone(e)))
+        return text_fail(why, BUCKET_WHY_BYTES, e, "%s", call.why);
+    p->state = e == 0            ? STATE(VERIFIED)
+               : e == -ENOENT    ? STATE(MISSING)
+               : e == -ENOMEDIUM ? STATE(FROZEN)
+                                 : STATE(DAMAGED);
+    COPY(ret->problem, e < 0 ? call.why : "");
+    return 0;
+}
+
 static bool is_moving(struct archiver *a)
 {
     bool is;
@@ -303,10 +343,14 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
     const bool is_named = catalog_name_read(request->name, &o) == CATALOG_PACK;
     struct elsewhere w = { a, .from = is_named ? o.first : 0,
                            .room = lists ? pb_arraysize(sluice_v1_ArchiveResponse, packs) + 1 : 1 };
+    const struct holding *kind = holding_of(request->name);
     const struct locator *far = NULL;
     int e;
 
     memset(ret, 0, sizeof *ret);
+    if (request->kind == sluice_v1_ArchiveRequest_Kind_VERIFY && kind != NULL &&
+        kind->form == HOLDING_OBJECTS)
+        return verify_objects(a, kind, request->name, ret, why);
     e = is_moving(a) ? elsewhere_read(&w, &call) : 0;
     if (is_named && w.n > 0 && strcmp(w.at[0].locator.object.name, request->name) == 0)
         far = &w.at[0].locator;

@@ -44,7 +44,7 @@ static const struct command {
     { "pattern", pattern_main, "tests event patterns, and explains why an event does not match" },
     { "index", index_main, "checks or rebuilds the files by which queries find events" },
     { "log", log_main, "checks a log on disk; lists operators' commands and removed events" },
-    { "archive", archive_main, "shows, verifies and fetches the packs in the bucket" },
+    { "archive", archive_main, "shows, verifies and fetches the bucket's packs; tries a restore" },
     { "table", table_main, "shows, verifies and rebuilds the Iceberg table of all events" },
     { "audit", audit_main, "shows who did what, and proves that nobody has changed the events" },
     { "backup", backup_main, "copies the log of a running node, and later only new events" },

@@ -13,7 +13,6 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 
-#define PREFIX        "audit/"
 #define DAY_BYTES_MAX (1u << 30)
 
 #define FAIL(code, ...) text_fail(d->call.why, sizeof d->call.why, code, __VA_ARGS__)
@@ -28,9 +27,9 @@ void days_name(uint64_t day, char ret[DAYS_NAME_BYTES])
 
 static struct bucket_object object_of(uint64_t day)
 {
-    struct bucket_object o = { .name = PREFIX };
+    struct bucket_object o = { .name = DAYS_IN_BUCKET };
 
-    days_name(day, o.name + strlen(PREFIX));
+    days_name(day, o.name + strlen(DAYS_IN_BUCKET));
     return o;
 }
 
@@ -87,14 +86,14 @@ int days_list_local(struct days *d, struct days_set *set)
 
 static int add_object(void *set, const struct bucket_object *o)
 {
-    if (strncmp(o->name, PREFIX, strlen(PREFIX)) == 0)
-        add_name(set, o->name + strlen(PREFIX));
+    if (strncmp(o->name, DAYS_IN_BUCKET, strlen(DAYS_IN_BUCKET)) == 0)
+        add_name(set, o->name + strlen(DAYS_IN_BUCKET));
     return 0;
 }
 
 int days_list_bucket(struct days *d, struct days_set *set)
 {
-    const struct bucket_listing l = { .prefix = PREFIX, .each = add_object, .arg = set };
+    const struct bucket_listing l = { .prefix = DAYS_IN_BUCKET, .each = add_object, .arg = set };
 
     return d->bucket != NULL ? bucket_list(d->bucket, &d->call, &l) : 0;
 }

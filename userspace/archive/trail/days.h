@@ -22,6 +22,7 @@
 #include "base/crypto/keyring.h"
 
 #define DAYS_FOLDER     "trail"
+#define DAYS_IN_BUCKET  "audit/"
 #define DAYS_POSITION   "position"
 #define DAYS_NAME_BYTES 24u
 #define DAYS_MAX        65536u

@@ -8,11 +8,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/holdings/holdings.h"
 #include "base/clock.h"
 #include "cli/archive/archive_status.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
 #include "cli/print/view.h"
+#include "cli/restore/drill.h"
 
 #define PROGRESS_NS      (5 * NS_PER_S) /* between two lines that are not for a terminal */
 #define THAW_POLL_MS_MAX 60000
@@ -25,18 +27,25 @@ static const char about[] =
     "sluice archive list [RECORD]    lists the packs in the bucket\n"
     "sluice archive verify [RECORD]  reads packs back, and checks every record\n"
     "sluice archive fetch [RECORD]   brings packs back to the node's disk, and thaws them first\n"
+    "sluice archive drill [URL]      shows that a restore from the bucket alone would work\n"
     "\n"
     "RECORD is an index or an event's id, and chooses the pack that has it. The node does the "
     "work\n"
     "with its own credentials. A damaged pack is marked, and a node that still has its records\n"
     "uploads them again. Exit code 1 if the status has a problem, or a pack is damaged, missing "
     "or\n"
-    "not thawed yet.\n";
+    "not thawed yet. Without a choice of packs, verify also checks the days of the audit trail,\n"
+    "the signed checkpoints and the public keys.\n"
+    "\n"
+    "The drill does what `sluice restore --verify` does, in $TMPDIR, and needs no node. It takes\n"
+    "the bucket, the credentials and the keys from --config, or else from the environment, and it\n"
+    "only reads. Exit code 1 if the bucket is damaged or incomplete, and 4 if it cannot be read.\n";
 
 static const char examples[] =
     "Examples:\n"
     "  sluice archive status --json | jq .bucket.eventsAtRisk\n"
     "  sluice archive verify --from '7 days ago'\n"
+    "  sluice archive drill --config /etc/sluice/sluiced.yaml\n"
     "  sluice archive fetch --from 2026-03-02 --to 2026-03-07 --days 3 --wait\n" CLI_EXIT_HELP;
 
 struct archive_options {
@@ -353,9 +362,37 @@ static int summary(const struct archive_options *o, sluice_v1_ArchiveRequest_Kin
     return good == all->n ? CLI_OK : CLI_NEGATIVE;
 }
 
+/* Adds the objects that are bad to `bad`. A node of an earlier release answers with nothing. */
+static int verify_objects(const struct archive_options *o, const struct holding *k, json_t *bad)
+{
+    sluice_v1_ArchiveResponse *r = cli_alloc(sizeof *r);
+    const sluice_v1_ArchivePack *p = &r->packs[0];
+    uint64_t all = 0, good = 0;
+    int rc;
+
+    for (const char *after = k->folder;
+         (rc = ask(o, KIND(VERIFY), after, r)) == CLI_OK && r->packs_count > 0; after = p->name) {
+        all += p->events;
+        good += p->events - (r->problem[0] != '\0');
+        if (r->problem[0] != '\0' && !o->common.json)
+            printf("%s\n", r->problem);
+        if (r->problem[0] != '\0')
+            json_array_append_new(bad, json_pack("{s:s, s:s, s:s, s:o*}", "name", p->name, "kind",
+                                                 k->name, "state", state_of(p), "problem",
+                                                 json_string(r->problem)));
+    }
+    if (rc == CLI_OK && all > 0 && !o->common.json)
+        printf("%" PRIu64 " of %" PRIu64 " %s are good\n", good, all, k->words);
+    free(r);
+    return rc;
+}
+
 static int run(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind kind)
 {
     struct packs all = { 0 };
+    const bool verifies_all =
+        kind == KIND(VERIFY) && o->common.words.arg[0] == NULL && o->from == NULL && o->to == NULL;
+    json_t *bad = json_array(), *list;
     size_t thawing = 0;
     int rc = choose(o, kind, &all);
 
@@ -367,12 +404,20 @@ static int run(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind ki
         (void)poll(NULL, 0, ms);
         rc = ask_each(o, kind, &all, true, &thawing);
     }
+    HOLDINGS_EACH (k) {
+        if (rc == CLI_OK && verifies_all && k->form == HOLDING_OBJECTS)
+            rc = verify_objects(o, k, bad);
+    }
     if (rc == CLI_OK) {
         rc = kind != KIND(LIST) ? summary(o, kind, &all) : CLI_OK;
+        rc = json_array_size(bad) > 0 ? CLI_NEGATIVE : rc;
+        list = o->common.json ? packs_json(&all) : NULL;
+        json_array_extend(list, bad);
         if (kind == KIND(LIST) && !o->common.json)
             packs_print(&all);
-        rc = o->common.json ? cli_print_json(packs_json(&all), rc) : cli_finish(rc);
+        rc = o->common.json ? cli_print_json(list, rc) : cli_finish(rc);
     }
+    json_decref(bad);
     for (size_t i = 0; i < all.n; i++)
         free(all.at[i].problem);
     free(all.at);
@@ -387,6 +432,7 @@ static const struct archive_command {
     { { "list", "from|to|time-zone", 0, 1, "one record at most" }, KIND(LIST) },
     { { "verify", "from|to|time-zone", 0, 1, "one record at most" }, KIND(VERIFY) },
     { { "fetch", NULL, 0, 1, "one record at most" }, KIND(FETCH) },
+    { { "drill", "", 0, 1, "one bucket at most" }, KIND(LIST) },
 };
 
 int archive_main(int argc, char **argv)
@@ -403,5 +449,7 @@ int archive_main(int argc, char **argv)
     /* Thawing a year costs money, and it would not fit on the disk. */
     if (c->kind == KIND(FETCH) && o.common.words.arg[0] == NULL && o.from == NULL && o.to == NULL)
         return cli_usage("fetch needs a record, --from or --to");
+    if (strcmp(c->is.word, "drill") == 0)
+        return drill_run(&o.common);
     return c == &commands[0] ? status(&o) : run(&o, c->kind);
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/holdings/holdings.h"
 #include "base/clock.h"
 #include "cli/common/bucket_dir.h"
 #include "cli/common/cli.h"
@@ -16,6 +17,7 @@
 
 struct keys {
     const struct archive_access *access;
+    struct holdings holdings;
     json_t *by_id; /* "": the files that are not encrypted */
 };
 
@@ -43,6 +45,14 @@ static int count(void *arg, const struct cipher_key *key, const char *file, uint
     return 0;
 }
 
+static int count_object(void *arg, const struct bucket_object *o)
+{
+    struct keys *k = arg;
+    struct cipher_key key;
+
+    return holding_read_key(&k->holdings, o, &key) ?: count(k, &key, o->name, 0);
+}
+
 static int count_bucket(struct keys *k, const char *name)
 {
     struct bucket_dir b = { name, .work = "reading", .told_ns = clock_monotonic_ns() };
@@ -61,7 +71,13 @@ static int count_bucket(struct keys *k, const char *name)
             e = 0;
         bucket_dir_progress(&b, i + 1, catalog.n);
     }
-    if (e == 0 && catalog.n == 0)
+    k->holdings = (struct holdings){ bucket, .call = &b.chain.call };
+    HOLDINGS_EACH (kind) {
+        if (e == 0 && kind->is_encrypted)
+            e = holding_each(&k->holdings, kind, count_object, k);
+    }
+    k->holdings.call = NULL;
+    if (e == 0 && catalog.n == 0 && json_object_size(k->by_id) == 0)
         return cli_error(CLI_REFUSED, "%s has no packs: is that the cluster's archive.url?", name);
     catalog_fini(&catalog);
     return e < 0 ? bucket_dir_refuse(&b, e) : CLI_OK;

@@ -1,13 +1,15 @@
 /*
  * from_bucket.c - writes the stubs of a restored directory, newest first, and keeps those that an
- * interrupted run has written.
+ * interrupted run has written. It also sees to the bucket's other holdings.
  */
 #include "cli/restore/from_bucket.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/holdings/places.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
 #include "cluster/log/segment.h"
 #include "cluster/log/tiers.h"
 
@@ -83,4 +85,56 @@ int from_bucket_stubs(struct bucket_dir *b, const struct copy_dir *target, uint6
         return cli_error(CLI_REFUSED, "%s: %s", target->path,
                          e == -EEXIST ? "a node has been started there" : strerror(-e));
     return e < 0 ? bucket_dir_refuse(b, e) : CLI_OK;
+}
+
+int from_bucket_place(struct bucket_dir *b, const char *target, struct holding_point point,
+                      bool *ret_has)
+{
+    struct holdings h = { b->chain.bucket, .call = &b->chain.call, .point = &point };
+    struct place place = { 0 };
+    int e = b->chain.n > 0 ? holdings_has_objects(&h) : 0;
+
+    *ret_has = e != 0; /* if they cannot be listed now, the node tries again */
+    if (*ret_has)
+        place = places_of(h.bucket, point);
+    e = places_save(&place, *ret_has, target);
+    return e < 0 ? cli_error(CLI_REFUSED, "%s/" PLACES_FILE ": %s", target, strerror(-e)) : CLI_OK;
+}
+
+struct check {
+    struct holdings holdings;
+    const struct holding *kind;
+    json_int_t count;
+    int rc;
+};
+
+static int check_object(void *arg, const struct bucket_object *o)
+{
+    struct check *c = arg;
+    const int e = c->kind->form == HOLDING_OBJECTS ? holding_check(&c->holdings, c->kind, o) : 0;
+
+    c->count++;
+    if (!holding_fails_alone(e))
+        return e;
+    cli_error(CLI_REFUSED, "%s", c->holdings.call->why);
+    if (e == -EILSEQ || e == -ENOENT)
+        c->rc = incomplete_note("damaged");
+    c->rc = c->rc ?: CLI_REFUSED;
+    return 0;
+}
+
+int from_bucket_check(struct bucket_dir *b, const struct holding_point *point, json_t *counts)
+{
+    struct check c = { .holdings = { b->chain.bucket, b->chain.ring, &b->chain.call, point } };
+    int e = 0;
+
+    HOLDINGS_EACH (k) {
+        c.kind = k;
+        c.count = k->form == HOLDING_CHAIN ? (json_int_t)b->last + 1 : 0;
+        if (e == 0 && k->form != HOLDING_CHAIN)
+            e = holding_each(&c.holdings, k, check_object, &c);
+        json_object_set_new(counts, k->name, json_integer(c.count));
+    }
+    free(c.holdings.keys);
+    return e < 0 ? bucket_dir_refuse(b, e) : c.rc;
 }

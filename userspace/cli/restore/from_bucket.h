@@ -5,6 +5,9 @@
 #ifndef SLUICE_CLI_RESTORE_FROM_BUCKET_H
 #define SLUICE_CLI_RESTORE_FROM_BUCKET_H
 
+#include <jansson.h>
+
+#include "archive/holdings/holdings.h"
 #include "cli/common/bucket_dir.h"
 #include "cli/restore/copy_dir.h"
 
@@ -16,5 +19,13 @@
  * CLI_OK, or an exit code after an error message. */
 int from_bucket_stubs(struct bucket_dir *b, const struct copy_dir *target, uint64_t check_bytes,
                       uint64_t *ret_unread);
+
+/* Notes in the target that the bucket has other objects, which the new cluster is to copy up to
+ * this point. *ret_has: it has any. b may have no chain. Returns as above. */
+int from_bucket_place(struct bucket_dir *b, const char *target, struct holding_point point,
+                      bool *ret_has);
+/* Reads and checks all of those, or those up to a point. `counts` gets the number of each kind that
+ * the bucket holds. Returns as above, after a message for each bad object. */
+int from_bucket_check(struct bucket_dir *b, const struct holding_point *point, json_t *counts);
 
 #endif

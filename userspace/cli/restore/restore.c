@@ -15,6 +15,7 @@
 #include "cli/common/log_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/backup_note.h"
+#include "cli/restore/restore.h"
 #include "cli/restore/from_bucket.h"
 #include "cli/restore/time_back.h"
 #include "cluster/log/tiers.h"
@@ -50,6 +51,10 @@ struct restore {
     uint64_t check_mb;
     struct bucket_dir bucket; /* without a chain: the source is none */
     uint64_t unread;          /* the last record of its packs that were not read whole; or 0 */
+    bool is_drill;            /* frozen packs are not insisted on */
+    bool has_objects;         /* the bucket holds more than packs */
+    json_t *counts;           /* of what it holds, if that was checked */
+    struct log_copied copied;
     struct cli_options common;
     struct as_of point;
     char log[PATH_MAX]; /* of the source */
@@ -72,7 +77,7 @@ static const struct flag flags[] = {
       "the zone of the time (default: America/New_York); `local` is this\n"
       "machine's" },
     { "verify", NULL, FLAG_BOOL(verify),
-      "finally read and check all of NEW_DIR again; of a bucket, read all packs" },
+      "finally read and check all of NEW_DIR again; of a bucket, all it holds" },
     { "link", NULL, FLAG_BOOL(link),
       "on the file system of DIR, make hard links to full segments instead of\n"
       "copies" },
@@ -220,7 +225,7 @@ static int find_source(struct restore *o)
 
     if (bucket_dir_is(o->from) && o->set_time_back)
         return cli_usage("--set-time-back takes a backup or a data directory, and no bucket");
-    if (bucket_dir_is(o->from))
+    if (o->is_drill || bucket_dir_is(o->from))
         return fetch_bucket(o);
     return o->bucket.since > 0 ? cli_usage("--since is for a bucket")
                                : log_dir_find(o->from, o->common.config, o->log, &in_data);
@@ -312,6 +317,10 @@ static void print_bucket(const struct restore *o, const struct log_copied *r)
         printf("the records before %" PRIu64 " stay in %s: keep it until the new cluster has "
                "copied them to an archive.url of its own\n",
                r->first, o->from);
+    else if (o->has_objects)
+        printf("the audit trail and the signed checkpoints stay in %s: keep it until the new "
+               "cluster has copied them to an archive.url of its own\n",
+               o->from);
     if (o->unread > 0)
         printf("of the packs up to record %" PRIu64 ", only the links were checked; --verify reads "
                "them whole\n",
@@ -323,10 +332,11 @@ static json_t *bucket_json(const struct restore *o, const struct log_copied *r)
     const struct pack_chain *c = &o->bucket.chain;
 
     return c->n == 0 ? NULL
-                     : json_pack("{s:I, s:I, s:I, s:I}", "lastIndex",
+                     : json_pack("{s:I, s:I, s:I, s:I, s:O*}", "lastIndex",
                                  (json_int_t)c->at[c->n - 1].range.last, "timeNs",
                                  (json_int_t)c->at[c->n - 1].range.last_time_ns, "firstLocalIndex",
-                                 (json_int_t)r->first, "unreadIndex", (json_int_t)o->unread);
+                                 (json_int_t)r->first, "unreadIndex", (json_int_t)o->unread,
+                                 "holdings", o->counts);
 }
 
 static int print(const struct restore *o, const struct log_copied *r)
@@ -372,10 +382,24 @@ static int check_digest(const struct restore *o, const struct log_copied *copied
                      o->from, copied->index);
 }
 
+/* Also after a failure, the directory is complete: it does not depend on these. */
+static int verify_holdings(struct restore *o, const struct holding_point *point)
+{
+    int rc;
+
+    o->counts = json_object();
+    rc = from_bucket_check(&o->bucket, o->at != NULL ? point : NULL, o->counts);
+    if (rc != CLI_OK && !o->is_drill)
+        fprintf(stderr, "%s has the whole log all the same, and a node can start on it\n", o->to);
+    return rc;
+}
+
 static int copy(struct restore *o)
 {
     const struct log_copy c = { .from = o->disk, .last = o->last, .unfinished = true };
-    struct log_copied copied;
+    const uint64_t check_bytes = o->verify ? UINT64_MAX - o->is_drill : o->check_mb * 1000000;
+    struct log_copied *copied = &o->copied;
+    struct holding_point point;
     int rc = copy_dir_lock(&o->target);
 
     o->target.link = o->link;
@@ -384,23 +408,49 @@ static int copy(struct restore *o)
     if (rc == CLI_OK)
         rc = copy_dir_open(&o->target);
     if (rc == CLI_OK)
-        rc = from_bucket_stubs(&o->bucket, &o->target,
-                               o->verify ? UINT64_MAX : o->check_mb * 1000000, &o->unread);
+        rc = from_bucket_stubs(&o->bucket, &o->target, check_bytes, &o->unread);
     if (rc == CLI_OK)
-        rc = copy_dir_fill(&o->target, &c, copy_dir_bytes(o->log), &copied);
+        rc = copy_dir_fill(&o->target, &c, copy_dir_bytes(o->log), copied);
     if (rc == CLI_OK)
-        rc = check_digest(o, &copied);
+        rc = check_digest(o, copied);
     if (rc == CLI_OK && o->set_time_back)
-        rc = time_back(o->disk, o->target.disk, o->log_id, &copied, &o->dated);
+        rc = time_back(o->disk, o->target.disk, o->log_id, copied, &o->dated);
+    point = (struct holding_point){ copied->index, copied->time_ns / NS_PER_S };
     if (rc == CLI_OK)
-        rc = copy_dir_finish(&o->target, o->log_id, copied.term);
+        rc = from_bucket_place(&o->bucket, o->to, point, &o->has_objects);
+    if (rc == CLI_OK)
+        rc = copy_dir_finish(&o->target, o->log_id, copied->term);
     if (rc == CLI_OK)
         rc = copy_dir_end(&o->target);
     copy_dir_close_log(&o->target);
     if (rc == CLI_OK && o->verify)
-        rc = verify(o, &copied);
+        rc = verify(o, copied);
     copy_dir_close(&o->target);
-    return rc == CLI_OK ? print(o, &copied) : rc;
+    return rc == CLI_OK && o->verify && o->bucket.chain.n > 0 ? verify_holdings(o, &point) : rc;
+}
+
+static void restore_fini(struct restore *o)
+{
+    if (o->disk != NULL)
+        o->disk->ops->fini(o->disk);
+    pack_chain_fini(&o->bucket.chain);
+    json_decref(o->counts);
+}
+
+int restore_rehearse(const char *url, const char *config, struct rehearsal *ret)
+{
+    char to[PATH_MAX];
+    struct restore o = { url, to, .verify = true, .is_drill = true, .common.config = config };
+    int rc = open_source(&o);
+
+    snprintf(to, sizeof to, "%.4080s-restored", o.bucket.path);
+    rc = rc ?: copy_dir_look(&o.target, to) ?: copy(&o);
+    *ret = (struct rehearsal){ .copied = o.copied, .counts = json_incref(o.counts) };
+    ret->copied.first = o.bucket.chain.n > 0 ? o.bucket.chain.at[0].range.first : 0;
+    for (size_t i = 0; i < o.bucket.chain.n; i++)
+        ret->frozen += o.bucket.chain.at[i].is_frozen;
+    restore_fini(&o);
+    return rc;
 }
 
 static int run(struct restore *o)
@@ -415,10 +465,8 @@ static int run(struct restore *o)
     if (rc == CLI_OK)
         rc = open_source(o);
     if (rc == CLI_OK)
-        rc = copy(o);
-    if (o->disk != NULL)
-        o->disk->ops->fini(o->disk);
-    pack_chain_fini(&o->bucket.chain);
+        rc = copy(o) ?: print(o, &o->copied);
+    restore_fini(o);
     return rc;
 }
 

@@ -257,7 +257,7 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
         has_listed = true;
         if (e == 0 && !uploaded->has[day])
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
-                    ?: days_upload(d, day, takes_short);
+                    ?: days_upload(d, day, takes_short && !t->access->awaits_objects);
         else if (e == 0 && is_old && uploaded->has[day])
             trail_files_remove(&t->copy.files, day);
         has_short |= e == -ENODATA;

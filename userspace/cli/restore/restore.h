@@ -1,0 +1,21 @@
+/*
+ * restore.h - `sluice restore --verify` from a bucket, into a directory that goes with the process.
+ */
+#ifndef SLUICE_CLI_RESTORE_RESTORE_H
+#define SLUICE_CLI_RESTORE_RESTORE_H
+
+#include <jansson.h>
+
+#include "cluster/log/copy.h"
+
+struct rehearsal {
+    struct log_copied copied; /* its first record is the bucket's */
+    json_t *counts;           /* by the names of holdings.h; may be NULL. The caller releases it */
+    uint64_t frozen;          /* packs of which only the end was read */
+};
+
+/* config may be NULL. Returns CLI_OK, or an exit code after an error message. Sets *ret in every
+ * case. */
+int restore_rehearse(const char *url, const char *config, struct rehearsal *ret);
+
+#endif
