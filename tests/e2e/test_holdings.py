@@ -252,3 +252,23 @@ def test_drill_asks_the_node(s3):
             config.write_text(pathlib.Path(node.config).read_text().replace(s3.endpoint, copy.endpoint))
             drill("s3://ticks/asked", "--config", str(config))
             expect_equal(drill("--config", str(config), code=1)["reason"], "end", "the reason")
+
+
+def test_move_at_an_upgrade(s3):
+    """only the stubs know the old bucket, the store drops a write, and the table stays behind with a note"""
+    node = Node("upgraded", **settings(s3, "first", table__url="s3://ticks/first", table__name="audit"))
+    with node:
+        freed(node, send(node, "one"))
+        wait_until(lambda: s3.newest("first/audit/metadata/"), "the table is there")
+    said = drill("--config", node.config)["holdings"]
+    expect_equal((said["tables"], said["trailDays"]), (1, 0), "tables and days")
+    days = ["audit/2001-01-%02d.jsonl" % n for n in range(1, 9)]
+    for name in days:
+        s3.add("first/" + name, b"", {})
+    os.remove(node.data + "/archive-places")
+    s3.fail("PUT", "second/" + days[3], "lie")
+    node.configure({**node.keys, "archive.url": "s3://ticks/second"})
+    with node:
+        well(node)
+        expect_equal(list(s3.newest("second/audit/")), ["second/" + name for name in days], "the copies")
+        expect("the table is still in s3://ticks/first" in state(node).note, "the note:", state(node).note)

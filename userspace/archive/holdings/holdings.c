@@ -161,14 +161,14 @@ struct walk {
     void *arg;
 };
 
-/* A store may send earlier names all the same. */
+/* A store may send earlier names all the same. Subfolders are of a table with the folder's name. */
 static int visit(void *arg, const struct bucket_object *o)
 {
     const struct walk *w = arg;
     const struct holding *k = w->kind;
 
     if (holding_of(o->name) != k || strcmp(o->name, w->after) <= 0 ||
-        o->name[strlen(o->name) - 1] == '/' ||
+        strcmp(o->name, k->folder) == 0 || strchr(o->name + strlen(k->folder), '/') != NULL ||
         (w->h->point != NULL && k->is_within != NULL &&
          !k->is_within(o->name + strlen(k->folder), w->h->point)))
         return 0;

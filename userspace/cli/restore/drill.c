@@ -121,6 +121,9 @@ int drill_run(const struct cli_options *o)
                  ?: check_end(url, &status->archive, r.copied.index);
         if (rc != CLI_OK)
             incomplete_note(rc == CLI_NEGATIVE ? "damaged" : "unreadable");
+        if (status->archive.problem[0] != '\0') /* such as a move that has yet to bring the trail */
+            fprintf(stderr, "the node has a problem with its archive: %s\n",
+                    status->archive.problem);
         rc = (o->json ? print_json : print_text)(url, &r, rc);
     }
     json_decref(r.counts);
