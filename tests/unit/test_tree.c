@@ -170,7 +170,7 @@ static const char *path_of(const char *name)
 
 static void restart(void)
 {
-    const struct tree_config config = { t.dir, NULL, is_on, frontier_of, beginning };
+    const struct tree_config config = { t.dir, NULL, is_on, frontier_of, beginning, NULL };
 
     tree_close(t.tree);
     assert_int_equal(tree_open(&t.tree, &config, &source), 0);
@@ -394,6 +394,26 @@ static void the_oldest_events_keep_their_proofs_after_retention(void **state)
     assert_proves_from(1300);
 }
 
+static int refuse_writes(enum file_op op, int fd) { return -ENOSPC; }
+
+static void a_tree_that_could_not_write_during_retention_goes_on(void **state)
+{
+    add(3, 100);
+    catch_up();
+    file_fault = refuse_writes;
+    for (uint64_t first = 12; first < 30; first += 10) {
+        struct frontier f;
+
+        add(10, 100);
+        assert_false(tree_do_work(t.tree));
+        assert_int_equal(tree_reach(t.tree, &source, first - 1, &f), 0);
+        t.beginning = f;
+        t.first = first;
+    }
+    file_fault = NULL;
+    assert_proves_from(2000);
+}
+
 static void state_frontier(const struct frontier *f)
 {
     uint8_t bytes[FRONTIER_BYTES_MAX];
@@ -572,6 +592,7 @@ int main(void)
         TEST(damaged_rows_are_made_again),
         TEST(an_edit_of_the_log_is_located),
         TEST(the_oldest_events_keep_their_proofs_after_retention),
+        TEST(a_tree_that_could_not_write_during_retention_goes_on),
         TEST(a_node_without_the_beginning_goes_on_from_a_checkpoint),
         TEST(no_stated_frontier_replaces_what_a_node_has_computed),
         TEST(a_new_tree_is_computed_from_the_own_log),

@@ -192,7 +192,6 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .log_dir = p->log_dir,
         .dedupe_memory_bytes_max = f->dedupe.memory_bytes_max,
         .feed_producers = &p->feed_producers,
-        .signed_marks = &p->signed_marks,
         .expects_copies = f->ingest.feeds.n > 0,
         .on_settings = on_settings,
         .on_rules = pipeline_on_rules,

@@ -32,7 +32,9 @@ static int start_signer(struct pipeline *p)
         .cluster = p->cluster,
         .store = p->store,
         .tree = p->tree,
-        .marks = &p->signed_marks,
+        .consumers = &p->consumers,
+        .is_on = is_on,
+        .arg = p,
         .common = &p->link[0].common,
         .bucket = p->access->bucket,
     };
@@ -42,7 +44,8 @@ static int start_signer(struct pipeline *p)
 
 int pipeline_tree_start(struct pipeline *p)
 {
-    const struct tree_config config = { p->tree_dir, p, is_on, signed_entry_frontier, beginning };
+    const struct tree_config config = { p->tree_dir,           p,         is_on,
+                                        signed_entry_frontier, beginning, &p->consumers };
     struct record_source log;
     const int e = committed_open(&p->tree_log, p->cluster, p->store, p->log_dir);
 

@@ -10,9 +10,6 @@
 #include "base/text.h"
 #include "store/proof/signed_list.h"
 
-#define TURN_NS  (500 * NS_PER_MS)
-#define RETRY_NS (5 * NS_PER_S)
-
 static struct bucket_object object_of(const struct note *n)
 {
     struct bucket_object o = { .is_locked = true };
@@ -56,6 +53,7 @@ static int put_checkpoints(struct publisher *p)
         if ((e = create(p, &o, text)) < 0)
             return e;
         from = n.index + 1;
+        job_progress(&p->job);
     }
     return e == -ENOENT ? 0 : e;
 }
@@ -84,34 +82,42 @@ static int put_keys(struct publisher *p, ssize_t *done)
     return e;
 }
 
-static void publisher_main(void *arg)
+static int step(void *arg, struct job *j)
 {
     struct publisher *p = arg;
-    uint64_t published = 0;
-    ssize_t keys = 0;
-    int e = 0;
+    int e;
 
-    while (thread_sleep_until(&p->thread, clock_monotonic_ns() + (e < 0 ? RETRY_NS : TURN_NS))) {
-        const uint64_t changes = p->changes;
-
-        if (changes == published)
-            continue;
-        p->call = (struct bucket_call){ .stop = &p->thread.stop };
-        e = catalog_check_owner(p->config->bucket, &p->call, cluster_id(p->config->cluster))
-                ?: put_keys(p, &keys) ?: put_checkpoints(p);
-        if (e == 0)
-            published = changes;
-        pthread_mutex_lock(&p->thread.lock);
-        snprintf(p->problem, sizeof p->problem, "%s",
-                 e == 0                   ? ""
-                 : p->call.why[0] != '\0' ? p->call.why
-                                          : strerror(-e));
-        pthread_mutex_unlock(&p->thread.lock);
-    }
+    if (!atomic_exchange(&p->is_due, false))
+        return 0;
+    p->call = (struct bucket_call){ .stop = &j->thread.stop };
+    e = catalog_check_owner(p->config->bucket, &p->call, cluster_id(p->config->cluster))
+            ?: put_keys(p, &p->keys) ?: put_checkpoints(p);
+    if (e == 0)
+        return 0;
+    p->is_due = true;
+    /* The archiver has yet to claim a new bucket. */
+    return job_fail(j, e == -ENOENT ? -EAGAIN : e, "%s",
+                    p->call.why[0] != '\0' ? p->call.why : strerror(-e));
 }
+
+static const struct job_kind kind = {
+    .name = "publish",
+    .report = "checkpoints_not_published",
+    .failure = "checkpoints do not reach the bucket",
+    .problem = "proofs",
+    .retry_ns_min = NS_PER_S,
+    .retry_ns_max = 30 * NS_PER_S,
+    .step = step,
+};
 
 int publisher_start(struct publisher *p, const struct signer_config *config)
 {
     p->config = config;
-    return thread_start(&p->thread, "sluice-publish", publisher_main, p);
+    return job_start(&p->job, &kind, p);
+}
+
+void publisher_wake(struct publisher *p)
+{
+    p->is_due = true;
+    job_wake(&p->job);
 }

@@ -6,23 +6,24 @@
  *
  * Nothing there is overwritten or removed.
  *
- * Thread:  one of its own, so that a silent bucket delays no signature.
+ * Thread:  a job of its own, so that a silent bucket delays no signature.
  */
 #ifndef SLUICE_SIGNER_PUBLISH_H
 #define SLUICE_SIGNER_PUBLISH_H
 
-#include "base/thread.h"
 #include "signer/signer.h"
 
 struct publisher {
     const struct signer_config *config;
-    struct thread thread;
+    struct job job;
     struct bucket_call call;
-    char problem[BUCKET_WHY_BYTES]; /* with thread.lock */
-    _Atomic uint64_t changes;       /* the signer counts those of the list while the node leads */
+    _Atomic bool is_due;
+    ssize_t keys; /* so many are in the bucket */
 };
 
-/* p is zeroed. thread_stop() ends it. */
+/* p is zeroed. job_stop() ends it. */
 int publisher_start(struct publisher *p, const struct signer_config *config);
+/* The node leads, and its list may have more than the bucket. Any thread; p need not be started. */
+void publisher_wake(struct publisher *p);
 
 #endif

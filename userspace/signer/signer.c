@@ -8,8 +8,8 @@
 
 #include <inttypes.h>
 #include <limits.h>
-#include <stdarg.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/file.h"
@@ -19,32 +19,32 @@
 #include "store/proof/signed_entry.h"
 #include "store/proof/signed_list.h"
 
-#define TURN_NS       (200 * NS_PER_MS)
-#define RETRY_NS      NS_PER_S
 #define ASK_NS        (2 * NS_PER_S)
 #define RANK_NS       (2 * NS_PER_S)  /* a node leaves the second signature to each lower one */
 #define SINGLE_NS_MAX (10 * NS_PER_S) /* until the status has a note */
-#define TURN_RECORDS  256u
 
 struct signer {
     struct signer_config config;
     const char *dir;
     uint64_t interval_ns;
-    struct thread thread;
+    struct job job;
+    struct consumer consumer;
     struct publisher publisher;
     struct committed *committed;
     struct record_source log;
-    sluice_v1_SignedStatus shown; /* with thread.lock */
+    pthread_mutex_t lock;
+    sluice_v1_SignedStatus shown; /* with the lock; single_ns is as below */
+    bool shows_two_regions;
 
     struct cluster_status cluster;
     sluice_v1_NodeStatus self;
-    uint64_t epoch;            /* for which the list is checked; 0: it is not yet */
-    uint64_t next;             /* the record to read */
+    uint64_t loaded_epoch;
+    bool is_checked;           /* the own tree extends the list, since that was loaded */
     struct note newest;        /* of the list; index 0: it is empty */
     struct signed_entry entry; /* the last one in the log that has `newest`, or zeros */
     uint64_t single_ns;        /* Unix time from which all have one signature; 0: they have not */
     uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
-    uint64_t quiet_ns; /* until then nothing is due, so an error is no problem yet */
+    uint64_t quiet_ns; /* until then nothing is due, so an error is no failure yet */
     bool has_two_regions, has_led;
     bool signs_again;    /* a node may have joined, and cannot read `newest` in its log */
     bool began_empty;    /* the list was, so the archive has most of it */
@@ -55,25 +55,13 @@ struct signer {
 
     struct note_key key; /* node 0: there is none */
     uint8_t secret[NOTE_KEY_BYTES];
-    char why[TREE_WHY_BYTES]; /* the problem of this turn */
 };
-
-__attribute__((format(printf, 3, 4))) static int fail(struct signer *s, int e, const char *format,
-                                                      ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    vsnprintf(s->why, sizeof s->why, format, arguments);
-    va_end(arguments);
-    return e;
-}
 
 static int list_result(struct signer *s, int e)
 {
     return e >= 0 ? e
-                  : fail(s, e, "the folder " SIGNED_FOLDER " of the data directory: %s",
-                         e == -EILSEQ ? "a file is damaged" : strerror(-e));
+                  : job_fail(&s->job, e, "the folder " SIGNED_FOLDER " of the data directory: %s",
+                             e == -EILSEQ ? "a file is damaged" : strerror(-e));
 }
 
 /* -EAGAIN: there is no leader just now, which is not the signer's problem. */
@@ -87,7 +75,7 @@ static int ask(struct signer *s, const sluice_v1_NodeRequest *request)
     if (e == 0)
         e = cluster_wait(s->config.cluster, reply->index, ASK_NS);
     if (e == -EOPNOTSUPP || e == -ENOSPC)
-        fail(s, e, "%.300s", reply->sentence);
+        job_fail(&s->job, e, "%.300s", reply->sentence);
     else if (e < 0)
         e = -EAGAIN;
     free(reply);
@@ -147,7 +135,7 @@ static int compare(struct signer *s, const struct note *n)
         return DIFFERS;
     if (e == -ENOENT)
         return TOO_OLD;
-    return e == -EAGAIN ? e : fail(s, e, "%s", why[0] != '\0' ? why : strerror(-e));
+    return e == -EAGAIN ? e : job_fail(&s->job, e, "%s", why[0] != '\0' ? why : strerror(-e));
 }
 
 /* A failover during this turn may have put another history under the comparison. */
@@ -190,6 +178,12 @@ static int read_newest(struct signer *s)
     return list_result(s, e == -ENOENT ? 0 : e);
 }
 
+static void publish(struct signer *s)
+{
+    if (s->cluster.state == CLUSTER_LEADER)
+        publisher_wake(&s->publisher);
+}
+
 static int list(struct signer *s, const struct note *n)
 {
     const int e = list_result(s, signed_add(s->dir, n));
@@ -199,23 +193,9 @@ static int list(struct signer *s, const struct note *n)
     if (note_signers(n) == 2)
         s->single_ns = 0;
     else if (s->single_ns == 0)
-        s->single_ns = clock_unix_ns();
-    s->publisher.changes += s->cluster.state == CLUSTER_LEADER;
+        s->single_ns = job_unix_ns(&s->job);
+    publish(s);
     return read_newest(s);
-}
-
-/* Returns 1 if a forced failover has cut the checkpoint's record from the log, 0, or an error. */
-static int is_cut(struct signer *s, const struct note *n)
-{
-    struct epoch_end end;
-    int e;
-
-    if (n->index == 0 || n->epoch >= s->cluster.epoch)
-        return 0;
-    e = s->log.epoch_end(s->log.arg, n->epoch, s->log.last(s->log.arg), &end);
-    if (e < 0)
-        return fail(s, e, "the log cannot be read: %s", strerror(-e));
-    return n->index >= end.next || (end.epoch_last != 0 && end.epoch_last != n->epoch);
 }
 
 static int tell_cut(struct signer *s, const struct note *n)
@@ -223,7 +203,7 @@ static int tell_cut(struct signer *s, const struct note *n)
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_audit_tag };
     sluice_v1_Audit *a = &request.body.audit;
 
-    *a = (sluice_v1_Audit){ .time_ns = clock_unix_ns(), .result = "a failover has cut it" };
+    *a = (sluice_v1_Audit){ .time_ns = job_unix_ns(&s->job), .result = "a failover has cut it" };
     snprintf(a->actor, sizeof a->actor, "node %u", s->cluster.node);
     snprintf(a->command, sizeof a->command,
              "withdraw the signed checkpoint of %" PRIu64 " events at record %" PRIu64 "-%" PRIu64
@@ -232,9 +212,9 @@ static int tell_cut(struct signer *s, const struct note *n)
     return ask(s, &request);
 }
 
-/* At the start, and after a failover. */
-static int enter_epoch(struct signer *s)
+static int load(void *arg, struct consumer_place *ret)
 {
+    struct signer *s = arg;
     char path[PATH_MAX];
     struct log_record r;
     const void *payload;
@@ -242,25 +222,41 @@ static int enter_epoch(struct signer *s)
 
     if (committed_get(s->committed, s->log.last(s->log.arg), &r, &payload) < 0 ||
         r.term >> CLUSTER_EPOCH_SHIFT != s->cluster.epoch)
-        return -EAGAIN;
+        return job_fail(&s->job, -EAGAIN, "no record of this epoch is committed yet");
     snprintf(path, sizeof path, "%s/" SIGNED_FOLDER, s->dir);
     e = mkdir(path, 0700) == 0 ? file_sync_path(AT_FDCWD, s->dir) : errno == EEXIST ? 0 : -errno;
-    e = list_result(s, e);
-    while (e == 0 && (e = read_newest(s)) == 0 && (e = is_cut(s, &s->newest)) == 1) {
-        if (note_signers(&s->newest) == 2)
-            return raise_alarm(s, &s->newest, true);
-        e = tell_cut(s, &s->newest) ?: list_result(s, signed_cut(s->dir, s->newest.index));
-    }
-    e = e ?: check_newest(s) ?: list_result(s, signed_single_since(s->dir, &s->single_ns));
+    e = list_result(s, e ?: signed_single_since(s->dir, &s->single_ns)) ?: read_newest(s);
     if (e < 0)
         return e;
-    s->epoch = s->cluster.epoch;
-    s->next = s->newest.index + 1;
-    s->began_empty = s->newest.index == 0;
+    if (s->loaded_epoch != s->cluster.epoch) {
+        s->began_empty = s->newest.index == 0;
+        s->differs = (struct note){ 0 };
+        s->is_checked = false;
+    }
+    s->loaded_epoch = s->cluster.epoch;
     s->entry = (struct signed_entry){ 0 };
-    s->differs = (struct note){ 0 };
+    *ret =
+        (struct consumer_place){ .at = { s->newest.epoch, s->newest.index, POSITION_RECORD_END } };
+    if (s->skipped > s->newest.index && s->is_checked)
+        ret->at = (struct ingestion_id){ 0, s->skipped, POSITION_RECORD_END };
     return 0;
 }
+
+/* Withdraws the newest checkpoint. What both regions have signed is never withdrawn. */
+static int take_back(void *arg, enum follow_code why, uint64_t kept)
+{
+    struct signer *s = arg;
+
+    assert(s->newest.index > kept);
+    if (why == FOLLOW_AHEAD)
+        return -EAGAIN;
+    if (note_signers(&s->newest) == 2 || s->newest.epoch >= s->cluster.epoch)
+        return raise_alarm(s, &s->newest, true);
+    return tell_cut(s, &s->newest) ?: list_result(s, signed_cut(s->dir, s->newest.index));
+}
+
+/* Later checkpoints cover those that are gone, and the leader announces the keys again. */
+static int missed(void *arg, uint64_t from, uint64_t first) { return 0; }
 
 static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
 {
@@ -281,13 +277,14 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
     if (note_is_same(n, &s->newest))
         s->entry = *entry;
     if (is_new && s->cluster.state != CLUSTER_LEADER)
-        s->sign_ns = clock_monotonic_ns() + s->interval_ns;
+        s->sign_ns = job_now_ns(&s->job) + s->interval_ns;
     (void)look_at_members(s, s->cluster.node);
     return 0;
 }
 
-static int take(struct signer *s, const struct log_record *r, const void *payload)
+static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
 {
+    struct signer *s = arg;
     struct signed_key key = { .time_ns = r->time_ns };
     struct signed_entry entry;
     int e = 0;
@@ -299,70 +296,66 @@ static int take(struct signer *s, const struct log_record *r, const void *payloa
     for (unsigned i = 0; e >= 0 && i < (note_signers(&entry.note) ?: 1); i++) {
         key.key = entry.key[i];
         e = list_result(s, signed_add_key(s->dir, &key));
-        s->publisher.changes += e > 0 && s->cluster.state == CLUSTER_LEADER;
+        if (e > 0)
+            publish(s);
         s->signs_again |= e > 0 && s->newest.index < committed_first(s->committed);
     }
     return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry) : 0;
 }
 
-/* On the cluster thread. */
-static void skip_events(void *arg)
-{
-    struct signer *s = arg;
-
-    s->next = signed_marks_next(s->config.marks, s->next);
-}
+static const struct consumer_kind consumer_kind = {
+    .name = "signer",
+    .skips_events = true,
+    .load = load,
+    .take_back = take_back,
+    .missed = missed,
+    .take = take,
+};
 
 /* Signing does not wait for an archive that cannot be read. Only a new follower does. A new leader
  * may need the archive for a later record, too, to compare its checkpoint with the tree. */
 static bool skip_archive(struct signer *s, int e)
 {
-    const uint64_t base = store_base_index(s->config.store);
+    const uint64_t base = store_base_index(s->config.store), next = s->consumer.place.at.index + 1;
 
-    if (e != -EREMOTEIO || (s->began_empty ? s->cluster.state != CLUSTER_LEADER : s->next > base))
+    if (e != -EREMOTEIO || (s->began_empty ? s->cluster.state != CLUSTER_LEADER : next > base))
         return false;
     if (s->skipped == 0)
         report_error("checkpoints_skipped",
                      "the archive cannot be read from record %" PRIu64 " on, so this node may lack "
                      "checkpoints and keys: see docs/checkpoints.md",
-                     s->next);
-    s->skipped = s->next > base ? s->next : base;
-    s->next = s->skipped + 1;
+                     next);
+    s->skipped = MAX(next, base);
     return true;
 }
 
-/* Reads up to the record `last`. Returns 1 if there is more to read. */
+/* Reads up to the record `last`. Returns 1 if there is more to read. The list is compared with the
+ * tree when its place has been checked, which a step up to record 0 does. */
 static int follow(struct signer *s, uint64_t last)
 {
-    const uint64_t first = committed_first(s->committed);
-    struct log_record r = { .type = LOG_SIGNED };
-    const void *payload;
-    int e = 0;
+    int e;
 
-    if (s->next < first)
-        s->next = first;
-    for (unsigned i = 0; e == 0 && s->next <= last; i++) {
-        if (i == TURN_RECORDS)
-            return 1;
-        if (r.type == LOG_SIGNED && cluster_call(s->config.cluster, skip_events, s) < 0)
-            return -EAGAIN;
-        if (s->next > last)
-            break;
-        e = committed_get(s->committed, s->next, &r, &payload);
-        if (e == -EAGAIN || e == -ENOENT)
-            return -EAGAIN;
-        e = e < 0 ? fail(s, e, "the log cannot be read: %s", tiers_strerror(e))
-                  : take(s, &r, payload);
-        if (skip_archive(s, e)) {
-            s->why[0] = '\0';
-            return 1;
-        }
-        s->next += e == 0;
+    s->consumer.is_loaded &= s->loaded_epoch == s->cluster.epoch;
+    if (!s->consumer.is_loaded || !s->is_checked) {
+        e = consumer_step(&s->consumer, &s->job, 0) ?: s->is_checked ? 0 : check_newest(s);
+        if (e != 0)
+            return e;
+        s->is_checked = true;
     }
-    return e;
+    e = consumer_step(&s->consumer, &s->job, last);
+    return skip_archive(s, e) ? 1 : e;
 }
 
 /* --- signing ---------------------------------------------------------------------------------- */
+
+/* If that time has not come, the next step is taken then. */
+static bool is_due(struct signer *s, uint64_t at_ns)
+{
+    if (job_now_ns(&s->job) >= at_ns)
+        return true;
+    job_due(&s->job, at_ns);
+    return false;
+}
 
 /* Reads the key again, and announces it unless the list has it. */
 static int renew_key(struct signer *s)
@@ -374,7 +367,7 @@ static int renew_key(struct signer *s)
 
     s->key.node = 0;
     if (e < 0)
-        return fail(s, e, "%s", why);
+        return job_fail(&s->job, e, "%s", why);
     memcpy(entry.key[0].cluster_id, s->cluster.cluster_id, sizeof s->cluster.cluster_id);
     e = note_public_key(entry.key[0].bytes, s->secret)
             ?: list_result(s, signed_has_key(s->dir, &entry.key[0]));
@@ -383,7 +376,7 @@ static int renew_key(struct signer *s)
     if (e < 0)
         return e;
     s->key = entry.key[0];
-    s->key_ns = clock_monotonic_ns() + s->interval_ns;
+    s->key_ns = job_now_ns(&s->job) + s->interval_ns;
     return 0;
 }
 
@@ -419,10 +412,10 @@ static int check_beginning(struct signer *s, const struct frontier *f)
     if (f->first == 1 || (s->newest.index != 0 && compare(s, &s->newest) == FITS))
         return 0;
     if (s->newest.index != 0 && f->first > s->newest.index)
-        return fail(s, -ENOENT,
-                    "the tree has begun anew with record %" PRIu64
-                    ", and does not extend the last checkpoint: see docs/checkpoints.md",
-                    f->first);
+        return job_fail(&s->job, -ENOENT,
+                        "the tree has begun anew with record %" PRIu64
+                        ", and does not extend the last checkpoint: see docs/checkpoints.md",
+                        f->first);
     k = malloc(NOTE_KEYS_MAX * sizeof *k);
     n = k != NULL ? signed_keys(s->dir, k, NOTE_KEYS_MAX) : 0;
     (void)look_at_members(s, s->cluster.node);
@@ -432,10 +425,10 @@ static int check_beginning(struct signer *s, const struct frontier *f)
         while (i < n && k[i].key.node != s->self.members[m].node)
             i++;
         if (i >= n)
-            e = fail(s, -ENOKEY,
-                     "this node lacks the tree's beginning and the key of node %u; start that "
-                     "node, or run sluice cluster transfer",
-                     s->self.members[m].node);
+            e = job_fail(&s->job, -ENOKEY,
+                         "this node lacks the tree's beginning and the key of node %u; start that "
+                         "node, or run sluice cluster transfer",
+                         s->self.members[m].node);
     }
     free(k);
     return e;
@@ -447,14 +440,15 @@ static int sign_first(struct signer *s, const struct frontier *f)
     const struct merkle_hash root = frontier_root(f);
     struct signed_entry entry = { .note = { .size = f->size, .index = f->index },
                                   .key = { s->key } };
-    const uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t now_ns = job_now_ns(&s->job);
     struct log_record r;
     const void *payload;
     int e;
 
-    if (now_ns < s->sign_ns || f->size == 0 || f->index <= s->newest.index ||
+    if (f->size == 0 || f->index <= s->newest.index ||
         (signed_fits(&s->newest, f) && is_ours(s, &s->newest) && !s->signs_again) ||
-        committed_get(s->committed, f->index, &r, &payload) < 0 || r.term != s->cluster.term)
+        committed_get(s->committed, f->index, &r, &payload) < 0 || r.term != s->cluster.term ||
+        !is_due(s, s->sign_ns))
         return 0;
     memcpy(entry.note.cluster_id, s->cluster.cluster_id, sizeof entry.note.cluster_id);
     memcpy(entry.note.root, root.bytes, sizeof root.bytes);
@@ -473,24 +467,27 @@ static int sign_first(struct signer *s, const struct frontier *f)
 static int sign_second(struct signer *s)
 {
     const struct cluster_common *c = s->config.common;
-    const uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t now_ns = job_now_ns(&s->job);
     struct signed_entry entry = s->entry;
     struct note *n = &entry.note;
     struct log_record r;
     const void *payload;
     int e;
 
-    if (note_signers(n) != 1 || n->by[0].region == s->cluster.region || !is_ours(s, n) ||
-        c->region_epoch != s->epoch || c->region_index < n->index)
+    if (note_signers(n) != 1 || n->by[0].region == s->cluster.region || !is_ours(s, n))
         return 0;
+    if (c->region_epoch != s->cluster.epoch || c->region_index < n->index) {
+        job_due(&s->job, now_ns + RANK_NS); /* the leader's word may come without a commit */
+        return 0;
+    }
     s->waits_ns = s->waits_ns ?: now_ns;
     e = look_at_members(s, s->cluster.node);
-    if (e < 0 || now_ns < s->waits_ns + (uint64_t)e * RANK_NS || s->key.node == 0 ||
+    if (e < 0 || !is_due(s, s->waits_ns + (uint64_t)e * RANK_NS) || s->key.node == 0 ||
         committed_get(s->committed, n->index, &r, &payload) < 0)
         return 0;
     if (memcmp(s->key.bytes, entry.key[0].bytes, NOTE_KEY_BYTES) == 0)
-        return fail(s, 0, "this node has the same key as node %u of the other region",
-                    n->by[0].node);
+        return job_fail(&s->job, -EKEYREJECTED,
+                        "this node has the same key as node %u of the other region", n->by[0].node);
     if (r.term >> CLUSTER_EPOCH_SHIFT != n->epoch || r.time_ns != n->time_ns)
         return raise_alarm(s, n, false);
     e = compare(s, n);
@@ -500,7 +497,7 @@ static int sign_second(struct signer *s)
     return note_sign(&n->by[1], n, &s->key, s->secret) ?: list(s, n) ?: commit(s, &entry);
 }
 
-/* --- the thread ------------------------------------------------------------------------------- */
+/* --- the job ---------------------------------------------------------------------------------- */
 
 /* Returns 1 if there is more to do at once. */
 static int turn(struct signer *s)
@@ -511,14 +508,17 @@ static int turn(struct signer *s)
 
     committed_rest(s->committed);
     cluster_status(s->config.cluster, &s->cluster); /* the epoch, before the tree */
-    if (s->is_forked || tree_now(s->config.tree, &f) < 0)
+    if (s->is_forked || !s->config.is_on(s->config.arg)) {
+        consumer_release(&s->consumer);
         return 0;
+    }
     leads = s->cluster.state == CLUSTER_LEADER;
-    s->publisher.changes += leads && !s->has_led && s->newest.index != 0;
-    s->has_led = leads;
-    if (!leads && s->cluster.state != CLUSTER_FOLLOWER)
+    if (!s->has_led && s->newest.index != 0)
+        publish(s);
+    s->has_led = leads && s->newest.index != 0;
+    if (tree_now(s->config.tree, &f) < 0 || (!leads && s->cluster.state != CLUSTER_FOLLOWER))
         return 0;
-    e = (s->epoch != s->cluster.epoch ? enter_epoch(s) : 0) ?: follow(s, f.index);
+    e = follow(s, f.index);
     if (e != 0)
         return e;
     /* The operator has removed the node that signed something else. */
@@ -527,21 +527,21 @@ static int turn(struct signer *s)
         s->differs = (struct note){ 0 };
     if (s->differs.index != 0)
         return 0;
-    if (clock_monotonic_ns() >= s->key_ns || (s->key.node == 0 && s->newest.index != 0))
+    if (is_due(s, s->key_ns) || (s->key.node == 0 && s->newest.index != 0))
         e = renew_key(s);
+    job_due(&s->job, s->key_ns);
     e = e ?: sign_second(s) ?: leads && s->key.node != 0 ? sign_first(s, &f) : 0;
     return e ?: leads ? repeat_keys(s) : 0;
 }
 
 static void show(struct signer *s)
 {
-    const uint64_t now_ns = clock_unix_ns();
     sluice_v1_SignedStatus t = {
         .size = s->newest.size,
         .index = s->newest.index,
         .time_ns = s->newest.time_ns,
         .signatures = note_signers(&s->newest),
-        .single_ns = s->single_ns != 0 && now_ns > s->single_ns ? now_ns - s->single_ns : 0,
+        .single_ns = s->single_ns,
         .differs_at = s->differs.index,
     };
 
@@ -551,35 +551,45 @@ static void show(struct signer *s)
                  " are not those that node %u has signed, so it signs nothing; run sluice audit "
                  "verify",
                  t.differs_at, s->differs.by[0].node);
-    else if (s->why[0] != '\0' && clock_monotonic_ns() >= s->quiet_ns)
-        snprintf(t.problem, sizeof t.problem, "checkpoints are not signed: %.170s", s->why);
-    else if (s->has_two_regions && t.single_ns > SINGLE_NS_MAX)
-        snprintf(t.problem, sizeof t.problem,
-                 "checkpoints have had only one region's signature for %" PRIu64 " s",
-                 (uint64_t)(t.single_ns / NS_PER_S));
     else if (s->skipped != 0)
         snprintf(t.problem, sizeof t.problem,
                  "checkpoints and keys up to record %" PRIu64
                  " may be missing on this node, which could not read the archive",
                  s->skipped);
-    pthread_mutex_lock(&s->thread.lock);
+    pthread_mutex_lock(&s->lock);
     s->shown = t;
-    pthread_mutex_unlock(&s->thread.lock);
+    s->shows_two_regions = s->has_two_regions;
+    pthread_mutex_unlock(&s->lock);
 }
 
-static void signer_main(void *arg)
+static int step(void *arg, struct job *j)
 {
     struct signer *s = arg;
     char why[NOTE_WHY_BYTES];
-    uint64_t pause_ns = TURN_NS;
+    int e;
 
-    (void)secret_load(s->secret, s->config.config, why); /* makes it; renew_key() has the errors */
-    while (thread_sleep_until(&s->thread, clock_monotonic_ns() + pause_ns)) {
-        s->why[0] = '\0';
-        pause_ns = turn(s) > 0 ? 0 : s->why[0] != '\0' ? RETRY_NS : TURN_NS;
-        show(s);
+    if (s->quiet_ns == 0) {
+        s->sign_ns = s->key_ns = s->quiet_ns = job_now_ns(j) + s->interval_ns;
+        (void)secret_load(s->secret, s->config.config, why); /* makes it; renew_key() reports */
     }
+    e = turn(s);
+    show(s);
+    if (s->is_forked) /* that has its own alarm; the next step releases the log */
+        return e < 0;
+    return e < 0 && job_now_ns(j) < s->quiet_ns ? -EAGAIN : e;
 }
+
+static const struct job_kind job_kind = {
+    .name = "signer",
+    .report = "checkpoints_not_signed",
+    .failure = "checkpoints are not signed",
+    .problem = "proofs",
+    .events = JOB_ON_LOG | JOB_ON_SETTINGS | JOB_ON_CONSUMER,
+    .pace_ns = 100 * NS_PER_MS,
+    .retry_ns_min = 250 * NS_PER_MS,
+    .retry_ns_max = 2 * NS_PER_S,
+    .step = step,
+};
 
 int signer_start(struct signer **ret, const struct signer_config *config)
 {
@@ -594,11 +604,12 @@ int signer_start(struct signer **ret, const struct signer_config *config)
     s->config = *config;
     s->dir = config->config->data.dir;
     s->interval_ns = config->config->audit.sign_interval_s * NS_PER_S;
-    s->sign_ns = s->key_ns = s->quiet_ns = clock_monotonic_ns() + s->interval_ns;
+    pthread_mutex_init(&s->lock, NULL);
     e = committed_open(&s->committed, config->cluster, config->store, config->log_dir);
     if (e == 0) {
         s->log = committed_source(s->committed, NULL, NULL);
-        e = thread_start(&s->thread, "sluice-signer", signer_main, s);
+        consumer_init(&s->consumer, &consumer_kind, s, &s->log, config->consumers);
+        e = job_start(&s->job, &job_kind, s);
     }
     if (e == 0 && config->bucket != NULL)
         e = publisher_start(&s->publisher, &s->config);
@@ -613,8 +624,8 @@ void signer_stop(struct signer *s)
 {
     if (s == NULL)
         return;
-    thread_stop(&s->thread, NULL);
-    thread_stop(&s->publisher.thread, NULL);
+    job_stop(&s->job);
+    job_stop(&s->publisher.job);
 }
 
 void signer_close(struct signer *s)
@@ -623,21 +634,34 @@ void signer_close(struct signer *s)
         return;
     signer_stop(s);
     committed_close(s->committed);
+    pthread_mutex_destroy(&s->lock);
     explicit_bzero(s->secret, sizeof s->secret);
     free(s);
 }
 
 bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret)
 {
+    uint64_t now_ns;
+    bool has_two_regions;
+
     if (s == NULL)
         return false;
-    pthread_mutex_lock(&s->thread.lock);
+    now_ns = job_unix_ns(&s->job);
+    pthread_mutex_lock(&s->lock);
     *ret = s->shown;
-    pthread_mutex_unlock(&s->thread.lock);
-    pthread_mutex_lock(&s->publisher.thread.lock);
-    if (ret->problem[0] == '\0' && s->publisher.problem[0] != '\0')
-        snprintf(ret->problem, sizeof ret->problem, "checkpoints do not reach the bucket: %.160s",
-                 s->publisher.problem);
-    pthread_mutex_unlock(&s->publisher.thread.lock);
+    has_two_regions = s->shows_two_regions;
+    pthread_mutex_unlock(&s->lock);
+    ret->single_ns = ret->single_ns != 0 && now_ns > ret->single_ns ? now_ns - ret->single_ns : 0;
+    for (unsigned i = 0; i < 2 && ret->differs_at == 0; i++) {
+        struct job_status j;
+
+        job_status(i == 0 ? &s->publisher.job : &s->job, &j);
+        if (j.state == JOB_FAILS)
+            snprintf(ret->problem, sizeof ret->problem, "%.199s", j.text);
+    }
+    if (ret->problem[0] == '\0' && has_two_regions && ret->single_ns > SINGLE_NS_MAX)
+        snprintf(ret->problem, sizeof ret->problem,
+                 "checkpoints have had only one region's signature for %" PRIu64 " s",
+                 (uint64_t)(ret->single_ns / NS_PER_S));
     return true;
 }

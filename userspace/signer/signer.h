@@ -5,9 +5,9 @@
  * compares it with its own tree and lists it (store/proof/signed_list.h), and a node of the other
  * region commits it again with a second signature. docs/checkpoints.md has the rules.
  *
- *   signer.c   the thread that reads and writes these entries
+ *   signer.c   the job that reads and writes these entries
  *   secret.c   the node's private key
- *   publish.c  the thread that copies the list to the bucket
+ *   publish.c  the job that copies the list to the bucket
  *
  * Errors:  every step is tried again, and the status has the problem.
  */
@@ -18,7 +18,6 @@
 #include "config/config.h"
 #include "proto/admin.pb.h"
 #include "store/committed.h"
-#include "store/proof/signed_marks.h"
 #include "store/proof/tree.h"
 
 struct signer;
@@ -30,7 +29,9 @@ struct signer_config {
     struct cluster *cluster;
     struct store *store;
     struct tree *tree;
-    const struct signed_marks *marks;
+    struct consumers *consumers;
+    bool (*is_on)(void *arg); /* the tree; any thread */
+    void *arg;
     struct cluster_common *common;
     struct bucket *bucket; /* NULL: there is none */
 };

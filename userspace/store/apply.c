@@ -408,7 +408,6 @@ static int store_apply(void *arg, const struct log_record *r, const void *payloa
         tell_settings(s); /* what was in force has been rolled back, and there was no other */
     if (e == 0) {
         atomic_store_explicit(&s->expiry.record_ns, r->time_ns, memory_order_relaxed);
-        signed_marks_note(s->config.signed_marks, r);
         if (r->index > s->loaded_index) {
             s->event_ns_max = saved_event_ns_max(s->event_ns_max, r, payload);
             gaps_apply(s->gaps, s->config.feed_producers, r, payload);

@@ -22,7 +22,6 @@
 #include "store/dedupe/dedupe.h"
 #include "store/gaps/feed_producers.h"
 #include "store/positions.h"
-#include "store/proof/signed_marks.h"
 #include "store/retention/expiry.h"
 #include "store/rules/rules.h"
 
@@ -38,7 +37,6 @@ struct store_config {
     /* 0: as many as the memory allows. Tests set less to get more and smaller runs. */
     uint64_t dedupe_table_keys_max, dedupe_run_keys_max, dedupe_filter_bytes_max;
     struct feed_producers *feed_producers; /* is kept up to date; may be NULL */
-    struct signed_marks *signed_marks;     /* the same */
     /* On the cluster thread, after each change and once at start; borrows. */
     void (*on_settings)(void *arg, const struct settings *settings);
     /* On the cluster thread, when store_rules() may have changed. May be NULL. */

@@ -281,14 +281,6 @@ static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
     add_note(r, note);
 }
 
-static void add_tree_note(struct pipeline *p, sluice_v1_StatusResponse *r)
-{
-    char note[sizeof r->notes[0]];
-
-    if (tree_problem(p->tree, note, sizeof note))
-        add_note(r, note);
-}
-
 static void add_cluster_notes(const struct cluster_status *c, sluice_v1_StatusResponse *r)
 {
     if (c->note[0] != '\0')
@@ -365,7 +357,6 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     snprintf(r->error, sizeof r->error, "%s", c.error);
     add_cluster_notes(&c, r);
     add_relay_note(r);
-    add_tree_note(p, r);
     add_dedupe(p, r);
     feeds_status(p->multicast, r);
     indexer_count(p->indexer, &r->segments, &r->segments_without_index);

@@ -28,15 +28,11 @@ void pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
                             sluice_v1_Begins *b)
 {
     uint8_t bytes[FRONTIER_BYTES_MAX];
-    char why[TREE_WHY_BYTES];
     struct frontier f;
-    const struct timespec pause = { .tv_nsec = (long)(10 * NS_PER_MS) };
-    size_t n;
+    const bool has = pipeline_wants_tree(p) != SETTINGS_PACKS_OFF &&
+                     tree_reach(p->tree, log, b->index - 1, &f) == 0;
+    const size_t n = has ? frontier_encode(&f, bytes) : 0;
 
-    /* The tree has to take the records before they go, or it begins anew. */
-    for (unsigned i = 0; i < 500 && tree_now(p->tree, &f) == 0 && f.index + 1 < b->index; i++)
-        nanosleep(&pause, NULL);
-    n = tree_at(p->tree, log, b->index - 1, &f, why) == 0 ? frontier_encode(&f, bytes) : 0;
     b->frontier.size = n <= sizeof b->frontier.bytes ? (pb_size_t)n : 0;
     memcpy(b->frontier.bytes, bytes, b->frontier.size);
 }

@@ -121,7 +121,6 @@ struct pipeline {
     uint64_t unpacked_bytes_min, packer_gained_ns; /* 0: retention does not wait for the packer */
 
     struct signer *signer; /* NULL: audit.sign_interval_s is 0 */
-    struct signed_marks signed_marks;
 
     struct feed_producers feed_producers;
     struct job gaps; /* pipeline_gaps.c; it is started with policy_lock */

@@ -60,6 +60,7 @@ enum follow_code consumer_check(const struct record_source *log, const struct co
 {
     const struct ingestion_id *at = &place->at;
     const uint64_t last = log->last(log->arg);
+    struct epoch_end end;
     struct log_record r;
     const void *payload;
 
@@ -68,6 +69,11 @@ enum follow_code consumer_check(const struct record_source *log, const struct co
     /* An epoch has one history, so a place in the present one needs nothing of the bucket. */
     if (log->archived != NULL && at->index <= log->archived(log->arg) &&
         log->get(log->arg, last, &r, &payload) == 0 && r.term >> CLUSTER_EPOCH_SHIFT == at->epoch)
+        return FOLLOW_OK;
+    /* Nor does one in front of the known end of its epoch. */
+    if (log->archived != NULL && at->index <= log->archived(log->arg) &&
+        log->epoch_end(log->arg, at->epoch, last, &end) == 0 && end.epoch_last == at->epoch &&
+        at->index < end.next)
         return FOLLOW_OK;
     if (position_check(log, at, ret_fault) != FOLLOW_OK)
         return ret_fault->code == FOLLOW_PRUNED ? FOLLOW_OK : ret_fault->code;

@@ -6,21 +6,32 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <sys/resource.h>
+#include <sys/param.h>
 
 #include "cluster/cluster.h"
 
-#define NICENESS   10
-#define TURN_BYTES (4u << 20)
-#define LOOK_NS    (100 * NS_PER_MS)
-#define REST_NS    NS_PER_S /* after an error */
-
 static void hide(struct tree *t)
 {
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->lock);
     t->shown.now.first = 0;
     t->generation++;
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->lock);
+}
+
+/* The signer waits for this. */
+static void show(struct tree *t)
+{
+    const struct frontier *now = &t->own.now, *was = &t->shown.now;
+    const bool is_news = now->first != was->first || now->index != was->index;
+
+    if (!t->is_whole)
+        return;
+    assert(now->size / TILE_LEAVES == t->own.tiles.end && now->size >= t->own.tiles.base.size);
+    pthread_mutex_lock(&t->lock);
+    t->shown = t->own;
+    pthread_mutex_unlock(&t->lock);
+    if (is_news)
+        jobs_tell(JOB_ON_CONSUMER);
 }
 
 /* --- where it goes on ------------------------------------------------------------------------- */
@@ -37,32 +48,14 @@ static int read_witness(struct tree *t, uint64_t index, uint64_t *ret)
     return e;
 }
 
-static void follow(struct tree *t, uint32_t slot)
-{
-    follower_seek(&t->follower, &t->log, t->own.now.index + 1);
-    t->follower.next_slot = slot;
-    t->follower.history = t->own.history;
-    t->follows = true;
-}
-
+/* Returns CONSUMER_LOAD or an error. */
 static int begin_with(struct tree *t, const struct frontier *base)
 {
     uint64_t witness = 0;
-    int e = read_witness(t, base->index + 1, &witness);
+    const int e = read_witness(t, base->index + 1, &witness);
 
     hide(t);
-    t->follows = false;
-    e = e ?: tiles_begin(&t->own.tiles, base, witness);
-    t->own.now = *base;
-    if (e == 0)
-        follow(t, 0);
-    return e;
-}
-
-static bool find_beginning(struct tree *t, uint64_t first, struct frontier *ret)
-{
-    return t->config.beginning != NULL && t->config.beginning(t->config.arg, ret) &&
-           ret->index + 1 == first;
+    return e ?: tiles_begin(&t->own.tiles, base, witness) ?: CONSUMER_LOAD;
 }
 
 /* If nobody has said how the tree was at the log's beginning, a new one begins there. It gives way
@@ -71,77 +64,93 @@ static int begin_anew(struct tree *t, uint64_t first)
 {
     struct frontier base;
 
-    if (!find_beginning(t, first, &base))
+    if (!tree_find_beginning(t, first, &base))
         frontier_init(&base, first);
     return begin_with(t, &base);
 }
 
-/* Returns 1 if the log has, or once had, the last event of this tile. */
-static int is_in_log(struct tree *t, uint64_t tile, uint64_t first, struct ingestion_id *ret_last)
-{
-    struct ingestion_id there;
-    struct merkle_hash hash;
-    int e = tiles_get(&t->own.tiles, TILE_LEVEL, tile, &hash, ret_last);
+static int missed(void *arg, uint64_t from, uint64_t first) { return begin_anew(arg, first); }
 
-    if (e == 0 && ret_last->index < first)
-        return 1;
-    e = e ?: position_of_record(&t->log, ret_last->index, &there);
-    if (e == 0)
-        return (uint32_t)there.epoch == ret_last->epoch && there.slot >= ret_last->slot;
-    return e == -EILSEQ || e == -EAGAIN ? 0 : e;
-}
-
-/* Finds the end of the tiles that the log still agrees with, and the last event in them. */
-static int find_end(struct tree *t, uint64_t first, uint64_t *ret, struct ingestion_id *ret_last)
+/* Drops the tiles that end after this record. A damaged row counts as one of them. */
+static int take_back(void *arg, enum follow_code why, uint64_t kept)
 {
-    const uint64_t damaged = atomic_exchange(&t->damaged, TREE_NO_TILE);
+    struct tree *t = arg;
     uint64_t good = tiles_first(&t->own.tiles), end = t->own.tiles.end;
 
-    end = damaged < end ? damaged : end;
-    for (uint64_t step = 1; good < end; step *= 2) { /* it is usually near the end */
-        const uint64_t tile = end - (step <= (end - good) / 2 ? step : (end - good + 1) / 2);
+    if (kept <= t->own.tiles.base.index)
+        return MIN(begin_anew(t, t->log.first(t->log.arg)), 0);
+    while (good < end) {
+        const uint64_t tile = good + (end - good) / 2;
         struct ingestion_id last;
-        const int e = is_in_log(t, tile, first, &last);
+        struct merkle_hash hash;
+        const int e = tiles_get(&t->own.tiles, TILE_LEVEL, tile, &hash, &last);
 
-        if (e < 0)
+        if (e < 0 && e != -EILSEQ)
             return e;
-        if (e == 0) {
-            end = tile;
-        } else {
+        if (e == 0 && last.index <= kept)
             good = tile + 1;
-            *ret_last = last;
-        }
-        step = step < end ? step : end;
+        else
+            end = tile;
     }
-    *ret = good;
-    return 0;
+    return tiles_cut(&t->own.tiles, good);
 }
 
-static int resume(struct tree *t, uint64_t first)
+/* Are the files those of this log? Begins anew if not. */
+static int check_base(struct tree *t)
 {
-    struct tiles *tiles = &t->own.tiles;
-    struct ingestion_id last = { 0 };
-    uint64_t witness = tiles->witness, end;
+    const struct tiles *tiles = &t->own.tiles;
+    const uint64_t first = t->log.first(t->log.arg);
+    uint64_t witness = tiles->witness;
     int e = 0;
 
-    hide(t);
-    t->based_on = t->looked_for = 0;
+    if (first == 0)
+        return -EAGAIN;
     if (tiles->base.first != 0 && tiles->base.index + 1 >= first)
         e = read_witness(t, tiles->base.index + 1, &witness);
     if (tiles->base.first == 0 || e == -EAGAIN || witness != tiles->witness)
-        return begin_anew(t, first);
-    e = e ?: find_end(t, first, &end, &last);
-    if (e == 0 && t->log.history(t->log.arg) != t->own.history)
-        return -ESTALE;
-    e = e ?: tiles_cut(tiles, end);
+        e = begin_anew(t, first);
+    return MIN(e, 0);
+}
+
+/* Goes to the end of the last good tile. -EILSEQ: it has found a damaged row, so call it again. */
+static int resume(struct tree *t, struct ingestion_id *ret_last)
+{
+    struct tiles *tiles = &t->own.tiles;
+    const uint64_t damaged = atomic_exchange(&t->damaged, TREE_NO_TILE);
+    const uint64_t end = MAX(MIN(damaged, tiles->end), tiles_first(tiles));
+    struct merkle_hash hash;
+    int e = tiles_cut(tiles, end);
+
     t->own.now = tiles->base;
-    if (e == 0 && last.index != 0) {
-        t->own.now.index = last.index - 1;
-        e = tree_read_frontier(t, end, &t->own.now);
-    }
-    if (e == 0)
-        follow(t, last.index != 0 ? last.slot + 1 : 0);
-    return e;
+    *ret_last = (struct ingestion_id){ 0, tiles->base.index, POSITION_RECORD_END };
+    if (e < 0 || end == tiles_first(tiles))
+        return e;
+    e = tiles_get(tiles, TILE_LEVEL, end - 1, &hash, ret_last);
+    if (e == -EILSEQ)
+        t->damaged = end - 1;
+    return e ?: tree_read_frontier(t, end, &t->own.now);
+}
+
+static int load(void *arg, struct consumer_place *ret)
+{
+    struct tree *t = arg;
+    struct ingestion_id last = { 0 };
+    int e = t->own.tiles.fd < 0 ? tiles_open(&t->own.tiles, t->config.dir) : 0;
+
+    hide(t);
+    t->own.history = t->consumer.history;
+    t->based_on = t->looked_for = 0;
+    if ((e = e ?: check_base(t)) < 0)
+        return e;
+    do
+        e = resume(t, &last);
+    while (e == -EILSEQ && t->damaged != TREE_NO_TILE);
+    if (e < 0)
+        return e;
+    t->is_whole = last.slot >= POSITION_RECORD_END;
+    t->own.now.index = last.index - !t->is_whole;
+    *ret = (struct consumer_place){ .at = last };
+    return 0;
 }
 
 /* Does the tree give way to one with another beginning? Once a checkpoint has named it, it takes no
@@ -181,13 +190,13 @@ static int move_base(struct tree *t, uint64_t first)
     if (first == t->based_on || first == t->looked_for || t->own.now.index < first)
         return 0;
     t->looked_for = first;
-    if (!find_beginning(t, first, &base))
+    if (!tree_find_beginning(t, first, &base))
         return 0;
     t->based_on = first;
     if (base.first != tiles->base.first)
-        return gives_way(t, first, &base) ? begin_with(t, &base) ?: 1 : 0;
+        return gives_way(t, first, &base) ? begin_with(t, &base) : 0;
     if (base.index < tiles->base.index)
-        return begin_with(t, &base) ?: 1;
+        return begin_with(t, &base);
     if (base.index == tiles->base.index || base.size > t->own.now.size ||
         base.size < tiles->base.size)
         return 0;
@@ -200,16 +209,18 @@ static int move_base(struct tree *t, uint64_t first)
 
 /* --- records ---------------------------------------------------------------------------------- */
 
-static int take_events(struct tree *t)
+static int take_events(struct tree *t, const struct log_record *r, const void *payload,
+                       uint32_t slot)
 {
-    const struct follower *f = &t->follower;
-    struct ingestion_id at = { f->record.term >> CLUSTER_EPOCH_SHIFT, f->record.index,
-                               f->next_slot };
+    struct ingestion_id at = { r->term >> CLUSTER_EPOCH_SHIFT, r->index, slot };
     struct tree_state *s = &t->own;
+    struct block_view view;
 
-    for (; at.slot < f->view.header->events; at.slot++) {
-        const struct block_desc *d = &f->view.desc[at.slot];
-        const struct merkle_hash leaf = merkle_leaf(&at, f->view.payload + d->offset, d->bytes);
+    if (block_view(&view, payload, r->payload_bytes) < 0)
+        return -EBADMSG;
+    for (; at.slot < view.header->events; at.slot++) {
+        const struct block_desc *d = &view.desc[at.slot];
+        const struct merkle_hash leaf = merkle_leaf(&at, view.payload + d->offset, d->bytes);
         const unsigned i = s->now.size % TILE_LEAVES;
         const int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, leaf, &at) : 0;
 
@@ -222,124 +233,108 @@ static int take_events(struct tree *t)
     return 0;
 }
 
-/* Only a tree with another beginning is replaced, and then this returns 1. Any other difference is
- * for the checkpoints' checks to report. */
-static int take_frontier(struct tree *t, uint64_t first)
+/* Only a tree with another beginning is replaced, and then this returns CONSUMER_LOAD. Any other
+ * difference is for the checkpoints' checks to report. */
+static int take_frontier(struct tree *t, const struct log_record *r, const void *payload)
 {
-    const struct follower *f = &t->follower;
     struct frontier stated;
+    uint64_t first;
 
-    if (t->config.frontier_of == NULL || !t->config.frontier_of(&f->record, f->payload, &stated))
+    if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
         return 0;
     if (stated.first == t->own.now.first)
         return tiles_set_named(&t->own.tiles);
-    if (stated.index + 1 < first || stated.index >= f->next || !gives_way(t, first, &stated))
-        return 0;
-    return begin_with(t, &stated) ?: 1;
-}
-
-/* Returns 1 if there are more records. */
-static int take_records(struct tree *t, uint64_t first)
-{
-    struct follower *f = &t->follower;
-
-    for (size_t bytes = 0; bytes < TURN_BYTES;) {
-        int e = follower_read(f, &t->log);
-
-        if (e != FOLLOWER_READ)
-            return e < 0 ? e : 0;
-        bytes += LOG_ALIGN + f->record.payload_bytes;
-        e = f->record.type == LOG_EVENTS ? take_events(t) : take_frontier(t, first);
-        if (e != 0)
-            return e;
-        if (f->record.type == LOG_BEGINS)
-            t->looked_for = 0;
-        t->own.now.index = f->next;
-        follower_pass(f);
-    }
-    return 1;
-}
-
-static int take_turn(struct tree *t)
-{
-    const uint64_t history = t->log.history(t->log.arg);
-    uint64_t first;
-    int e = 0;
-
-    t->follows &= history == t->own.history && t->damaged == TREE_NO_TILE;
-    if (t->follows && !follower_is_due(&t->follower, &t->log))
-        return 0;
     first = t->log.first(t->log.arg);
-    if (first == 0 || t->log.last(t->log.arg) < first)
+    if (first == 0)
         return -EAGAIN;
-    t->own.history = history;
-    if (t->own.tiles.fd < 0)
-        e = tiles_open(&t->own.tiles, t->config.dir);
-    if (e == 0 && !t->follows)
-        e = resume(t, first);
-    if (e == 0 && t->follower.next < first)
-        e = begin_anew(t, first);
-    e = e ?: take_records(t, first);
-    return e < 0 ? e : move_base(t, first) ?: e;
+    if (stated.index + 1 < first || stated.index >= r->index || !gives_way(t, first, &stated))
+        return 0;
+    return begin_with(t, &stated);
 }
 
-/* Returns the time until the next turn. */
-static uint64_t work(struct tree *t)
-{
-    const bool is_on = t->config.is_on(t->config.arg);
-    const int e = is_on ? take_turn(t) : -EAGAIN;
-    const bool is_damaged = e == -EILSEQ && t->damaged != TREE_NO_TILE;
-    const bool fails = e < 0 && e != -EAGAIN && e != -ESTALE && e != -ENOENT && !is_damaged;
-
-    t->follows &= e >= 0;
-    pthread_mutex_lock(&t->thread.lock);
-    if (t->follows && t->follower.next_slot == 0)
-        t->shown = t->own;
-    else if (e == -EAGAIN)
-        t->shown.now.first = 0;
-    t->problem[0] = '\0';
-    if (fails)
-        snprintf(t->problem, sizeof t->problem,
-                 "tree: it cannot go on after record %" PRIu64
-                 ", so newer events have no proofs: %s",
-                 t->own.now.index, strerror(-e));
-    pthread_mutex_unlock(&t->thread.lock);
-    if (t->log.rest != NULL)
-        t->log.rest(t->log.arg);
-    return e > 0 || is_damaged ? 0 : fails ? REST_NS : LOOK_NS;
-}
-
-bool tree_do_work(struct tree *t) { return work(t) == 0; }
-
-static void run(void *arg)
+static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
 {
     struct tree *t = arg;
-    uint64_t pause_ns;
+    const int e =
+        r->type == LOG_EVENTS ? take_events(t, r, payload, slot) : take_frontier(t, r, payload);
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICENESS);
-    do
-        pause_ns = work(t);
-    while (thread_sleep_until(&t->thread, pause_ns > 0 ? clock_monotonic_ns() + pause_ns : 0));
+    assert(r->index == t->own.now.index + 1);
+    if (r->type == LOG_BEGINS)
+        t->looked_for = 0;
+    t->is_whole = e == 0;
+    t->own.now.index += e == 0;
+    return e;
 }
+
+/* Retention asks for the frontier as soon as the hold has moved. */
+static int save(void *arg, const struct consumer_place *place)
+{
+    show(arg);
+    return 0;
+}
+
+static const struct consumer_kind consumer_kind = {
+    .name = "tree",
+    .load = load,
+    .take_back = take_back,
+    .missed = missed,
+    .take = take,
+    .save = save,
+};
+
+static int step(void *arg, struct job *j)
+{
+    struct tree *t = arg;
+    struct consumer *c = &t->consumer;
+    const uint64_t first = t->log.first(t->log.arg);
+    int e, moved;
+
+    if (first == 0 || t->log.last(t->log.arg) < first) {
+        hide(t);
+        return 0;
+    }
+    if (!t->config.is_on(t->config.arg)) {
+        hide(t);
+        consumer_release(c);
+        if (t->log.rest != NULL)
+            t->log.rest(t->log.arg);
+        return 0;
+    }
+    c->is_loaded &= t->damaged == TREE_NO_TILE;
+    e = consumer_step(c, j, UINT64_MAX);
+    moved = c->is_loaded && t->is_whole ? move_base(t, first) : 0;
+    c->is_loaded &= moved == 0;
+    if (c->is_loaded)
+        show(t);
+    e = moved ?: e;
+    return e == -EILSEQ && t->damaged != TREE_NO_TILE ? 1 : e;
+}
+
+static const struct job_kind job_kind = {
+    .name = "tree",
+    .report = "tree_failed",
+    .failure = "the tree cannot go on, so newer events have no proofs",
+    .problem = "proofs",
+    .priority = JOB_LOW,
+    .events = JOB_ON_LOG | JOB_ON_SETTINGS,
+    .pace_ns = 100 * NS_PER_MS,
+    .retry_ns_min = 250 * NS_PER_MS,
+    .retry_ns_max = 5 * NS_PER_S,
+    .step = step,
+};
+
+bool tree_do_work(struct tree *t) { return step(t, &t->job) > 0; }
 
 int tree_now(struct tree *t, struct frontier *ret)
 {
     bool has;
 
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->lock);
     has = t->shown.now.first != 0 && t->shown.history == t->log.history(t->log.arg);
     if (has)
         *ret = t->shown.now;
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->lock);
     return has ? 0 : -EAGAIN;
-}
-
-bool tree_problem(struct tree *t, char *ret, size_t bytes)
-{
-    pthread_mutex_lock(&t->thread.lock);
-    snprintf(ret, bytes, "%s", t->problem);
-    pthread_mutex_unlock(&t->thread.lock);
-    return ret[0] != '\0';
 }
 
 /* --- start and stop --------------------------------------------------------------------------- */
@@ -353,18 +348,19 @@ int tree_open(struct tree **ret, const struct tree_config *config, const struct 
     t->config = *config;
     t->log = *log;
     t->own.tiles.dir = t->own.tiles.fd = -1;
-    t->follower.last = UINT64_MAX;
+    pthread_mutex_init(&t->lock, NULL);
+    consumer_init(&t->consumer, &consumer_kind, t, &t->log, config->consumers);
     t->damaged = TREE_NO_TILE;
     *ret = t;
     return 0;
 }
 
-int tree_start(struct tree *t) { return thread_start(&t->thread, "sluice-tree", run, t); }
+int tree_start(struct tree *t) { return job_start(&t->job, &job_kind, t); }
 
 void tree_stop(struct tree *t)
 {
     if (t != NULL)
-        thread_stop(&t->thread, NULL);
+        job_stop(&t->job);
 }
 
 void tree_close(struct tree *t)
@@ -372,7 +368,7 @@ void tree_close(struct tree *t)
     if (t == NULL)
         return;
     tree_stop(t);
-    follower_fini(&t->follower);
+    pthread_mutex_destroy(&t->lock);
     tiles_close(&t->own.tiles);
     free(t);
 }

@@ -1,7 +1,7 @@
 /*
  * tree.h - a node's Merkle tree over the committed events, and the proofs from it.
  *
- * A thread of low priority follows the log, and keeps the upper levels in files (tiles.h). They are
+ * A job of low priority follows the log, and keeps the upper levels in files (tiles.h). They are
  * derived from the log, and may be deleted. docs/design/proofs.md has the reasons.
  *
  * Thread:  any. A function that takes a log reads it, so each caller brings its own.
@@ -11,7 +11,7 @@
 #ifndef SLUICE_STORE_PROOF_TREE_H
 #define SLUICE_STORE_PROOF_TREE_H
 
-#include "store/follow/source.h"
+#include "store/follow/consumer.h"
 #include "store/proof/merkle.h"
 
 #define TREE_WHY_BYTES 400
@@ -28,18 +28,17 @@ struct tree_config {
     bool (*frontier_of)(const struct log_record *record, const void *payload, struct frontier *ret);
     /* The frontier that retention has recorded for the log's beginning. May be NULL. */
     bool (*beginning)(void *arg, struct frontier *ret);
+    struct consumers *consumers; /* may be NULL */
 };
 
 /* log: for the tree's own steps; it is copied. */
 int tree_open(struct tree **ret, const struct tree_config *config, const struct record_source *log);
 int tree_start(struct tree *t);
-/* One turn of the thread, for a tree that is not started. Returns whether there is more to do. */
+/* One step of the job, for a tree that is not started. Returns whether there is more to do. */
 bool tree_do_work(struct tree *t);
 /* These two are safe on NULL. */
 void tree_stop(struct tree *t);
 void tree_close(struct tree *t);
-/* Is there a reason why the tree does not grow? */
-bool tree_problem(struct tree *t, char *ret, size_t bytes);
 
 /* The tree up to the last record that it has taken. Sign it only if ret->index is past all records
  * of earlier leaders: until then, one of them may still state another frontier. */
@@ -47,6 +46,10 @@ int tree_now(struct tree *t, struct frontier *ret);
 /* The tree up to this record. */
 int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
             char why[TREE_WHY_BYTES]);
+/* The same for retention, which must not lose the tree with the records. If the job has not got
+ * that far, this hashes the records itself, up to a limit. */
+int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
+               struct frontier *ret);
 /* The number of an event's leaf. The event is in the log. */
 int tree_find(struct tree *t, const struct record_source *log, const struct ingestion_id *at,
               uint64_t *ret_leaf, char why[TREE_WHY_BYTES]);

@@ -4,8 +4,6 @@
 #ifndef SLUICE_STORE_PROOF_TREE_PRIVATE_H
 #define SLUICE_STORE_PROOF_TREE_PRIVATE_H
 
-#include "base/thread.h"
-#include "store/follow/follower.h"
 #include "store/proof/tiles.h"
 #include "store/proof/tree.h"
 
@@ -32,21 +30,27 @@ struct tree_state {
 struct tree {
     struct tree_config config;
     struct record_source log;
-    struct thread thread;
+    struct job job;
     _Atomic uint64_t generation; /* grows before a row is dropped */
     _Atomic uint64_t damaged;    /* the first tile that has to be made again, or TREE_NO_TILE */
 
-    /* The thread's own. */
+    /* The job's own. */
     struct tree_state own;
-    struct follower follower;
-    bool follows;
+    struct consumer consumer;
+    bool is_whole; /* own.now ends with a record */
     uint64_t looked_for,
         based_on; /* beginnings of the log: its frontier was asked for, and found */
 
-    /* With thread.lock. */
+    /* With lock. */
+    pthread_mutex_t lock;
     struct tree_state shown; /* now.first 0: nothing */
-    char problem[TREE_WHY_BYTES];
 };
+
+static inline bool tree_find_beginning(const struct tree *t, uint64_t first, struct frontier *ret)
+{
+    return t->config.beginning != NULL && t->config.beginning(t->config.arg, ret) &&
+           ret->index + 1 == first;
+}
 
 /* The frontier in front of a tile, from the files alone. It sets only the size and the hashes. */
 int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret);

@@ -10,6 +10,8 @@
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
 
+#define REACH_BYTES_MAX (UINT64_C(2) << 30) /* a few seconds of hashing */
+
 /* The tree as it was when a request began. */
 struct view {
     struct tree *tree;
@@ -26,8 +28,10 @@ static int get_row(struct view *v, unsigned level, uint64_t number, struct merkl
 {
     const int e = tiles_get(&v->s.tiles, level, number, ret, ret_last);
 
-    if (e == -EILSEQ && v->generation == v->tree->generation)
+    if (e == -EILSEQ && v->generation == v->tree->generation) {
         v->tree->damaged = ((number + 1) << (level - TILE_LEVEL)) - 1;
+        job_wake(&v->tree->job);
+    }
     return e;
 }
 
@@ -156,10 +160,10 @@ static int view_open(struct view *v, struct tree *t, const struct record_source 
 {
     *v = (struct view){ .tree = t, .log = log, .tile = TREE_NO_TILE, .why = why };
     why[0] = '\0';
-    pthread_mutex_lock(&t->thread.lock);
+    pthread_mutex_lock(&t->lock);
     v->s = t->shown;
     v->generation = t->generation;
-    pthread_mutex_unlock(&t->thread.lock);
+    pthread_mutex_unlock(&t->lock);
     return v->s.now.first != 0 ? 0 : -EAGAIN;
 }
 
@@ -204,6 +208,34 @@ int tree_at(struct tree *t, const struct record_source *log, uint64_t index, str
     if (e == 0)
         *ret = f;
     return e;
+}
+
+int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
+               struct frontier *ret)
+{
+    const uint64_t history = log->history(log->arg), first = log->first(log->arg);
+    char why[TREE_WHY_BYTES];
+    struct log_record r = { 0 };
+    const void *payload;
+    struct frontier f;
+    int e = 0;
+
+    if (tree_at(t, log, index, ret, why) == 0)
+        return 0;
+    if (tree_now(t, &f) < 0 || f.index > index || f.index + 1 < first) {
+        if (first == 1)
+            frontier_init(&f, first);
+        else if (!tree_find_beginning(t, first, &f) || f.index > index)
+            return -ENOENT;
+    }
+    for (uint64_t bytes = 0; e == 0 && f.index < index; bytes += LOG_ALIGN + r.payload_bytes)
+        e = bytes > REACH_BYTES_MAX ? -EAGAIN
+                                    : log->get(log->arg, f.index + 1, &r, &payload)
+                                          ?: frontier_advance(&f, &r, payload);
+    if (e < 0 || log->history(log->arg) != history)
+        return e ?: -EAGAIN;
+    *ret = f;
+    return 0;
 }
 
 int tree_find(struct tree *t, const struct record_source *log, const struct ingestion_id *at,
