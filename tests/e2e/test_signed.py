@@ -369,6 +369,8 @@ def test_two_regions():
         m.stop()
     alone = signed(c[1], send(c.leader(), "alone"))
     expect(len(alone["signers"]) == 1 and c[1].status().signed_status.single_ns > 0, alone)
+    signed(c[1], send(c.leader(), "still-alone"))
+    c[1].cli("audit", "prove", "id-0", "--source", "both", "--regions", "2", "--wait-s", "0")
     for m in first:
         m.stop()
     for m in second:

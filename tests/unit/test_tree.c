@@ -180,6 +180,7 @@ static void delete_files(void)
 {
     unlink(path_of("base"));
     unlink(path_of("tiles"));
+    unlink(path_of("edges"));
 }
 
 static struct frontier catch_up(void)
@@ -421,6 +422,60 @@ static void state_frontier(const struct frontier *f)
     add_other(LOG_SIGNED, bytes, frontier_encode(f, bytes));
 }
 
+static void prune_all(void)
+{
+    t.beginning = catch_up();
+    t.first = t.chain.n + 1;
+    add_other(LOG_BEGINS, "", 0);
+}
+
+static void assert_compares(const uint64_t *size, unsigned sizes)
+{
+    catch_up();
+    for (unsigned i = 0; i < sizes; i++) {
+        const struct merkle_hash wanted_root = mth(0, size[i]);
+        struct merkle_hash root;
+
+        assert_int_equal(tree_root(t.tree, &source, size[i], &root, t.why), 0);
+        assert_true(merkle_same(&root, &wanted_root));
+        for (unsigned k = i + 1; k < sizes; k++) {
+            struct merkle_path got, wanted = { 0 };
+
+            assert_int_equal(tree_prove_consistency(t.tree, &source, size[i], size[k], &got, t.why),
+                             0);
+            subproof(size[i], 0, size[k], true, &wanted);
+            assert_path(&got, &wanted);
+        }
+    }
+}
+
+/* Prunes fall inside tiles and on their ends, and some checkpoints come after their tile is full. */
+static void all_checkpoints_stay_comparable_after_retention(void **state)
+{
+    static const unsigned events[] = { 1, 2, 60, 193, 1, 700, 3, 5, 59, 300, 17, 1, 1, 512, 9 };
+    uint64_t size[sizeof events / sizeof *events];
+
+    for (unsigned i = 0; i < sizeof events / sizeof *events; i++) {
+        struct frontier f;
+
+        add(1, events[i]);
+        f = catch_up();
+        size[i] = f.size;
+        if (i == 10)
+            add(1, 400);
+        state_frontier(&f);
+        if (i % 4 == 2)
+            add(1, i == 2 ? 0 : 7);
+        if (i % 4 >= 2)
+            prune_all();
+        if (i % 4 == 2)
+            catch_up();
+        if (i % 3 == 0)
+            restart(); /* also before it has seen the prune */
+        assert_compares(size, i + 1);
+    }
+}
+
 static void a_node_without_the_beginning_goes_on_from_a_checkpoint(void **state)
 {
     struct frontier f;
@@ -593,6 +648,7 @@ int main(void)
         TEST(an_edit_of_the_log_is_located),
         TEST(the_oldest_events_keep_their_proofs_after_retention),
         TEST(a_tree_that_could_not_write_during_retention_goes_on),
+        TEST(all_checkpoints_stay_comparable_after_retention),
         TEST(a_node_without_the_beginning_goes_on_from_a_checkpoint),
         TEST(no_stated_frontier_replaces_what_a_node_has_computed),
         TEST(a_new_tree_is_computed_from_the_own_log),

@@ -35,6 +35,7 @@ struct signer {
     pthread_mutex_t lock;
     sluice_v1_SignedStatus shown; /* with the lock; single_ns is as below */
     bool shows_two_regions;
+    _Atomic uint64_t both_index;
 
     struct cluster_status cluster;
     sluice_v1_NodeStatus self;
@@ -190,10 +191,12 @@ static int list(struct signer *s, const struct note *n)
 
     if (e <= 0)
         return e;
-    if (note_signers(n) == 2)
+    if (note_signers(n) == 2) {
         s->single_ns = 0;
-    else if (s->single_ns == 0)
+        s->both_index = MAX(s->both_index, n->index);
+    } else if (s->single_ns == 0) {
         s->single_ns = job_unix_ns(&s->job);
+    }
     publish(s);
     return read_newest(s);
 }
@@ -225,7 +228,7 @@ static int load(void *arg, struct consumer_place *ret)
         return job_fail(&s->job, -EAGAIN, "no record of this epoch is committed yet");
     snprintf(path, sizeof path, "%s/" SIGNED_FOLDER, s->dir);
     e = mkdir(path, 0700) == 0 ? file_sync_path(AT_FDCWD, s->dir) : errno == EEXIST ? 0 : -errno;
-    e = list_result(s, e ?: signed_single_since(s->dir, &s->single_ns)) ?: read_newest(s);
+    e = list_result(s, e) ?: read_newest(s);
     if (e < 0)
         return e;
     if (s->loaded_epoch != s->cluster.epoch) {
@@ -333,13 +336,18 @@ static bool skip_archive(struct signer *s, int e)
  * tree when its place has been checked, which a step up to record 0 does. */
 static int follow(struct signer *s, uint64_t last)
 {
+    uint64_t both_index;
     int e;
 
     s->consumer.is_loaded &= s->loaded_epoch == s->cluster.epoch;
-    if (!s->consumer.is_loaded || !s->is_checked) {
-        e = consumer_step(&s->consumer, &s->job, 0) ?: s->is_checked ? 0 : check_newest(s);
-        if (e != 0)
+    if (!s->consumer.is_loaded && (e = consumer_step(&s->consumer, &s->job, 0)) != 0)
+        return e;
+    if (!s->is_checked) {
+        e = check_newest(s)
+                ?: list_result(s, signed_single_since(s->dir, &s->single_ns, &both_index));
+        if (e < 0)
             return e;
+        s->both_index = both_index;
         s->is_checked = true;
     }
     e = consumer_step(&s->consumer, &s->job, last);
@@ -638,6 +646,8 @@ void signer_close(struct signer *s)
     explicit_bzero(s->secret, sizeof s->secret);
     free(s);
 }
+
+uint64_t signer_both_index(const struct signer *s) { return s != NULL ? s->both_index : 0; }
 
 bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret)
 {

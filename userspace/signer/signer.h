@@ -42,6 +42,8 @@ int signer_start(struct signer **ret, const struct signer_config *config);
 void signer_stop(struct signer *s);
 void signer_close(struct signer *s);
 
+/* The record of the newest checkpoint that both regions have signed, or 0. Any thread, or NULL. */
+uint64_t signer_both_index(const struct signer *s);
 /* Any thread. Returns false if s is NULL. */
 bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret);
 

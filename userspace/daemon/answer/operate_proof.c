@@ -68,16 +68,20 @@ static int read_event(const struct record_source *log, const sluice_v1_GetReques
     return 0;
 }
 
-/* The newest checkpoint, or the one before it while only that has both signatures. */
-static int find_checkpoint(const char *dir, uint64_t index, struct note *ret)
+/* The newest checkpoint that covers the record and has both signatures, or else the newest. */
+static int find_checkpoint(struct pipeline *p, uint64_t index, struct note *ret)
 {
+    const char *dir = p->config->data.dir;
     struct note before;
 
     for (unsigned looks = 0;; looks++) {
+        const uint64_t both_index = signer_both_index(p->signer);
         const int e = signed_newest(dir, ret);
 
         if (e < 0 || ret->index < index)
             return e ?: -ENOENT;
+        if (note_signers(ret) < NOTE_SIGNERS_MAX && both_index >= index)
+            return signed_covering(dir, both_index, ret);
         if (note_signers(ret) == NOTE_SIGNERS_MAX || looks == SECOND_LOOKS ||
             signed_before(dir, ret->index, &before) < 0 || note_signers(&before) < NOTE_SIGNERS_MAX)
             return 0;
@@ -99,7 +103,7 @@ static ssize_t prove_event(struct pipeline *p, const struct record_source *log,
 
     if (e < 0)
         return e;
-    e = find_checkpoint(p->config->data.dir, f->at.index, &f->note);
+    e = find_checkpoint(p, f->at.index, &f->note);
     if (e == -ENOENT)
         return refuse(error, -EAGAIN, "no signed checkpoint covers the event yet");
     if (e < 0)

@@ -130,16 +130,17 @@ ssize_t signed_last(const char *data_dir, struct note *ret, size_t room)
     return get_notes(data_dir, UINT64_MAX, room, ret, room);
 }
 
-int signed_single_since(const char *data_dir, uint64_t *ret_ns)
+int signed_single_since(const char *data_dir, uint64_t *ret_ns, uint64_t *ret_both_index)
 {
     struct rows r;
-    struct row row;
+    struct row row = { 0 };
     uint64_t at;
     int e = find(&r, data_dir, false, UINT64_MAX, &at);
 
     *ret_ns = 0;
     while (e == 0 && at > 0 && (e = rows_get(&r, --at, &row)) == 0 && note_signers(&row.note) == 1)
         *ret_ns = row.note.time_ns;
+    *ret_both_index = e == 0 && note_signers(&row.note) == 2 ? row.note.index : 0;
     return rows_close(&r, e);
 }
 

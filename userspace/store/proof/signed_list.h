@@ -36,8 +36,9 @@ int signed_covering(const char *data_dir, uint64_t index, struct note *ret);
 ssize_t signed_from(const char *data_dir, uint64_t index, struct note *ret, size_t room);
 /* The newest `room` ones, oldest first. Returns their number. */
 ssize_t signed_last(const char *data_dir, struct note *ret, size_t room);
-/* The time from which all have only one signature; 0: the newest has two, or there is none. */
-int signed_single_since(const char *data_dir, uint64_t *ret_ns);
+/* The time from which all have only one signature; 0: the newest has two, or there is none. And the
+ * record of the newest that has two, or 0. */
+int signed_single_since(const char *data_dir, uint64_t *ret_ns, uint64_t *ret_both_index);
 /* The last one that does not cover this record. -ENOENT: there is none. */
 int signed_before(const char *data_dir, uint64_t index, struct note *ret);
 /* The newest `room` keys, oldest first. Returns their number. */

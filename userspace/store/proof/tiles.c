@@ -1,5 +1,5 @@
 /*
- * tiles.c - writes and reads the two files of a node's tree.
+ * tiles.c - writes and reads the files of a node's tree.
  */
 #include "store/proof/tiles.h"
 
@@ -72,19 +72,21 @@ static void load(struct tiles *t, uint64_t file_bytes)
 
 int tiles_open(struct tiles *ret, const char *dir)
 {
-    struct tiles t = { .dir = -1, .fd = -1 };
-    struct stat st;
+    struct tiles t = { .dir = -1, .fd = -1, .edges_fd = -1 };
+    struct stat st, edges;
 
     if ((mkdir(dir, 0700) < 0 && errno != EEXIST) ||
         (t.dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0 ||
         (t.fd = openat(t.dir, "tiles", O_RDWR | O_CREAT | O_CLOEXEC, 0600)) < 0 ||
-        fstat(t.fd, &st) < 0) {
+        (t.edges_fd = openat(t.dir, "edges", O_RDWR | O_CREAT | O_CLOEXEC, 0600)) < 0 ||
+        fstat(t.fd, &st) < 0 || fstat(t.edges_fd, &edges) < 0) {
         const int e = -errno;
 
         tiles_close(&t);
         return e;
     }
     load(&t, (uint64_t)st.st_size);
+    t.edges = (uint64_t)edges.st_size / sizeof(struct edge);
     *ret = t;
     return 0;
 }
@@ -95,7 +97,9 @@ void tiles_close(struct tiles *t)
         close(t->fd);
     if (t->dir >= 0)
         close(t->dir);
-    t->fd = t->dir = -1;
+    if (t->edges_fd >= 0)
+        close(t->edges_fd);
+    t->fd = t->dir = t->edges_fd = -1;
 }
 
 static int save_base(struct tiles *t, const struct frontier *f, uint64_t witness, uint64_t origin)
@@ -117,24 +121,20 @@ static int save_base(struct tiles *t, const struct frontier *f, uint64_t witness
 
 int tiles_begin(struct tiles *t, const struct frontier *base, uint64_t witness)
 {
-    int e = file_truncate(t->fd, 0) ?: file_sync(t->fd);
+    int e = file_truncate(t->fd, 0) ?: file_sync(t->fd) ?: file_truncate(t->edges_fd, 0) ?: file_sync(t->edges_fd);
 
+    t->edges = 0;
     t->base = (struct frontier){ 0 };
     t->is_named = false;
-    e = e ?: save_base(t, base, witness, row_of(base->size / TILE_LEAVES));
+    e = e ?: save_base(t, base, witness, 0);
     t->end = tiles_first(t);
     return e;
 }
 
 int tiles_trim(struct tiles *t, const struct frontier *base, uint64_t witness)
 {
-    const int e = save_base(t, base, witness, t->origin);
-
-    assert(tiles_first(t) <= t->end);
-    if (e == 0) /* a file system without holes only keeps the rows */
-        (void)fallocate(t->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0,
-                        (off_t)offset_of(t, row_of(tiles_first(t))));
-    return e;
+    assert(base->size / TILE_LEAVES <= t->end && base->size >= t->base.size);
+    return file_sync(t->fd) ?: file_sync(t->edges_fd) ?: save_base(t, base, witness, t->origin);
 }
 
 int tiles_set_named(struct tiles *t)
@@ -192,12 +192,68 @@ int tiles_get(const struct tiles *t, unsigned level, uint64_t number, struct mer
     struct row r;
     int e;
 
-    assert(level >= TILE_LEVEL && tile >= tiles_first(t) && tile < t->end);
-    e = file_read(t->fd, &r, sizeof r, offset_of(t, at));
-    if (e < 0 || r.crc != row_crc(&r, at))
-        return e ?: -EILSEQ;
+    assert(level >= TILE_LEVEL && tile < t->end);
+    e = at < t->origin ? -EILSEQ : file_read(t->fd, &r, sizeof r, offset_of(t, at));
+    if (e == 0 && r.crc != row_crc(&r, at))
+        e = -EILSEQ;
+    if (e < 0)
+        return e == -EILSEQ && tile < tiles_first(t) ? -ENOENT : e;
     *ret = r.hash;
     if (ret_last != NULL)
         *ret_last = (struct ingestion_id){ r.epoch, r.place >> 16, (uint16_t)r.place };
     return 0;
+}
+
+/* --- edges ------------------------------------------------------------------------------------ */
+
+static uint32_t edge_crc(const struct edge *e)
+{
+    return crc32c(1, &e->known, sizeof *e - offsetof(struct edge, known));
+}
+
+bool tiles_get_edge(const struct tiles *t, uint64_t *at, struct edge *ret)
+{
+    for (; *at < t->edges; ++*at) {
+        if (file_read(t->edges_fd, ret, sizeof *ret, *at * sizeof *ret) == 0 &&
+            ret->crc == edge_crc(ret))
+            return true;
+    }
+    return false;
+}
+
+uint64_t tiles_find_edge(const struct tiles *t, uint64_t size)
+{
+    uint64_t low = 0, high = t->edges;
+
+    while (low < high) {
+        const uint64_t middle = low + (high - low) / 2;
+        uint64_t at = middle;
+        struct edge edge;
+
+        if (tiles_get_edge(t, &at, &edge) && edge.size < size)
+            low = at + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+int tiles_put_edge(struct tiles *t, const struct edge *edge)
+{
+    const uint64_t place = tiles_find_edge(t, edge->size);
+    uint64_t at = place;
+    struct edge row;
+    int e = 0;
+
+    assert(edge->size % TILE_LEAVES != 0);
+    if (!tiles_get_edge(t, &at, &row) || row.size != edge->size) {
+        at = place;
+        e = at < t->edges ? file_truncate(t->edges_fd, at * sizeof row) : 0;
+        t->edges = e == 0 ? at : t->edges;
+    }
+    row = *edge;
+    row.crc = edge_crc(&row);
+    e = e ?: file_write(t->edges_fd, &row, sizeof row, at * sizeof row);
+    t->edges += e == 0 && at == t->edges;
+    return e;
 }

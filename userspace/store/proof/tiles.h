@@ -8,13 +8,16 @@
  *
  * The file `tiles` has a row for each tile, followed by one for each larger subtree that this tile
  * completes. The rows of a tree that began empty would have the numbers from 0 on; the file begins
- * with number `origin`, and has a hole where retention has made rows needless.
+ * with number `origin`. In front of the base it has the rows that the node has had, or a hole.
  *
  *   0      32                          40      44
  *   | hash | index << 16 | slot        | epoch | crc |     the place is that of the last leaf
  *
+ * The file `edges` has a struct edge for each signed checkpoint that ends inside a tile, by size.
+ * With these and the rows, checkpoints can be compared when their events are gone.
+ *
  * Numbers are little-endian. A row's CRC32C begins with its number, so it is valid only in its
- * place. Rows are not synced: the log has all that is needed to make them again.
+ * place. Rows are synced only when the base moves: until then the log can make them again.
  *
  * Thread:  one writes. Others may read with a copy of the struct.
  * Errors:  negative errno. -EILSEQ: a row is damaged.
@@ -27,8 +30,18 @@
 #define TILE_LEVEL  8u
 #define TILE_LEAVES (1u << TILE_LEVEL)
 
+/* The path from the leaf with the number `size` to the root of its tile. */
+struct edge {
+    uint32_t crc;                            /* CRC32C of all bytes after it */
+    uint32_t known;                          /* a bit for each hash */
+    uint64_t index, size;                    /* of the checkpoint */
+    struct merkle_hash hash[TILE_LEVEL + 1]; /* the sibling on each level, and then that leaf */
+};
+_Static_assert(sizeof(struct edge) == 312, "stored");
+
 struct tiles {
-    int dir, fd;
+    int dir, fd, edges_fd;
+    uint64_t edges;
     struct frontier base; /* first 0: there is no tree */
     uint64_t witness;     /* the caller's mark of the log that the base belongs to */
     uint64_t origin;
@@ -44,7 +57,7 @@ static inline uint64_t tiles_first(const struct tiles *t) { return t->base.size 
 
 /* Drops all rows, and begins with this frontier. */
 int tiles_begin(struct tiles *t, const struct frontier *base, uint64_t witness);
-/* Frees the rows in front of a later frontier of the same tree, which lies within tile t->end. */
+/* Moves the base to a later frontier of the same tree, which lies within tile t->end. */
 int tiles_trim(struct tiles *t, const struct frontier *base, uint64_t witness);
 /* Sets is_named, until tiles_begin(). */
 int tiles_set_named(struct tiles *t);
@@ -54,8 +67,16 @@ int tiles_cut(struct tiles *t, uint64_t end);
 /* Stores tile t->end. f: the tree without that tile's last leaf. */
 int tiles_add(struct tiles *t, const struct frontier *f, struct merkle_hash last_leaf,
               const struct ingestion_id *last);
-/* Reads a subtree of TILE_LEVEL or above that ends after the base. ret_last may be NULL. */
+/* Reads a subtree of TILE_LEVEL or above. -ENOENT: it is in front of the base, and has no row.
+ * ret_last may be NULL. */
 int tiles_get(const struct tiles *t, unsigned level, uint64_t number, struct merkle_hash *ret,
               struct ingestion_id *ret_last);
+
+/* Reads the first edge from number *at on that is not damaged, and sets *at to it. */
+bool tiles_get_edge(const struct tiles *t, uint64_t *at, struct edge *ret);
+/* The number of the first edge of at least this size, or t->edges. */
+uint64_t tiles_find_edge(const struct tiles *t, uint64_t size);
+/* Replaces the edge of the same size. Otherwise it becomes the last one: larger ones were cut. */
+int tiles_put_edge(struct tiles *t, const struct edge *edge);
 
 #endif

@@ -1,6 +1,6 @@
 /*
  * tree.c - follows the log, and adds its events to the tree. It finds out where to go on after a
- * start or a failover, and drops what retention has made needless.
+ * start or a failover, and moves its base with the log's beginning.
  */
 #include "store/proof/tree_private.h"
 
@@ -69,8 +69,6 @@ static int begin_anew(struct tree *t, uint64_t first)
     return begin_with(t, &base);
 }
 
-static int missed(void *arg, uint64_t from, uint64_t first) { return begin_anew(arg, first); }
-
 /* Drops the tiles that end after this record. A damaged row counts as one of them. */
 static int take_back(void *arg, enum follow_code why, uint64_t kept)
 {
@@ -122,6 +120,7 @@ static int resume(struct tree *t, struct ingestion_id *ret_last)
     int e = tiles_cut(tiles, end);
 
     t->own.now = tiles->base;
+    t->own.open = (struct leaves){ .error = 0 };
     *ret_last = (struct ingestion_id){ 0, tiles->base.index, POSITION_RECORD_END };
     if (e < 0 || end == tiles_first(tiles))
         return e;
@@ -140,6 +139,7 @@ static int load(void *arg, struct consumer_place *ret)
     hide(t);
     t->own.history = t->consumer.history;
     t->based_on = t->looked_for = 0;
+    t->edge_size = UINT64_MAX;
     if ((e = e ?: check_base(t)) < 0)
         return e;
     do
@@ -178,6 +178,20 @@ static int fits_tiles(struct tree *t, const struct frontier *f)
     return e ?: 1;
 }
 
+/* The rows stay if only leaves of the open tile are missed. */
+static int missed(void *arg, uint64_t from, uint64_t first)
+{
+    struct tree *t = arg;
+    struct frontier base;
+    uint64_t witness = 0;
+
+    if (!tree_find_beginning(t, first, &base) || base.first != t->own.now.first ||
+        base.size < t->own.now.size || base.size / TILE_LEAVES != t->own.tiles.end ||
+        fits_tiles(t, &base) != 1)
+        return begin_anew(t, first);
+    return read_witness(t, first, &witness) ?: tiles_trim(&t->own.tiles, &base, witness) ?: CONSUMER_LOAD;
+}
+
 /* Moves the base to the log's beginning. A new node may learn the frontier there only after it has
  * begun without. That happens once for each beginning, so a checkpoint has the last word. */
 static int move_base(struct tree *t, uint64_t first)
@@ -202,7 +216,7 @@ static int move_base(struct tree *t, uint64_t first)
         return 0;
     if ((e = fits_tiles(t, &base)) <= 0)
         return e;
-    e = read_witness(t, first, &witness);
+    e = tree_fill_edges(t, tiles->end) ?: read_witness(t, first, &witness);
     hide(t);
     return e ?: tiles_trim(tiles, &base, witness);
 }
@@ -222,13 +236,22 @@ static int take_events(struct tree *t, const struct log_record *r, const void *p
         const struct block_desc *d = &view.desc[at.slot];
         const struct merkle_hash leaf = merkle_leaf(&at, view.payload + d->offset, d->bytes);
         const unsigned i = s->now.size % TILE_LEAVES;
-        const int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, leaf, &at) : 0;
+        int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, leaf, &at) : 0;
 
         if (e < 0)
             return e;
         s->open.hash[i] = leaf;
         s->open.place[i] = tree_place(&at);
+        s->open.state[i] = LEAF_KNOWN;
         frontier_append(&s->now, 0, leaf);
+        if (i < TILE_LEAVES - 1)
+            continue;
+        if (t->edge_size > s->now.size - TILE_LEAVES &&
+            (e = tree_fill_edges(t, s->tiles.end - 1)) < 0)
+            return e;
+        if (t->edge_size == UINT64_MAX)
+            t->edge_size = s->now.size;
+        memset(s->open.state, LEAF_UNKNOWN, sizeof s->open.state);
     }
     return 0;
 }
@@ -242,8 +265,11 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
 
     if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
         return 0;
-    if (stated.first == t->own.now.first)
-        return tiles_set_named(&t->own.tiles);
+    if (stated.first == t->own.now.first) {
+        t->edge_size = MAX(t->edge_size, stated.size);
+        t->has_new_edge = true;
+        return tiles_set_named(&t->own.tiles) ?: tree_note_edge(t, stated.index, stated.size);
+    }
     first = t->log.first(t->log.arg);
     if (first == 0)
         return -EAGAIN;
@@ -269,8 +295,12 @@ static int take(void *arg, const struct log_record *r, const void *payload, uint
 /* Retention asks for the frontier as soon as the hold has moved. */
 static int save(void *arg, const struct consumer_place *place)
 {
-    show(arg);
-    return 0;
+    struct tree *t = arg;
+    const int e = t->has_new_edge ? tree_fill_edges(t, t->own.tiles.end) : 0;
+
+    t->has_new_edge = false;
+    show(t);
+    return e;
 }
 
 static const struct consumer_kind consumer_kind = {
@@ -347,7 +377,7 @@ int tree_open(struct tree **ret, const struct tree_config *config, const struct 
         return -ENOMEM;
     t->config = *config;
     t->log = *log;
-    t->own.tiles.dir = t->own.tiles.fd = -1;
+    t->own.tiles.dir = t->own.tiles.fd = t->own.tiles.edges_fd = -1;
     pthread_mutex_init(&t->lock, NULL);
     consumer_init(&t->consumer, &consumer_kind, t, &t->log, config->consumers);
     t->damaged = TREE_NO_TILE;

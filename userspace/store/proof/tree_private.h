@@ -9,15 +9,29 @@
 
 #define TREE_NO_TILE UINT64_MAX
 
-/* The bottom of a tile. Leaves in front of the tree's base are not set. */
+/* The bottom of a tile. A leaf is unknown if its record is gone or cannot be read. */
+enum { LEAF_UNKNOWN, LEAF_KNOWN, LEAF_ENDS_EDGE /* its place is only the end of a checkpoint */ };
 struct leaves {
     struct merkle_hash hash[TILE_LEAVES];
     uint64_t place[TILE_LEAVES]; /* tree_place() */
+    uint8_t state[TILE_LEAVES];
+    int error; /* why some are unknown; 0: their records are gone */
 };
 
 static inline uint64_t tree_place(const struct ingestion_id *at)
 {
     return at->index << 16 | at->slot;
+}
+
+/* A checkpoint says where the leaves up to its size end, also if the last one is unknown. */
+static inline void tree_mark_edge(struct leaves *l, uint64_t index, uint64_t size)
+{
+    const unsigned i = (size - 1) % TILE_LEAVES;
+
+    if (l->state[i] == LEAF_UNKNOWN)
+        l->state[i] = LEAF_ENDS_EDGE;
+    if (l->state[i] == LEAF_ENDS_EDGE)
+        l->place[i] = index << 16 | UINT16_MAX;
 }
 
 struct tree_state {
@@ -37,6 +51,8 @@ struct tree {
     /* The job's own. */
     struct tree_state own;
     struct consumer consumer;
+    uint64_t edge_size; /* no larger edge waits for its tile; UINT64_MAX: not known */
+    bool has_new_edge;
     bool is_whole; /* own.now ends with a record */
     uint64_t looked_for,
         based_on; /* beginnings of the log: its frontier was asked for, and found */
@@ -54,5 +70,12 @@ static inline bool tree_find_beginning(const struct tree *t, uint64_t first, str
 
 /* The frontier in front of a tile, from the files alone. It sets only the size and the hashes. */
 int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret);
+/* Stores the edge of a checkpoint within the job's own tree, with the hashes that there are. */
+int tree_note_edge(struct tree *t, uint64_t index, uint64_t size);
+/* Completes the edges in the tile of own.open, as far as the tree has grown. */
+int tree_fill_edges(struct tree *t, uint64_t tile);
+
+/* The errors of a record that the bucket does not give. */
+static inline bool tree_is_hole(int e) { return e == -EREMOTEIO || e == -ENOKEY; }
 
 #endif

@@ -1,11 +1,12 @@
 /*
- * tree_read.c - gets any subtree's hash from the base, the tiles or the log, and makes proofs and
+ * tree_read.c - gets any subtree's hash from the base, the tiles, the log or the edges, and makes proofs and
  * earlier frontiers of them.
  */
 #include "store/proof/tree_private.h"
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
@@ -48,16 +49,15 @@ static int join_halves(struct view *v, unsigned level, uint64_t number, struct m
     return e;
 }
 
-/* Hashes the events from `at` to `last` into the leaves from `i` on. -EUCLEAN: they do not end with
- * the tile. */
-static int read_leaves(struct view *v, struct ingestion_id at, const struct ingestion_id *last,
-                       unsigned i)
+/* Hashes the events from *at to record `last` into the leaves from `i` on. -EUCLEAN: they do not end
+ * with the tile. */
+static int read_leaves(struct view *v, struct ingestion_id *at, uint64_t last, unsigned i)
 {
-    for (; at.index <= last->index; at.index++, at.slot = 0) {
+    for (; at->index <= last; at->index++, at->slot = 0) {
         struct log_record record;
         struct block_view b;
         const void *payload;
-        const int e = v->log->get(v->log->arg, at.index, &record, &payload);
+        const int e = v->log->get(v->log->arg, at->index, &record, &payload);
 
         if (e < 0)
             return e;
@@ -65,14 +65,36 @@ static int read_leaves(struct view *v, struct ingestion_id at, const struct inge
             continue;
         if (block_view(&b, payload, record.payload_bytes) < 0)
             return -EUCLEAN;
-        at.epoch = record.term >> CLUSTER_EPOCH_SHIFT;
-        for (; at.slot < b.header->events && i < TILE_LEAVES; at.slot++, i++) {
-            v->leaves.place[i] = tree_place(&at);
+        at->epoch = record.term >> CLUSTER_EPOCH_SHIFT;
+        for (; at->slot < b.header->events && i < TILE_LEAVES; at->slot++, i++) {
+            v->leaves.state[i] = LEAF_KNOWN;
+            v->leaves.place[i] = tree_place(at);
             v->leaves.hash[i] =
-                merkle_leaf(&at, b.payload + b.desc[at.slot].offset, b.desc[at.slot].bytes);
+                merkle_leaf(at, b.payload + b.desc[at->slot].offset, b.desc[at->slot].bytes);
         }
     }
     return i == TILE_LEAVES ? 0 : -EUCLEAN;
+}
+
+/* The same, but after records that are gone or cannot be read it goes on at the next edge. */
+static int read_around_holes(struct view *v, struct ingestion_id at, uint64_t last, unsigned i)
+{
+    uint64_t n = tiles_find_edge(&v->s.tiles, v->tile * TILE_LEAVES);
+    int e = read_leaves(v, &at, last, i);
+    struct edge edge;
+
+    for (; e == -ENOENT || tree_is_hole(e); n++) {
+        v->leaves.error = e;
+        if (!tiles_get_edge(&v->s.tiles, &n, &edge) || edge.size / TILE_LEAVES != v->tile)
+            return 0;
+        i = edge.size % TILE_LEAVES;
+        tree_mark_edge(&v->leaves, edge.index, edge.size);
+        if (edge.index >= at.index) {
+            at = (struct ingestion_id){ .index = edge.index + 1 };
+            e = read_leaves(v, &at, last, i);
+        }
+    }
+    return e;
 }
 
 /* Makes the bottom of a full tile from the log, and compares it with the tile's row. */
@@ -85,13 +107,19 @@ static int read_tile(struct view *v, uint64_t tile)
     int e = is_first ? 0 : get_row(v, TILE_LEVEL, tile - 1, &stored, &from);
 
     from.slot += !is_first;
-    v->tile = tile;
     e = e ?: get_row(v, TILE_LEVEL, tile, &stored, &last);
     if (e < 0)
         return e;
-    e = read_leaves(v, from, &last, is_first ? base->size % TILE_LEAVES : 0)
+    v->tile = tile;
+    v->leaves = (struct leaves){ .error = 0 };
+    e = read_around_holes(v, from, last.index, is_first ? base->size % TILE_LEAVES : 0)
             ?: join_halves(v, TILE_LEVEL, tile, &made);
-    if (e == -EUCLEAN || (e == 0 && !merkle_same(&stored, &made)))
+    if (e == 0 && merkle_same(&stored, &made))
+        return 0;
+    v->tile = TREE_NO_TILE;
+    if (e == 0 && v->leaves.error != 0) /* an edge may be to blame */
+        return v->leaves.error;
+    if (e == 0 || e == -EUCLEAN)
         return text_fail(v->why, TREE_WHY_BYTES, -EUCLEAN,
                          "the events in the records %" PRIu64 " to %" PRIu64 " of this node are "
                          "not those from which it made its tree: run `sluice audit verify`",
@@ -101,11 +129,37 @@ static int read_tile(struct view *v, uint64_t tile)
 
 static int get_leaves(struct view *v, uint64_t tile, const struct leaves **ret)
 {
-    assert(tile >= tiles_first(&v->s.tiles) && tile <= v->s.tiles.end);
-    *ret = tile == v->s.tiles.end ? &v->s.open : &v->leaves;
-    return tile == v->s.tiles.end || tile == v->tile ? 0 : read_tile(v, tile);
+    static const struct leaves none;
+
+    assert(tile <= v->s.tiles.end);
+    *ret = tile == v->tile ? &v->leaves : tile == v->s.tiles.end ? &v->s.open : &none;
+    if (*ret != &none || tile < tiles_first(&v->s.tiles))
+        return 0;
+    *ret = &v->leaves;
+    return read_tile(v, tile);
 }
 
+/* An edge has the siblings of its path, and its leaf. */
+static bool find_in_edges(const struct view *v, unsigned level, uint64_t number,
+                          struct merkle_hash *ret)
+{
+    for (unsigned is_leaf = 0; is_leaf <= (level == 0); is_leaf++) {
+        const uint64_t on_path = is_leaf ? number : number ^ 1;
+        const unsigned i = is_leaf ? TILE_LEVEL : level;
+        uint64_t at = tiles_find_edge(&v->s.tiles, on_path << level);
+        struct edge edge;
+
+        for (; tiles_get_edge(&v->s.tiles, &at, &edge) && edge.size >> level == on_path; at++) {
+            if (edge.known >> i & 1) {
+                *ret = edge.hash[i];
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Edges come last, so that they never hide what has happened to the log. */
 static int get_hash(void *arg, unsigned level, uint64_t number, struct merkle_hash *ret)
 {
     struct view *v = arg;
@@ -113,19 +167,21 @@ static int get_hash(void *arg, unsigned level, uint64_t number, struct merkle_ha
     const struct leaves *leaves;
     int e;
 
-    if (number < base->size >> level) {
-        if (number + 1 != base->size >> level || number % 2 != 0)
-            return -ENOENT;
+    if (number + 1 == base->size >> level && number % 2 == 0) {
         *ret = base->hash[level];
         return 0;
     }
+    if (level >= TILE_LEVEL)
+        return get_row(v, level, number, ret, NULL);
+    if ((e = get_leaves(v, number >> (TILE_LEVEL - level), &leaves)) < 0)
+        return e;
     if (level > 0)
-        return level >= TILE_LEVEL ? get_row(v, level, number, ret, NULL)
-                                   : join_halves(v, level, number, ret);
-    e = get_leaves(v, number / TILE_LEAVES, &leaves);
-    if (e == 0)
+        e = join_halves(v, level, number, ret);
+    else if (leaves->state[number % TILE_LEAVES] == LEAF_KNOWN)
         *ret = leaves->hash[number % TILE_LEAVES];
-    return e;
+    else
+        e = leaves->error ?: -ENOENT;
+    return e < 0 && find_in_edges(v, level, number, ret) ? 0 : e;
 }
 
 /* Counts the leaves in front of a place, which is after the base. */
@@ -149,11 +205,20 @@ static int count_before(struct view *v, uint64_t place, uint64_t *ret)
     }
     if ((e = get_leaves(v, tile, &leaves)) < 0)
         return e;
-    n = tile * TILE_LEAVES > v->s.tiles.base.size ? tile * TILE_LEAVES : v->s.tiles.base.size;
-    while (n < v->s.now.size && n / TILE_LEAVES == tile && leaves->place[n % TILE_LEAVES] < place)
-        n++;
-    *ret = n;
-    return 0;
+    end = MIN(v->s.now.size, (tile + 1) * TILE_LEAVES);
+    *ret = MAX(tile * TILE_LEAVES, v->s.tiles.base.size);
+    for (n = *ret; n < end; n++) {
+        if (leaves->state[n % TILE_LEAVES] == LEAF_UNKNOWN)
+            continue;
+        if (leaves->place[n % TILE_LEAVES] >= place)
+            break;
+        *ret = n + 1;
+    }
+    /* Next to unknown leaves, only the very end of a checkpoint is certain. */
+    if (*ret == end || leaves->state[*ret % TILE_LEAVES] == LEAF_KNOWN ||
+        (*ret % TILE_LEAVES > 0 && leaves->place[(*ret - 1) % TILE_LEAVES] + 1 == place))
+        return 0;
+    return leaves->error ?: -ENOENT;
 }
 
 static int view_open(struct view *v, struct tree *t, const struct record_source *log, char *why)
@@ -183,7 +248,8 @@ static int view_close(struct view *v, int e)
                          " on, and the log from record %" PRIu64 " on",
                          v->s.tiles.base.size, v->log->first(v->log->arg));
     if (e < 0 && v->why[0] == '\0')
-        return text_fail(v->why, TREE_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));
+        return text_fail(v->why, TREE_WHY_BYTES, e, "the log cannot be read: %s",
+                         tiers_strerror(e));
     return e;
 }
 
@@ -193,6 +259,57 @@ int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret)
 
     return merkle_frontier(&(struct merkle_source){ &v, get_hash }, tile * TILE_LEAVES, ret);
 }
+
+/* --- the job's edges ------------------------------------------------------------------------- */
+
+/* A hash that cannot be had now stays as it is. */
+static int fill_edge(struct view *v, struct edge *edge)
+{
+    for (unsigned i = 0; i <= TILE_LEVEL; i++) {
+        const unsigned level = i % TILE_LEVEL;
+        const uint64_t number = (edge->size >> level) ^ (i < TILE_LEVEL);
+        struct merkle_hash hash;
+
+        if ((number + 1) << level <= v->s.now.size && get_hash(v, level, number, &hash) == 0) {
+            edge->hash[i] = hash;
+            edge->known |= 1u << i;
+        }
+    }
+    return tiles_put_edge(&v->tree->own.tiles, edge);
+}
+
+int tree_note_edge(struct tree *t, uint64_t index, uint64_t size)
+{
+    char why[TREE_WHY_BYTES];
+    struct view v = { t, &t->log, t->generation, t->own, TREE_NO_TILE, .why = why };
+    uint64_t at = tiles_find_edge(&t->own.tiles, size);
+    struct edge edge;
+
+    if (size % TILE_LEAVES == 0 || size > t->own.now.size || size < t->own.tiles.base.size)
+        return 0;
+    if (!tiles_get_edge(&t->own.tiles, &at, &edge) || edge.size != size)
+        edge = (struct edge){ .size = size };
+    edge.index = index;
+    return fill_edge(&v, &edge);
+}
+
+int tree_fill_edges(struct tree *t, uint64_t tile)
+{
+    uint64_t at = tiles_find_edge(&t->own.tiles, tile * TILE_LEAVES);
+    char why[TREE_WHY_BYTES];
+    struct edge edge;
+    int e = 0;
+
+    for (; e == 0 && tiles_get_edge(&t->own.tiles, &at, &edge) && edge.size <= t->own.now.size;
+         at++) {
+        struct view v = { t, &t->log, t->generation, t->own, tile, t->own.open, why };
+
+        e = fill_edge(&v, &edge);
+    }
+    return e;
+}
+
+/* --- for readers ------------------------------------------------------------------------------ */
 
 int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
             char why[TREE_WHY_BYTES])
@@ -258,7 +375,7 @@ int tree_root(struct tree *t, const struct record_source *log, uint64_t size,
 {
     struct frontier f;
     struct view v;
-    int e = view_open(&v, t, log, why) ?: check_sizes(&v, size ?: UINT64_MAX, size);
+    int e = view_open(&v, t, log, why) ?: check_sizes(&v, UINT64_MAX, size);
 
     e = view_close(&v, e ?: merkle_frontier(&(struct merkle_source){ &v, get_hash }, size, &f));
     if (e == 0)
@@ -281,7 +398,7 @@ int tree_prove_consistency(struct tree *t, const struct record_source *log, uint
 {
     struct view v;
     const struct merkle_source source = { &v, get_hash };
-    const int e = view_open(&v, t, log, why) ?: check_sizes(&v, old_size ?: UINT64_MAX, size);
+    const int e = view_open(&v, t, log, why) ?: check_sizes(&v, UINT64_MAX, size);
 
     return view_close(&v, e ?: merkle_prove_consistency(&source, old_size, size, ret));
 }
