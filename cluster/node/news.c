@@ -14,19 +14,13 @@ void news_tell(struct cluster *c, enum cluster_state state, struct log_news *tol
     struct log_news now = { .state = state };
 
     if (c->log != NULL && c->raft_open)
-        now = (struct log_news){ cluster_commit_index(c),
-                                 c->applied_index,
-                                 log_persisted_index(c->log),
-                                 cluster_history(c),
-                                 cluster_first_index(c),
-                                 c->engine->forget.archived_told,
-                                 log_first_index(c->log),
-                                 c->config.log.base.index,
-                                 c->engine->region.index,
-                                 log_segment_first(c->log),
-                                 c->repair->segments,
-                                 state,
-                                 c->writes,
+        now = (struct log_news){ cluster_commit_index(c),     c->applied_index,
+                                 log_persisted_index(c->log), cluster_history(c),
+                                 cluster_first_index(c),      c->engine->forget.archived_told,
+                                 log_first_index(c->log),     c->config.log.base.index,
+                                 c->engine->region.index,     log_segment_first(c->log),
+                                 c->repair->segments,         state,
+                                 consensus_leader(c),         c->writes,
                                  forget_lacks_room(c) };
     if (memcmp(&now, told, sizeof now) == 0)
         return;

@@ -180,7 +180,7 @@ static int step(void *arg, struct job *j)
             job_fail_in_part(j, t->figures.problem);
     }
     remember_table(t, leads);
-    if (!t->is_remembered && t->peek_ns > job_now_ns(j))
+    if (!t->is_remembered && (!leads || t->peek_ns > job_now_ns(j)))
         job_due(j, t->peek_ns);
     return e;
 }

@@ -20,8 +20,9 @@
 #define LOOK_NS    NS_PER_S
 #define IDLE_NS    (5 * NS_PER_S) /* others may remove an index, without a change of the log */
 #define AGAIN_NS   (60 * NS_PER_S)
-#define RENEW_NS   (5 * NS_PER_S) /* between two looks, so that new segments get their turn */
-#define LOOK_SHARE 50u            /* a look takes at most this part of the time */
+#define JOURNAL_NS (10 * NS_PER_S) /* after it could not be written */
+#define RENEW_NS   (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
+#define LOOK_SHARE 50u             /* a look takes at most this part of the time */
 
 /* A segment that was looked at. */
 struct seen {
@@ -37,6 +38,8 @@ struct indexer {
     size_t seen_n;
     struct index_maker maker;
     struct seen journaled;              /* the last segment when the journal was written */
+    int journal_error;                  /* of the last attempt */
+    uint64_t journal_ns;                /* the next one is not made before then */
     _Atomic uint64_t segments, without; /* for indexer_count() */
     struct job job;
 };
@@ -123,16 +126,17 @@ static int look_at(struct indexer *x, struct seen *s)
                     (unsigned long long)s->segment.first, explain(e));
 }
 
-/* Brings the journal to the end of the last sealed segment. Returns 1 if there was work. */
-static int keep_journal(struct indexer *x)
+/* Brings the journal to the end of the last sealed segment. Returns whether there was work. */
+static bool keep_journal(struct indexer *x)
 {
     const struct seen *last = &x->seen[x->seen_n - 1];
     struct seen *done = &x->journaled;
     uint8_t digest[SHA256_BYTES];
     int e;
 
-    if (is_same(&done->segment, &last->segment) && done->origin == last->origin)
-        return 0;
+    if ((is_same(&done->segment, &last->segment) && done->origin == last->origin) ||
+        job_now_ns(&x->job) < x->journal_ns)
+        return false;
     e = sealed_digest(x->dir, &last->segment, digest);
     if (e == 0)
         e = state_reach(&x->maker.risk, x->dir, last->segment.next, digest, &x->job.thread.stop);
@@ -142,13 +146,12 @@ static int keep_journal(struct indexer *x)
         index_maker_rest(&x->maker);
         e = 0;
     }
-    if (e < 0) /* retention or the packer may just have taken the segment */
-        return job_fail(&x->job, e == -ENOENT ? -EAGAIN : e,
-                        "the state of the risk score was not saved, so it has to be computed from "
-                        "the log: %s",
-                        explain(e));
+    x->journal_error = e == -ENOENT ? 0 : e; /* retention or the packer has taken the segment */
+    x->journal_ns = x->journal_error < 0 ? job_now_ns(&x->job) + JOURNAL_NS : 0;
+    if (e < 0)
+        return false;
     *done = *last;
-    return 1;
+    return true;
 }
 
 /* The origin that the scores of segment i could have. It is 0 if there is no better one than what
@@ -257,12 +260,24 @@ static int make_missing(struct indexer *x)
     return e ?: worked;
 }
 
-/* Returns 1 if there was work. Indexes are renewed even if the journal cannot be written. */
-static int keep_scores(struct indexer *x)
+/* Returns whether there was work. A journal that cannot be written delays no index. */
+static bool keep_scores(struct indexer *x)
 {
-    const int e = keep_journal(x);
+    char why[JOB_TEXT_BYTES];
+    bool worked = keep_journal(x);
 
-    return renew_some(x) ? keep_journal(x) ?: 1 : e;
+    if (renew_some(x)) {
+        (void)keep_journal(x);
+        worked = true;
+    }
+    if (x->journal_error < 0) {
+        snprintf(why, sizeof why,
+                 "the state of the risk score was not saved, so it has to be computed from the "
+                 "log: %s",
+                 explain(x->journal_error));
+        job_fail_in_part(&x->job, why);
+    }
+    return worked;
 }
 
 static int step(void *arg, struct job *j)
@@ -275,7 +290,7 @@ static int step(void *arg, struct job *j)
 
     count(x);
     if (e >= 0 && x->seen_n > 0)
-        e = keep_scores(x) ?: e;
+        e |= keep_scores(x);
     if (e <= 0) /* under load, the next segment is soon complete */
         index_maker_rest(&x->maker);
     if (took_ns * LOOK_SHARE > LOOK_NS)
