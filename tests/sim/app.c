@@ -113,7 +113,7 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
 {
     struct sim_node *n = arg;
     struct history *h = history_of(n, n->c->state.term);
-    struct committed *e = &h->entry[r->index % INDEX_MAX];
+    struct committed_entry *e = &h->entry[r->index % INDEX_MAX];
     int rc;
 
     if (r->index >= INDEX_MAX)
@@ -128,7 +128,8 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
         return rc;
     n->applied = r->index;
     if (!e->known) {
-        *e = (struct committed){ .term = r->term, .in_term = n->c->state.term, .known = true };
+        *e =
+            (struct committed_entry){ .term = r->term, .in_term = n->c->state.term, .known = true };
         memcpy(e->sha256, r->payload_sha256, sizeof e->sha256);
         e->time_ns = r->time_ns;
         clock_check(r);
@@ -136,6 +137,7 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
         if (r->index > h->committed)
             h->committed = r->index;
         note_events(h, r, payload);
+        proofs_note(e, r, payload);
     } else if (e->term != r->term || memcmp(e->sha256, r->payload_sha256, sizeof e->sha256) != 0) {
         violation("node %u applies another entry %" PRIu64 " (term %" PRIx64 ", not %" PRIx64 ")",
                   number_of(n), r->index, r->term, e->term);

@@ -30,8 +30,6 @@
 
 /* Number 0 is the operator's own machine. */
 static struct {
-    struct config config;
-    struct archive_access *access;
     struct tiers_access tiers;
     struct archiver *archiver;
 } nodes[NODES + 1];
@@ -49,19 +47,22 @@ void archive_enter(const struct sim_node *n) { tiers_set_access(&nodes[number_of
 void archive_open(struct sim_node *n)
 {
     const unsigned i = number_of(n);
-    struct config *c = &nodes[i].config;
+    struct config *c = &n->config;
     char why[BUCKET_WHY_BYTES] = "no memory";
 
-    if (!sim.archives)
+    if (!sim.archives && !sim.signs && !sim.has_trail)
         return;
     if (config_init_defaults(c) < 0)
         violation("%s", why);
     c->node.id = i;
-    c->log.segment_bytes = 1 << 20;
+    c->log.segment_bytes = n->segment_bytes;
     c->log.disk_free_bytes_min = 0;
     c->log.scrub_pause_s = sim.scrub_pause_s;
-    c->archive = sim.archive;
-    if (archive_access_open(&nodes[i].access, c, why) < 0)
+    if (sim.archives)
+        c->archive = sim.archive;
+    c->archive.cache_bytes_max = CACHE_BYTES_MIN;
+    snprintf(c->data.dir, sizeof c->data.dir, "%s", n->dir);
+    if (archive_access_open(&n->access, c, why) < 0)
         violation("node %u: %s", i, why);
     nodes[i].tiers = *packed_access();
     nodes[i].tiers.describe = describe;
@@ -73,7 +74,7 @@ void archive_start(struct sim_node *n)
     const unsigned i = number_of(n);
 
     if (sim.archives &&
-        archiver_start(&nodes[i].archiver, nodes[i].access, n->c, &n->app, n->log_dir) < 0)
+        archiver_start(&nodes[i].archiver, n->access, n->c, &n->app, n->log_dir) < 0)
         violation("no memory");
 }
 
@@ -87,11 +88,11 @@ void archive_close(struct sim_node *n)
 {
     const unsigned i = number_of(n);
 
-    if (!sim.archives)
+    if (!sim.archives && !sim.signs && !sim.has_trail)
         return;
-    archive_access_close(nodes[i].access);
-    config_fini(&nodes[i].config);
-    nodes[i].access = NULL;
+    archive_access_close(n->access);
+    config_fini(&n->config);
+    n->access = NULL;
     nodes[i].tiers = (struct tiers_access){ 0 };
 }
 
@@ -102,7 +103,6 @@ void archive_draw(void)
         .local_days = chance(40),
         .delay_s_max = chance(70) ? (uint32_t)between(1, 6) : 0,
         .pack_bytes = 20u << 10 << draw(3),
-        .cache_bytes_max = CACHE_BYTES_MIN,
     };
     sim.archive.local_bytes_max = sim.archive.local_days > 0 ? 2u << 20 : 0;
     sim.scrub_pause_s = chance(50) ? (uint32_t)between(2, 6) : 3600;
@@ -240,6 +240,22 @@ static sluice_v1_ArchiveStatus *status_of(struct sim_node *n)
     return &s;
 }
 
+/* The cache remembers a failure for a second. A node that lacks stubs says so. */
+bool archive_may_refuse(uint64_t sent_ns)
+{
+    struct sim_node *before = sim.current;
+    bool may = sim.archives && sent_ns <= FAULTS_NS + NS_PER_S;
+
+    for (unsigned i = 1; sim.archives && !may && i <= sim.nodes; i++) {
+        const sluice_v1_ArchiveStatus *s =
+            sim.node[i].c != NULL && sim.node[i].led ? status_of(&sim.node[i]) : NULL;
+
+        may = s != NULL && (s->problem[0] != '\0' || !s->is_listed);
+    }
+    machine_enter(before);
+    return may;
+}
+
 const char *archive_lag(struct sim_node *n, const char **ret_problem)
 {
     const sluice_v1_ArchiveStatus *s = sim.archives ? status_of(n) : NULL;
@@ -261,7 +277,8 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
 
 void archive_check_restore(const struct member *m, int members)
 {
-    struct pack_chain c = { .bucket = nodes[0].access->bucket, .ring = nodes[0].access->ring };
+    struct pack_chain c = { .bucket = sim.node[0].access->bucket,
+                            .ring = sim.node[0].access->ring };
     struct disk *d = test_disk_make(draw(UINT64_MAX));
     uint64_t last = 0;
     int e;

@@ -69,7 +69,7 @@ uint64_t backup_check_log(struct disk *d, const struct history *h, uint64_t last
     if (first > last)
         violation("%s begins at %" PRIu64 ", behind entry %" PRIu64, what, first, last);
     for (uint64_t i = first; i <= last; i++) {
-        const struct committed *e = &h->entry[i];
+        const struct committed_entry *e = &h->entry[i];
 
         if (log_reader_get(r, i, buf, sizeof buf, &record, &payload) < 0)
             violation("%s lacks entry %" PRIu64 " of %" PRIu64, what, i, last);

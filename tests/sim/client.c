@@ -234,7 +234,7 @@ static void check_refused(struct sim_node *n, const struct block *b, const struc
     /* A block is refused, too, if it may repeat an archived event while the bucket is away. */
     bool excused =
         (b->refuse_reason == sluice_v1_Reason_DISK_FULL && loss_may_be_full()) ||
-        (b->refuse_reason == sluice_v1_Reason_OVERLOADED && sim.archives && sent->ns <= FAULTS_NS);
+        (b->refuse_reason == sluice_v1_Reason_OVERLOADED && archive_may_refuse(sent->ns));
 
     if ((b->refuse_reason != sluice_v1_Reason_NOT_LEADER && !excused) ||
         b->exceptions != sent->refused)

@@ -167,6 +167,12 @@ bool fiber_pause(uint64_t ns)
     return running == NULL || !node_of(running)->is_dying;
 }
 
+bool fiber_await(uint64_t until_ns)
+{
+    fiber_wait(sim.current, until_ns);
+    return !sim.current->is_dying;
+}
+
 static void wake(struct sim_node *n, const void *channel, uint32_t bits)
 {
     has_come |= channel == awaited;
@@ -324,8 +330,8 @@ int __wrap_cluster_wait(struct cluster *c, uint64_t index, uint64_t timeout_ns)
 {
     const uint64_t until_ns = sim.now_ns + timeout_ns;
 
-    while (cluster_commit_index(c) < index && sim.now_ns < until_ns && !cluster_is_over(c))
-        fiber_wait(sim.current, until_ns);
+    while (cluster_commit_index(c) < index && sim.now_ns < until_ns && fiber_await(until_ns)) {
+    }
     return cluster_commit_index(c) >= index ? 0 : cluster_is_over(c) ? -ESHUTDOWN : -ETIMEDOUT;
 }
 

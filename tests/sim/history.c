@@ -15,7 +15,7 @@
 #include <string.h>
 
 /* The damaged entry is one that the nodes of some epoch have committed there (rot.c). */
-static const struct committed *known(uint64_t index)
+static const struct committed_entry *known(uint64_t index)
 {
     for (unsigned epoch = EPOCHS_MAX - 1; epoch > 0; epoch--) {
         if (sim.history[epoch] != NULL && sim.history[epoch]->entry[index].known)
@@ -29,7 +29,7 @@ static const struct log_record *read_entry(struct sim_node *n, uint64_t index)
 {
     static _Alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
     static struct log_record record;
-    const struct committed *was = known(index);
+    const struct committed_entry *was = known(index);
     struct log_reader *r;
     const void *payload;
     int e;

@@ -11,13 +11,18 @@ static void draw_features(void)
     sim.packs = chance(60);
     sim.archives = sim.packs && chance(60);
     sim.remembers = chance(25) && !sim.archives; /* no table is filled from the archive */
-    sim.forgets = chance(sim.archives ? 55 : 35);
+    sim.signs = chance(sim.archives ? 45 : 20);
+    sim.forgets = chance(sim.archives || sim.signs ? 55 : 30);
     sim.backs_up = chance(33);
     sim.two = chance(sim.archives ? 55 : 20) && !sim.grows;
     sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
     sim.nodes = sim.two ? 2 * FOUNDERS + chance(50) : chance(70) ? FOUNDERS + JOINERS : FOUNDERS;
     sim.spare_region = (uint8_t)between(1, 2);
     sim.wan_ns = between(5 * NS_PER_MS, 80 * NS_PER_MS);
+    for (const char *w = sim.wanted; w != NULL && *w != '\0'; w++) {
+        if (!(*w == 'a' ? sim.archives : *w == 'p' ? sim.signs : sim.has_trail))
+            exit(0);
+    }
     if (sim.archives)
         archive_draw();
 }
@@ -48,16 +53,18 @@ static void draw_faults(void)
         sim.drift = between(1, 20);
     sim.has_one_wrong_clock = chance(67) && !sim.grows; /* a single node has to believe its own */
     sim.lies = !sim.two && chance(30);
+    sim.sizes_differ = sim.packs && chance(30);
 }
 
 void kind_draw(void)
 {
     draw_features();
     draw_faults();
-    trace("%u nodes%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
+    trace("%u nodes%s%s%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
           sim.two ? ", two regions" : "", sim.has_rules ? ", rules" : "",
           sim.forgets ? ", retention" : "", sim.packs ? ", packs" : "",
-          sim.archives ? ", an archive" : "", sim.bucket_faults);
+          sim.archives ? ", an archive" : "", sim.signs ? ", proofs" : "",
+          sim.has_trail ? ", a trail" : "", sim.bucket_faults);
 }
 
 void kind_schedule(void)

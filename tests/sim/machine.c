@@ -97,6 +97,7 @@ void machine_make_blocks(void)
 void machine_make(struct sim_node *n)
 {
     n->disk = test_disk_make(draw(UINT64_MAX));
+    n->segment_bytes = (sim.sizes_differ ? (uint32_t)between(4, 6) : 4) << 18;
     beside_make(n);
     if (sim.drift > 0)
         n->drift = (int64_t)draw(2 * sim.drift + 1) - (int64_t)sim.drift;
@@ -114,7 +115,7 @@ void machine_start(struct sim_node *n)
         .node = (uint16_t)number_of(n),
         .region = region_of(number_of(n)),
         .segment_age_ns_max = sim.segment_age_ns,
-        .log = { .segment_bytes = 1 << 20, .writes_max = 8, .mark_idle_ms = 10 },
+        .log = { .segment_bytes = n->segment_bytes, .writes_max = 8, .mark_idle_ms = 10 },
         .disk = n->disk,
         .link = &n->link,
         .links = 1,
@@ -154,6 +155,8 @@ void machine_start(struct sim_node *n)
     n->pack_ns = sim.packs ? sim.now_ns : UINT64_MAX;
     n->turn_ns = sim.now_ns;
     n->disk_ns = UINT64_MAX;
+    memset(&n->consumers, 0, sizeof n->consumers);
+    proofs_start(n);
     archive_start(n);
 }
 
@@ -163,10 +166,10 @@ void machine_end(struct sim_node *n)
 
     machine_enter(n);
     fibers_kill(n);
+    proofs_stop(n);
     archive_stop(n);
     packs_stop(n);
-    if (n->c->asks != NULL)
-        node_calls_end(n->c);
+    node_calls_end(n->c);
     sim.forwarded += n->c->engine->forward.sent;
     sim.resent += n->c->engine->forward.resent;
     node_free(n->c);

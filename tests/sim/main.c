@@ -2,9 +2,10 @@
  * main.c - the simulator's command: runs each seed in a process of its own, and counts the runs
  * that have reached each rare path.
  *
- *   sim [-s FIRST] [-n SEEDS] [-j JOBS] [-1] [-r] [-v]
+ *   sim [-s FIRST] [-n SEEDS] [-j JOBS] [-1] [-w FEATURES] [-r] [-v]
  *
  *   -1  stops when a seed has failed
+ *   -w  leaves out the seeds whose runs lack one of these: a (archive), p (proofs), t (trail)
  *   -r  fails if no run has reached one of the rare paths. So that chance cannot cause that, it
  *       first goes on with up to three times as many seeds again
  *   -v  prints a trace
@@ -50,19 +51,23 @@ static void say_reached(void)
     }
 }
 
-WRAP(report_warn);
-void __wrap_report_warn(const char *event, const char *format, ...)
-{
-    char text[REPORT_LINE_BYTES];
-    va_list a;
+/* The nodes' warnings and errors go to the trace. */
+#define TRACED(name)                                                                               \
+    void __wrap_##name(const char *event, const char *format, ...)                                 \
+    {                                                                                              \
+        char text[REPORT_LINE_BYTES];                                                              \
+        va_list a;                                                                                 \
+                                                                                                   \
+        va_start(a, format);                                                                       \
+        vsnprintf(text, sizeof text, format, a);                                                   \
+        va_end(a);                                                                                 \
+        trace("node %u reports %s: %s", number_of(sim.current), event, text);                      \
+    }
 
-    if (!sim.verbose)
-        return;
-    va_start(a, format);
-    vsnprintf(text, sizeof text, format, a);
-    va_end(a);
-    trace("node %u warns of %s: %s", number_of(sim.current), event, text);
-}
+WRAP(report_warn);
+WRAP(report_error);
+TRACED(report_warn)
+TRACED(report_error)
 
 #define JOBS_MAX 64u
 
@@ -95,7 +100,7 @@ int main(int argc, char **argv)
     bool until_bad = false, given = false, needs_all = false;
     int opt;
 
-    while ((opt = getopt(argc, argv, "s:n:j:1rv")) != -1) {
+    while ((opt = getopt(argc, argv, "s:n:j:w:1rv")) != -1) {
         if (opt == 's')
             first = strtoull(optarg, NULL, 10), given = true;
         else if (opt == 'n')
@@ -104,6 +109,8 @@ int main(int argc, char **argv)
             jobs = (unsigned)atoi(optarg);
         else if (opt == '1')
             until_bad = true;
+        else if (opt == 'w')
+            sim.wanted = optarg;
         else if (opt == 'r')
             needs_all = true;
         else if (opt == 'v')

@@ -128,7 +128,7 @@ static void check_moves(const struct positions *before, const struct positions *
 void positions_check(struct sim_node *n, struct history *h, uint64_t index)
 {
     const struct positions *p = store_positions(n->store);
-    struct committed *e = &h->entry[index];
+    struct committed_entry *e = &h->entry[index];
     static struct positions before; /* of the last entry that no node had applied before, */
     static struct history *of;      /* and whose */
     static uint64_t at;

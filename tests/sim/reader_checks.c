@@ -42,14 +42,14 @@ static uint32_t slots_to(const struct ingestion_id *at, uint64_t index)
 
 static uint32_t wanted(const struct program *p, uint64_t index)
 {
-    const struct committed *e = &p->log->entry[index];
+    const struct committed_entry *e = &p->log->entry[index];
 
     return ((1u << e->events) - 1) & ~(p->trades_only ? e->quotes : 0);
 }
 
 static uint32_t expired(const struct program *p, const struct expiry *x, uint64_t index)
 {
-    const struct committed *e = &p->log->entry[index];
+    const struct committed_entry *e = &p->log->entry[index];
 
     return e->time_ns < x->since_ns[TYPE_QUOTE] ? e->quotes : 0;
 }

@@ -46,7 +46,8 @@ static void retention_propose(struct sim_node *n, const sluice_v1_Begins *b)
 void retention_send(struct sim_node *n)
 {
     sluice_v1_Begins b = sluice_v1_Begins_init_zero;
-    uint64_t first, end;
+    uint64_t first, end, allowed;
+    char holders[128];
 
     if (n->c == NULL || n->c->lead != LEAD_READY)
         return;
@@ -55,6 +56,13 @@ void retention_send(struct sim_node *n)
     if (end <= first)
         return;
     b.index = between(first + 1, chance(80) ? first + 1 + (end - first - 1) / 2 : end);
+    machine_enter(n);
+    allowed = log_holds_allow(&n->consumers, b.index, holders, sizeof holders);
+    if (allowed < b.index)
+        reach(RARE_HOLD);
+    b.index = allowed;
+    if (b.index <= first || !proofs_note_beginning(n, &b))
+        return;
     if (begins_check(n->c, &b) != NULL)
         violation("node %u does not let the log begin at %" PRIu64 ": %s", number_of(n), b.index,
                   begins_check(n->c, &b));
@@ -185,7 +193,7 @@ static void look_at_base(struct sim_node *n, uint64_t applied)
     if (n->c->engine->forget.archived_first > 0) {
         archive_check(n, sim.newest, base);
         sim.freed++;
-        reach(RARE_FREED);
+        reach(sim.sizes_differ ? RARE_SIZES_DIFFER : RARE_FREED);
     } else if (base >= retention_at(sim.newest, sim.newest->committed) && !sim.fails_over) {
         violation("node %u has given up entry %" PRIu64 ", which retention keeps", number_of(n),
                   base);

@@ -452,9 +452,11 @@ static void check_end(void)
     int n = newest_members(m);
 
     for (int i = 0; i < n; i++) {
-        check_segments(&sim.node[m[i].node], &sim.node[m[0].node]);
+        if (!sim.sizes_differ)
+            check_segments(&sim.node[m[i].node], &sim.node[m[0].node]);
         archive_check(&sim.node[m[i].node], sim.newest,
                       sim.node[m[i].node].c->engine->begins.archived);
+        proofs_check_end(&sim.node[m[i].node]);
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
     if (sim.archives)
@@ -591,7 +593,7 @@ static unsigned lagging(const char **ret_why, const char **ret_problem)
         struct sim_node *n = &sim.node[m[i].node];
 
         *ret_problem = fibers_problem(n);
-        *ret_why = archive_lag(n, ret_problem) ?: *ret_problem;
+        *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem;
         if (*ret_why != NULL)
             return m[i].node;
     }

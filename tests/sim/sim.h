@@ -16,6 +16,8 @@
  * packs.c    the nodes pack their segments
  * archive.c  their archivers upload them and free them; checks of the bucket
  * bucket.c   the store, and its faults
+ * proofs.c   their Merkle trees and signers; checks of checkpoints and proofs
+ * calls.c    passes a job's request to another node
  * fibers.c   runs the nodes' jobs as coroutines
  * beside.c   lets the jobs read and write the disks in memory
  * backup.c   backups and restores, and nodes that start on restored logs
@@ -45,6 +47,7 @@
 #include "config/config.h"
 #include "store/apply.h"
 #include "store/dedupe/entry.h"
+#include "store/follow/consumer.h"
 
 #define NODES        9 /* at most, with the replacements of lost nodes */
 #define FOUNDERS     3
@@ -91,6 +94,10 @@
     X(RECENT_PACK, "a recent pack is uploaded")                                                    \
     X(PACK_MARKED_BAD, "a pack is marked as damaged")                                              \
     X(PACK_REPLACED, "an archived pack is uploaded again")                                         \
+    X(SIZES_DIFFER, "entries are freed among segments of different sizes")                         \
+    X(PROOF, "a proof with one region's signature")                                                \
+    X(PROOF_OF_TWO, "a proof with both")                                                           \
+    X(HOLD, "retention is held back")                                                              \
     X(RESTORE, "a restore from the bucket")                                                        \
     X(RESTORE_AFTER_PRUNE, "the same after a prune")
 
@@ -209,6 +216,10 @@ struct sim_node {
     uint64_t scrub_ns, scrub_index; /* the next segment; when */
     uint64_t pack_ns, fiber_ns;     /* of the next steps */
     struct log_news news;
+    struct config config; /* these three are for its jobs */
+    struct archive_access *access;
+    struct consumers consumers;
+    uint32_t segment_bytes;
     bool is_dying; /* its fibers unwind */
     bool opened;   /* its log is whole */
     enum { RECONCILE_NOT, RECONCILES, RECONCILED } reconciles;
@@ -216,11 +227,12 @@ struct sim_node {
     uint64_t epoch, epoch_ns; /* when that, or the one before, was another */
 };
 
-struct committed {
+struct committed_entry {
     uint64_t term, in_term; /* of the entry; of the first who knew it to be committed */
     uint8_t sha256[SHA256_BYTES];
     uint64_t begins; /* the log's beginning, once this entry is applied */
     uint64_t time_ns;
+    size_t leaf;             /* proofs.c: of its first event */
     uint32_t events, quotes; /* how many; a bit for each one that is a quote */
     bool known;
     bool has_positions;
@@ -247,7 +259,7 @@ struct history {
     uint64_t term[INDEX_MAX]; /* of that log's entries */
     struct history *parent;
     uint64_t committed;
-    struct committed entry[INDEX_MAX];
+    struct committed_entry entry[INDEX_MAX];
     struct accepted event[NUMBERS_MAX + 1];
     struct former *former; /* in the order in which they came again */
     uint32_t formers;
@@ -327,8 +339,10 @@ struct sim {
     bool packs, archives;                            /* in this run */
     struct config_archive archive;
     uint32_t scrub_pause_s;
+    bool sizes_differ;                  /* of the nodes' segments */
     bool has_versions;                  /* the bucket */
     unsigned bucket_faults;             /* a bit for each enum bucket_fault */
+    bool signs, has_trail;              /* in this run */
     bool backs_up, has_one_wrong_clock; /* in this run */
     uint64_t most_ns;         /* from then on, most of a region is to be lost; 0: only by chance */
     struct sim_node *current; /* whose code runs; node 0 is the operator's machine */
@@ -351,6 +365,7 @@ struct sim {
     unsigned loss_percent; /* of what goes wrong */
     uint64_t drift;        /* of clocks, at most */
     bool healing, verbose;
+    const char *wanted;                       /* features, by their letters */
     bool settled;                             /* it heals, and the members stay who they are */
     uint64_t full_ns;                         /* when a full disk had room again */
     uint64_t fulls, failures, lost, restored; /* how many */
@@ -465,7 +480,19 @@ void archive_enter(const struct sim_node *n);
 void archive_check(const struct sim_node *n, const struct history *h, uint64_t last);
 /* Says why its archiver has not caught up, or NULL. Sets *ret_problem if it lists a problem. */
 const char *archive_lag(struct sim_node *n, const char **ret_problem);
+/* May a block of that time be refused, because a node cannot ask the archive about it? */
+bool archive_may_refuse(uint64_t sent_ns);
 void archive_check_restore(const struct member *m, int members);
+
+/* proofs.c */
+void proofs_start(struct sim_node *n);
+void proofs_stop(struct sim_node *n);
+/* An entry that no node knew to be committed. */
+void proofs_note(struct committed_entry *e, const struct log_record *r, const void *payload);
+/* Adds the tree to an entry that moves the log's beginning. False: it is not known now. */
+bool proofs_note_beginning(struct sim_node *leader, sluice_v1_Begins *b);
+const char *proofs_lag(struct sim_node *n, const char **ret_problem); /* as archive_lag() */
+void proofs_check_end(struct sim_node *n);
 
 /* bucket.c */
 void bucket_fault(void); /* perhaps */
@@ -480,6 +507,7 @@ void fibers_kill(struct sim_node *n);           /* before its jobs are stopped *
 const char *fibers_problem(struct sim_node *n); /* of a job that fails or stalls, or NULL */
 /* Lets time pass, if a fiber calls it. Returns false if its node has crashed. */
 bool fiber_pause(uint64_t ns);
+bool fiber_await(uint64_t until_ns); /* the same, at most until fibers_tell() */
 
 /* beside.c */
 void beside_make(struct sim_node *n);

@@ -1,0 +1,89 @@
+/*
+ * calls.c - passes the requests of a job to another node, which the daemon does over its
+ * connections. A request or its answer is lost if the link is blocked, or a node crashes.
+ */
+#include "tests/sim/sim.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "cluster/node/node_call.h"
+
+static struct pending {
+    uint64_t id;
+    struct sim_node *asker;
+    sluice_v1_NodeReply *reply;
+    int status; /* 1: there is no answer yet */
+    struct pending *next;
+} * pendings;
+
+static bool is_blocked(const struct sim_node *from, const struct sim_node *to)
+{
+    return sim.now_ns < sim.link[number_of(from)][number_of(to)].blocked_ns;
+}
+
+WRAP(peers_reply);
+void __wrap_peers_reply(struct peers *p, const struct peer_caller *to, int status, const void *body,
+                        size_t bytes)
+{
+    for (struct pending *w = pendings; w != NULL; w = w->next) {
+        if (w->id != to->id || sim.current->is_dying || is_blocked(sim.current, w->asker))
+            continue;
+        w->status = node_reply_decode(w->reply, &(struct peer_answer){ true, status, body, bytes });
+        fibers_tell(w->asker);
+    }
+}
+
+static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest *request,
+                uint64_t timeout_ns, sluice_v1_NodeReply *ret)
+{
+    static uint64_t ids;
+    struct sim_node *n = sim.current;
+    const uint64_t until_ns = sim.now_ns + timeout_ns;
+    const bool is_far = region_of(number_of(n)) != region_of(number_of(to));
+    struct pending w = { ++ids, n, ret, 1, NULL }, **at = &pendings;
+
+    *ret = (sluice_v1_NodeReply)sluice_v1_NodeReply_init_zero;
+    if (!fiber_pause(between(100 * NS_PER_US, is_far ? sim.wan_ns : NS_PER_MS)))
+        return -ESHUTDOWN;
+    if (to->c == NULL || is_blocked(n, to) || sim.now_ns < to->stopped_ns)
+        return -ENOTCONN;
+    w.next = pendings;
+    pendings = &w;
+    machine_enter(to);
+    node_do(&(struct node_caller){ .c = to->c,
+                                   .remote = { .id = w.id,
+                                               .epoch = epoch,
+                                               .node = (uint16_t)number_of(n),
+                                               .member = operator_role(to->c, number_of(n)) >= 0 },
+                                   .epoch = epoch },
+            request);
+    to->turn_ns = sim.now_ns;
+    machine_enter(n);
+    while (w.status > 0 && sim.now_ns < until_ns && fiber_await(until_ns)) {
+    }
+    while (*at != &w)
+        at = &(*at)->next;
+    *at = w.next;
+    return w.status <= 0 ? w.status : n->is_dying ? -ESHUTDOWN : -ETIMEDOUT;
+}
+
+WRAP(cluster_ask_in);
+int __wrap_cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request,
+                          uint64_t timeout_ns, sluice_v1_NodeReply *ret)
+{
+    const uint16_t leader = c->log != NULL ? consensus_leader(c) : 0;
+
+    if (leader == 0 || leader == c->config.node || epoch != c->state.term >> CLUSTER_EPOCH_SHIFT)
+        return __real_cluster_ask_in(c, epoch, request, timeout_ns, ret);
+    return call(&sim.node[leader], epoch, request, timeout_ns, ret);
+}
+
+WRAP(cluster_ask_node);
+int __wrap_cluster_ask_node(struct cluster *c, uint16_t node, const sluice_v1_NodeRequest *request,
+                            uint64_t timeout_ns, sluice_v1_NodeReply *ret)
+{
+    if (node == 0 || node == c->config.node)
+        return __real_cluster_ask_node(c, node, request, timeout_ns, ret);
+    return call(&sim.node[node], 0, request, timeout_ns, ret);
+}
