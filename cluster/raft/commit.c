@@ -129,8 +129,12 @@ int commit_replay(struct cluster *c, uint64_t from)
             return e;
         c->applied_index = i;
         c->engine->replayed_entries++;
-        if (i >= log_segment_first(c->log))
-            propose_note_content(c, r.type);
+    }
+    /* What waits for its seal may lie before the checkpoint, or not be known as committed yet. */
+    for (uint64_t i = log_segment_first(c->log);
+         i <= log_last_index(c->log) && c->engine->seal_due_ns == 0; i++) {
+        if (entry_read(c, i, &payload) == 0 && c->read_record.type != LOG_SEAL)
+            propose_note_content(c, c->read_record.type);
     }
     c->applied_index = c->commit_index;
     atomic_store_explicit(&c->commit_public, c->applied_index, memory_order_release);

@@ -3,9 +3,9 @@ import os
 
 from sluice_node import WORK, ev, expect_equal, stored, trade, wait_until
 
-# Segments are closed after a second, and leave the disk as soon as they are archived.
+# Segments are closed after a second, and leave the disk as soon as they are archived. Removals do not wait.
 EAGER = {"log__segment_bytes": "1MiB", "dedupe__memory_bytes_max": "16MiB", "archive__delay_s_max": 1,
-         "archive__local_days": 0}
+         "archive__local_days": 0, "archive__remove_after_s": 0}
 
 
 def in_store(endpoint, region, key, secret, url):

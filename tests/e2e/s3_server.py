@@ -121,6 +121,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if fault == "drop":  # it is done, but the client does not learn it
             self.close_connection = True
             return
+        data = bytes(b ^ 1 for b in data) if fault == "garble" else data
         self.send_response(status)
         for name, value in {"Content-Length": len(data), **headers}.items():
             self.send_header(name, value)
@@ -163,7 +164,7 @@ class S3Server(http.server.ThreadingHTTPServer):
     def fail(self, method, word, *faults):
         """The next requests with this method, and this word in their address, get these faults, one each: 500, 503,
         "cut" (half of the body), "drop" (no answer), "lie" (success, but nothing is done), "nonsense", "slow",
-        "endless" (an empty page that goes on) or "huge" (an impossible size)."""
+        "garble", "endless" (an empty page that goes on) or "huge" (an impossible size)."""
         with self.lock:
             self.faults += [(method, word, f) for f in faults]
 

@@ -198,7 +198,7 @@ static void open_stub(bool is_checked, const uint8_t *data, size_t size)
     test_disk_free(d);
 }
 
-/* A name has one spelling, and a locator names a pack. */
+/* A name has one spelling, a locator names a pack, and a head has no negative index. */
 static void read_text(bool is_name, const uint8_t *data, size_t size)
 {
     char *text = strndup((const char *)data, size), again[PACK_FILE_NAME_BYTES];
@@ -215,6 +215,7 @@ static void read_text(bool is_name, const uint8_t *data, size_t size)
         assert(catalog_name_read(l.object.name, &o) == CATALOG_PACK);
     if (!is_name && places_parse(&places, (const char *)data, size) == 0)
         assert(places.n <= PLACES_MAX && (places.n == 0 || places.at[0].at.object.name[0] != '\0'));
+    assert(catalog_head_parse(data, size).index <= INT64_MAX);
     free(text);
 }
 

@@ -260,6 +260,32 @@ static void test_retention_removes_a_pack_only_when_no_failover_can_undo_it(void
     EXPECT(STUB, 1, 10);
 }
 
+static void test_a_pack_that_fails_holds_up_no_upload(void **state)
+{
+    add(1, 10, 1, "v")->notes.retry_ns = NS_PER_S;
+    f.now_ns = 2 * NS_PER_S;
+    f.archived = f.base = f.settled = 10;
+    EXPECT(STUB, 1, 10);
+    f.settled = 20;
+    EXPECT(UPLOAD, 11, 20);
+}
+
+static void test_marks_leave_no_gap_and_come_off_a_pack_that_is_needed(void **state)
+{
+    struct catalog_object *whole = add(1, 20, 1, "vs"), *recent = add(1, 10, 1, "rv");
+
+    f.archived = f.base = f.settled = 20;
+    f.first = f.first_kept = 21;
+    EXPECT(REMOVE, 1, 10);
+    recent->notes.retry_ns = NS_PER_S;
+    EXPECT(REST, 0, 0);
+    recent->has[CATALOG_GONE] = true;
+    EXPECT(REMOVE, 1, 20);
+    whole->has[CATALOG_GONE] = true;
+    f.first = f.first_kept = 1;
+    EXPECT(BRING_BACK, 1, 20);
+}
+
 static void test_only_a_name_of_ours_is_read(void **state)
 {
     struct catalog_object read;
@@ -291,6 +317,8 @@ int main(void)
         TEST(test_a_fetched_pack_stays_until_the_bucket_has_a_good_one),
         TEST(test_a_cut_pack_gets_no_stub_and_is_removed_only_by_retention),
         TEST(test_retention_removes_a_pack_only_when_no_failover_can_undo_it),
+        TEST(test_a_pack_that_fails_holds_up_no_upload),
+        TEST(test_marks_leave_no_gap_and_come_off_a_pack_that_is_needed),
         TEST(test_only_a_name_of_ours_is_read),
     };
 

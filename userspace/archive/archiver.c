@@ -12,17 +12,18 @@
 #include "archive/archiver_private.h"
 #include "base/report.h"
 
-#define LOOK_NS         (100 * NS_PER_MS) /* between two looks at a log that changes */
-#define POLL_NS_MIN     (250 * NS_PER_MS) /* between two lists */
-#define POLL_NS_MAX     (60 * NS_PER_S)
-#define BACKOFF_NS_MAX  (10 * NS_PER_S) /* the same, after failures */
-#define TURN_NS         (5 * NS_PER_S)  /* of steps with one list */
-#define RETRY_NS        (2 * NS_PER_S)  /* for one pack */
-#define LOCKED_RETRY_NS (3600 * NS_PER_S)
-#define HEAL_RETRY_NS   (60 * NS_PER_S)
-#define HELPER_NS       (15 * NS_PER_S) /* that a node has to fill a gap alone */
-#define PAGE_OBJECTS    1000u           /* so many are listed with one request */
-#define SAMPLE_BYTES    (4u << 20)
+#define LOOK_NS        (100 * NS_PER_MS) /* between two looks at a log that changes */
+#define POLL_NS_MIN    (250 * NS_PER_MS) /* between two lists */
+#define POLL_NS_MAX    (60 * NS_PER_S)
+#define BACKOFF_NS_MAX (10 * NS_PER_S) /* the same, after failures */
+#define TURN_NS        (5 * NS_PER_S)  /* of steps with one list */
+#define RETRY_NS       (2 * NS_PER_S)  /* for one pack */
+#define LATER_S        3600
+#define OWNER_NS       (5 * NS_PER_S) /* for so long, cluster.json is not read again */
+#define HEAL_RETRY_NS  (60 * NS_PER_S)
+#define HELPER_NS      (15 * NS_PER_S) /* that a node has to fill a gap alone */
+#define PAGE_OBJECTS   1000u           /* so many are listed with one request */
+#define SAMPLE_BYTES   (4u << 20)
 
 static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
@@ -108,27 +109,42 @@ static int probe(struct archiver *a)
 }
 
 /* A directory that is not mounted looks like an empty bucket, and must not be filled. */
-static int check_bucket(struct archiver_loop *l)
+static int check_owner(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
-    const int owner = catalog_check_owner(a->bucket, &a->call, cluster_id(a->cluster));
-    int e = owner == -ENOENT ? 0 : owner;
+    int e = catalog_check_owner(a->bucket, &a->call, cluster_id(a->cluster));
 
-    if (owner == -ENOENT && (l->was_ours || archiver_match_stubs(a, true) != 0))
-        return FAIL(&a->call, -ENODEV,
-                    "%s had this cluster's archive, and has none now: mount it or put it back, or "
-                    "begin a new one with another archive.url",
-                    bucket_url(a->bucket));
-    if (e == 0 && !l->is_probed)
-        e = probe(a);
+    if (e == -ENOENT) {
+        e = archiver_recognise_bucket(a);
+        if (e == 0 && (l->was_ours || archiver_match_stubs(a, true) != 0))
+            return FAIL(&a->call, -ENODEV,
+                        "%s had this cluster's archive, and has none now: mount it or put it back, "
+                        "or begin a new one with another archive.url",
+                        bucket_url(a->bucket));
+        if (e == 0)
+            bucket_set_gate(a->bucket, BUCKET_OPEN);
+        e = e > 0 ? archiver_check_head(a) : e;
+        if (e >= 0)
+            e = probe(a) ?: catalog_claim(a->bucket, &a->call, cluster_id(a->cluster));
+        l->is_probed |= e == 0;
+        l->is_prepared = false;
+    }
+    l->was_ours |= e == 0;
+    l->owner_ns = e == 0 ? a->facts.now_ns + OWNER_NS : 0;
+    return e;
+}
+
+/* The first writes, for which the bucket must have no other history. */
+static int prepare(struct archiver_loop *l)
+{
+    struct archiver *a = l->a;
+    int e = l->is_probed ? 0 : probe(a);
+
     l->is_probed |= e == 0;
-    if (e == 0 && owner == -ENOENT)
-        e = catalog_claim(a->bucket, &a->call, cluster_id(a->cluster));
     if (e == 0)
         e = (a->access->ring != NULL ? catalog_require_keys : catalog_check_keyless)(a->bucket,
                                                                                      &a->call);
-    l->is_ours = e == 0;
-    l->was_ours |= l->is_ours;
+    l->is_prepared = e == 0;
     return e;
 }
 
@@ -144,25 +160,33 @@ static uint64_t list_from(struct archiver_loop *l, bool is_stale)
         return 0;
     }
     CATALOG_EACH (o, &a->catalog) {
-        if (((o->is_recent || !catalog_is_good(o)) && !o->has[CATALOG_CUT]) ||
+        if (((o->is_recent || !catalog_is_good(o)) && !o->has[CATALOG_CUT] &&
+             !o->has[CATALOG_GONE]) ||
             o == &a->catalog.at[a->catalog.n - 1])
             from = min(from, o->first);
     }
     return from;
 }
 
-/* Returns 1 if the catalog has changed. */
-static int refresh(struct archiver_loop *l)
+/* Returns 1 if the catalog has changed. ret_fence: as archiver_check_head(). A fenced node still
+ * lists the bucket, because its readers need it. */
+static int refresh(struct archiver_loop *l, int *ret_fence)
 {
     struct archiver *a = l->a;
     const bool is_stale = atomic_exchange(&a->is_stale, false);
     const uint64_t from = list_from(l, is_stale), archived = a->facts.archived;
+    const bool knows_owner = a->facts.now_ns < l->owner_ns;
     struct catalog list = { 0 };
-    int changes = 0, e = l->is_ours ? 0 : check_bucket(l);
+    int changes = 0, e = knows_owner ? 0 : check_owner(l);
 
-    e = e ?: catalog_list(&list, a->bucket, &a->call, from);
-    if (e == 0 && list.n == 0 && (a->catalog.n > 0 || a->facts.leads))
-        e = check_bucket(l);
+    e = e ?: catalog_list_all(&list, a->bucket, &a->call, from);
+    if (e == 0 && knows_owner && list.n == 0 && (a->catalog.n > 0 || a->facts.leads))
+        e = check_owner(l);
+    *ret_fence = e ?: archiver_check_head(a);
+    if (e == 0 && *ret_fence < 0 && *ret_fence != -EXDEV)
+        e = *ret_fence;
+    if (*ret_fence == 0 && !l->is_prepared && !bucket_is_fenced(a->bucket))
+        e = prepare(l);
     if (e == 0) {
         pthread_mutex_lock(&a->job.thread.lock);
         changes = catalog_update(&a->catalog, &list, from, job_now_ns(&a->job));
@@ -175,7 +199,10 @@ static int refresh(struct archiver_loop *l)
     a->is_listed |= e >= 0;
     pthread_mutex_unlock(&a->job.thread.lock);
     catalog_fini(&list);
-    l->is_ours &= e >= 0;
+    if (e < 0) {
+        l->is_prepared = false;
+        l->owner_ns = 0;
+    }
     if (e < 0 && is_stale)
         atomic_store(&a->is_stale, true);
     return e < 0 ? e : changes;
@@ -199,22 +226,6 @@ static int record(struct archiver *a, const struct catalog_object *o)
                     sentence[0] != '\0' ? sentence : strerror((int)-index));
     (void)cluster_wait(a->cluster, (uint64_t)index, TURN_NS);
     return 0;
-}
-
-/* The pack goes first: a lock may refuse that, and then its entry is still needed. */
-static int remove_files(struct archiver *a, struct catalog_object *o)
-{
-    int e = 0;
-
-    for (int file = 0; e == 0 && file < CATALOG_FILES; file++) {
-        if (o->has[file])
-            e = catalog_remove(a->bucket, &a->call, o, (enum catalog_file)file,
-                               a->features.versions);
-    }
-    if (e == -EACCES && a->features.lock)
-        report_info("archive_locked", "%s; a lock may protect it, so it stays for now",
-                    a->call.why);
-    return e == -EACCES && a->features.lock ? 1 : e;
 }
 
 /* Of a frozen pack, only the directory and the size can be checked. */
@@ -254,46 +265,59 @@ static void take_back_first(struct archiver_loop *l, uint64_t epoch)
         catalog_read_first(a->bucket, &call, &noted) < 0)
         return;
     l->noted_first = 0;
-    if (noted <= a->facts.first || catalog_write_first(a->bucket, &call, a->facts.first) == 0)
+    if (noted <= a->facts.first ||
+        (archiver_advance_head(a) ?: catalog_write_first(a->bucket, &call, a->facts.first)) == 0)
         l->noted_epoch = epoch;
+}
+
+/* Returns the seconds after which a step that cannot be taken now is repeated, 0, or an error. */
+static int64_t run_step(struct archiver *a, const struct archive_action *action)
+{
+    struct catalog_object *o = action->object;
+
+    if (action->step == ARCHIVE_UPLOAD)
+        return archiver_upload(a, action);
+    if (action->step == ARCHIVE_VERIFY && o->last < a->facts.base &&
+        archiver_compare(a, &a->call, o) == -EAGAIN)
+        return LATER_S; /* that is for a node with a stub of these records */
+    if (action->step == ARCHIVE_VERIFY)
+        return archiver_verify(a, &a->call, o);
+    if (action->step == ARCHIVE_CHECK)
+        return check(a, o);
+    if (action->step == ARCHIVE_RECORD)
+        return record(a, o);
+    if (action->step == ARCHIVE_STUB)
+        return archiver_write_stub(a, a->bucket, &a->call, o, 0);
+    if (action->step == ARCHIVE_REMOVE) /* a short list may not show that it is gone */
+        return archiver_remove(a, o) ?: LATER_S;
+    if (action->step == ARCHIVE_BRING_BACK)
+        return archiver_bring_back(a, o);
+    assert(action->step == ARCHIVE_FREE && action->last <= a->facts.archived);
+    cluster_free_archived(a->cluster, action->last);
+    return 0;
 }
 
 static int take_step(struct archiver_loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
     struct catalog_object *o = action->object;
-    uint64_t retry_ns = RETRY_NS;
-    int e = 0;
+    const int64_t e = run_step(a, action);
+    uint64_t retry_ns = job_now_ns(&a->job);
 
-    if (action->step == ARCHIVE_UPLOAD)
-        e = archiver_upload(a, action);
-    else if (action->step == ARCHIVE_VERIFY && o->last < a->facts.base &&
-             archiver_compare(a, &a->call, o) == -EAGAIN)
-        e = 1; /* that is for a node with a stub of these records */
-    else if (action->step == ARCHIVE_VERIFY)
-        e = archiver_verify(a, &a->call, o);
-    else if (action->step == ARCHIVE_CHECK)
-        e = check(a, o);
-    else if (action->step == ARCHIVE_RECORD)
-        e = record(a, o);
-    else if (action->step == ARCHIVE_STUB)
-        e = archiver_write_stub(a, a->bucket, &a->call, o, 0);
-    else if (action->step == ARCHIVE_REMOVE)
-        e = remove_files(a, o);
-    else
-        cluster_free_archived(a->cluster, action->last);
     if (action->step == ARCHIVE_STUB && e == -EILSEQ && !o->has[CATALOG_BAD])
         atomic_store(&a->access->suspect, o->first);
-    if (e > 0 || e == -ENOMEDIUM || action->heals)
-        retry_ns = e > 0 ? LOCKED_RETRY_NS : HEAL_RETRY_NS;
-    retry_ns += job_now_ns(&a->job);
-    if (e < 0 && (o != NULL || action->heals))
+    if (e > 0)
+        retry_ns += (uint64_t)e * NS_PER_S;
+    else
+        retry_ns += e == -ENOMEDIUM || action->heals ? HEAL_RETRY_NS : RETRY_NS;
+    l->is_partial = e < 0 && (o != NULL || action->heals);
+    if (l->is_partial)
         l->retry_ns = retry_ns;
     pthread_mutex_lock(&a->job.thread.lock);
-    if (action->step == ARCHIVE_VERIFY && e != 0)
-        o->notes.verify_ns = retry_ns;
-    else if (o != NULL && (e != 0 || action->step == ARCHIVE_REMOVE))
-        o->notes.retry_ns = retry_ns;
+    if (action->step == ARCHIVE_VERIFY || action->step == ARCHIVE_BRING_BACK)
+        o->notes.verify_ns = e != 0 ? retry_ns : 0;
+    if (o != NULL && action->step != ARCHIVE_VERIFY)
+        o->notes.retry_ns = e != 0 ? retry_ns : 0;
     if (action->step == ARCHIVE_STUB)
         o->notes.stub_lacks_room = e == -ENOSPC || e == -EDQUOT;
     if (action->step == ARCHIVE_STUB && e == 0) {
@@ -312,7 +336,7 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
     pthread_mutex_unlock(&a->job.thread.lock);
     l->has_healed |= action->heals && e == 0;
     l->has_written = e == 0 && (action->step == ARCHIVE_UPLOAD || action->step == ARCHIVE_VERIFY);
-    return e < 0 ? e : 0;
+    return e < 0 ? (int)e : 0;
 }
 
 /* Checks a pack that a reader suspects, and one more after each pause of the scrub. If the suspect
@@ -378,34 +402,49 @@ static int turn(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const bool has_written = l->has_written;
-    int work = refresh(l), e = 0;
-    const uint64_t end_ns = job_now_ns(&a->job) + TURN_NS;
+    int work, e;
+    uint64_t end_ns;
 
-    l->has_written = false;
-    if (work < 0)
-        return work;
+    look_at_members(a);
+    work = refresh(l, &e);
+    end_ns = job_now_ns(&a->job) + TURN_NS;
+    l->has_written = l->is_partial = false;
+    if (work < 0 || e != 0)
+        return work < 0 ? work : e;
     if (has_written && work == 0)
         return FAIL(&a->call, -EIO, "%s has confirmed a write, but does not list the object",
                     bucket_url(a->bucket));
-    work |= archiver_prepare_cold(a);
-    if (!atomic_exchange(&a->may_move, true))
-        job_wake(&a->move_job);
-    look_at_members(a);
+    if (l->is_prepared && !bucket_is_fenced(a->bucket)) {
+        work |= archiver_prepare_cold(a);
+        if (!atomic_exchange(&a->may_move, true))
+            job_wake(&a->move_job);
+    }
     while (e == 0 && !l->has_written && look_at_log(a) >= 0 && a->facts.now_ns < end_ns &&
            !job_stops(&a->job)) {
         struct archive_action action;
         struct cluster_status status;
 
         cluster_status(a->cluster, &status);
-        take_back_first(l, status.epoch);
+        if (status.epoch != a->fence.epoch)
+            return 1;
         e = archiver_compare_all(a, status.epoch);
-        l->has_written = e > 0;
-        if (e != 0)
-            break;
+        l->has_written = e == 1;
+        if (e != 0 || !l->is_prepared)
+            return e ?: 1;
+        take_back_first(l, status.epoch);
         note_gap(l);
         action = archive_plan(&a->facts);
-        if (action.step == ARCHIVE_REST)
-            return sample(l) ?: check_keys(l) ?: work;
+        if (action.step == ARCHIVE_REST) {
+            e = sample(l) ?: check_keys(l);
+            l->is_partial = e < 0;
+            archiver_rehearse(a);
+            break;
+        }
+        if (action.step == ARCHIVE_UPLOAD || action.step == ARCHIVE_REMOVE ||
+            action.step == ARCHIVE_BRING_BACK)
+            e = archiver_advance_head(a);
+        if (e < 0)
+            break;
         note_first(l, &action);
         e = take_step(l, &action);
         job_progress(&a->job);
@@ -422,7 +461,7 @@ static bool waits(const struct archiver_loop *l)
     bool has_work = l->gap != 0 || (newest != NULL ? newest->last : f->first - 1) < f->settled;
 
     CATALOG_EACH (o, f->catalog) {
-        has_work |= !o->has[CATALOG_CUT] &&
+        has_work |= !o->has[CATALOG_CUT] && !o->has[CATALOG_GONE] &&
                     (!catalog_is_good(o) || (o->is_recent && o->last <= f->archived) ||
                      (f->leads && o->last > f->settled && o->last > f->archived));
     }
@@ -451,9 +490,9 @@ static uint64_t pause_after(const struct archiver_loop *l, int e)
 {
     const uint64_t pause_ns = l->a->config->log.scrub_pause_s * NS_PER_S;
 
-    if (e != 0)
+    if (e != 0 && !l->is_partial)
         return POLL_NS_MIN;
-    if (waits(l) || l->a->problem[0] != '\0')
+    if (waits(l) || l->a->problem[0] != '\0' || l->a->rehearsal.problem[0] != '\0')
         return min(l->poll_ns * 3 / 2, min(pause_ns, BACKOFF_NS_MAX));
     return min(pause_ns, POLL_NS_MAX);
 }
@@ -477,6 +516,7 @@ static int step(void *arg, struct job *j)
         l->poll_ns = POLL_NS_MIN;
     if (l->has_written || l->turn_ns == 0 || a->facts.now_ns >= l->turn_ns + l->poll_ns ||
         (has_news(a) && a->facts.now_ns >= l->turn_ns + POLL_NS_MIN)) {
+        const bool had_problem = a->problem[0] != '\0';
         const int e = turn(l);
 
         if (job_stops(j))
@@ -484,7 +524,8 @@ static int step(void *arg, struct job *j)
         note_result(l, e);
         l->poll_ns = pause_after(l, e);
         l->turn_ns = job_now_ns(j);
-        if (e < 0)
+        /* The backoff of a failure would make all packs wait for one. */
+        if (e < 0 && !(l->is_partial && had_problem))
             return job_fail(j, e == -EAGAIN ? -EBUSY : e, "%s", a->call.why);
     }
     job_due(j, l->turn_ns + (l->has_written ? 0 : has_news(a) ? POLL_NS_MIN : l->poll_ns));
@@ -534,6 +575,7 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
     };
     cluster_seal_by(cluster, config->delay_s_max * NS_PER_S);
     *ret = a;
+    bucket_set_gate(a->bucket, BUCKET_UNDECIDED);
     tell_access(a, &a->job);
     return job_start(&a->job, &archive_job, a);
 }

@@ -18,13 +18,14 @@
 /* The job's memory of its turns. Times are monotonic. */
 struct archiver_loop {
     struct archiver *a;
-    bool is_probed, is_ours, was_ours, has_right_keys;
+    bool is_probed, is_prepared, was_ours, has_right_keys;
+    bool is_partial;           /* the turn has failed for one pack, and others can go on */
     bool leads;                /* when the gap was noted */
     bool has_healed;           /* a part of the gap, so it goes on at once */
     bool has_written;          /* so the next list has to differ */
     uint64_t gap;              /* its first record; 0: none */
     uint64_t turn_ns, poll_ns; /* the end of the last turn, and the pause after it */
-    uint64_t whole_ns, sample_ns;
+    uint64_t whole_ns, sample_ns, owner_ns;
     uint64_t retry_ns;    /* of the last step that has failed */
     uint64_t noted_first; /* in the bucket, by this process */
     uint64_t noted_epoch; /* in which it has compared that note with the log */
@@ -36,6 +37,19 @@ struct archiver_cold {
     _Atomic bool has_thawed; /* a request has found a pack readable that a move may wait for */
     uint64_t done;     /* this round has passed the packs that begin up to there; 0: none is on */
     uint64_t retry_ns; /* no round begins before then */
+    char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
+};
+
+struct archiver_fence {
+    struct catalog_head head; /* the newest one, as it was judged in this epoch */
+    uint64_t epoch, oldest;
+    bool is_ours, is_overtaken, has_other_pack;
+    struct catalog_head awaited; /* was ahead of the log at this time */
+    uint64_t awaited_ns;
+};
+
+struct archiver_rehearsal {
+    uint64_t due_ns, since; /* the next part of the chain begins with the pack of that record */
     char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
 };
 
@@ -72,6 +86,8 @@ struct archiver {
 
     /* The job's own. */
     struct archiver_loop loop;
+    struct archiver_fence fence;
+    struct archiver_rehearsal rehearsal;
     struct bucket_call call;
     struct archiver_cold cold;
     uint16_t member[CLUSTER_MEMBERS_MAX];
@@ -88,6 +104,25 @@ static inline uint64_t archiver_room_wanted(const struct archiver *a, uint64_t l
 int archiver_prepare_cold(struct archiver *a);
 bool archiver_may_freeze(const struct archiver *a);
 
+/* fence.c. Compares the newest head with the log, and sets the bucket's gate. Returns -EXDEV if it
+ * is of another history, and 1 if a leader cannot tell yet. */
+int archiver_check_head(struct archiver *a);
+/* The same for a pack that is not of this log. NULL: there is none any more. */
+int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o);
+/* Is all that the facts let a leader upload or remove covered by the head? The second function is
+ * due before such a step, and makes it so. */
+bool archiver_head_covers(const struct archiver *a);
+int archiver_advance_head(struct archiver *a);
+/* For a bucket without cluster.json. Returns 1 if its other objects are this cluster's, or 0. */
+int archiver_recognise_bucket(struct archiver *a);
+
+/* rehearsal.c. For a job that has nothing else to do. */
+void archiver_rehearse(struct archiver *a);
+
+/* removal.c. Returns the seconds after which the pack can be removed; 0: it is gone. */
+int64_t archiver_remove(struct archiver *a, struct catalog_object *o);
+int archiver_bring_back(struct archiver *a, struct catalog_object *o);
+
 /* upload.c */
 int archiver_upload(struct archiver *a, const struct archive_action *action);
 
@@ -96,8 +131,8 @@ int archiver_open_log(const struct archiver *a, struct bucket_call *call, struct
 /* Compares the digest in the name with this node's log. */
 int archiver_compare(const struct archiver *a, struct bucket_call *call,
                      const struct catalog_object *o);
-/* Does that for all packs that the plan might record or free. Returns 1 if it has marked one whose
- * records a failover has cut. */
+/* Does that for all packs that the plan might record or free. Returns 1 if it has marked one, and 2
+ * if it has to wait for a verdict. */
 int archiver_compare_all(struct archiver *a, uint64_t epoch);
 /* Reads a new pack back, and writes its entry. */
 int archiver_verify(const struct archiver *a, struct bucket_call *call,

@@ -20,7 +20,7 @@ static const struct {
 } files[CATALOG_FILES] = {
     [CATALOG_PACK] = { CATALOG_PACKS, ".pack" }, [CATALOG_ENTRY] = { "catalog/", ".json" },
     [CATALOG_TAIL] = { "catalog/", ".tail" },    [CATALOG_BAD] = { "catalog/", ".bad" },
-    [CATALOG_CUT] = { "catalog/", ".cut" },
+    [CATALOG_CUT] = { "catalog/", ".cut" },      [CATALOG_GONE] = { "catalog/", ".gone" },
 };
 
 void catalog_name(const struct catalog_object *o, enum catalog_file file,
@@ -151,7 +151,7 @@ static int add(void *arg, const struct bucket_object *listed)
     return 0;
 }
 
-int catalog_list(struct catalog *ret, struct bucket *b, struct bucket_call *call, uint64_t from)
+int catalog_list_all(struct catalog *ret, struct bucket *b, struct bucket_call *call, uint64_t from)
 {
     struct listing listing = { ret, from };
     int e = 0;
@@ -170,6 +170,19 @@ int catalog_list(struct catalog *ret, struct bucket *b, struct bucket_call *call
     return e == -ENOMEM ? text_fail(call->why, sizeof call->why, e, "there is no memory") : e;
 }
 
+int catalog_list(struct catalog *ret, struct bucket *b, struct bucket_call *call, uint64_t from)
+{
+    const int e = catalog_list_all(ret, b, call, from);
+    size_t n = 0;
+
+    CATALOG_EACH (o, ret) {
+        if (!o->has[CATALOG_GONE])
+            ret->at[n++] = *o;
+    }
+    ret->n = n;
+    return e;
+}
+
 int catalog_update(struct catalog *c, const struct catalog *list, uint64_t from, uint64_t now_ns)
 {
     const size_t kept =
@@ -182,6 +195,9 @@ int catalog_update(struct catalog *c, const struct catalog *list, uint64_t from,
         const struct catalog_object *old = catalog_find(c, o);
 
         o->notes = old != NULL ? old->notes : (struct catalog_notes){ .seen_ns = now_ns };
+        /* A removal or its end is another step, for which no earlier one has to be awaited. */
+        if (old != NULL && old->has[CATALOG_GONE] != o->has[CATALOG_GONE])
+            o->notes.retry_ns = 0;
         /* Another node has verified it since we first saw it. */
         if (old != NULL && !old->has[CATALOG_ENTRY] && o->notes.checked_ns == 0)
             o->notes.checked_ns = o->has[CATALOG_ENTRY] ? o->notes.seen_ns : 0;

@@ -6,6 +6,9 @@
  *   probe               tests the store, see bucket_probe()
  *   first.json          {"first": INDEX}: the log has no older records. The entry that says so may
  *                       reach the bucket after their packs have left it. Only this is replaced
+ *   heads/NUMBER.json   {"cluster": ID, "epoch": N, "first": INDEX, "index": INDEX, "digest":
+ *                       DIGEST}: the log of the leader that may write. The highest NUMBER, of 20
+ *                       digits, counts (fence.c)
  *   packs/STEM.pack     a pack. Its first segment has the section "base": the encoded checkpoint
  *                       of the record before it, unless it begins with record 1
  *   catalog/STEM.json   {"version": ID, "bytes": N, "verifiedBy": NODE}: a node has read this
@@ -14,6 +17,8 @@
  *   catalog/STEM.bad    a sentence: a node has found the pack damaged
  *   catalog/STEM.cut    a sentence: a failover has cut the pack's last records from the log. This
  *                       may be their only copy, so only retention removes it
+ *   catalog/STEM.gone   {"since": SECONDS}: from this Unix time on, the pack awaits its removal,
+ *                       and is no part of the log (removal.c)
  *
  *   STEM = FIRST-LAST-TIME-eEVENTS-tTOTAL-DIGEST-nNODE-cCOPY, and perhaps ".recent"
  *
@@ -44,6 +49,7 @@ enum catalog_file {
     CATALOG_TAIL,
     CATALOG_BAD,
     CATALOG_CUT,
+    CATALOG_GONE,
     CATALOG_FILES
 };
 
@@ -67,6 +73,7 @@ struct catalog_object {
         uint64_t seen_ns;         /* first listed; monotonic */
         uint64_t checked_ns;      /* it was read whole then or later; 0: that is not known */
         uint64_t good_bytes;      /* its size when it was last found good; 0: not known */
+        uint64_t opened_ns;       /* by a leader that waits for its verification */
         uint64_t retry_ns;        /* after a failure */
         uint64_t verify_ns;       /* the same for its verification, which another node may do */
     } notes;
@@ -78,12 +85,21 @@ struct catalog {
     size_t n, room;
 };
 
+struct catalog_head {
+    uint64_t number; /* 0: the bucket has none */
+    uint64_t epoch;  /* of its writer; 0: the head is damaged */
+    uint64_t first;  /* that log has no older records */
+    uint64_t index;  /* a record with a successor, at which it has the digest; 0: none yet */
+    uint8_t digest[CATALOG_DIGEST_BYTES], cluster[16];
+};
+
 #define CATALOG_EACH(o, c)                                                                         \
     for (struct catalog_object *o = (c)->at; o != NULL && o < (c)->at + (c)->n; o++)
 
 static inline bool catalog_is_usable(const struct catalog_object *o)
 {
-    return o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT];
+    return o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT] &&
+           !o->has[CATALOG_GONE];
 }
 
 static inline bool catalog_is_good(const struct catalog_object *o)
@@ -96,8 +112,11 @@ void catalog_name(const struct catalog_object *o, enum catalog_file file,
 /* Returns the kind of file, or -EINVAL for a name that is not ours. */
 int catalog_name_read(const char *name, struct catalog_object *ret);
 
-/* Lists the objects that begin at `from` or later into a catalog of their own. */
+/* Lists the objects that begin at `from` or later into a catalog of their own. Only the second
+ * function lists those that await their removal. */
 int catalog_list(struct catalog *ret, struct bucket *b, struct bucket_call *call, uint64_t from);
+int catalog_list_all(struct catalog *ret, struct bucket *b, struct bucket_call *call,
+                     uint64_t from);
 /* Puts such a list in the place of c's objects from there on. Returns 1 if that changes anything,
  * 0, or -ENOMEM. */
 int catalog_update(struct catalog *c, const struct catalog *list, uint64_t from, uint64_t now_ns);
@@ -120,10 +139,29 @@ int catalog_locate(struct bucket *b, struct bucket_call *call, const struct cata
 int catalog_remove(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                    enum catalog_file file, bool versions);
 
+/* The reader gives 0 for a mark that is missing or damaged. */
+int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
+                       uint64_t since_s);
+int catalog_read_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
+                      uint64_t *ret_since_s);
+
+void catalog_head_name(uint64_t number, char ret[BUCKET_NAME_BYTES]);
+/* Leaves the number 0, and for a damaged head all else. */
+struct catalog_head catalog_head_parse(const void *text, size_t bytes);
+/* Reads the newest head, and finds the number of the oldest one. */
+int catalog_read_head(struct bucket *b, struct bucket_call *call, struct catalog_head *ret,
+                      uint64_t *ret_oldest);
+/* A head of this number that exists already stays, and is no error. */
+int catalog_create_head(struct bucket *b, struct bucket_call *call, const struct catalog_head *h);
+int catalog_remove_head(struct bucket *b, struct bucket_call *call, uint64_t number, bool versions);
+
 /* Reads whose archive the bucket has. -ENOENT: it has none. */
 int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_cluster_id[16]);
 /* Returns 0 if it is this cluster's, -ENOENT, or -EXDEV with a sentence. */
 int catalog_check_owner(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16]);
+/* The same for an owner that is known. */
+int catalog_refuse_other(struct bucket *b, struct bucket_call *call, const uint8_t owner[16],
+                         const uint8_t cluster_id[16]);
 /* Makes an empty bucket this cluster's, and checks again. */
 int catalog_claim(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16]);
 /* Notes the log's first record. The reader gives 0 if there is no such note. */

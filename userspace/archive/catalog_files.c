@@ -3,6 +3,7 @@
  */
 #include "archive/catalog.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 
 #define ENCRYPTED_NAME "encrypted"
 #define FIRST_NAME     "first.json"
+#define HEADS          "heads/"
 #define FORMAT         1
 #define JSON_BYTES_MAX 4096u
 
@@ -104,20 +106,152 @@ static int remove_version(void *arg, const struct bucket_object *o)
     return strcmp(o->name, r->name) == 0 ? bucket_remove(r->bucket, r->call, o) : 0;
 }
 
+/* The bucket may lock everything. A delete marker at least keeps our lists short. */
+static int remove_object(struct bucket *b, struct bucket_call *call, const struct bucket_object *o,
+                         bool versions, bool may_hide)
+{
+    struct removal r = { b, call, o->name };
+    const struct bucket_listing l = { o->name, NULL, true, remove_version, &r };
+    const int e = versions ? bucket_list(b, call, &l) : bucket_remove(b, call, o);
+
+    return e == -EACCES && versions && may_hide ? bucket_remove(b, call, o) : e;
+}
+
 int catalog_remove(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                    enum catalog_file file, bool versions)
 {
     struct bucket_object object = { 0 };
-    struct removal r = { b, call, object.name };
-    const struct bucket_listing l = { object.name, NULL, true, remove_version, &r };
-    int e;
 
+    assert(o->has[CATALOG_GONE] || file == CATALOG_BAD);
     catalog_name(o, file, object.name);
-    e = versions ? bucket_list(b, call, &l) : bucket_remove(b, call, &object);
-    /* The bucket may lock everything. A delete marker at least keeps our lists short. */
-    if (e == -EACCES && versions && (o->is_recent || file == CATALOG_BAD))
-        e = bucket_remove(b, call, &object);
-    return e;
+    return remove_object(b, call, &object, versions,
+                         o->is_recent || file == CATALOG_BAD || file == CATALOG_GONE);
+}
+
+/* A note is an object with one number, which is positive. */
+static int write_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
+                      const char *key, uint64_t value)
+{
+    char text[48];
+
+    o->bytes = (uint64_t)snprintf(text, sizeof text, "{\"%s\": %" PRIu64 "}\n", key, value);
+    return bucket_replace(b, call, o, text);
+}
+
+static int read_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
+                     const char *key, uint64_t *ret)
+{
+    json_t *note;
+    const int e = json_get(b, call, o, &note);
+    const json_int_t value = json_integer_value(json_object_get(note, key));
+
+    json_decref(note);
+    if (e < 0 && e != -ENOENT)
+        return e;
+    *ret = value > 0 ? (uint64_t)value : 0;
+    return 0;
+}
+
+int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
+                       uint64_t since_s)
+{
+    struct bucket_object object = { 0 };
+
+    catalog_name(o, CATALOG_GONE, object.name);
+    return write_note(b, call, &object, "since", since_s);
+}
+
+int catalog_read_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
+                      uint64_t *ret_since_s)
+{
+    struct bucket_object object = { 0 };
+
+    catalog_name(o, CATALOG_GONE, object.name);
+    return read_note(b, call, &object, "since", ret_since_s);
+}
+
+void catalog_head_name(uint64_t number, char ret[BUCKET_NAME_BYTES])
+{
+    snprintf(ret, BUCKET_NAME_BYTES, HEADS "%020" PRIu64 ".json", number);
+}
+
+struct catalog_head catalog_head_parse(const void *text, size_t bytes)
+{
+    json_t *json = json_loadb(text, bytes, 0, NULL);
+    json_int_t epoch = 0, first = 0, index = 0;
+    const char *cluster = "", *digest = "";
+    struct catalog_head h = { 0 };
+    const bool is_sound =
+        json_unpack(json, "{s:s, s:I, s:I, s:I, s:s}", "cluster", &cluster, "epoch", &epoch,
+                    "first", &first, "index", &index, "digest", &digest) == 0 &&
+        epoch > 0 && first >= 0 && index >= 0 &&
+        text_hex(cluster, strlen(cluster), h.cluster, sizeof h.cluster) == sizeof h.cluster &&
+        text_hex(digest, strlen(digest), h.digest, sizeof h.digest) == sizeof h.digest;
+
+    json_decref(json);
+    h.epoch = (uint64_t)epoch;
+    h.first = (uint64_t)first;
+    h.index = (uint64_t)index;
+    return is_sound ? h : (struct catalog_head){ 0 };
+}
+
+struct heads {
+    uint64_t oldest, newest;
+    struct bucket_object object; /* the newest */
+};
+
+static int note_head(void *arg, const struct bucket_object *o)
+{
+    const uint64_t number = strtoull(o->name + strnlen(o->name, strlen(HEADS)), NULL, 10);
+    char name[BUCKET_NAME_BYTES];
+    struct heads *h = arg;
+
+    catalog_head_name(number, name);
+    if (strcmp(name, o->name) == 0 && number > h->newest && number < INT64_MAX)
+        *h = (struct heads){ h->oldest ?: number, number, *o };
+    return 0;
+}
+
+int catalog_read_head(struct bucket *b, struct bucket_call *call, struct catalog_head *ret,
+                      uint64_t *ret_oldest)
+{
+    struct heads heads = { 0 };
+    char text[JSON_BYTES_MAX];
+    int e =
+        bucket_list(b, call, &(struct bucket_listing){ HEADS, .each = note_head, .arg = &heads });
+    const size_t bytes = heads.object.bytes <= sizeof text ? heads.object.bytes : 0;
+
+    e = e ?: bucket_read(b, call, &heads.object, text, bytes, 0);
+    if (e < 0)
+        return e;
+    *ret = bytes > 0 ? catalog_head_parse(text, bytes) : (struct catalog_head){ 0 };
+    ret->number = heads.newest;
+    *ret_oldest = heads.oldest;
+    return 0;
+}
+
+int catalog_create_head(struct bucket *b, struct bucket_call *call, const struct catalog_head *h)
+{
+    char id[33] = "", digest[2 * CATALOG_DIGEST_BYTES + 1] = "", text[256];
+    struct bucket_object o = { 0 };
+
+    assert(h->number > 0 && h->epoch > 0);
+    catalog_head_name(h->number, o.name);
+    text_hex_put(id, h->cluster, sizeof h->cluster);
+    text_hex_put(digest, h->digest, sizeof h->digest);
+    o.bytes = (uint64_t)snprintf(text, sizeof text,
+                                 "{\"cluster\": \"%s\", \"epoch\": %" PRIu64 ", \"first\": %" PRIu64
+                                 ", \"index\": %" PRIu64 ", \"digest\": \"%s\"}\n",
+                                 id, h->epoch, h->first, h->index, digest);
+    return create(b, call, &o, text);
+}
+
+int catalog_remove_head(struct bucket *b, struct bucket_call *call, uint64_t number, bool versions)
+{
+    struct bucket_object o = { 0 };
+
+    catalog_head_name(number, o.name);
+    return remove_object(b, call, &o, versions, true);
 }
 
 int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_cluster_id[16])
@@ -139,12 +273,18 @@ int catalog_read_owner(struct bucket *b, struct bucket_call *call, uint8_t ret_c
 int catalog_check_owner(struct bucket *b, struct bucket_call *call, const uint8_t cluster_id[16])
 {
     uint8_t owner[16];
-    char text[33] = "";
-    const int e = catalog_read_owner(b, call, owner);
 
-    if (e < 0 || memcmp(owner, cluster_id, sizeof owner) == 0)
-        return e;
-    text_hex_put(text, owner, sizeof owner);
+    return catalog_read_owner(b, call, owner) ?: catalog_refuse_other(b, call, owner, cluster_id);
+}
+
+int catalog_refuse_other(struct bucket *b, struct bucket_call *call, const uint8_t owner[16],
+                         const uint8_t cluster_id[16])
+{
+    char text[33] = "";
+
+    if (memcmp(owner, cluster_id, 16) == 0)
+        return 0;
+    text_hex_put(text, owner, 16);
     return FAIL(-EXDEV,
                 "%s is the archive of another cluster (%s), so nothing is written there: give this "
                 "cluster a prefix of its own in archive.url",
@@ -164,25 +304,12 @@ int catalog_claim(struct bucket *b, struct bucket_call *call, const uint8_t clus
 
 int catalog_write_first(struct bucket *b, struct bucket_call *call, uint64_t first)
 {
-    struct bucket_object o = { .name = FIRST_NAME };
-    char text[48];
-
-    o.bytes = (uint64_t)snprintf(text, sizeof text, "{\"first\": %" PRIu64 "}\n", first);
-    return bucket_replace(b, call, &o, text);
+    return write_note(b, call, &(struct bucket_object){ .name = FIRST_NAME }, "first", first);
 }
 
 int catalog_read_first(struct bucket *b, struct bucket_call *call, uint64_t *ret)
 {
-    struct bucket_object o = { .name = FIRST_NAME };
-    json_t *note;
-    const int e = json_get(b, call, &o, &note);
-    const json_int_t first = json_integer_value(json_object_get(note, "first"));
-
-    json_decref(note);
-    if (e < 0 && e != -ENOENT)
-        return e;
-    *ret = first > 0 ? (uint64_t)first : 0;
-    return 0;
+    return read_note(b, call, &(struct bucket_object){ .name = FIRST_NAME }, "first", ret);
 }
 
 int catalog_require_keys(struct bucket *b, struct bucket_call *call)

@@ -212,7 +212,7 @@ static int follow(struct walk *w)
     struct pack_chain *c = w->chain;
     struct catalog_object *o;
 
-    while ((o = choose(w)) != NULL) {
+    while ((c->n < c->links_max || c->links_max == 0) && (o = choose(w)) != NULL) {
         const int e = try_object(w, o);
 
         if (e < 0 && e != -EILSEQ && e != -ENOENT && (e != -EXDEV || catalog_is_good(o)))

@@ -39,6 +39,7 @@ struct pack_chain {
     struct bucket_call call;
     void (*progress)(void *arg, uint64_t done, uint64_t all); /* in packs; may be NULL */
     void *arg;
+    size_t links_max;  /* it stops after so many, as if the next were damaged; 0: no limit */
     bool is_selection; /* the packs were picked by hand, so they may begin anywhere */
 
     struct pack_chain_link *at;

@@ -17,6 +17,12 @@ enum { FINAL_GOOD = 0, WITH_RECENT = 1, WITH_UNVERIFIED = 2 };
 
 static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
+/* A step that has failed comes after all new ones, so that no pack holds up the others. */
+static bool may_try(const struct archive_facts *f, uint64_t retry_ns)
+{
+    return retry_ns == 0 || (f->retries && f->now_ns >= retry_ns);
+}
+
 /* An object that reaches beyond what this node knows to be safe cannot be judged here. */
 static bool counts(const struct archive_facts *f, const struct catalog_object *o, unsigned with)
 {
@@ -203,7 +209,7 @@ static struct archive_action verify(const struct archive_facts *f)
     CATALOG_EACH (o, f->catalog) {
         if (counts(f, o, WITH_UNVERIFIED | WITH_RECENT) && !o->has[CATALOG_ENTRY] &&
             o->last >= f->first && !(o->is_recent && o->last <= f->archived) &&
-            f->now_ns >= o->notes.verify_ns && is_my_turn(f, o))
+            may_try(f, o->notes.verify_ns) && is_my_turn(f, o))
             return (struct archive_action){ ARCHIVE_VERIFY, .object = o };
     }
     return (struct archive_action){ 0 };
@@ -232,14 +238,14 @@ static bool is_checked(const struct archive_facts *f, const struct catalog_objec
 
 static struct archive_action check_of(const struct archive_facts *f, struct catalog_object *o)
 {
-    return (struct archive_action){ f->now_ns >= o->notes.retry_ns ? ARCHIVE_CHECK : ARCHIVE_REST,
+    return (struct archive_action){ may_try(f, o->notes.retry_ns) ? ARCHIVE_CHECK : ARCHIVE_REST,
                                     .object = o };
 }
 
 static struct archive_action check_changed(const struct archive_facts *f)
 {
     CATALOG_EACH (o, f->catalog) {
-        if (catalog_is_good(o) && has_other_size(o) && f->now_ns >= o->notes.retry_ns)
+        if (catalog_is_good(o) && has_other_size(o) && may_try(f, o->notes.retry_ns))
             return check_of(f, o);
     }
     return (struct archive_action){ 0 };
@@ -253,14 +259,14 @@ static struct archive_action stub(const struct archive_facts *f)
     uint64_t end = f->first - 1; /* of the good packs so far */
 
     CATALOG_EACH (o, f->catalog) {
-        if (o->is_recent || !o->has[CATALOG_ENTRY] || o->has[CATALOG_CUT] ||
+        if (o->is_recent || !o->has[CATALOG_ENTRY] || o->has[CATALOG_CUT] || o->has[CATALOG_GONE] ||
             o->last > f->archived || o->last <= end)
             continue;
         if (catalog_is_good(o))
             end = o->last;
         else if (chain_end(f, max(o->first, f->first) - 1, FINAL_GOOD) >= o->last)
             continue;
-        if (f->now_ns < o->notes.retry_ns)
+        if (!may_try(f, o->notes.retry_ns))
             continue;
         if (!o->notes.has_stub)
             a = (struct archive_action){ ARCHIVE_STUB, .object = o };
@@ -319,7 +325,7 @@ bool archive_plan_is_replaced(const struct archive_facts *f, const struct catalo
            chain_end(f, max(o->first, f->first) - 1, FINAL_GOOD) >= o->last;
 }
 
-static bool is_needless(const struct archive_facts *f, const struct catalog_object *o)
+bool archive_plan_is_needless(const struct archive_facts *f, const struct catalog_object *o)
 {
     if (o->last < f->first)
         return o->last <= f->base && o->last < f->first_kept;
@@ -330,23 +336,48 @@ static bool is_needless(const struct archive_facts *f, const struct catalog_obje
     return archive_plan_is_replaced(f, o);
 }
 
+/* Marks are set in the order in which the packs end, so those that readers still see have no gap. */
 static struct archive_action remove_object(const struct archive_facts *f)
 {
+    struct catalog_object *next = NULL, *marked = NULL;
+
     CATALOG_EACH (o, f->catalog) {
-        if (f->leads && f->now_ns >= o->notes.retry_ns && is_needless(f, o))
-            return (struct archive_action){ ARCHIVE_REMOVE, .object = o };
+        if (!f->leads)
+            break;
+        if (o->has[CATALOG_GONE] && marked == NULL && may_try(f, o->notes.retry_ns))
+            marked = archive_plan_is_needless(f, o) ? o : NULL;
+        else if (!o->has[CATALOG_GONE] && (next == NULL || o->last < next->last))
+            next = archive_plan_is_needless(f, o) ? o : next;
+    }
+    next = next != NULL && may_try(f, next->notes.retry_ns) ? next : marked;
+    return (struct archive_action){ next != NULL ? ARCHIVE_REMOVE : ARCHIVE_REST, .object = next };
+}
+
+/* A failover has taken back a prune, another history has set the mark, or the pack that has
+ * replaced this one is damaged. */
+static struct archive_action bring_back(const struct archive_facts *f)
+{
+    CATALOG_EACH (o, f->catalog) {
+        if (f->leads && o->has[CATALOG_GONE] && o->has[CATALOG_PACK] && o->last >= f->first &&
+            may_try(f, o->notes.verify_ns) && !archive_plan_is_replaced(f, o))
+            return (struct archive_action){ ARCHIVE_BRING_BACK, .object = o };
     }
     return (struct archive_action){ 0 };
 }
 
-struct archive_action archive_plan(const struct archive_facts *f)
+struct archive_action archive_plan(const struct archive_facts *facts)
 {
     static struct archive_action (*const rules[])(const struct archive_facts *) = {
-        free_at_once, record, verify, stub, upload, check_changed, free_local, heal, remove_object,
+        free_at_once, record,        verify,     stub, bring_back,
+        upload,       check_changed, free_local, heal, remove_object,
     };
+    const size_t n = sizeof rules / sizeof *rules;
     struct archive_action a = { .step = ARCHIVE_REST };
+    struct archive_facts f = *facts;
 
-    for (size_t i = 0; a.step == ARCHIVE_REST && i < sizeof rules / sizeof *rules; i++)
-        a = rules[i](f);
+    for (size_t i = 0; a.step == ARCHIVE_REST && i < 2 * n; i++) {
+        f.retries = i >= n;
+        a = rules[i % n](&f);
+    }
     return a;
 }

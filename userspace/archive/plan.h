@@ -32,6 +32,7 @@ struct archive_facts {
     const uint16_t *member; /* their ids, this node's among them */
     unsigned members;
     uint64_t now_s, now_ns; /* Unix and monotonic */
+    bool retries;           /* the plan's own: steps that have failed before count, too */
     uint64_t heal_ns;       /* no gap is filled before then */
 
     /* The configuration. */
@@ -41,13 +42,14 @@ struct archive_facts {
 
 enum archive_step {
     ARCHIVE_REST,
-    ARCHIVE_UPLOAD, /* whole segments of first..last, up to pack_bytes */
-    ARCHIVE_VERIFY, /* object */
-    ARCHIVE_RECORD, /* object, and so everything up to last */
-    ARCHIVE_STUB,   /* object */
-    ARCHIVE_CHECK,  /* object, which was verified earlier; sets checked_ns and good_bytes */
-    ARCHIVE_FREE,   /* up to last */
-    ARCHIVE_REMOVE, /* object */
+    ARCHIVE_UPLOAD,     /* whole segments of first..last, up to pack_bytes */
+    ARCHIVE_VERIFY,     /* object */
+    ARCHIVE_RECORD,     /* object, and so everything up to last */
+    ARCHIVE_STUB,       /* object */
+    ARCHIVE_CHECK,      /* object, which was verified earlier; sets checked_ns and good_bytes */
+    ARCHIVE_FREE,       /* up to last */
+    ARCHIVE_REMOVE,     /* object: marks it, and removes it after the delay */
+    ARCHIVE_BRING_BACK, /* object, which is marked although the log needs it */
 };
 
 struct archive_action {
@@ -65,6 +67,8 @@ struct archive_action archive_plan(const struct archive_facts *f);
 bool archive_plan_is_due(const struct archive_facts *f, uint64_t bytes, uint64_t events,
                          uint64_t time_s);
 
+/* Is it replaced, or has retention passed it for good? */
+bool archive_plan_is_needless(const struct archive_facts *f, const struct catalog_object *o);
 /* Is it recent, damaged or missing, and do recorded packs have all its records? */
 bool archive_plan_is_replaced(const struct archive_facts *f, const struct catalog_object *o);
 

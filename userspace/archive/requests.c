@@ -54,7 +54,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     pthread_mutex_lock(&a->job.thread.lock);
     ret->is_listed = a->is_listed;
     f = listed_facts(a);
-    if (a->is_listed)
+    if (a->is_listed && !bucket_is_fenced(a->bucket))
         c = archive_plan_coverage(&f);
     CATALOG_EACH (o, &a->catalog) {
         ret->bucket_bytes += o->bytes;
@@ -86,7 +86,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
                  a->problem[0] != '\0' ? a->problem
                  : f.is_moving ? "the move from the earlier bucket is incomplete, so keep that"
                                : "a node that still has them uploads them again");
-    else if (unreadable != 0)
+    else if (unreadable != 0 && !bucket_is_fenced(a->bucket))
         snprintf(ret->problem, sizeof ret->problem,
                  "this node cannot read or recognise the archived events from record %" PRIu64
                  " on: %.400s",
@@ -98,6 +98,8 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
                            "node's stubs still name it");
     else if (a->cold.problem[0] != '\0' && a->problem[0] == '\0')
         COPY(ret->problem, a->cold.problem);
+    else if (a->rehearsal.problem[0] != '\0' && a->problem[0] == '\0')
+        COPY(ret->problem, a->rehearsal.problem);
     else if (is_stuck && a->problem[0] == '\0')
         COPY(ret->problem, "a pack has waited for ten minutes for another node to verify it: do "
                            "all nodes have the same archive.url and keys?");
@@ -181,6 +183,11 @@ static void narrow(struct elsewhere *w, struct catalog_object *gap)
         gap->last = MIN(gap->last, w->at[w->next].object.first - 1);
 }
 
+static bool is_no_part(const struct catalog_object *o)
+{
+    return o->has[CATALOG_CUT] || o->has[CATALOG_GONE];
+}
+
 /* With the lock. Packs that only wait for their removal are left out. Archived records that have
  * no file at all are listed as missing: as their pack elsewhere, or as one of node 0. */
 static void list(struct archiver *a, const struct catalog_object *after, struct elsewhere *w,
@@ -195,7 +202,7 @@ static void list(struct archiver *a, const struct catalog_object *after, struct 
     uint64_t end = MAX(f.first - 1, follows_gap ? after->last : 0);
 
     for (size_t earlier = 0; earlier < i; earlier++)
-        end = MAX(end, a->catalog.at[earlier].has[CATALOG_CUT] ? 0 : a->catalog.at[earlier].last);
+        end = MAX(end, is_no_part(&a->catalog.at[earlier]) ? 0 : a->catalog.at[earlier].last);
     while (ret->packs_count < pb_arraysize(sluice_v1_ArchiveResponse, packs)) {
         const struct catalog_object *o = i < a->catalog.n ? &a->catalog.at[i++] : NULL;
         struct catalog_object gap = { end + 1,
@@ -210,8 +217,8 @@ static void list(struct archiver *a, const struct catalog_object *after, struct 
         } else if (o == NULL) {
             break;
         } else {
-            end = MAX(end, o->has[CATALOG_CUT] ? 0 : o->last);
-            if (!archive_plan_is_replaced(&f, o))
+            end = MAX(end, is_no_part(o) ? 0 : o->last);
+            if (!archive_plan_is_replaced(&f, o) && !o->has[CATALOG_GONE])
                 describe(a, o, &ret->packs[ret->packs_count++]);
         }
     }

@@ -10,6 +10,8 @@
 #include "cluster/log/pack_segments.h"
 #include "cluster/log/tiers.h"
 
+#define UNVERIFIED_NS (10 * NS_PER_S) /* after which a leader tries to open a pack itself */
+
 int archiver_open_log(const struct archiver *a, struct bucket_call *call, struct disk **ret)
 {
     const int e = disk_uring_open_beside(ret, a->log_dir);
@@ -52,79 +54,6 @@ int archiver_compare(const struct archiver *a, struct bucket_call *call,
     return compare(a, call, o, o->digest, sizeof o->digest);
 }
 
-/* A failover that gives up nodes can cut records that both regions had. A pack of this epoch or a
- * later one is not ours to judge. One that is too damaged to tell is kept like a cut one. */
-static int mark_if_cut(struct archiver *a, const struct catalog_object *o, uint64_t epoch)
-{
-    static const char sentence[] = "A failover has cut these records from the log.";
-    struct bucket_call call = { .stop = a->call.stop };
-    char name[BUCKET_NAME_BYTES];
-    struct object_reader r;
-    const int e = object_open(&r, a->bucket, &call, a->access->ring, o);
-    const bool is_cut =
-        e == 0 ? r.pack->range.last_term >> CLUSTER_EPOCH_SHIFT < epoch : e == -EILSEQ && epoch > 1;
-
-    object_close(&r);
-    if (!is_cut)
-        return e == 0 || e == -EILSEQ ? -EXDEV : FAIL(&a->call, e, "%s", call.why);
-    catalog_name(o, CATALOG_PACK, name);
-    report_warn("archive_cut",
-                "a failover has cut records from the log, and %s/%s may be their only copy: it has "
-                "%" PRIu64 " events, and stays until retention passes it",
-                bucket_url(a->bucket), name, o->events);
-    return catalog_write(a->bucket, &a->call, o, CATALOG_CUT, sentence, sizeof sentence - 1) ?: 1;
-}
-
-/* A pack reaches beyond the settled records. It is cut if a later epoch than its own has committed
- * an entry at or before its end. Until it is marked, a restore gives the abandoned history. */
-static int mark_if_overtaken(struct archiver *a, const struct catalog_object *o)
-{
-    const uint64_t committed = cluster_commit_index(a->cluster);
-    const uint64_t index = o->last < committed ? o->last : committed;
-    void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
-    struct log_reader *reader = NULL;
-    struct log_record record;
-    const void *payload;
-    uint64_t epoch = 0;
-    int e;
-
-    if (buf != NULL && index > a->facts.base && log_reader_open(&reader, a->log_dir) == 0 &&
-        log_reader_get(reader, index, buf, LOG_RECORD_BYTES_MAX, &record, &payload) == 0)
-        epoch = segment_epoch(record.term);
-    log_reader_close(reader);
-    free(buf);
-    e = epoch > 1 ? mark_if_cut(a, o, epoch) : 0;
-    return e == -EXDEV ? 0 : e;
-}
-
-int archiver_compare_all(struct archiver *a, uint64_t epoch)
-{
-    const struct archive_facts *f = &a->facts;
-
-    CATALOG_EACH (o, &a->catalog) {
-        int e;
-
-        if (!o->has[CATALOG_PACK] || o->has[CATALOG_CUT] || o->notes.compared_epoch == epoch ||
-            o->last < f->first || (o->last <= f->base && o->last <= f->archived))
-            continue;
-        if (o->last > f->settled) {
-            e = f->leads && epoch > 1 && o->last > f->archived ? mark_if_overtaken(a, o) : 0;
-            if (e != 0)
-                return e;
-            continue;
-        }
-        e = job_stops(&a->job) ? -ECANCELED : archiver_compare(a, &a->call, o);
-        e = e == -EXDEV ? mark_if_cut(a, o, epoch) : e;
-        /* Nothing is recorded or freed because of a damaged pack, so it need not be ours. */
-        if (e != 0 && !(o->has[CATALOG_BAD] && (e == -EXDEV || e == -EAGAIN)))
-            return e;
-        pthread_mutex_lock(&a->job.thread.lock);
-        o->notes.compared_epoch = epoch;
-        pthread_mutex_unlock(&a->job.thread.lock);
-    }
-    return 0;
-}
-
 static int mark_bad(const struct archiver *a, struct bucket_call *call,
                     const struct catalog_object *o)
 {
@@ -135,6 +64,106 @@ static int mark_bad(const struct archiver *a, struct bucket_call *call,
         (void)catalog_write(a->bucket, &marking, o, CATALOG_BAD, call->why, strlen(call->why));
     }
     return -EILSEQ;
+}
+
+/* One garbled read proves nothing, so it takes two for a verdict. */
+static int open_twice(struct object_reader *r, struct archiver *a, const struct catalog_object *o)
+{
+    const int e = object_open(r, a->bucket, &a->call, a->access->ring, o);
+
+    if (e != -EILSEQ && e != -ENOKEY && e != -EPROTONOSUPPORT)
+        return e;
+    object_close(r);
+    return object_open(r, a->bucket, &a->call, a->access->ring, o);
+}
+
+/* The pack is not of this log. A failover that gives up nodes can cut records that both regions
+ * had, and until their packs are marked, a restore gives the abandoned history. A pack of this epoch
+ * or a later one is another writer's. One that cannot be opened is kept like a cut one. */
+static int mark_if_cut(struct archiver *a, const struct catalog_object *o, uint64_t epoch)
+{
+    static const char sentence[] = "A failover has cut these records from the log.";
+    char name[BUCKET_NAME_BYTES];
+    struct object_reader r;
+    int e = open_twice(&r, a, o);
+    const bool is_shut = e == -EILSEQ || e == -ENOKEY || e == -ENOMEDIUM;
+    const bool is_cut =
+        e == 0 ? r.pack->range.last_term >> CLUSTER_EPOCH_SHIFT < epoch : is_shut && epoch > 1;
+
+    object_close(&r);
+    if (!is_cut)
+        return e < 0 && !is_shut ? e : o->has[CATALOG_BAD] ? 0 : archiver_note_other_pack(a, o);
+    e = archiver_note_other_pack(a, NULL) ?: archiver_advance_head(a);
+    if (e < 0)
+        return e;
+    catalog_name(o, CATALOG_PACK, name);
+    report_warn("archive_cut",
+                "a failover has cut records from the log, and %s/%s may be their only copy: it has "
+                "%" PRIu64 " events, and stays until retention passes it",
+                bucket_url(a->bucket), name, o->events);
+    return catalog_write(a->bucket, &a->call, o, CATALOG_CUT, sentence, sizeof sentence - 1) ?: 1;
+}
+
+/* No later pack is recorded before this one is verified. The leader still has its records, so it
+ * replaces one that has a key of which it does not know, or that has become frozen meanwhile. */
+static int mark_if_unverifiable(struct archiver *a, struct catalog_object *o)
+{
+    const struct archive_facts *f = &a->facts;
+    struct object_reader r;
+    int e;
+
+    if (!f->leads || !catalog_is_usable(o) || o->has[CATALOG_ENTRY] || o->last <= f->archived ||
+        f->now_ns < (o->notes.opened_ns ?: o->notes.seen_ns) + UNVERIFIED_NS)
+        return 0;
+    e = open_twice(&r, a, o);
+    if (e == 0 && r.object.thaw != BUCKET_READABLE)
+        e = FAIL(&a->call, -ENOMEDIUM, "%s is frozen, and was never verified", r.object.name);
+    object_close(&r);
+    pthread_mutex_lock(&a->job.thread.lock);
+    o->notes.opened_ns = f->now_ns;
+    pthread_mutex_unlock(&a->job.thread.lock);
+    if (e != -ENOKEY && e != -ENOMEDIUM)
+        return 0;
+    (void)mark_bad(a, &a->call, o);
+    return 1;
+}
+
+/* The uploader's segments may end elsewhere, so a leader also compares beyond its settled records.
+ * Each pack of its log is followed by a committed record. */
+int archiver_compare_all(struct archiver *a, uint64_t epoch)
+{
+    const struct archive_facts *f = &a->facts;
+
+    CATALOG_EACH (o, &a->catalog) {
+        const bool is_settled = o->last <= f->settled;
+        int e = 0;
+
+        if (!o->has[CATALOG_PACK] || o->has[CATALOG_CUT] || o->last < f->first ||
+            (o->last <= f->archived && (o->last <= f->base || !is_settled)) ||
+            (!is_settled && !f->leads))
+            continue;
+        if (o->notes.compared_epoch != epoch)
+            e = job_stops(&a->job)                            ? -ECANCELED
+                : o->last >= cluster_commit_index(a->cluster) ? -EXDEV
+                                                              : archiver_compare(a, &a->call, o);
+        if (e == -EAGAIN && !is_settled)
+            continue;
+        /* Nothing is recorded or freed because of such a pack, so it need not be ours. */
+        if ((e == -EXDEV || e == -EAGAIN) && o->has[CATALOG_GONE])
+            continue;
+        if (e == -EAGAIN && o->has[CATALOG_BAD])
+            e = 0;
+        if (e == -EXDEV)
+            e = mark_if_cut(a, o, epoch);
+        if (e != 0)
+            return e;
+        pthread_mutex_lock(&a->job.thread.lock);
+        o->notes.compared_epoch = epoch;
+        pthread_mutex_unlock(&a->job.thread.lock);
+        if (!bucket_is_fenced(a->bucket) && mark_if_unverifiable(a, o) > 0)
+            return 1;
+    }
+    return archiver_note_other_pack(a, NULL);
 }
 
 /* Bytes may be damaged on their way, so a pack is marked only if it fails twice. */

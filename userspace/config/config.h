@@ -294,7 +294,7 @@ struct config_log {
 
 struct config_archive {
     struct config_bucket bucket;
-    uint32_t local_days, delay_s_max;
+    uint32_t local_days, delay_s_max, remove_after_s;
     uint64_t local_bytes_max; /* 0: no limit */
     uint64_t pack_bytes, cache_bytes_max;
 };

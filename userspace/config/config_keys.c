@@ -352,6 +352,9 @@ const struct config_key config_keys[] = {
     { "archive.delay_s_max", TYPE_NUMBER, AT(archive.delay_s_max), 1, 86400, "300",
       "The newest segment is closed and uploaded after this time. It limits what is lost with all "
       "nodes." },
+    { "archive.remove_after_s", TYPE_NUMBER, AT(archive.remove_after_s), 0, 3650 * 86400, "604800",
+      "A pack that is no longer needed stays in the bucket for this time, and can be brought "
+      "back." },
     { "archive.pack_bytes", TYPE_SIZE, AT(archive.pack_bytes), 64 * KiB, 2 * GiB, "64MiB",
       "The size of a full pack in the bucket. The leader makes it in memory." },
     { "archive.cache_bytes_max", TYPE_SIZE, AT(archive.cache_bytes_max), 16 * MiB, 16 * GiB,

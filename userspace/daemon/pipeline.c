@@ -239,14 +239,16 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    e = store_start(p->store) ?: pipeline_tree_start(p);
-    e = e ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
-    audit_notes_follow(&p->link[0].common.region_epoch);
+    e = store_start(p->store);
+    /* Before the others that write to the bucket, because it keeps the gate. */
     if (e == 0 && p->access->bucket != NULL) {
         archiver_prepare_move(f, p->log_dir);
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir)
                 ?: archiver_start_move(p->archiver);
     }
+    e = e ?: pipeline_tree_start(p);
+    e = e ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
+    audit_notes_follow(&p->link[0].common.region_epoch);
     if (e == 0)
         e = indexer_start(&p->indexer, p->log_dir);
     if (e == 0 && f->table.url[0] != '\0')

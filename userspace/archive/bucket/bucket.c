@@ -39,13 +39,28 @@ const struct config_bucket *bucket_config(const struct bucket *b) { return &b->c
 
 const char *bucket_url(const struct bucket *b) { return b->config.url; }
 
+void bucket_set_gate(struct bucket *b, enum bucket_gate gate) { b->gate = gate; }
+
+bool bucket_is_fenced(const struct bucket *b) { return b->gate == BUCKET_FENCED; }
+
+static int pass_gate(const struct bucket *b, struct bucket_call *c)
+{
+    const enum bucket_gate gate = b->gate;
+
+    if (gate == BUCKET_OPEN)
+        return 0;
+    return BUCKET_FAIL(c, -EROFS, "this node changes nothing in %s, which %s", b->config.url,
+                       gate == BUCKET_FENCED ? "has another history of this cluster"
+                                             : "it has not compared with its log yet");
+}
+
 int bucket_probe(struct bucket *b, struct bucket_call *c, struct bucket_features *ret)
 {
     struct bucket_object o = BUCKET_PROBE_OBJECT;
     int e;
 
     *ret = (struct bucket_features){ 0 };
-    e = b->kind->probe(b, c, ret);
+    e = pass_gate(b, c) ?: b->kind->probe(b, c, ret);
     if (e < 0)
         return e;
     e = bucket_create(b, c, &o, BUCKET_PROBE_TEXT);
@@ -60,13 +75,13 @@ int bucket_probe(struct bucket *b, struct bucket_call *c, struct bucket_features
 int bucket_create(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                   const void *data)
 {
-    return b->kind->write(b, c, o, data, false);
+    return pass_gate(b, c) ?: b->kind->write(b, c, o, data, false);
 }
 
 int bucket_replace(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                    const void *data)
 {
-    return b->kind->write(b, c, o, data, true);
+    return pass_gate(b, c) ?: b->kind->write(b, c, o, data, true);
 }
 
 int bucket_stat(struct bucket *b, struct bucket_call *c, struct bucket_object *o)
@@ -88,7 +103,7 @@ int bucket_list(struct bucket *b, struct bucket_call *c, const struct bucket_lis
 
 int bucket_remove(struct bucket *b, struct bucket_call *c, const struct bucket_object *o)
 {
-    const int e = b->kind->remove(b, c, o);
+    const int e = pass_gate(b, c) ?: b->kind->remove(b, c, o);
 
     return e == -ENOENT ? 0 : e;
 }
@@ -102,6 +117,6 @@ int bucket_thaw(struct bucket *b, struct bucket_call *c, const struct bucket_obj
 int bucket_set_lifecycle(struct bucket *b, struct bucket_call *c, const char *folder)
 {
     return b->kind->set_lifecycle != NULL
-               ? b->kind->set_lifecycle(b, c, folder)
+               ? pass_gate(b, c) ?: b->kind->set_lifecycle(b, c, folder)
                : BUCKET_FAIL(c, -ENOTSUP, "a directory has no storage classes");
 }

@@ -20,6 +20,7 @@
 struct bucket {
     const struct bucket_kind *kind;
     struct config_bucket config;
+    _Atomic enum bucket_gate gate;
     struct s3 *s3; /* of that kind */
 };
 
