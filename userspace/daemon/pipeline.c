@@ -29,6 +29,13 @@
  *             http/http_serve.c          http     HTTP requests         figures, events
  *   deliver   deliver/bus.h: its own map rules    committed records     events for other systems
  *   table     table/writer.c             table    committed records     Parquet files, snapshots
+ *   pack      cluster/node/packer.c      pack     settled segments      packs
+ *   scrub     cluster/repair/scrub.c     scrub    old segments          repairs
+ *   archive   archive/archiver.c         archive  settled segments      packs in the bucket, stubs
+ *   retain    pipeline_retention.c       retain   settings, holds       the log's beginning
+ *   prove     store/proof/tree.c         tree     committed records     the Merkle tree
+ *             signer/signer.c            signer   the tree              signed checkpoints
+ *   audit     state/trail/trail.c        audit    notes, records        the audit trail
  *   gaps      pipeline_gaps.c            gaps     numbers of batches    records of gaps
  *   keep      pipeline_keeper.c          ledger   ledgers               the ledger file
  *             pipeline_policy.c          keeper   settings              the policy in the driver

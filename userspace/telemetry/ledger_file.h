@@ -7,10 +7,10 @@
  * has beyond ours is left out. Version 3 had room for fewer reasons to drop a datagram; it is read.
  *
  * Written under a temporary name, synced and renamed. It is saved when it has changed and, closed,
- * at a clean stop. After a crash it says what was in flight at the last save: those events are carried
- * on as `unaccounted`. If the process dies, the counts since the last save are lost. They are lost
- * in every term alike, so the account still balances. The log itself shows which events are
- * committed.
+ * at a clean stop. After a crash it says what was in flight at the last save: those events are
+ * carried on as `unaccounted`. If the process dies, the counts since the last save are lost. They
+ * are lost in every term alike, so the account still balances. The log itself shows which events
+ * are committed.
  *
  * Thread: one at a time.
  */
