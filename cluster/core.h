@@ -201,6 +201,7 @@ struct cluster {
     /* Threads that work beside the cluster thread. */
     struct scrub *scrub;          /* NULL: there is none */
     struct packer *packer;        /* NULL: there is none yet */
+    struct job pack_job;          /* the packer's */
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */
     _Atomic uint64_t free_wanted, seal_by_ns;    /* cluster_free_archived(), cluster_seal_by() */
     _Atomic bool archive_problem;                /* cluster_note_archive() */
@@ -259,6 +260,13 @@ static inline uint64_t node_unix_ns(const struct cluster *c)
 static inline void node_random(const struct cluster *c, void *ret, size_t bytes)
 {
     c->environment.random(c->environment.arg, ret, bytes);
+}
+
+/* Any thread: the segment or pack with this record is to be packed anew. */
+static inline void cluster_want_pack(struct cluster *c, uint64_t index)
+{
+    atomic_store(&c->pack_wanted, index);
+    job_wake(&c->pack_job);
 }
 
 /* Other threads read the key, so it is not written again when the log is opened again. */

@@ -29,6 +29,7 @@ struct pack_policy {
     bool only_mends;                    /* no segment is due for its age */
     uint64_t rewrite;                   /* the segment or pack with this record is due; 0: none */
     uint64_t dense_before; /* plain segments before it are known not to be padded; is updated */
+    uint64_t wait_ns; /* is set: so long until another segment is due for its age; 0: none waits */
 };
 
 struct pack_job {

@@ -72,13 +72,18 @@ static bool is_older(const struct look *l, size_t i, uint64_t age_ns)
 {
     const struct record_header *h = l->page;
     const uint64_t now_ns = l->policy->unix_ns;
-    uint64_t bytes;
+    uint64_t bytes, wait_ns;
 
     assert(i < l->end);
     if (read_page(l, i + 1, LOG_ALIGN, &bytes) < 0)
         return true;
-    return (h->agreed.time_ns > now_ns ? h->agreed.time_ns - now_ns : now_ns - h->agreed.time_ns) >=
-           age_ns;
+    if ((h->agreed.time_ns > now_ns ? h->agreed.time_ns - now_ns : now_ns - h->agreed.time_ns) >=
+        age_ns)
+        return true;
+    wait_ns = h->agreed.time_ns + age_ns - now_ns;
+    if (l->policy->wait_ns == 0 || wait_ns < l->policy->wait_ns)
+        l->policy->wait_ns = wait_ns;
+    return false;
 }
 
 static bool is_due(const struct look *l, size_t i, const struct weight *w)
@@ -250,6 +255,7 @@ int pack_job_plan(struct pack_job *ret, struct disk *d, struct pack_policy *poli
     while (l.begin < l.end && l.list.at[l.begin].first < policy->first)
         l.begin++;
     assert(l.begin <= l.end);
+    policy->wait_ns = 0;
     due = find_due(&l);
     if (e == 0) {
         const struct span s = due < l.end ? choose(&l, due) : choose_tiny(&l);

@@ -1,5 +1,6 @@
 /*
- * packer.c - runs one job after the other, and works around those that fail.
+ * packer.c - makes one pack in each step. Records that cannot be packed are left out for a while,
+ * so that they cost only themselves.
  */
 #include "cluster/node/packer.h"
 
@@ -8,20 +9,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <pb_decode.h>
 
+#include "base/alloc.h"
 #include "base/clock.h"
-#include "base/report.h"
-#include "base/step_back.h"
 #include "cluster/log/tiers.h"
 #include "cluster/node/packer_limits.h"
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"
 
 #define LOOK_NS    NS_PER_S
-#define LOOK_SHARE 50u /* looking takes at most this part of the time */
-#define AGAIN_NS   (10 * NS_PER_S)
+#define LOOK_SHARE 50u             /* looking takes at most this part of the time */
+#define AGAIN_NS   (10 * NS_PER_S) /* also while a segment waits, since the disk may fill */
 
 #define GENESIS_INDEX_MAX 64u /* only the first entries of failed terms precede it */
 
@@ -34,14 +35,20 @@ struct packer {
     struct disk *disk;
     struct pack_policy policy;
     uint8_t hash_key[HASH_KEY_BYTES];
-    bool may_pack;
-    uint64_t skipped, skipped_until_ns; /* records up to here belong to a job that has failed */
-    uint64_t first, tidied_first;       /* of readers: now, and when it has tidied last */
+    bool may_pack, polls;
+    uint64_t rewrite; /* taken from pack_wanted, and not done yet */
+    uint64_t look_ns; /* LOOK_SHARE */
+    struct {
+        uint64_t first, last;
+    } * left_out; /* in the order of the log, until again_ns */
+    size_t left_out_n, left_out_room;
+    uint64_t again_ns, pause_ns;
+    uint64_t failed; /* the record that was left out first, until it is packed; 0: none */
+    uint64_t first, tidied_first; /* of readers: now, and when it has tidied last */
     struct pack_job job;
     _Atomic uint64_t begun_ns; /* of that job; 0: there is none */
     int committed;
     struct limits limits; /* of the cluster thread */
-    struct thread thread;
 };
 
 static unsigned setting_of(const struct cluster *c)
@@ -156,6 +163,8 @@ static void limits_run(void *arg)
 
     if (l->c->packer == NULL)
         return;
+    if (memcmp(&l->c->packer->limits, &l->limits, sizeof l->limits) != 0)
+        job_wake(&l->c->pack_job);
     l->c->packer->limits = l->limits;
     l->begun_ns = l->c->packer->begun_ns;
     l->packs = is_on(l->c, &l->c->engine->genesis);
@@ -171,13 +180,15 @@ bool packer_set_limits(struct cluster *c, uint64_t log_bytes_max, uint64_t free_
     return e == 0 && l.packs;
 }
 
-/* --- the thread ------------------------------------------------------------------------------- */
+/* --- the job ---------------------------------------------------------------------------------- */
 
 static void look_run(void *arg)
 {
     struct packer *p = arg;
 
     p->may_pack = packer_look(p->c, &p->policy, p->hash_key);
+    /* No event tells of a repair's progress, or that an older member is gone. */
+    p->polls = is_down(p->c) || (!p->may_pack && p->policy.last > 0);
     p->first = p->c->engine->forget.archived_told;
 }
 
@@ -190,7 +201,10 @@ static void commit_run(void *arg)
 
 static bool go_on(void *arg, uint64_t bytes)
 {
-    return !thread_stops(&((struct packer *)arg)->thread);
+    struct job *job = &((struct packer *)arg)->c->pack_job;
+
+    job_progress(job);
+    return !job_stops(job);
 }
 
 /* The damaged part of the old pack may not be needed, or the bucket may have a good copy. */
@@ -210,17 +224,20 @@ static int write_somehow(struct packer *p)
 }
 
 /* Returns 1 if it has made a pack, 0 if none is due, or an error. */
-static int run_job(struct packer *p)
+static int make_pack(struct packer *p, struct pack_policy *policy)
 {
     struct pack_job *j = &p->job;
-    int e = pack_job_plan(j, p->disk, &p->policy);
+    int e = pack_job_plan(j, p->disk, policy);
 
+    p->policy.dense_before = policy->dense_before;
+    if (policy->wait_ns > 0)
+        job_due(&p->c->pack_job, job_now_ns(&p->c->pack_job) + MIN(policy->wait_ns, AGAIN_NS));
     if (e <= 0) {
-        j->request.last = 0;
+        *j = (struct pack_job){ .request.first = policy->first };
         snprintf(j->error, sizeof j->error, "%s", tiers_strerror(e));
         return e;
     }
-    p->begun_ns = clock_monotonic_ns();
+    p->begun_ns = job_now_ns(&p->c->pack_job);
     e = write_somehow(p);
     if (e == 0)
         e = cluster_call(p->c, commit_run, p);
@@ -231,70 +248,150 @@ static int run_job(struct packer *p)
     return e < 0 ? e : 1;
 }
 
-static void note_failure(struct packer *p, int e)
+/* Is the error one of these records alone, so that others can be packed? */
+static bool is_local(int e)
 {
-    static struct report_limit limit;
-
-    assert(e < 0);
-    p->skipped_until_ns = clock_monotonic_ns() + AGAIN_NS;
-    if (e == -ESTALE || e == -ENOENT || e == -ECANCELED || e == -ESHUTDOWN || e == -EAGAIN)
-        return;
-    if (e == -EILSEQ && p->policy.rewrite == 0)
-        cluster_want_scrub(p->c, p->job.request.first);
-    report_every(&limit, 3600 * NS_PER_S, REPORT_WARN, "pack_failed",
-                 "the segments from index %" PRIu64 " on cannot be packed yet: %s",
-                 p->job.request.first, p->job.error);
+    return e == -EILSEQ || e == -EREMOTEIO || e == -ENOKEY || e == -ENOENT;
 }
 
-/* Returns whether to go on at once. */
-static bool turn(struct packer *p)
+static bool covers(const struct pack_request *r, uint64_t index)
 {
-    const uint64_t rewrite = atomic_exchange(&p->c->pack_wanted, 0);
+    return r->first <= index && index <= r->last;
+}
+
+/* Of the records first..last. A damaged neighbour, or too little room for all, does not keep one
+ * segment from its pack. */
+static int pack_between(struct packer *p, uint64_t first, uint64_t last)
+{
+    struct pack_policy policy = p->policy;
     int e;
 
-    if (cluster_call(p->c, look_run, p) < 0)
-        return false;
-    if (p->first != p->tidied_first && pack_job_tidy(p->disk) == 0)
-        p->tidied_first = p->first;
-    if (!p->may_pack)
-        return false;
-    if (rewrite == 0 && clock_monotonic_ns() < p->skipped_until_ns && p->policy.first <= p->skipped)
-        p->policy.first = p->skipped + 1;
-    p->policy.rewrite = rewrite;
-    e = run_job(p);
-    /* A damaged neighbour, or too little room for all, does not keep one segment from its pack. */
-    if ((e == -EILSEQ || e == -ENOSPC || e == -EDQUOT) && !p->policy.alone &&
-        (p->job.files > 1 || p->job.packs > 0) && p->job.request.last > 0) {
-        p->policy.alone = true;
-        e = run_job(p);
+    policy.first = MAX(policy.first, first);
+    policy.last = MIN(policy.last, last);
+    if (policy.first > policy.last)
+        return 0;
+    policy.rewrite = policy.first <= p->rewrite && p->rewrite <= policy.last ? p->rewrite : 0;
+    e = make_pack(p, &policy);
+    if ((is_local(e) || e == -ENOSPC || e == -EDQUOT) && !policy.alone && p->job.files > 0 &&
+        p->job.files + p->job.packs > 1) {
+        policy.alone = true;
+        e = make_pack(p, &policy);
     }
-    if (e < 0) {
-        note_failure(p, e);
-        if (e == -EILSEQ) /* a pack that cannot be read any more is not waited for */
-            tiers_forget(p->disk);
-        p->skipped = e == -EILSEQ ? p->job.request.last : e == -ESTALE ? 0 : UINT64_MAX - 1;
-    } else if (e == 1) {
-        p->tidied_first = UINT64_MAX;
-    }
-    return e == 1;
+    if (policy.rewrite != 0 && (e == 0 || (e == 1 && covers(&p->job.request, p->rewrite))))
+        p->rewrite = 0;
+    return e;
 }
 
-static void packer_main(void *arg)
+/* Makes the first pack that is due outside the records that are left out. */
+static int pack_next(struct packer *p)
+{
+    uint64_t first = 0;
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < p->left_out_n; i++) {
+        assert(p->left_out[i].first >= first);
+        e = pack_between(p, first, p->left_out[i].first - 1);
+        first = p->left_out[i].last + 1;
+    }
+    return e != 0 ? e : pack_between(p, first, UINT64_MAX);
+}
+
+/* Leaves out the records of the pack that has failed. Of two packs that were to be joined, either
+ * may be the damaged one, so the second one is tried again with its other neighbour. */
+static bool leave_out(struct packer *p)
+{
+    const struct pack_job *j = &p->job;
+    const bool joins = j->files == 0 && j->packs > 1;
+    size_t at = p->left_out_n;
+
+    if (j->request.last == 0 || !ALLOC_GROW(p->left_out, p->left_out_room, p->left_out_n + 1))
+        return false;
+    for (p->left_out_n++; at > 0 && p->left_out[at - 1].first > j->request.first; at--)
+        p->left_out[at] = p->left_out[at - 1];
+    p->left_out[at].first = j->request.first;
+    p->left_out[at].last = joins ? MIN(j->pack[0].last, j->request.last) : j->request.last;
+    return true;
+}
+
+static int fail(struct packer *p, struct job *job, int e)
+{
+    const struct pack_job *j = &p->job;
+    /* The log has changed meanwhile, or the node stops. */
+    const bool waits = e == -ESTALE || e == -ENOENT || e == -ECANCELED || e == -ESHUTDOWN;
+
+    assert(e < 0);
+    if (e == -EILSEQ && !covers(&j->request, p->rewrite))
+        cluster_want_scrub(p->c, j->request.first);
+    if (e == -EILSEQ) /* a pack that cannot be read any more is not waited for */
+        tiers_forget(p->disk);
+    if (is_local(e) && leave_out(p)) {
+        if (p->left_out_n == 1) {
+            p->failed = j->request.first;
+            p->pause_ns = MIN(MAX(2 * p->pause_ns, LOOK_NS), AGAIN_NS);
+        }
+        p->again_ns = job_now_ns(job) + p->pause_ns;
+        job_wake(job);
+    }
+    return job_fail(job, waits ? -EAGAIN : e,
+                    "the segments from index %" PRIu64 " on cannot be packed yet: %s",
+                    j->request.first, j->error);
+}
+
+/* While records are left out, the job has not recovered, whatever else it packs. */
+static int succeed(struct packer *p, struct job *job, int e)
+{
+    assert(e == 0 || e == 1);
+    if (p->left_out_n == 0 &&
+        (e == 0 || p->failed < p->policy.first || covers(&p->job.request, p->failed)))
+        p->failed = p->pause_ns = 0;
+    if (p->failed == 0)
+        return e;
+    job_due(job, e == 1 ? 0 : p->again_ns);
+    return job_fail(job, -EAGAIN, "the segments from index %" PRIu64 " on cannot be packed yet",
+                    p->failed);
+}
+
+static int packer_step(void *arg, struct job *job)
 {
     struct packer *p = arg;
+    const uint64_t begun_ns = job_now_ns(job);
+    int e;
 
-    step_back();
-    while (!thread_stops(&p->thread)) {
-        const uint64_t begun_ns = clock_monotonic_ns();
-        uint64_t pause_ns;
-
-        if (turn(p))
-            continue;
-        pause_ns = (clock_monotonic_ns() - begun_ns) * LOOK_SHARE;
-        pause_ns = pause_ns < LOOK_NS ? LOOK_NS : pause_ns < AGAIN_NS ? pause_ns : AGAIN_NS;
-        (void)thread_sleep_until(&p->thread, clock_monotonic_ns() + pause_ns);
+    p->rewrite = atomic_exchange(&p->c->pack_wanted, 0) ?: p->rewrite;
+    if (p->rewrite == 0 && begun_ns < p->look_ns) {
+        job_due(job, p->look_ns);
+        return p->failed != 0 ? -EAGAIN : 0;
     }
+    if (cluster_call(p->c, look_run, p) < 0)
+        return -EAGAIN;
+    if (p->first != p->tidied_first && pack_job_tidy(p->disk) == 0)
+        p->tidied_first = p->first;
+    if (p->polls)
+        job_due(job, begun_ns + LOOK_NS);
+    if (begun_ns >= p->again_ns)
+        p->left_out_n = 0;
+    if (p->rewrite < p->policy.first)
+        p->rewrite = 0;
+    e = p->may_pack ? pack_next(p) : 0;
+    if (e == 0) {
+        p->look_ns = begun_ns + MIN((job_now_ns(job) - begun_ns) * LOOK_SHARE, AGAIN_NS);
+    } else if (e == 1) {
+        p->tidied_first = UINT64_MAX;
+        jobs_tell(JOB_ON_LOG);
+    }
+    return e < 0 ? fail(p, job, e) : succeed(p, job, e);
 }
+
+static const struct job_kind packer_kind = {
+    .name = "pack",
+    .report = "pack_failed",
+    .priority = JOB_IDLE,
+    .events = JOB_ON_LOG | JOB_ON_SETTINGS,
+    .pace_ns = LOOK_NS,
+    .retry_ns_min = LOOK_NS,
+    .retry_ns_max = AGAIN_NS,
+    .step = packer_step,
+};
 
 int packer_start(struct packer **ret, struct cluster *c)
 {
@@ -308,7 +405,7 @@ int packer_start(struct packer **ret, struct cluster *c)
     if (e == 0) {
         p->c = c;
         p->tidied_first = UINT64_MAX;
-        e = thread_start(&p->thread, "sluice-pack", packer_main, p);
+        e = job_start(&c->pack_job, &packer_kind, p);
         if (e < 0)
             p->disk->ops->fini(p->disk);
     }
@@ -323,7 +420,8 @@ void packer_stop(struct packer *p)
 {
     if (p == NULL)
         return;
-    thread_stop(&p->thread, NULL);
+    job_stop(&p->c->pack_job);
+    free(p->left_out);
     p->disk->ops->fini(p->disk);
     free(p);
 }

@@ -1,11 +1,11 @@
 /*
- * packer.h - the thread that turns this node's sealed segments into local packs
+ * packer.h - the job that turns this node's sealed segments into local packs
  * (cluster/log/pack_job.h). It has the lowest priority, and reads and writes past the page cache.
  *
  * The steps are functions of their own, so that the simulator can run them among its faults.
  *
  * Thread:  its own. It asks the cluster thread what may be packed, and has it commit each pack.
- * Errors:  none is final. The segments stay as they are, and it tries again later.
+ * Errors:  none is final. The segments stay as they are, the job fails, and it tries again later.
  */
 #ifndef SLUICE_CLUSTER_PACKER_H
 #define SLUICE_CLUSTER_PACKER_H

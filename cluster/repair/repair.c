@@ -172,7 +172,7 @@ int repair_segment(struct cluster *c, const struct log_damage *d)
         d->first <= c->config.log.base.index) /* it is being removed */
         return -EAGAIN;
     if (d->to <= c->engine->begins.archived) /* whichever is first: the bucket, or another node */
-        atomic_store(&c->pack_wanted, d->first);
+        cluster_want_pack(c, d->first);
     r->peers = 0;
     r->damage = *d;
     if (c->environment.post == NULL || know_members(c) <= 1) {

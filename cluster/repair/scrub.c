@@ -103,7 +103,7 @@ static void on_damaged(void *arg, const struct pack_name *name, const char *sent
     if (name->stub)
         (void)stub_remove(s->disk, name);
     else
-        atomic_store(&s->c->pack_wanted, name->first);
+        cluster_want_pack(s->c, name->first);
 }
 
 static void end_pass(struct scrub *s, struct job *j)

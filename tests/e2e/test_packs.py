@@ -3,6 +3,7 @@ before."""
 import functools
 import glob
 import hashlib
+import json
 import os
 import re
 import shutil
@@ -149,6 +150,36 @@ def test_cluster():
     expect_equal(events_of(late), wanted, "the events")
     cluster.stop()
     late.verify()
+
+
+def toggle_damage(pack):
+    """In the first frame. A second call mends it."""
+    with open(pack, "r+b") as f:
+        os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, 200)[0] ^ 0x10]), 200)
+
+
+def pack_problems(node):
+    problems = json.loads(node.cli("status", "--json", code=None).stdout).get("problems", [])
+    return [p for p in problems if "cannot be packed" in p["text"]]
+
+
+def test_damaged_neighbour():
+    """a damaged pack is a problem until it is whole, and the packs on both sides of it are joined meanwhile"""
+    node = Node("neighbour", audit__sign_interval_s=0, **SOON)
+    with node:
+        for n in range(1, 6):  # a damaged pack is not joined with the next one
+            send_singly(node, "s%d" % n, 200)
+            wait_until(lambda: len(files(node.data, ".pack")) == n, "there are %d packs" % n)
+            toggle_damage(files(node.data, ".pack")[-1])
+        whole = files(node.data, ".pack")
+        damaged = whole.pop(2)
+        for pack in whole:
+            toggle_damage(pack)
+        wait_until(lambda: len(files(node.data, ".pack")) == 3, "the others are joined")
+        wait_until(lambda: pack_problems(node), "the status lists the failure")
+        toggle_damage(damaged)
+        wait_until(lambda: len(files(node.data, ".pack")) == 1 and not pack_problems(node), "all is well")
+        expect_equal(node.cli("query", "--count").stdout, b"1000\n", "events")
 
 
 def test_cut_packs():
