@@ -48,6 +48,7 @@ struct offer {
         OFFER_ASKED,
     } state;
     uint64_t retry_ns;
+    uint32_t taken; /* of its events, while others were refused: they come back as duplicates */
     struct comparison *doubts; /* NULL: there were none yet */
     uint8_t *payload;          /* as it is in the file: the block's may have been closed up */
     uint32_t payload_bytes;
@@ -412,22 +413,27 @@ void reconcile_answered(struct cluster *c, struct block *b)
     uint64_t conflicts = 0;
 
     assert(r != NULL && b->worker == RECONCILE_WORKER && o->state == OFFER_SENT);
-    if (b->refuse_reason != 0) {
+    if (b->index > r->last)
+        r->last = b->index;
+    if (memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
+        o->taken += b->accepted;
         o->state = OFFER_READY;
         o->retry_ns = node_now_ns(c) + AGAIN_NS;
         return;
     }
-    if (b->index > r->last)
-        r->last = b->index;
     for (uint32_t i = 0; i < b->exceptions; i++) {
         if (b->exception[i].first_index > r->last)
             r->last = b->exception[i].first_index;
     }
     for (uint32_t i = 0; i < b->events; i++) {
-        r->report.accepted += b->verdict[i] == VERDICT_COMMITTED;
-        r->report.duplicates += b->verdict[i] == VERDICT_DUPLICATE;
+        const bool was_taken = b->verdict[i] == VERDICT_DUPLICATE && o->taken > 0;
+
+        o->taken -= was_taken;
+        r->report.accepted += b->verdict[i] == VERDICT_COMMITTED || was_taken;
+        r->report.duplicates += b->verdict[i] == VERDICT_DUPLICATE && !was_taken;
         conflicts += b->verdict[i] == VERDICT_CONFLICT;
     }
+    o->taken = 0;
     if (conflicts == 0 || !doubt(c, o))
         close_offer(c, o, conflicts);
 }

@@ -173,9 +173,9 @@ struct block {
     uint8_t verdict[BLOCK_EVENTS_MAX]; /* by original order */
     uint32_t exceptions_before;        /* admission: the worker's own */
     uint32_t accepted;                 /* accepted events: the entry's count */
-    uint32_t refuse_reason;            /* VERDICT_REFUSED: the reason (enum Reason) */
-    uint64_t index, term;              /* index 0: no event of it entered the log */
-    uint64_t wait_index;               /* answered once this index is committed */
+    uint32_t refuse_reason; /* of all its events; 0: VERDICT_REFUSED is ARCHIVE_UNREADABLE */
+    uint64_t index, term;   /* index 0: no event of it entered the log */
+    uint64_t wait_index;    /* answered once this index is committed */
     struct log_write write;
     struct block_forward forward;
     bool at_app;         /* the look-up of its events: aside.c */

@@ -14,11 +14,21 @@
 
 static struct tiers_access given;
 static _Thread_local char sentence[PACK_ERROR_BYTES];
+static _Thread_local bool is_of_pack;
+static _Atomic uint64_t lost;
 
-void tiers_set_access(const struct tiers_access *a) { given = *a; }
+void tiers_set_access(const struct tiers_access *a)
+{
+    given = *a;
+    lost = 0;
+}
+
 const struct tiers_access *packed_access(void) { return &given; }
 char *packed_error(void) { return sentence; }
 const char *tiers_error(void) { return sentence; }
+bool tiers_error_is_of_pack(void) { return is_of_pack; }
+void tiers_set_lost(uint64_t first) { lost = first; }
+bool tiers_is_lost(uint64_t first) { return lost == first; }
 
 int tiers_unavailable(const char *why)
 {
@@ -40,7 +50,8 @@ static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
                       p->file.locator);
     else
         e = given.read(given.arg, p->file.locator, buf, bytes, offset, waits, p->fetch_error);
-    return e == -EREMOTEIO ? tiers_unavailable(p->fetch_error) : e;
+    is_of_pack = e == -ENOMEDIUM;
+    return e == -EREMOTEIO || e == -ENOMEDIUM ? tiers_unavailable(p->fetch_error) : e;
 }
 
 int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
@@ -88,6 +99,7 @@ void packed_close(struct packed *p)
 static int fetch_failed(struct packed *p, const struct pack_frame *f, int e)
 {
     assert(e < 0 && p->file.name.stub);
+    is_of_pack |= e == -EILSEQ;
     if (e == -EILSEQ && given.refused != NULL)
         given.refused(given.arg, p->file.locator, f->extent.offset);
     if (e == -EILSEQ)

@@ -38,7 +38,8 @@ struct segment;
 struct tiers_access {
     struct keyring *ring; /* also encrypts new local packs */
     /* Reads one whole frame of a pack in the bucket. It is called by any thread but the workers and
-     * the cluster thread. Returns 0, or -EREMOTEIO with a sentence. Without `wait`, it returns
+     * the cluster thread. Returns 0, or -EREMOTEIO with a sentence, or -ENOMEDIUM with one if the
+     * bucket says that this pack is frozen, missing or truncated. Without `wait`, it returns
      * -EINPROGRESS at once unless the frame is cached, and fetches it in the background. */
     int (*read)(void *arg, const char *locator, void *buf, size_t bytes, uint64_t offset, bool wait,
                 char error[TIERS_ERROR_BYTES]);
@@ -55,6 +56,11 @@ void tiers_set_access(const struct tiers_access *a);
 const char *tiers_error(void);
 /* Sets that sentence, and returns -EREMOTEIO. */
 int tiers_unavailable(const char *sentence);
+/* After -EREMOTEIO: has the bucket answered, and only this pack cannot be read? */
+bool tiers_error_is_of_pack(void);
+/* Neither the bucket nor another node has a stub for the archived records that begin here. */
+void tiers_set_lost(uint64_t first);
+bool tiers_is_lost(uint64_t first);
 /* That sentence for the errors above, and strerror() for all others. */
 const char *tiers_strerror(int e);
 

@@ -21,6 +21,7 @@
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
 #include "cluster/node/digests.h"
+#include "cluster/node/stub_loan.h"
 #include "cluster/node/node.h"
 
 /* --- answers ------------------------------------------------------------------------------------
@@ -533,6 +534,9 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         break;
     case sluice_v1_NodeRequest_refused_tag:
         do_refused(to, &request->body.refused);
+        break;
+    case sluice_v1_NodeRequest_stub_tag:
+        stub_loan_answer(to, &request->body.stub);
         break;
     case sluice_v1_NodeRequest_digest_tag:
         digests_answer(to, request->body.digest.index);

@@ -397,8 +397,9 @@ static void set_exceptions(struct block *b, const struct peer_exception *x, uint
 
         assert(at < b->events && b->verdict[at] == VERDICT_COMMITTED);
 
-        b->verdict[at] =
-            x[i].reason == sluice_v1_Reason_DUPLICATE ? VERDICT_DUPLICATE : VERDICT_CONFLICT;
+        b->verdict[at] = x[i].reason == sluice_v1_Reason_DUPLICATE     ? VERDICT_DUPLICATE
+                         : x[i].reason == sluice_v1_Reason_ID_CONFLICT ? VERDICT_CONFLICT
+                                                                       : VERDICT_REFUSED;
         if (b->verdict[at] == VERDICT_CONFLICT)
             block_set_first(b, at, x[i].first_index, x[i].first_slot);
         if (b->request_of[at] == REQUEST_NONE)

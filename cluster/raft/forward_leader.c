@@ -124,6 +124,9 @@ static int room_answer(struct cluster *c, struct room *room)
     assert(room->state == ROOM_ANSWERED && b->events > 0);
     if (b->refuse_reason != 0) {
         h.outcome = outcome_of_refusal(c, b->refuse_reason);
+    } else if (!cluster_writes(c, PEER_VERSION_FINISH) &&
+               memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
+        h.outcome = PEER_AGAIN; /* release 0.3 knows no refusal of single events */
     } else {
         assert(b->exceptions == b->events - b->accepted);
         h.index = b->index;

@@ -9,13 +9,13 @@ import time
 
 import pytest
 
-from archive_rig import freed, in_store
+from archive_rig import EAGER, freed, in_store
 from kept_node import read_to_end, subscribed
 from rule_rig import ids, put, reaches
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
-from sluice_node import (WAIT_S, Node, Stream, expect, expect_equal, free_port, only_reason, places, stored, trade,
-                         wait_until)
+from sluice_node import (WAIT_S, WORK, Node, Stream, expect, expect_equal, free_port, only_reason, places, stored,
+                         trade, wait_until, wire)
 from target_servers import Webhook
 
 EVENTS = 600
@@ -170,4 +170,70 @@ def test_follower_without_bucket(s3):
     wait_until(lambda: set(only_reason(send(follower, OLD))) == {"OVERLOADED"}, "the leader's refusal")
     s3.awake.set()
     expect_duplicates(follower, first)
+    cluster.stop()
+
+
+def unreadable(node, events):
+    """Sends them until no refusal is for a download that is under way. Returns the accepted ones' number, and for each
+    refused one its position and the record that its refusal names."""
+    def answered():
+        r = send(node, events)
+        return all(x.archived for x in r.exceptions) and [r]
+    r = wait_until(answered, "each refusal names a pack")[0]
+    expect_equal({x.reason for x in r.exceptions} - {wire.OVERLOADED}, set(), "reasons that old clients do not retry")
+    return r.accepted, [(x.position, x.archived) for x in r.exceptions]
+
+
+def test_frozen_pack(s3):
+    """only the events that a frozen pack may have are refused, and their sender is told what to thaw"""
+    node = Node("frozen", **settings(s3, archive__cold__class="GLACIER"))
+    line = json.dumps({"type": "trade", "source": "text", "id": "1", "symbol": "A", "price": 1, "size": 1,
+                       "timestamp": BEGUN_NS}).encode()
+    command = "send", "--json", "-", "--address", "127.0.0.1:%d" % node.port, "--retry", "2"
+    with node:
+        node.set("skew.past_ms", "3600000")
+        node.cli(*command, text=line)
+        first = stored(node.port, OLD)
+        freed(node, first.index)
+    shutil.rmtree(os.path.join(node.data, "dedupe"))
+    packs = [v for name, versions in s3.objects.items() if name.endswith(".pack") for v in versions]
+    for pack in packs:
+        pack.thaw = "frozen"
+    with node:
+        accepted, refused = unreadable(node, [trade("late", b"1", when=BEGUN_NS + 1), OLD[7]])
+        expect_equal((accepted, [at for at, _ in refused]), (1, [1]), "accepted, and refused")
+        expect(first.index <= refused[0][1] < node.status().archive.first_local_index, "the record is archived")
+        said = node.cli(*command, text=line, code=1)
+        expect(b"ARCHIVE_UNREADABLE" in said.stdout and b"`sluice archive fetch " in said.stderr, "the advice")
+        for pack in packs:
+            pack.thaw = "thawed"
+        expect_duplicates(node, first)
+
+
+def test_lost_pack():
+    """a new leader takes late events beside those of a lost pack, and stores none of these again"""
+    bucket = os.path.join(WORK, "lost-bucket")
+    cluster = Cluster("lost", tls=False, archive__url=bucket, **EAGER)
+    cluster.start()
+    cluster.init()
+    cluster.leader().set("skew.past_ms", "3600000")
+    first = stored(cluster.leader().port, OLD)
+    for node in cluster:
+        freed(node, first.index)
+    last = stored(cluster.leader().port, [trade("after", b"1")]).index
+    for node in cluster:
+        freed(node, last)
+    for path in glob.glob(bucket + "/*/0*"):
+        begins, ends = map(int, os.path.basename(path).split("-")[:2])
+        if begins <= first.index <= ends:
+            os.remove(path)
+    new = cluster.member(4)
+    new.start()
+    cluster.leader().insist("cluster", "replace", "3", new.place, "--yes")
+    wait_until(lambda: new.cli("query", "--count", code=None).stdout == b"%d\n" % (EVENTS + 1), "it has the summaries")
+    cluster.leader().insist("cluster", "transfer", "4")
+    wait_until(lambda: cluster.leader() is new, "the new node leads")
+    for node in new, cluster[1]:
+        accepted, refused = unreadable(node, [OLD[7], trade("late", b"%d" % node.number, when=BEGUN_NS + 1)])
+        expect_equal((accepted, [at for at, _ in refused]), (1, [0]), "accepted, and refused")
     cluster.stop()

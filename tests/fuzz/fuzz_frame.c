@@ -28,7 +28,7 @@ static bool receipt_equal(const struct receipt *a, const struct receipt *b)
 
 static bool exception_equal(const struct receipt_exception *a, const struct receipt_exception *b)
 {
-    return a->position == b->position && a->reason == b->reason &&
+    return a->position == b->position && a->reason == b->reason && a->archived == b->archived &&
            a->first_index == b->first_index && a->first_slot == b->first_slot;
 }
 

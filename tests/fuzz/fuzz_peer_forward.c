@@ -61,7 +61,8 @@ static void on_forwarded(size_t bytes)
     for (uint32_t i = 0; i < h->exceptions; i++) {
         assert(x[i].position < h->events && !seen[x[i].position] && x[i].first_index > 0);
         assert(x[i].reason == sluice_v1_Reason_DUPLICATE ||
-               x[i].reason == sluice_v1_Reason_ID_CONFLICT);
+               x[i].reason == sluice_v1_Reason_ID_CONFLICT ||
+               x[i].reason == sluice_v1_Reason_ARCHIVE_UNREADABLE);
         seen[x[i].position] = true;
     }
 }

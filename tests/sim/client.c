@@ -300,6 +300,10 @@ static void check_answered(struct sim_node *n, const struct block *b, const stru
         struct dedupe_place told = { b->index, slot };
         struct accepted *a;
 
+        if (b->verdict[i] == VERDICT_REFUSED && !(sim.archives && sent->ns <= FAULTS_NS))
+            violation("node %u refuses event %u, although each pack can be read", number_of(n), i);
+        if (b->verdict[i] == VERDICT_REFUSED)
+            continue;
         if (b->verdict[i] == VERDICT_COMMITTED)
             slot++;
         else
@@ -335,7 +339,7 @@ void client_answered(struct sim_node *n, unsigned at)
     if (sent->events == 0)
         violation("node %u answers a block twice", number_of(n));
     assert(sent->events == b->events);
-    if (b->verdict[0] == VERDICT_REFUSED)
+    if (b->refuse_reason != 0)
         check_refused(n, b, sent);
     else
         check_answered(n, b, sent);

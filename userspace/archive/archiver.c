@@ -435,6 +435,7 @@ static int turn(struct archiver_loop *l)
         note_gap(l);
         action = archive_plan(&a->facts);
         if (action.step == ARCHIVE_REST) {
+            work |= archiver_borrow_stub(a);
             e = sample(l) ?: check_keys(l);
             l->is_partial = e < 0;
             archiver_rehearse(a);

@@ -147,6 +147,8 @@ int archiver_check(const struct archiver *a, struct bucket_call *call,
 int archiver_match_stubs(struct archiver *a, bool all);
 /* Do this node's keys open all its stubs and packs? -ENOKEY if not. */
 int archiver_check_keys(struct archiver *a);
+/* Asks the other members for the first stub that the bucket cannot give. Returns 1 if it came. */
+int archiver_borrow_stub(struct archiver *a);
 /* With a time, the stub keeps the whole pack until then. */
 int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
                         const struct catalog_object *o, uint64_t fetched_until_s);

@@ -23,6 +23,7 @@ struct piece {
     char *object;
     char *data; /* FAILED: the sentence */
     size_t bytes;
+    bool is_of_object; /* FAILED: the bucket has answered, but cannot give this one */
 };
 
 struct cache {
@@ -72,6 +73,7 @@ static void piece_fetch(struct cache *c, struct piece *p)
     }
     pthread_mutex_lock(&c->lock);
     p->state = e < 0 ? FAILED : READY;
+    p->is_of_object = e == -ENOMEDIUM || e == -ENOENT || e == -EILSEQ;
     p->data = data;
     p->bytes = e < 0 ? 0 : bytes;
     p->used_ns = clock_monotonic_ns();
@@ -159,6 +161,7 @@ int cache_read(struct cache *c, const char *object, void *buf, size_t bytes, uin
     const char *failure = NULL;
     bool goes_on = false; /* the object may have another piece */
     uint64_t at = offset;
+    int e = -EREMOTEIO;
 
     pthread_mutex_lock(&c->lock);
     while (at < end && failure == NULL && !atomic_load(&c->stop)) {
@@ -172,6 +175,7 @@ int cache_read(struct cache *c, const char *object, void *buf, size_t bytes, uin
             goes_on = p->bytes == CACHE_PIECE_BYTES;
         } else if (p != NULL && p->state >= READY) {
             failure = p->state == FAILED && p->data != NULL ? p->data : "the pack is truncated";
+            e = p->state == FAILED && p->is_of_object ? -ENOMEDIUM : e;
         } else if (!wait) {
             break;
         } else if (!thread_wait(&c->fetched, &c->lock, until_ns)) {
@@ -185,7 +189,7 @@ int cache_read(struct cache *c, const char *object, void *buf, size_t bytes, uin
     else if (at == end && goes_on && !atomic_load(&c->stop))
         follow(c, object, offset, end);
     pthread_mutex_unlock(&c->lock);
-    return failure != NULL ? -EREMOTEIO : at < end ? -EINPROGRESS : 0;
+    return failure != NULL ? e : at < end ? -EINPROGRESS : 0;
 }
 
 void cache_forget(struct cache *c, const char *object)

@@ -27,7 +27,8 @@ int cache_open(struct cache **ret, uint64_t bytes_max, cache_fetch_fn fetch, voi
 void cache_stop(struct cache *c);
 void cache_close(struct cache *c); /* safe on NULL */
 
-/* Without `wait`, returns -EINPROGRESS at once if the bytes have to be fetched. */
+/* Without `wait`, returns -EINPROGRESS at once if the bytes have to be fetched.
+ * -ENOMEDIUM: the object is frozen, missing or truncated. */
 int cache_read(struct cache *c, const char *object, void *buf, size_t bytes, uint64_t offset,
                bool wait, char why[BUCKET_WHY_BYTES]);
 /* NULL: forgets all failures. */

@@ -9,6 +9,7 @@
 #include "base/crypto/cipher.h"
 #include "cluster/log/log_keys.h"
 #include "cluster/log/stub.h"
+#include "cluster/node/stub_loan.h"
 
 struct match {
     struct archiver *a;
@@ -104,6 +105,31 @@ int archiver_match_stubs(struct archiver *a, bool all)
     pthread_mutex_unlock(&a->job.thread.lock);
     free(m.has_stub);
     return e < 0 ? FAIL(&a->call, e, "cannot list the stubs: %s", strerror(-e)) : m.ours;
+}
+
+int archiver_borrow_stub(struct archiver *a)
+{
+    const uint64_t index = MAX(a->stubs_end + 1, a->facts.first);
+    bool is_lost = true;
+    struct disk *d;
+    int e;
+
+    CATALOG_EACH (o, &a->catalog) {
+        if (o->first <= index && index <= o->last && catalog_is_good(o)) {
+            if (o->notes.has_stub || o->notes.retry_ns == 0) /* the bucket has not failed yet */
+                return 0;
+            is_lost = false;
+        }
+    }
+    if (index > a->facts.base || archiver_open_log(a, &a->call, &d) < 0)
+        return 0;
+    pthread_mutex_lock(&a->stub_lock);
+    e = stub_loan_take(a->cluster, d, index);
+    a->stubs_from = e == 0 ? 0 : a->stubs_from;
+    pthread_mutex_unlock(&a->stub_lock);
+    d->ops->fini(d);
+    tiers_set_lost(e == -ENOENT && is_lost ? index : 0);
+    return e == 0;
 }
 
 static int check_key(void *arg, const struct cipher_key *key, const char *file, uint64_t last)

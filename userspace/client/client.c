@@ -719,6 +719,7 @@ const char *sluice_reason_name(uint32_t reason)
         NAME(SENDER_RATE_LIMITED),
         NAME(EXTRA_INVALID),
         NAME(UPGRADE_UNFINISHED),
+        NAME(ARCHIVE_UNREADABLE),
         NAME(DUPLICATE),
     };
 #undef NAME
@@ -737,5 +738,6 @@ int sluice_reason_is_transient(uint32_t reason)
            reason == sluice_v1_Reason_STAGE_TIMEOUT ||
            reason == sluice_v1_Reason_REGION_UNREACHABLE || reason == sluice_v1_Reason_PAUSED ||
            reason == sluice_v1_Reason_SENDER_RATE_LIMITED ||
-           reason == sluice_v1_Reason_UPGRADE_UNFINISHED;
+           reason == sluice_v1_Reason_UPGRADE_UNFINISHED ||
+           reason == sluice_v1_Reason_ARCHIVE_UNREADABLE;
 }

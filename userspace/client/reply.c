@@ -145,6 +145,22 @@ static bool stored_place(struct sluice_outcome *outcome, uint32_t events,
     return true;
 }
 
+/* An outcome has no room for the record. */
+static void tell_archived(struct sluice_client *c, const struct receipt *receipt)
+{
+    struct receipt_exception e = { 0 };
+
+    for (size_t at = 0;
+         receipt->refused > 0 && e.archived == 0 && receipt_next_exception(receipt, &at, &e);) {
+    }
+    if (e.archived != 0)
+        client_say(
+            c, 1,
+            "some events may repeat those of an archived pack that is frozen or lost: `sluice "
+            "archive fetch %ju` thaws it, or says that it is missing",
+            (uintmax_t)e.archived);
+}
+
 static int receipt_take(struct sluice_client *c, const struct frame *f)
 {
     struct receipt receipt;
@@ -185,6 +201,7 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
     };
 
     c->connection.useful = true;
+    tell_archived(c, &receipt);
     client_complete(c, r, &out);
     c->connection.answered_ns = clock_monotonic_ns(); /* after the callback: its time is ours */
     return 0;

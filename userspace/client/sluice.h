@@ -91,9 +91,9 @@ struct sluice_receipt {
  * client's thread, which sends and receives nothing meanwhile; must not call sluice_close() or
  * sluice_flush(). */
 typedef void (*sluice_receipt_fn)(void *arg, const struct sluice_receipt *receipt);
-/* Reports in one sentence that the client is connected, was disconnected, or is refused. May be
- * NULL. Runs on the client's thread, except for errors that sluice_open() finds in the files for
- * TLS. */
+/* Reports in one sentence that the client is connected, was disconnected, or is refused. Before a
+ * receipt with ARCHIVE_UNREADABLE, it names the pack. May be NULL. Runs on the client's thread,
+ * except for errors that sluice_open() finds in the files for TLS. */
 typedef void (*sluice_state_fn)(void *arg, int connected, const char *sentence);
 
 struct sluice_options {

@@ -12,6 +12,7 @@
 #include "base/text_fault.h"
 #include "cluster/log/block_lean.h"
 #include "deliver/target/attempt.h"
+#include "proto/wire.pb.h"
 #include "telemetry/ledger.h"
 
 #define LOOK_MS 50 /* at the caller's deadline and wish to stop */
@@ -124,9 +125,10 @@ static int commit(struct appender *a, struct delivery *d, char error[TARGET_ERRO
         e = wait_for_block(a, d);
         if (e < 0)
             break;
-        if (a->block->refuse_reason != 0)
-            return text_fail(error, TARGET_ERROR_BYTES, -EAGAIN, "the log takes no events now: %s",
-                             reason_name(a->block->refuse_reason));
+        if (memchr(a->block->verdict, VERDICT_REFUSED, a->block->events) != NULL)
+            return text_fail(
+                error, TARGET_ERROR_BYTES, -EAGAIN, "the log takes no events now: %s",
+                reason_name(a->block->refuse_reason ?: sluice_v1_Reason_ARCHIVE_UNREADABLE));
         mark(a->block, d->event + at, d->placed);
         attempt_renew(d);
     }

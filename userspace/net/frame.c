@@ -252,10 +252,17 @@ static int exception_get(struct receipt_exception *ret, struct wire w)
         [sluice_v1_Exception_position_tag] = NUMBER(receipt_exception, position),
         [sluice_v1_Exception_reason_tag] = NUMBER(receipt_exception, reason),
         [sluice_v1_Exception_first_tag] = BYTES(first_take),
+        [sluice_v1_Exception_archived_tag] = NUMBER(receipt_exception, archived),
     };
+    int e;
 
     *ret = (struct receipt_exception){ 0 };
-    return members_get(ret, members, COUNT(members), false, w.at, wire_left(&w));
+    e = members_get(ret, members, COUNT(members), false, w.at, wire_left(&w));
+    if (ret->reason != sluice_v1_Reason_OVERLOADED)
+        ret->archived = 0;
+    if (ret->archived != 0)
+        ret->reason = sluice_v1_Reason_ARCHIVE_UNREADABLE;
+    return e;
 }
 
 static int id_take(void *to, const uint8_t *data, uint32_t bytes)
@@ -525,14 +532,16 @@ static uint32_t number_bytes(uint64_t value)
 static bool exception_put(pb_ostream_t *s, const struct receipt_exception *e)
 {
     uint32_t first = number_bytes(e->first_index) + number_bytes(e->first_slot);
-    uint32_t bytes = number_bytes(e->position) + number_bytes(e->reason);
+    const uint32_t reason = e->archived != 0 ? sluice_v1_Reason_OVERLOADED : e->reason;
+    uint32_t bytes = number_bytes(e->position) + number_bytes(reason) + number_bytes(e->archived);
 
     if (first > 0)
         bytes += 1 + wire_varint_bytes(first) + first;
     if (!pb_encode_tag(s, PB_WT_STRING, sluice_v1_Receipt_exceptions_tag) ||
         !pb_encode_varint(s, bytes) ||
         !put_number(s, sluice_v1_Exception_position_tag, e->position) ||
-        !put_number(s, sluice_v1_Exception_reason_tag, e->reason))
+        !put_number(s, sluice_v1_Exception_reason_tag, reason) ||
+        !put_number(s, sluice_v1_Exception_archived_tag, e->archived))
         return false;
     return first == 0 || (pb_encode_tag(s, PB_WT_STRING, sluice_v1_Exception_first_tag) &&
                           pb_encode_varint(s, first) &&

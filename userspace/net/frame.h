@@ -86,7 +86,8 @@ struct receipt_exception {
     uint64_t first_index; /* both 0: there is no first */
     uint32_t first_slot;
     uint32_t position;
-    uint32_t reason; /* enum Reason */
+    uint32_t reason;   /* enum Reason */
+    uint64_t archived; /* ARCHIVE_UNREADABLE: a record of the pack; else 0 */
 };
 
 struct receipt_assigned {

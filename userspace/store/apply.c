@@ -22,6 +22,7 @@
 
 _Static_assert((int)DEDUPE_NEW == (int)VERDICT_COMMITTED, "verdicts are stored as they come");
 _Static_assert((int)DEDUPE_DUPLICATE == (int)VERDICT_DUPLICATE, "verdicts are stored as they come");
+_Static_assert((int)DEDUPE_UNKNOWN == (int)VERDICT_REFUSED, "verdicts are stored as they come");
 _Static_assert((int)DEDUPE_CONFLICT == (int)VERDICT_CONFLICT, "verdicts are stored as they come");
 _Static_assert(BLOCK_EVENTS_MAX <= DEDUPE_EVENTS_MAX, "a block is admitted by one call");
 _Static_assert(CLUSTER_LOOKUPS_MAX <= DEDUPE_LOOKUPS_MAX, "as many can wait as are given");
@@ -153,7 +154,7 @@ static int find_archived(void *arg, const struct dedupe_question *q, struct entr
         report_every(&limit, 60 * NS_PER_S, REPORT_WARN, "archive_not_asked",
                      "events that may be duplicates of archived ones are refused, and have to be "
                      "sent again: %s",
-                     tiers_strerror(e));
+                     tiers_strerror(e == -ENOMEDIUM ? -EREMOTEIO : e));
     return e;
 }
 
@@ -245,17 +246,17 @@ static int store_ready(void *arg, size_t n)
 /* The worker left room for one exception for each event that it has to answer. */
 static void admit_exception(struct block *b, uint32_t i, const struct dedupe_place *first)
 {
-    struct block_exception *x;
-    bool duplicate = b->verdict[i] == VERDICT_DUPLICATE;
+    static const uint16_t reason[] = { [DEDUPE_DUPLICATE] = sluice_v1_Reason_DUPLICATE,
+                                       [DEDUPE_CONFLICT] = sluice_v1_Reason_ID_CONFLICT,
+                                       [DEDUPE_UNKNOWN] = sluice_v1_Reason_ARCHIVE_UNREADABLE };
 
     if (b->request_of[i] == REQUEST_NONE)
         return;
     assert(b->exceptions < BLOCK_EXCEPTIONS_MAX);
-    x = &b->exception[b->exceptions++];
-    *x = (struct block_exception){
+    b->exception[b->exceptions++] = (struct block_exception){
         .request = b->request_of[i],
         .position = b->position[i],
-        .reason = duplicate ? sluice_v1_Reason_DUPLICATE : sluice_v1_Reason_ID_CONFLICT,
+        .reason = reason[b->verdict[i]],
         .first_index = first->index,
         .first_slot = first->slot,
     };

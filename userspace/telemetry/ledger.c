@@ -152,6 +152,7 @@ const char *reason_name(unsigned reason)
         [sluice_v1_Reason_SENDER_RATE_LIMITED] = "sender_rate_limited",
         [sluice_v1_Reason_EXTRA_INVALID] = "extra_invalid",
         [sluice_v1_Reason_UPGRADE_UNFINISHED] = "upgrade_unfinished",
+        [sluice_v1_Reason_ARCHIVE_UNREADABLE] = "archive_unreadable",
     };
 
     if (reason == sluice_v1_Reason_DUPLICATE)

@@ -153,6 +153,8 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
             t->totals.unconfirmed++;
             continue;
         }
+        if (reason == sluice_v1_Reason_ARCHIVE_UNREADABLE && t->totals.by_reason[reason] == 0)
+            fprintf(stderr, "sluice: %s\n", t->sentence); /* it names the pack */
         t->totals.by_reason[reason < SEND_REASONS ? reason : SEND_REASONS - 1]++;
         if (reason == 0)
             t->totals.accepted++;

@@ -47,9 +47,9 @@ static uint32_t tally(struct worker *w, const struct block *b)
             }
             break;
         case VERDICT_REFUSED:
-            assert(b->refuse_reason > 0 && b->refuse_reason < LEDGER_REASONS);
+            assert(b->refuse_reason < LEDGER_REASONS);
             l->refused[type]++;
-            l->reason[b->refuse_reason]++;
+            l->reason[b->refuse_reason ?: sluice_v1_Reason_ARCHIVE_UNREADABLE]++;
             break;
         case VERDICT_N:
             assert(!"a verdict");
@@ -90,17 +90,19 @@ static uint32_t exceptions_fill(struct ack *ack, const struct block *b, uint32_t
     /* Events that the cluster has refused together have no exceptions of their own, and no first
      * place. */
     for (uint32_t i = q->first; i < end_of(q); i++) {
-        if (b->verdict[i] == VERDICT_REFUSED)
+        if (b->verdict[i] == VERDICT_REFUSED && b->refuse_reason != 0)
             ack->by_position[b->position[i]] =
                 (struct block_exception){ .reason = (uint16_t)b->refuse_reason };
     }
     for (uint32_t p = 0; p < n; p++) {
         const struct block_exception *e = &ack->by_position[p];
+        const bool is_archived = e->reason == sluice_v1_Reason_ARCHIVE_UNREADABLE;
 
         if (e->reason == 0)
             continue;
         ack->exception[count++] = (struct receipt_exception){
-            .first_index = e->first_index,
+            .first_index = is_archived ? 0 : e->first_index,
+            .archived = is_archived ? e->first_index : 0,
             .first_slot = e->first_slot,
             .position = p,
             .reason = e->reason,

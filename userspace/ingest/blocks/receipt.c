@@ -118,7 +118,8 @@ void receipt_note(struct worker *w, const struct block_request *q, const struct 
 
         if (reason == REASON(ID_CONFLICT) || reason == REASON(OVERLOADED) ||
             reason == REASON(DISK_FULL) || reason == REASON(STOPPING) ||
-            reason == REASON(NOT_LEADER) || reason == REASON(BATCH_TOO_LARGE))
+            reason == REASON(NOT_LEADER) || reason == REASON(BATCH_TOO_LARGE) ||
+            reason == REASON(ARCHIVE_UNREADABLE))
             refused_from(w, &from,
                          (struct refusal){ .reason = reason_name(reason),
                                            .member = reason == REASON(ID_CONFLICT) ? "id" : NULL });

@@ -58,6 +58,7 @@ static uint64_t events_shed(const struct worker *w)
         REASON(SOURCE_NOT_PERMITTED),
         REASON(SENDER_RATE_LIMITED),
         REASON(UPGRADE_UNFINISHED),
+        REASON(ARCHIVE_UNREADABLE),
     };
     uint64_t n = 0;
 

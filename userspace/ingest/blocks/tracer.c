@@ -170,7 +170,7 @@ static void result_take(struct trace *x, const struct block *b)
         if (b->verdict[i] == VERDICT_CONFLICT)
             x->reason = sluice_v1_Reason_ID_CONFLICT;
         else if (b->verdict[i] == VERDICT_REFUSED)
-            x->reason = (uint8_t)b->refuse_reason;
+            x->reason = (uint8_t)(b->refuse_reason ?: sluice_v1_Reason_ARCHIVE_UNREADABLE);
     }
     x->index = x->accepted > 0 ? b->index : 0;
     x->epoch = b->term >> CLUSTER_EPOCH_SHIFT;

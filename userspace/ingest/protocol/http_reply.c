@@ -104,7 +104,7 @@ static bool is_temporary(unsigned reason)
     return reason == REASON(OVERLOADED) || reason == REASON(DISK_FULL) ||
            reason == REASON(STOPPING) || reason == REASON(STAGE_TIMEOUT) ||
            reason == REASON(NOT_LEADER) || reason == REASON(PAUSED) ||
-           reason == REASON(UPGRADE_UNFINISHED);
+           reason == REASON(UPGRADE_UNFINISHED) || reason == REASON(ARCHIVE_UNREADABLE);
 }
 
 unsigned http_reply_status(unsigned reason)
@@ -169,6 +169,8 @@ static char *put_exception(char *at, const struct receipt_exception *e)
         at = PUT(at, ",\"status\":\"refused\",\"reason\":\"");
         at = PUT(stpcpy(at, reason_name(e->reason)), "\"");
     }
+    if (e->archived != 0)
+        return PUT_MEMBER(at, ",\"archived\":", e->archived);
     if (e->first_index == 0)
         return at;
     at = PUT_MEMBER(at, ",\"firstIndex\":", e->first_index);
@@ -232,7 +234,11 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
 }
 
 #define UPGRADE_MESSAGE "such events wait for the end of an upgrade; sluice ledger says why"
-_Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES, "a reply has room for it");
+#define ARCHIVE_MESSAGE                                                                            \
+    "the pack with the record in `archived` is frozen or lost: run sluice archive fetch"
+_Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES &&
+                   sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
+               "a reply has room for it");
 
 static const char *message_of(const struct http_ids *ids, const struct receipt *r)
 {
@@ -242,6 +248,8 @@ static const char *message_of(const struct http_ids *ids, const struct receipt *
          r->refused > 0 && ids->message == NULL && receipt_next_exception(r, &at, &e);) {
         if (e.reason == REASON(UPGRADE_UNFINISHED))
             return UPGRADE_MESSAGE;
+        if (e.archived != 0)
+            return ARCHIVE_MESSAGE;
     }
     return ids->message;
 }

@@ -43,6 +43,7 @@ struct archived {
     struct sealed_pack open; /* the last segment with a hit */
     uint64_t open_next;      /* from this record on, it may differ from the log */
     uint64_t found_at;       /* an event that is sent again is often followed by its neighbour */
+    uint64_t unreadable;     /* the last record that this search had to leave out; 0: none */
 };
 
 int archived_open(struct archived **ret, const char *dir, bool waits)
@@ -287,6 +288,14 @@ static int find_in_frame(const struct sealed_pack *p, const struct pack_frame *f
     return e;
 }
 
+/* The search goes on, since another pack may have the event. Only if `last` is forgotten, is the
+ * event new after all. */
+static int leave_out(struct archived *a, const struct dedupe_question *q, uint64_t last)
+{
+    a->unreadable = MAX(a->unreadable, MIN(last, q->last));
+    return 0;
+}
+
 /* The segment may go on after its span, with records that a failover has cut from the log. */
 static int find_in_segment(struct archived *a, const struct span *s,
                            const struct dedupe_question *asked, struct entry *ret)
@@ -299,6 +308,8 @@ static int find_in_segment(struct archived *a, const struct span *s,
     int e = 0;
 
     within.last = MIN(asked->last, s->segment.next - 1);
+    if (!a->waits && s->segment.tier == SEALED_AWAY && tiers_is_lost(s->segment.first))
+        return leave_out(a, q, q->last);
     if (s->events > 0 && !fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key))
         return 0;
     if (p->disk == NULL || p->segment->range.first != s->segment.first ||
@@ -322,11 +333,13 @@ static int find_in_segment(struct archived *a, const struct span *s,
         if (may_be_in(q, f->range.first, f->range.last,
                       (struct times){ f->range.event_ns_min, f->range.event_ns_max }))
             e = find_in_frame(p, f, q, ret);
+        if (e == -EREMOTEIO && !a->waits && tiers_error_is_of_pack())
+            e = leave_out(a, q, f->range.last);
     }
     if (e == 1)
         a->found_at = entry_index(ret);
     /* Another stub may have replaced this one, and a local pack is about to be removed. */
-    if ((e < 0 && e != -EINPROGRESS) || !sealed_pack_is_cold(p))
+    if ((e < 0 && e != -EINPROGRESS) || a->unreadable != 0 || !sealed_pack_is_cold(p))
         sealed_pack_close(&a->open);
     return e;
 }
@@ -360,7 +373,14 @@ static int find(struct archived *a, bool lists, const struct dedupe_question *q,
 {
     int e = lists ? list_segments(a, q->last) : 0;
 
-    return e < 0 || a->spans == NULL ? e : find_in_tree(a, a->spans, 1, 0, a->spans->n, q, ret);
+    a->unreadable = 0;
+    if (e == 0 && a->spans != NULL)
+        e = find_in_tree(a, a->spans, 1, 0, a->spans->n, q, ret);
+    if (e != 0 || a->unreadable == 0)
+        return e;
+    assert(a->unreadable >= q->first && a->unreadable <= q->last);
+    *ret = (struct entry){ .place = entry_place(a->unreadable, 0) };
+    return -ENOMEDIUM;
 }
 
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret)

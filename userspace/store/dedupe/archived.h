@@ -22,7 +22,8 @@ struct archived;
 int archived_open(struct archived **ret, const char *dir, bool waits);
 void archived_close(struct archived *a); /* safe on NULL */
 
-/* Returns 1 and the event, 0, or a negative errno. */
+/* Returns 1 and the event, 0, or a negative errno. Without `waits`, as
+ * dedupe_config.find_archived. */
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret);
 
 /* No event up to the last question's index is later than this. UINT64_MAX: that is not known. */

@@ -24,7 +24,8 @@
  * index at once, and files are only cleaned up later.
  *
  * The keys of archived segments leave the runs, too, but their events still count. C has them found
- * by dedupe_config.find_archived. If that fails, the call that asked is refused.
+ * by dedupe_config.find_archived. If a pack is frozen or lost, only the events that may be in it
+ * stay undecided. After any other failure, the call that asked is refused.
  *
  * memory_bytes_max is hard: the table, the questions and the buffers are allocated when it is
  * opened, and the filters of the newest runs take what is left. The runs are derived from the log:
@@ -96,7 +97,8 @@ struct dedupe_config {
      * both in the log. */
     void (*repeated)(void *arg, struct dedupe_place first, struct dedupe_place again);
     /* Called by C; may be NULL: there is no archive. Returns 1 and the event, 0, -EINPROGRESS if it
-     * has to be asked again shortly, or another negative errno. */
+     * has to be asked again shortly, -ENOMEDIUM and the place of a record in a pack that may have
+     * the event but cannot be read, or another negative errno. */
     int (*find_archived)(void *arg, const struct dedupe_question *q, struct entry *ret);
     /* The entries up to this index cannot be entered any more. None of their events is later than
      * archived_ns. */
@@ -124,7 +126,13 @@ struct dedupe_events {
 #define DEDUPE_RETRY    0x20u
 #define DEDUPE_RETRY_NS (3600 * 1000000000ull)
 
-enum dedupe_verdict { DEDUPE_NEW = 0, DEDUPE_DUPLICATE = 1, DEDUPE_CONFLICT = 2 };
+/* DEDUPE_UNKNOWN: the event must be refused. Its first place is that of -ENOMEDIUM above. */
+enum dedupe_verdict {
+    DEDUPE_NEW = 0,
+    DEDUPE_DUPLICATE = 1,
+    DEDUPE_CONFLICT = 2,
+    DEDUPE_UNKNOWN = 3
+};
 
 struct dedupe;
 

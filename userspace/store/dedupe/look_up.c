@@ -272,13 +272,16 @@ static int ask_archive(struct dedupe *d, struct group *g, uint64_t last)
 #ifdef PLANT_DEDUPE_AWAY_IS_NEW
         r = r == -EREMOTEIO ? 0 : r;
 #endif
-        if (r > 0)
+        if (r > 0 || r == -ENOMEDIUM) {
             found(g, i, &first, true);
-        else if (r == -EINPROGRESS)
+            if (r < 0)
+                g->lookup->verdict[g->from + i] = DEDUPE_UNKNOWN;
+            has_read = true;
+        } else if (r == -EINPROGRESS) {
             result = r;
-        else if (r < 0)
+        } else if (r < 0) {
             return r;
-        has_read |= r > 0;
+        }
     }
     if (has_read && result == 0)
         d->impatient_ns = 0;
