@@ -443,8 +443,8 @@ struct cluster_tiers {
 };
 int cluster_tiers(struct cluster *c, struct cluster_tiers *ret);
 /* This node has stubs up to that entry, and frees its disk of them as far as they are recorded as
- * archived. Does not wait. */
-void cluster_free_archived(struct cluster *c, uint64_t last);
+ * archived. That ends when cluster_history() is no longer `history`. Does not wait. */
+void cluster_free_archived(struct cluster *c, uint64_t history, uint64_t last);
 /* As a leader, it seals a segment when it is so old, and begins the next one at once, so that it
  * can be uploaded. 0: it does not. Does not wait. */
 void cluster_seal_by(struct cluster *c, uint64_t age_ns);

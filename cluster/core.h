@@ -203,7 +203,8 @@ struct cluster {
     struct packer *packer;        /* NULL: there is none yet */
     struct job pack_job;          /* the packer's */
     _Atomic uint64_t pack_wanted; /* the segment with this record is to be packed anew; 0: none */
-    _Atomic uint64_t free_wanted, seal_by_ns;    /* cluster_free_archived(), cluster_seal_by() */
+    _Atomic uint64_t free_history, free_wanted;  /* cluster_free_archived() */
+    _Atomic uint64_t seal_by_ns;                 /* cluster_seal_by() */
     _Atomic bool archive_problem;                /* cluster_note_archive() */
     struct comparer *comparer;                   /* NULL: there is none */
     struct compare_link compare;                 /* to the comparer, for reconcile.c */

@@ -5,7 +5,7 @@
  * a FETCH of one entry has the other node's digest before it. The entries behind that place are set
  * aside here (orphan.c). Then the checkpoints and the app's files are rolled back to it, and only
  * after that the log is cut, so that nothing is ever ahead of the log. The rest of the other log
- * comes by FETCH.
+ * comes by FETCH. If the place lies below this node's base, rewind.c lowers that first.
  *
  * Thread: the node's. Memory: struct recovery; at most RECOVERY_WINDOW bytes are on their way.
  * Errors: a negative errno is final for the node. Without room on the disk it waits.
@@ -29,9 +29,7 @@
 #define SILENCE_NS      (1 * NS_PER_S)
 #define RETRY_NS        (10 * NS_PER_MS)
 #define ROOM_NS         (1 * NS_PER_S) /* the disk is full */
-#define WAY_OUT                                                                                    \
-    "stop it, and save the events that only it has with `sluice replay --dir`. Then replace this " \
-    "node with `sluice cluster remove --dead` and `add` (the runbook: \"A node cannot rejoin\")"
+#define REWIND_NS       (100 * NS_PER_MS)
 
 void recovery_copy_begin(struct cluster *c, uint16_t source, uint64_t index,
                          const uint8_t digest[SHA256_BYTES])
@@ -153,11 +151,8 @@ static int search_turn(struct cluster *c, uint64_t now_ns)
 
     assert(r->differs <= r->target + 1);
     if (r->differs <= c->config.log.base.index) {
-        cluster_note(r->note, "recovery",
-                     "fenced: this node has removed the place where its log and that of node %u "
-                     "part: " WAY_OUT,
-                     r->source);
-        return 0;
+        r->retry_ns = now_ns + REWIND_NS;
+        return rewind_begin(c, now_ns);
     }
     assert(r->probe >= c->shared);
     if (c->shared + 1 < r->differs && r->probe == r->target)
@@ -385,11 +380,18 @@ static int based_turn(struct cluster *c, uint64_t now_ns)
     }
     if (e == 0 && shared == 0)
         e = adopt_shared(c, &shared);
+    /* The other base knows the terms of entries that were freed here. */
+    if (e == -ENODATA && m->trail_first > 0 && m->trail_first <= c->config.log.base.index) {
+        adopt_drop(c);
+        r->copy = COPY_SEARCH;
+        r->differs = c->config.log.base.index;
+        return 1;
+    }
     if (e == -ENODATA) {
-        cluster_note(
-            r->note, "recovery",
-            "fenced: node %u has removed the place where its log and this one part: " WAY_OUT,
-            r->source);
+        cluster_note(r->note, "recovery",
+                     "fenced: node %u has removed the place where its log and this one "
+                     "part: " RECOVERY_WAY_OUT,
+                     r->source);
         r->retry_ns = now_ns + ROOM_NS;
         adopt_drop(c);
         return 0;

@@ -546,6 +546,8 @@ int recovery_turn(struct cluster *c, uint64_t now_ns)
     if (e < 0 || c->repairing || !state_is_promised(c))
         return e;
     assert(c->state.promised > started(c) || c->fenced);
+    if (r->rewind.last > 0)
+        return rewind_turn(c, now_ns);
     if (!c->fenced) {
         e = fence(c);
         if (e == -EAGAIN)
@@ -557,7 +559,7 @@ int recovery_turn(struct cluster *c, uint64_t now_ns)
         return 1;
     }
     done = recovery_copy_turn(c, now_ns);
-    if (done < 0 || !c->fenced || c->repairing)
+    if (done < 0 || !c->fenced || c->repairing || r->rewind.last > 0)
         return done;
     e = done_turn(c, now_ns);
     return e < 0 ? e : done + e;
@@ -572,7 +574,7 @@ uint64_t recovery_deadline_ns(const struct cluster *c, uint64_t now_ns)
         at = r->look_ns;
     if (c->repairing || !state_is_promised(c))
         return at;
-    if (!c->fenced)
+    if (!c->fenced || r->rewind.last > 0)
         return now_ns + RETRY_NS < at ? now_ns + RETRY_NS : at;
     if (r->copy != COPY_NONE || r->asked) {
         uint64_t next = r->granted > 0 && r->ask_ns > now_ns ? r->ask_ns : r->retry_ns;

@@ -6,6 +6,7 @@
  *   enter_epoch.c       recovery: a node is brought into a later epoch, in a failover or when it
  *                       comes back after one
  *   copy_log.c          its log becomes another node's
+ *   rewind.c            freed records come back from the bucket, if the logs part before them
  *   orphan.c            entries that are not in that log, in files of their own (orphan.h)
  *   reconcile.c         offers the events in such files to the cluster again
  *
@@ -17,6 +18,10 @@
 #include "cluster/failover/orphan.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/wire/peer_recover.h"
+
+#define RECOVERY_WAY_OUT                                                                           \
+    "stop it, and save the events that only it has with `sluice replay --dir`. Then replace this " \
+    "node with `sluice cluster remove --dead` and `add` (the runbook: \"A node cannot rejoin\")"
 
 enum recovery_copy {
     COPY_NONE,
@@ -35,6 +40,15 @@ struct orphan {
     struct orphan_head head;
 };
 
+/* One round of rewind.c. */
+struct rewind {
+    uint64_t last; /* the base that is being lowered; 0: no round is under way */
+    uint64_t again_ns;
+    int result;
+    bool has_changed; /* the base, perhaps */
+    char error[LOG_ERROR_BYTES];
+};
+
 struct recovery_finish {
     struct peer_recover head;
     uint8_t audit[PEER_RECOVER_AUDIT_MAX], change[CLUSTER_CONFIGURATION_BYTES_MAX];
@@ -51,6 +65,7 @@ struct recovery {
     int64_t granted;                     /* bytes that may come yet */
     uint64_t ask_ns, retry_ns, heard_ns;
     struct orphan orphan;
+    struct rewind rewind;
 
     /* By a coordinator. */
     bool asked; /* and not answered yet */
@@ -180,5 +195,10 @@ void orphan_close(struct cluster *c);
 /* Removes a file that an earlier process had begun to write. To be called after a start, before
  * orphan_create(). */
 void orphan_forget_new(const char *dir);
+
+/* rewind.c. Begins a round, unless the last one has just failed. Until rewind.last is 0 again, only
+ * rewind_turn() may take turns. They return the work done, or a final error. */
+int rewind_begin(struct cluster *c, uint64_t now_ns);
+int rewind_turn(struct cluster *c, uint64_t now_ns);
 
 #endif

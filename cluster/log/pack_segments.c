@@ -104,25 +104,32 @@ static int add_segment(struct feed *f, const struct segment *s, const struct seg
 }
 
 /* The header's check does not depend on whether the segment is the last one. */
-int segment_digest_before(struct disk *d, const struct segment *s, uint8_t ret[SHA256_BYTES])
+int segment_header_of(struct disk *d, const struct segment *s, struct segment_header *h)
 {
-    struct segment_header *h = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
     char name[SEGMENT_NAME_BYTES];
     int64_t n;
     int file;
 
     segment_name(s, name);
-    n = file = h != NULL ? d->ops->open(d, name, false) : -ENOMEM;
+    n = file = d->ops->open(d, name, false);
     if (file >= 0) {
         n = d->ops->read(d, file, h, LOG_ALIGN, 0);
         d->ops->close(d, file);
     }
     if (n >= 0 && (n != LOG_ALIGN || segment_check(h, s, h->segment_bytes) != NULL))
         n = -EILSEQ;
-    if (n >= 0)
+    return n < 0 ? ahead_error(n) : 0;
+}
+
+int segment_digest_before(struct disk *d, const struct segment *s, uint8_t ret[SHA256_BYTES])
+{
+    struct segment_header *h = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
+    const int e = h != NULL ? segment_header_of(d, s, h) : -ENOMEM;
+
+    if (e == 0)
         memcpy(ret, h->before, SHA256_BYTES);
     free(h);
-    return n < 0 ? ahead_error(n) : 0;
+    return e;
 }
 
 static int digest_inside(struct disk *d, uint64_t index, uint8_t ret[SHA256_BYTES])

@@ -39,5 +39,7 @@ int pack_segments(struct pack_writer *w, struct disk *d, uint64_t first, uint64_
  * is so on all nodes unless they have had different sizes of segments. */
 int log_digest_before(struct disk *d, uint64_t first, uint8_t ret[SHA256_BYTES]);
 int segment_digest_before(struct disk *d, const struct segment *s, uint8_t ret[SHA256_BYTES]);
+/* Reads and checks the whole header, into an aligned block. */
+int segment_header_of(struct disk *d, const struct segment *s, struct segment_header *h);
 
 #endif

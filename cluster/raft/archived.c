@@ -49,7 +49,8 @@ uint64_t archived_settled(struct cluster *c)
 
 uint64_t archived_freeable(struct cluster *c)
 {
-    const uint64_t wanted = atomic_load(&c->free_wanted);
+    /* After a cut, other records have these indexes, and this node has no stubs of them. */
+    const uint64_t wanted = c->free_history == cluster_history(c) ? c->free_wanted : 0;
 
     return wanted < c->engine->begins.archived ? wanted : c->engine->begins.archived;
 }
@@ -128,9 +129,13 @@ int cluster_tiers(struct cluster *c, struct cluster_tiers *ret)
     return cluster_call(c, tiers_run, &(struct tiers_asked){ c, ret });
 }
 
-void cluster_free_archived(struct cluster *c, uint64_t last)
+void cluster_free_archived(struct cluster *c, uint64_t history, uint64_t last)
 {
-    atomic_store(&c->free_wanted, last);
+    if (c->free_history != history) { /* in this order, no index is seen with another history */
+        c->free_wanted = 0;
+        c->free_history = history;
+    }
+    c->free_wanted = last;
 }
 
 void cluster_seal_by(struct cluster *c, uint64_t age_ns) { atomic_store(&c->seal_by_ns, age_ns); }

@@ -295,6 +295,44 @@ def test_cut_stubs():
     cluster.stop()
 
 
+def test_freed_and_cut():
+    """nodes that have freed what a failover cuts get it back from the bucket, rejoin, and offer its events again"""
+    bucket = os.path.join(WORK, "freed-bucket")
+    cluster = Cluster("freed", 6, tls=False, second_region=4, archive__url=bucket, archive__delay_s_max=1,
+                      archive__local_days=0)
+    cluster.start()
+    cluster.init()
+    freed(cluster[6], send(cluster.leader(), "kept"))
+    cluster[6].stop()
+    for source in "cut", "cut-later":
+        last = send(cluster.leader(), source)
+        for n in 1, 2, 3:
+            freed(cluster[n], last)
+    for n in 1, 2, 3, 4, 5:
+        cluster[n].kill()
+    new = [cluster.member(7), cluster.member(8)]
+    for node in cluster[6], *new:
+        node.launch()
+        wait_until(node.answers, "it answers")
+    cluster[6].insist("cluster", "failover", "--to", "2", "--yes", "--dead", "4", "5", *(node.place for node in new))
+
+    def rejoin(n):
+        cluster[n].launch()
+        wait_until(lambda: "is in epoch 2 now" in cluster[n].stderr(), "node %d rejoins" % n)
+    rejoin(1)
+    rejoin(2)
+    for _ in range(4):  # the others free the place where the logs part, and more than node 3 has
+        last = send(cluster[6], "new-%d" % last)
+        freed(cluster[6], last)
+    for node in cluster[1], cluster[2], *new:
+        freed(node, last)
+    rejoin(3)
+    expect_equal([o["events"] for o in cluster[6].json("cluster", "orphans")["orphans"]], [400] * 3, "set aside")
+    cluster[6].insist("cluster", "reconcile")
+    wait_until(lambda: cluster[3].cli("query", "--count", "--barrier", code=None).stdout == b"1400\n", "all events")
+    cluster.stop()
+
+
 def test_start_from_the_archive():
     """a single node whose pack is truncated starts with the bucket's copy"""
     node = Node("truncated", **SOON, archive__url=os.path.join(WORK, "truncated-bucket"), archive__pack_bytes="64KiB")

@@ -37,16 +37,19 @@ def failed_over(name):
 
 def test_fenced():
     """`orphans` names the nodes that cannot rejoin, and the runbook brings them and their events back"""
-    cluster, _ = failed_over("fenced")
+    cluster, bucket = failed_over("fenced")
+    os.rename(bucket, bucket + ".away")
     for n in 1, 2, 3:
         cluster[n].launch()
-    wait_until(lambda: all("has removed the place" in cluster[n].stderr() for n in (1, 2, 3)), "they cannot rejoin")
+    wait_until(lambda: all("to set it aside" in cluster[n].stderr() for n in (1, 2, 3)), "they cannot rejoin")
     expect_equal(json.loads(cluster[6].cli("cluster", "orphans", "--json", code=1).stdout),
                  {"orphans": [], "silent": [], "fenced": [1, 2, 3]}, "orphans")
     expect_equal(cluster[6].cli("cluster", "orphans", code=1).stderr.count(b"has not rejoined"), 3, "nodes named")
     expect(b"this node is fenced" in cluster[1].cli("table", "status", "--wait", code=None).stderr, "no refusal")
     for n in 1, 2, 3:
         cluster[n].stop()
+    os.rename(bucket + ".away", bucket)
+    for n in 1, 2, 3:
         cluster[6].cli("replay", "--dir", cluster[n].data, "--target", "tcp://127.0.0.1:%d" % cluster[6].port,
                        "--same-cluster", "--history")
     for n in 1, 2, 3:

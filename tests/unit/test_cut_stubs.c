@@ -18,6 +18,7 @@
 #include "cluster/log/pack_segments.h"
 #include "cluster/log/segment.h"
 #include "cluster/log/stub.h"
+#include "cluster/raft/consensus.h"
 #include "store/dedupe/archived.h"
 #include "store/query/query.h"
 #include "tests/lib/archive_rig.h"
@@ -216,6 +217,21 @@ static void a_cut_segment_is_not_copied_into_another_pack(void **state)
     d->ops->fini(d);
 }
 
+static void what_was_to_be_freed_before_a_cut_is_not_freed_after_it(void **state)
+{
+    static struct engine engine = { .begins.archived = RECORDS };
+    static struct cluster c = { .engine = &engine };
+
+    cluster_free_archived(&c, 0, RECORDS);
+    assert_int_equal(archived_freeable(&c), RECORDS);
+    c.history_public++;
+    assert_int_equal(archived_freeable(&c), 0);
+    cluster_free_archived(&c, 0, RECORDS); /* it was planned before the cut */
+    assert_int_equal(archived_freeable(&c), 0);
+    cluster_free_archived(&c, 1, KEPT);
+    assert_int_equal(archived_freeable(&c), KEPT);
+}
+
 int main(void)
 {
 #define CUT_TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
@@ -225,6 +241,7 @@ int main(void)
         CUT_TEST(a_longer_stub_takes_over_from_one_that_was_cut),
         CUT_TEST(records_after_a_cut_stub_are_an_error_until_they_have_one),
         CUT_TEST(a_cut_segment_is_not_copied_into_another_pack),
+        cmocka_unit_test(what_was_to_be_freed_before_a_cut_is_not_freed_after_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -64,6 +64,7 @@ static int look_at_log(struct archiver *a)
                   t.first_kept != f->first_kept || t.base != f->base || t.settled != f->settled ||
                   t.archived != f->archived || t.leads != f->leads || t.lacks_room > f->lacks_room;
     pthread_mutex_lock(&a->job.thread.lock);
+    f->freed = a->history == history ? f->freed : 0;
     a->history = history;
     f->first = t.first;
     f->first_kept = t.first_kept;
@@ -293,7 +294,7 @@ static int64_t run_step(struct archiver *a, const struct archive_action *action)
     if (action->step == ARCHIVE_BRING_BACK)
         return archiver_bring_back(a, o);
     assert(action->step == ARCHIVE_FREE && action->last <= a->facts.archived);
-    cluster_free_archived(a->cluster, action->last);
+    cluster_free_archived(a->cluster, a->history, action->last);
     return 0;
 }
 
