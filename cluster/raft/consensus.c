@@ -103,6 +103,7 @@ static int consensus_send(struct cluster *c, bool stale, struct raft_update *u)
             m->append_entries_result.capacity = yield_capacity(c);
         } else if (m->type == RAFT_APPEND_ENTRIES) {
             probe_with_one(c, m);
+            guard_demotion(c, m);
         }
         e = m->type == RAFT_INSTALL_SNAPSHOT ? c->control->offer(c, &m->install_snapshot) : 0;
         if (e == -EAGAIN) { /* the engine repeats it */

@@ -408,6 +408,8 @@ bool guard_healthy(const struct cluster *c, uint16_t node);
  * for. */
 bool guard_change(const struct cluster *c, const uint16_t *except, unsigned excepted, char *ret_why,
                   size_t bytes);
+/* May shorten this leader's message with entries. */
+void guard_demotion(const struct cluster *c, struct raft_message *m);
 /* This leader has appended an entry, which is sent next. Returns 0 or an error. */
 int guard_grown(struct cluster *c, uint64_t index);
 /* Does the catch-up of that node need an entry to be seen to be over? */

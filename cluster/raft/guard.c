@@ -293,8 +293,9 @@ bool guard_healthy(const struct cluster *c, uint16_t node)
  * term is committed. Then an older leader's CHANGE, which nobody here knows of, may be completed by
  * a majority without any node of ours. E2: each follower must know that the CHANGE before is
  * committed, to be able to return to it. E12: a node that alone knows that it loses its vote is no
- * candidate, and nobody else wins without that vote. While all voters answer, the entry reaches
- * them all. Besides, the engine ends the node if it is asked while a CHANGE is pending. */
+ * candidate, and nobody else wins without that vote. guard_demotion() prevents that, and while all
+ * voters answer, the entry is soon committed. Besides, the engine ends the node if it is asked
+ * while a CHANGE is pending. */
 bool guard_change(const struct cluster *c, const uint16_t *except, unsigned excepted, char *ret_why,
                   size_t bytes)
 {
@@ -336,6 +337,33 @@ bool guard_change(const struct cluster *c, const uint16_t *except, unsigned exce
 #endif
     }
     return true;
+}
+
+static bool votes_in(const struct raft_configuration *members, raft_id node)
+{
+    for (unsigned i = 0; i < members->n; i++) {
+        if (members->servers[i].id == node)
+            return members->servers[i].role == RAFT_VOTER;
+    }
+    return false;
+}
+
+/* E12: a voter learns of its demotion only once that is committed, for which it is not needed. To
+ * the engine, the entries that are held back look lost, so it sends them again. */
+void guard_demotion(const struct cluster *c, struct raft_message *m)
+{
+    const struct raft *r = &c->raft;
+    struct raft_append_entries *a = &m->append_entries;
+    const uint64_t change = r->configuration_uncommitted_index;
+
+    assert(m->type == RAFT_APPEND_ENTRIES);
+#ifdef PLANT_DEMOTION_TOLD
+    return;
+#endif
+    if (change > raft_commit_index(r) && a->prev_log_index + a->n_entries >= change &&
+        votes_in(&r->configuration_committed, m->server_id) &&
+        !votes_in(&r->configuration, m->server_id))
+        a->n_entries = a->prev_log_index < change ? (unsigned)(change - 1 - a->prev_log_index) : 0;
 }
 
 /* E22: messages may have entries that are not durable here yet. But the entry by which a sole voter

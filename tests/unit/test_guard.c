@@ -599,6 +599,44 @@ static void members_do_not_change_while_a_voter_is_silent(void **state)
     free_member(c);
 }
 
+static unsigned entries_for(struct cluster *c, uint64_t node, uint64_t previous, unsigned n)
+{
+    struct raft_message m = { .type = RAFT_APPEND_ENTRIES,
+                              .server_id = node,
+                              .append_entries = { .prev_log_index = previous, .n_entries = n } };
+
+    guard_demotion(c, &m);
+    return m.append_entries.n_entries;
+}
+
+/* E12 */
+static void a_voter_gets_its_demotion_only_when_that_is_committed(void **state)
+{
+    struct cluster *c = new_settled_leader();
+    struct raft_configuration next;
+    struct raft_buffer b;
+
+    (void)state;
+    raft_configuration_init(&next);
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        const struct raft_server *s = &c->raft.configuration.servers[i];
+
+        assert_int_equal(
+            raft_configuration_add(&next, s->id, s->address, s->id == 9 ? RAFT_STANDBY : s->role),
+            0);
+    }
+    assert_int_equal(raft_configuration_encode(&next, &b), 0);
+    raft_configuration_close(&next);
+    submit(c, RAFT_CHANGE, b.base, b.len);
+    assert_int_equal(entries_for(c, 8, 1, 1), 1);
+    assert_int_equal(entries_for(c, 9, 1, 1), 0);
+    assert_int_equal(entries_for(c, 9, 0, 3), 1);
+    assert_int_equal(entries_for(c, 9, 2, 1), 0);
+    answer(c, 8, 2);
+    assert_int_equal(entries_for(c, 9, 1, 1), 1);
+    free_member(c);
+}
+
 /* What a member that was removed answers must not push out what a member has. */
 static void only_members_are_heard(void **state)
 {
@@ -720,6 +758,7 @@ int main(void)
         cmocka_unit_test(a_rejection_skips_the_whole_term_that_differs),
         cmocka_unit_test(members_do_not_change_before_an_entry_of_the_term_is_committed),
         cmocka_unit_test(members_do_not_change_while_a_voter_is_silent),
+        cmocka_unit_test(a_voter_gets_its_demotion_only_when_that_is_committed),
         cmocka_unit_test(only_members_are_heard),
         cmocka_unit_test(a_change_waits_until_every_voter_has_the_one_before),
         cmocka_unit_test(an_idle_catch_up_is_over_with_one_more_entry),
