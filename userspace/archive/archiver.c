@@ -512,8 +512,10 @@ static int step(void *arg, struct job *j)
         l->sample_ns = job_now_ns(j) + a->config->log.scrub_pause_s * NS_PER_S;
         l->sample = job_random(j);
     }
-    if (changed < 0)
-        return job_fail(j, -EAGAIN, "the log is not open");
+    if (changed < 0) { /* a node may wait for its cluster for any time, and says so itself */
+        job_due(j, job_now_ns(j) + BACKOFF_NS_MAX);
+        return 0;
+    }
     if (changed > 0)
         l->poll_ns = POLL_NS_MIN;
     if (l->has_written || l->turn_ns == 0 || a->facts.now_ns >= l->turn_ns + l->poll_ns ||

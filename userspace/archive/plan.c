@@ -336,7 +336,7 @@ bool archive_plan_is_needless(const struct archive_facts *f, const struct catalo
     return archive_plan_is_replaced(f, o);
 }
 
-/* Marks are set in the order in which the packs end, so those that readers still see have no gap. */
+/* Marks are set in the order in which the packs end, so what readers still see has no gap. */
 static struct archive_action remove_object(const struct archive_facts *f)
 {
     struct catalog_object *next = NULL, *marked = NULL;

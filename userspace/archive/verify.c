@@ -78,8 +78,8 @@ static int open_twice(struct object_reader *r, struct archiver *a, const struct 
 }
 
 /* The pack is not of this log. A failover that gives up nodes can cut records that both regions
- * had, and until their packs are marked, a restore gives the abandoned history. A pack of this epoch
- * or a later one is another writer's. One that cannot be opened is kept like a cut one. */
+ * had, and until their packs are marked, a restore gives the abandoned history. A pack of this
+ * epoch or a later one is another writer's. One that cannot be opened is kept like a cut one. */
 static int mark_if_cut(struct archiver *a, const struct catalog_object *o, uint64_t epoch)
 {
     static const char sentence[] = "A failover has cut these records from the log.";

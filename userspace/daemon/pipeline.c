@@ -253,8 +253,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir)
                 ?: archiver_start_move(p->archiver);
     }
-    e = e ?: pipeline_tree_start(p);
-    e = e ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
+    e = e ?: pipeline_tree_start(p) ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
     audit_notes_follow(&p->link[0].common.region_epoch);
     if (e == 0)
         e = indexer_start(&p->indexer, p->log_dir);

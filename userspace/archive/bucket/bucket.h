@@ -13,7 +13,8 @@
  *            -ENOMEDIUM  the object has to be thawed first
  *            -EACCES     the store refuses: credentials, permissions, a lock, or the clock
  *            -ENOTSUP    the store lacks a feature, or does not understand the request
- *            -EROFS      a change was not sent, because the gate is closed
+ *            -EROFS      a change was not sent, because the bucket is fenced
+ *            -EAGAIN     the same, while that is undecided
  *            -ECANCELED  `stop` was set
  *            others      the store is away, or answers nonsense
  */
@@ -65,7 +66,7 @@ const struct config_bucket *bucket_config(const struct bucket *b);
 const char *bucket_url(const struct bucket *b);
 
 /* The archiver closes the gate of a node's bucket while that may have another history of the
- * cluster (archive/fence.c). All calls that change the bucket fail then, so writers need not ask. */
+ * cluster (archive/fence.c). All calls that change it fail then, so writers need not ask. */
 enum bucket_gate { BUCKET_OPEN, BUCKET_UNDECIDED, BUCKET_FENCED };
 void bucket_set_gate(struct bucket *b, enum bucket_gate gate);
 bool bucket_is_fenced(const struct bucket *b);
