@@ -1,11 +1,14 @@
 """test_signed_history.py - a new or restored node knows the keys and the checkpoints from before its time."""
 import glob
 import os
+import pathlib
+import shutil
 
 from archive_rig import EAGER, archived, freed
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, expect_equal, stored, trade, wait_until
-from test_signed import EVENTS, SIGNING, send, signed, written
+from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
+from test_archive import keys_file
+from test_signed import CHANGES, EVENTS, SIGNING, forge, keys_of, send, signed, written
 
 
 def test_new_and_restored():
@@ -33,7 +36,8 @@ def test_new_and_restored():
     def knows_all(node):
         wait_until(lambda: node.json("audit", "keys")["keys"][:4] == keys, "it has the old keys, with their times")
         signed(node, notes[-1]["index"])
-        expect_equal([node.json("audit", "checkpoint", str(n["index"])) for n in notes], notes, "the checkpoints")
+        wait_until(lambda: [node.json("audit", "checkpoint", str(n["index"])) for n in notes] == notes,
+                   "it has the old checkpoints")
         public = written("keys", node.cli("audit", "keys").stdout.decode())
         own = written("own.proof", node.cli("audit", "prove", "id-0", "--source", "later").stdout.decode())
         for path in (proof, own):
@@ -67,3 +71,93 @@ def test_pack_missing():
     with node:
         wait_until(lambda: any("could not read the archive" in n for n in node.status().notes), "the status says it")
         expect_equal(signed(node, send(node, "f"))["size"], 3 * EVENTS + 1500, "the size")
+
+
+def send_tile(node, source, events=300):
+    return stored(node.port, [trade(source, b"%d" % i, i) for i in range(events)]).index
+
+
+def published(bucket, tiles):
+    return wait_until(lambda: glob.glob(bucket + "/tree/%020d-*.tiles" % tiles), "the bucket has %d tiles" % tiles)
+
+
+def test_tiles_from_bucket():
+    """a restored node proves and signs without the old packs, and reads them when they are back"""
+    bucket, away = os.path.join(WORK, "tiles-bucket"), os.path.join(WORK, "tiles-away")
+    settings = {**EAGER, **SIGNING, "encryption__keys_file": keys_file("tiles-key")}
+    with Node("tiles", **settings, archive__url=bucket) as old:
+        notes, records = [], []
+        for source in "abcd":
+            records.append(send_tile(old, source))
+            notes.append(signed(old, records[-1]))
+            freed(old, records[-1])
+        published(bucket, 4)
+    first_hash = pathlib.Path(old.data, "tree", "tiles").read_bytes()[:32]
+    expect(not any(first_hash in p.read_bytes() for p in pathlib.Path(bucket, "tree").iterdir()), "a clear hash")
+    new = Node("tiles-restored", **settings, archive__url=bucket + "-new")
+    old.cli("restore", "--from", bucket, "--to", new.data, "--config", old.config)
+    os.mkdir(away)
+    for path in glob.glob(bucket + "/packs/*"):
+        if int(os.path.basename(path).split("-")[0]) <= records[0]:
+            shutil.move(path, away)
+    with new:
+        last = signed(new, send(new, "new"))
+        expect_equal(last["size"], 1200 + EVENTS, "the size")
+        for number, source in (("0", "b"), ("0", "d"), ("id-0", "new")):
+            proof = written("tiles.proof", new.cli("audit", "prove", number, "--source", source).stdout.decode())
+            new.cli("audit", "check", proof, "--key", keys_of(new))
+        new.cli("audit", "consistent", written("early", notes[0]["note"]), written("late", last["note"]), "--key",
+                keys_of(new))
+        wait_until(lambda: any("could not read the archive" in n for n in new.status().notes), "the status says it")
+        for path in glob.glob(away + "/*"):
+            shutil.move(path, bucket + "/packs")
+        new.heard("archive_rechecked")
+        expect_equal([new.json("audit", "checkpoint", str(n["index"])) for n in notes], notes, "the checkpoints")
+        expect_equal([n for n in new.status().notes if "checkpoint" in n], [], "notes")
+        expect(not os.path.exists(new.data + "/signed/unchecked"), "nothing is left to check")
+        published(bucket + "-new", 4)
+
+
+def test_tiles_of_other_events():
+    """tiles that fit the checkpoint do not hide that the archived events were altered"""
+    bucket = os.path.join(WORK, "altered-bucket")
+    with Node("altered", **{**EAGER, **SIGNING, "archive__delay_s_max": 3600}, archive__url=bucket) as node:
+        record = send_tile(node, "a", 256)
+        signed(node, send(node, "b"))
+        published(bucket, 1)
+    forge(node.data, record, CHANGES["altered"])
+    with Node("altered", **{**EAGER, **SIGNING}, archive__url=bucket) as node:
+        freed(node, send(node, "c"))
+    for derived in ("tree", "signed"):
+        shutil.rmtree(os.path.join(node.data, derived))
+    with node:
+        signed(node, record)
+        wait_until(lambda: node.status().signed_status.differs_at, "the node raises the alarm")
+        expect(os.path.exists(node.data + "/signed/unchecked"), "the records are still to be checked")
+
+
+def test_overtaken_follower():
+    """a follower that was away during a prune proves the oldest event, and compares the checkpoints before it"""
+    bucket = os.path.join(WORK, "overtaken-bucket")
+    c = Cluster("overtaken", 3, tls=False, peer__insecure=True, **{**EAGER, **SIGNING}, archive__url=bucket)
+    c.start()
+    c.init(1)
+    c.healthy()
+    leader = c.leader()
+    away = next(m for m in c if m is not leader)
+    signed(away, send_tile(leader, "a"))
+    away.stop()
+    early = signed(leader, send_tile(leader, "b"))
+    send_tile(leader, "removed")
+    first = send_tile(leader, "kept")
+    freed(leader, first)
+    leader.insist("log", "prune", "--before", str(first), "--yes")
+    late = signed(leader, send(leader, "later"))
+    freed(leader, late["index"])
+    published(bucket, 4)
+    away.start()
+    signed(away, late["index"])
+    away.cli("audit", "prove", "0", "--source", "kept")
+    away.cli("audit", "consistent", written("early", early["note"]), written("late", late["note"]), "--key",
+             keys_of(away))
+    c.stop()

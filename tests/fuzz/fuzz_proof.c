@@ -1,12 +1,35 @@
 /*
- * fuzz_proof.c - any bytes as the file of a proof, and as a frontier. A proof that is read is
- * checked, written and read again.
+ * fuzz_proof.c - any bytes as the file of a proof, as a frontier and as a span. A proof that is
+ * read is checked, written and read again.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "store/proof/proof.h"
+#include "store/proof/span.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* It gets the right CRC, or nothing behind that would be reached. */
+static void read_span(const uint8_t *data, size_t size)
+{
+    uint8_t *copy = size >= 8 ? malloc(size) : NULL;
+    struct span span;
+    struct edge edge;
+    uint32_t crc;
+
+    if (copy == NULL)
+        return;
+    crc = crc32c(0, data + 8, size - 8);
+    memcpy(copy, data, size);
+    memcpy(copy + 4, &crc, sizeof crc);
+    if (span_parse(&span, NULL, copy, size) == 0) {
+        assert(span.to.size == span.from.size + (uint64_t)span.tiles * TILE_LEAVES);
+        for (uint32_t i = 0; i < span.edges; i++)
+            (void)span_edge(&span, i, &edge);
+    }
+    free(copy);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -16,6 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char why[NOTE_WHY_BYTES];
     struct frontier f;
 
+    read_span(data, size);
     if (frontier_decode(&f, data, size) == 0) {
         assert(frontier_encode(&f, encoded) == size && memcmp(encoded, data, size) == 0);
         frontier_append(&f, 0, frontier_root(&f));

@@ -62,6 +62,16 @@ static bool is_on(void *arg)
     return p->is_on;
 }
 
+static int fetch(void *arg, struct job *j, const char *name, struct byte_buffer *ret)
+{
+    return signer_fetch(provers[number_of(arg)].signer, j, name, ret);
+}
+
+static int trusts(void *arg, uint64_t from, uint64_t last)
+{
+    return signer_trusts(provers[number_of(arg)].signer, from, last);
+}
+
 static bool beginning(void *arg, struct frontier *ret)
 {
     sluice_v1_Begins b;
@@ -108,7 +118,9 @@ void proofs_start(struct sim_node *n)
                                          .is_on = is_on,
                                          .frontier_of = signed_entry_frontier,
                                          .beginning = beginning,
-                                         .consumers = &n->consumers },
+                                         .consumers = &n->consumers,
+                                         .fetch = fetch,
+                                         .trusts = trusts },
                   &log) < 0 ||
         signer_start(&p->signer, &(struct signer_config){ .config = config,
                                                           .log_dir = n->log_dir,
@@ -119,7 +131,7 @@ void proofs_start(struct sim_node *n)
                                                           .is_on = is_on,
                                                           .arg = n,
                                                           .common = &n->link.common,
-                                                          .bucket = n->access->bucket }) < 0 ||
+                                                          .access = n->access }) < 0 ||
         tree_start(p->tree) < 0)
         violation("node %u cannot start its tree", number_of(n));
 }

@@ -27,6 +27,11 @@ static struct {
     uint64_t history, epoch, first, reads;
     struct frontier beginning;
     struct tree *tree;
+    uint64_t archived, lost_first, lost_last, archive_reads, trusted_last;
+    struct {
+        char name[SPAN_NAME_BYTES];
+        struct byte_buffer bytes;
+    } span[4];
     struct merkle_hash leaf[LEAVES_MAX];
     struct ingestion_id at[LEAVES_MAX];
     uint64_t leaves;
@@ -89,7 +94,10 @@ static int log_get(void *arg, uint64_t index, struct log_record *ret, const void
 {
     if (index > t.chain.n || index < t.first)
         return index > t.chain.n ? -EAGAIN : -ENOENT;
+    if (index >= t.lost_first && index <= t.lost_last)
+        return -EREMOTEIO;
     t.reads++;
+    t.archive_reads += index <= t.archived;
     *ret = t.chain.at[index - 1].record;
     *ret_payload = t.chain.at[index - 1].payload;
     return 0;
@@ -101,12 +109,14 @@ static void log_expiry(void *arg, struct expiry *ret)
 }
 static uint64_t log_first(void *arg) { return t.first; }
 static uint64_t log_last(void *arg) { return t.chain.n; }
+static uint64_t log_archived(void *arg) { return t.archived; }
 static uint64_t log_history(void *arg) { return t.history; }
 
 static const struct record_source source = { .get = log_get,
                                              .expiry = log_expiry,
                                              .first = log_first,
                                              .last = log_last,
+                                             .archived = log_archived,
                                              .history = log_history };
 
 static void add_other(uint32_t type, const void *payload, size_t bytes)
@@ -160,6 +170,23 @@ static bool beginning(void *arg, struct frontier *ret)
     return ret->first != 0;
 }
 
+static int fetch(void *arg, struct job *j, const char *name, struct byte_buffer *ret)
+{
+    const struct byte_sink to = byte_sink_memory(ret);
+
+    for (unsigned i = 0; i < 4; i++) {
+        if (strcmp(t.span[i].name, name) == 0)
+            return to.write(to.arg, t.span[i].bytes.data, t.span[i].bytes.bytes, 0);
+    }
+    return -ENOENT;
+}
+
+static int trusts(void *arg, uint64_t from, uint64_t last)
+{
+    t.trusted_last = last;
+    return 0;
+}
+
 static const char *path_of(const char *name)
 {
     static char path[128];
@@ -170,7 +197,8 @@ static const char *path_of(const char *name)
 
 static void restart(void)
 {
-    const struct tree_config config = { t.dir, NULL, is_on, frontier_of, beginning, NULL };
+    const struct tree_config config = { t.dir,     NULL, is_on, frontier_of,
+                                        beginning, NULL, fetch, trusts };
 
     tree_close(t.tree);
     assert_int_equal(tree_open(&t.tree, &config, &source), 0);
@@ -238,6 +266,8 @@ static int end(void **state)
 {
     tree_close(t.tree);
     chain_fini(&t.chain);
+    for (unsigned i = 0; i < 4; i++)
+        free(t.span[i].bytes.data);
     delete_files();
     return rmdir(t.dir);
 }
@@ -540,6 +570,105 @@ static void a_new_tree_is_computed_from_the_own_log(void **state)
     assert_true(merkle_same(&root, &wanted));
 }
 
+/* Rounds of ten records and a checkpoint, with a span after each. Then all is archived. */
+static void fill_bucket(unsigned events, uint64_t ret_size[4])
+{
+    for (unsigned i = 0, first = 0; i < 4; i++) {
+        struct frontier f;
+
+        add(10, events);
+        f = catch_up();
+        state_frontier(&f);
+        catch_up();
+        ret_size[i] = f.size;
+        if (f.size / 256 > first) {
+            assert_int_equal(tree_span_name(t.tree, f.size / 256, t.span[i].name), 0);
+            assert_int_equal(tree_span(t.tree, first, f.size / 256, &t.span[i].bytes), 0);
+        }
+        first = (unsigned)(f.size / 256);
+    }
+    t.archived = t.chain.n;
+}
+
+static void become_new_node(void)
+{
+    delete_files();
+    restart();
+    t.archive_reads = t.trusted_last = 0;
+}
+
+static void a_new_node_takes_the_tiles_of_a_checkpoint_from_the_bucket(void **state)
+{
+    uint64_t size[4];
+
+    fill_bucket(150, size);
+    become_new_node();
+    catch_up();
+    assert_in_range(t.archive_reads, 1, 6);
+    assert_int_equal(t.trusted_last, t.chain.n - 1);
+    assert_proves_from(0);
+
+    assert_int_equal(tree_at(t.tree, &source, 40, &t.beginning, t.why), 0);
+    t.first = 41;
+    become_new_node();
+    assert_compares(size, 4);
+    assert_proves_from(t.beginning.size);
+}
+
+static void no_altered_span_enters_the_tree(void **state)
+{
+    uint64_t size[4];
+    struct byte_buffer *b = &t.span[1].bytes;
+
+    fill_bucket(30, size);
+    for (size_t i = 8; i < b->bytes; i += 29) {
+        uint32_t crc;
+
+        b->data[i] ^= 1;
+        crc = crc32c(0, b->data + 8, b->bytes - 8);
+        memcpy(b->data + 4, &crc, sizeof crc);
+        become_new_node();
+        catch_up();
+        t.lost_first = 1;
+        t.lost_last = t.chain.n;
+        for (unsigned k = 0; k < 3; k++) {
+            const struct merkle_hash wanted = mth(0, size[k]);
+            struct merkle_hash root;
+
+            assert_true(tree_root(t.tree, &source, size[k], &root, t.why) < 0 ||
+                        merkle_same(&root, &wanted));
+        }
+        t.lost_last = 0;
+        b->data[i] ^= 1;
+    }
+}
+
+/* The second round is lost: in full tiles, in the open one, and without spans. */
+static void a_lost_pack_costs_only_old_proofs(void **state)
+{
+    const unsigned events = *(unsigned *)*state;
+    uint64_t size[4], leaf;
+
+    fill_bucket(events, size);
+    for (unsigned i = 0; i < 4 && events == 100; i++)
+        t.span[i].name[0] = '\0';
+    t.lost_first = 13;
+    t.lost_last = events == 10 ? 23 : 22; /* also with the record of its checkpoint */
+    become_new_node();
+    while (tree_do_work(t.tree)) { /* it waits for a second failure */
+    }
+    assert_proves_from(size[1]);
+    assert_proves(size[1], size[3]);
+    assert_true(tree_find(t.tree, &source, &t.at[size[0] + 5], &leaf, t.why) < 0);
+    if (events == 10)
+        assert_proves(size[0] - 1, size[3]);
+    add(3, 100);
+    assert_proves_from(size[1]);
+    t.lost_last = 0;
+    restart();
+    assert_proves_from(0);
+}
+
 static struct note_keys keys;
 
 static void sign(struct note *n, uint64_t size)
@@ -636,7 +765,8 @@ static void only_signatures_of_witnesses_may_follow_a_note(void **state)
     assert_non_null(note_parse(&n, text, note_put(text, &n)));
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+#define TEST(name)    cmocka_unit_test_setup_teardown(name, begin, end)
+#define WITH(name, n) cmocka_unit_test_prestate_setup_teardown(name, begin, end, &(unsigned){ n })
 
 int main(void)
 {
@@ -652,6 +782,11 @@ int main(void)
         TEST(a_node_without_the_beginning_goes_on_from_a_checkpoint),
         TEST(no_stated_frontier_replaces_what_a_node_has_computed),
         TEST(a_new_tree_is_computed_from_the_own_log),
+        TEST(a_new_node_takes_the_tiles_of_a_checkpoint_from_the_bucket),
+        TEST(no_altered_span_enters_the_tree),
+        WITH(a_lost_pack_costs_only_old_proofs, 10),
+        WITH(a_lost_pack_costs_only_old_proofs, 3),
+        WITH(a_lost_pack_costs_only_old_proofs, 100),
         TEST(no_cut_or_altered_file_is_valid),
         TEST(one_key_is_one_region_whatever_its_names),
         TEST(only_signatures_of_witnesses_may_follow_a_note),

@@ -24,6 +24,16 @@ static bool beginning(void *arg, struct frontier *ret)
            frontier_decode(ret, b.frontier.bytes, b.frontier.size) == 0;
 }
 
+static int fetch(void *arg, struct job *j, const char *name, struct byte_buffer *ret)
+{
+    return signer_fetch(((struct pipeline *)arg)->signer, j, name, ret);
+}
+
+static int trusts(void *arg, uint64_t from, uint64_t last)
+{
+    return signer_trusts(((struct pipeline *)arg)->signer, from, last);
+}
+
 static int start_signer(struct pipeline *p)
 {
     const struct signer_config config = {
@@ -36,7 +46,7 @@ static int start_signer(struct pipeline *p)
         .is_on = is_on,
         .arg = p,
         .common = &p->link[0].common,
-        .bucket = p->access->bucket,
+        .access = p->access,
     };
 
     return signer_start(&p->signer, &config);
@@ -44,8 +54,9 @@ static int start_signer(struct pipeline *p)
 
 int pipeline_tree_start(struct pipeline *p)
 {
-    const struct tree_config config = { p->tree_dir,           p,         is_on,
-                                        signed_entry_frontier, beginning, &p->consumers };
+    const struct tree_config config = {
+        p->tree_dir, p, is_on, signed_entry_frontier, beginning, &p->consumers, fetch, trusts
+    };
     struct record_source log;
     const int e = committed_open(&p->tree_log, p->cluster, p->store, p->log_dir);
 
@@ -53,5 +64,5 @@ int pipeline_tree_start(struct pipeline *p)
         return e;
     snprintf(p->tree_dir, sizeof p->tree_dir, "%s/tree", p->config->data.dir);
     log = committed_source(p->tree_log, pipeline_type_names, p);
-    return tree_open(&p->tree, &config, &log) ?: tree_start(p->tree) ?: start_signer(p);
+    return tree_open(&p->tree, &config, &log) ?: start_signer(p) ?: tree_start(p->tree);
 }

@@ -1,8 +1,10 @@
 /*
- * publish.h - the leader copies the signed checkpoints and the public keys to the bucket:
+ * publish.h - the leader copies the signed checkpoints, the keys and the tiles to the bucket:
  *
  *   checkpoints/INDEX-eEPOCH-sSIGNATURES.note   INDEX has 20 digits
  *   signers/node-NODE-KEY.pub                   KEY is the beginning of the key
+ *   tree/TILES-HASH.tiles                       a span (store/proof/span.h). With keys, it is an
+ *                                               encrypted_file.h whose label is this name
  *
  * Nothing there is overwritten or removed.
  *
@@ -18,12 +20,16 @@ struct publisher {
     struct job job;
     struct bucket_call call;
     _Atomic bool is_due;
-    ssize_t keys; /* so many are in the bucket */
+    uint64_t tiles; /* a span that ends there was put last */
+    ssize_t keys;   /* so many are in the bucket */
 };
 
 /* p is zeroed. job_stop() ends it. */
 int publisher_start(struct publisher *p, const struct signer_config *config);
 /* The node leads, and its list may have more than the bucket. Any thread; p need not be started. */
 void publisher_wake(struct publisher *p);
+/* Appends a span from the bucket, or from another one that has packs of this log. */
+int publish_fetch(struct archive_access *a, struct job *j, const char *name,
+                  struct byte_buffer *ret);
 
 #endif

@@ -7,14 +7,12 @@
 #include "signer/signer.h"
 
 #include <inttypes.h>
-#include <limits.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 
-#include "base/file.h"
 #include "base/report.h"
 #include "signer/publish.h"
+#include "signer/recheck.h"
 #include "signer/secret.h"
 #include "store/proof/signed_entry.h"
 #include "store/proof/signed_list.h"
@@ -30,6 +28,7 @@ struct signer {
     struct job job;
     struct consumer consumer;
     struct publisher publisher;
+    struct recheck recheck;
     struct committed *committed;
     struct record_source log;
     pthread_mutex_t lock;
@@ -48,8 +47,8 @@ struct signer {
     uint64_t quiet_ns; /* until then nothing is due, so an error is no failure yet */
     bool has_two_regions, has_led;
     bool signs_again;    /* a node may have joined, and cannot read `newest` in its log */
-    bool began_empty;    /* the list was, so the archive has most of it */
-    uint64_t skipped;    /* the last archived record that it has not read; 0: none */
+    uint64_t archived;   /* the last such record, when the list was loaded */
+    uint64_t passed;     /* the records up to this one are left to recheck.c */
     uint64_t repeated;   /* this node has announced all keys again after that record */
     struct note differs; /* it does not fit the own tree; index 0: all do */
     bool is_forked;      /* that one is in the list */
@@ -134,7 +133,7 @@ static int compare(struct signer *s, const struct note *n)
         return signed_fits(n, &own) ? FITS : DIFFERS;
     if (e == -EUCLEAN)
         return DIFFERS;
-    if (e == -ENOENT)
+    if (e == -ENOENT || tree_is_hole(e))
         return TOO_OLD;
     return e == -EAGAIN ? e : job_fail(&s->job, e, "%s", why[0] != '\0' ? why : strerror(-e));
 }
@@ -157,8 +156,8 @@ static int raise_alarm(struct signer *s, const struct note *n, bool is_forked)
     return is_forked ? -EUCLEAN : 0;
 }
 
-/* Does the own tree still extend the newest listed checkpoint? After retention, it may be
- * unable to tell. */
+/* Does the own tree still extend the newest listed checkpoint? After retention, or without
+ * its pack, it may be unable to tell. */
 static int check_newest(struct signer *s)
 {
     const int r = s->newest.index != 0 ? compare(s, &s->newest) : FITS;
@@ -189,7 +188,7 @@ static int list(struct signer *s, const struct note *n)
 {
     const int e = list_result(s, signed_add(s->dir, n));
 
-    if (e <= 0)
+    if (e < 0 || (e == 0 && n->index <= s->newest.index)) /* else recheck.c was faster */
         return e;
     if (note_signers(n) == 2) {
         s->single_ns = 0;
@@ -215,10 +214,31 @@ static int tell_cut(struct signer *s, const struct note *n)
     return ask(s, &request);
 }
 
+/* Signing does not wait for the archive. */
+static int pass(struct signer *s, uint64_t from, uint64_t last)
+{
+    const int e = last >= from ? list_result(s, recheck_want(&s->recheck, from, last)) : 0;
+
+    s->passed = e == 0 ? MAX(s->passed, last) : s->passed;
+    return e;
+}
+
+/* A node that would have to read the archive goes on with the last checkpoint there. */
+static int pass_archive(struct signer *s)
+{
+    const uint64_t from = MAX(MAX(s->newest.index, s->passed) + 1, committed_first(s->committed));
+    const uint64_t archived = s->log.archived(s->log.arg);
+    struct frontier f;
+    uint64_t last;
+
+    s->archived = archived;
+    last = from <= archived ? tree_find_stated(s->config.tree, &s->log, UINT64_MAX, &f) : 0;
+    return last != 0 && f.index > s->newest.index ? pass(s, from, MIN(last - 1, archived)) : 0;
+}
+
 static int load(void *arg, struct consumer_place *ret)
 {
     struct signer *s = arg;
-    char path[PATH_MAX];
     struct log_record r;
     const void *payload;
     int e;
@@ -226,22 +246,22 @@ static int load(void *arg, struct consumer_place *ret)
     if (committed_get(s->committed, s->log.last(s->log.arg), &r, &payload) < 0 ||
         r.term >> CLUSTER_EPOCH_SHIFT != s->cluster.epoch)
         return job_fail(&s->job, -EAGAIN, "no record of this epoch is committed yet");
-    snprintf(path, sizeof path, "%s/" SIGNED_FOLDER, s->dir);
-    e = mkdir(path, 0700) == 0 ? file_sync_path(AT_FDCWD, s->dir) : errno == EEXIST ? 0 : -errno;
-    e = list_result(s, e) ?: read_newest(s);
-    if (e < 0)
+    if ((e = list_result(s, signed_open_folder(s->dir))) < 0)
         return e;
+    close(e);
     if (s->loaded_epoch != s->cluster.epoch) {
-        s->began_empty = s->newest.index == 0;
+        s->passed = 0;
         s->differs = (struct note){ 0 };
         s->is_checked = false;
     }
     s->loaded_epoch = s->cluster.epoch;
     s->entry = (struct signed_entry){ 0 };
+    if ((e = read_newest(s) ?: pass_archive(s)) < 0)
+        return e;
     *ret =
         (struct consumer_place){ .at = { s->newest.epoch, s->newest.index, POSITION_RECORD_END } };
-    if (s->skipped > s->newest.index && s->is_checked)
-        ret->at = (struct ingestion_id){ 0, s->skipped, POSITION_RECORD_END };
+    if (s->passed > s->newest.index)
+        ret->at = (struct ingestion_id){ 0, s->passed, POSITION_RECORD_END };
     return 0;
 }
 
@@ -288,20 +308,15 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
 static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
 {
     struct signer *s = arg;
-    struct signed_key key = { .time_ns = r->time_ns };
     struct signed_entry entry;
-    int e = 0;
+    int e;
 
     if (!signed_entry_read(&entry, r, payload))
         return 0;
-    if (note_signers(&entry.note) == 0 && entry.note.time_ns != 0)
-        key.time_ns = entry.note.time_ns;
-    for (unsigned i = 0; e >= 0 && i < (note_signers(&entry.note) ?: 1); i++) {
-        key.key = entry.key[i];
-        e = list_result(s, signed_add_key(s->dir, &key));
-        if (e > 0)
-            publish(s);
-        s->signs_again |= e > 0 && s->newest.index < committed_first(s->committed);
+    e = list_result(s, signed_add_keys_of(s->dir, &entry, r->time_ns));
+    if (e > 0) {
+        publish(s);
+        s->signs_again |= s->newest.index < committed_first(s->committed);
     }
     return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry) : 0;
 }
@@ -315,30 +330,15 @@ static const struct consumer_kind consumer_kind = {
     .take = take,
 };
 
-/* Signing does not wait for an archive that cannot be read. Only a new follower does. A new leader
- * may need the archive for a later record, too, to compare its checkpoint with the tree. */
-static bool skip_archive(struct signer *s, int e)
-{
-    const uint64_t base = store_base_index(s->config.store), next = s->consumer.place.at.index + 1;
-
-    if (e != -EREMOTEIO || (s->began_empty ? s->cluster.state != CLUSTER_LEADER : next > base))
-        return false;
-    if (s->skipped == 0)
-        report_error("checkpoints_skipped",
-                     "the archive cannot be read from record %" PRIu64 " on, so this node may lack "
-                     "checkpoints and keys: see docs/checkpoints.md",
-                     next);
-    s->skipped = MAX(next, base);
-    return true;
-}
-
 /* Reads up to the record `last`. Returns 1 if there is more to read. The list is compared with the
  * tree when its place has been checked, which a step up to record 0 does. */
 static int follow(struct signer *s, uint64_t last)
 {
-    uint64_t both_index;
+    const uint64_t archived = s->log.archived(s->log.arg);
+    uint64_t both_index, next;
     int e;
 
+    s->consumer.is_loaded &= s->consumer.place.at.index >= archived || archived == s->archived;
     s->consumer.is_loaded &= s->loaded_epoch == s->cluster.epoch;
     if (!s->consumer.is_loaded && (e = consumer_step(&s->consumer, &s->job, 0)) != 0)
         return e;
@@ -351,7 +351,8 @@ static int follow(struct signer *s, uint64_t last)
         s->is_checked = true;
     }
     e = consumer_step(&s->consumer, &s->job, last);
-    return skip_archive(s, e) ? 1 : e;
+    next = s->consumer.place.at.index + 1;
+    return tree_is_hole(e) ? pass(s, next, MAX(next, archived)) ?: 1 : e;
 }
 
 /* --- signing ---------------------------------------------------------------------------------- */
@@ -524,9 +525,12 @@ static int turn(struct signer *s)
     if (!s->has_led && s->newest.index != 0)
         publish(s);
     s->has_led = leads && s->newest.index != 0;
-    if (tree_now(s->config.tree, &f) < 0 || (!leads && s->cluster.state != CLUSTER_FOLLOWER))
+    if (tree_now(s->config.tree, &f) < 0 || f.index < s->log.archived(s->log.arg) ||
+        (!leads && s->cluster.state != CLUSTER_FOLLOWER))
         return 0;
     e = follow(s, f.index);
+    if (e == 0 && s->recheck.differs && s->newest.index != 0)
+        e = raise_alarm(s, &s->newest, true);
     if (e != 0)
         return e;
     /* The operator has removed the node that signed something else. */
@@ -559,11 +563,6 @@ static void show(struct signer *s)
                  " are not those that node %u has signed, so it signs nothing; run sluice audit "
                  "verify",
                  t.differs_at, s->differs.by[0].node);
-    else if (s->skipped != 0)
-        snprintf(t.problem, sizeof t.problem,
-                 "checkpoints and keys up to record %" PRIu64
-                 " may be missing on this node, which could not read the archive",
-                 s->skipped);
     pthread_mutex_lock(&s->lock);
     s->shown = t;
     s->shows_two_regions = s->has_two_regions;
@@ -617,9 +616,9 @@ int signer_start(struct signer **ret, const struct signer_config *config)
     if (e == 0) {
         s->log = committed_source(s->committed, NULL, NULL);
         consumer_init(&s->consumer, &consumer_kind, s, &s->log, config->consumers);
-        e = job_start(&s->job, &job_kind, s);
+        e = recheck_start(&s->recheck, &s->config) ?: job_start(&s->job, &job_kind, s);
     }
-    if (e == 0 && config->bucket != NULL)
+    if (e == 0 && config->access->bucket != NULL)
         e = publisher_start(&s->publisher, &s->config);
     if (e < 0)
         signer_close(s);
@@ -634,6 +633,7 @@ void signer_stop(struct signer *s)
         return;
     job_stop(&s->job);
     job_stop(&s->publisher.job);
+    job_stop(&s->recheck.job);
 }
 
 void signer_close(struct signer *s)
@@ -641,22 +641,34 @@ void signer_close(struct signer *s)
     if (s == NULL)
         return;
     signer_stop(s);
+    recheck_fini(&s->recheck);
     committed_close(s->committed);
     pthread_mutex_destroy(&s->lock);
     explicit_bzero(s->secret, sizeof s->secret);
     free(s);
 }
 
+int signer_fetch(struct signer *s, struct job *j, const char *name, struct byte_buffer *ret)
+{
+    return s != NULL ? publish_fetch(s->config.access, j, name, ret) : -ENOENT;
+}
+
+int signer_trusts(struct signer *s, uint64_t from, uint64_t last)
+{
+    return recheck_want(&s->recheck, from, last);
+}
+
 uint64_t signer_both_index(const struct signer *s) { return s != NULL ? s->both_index : 0; }
 
 bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret)
 {
-    uint64_t now_ns;
+    uint64_t now_ns, unread;
     bool has_two_regions;
 
     if (s == NULL)
         return false;
     now_ns = job_unix_ns(&s->job);
+    unread = s->recheck.hole_last;
     pthread_mutex_lock(&s->lock);
     *ret = s->shown;
     has_two_regions = s->shows_two_regions;
@@ -669,6 +681,11 @@ bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret)
         if (j.state == JOB_FAILS)
             snprintf(ret->problem, sizeof ret->problem, "%.199s", j.text);
     }
+    if (ret->problem[0] == '\0' && unread != 0)
+        snprintf(ret->problem, sizeof ret->problem,
+                 "checkpoints and keys up to record %" PRIu64
+                 " may be missing on this node, which could not read the archive",
+                 unread);
     if (ret->problem[0] == '\0' && has_two_regions && ret->single_ns > SINGLE_NS_MAX)
         snprintf(ret->problem, sizeof ret->problem,
                  "checkpoints have had only one region's signature for %" PRIu64 " s",

@@ -7,14 +7,15 @@
  *
  *   signer.c   the job that reads and writes these entries
  *   secret.c   the node's private key
- *   publish.c  the job that copies the list to the bucket
+ *   publish.c  the job that copies the list and the tiles to the bucket
+ *   recheck.c  the job that reads what a new node has passed
  *
  * Errors:  every step is tried again, and the status has the problem.
  */
 #ifndef SLUICE_SIGNER_SIGNER_H
 #define SLUICE_SIGNER_SIGNER_H
 
-#include "archive/bucket/bucket.h"
+#include "archive/access.h"
 #include "config/config.h"
 #include "proto/admin.pb.h"
 #include "store/committed.h"
@@ -33,7 +34,7 @@ struct signer_config {
     bool (*is_on)(void *arg); /* the tree; any thread */
     void *arg;
     struct cluster_common *common;
-    struct bucket *bucket; /* NULL: there is none */
+    struct archive_access *access;
 };
 
 /* Starts nothing, and gives NULL, if audit.sign_interval_s is 0. */
@@ -41,6 +42,10 @@ int signer_start(struct signer **ret, const struct signer_config *config);
 /* After cluster_interrupt(). Both are safe on NULL. */
 void signer_stop(struct signer *s);
 void signer_close(struct signer *s);
+
+/* As fetch() and trusts() of struct tree_config. Without a signer, there are no spans. */
+int signer_fetch(struct signer *s, struct job *j, const char *name, struct byte_buffer *ret);
+int signer_trusts(struct signer *s, uint64_t from, uint64_t last);
 
 /* The record of the newest checkpoint that both regions have signed, or 0. Any thread, or NULL. */
 uint64_t signer_both_index(const struct signer *s);

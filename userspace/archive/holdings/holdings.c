@@ -13,6 +13,7 @@
 #include "base/crypto/encrypted_file.h"
 #include "base/text_fault.h"
 #include "store/proof/note.h"
+#include "store/proof/span.h"
 
 #define SIGNERS          "signers/"
 #define OBJECT_BYTES_MAX (2ull << 30)
@@ -131,6 +132,15 @@ static int note_check(struct holdings *h, const char *name, const struct byte_bu
                 name, why);
 }
 
+static int span_check(struct holdings *h, const char *name, const struct byte_buffer *plain)
+{
+    struct span span;
+
+    return span_parse(&span, name, plain->data, plain->bytes) < 0
+               ? damaged(h, name, "it does not have the hashes that its name says")
+               : 0;
+}
+
 const struct holding holdings_all[] = {
     { "packs", "packs", CATALOG_PACKS, .form = HOLDING_CHAIN },
     { "trailDays", "days of the audit trail", DAYS_IN_BUCKET, HOLDING_OBJECTS, true, day_is_within,
@@ -138,6 +148,8 @@ const struct holding holdings_all[] = {
     { "publicKeys", "public keys", SIGNERS, HOLDING_OBJECTS, .check = key_check },
     { "signedCheckpoints", "signed checkpoints", "checkpoints/", HOLDING_OBJECTS, false,
       index_is_within, note_check },
+    { "treeSpans", "spans of the Merkle tree", SPAN_FOLDER, HOLDING_OBJECTS, true, NULL,
+      span_check },
     { "tables", "tables", "_tables/", .form = HOLDING_DERIVED },
     { .name = NULL },
 };

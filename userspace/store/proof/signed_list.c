@@ -28,10 +28,25 @@ _Static_assert(sizeof(struct row) == 256, "stored");
 struct rows {
     int fd; /* -1: there is no file */
     uint64_t n;
+    bool writes;
 };
 
 /* Nobody reads half a row. */
 static pthread_mutex_t row_lock = PTHREAD_MUTEX_INITIALIZER;
+/* Held from opening a file for writing until closing it. */
+static pthread_mutex_t write_lock = PTHREAD_MUTEX_INITIALIZER;
+
+int signed_open_folder(const char *data_dir)
+{
+    char path[PATH_MAX];
+    int e;
+
+    snprintf(path, sizeof path, "%s/" SIGNED_FOLDER, data_dir);
+    e = mkdir(path, 0700) == 0 ? file_sync_path(AT_FDCWD, data_dir) : errno == EEXIST ? 0 : -errno;
+    if (e == 0 && (e = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
+        return -errno;
+    return e;
+}
 
 static int rows_open(struct rows *ret, const char *data_dir, const char *name, bool writes)
 {
@@ -39,7 +54,10 @@ static int rows_open(struct rows *ret, const char *data_dir, const char *name, b
     struct stat st;
 
     snprintf(path, sizeof path, "%s/" SIGNED_FOLDER "/%s", data_dir, name);
-    *ret = (struct rows){ .fd = open(path, O_CLOEXEC | (writes ? O_RDWR | O_CREAT : 0), 0600) };
+    if (writes)
+        pthread_mutex_lock(&write_lock);
+    *ret =
+        (struct rows){ open(path, O_CLOEXEC | (writes ? O_RDWR | O_CREAT : 0), 0600), 0, writes };
     if (ret->fd < 0)
         return errno == ENOENT && !writes ? 0 : -errno;
     if (fstat(ret->fd, &st) < 0)
@@ -53,6 +71,8 @@ static int rows_close(const struct rows *r, int result)
 {
     if (r->fd >= 0)
         close(r->fd);
+    if (r->writes)
+        pthread_mutex_unlock(&write_lock);
     return result;
 }
 
@@ -84,10 +104,11 @@ static int rows_put(const struct rows *r, uint64_t number, const void *data, siz
     return e < 0 ? e : 1;
 }
 
-/* Opens the checkpoints, and finds the first row that covers the record, or the end. */
-static int find(struct rows *r, const char *data_dir, bool writes, uint64_t index, uint64_t *ret)
+/* Opens checkpoints, and finds the first row that covers the record, or the end. */
+static int find_in(struct rows *r, const char *data_dir, const char *name, bool writes,
+                   uint64_t index, uint64_t *ret)
 {
-    int e = rows_open(r, data_dir, "checkpoints", writes);
+    int e = rows_open(r, data_dir, name, writes);
     uint64_t low = index == UINT64_MAX ? r->n : 0, high = r->n;
     struct row row;
 
@@ -102,6 +123,11 @@ static int find(struct rows *r, const char *data_dir, bool writes, uint64_t inde
     }
     *ret = low;
     return e;
+}
+
+static int find(struct rows *r, const char *data_dir, bool writes, uint64_t index, uint64_t *ret)
+{
+    return find_in(r, data_dir, "checkpoints", writes, index, ret);
 }
 
 /* Begins up to `back` rows before the one that covers the record. */
@@ -170,12 +196,12 @@ int signed_newest(const char *data_dir, struct note *ret)
     return signed_before(data_dir, UINT64_MAX, ret);
 }
 
-int signed_add(const char *data_dir, const struct note *n)
+static int add(const char *data_dir, const char *name, const struct note *n)
 {
     struct rows r;
     struct row row;
     uint64_t at;
-    int e = find(&r, data_dir, true, n->index, &at);
+    int e = find_in(&r, data_dir, name, true, n->index, &at);
 
     if (e == 0 && at < r.n)
         e = rows_get(&r, at, &row);
@@ -183,6 +209,58 @@ int signed_add(const char *data_dir, const struct note *n)
         (at == r.n || (note_is_same(&row.note, n) && note_signers(n) > note_signers(&row.note))))
         e = rows_put(&r, at, n, sizeof *n);
     return rows_close(&r, e);
+}
+
+int signed_add(const char *data_dir, const struct note *n)
+{
+    return add(data_dir, "checkpoints", n);
+}
+
+int signed_add_earlier(const char *data_dir, const struct note *n)
+{
+    return add(data_dir, "earlier", n);
+}
+
+/* Of two rows for one record, the list's stays unless the other one has more signatures. */
+static int merge(const struct rows *list, const struct rows *earlier, int to)
+{
+    uint64_t i = 0, k = 0;
+    int e = 0;
+
+    for (uint64_t n = 0; e == 0 && (i < list->n || k < earlier->n); n++) {
+        struct row own = { .note.index = UINT64_MAX }, other = own;
+        bool is_other;
+
+        e = i < list->n ? rows_get(list, i, &own) : 0;
+        if ((e = e ?: k < earlier->n ? rows_get(earlier, k, &other) : 0) < 0)
+            break;
+        is_other = other.note.index < own.note.index ||
+                   (note_is_same(&own.note, &other.note) &&
+                    note_signers(&other.note) > note_signers(&own.note));
+        i += own.note.index <= other.note.index;
+        k += other.note.index <= own.note.index;
+        e = file_write(to, is_other ? &other : &own, sizeof own, n * sizeof own);
+    }
+    return e ?: file_sync(to);
+}
+
+int signed_merge_earlier(const char *data_dir)
+{
+    struct rows list, earlier = { .fd = -1 };
+    int dir, to;
+    int e = rows_open(&list, data_dir, "checkpoints", true)
+                ?: rows_open(&earlier, data_dir, "earlier", false);
+
+    dir = e == 0 && earlier.fd >= 0 ? signed_open_folder(data_dir) : e;
+    if (dir < 0 || earlier.fd < 0)
+        return rows_close(&list, rows_close(&earlier, dir));
+    to = file_create(dir, "merged");
+    e = to < 0 ? to : merge(&list, &earlier, to);
+    e = e ?: file_rename_durably(dir, "merged", "checkpoints") ?: file_remove(dir, "earlier");
+    if (to >= 0)
+        close(to);
+    close(dir);
+    return rows_close(&list, rows_close(&earlier, e));
 }
 
 int signed_cut(const char *data_dir, uint64_t index)
@@ -242,6 +320,20 @@ int signed_add_key(const char *data_dir, const struct signed_key *key)
     if (e == 0 && (at == r.n || key->time_ns < row.key.time_ns))
         e = rows_put(&r, at, key, sizeof *key);
     return rows_close(&r, e);
+}
+
+int signed_add_keys_of(const char *data_dir, const struct signed_entry *entry, uint64_t time_ns)
+{
+    const unsigned signers = note_signers(&entry->note);
+    struct signed_key key = { .time_ns = signers == 0 ? entry->note.time_ns ?: time_ns : time_ns };
+    int e = 0, changes = 0;
+
+    for (unsigned i = 0; e >= 0 && i < (signers ?: 1); i++) {
+        key.key = entry->key[i];
+        e = signed_add_key(data_dir, &key);
+        changes |= e > 0;
+    }
+    return e < 0 ? e : changes;
 }
 
 int signed_keys_print(FILE *out, const char *data_dir)

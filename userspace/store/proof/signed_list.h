@@ -7,9 +7,10 @@
  *   checkpoints: | version | crc | struct note | zeros to 256 |         by the record's index
  *   keys:        | version | crc | struct signed_key | zeros to 256 |   as they were announced
  *
+ * While the archive is read for the checkpoints that a node lacks, they are collected in `earlier`.
  * The CRC32C covers the rest of the row.
  *
- * Thread:  any reads, and one writes. Each call opens the file.
+ * Thread:  any. Each call opens the file.
  * Errors:  a negative errno; -EILSEQ: a row is damaged.
  */
 #ifndef SLUICE_STORE_PROOF_SIGNED_LIST_H
@@ -18,7 +19,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
-#include "store/proof/note.h"
+#include "store/proof/signed_entry.h"
 
 #define SIGNED_FOLDER   "signed"
 #define SIGNED_NONE_YET "there is no such signed checkpoint yet: see docs/checkpoints.md"
@@ -27,6 +28,9 @@ struct signed_key {
     struct note_key key;
     uint64_t time_ns; /* of the first record that has it */
 };
+
+/* Makes the folder if need be. Returns a descriptor. */
+int signed_open_folder(const char *data_dir);
 
 /* -ENOENT: there is none yet. */
 int signed_newest(const char *data_dir, struct note *ret);
@@ -48,11 +52,17 @@ int signed_has_key(const char *data_dir, const struct note_key *key);
 /* Prints them as a file for --key: a comment and a key for each. */
 int signed_keys_print(FILE *out, const char *data_dir);
 
-/* These are durable on return. The first two return 1 if they have changed the list, or 0. */
+/* These are durable on return. Those that add return 1 if they have changed the list, or 0. */
 /* Appends a checkpoint that is newer than all, or gives a known one its second signature. */
 int signed_add(const char *data_dir, const struct note *n);
 /* Appends a key, or gives a known one an earlier time. */
 int signed_add_key(const char *data_dir, const struct signed_key *key);
+/* The same for all keys of an entry, whose record has that time. */
+int signed_add_keys_of(const char *data_dir, const struct signed_entry *entry, uint64_t time_ns);
+/* Collects a checkpoint that the list may lack, unless a later one was collected. */
+int signed_add_earlier(const char *data_dir, const struct note *n);
+/* Puts those into the list. */
+int signed_merge_earlier(const char *data_dir);
 /* Removes those that cover this record. */
 int signed_cut(const char *data_dir, uint64_t index);
 

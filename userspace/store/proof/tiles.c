@@ -121,8 +121,9 @@ static int save_base(struct tiles *t, const struct frontier *f, uint64_t witness
 
 int tiles_begin(struct tiles *t, const struct frontier *base, uint64_t witness)
 {
-    int e = file_truncate(t->fd, 0) ?: file_sync(t->fd) ?: file_truncate(t->edges_fd, 0) ?: file_sync(t->edges_fd);
+    int e = file_truncate(t->fd, 0) ?: file_sync(t->fd);
 
+    e = e ?: file_truncate(t->edges_fd, 0) ?: file_sync(t->edges_fd);
     t->edges = 0;
     t->base = (struct frontier){ 0 };
     t->is_named = false;
@@ -162,25 +163,27 @@ int tiles_cut(struct tiles *t, uint64_t end)
     return drops ? file_sync(t->fd) : 0;
 }
 
-int tiles_add(struct tiles *t, const struct frontier *f, struct merkle_hash last_leaf,
+int tiles_add(struct tiles *t, const struct frontier *f, unsigned level, struct merkle_hash hash,
               const struct ingestion_id *last)
 {
-    const uint64_t first = row_of(t->end);
+    const uint64_t tile = f->size / TILE_LEAVES, first = row_of(tile);
     struct row row[MERKLE_LEVELS],
-        r = { last_leaf, last->index << 16 | last->slot, (uint32_t)last->epoch, 0 };
+        r = { hash, last->index << 16 | last->slot, (uint32_t)last->epoch, 0 };
     unsigned rows = 0;
     int e;
 
-    assert(f->size + 1 == (t->end + 1) * TILE_LEAVES);
-    for (unsigned level = 0; f->size >> level & 1; level++) {
-        r.hash = merkle_node(&f->hash[level], &r.hash);
-        if (level + 1 >= TILE_LEVEL) {
+    assert(f->size + (1u << level) == (tile + 1) * TILE_LEAVES);
+    assert(tile == t->end || tile < tiles_first(t));
+    for (;; r.hash = merkle_node(&f->hash[level++], &r.hash)) {
+        if (level >= TILE_LEVEL) {
             r.crc = row_crc(&r, first + rows);
             row[rows++] = r;
         }
+        if ((f->size >> level & 1) == 0)
+            break;
     }
-    e = file_write(t->fd, row, rows * sizeof *row, offset_of(t, first));
-    t->end += e == 0;
+    e = first < t->origin ? 0 : file_write(t->fd, row, rows * sizeof *row, offset_of(t, first));
+    t->end += e == 0 && tile == t->end;
     return e;
 }
 

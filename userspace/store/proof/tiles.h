@@ -64,8 +64,9 @@ int tiles_set_named(struct tiles *t);
 /* Drops the tiles from this one on. */
 int tiles_cut(struct tiles *t, uint64_t end);
 
-/* Stores tile t->end. f: the tree without that tile's last leaf. */
-int tiles_add(struct tiles *t, const struct frontier *f, struct merkle_hash last_leaf,
+/* Stores tile t->end, or one in front of the base. Its last 2^level leaves have this hash, and f is
+ * the tree without them. */
+int tiles_add(struct tiles *t, const struct frontier *f, unsigned level, struct merkle_hash hash,
               const struct ingestion_id *last);
 /* Reads a subtree of TILE_LEVEL or above. -ENOENT: it is in front of the base, and has no row.
  * ret_last may be NULL. */

@@ -36,20 +36,23 @@ static void show(struct tree *t)
 
 /* --- where it goes on ------------------------------------------------------------------------- */
 
-/* The mark of the record after a base. Another history or cluster has another one. */
+/* The mark of the record after a base. Another history or cluster has another one. An archived
+ * record is not read for that, and leaves *ret as it is. */
 static int read_witness(struct tree *t, uint64_t index, uint64_t *ret)
 {
     struct log_record r;
     const void *payload;
-    const int e = t->log.get(t->log.arg, index, &r, &payload);
+    int e;
 
+    if (index <= tree_archived(&t->log))
+        return 0;
+    e = t->log.get(t->log.arg, index, &r, &payload);
     if (e == 0)
         *ret = r.time_ns ^ r.term;
     return e;
 }
 
-/* Returns CONSUMER_LOAD or an error. */
-static int begin_with(struct tree *t, const struct frontier *base)
+int tree_begin_with(struct tree *t, const struct frontier *base)
 {
     uint64_t witness = 0;
     const int e = read_witness(t, base->index + 1, &witness);
@@ -66,7 +69,7 @@ static int begin_anew(struct tree *t, uint64_t first)
 
     if (!tree_find_beginning(t, first, &base))
         frontier_init(&base, first);
-    return begin_with(t, &base);
+    return tree_begin_with(t, &base);
 }
 
 /* Drops the tiles that end after this record. A damaged row counts as one of them. */
@@ -110,8 +113,8 @@ static int check_base(struct tree *t)
     return MIN(e, 0);
 }
 
-/* Goes to the end of the last good tile. -EILSEQ: it has found a damaged row, so call it again. */
-static int resume(struct tree *t, struct ingestion_id *ret_last)
+/* Goes to the end of the last good tile. -EILSEQ: it has found a damaged row. */
+static int try_to_resume(struct tree *t, struct ingestion_id *ret_last)
 {
     struct tiles *tiles = &t->own.tiles;
     const uint64_t damaged = atomic_exchange(&t->damaged, TREE_NO_TILE);
@@ -130,27 +133,38 @@ static int resume(struct tree *t, struct ingestion_id *ret_last)
     return e ?: tree_read_frontier(t, end, &t->own.now);
 }
 
+static int resume(struct tree *t, struct ingestion_id *ret_last)
+{
+    int e;
+
+    do
+        e = try_to_resume(t, ret_last);
+    while (e == -EILSEQ && t->damaged != TREE_NO_TILE);
+    t->is_whole = e == 0 && ret_last->slot >= POSITION_RECORD_END;
+    t->own.now.index = ret_last->index - (ret_last->slot < POSITION_RECORD_END);
+    return e;
+}
+
 static int load(void *arg, struct consumer_place *ret)
 {
     struct tree *t = arg;
-    struct ingestion_id last = { 0 };
+    const bool has_passed = t->has_passed && t->own.history == t->consumer.history;
+    struct ingestion_id last = { 0, t->own.now.index, POSITION_RECORD_END };
     int e = t->own.tiles.fd < 0 ? tiles_open(&t->own.tiles, t->config.dir) : 0;
 
+    t->has_passed = false;
+    *ret = (struct consumer_place){ .at = last };
+    if (has_passed)
+        return 0;
     hide(t);
     t->own.history = t->consumer.history;
     t->based_on = t->looked_for = 0;
     t->edge_size = UINT64_MAX;
-    if ((e = e ?: check_base(t)) < 0)
-        return e;
-    do
+    e = e ?: check_base(t) ?: resume(t, &last);
+    if (e == 0 && (e = tree_fetch(t, t->own.now.index + 1)) > 0)
         e = resume(t, &last);
-    while (e == -EILSEQ && t->damaged != TREE_NO_TILE);
-    if (e < 0)
-        return e;
-    t->is_whole = last.slot >= POSITION_RECORD_END;
-    t->own.now.index = last.index - !t->is_whole;
-    *ret = (struct consumer_place){ .at = last };
-    return 0;
+    ret->at = last;
+    return e;
 }
 
 /* Does the tree give way to one with another beginning? Once a checkpoint has named it, it takes no
@@ -165,8 +179,7 @@ static bool gives_way(const struct tree *t, uint64_t first, struct frontier *sta
     return stated->first == first || (first > 1 && !t->own.tiles.is_named);
 }
 
-/* Returns 1 if a frontier within the tree has the tree's own hashes for all full tiles. */
-static int fits_tiles(struct tree *t, const struct frontier *f)
+int tree_fits_tiles(struct tree *t, const struct frontier *f)
 {
     struct frontier own;
     const int e = tree_read_frontier(t, f->size / TILE_LEAVES, &own);
@@ -184,12 +197,14 @@ static int missed(void *arg, uint64_t from, uint64_t first)
     struct tree *t = arg;
     struct frontier base;
     uint64_t witness = 0;
+    int e;
 
     if (!tree_find_beginning(t, first, &base) || base.first != t->own.now.first ||
         base.size < t->own.now.size || base.size / TILE_LEAVES != t->own.tiles.end ||
-        fits_tiles(t, &base) != 1)
+        tree_fits_tiles(t, &base) != 1)
         return begin_anew(t, first);
-    return read_witness(t, first, &witness) ?: tiles_trim(&t->own.tiles, &base, witness) ?: CONSUMER_LOAD;
+    e = read_witness(t, first, &witness) ?: tiles_trim(&t->own.tiles, &base, witness);
+    return e ?: CONSUMER_LOAD;
 }
 
 /* Moves the base to the log's beginning. A new node may learn the frontier there only after it has
@@ -208,13 +223,13 @@ static int move_base(struct tree *t, uint64_t first)
         return 0;
     t->based_on = first;
     if (base.first != tiles->base.first)
-        return gives_way(t, first, &base) ? begin_with(t, &base) : 0;
+        return gives_way(t, first, &base) ? tree_begin_with(t, &base) : 0;
     if (base.index < tiles->base.index)
-        return begin_with(t, &base);
+        return t->hole == 0 ? tree_begin_with(t, &base) : 0;
     if (base.index == tiles->base.index || base.size > t->own.now.size ||
         base.size < tiles->base.size)
         return 0;
-    if ((e = fits_tiles(t, &base)) <= 0)
+    if ((e = tree_fits_tiles(t, &base)) <= 0)
         return e;
     e = tree_fill_edges(t, tiles->end) ?: read_witness(t, first, &witness);
     hide(t);
@@ -236,7 +251,7 @@ static int take_events(struct tree *t, const struct log_record *r, const void *p
         const struct block_desc *d = &view.desc[at.slot];
         const struct merkle_hash leaf = merkle_leaf(&at, view.payload + d->offset, d->bytes);
         const unsigned i = s->now.size % TILE_LEAVES;
-        int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, leaf, &at) : 0;
+        int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, 0, leaf, &at) : 0;
 
         if (e < 0)
             return e;
@@ -251,6 +266,7 @@ static int take_events(struct tree *t, const struct log_record *r, const void *p
             return e;
         if (t->edge_size == UINT64_MAX)
             t->edge_size = s->now.size;
+        s->open.error = 0;
         memset(s->open.state, LEAF_UNKNOWN, sizeof s->open.state);
     }
     return 0;
@@ -275,7 +291,7 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
         return -EAGAIN;
     if (stated.index + 1 < first || stated.index >= r->index || !gives_way(t, first, &stated))
         return 0;
-    return begin_with(t, &stated);
+    return tree_begin_with(t, &stated);
 }
 
 static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
@@ -330,8 +346,12 @@ static int step(void *arg, struct job *j)
             t->log.rest(t->log.arg);
         return 0;
     }
-    c->is_loaded &= t->damaged == TREE_NO_TILE;
+    c->is_loaded &= !tree_hole_is_gone(t) && t->damaged == TREE_NO_TILE;
     e = consumer_step(c, j, UINT64_MAX);
+    /* One failure may be chance. */
+    if (tree_is_hole(e) && (t->hole != 0 || t->failed_at == t->own.now.index + 1))
+        e = tree_pass_hole(t, e);
+    t->failed_at = tree_is_hole(e) ? t->own.now.index + 1 : 0;
     moved = c->is_loaded && t->is_whole ? move_base(t, first) : 0;
     c->is_loaded &= moved == 0;
     if (c->is_loaded)

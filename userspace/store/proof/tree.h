@@ -12,7 +12,7 @@
 #define SLUICE_STORE_PROOF_TREE_H
 
 #include "store/follow/consumer.h"
-#include "store/proof/merkle.h"
+#include "store/proof/span.h"
 
 #define TREE_WHY_BYTES 400
 
@@ -29,6 +29,10 @@ struct tree_config {
     /* The frontier that retention has recorded for the log's beginning. May be NULL. */
     bool (*beginning)(void *arg, struct frontier *ret);
     struct consumers *consumers; /* may be NULL */
+    /* Appends the bucket's span of this name. -ENOENT: it has none. May be NULL. */
+    int (*fetch)(void *arg, struct job *j, const char *name, struct byte_buffer *ret);
+    /* The tree is about to take the hashes of these records from spans. Durable on return. */
+    int (*trusts)(void *arg, uint64_t from, uint64_t last);
 };
 
 /* log: for the tree's own steps; it is copied. */
@@ -53,6 +57,14 @@ int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
 /* The number of an event's leaf. The event is in the log. */
 int tree_find(struct tree *t, const struct record_source *log, const struct ingestion_id *at,
               uint64_t *ret_leaf, char why[TREE_WHY_BYTES]);
+/* Finds the last signed checkpoint of at most this size near the log's end. Returns the record that
+ * states it, or 0. */
+uint64_t tree_find_stated(const struct tree *t, const struct record_source *log, uint64_t size_max,
+                          struct frontier *ret);
+/* The name of the span that ends in front of this tile. */
+int tree_span_name(struct tree *t, uint64_t end, char ret[SPAN_NAME_BYTES]);
+/* That span, from tile `first` on, or from the first one that this node has. */
+int tree_span(struct tree *t, uint64_t first, uint64_t end, struct byte_buffer *ret);
 int tree_root(struct tree *t, const struct record_source *log, uint64_t size,
               struct merkle_hash *ret, char why[TREE_WHY_BYTES]);
 /* Proofs in the tree of `size` leaves. */
@@ -60,5 +72,8 @@ int tree_prove_inclusion(struct tree *t, const struct record_source *log, uint64
                          uint64_t size, struct merkle_path *ret, char why[TREE_WHY_BYTES]);
 int tree_prove_consistency(struct tree *t, const struct record_source *log, uint64_t old_size,
                            uint64_t size, struct merkle_path *ret, char why[TREE_WHY_BYTES]);
+
+/* The errors of an archived record whose pack is away, lost, frozen, damaged, or lacks its key. */
+static inline bool tree_is_hole(int e) { return e == -EREMOTEIO || e == -ENOKEY; }
 
 #endif

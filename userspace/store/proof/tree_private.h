@@ -1,5 +1,5 @@
 /*
- * tree_private.h - what tree.c, which builds the tree, shares with tree_read.c, which reads it.
+ * tree_private.h - what tree.c, which builds the tree, shares with tree_read.c and tree_fetch.c.
  */
 #ifndef SLUICE_STORE_PROOF_TREE_PRIVATE_H
 #define SLUICE_STORE_PROOF_TREE_PRIVATE_H
@@ -53,7 +53,12 @@ struct tree {
     struct consumer consumer;
     uint64_t edge_size; /* no larger edge waits for its tile; UINT64_MAX: not known */
     bool has_new_edge;
-    bool is_whole; /* own.now ends with a record */
+    bool lacks_spans; /* to wait for the bucket's tiles is of no use */
+    bool has_passed;  /* own.now is after a hole, and the next load goes on from there */
+    uint64_t hole;    /* the first record that it has passed because it could not be read, or 0 */
+    uint64_t hole_look_ns, hole_wait_ns;
+    uint64_t failed_at; /* the record that the last step could not read, or 0 */
+    bool is_whole;      /* own.now ends with a record */
     uint64_t looked_for,
         based_on; /* beginnings of the log: its frontier was asked for, and found */
 
@@ -64,9 +69,27 @@ struct tree {
 
 static inline bool tree_find_beginning(const struct tree *t, uint64_t first, struct frontier *ret)
 {
-    return t->config.beginning != NULL && t->config.beginning(t->config.arg, ret) &&
-           ret->index + 1 == first;
+    if (first == 1)
+        frontier_init(ret, first);
+    return first == 1 || (t->config.beginning != NULL && t->config.beginning(t->config.arg, ret) &&
+                          ret->index + 1 == first);
 }
+
+static inline uint64_t tree_archived(const struct record_source *log)
+{
+    return log->archived != NULL ? log->archived(log->arg) : 0;
+}
+
+/* Drops all that the tree has. Returns CONSUMER_LOAD or an error. */
+int tree_begin_with(struct tree *t, const struct frontier *base);
+/* Returns 1 if a frontier within the tree has the tree's own hashes for all full tiles. */
+int tree_fits_tiles(struct tree *t, const struct frontier *f);
+/* Takes tiles from the bucket if record `next` is archived. Returns 1 if the tree has grown. */
+int tree_fetch(struct tree *t, uint64_t next);
+/* The next record cannot be read. Returns CONSUMER_LOAD if the tree goes on after it. */
+int tree_pass_hole(struct tree *t, int error);
+/* Looks now and then whether that record can be read again, or was removed. */
+bool tree_hole_is_gone(struct tree *t);
 
 /* The frontier in front of a tile, from the files alone. It sets only the size and the hashes. */
 int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret);
@@ -74,8 +97,5 @@ int tree_read_frontier(struct tree *t, uint64_t tile, struct frontier *ret);
 int tree_note_edge(struct tree *t, uint64_t index, uint64_t size);
 /* Completes the edges in the tile of own.open, as far as the tree has grown. */
 int tree_fill_edges(struct tree *t, uint64_t tile);
-
-/* The errors of a record that the bucket does not give. */
-static inline bool tree_is_hole(int e) { return e == -EREMOTEIO || e == -ENOKEY; }
 
 #endif

@@ -1,10 +1,11 @@
 /*
- * tree_read.c - gets any subtree's hash from the base, the tiles, the log or the edges, and makes proofs and
- * earlier frontiers of them.
+ * tree_read.c - gets any subtree's hash from the base, the tiles, the log or the edges, and makes
+ * proofs and earlier frontiers of them.
  */
 #include "store/proof/tree_private.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -49,52 +50,83 @@ static int join_halves(struct view *v, unsigned level, uint64_t number, struct m
     return e;
 }
 
-/* Hashes the events from *at to record `last` into the leaves from `i` on. -EUCLEAN: they do not end
- * with the tile. */
-static int read_leaves(struct view *v, struct ingestion_id *at, uint64_t last, unsigned i)
+/* Hashes a record's events from `at` up to the place `last` into the leaves from *i on. */
+static int read_leaves(struct view *v, struct ingestion_id at, uint64_t last, unsigned *i)
 {
-    for (; at->index <= last; at->index++, at->slot = 0) {
-        struct log_record record;
-        struct block_view b;
-        const void *payload;
-        const int e = v->log->get(v->log->arg, at->index, &record, &payload);
+    struct log_record record;
+    struct block_view b;
+    const void *payload;
+    const int e = v->log->get(v->log->arg, at.index, &record, &payload);
 
-        if (e < 0)
-            return e;
-        if (record.type != LOG_EVENTS)
-            continue;
-        if (block_view(&b, payload, record.payload_bytes) < 0)
+    if (e < 0 || record.type != LOG_EVENTS)
+        return e;
+    if (block_view(&b, payload, record.payload_bytes) < 0)
+        return -EUCLEAN;
+    at.epoch = record.term >> CLUSTER_EPOCH_SHIFT;
+    for (; at.slot < b.header->events && tree_place(&at) <= last; at.slot++, ++*i) {
+        if (*i == TILE_LEAVES)
             return -EUCLEAN;
-        at->epoch = record.term >> CLUSTER_EPOCH_SHIFT;
-        for (; at->slot < b.header->events && i < TILE_LEAVES; at->slot++, i++) {
-            v->leaves.state[i] = LEAF_KNOWN;
-            v->leaves.place[i] = tree_place(at);
-            v->leaves.hash[i] =
-                merkle_leaf(at, b.payload + b.desc[at->slot].offset, b.desc[at->slot].bytes);
-        }
+        v->leaves.state[*i] = LEAF_KNOWN;
+        v->leaves.place[*i] = tree_place(&at);
+        v->leaves.hash[*i] =
+            merkle_leaf(&at, b.payload + b.desc[at.slot].offset, b.desc[at.slot].bytes);
     }
-    return i == TILE_LEAVES ? 0 : -EUCLEAN;
+    return 0;
 }
 
-/* The same, but after records that are gone or cannot be read it goes on at the next edge. */
-static int read_around_holes(struct view *v, struct ingestion_id at, uint64_t last, unsigned i)
+/* The leaves from i to `end` are the events from `at` to the place `last`. If records cannot be
+ * read, only the events before the first and after the last of them have known numbers. */
+static int read_stretch(struct view *v, struct ingestion_id at, uint64_t last, unsigned i,
+                        unsigned end)
 {
-    uint64_t n = tiles_find_edge(&v->s.tiles, v->tile * TILE_LEAVES);
-    int e = read_leaves(v, &at, last, i);
-    struct edge edge;
+    struct leaves *l = &v->leaves;
+    unsigned gap = UINT_MAX; /* the leaf at the first such record */
 
-    for (; e == -ENOENT || tree_is_hole(e); n++) {
-        v->leaves.error = e;
-        if (!tiles_get_edge(&v->s.tiles, &n, &edge) || edge.size / TILE_LEAVES != v->tile)
-            return 0;
-        i = edge.size % TILE_LEAVES;
-        tree_mark_edge(&v->leaves, edge.index, edge.size);
-        if (edge.index >= at.index) {
-            at = (struct ingestion_id){ .index = edge.index + 1 };
-            e = read_leaves(v, &at, last, i);
+    for (; at.index <= last >> 16; at.index++, at.slot = 0) {
+        const int e = read_leaves(v, at, last, &i);
+
+        if (e < 0 && e != -ENOENT && !tree_is_hole(e))
+            return e;
+        if (e < 0) {
+            l->error = e;
+            gap = MIN(gap, i);
+            for (; i > gap; i--)
+                l->state[i - 1] = LEAF_UNKNOWN;
         }
     }
-    return e;
+    if (i > end || (i < end && gap == UINT_MAX))
+        return -EUCLEAN;
+    for (; i < end && i > gap; i--, end--) {
+        l->hash[end - 1] = l->hash[i - 1];
+        l->place[end - 1] = l->place[i - 1];
+        l->state[end - 1] = LEAF_KNOWN;
+        l->state[i - 1] = LEAF_UNKNOWN;
+    }
+    return 0;
+}
+
+/* If there are such records, the edges divide the tile, so that more numbers are known. */
+static int read_around_holes(struct view *v, struct ingestion_id at, uint64_t last, unsigned i)
+{
+    int e = read_stretch(v, at, last, i, TILE_LEAVES);
+    uint64_t n;
+    struct edge edge;
+
+    if (e < 0 || v->leaves.error == 0)
+        return e;
+    memset(v->leaves.state, LEAF_UNKNOWN, sizeof v->leaves.state);
+    n = tiles_find_edge(&v->s.tiles, v->tile * TILE_LEAVES + i + 1);
+    for (; e == 0 && tiles_get_edge(&v->s.tiles, &n, &edge) && edge.size / TILE_LEAVES == v->tile;
+         n++) {
+        if (edge.index < at.index || edge.index >= last >> 16)
+            continue;
+        e = read_stretch(v, at, edge.index << 16 | UINT16_MAX, i, edge.size % TILE_LEAVES);
+        tree_mark_edge(&v->leaves, edge.index, edge.size);
+        at = (struct ingestion_id){ .index = edge.index + 1 };
+        i = edge.size % TILE_LEAVES;
+    }
+    e = e ?: read_stretch(v, at, last, i, TILE_LEAVES);
+    return e == -EUCLEAN ? v->leaves.error : e;
 }
 
 /* Makes the bottom of a full tile from the log, and compares it with the tile's row. */
@@ -112,7 +144,7 @@ static int read_tile(struct view *v, uint64_t tile)
         return e;
     v->tile = tile;
     v->leaves = (struct leaves){ .error = 0 };
-    e = read_around_holes(v, from, last.index, is_first ? base->size % TILE_LEAVES : 0)
+    e = read_around_holes(v, from, tree_place(&last), is_first ? base->size % TILE_LEAVES : 0)
             ?: join_halves(v, TILE_LEVEL, tile, &made);
     if (e == 0 && merkle_same(&stored, &made))
         return 0;
@@ -339,12 +371,9 @@ int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
 
     if (tree_at(t, log, index, ret, why) == 0)
         return 0;
-    if (tree_now(t, &f) < 0 || f.index > index || f.index + 1 < first) {
-        if (first == 1)
-            frontier_init(&f, first);
-        else if (!tree_find_beginning(t, first, &f) || f.index > index)
-            return -ENOENT;
-    }
+    if ((tree_now(t, &f) < 0 || f.index > index || f.index + 1 < first) &&
+        (!tree_find_beginning(t, first, &f) || f.index > index))
+        return -ENOENT;
     for (uint64_t bytes = 0; e == 0 && f.index < index; bytes += LOG_ALIGN + r.payload_bytes)
         e = bytes > REACH_BYTES_MAX ? -EAGAIN
                                     : log->get(log->arg, f.index + 1, &r, &payload)
@@ -363,6 +392,46 @@ int tree_find(struct tree *t, const struct record_source *log, const struct inge
 
     e = e ?: at->index > v.s.now.index ? -EAGAIN : at->index <= v.s.tiles.base.index ? -ENOENT : 0;
     return view_close(&v, e ?: count_before(&v, tree_place(at), ret_leaf));
+}
+
+static int get_full_tiles(struct view *v, uint64_t end, struct frontier *ret)
+{
+    return end > v->s.tiles.end
+               ? -EAGAIN
+               : merkle_frontier(&(struct merkle_source){ v, get_hash }, end * TILE_LEAVES, ret);
+}
+
+int tree_span_name(struct tree *t, uint64_t end, char ret[SPAN_NAME_BYTES])
+{
+    char why[TREE_WHY_BYTES];
+    struct frontier f = { 0 };
+    struct view v;
+    int e = view_open(&v, t, &t->log, why);
+
+    e = view_close(&v, e ?: get_full_tiles(&v, end, &f));
+    if (e == 0)
+        span_name(&f, ret);
+    return e;
+}
+
+int tree_span(struct tree *t, uint64_t first, uint64_t end, struct byte_buffer *ret)
+{
+    char why[TREE_WHY_BYTES];
+    struct frontier f = { 0 };
+    struct view v;
+    int e = view_open(&v, t, &t->log, why) ?: end > v.s.tiles.end ? -EAGAIN : 0;
+
+    e = e ?: get_full_tiles(&v, first, &f) ?: span_encode(&v.s.tiles, &f, end, ret);
+    if (e == -ENOENT && first < tiles_first(&v.s.tiles) && tiles_first(&v.s.tiles) < end) {
+        ret->bytes = 0;
+        e = get_full_tiles(&v, tiles_first(&v.s.tiles), &f)
+                ?: span_encode(&v.s.tiles, &f, end, ret);
+    }
+    if (e == -EILSEQ) { /* the row is not known */
+        t->damaged = first;
+        job_wake(&t->job);
+    }
+    return view_close(&v, e);
 }
 
 static int check_sizes(const struct view *v, uint64_t low, uint64_t high)
