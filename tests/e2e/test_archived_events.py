@@ -223,7 +223,7 @@ def test_lost_pack():
     last = stored(cluster.leader().port, [trade("after", b"1")]).index
     for node in cluster:
         freed(node, last)
-    for path in glob.glob(bucket + "/*/0*"):
+    for path in glob.glob(bucket + "/packs/*") + glob.glob(bucket + "/catalog/*"):
         begins, ends = map(int, os.path.basename(path).split("-")[:2])
         if begins <= first.index <= ends:
             os.remove(path)

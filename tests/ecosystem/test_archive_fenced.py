@@ -1,4 +1,5 @@
 """test_archive_fenced.py - a forced failover cuts records that the lost region has archived and freed."""
+import glob
 import json
 import os
 import re
@@ -38,7 +39,9 @@ def failed_over(name):
 def test_fenced():
     """`orphans` names the nodes that cannot rejoin, and the runbook brings them and their events back"""
     cluster, bucket = failed_over("fenced")
-    os.rename(bucket, bucket + ".away")
+    packs = {path: os.path.join(WORK, os.path.basename(path)) for path in glob.glob(bucket + "/packs/*.pack")}
+    for path, away in packs.items():
+        os.rename(path, away)
     for n in 1, 2, 3:
         cluster[n].launch()
     wait_until(lambda: all("to set it aside" in cluster[n].stderr() for n in (1, 2, 3)), "they cannot rejoin")
@@ -48,7 +51,8 @@ def test_fenced():
     expect(b"this node is fenced" in cluster[1].cli("table", "status", "--wait", code=None).stderr, "no refusal")
     for n in 1, 2, 3:
         cluster[n].stop()
-    os.rename(bucket + ".away", bucket)
+    for path, away in packs.items():
+        os.rename(away, path)
     for n in 1, 2, 3:
         cluster[6].cli("replay", "--dir", cluster[n].data, "--target", "tcp://127.0.0.1:%d" % cluster[6].port,
                        "--same-cluster", "--history")
