@@ -268,6 +268,9 @@ struct cluster_config {
     /* Answers from the node's sample of refusals, on the cluster thread. May be NULL. */
     void (*refused)(void *arg, const sluice_v1_RefusedFilter *f, sluice_v1_RefusedPage *ret);
     void *refused_arg;
+    /* The same from its audit trail. Returns 0 or a negative errno. */
+    int (*trail)(void *arg, const sluice_v1_TrailRequest *request, sluice_v1_TrailPage *ret);
+    void *trail_arg;
 };
 
 /* The changes that an operator may ask of the leader, one at a time. If a change ends early, its

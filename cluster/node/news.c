@@ -21,7 +21,9 @@ void news_tell(struct cluster *c, enum cluster_state state, struct log_news *tol
                                  c->engine->region.index,     log_segment_first(c->log),
                                  c->repair->segments,         state,
                                  consensus_leader(c),         c->writes,
-                                 forget_lacks_room(c) };
+                                 forget_lacks_room(c),        .day = 0 };
+    if (c->app.time_ns != NULL)
+        now.day = *c->app.time_ns / (86400 * NS_PER_S);
     if (memcmp(&now, told, sizeof now) == 0)
         return;
     *told = now;

@@ -11,7 +11,7 @@
 /* What JOB_ON_LOG tells of. */
 struct log_news {
     uint64_t commit, applied, persisted, history, first, first_kept, first_local, base, region;
-    uint64_t segment, repaired, state, leader, writes, lacks_room;
+    uint64_t segment, repaired, state, leader, writes, lacks_room, day;
 };
 
 /* Wakes them if anything differs from *told, which it updates. */

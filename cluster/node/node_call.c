@@ -485,24 +485,38 @@ static void do_refused(const struct node_caller *to, const sluice_v1_RefusedFilt
     node_answer(to, 0, &reply);
 }
 
-void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
+static void do_trail_lines(const struct node_caller *to, const sluice_v1_TrailRequest *request)
+{
+    const struct cluster_config *config = &to->c->config;
+    sluice_v1_NodeReply reply = { .has_trail_lines = true };
+
+    if (to->ask == NULL && !to->remote.member)
+        node_refuse(to, -EACCES, "only members may ask for the audit trail");
+    else if (config->trail == NULL)
+        node_refuse(to, -ENODATA, "this node has no audit trail");
+    else
+        node_answer(to, config->trail(config->trail_arg, request, &reply.trail_lines), &reply);
+}
+
+static void do_bootstrap(const struct node_caller *to, const sluice_v1_Bootstrap *bootstrap)
 {
     sluice_v1_NodeReply reply = sluice_v1_NodeReply_init_zero;
-    int e;
 
+    if (to->c->state.copied)
+        node_refuse(to, -EINVAL,
+                    "its directory is a restored one: run the command there, with --from");
+    else
+        node_answer(to, found_take(to->c, bootstrap, reply.sentence), &reply);
+}
+
+void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
+{
     switch (request->which_body) {
     case sluice_v1_NodeRequest_status_tag:
         do_status(to, &request->body.status);
         break;
     case sluice_v1_NodeRequest_bootstrap_tag:
-        if (to->c->state.copied) {
-            node_refuse(to, -EINVAL,
-                        "its directory is a restored one: run the command there, with "
-                        "--from");
-            break;
-        }
-        e = found_take(to->c, &request->body.bootstrap, reply.sentence);
-        node_answer(to, e, &reply);
+        do_bootstrap(to, &request->body.bootstrap);
         break;
     case sluice_v1_NodeRequest_finish_tag:
         do_finish(to, &request->body.finish);
@@ -537,6 +551,9 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         break;
     case sluice_v1_NodeRequest_stub_tag:
         stub_loan_answer(to, &request->body.stub);
+        break;
+    case sluice_v1_NodeRequest_trail_lines_tag:
+        do_trail_lines(to, &request->body.trail_lines);
         break;
     case sluice_v1_NodeRequest_digest_tag:
         digests_answer(to, request->body.digest.index);

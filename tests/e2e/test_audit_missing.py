@@ -19,7 +19,8 @@ def page(node, *args):
 
 
 def test_late_node():
-    """a node that joins after a prune warns whatever is asked, and as leader leaves the day to a node that has it"""
+    """a node that joins after a prune fetches the trail; if it loses a part, it warns whatever is asked, and as leader
+    leaves the day to a node that has it"""
     bucket, midnight = pathlib.Path(WORK, "bucket"), pathlib.Path(WORK, "midnight")
     c = Cluster("late", 3, tls=False, peer__insecure=True, archive__url=str(bucket), **EAGER)
     clock = wrong_clock(86400, str(midnight))
@@ -35,9 +36,16 @@ def test_late_node():
     new.start(clock)
     c.leader().insist("cluster", "replace", "3", new.place, "--yes")
     c[3].kill()
+    wait_until(lambda: new.json("audit", "list", "--action", "config", code=None) == page(c[1], "--action", "config"),
+               "the change at the new node")
+    new.stop()
+    copy, = pathlib.Path(new.data, "trail").glob("*.jsonl")
+    copy.unlink()
+    new.start(clock)
     wait_until(lambda: "incomplete" in page(new, "--action", "config").get("warning", ""), "the warning")
     expect(b"incomplete" in new.cli("audit", "list", "--csv", "--limit", "1", code=1).stderr, "beside a short page")
     expect("warning" not in page(c[1]), "the first node has all")
+    c.healthy()
     c.leader().insist("cluster", "transfer", "4")
     midnight.touch()
     day, = wait_until(lambda: list(bucket.glob("audit/*.jsonl")), "the day")
@@ -55,6 +63,7 @@ def test_copy_fails():
         os.mkdir(blocker)
         node.set("gaps.wait_ms", "502")
         wait_until(lambda: "cannot write" in page(node).get("warning", ""), "the warning")
+        wait_until(lambda: "cannot be copied" in str(node.json("status", code=None)["problems"]), "the problem")
         os.rmdir(blocker)
         wait_until(lambda: "warning" not in page(node) and len(page(node)["entries"]) == 2, "both entries")
 

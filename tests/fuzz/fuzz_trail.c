@@ -42,6 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     json_decref(lines_settle(text, n, &damaged));
     assert(damaged == 0);
     all = lines_settle((const char *)data, bytes, &damaged);
+    assert(damaged == 0 || !lines_are_whole((const char *)data, bytes, 1, 9));
     trail_print_csv(out, all, true);
     json_decref(all);
     lines_carry_over(out, (const char *)data, bytes, 2);

@@ -12,9 +12,10 @@
 #include <string.h>
 
 #include "archive/trail/lines.h"
+#include "base/job/job.h"
 #include "serve/admin/admin_connection.h"
 
-static struct wake wake;
+static struct job job;
 static char text[64 << 10];
 
 static const char *take_lines(void)
@@ -84,6 +85,6 @@ int main(void)
         cmocka_unit_test(a_change_that_waits_through_a_failover_stands_for_no_record),
     };
 
-    audit_notes_open(&wake, 1, 1);
+    audit_notes_open(&job, 1, 1);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "proto/event.pb.h"
-#include "store/retention/plan.h"
+#include "store/retention/waits.h"
 #include "tests/lib/settings_rig.h"
 
 #define DAY      EXPIRY_DAY_NS
@@ -467,6 +467,52 @@ static void a_log_that_cannot_be_read_has_no_plan(void **state)
     assert_int_equal(p.first, 77);
 }
 
+#define SECOND 1000000000ull
+
+static void only_the_want_of_room_passes_a_hold(void **state)
+{
+    struct retention_waits w = { 0 };
+    struct plan_facts facts;
+    struct plan p;
+
+    fill_days();
+    expire(0, 1);
+    facts = facts_now();
+    facts.hold = 5;
+    p = plan_of(&facts);
+    assert_int_equal(p.first, 10);
+    assert_int_equal(waits_pass_holds(&w, &p, true, SECOND), 4);
+    assert_int_equal(waits_pass_holds(&w, &p, false, DAY), 4);
+    assert_int_equal(waits_pass_holds(&w, &p, true, DAY), 10);
+    settings.retention_bytes = 2 * history.bytes;
+    p = plan_of(&facts);
+    assert_int_equal(waits_pass_holds(&w, &p, false, DAY), 7);
+}
+
+static void a_consumer_that_keeps_up_is_never_passed(void **state)
+{
+    struct retention_waits w = { 0 };
+
+    for (uint64_t s = 1; s < 100; s++) {
+        const struct plan p = { .first = s + 3, .room_first = s + 3, .unheld_first = s };
+
+        assert_int_equal(waits_pass_holds(&w, &p, false, s * SECOND), s);
+    }
+}
+
+static void a_pack_is_waited_for_only_while_it_grows(void **state)
+{
+    struct packing packing = { .unpacked_bytes = 1000, .begun_ns = SECOND };
+    struct retention_waits w = { 0 };
+
+    for (; packing.bytes < 10; packing.bytes++)
+        assert_true(waits_for_packer(&w, &packing, (1 + 20 * packing.bytes) * SECOND));
+    assert_true(waits_for_packer(&w, &packing, 200 * SECOND));
+    assert_true(waits_for_packer(&w, &packing, 229 * SECOND));
+    assert_false(waits_for_packer(&w, &packing, 230 * SECOND));
+    assert_false(waits_for_packer(&w, &packing, 231 * SECOND));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -488,6 +534,9 @@ int main(void)
             the_clock_is_found_right_once_an_hour_and_only_if_something_can_expire, set_up),
         cmocka_unit_test_setup(what_lies_below_the_beginning_is_gone_whatever_its_age, set_up),
         cmocka_unit_test_setup(a_stored_event_is_found_to_be_expired_by_its_type, set_up),
+        cmocka_unit_test_setup(only_the_want_of_room_passes_a_hold, set_up),
+        cmocka_unit_test_setup(a_consumer_that_keeps_up_is_never_passed, set_up),
+        cmocka_unit_test_setup(a_pack_is_waited_for_only_while_it_grows, set_up),
         cmocka_unit_test_setup(a_log_that_cannot_be_read_has_no_plan, set_up),
     };
 

@@ -101,6 +101,10 @@ static json_t *retention_json(const sluice_v1_RetentionStatus *r)
         set_number(o, "nextBytes", r->next_bytes);
         set_number(o, "nextUntilTimeNs", r->next_until_ns);
     }
+    if (r->waits_for[0] != '\0') {
+        json_object_set_new(o, "waitsFor", json_string(r->waits_for));
+        set_number(o, "waitsSinceTimeNs", r->waits_since_ns);
+    }
     return o;
 }
 
@@ -294,6 +298,10 @@ static void row_retention(struct columns *t, const sluice_v1_StatusResponse *s)
         columns_text(t, "at %s: %s events up to %s, %s", cli_time(time, r->next_ns),
                      columns_number_text(events, r->next_events, t->separators),
                      cli_time(until, r->next_until_ns), cli_bytes(bytes, r->next_bytes));
+    }
+    if (r->waits_for[0] != '\0') {
+        columns_text(t, "retention");
+        columns_text(t, "waits since %s for: %s", cli_time(time, r->waits_since_ns), r->waits_for);
     }
     if (r->clock[0] != '\0')
         columns_pair(t, "clock", r->clock);

@@ -191,6 +191,14 @@ static uint32_t segment_age_s_max(const struct config *c)
                : c->log.segment_age_s_max;
 }
 
+static int start_trail(struct pipeline *p)
+{
+    const struct trail_config config = { p->cluster,    p->store,        p->access,
+                                         &p->consumers, &p->trail_share, p->log_dir };
+
+    return trail_start(&p->trail, &config);
+}
+
 static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
 {
     const struct config *f = p->config;
@@ -230,6 +238,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .begun_arg = p,
         .refused = on_refused,
         .refused_arg = &p->refused,
+        .trail = trail_share_answer,
+        .trail_arg = &p->trail_share,
     };
     struct cluster_app app;
     char sentence[LOG_ERROR_BYTES] = "";
@@ -253,15 +263,16 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir)
                 ?: archiver_start_move(p->archiver);
     }
-    e = e ?: pipeline_tree_start(p) ?: trail_start(&p->trail, p->cluster, p->access, p->log_dir);
+    e = e ?: pipeline_tree_start(p);
+    e = e ?: start_trail(p);
     audit_notes_follow(&p->link[0].common.region_epoch);
     if (e == 0)
         e = indexer_start(&p->indexer, p->log_dir);
     if (e == 0 && f->table.url[0] != '\0')
-        e = table_start(
-            &p->table,
-            &(struct table_config){ f, p->cluster, p->store, p->log_dir, pipeline_type_names, p },
-            error);
+        e = table_start(&p->table,
+                        &(struct table_config){ f, p->cluster, p->store, p->log_dir,
+                                                pipeline_type_names, p, &p->consumers },
+                        error);
     return e == 0 ? parts_open(&p->parts, p->log_dir, true) : e;
 }
 

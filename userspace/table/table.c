@@ -37,6 +37,8 @@ struct table {
     /* The job's. */
     struct access access;
     struct writer *writer; /* NULL: the node has not led yet */
+    struct log_hold *hold;
+    uint64_t needs, needs_history; /* the first record that the table may lack; 0: not known */
     uint64_t peek_ns;
     bool is_remembered;
 
@@ -109,6 +111,25 @@ static void publish(struct table *t, struct writer *w, struct access *a)
     pthread_mutex_unlock(&t->job.thread.lock);
 }
 
+/* Only the leader writes, and a node that knows of none may be about to lead. Records without
+ * events are not held. */
+static void move_hold(struct table *t, const struct writer_moment *moment)
+{
+    const struct last_event *last = &t->access.last_event;
+    const uint64_t at = t->figures.at.index;
+
+    if (moment->history != t->needs_history)
+        t->needs = 0;
+    t->needs_history = moment->history;
+    if (t->figures.is_loaded && t->needs <= at)
+        t->needs = at + 1;
+    if (t->figures.is_loaded && last->history == moment->history && last->at.index <= at &&
+        t->needs <= last->searched)
+        t->needs = last->searched + 1;
+    log_hold_move(t->hold, t->leader != 0 && t->leader != t->config.config->node.id ? LOG_HOLD_NONE
+                                                                                    : t->needs);
+}
+
 /* Followers remember the table too, since any of them may lead after a restart. */
 static void remember_table(struct table *t, bool leads)
 {
@@ -179,6 +200,7 @@ static int step(void *arg, struct job *j)
         if (t->figures.problem[0] != '\0')
             job_fail_in_part(j, t->figures.problem);
     }
+    move_hold(t, &moment);
     remember_table(t, leads);
     if (!t->is_remembered && (!leads || t->peek_ns > job_now_ns(j)))
         job_due(j, t->peek_ns);
@@ -455,6 +477,7 @@ int table_start(struct table **ret, const struct table_config *config, char why[
         site_is_remembered(&(struct site){ .table = &config->config->table, .bucket = t->bucket },
                            config->config->data.dir);
     t->had_table = t->is_remembered;
+    t->hold = log_hold_get(config->consumers, "table");
     return job_start(&t->job, &table_job, t);
 }
 

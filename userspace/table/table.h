@@ -12,6 +12,7 @@
 
 #include "proto/admin.pb.h"
 #include "store/committed.h"
+#include "store/follow/consumer.h"
 #include "table/writer.h"
 
 struct table;
@@ -23,6 +24,7 @@ struct table_config {
     const char *log_dir;
     type_name_fn (*type_names)(void *arg); /* as that of a record_source */
     void *type_names_arg;
+    struct consumers *consumers;
 };
 
 /* Borrows all of the configuration. table_close() is due in every case. */

@@ -166,6 +166,23 @@ size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64
     return at;
 }
 
+bool lines_are_whole(const char *text, size_t bytes, uint64_t from, uint64_t before)
+{
+    bool is_whole = true;
+
+    for (const char *end; is_whole && bytes > 0 && (end = memchr(text, '\n', bytes)) != NULL;
+         text = end + 1) {
+        json_t *line = json_loadb(text, (size_t)(end - text), 0, NULL);
+        struct trail_id id;
+
+        is_whole = lines_id(line, &id) && id.index >= from && id.index < before &&
+                   strcmp(lines_text(line, "action"), TRAIL_LOSS) != 0;
+        json_decref(line);
+        bytes -= (size_t)(end + 1 - text);
+    }
+    return is_whole && bytes == 0;
+}
+
 void lines_carry_over(FILE *out, const char *text, size_t bytes, uint64_t epoch)
 {
     for (const char *end; (end = memchr(text, '\n', bytes)) != NULL; text = end + 1) {

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/job/job.h"
 #include "base/text.h"
-#include "base/thread.h"
 
 #define ROWS_MAX     256u /* of changes; successful ones are not joined while there is room */
 #define JOINED_ROWS  24u
@@ -32,7 +32,9 @@ static struct table {
 } tables[AUDIT_CLASSES];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct wake *taker;
+static struct job *taker;
+static bool taker_rests;
+static uint64_t notes_at_turn;
 static uint32_t own_node;
 static uint64_t own_run;
 static const _Atomic uint64_t *own_epoch;
@@ -44,10 +46,10 @@ static _Atomic uint64_t turns_asked, turns_done;
 _Static_assert(2 * sizeof(struct audit_note) + 400 < AUDIT_LINE_BYTES, "with every byte escaped");
 _Static_assert(JOINED_ROWS < AUDIT_MINUTE_LINES, "a whole table is given out in a minute");
 
-void audit_notes_open(struct wake *wake, uint32_t node, uint64_t run)
+void audit_notes_open(struct job *job, uint32_t node, uint64_t run)
 {
     pthread_mutex_lock(&lock);
-    taker = wake;
+    taker = job;
     own_node = node;
     own_run = run;
     own_epoch = NULL;
@@ -69,12 +71,19 @@ uint64_t audit_turn_begin(void) { return atomic_load(&turns_asked); }
 
 bool audit_turn_end(uint64_t turn)
 {
+    bool is_busy;
+
     pthread_mutex_lock(&lock);
     assert(turn >= turns_done && turn <= turns_asked);
     turns_done = turn;
     pthread_cond_broadcast(&turned);
+    is_busy = notes != notes_at_turn;
+    for (unsigned i = 0; i < AUDIT_CLASSES; i++)
+        is_busy |= tables[i].n > 0 || tables[i].others.count > 0;
+    notes_at_turn = notes;
+    taker_rests = !is_busy;
     pthread_mutex_unlock(&lock);
-    return turn != turns_asked;
+    return is_busy;
 }
 
 void audit_turn_wait(void)
@@ -83,7 +92,7 @@ void audit_turn_wait(void)
 
     pthread_mutex_lock(&lock);
     if (taker != NULL)
-        wake_up(taker);
+        job_wake(taker);
     while (taker != NULL && turns_done < turn && thread_wait(&turned, &lock, until_ns)) {
     }
     pthread_mutex_unlock(&lock);
@@ -140,6 +149,9 @@ void audit_note(enum audit_class class, const struct audit_note *n)
             r->serial = serial;
             r->epoch = own_epoch != NULL && class == AUDIT_CHANGE ? atomic_load(own_epoch) : 0;
         }
+        if (taker_rests)
+            job_wake(taker);
+        taker_rests = false;
     }
     pthread_mutex_unlock(&lock);
 }

@@ -17,8 +17,6 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "base/wake.h"
-
 #define AUDIT_MINUTE_LINES 60u
 #define AUDIT_MINUTE_BYTES (32u << 10)
 #define AUDIT_LINE_BYTES   2048u
@@ -38,8 +36,10 @@ struct audit_note {
 
 #define AUDIT_SET(member, ...) ((void)!snprintf(member, sizeof member, __VA_ARGS__))
 
-/* wake: of the thread that takes the lines; NULL ends the noting. run: unique to this process. */
-void audit_notes_open(struct wake *wake, uint32_t node, uint64_t run);
+struct job;
+
+/* job: it takes the lines; NULL ends the noting. run: unique to this process. */
+void audit_notes_open(struct job *job, uint32_t node, uint64_t run);
 /* Until the noting ends, the key of a change's line ends with "@" and the epoch of its answer. */
 void audit_notes_follow(const _Atomic uint64_t *epoch);
 void audit_record_reads(bool on);
@@ -59,7 +59,8 @@ enum audit_take {
 
 /* Prints rows as JSON lines (archive/trail/lines.h). now_ns is monotonic. */
 void audit_notes_print(FILE *out, enum audit_take how, uint64_t now_ns);
-/* The taker's turns. audit_turn_end() returns true if another one is due at once. */
+/* The taker's turns. audit_turn_end() returns true if it has to come again in a while, because
+ * notes wait or keep coming. Otherwise the next note wakes it. */
 uint64_t audit_turn_begin(void);
 bool audit_turn_end(uint64_t turn);
 /* Waits, for a second at most, until the taker has had a whole turn. */

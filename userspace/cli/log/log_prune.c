@@ -62,6 +62,8 @@ static int print_json(const sluice_v1_PruneResponse *r, bool done)
         json_object_set_new(o, "toTimeNs", json_integer((json_int_t)r->to_ns));
     if (r->waits_for_region)
         json_object_set_new(o, "waitsForRegion", json_true());
+    if (r->overtakes[0] != '\0')
+        json_object_set_new(o, "overtakes", json_string(r->overtakes));
     return cli_print_json(o, CLI_OK);
 }
 
@@ -79,6 +81,9 @@ static int print_text(const sluice_v1_PruneResponse *r, bool done)
     if (r->to_ns != 0)
         printf("%s, where the log %s at index %" PRIu64 "\n", cli_time(to, r->to_ns),
                done ? "now begins" : "would begin", (uint64_t)r->first_index);
+    if (r->overtakes[0] != '\0')
+        printf("This %s what has not yet read all of it: %s\n",
+               done ? "has overtaken" : "would overtake", r->overtakes);
     if (r->waits_for_region)
         puts("No disk is freed yet: the segments stay until the other region knows of this.\n"
              "Bring that region back, or remove each of its nodes: sluice cluster remove N --dead");
@@ -108,7 +113,7 @@ static int confirm_clock(const struct cli_options *common, const struct prune_op
 /* Afterwards, r removes exactly the events that were shown. */
 static int ask(const struct cli_options *common, struct admin_request *r)
 {
-    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
+    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES + 160];
     sluice_v1_PruneResponse goes;
     int rc;
 
@@ -117,8 +122,10 @@ static int ask(const struct cli_options *common, struct admin_request *r)
     if (rc != CLI_OK) /* a script learns that it lacks --yes before the day on which it counts */
         return isatty(STDIN_FILENO) ? rc : confirm(false, CONFIRM_NEEDS_YES, "nothing was changed");
     r->prune = (sluice_v1_PruneRequest){ .before_index = goes.first_index };
-    snprintf(what, sizeof what, "This removes %s. Only a backup can bring them back.",
-             confirm_amount(amount, goes.events, "event", "taken", goes.from_ns, goes.to_ns));
+    snprintf(what, sizeof what, "This removes %s. Only a backup can bring them back.%s%s%s",
+             confirm_amount(amount, goes.events, "event", "taken", goes.from_ns, goes.to_ns),
+             goes.overtakes[0] != '\0' ? " It overtakes what has not yet read them: " : "",
+             goes.overtakes, goes.overtakes[0] != '\0' ? "." : "");
     return confirm(false, CONFIRM_NEEDS_YES, what);
 }
 

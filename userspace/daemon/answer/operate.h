@@ -77,13 +77,23 @@ int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSe
                               const struct admin_asker *asker, sluice_v1_SubscriptionsResponse *ret,
                               char error[ADMIN_ERROR_BYTES]);
 
-/* operate_retention.c: what the log does not keep any more. retention_turn() is its job's, about
- * once a minute: the leader lets the log begin where the settings say. Returns false if the node
- * knows of no committed entry yet, or is removing segments, so that it is worth trying again
- * soon. */
-bool retention_turn(struct pipeline *p);
-/* The same job's, every few seconds: a full follower removes what the others have removed. */
-void retention_follow(struct pipeline *p);
+/* operate_retention.c: what the log does not keep any more. */
+#define RETENTION_MEMBERS_NS (2 * NS_PER_S) /* until the others have answered */
+
+struct retention_turn {
+    struct cluster_status cluster;
+    uint64_t first; /* where the log begins so far */
+    struct plan plan;
+    struct packing packing;
+};
+
+/* Also for the status. -EAGAIN: the log is not open, or its segments have changed meanwhile. */
+int retention_plan(struct pipeline *p, struct retention_turn *ret);
+/* Adds the members' disks to the facts, and returns whether one is full. */
+bool retention_ask_disks(struct pipeline *p, struct plan_facts *f);
+/* Completes the entry, and returns as cluster_begins(). */
+int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
+                          char sentence[LOG_ERROR_BYTES]);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
                    const struct admin_asker *asker, sluice_v1_PruneResponse *ret,

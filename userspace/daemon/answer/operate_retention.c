@@ -1,13 +1,8 @@
 /*
- * operate_retention.c - lets the log forget what the settings do not keep any more, or what an
- * operator removes, and says what comes next.
+ * operate_retention.c - plans what the log forgets (store/retention/plan.h), says what comes next,
+ * and removes what an operator asks for. daemon/pipeline_retention.c carries out the plans.
  *
- * Every node makes a plan about once a minute (store/retention/plan.h), for its status. Only the
- * leader carries it out: it proposes where the log begins, and all nodes free their disks. A
- * follower without room for that entry asks the others what they have removed.
- *
- * Thread:  retention_turn() and retention_follow() on their job's, the rest on any.
- * Errors:  a plan that cannot be made or carried out is made again a minute later.
+ * Thread:  any that may wait.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -18,6 +13,7 @@
 #include <sys/statvfs.h>
 
 #include "archive/archiver.h"
+#include "base/audit/notes.h"
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text.h"
@@ -27,16 +23,16 @@
 #include "store/query/backlog.h"
 #include "store/query/loss.h"
 #include "store/retention/segments.h"
-#include "daemon/state/trail/trail.h"
 
-#define MEMBERS_NS_MAX (2 * NS_PER_S) /* until the others have said how full their disks are */
-#define REGION_LOOKS   20u            /* whether the other region has a prune */
-#define REGION_LOOK_MS 50
-#define PACKER_NS      (30 * NS_PER_S)  /* it is waited for so long without progress */
-#define COUNT_NS_MAX   (20 * NS_PER_S)  /* for the events that a change would remove */
-#define APART_NS_MAX   (600 * NS_PER_S) /* an operator's clock and the cluster's time */
-#define REPORT_NS      (3600 * NS_PER_S)
+#define REGION_LOOKS 20u /* whether the other region has a prune */
+#define HOLD_LOOKS   60u /* whether the consumers have what a prune removes */
+#define LOOK_MS      50
+#define COUNT_NS_MAX (20 * NS_PER_S)  /* for the events that a change would remove */
+#define APART_NS_MAX (600 * NS_PER_S) /* an operator's clock and the cluster's time */
+#define REPORT_NS    (3600 * NS_PER_S)
 
+_Static_assert(sizeof((sluice_v1_RetentionStatus *)0)->waits_for == RETENTION_NAMES_BYTES,
+               "copied");
 _Static_assert(CLUSTER_MEMBERS_MAX <= PLAN_DISKS_MAX, "a plan has room for each member's disk");
 
 /* --- the plan --------------------------------------------------------------------------------- */
@@ -60,23 +56,26 @@ static void copy_settings(void *arg)
 }
 
 /* Members that do not answer, and those of earlier releases, have disks of unknown size. */
-static void ask_disks(struct pipeline *p, struct plan_facts *f)
+bool retention_ask_disks(struct pipeline *p, struct plan_facts *f)
 {
     sluice_v1_Member *member = calloc(CLUSTER_MEMBERS_MAX, sizeof *member);
     sluice_v1_NodeReply *reply = calloc(CLUSTER_MEMBERS_MAX, sizeof *reply);
     int n = member != NULL && reply != NULL
-                ? cluster_members(p->cluster, MEMBERS_NS_MAX, member, reply)
+                ? cluster_members(p->cluster, RETENTION_MEMBERS_NS, member, reply)
                 : 0;
+    bool is_full = false;
 
     for (int i = 0; i < n; i++) {
         const sluice_v1_NodeStatus *s = &reply[i].status;
 
+        is_full |= reply[i].has_status && s->disk_full;
         if (reply[i].has_status && s->disk_bytes > 0)
             f->disk[f->disks++] =
                 (struct plan_disk){ s->disk_bytes, s->disk_free_bytes, s->log_bytes };
     }
     free(member);
     free(reply);
+    return is_full;
 }
 
 /* Leaves *ret_ns as it is if the record cannot be read at once. */
@@ -137,26 +136,6 @@ static bool packing_may_help(const struct plan *plan, const struct segments *s)
     return false;
 }
 
-/* One plain segment takes the room of many packed ones, so no event goes for want of room while the
- * packer gains on them. unpacked: their bytes, or 0 if there is nothing to wait for.
- * On a busy machine one pack may take minutes, so a pack that was begun in time is waited for. */
-static bool waits_for_packer(struct pipeline *p, uint64_t unpacked, uint64_t begun_ns)
-{
-    const uint64_t now_ns = clock_monotonic_ns();
-    bool waits;
-
-    pthread_mutex_lock(&p->retention_lock);
-    if (p->unpacked_bytes_min == 0 || unpacked < p->unpacked_bytes_min) {
-        p->unpacked_bytes_min = unpacked;
-        p->packer_gained_ns = now_ns;
-    }
-    waits = unpacked > 0 && (begun_ns != 0 ? begun_ns : now_ns) < p->packer_gained_ns + PACKER_NS;
-    if (!waits)
-        p->unpacked_bytes_min = 0;
-    pthread_mutex_unlock(&p->retention_lock);
-    return waits;
-}
-
 /* segments_close() must follow, also after an error. */
 static int plan_segments(struct pipeline *p, const struct cluster_status *c, uint64_t clock_ns,
                          const struct settings_copy *copy, bool asks_disks,
@@ -173,12 +152,14 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
                             .unused_bytes = c->log_bytes - c->content_bytes,
                             .segment = segments_get,
                             .arg = segments };
+    char names[RETENTION_NAMES_BYTES];
     int e;
 
+    f.hold = log_holds_allow(&p->consumers, UINT64_MAX, names, sizeof names) ?: 1;
     if (clock_ns == 0 && f.begun_ns == 0)
         find_time(p, f.first, &f.begun_ns);
     if (asks_disks && f.settings->retention_disk_percent > 0)
-        ask_disks(p, &f);
+        (void)retention_ask_disks(p, &f);
     e = segments_open(segments, parts_dir(p->parts), f.first);
     if (e == 0 && clock_ns == 0 && f.begun_ns == 0) /* the first record is archived */
         e = segments_first_ns(segments, &f.begun_ns);
@@ -192,53 +173,64 @@ static bool has_archive(const struct pipeline *p, const sluice_v1_Begins *now)
     return p->archiver != NULL || now->archived >= cluster_first_index(p->cluster);
 }
 
-/* Returns 0, -EAGAIN while it waits for the packer, or another error. */
-static int make_plan(struct pipeline *p, const struct cluster_status *c,
-                     const sluice_v1_Begins *now, struct plan *ret)
+static int make_plan(struct pipeline *p, const sluice_v1_Begins *now, struct retention_turn *t)
 {
+    const struct cluster_status *c = &t->cluster;
     struct settings *settings = malloc(sizeof *settings);
     struct settings_copy copy = { .store = p->store, .ret = settings };
     struct segments segments = { 0 };
-    uint64_t unpacked = 0, begun_ns = 0;
+    struct plan *plan = &t->plan;
+    bool packs;
     int e = settings != NULL ? cluster_call(p->cluster, copy_settings, &copy) : -ENOMEM;
 
     if (e == 0 && has_archive(p, now))
         lift_size_limits(p, now->archived, settings);
-    if (e == 0 && tell_packer(p, settings, &begun_ns) && !c->disk_full)
-        unpacked = c->log_bytes - c->pack_bytes;
+    packs = e == 0 && tell_packer(p, settings, &t->packing.begun_ns) && !c->disk_full;
     if (e == 0)
-        e = plan_segments(p, c, now->clock_ns, &copy, c->state == CLUSTER_LEADER, &segments, ret);
-    if (e == 0 && waits_for_packer(p, packing_may_help(ret, &segments) ? unpacked : 0, begun_ns))
-        e = -EAGAIN;
+        e = plan_segments(p, c, now->clock_ns, &copy, c->state == CLUSTER_LEADER, &segments, plan);
+    if (e == 0 && packs && packing_may_help(plan, &segments))
+        t->packing.unpacked_bytes = c->log_bytes - c->pack_bytes;
     /* The plan knows only segments with an index, and the log may begin in the middle of one. */
-    if (e == 0 && (ret->held_ns == 0 || ret->next.first != ret->first))
-        find_time(p, ret->first, &ret->held_ns);
+    if (e == 0 && (plan->held_ns == 0 || plan->next.first != plan->first))
+        find_time(p, plan->first, &plan->held_ns);
     segments_close(&segments);
     free(settings);
     return e;
 }
 
-static void report(const struct plan *plan, const struct cluster_status *c, int64_t result,
-                   const char *sentence)
+int retention_plan(struct pipeline *p, struct retention_turn *t)
 {
-    static struct report_limit refused, leaps;
+    const struct cluster_status *c = &t->cluster;
+    struct cluster_status after;
+    sluice_v1_Begins now;
+    struct plan shown;
+    int e;
 
-    if (result < 0)
-        report_every(&refused, REPORT_NS, REPORT_WARN, "retention_failed",
-                     "the log keeps events that the settings do not keep: %s",
-                     sentence[0] != '\0' ? sentence : strerror((int)-result));
-    else if (result > 0 && plan->reason != PLAN_NOTHING)
-        report_info("retention", "the log begins at index %" PRIu64 " now (%s)", plan->first,
-                    plan_reason_name(plan->reason));
-    if (plan->clock_leaps && c->state == CLUSTER_LEADER)
-        report_every(&leaps, REPORT_NS, REPORT_WARN, "clock_leaps",
-                     "the time of the log has leapt by more than a day, so events do not expire: "
-                     "see `sluice status`");
+    *t = (struct retention_turn){ .first = cluster_first_index(p->cluster) };
+    cluster_status(p->cluster, &t->cluster);
+    if (c->first_index == 0 || cluster_commit_index(p->cluster) == 0 ||
+        cluster_beginning(p->cluster, &now) < 0)
+        return -EAGAIN;
+    (void)pipeline_disk_full_s(p, c->disk_free_bytes);
+    e = make_plan(p, &now, t);
+    /* A segment that went or was packed meanwhile is in c->log_bytes, but may be missing from
+     * the plan's list. Then the plan would remove as much again. */
+    cluster_status(p->cluster, &after);
+    if (after.first_index != c->first_index || cluster_first_index(p->cluster) != t->first ||
+        (t->plan.room_first > t->first && after.pack_bytes != c->pack_bytes))
+        return -EAGAIN;
+    shown = t->plan;
+    if (e == 0 && (shown.unheld_first < shown.first || t->packing.unpacked_bytes > 0))
+        find_time(p, t->first, &shown.held_ns);
+    pthread_mutex_lock(&p->retention_lock);
+    p->retention_known = e == 0;
+    p->retention = shown;
+    pthread_mutex_unlock(&p->retention_lock);
+    return e;
 }
 
-/* Returns as cluster_begins(). */
-static int64_t propose_beginning(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
-                                 char sentence[LOG_ERROR_BYTES])
+int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
+                          char sentence[LOG_ERROR_BYTES])
 {
     struct committed *committed;
 
@@ -250,66 +242,6 @@ static int64_t propose_beginning(struct pipeline *p, uint64_t epoch, sluice_v1_B
         committed_close(committed);
     }
     return cluster_begins(p->cluster, epoch, b, sentence);
-}
-
-static int64_t carry_out(struct pipeline *p, uint64_t epoch, const struct plan *plan,
-                         uint64_t first, char sentence[LOG_ERROR_BYTES])
-{
-    sluice_v1_Begins b = { .index = plan->first > first ? plan->first : 0,
-                           .clock_ns = plan->clock_ns };
-
-    if (b.index == 0 && b.clock_ns == 0)
-        return 0;
-    snprintf(b.actor, sizeof b.actor, "node %" PRIu32, p->config->node.id);
-    snprintf(b.reason, sizeof b.reason, "%s",
-             b.index != 0 ? plan_reason_name(plan->reason) : "the time is right");
-    return propose_beginning(p, epoch, &b, sentence);
-}
-
-bool retention_turn(struct pipeline *p)
-{
-    char sentence[LOG_ERROR_BYTES] = "";
-    sluice_v1_Begins now;
-    struct cluster_status c, after;
-    struct plan plan = { .first = 0 };
-    int64_t result = 0;
-    int e;
-
-    cluster_status(p->cluster, &c);
-    if (c.first_index == 0 || cluster_commit_index(p->cluster) == 0 ||
-        cluster_beginning(p->cluster, &now) < 0)
-        return false;
-    (void)pipeline_disk_full_s(p, c.disk_free_bytes);
-    e = make_plan(p, &c, &now, &plan);
-    /* A segment that went or was packed meanwhile is in c.log_bytes, but may be missing from
-     * the plan's list. Then the plan would remove as much again. */
-    cluster_status(p->cluster, &after);
-    if (e == -EAGAIN || after.first_index != c.first_index ||
-        (plan.reason != PLAN_DAYS && plan.first > c.first_index &&
-         after.pack_bytes != c.pack_bytes))
-        return false;
-    if (e == 0 && c.state == CLUSTER_LEADER && plan.first > cluster_first_index(p->cluster) &&
-        !trail_releases(p->trail, plan.first))
-        return false;
-    if (e == 0 && c.state == CLUSTER_LEADER)
-        result = carry_out(p, c.epoch, &plan, cluster_first_index(p->cluster), sentence);
-    if (e == 0)
-        report(&plan, &c, result, sentence);
-    pthread_mutex_lock(&p->retention_lock);
-    p->retention_known = e == 0;
-    if (e == 0)
-        p->retention = plan;
-    pthread_mutex_unlock(&p->retention_lock);
-    return true;
-}
-
-void retention_follow(struct pipeline *p)
-{
-    struct cluster_status c;
-
-    cluster_status(p->cluster, &c);
-    if (c.disk_full && c.state != CLUSTER_LEADER)
-        (void)cluster_follow_removals(p->cluster, MEMBERS_NS_MAX);
 }
 
 /* The plan may be a minute old, but expiry stops, and goes on, at once. */
@@ -369,12 +301,14 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r)
     struct plan plan;
     bool known;
 
+    r->has_retention = true;
+    r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index };
     pthread_mutex_lock(&p->retention_lock);
+    strcpy(r->retention.waits_for, p->retention_waits_for);
+    r->retention.waits_since_ns = p->retention_waits_for[0] != '\0' ? p->retention_waits_ns : 0;
     known = p->retention_known;
     plan = p->retention;
     pthread_mutex_unlock(&p->retention_lock);
-    r->has_retention = true;
-    r->retention = (sluice_v1_RetentionStatus){ .first_index = r->first_index };
     plan.trusted_ns = known ? plan.trusted_ns : 0;
     judge_time(p, &plan, r->retention.clock, sizeof r->retention.clock);
     if (!known)
@@ -464,14 +398,17 @@ static int begin(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
                  const struct admin_asker *asker, char error[ADMIN_ERROR_BYTES])
 {
     char sentence[LOG_ERROR_BYTES] = "";
+    struct retention_turn turn;
     int64_t index;
 
     pipeline_actor(p, asker, b->actor, sizeof b->actor);
-    index = propose_beginning(p, epoch, b, sentence);
+    index = retention_propose(p, epoch, b, sentence);
     if (index < 0)
         return refuse(error, (int)index, "%.*s", (int)ADMIN_ERROR_BYTES - 1,
                       sentence[0] != '\0' ? sentence : strerror((int)-index));
-    (void)retention_turn(p); /* so that the status is right at once */
+    (void)retention_plan(p, &turn); /* so that the status is right at once */
+    p->retain_ns = 0;
+    job_wake(&p->retain);
     return 0;
 }
 
@@ -596,10 +533,24 @@ static bool waits_for_region(struct pipeline *p)
 
     cluster_status(p->cluster, &c);
     for (unsigned i = 0; c.waits_for_region && i < REGION_LOOKS; i++) {
-        (void)poll(NULL, 0, REGION_LOOK_MS);
+        (void)poll(NULL, 0, LOOK_MS);
         cluster_status(p->cluster, &c);
     }
     return c.waits_for_region;
+}
+
+/* An operator may have to free the disk, so those that are behind get only a moment. */
+static void find_overtaken(struct pipeline *p, uint64_t before, sluice_v1_PruneResponse *ret)
+{
+    char *names = ret->overtakes;
+
+    if (log_holds_allow(&p->consumers, before, names, sizeof ret->overtakes) < before)
+        audit_turn_wait();
+    for (unsigned i = 0;
+         log_holds_allow(&p->consumers, before, names, sizeof ret->overtakes) < before &&
+         i < HOLD_LOOKS;
+         i++)
+        (void)poll(NULL, 0, LOOK_MS);
 }
 
 int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
@@ -623,10 +574,10 @@ int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
     e = count(p, first, before, ret);
     if (e < 0)
         return refuse(error, e, "the log cannot be read now: %s", strerror(-e));
+    find_overtaken(p, before, ret);
     if (request->dry_run)
         return 0;
     b.index = before;
-    (void)trail_releases(p->trail, before); /* an operator may have to free the disk all the same */
     e = begin(p, epoch, &b, asker, error);
     ret->waits_for_region = e == 0 && waits_for_region(p);
     return e;

@@ -15,6 +15,7 @@
 #include "deliver/bus.h"
 #include "cluster/cluster.h"
 #include "daemon/state/detacher.h"
+#include "daemon/state/trail/share.h"
 #include "ingest/feed/feeds.h"
 #include "ingest/worker.h"
 #include "daemon/pipeline.h"
@@ -26,7 +27,7 @@
 #include "store/committed.h"
 #include "store/follow/consumer.h"
 #include "store/proof/tree.h"
-#include "store/retention/plan.h"
+#include "store/retention/waits.h"
 #include "table/table.h"
 #include "telemetry/refusal_sample.h"
 
@@ -52,6 +53,8 @@ struct policy_version {
     struct policy_version *older;
 };
 
+#define RETENTION_NAMES_BYTES 96u
+
 enum { KEEPER_MAIN, KEEPER_LEDGER, KEEPER_FILES, KEEPER_TIMELINE, KEEPER_JOBS };
 
 struct pipeline {
@@ -69,6 +72,7 @@ struct pipeline {
     char tree_dir[CONFIG_PATH_BYTES + 16];
     _Atomic unsigned tree_setting, tree_default; /* audit.tree, and what auto means once known */
     struct trail *trail;
+    struct trail_share trail_share;
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
     struct cluster_peering peering;
@@ -113,12 +117,15 @@ struct pipeline {
     bool begun;                         /* with policy_lock */
     bool port_lost[XDP_INTERFACES_MAX]; /* the keeper has said so */
 
-    struct job retain; /* pipeline_retention.c */
-    uint64_t retain_ns, retained_settings;
+    struct job retain;          /* pipeline_retention.c */
+    _Atomic uint64_t retain_ns; /* when the next plan is due */
+    uint64_t retained_settings;
+    struct retention_waits waits;
     pthread_mutex_t retention_lock; /* operate_retention.c */
     struct plan retention;          /* the last one */
     bool retention_known;
-    uint64_t unpacked_bytes_min, packer_gained_ns; /* 0: retention does not wait for the packer */
+    char retention_waits_for[RETENTION_NAMES_BYTES];
+    uint64_t retention_waits_ns; /* Unix */
 
     struct signer *signer; /* NULL: audit.sign_interval_s is 0 */
 

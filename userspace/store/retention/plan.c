@@ -159,7 +159,7 @@ int plan_make(struct plan *ret, const struct plan_facts *f)
     struct size gone = { 0, 0 };
     struct sizes z = { .live = { f->log_bytes, f->index_bytes } };
     uint64_t time_ns, oldest_ns = 0;
-    struct plan p = { .first = f->first };
+    struct plan p = { .first = f->first, .unheld_first = f->first, .room_first = f->first };
     struct plan_segment s;
     bool begun = false;
     int e;
@@ -186,6 +186,10 @@ int plan_make(struct plan *ret, const struct plan_facts *f)
         }
         p.reason = p.next_ns < time_ns ? PLAN_DAYS : room_wanted(&over, &gone);
         p.first = s.next;
+        if (f->hold == 0 || s.next <= f->hold)
+            p.unheld_first = s.next;
+        if (room_wanted(&over, &gone) != PLAN_NOTHING)
+            p.room_first = s.next;
         gone.segments += s.bytes;
         gone.indexes += s.index_bytes;
     }

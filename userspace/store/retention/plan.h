@@ -45,6 +45,7 @@ struct plan_facts {
     uint64_t record_ns;    /* of its last record */
     uint64_t unix_ns;      /* the cluster's time */
     uint64_t letters;      /* dead letters keep the records from here on from aging; 0: none */
+    uint64_t hold;         /* consumers need the records from here on; 0: none */
     uint64_t log_bytes;    /* of this node's segments */
     uint64_t unused_bytes; /* of log_bytes: the free room in the last segment */
     uint64_t index_bytes;  /* of all their indexes */
@@ -60,6 +61,8 @@ enum plan_reason { PLAN_NOTHING, PLAN_DAYS, PLAN_BYTES, PLAN_DISK };
 
 struct plan {
     uint64_t first;          /* the log is to begin here; not moved: facts.first */
+    uint64_t unheld_first;   /* so far it can move without passing the hold, */
+    uint64_t room_first;     /* and so far the limits for size and disk want it */
     enum plan_reason reason; /* of the last segment that goes */
     uint64_t clock_ns;       /* to be found right now; 0: it stays */
     uint64_t trusted_ns;     /* a leap is measured from here; 0: no type expires */

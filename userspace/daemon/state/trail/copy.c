@@ -1,153 +1,25 @@
 /*
  * copy.c - reads the trail's lines from the log: the new ones, those after what a crash or a
- * failover has cut, and those of days that are in doubt.
+ * failover has cut, and those of days that are in doubt. Other members give what a prune has taken.
  */
 #include "daemon/state/trail/copy.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "base/clock.h"
-#include "base/file.h"
-#include "store/follow/marks.h"
+#define SAVE_NS    (60 * NS_PER_S) /* how often a position without new lines is saved */
+#define LACKS_NS   (60 * NS_PER_S) /* for a member that may have the missing lines */
+#define PASS_BYTES (4u << 20)      /* of one step */
 
-#define SLICE_NS (200 * NS_PER_MS)
-#define SAVE_NS  (60 * NS_PER_S) /* how often a position without new lines is saved */
-
-/* Moves the position before the first record of that day that the log has. */
-static int rewind_to(struct trail_copy *c, uint64_t day, uint64_t commit)
+static void drop_lines(struct trail_copy *c)
 {
-    void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
-    const uint64_t first = cluster_first_index(c->cluster);
-    uint64_t index = first;
-    int e = buf != NULL ? 0 : -ENOMEM;
-
-    if (e == 0 && day > 0)
-        e = log_reader_since(c->reader, day * TRAIL_DAY_NS, commit, buf, LOG_RECORD_BYTES_MAX,
-                             &index);
-    c->at = (struct days_position){ .index = (index > first ? index : first) - 1 };
-    free(buf);
-    return e;
-}
-
-/* A new copy begins with the day of the first local record. It would take long to fetch the older
- * ones, and the bucket has their days. Returns -EAGAIN until the position can be checked. */
-static int find_position(struct trail_copy *c, uint64_t commit)
-{
-    struct cluster_status status;
-    struct cluster_tiers tiers;
-    struct log_record r = { 0 };
-    const void *payload;
-    int e = cluster_tiers(c->cluster, &tiers);
-
-    c->at = days_position_read(c->files.days.dir);
-    if (e < 0 || !tiers.open)
-        return -EAGAIN;
-    if (c->at.index == 0) {
-        if (tiers.base >= tiers.first)
-            e = log_reader_get(c->reader, tiers.base + 1, NULL, LOG_RECORD_BYTES_MAX, &r, &payload);
-        return e ?: rewind_to(c, r.time_ns / TRAIL_DAY_NS, commit);
-    }
-    if (c->at.index < tiers.first || c->at.index <= tiers.base)
-        return 0;
-    cluster_status(c->cluster, &status);
-    if (c->at.index > commit && c->at.index <= status.last_index)
-        return -EAGAIN;
-    if (c->at.index <= commit)
-        e = log_reader_get(c->reader, c->at.index, NULL, LOG_RECORD_BYTES_MAX, &r, &payload);
-    if (e < 0 || r.term == c->at.term)
-        return e;
-    /* A failover has cut the log, perhaps by days. */
-    return rewind_to(c, tiers.base >= tiers.first ? c->at.day - 1 : 0, commit);
-}
-
-/* A new copy of a log that has lost its beginning may lack a part of its first day, which may go to
- * the bucket. It starts at the lost records, so that its first line tells of them. */
-static int begin(struct trail_copy *c, uint64_t commit)
-{
-    const bool is_new = days_position_read(c->files.days.dir).index == 0;
-    int e = log_reader_open(&c->reader, c->log_dir) ?: find_position(c, commit);
-
-    e = e ?: trail_files_cut(&c->files, c->at.index);
-    if (e == 0 && is_new && c->at.index < cluster_first_index(c->cluster)) {
-        c->at.index = 0;
-        e = trail_files_save(&c->files, 0); /* or the digests would deny that loss */
-    }
-    return e;
-}
-
-/* Reads records of one day, for a limited time. */
-static int read_slice(struct trail_copy *c, uint64_t commit, FILE *out)
-{
-    const uint64_t until_ns = clock_monotonic_ns() + SLICE_NS;
-    const uint64_t first = cluster_first_index(c->cluster);
-    struct log_record r;
-    const void *payload;
-
-    log_reader_begin(c->reader, first);
-    log_reader_bound(c->reader, commit);
-    while (c->at.index < commit && clock_monotonic_ns() < until_ns) {
-        const uint64_t next = marks_next(c->at.index, commit);
-        const int e = log_reader_get(c->reader, next > first ? next : first, NULL,
-                                     LOG_RECORD_BYTES_MAX, &r, &payload);
-
-        if (e < 0)
-            return e;
-        if (r.time_ns / TRAIL_DAY_NS != c->at.day && ftell(out) > 0)
-            break;
-        if (next < first)
-            lines_print_loss(out, &r, next);
-        lines_print(out, &r, payload);
-        c->at = (struct days_position){ r.index, r.term, r.time_ns / TRAIL_DAY_NS };
-    }
-    return 0;
-}
-
-static int copy_slice(struct trail_copy *c, uint64_t commit)
-{
-    const uint64_t now_ns = clock_monotonic_ns(), day = c->at.day;
-    char *text = NULL;
-    size_t bytes = 0;
-    FILE *out = open_memstream(&text, &bytes);
-    int e = out != NULL ? read_slice(c, commit, out) : -ENOMEM;
-
-    if (out != NULL && fclose(out) != 0)
-        e = -ENOMEM;
-    if (e == 0 && bytes > 0)
-        e = trail_files_append(&c->files, c->at.day, text, bytes);
-    if (e == 0 && (bytes > 0 || day != c->at.day || now_ns > c->saved_ns + SAVE_NS)) {
-        e = trail_files_save(&c->files, c->at.index)
-                ?: days_position_write(c->files.days.dir, &c->at);
-        c->saved_ns = now_ns;
-    }
-    free(text);
-    return e;
-}
-
-/* Begins with the last record before the first day in doubt. Archived records are only fetched for
- * a file that is known to be changed. */
-static int begin_pass(struct trail_copy *c)
-{
-    void *buf = aligned_alloc(LOG_ALIGN, LOG_RECORD_BYTES_MAX);
-    struct cluster_tiers tiers;
-    struct log_record r;
-    const void *payload;
-    uint64_t low, since = 0;
-    int e = buf == NULL                                            ? -ENOMEM
-            : cluster_tiers(c->cluster, &tiers) < 0 || !tiers.open ? -EAGAIN
-                                                                   : 0;
-
-    c->pass_day = c->files.doubt;
-    if (e == 0 && c->pass_day > 0)
-        e = log_reader_since(c->reader, c->pass_day * TRAIL_DAY_NS, c->at.index, buf,
-                             LOG_RECORD_BYTES_MAX, &since);
-    free(buf);
-    if (e < 0)
-        return e;
-    low = c->files.is_changed ? tiers.first : MAX(tiers.first, tiers.base + 1);
-    return log_reader_get(c->reader, since > low ? since - 1 : low, NULL, LOG_RECORD_BYTES_MAX, &r,
-                          &payload)
-               ?: trail_pass_add(&c->pass, &r, payload);
+    if (c->out != NULL)
+        (void)fclose(c->out);
+    free(c->text);
+    c->out = NULL;
+    c->text = NULL;
+    c->bytes = 0;
 }
 
 static void end_pass(struct trail_copy *c)
@@ -156,57 +28,220 @@ static void end_pass(struct trail_copy *c)
     c->pass = (struct trail_pass){ 0 };
 }
 
-/* Makes the lines of the days in doubt again, for a limited time. */
-static int check_slice(struct trail_copy *c)
+static bool has_archived(const struct trail_copy *c)
 {
-    const uint64_t until_ns = clock_monotonic_ns() + SLICE_NS;
-    struct log_record r;
-    const void *payload;
-    int e = c->pass.first.index == 0 ? begin_pass(c) : 0;
+    return c->log.archived(c->log.arg) >= c->log.kept(c->log.arg);
+}
 
-    while (e == 0 && c->pass.last < c->at.index) {
-        if (clock_monotonic_ns() >= until_ns)
-            return 0;
-        e = log_reader_get(c->reader, marks_next(c->pass.last, c->at.index), NULL,
-                           LOG_RECORD_BYTES_MAX, &r, &payload)
-                ?: trail_pass_add(&c->pass, &r, payload);
-    }
-    if (e == 0 && c->pass.last == c->at.index)
-        e = trail_files_settle(&c->files, &c->pass, c->pass_day,
-                               c->has_bucket && c->at.day > DAYS_LOCAL ? c->at.day - DAYS_LOCAL
-                                                                       : 0);
-    else if (e == 0) /* the log begins after the position, until the next record is copied */
-        e = -EAGAIN;
-    end_pass(c);
+/* Finds the first record of that day that the log has. */
+static int find_day(struct trail_copy *c, uint64_t day, uint64_t *ret)
+{
+    uint64_t index = 0;
+    const int e = day > 0 ? c->log.since(c->log.arg, day * TRAIL_DAY_NS, &index) : 0;
+
+    *ret = MAX(index, c->log.first(c->log.arg));
+    return e ?: *ret == 0 ? -EAGAIN : 0;
+}
+
+/* --- as a consumer ---------------------------------------------------------------------------- */
+
+/* A new copy begins with the day of the first local record. It would take long to fetch the older
+ * ones, and the bucket has their days. If the log has lost a part of that day, it begins with the
+ * lost records. */
+static int begin(struct trail_copy *c)
+{
+    struct log_record r = { 0 };
+    const void *payload;
+    uint64_t index;
+    int e =
+        has_archived(c) ? c->log.get(c->log.arg, c->log.archived(c->log.arg) + 1, &r, &payload) : 0;
+
+    e = e ?: find_day(c, r.time_ns / TRAIL_DAY_NS, &index) ?: trail_files_cut(&c->files, index - 1);
+    if (e == 0 && index > c->log.first(c->log.arg))
+        c->at.index = index - 1;
+    else if (e == 0 && index > 1)
+        e = trail_files_save(&c->files, 0); /* or the digests would deny that loss */
     return e;
 }
 
-int trail_copy_turn(struct trail_copy *c)
+static int load(void *arg, struct consumer_place *ret)
 {
-    const uint64_t history = cluster_history(c->cluster);
-    const uint64_t commit = cluster_commit_index(c->cluster);
+    struct trail_copy *c = arg;
+    const uint64_t term_mask = (1ull << CLUSTER_EPOCH_SHIFT) - 1;
+
+    drop_lines(c);
+    end_pass(c);
+    c->lost_from = 0;
+    c->at = days_position_read(c->files.days.dir);
+    c->saved_day = c->at.day;
+    const int e = c->at.index == 0 ? begin(c) : trail_files_cut(&c->files, c->at.index);
+
+    *ret = (struct consumer_place){
+        { c->at.term >> CLUSTER_EPOCH_SHIFT, c->at.index, POSITION_RECORD_END },
+        .term = c->at.term & term_mask ? c->at.term : 0,
+    };
+    return e;
+}
+
+/* The position that is left has only an epoch, and no day, so no day counts as finished by it. If
+ * it is not known where the logs have parted, all is read again that is cheap to read. */
+static int take_back(void *arg, enum follow_code why, uint64_t kept)
+{
+    struct trail_copy *c = arg;
+    struct days_position to = { kept, c->at.term >> CLUSTER_EPOCH_SHIFT << CLUSTER_EPOCH_SHIFT, 0 };
+    struct cluster_status status;
     int e = 0;
 
-    if (history != c->history)
-        trail_copy_fini(c);
-    c->history = history;
-    if (commit == 0)
+    cluster_status(c->cluster, &status);
+    if (why == FOLLOW_AHEAD && c->at.index <= status.last_index)
         return -EAGAIN;
-    if (c->reader == NULL)
-        e = begin(c, commit);
-    if (e == 0 && c->at.index < commit)
-        e = copy_slice(c, commit);
-    if (e == 0 && c->at.index >= commit && c->files.doubt != TRAIL_NO_DOUBT)
-        e = check_slice(c);
-    log_reader_rest(c->reader);
+    if (why != FOLLOW_TAKEN_BACK) {
+        e = find_day(c, has_archived(c) && c->at.day > 0 ? c->at.day - 1 : 0, &kept);
+        to = (struct days_position){ .index = MIN(kept - 1, c->at.index) };
+    }
+    c->on_day(c, 0);
+    c->saved_ns = 0;
+    return e ?: trail_files_cut(&c->files, to.index) ?: days_position_write(c->files.days.dir, &to);
+}
+
+static int missed(void *arg, uint64_t from, uint64_t first)
+{
+    struct trail_copy *c = arg;
+    sluice_v1_TrailRequest request = { from, first,
+                                       .has_older = from > 1 && c->files.digests.n > 0 };
+    const uint64_t now_ns = job_now_ns(c->job);
+    struct ingestion_id at;
+    int e = position_of_record(&c->log, c->log.last(c->log.arg), &at);
+
+    assert(c->out == NULL);
     if (e < 0)
-        trail_copy_fini(c);
-    return e < 0 ? e : c->at.index < commit || c->files.doubt != TRAIL_NO_DOUBT;
+        return e;
+    request.epoch = at.epoch;
+    c->lacks_ns = c->share->lacks ? c->lacks_ns : now_ns;
+    c->share->lacks = true;
+    e = trail_share_fetch(c->cluster, c->job, &c->files, &request);
+    if (e == -EAGAIN && (now_ns < c->lacks_ns + LACKS_NS || job_stops(c->job)))
+        return job_fail(c->job, e, "it asks the other nodes for the entries before index %" PRIu64,
+                        first);
+    c->lost_from = e < 0 ? from : 0;
+    c->saved_ns = 0;
+    return e == -EAGAIN || e == -ENODATA ? 0 : e;
+}
+
+/* One step has the lines of one day. */
+static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
+{
+    struct trail_copy *c = arg;
+
+    if (c->out != NULL && r->time_ns / TRAIL_DAY_NS != c->at.day && ftell(c->out) > 0)
+        return CONSUMER_PAUSE;
+    if (c->out == NULL && (c->out = open_memstream(&c->text, &c->bytes)) == NULL)
+        return -ENOMEM;
+    if (c->lost_from != 0)
+        lines_print_loss(c->out, r, c->lost_from);
+    c->lost_from = 0;
+    lines_print(c->out, r, payload);
+    c->at = (struct days_position){ r->index, r->term, r->time_ns / TRAIL_DAY_NS };
+    return 0;
+}
+
+static int save(void *arg, const struct consumer_place *place)
+{
+    struct trail_copy *c = arg;
+    const uint64_t now_ns = job_now_ns(c->job);
+    int e = c->out == NULL ? -EAGAIN : fflush(c->out) != 0 || ferror(c->out) ? -ENOMEM : 0;
+
+    assert(e < 0 || (place->at.index == c->at.index && c->lost_from == 0));
+    if (e == 0 && c->bytes > 0)
+        e = trail_files_append(&c->files, c->at.day, c->text, c->bytes);
+    if (e == 0 && (c->bytes > 0 || c->at.day != c->saved_day || c->saved_ns == 0 ||
+                   now_ns > c->saved_ns + SAVE_NS)) {
+        e = trail_files_save(&c->files, c->at.index)
+                ?: days_position_write(c->files.days.dir, &c->at);
+        c->saved_day = c->at.day;
+        c->saved_ns = now_ns;
+    }
+    drop_lines(c);
+    if (e == 0)
+        c->on_day(c, c->at.day);
+    return e;
+}
+
+/* --- days in doubt ---------------------------------------------------------------------------- */
+
+/* The pass begins with the last record before the first day in doubt. Archived records are only
+ * fetched for a file that is known to be changed. */
+static int begin_pass(struct trail_copy *c, uint64_t *ret_index)
+{
+    const uint64_t first = c->log.first(c->log.arg);
+    const uint64_t low = c->files.is_changed ? first : MAX(first, c->log.archived(c->log.arg) + 1);
+    uint64_t since;
+    const int e = find_day(c, c->pass_day = c->files.doubt, &since);
+
+    since = MIN(since, c->at.index + 1);
+    *ret_index = since > low ? since - 1 : low;
+    return e;
+}
+
+/* Makes the lines of the days in doubt again. Returns 1 if there is more to read. */
+static int check_days(struct trail_copy *c)
+{
+    const struct consumers *all = c->consumer.all;
+    struct log_record r;
+    const void *payload;
+    int e = 0;
+
+    for (size_t bytes = 0; e == 0 && c->pass.last < c->at.index;) {
+        uint64_t index = c->pass.last + 1;
+
+        if (bytes >= PASS_BYTES)
+            return 1;
+        if (c->pass.first.index == 0)
+            e = begin_pass(c, &index);
+        else if (all != NULL && all->skip != NULL)
+            index = all->skip(c->pass.last, c->at.index);
+        e = e ?: c->log.get(c->log.arg, index, &r, &payload)
+                     ?: trail_pass_add(&c->pass, &r, payload);
+        bytes += e == 0 ? LOG_ALIGN + r.payload_bytes : 0;
+    }
+    /* A prune may have come between, or the log begins after the position. */
+    if (e == -ENOENT || (e == 0 && c->pass.last != c->at.index))
+        e = -EAGAIN;
+    if (e == 0)
+        e = trail_files_settle(&c->files, &c->pass, c->pass_day,
+                               c->has_bucket && c->at.day > DAYS_LOCAL ? c->at.day - DAYS_LOCAL
+                                                                       : 0);
+    end_pass(c);
+    return e ?: c->files.doubt != TRAIL_NO_DOUBT;
+}
+
+/* --- steps ------------------------------------------------------------------------------------ */
+
+int trail_copy_step(struct trail_copy *c)
+{
+    struct consumer *k = &c->consumer;
+    int e = consumer_step(k, c->job, UINT64_MAX);
+
+    if (k->is_loaded) {
+        c->share->lacks = false;
+        c->on_day(c, c->at.day);
+    }
+    if (e == 0 && c->files.doubt != TRAIL_NO_DOUBT)
+        e = check_days(c);
+    trail_share_prepare(c->share, &c->files, c->has_bucket, k->place.at.epoch,
+                        k->is_loaded ? k->place.at.index : 0);
+    return e;
+}
+
+void trail_copy_init(struct trail_copy *c, struct consumers *all)
+{
+    static const struct consumer_kind kind = { "trail", true, load, take_back, missed, take, save };
+
+    consumer_init(&c->consumer, &kind, c, &c->log, all);
 }
 
 void trail_copy_fini(struct trail_copy *c)
 {
-    log_reader_close(c->reader);
-    c->reader = NULL;
+    drop_lines(c);
     end_pass(c);
 }

@@ -1,5 +1,5 @@
 /*
- * trail.c - the turns of the audit trail's two threads.
+ * trail.c - the steps of the audit trail's two jobs.
  */
 #include "daemon/state/trail/trail.h"
 
@@ -13,25 +13,22 @@
 #include "base/file.h"
 #include "base/report.h"
 #include "base/text_fault.h"
-#include "base/thread.h"
 #include "daemon/state/trail/copy.h"
 
 #define PENDING    "pending"
 #define HEAD_BYTES (sizeof TRAIL_HEAD - 1)
-#define TURN_MS    1000
+#define TURN_NS    NS_PER_S /* equal notes of this time share an entry */
 #define ASK_NS     NS_PER_S
-#define RETRY_NS   (10 * NS_PER_S)
 #define SHORT_NS   (60 * NS_PER_S) /* for another node to upload what the leader has only in part */
 #define REPORT_NS  (600 * NS_PER_S)
-#define RELEASE_MS 3000
 #define LOOK_MS    20
 #define DOUBT_MS   5000 /* a listing waits so long for files to be compared with the log */
 
 struct trail {
-    struct wake wake;
     struct cluster *cluster;
     struct archive_access *access;
-    struct thread writer, uploader;
+    struct committed *committed;
+    struct job writer, uploader;
     struct trail_copy copy;
 
     /* The writer's. */
@@ -41,9 +38,12 @@ struct trail {
     sluice_v1_NodeRequest request;
     sluice_v1_NodeReply reply;
 
-    _Atomic uint64_t copied_index, copied_day;
     _Atomic bool copy_fails;
-    _Atomic uint64_t uploaded_day; /* the bucket has all local days before it */
+
+    /* With uploader.thread.lock. It holds the whole log while these two days differ. */
+    uint64_t copied_day, uploaded_day; /* the files, and the bucket, have all days before it */
+    struct log_hold *upload_hold;
+    uint64_t short_ns; /* the uploader's: from then on, a short day will do; 0: none waits */
 };
 
 static struct days days_of(struct trail *t, const _Atomic bool *stop)
@@ -55,7 +55,7 @@ static struct days days_of(struct trail *t, const _Atomic bool *stop)
 
 /* --- to the log ------------------------------------------------------------------------------- */
 
-static void add_notes(struct byte_buffer *to, enum audit_take how)
+static void add_notes(struct trail *t, struct byte_buffer *to, enum audit_take how)
 {
     const struct byte_sink sink = byte_sink_memory(to);
     char *text = NULL;
@@ -64,7 +64,7 @@ static void add_notes(struct byte_buffer *to, enum audit_take how)
 
     if (out == NULL)
         return;
-    audit_notes_print(out, how, clock_monotonic_ns());
+    audit_notes_print(out, how, job_now_ns(&t->writer));
     if (fclose(out) != 0 || (bytes > 0 && sink.write(sink.arg, text, bytes, to->bytes) < 0))
         report_warn("audit_lost", "there is no memory for entries of the audit trail");
     free(text);
@@ -130,7 +130,7 @@ static void save_pending(struct trail *t, bool is_last)
         return;
     if (sink.write(sink.arg, TRAIL_HEAD, HEAD_BYTES, 0) == 0 &&
         sink.write(sink.arg, t->unsent.data, t->unsent.bytes, all.bytes) == 0) {
-        add_notes(&all, AUDIT_COPY_ALL);
+        add_notes(t, &all, AUDIT_COPY_ALL);
         if (all.bytes > HEAD_BYTES && file_replace(t->copy.files.days.dir, PENDING ".new", PENDING,
                                                    all.data, all.bytes, true) == 0) {
             t->has_pending = true;
@@ -166,7 +166,7 @@ static void write_notes(struct trail *t, enum audit_take how)
     while (e == 0 && t->unsent.bytes > 0)
         e = commit_lines(t);
     if (e == 0)
-        add_notes(&t->unsent, how);
+        add_notes(t, &t->unsent, how);
     while (e == 0 && t->unsent.bytes > 0)
         e = commit_lines(t);
     if (e == 0 && t->has_pending)
@@ -180,60 +180,34 @@ static void write_notes(struct trail *t, enum audit_take how)
 }
 
 /* A day is finished when the log has a record of a later one, so a silent log is given one. */
-static void finish_day(struct trail *t)
+static int finish_day(struct trail *t)
 {
     struct cluster_status c;
     char name[DAYS_NAME_BYTES];
 
     days_name(t->copy.at.day, name);
     if (t->access->bucket == NULL || faccessat(t->copy.files.days.dir, name, F_OK, 0) < 0)
-        return;
+        return 0;
     cluster_status(t->cluster, &c);
     if (c.state == CLUSTER_LEADER && c.time_ns / TRAIL_DAY_NS > t->copy.at.day)
-        (void)commit_lines(t);
+        return commit_lines(t);
+    return 0;
 }
 
-/* Returns true if there is more to do at once. */
-static bool copy_lines(struct trail *t)
-{
-    static struct report_limit limit;
-    const int e = trail_copy_turn(&t->copy);
-
-    atomic_store(&t->copy_fails, e < 0 && e != -EAGAIN);
-    if (e >= 0) {
-        atomic_store(&t->copied_day, t->copy.at.day);
-        atomic_store(&t->copied_index, t->copy.at.index);
-    } else if (e != -EAGAIN && e != -ENOENT) { /* the record may have been removed just now */
-        report_every(&limit, REPORT_NS, REPORT_WARN, "audit_behind",
-                     "the audit trail cannot be copied from the log, so this node does not list "
-                     "its latest entries: %s",
-                     strerror(-e));
-    }
-    if (e == 0)
-        finish_day(t);
-    return e > 0;
-}
-
-static void writer_main(void *arg)
+static int write_step(void *arg, struct job *j)
 {
     struct trail *t = arg;
-    struct pollfd woken = { .fd = t->wake.fd, .events = POLLIN };
+    const uint64_t turn = audit_turn_begin();
+    int e;
 
-    while (!thread_stops(&t->writer)) {
-        const uint64_t turn = audit_turn_begin();
-        bool more;
-
-        write_notes(t, AUDIT_TAKE_DUE);
-        more = copy_lines(t);
-        wake_prepare(&t->wake);
-        more |= audit_turn_end(turn);
-        if (!more && !thread_stops(&t->writer))
-            (void)poll(&woken, 1, TURN_MS);
-        wake_done(&t->wake);
-        wake_drain(&t->wake);
-    }
-    if (t->unsent.bytes == 0)
-        write_notes(t, AUDIT_TAKE_ALL);
+    write_notes(t, AUDIT_TAKE_DUE);
+    e = trail_copy_step(&t->copy);
+    t->copy_fails = e < 0 && e != -EAGAIN;
+    if (e == 0 && finish_day(t) < 0)
+        job_due(j, job_now_ns(j) + TURN_NS);
+    if (audit_turn_end(turn) || t->unsent.bytes > 0 || t->has_pending)
+        job_due(j, job_now_ns(j) + TURN_NS);
+    return e == -EAGAIN && cluster_commit_index(t->cluster) == 0 ? 0 : e; /* an event ends that */
 }
 
 /* --- to the bucket ---------------------------------------------------------------------------- */
@@ -267,56 +241,61 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
     return e == 0 && has_short ? -ENODATA : e;
 }
 
-static void uploader_main(void *arg)
+/* Sets one of the two days. Returns whether it has changed. */
+static bool set_day(struct trail *t, uint64_t *which, uint64_t day)
 {
-    static struct report_limit limit;
-    struct trail *t = arg;
-    uint64_t pause_ns = NS_PER_S, short_ns = UINT64_MAX; /* from then on, a short day will do */
+    bool changes;
 
-    while (thread_sleep_until(&t->uploader, clock_monotonic_ns() + pause_ns)) {
-        const uint64_t today = atomic_load(&t->copied_day);
-        struct days d = days_of(t, &t->uploader.stop);
-        struct cluster_tiers tiers;
-        int e;
-
-        if (today == atomic_load(&t->uploaded_day) || cluster_tiers(t->cluster, &tiers) < 0)
-            continue;
-        d.read = trail_files_read_sure;
-        trail_files_look(&t->copy.files);
-        e = t->copy.files.doubt < today && t->copy.files.is_changed
-                ? -EAGAIN
-                : upload_days(t, &d, today, tiers.leads && clock_monotonic_ns() >= short_ns);
-        /* -ENOENT: the archiver has yet to claim the bucket. -EAGAIN: a day is in doubt. */
-        const bool waits = e == -ENOENT || e == -EAGAIN || e == -ENODATA;
-
-        pause_ns = e == 0 || (waits && tiers.leads) ? NS_PER_S : RETRY_NS;
-        if (e != -ENODATA || !tiers.leads)
-            short_ns = UINT64_MAX;
-        else if (short_ns == UINT64_MAX)
-            short_ns = clock_monotonic_ns() + SHORT_NS;
-        if (e == 0)
-            atomic_store(&t->uploaded_day, today);
-        if (e < 0 && e != -ECANCELED && !waits)
-            report_every(&limit, REPORT_NS, REPORT_WARN, "audit_not_uploaded",
-                         "a day of the audit trail is not in the bucket, and retention waits for "
-                         "it: %s",
-                         d.call.why[0] != '\0' ? d.call.why : strerror(-e));
-    }
+    pthread_mutex_lock(&t->uploader.thread.lock);
+    changes = *which != day;
+    *which = day;
+    log_hold_move(t->upload_hold, t->copied_day != t->uploaded_day ? 0 : LOG_HOLD_NONE);
+    pthread_mutex_unlock(&t->uploader.thread.lock);
+    return changes;
 }
 
-/* A disk that is too full for the copy must not keep retention from freeing it. */
-bool trail_releases(struct trail *t, uint64_t index)
+static void on_day(struct trail_copy *c, uint64_t day)
 {
-    for (int ms = 0; ms < RELEASE_MS && !thread_stops(&t->writer); ms += LOOK_MS) {
-        if (atomic_load(&t->copy_fails) ||
-            (atomic_load(&t->copied_index) + 1 >= index &&
-             (t->access->bucket == NULL ||
-              atomic_load(&t->uploaded_day) == atomic_load(&t->copied_day))))
-            return true;
-        wake_up(&t->wake);
-        (void)poll(NULL, 0, LOOK_MS);
-    }
-    return false;
+    struct trail *t = c->job->arg;
+
+    if (set_day(t, &t->copied_day, day))
+        job_wake(&t->uploader);
+}
+
+static int upload_step(void *arg, struct job *j)
+{
+    struct trail *t = arg;
+    struct days d = days_of(t, &j->thread.stop);
+    struct cluster_tiers tiers;
+    uint64_t today;
+    int e;
+
+    pthread_mutex_lock(&j->thread.lock);
+    today = t->copied_day;
+    pthread_mutex_unlock(&j->thread.lock);
+    if (today == t->uploaded_day)
+        return 0;
+    if (cluster_tiers(t->cluster, &tiers) < 0)
+        return -EAGAIN;
+    d.read = trail_files_read_sure;
+    trail_files_look(&t->copy.files);
+    e = t->copy.files.doubt < today && t->copy.files.is_changed
+            ? -EAGAIN
+            : upload_days(t, &d, today,
+                          tiers.leads && t->short_ns != 0 && job_now_ns(j) >= t->short_ns);
+    t->short_ns = e != -ENODATA || !tiers.leads ? 0 : t->short_ns ?: job_now_ns(j) + SHORT_NS;
+    if (t->copy.files.doubt != TRAIL_NO_DOUBT)
+        job_wake(&t->writer);
+    if (e == 0)
+        (void)set_day(t, &t->uploaded_day, today);
+    if (e != -ENOENT && e != -EAGAIN && e != -ENODATA)
+        return e < 0 ? job_fail(j, e, "%s", d.call.why) : 0;
+    if (tiers.leads)
+        job_due(j, job_now_ns(j) + TURN_NS);
+    return job_fail(j, -EAGAIN, "%s",
+                    e == -ENOENT    ? "the archiver has yet to claim the bucket"
+                    : e == -ENODATA ? "this node lacks a part of a day, and leaves it to the others"
+                                    : "a day has yet to be compared with the log");
 }
 
 /* --- the rest --------------------------------------------------------------------------------- */
@@ -346,13 +325,13 @@ static int list(struct trail *t, struct days *d, const sluice_v1_AuditRequest *r
         e = trail_list(d, NULL, request, ret);
         if (was_sure && doubts == f->doubts)
             return e;
-        if (ms >= DOUBT_MS || t->copy_fails || thread_stops(&t->writer))
+        if (ms >= DOUBT_MS || t->copy_fails || job_stops(&t->writer))
             break;
         do {
-            wake_up(&t->wake);
+            job_wake(&t->writer);
             (void)poll(NULL, 0, LOOK_MS);
             ms += LOOK_MS;
-        } while (f->doubt != TRAIL_NO_DOUBT && ms < DOUBT_MS && !thread_stops(&t->writer));
+        } while (f->doubt != TRAIL_NO_DOUBT && ms < DOUBT_MS && !job_stops(&t->writer));
         audit_turn_wait(); /* for the entry that tells of an edit */
     }
     if (e == 0)
@@ -364,7 +343,7 @@ static int list(struct trail *t, struct days *d, const sluice_v1_AuditRequest *r
 int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
                  struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
 {
-    struct days d = days_of(t, &t->writer.stop);
+    struct days d = days_of(t, &t->writer.thread.stop);
     json_t *page = NULL;
     int e;
 
@@ -376,14 +355,38 @@ int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
     if (atomic_load(&t->copy_fails))
         add_warning(page, "this node cannot write its copy of the trail, so it lacks the newest "
                           "entries: check its disk, or ask another node");
+    else if (t->copy.share->lacks)
+        add_warning(page, "the trail is incomplete until this node has fetched the entries that a "
+                          "prune has removed from its log: try again later, or ask another node");
     ret->bytes = json_dumpb(page, (char *)ret->data, sizeof ret->data, JSON_COMPACT);
     json_decref(page);
     return ret->bytes > 0 && ret->bytes <= sizeof ret->data ? 0 : -EMSGSIZE;
 }
 
-int trail_start(struct trail **ret, struct cluster *cluster, struct archive_access *access,
-                const char *log_dir)
+static const struct job_kind writer_kind = {
+    .name = "audit",
+    .report = "audit_behind",
+    .failure = "the audit trail cannot be copied from the log, so this node does not list its "
+               "latest entries",
+    .events = JOB_ON_LOG,
+    .pace_ns = TURN_NS,
+    .retry_ns_min = TURN_NS / 2,
+    .retry_ns_max = TURN_NS,
+    .step = write_step,
+};
+
+static const struct job_kind uploader_kind = {
+    .name = "audit-up",
+    .report = "audit_not_uploaded",
+    .failure = "a day of the audit trail is not in the bucket, and retention waits for it",
+    .retry_ns_min = TURN_NS / 4,
+    .retry_ns_max = 10 * NS_PER_S,
+    .step = upload_step,
+};
+
+int trail_start(struct trail **ret, const struct trail_config *config)
 {
+    struct archive_access *access = config->access;
     struct trail *t = *ret = ALLOC_ALIGNED(struct trail);
     char path[CONFIG_PATH_BYTES + 16];
     uint64_t run = clock_unix_ns();
@@ -391,9 +394,11 @@ int trail_start(struct trail **ret, struct cluster *cluster, struct archive_acce
 
     if (t == NULL)
         return -ENOMEM;
-    t->cluster = t->copy.cluster = cluster;
+    t->cluster = t->copy.cluster = config->cluster;
     t->access = access;
-    t->copy.log_dir = log_dir;
+    t->copy.job = &t->writer;
+    t->copy.share = config->share;
+    t->copy.on_day = on_day;
     t->copy.has_bucket = access->bucket != NULL;
     snprintf(path, sizeof path, "%s/" DAYS_FOLDER, access->config->data.dir);
     (void)mkdir(path, 0700);
@@ -403,33 +408,43 @@ int trail_start(struct trail **ret, struct cluster *cluster, struct archive_acce
                     path, strerror(errno));
     trail_files_init(&t->copy.files, dir);
     (void)!getrandom(&run, sizeof run, GRND_NONBLOCK);
-    e = wake_open(&t->wake) ?: load_pending(t);
-    if (e == 0)
-        audit_notes_open(&t->wake, access->config->node.id, run);
-    if (e == 0)
-        e = thread_start(&t->writer, "sluice-audit", writer_main, t);
-    if (e == 0 && access->bucket != NULL)
-        e = thread_start(&t->uploader, "sluice-audit-up", uploader_main, t);
-    return e;
+    e = committed_open(&t->committed, t->cluster, config->store, config->log_dir)
+            ?: load_pending(t);
+    if (e < 0)
+        return e;
+    t->copy.log = committed_source(t->committed, NULL, NULL);
+    trail_copy_init(&t->copy, config->consumers);
+    audit_notes_open(&t->writer, access->config->node.id, run);
+    trail_share_open(config->share, &t->writer);
+    if (access->bucket != NULL) {
+        t->upload_hold = log_hold_get(config->consumers, "trail upload");
+        e = job_start(&t->uploader, &uploader_kind, t);
+    }
+    return e ?: job_start(&t->writer, &writer_kind, t);
 }
 
 void trail_stop(struct trail *t)
 {
-    if (t == NULL)
+    if (t == NULL || t->writer.kind == NULL || job_stops(&t->writer))
         return;
-    thread_stop(&t->uploader, NULL);
-    thread_stop(&t->writer, &t->wake);
+    job_stop(&t->uploader);
+    job_stop(&t->writer);
+    trail_share_open(t->copy.share, NULL);
+    if (t->unsent.bytes == 0)
+        write_notes(t, AUDIT_TAKE_ALL);
 }
 
 void trail_close(struct trail *t)
 {
     if (t == NULL)
         return;
+    job_stop(&t->uploader);
+    trail_share_open(t->copy.share, NULL);
     save_pending(t, true);
     audit_notes_open(NULL, 0, 0);
     trail_copy_fini(&t->copy);
     trail_files_fini(&t->copy.files);
-    wake_close(&t->wake);
+    committed_close(t->committed);
     free(t->unsent.data);
     free(t);
 }
