@@ -132,17 +132,20 @@ static int feed(struct consumer *c, struct job *j, uint64_t first, uint64_t last
     const struct record_source *log = c->log;
     const bool skips = c->kind->skips_events && c->all != NULL && c->all->skip != NULL;
     struct ingestion_id *at = &c->place.at;
+    bool has_missed = false; /* then `first` comes next, whatever it has */
     struct follow_fault fault;
     struct log_record r;
     const void *payload;
 
     for (size_t bytes = 0; next_index(c) <= last; bytes += LOG_ALIGN + r.payload_bytes) {
-        const uint64_t index = skips ? c->all->skip(next_index(c) - 1, last) : next_index(c);
+        const uint64_t index =
+            skips && !has_missed ? c->all->skip(next_index(c) - 1, last) : next_index(c);
         int e;
 
         if (bytes >= STEP_BYTES || job_stops(j))
             return CONSUMER_PAUSE;
-        if (index < first) {
+        has_missed = index < first;
+        if (has_missed) {
             if ((e = c->kind->missed(c->arg, index, first)) != 0)
                 return e;
             c->place = (struct consumer_place){ .at = { 0, first - 1, POSITION_RECORD_END } };
