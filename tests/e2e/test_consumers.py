@@ -45,7 +45,7 @@ def expect_all(nodes, numbers, kept=None, leader=None, signatures=1, listed=1000
 
 
 def test_every_consumer():
-    """after a restart, a failover, a prune behind it, a bucket that was away and a restore, all have what the log has"""
+    """after a restart, a failover, a prune behind it, a bucket that was away and a restore, all fit the log"""
     bucket, backup = os.path.join(WORK, "bucket"), os.path.join(WORK, "backup")
     os.mkdir(bucket + ".disk")
     os.symlink(bucket + ".disk", bucket)  # so that no node makes it anew while it is away
@@ -78,7 +78,7 @@ def test_every_consumer():
     work(c.leader(), 503)
     for m in one[:2]:
         m.launch()
-    wait_until(lambda: c[2].answers() and c[2].status().role == "follower" and c[2].status().epoch > 1, "node 2 is back")
+    wait_until(lambda: c[2].answers() and c[2].status().role == "follower" and c[2].status().epoch > 1, "node 2")
     expect_all([c[2], c[6]], [501, 502, 503], leader=c.leader())
 
     first = work(c.leader(), 504)  # node 3 misses the failover, and the prune

@@ -245,10 +245,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     char sentence[LOG_ERROR_BYTES] = "";
     int e = auth_start(p->auth); /* its thread, too, has no privileges */
 
-    if (e == 0)
-        e = exporter_start(p->exporter);
-    if (e == 0)
-        e = store_init(&p->store, &store);
+    e = e ?: exporter_start(p->exporter) ?: store_init(&p->store, &store);
     if (e < 0)
         return e;
     store_app(p->store, &app);
