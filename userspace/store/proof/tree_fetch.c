@@ -14,6 +14,7 @@
 #define SEARCH_RECORDS_MAX (1u << 22)
 #define SEARCH_BYTES_MAX   (256u << 20) /* of the archive */
 #define CHECKPOINTS_TRIED  3u           /* the leader may not have published the last ones */
+#define STUB_WAITS_MAX     6u
 #define HOLE_LOOK_NS_MIN   (5 * NS_PER_S)
 #define HOLE_LOOK_NS_MAX   (3600 * NS_PER_S)
 
@@ -155,8 +156,11 @@ int tree_fetch(struct tree *t, uint64_t next)
     t->lacks_spans = true;
     if (t->config.fetch == NULL || (next > tree_archived(&t->log) && !(is_new && end > 0)))
         return 0;
-    if (next <= tree_archived(&t->log)) /* after a restore, this opens the bucket that has spans */
-        (void)t->log.get(t->log.arg, tree_archived(&t->log), &r, &payload);
+    /* A new node gets its stubs one by one. After a restore, this opens the bucket with spans. */
+    if (next <= tree_archived(&t->log) &&
+        tree_is_hole(t->log.get(t->log.arg, tree_archived(&t->log), &r, &payload)) && is_new &&
+        t->stub_waits++ < STUB_WAITS_MAX)
+        return job_fail(&t->job, -EAGAIN, "the last archived record cannot be read yet");
     for (unsigned i = 0; i < CHECKPOINTS_TRIED && e == -ENOENT; i++) {
         if (tree_find_stated(t, &t->log, f.size - f.size % TILE_LEAVES - 1, &f) == 0 ||
             f.first != tiles->base.first || f.size < MAX(lowest + TILE_LEAVES, end * TILE_LEAVES))

@@ -51,7 +51,8 @@ struct tree {
     /* The job's own. */
     struct tree_state own;
     struct consumer consumer;
-    uint64_t edge_size; /* no larger edge waits for its tile; UINT64_MAX: not known */
+    uint64_t edge_size;  /* no larger edge waits for its tile; UINT64_MAX: not known */
+    unsigned stub_waits; /* so often it has waited for the last archived record */
     bool has_new_edge;
     bool lacks_spans; /* to wait for the bucket's tiles is of no use */
     bool has_passed;  /* own.now is after a hole, and the next load goes on from there */
