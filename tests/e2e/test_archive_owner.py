@@ -8,6 +8,7 @@ from archive_rig import EAGER, archived, expect_events, freed, in_store, problem
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, trade, wait_until
+from test_signed import SIGNING, signed
 
 FENCED = "has another history of this cluster"
 WATCHFUL = {**EAGER, "archive__remove_after_s": 3600, "log__scrub_pause_s": 1}
@@ -61,6 +62,41 @@ def test_copy_is_fenced():
     with copy:
         archived(copy, send(copy, "more"))
         well(copy)
+
+
+def test_table_of_a_copy():
+    """a fenced copy leaves the table alone"""
+    node, bucket = in_directory("tabled", table__url=os.path.join(WORK, "tabled-bucket"))
+    with node:
+        freed(node, send(node, "one"))
+    copy = copy_of(node)
+    with node:
+        freed(node, send(node, "two"))
+    before = files(bucket)
+    with copy:
+        send(copy, "own")
+        copy.heard("the table is not written, since the archive " + FENCED)
+        refusal = copy.cli("table", "rebuild", code=None)
+        expect(refusal.returncode != 0 and b"another history" in refusal.stderr, repr(refusal))
+    expect_equal(files(bucket), before, "the bucket")
+
+
+def test_move_of_a_copy():
+    """a copy takes the checkpoints of its own history to its new prefix, and no others"""
+    node, bucket = in_directory("forked", **SIGNING)
+    with node:
+        common = signed(node, send(node, "one"))["index"]
+        freed(node, common + 1)
+    copy = copy_of(node)
+    with node:
+        for source in ("two", "three", "four"):
+            last = signed(node, send(node, source))["index"]
+        wait_until(lambda: list(bucket.glob("checkpoints/%020d-*" % last)), "the original has published")
+    change(copy, archive__url=str(bucket) + "-own")
+    with copy:
+        copy.heard("archive_moved")
+    moved = [int(path.name[:20]) for path in pathlib.Path(str(bucket) + "-own").glob("checkpoints/*")]
+    expect_equal(max(moved), common, "the newest checkpoint")
 
 
 def test_set_back_without_heads():

@@ -387,6 +387,9 @@ static void note_gap(struct archiver_loop *l)
 
     if (gap == l->gap && f->leads == l->leads)
         return;
+    /* A short list does not show the marks that the last leader has set. */
+    if (f->leads && !l->leads && a->catalog.n >= PAGE_OBJECTS)
+        atomic_store(&a->is_stale, true);
     for (unsigned i = 0; i < f->members; i++)
         turns += f->member[i] <= f->node;
     pthread_mutex_lock(&a->job.thread.lock);

@@ -43,6 +43,7 @@ struct archiver_cold {
 struct archiver_fence {
     struct catalog_head head; /* the newest one, as it was judged in this epoch */
     uint64_t epoch, oldest;
+    bool is_accepted; /* this log may continue that head */
     bool is_ours, is_overtaken, has_other_pack;
     struct catalog_head awaited; /* was ahead of the log at this time */
     uint64_t awaited_ns;

@@ -65,7 +65,8 @@ static bool stays_behind(struct archiver *a, const struct own_log *log,
         f->awaited = *h;
         f->awaited_ns = now_ns;
     }
-    return a->facts.members == 1 || now_ns >= f->awaited_ns + GRACE_NS;
+    return (a->facts.members == 1 && a->facts.member[0] == a->facts.node) ||
+           now_ns >= f->awaited_ns + GRACE_NS;
 }
 
 /* Returns a verdict, or an error. */
@@ -161,6 +162,7 @@ int archiver_check_head(struct archiver *a)
     f->epoch = log.status.epoch;
     f->is_ours = verdict == OURS;
     f->is_overtaken = verdict == OVERTAKEN;
+    f->is_accepted = verdict != AHEAD && verdict != OTHER;
     if (verdict == OTHER || (verdict == AHEAD && stays_behind(a, &log, &h))) {
         if (h.epoch == log.status.epoch)
             (void)fenced_file(a, 1);
@@ -207,7 +209,7 @@ bool archiver_head_covers(const struct archiver *a)
 {
     const struct catalog_head *h = &a->fence.head;
 
-    return h->epoch == a->fence.epoch && h->index >= a->facts.settled &&
+    return a->fence.is_accepted && h->epoch == a->fence.epoch && h->index >= a->facts.settled &&
            h->first >= a->facts.first_kept;
 }
 
@@ -219,7 +221,7 @@ static int create_head(struct archiver *a)
     struct disk *d;
     int e;
 
-    assert(a->facts.leads && h.epoch <= f->epoch);
+    assert(a->facts.leads && f->is_accepted && h.epoch <= f->epoch);
     h.number = f->head.number + 1;
     h.epoch = f->epoch;
     h.first = MAX(h.first, a->facts.first_kept);
@@ -248,7 +250,9 @@ int archiver_advance_head(struct archiver *a)
 
     if (!a->facts.leads || archiver_head_covers(a))
         return 0;
-    for (int i = 0; e == 0 && i < TRIES && !archiver_head_covers(a); i++)
+    if (!a->fence.is_accepted) /* it was judged while this node followed */
+        e = archiver_check_head(a);
+    for (int i = 0; e == 0 && i < TRIES && a->fence.is_accepted && !archiver_head_covers(a); i++)
         e = create_head(a) ?: archiver_check_head(a);
     if (e > 0 || (e == 0 && !archiver_head_covers(a)))
         return FAIL(&a->call, -EAGAIN, "%s does not list the head that this node has written",

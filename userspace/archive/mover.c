@@ -133,6 +133,38 @@ static int finish(struct mover *m, struct place *p)
     return save(m) ?: 1;
 }
 
+/* A copy of the data directory may have gone on in the old bucket, and its objects stay there. What
+ * follows the last pack of this log is made again from the log. That is cheap for checkpoints, so
+ * they do not wait for a pack that shows another history. */
+static int find_common_point(struct mover *m, struct bucket_call *call)
+{
+    const bool signs = m->a->config->audit.sign_interval_s != 0;
+    struct cluster_tiers t = { 0 };
+    struct catalog c;
+    const int e = catalog_list(&c, m->from.bucket, call, 0);
+
+    (void)cluster_tiers(m->a->cluster, &t);
+    m->point = (struct holding_point){ UINT64_MAX, UINT32_MAX };
+    for (size_t i = e == 0 ? c.n : 0; i-- > 0;) {
+        const struct catalog_object *o = &c.at[i];
+        int compared;
+
+        if (!o->has[CATALOG_PACK] || o->has[CATALOG_CUT])
+            continue;
+        compared = archiver_compare(m->a, call, o);
+        if (compared == 0 && m->point.index != UINT64_MAX)
+            m->point = (struct holding_point){ o->last, o->time_s };
+        else if (compared == 0 && signs)
+            m->point.index = o->last;
+        else if (compared == -EXDEV || (compared < 0 && o->last > t.settled))
+            m->point = (struct holding_point){ o->first - 1, o->time_s };
+        if (compared == 0)
+            break;
+    }
+    catalog_fini(&c);
+    return e;
+}
+
 /* A bucket that was emptied or is not mounted would look as if nothing were left to copy. Returns
  * 1 if the place is done with. */
 static int begin_round(struct mover *m, struct place *p)
@@ -151,6 +183,9 @@ static int begin_round(struct mover *m, struct place *p)
     if (e == -ENOENT && p->point.index != 0 &&
         holdings_has_objects(&(struct holdings){ m->from.bucket, .call = &call }) > 0)
         e = 0; /* a restore does without the owner's name */
+    m->point = p->point;
+    if (e == 0 && m->is_ours)
+        e = find_common_point(m, &call);
     if (e < 0 && bucket_stat(m->a->bucket, &m->call, &witness) == 0)
         return finish(m, p);
     if (e < 0)
@@ -158,8 +193,7 @@ static int begin_round(struct mover *m, struct place *p)
                     "%.200s; if it is lost for good, remove its line from " PLACES_FILE
                     " in the data directory",
                     e == -ENOENT ? "it has no archive now" : call.why);
-    m->point = p->point;
-    m->from.point = m->is_ours ? NULL : &m->point;
+    m->from.point = &m->point;
     m->kind = holdings_all;
     m->after[0] = m->failure[0] = '\0';
     strcpy(m->url, p->at.url);

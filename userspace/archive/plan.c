@@ -322,7 +322,8 @@ bool archive_plan_is_replaced(const struct archive_facts *f, const struct catalo
 {
     return (o->is_recent || !catalog_is_usable(o)) && !o->has[CATALOG_CUT] &&
            o->last <= f->archived &&
-           chain_end(f, max(o->first, f->first) - 1, FINAL_GOOD) >= o->last;
+           (o->last <= f->whole ||
+            chain_end(f, max(o->first, f->first) - 1, FINAL_GOOD) >= o->last);
 }
 
 bool archive_plan_is_needless(const struct archive_facts *f, const struct catalog_object *o)
@@ -375,6 +376,7 @@ struct archive_action archive_plan(const struct archive_facts *facts)
     struct archive_action a = { .step = ARCHIVE_REST };
     struct archive_facts f = *facts;
 
+    f.whole = chain_end(&f, max(f.first, 1) - 1, FINAL_GOOD);
     for (size_t i = 0; a.step == ARCHIVE_REST && i < 2 * n; i++) {
         f.retries = i >= n;
         a = rules[i % n](&f);

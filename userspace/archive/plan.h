@@ -33,6 +33,7 @@ struct archive_facts {
     unsigned members;
     uint64_t now_s, now_ns; /* Unix and monotonic */
     bool retries;           /* the plan's own: steps that have failed before count, too */
+    uint64_t whole;         /* the plan's own: final packs reach this record without a gap */
     uint64_t heal_ns;       /* no gap is filled before then */
 
     /* The configuration. */

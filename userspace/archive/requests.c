@@ -218,7 +218,7 @@ static void list(struct archiver *a, const struct catalog_object *after, struct 
             break;
         } else {
             end = MAX(end, is_no_part(o) ? 0 : o->last);
-            if (!archive_plan_is_replaced(&f, o) && !o->has[CATALOG_GONE])
+            if (!o->has[CATALOG_GONE] && !archive_plan_is_replaced(&f, o))
                 describe(a, o, &ret->packs[ret->packs_count++]);
         }
     }

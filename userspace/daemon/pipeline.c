@@ -268,7 +268,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     if (e == 0 && f->table.url[0] != '\0')
         e = table_start(&p->table,
                         &(struct table_config){ f, p->cluster, p->store, p->log_dir,
-                                                pipeline_type_names, p, &p->consumers },
+                                                pipeline_type_names, p, &p->consumers,
+                                                p->access->bucket },
                         error);
     return e == 0 ? parts_open(&p->parts, p->log_dir, true) : e;
 }

@@ -181,13 +181,33 @@ static int open_writer(struct table *t)
     return job_fail(&t->job, e, "%s", why);
 }
 
+/* A table in another place does not wait for an archive that cannot be reached. */
+static int check_fence(const struct table *t, char why[BUCKET_WHY_BYTES])
+{
+    const struct bucket *archive = t->config.archive;
+    const enum bucket_gate gate = archive != NULL ? bucket_gate(archive) : BUCKET_OPEN;
+
+    if (gate == BUCKET_FENCED)
+        return text_fail(why, BUCKET_WHY_BYTES, -EROFS,
+                         "the table is not written, since the archive has another history of this "
+                         "cluster");
+    if (gate == BUCKET_UNDECIDED && strcmp(bucket_url(archive), bucket_url(t->bucket)) == 0)
+        return text_fail(why, BUCKET_WHY_BYTES, -EAGAIN,
+                         "this node has not compared the archive with its log yet");
+    return 0;
+}
+
 static int step(void *arg, struct job *j)
 {
     struct table *t = arg;
     struct writer_moment moment;
     const bool leads = look_at_cluster(t, &moment);
-    int e = leads && t->writer == NULL ? open_writer(t) : 0;
+    char why[BUCKET_WHY_BYTES];
+    int e = leads ? check_fence(t, why) : 0;
 
+    if (e < 0)
+        return job_fail(j, e, "%s", why);
+    e = leads && t->writer == NULL ? open_writer(t) : 0;
     if (t->writer != NULL) {
         if (leads) {
             e = write_table(t, t->writer, &moment);
@@ -439,6 +459,8 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     put_writer(t, &ret->status);
     pthread_mutex_unlock(&t->job.thread.lock);
     if (e < 0 || request->kind >= sluice_v1_TableRequest_Kind_VERIFY)
+        return e;
+    if (request->kind == sluice_v1_TableRequest_Kind_REBUILD && (e = check_fence(t, why)) < 0)
         return e;
     e = access_open(&a, t, why);
     if (e == 0 && request->kind == sluice_v1_TableRequest_Kind_REBUILD) {

@@ -25,6 +25,7 @@ struct table_config {
     type_name_fn (*type_names)(void *arg); /* as that of a record_source */
     void *type_names_arg;
     struct consumers *consumers;
+    const struct bucket *archive; /* its fence holds for the table, too; NULL: there is none */
 };
 
 /* Borrows all of the configuration. table_close() is due in every case. */

@@ -41,6 +41,8 @@ const char *bucket_url(const struct bucket *b) { return b->config.url; }
 
 void bucket_set_gate(struct bucket *b, enum bucket_gate gate) { b->gate = gate; }
 
+enum bucket_gate bucket_gate(const struct bucket *b) { return b->gate; }
+
 bool bucket_is_fenced(const struct bucket *b) { return b->gate == BUCKET_FENCED; }
 
 static int pass_gate(const struct bucket *b, struct bucket_call *c)

@@ -69,6 +69,7 @@ const char *bucket_url(const struct bucket *b);
  * cluster (archive/fence.c). All calls that change it fail then, so writers need not ask. */
 enum bucket_gate { BUCKET_OPEN, BUCKET_UNDECIDED, BUCKET_FENCED };
 void bucket_set_gate(struct bucket *b, enum bucket_gate gate);
+enum bucket_gate bucket_gate(const struct bucket *b);
 bool bucket_is_fenced(const struct bucket *b);
 
 /* Due before the first write. Finds the store's features with a small object, and refuses a store
