@@ -394,12 +394,14 @@ static void damaged_rows_are_made_again(void **state)
 static void an_edit_of_the_log_is_located(void **state)
 {
     struct merkle_path path;
+    struct frontier f;
 
     add(10, 100);
     catch_up();
     ((uint8_t *)t.chain.at[4].payload)[sizeof(struct block_header) + 3] ^= 1;
     assert_int_equal(tree_prove_inclusion(t.tree, &source, 300, t.leaves, &path, t.why), -EUCLEAN);
     assert_non_null(strstr(t.why, "records 4 to 7"));
+    assert_int_equal(tree_reach(t.tree, &source, 5, &f), -EUCLEAN);
 }
 
 static void the_oldest_events_keep_their_proofs_after_retention(void **state)

@@ -367,10 +367,11 @@ int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
     struct log_record r = { 0 };
     const void *payload;
     struct frontier f;
-    int e = 0;
+    int e = tree_at(t, log, index, ret, why);
 
-    if (tree_at(t, log, index, ret, why) == 0)
-        return 0;
+    if (e == 0 || e == -EUCLEAN) /* the hashes of altered events must not become the tree's */
+        return e;
+    e = 0;
     if ((tree_now(t, &f) < 0 || f.index > index || f.index + 1 < first) &&
         (!tree_find_beginning(t, first, &f) || f.index > index))
         return -ENOENT;
