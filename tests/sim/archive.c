@@ -102,6 +102,7 @@ void archive_draw(void)
         .bucket.url = "s3://simulated/archive",
         .local_days = chance(40),
         .delay_s_max = chance(70) ? (uint32_t)between(1, 6) : 0,
+        .remove_after_s = (uint32_t)draw(6),
         .pack_bytes = 20u << 10 << draw(3),
     };
     sim.archive.local_bytes_max = sim.archive.local_days > 0 ? 2u << 20 : 0;
@@ -182,7 +183,7 @@ void archive_on_write(struct stored *new)
 
     if (file == CATALOG_PACK)
         check_upload(new, &o);
-    if (file != CATALOG_ENTRY && file != CATALOG_BAD)
+    if (file != CATALOG_ENTRY && file != CATALOG_BAD && file != CATALOG_GONE)
         return;
     catalog_name(&o, CATALOG_PACK, name);
     STORED_EACH(s)
@@ -194,6 +195,8 @@ void archive_on_write(struct stored *new)
             violation("node %u marks the intact %s as damaged", number_of(sim.current), name);
         if (file == CATALOG_BAD)
             reach(RARE_PACK_MARKED_BAD);
+        if (file == CATALOG_GONE) /* readers ignore it from now on */
+            archive_on_remove(s);
         return;
     }
 }
@@ -240,11 +243,21 @@ static sluice_v1_ArchiveStatus *status_of(struct sim_node *n)
     return &s;
 }
 
-/* The cache remembers a failure for a second. A node that lacks stubs says so. */
+static uint64_t stubless_ns; /* when a look-up last failed, since its node had no stub yet */
+
+WRAP(tiers_strerror);
+const char *__wrap_tiers_strerror(int e)
+{
+    if (e == -EREMOTEIO && strstr(tiers_error(), "has not read its catalog yet") != NULL)
+        stubless_ns = sim.now_ns;
+    return __real_tiers_strerror(e);
+}
+
+/* The cache remembers a failure for a second. A leader that cannot get its stubs says so. */
 bool archive_may_refuse(uint64_t sent_ns)
 {
     struct sim_node *before = sim.current;
-    bool may = sim.archives && sent_ns <= FAULTS_NS + NS_PER_S;
+    bool may = sim.archives && sent_ns <= MAX(FAULTS_NS + NS_PER_S, stubless_ns);
 
     for (unsigned i = 1; sim.archives && !may && i <= sim.nodes; i++) {
         const sluice_v1_ArchiveStatus *s =

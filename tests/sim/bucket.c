@@ -158,7 +158,7 @@ static int on_read(struct bucket *b, struct bucket_call *c, const struct bucket_
     memcpy(buf, s->data + offset, bytes);
     if (s->harm == HARM_GARBLED && s->garbled_at - offset < bytes)
         ((uint8_t *)buf)[s->garbled_at - offset] ^= 0x10;
-    if (!s->was_misread && is_pack(s) && happens(BUCKET_GARBLES_READS, 5)) {
+    if (!s->was_misread && is_pack(s) && happens(BUCKET_GARBLES_READS, 25)) {
         trace("node %u misreads %s", number_of(sim.current), o->name);
         reach(RARE_MISREAD);
         s->was_misread = true;

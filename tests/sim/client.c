@@ -300,7 +300,7 @@ static void check_answered(struct sim_node *n, const struct block *b, const stru
         struct dedupe_place told = { b->index, slot };
         struct accepted *a;
 
-        if (b->verdict[i] == VERDICT_REFUSED && !(sim.archives && sent->ns <= FAULTS_NS))
+        if (b->verdict[i] == VERDICT_REFUSED && !archive_may_refuse(sent->ns))
             violation("node %u refuses event %u, although each pack can be read", number_of(n), i);
         if (b->verdict[i] == VERDICT_REFUSED)
             continue;

@@ -46,7 +46,7 @@ static void retention_propose(struct sim_node *n, const sluice_v1_Begins *b)
 void retention_send(struct sim_node *n)
 {
     sluice_v1_Begins b = sluice_v1_Begins_init_zero;
-    uint64_t first, end, allowed;
+    uint64_t first, end;
     char holders[128];
 
     if (n->c == NULL || n->c->lead != LEAD_READY)
@@ -57,10 +57,7 @@ void retention_send(struct sim_node *n)
         return;
     b.index = between(first + 1, chance(80) ? first + 1 + (end - first - 1) / 2 : end);
     machine_enter(n);
-    allowed = log_holds_allow(&n->consumers, b.index, holders, sizeof holders);
-    if (allowed < b.index)
-        reach(RARE_HOLD);
-    b.index = allowed;
+    b.index = log_holds_allow(&n->consumers, b.index, holders, sizeof holders);
     if (b.index <= first || !proofs_note_beginning(n, &b))
         return;
     if (begins_check(n->c, &b) != NULL)

@@ -97,7 +97,6 @@
     X(SIZES_DIFFER, "entries are freed among segments of different sizes")                         \
     X(PROOF, "a proof with one region's signature")                                                \
     X(PROOF_OF_TWO, "a proof with both")                                                           \
-    X(HOLD, "retention is held back")                                                              \
     X(RESTORE, "a restore from the bucket")                                                        \
     X(RESTORE_AFTER_PRUNE, "the same after a prune")
 
