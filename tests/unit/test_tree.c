@@ -481,7 +481,7 @@ static void assert_compares(const uint64_t *size, unsigned sizes)
     }
 }
 
-/* Prunes fall inside tiles and on their ends, and some checkpoints come after their tile is full. */
+/* Prunes fall inside tiles and on their ends. Some checkpoints come after their tile is full. */
 static void all_checkpoints_stay_comparable_after_retention(void **state)
 {
     static const unsigned events[] = { 1, 2, 60, 193, 1, 700, 3, 5, 59, 300, 17, 1, 1, 512, 9 };

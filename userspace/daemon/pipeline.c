@@ -199,6 +199,32 @@ static int start_trail(struct pipeline *p)
     return trail_start(&p->trail, &config);
 }
 
+static int start_jobs(struct pipeline *p, const struct cluster_app *app,
+                      char error[PIPELINE_ERROR_BYTES])
+{
+    const struct config *f = p->config;
+    int e = 0;
+
+    /* Before the others that write to the bucket, because it keeps the gate. */
+    if (p->access->bucket != NULL) {
+        archiver_prepare_move(f, p->log_dir);
+        e = archiver_start(&p->archiver, p->access, p->cluster, app, p->log_dir)
+                ?: archiver_start_move(p->archiver);
+    }
+    e = e ?: pipeline_tree_start(p);
+    e = e ?: start_trail(p);
+    audit_notes_follow(&p->link[0].common.region_epoch);
+    if (e == 0)
+        e = indexer_start(&p->indexer, p->log_dir);
+    if (e == 0 && f->table.url[0] != '\0')
+        e = table_start(&p->table,
+                        &(struct table_config){ f, p->cluster, p->store, p->log_dir,
+                                                pipeline_type_names, p, &p->consumers,
+                                                p->access->bucket },
+                        error);
+    return e;
+}
+
 static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
 {
     const struct config *f = p->config;
@@ -253,25 +279,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    e = store_start(p->store);
-    /* Before the others that write to the bucket, because it keeps the gate. */
-    if (e == 0 && p->access->bucket != NULL) {
-        archiver_prepare_move(f, p->log_dir);
-        e = archiver_start(&p->archiver, p->access, p->cluster, &app, p->log_dir)
-                ?: archiver_start_move(p->archiver);
-    }
-    e = e ?: pipeline_tree_start(p);
-    e = e ?: start_trail(p);
-    audit_notes_follow(&p->link[0].common.region_epoch);
-    if (e == 0)
-        e = indexer_start(&p->indexer, p->log_dir);
-    if (e == 0 && f->table.url[0] != '\0')
-        e = table_start(&p->table,
-                        &(struct table_config){ f, p->cluster, p->store, p->log_dir,
-                                                pipeline_type_names, p, &p->consumers,
-                                                p->access->bucket },
-                        error);
-    return e == 0 ? parts_open(&p->parts, p->log_dir, true) : e;
+    e = store_start(p->store) ?: start_jobs(p, &app, error);
+    return e ?: parts_open(&p->parts, p->log_dir, true);
 }
 
 /* On a worker's thread. */

@@ -1,8 +1,8 @@
 /*
  * job.c - the runner of job.h.
  *
- * All jobs sleep on one futex, each with a bit of its own and the bits of its events. So the cluster
- * thread wakes them without a lock that a thread of the lowest priority might hold.
+ * All jobs sleep on one futex, each with a bit of its own and the bits of its events. So the
+ * cluster thread wakes them without a lock that a thread of the lowest priority might hold.
  */
 #include "base/job/job.h"
 

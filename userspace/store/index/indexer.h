@@ -1,8 +1,8 @@
 /*
  * indexer.h - the job that keeps an index beside every sealed segment, until it is packed.
  *
- * It looks at the log's directory once a second (more rarely when idle, or if that takes long), and makes
- * missing and damaged indexes, also for segments from before there were indexes. It begins with the
+ * It looks at the log's directory once a second, and more rarely when idle or if that takes long.
+ * It makes missing and damaged indexes, also for segments of earlier releases. It begins with the
  * oldest, because each index has the state that the next one needs. Nothing waits for it: a query
  * makes missing indexes in memory. Then it saves the state of the risk score in the journal, and
  * replaces indexes whose scores are outdated, which stay in use until then.
