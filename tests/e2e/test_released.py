@@ -319,6 +319,9 @@ def test_archived(commit, source):
     events = holds(node, expected)
     expect_equal(answers_of(node), expected["answers"], "the answers to queries")
     known_again(node, events)
+    if source == "data":
+        wait_until(lambda: node.status().archive.is_listed, "it has listed the bucket")
+        node.cli("archive", "verify")
 
 
 @released("three.tar.xz")

@@ -32,6 +32,7 @@ The other parts record the interfaces:
     configuration  sluiced.yaml, with every key
 """
 import contextlib
+import glob
 import json
 import lzma
 import os
@@ -317,7 +318,8 @@ def archived(target: str) -> None:
     os.makedirs(os.path.join(home, "bucket"))
     write_keys(home)
     for days, numbers in ((0, range(300)), (36500, range(300, 600))):  # the later events stay on the node
-        node = with_bucket(home, {"archive.local_days": days, "archive.delay_s_max": 1, "log.pack_padded_after_s": 0})
+        node = with_bucket(home, {"archive.local_days": days, "archive.delay_s_max": 1, "log.pack_padded_after_s": 0,
+                                  "audit.sign_interval_s": 1})
         node.start()
         keep_events(node)
         node.cli("config", "set", "type.imbalance", "64")
@@ -330,6 +332,8 @@ def archived(target: str) -> None:
             node.stop()
     wait_until(lambda: {".pack", ".stub"} <= {os.path.splitext(n)[1] for n in os.listdir(node.data + "/log")}, "a pack")
     wait_until(lambda: os.path.exists(home + "/bucket/first.json"), "the bucket knows the log's beginning")
+    wait_until(lambda: glob.glob(home + "/bucket/catalog/*.gone"), "a pack is marked for removal")
+    wait_until(lambda: glob.glob(home + "/bucket/tree/%020d-*.tiles" % 2), "the bucket has the tiles")
     with contextlib.chdir(home):
         node.cli("backup", "backup", "--config", node.config)
     expected = {**contents(node), "answers": answers_of(node)}
