@@ -277,7 +277,7 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
 
     if (s == NULL)
         return NULL;
-    archived_tell(n->c, &t);
+    archived_tell((the_leader() ?: n)->c, &t); /* only its segments say what is due */
     while (last > 0 && sim.newest->entry[last].events == 0)
         last--;
     last = sim.archive.delay_s_max > 0 ? last : MIN(last, t.settled);
