@@ -10,6 +10,7 @@
 
 #define SAVE_NS    (60 * NS_PER_S) /* how often a position without new lines is saved */
 #define LACKS_NS   (60 * NS_PER_S) /* for a member that may have the missing lines */
+#define SPARES_NS  (5 * NS_PER_S)  /* for one whose lines only spare a download */
 #define PASS_BYTES (4u << 20)      /* of one step */
 
 static void drop_lines(struct trail_copy *c)
@@ -43,25 +44,49 @@ static int find_day(struct trail_copy *c, uint64_t day, uint64_t *ret)
     return e ?: *ret == 0 ? -EAGAIN : 0;
 }
 
+/* Takes the lines of these records from another member. -ENODATA: none has given them in time. */
+static int fetch(struct trail_copy *c, uint64_t from, uint64_t before, bool has_older,
+                 uint64_t patience_ns)
+{
+    sluice_v1_TrailRequest request = { from, before, .has_older = has_older };
+    const uint64_t now_ns = job_now_ns(c->job);
+    struct ingestion_id at;
+    int e = position_of_record(&c->log, c->log.last(c->log.arg), &at);
+
+    assert(c->out == NULL);
+    if (e < 0)
+        return e;
+    request.epoch = at.epoch;
+    c->lacks_ns = c->share->lacks ? c->lacks_ns : now_ns;
+    c->share->lacks = true;
+    e = trail_share_fetch(c->cluster, c->job, &c->files, &request);
+    if (e == -EAGAIN && (now_ns < c->lacks_ns + patience_ns || job_stops(c->job)))
+        return job_fail(c->job, e, "it asks the other nodes for the entries before index %" PRIu64,
+                        before);
+    return e == -EAGAIN ? -ENODATA : e;
+}
+
 /* --- as a consumer ---------------------------------------------------------------------------- */
 
 /* A new copy begins with the day of the first local record. It would take long to fetch the older
  * ones, and the bucket has their days. If the log has lost a part of that day, it begins with the
- * lost records. */
+ * lost records. Otherwise another member may spare it the day's archived ones. */
 static int begin(struct trail_copy *c)
 {
+    const uint64_t local = has_archived(c) ? c->log.archived(c->log.arg) + 1 : 0;
     struct log_record r = { 0 };
     const void *payload;
     uint64_t index;
-    int e =
-        has_archived(c) ? c->log.get(c->log.arg, c->log.archived(c->log.arg) + 1, &r, &payload) : 0;
+    int e = local != 0 ? c->log.get(c->log.arg, local, &r, &payload) : 0;
 
     e = e ?: find_day(c, r.time_ns / TRAIL_DAY_NS, &index) ?: trail_files_cut(&c->files, index - 1);
-    if (e == 0 && index > c->log.first(c->log.arg))
-        c->at.index = index - 1;
-    else if (e == 0 && index > 1)
-        e = trail_files_save(&c->files, 0); /* or the digests would deny that loss */
-    return e;
+    if (e < 0)
+        return e;
+    if (index > 1 && index <= c->log.first(c->log.arg))
+        return trail_files_save(&c->files, 0); /* or the digests would deny that loss */
+    e = index < local ? fetch(c, index, local, false, SPARES_NS) : -ENODATA;
+    c->at.index = (e == 0 ? local : index) - 1;
+    return e == -ENODATA ? 0 : e;
 }
 
 static int load(void *arg, struct consumer_place *ret)
@@ -107,25 +132,13 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
 static int missed(void *arg, uint64_t from, uint64_t first)
 {
     struct trail_copy *c = arg;
-    sluice_v1_TrailRequest request = { from, first,
-                                       .has_older = from > 1 && c->files.digests.n > 0 };
-    const uint64_t now_ns = job_now_ns(c->job);
-    struct ingestion_id at;
-    int e = position_of_record(&c->log, c->log.last(c->log.arg), &at);
+    const int e = fetch(c, from, first, from > 1 && c->files.digests.n > 0, LACKS_NS);
 
-    assert(c->out == NULL);
-    if (e < 0)
+    if (e < 0 && e != -ENODATA)
         return e;
-    request.epoch = at.epoch;
-    c->lacks_ns = c->share->lacks ? c->lacks_ns : now_ns;
-    c->share->lacks = true;
-    e = trail_share_fetch(c->cluster, c->job, &c->files, &request);
-    if (e == -EAGAIN && (now_ns < c->lacks_ns + LACKS_NS || job_stops(c->job)))
-        return job_fail(c->job, e, "it asks the other nodes for the entries before index %" PRIu64,
-                        first);
     c->lost_from = e < 0 ? from : 0;
     c->saved_ns = 0;
-    return e == -EAGAIN || e == -ENODATA ? 0 : e;
+    return 0;
 }
 
 /* One step has the lines of one day. */
