@@ -357,8 +357,8 @@ archive:
   # The newest segment is closed and uploaded after this time. It limits what is lost with all
   # nodes. Allowed: 1 to 86400.
   delay_s_max: 300
-  # A pack that is no longer needed stays in the bucket for this time, and can be brought back.
-  # Allowed: 0 to 315360000.
+  # A pack that is no longer needed stays in the bucket for this time, and can be brought
+  # back. Allowed: 0 to 315360000.
   remove_after_s: 604800
   # The size of a full pack in the bucket. The leader makes it in memory. Allowed: 64KiB to
   # 2GiB.
