@@ -161,3 +161,36 @@ def test_overtaken_follower():
     away.cli("audit", "consistent", written("early", early["note"]), written("late", late["note"]), "--key",
              keys_of(away))
     c.stop()
+
+
+def test_cut_checkpoint_behind_the_archive():
+    """a node that returns after the archive has passed a failover withdraws its cut checkpoint, without an alarm"""
+    c = Cluster("late-cut", 6, tls=False, second_region=4, peer__insecure=True, **{**EAGER, **SIGNING},
+                archive__url=os.path.join(WORK, "late-cut-bucket"))
+    c.start()
+    c.init(1)
+    c.healthy()
+    signed(c[3], send_tile(c.leader(), "both"), 2)
+    for n in 4, 5, 6:
+        c[n].stop()
+    signed(c[3], send(c.leader(), "alone"))
+    for n in 3, 2, 1:
+        c[n].stop()
+    for n in 4, 5, 6:
+        c[n].start()
+    c[4].insist("cluster", "failover", "--to", "2", "--yes", also=("answer",))
+    signing = c[3].keys
+    c[3].configure({**signing, "audit.sign_interval_s": 0})  # the region rejoins only with all its nodes
+    for n in 1, 2, 3:
+        c[n].start()
+    c[4].insist("cluster", "rejoin")
+    c.healthy()
+    c[3].stop()
+    c[3].configure(signing)
+    for source in "abc":
+        signed(c[4], send_tile(c.leader(), source), 2)
+    freed(c[4], send(c.leader(), "d"))
+    c[3].start()
+    signed(c[3], send(c.leader(), "after"), 2)
+    expect_equal(c[3].status().signed_status.differs_at, 0, "the alarm")
+    c.stop()

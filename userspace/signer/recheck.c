@@ -96,7 +96,7 @@ static int ask_edges(struct recheck *r, uint64_t index, struct frontier *ret)
     return tree_at(r->config->tree, &blind, index, ret, why) == 0 ? 1 : ask_tree(r, index, ret);
 }
 
-/* A checkpoint that does not fit is left out: the later ones have not built on it. */
+/* A checkpoint that does not fit is reported and left out: later ones have not built on it. */
 static int take_entry(struct recheck *r, const struct log_record *record, const void *payload)
 {
     const char *dir = r->config->config->data.dir;
@@ -112,6 +112,11 @@ static int take_entry(struct recheck *r, const struct log_record *record, const 
     e = ask_edges(r, entry.note.index, &own);
     if (e == 0 || (e > 0 && signed_fits(&entry.note, &own)))
         e = signed_add_earlier(dir, &entry.note);
+    else if (e > 0)
+        report_error("checkpoint_differs",
+                     "this node's events up to record %" PRIu64 " are not those that node %u had "
+                     "signed then: see docs/checkpoints.md",
+                     entry.note.index, entry.note.by[0].node);
     return MIN(e, 0);
 }
 

@@ -256,7 +256,11 @@ static int load(void *arg, struct consumer_place *ret)
     }
     s->loaded_epoch = s->cluster.epoch;
     s->entry = (struct signed_entry){ 0 };
-    if ((e = read_newest(s) ?: pass_archive(s)) < 0)
+    e = read_newest(s);
+    /* A failover may have cut the newest checkpoint, so its place is checked first. */
+    if (e == 0 && (s->is_checked || s->newest.index == 0 || s->newest.epoch == s->cluster.epoch))
+        e = pass_archive(s);
+    if (e < 0)
         return e;
     *ret =
         (struct consumer_place){ .at = { s->newest.epoch, s->newest.index, POSITION_RECORD_END } };
@@ -349,6 +353,7 @@ static int follow(struct signer *s, uint64_t last)
             return e;
         s->both_index = both_index;
         s->is_checked = true;
+        s->consumer.is_loaded = false; /* it may pass the archive now */
     }
     e = consumer_step(&s->consumer, &s->job, last);
     next = s->consumer.place.at.index + 1;
