@@ -11,6 +11,8 @@
 #define POLL_NS (20 * NS_PER_MS)
 #define KEPT_NS NS_PER_S /* an answer that is being fetched gives way to no other */
 
+#define FETCH_BYTES_MAX (512u << 20)
+
 _Static_assert(sizeof((sluice_v1_TrailPage *)0)->lines.bytes >= 4096, "a page has a whole line");
 
 /* --- giving ----------------------------------------------------------------------------------- */
@@ -158,7 +160,9 @@ struct fetch {
     sluice_v1_NodeStatus self;
     sluice_v1_NodeRequest request;
     sluice_v1_NodeReply reply;
-    bool has_written;
+    /* The files change only when a member has given all lines. */
+    struct byte_buffer lines;
+    uint32_t bytes_of_day[DAYS_MAX];
 };
 
 static int ask_page(struct cluster *cluster, struct job *j, uint16_t node, struct fetch *x)
@@ -175,28 +179,47 @@ static int ask_page(struct cluster *cluster, struct job *j, uint16_t node, struc
     return e < 0 || job_stops(j) ? -EAGAIN : 0;
 }
 
-static int fetch_from(struct cluster *cluster, struct job *j, uint16_t node, struct trail_files *f,
-                      struct fetch *x)
+static int fetch_from(struct cluster *cluster, struct job *j, uint16_t node, struct fetch *x)
 {
+    const struct byte_sink sink = byte_sink_memory(&x->lines);
     sluice_v1_TrailRequest *q = &x->request.body.trail_lines;
     const sluice_v1_TrailPage *page = &x->reply.trail_lines;
     const char *text = (const char *)page->lines.bytes;
     int e;
 
+    x->lines.bytes = 0;
+    memset(x->bytes_of_day, 0, sizeof x->bytes_of_day);
     while ((e = ask_page(cluster, j, node, x)) == 0) {
         if (page->lines.size == 0)
             return x->reply.has_trail_lines && !page->more ? 0 : -ENODATA;
-        if (page->day < q->day || page->day >= DAYS_MAX ||
+        if (page->day < q->day || page->day >= DAYS_MAX || x->lines.bytes > FETCH_BYTES_MAX ||
             !lines_are_whole(text, page->lines.size, q->from, q->before))
             return -ENODATA;
-        /* A copy without a position may have some of these lines. */
-        e = x->has_written ? 0 : trail_files_cut(f, q->from - 1);
-        x->has_written = true;
-        if (e < 0 || (e = trail_files_append(f, page->day, text, page->lines.size)) < 0)
+        if ((e = sink.write(sink.arg, text, page->lines.size, x->lines.bytes)) < 0)
             break;
+        x->bytes_of_day[page->day] += page->lines.size;
         q->offset = page->more ? q->offset + page->lines.size : 0;
         q->day = page->more ? q->day : page->day + 1;
     }
+    return e;
+}
+
+/* A copy without a position may have some of these lines. After a failure, no empty file may stay,
+ * since it would pass for a day without entries. */
+static int write_lines(struct trail_files *f, const struct fetch *x, uint64_t from)
+{
+    const char *text = (const char *)x->lines.data;
+    struct days_set *had = calloc(1, sizeof *had);
+    int e = had != NULL ? days_list_local(&f->days, had) ?: trail_files_cut(f, from - 1) : -ENOMEM;
+    uint64_t day = 0;
+
+    for (; e == 0 && day < DAYS_MAX; text += x->bytes_of_day[day++])
+        e = x->bytes_of_day[day] > 0 ? trail_files_append(f, day, text, x->bytes_of_day[day]) : 0;
+    while (e < 0 && day-- > 0) {
+        if (x->bytes_of_day[day] > 0 && !had->has[day])
+            trail_files_remove(f, day);
+    }
+    free(had);
     return e;
 }
 
@@ -218,13 +241,14 @@ int trail_share_fetch(struct cluster *cluster, struct job *j, struct trail_files
             continue;
         x->request.which_body = sluice_v1_NodeRequest_trail_lines_tag;
         x->request.body.trail_lines = *request;
-        e = fetch_from(cluster, j, (uint16_t)x->self.members[i].node, f, x);
-        if (e < 0 && x->has_written)
-            e = trail_files_cut(f, request->from - 1) ?: e;
+        e = fetch_from(cluster, j, (uint16_t)x->self.members[i].node, x);
+        if (e == 0 && x->lines.bytes > 0)
+            e = write_lines(f, x, request->from);
         result = e != -ENODATA ? e : result;
         if (e != -ENODATA && e != -EAGAIN)
             break;
     }
+    free(x->lines.data);
     free(x);
     return result;
 }

@@ -4,7 +4,7 @@
  *
  * Thread:  trail_share_answer() on the cluster thread, which only copies memory. The rest is for
  *          the step of the job that copies the trail.
- * Memory:  the lines of one day, until they are fetched.
+ * Memory:  the lines of one day, until they are fetched. The asker holds all, up to 512 MiB.
  */
 #ifndef SLUICE_DAEMON_STATE_TRAIL_SHARE_H
 #define SLUICE_DAEMON_STATE_TRAIL_SHARE_H
