@@ -111,8 +111,8 @@ static void publish(struct table *t, struct writer *w, struct access *a)
     pthread_mutex_unlock(&t->job.thread.lock);
 }
 
-/* Only the leader writes, and a node that knows of none may be about to lead. Records without
- * events are not held. */
+/* A follower holds, too: as a new leader, its retention may come before this job's next step.
+ * Records without events are not held. */
 static void move_hold(struct table *t, const struct writer_moment *moment)
 {
     const struct last_event *last = &t->access.last_event;
@@ -126,8 +126,8 @@ static void move_hold(struct table *t, const struct writer_moment *moment)
     if (t->figures.is_loaded && last->history == moment->history && last->at.index <= at &&
         t->needs <= last->searched)
         t->needs = last->searched + 1;
-    log_hold_move(t->hold, t->leader != 0 && t->leader != t->config.config->node.id ? LOG_HOLD_NONE
-                                                                                    : t->needs);
+    t->hold->rests = t->leader != 0 && t->leader != t->config.config->node.id;
+    log_hold_move(t->hold, t->needs);
 }
 
 /* Followers remember the table too, since any of them may lead after a restart. */

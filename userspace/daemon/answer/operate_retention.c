@@ -544,10 +544,10 @@ static void find_overtaken(struct pipeline *p, uint64_t before, sluice_v1_PruneR
 {
     char *names = ret->overtakes;
 
-    if (log_holds_allow(&p->consumers, before, names, sizeof ret->overtakes) < before)
+    if (log_holds_are_behind(&p->consumers, before, names, sizeof ret->overtakes))
         audit_turn_wait();
     for (unsigned i = 0;
-         log_holds_allow(&p->consumers, before, names, sizeof ret->overtakes) < before &&
+         log_holds_are_behind(&p->consumers, before, names, sizeof ret->overtakes) &&
          i < HOLD_LOOKS;
          i++)
         (void)poll(NULL, 0, LOOK_MS);

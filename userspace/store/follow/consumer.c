@@ -35,22 +35,35 @@ void log_hold_move(struct log_hold *h, uint64_t index)
         jobs_tell(JOB_ON_CONSUMER);
 }
 
-uint64_t log_holds_allow(const struct consumers *all, uint64_t wanted, char *ret_names,
-                         size_t bytes)
+static uint64_t allow(const struct consumers *all, bool with_resting, uint64_t wanted,
+                      char *ret_names, size_t bytes)
 {
     uint64_t allowed = wanted;
 
     assert(bytes > 0);
     ret_names[0] = '\0';
     for (unsigned i = 0; i < all->holds; i++) {
-        const uint64_t index = all->hold[i].index;
+        const struct log_hold *h = &all->hold[i];
+        const uint64_t index = with_resting || !h->rests ? h->index : LOG_HOLD_NONE;
         const size_t n = strlen(ret_names);
 
         if (index < wanted)
-            snprintf(ret_names + n, bytes - n, "%s%s", n > 0 ? ", " : "", all->hold[i].name);
+            snprintf(ret_names + n, bytes - n, "%s%s", n > 0 ? ", " : "", h->name);
         allowed = MIN(allowed, index);
     }
     return allowed;
+}
+
+uint64_t log_holds_allow(const struct consumers *all, uint64_t wanted, char *ret_names,
+                         size_t bytes)
+{
+    return allow(all, true, wanted, ret_names, bytes);
+}
+
+bool log_holds_are_behind(const struct consumers *all, uint64_t wanted, char *ret_names,
+                          size_t bytes)
+{
+    return allow(all, false, wanted, ret_names, bytes) < wanted;
 }
 
 /* --- the check -------------------------------------------------------------------------------- */

@@ -24,6 +24,7 @@
 struct log_hold {
     const char *name;       /* for operators */
     _Atomic uint64_t index; /* the first record that is still needed */
+    _Atomic bool rests;     /* it works only on the leader, which this node may become */
 };
 
 /* Those of one node. They stay in it until nobody asks any more. */
@@ -42,6 +43,9 @@ void log_hold_move(struct log_hold *h, uint64_t index);
  * of `wanted`: "tree, trail", or "". */
 uint64_t log_holds_allow(const struct consumers *all, uint64_t wanted, char *ret_names,
                          size_t bytes);
+/* The same question for an operator, without those that rest. */
+bool log_holds_are_behind(const struct consumers *all, uint64_t wanted, char *ret_names,
+                          size_t bytes);
 
 /* --- consumers -------------------------------------------------------------------------------- */
 
