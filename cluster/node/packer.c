@@ -289,9 +289,9 @@ static int pack_next(struct packer *p)
     int e = 0;
 
     for (size_t i = 0; e == 0 && i < p->left_out_n; i++) {
-        assert(p->left_out[i].first >= first);
-        e = pack_between(p, first, p->left_out[i].first - 1);
-        first = p->left_out[i].last + 1;
+        if (p->left_out[i].first >= first) /* packs may overlap, and so may these */
+            e = pack_between(p, first, p->left_out[i].first - 1);
+        first = first > p->left_out[i].last ? first : p->left_out[i].last + 1;
     }
     return e != 0 ? e : pack_between(p, first, UINT64_MAX);
 }

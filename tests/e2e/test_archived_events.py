@@ -10,12 +10,12 @@ import time
 import pytest
 
 from archive_rig import EAGER, freed, in_store
-from kept_node import read_to_end, subscribed
+from kept_node import gaps_of, read_to_end, send_numbered, subscribed
 from rule_rig import ids, put, reaches
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
-from sluice_node import (WAIT_S, WORK, Node, Stream, expect, expect_equal, free_port, only_reason, places, stored,
-                         trade, wait_until, wire)
+from sluice_node import (WAIT_S, WORK, Node, Stream, batch_bytes, client_frame, expect, expect_equal, field, free_port,
+                         number_field, only_reason, places, stored, trade, wait_until, wire)
 from target_servers import Webhook
 
 EVENTS = 600
@@ -205,9 +205,31 @@ def test_frozen_pack(s3):
         expect(first.index <= refused[0][1] < node.status().archive.first_local_index, "the record is archived")
         said = node.cli(*command, text=line, code=1)
         expect(b"ARCHIVE_UNREADABLE" in said.stdout and b"`sluice archive fetch " in said.stderr, "the advice")
+        node.set("gaps.producers", "feed")
+        send_numbered(node, 1)
+        with node.stream() as s:
+            batch = batch_bytes([trade("late", b"2", when=BEGUN_NS + 1), OLD[7]], seq=2, producer="feed")
+            s.send(client_frame(2, number_field(1, 1) + field(2, batch)))
+            expect_equal(s.receipt().accepted, 1, "accepted of a numbered batch")
+        send_numbered(node, 3)
+        wait_until(lambda: gaps_of(node)["open"] == [[2, 2]], "the batch with the refused event is a gap")
         for pack in packs:
             pack.thaw = "thawed"
         expect_duplicates(node, first)
+
+
+def test_directory_away():
+    """a bucket that is not mounted has lost no pack, so a repeated event is to be sent again"""
+    bucket = os.path.join(WORK, "away-bucket")
+    with Node("away", archive__url=bucket, **EAGER) as node:
+        node.set("skew.past_ms", "3600000")
+        freed(node, stored(node.port, OLD).index)
+    shutil.rmtree(os.path.join(node.data, "dedupe"))
+    os.rename(bucket, bucket + ".away")
+    with node:
+        for _ in range(3):
+            refusals = send(node, [OLD[7]]).exceptions
+            expect_equal([(x.reason, x.archived) for x in refusals], [(wire.OVERLOADED, 0)], "the refusal")
 
 
 def test_lost_pack():

@@ -118,6 +118,10 @@ static int on_fetch(void *arg, struct bucket_call *call, const char *locator, vo
                  "the pack that begins with record %" PRIu64 " is %s in %.300s", first_of(&l),
                  e == -ENOENT ? "missing" : "truncated", l.url);
     }
+    /* A directory that is not mounted has lost nothing. */
+    if (e == -ENOENT && b != NULL &&
+        catalog_read_owner(b, &(struct bucket_call){ .stop = call->stop }, (uint8_t[16]){ 0 }) < 0)
+        return -EIO;
     if (e == -ENOMEDIUM)
         name_thaw(a, &l, call->why);
     return e;

@@ -283,6 +283,8 @@ static int store_admit(void *arg, struct block *b, uint64_t index)
         if (b->verdict[i] == VERDICT_COMMITTED)
             continue;
         admit_exception(b, i, &s->first[i]);
+        if (b->verdict[i] == VERDICT_REFUSED) /* or the log would say that its batch has arrived */
+            b->ranges = 0;
         if (b->verdict[i] == VERDICT_CONFLICT)
             block_set_first(b, i, s->first[i].index, s->first[i].slot);
         if (b->wait_index < s->first[i].index)
