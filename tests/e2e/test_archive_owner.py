@@ -11,7 +11,7 @@ from sluice_node import WORK, Node, expect, expect_equal, trade, wait_until
 from test_signed import SIGNING, signed
 
 FENCED = "has another history of this cluster"
-WATCHFUL = {**EAGER, "archive__remove_after_s": 3600, "log__scrub_pause_s": 1}
+WATCHFUL: dict[str, object] = {**EAGER, "archive__remove_after_s": 3600, "log__scrub_pause_s": 1}
 
 
 def in_directory(name, **more):

@@ -245,10 +245,14 @@ def test_lost_pack():
     last = stored(cluster.leader().port, [trade("after", b"1")]).index
     for node in cluster:
         freed(node, last)
+    for node in cluster:  # or the leader may upload the pack again from its cache
+        node.stop()
     for path in glob.glob(bucket + "/packs/*") + glob.glob(bucket + "/catalog/*"):
         begins, ends = map(int, os.path.basename(path).split("-")[:2])
         if begins <= first.index <= ends:
             os.remove(path)
+    cluster.start()
+    cluster.healthy()
     new = cluster.member(4)
     new.start()
     cluster.leader().insist("cluster", "replace", "3", new.place, "--yes")

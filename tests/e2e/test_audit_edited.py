@@ -114,7 +114,7 @@ def test_position_that_was_not_saved(original):
         node.heard("audit_behind")
         last = [send(node, "c%d" % n, 1) for n in range(3)][-1]
         node.insist("log", "prune", "--before", str(last), "--yes")
-        wait_until(lambda: any(b"trail incomplete" in f.read_bytes() for f in trail.glob("*.jsonl")), "the loss is told")
+        wait_until(lambda: any(b"trail incomplete" in f.read_bytes() for f in trail.glob("*.jsonl")), "the loss")
     node.cli("log", "verify", node.data)
     (trail / "position.new").rmdir()
     with node:

@@ -72,7 +72,7 @@ static void receipt_check(const struct slice *slices, uint32_t n, uint8_t seed)
             r.duplicates += reason == sluice_v1_Reason_DUPLICATE;
             r.refused += reason != sluice_v1_Reason_DUPLICATE;
             exception[r.exceptions++] =
-                (struct receipt_exception){ INT64_MAX, UINT32_MAX, i, reason };
+                (struct receipt_exception){ INT64_MAX, UINT32_MAX, i, reason, 0 };
         } else {
             r.accepted++;
             if (id.bytes == 0)

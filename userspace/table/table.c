@@ -126,7 +126,6 @@ static void move_hold(struct table *t, const struct writer_moment *moment)
     if (t->figures.is_loaded && last->history == moment->history && last->at.index <= at &&
         t->needs <= last->searched)
         t->needs = last->searched + 1;
-    t->hold->rests = t->leader != 0 && t->leader != t->config.config->node.id;
     log_hold_move(t->hold, t->needs);
 }
 
@@ -205,6 +204,7 @@ static int step(void *arg, struct job *j)
     char why[BUCKET_WHY_BYTES];
     int e = leads ? check_fence(t, why) : 0;
 
+    t->hold->rests = t->leader != 0 && t->leader != t->config.config->node.id;
     if (e < 0)
         return job_fail(j, e, "%s", why);
     e = leads && t->writer == NULL ? open_writer(t) : 0;

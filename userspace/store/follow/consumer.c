@@ -83,11 +83,19 @@ enum follow_code consumer_check(const struct record_source *log, const struct co
     if (log->archived != NULL && at->index <= log->archived(log->arg) &&
         log->get(log->arg, last, &r, &payload) == 0 && r.term >> CLUSTER_EPOCH_SHIFT == at->epoch)
         return FOLLOW_OK;
-    /* Nor does one in front of the known end of its epoch. */
+    /* Nor does one whose epoch has a known end. */
     if (log->archived != NULL && at->index <= log->archived(log->arg) &&
-        log->epoch_end(log->arg, at->epoch, last, &end) == 0 && end.epoch_last == at->epoch &&
-        at->index < end.next)
-        return FOLLOW_OK;
+        log->epoch_end(log->arg, at->epoch, last, &end) == 0 && end.epoch_last == at->epoch) {
+        if (at->index < end.next)
+            return FOLLOW_OK;
+        *ret_fault = (struct follow_fault){
+            .code = FOLLOW_TAKEN_BACK,
+            .error = -ESTALE,
+            .resume = { at->epoch, end.next - 1, POSITION_RECORD_END },
+            .message = "a failover or a restore has taken it back",
+        };
+        return ret_fault->code;
+    }
     if (position_check(log, at, ret_fault) != FOLLOW_OK)
         return ret_fault->code == FOLLOW_PRUNED ? FOLLOW_OK : ret_fault->code;
     /* A data directory that was put back from a copy writes other records at the same place. */

@@ -23,6 +23,7 @@ struct view {
     uint64_t tile; /* whose leaves were read from the log last */
     struct leaves leaves;
     char *why;
+    bool differs; /* events did not fit a tile, also if a hole may excuse that */
 };
 
 static int get_row(struct view *v, unsigned level, uint64_t number, struct merkle_hash *ret,
@@ -126,6 +127,7 @@ static int read_around_holes(struct view *v, struct ingestion_id at, uint64_t la
         i = edge.size % TILE_LEAVES;
     }
     e = e ?: read_stretch(v, at, last, i, TILE_LEAVES);
+    v->differs |= e == -EUCLEAN;
     return e == -EUCLEAN ? v->leaves.error : e;
 }
 
@@ -149,6 +151,7 @@ static int read_tile(struct view *v, uint64_t tile)
     if (e == 0 && merkle_same(&stored, &made))
         return 0;
     v->tile = TREE_NO_TILE;
+    v->differs |= e == 0 || e == -EUCLEAN;
     if (e == 0 && v->leaves.error != 0) /* an edge may be to blame */
         return v->leaves.error;
     if (e == 0 || e == -EUCLEAN)
@@ -334,7 +337,7 @@ int tree_fill_edges(struct tree *t, uint64_t tile)
 
     for (; e == 0 && tiles_get_edge(&t->own.tiles, &at, &edge) && edge.size <= t->own.now.size;
          at++) {
-        struct view v = { t, &t->log, t->generation, t->own, tile, t->own.open, why };
+        struct view v = { t, &t->log, t->generation, t->own, tile, t->own.open, why, false };
 
         e = fill_edge(&v, &edge);
     }
@@ -343,8 +346,8 @@ int tree_fill_edges(struct tree *t, uint64_t tile)
 
 /* --- for readers ------------------------------------------------------------------------------ */
 
-int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
-            char why[TREE_WHY_BYTES])
+static int frontier_at(struct tree *t, const struct record_source *log, uint64_t index,
+                       struct frontier *ret, bool *ret_differs, char why[TREE_WHY_BYTES])
 {
     struct frontier f = { .index = index };
     struct view v;
@@ -356,7 +359,14 @@ int tree_at(struct tree *t, const struct record_source *log, uint64_t index, str
     e = view_close(&v, e ?: merkle_frontier(&(struct merkle_source){ &v, get_hash }, f.size, &f));
     if (e == 0)
         *ret = f;
+    *ret_differs = v.differs;
     return e;
+}
+
+int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
+            char why[TREE_WHY_BYTES])
+{
+    return frontier_at(t, log, index, ret, &(bool){ false }, why);
 }
 
 int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
@@ -367,9 +377,10 @@ int tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
     struct log_record r = { 0 };
     const void *payload;
     struct frontier f;
-    int e = tree_at(t, log, index, ret, why);
+    bool differs;
+    int e = frontier_at(t, log, index, ret, &differs, why);
 
-    if (e == 0 || e == -EUCLEAN) /* the hashes of altered events must not become the tree's */
+    if (e == 0 || differs) /* the hashes of altered events must not become the tree's */
         return e;
     e = 0;
     if ((tree_now(t, &f) < 0 || f.index > index || f.index + 1 < first) &&

@@ -84,7 +84,10 @@ static int begin(struct trail_copy *c)
         return e;
     if (index > 1 && index <= c->log.first(c->log.arg))
         return trail_files_save(&c->files, 0); /* or the digests would deny that loss */
-    e = index < local ? fetch(c, index, local, false, SPARES_NS) : -ENODATA;
+    /* An older line, or a line of that day, shows that the other member has the whole day. */
+    e = index < local ? fetch(c, index, local, index > 1, SPARES_NS) : -ENODATA;
+    if (e == 0 && index == 1 && digests_find(&c->files.digests, r.time_ns / TRAIL_DAY_NS) == NULL)
+        e = trail_files_cut(&c->files, 0) ?: -ENODATA;
     c->at.index = (e == 0 ? local : index) - 1;
     return e == -ENODATA ? 0 : e;
 }
