@@ -28,6 +28,7 @@ def test_late_node():
         m.start(clock)
     c.init()
     c.healthy()
+    wait_until((bucket / "cluster.json").exists, "there is a bucket to list")
     c.leader().set("gaps.wait_ms", "501")
     first = send(c.leader(), "a", 1)
     wait_until(lambda: all(page(m, "--action", "config")["entries"] for m in c), "the change at all nodes")

@@ -216,11 +216,13 @@ bool archiver_head_covers(const struct archiver *a)
 static int create_head(struct archiver *a)
 {
     const struct archiver_fence *f = &a->fence;
-    struct catalog_head h = f->is_overtaken ? (struct catalog_head){ 0 } : f->head;
+    struct catalog_head h = { 0 };
     uint8_t digest[SHA256_BYTES];
     struct disk *d;
     int e;
 
+    if (!f->is_overtaken)
+        h = f->head;
     assert(a->facts.leads && f->is_accepted && h.epoch <= f->epoch);
     h.number = f->head.number + 1;
     h.epoch = f->epoch;

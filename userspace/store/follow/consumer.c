@@ -214,10 +214,13 @@ static int take_step(struct consumer *c, struct job *j, uint64_t last)
     e = feed(c, j, first, last);
     if (e < 0 || e == CONSUMER_LOAD)
         return e;
-    if (c->kind->save != NULL && !position_is_same(&before, &c->place.at))
-        e = c->kind->save(c->arg, &c->place) ?: e;
-    if (e >= 0)
-        log_hold_move(c->hold, next_index(c));
+    if (c->kind->save != NULL && !position_is_same(&before, &c->place.at)) {
+        const int saved = c->kind->save(c->arg, &c->place);
+
+        if (saved != 0)
+            return saved;
+    }
+    log_hold_move(c->hold, next_index(c));
     return e;
 }
 

@@ -178,7 +178,7 @@ static int get_leaves(struct view *v, uint64_t tile, const struct leaves **ret)
 static bool find_in_edges(const struct view *v, unsigned level, uint64_t number,
                           struct merkle_hash *ret)
 {
-    for (unsigned is_leaf = 0; is_leaf <= (level == 0); is_leaf++) {
+    for (unsigned is_leaf = 0; is_leaf < (level == 0 ? 2u : 1u); is_leaf++) {
         const uint64_t on_path = is_leaf ? number : number ^ 1;
         const unsigned i = is_leaf ? TILE_LEVEL : level;
         uint64_t at = tiles_find_edge(&v->s.tiles, on_path << level);
@@ -331,7 +331,7 @@ int tree_note_edge(struct tree *t, uint64_t index, uint64_t size)
 int tree_fill_edges(struct tree *t, uint64_t tile)
 {
     uint64_t at = tiles_find_edge(&t->own.tiles, tile * TILE_LEAVES);
-    char why[TREE_WHY_BYTES];
+    char why[TREE_WHY_BYTES] = "";
     struct edge edge;
     int e = 0;
 
