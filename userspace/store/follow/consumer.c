@@ -73,19 +73,22 @@ enum follow_code consumer_check(const struct record_source *log, const struct co
 {
     const struct ingestion_id *at = &place->at;
     const uint64_t last = log->last(log->arg);
+    uint64_t present = 0; /* the log's epoch, if the place is archived */
     struct epoch_end end;
     struct log_record r;
     const void *payload;
 
     if (at->index == 0 || at->epoch == 0)
         return FOLLOW_OK;
+    if (log->archived != NULL && at->index <= log->archived(log->arg) && last > 0 &&
+        log->get(log->arg, last, &r, &payload) == 0)
+        present = r.term >> CLUSTER_EPOCH_SHIFT;
     /* An epoch has one history, so a place in the present one needs nothing of the bucket. */
-    if (log->archived != NULL && at->index <= log->archived(log->arg) &&
-        log->get(log->arg, last, &r, &payload) == 0 && r.term >> CLUSTER_EPOCH_SHIFT == at->epoch)
+    if (present == at->epoch)
         return FOLLOW_OK;
     /* Nor does one whose epoch has a known end. */
-    if (log->archived != NULL && at->index <= log->archived(log->arg) &&
-        log->epoch_end(log->arg, at->epoch, last, &end) == 0 && end.epoch_last == at->epoch) {
+    if (present > at->epoch && log->epoch_end(log->arg, at->epoch, last, &end) == 0 &&
+        end.epoch_last == at->epoch) {
         if (at->index < end.next)
             return FOLLOW_OK;
         *ret_fault = (struct follow_fault){
