@@ -16,6 +16,9 @@
 #include "base/report.h"
 #include "base/step_back.h"
 
+/* Half of the usual size, since vm.overcommit_memory=2 counts all of each stack. */
+#define STACK_BYTES (4u << 20)
+
 #define EVENTS    4u
 #define NICE_LOW  10
 #define REPORT_NS (600 * NS_PER_S) /* between two warnings about one failure */
@@ -56,6 +59,7 @@ static int system_start(struct job *j, void (*unused)(struct job *j))
     char name[16];
 
     snprintf(name, sizeof name, "sluice-%s", j->kind->name);
+    j->thread.stack_bytes = STACK_BYTES;
     return thread_start(&j->thread, name, system_main, j);
 }
 
