@@ -68,28 +68,40 @@ static int fetch(struct trail_copy *c, uint64_t from, uint64_t before, bool has_
 
 /* --- as a consumer ---------------------------------------------------------------------------- */
 
-/* A new copy begins with the day of the first local record. It would take long to fetch the older
- * ones, and the bucket has their days. If the log has lost a part of that day, it begins with the
- * lost records. Otherwise another member may spare it the day's archived ones. */
+/* A node without any file takes the lines of the archived records from another member. A line of
+ * the day on which they end shows that the member has all of that day. Returns 1 if it has them. */
+static int begin_with_others(struct trail_copy *c, const struct log_record *local)
+{
+    int e;
+
+    if (local->index == 0 || c->files.digests.n > 0 || c->files.doubt != TRAIL_NO_DOUBT)
+        return 0;
+    e = fetch(c, 1, local->index, false, SPARES_NS);
+    if (e < 0 || digests_find(&c->files.digests, local->time_ns / TRAIL_DAY_NS) == NULL)
+        return e == -ENODATA ? 0 : e;
+    c->at.index = local->index - 1;
+    return 1;
+}
+
+/* Otherwise a new copy begins with the day of the first local record. It would take long to fetch
+ * the older ones, and the bucket has their days. If the log has lost a part of that day, it begins
+ * with the lost records. */
 static int begin(struct trail_copy *c)
 {
-    const uint64_t local = has_archived(c) ? c->log.archived(c->log.arg) + 1 : 0;
     struct log_record r = { 0 };
     const void *payload;
     uint64_t index;
-    int e = local != 0 ? c->log.get(c->log.arg, local, &r, &payload) : 0;
+    int e =
+        has_archived(c) ? c->log.get(c->log.arg, c->log.archived(c->log.arg) + 1, &r, &payload) : 0;
 
-    e = e ?: find_day(c, r.time_ns / TRAIL_DAY_NS, &index) ?: trail_files_cut(&c->files, index - 1);
-    if (e < 0)
-        return e;
-    if (index > 1 && index <= c->log.first(c->log.arg))
-        return trail_files_save(&c->files, 0); /* or the digests would deny that loss */
-    /* An older line, or a line of that day, shows that the other member has the whole day. */
-    e = index < local ? fetch(c, index, local, index > 1, SPARES_NS) : -ENODATA;
-    if (e == 0 && index == 1 && digests_find(&c->files.digests, r.time_ns / TRAIL_DAY_NS) == NULL)
-        e = trail_files_cut(&c->files, 0) ?: -ENODATA;
-    c->at.index = (e == 0 ? local : index) - 1;
-    return e == -ENODATA ? 0 : e;
+    if ((e = e ?: begin_with_others(c, &r)) != 0)
+        return MIN(e, 0);
+    e = find_day(c, r.time_ns / TRAIL_DAY_NS, &index) ?: trail_files_cut(&c->files, index - 1);
+    if (e == 0 && index > c->log.first(c->log.arg))
+        c->at.index = index - 1;
+    else if (e == 0 && index > 1)
+        e = trail_files_save(&c->files, 0); /* or the digests would deny that loss */
+    return e;
 }
 
 static int load(void *arg, struct consumer_place *ret)
