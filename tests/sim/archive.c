@@ -273,10 +273,11 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
 {
     const sluice_v1_ArchiveStatus *s = sim.archives ? status_of(n) : NULL;
     uint64_t last = sim.newest->committed;
-    struct cluster_tiers t;
+    struct cluster_tiers t, own;
 
     if (s == NULL)
         return NULL;
+    archived_tell(n->c, &own);
     archived_tell((the_leader() ?: n)->c, &t); /* only its segments say what is due */
     while (last > 0 && sim.newest->entry[last].events == 0)
         last--;
@@ -285,6 +286,10 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
         return *ret_problem = s->problem;
     if (!s->is_listed)
         return "the archiver has not listed the bucket";
+    /* A follower with segments of another size may not have sealed the newest pack's last record.
+     * It does not count that pack yet, so only the others are asked. */
+    if (own.settled < t.settled && sim.sizes_differ)
+        return NULL;
     return s->safe_index < last && last >= t.first ? "the bucket lacks events" : NULL;
 }
 

@@ -222,7 +222,8 @@ static bool look(struct recheck *r)
     if (begins || r->wishes != r->wishes_seen) {
         r->left = r->wanted;
         r->wishes_seen = r->wishes;
-        r->hole = r->hole_last = 0;
+        r->hole = 0;
+        r->hole_last = 0;
         r->wait_ns = DELAY_NS;
         r->look_ns = now_ns + (begins ? 0 : DELAY_NS);
     }

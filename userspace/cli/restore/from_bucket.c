@@ -125,7 +125,8 @@ static int check_object(void *arg, const struct bucket_object *o)
 
 int from_bucket_check(struct bucket_dir *b, const struct holding_point *point, json_t *counts)
 {
-    struct check c = { .holdings = { b->chain.bucket, b->chain.ring, &b->chain.call, point } };
+    struct check c = { .holdings = { b->chain.bucket, b->chain.ring, .call = &b->chain.call,
+                                     .point = point } };
     int e = 0;
 
     HOLDINGS_EACH (k) {
