@@ -53,8 +53,8 @@ static void say_reached(void)
 
 /* The nodes' warnings and errors go to the trace. */
 #define TRACED(name)                                                                               \
-    __attribute__((format(printf, 2, 3)))                                                          \
-    void __wrap_##name(const char *event, const char *format, ...)                                 \
+    __attribute__((format(printf, 2, 3))) void __wrap_##name(const char *event,                    \
+                                                             const char *format, ...)              \
     {                                                                                              \
         char text[REPORT_LINE_BYTES];                                                              \
         va_list a;                                                                                 \
