@@ -130,7 +130,7 @@ int commit_replay(struct cluster *c, uint64_t from)
         c->applied_index = i;
         c->engine->replayed_entries++;
     }
-    /* What waits for its seal may lie before the checkpoint, or not be known as committed yet. */
+    /* Unsealed events may lie before the checkpoint, or not be known as committed yet. */
     for (uint64_t i = log_segment_first(c->log);
          i <= log_last_index(c->log) && c->engine->seal_due_ns == 0; i++) {
         if (entry_read(c, i, &payload) == 0 && c->read_record.type != LOG_SEAL)

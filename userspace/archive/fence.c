@@ -172,7 +172,7 @@ int archiver_check_head(struct archiver *a)
     }
     if (verdict == AHEAD && bucket_is_fenced(a->bucket) && !f->has_other_pack)
         return close_gate(a, "its newest head", "is ahead of this log");
-    /* What a follower writes is true of records that it has, also while it is behind. */
+    /* A follower writes only about records that it has, so it may write while it is behind. */
     if (!f->has_other_pack)
         bucket_set_gate(a->bucket,
                         verdict == AHEAD && log.tiers.leads ? BUCKET_UNDECIDED : BUCKET_OPEN);
@@ -244,7 +244,7 @@ static int create_head(struct archiver *a)
     return catalog_create_head(a->bucket, &a->call, &h);
 }
 
-/* Whoever has created that head, it is the list that counts: the name of an old one is free. */
+/* A create also succeeds under the name of a removed head, so only the list is trusted. */
 int archiver_advance_head(struct archiver *a)
 {
     struct bucket_call call = { .stop = a->call.stop, .attempts = 1 };

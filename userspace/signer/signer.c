@@ -269,7 +269,7 @@ static int load(void *arg, struct consumer_place *ret)
     return 0;
 }
 
-/* Withdraws the newest checkpoint. What both regions have signed is never withdrawn. */
+/* Withdraws the newest checkpoint. One that both regions have signed stays. */
 static int take_back(void *arg, enum follow_code why, uint64_t kept)
 {
     struct signer *s = arg;
