@@ -28,7 +28,7 @@ from sluice_cluster import Pki
 from sluice_node import (BIN, ROOT, WAIT_S, WORK, Node, Stream, at_end, ev, expect, expect_equal, field, varint,
                          wait_until, wire)
 from target_servers import (Certificates, Distance, Kafka, KafkaGate, Nats, Nkey, Refusing, Scripted, Smtp, UdpDistance,
-                            Webhook, background, never)
+                            Webhook, background, base64url, never)
 
 PROGRAM = os.path.join(BIN, "unit", "test_targets")
 pytestmark = pytest.mark.skipif(not os.path.exists(PROGRAM), reason="first: make " + os.path.relpath(PROGRAM, ROOT))
@@ -633,6 +633,28 @@ def test_nats_keys():
                 secret("login", text)
                 send([Event()], "failed", "NATS user")
             expect_equal(nats.count(), 3, "messages")
+
+
+def test_nats_signature_with_a_zero():
+    """a login by key succeeds although the signature of the server's first nonce begins with a zero byte"""
+    user, account = Nkey(), Nkey("A")
+    nonces = {user.key.sign(b"%d" % n)[0] == 0: b"%d" % n for n in range(20000)}
+
+    def stream(connection):
+        nonce = nonces[len(server.connections) == 1]
+        connection.sendall(b'INFO {"headers":true,"max_payload":99999,"proto":1,"nonce":"%s"}\r\n' % nonce)
+        for line in connection.makefile("rb"):
+            if line.startswith(b"CONNECT") and json.loads(line[8:]).get("sig") != base64url(user.key.sign(nonce)):
+                connection.sendall(b"-ERR 'Authorization Violation'\r\n")
+            if line.startswith(b"PING"):
+                connection.sendall(b"PONG\r\n")
+            if line.startswith(b"HPUB"):
+                connection.sendall(b'MSG %s 1 14\r\n{"stream":"s"}\r\n' % line.split()[2])
+
+    for key, login in (("nkey", user.seed), ("creds", account.creds(user))):
+        with Scripted(stream) as server:
+            target({"nats": "nats://127.0.0.1:%d" % server.port, "subject": "a", key: secret("login", login)})
+            send([Event()])
 
 
 def test_nats_faults():

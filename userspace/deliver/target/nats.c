@@ -28,6 +28,9 @@
 #define INBOX_BYTES       64u
 #define SYMBOL_SLOTS      4096u /* symbols that share a slot only wait for each other */
 #define WRITE_MS_MAX      10000
+/* libnats 3.4 leaves out a signature whose first byte is 0, so the server refuses one login by key
+ * in 256. Each connection has another nonce, and four in a row fail once in 2^32. */
+#define KEY_LOGINS 4u
 /* The err_code of JetStream for a message, and for headers, that are too large. */
 #define JS_MESSAGE_TOO_LARGE 10054
 #define JS_HEADERS_TOO_LARGE 10097
@@ -79,6 +82,7 @@ struct publishing {
     struct link link;
     uint64_t first; /* the number of message[0] */
     uint64_t timeout_ns;
+    uint32_t logins; /* how many may be tried */
     bool in_order;
     struct target_outcome outcome;
     bool slot_waits[SYMBOL_SLOTS]; /* its last message is neither stored nor refused */
@@ -107,8 +111,12 @@ static int library_fail(struct target_outcome *ret, natsStatus status)
 static int link_open(struct publishing *p)
 {
     char subject[INBOX_BYTES + 2];
-    natsStatus s = lib.natsConnection_Connect(&p->link.connection, p->options);
+    natsStatus s;
 
+    do
+        s = lib.natsConnection_Connect(&p->link.connection, p->options);
+    while (s == NATS_CONNECTION_AUTH_FAILED && --p->logins > 0 &&
+           !atomic_load(&p->errand.abandoned));
     snprintf(subject, sizeof subject, "%s.*", p->link.inbox);
     if (s == NATS_OK)
         s = lib.natsConnection_SubscribeSync(&p->link.answers, p->link.connection, subject);
@@ -351,6 +359,7 @@ static int publishing_make(struct target *t, struct delivery *d, struct publishi
     p->errand.work = publishing_work;
     p->errand.drop = publishing_drop;
     p->timeout_ns = d->timeout_ns;
+    p->logins = t->o->secret[SECRET_CREDS] || t->o->secret[SECRET_NKEY] ? KEY_LOGINS : 1;
     p->in_order = t->o->in_order;
     p->first = p->link.numbered;
     if (p->link.connection == NULL && (s = options_make(t, d, p)) != NATS_OK)
