@@ -3,7 +3,7 @@ import json
 import os
 import pathlib
 
-from archive_rig import EAGER, send
+from archive_rig import EAGER, freed, send
 from proof_rig import SIGNING, checkpoint, prove
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, wait_until
@@ -97,3 +97,54 @@ def test_tree_off():
         expect(b"warning" in node.cli("config", "set", "audit.tree", "off").stderr, "the warning")
         expect(b"audit.tree is off" in node.cli("why", "1-%d-0" % send(node, "b", 1)).stdout, "the reason")
         expect_equal(node.cli("config", "set", "audit.tree", "on").stderr, b"", "no warning")
+
+
+def test_new_node_needs_no_packs():
+    """a new node lists the trail without reading the archive, also if the archived records of the day have no entry"""
+    bucket = pathlib.Path(WORK, "quiet-bucket")
+    c = Cluster("quiet", 3, tls=False, peer__insecure=True, archive__url=str(bucket), **EAGER)
+    keys = c[1].keys
+    c[1].configure({k: v for k, v in keys.items() if k != "peer.listen"})
+    c[1].start()
+    freed(c[1], send(c[1], "a", 1))
+    oldest = min(bucket.glob("packs/*.pack"))
+    freed(c[1], send(c[1], "b", 1))
+    expect_equal(page(c[1])["entries"], [], "entries so far")
+    c[1].stop()
+    oldest.unlink()
+    c[1].configure(keys)
+    c.start()
+    c[1].insist("cluster", "add", c[2].place, c[3].place)
+    wait_until(lambda: c[2].cli("audit", "list", code=None).stdout.count(b"cluster add"), "the trail")
+    expect("warning" not in page(c[2]), page(c[2]))
+    c.stop()
+
+
+def test_lost_pack_of_absent_node():
+    """a node that was away takes the entries of a lost pack from the others, and goes on"""
+    bucket = pathlib.Path(WORK, "absent-bucket")
+    c = Cluster("absent", 3, tls=False, peer__insecure=True, archive__url=str(bucket), **EAGER)
+    c.start()
+    c.init()
+    c.healthy()
+    leader = c.leader()
+    away = next(m for m in c if m is not leader)
+    wait_until(lambda: page(away)["entries"], "the first entry")
+    away.kill()
+    leader.set("gaps.wait_ms", "501")
+    wait_until(lambda: page(leader, "--action", "config")["entries"], "the change")
+    freed(leader, send(leader, "a", 1))
+    lost = list(bucket.glob("packs/*.pack"))
+    last = send(leader, "b", 1)
+    for m in c.running():
+        freed(m, last)
+        m.stop()
+    for pack in lost:
+        pack.unlink()
+    c.start()
+    c.leader().set("gaps.wait_ms", "502")
+    for m in c:
+        wait_until(lambda: "gaps.wait_ms 502" in str(page(m)), "the new entry")
+    expect_equal([e["detail"] for e in page(away, "--action", "config")["entries"]],
+                 ["gaps.wait_ms 502", "gaps.wait_ms 501"], "the changes")
+    c.stop()

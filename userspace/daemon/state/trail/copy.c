@@ -46,7 +46,7 @@ static int find_day(struct trail_copy *c, uint64_t day, uint64_t *ret)
 
 /* Takes the lines of these records from another member. -ENODATA: none has given them in time. */
 static int fetch(struct trail_copy *c, uint64_t from, uint64_t before, bool has_older,
-                 uint64_t patience_ns)
+                 uint64_t whole_day, uint64_t patience_ns)
 {
     sluice_v1_TrailRequest request = { from, before, .has_older = has_older };
     const uint64_t now_ns = job_now_ns(c->job);
@@ -59,7 +59,7 @@ static int fetch(struct trail_copy *c, uint64_t from, uint64_t before, bool has_
     request.epoch = at.epoch;
     c->lacks_ns = c->share->lacks ? c->lacks_ns : now_ns;
     c->share->lacks = true;
-    e = trail_share_fetch(c->cluster, c->job, &c->files, &request);
+    e = trail_share_fetch(c->cluster, c->job, &c->files, &request, whole_day);
     if (e == -EAGAIN && (now_ns < c->lacks_ns + patience_ns || job_stops(c->job)))
         return job_fail(c->job, e, "it asks the other nodes for the entries before index %" PRIu64,
                         before);
@@ -68,16 +68,16 @@ static int fetch(struct trail_copy *c, uint64_t from, uint64_t before, bool has_
 
 /* --- as a consumer ---------------------------------------------------------------------------- */
 
-/* A node without any file takes the lines of the archived records from another member. A line of
- * the day on which they end shows that the member has all of that day. Returns 1 if it has them. */
+/* A node without any file takes the lines of the archived records from a member that has
+ * all of the day on which they end. Returns 1 if it has them. */
 static int begin_with_others(struct trail_copy *c, const struct log_record *local)
 {
     int e;
 
     if (local->index == 0 || c->files.digests.n > 0 || c->files.doubt != TRAIL_NO_DOUBT)
         return 0;
-    e = fetch(c, 1, local->index, false, SPARES_NS);
-    if (e < 0 || digests_find(&c->files.digests, local->time_ns / TRAIL_DAY_NS) == NULL)
+    e = fetch(c, 1, local->index, false, local->time_ns / TRAIL_DAY_NS, SPARES_NS);
+    if (e < 0)
         return e == -ENODATA ? 0 : e;
     c->at.index = local->index - 1;
     return 1;
@@ -147,7 +147,7 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
 static int missed(void *arg, uint64_t from, uint64_t first)
 {
     struct trail_copy *c = arg;
-    const int e = fetch(c, from, first, from > 1 && c->files.digests.n > 0, LACKS_NS);
+    const int e = fetch(c, from, first, from > 1 && c->files.digests.n > 0, DAYS_MAX, LACKS_NS);
 
     if (e < 0 && e != -ENODATA)
         return e;
@@ -245,18 +245,41 @@ static int check_days(struct trail_copy *c)
 
 /* --- steps ------------------------------------------------------------------------------------ */
 
+/* Takes the lines of archived records from a member, since their packs are large and may be lost.
+ * A step up to record 0 checks the place first. Returns 1 if the place has moved. */
+static int pass_archive(struct trail_copy *c)
+{
+    struct consumer *k = &c->consumer;
+    const uint64_t archived = c->log.archived(c->log.arg);
+    int e;
+
+    if (c->reads_archive || archived == 0 || (k->is_loaded && c->at.index >= archived))
+        return 0;
+    if ((e = consumer_step(k, c->job, 0)) != 0 || c->at.index == 0 || c->at.index >= archived)
+        return e;
+    e = fetch(c, c->at.index + 1, archived + 1, false, c->at.day, SPARES_NS);
+    k->is_loaded = c->reads_archive = e == -ENODATA;
+    if (e < 0)
+        return c->reads_archive ? 0 : e;
+    c->at = (struct days_position){ .index = archived, .day = c->at.day };
+    c->saved_ns = 0;
+    return trail_files_save(&c->files, archived)
+               ?: days_position_write(c->files.days.dir, &c->at) ?: 1;
+}
+
 int trail_copy_step(struct trail_copy *c)
 {
     struct consumer *k = &c->consumer;
-    int e = consumer_step(k, c->job, UINT64_MAX);
+    int e = pass_archive(c) ?: consumer_step(k, c->job, UINT64_MAX);
 
+    c->reads_archive &= e > 0;
     if (k->is_loaded) {
         c->share->lacks = false;
         c->on_day(c, c->at.day);
     }
     if (e == 0 && c->files.doubt != TRAIL_NO_DOUBT)
         e = check_days(c);
-    trail_share_prepare(c->share, &c->files, c->has_bucket, k->place.at.epoch,
+    trail_share_prepare(c->share, &c->files, c->has_bucket, &c->log, k->place.at.epoch,
                         k->is_loaded ? k->place.at.index : 0);
     return e;
 }
@@ -270,6 +293,9 @@ void trail_copy_init(struct trail_copy *c, struct consumers *all)
 
 void trail_copy_fini(struct trail_copy *c)
 {
+    /* The records after the saved position may be archived at the next start. */
+    if (c->consumer.is_loaded && c->at.index != 0 && trail_files_save(&c->files, c->at.index) == 0)
+        (void)days_position_write(c->files.days.dir, &c->at);
     drop_lines(c);
     end_pass(c);
 }

@@ -29,6 +29,7 @@ struct trail_copy {
     size_t bytes;
     uint64_t lost_from;     /* the next record follows a loss that begins here; 0: it does not */
     uint64_t lacks_ns;      /* since when it asks other members for lines */
+    bool reads_archive;     /* none of them has given those of the archived records */
     struct trail_pass pass; /* over the days in doubt, from pass_day on */
     uint64_t pass_day;
 };

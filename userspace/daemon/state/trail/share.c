@@ -103,9 +103,25 @@ static int find_first_day(struct days *d, const struct days_set *set, bool has_b
     return e == 0 && from == 0 && has_bucket && q->has_older ? -ENODATA : e;
 }
 
-/* Finds the next day with such lines. Without one, the text stays empty. */
-static int find_lines(struct days *d, bool has_bucket, const sluice_v1_TrailRequest *q,
-                      struct byte_buffer *text, uint64_t *day)
+/* A copy has all of its oldest file's day, and it never begins after the day of the first record on
+ * this disk. A day without entries has no file. */
+static uint64_t first_whole_day(const struct days_set *set, const struct record_source *log)
+{
+    const uint64_t local = MAX(log->first(log->arg), log->archived(log->arg) + 1);
+    struct log_record r;
+    const void *payload;
+    const bool has_local = log->get(log->arg, local, &r, &payload) == 0;
+    uint64_t day = 0;
+
+    while (day < DAYS_MAX && !set->has[day])
+        day++;
+    return has_local ? MIN(day, r.time_ns / TRAIL_DAY_NS) : day;
+}
+
+/* Finds the next day with such lines. Without one, the text stays empty, and *day is the first one
+ * from which this node has all. */
+static int find_lines(struct days *d, bool has_bucket, const struct record_source *log,
+                      const sluice_v1_TrailRequest *q, struct byte_buffer *text, uint64_t *day)
 {
     struct days_set *set = calloc(1, sizeof *set);
     size_t from, bytes = 0;
@@ -123,13 +139,15 @@ static int find_lines(struct days *d, bool has_bucket, const sluice_v1_TrailRequ
         else if ((bytes = lines_bytes_before((char *)text->data, text->bytes, q->before, 0)) > 0)
             break;
     }
+    if (e == 0 && bytes == 0)
+        *day = first_whole_day(set, log);
     text->bytes = bytes;
     free(set);
     return e;
 }
 
 void trail_share_prepare(struct trail_share *s, struct trail_files *f, bool has_bucket,
-                         uint64_t epoch, uint64_t index)
+                         const struct record_source *log, uint64_t epoch, uint64_t index)
 {
     struct days d = { .dir = f->days.dir, .arg = f };
     struct byte_buffer text = { 0 };
@@ -145,7 +163,7 @@ void trail_share_prepare(struct trail_share *s, struct trail_files *f, bool has_
     trail_files_look(f);
     e = f->doubt != TRAIL_NO_DOUBT || epoch < s->asked.epoch || index < s->asked.before
             ? -EAGAIN
-            : find_lines(&d, has_bucket, &s->asked, &text, &day);
+            : find_lines(&d, has_bucket, log, &s->asked, &text, &day);
     pthread_mutex_lock(&s->lock);
     s->result = e == 0 || e == -ENODATA ? e : -EAGAIN;
     s->lines = text;
@@ -224,7 +242,7 @@ static int write_lines(struct trail_files *f, const struct fetch *x, uint64_t fr
 }
 
 int trail_share_fetch(struct cluster *cluster, struct job *j, struct trail_files *f,
-                      const sluice_v1_TrailRequest *request)
+                      const sluice_v1_TrailRequest *request, uint64_t whole_day)
 {
     struct fetch *x = calloc(1, sizeof *x);
     int result = -ENODATA;
@@ -242,6 +260,8 @@ int trail_share_fetch(struct cluster *cluster, struct job *j, struct trail_files
         x->request.which_body = sluice_v1_NodeRequest_trail_lines_tag;
         x->request.body.trail_lines = *request;
         e = fetch_from(cluster, j, (uint16_t)x->self.members[i].node, x);
+        if (e == 0 && x->reply.trail_lines.day > whole_day)
+            e = -ENODATA;
         if (e == 0 && x->lines.bytes > 0)
             e = write_lines(f, x, request->from);
         result = e != -ENODATA ? e : result;

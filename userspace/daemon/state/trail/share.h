@@ -12,6 +12,7 @@
 #include "base/job/job.h"
 #include "cluster/cluster.h"
 #include "daemon/state/trail/files.h"
+#include "store/follow/source.h"
 
 /* It begins as zeros, before the cluster starts. */
 struct trail_share {
@@ -30,10 +31,11 @@ void trail_share_open(struct trail_share *s, struct job *job);
 int trail_share_answer(void *arg, const sluice_v1_TrailRequest *request, sluice_v1_TrailPage *ret);
 /* Reads what was asked for from the files, which have all lines up to this record. */
 void trail_share_prepare(struct trail_share *s, struct trail_files *f, bool has_bucket,
-                         uint64_t epoch, uint64_t index);
-/* Appends all the lines that are asked for to the files, or none. -ENODATA: no other member has
- * them. -EAGAIN: one that may have them cannot tell now. Other errors are those of the files. */
+                         const struct record_source *log, uint64_t epoch, uint64_t index);
+/* Appends all the lines that are asked for to the files, or none. They come from a member that has
+ * every day from `whole_day` on. -ENODATA: there is no such member. -EAGAIN: one that may have
+ * them cannot tell now. Other errors are those of the files. */
 int trail_share_fetch(struct cluster *cluster, struct job *j, struct trail_files *f,
-                      const sluice_v1_TrailRequest *request);
+                      const sluice_v1_TrailRequest *request, uint64_t whole_day);
 
 #endif
