@@ -110,12 +110,21 @@ check() {
   tell "$1" "$log"
 }
 
+# progress BUILD: reads what make says, and tells of every hundredth file.
+progress() {
+  local line n=0 begun=$SECONDS
+  while read -r line; do
+    [[ $line != CC\ * ]] || ((n++ % 100)) ||
+      printf '      building %s: file %d, after %d s\n' "$1" "$n" $((SECONDS - begun))
+  done
+}
+
 build() { # build BUILD [PLANT] TARGET...
   local b=$1 p=$2 rc=1
   shift 2
   [ -z "$p" ] || tests/plant.sh "$b" "$p"
   charge "$name_of_part"
-  make -s -j"$(nproc)" BUILD="$b" PLANT="$p" "$@" >"$log" 2>&1 && rc=0
+  make -s -j"$(nproc)" BUILD="$b" PLANT="$p" "$@" 2>&1 | tee "$log" | progress "$b" && rc=0
   charge "building $b${p:+ with a planted bug}"
   [ $rc != 0 ] || return 0
   failed=$((failed + 1)); failures+=("build $b $p")
@@ -205,6 +214,7 @@ daemons() { # daemons BUILD:FILE...
     # A rolling upgrade needs another build.
     [ "$mode" = quick ] || build "$b" NEXT_VERSION all || return
   done
+  printf '      building the earlier releases, unless they are there\n'
   /usr/bin/python3 -B tests/e2e/releases.py # a test that needs one of them reports a failure
   charge "building the earlier releases"
   side_by_side $(($(nproc) + 2)) "$limit_s" "$@"
