@@ -132,7 +132,7 @@ def test_the_page():
     with open(own.config, "a", encoding="utf-8") as f:
         f.write(first)
     with own:
-        commands, query = blocks(page.replace("sluice send", "sluice send --address 127.0.0.1:%d" % own.port), "sh")
+        commands, _, query = blocks(page.replace("sluice send", "sluice send --address 127.0.0.1:%d" % own.port), "sh")
         export = "export SLUICE_SOCKET=%s\n" % own.socket
         shell(export + commands, ROOT, ["market is set"])
         reaches(own, "market", delivered=len(lines(own, "query", "--type", "trade")), deadLetters=0)

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from pages import blocks, shell
+from pages import blocks, section, shell
 from rule_rig import reaches
 from sluice_node import ROOT, WORK, Node, expect, expect_equal
 from target_servers import Webhook
@@ -17,21 +17,23 @@ def shared():
     node.start()
 
 
-def examples(page, language):
+def examples(page, language, title=None):
+    """The blocks of a page, or of its section with this title."""
     with open(os.path.join(ROOT, "docs", page), encoding="utf-8") as f:
-        text = f.read().replace("localhost:8080", "127.0.0.1:%d" % hook.port)
+        text = section(f.name, title) if title else f.read()
+    text = text.replace("localhost:8080", "127.0.0.1:%d" % hook.port)
     found = blocks(text.replace("sluice send", "sluice send --address 127.0.0.1:%d" % node.port), language)
     expect(found, page, "has no block of", language)
     return found
 
 
-def run(page, *words):
-    shell("export SLUICE_SOCKET=%s\n" % node.socket + "".join(examples(page, "sh")), WORK, words)
+def run(page, *words, title=None):
+    shell("export SLUICE_SOCKET=%s\n" % node.socket + "".join(examples(page, "sh", title)), WORK, words)
 
 
 def test_rules():
     """the first rule delivers, and the file and options change it"""
-    run("rules.md", "would have delivered 0 of 0 events", "large is set")
+    run("rules.md", "would have delivered 0 of 0 events", "large is set", title="A first rule")
     wanted = node.json("rule", "test", "large")["events"]
     expect(wanted > 0, "the example matches nothing")
     reaches(node, "large", delivered=wanted)
@@ -61,6 +63,6 @@ def test_json_file():
 @pytest.mark.needs("test_rules")
 def test_dead_letters_and_alarms():
     """the commands for dead letters and alarms are taken"""
-    run("dead-letters.md", "there are no such dead letters", "0 dead letters would be redriven")
+    run("rules.md", "there are no such dead letters", "0 dead letters would be redriven", title="Dead letters")
     run("alarms.md", "slow is set", "state         no data")
     node.stop()
