@@ -34,11 +34,11 @@ def shell(script, where, words, wrap=()):
     return done.stdout
 
 
-def commands_of(page, ports, name, status, words):
-    """Runs the commands of "Try it on one machine", at other ports; `status` is the configuration whose node must be
-    healthy in the end."""
+def commands_of(page, ports, name, status, words, title="Try it on one machine"):
+    """Runs the commands of the section with this title, at other ports; `status` is the configuration whose node must
+    be healthy in the end."""
     where = os.path.join(WORK, name)
-    commands = blocks(section(page, "Try it on one machine"), "sh")
+    commands = blocks(section(page, title), "sh")
     expect_equal(len(commands), 1, "blocks of sh")
     script = re.sub(ports, str(free_port() // 100), commands[0])
     expect(script != commands[0], "ports in the commands")
