@@ -1,4 +1,4 @@
-# kubernetes.yaml - a cluster of three nodes in Kubernetes 1.25 or newer. docs/containers.md has the steps before and after.
+# kubernetes.yaml - a cluster of three nodes in Kubernetes 1.25 or newer. docs/install.md has the steps before and after.
 #
 # Before: the image in your registry, seccomp.json on the machines, and a Secret with the certificates.
 # After, once:  kubectl exec sluice-0 -- sluice cluster init 1=sluice-0.sluice:7401 2=sluice-1.sluice:7401 3=sluice-2.sluice:7401

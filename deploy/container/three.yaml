@@ -4,7 +4,7 @@
 #   docker compose -f three.yaml exec node1.example.org sluice cluster init 1=node1.example.org:7401 2=node2.example.org:7401 \
 #     3=node3.example.org:7401
 #
-# six.yaml adds a second region. docs/containers.md explains the options.
+# six.yaml adds a second region. docs/install.md explains the options.
 x-node: &node
   image: localhost/sluice
   security_opt: ["seccomp=./seccomp.json", no-new-privileges]

@@ -191,7 +191,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The events of {{ $labels.instance }} do not fit a signed checkpoint"
-          action: "docs/checkpoints.md#when-a-checkpoint-differs"
+          action: "docs/audit.md#when-a-signed-checkpoint-differs"
 
       - alert: SluiceCheckpointsIncomplete
         expr: sluice_checkpoint_problem == 1 and sluice_checkpoint_differs == 0
@@ -199,7 +199,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Checkpoints of {{ $labels.instance }} lack a signature, or do not reach the bucket"
-          action: "docs/checkpoints.md#how-they-are-made"
+          action: "docs/audit.md#how-they-are-made"
 
   - name: sluice-jobs
     rules:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh - the image, and the files for compose and Kubernetes, as docs/containers.md has them.
+# run.sh - the image, and the files for compose and Kubernetes, as docs/install.md#containers has them.
 #
 # The image is built on a Debian 12 that debootstrap fetches, since no registry may be in reach. The containers run in a
 # network namespace of this test, and all that podman stores is below build/container. The first run takes minutes.

@@ -7,7 +7,7 @@
  *   - its lag is 0 exactly when no event follows its position
  *
  * One case is left out, because a position cannot show it: two logs have entries of one epoch, but
- * of different terms, at the same index (docs/design/subscriptions.md).
+ * of different terms, at the same index (docs/subscriptions.md#design).
  */
 #include "tests/sim/readers.h"
 

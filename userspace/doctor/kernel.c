@@ -36,7 +36,7 @@ static void check_uring(struct doctor *d)
     if (uring_check(sentence) < 0) {
         doctor_say(d, DOCTOR_DANGER, "io_uring", "%s", sentence);
         doctor_cost(d, "the node does not start");
-        doctor_mend(d, "as the sentence says; docs/containers.md has the profile for containers");
+        doctor_mend(d, "as the sentence says; docs/install.md has the profile for containers");
     } else if (file_read_line("/proc/sys/kernel/io_uring_disabled", disabled, sizeof disabled) &&
                strcmp(disabled, "1") == 0 && geteuid() == 0) {
         doctor_say(d, DOCTOR_DANGER, "io_uring",

@@ -51,7 +51,7 @@ void uring_explain(const char *root, int error, char sentence[URING_SENTENCE_BYT
     else if ((error == EPERM || error == ENOSYS) && filtered)
         why = "a seccomp profile blocks it, as Docker's default one does. Allow io_uring_setup, "
               "io_uring_enter and io_uring_register in the container's profile (docker run "
-              "--security-opt seccomp=FILE); docs/containers.md has one";
+              "--security-opt seccomp=FILE); docs/install.md has one";
     else if (error == ENOSYS)
         why = "this kernel has none. Linux 6.1 or newer is needed";
     else if (error == EACCES || error == EPERM)
