@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json/json_make.h"
 #include "base/protobuf/field_walk.h"
 #include "cli/common/cli.h"
 #include "cli/common/confirm.h"
@@ -173,11 +174,10 @@ static void print_row(struct settings_printer *p, const sluice_v1_SettingEntry *
 static json_t *entry_json(const sluice_v1_SettingEntry *e, bool history)
 {
     if (!history)
-        return json_pack("{s:s, s:s, s:b}", "key", e->key, "value", e->value, "default",
-                         e->is_default);
-    return json_pack("{s:I, s:I, s:I, s:s*, s:s, s:s}", "index", (json_int_t)e->index, "timeNs",
-                     (json_int_t)e->time_ns, "uid", (json_int_t)e->uid, "by",
-                     e->by[0] != '\0' ? e->by : NULL, "key", e->key, "value", e->value);
+        return JSON_MAKE(FIELDS(e, key, value), MEMBER("default", e->is_default));
+    if (e->by[0] == '\0')
+        return JSON_MAKE(FIELDS(e, index, time_ns, uid, key, value));
+    return JSON_MAKE(FIELDS(e, index, time_ns, uid, by, key, value));
 }
 
 static int take_setting(void *printer, const sluice_v1_SettingEntry *e)
@@ -245,9 +245,7 @@ static int set(const struct config_options *o)
               "be continued, and no later checkpoint will be consistent with the earlier ones\n",
               stderr);
     if (o->common.json)
-        return cli_print_json(json_pack("{s:s, s:s, s:I}", "key", e.key, "value", e.value, "index",
-                                        (json_int_t)e.index),
-                              CLI_OK);
+        return cli_print_json(JSON_MAKE(FIELDS(&e, key, value, index)), CLI_OK);
     if (strcmp(e.key, "shadow") == 0)
         printf("shadow: %s at log index %" PRIu64 "\n", e.value, (uint64_t)e.index);
     else if (e.value[0] != '\0')

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/hex.h"
+#include "base/json/json_make.h"
 #include "cli/print/columns.h"
 #include "cli/print/view.h"
 
@@ -35,24 +36,18 @@ static int place_bytes(const sluice_v1_PeerStatus *p) { return (int)strcspn(p->a
 static json_t *endpoints_json(const void *answer)
 {
     const sluice_v1_StatusResponse *s = answer;
-    json_t *list = json_array();
+    json_t *list = JSON_LIST(e, s->endpoints,
+                             JSON_MAKE(FIELDS(s, node), FIELDS(e, service, protocol, address)));
     char cluster[33];
 
     hex_put(cluster, s->cluster_id.bytes, s->cluster_id.size);
-    for (pb_size_t i = 0; i < s->endpoints_count; i++)
-        json_array_append_new(list, json_pack("{s:I, s:s, s:s, s:s}", "node", (json_int_t)s->node,
-                                              "service", s->endpoints[i].service, "protocol",
-                                              s->endpoints[i].protocol, "address",
-                                              s->endpoints[i].address));
     for (pb_size_t i = 0; i < s->peers_count; i++)
         json_array_append_new(list,
                               json_pack("{s:I, s:s, s:s%}", "node", (json_int_t)s->peers[i].node,
                                         "service", "peers", "address", s->peers[i].address,
                                         (size_t)place_bytes(&s->peers[i])));
-    return json_pack("{s:s, s:s, s:I, s:s, s:I, s:s, s:o}", "environment", s->environment,
-                     "clusterId", cluster, "node", (json_int_t)s->node, "nodeName", s->node_name,
-                     "region", (json_int_t)s->region, "regionName", s->region_name, "endpoints",
-                     list);
+    return JSON_MAKE(FIELDS(s, environment), MEMBER("clusterId", cluster),
+                     FIELDS(s, node, node_name, region, region_name), MEMBER("endpoints", list));
 }
 
 static void print_text(const void *answer)

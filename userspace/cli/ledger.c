@@ -49,66 +49,43 @@ static bool ledger_balances(const sluice_v1_LedgerResponse *l)
            (!has_xdp(l) || (l->xdp.balances && l->xdp.rings_agree));
 }
 
-static json_t *counts_json(const sluice_v1_LedgerDrop *list, pb_size_t n)
-{
-    json_t *o = json_object();
-    pb_size_t i;
-
-    for (i = 0; i < n; i++)
-        json_object_set_new(o, list[i].reason, json_integer((json_int_t)list[i].count));
-    return o;
-}
-
 static json_t *type_json(const sluice_v1_LedgerType *t)
 {
-    return json_pack("{s:I, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:b}", "type",
-                     (json_int_t)t->type, "name", t->name, "decoded", (json_int_t)t->decoded,
-                     "invalid", (json_int_t)t->invalid, "refused", (json_int_t)t->refused,
-                     "duplicate", (json_int_t)t->duplicate, "conflict", (json_int_t)t->conflict,
-                     "inFlight", (json_int_t)t->in_flight, "committed", (json_int_t)t->committed,
-                     "unaccounted", (json_int_t)t->unaccounted, "balances", t->balances);
+    return JSON_MAKE(FIELDS(t, type, name, decoded, invalid, refused, duplicate, conflict,
+                            in_flight, committed, unaccounted, balances));
 }
 
 static json_t *xdp_json(const sluice_v1_XdpLedger *x)
 {
-    return json_pack(
-        "{s:I, s:I, s:o, s:I, s:I, s:b, s:{s:I, s:I, s:I, s:b}, s:I, s:{s:I, s:I, s:I}}", "arrived",
-        (json_int_t)x->arrived, "dropped", (json_int_t)x->dropped, "drops",
-        counts_json(x->drops, x->drops_count), "redirected", (json_int_t)x->redirected, "passed",
-        (json_int_t)x->passed, "balance", x->balances, "rings", "taken", (json_int_t)x->ring_taken,
-        "full", (json_int_t)x->ring_dropped, "waiting", (json_int_t)x->ring_waiting, "agree",
-        x->rings_agree, "fragments", (json_int_t)x->fragments, "tcp", "passed",
-        (json_int_t)x->tcp_passed, "denied", (json_int_t)x->tcp_denied, "synRate",
-        (json_int_t)x->tcp_syn_rate);
+    json_t *rings = JSON_MAKE(MEMBER("taken", x->ring_taken), MEMBER("full", x->ring_dropped),
+                              MEMBER("waiting", x->ring_waiting), MEMBER("agree", x->rings_agree));
+    json_t *tcp = JSON_MAKE(MEMBER("passed", x->tcp_passed), MEMBER("denied", x->tcp_denied),
+                            MEMBER("synRate", x->tcp_syn_rate));
+
+    return JSON_MAKE(FIELDS(x, arrived, dropped), COUNTS("drops", x->drops),
+                     FIELDS(x, redirected, passed), MEMBER("balance", x->balances),
+                     MEMBER("rings", rings), FIELDS(x, fragments), MEMBER("tcp", tcp));
 }
 
 static json_t *ledger_json(const void *answer)
 {
     const sluice_v1_LedgerResponse *l = answer;
-    json_t *types = json_array(), *o;
-    pb_size_t i;
+    json_t *datagrams =
+        JSON_MAKE(MEMBER("seen", l->datagrams_seen), MEMBER("delivered", l->datagrams_delivered),
+                  COUNTS("drops", l->drops), MEMBER("balance", l->datagrams_balance));
+    json_t *events = JSON_MAKE(MEMBER("types", JSON_LIST(t, l->types, type_json(t))),
+                               MEMBER("total", type_json(&l->total)), COUNTS("reasons", l->reasons),
+                               FIELDS(l, unaccounted), MEMBER("balance", l->events_balance));
+    json_t *log =
+        JSON_MAKE(MEMBER("events", l->log_events), MEMBER("eventsBefore", l->log_events_before),
+                  MEMBER("own", l->own_events), MEMBER("doubtful", l->doubtful_events),
+                  MEMBER("orphaned", l->orphaned_events), MEMBER("agrees", l->log_agrees));
 
-    for (i = 0; i < l->types_count; i++)
-        json_array_append_new(types, type_json(&l->types[i]));
-    o = json_pack(
-        "{s:I, s:{s:I, s:I, s:o, s:b}, s:{s:o, s:o, s:o, s:I, s:b}, s:o, "
-        "s:{s:I, s:I, s:I, s:I, s:I, s:b}, s:b}",
-        "sinceNs", (json_int_t)l->since_ns, "datagrams", "seen", (json_int_t)l->datagrams_seen,
-        "delivered", (json_int_t)l->datagrams_delivered, "drops",
-        counts_json(l->drops, l->drops_count), "balance", l->datagrams_balance, "events", "types",
-        types, "total", type_json(&l->total), "reasons", counts_json(l->reasons, l->reasons_count),
-        "unaccounted", (json_int_t)l->unaccounted, "balance", l->events_balance, "streams",
-        counts_json(l->streams, l->streams_count), "log", "events", (json_int_t)l->log_events,
-        "eventsBefore", (json_int_t)l->log_events_before, "own", (json_int_t)l->own_events,
-        "doubtful", (json_int_t)l->doubtful_events, "orphaned", (json_int_t)l->orphaned_events,
-        "agrees", l->log_agrees, "balances", ledger_balances(l));
-    if (o != NULL)
-        json_object_set_new(o, "refusals", refusals_json(l));
-    if (o != NULL && l->has_batches)
-        json_object_set_new(o, "batches", gaps_status_json(&l->batches));
-    if (o != NULL && has_xdp(l))
-        json_object_set_new(o, "xdp", xdp_json(&l->xdp));
-    return o;
+    return JSON_MAKE(FIELDS(l, since_ns), MEMBER("datagrams", datagrams), MEMBER("events", events),
+                     COUNTS("streams", l->streams), MEMBER("log", log),
+                     MEMBER("balances", ledger_balances(l)), MEMBER("refusals", refusals_json(l)),
+                     MEMBER_IF(l->has_batches, "batches", gaps_status_json(&l->batches)),
+                     MEMBER_IF(has_xdp(l), "xdp", xdp_json(&l->xdp)));
 }
 
 static const char *verdict(bool balances) { return balances ? "balances" : "DOES NOT BALANCE"; }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/hex.h"
+#include "base/json/json_make.h"
 #include "cli/archive/archive_status.h"
 #include "cli/table/table_status.h"
 #include "cli/print/columns.h"
@@ -36,44 +37,6 @@ static const struct command_line command = {
     .more = examples,
 };
 
-static json_t *jobs_json(const sluice_v1_StatusResponse *s)
-{
-    json_t *list = json_array();
-
-    for (const sluice_v1_JobStatus *j = s->jobs; j < s->jobs + s->jobs_count; j++)
-        json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:s, s:I, s:I}", "name", j->name,
-                                              "state", j->state, "forNs", (json_int_t)j->for_ns,
-                                              "text", j->text, "steps", (json_int_t)j->steps,
-                                              "failures", (json_int_t)j->failures));
-    return list;
-}
-
-static json_t *workers_json(const sluice_v1_StatusResponse *s)
-{
-    json_t *list = json_array();
-    pb_size_t i;
-
-    for (i = 0; i < s->workers_count; i++)
-        json_array_append_new(list, json_pack("{s:I, s:I, s:I, s:I}", "worker",
-                                              (json_int_t)s->workers[i].worker, "connections",
-                                              (json_int_t)s->workers[i].connections, "blocksFree",
-                                              (json_int_t)s->workers[i].blocks_free, "blocks",
-                                              (json_int_t)s->workers[i].blocks));
-    return list;
-}
-
-static json_t *peers_json(const sluice_v1_StatusResponse *s)
-{
-    json_t *list = json_array();
-
-    for (pb_size_t i = 0; i < s->peers_count; i++)
-        json_array_append_new(
-            list, json_pack("{s:I, s:b, s:s, s:I}", "node", (json_int_t)s->peers[i].node, "voter",
-                            (int)s->peers[i].voter, "address", s->peers[i].address, "connectedNs",
-                            (json_int_t)s->peers[i].connected_ns));
-    return list;
-}
-
 /* Writes a sentence if the log differs from another node's or makes no progress, or "". */
 static const char *problem_of(const sluice_v1_StatusResponse *s, char ret[CLUSTER_PROBLEM_BYTES])
 {
@@ -83,117 +46,61 @@ static const char *problem_of(const sluice_v1_StatusResponse *s, char ret[CLUSTE
                                s->lost_node);
 }
 
-static void set_number(json_t *o, const char *key, uint64_t n)
-{
-    json_object_set_new(o, key, json_integer((json_int_t)n));
-}
-
 static json_t *retention_json(const sluice_v1_RetentionStatus *r)
 {
-    json_t *o =
-        json_pack("{s:I, s:s}", "firstIndex", (json_int_t)r->first_index, "clock", r->clock);
+    json_t *o = JSON_MAKE(FIELDS(r, first_index, clock),
+                          MEMBER_IF(r->held_ns != 0, "heldTimeNs", r->held_ns));
 
-    if (r->held_ns != 0)
-        set_number(o, "heldTimeNs", r->held_ns);
-    if (r->next_ns != 0) {
-        set_number(o, "nextTimeNs", r->next_ns);
-        set_number(o, "nextEvents", r->next_events);
-        set_number(o, "nextBytes", r->next_bytes);
-        set_number(o, "nextUntilTimeNs", r->next_until_ns);
-    }
-    if (r->waits_for[0] != '\0') {
-        json_object_set_new(o, "waitsFor", json_string(r->waits_for));
-        set_number(o, "waitsSinceTimeNs", r->waits_since_ns);
-    }
+    if (r->next_ns != 0)
+        JSON_ADD(o, MEMBER("nextTimeNs", r->next_ns), FIELDS(r, next_events, next_bytes),
+                 MEMBER("nextUntilTimeNs", r->next_until_ns));
+    if (r->waits_for[0] != '\0')
+        JSON_ADD(o, FIELDS(r, waits_for), MEMBER("waitsSinceTimeNs", r->waits_since_ns));
     return o;
 }
 
 static json_t *rules_json(const sluice_v1_RulesStatus *r)
 {
-    json_t *o = json_object(), *list = json_array();
-
-    set_number(o, "rules", r->rules);
-    set_number(o, "alarms", r->alarms);
-    set_number(o, "disabled", r->disabled);
-    set_number(o, "failing", r->failing);
-    set_number(o, "breakersOpen", r->breakers_open);
-    set_number(o, "raised", r->raised);
-    set_number(o, "deadLetters", r->letters);
-    for (pb_size_t i = 0; i < r->troubles_count; i++)
-        json_array_append_new(list, json_string(r->troubles[i]));
-    json_object_set_new(o, "troubles", list);
-    return o;
+    return JSON_MAKE(FIELDS(r, rules, alarms, disabled, failing, breakers_open, raised),
+                     MEMBER("deadLetters", r->letters),
+                     MEMBER("troubles", JSON_LIST(text, r->troubles, *text)));
 }
 
 static json_t *status_json(const sluice_v1_StatusResponse *s)
 {
     char cluster[33], digest[65], problem[CLUSTER_PROBLEM_BYTES];
-    json_t *o, *list;
-    pb_size_t i;
+    json_t *o =
+        JSON_MAKE(FIELDS(s, version, environment, role, node_name, region_name),
+                  MEMBER("clusterId", hex_put(cluster, s->cluster_id.bytes, s->cluster_id.size)),
+                  MEMBER("digest", hex_put(digest, s->digest.bytes, s->digest.size)),
+                  FIELDS(s, data_dir, error, xdp, tls, disk_full));
 
-    hex_put(cluster, s->cluster_id.bytes, s->cluster_id.size);
-    hex_put(digest, s->digest.bytes, s->digest.size);
-    o = json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:b}", "version",
-                  s->version, "environment", s->environment, "role", s->role, "nodeName",
-                  s->node_name, "regionName", s->region_name, "clusterId", cluster, "digest",
-                  digest, "dataDir", s->data_dir, "error", s->error, "xdp", s->xdp, "tls", s->tls,
-                  "diskFull", s->disk_full);
-    if (o == NULL)
-        return NULL;
-    set_number(o, "uptimeNs", s->uptime_ns);
-    set_number(o, "startNs", s->start_ns);
-    set_number(o, "node", s->node);
-    set_number(o, "region", s->region);
-    set_number(o, "term", s->term);
-    set_number(o, "epoch", s->epoch);
-    set_number(o, "leader", s->leader);
-    set_number(o, "leaderHeardNs", s->leader_heard_ns);
-    if (s->lag_ns != UINT64_MAX)
-        set_number(o, "lagNs", s->lag_ns);
-    json_object_set_new(o, "problem", json_string(problem_of(s, problem)));
-    json_object_set_new(o, "peers", peers_json(s));
-    set_number(o, "firstIndex", s->first_index);
-    json_object_set_new(o, "retention", retention_json(&s->retention));
-    if (s->has_archive)
-        json_object_set_new(o, "archive", archive_status_json(&s->archive));
-    if (s->has_table)
-        json_object_set_new(o, "table", table_status_json(&s->table));
-    if (s->has_rules)
-        json_object_set_new(o, "rules", rules_json(&s->rules));
-    if (s->has_gaps)
-        json_object_set_new(o, "gaps", gaps_status_json(&s->gaps));
-    if (s->lines_count > 0)
-        json_object_set_new(o, "lines", feed_lines_json(s));
-    set_number(o, "lastIndex", s->last_index);
-    set_number(o, "persistedIndex", s->persisted_index);
-    set_number(o, "commitIndex", s->commit_index);
-    set_number(o, "appliedIndex", s->applied_index);
-    set_number(o, "checkpointIndex", s->checkpoint_index);
-    set_number(o, "events", s->events);
-    set_number(o, "logBytes", s->log_bytes);
-    set_number(o, "diskFreeBytes", s->disk_free_bytes);
-    set_number(o, "dedupeKeys", s->dedupe_keys);
-    set_number(o, "dedupeMemoryBytes", s->dedupe_memory_bytes);
-    set_number(o, "dedupeRuns", s->dedupe_runs);
-    set_number(o, "dedupeDiskBytes", s->dedupe_disk_bytes);
-    set_number(o, "dedupeLookupsWaiting", s->dedupe_lookups_waiting);
-    set_number(o, "dedupeLookupsPerS", s->dedupe_lookups_per_s);
-    set_number(o, "dedupeLookupNs", s->dedupe_lookup_ns);
-    set_number(o, "dedupeRepeated", s->dedupe_repeated);
-    set_number(o, "rssBytes", s->rss_bytes);
-    json_object_set_new(o, "workers", workers_json(s));
-    if (s->has_pause)
-        json_object_set_new(o, "pause",
-                            json_pack("{s:I, s:I}", "workerMs", (json_int_t)s->pause.worker_ms,
-                                      "diskMs", (json_int_t)s->pause.disk_ms));
-    json_object_set_new(o, "listening", list = json_array());
-    for (i = 0; i < s->listening_count; i++)
-        json_array_append_new(list, json_string(s->listening[i]));
-    json_object_set_new(o, "notes", list = json_array());
-    for (i = 0; i < s->notes_count; i++)
-        json_array_append_new(list, json_string(s->notes[i]));
-    json_object_set_new(o, "jobs", jobs_json(s));
-    return o;
+    return JSON_ADD(
+        o, FIELDS(s, uptime_ns, start_ns, node, region, term, epoch, leader, leader_heard_ns),
+        MEMBER_IF(s->lag_ns != UINT64_MAX, "lagNs", s->lag_ns),
+        MEMBER("problem", problem_of(s, problem)),
+        MEMBER("peers",
+               JSON_LIST(p, s->peers, JSON_MAKE(FIELDS(p, node, voter, address, connected_ns)))),
+        FIELDS(s, first_index), MEMBER("retention", retention_json(&s->retention)),
+        MEMBER_IF(s->has_archive, "archive", archive_status_json(&s->archive)),
+        MEMBER_IF(s->has_table, "table", table_status_json(&s->table)),
+        MEMBER_IF(s->has_rules, "rules", rules_json(&s->rules)),
+        MEMBER_IF(s->has_gaps, "gaps", gaps_status_json(&s->gaps)),
+        MEMBER_IF(s->lines_count > 0, "lines", feed_lines_json(s)),
+        FIELDS(s, last_index, persisted_index, commit_index, applied_index, checkpoint_index,
+               events, log_bytes, disk_free_bytes),
+        FIELDS(s, dedupe_keys, dedupe_memory_bytes, dedupe_runs, dedupe_disk_bytes,
+               dedupe_lookups_waiting, dedupe_lookups_per_s, dedupe_lookup_ns, dedupe_repeated,
+               rss_bytes),
+        MEMBER("workers",
+               JSON_LIST(w, s->workers,
+                         JSON_MAKE(FIELDS(w, worker, connections, blocks_free, blocks)))),
+        MEMBER_IF(s->has_pause, "pause", JSON_MAKE(FIELDS(&s->pause, worker_ms, disk_ms))),
+        MEMBER("listening", JSON_LIST(text, s->listening, *text)),
+        MEMBER("notes", JSON_LIST(text, s->notes, *text)),
+        MEMBER("jobs",
+               JSON_LIST(j, s->jobs,
+                         JSON_MAKE(FIELDS(j, name, state, for_ns, text, steps, failures)))));
 }
 
 static const char *duration_text(char ret[48], uint64_t ns)

@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "base/text.h"
 #include "config/config.h"
 #include "telemetry/refusal_sample.h"
@@ -155,22 +156,18 @@ void refusals_merge(sluice_v1_LedgerResponse *to, const struct refusals *from)
     assert(to->refusals_count <= REFUSALS_MAX);
 }
 
+static json_t *refusal_json(const sluice_v1_Refusal *r)
+{
+    char first[TEXT_TIME_BYTES_MAX], last[TEXT_TIME_BYTES_MAX];
+
+    text_time_put(first, r->first_ns);
+    text_time_put(last, r->last_ns);
+    return JSON_MAKE(
+        FIELDS(r, transport, address, identity, source, reason, member, message, count),
+        MEMBER("first", first), MEMBER("last", last));
+}
+
 json_t *refusals_json(const sluice_v1_LedgerResponse *l)
 {
-    json_t *list = json_array();
-
-    for (pb_size_t i = 0; i < l->refusals_count; i++) {
-        const sluice_v1_Refusal *r = &l->refusals[i];
-        char first[TEXT_TIME_BYTES_MAX], last[TEXT_TIME_BYTES_MAX];
-
-        text_time_put(first, r->first_ns);
-        text_time_put(last, r->last_ns);
-        json_array_append_new(list, json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:I, s:s, s:s}",
-                                              "transport", r->transport, "address", r->address,
-                                              "identity", r->identity, "source", r->source,
-                                              "reason", r->reason, "member", r->member, "message",
-                                              r->message, "count", (json_int_t)r->count, "first",
-                                              first, "last", last));
-    }
-    return list;
+    return JSON_LIST(r, l->refusals, refusal_json(r));
 }

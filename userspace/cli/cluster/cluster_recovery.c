@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/json/json_make.h"
 #include "cli/cluster/cluster.h"
 #include "cli/common/confirm.h"
 
@@ -19,14 +20,11 @@
 
 static json_t *report_json(const sluice_v1_FailoverReport *r)
 {
-    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "epoch",
-                     (json_int_t)r->epoch, "index", (json_int_t)r->index, "node",
-                     (json_int_t)r->node, "knownCommitted", (json_int_t)r->committed, "lastTimeNs",
-                     (json_int_t)r->last_time_ns, "silentMs",
-                     r->silent_ms == UINT64_MAX ? (json_int_t)-1 : (json_int_t)r->silent_ms,
-                     "leader", (json_int_t)r->leader, "nodesAnswering", (json_int_t)r->answering,
-                     "othersAnswering", (json_int_t)r->others, "oldLeader",
-                     (json_int_t)r->old_leader, "events", (json_int_t)r->events);
+    /* An unknown silent_ms is UINT64_MAX, which is written as -1. */
+    return JSON_MAKE(FIELDS(r, epoch, index, node), MEMBER("knownCommitted", r->committed),
+                     FIELDS(r, last_time_ns, silent_ms, leader),
+                     MEMBER("nodesAnswering", r->answering), MEMBER("othersAnswering", r->others),
+                     FIELDS(r, old_leader, events));
 }
 
 /* No node here can know what may be lost, so this only says what there is, and since when the other
@@ -241,23 +239,14 @@ int cluster_rejoin(const struct cluster_options *o)
 
 static json_t *orphan_json(const sluice_v1_Orphan *o)
 {
-    return json_pack(
-        "{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:b, s:s}", "name",
-        o->name, "node", (json_int_t)o->node, "epoch", (json_int_t)o->epoch, "into",
-        (json_int_t)o->into, "first", (json_int_t)o->first, "last", (json_int_t)o->last,
-        "committed", (json_int_t)o->committed, "events", (json_int_t)o->events, "eventsCommitted",
-        (json_int_t)o->events_committed, "bytes", (json_int_t)o->bytes, "firstTimeNs",
-        (json_int_t)o->first_time_ns, "lastTimeNs", (json_int_t)o->last_time_ns, "setAsideNs",
-        (json_int_t)o->set_aside_ns, "reconciled", (int)o->reconciled, "error", o->error);
+    return JSON_MAKE(
+        FIELDS(o, name, node, epoch, into, first, last, committed, events, events_committed, bytes),
+        FIELDS(o, first_time_ns, last_time_ns, set_aside_ns, reconciled, error));
 }
 
 static json_t *silent_json(const sluice_v1_ClusterDone *done)
 {
-    json_t *list = json_array();
-
-    for (pb_size_t i = 0; i < done->silent_count; i++)
-        json_array_append_new(list, json_integer((json_int_t)done->silent[i]));
-    return list;
+    return JSON_LIST(node, done->silent, *node);
 }
 
 static void print_silent(const sluice_v1_ClusterDone *done)
@@ -336,9 +325,7 @@ int cluster_orphans(const struct cluster_options *o)
         rc = cluster_ask_long(o, &r, done);
     is_partial = rc == CLI_OK && (done->silent_count > 0 || json_array_size(fenced) > 0);
     if (rc == CLI_OK && o->common.json) {
-        list = json_array();
-        for (pb_size_t i = 0; i < done->orphans_count; i++)
-            json_array_append_new(list, orphan_json(&done->orphans[i]));
+        list = JSON_LIST(orphan, done->orphans, orphan_json(orphan));
         rc = cli_print_json(json_pack("{s:o, s:o, s:O}", "orphans", list, "silent",
                                       silent_json(done), "fenced", fenced),
                             is_partial ? CLI_NEGATIVE : CLI_OK);
@@ -365,13 +352,11 @@ int cluster_reconcile(const struct cluster_options *o)
     int rc = done != NULL ? cluster_ask_long(o, &r, done) : cli_error(CLI_REFUSED, "no memory");
 
     if (rc == CLI_OK && o->common.json) {
-        rc = cli_print_json(json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "result",
-                                      done->sentence, "files", (json_int_t)t->files, "accepted",
-                                      (json_int_t)t->accepted, "duplicates",
-                                      (json_int_t)t->duplicates, "conflicts",
-                                      (json_int_t)t->conflicts, "others", (json_int_t)t->others,
-                                      "kept", (json_int_t)t->kept, "silent", silent_json(done)),
-                            done->silent_count > 0 || t->kept > 0 ? CLI_NEGATIVE : CLI_OK);
+        rc = cli_print_json(
+            JSON_MAKE(MEMBER("result", done->sentence),
+                      FIELDS(t, files, accepted, duplicates, conflicts, others, kept),
+                      MEMBER("silent", silent_json(done))),
+            done->silent_count > 0 || t->kept > 0 ? CLI_NEGATIVE : CLI_OK);
     } else if (rc == CLI_OK) {
         printf("%s\n", done->sentence);
         print_silent(done);

@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/json/json_make.h"
 #include "base/time/date.h"
 #include "cli/cluster/cluster.h"
 #include "cli/print/columns.h"
@@ -162,16 +163,12 @@ static int print_members(const sluice_v1_NodeStatus *self)
 
 static json_t *members_json(const sluice_v1_NodeStatus *self)
 {
-    json_t *members = json_array();
     char place[CLUSTER_PLACE_BYTES];
+    json_t *members = JSON_LIST(
+        m, self->members,
+        JSON_MAKE(FIELDS(m, node, voter), MEMBER("address", cluster_place(place, m->address))));
 
-    for (pb_size_t i = 0; i < self->members_count; i++)
-        json_array_append_new(members, json_pack("{s:I, s:b, s:s}", "node",
-                                                 (json_int_t)self->members[i].node, "voter",
-                                                 (int)self->members[i].voter, "address",
-                                                 cluster_place(place, self->members[i].address)));
-    return json_pack("{s:I, s:I, s:o}", "node", (json_int_t)self->node, "leader",
-                     (json_int_t)self->leader, "members", members);
+    return JSON_MAKE(FIELDS(self, node, leader), MEMBER("members", members));
 }
 
 int cluster_show_members(const struct cluster_options *o)

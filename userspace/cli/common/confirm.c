@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 
 #define CLOCKS_APART_NS (600 * NS_PER_S) /* more than nodes of one cluster may be */
 #define COUNT_MS_MAX    60000
@@ -73,12 +74,10 @@ static int print_dry_run(const struct cli_options *o, const sluice_v1_PruneRespo
         puts(what);
         return cli_finish(CLI_OK);
     }
-    j = json_pack("{s:b, s:I, s:b, s:I, s:s}", "removed", false, "events", (json_int_t)r->events,
-                  "atMost", r->at_most, "clockTimeNs", (json_int_t)r->clock_ns, "doubt", r->doubt);
-    if (r->events > 0) {
-        json_object_set_new(j, "fromTimeNs", json_integer((json_int_t)r->from_ns));
-        json_object_set_new(j, "toTimeNs", json_integer((json_int_t)r->to_ns));
-    }
+    j = JSON_MAKE(MEMBER("removed", json_false()), FIELDS(r, events, at_most),
+                  MEMBER("clockTimeNs", r->clock_ns), FIELDS(r, doubt));
+    if (r->events > 0)
+        JSON_ADD(j, MEMBER("fromTimeNs", r->from_ns), MEMBER("toTimeNs", r->to_ns));
     return cli_print_json(j, CLI_OK);
 }
 

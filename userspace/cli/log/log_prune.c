@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "cli/common/confirm.h"
 #include "cli/common/times.h"
 #include "cli/print/columns.h"
@@ -52,18 +53,12 @@ static int read_point(const struct prune_options *o, sluice_v1_PruneRequest *ret
 
 static int print_json(const sluice_v1_PruneResponse *r, bool done)
 {
-    json_t *o =
-        json_pack("{s:b, s:I, s:I, s:I}", "removed", done, "firstIndex", (json_int_t)r->first_index,
-                  "events", (json_int_t)r->events, "bytes", (json_int_t)r->bytes);
+    json_t *o = JSON_MAKE(MEMBER("removed", done), FIELDS(r, first_index, events, bytes),
+                          MEMBER_IF(r->from_ns != 0, "fromTimeNs", r->from_ns),
+                          MEMBER_IF(r->to_ns != 0, "toTimeNs", r->to_ns),
+                          MEMBER_IF(r->waits_for_region, "waitsForRegion", json_true()),
+                          MEMBER_IF(r->overtakes[0] != '\0', "overtakes", r->overtakes));
 
-    if (r->from_ns != 0)
-        json_object_set_new(o, "fromTimeNs", json_integer((json_int_t)r->from_ns));
-    if (r->to_ns != 0)
-        json_object_set_new(o, "toTimeNs", json_integer((json_int_t)r->to_ns));
-    if (r->waits_for_region)
-        json_object_set_new(o, "waitsForRegion", json_true());
-    if (r->overtakes[0] != '\0')
-        json_object_set_new(o, "overtakes", json_string(r->overtakes));
     return cli_print_json(o, CLI_OK);
 }
 

@@ -10,6 +10,7 @@
 
 #include "archive/trail/check.h"
 #include "base/hex.h"
+#include "base/json/json_make.h"
 #include "cli/common/cli.h"
 #include "cli/common/log_dir.h"
 #include "cli/common/subcommand.h"
@@ -109,11 +110,8 @@ static json_t *report_json(const struct log_verify_report *r, json_t *problems)
     char digest[2 * SHA256_BYTES + 1];
 
     hex_put(digest, r->digest, sizeof r->digest);
-    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:s, s:b, s:o}", "segments",
-                     (json_int_t)r->segments, "records", (json_int_t)r->records, "bytes",
-                     (json_int_t)r->bytes, "events", (json_int_t)r->events, "firstIndex",
-                     (json_int_t)r->first_index, "lastIndex", (json_int_t)r->last_index, "digest",
-                     digest, "tornTail", r->torn_tail, "problems", problems);
+    return JSON_MAKE(FIELDS(r, segments, records, bytes, events, first_index, last_index),
+                     MEMBER("digest", digest), FIELDS(r, torn_tail), MEMBER("problems", problems));
 }
 
 /* Every log has a mark file from its first start on. Without it and without a segment, there is

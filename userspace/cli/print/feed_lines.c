@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "cli/common/cli.h"
 #include "cli/print/columns.h"
 
@@ -49,18 +50,8 @@ void feed_lines_print(const sluice_v1_StatusResponse *s, FILE *out)
 
 json_t *feed_lines_json(const sluice_v1_StatusResponse *s)
 {
-    json_t *list = json_array();
-
-    for (const sluice_v1_FeedLine *l = s->lines; l < s->lines + s->lines_count; l++) {
-        json_t *o = json_pack("{s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I}", "feed", l->feed,
-                              "line", l->line, "group", l->group, "interface", l->interface,
-                              "problem", l->problem, "joinFailures", (json_int_t)l->join_failures,
-                              "datagrams", (json_int_t)l->datagrams, "first", (json_int_t)l->first,
-                              "missed", (json_int_t)l->missed, "lagNs", (json_int_t)l->lag_ns);
-
-        if (l->silent_ns != UINT64_MAX)
-            json_object_set_new(o, "silentNs", json_integer((json_int_t)l->silent_ns));
-        json_array_append_new(list, o);
-    }
-    return list;
+    return JSON_LIST(l, s->lines,
+                     JSON_MAKE(FIELDS(l, feed, line, group, interface, problem, join_failures,
+                                      datagrams, first, missed, lag_ns),
+                               MEMBER_IF(l->silent_ns != UINT64_MAX, "silentNs", l->silent_ns)));
 }

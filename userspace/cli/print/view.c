@@ -5,6 +5,15 @@
 
 #include <stdlib.h>
 
+json_t *view_counts_json(const sluice_v1_LedgerDrop *list, pb_size_t n)
+{
+    json_t *o = json_object();
+
+    for (pb_size_t i = 0; i < n; i++)
+        json_object_set_new(o, list[i].reason, json_integer((json_int_t)list[i].count));
+    return o;
+}
+
 int view_show(const struct view *v, const struct cli_options *o)
 {
     void *answer = cli_alloc(v->answer_bytes);

@@ -4,6 +4,7 @@
 #ifndef SLUICE_CLI_PRINT_VIEW_H
 #define SLUICE_CLI_PRINT_VIEW_H
 
+#include "base/json/json_make.h"
 #include "cli/common/cli.h"
 
 /* The functions are given the decoded answer. */
@@ -16,6 +17,10 @@ struct view {
     json_t *(*json)(const void *answer);
     void (*print)(const void *answer);
 };
+
+/* A row of JSON_MAKE(): an object with the count of each reason in a repeated field. */
+#define COUNTS(name, field) MEMBER(name, view_counts_json(field, field##_count))
+json_t *view_counts_json(const sluice_v1_LedgerDrop *list, pb_size_t n);
 
 /* Asks the daemon, and prints the answer. Returns an exit code. */
 int view_show(const struct view *v, const struct cli_options *o);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "base/json/json_scan.h"
 #include "base/text.h"
 #include "cli/print/columns.h"
@@ -187,13 +188,10 @@ static int print_change(void *arg, const sluice_v1_RuleChanged *changed)
         printf("%s%s\n", sets ? "  " : "", c->definition);
         return CLI_OK;
     }
-    o = json_pack("{s:I, s:I, s:s, s:s, s:s}", "index", (json_int_t)changed->index, "timeNs",
-                  (json_int_t)changed->time_ns, "actor", c->actor, "change",
-                  rule_change_name(c->kind), "name", c->name);
-    if (sets)
-        json_object_set_new(o, "enabled", json_boolean(!c->disabled));
-    if (c->place != 0)
-        json_object_set_new(o, "fromIndex", json_integer((json_int_t)place_index(c->place)));
+    o = JSON_MAKE(FIELDS(changed, index, time_ns), FIELDS(c, actor),
+                  MEMBER("change", rule_change_name(c->kind)), FIELDS(c, name),
+                  MEMBER_IF(sets, "enabled", json_boolean(!c->disabled)),
+                  MEMBER_IF(c->place != 0, "fromIndex", place_index(c->place)));
     return rule_json_print(o, "definition", sets ? c->definition : "null");
 }
 

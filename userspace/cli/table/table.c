@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "cli/common/subcommand.h"
 #include "cli/table/table_status.h"
 
@@ -154,14 +155,10 @@ static int rebuild(struct asking *a)
 
 static json_t *verification_json(const sluice_v1_TableVerification *v)
 {
-    json_t *list = json_array();
-
-    for (pb_size_t i = 0; i < v->difference_count; i++)
-        json_array_append_new(list, json_string(v->difference[i]));
-    return json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:o}", "equal", v->differences == 0, "version",
-                     (json_int_t)v->version, "index", (json_int_t)v->index, "files",
-                     (json_int_t)v->files, "rows", (json_int_t)v->rows, "differenceCount",
-                     (json_int_t)v->differences, "differences", list);
+    return JSON_MAKE(MEMBER("equal", json_boolean(v->differences == 0)),
+                     FIELDS(v, version, index, files, rows),
+                     MEMBER("differenceCount", v->differences),
+                     MEMBER("differences", JSON_LIST(text, v->difference, *text)));
 }
 
 static int verify(struct asking *a)

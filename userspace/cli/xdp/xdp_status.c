@@ -15,61 +15,27 @@
 
 static json_t *interface_json(const sluice_v1_XdpInterface *i)
 {
-    return json_pack("{s:s, s:I, s:s, s:s, s:b, s:I, s:I, s:b, s:s, s:I, s:I, s:I, s:I, s:I, s:I, "
-                     "s:I, s:I, s:I, s:s}",
-                     "name", i->name, "ifindex", (json_int_t)i->ifindex, "mode", i->mode, "attach",
-                     i->attach, "attached", i->attached, "programId", (json_int_t)i->program_id,
-                     "queues", (json_int_t)i->queues, "zeroCopy", i->zero_copy, "note", i->note,
-                     "arrived", (json_int_t)i->arrived, "redirected", (json_int_t)i->redirected,
-                     "passed", (json_int_t)i->passed, "dropped", (json_int_t)i->dropped,
-                     "fragments", (json_int_t)i->fragments, "tcpPassed", (json_int_t)i->tcp_passed,
-                     "tcpDenied", (json_int_t)i->tcp_denied, "tcpSynRate",
-                     (json_int_t)i->tcp_syn_rate, "bytes", (json_int_t)i->bytes, "frames",
-                     i->frames);
-}
-
-static json_t *counts_json(const sluice_v1_LedgerDrop *list, pb_size_t n)
-{
-    json_t *o = json_object();
-
-    for (pb_size_t i = 0; i < n; i++)
-        json_object_set_new(o, list[i].reason, json_integer((json_int_t)list[i].count));
-    return o;
+    return JSON_MAKE(
+        FIELDS(i, name, ifindex, mode, attach, attached, program_id, queues, zero_copy, note),
+        FIELDS(i, arrived, redirected, passed, dropped, fragments, tcp_passed, tcp_denied,
+               tcp_syn_rate, bytes, frames));
 }
 
 static json_t *status_json(const void *answer)
 {
     const sluice_v1_XdpStatusResponse *s = answer;
-    json_t *interfaces = json_array(), *classes = json_array(), *types = json_array();
+    json_t *classes = JSON_LIST(c, s->classes,
+                                JSON_MAKE(FIELDS(c, class, redirected, ring_full, taken, waiting)));
+    json_t *types = JSON_LIST(
+        t, s->types, JSON_MAKE(MEMBER("type", t->number), FIELDS(t, name, arrived, dropped)));
+    json_t *shadow = JSON_MAKE(
+        MEMBER("on", s->shadow_on), MEMBER("taken", s->shadow_taken), COUNTS("drops", s->shadow),
+        MEMBER("eventsAdmitted", s->shadow_events_admitted), COUNTS("events", s->shadow_events));
 
-    for (pb_size_t i = 0; i < s->interfaces_count; i++)
-        json_array_append_new(interfaces, interface_json(&s->interfaces[i]));
-    for (pb_size_t i = 0; i < s->classes_count; i++) {
-        const sluice_v1_XdpClass *c = &s->classes[i];
-
-        json_array_append_new(classes,
-                              json_pack("{s:I, s:I, s:I, s:I, s:I}", "class", (json_int_t)c->class,
-                                        "redirected", (json_int_t)c->redirected, "ringFull",
-                                        (json_int_t)c->ring_full, "taken", (json_int_t)c->taken,
-                                        "waiting", (json_int_t)c->waiting));
-    }
-    for (pb_size_t i = 0; i < s->types_count; i++) {
-        const sluice_v1_XdpType *t = &s->types[i];
-
-        json_array_append_new(
-            types, json_pack("{s:I, s:s, s:I, s:I}", "type", (json_int_t)t->number, "name", t->name,
-                             "arrived", (json_int_t)t->arrived, "dropped", (json_int_t)t->dropped));
-    }
-    return json_pack(
-        "{s:s, s:s, s:b, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:{s:b, s:I, s:o, s:I, s:o}}", "mode",
-        s->mode, "note", s->note, "balances", s->balances, "policyVersion",
-        (json_int_t)s->policy_version, "fillEmpty", (json_int_t)s->fill_empty, "interfaces",
-        interfaces, "drops", counts_json(s->drops, s->drops_count), "workerDrops",
-        counts_json(s->worker_drops, s->worker_drops_count), "classes", classes, "types", types,
-        "shadow", "on", s->shadow_on, "taken", (json_int_t)s->shadow_taken, "drops",
-        counts_json(s->shadow, s->shadow_count), "eventsAdmitted",
-        (json_int_t)s->shadow_events_admitted, "events",
-        counts_json(s->shadow_events, s->shadow_events_count));
+    return JSON_MAKE(FIELDS(s, mode, note, balances, policy_version, fill_empty),
+                     MEMBER("interfaces", JSON_LIST(i, s->interfaces, interface_json(i))),
+                     COUNTS("drops", s->drops), COUNTS("workerDrops", s->worker_drops),
+                     MEMBER("classes", classes), MEMBER("types", types), MEMBER("shadow", shadow));
 }
 
 /* --- for people ---------------------------------------------------------------------------------

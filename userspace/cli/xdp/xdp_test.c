@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json/json_make.h"
 #include "cli/common/text_file.h"
 #include "import/json/json_event.h"
 #include "base/text.h"
@@ -82,18 +83,10 @@ static int take_from(const char *address, sluice_v1_PolicyTestRequest *r)
 
 static json_t *answer_json(const sluice_v1_PolicyTestResponse *p)
 {
-    json_t *events = json_array();
+    json_t *events = JSON_LIST(e, p->events, JSON_MAKE(FIELDS(e, type, name, action, class)));
 
-    for (pb_size_t i = 0; i < p->events_count; i++) {
-        const sluice_v1_PolicyTestEvent *e = &p->events[i];
-
-        json_array_append_new(events, json_pack("{s:I, s:s, s:s, s:I}", "type", (json_int_t)e->type,
-                                                "name", e->name, "action", e->action, "class",
-                                                (json_int_t)e->class));
-    }
-    return json_pack("{s:s, s:s, s:s, s:s, s:I, s:b, s:o, s:s}", "verdict", p->verdict, "reason",
-                     p->reason, "rule", p->rule, "format", p->format, "class", (json_int_t)p->class,
-                     "complete", p->complete, "events", events, "note", p->note);
+    return JSON_MAKE(FIELDS(p, verdict, reason, rule, format, class, complete),
+                     MEMBER("events", events), FIELDS(p, note));
 }
 
 static void answer_print(const sluice_v1_PolicyTestResponse *p, bool shadow)

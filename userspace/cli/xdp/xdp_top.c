@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "cli/print/screen.h"
 #include "cli/xdp/xdp.h"
 
@@ -253,37 +254,24 @@ static int block_print(struct block *b)
 /* --- as a document ------------------------------------------------------------------------------
  */
 
-static json_t *interfaces_json(const struct block *b)
+/* The rate of a counter, from the message of now and the one before. */
+#define RATE(name, field) MEMBER(name, rate(b, n->field, p->field))
+
+static json_t *interface_json(const struct block *b, const sluice_v1_XdpInterface *n)
 {
-    json_t *list = json_array();
+    const sluice_v1_XdpInterface *p = interface_before(b, n);
 
-    for (pb_size_t i = 0; i < b->now->interfaces_count; i++) {
-        const sluice_v1_XdpInterface *n = &b->now->interfaces[i], *p = interface_before(b, n);
-
-        json_array_append_new(
-            list, json_pack("{s:s, s:s, s:f, s:f, s:f, s:f, s:f}", "name", n->name, "mode", n->mode,
-                            "arrived", rate(b, n->arrived, p->arrived), "redirected",
-                            rate(b, n->redirected, p->redirected), "passed",
-                            rate(b, n->passed, p->passed), "dropped",
-                            rate(b, n->dropped, p->dropped), "bytes", rate(b, n->bytes, p->bytes)));
-    }
-    return list;
+    return JSON_MAKE(FIELDS(n, name, mode), RATE("arrived", arrived),
+                     RATE("redirected", redirected), RATE("passed", passed),
+                     RATE("dropped", dropped), RATE("bytes", bytes));
 }
 
-static json_t *classes_json(const struct block *b)
+static json_t *class_json(const struct block *b, const sluice_v1_XdpClass *n)
 {
-    json_t *list = json_array();
+    const sluice_v1_XdpClass *p = class_before(b, n->class);
 
-    for (pb_size_t i = 0; i < b->now->classes_count; i++) {
-        const sluice_v1_XdpClass *n = &b->now->classes[i], *p = class_before(b, n->class);
-
-        json_array_append_new(
-            list, json_pack("{s:I, s:f, s:f, s:f, s:I}", "class", (json_int_t)n->class,
-                            "redirected", rate(b, n->redirected, p->redirected), "ringFull",
-                            rate(b, n->ring_full, p->ring_full), "taken",
-                            rate(b, n->taken, p->taken), "waiting", (json_int_t)n->waiting));
-    }
-    return list;
+    return JSON_MAKE(FIELDS(n, class), RATE("redirected", redirected), RATE("ringFull", ring_full),
+                     RATE("taken", taken), FIELDS(n, waiting));
 }
 
 static json_t *drops_json(const struct block *b)
@@ -298,44 +286,34 @@ static json_t *drops_json(const struct block *b)
     return o;
 }
 
-static json_t *types_json(const struct block *b)
+static json_t *type_json(const struct block *b, const sluice_v1_XdpType *n)
 {
-    json_t *list = json_array();
+    const sluice_v1_XdpType *p = type_before(b, n->number);
 
-    for (pb_size_t i = 0; i < b->now->types_count; i++) {
-        const sluice_v1_XdpType *n = &b->now->types[i], *p = type_before(b, n->number);
-
-        json_array_append_new(list,
-                              json_pack("{s:I, s:s, s:f, s:f}", "type", (json_int_t)n->number,
-                                        "name", n->name, "arrived", rate(b, n->arrived, p->arrived),
-                                        "dropped", rate(b, n->dropped, p->dropped)));
-    }
-    return list;
+    return JSON_MAKE(MEMBER("type", n->number), FIELDS(n, name), RATE("arrived", arrived),
+                     RATE("dropped", dropped));
 }
 
-static json_t *sources_json(const struct block *b)
+static json_t *source_json(const struct block *b, const sluice_v1_XdpSource *n)
 {
-    json_t *list = json_array();
+    const sluice_v1_XdpSource *p = source_before(b, n->address);
 
-    for (pb_size_t i = 0; i < b->now->sources_count; i++) {
-        const sluice_v1_XdpSource *n = &b->now->sources[i], *p = source_before(b, n->address);
-
-        json_array_append_new(
-            list, json_pack("{s:s, s:o, s:o, s:I, s:I}", "address", n->address, "takenPerS",
-                            p ? json_real(rate(b, n->taken, p->taken)) : json_null(), "droppedPerS",
-                            p ? json_real(rate(b, n->dropped, p->dropped)) : json_null(), "taken",
-                            (json_int_t)n->taken, "dropped", (json_int_t)n->dropped));
-    }
-    return list;
+    return JSON_MAKE(
+        FIELDS(n, address),
+        MEMBER("takenPerS", JSON_OR_NULL(p != NULL, rate(b, n->taken, p->taken))),
+        MEMBER("droppedPerS", JSON_OR_NULL(p != NULL, rate(b, n->dropped, p->dropped))),
+        FIELDS(n, taken, dropped));
 }
 
 static json_t *block_json(const struct block *b)
 {
-    return json_pack("{s:I, s:f, s:s, s:I, s:b, s:o, s:o, s:o, s:o, s:o}", "timeNs",
-                     (json_int_t)clock_unix_ns(), "seconds", b->seconds, "mode", b->now->mode,
-                     "policyVersion", (json_int_t)b->now->policy_version, "balances",
-                     b->now->balances, "interfaces", interfaces_json(b), "classes", classes_json(b),
-                     "drops", drops_json(b), "types", types_json(b), "sources", sources_json(b));
+    return JSON_MAKE(MEMBER("timeNs", clock_unix_ns()), FIELDS(b, seconds),
+                     FIELDS(b->now, mode, policy_version, balances),
+                     MEMBER("interfaces", JSON_LIST(n, b->now->interfaces, interface_json(b, n))),
+                     MEMBER("classes", JSON_LIST(n, b->now->classes, class_json(b, n))),
+                     MEMBER("drops", drops_json(b)),
+                     MEMBER("types", JSON_LIST(n, b->now->types, type_json(b, n))),
+                     MEMBER("sources", JSON_LIST(n, b->now->sources, source_json(b, n))));
 }
 
 /* --- the loop -----------------------------------------------------------------------------------

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "deliver/report/rule_report.h"
 #include "store/rules/rules.h"
 
@@ -48,36 +49,28 @@ json_t *rule_json(const sluice_v1_RuleListed *l)
 {
     static const char *const breakers[] = { "closed", "open", "half open" };
     const sluice_v1_RuleState *r = &l->state;
+    const sluice_v1_RuleCounts *c = &r->counts;
     char target[TARGET_ADDRESS_BYTES];
-    json_t *o =
-        json_pack("{s:s, s:b, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:f}",
-                  "name", r->name, "enabled", r->enabled, "state", rule_state_name(l), "target",
-                  rule_target_text(l, target), "breaker", breakers[(unsigned)r->health.breaker % 3],
-                  "delivered", (json_int_t)r->counts.delivered, "failedAttempts",
-                  (json_int_t)r->counts.failures, "failed", (json_int_t)r->counts.failed,
-                  "compensated", (json_int_t)r->counts.compensated, "redriven",
-                  (json_int_t)r->counts.redriven, "skips", (json_int_t)r->counts.skips,
-                  "deadLetters", (json_int_t)l->letters, "redriving", (json_int_t)l->redriving,
-                  "nextIndex", (json_int_t)place_index(r->place), "lagSeconds", rule_lag_s(r));
+    json_t *o = JSON_MAKE(
+        FIELDS(r, name, enabled), MEMBER("state", rule_state_name(l)),
+        MEMBER("target", rule_target_text(l, target)),
+        MEMBER("breaker", breakers[(unsigned)r->health.breaker % 3]), FIELDS(c, delivered),
+        MEMBER("failedAttempts", c->failures), FIELDS(c, failed, compensated, redriven, skips),
+        MEMBER("deadLetters", l->letters), FIELDS(l, redriving),
+        MEMBER("nextIndex", place_index(r->place)), MEMBER("lagSeconds", rule_lag_s(r)));
 
-    if (strcmp(target, "flow") == 0)
-        json_object_set_new(o, "executions",
-                            json_pack("{s:I, s:I, s:I, s:f}", "started",
-                                      (json_int_t)r->counts.executions_started, "succeeded",
-                                      (json_int_t)r->counts.executions_succeeded, "failed",
-                                      (json_int_t)r->counts.executions_failed, "meanSeconds",
-                                      rule_mean_execution_s(&r->counts)));
-    if (r->health.error_ns != 0) {
-        json_object_set_new(o, "error", json_string(r->health.error));
-        json_object_set_new(o, "errorTimeNs", json_integer((json_int_t)r->health.error_ns));
-    }
-    if (r->enabled && r->health.resumes_ns != 0)
-        json_object_set_new(o, "resumesTimeNs", json_integer((json_int_t)r->health.resumes_ns));
-    if (r->is_alarm)
-        json_object_set_new(o, "alarm",
-                            json_pack("{s:s, s:s, s:i, s:I}", "state",
-                                      alarm_state_name(r->alarm.state), "summary", r->alarm.summary,
-                                      "streak", (int)r->alarm.streak, "timeNs",
-                                      (json_int_t)r->alarm.time_ns));
-    return o;
+    return JSON_ADD(
+        o,
+        MEMBER_IF(strcmp(target, "flow") == 0, "executions",
+                  JSON_MAKE(MEMBER("started", c->executions_started),
+                            MEMBER("succeeded", c->executions_succeeded),
+                            MEMBER("failed", c->executions_failed),
+                            MEMBER("meanSeconds", rule_mean_execution_s(c)))),
+        MEMBER_IF(r->health.error_ns != 0, "error", r->health.error),
+        MEMBER_IF(r->health.error_ns != 0, "errorTimeNs", r->health.error_ns),
+        MEMBER_IF(r->enabled && r->health.resumes_ns != 0, "resumesTimeNs", r->health.resumes_ns),
+        MEMBER_IF(r->is_alarm, "alarm",
+                  JSON_MAKE(MEMBER("state", alarm_state_name(r->alarm.state)),
+                            FIELDS(&r->alarm, summary), MEMBER("streak", (int)r->alarm.streak),
+                            FIELDS(&r->alarm, time_ns))));
 }

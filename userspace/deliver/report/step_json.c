@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json/json_make.h"
 #include "base/json/json_times.h"
 #include "base/text.h"
 #include "base/utf8.h"
@@ -75,26 +76,18 @@ const char *rule_outcome_name(const sluice_v1_RuleEventStep *s)
 json_t *rule_step_json(const sluice_v1_RuleEventStep *s)
 {
     const sluice_v1_RuleStep *m = &s->step;
-    json_t *o = json_pack("{s:s, s:s, s:s}", "ingestionId", s->event, "rule", m->name, "outcome",
-                          rule_outcome_name(s));
+    json_t *o = JSON_MAKE(MEMBER("ingestionId", s->event), MEMBER("rule", m->name),
+                          MEMBER("outcome", rule_outcome_name(s)));
 
-    if (m->outcome != OUTCOME(NONE)) {
-        json_object_set_new(o, "role", json_string(rule_role_names[m->role % TARGET_ROLES]));
-        json_object_set_new(o, "attempts", json_integer(m->attempts));
-        json_object_set_new(o, "begunTimeNs", json_integer((json_int_t)m->begun_ns));
-        json_object_set_new(o, "endedTimeNs", json_integer((json_int_t)m->ended_ns));
-    }
-    if (m->error[0] != '\0')
-        json_object_set_new(o, "error", json_string(m->error));
-    return o;
+    if (m->outcome != OUTCOME(NONE))
+        JSON_ADD(o, MEMBER("role", rule_role_names[m->role % TARGET_ROLES]), FIELDS(m, attempts),
+                 MEMBER("begunTimeNs", m->begun_ns), MEMBER("endedTimeNs", m->ended_ns));
+    return JSON_ADD(o, MEMBER_IF(m->error[0] != '\0', "error", m->error));
 }
 
 json_t *rule_letter_json(const sluice_v1_RuleEventStep *s)
 {
-    json_t *letter = rule_step_json(s);
-
-    json_object_set_new(letter, "redriving", json_boolean(s->redriving));
-    return letter;
+    return JSON_ADD(rule_step_json(s), FIELDS(s, redriving));
 }
 
 const char *flow_step_name(const sluice_v1_RuleFlowStep *s)

@@ -2,6 +2,7 @@
  * status_json.c - the status of a cluster as JSON, for `sluice cluster status --json` and HTTP.
  */
 #include "base/hex.h"
+#include "base/json/json_make.h"
 #include "serve/cluster/state.h"
 
 #define NS_PER_S 1e9
@@ -21,56 +22,26 @@ struct cluster_lag cluster_lag_of(const sluice_v1_NodeStatus *n, const sluice_v1
     return lag;
 }
 
-static void set_number(json_t *o, const char *key, uint64_t n)
-{
-    json_object_set_new(o, key, json_integer((json_int_t)n));
-}
-
-static void set_text(json_t *o, const char *key, const char *text)
-{
-    json_object_set_new(o, key, json_string(text));
-}
-
 static json_t *member_json(const sluice_v1_ClusterMember *m, const sluice_v1_NodeStatus *leader)
 {
     const sluice_v1_NodeStatus *n = &m->status;
     char place[CLUSTER_PLACE_BYTES], digest[2 * sizeof n->digest + 1];
     struct cluster_lag lag = cluster_lag_of(n, leader);
-    json_t *o = json_object();
+    json_t *o =
+        JSON_ADD(json_object(), FIELDS(&m->member, node, voter), MEMBER("role", cluster_role(m)),
+                 MEMBER("address", cluster_place(place, m->member.address)));
 
-    set_number(o, "node", m->member.node);
-    json_object_set_new(o, "voter", json_boolean(m->member.voter));
-    set_text(o, "role", cluster_role(m));
-    set_text(o, "address", cluster_place(place, m->member.address));
-    if (!m->has_status) {
-        set_text(o, "silent", m->sentence);
-        return o;
-    }
-    set_text(o, "zone", n->zone);
-    set_number(o, "region", n->region);
-    set_text(o, "version", n->version);
-    set_number(o, "term", n->term);
-    set_number(o, "epoch", n->epoch);
-    set_number(o, "leader", n->leader);
-    set_number(o, "firstIndex", n->first_index);
-    set_number(o, "lastIndex", n->last_index);
-    set_number(o, "persistedIndex", n->persisted_index);
-    set_number(o, "commitIndex", n->commit_index);
-    set_number(o, "appliedIndex", n->applied_index);
-    set_number(o, "lastTimeNs", n->last_time_ns);
-    if (lag.known) {
-        set_number(o, "lagEntries", lag.entries);
-        set_number(o, "lagBytes", lag.bytes);
-        json_object_set_new(o, "lagSeconds", json_real(lag.seconds));
-    }
-    set_number(o, "logBytes", n->log_bytes);
-    set_number(o, "diskFreeBytes", n->disk_free_bytes);
-    json_object_set_new(o, "diskFull", json_boolean(n->disk_full));
-    set_number(o, "certificateUntil", (uint64_t)n->certificate_until_s);
-    hex_put(digest, n->digest, sizeof n->digest);
-    set_text(o, "digest", digest);
-    set_text(o, "change", n->change);
-    return o;
+    if (!m->has_status)
+        return JSON_ADD(o, MEMBER("silent", m->sentence));
+    JSON_ADD(o, FIELDS(n, zone, region, version, term, epoch, leader, first_index, last_index,
+                       persisted_index, commit_index, applied_index, last_time_ns));
+    if (lag.known)
+        JSON_ADD(o, MEMBER("lagEntries", lag.entries), MEMBER("lagBytes", lag.bytes),
+                 MEMBER("lagSeconds", lag.seconds));
+    return JSON_ADD(o, FIELDS(n, log_bytes, disk_free_bytes, disk_full),
+                    MEMBER("certificateUntil", n->certificate_until_s),
+                    MEMBER("digest", hex_put(digest, n->digest, sizeof n->digest)),
+                    FIELDS(n, change));
 }
 
 json_t *cluster_status_json(const sluice_v1_ClusterStatusResponse *s, json_t *problems,
@@ -78,11 +49,9 @@ json_t *cluster_status_json(const sluice_v1_ClusterStatusResponse *s, json_t *pr
 {
     const sluice_v1_NodeStatus *leader = cluster_leader(s);
     char id[2 * sizeof s->self.cluster_id + 1];
-    json_t *members = json_array();
+    json_t *members = JSON_LIST(m, s->members, member_json(m, leader));
 
     hex_put(id, s->self.cluster_id, sizeof s->self.cluster_id);
-    for (pb_size_t i = 0; i < s->members_count; i++)
-        json_array_append_new(members, member_json(&s->members[i], leader));
     return json_pack("{s:I, s:s, s:s, s:I, s:b, s:o, s:o, s:O, s:O}", "node",
                      (json_int_t)s->self.node, "role", s->self.role, "clusterId", id, "leader",
                      (json_int_t)(leader != NULL ? leader->node : 0), "healthy",

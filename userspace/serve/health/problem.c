@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "base/json/json_make.h"
 #include "base/utf8.h"
 
 #define INFO     sluice_v1_Problem_Severity_INFO
@@ -151,17 +152,9 @@ void problem_of_node(const struct problem_sink *to, enum problem_kind kind, uint
 
 json_t *problems_json(const sluice_v1_ProblemList *list)
 {
-    json_t *all = json_array();
-
-    for (pb_size_t i = 0; i < list->problems_count; i++) {
-        const sluice_v1_Problem *p = &list->problems[i];
-        const char *severity = p->severity == INFO      ? "info"
-                               : p->severity == WARNING ? "warning"
-                                                        : "critical";
-
-        json_array_append_new(all, json_pack("{s:s, s:s, s:s, s:s, s:s, s:s}", "severity", severity,
-                                             "code", p->code, "text", p->text, "view", p->view,
-                                             "subject", p->subject, "command", p->command));
-    }
-    return all;
+    return JSON_LIST(p, list->problems,
+                     JSON_MAKE(MEMBER("severity", p->severity == INFO      ? "info"
+                                                  : p->severity == WARNING ? "warning"
+                                                                           : "critical"),
+                               FIELDS(p, code, text, view, subject, command)));
 }

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "base/protobuf/field_walk.h"
 #include "base/text.h"
 #include "net/admin_frame.h"
@@ -95,22 +96,19 @@ void http_answer_cluster(struct http_answerer *a, struct http_connection *c)
 
 static json_t *entry_json(const sluice_v1_SettingEntry *s)
 {
-    json_t *o = json_pack("{s:s, s:s}", "key", s->key, "value", s->value);
+    json_t *o = JSON_MAKE(FIELDS(s, key, value));
 
-    if (s->index > 0) {
-        json_object_set_new(o, "index", json_integer((json_int_t)s->index));
-        json_object_set_new(o, "timeMs", json_integer((json_int_t)(s->time_ns / 1000000)));
-        json_object_set_new(
-            o, "by", s->by[0] != '\0' ? json_string(s->by) : json_sprintf("user %u", s->uid));
-    }
+    if (s->index > 0)
+        JSON_ADD(
+            o, FIELDS(s, index), MEMBER("timeMs", s->time_ns / 1000000),
+            MEMBER("by", s->by[0] != '\0' ? json_string(s->by) : json_sprintf("user %u", s->uid)));
     return o;
 }
 
 static int put_setting(void *arg, const sluice_v1_SettingEntry *s)
 {
-    json_t *o = entry_json(s);
+    json_t *o = JSON_ADD(entry_json(s), MEMBER("default", s->is_default));
 
-    json_object_set_new(o, "default", json_boolean(s->is_default));
     return json_array_append_new(arg, o) == 0 ? 0 : -ENOMEM;
 }
 

@@ -8,46 +8,27 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json/json_make.h"
 #include "base/text.h"
 
-static void set_count(json_t *o, const char *key, uint64_t n)
-{
-    json_object_set_new(o, key, json_integer((json_int_t)n));
-}
+/* A sequence number is a text, because it may need all 64 bits. */
+static json_t *sequence_json(uint64_t n) { return json_sprintf("%" PRIu64, n); }
 
-static void set_number(json_t *o, const char *key, uint64_t n)
-{
-    json_object_set_new(o, key, json_sprintf("%" PRIu64, n));
-}
-
-static void set_time(json_t *o, const char *key, uint64_t ns)
+/* NULL for 0, so that JSON_ADD() leaves the member out. */
+static json_t *time_json(uint64_t ns)
 {
     char text[TEXT_TIME_BYTES_MAX];
 
     text_time_put(text, ns);
-    if (ns != 0)
-        json_object_set_new(o, key, json_string(text));
+    return ns != 0 ? json_string(text) : NULL;
 }
 
 json_t *gaps_status_json(const sluice_v1_GapsStatus *s)
 {
-    json_t *o = json_object();
-
-    set_count(o, "producers", s->producers);
-    set_count(o, "open", s->gaps);
-    set_count(o, "opened", s->counts.opened);
-    set_count(o, "received", s->counts.received);
-    set_count(o, "recovered", s->counts.recovered);
-    set_count(o, "awaited", s->awaited);
-    set_count(o, "missing", s->missing);
-    set_count(o, "accepted", s->counts.accepted);
-    set_count(o, "restarts", s->counts.restarts);
-    set_count(o, "jumps", s->counts.jumps);
-    set_count(o, "joined", s->counts.joined);
-    set_count(o, "evicted", s->counts.evicted);
-    set_count(o, "untracked", s->counts.untracked);
-    set_count(o, "unreported", s->unreported);
-    return o;
+    return JSON_MAKE(FIELDS(s, producers), MEMBER("open", s->gaps),
+                     FIELDS(&s->counts, opened, received, recovered), FIELDS(s, awaited, missing),
+                     FIELDS(&s->counts, accepted, restarts, jumps, joined, evicted, untracked),
+                     FIELDS(s, unreported));
 }
 
 static json_t *gap_json(const sluice_v1_GapEntry *e)
@@ -55,36 +36,26 @@ static json_t *gap_json(const sluice_v1_GapEntry *e)
     const char *state = e->closed_ns == 0           ? "open"
                         : e->accepted_by[0] != '\0' ? "accepted"
                                                     : "recovered";
-    json_t *o = json_pack("{s:s, s:I, s:s}", "producer", e->producer, "run", (json_int_t)e->run,
-                          "state", state);
 
-    set_number(o, "first", e->gap.first);
-    set_number(o, "last", e->gap.last);
-    set_count(o, "batches", e->gap.missing);
-    set_time(o, "from", e->gap.from_ns);
-    set_time(o, "to", e->gap.to_ns);
-    set_time(o, "found", e->gap.found_ns);
-    set_time(o, "closed", e->closed_ns);
-    if (e->accepted_by[0] != '\0')
-        json_object_set_new(o, "acceptedBy", json_string(e->accepted_by));
-    return o;
+    return JSON_ADD(
+        JSON_MAKE(FIELDS(e, producer, run), MEMBER("state", state)),
+        MEMBER("first", sequence_json(e->gap.first)), MEMBER("last", sequence_json(e->gap.last)),
+        MEMBER("batches", e->gap.missing), MEMBER("from", time_json(e->gap.from_ns)),
+        MEMBER("to", time_json(e->gap.to_ns)), MEMBER("found", time_json(e->gap.found_ns)),
+        MEMBER("closed", time_json(e->closed_ns)),
+        MEMBER_IF(e->accepted_by[0] != '\0', "acceptedBy", e->accepted_by));
 }
 
 static json_t *run_json(const sluice_v1_RunEntry *e)
 {
     const sluice_v1_ProducerRun *r = &e->run;
     const char *cause = r->is_jump ? "jump" : r->number > 1 ? "restart" : "start";
-    json_t *o = json_pack("{s:s, s:I, s:s}", "producer", r->producer, "run", (json_int_t)r->number,
-                          "cause", cause);
+    json_t *o = JSON_MAKE(FIELDS(r, producer), MEMBER("run", r->number), MEMBER("cause", cause));
 
-    set_number(o, "first", r->lowest);
-    set_number(o, "last", r->highest);
-    set_count(o, "received", r->received);
-    set_count(o, "missing", e->missing);
-    set_count(o, "open", e->gaps);
-    set_time(o, "began", r->began_ns);
-    set_time(o, "heard", r->heard_ns);
-    return o;
+    return JSON_ADD(
+        o, MEMBER("first", sequence_json(r->lowest)), MEMBER("last", sequence_json(r->highest)),
+        FIELDS(r, received), FIELDS(e, missing), MEMBER("open", e->gaps),
+        MEMBER("began", time_json(r->began_ns)), MEMBER("heard", time_json(r->heard_ns)));
 }
 
 int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request, uint64_t skip,
