@@ -253,8 +253,9 @@ def test_size():
     node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--generate", "800000")
     indexed(node)
     before = count(node)
-    would = node.json("config", "set", "retention.bytes", "67108864", "--dry-run")
-    node.cli("config", "set", "retention.bytes", "67108864")  # the leader looks at once
+    would = node.json("config", "set", "retention.bytes", "64MiB", "--dry-run")
+    change = node.json("config", "set", "retention.bytes", "64MiB")  # the leader looks at once
+    expect_equal(change["value"], "67108864", "what is stored")
     wait_until(lambda: node.json("status")["firstIndex"] > 1, "the oldest events go")
     left = count(node)
     expect(before / 3 < left < before, left, "events are left of", before)

@@ -138,7 +138,7 @@ static void a_fault_has_its_place_and_its_reason(void **state)
         { SIMPLE "name: -a", "3:7", "a name has 1 to 48 letters" },
         { SIMPLE "name:", "3:1", "name must be a text, not nothing" },
         { SIMPLE "description: [a]", "3:14", "must be a text" },
-        { SIMPLE "enabled: yes", "3:10", "enabled must be one of false, true" },
+        { SIMPLE "enabled: 2", "3:10", "enabled must be one of false, true" },
         { SIMPLE "concurrency: 65", "3:14", "a whole number from 1 to 64" },
         { SIMPLE "concurrency: 2", "2:9", "the rule's concurrency must be 1" },
         { SIMPLE "rate: 1.5", "3:7", "rate must be a whole number" },
@@ -193,6 +193,13 @@ static void assert_json(const char *text, bool for_log, const char *wanted)
 
 static void the_json_of_a_rule_is_read_as_the_same_rule(void **state)
 {
+    /* Switches get the spelling of earlier releases. Data with the same name stays as it is. */
+    assert_json(
+        "pattern: {extra: {jitter: [on]}}\ntarget: {file: out}\nretry: {jitter: on}\n"
+        "dead_letters: 0",
+        true,
+        "{\"pattern\": {\"extra\": {\"jitter\": [\"on\"]}}, \"target\": {\"file\": \"out\"}, "
+        "\"retry\": {\"jitter\": true}, \"dead_letters\": false}");
     assert_json("name: a\n" SIMPLE "enabled: true", true,
                 "{\"pattern\": \"all\", \"target\": {\"file\": \"out\"}}");
     assert_json("name: a\n" SIMPLE "enabled: true", false,

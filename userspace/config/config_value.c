@@ -9,6 +9,7 @@
 
 #include "base/text.h"
 #include "config/config_table.h"
+#include "config/quantity.h"
 
 /* Where a value stands and whom to tell: what every setter needs. */
 struct value {
@@ -49,31 +50,21 @@ void config_number_text(const struct config_key *key, uint64_t number, char *ret
         snprintf(ret_text, ret_bytes, "%ju", (uintmax_t)number);
 }
 
-/* A number within the key's range; sizes may end in KiB, MiB, GiB. */
+/* A number within the key's range. */
 static int parse_number(const struct value *v, bool size, uint64_t min, uint64_t max, uint64_t *ret)
 {
-    const char *rest = v->node->plain ? text_number(v->node->text, ret) : NULL;
+    const int e = v->node->plain ? quantity_read(v->key->path, v->node->text, ret) : -EINVAL;
     char low[32], high[32];
 
     assert(min <= max);
-    if (size && rest != NULL && *rest != '\0') {
-        rest += *rest == ' ';
-        for (size_t i = 0; i < sizeof size_suffix / sizeof *size_suffix; i++)
-            if (strcmp(rest, size_suffix[i].suffix) == 0) {
-                bool fits = *ret <= UINT64_MAX >> size_suffix[i].shift;
-
-                *ret = fits ? *ret << size_suffix[i].shift : UINT64_MAX;
-                rest = "";
-            }
-    }
     config_number_text(v->key, min, low, sizeof low);
     config_number_text(v->key, max, high, sizeof high);
-    if (rest == NULL || *rest != '\0')
+    if (e == -EINVAL)
         return REFUSE(v, "%s must be %s from %s to %s%s, not \"%.60s\"%s", v->key->path,
                       size ? "a number of bytes" : "a whole number", low, high,
                       size ? " (KiB, MiB and GiB may follow)" : "", v->node->text,
                       v->node->plain ? "" : " in quotes");
-    if (*ret < min || *ret > max)
+    if (e == -ERANGE || *ret < min || *ret > max)
         return REFUSE(v, "%s is %.60s; allowed is %s to %s", v->key->path, v->node->text, low,
                       high);
     return 0;
@@ -83,7 +74,7 @@ static int set_bool(const struct value *v, bool *to)
 {
     const char *s = v->node->text;
 
-    if (!v->node->plain || !yaml_bool(v->node, to))
+    if (!v->node->plain || !quantity_switch(s, to))
         return REFUSE(v, "%s must be true or false, not \"%.60s\"%s", v->key->path, s,
                       v->node->plain ? "" : " in quotes");
     return 0;

@@ -7,6 +7,8 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "config/quantity.h"
+
 #define DIGITS "0123456789"
 
 int spec_fault(struct text_fault *ret, const struct yaml_node *n, const char *format, ...)
@@ -90,11 +92,14 @@ int spec_word(const struct yaml_node *group, const char *key, const char *const 
 
 int spec_bool(const struct yaml_node *group, const char *key, bool *ret, struct text_fault *f)
 {
-    const struct yaml_node *n = yaml_child(group, key);
+    struct yaml_node *n = (struct yaml_node *)yaml_child(group, key);
 
     if (n == NULL || yaml_bool(n, ret))
         return 0;
-    return spec_fault(f, n, "%s must be one of false, true", key);
+    if (!quantity_switch(n->text, ret))
+        return spec_fault(f, n, "%s must be one of false, true", key);
+    n->text = *ret ? "true" : "false";
+    return 0;
 }
 
 const char *spec_read_real(const char *text, double *ret)

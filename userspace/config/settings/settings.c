@@ -12,6 +12,8 @@
 
 #include "base/protobuf/event_extra.h"
 #include "base/text.h"
+#include "config/quantity.h"
+#include "config/settings/settings_spelling.h"
 
 static const char *const built_in[] = {
     [1] = "trade", [2] = "quote", [3] = "orderbook", [SETTINGS_BAR] = "bar"
@@ -336,9 +338,22 @@ void settings_init(struct settings *s)
         }
 }
 
+static const struct settings_family *family_of(const char *key)
+{
+    for (const struct settings_family *f = families; f < families + FAMILIES_N; f++) {
+        const size_t bytes = strlen(f->prefix);
+
+        if (strncmp(key, f->prefix, bytes) == 0 &&
+            (f->prefix[bytes - 1] == '.' || key[bytes] == '\0'))
+            return f;
+    }
+    return NULL;
+}
+
 static int change(struct settings *s, const char *key, const char *value, char *error)
 {
     struct settings_change c = { .key = key, .value = value, .error = error };
+    const struct settings_family *f;
     const char *within = key;
 
     if (strlen(key) >= SETTINGS_KEY_BYTES || strlen(value) >= SETTINGS_VALUE_BYTES)
@@ -348,15 +363,9 @@ static int change(struct settings *s, const char *key, const char *value, char *
         c.shadow = true;
         within += strlen(SETTINGS_SHADOW_PREFIX);
     }
-    for (size_t i = 0; i < FAMILIES_N; i++) {
-        const struct settings_family *f = &families[i];
-        size_t bytes = strlen(f->prefix);
-        bool many = f->prefix[bytes - 1] == '.';
-
-        if (strncmp(within, f->prefix, bytes) != 0 || (!many && within[bytes] != '\0') ||
-            (c.shadow && !f->policy))
-            continue;
-        c.rest = within + bytes;
+    f = family_of(within);
+    if (f != NULL && (!c.shadow || f->policy)) {
+        c.rest = within + strlen(f->prefix);
         return f->set(s, f, &c);
     }
     return REFUSE(
@@ -378,6 +387,28 @@ int settings_check(const struct settings *s, const char *key, const char *value,
 
     error[0] = '\0';
     return change(&copy, key, value, error);
+}
+
+void settings_respell(const struct settings *s, const char *key, char value[SETTINGS_VALUE_BYTES])
+{
+    const struct settings_family *f = family_of(key);
+    char stored[SETTINGS_VALUE_BYTES], error[SETTINGS_ERROR_BYTES];
+    uint64_t number;
+    bool on;
+
+    if (f == NULL)
+        return;
+    if ((f->set == settings_set_packs || f->set == settings_set_reads) &&
+        quantity_switch(value, &on))
+        snprintf(stored, sizeof stored, "%s", on ? "on" : "off");
+    else if (f->set == set_number && f->max == 1 && quantity_switch(value, &on))
+        snprintf(stored, sizeof stored, "%d", on);
+    else if (quantity_read(f->prefix, value, &number) == 0)
+        snprintf(stored, sizeof stored, "%ju", (uintmax_t)number);
+    else
+        return;
+    if (settings_check(s, key, stored, error) == 0)
+        strncpy(value, stored, SETTINGS_VALUE_BYTES);
 }
 
 int settings_apply(struct settings *s, const char *key, const char *value)

@@ -14,6 +14,7 @@
 #include "client/sluice.h"
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
+#include "config/settings/settings_spelling.h"
 #include "daemon/answer/operate.h"
 #include "daemon/state/relay.h"
 #include "store/gaps/list.h"
@@ -558,15 +559,17 @@ static int check_bar_setting(const struct settings_call *call, const char *key,
     return -EOPNOTSUPP;
 }
 
-static int64_t set(struct settings_call *call, const sluice_v1_Setting *change,
+static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
                    char sentence[LOG_ERROR_BYTES])
 {
     const uint64_t epoch = cluster_epoch(call->p->cluster, UINT64_MAX);
     int64_t index = cluster_call(call->p->cluster, settings_run, call);
 
     _Static_assert(LOG_ERROR_BYTES >= SETTINGS_ERROR_BYTES, "for both");
-    if (index == 0)
+    if (index == 0) {
+        settings_respell(&call->settings, change->key, change->value);
         index = settings_check(&call->settings, change->key, change->value, sentence);
+    }
     if (index == 0)
         index = check_bar_setting(call, change->key, sentence);
     if (index == 0)
@@ -605,7 +608,7 @@ int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *r,
     (void)policy_wait(p);
     *ret = (sluice_v1_SettingEntry){ .index = (uint64_t)index, .uid = asker->uid };
     memcpy(ret->key, r->key, sizeof ret->key);
-    memcpy(ret->value, r->value, sizeof ret->value);
+    memcpy(ret->value, change.value, sizeof ret->value);
     snprintf(ret->by, sizeof ret->by, "%s", asker->name);
     ret->is_default = r->value[0] == '\0';
     return 0;

@@ -18,6 +18,7 @@
 #include "base/report.h"
 #include "base/text.h"
 #include "cluster/node/packer_limits.h"
+#include "config/settings/settings_spelling.h"
 #include "daemon/answer/operate.h"
 #include "store/follow/position.h"
 #include "store/query/backlog.h"
@@ -472,11 +473,14 @@ static int foresee_with(struct pipeline *p, const sluice_v1_SettingSetRequest *s
     store_expiry(p->store, &before);
     ret->clock_ns = set == NULL && c.alone ? c.unix_ns : c.time_ns;
     if (set != NULL) {
-        if (settings_check(copy->ret, set->key, set->value, sentence) < 0)
+        sluice_v1_SettingSetRequest stored = *set;
+
+        settings_respell(copy->ret, stored.key, stored.value);
+        if (settings_check(copy->ret, stored.key, stored.value, sentence) < 0)
             return refuse(error, -EINVAL, "%.*s", (int)ADMIN_ERROR_BYTES - 1, sentence);
         ret->clock_ns = expiry_time_ns(c.time_ns, now.clock_ns ?: c.time_ns);
         expiry_add(&before, copy->ret, ret->clock_ns); /* these go anyway */
-        (void)settings_apply(copy->ret, set->key, set->value);
+        (void)settings_apply(copy->ret, stored.key, stored.value);
     }
     after = before;
     expiry_add(&after, copy->ret, ret->clock_ns);

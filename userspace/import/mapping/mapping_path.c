@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/distance.h"
+#include "config/quantity.h"
 #include "import/mapping/mapping_compiler.h"
 
 /* --- names and words -------------------------------------------------------------------------- */
@@ -59,7 +60,8 @@ int compiler_text_read(struct compiler *c, const struct yaml_node *n, const char
 
 int compiler_bool_read(struct compiler *c, const struct yaml_node *n, bool *ret)
 {
-    return yaml_bool(n, ret) ? 0 : REFUSE(c, n, "%s is true or false", n->name);
+    c->m->has_other_switch |= !yaml_bool(n, ret);
+    return quantity_switch(n->text, ret) ? 0 : REFUSE(c, n, "%s is true or false", n->name);
 }
 
 int compiler_pattern_check(struct compiler *c, const struct yaml_node *n)

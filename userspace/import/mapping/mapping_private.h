@@ -148,7 +148,8 @@ struct mapping {
     bool walks_lists, remembers;
     bool has_bars, has_content_ids, has_row_ids, has_decimal_comma;
     bool has_in_id, id_lacks_volume;
-    bool reads_whole_row; /* as a JSON object */
+    bool has_other_switch; /* a switch is not spelled true or false, but like on or 1 */
+    bool reads_whole_row;  /* as a JSON object */
     bool needs_symbol, needs_date, needs_zone;
     bool is_in_order;     /* the records are as a feed has sent them */
     bool may_have_header; /* beside `columns` */

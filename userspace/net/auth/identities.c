@@ -13,6 +13,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "config/quantity.h"
 #include "config/yaml.h"
 
 #define TOKEN_BYTES_MIN 16u
@@ -168,10 +169,9 @@ static int set_role(struct reading *r, struct identity_entry *e, const struct ya
 
 static int set_rate(struct reading *r, struct identity_entry *e, const struct yaml_node *n)
 {
-    char *end = NULL;
-    unsigned long rate = n->text[0] >= '1' && n->text[0] <= '9' ? strtoul(n->text, &end, 10) : 0;
+    uint64_t rate;
 
-    if (rate == 0 || *end != '\0' || rate > IDENTITIES_RATE_MAX)
+    if (quantity_read(n->name, n->text, &rate) < 0 || rate == 0 || rate > IDENTITIES_RATE_MAX)
         return REFUSE(r, n, "events_per_s is a number from 1 to %u", IDENTITIES_RATE_MAX);
     e->interval_ns = NS_PER_S / rate;
     return 0;

@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "base/time/when.h"
+#include "config/quantity.h"
 #include "net/http/http_query.h"
 #include "store/bars/options.h"
 #include "telemetry/ledger.h"
@@ -166,9 +167,9 @@ static int take_what(struct reading *r, sluice_v1_QueryRequest_What what)
 
 static int take_flag(struct reading *r, const char *value)
 {
-    bool on = value[0] == '\0' || strcasecmp(value, "true") == 0 || strcmp(value, "1") == 0;
+    bool on = true;
 
-    if (!on && strcasecmp(value, "false") != 0)
+    if (value[0] != '\0' && !quantity_switch(value, &on))
         return takes(r, "true or false");
     if (strcmp(r->name, "count") == 0)
         return on ? take_what(r, sluice_v1_QueryRequest_What_COUNT) : 0;

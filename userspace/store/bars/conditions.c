@@ -8,6 +8,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "config/quantity.h"
+
 #define SHIPPED(name)                                                                              \
     ".global conditions_" name "\nconditions_" name ": .incbin \"userspace/store/bars/" name       \
     ".yaml\"\n.byte 0\n"
@@ -74,7 +76,7 @@ static int read_key(const struct reading *r, const struct yaml_node *n)
         for (unsigned i = 0; k->word[i].text != NULL; i++)
             if (strcmp(k->word[i].text, n->text) == 0)
                 return k->word[i].rule;
-        if (!yaml_bool(n, &yes))
+        if (!quantity_switch(n->text, &yes))
             return REFUSE(r, n, "%s takes %s", k->name, k->takes);
         return yes ? k->if_true : k->if_false;
     }
