@@ -19,7 +19,7 @@ static void check_file(const struct iceberg_file *f)
 {
     const struct iceberg_entry entry = { ICEBERG_EXISTING, *f };
     struct iceberg_manifest m = { 0 };
-    struct avro_writer w = { 0 };
+    struct buffer w = { 0 };
     struct iceberg_file again;
 
     assert(iceberg_manifest_write(&w, &layout, &entry, 1, &m) == 0);

@@ -14,8 +14,8 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/output/buffer.h"
 #include "deliver/flow/language/asl.h"
-#include "deliver/message/buffer.h"
 
 #define START_NS (1798761600 * NS_PER_S) /* 2027-01-01T00:00:00Z */
 

@@ -9,9 +9,9 @@
 #include <zstd.h>
 
 #include "base/json/json_scan.h"
+#include "base/output/buffer.h"
 #include "base/text.h"
 #include "deliver/flow/calls.h"
-#include "deliver/message/buffer.h"
 
 #define COMPRESSED      "zstd:"
 #define PLAIN_BYTES_MAX 8192u /* with its escapes, it leaves room for the rest of a rule */

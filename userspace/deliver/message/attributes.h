@@ -6,7 +6,7 @@
 #ifndef SLUICE_DELIVER_MESSAGE_ATTRIBUTES_H
 #define SLUICE_DELIVER_MESSAGE_ATTRIBUTES_H
 
-#include "deliver/message/buffer.h"
+#include "base/output/buffer.h"
 #include "event/event_view.h"
 
 #define ATTRIBUTES_MAX 16u

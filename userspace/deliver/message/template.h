@@ -11,7 +11,7 @@
 #ifndef SLUICE_DELIVER_MESSAGE_TEMPLATE_H
 #define SLUICE_DELIVER_MESSAGE_TEMPLATE_H
 
-#include "deliver/message/buffer.h"
+#include "base/output/buffer.h"
 #include "deliver/spec.h"
 #include "event/event_json.h"
 

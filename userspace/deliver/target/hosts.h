@@ -9,7 +9,7 @@
 #ifndef SLUICE_DELIVER_TARGET_HOSTS_H
 #define SLUICE_DELIVER_TARGET_HOSTS_H
 
-#include "deliver/message/buffer.h"
+#include "base/output/buffer.h"
 #include "deliver/target/target.h"
 
 #define HOST_NAME_BYTES 254u

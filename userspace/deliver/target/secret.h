@@ -7,7 +7,7 @@
 #ifndef SLUICE_DELIVER_TARGET_SECRET_H
 #define SLUICE_DELIVER_TARGET_SECRET_H
 
-#include "deliver/message/buffer.h"
+#include "base/output/buffer.h"
 #include "deliver/target/target.h"
 
 #define SECRET_NAME_BYTES_MAX 64u

@@ -10,6 +10,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "table/arrow/flatbuffer.h"
@@ -44,13 +45,13 @@ static int write_32(struct column_sink sink, uint32_t value)
 static int begin_next_message(struct column_sink sink) { return write_32(sink, UINT32_MAX); }
 
 /* Returns the place of the reference to its header. */
-static size_t put_message(struct out_buffer *b, unsigned header, uint64_t body_bytes)
+static size_t put_message(struct buffer *b, unsigned header, uint64_t body_bytes)
 {
     flatbuffer_begin(b);
     return flatbuffer_field(TABLE(b, FLATBUFFER_ROOT, VERSION_V5, header, 0, body_bytes), 2);
 }
 
-static int write_metadata(struct column_sink sink, struct out_buffer *b)
+static int write_metadata(struct column_sink sink, struct buffer *b)
 {
     flatbuffer_pad(b, ALIGN, ALIGN - 8);
     if (b->failed)
@@ -61,7 +62,7 @@ static int write_metadata(struct column_sink sink, struct out_buffer *b)
 /* --- the schema ------------------------------------------------------------------------------- */
 
 /* Returns the place of the reference to its type, and that of its first child's. */
-static size_t put_field(struct out_buffer *b, size_t from, const char *name, bool required,
+static size_t put_field(struct buffer *b, size_t from, const char *name, bool required,
                         unsigned type, unsigned children, size_t *ret_child)
 {
     const size_t field = TABLE(b, from, 0, !required, type, 0, FLATBUFFER_ABSENT, 0);
@@ -71,7 +72,7 @@ static size_t put_field(struct out_buffer *b, size_t from, const char *name, boo
     return flatbuffer_field(field, 3);
 }
 
-static void put_column(struct out_buffer *b, size_t from, const struct column *c, unsigned decimals)
+static void put_column(struct buffer *b, size_t from, const struct column *c, unsigned decimals)
 {
     static const uint8_t types[] = {
         [COLUMN_BOOL] = TYPE_BOOL,      [COLUMN_INT] = TYPE_INT,         [COLUMN_LONG] = TYPE_INT,
@@ -101,7 +102,7 @@ static void put_column(struct out_buffer *b, size_t from, const struct column *c
 
 int arrow_begin(struct column_sink sink, const struct column_schema *schema)
 {
-    struct out_buffer b = { 0 };
+    struct buffer b = { 0 };
     const size_t header = put_message(&b, HEADER_SCHEMA, 0);
     const size_t table = TABLE(&b, header, 0, 0);
     const size_t first =
@@ -195,7 +196,7 @@ static int write_body(struct column_sink sink, const struct layout *l)
 
 int arrow_write(struct column_sink sink, struct column_batch *b)
 {
-    struct out_buffer m = { 0 };
+    struct buffer m = { 0 };
     struct layout l;
     size_t header, table;
     int e;

@@ -7,22 +7,24 @@
  */
 #include "table/arrow/flatbuffer.h"
 
-static void put_zeros(struct out_buffer *b, size_t bytes)
+#include <string.h>
+
+static void put_zeros(struct buffer *b, size_t bytes)
 {
-    uint8_t *to = out_buffer_room(b, bytes);
+    uint8_t *to = buffer_room(b, bytes);
 
     if (to != NULL)
-        out_buffer_end_at(b, (uint8_t *)memset(to, 0, bytes) + bytes);
+        buffer_end_at(b, (uint8_t *)memset(to, 0, bytes) + bytes);
 }
 
 /* Its lowest bytes. */
-static void put_number(struct out_buffer *b, uint64_t value, size_t bytes)
+static void put_number(struct buffer *b, uint64_t value, size_t bytes)
 {
-    out_buffer_put(b, &value, bytes);
+    buffer_put(b, &value, bytes);
 }
 
 /* Lets the reference at `from` point to what is written next. */
-static void refer(struct out_buffer *b, size_t from)
+static void refer(struct buffer *b, size_t from)
 {
     const uint32_t distance = (uint32_t)(b->bytes - from);
 
@@ -30,14 +32,14 @@ static void refer(struct out_buffer *b, size_t from)
         memcpy(b->data + from, &distance, sizeof distance);
 }
 
-void flatbuffer_pad(struct out_buffer *b, size_t unit, size_t rest)
+void flatbuffer_pad(struct buffer *b, size_t unit, size_t rest)
 {
     put_zeros(b, (unit + rest - b->bytes % unit) % unit);
 }
 
-void flatbuffer_begin(struct out_buffer *b) { put_zeros(b, 4); }
+void flatbuffer_begin(struct buffer *b) { put_zeros(b, 4); }
 
-size_t flatbuffer_table(struct out_buffer *b, size_t from, const uint64_t *field, unsigned fields)
+size_t flatbuffer_table(struct buffer *b, size_t from, const uint64_t *field, unsigned fields)
 {
     size_t vtable, table;
 
@@ -51,11 +53,11 @@ size_t flatbuffer_table(struct out_buffer *b, size_t from, const uint64_t *field
     table = b->bytes;
     refer(b, from);
     put_number(b, table - vtable, 8);
-    out_buffer_put(b, field, fields * sizeof *field);
+    buffer_put(b, field, fields * sizeof *field);
     return table;
 }
 
-size_t flatbuffer_vector(struct out_buffer *b, size_t from, const void *data, size_t n,
+size_t flatbuffer_vector(struct buffer *b, size_t from, const void *data, size_t n,
                          size_t entry_bytes)
 {
     size_t first;
@@ -65,13 +67,13 @@ size_t flatbuffer_vector(struct out_buffer *b, size_t from, const void *data, si
     put_number(b, n, 4);
     first = b->bytes;
     if (data != NULL)
-        out_buffer_put(b, data, n * entry_bytes);
+        buffer_put(b, data, n * entry_bytes);
     else
         put_zeros(b, n * entry_bytes);
     return first;
 }
 
-void flatbuffer_string(struct out_buffer *b, size_t from, const char *text)
+void flatbuffer_string(struct buffer *b, size_t from, const char *text)
 {
     (void)flatbuffer_vector(b, from, text, strlen(text), 1);
     put_zeros(b, 1);

@@ -10,11 +10,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/output/buffer.h"
 #include "base/utf8.h"
 #include "event/event_private.h"
 #include "proto/event.pb.h"
 #include "table/columns/column_value.h"
-#include "table/columns/out_buffer.h"
 
 #define FIELDS 16u
 #define WORDS  5u
@@ -195,7 +195,7 @@ struct event_batch {
     /* Of the row that is being added. */
     bool is_rounded, is_changed; /* a decimal; another value */
     unsigned price_scale, size_scale;
-    struct out_buffer copy; /* of the event, so that its texts can be read 16 bytes at a time */
+    struct buffer copy; /* of the event, so that its texts can be read 16 bytes at a time */
     struct event_view view;
     char json[3 * EVENT_MADE_BYTES_MAX]; /* an escape has three times the bytes of U+0080 */
 };
@@ -571,7 +571,7 @@ static void put_detail(struct event_batch *b)
 static int look_at(struct event_batch *b, const struct event_out *event,
                    const char *(*type_name)(unsigned type))
 {
-    uint8_t *to = out_buffer_room(&b->copy, event->event_bytes + sizeof event->enrichment + 16);
+    uint8_t *to = buffer_room(&b->copy, event->event_bytes + sizeof event->enrichment + 16);
 
     if (to == NULL)
         return -ENOMEM;

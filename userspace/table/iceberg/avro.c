@@ -4,66 +4,51 @@
 #include "table/iceberg/avro.h"
 
 #include <errno.h>
-
-#include "base/alloc.h"
+#include <stdlib.h>
+#include <string.h>
 
 #define MAGIC       "Obj\1"
 #define MAGIC_BYTES 4u
 #define SYNC_BYTES  16u
 
-static void put(struct avro_writer *w, const void *data, size_t bytes)
+void avro_put_long(struct buffer *w, int64_t value)
 {
-    w->has_failed |= !ALLOC_GROW(w->data, w->room, w->bytes + bytes);
-    if (w->has_failed || bytes == 0)
-        return;
-    memcpy(w->data + w->bytes, data, bytes);
-    w->bytes += bytes;
+    buffer_put_varint(w, (uint64_t)value << 1 ^ (uint64_t)(value >> 63));
 }
 
-void avro_put_long(struct avro_writer *w, int64_t value)
-{
-    uint8_t varint[10];
-    const uint8_t *end = wire_put_varint(varint, (uint64_t)value << 1 ^ (uint64_t)(value >> 63));
-
-    put(w, varint, (size_t)(end - varint));
-}
-
-void avro_put_bytes(struct avro_writer *w, const void *data, size_t bytes)
+void avro_put_bytes(struct buffer *w, const void *data, size_t bytes)
 {
     avro_put_long(w, (int64_t)bytes);
-    put(w, data, bytes);
+    buffer_put(w, data, bytes);
 }
 
-void avro_put_text(struct avro_writer *w, const char *text)
-{
-    avro_put_bytes(w, text, strlen(text));
-}
+void avro_put_text(struct buffer *w, const char *text) { avro_put_bytes(w, text, strlen(text)); }
 
-int avro_finish(struct avro_writer *w, const char *const *header, size_t records)
+int avro_finish(struct buffer *w, const char *const *header, size_t records)
 {
-    struct avro_writer file = { .has_failed = w->has_failed };
+    struct buffer file = { .failed = w->failed };
     uint8_t sync[SYNC_BYTES];
     size_t texts = 0;
 
     arc4random_buf(sync, sizeof sync);
     while (header[texts] != NULL)
         texts++;
-    put(&file, MAGIC, MAGIC_BYTES);
+    buffer_put(&file, MAGIC, MAGIC_BYTES);
     avro_put_long(&file, (int64_t)texts / 2 + 1);
     avro_put_text(&file, "avro.codec");
     avro_put_text(&file, "null");
     for (size_t i = 0; i < texts; i++)
         avro_put_text(&file, header[i]);
     avro_put_long(&file, 0);
-    put(&file, sync, sizeof sync);
+    buffer_put(&file, sync, sizeof sync);
     if (records > 0) {
         avro_put_long(&file, (int64_t)records);
         avro_put_bytes(&file, w->data, w->bytes);
-        put(&file, sync, sizeof sync);
+        buffer_put(&file, sync, sizeof sync);
     }
     free(w->data);
     *w = file;
-    return w->has_failed ? -ENOMEM : 0;
+    return w->failed ? -ENOMEM : 0;
 }
 
 int64_t avro_long(struct avro_reader *r)

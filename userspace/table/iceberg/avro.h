@@ -12,21 +12,15 @@
 #ifndef SLUICE_TABLE_ICEBERG_AVRO_H
 #define SLUICE_TABLE_ICEBERG_AVRO_H
 
+#include "base/output/buffer.h"
 #include "base/protobuf/wire.h"
 
-/* Begins zeroed. The caller frees `data`. */
-struct avro_writer {
-    uint8_t *data;
-    size_t bytes, room;
-    bool has_failed;
-};
-
-void avro_put_long(struct avro_writer *w, int64_t value);
-void avro_put_bytes(struct avro_writer *w, const void *data, size_t bytes);
-void avro_put_text(struct avro_writer *w, const char *text);
+void avro_put_long(struct buffer *w, int64_t value);
+void avro_put_bytes(struct buffer *w, const void *data, size_t bytes);
+void avro_put_text(struct buffer *w, const char *text);
 /* Turns the records in w into a file. `header` has keys and values in turn, and then NULL. Returns
  * 0 or -ENOMEM. */
-int avro_finish(struct avro_writer *w, const char *const *header, size_t records);
+int avro_finish(struct buffer *w, const char *const *header, size_t records);
 
 struct avro_reader {
     struct wire rest;

@@ -141,7 +141,7 @@ static int by_name(const void *a, const void *b)
 }
 
 /* Stores what a writer has made with the result e, and frees it. */
-static int store(struct commit *k, int e, struct avro_writer *w, const char *kind,
+static int store(struct commit *k, int e, struct buffer *w, const char *kind,
                  char ret_name[BUCKET_NAME_BYTES])
 {
     const struct iceberg *t = k->table;
@@ -174,7 +174,7 @@ static int write_manifests(struct commit *k)
     for (size_t i = 0; e == 0 && i < parts; i++) {
         const size_t from = k->entries * i / parts, to = k->entries * (i + 1) / parts;
         struct iceberg_manifest *m = &k->manifest[k->manifests++];
-        struct avro_writer w = { 0 };
+        struct buffer w = { 0 };
 
         m->snapshot_id = k->id;
         m->sequence = k->sequence;
@@ -223,7 +223,7 @@ static int publish_snapshot(struct commit *k)
     struct iceberg *t = k->table;
     const bool is_new = k->change->is_fresh || t->version == 0;
     char name[BUCKET_NAME_BYTES], path[ICEBERG_ROOT_BYTES + BUCKET_NAME_BYTES];
-    struct avro_writer w = { 0 };
+    struct buffer w = { 0 };
     int e = iceberg_manifest_list_write(&w, &t->layout, k->manifest, k->manifests, k->id);
     json_t *next;
 

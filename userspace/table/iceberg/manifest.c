@@ -82,7 +82,7 @@ END;
 static const enum iceberg_status list_order[] = { ICEBERG_ADDED, ICEBERG_EXISTING,
                                                   ICEBERG_DELETED };
 
-static void put_optional(struct avro_writer *w, int64_t value)
+static void put_optional(struct buffer *w, int64_t value)
 {
     avro_put_long(w, PRESENT);
     avro_put_long(w, value);
@@ -94,7 +94,7 @@ static int64_t take_optional(struct avro_reader *r)
     return avro_long(r);
 }
 
-static void put_path(struct avro_writer *w, const struct iceberg_layout *l, const char *name)
+static void put_path(struct buffer *w, const struct iceberg_layout *l, const char *name)
 {
     char path[PATH_BYTES];
 
@@ -134,7 +134,7 @@ static void take_number(struct avro_reader *r, void *ret, size_t bytes)
 /* --- manifests -------------------------------------------------------------------------------- */
 
 /* ClickHouse uses a column's bounds only if it knows that the column has no nulls. */
-static void put_counts(struct avro_writer *w, const struct iceberg_file *f, bool of_nulls)
+static void put_counts(struct buffer *w, const struct iceberg_file *f, bool of_nulls)
 {
     const int id[] = { EVENT_COLUMN_SYMBOL, EVENT_COLUMN_TIME, EVENT_COLUMN_TYPE,
                        EVENT_COLUMN_TIME_NS };
@@ -159,7 +159,7 @@ static void take_counts(struct avro_reader *r, uint64_t *ret_symbol)
     avro_expect(r, 0);
 }
 
-static void put_bounds(struct avro_writer *w, const struct iceberg_file *f, bool upper)
+static void put_bounds(struct buffer *w, const struct iceberg_file *f, bool upper)
 {
     const uint64_t ns = upper ? f->time_ns_max : f->time_ns_min, us = ns / 1000;
     const char *symbol = upper ? f->symbol_max : f->symbol_min;
@@ -234,7 +234,7 @@ static void take_bounds(struct avro_reader *r, struct iceberg_file *f, bool uppe
     avro_expect(r, 0);
 }
 
-static void put_entry(struct avro_writer *w, const struct iceberg_layout *l,
+static void put_entry(struct buffer *w, const struct iceberg_layout *l,
                       const struct iceberg_entry *e, int64_t snapshot_id)
 {
     const struct iceberg_file *f = &e->file;
@@ -286,7 +286,7 @@ static int64_t take_entry(struct avro_reader *r, const struct iceberg_layout *l,
     return status;
 }
 
-int iceberg_manifest_write(struct avro_writer *w, const struct iceberg_layout *l,
+int iceberg_manifest_write(struct buffer *w, const struct iceberg_layout *l,
                            const struct iceberg_entry *entry, size_t entries,
                            struct iceberg_manifest *m)
 {
@@ -338,8 +338,8 @@ int iceberg_manifest_read(const void *data, size_t bytes, const struct iceberg_l
 
 /* --- manifest lists --------------------------------------------------------------------------- */
 
-static void put_summary(struct avro_writer *w, const void *lower, size_t lower_bytes,
-                        const void *upper, size_t upper_bytes)
+static void put_summary(struct buffer *w, const void *lower, size_t lower_bytes, const void *upper,
+                        size_t upper_bytes)
 {
     avro_put_long(w, 0); /* the same byte as a boolean that is false: there are no nulls */
     avro_put_long(w, PRESENT);
@@ -348,7 +348,7 @@ static void put_summary(struct avro_writer *w, const void *lower, size_t lower_b
     avro_put_bytes(w, upper, upper_bytes);
 }
 
-static void put_manifest(struct avro_writer *w, const struct iceberg_layout *l,
+static void put_manifest(struct buffer *w, const struct iceberg_layout *l,
                          const struct iceberg_manifest *m)
 {
     put_path(w, l, m->name);
@@ -398,7 +398,7 @@ static void take_manifest(struct avro_reader *r, const struct iceberg_layout *l,
     avro_expect(r, 0);
 }
 
-int iceberg_manifest_list_write(struct avro_writer *w, const struct iceberg_layout *l,
+int iceberg_manifest_list_write(struct buffer *w, const struct iceberg_layout *l,
                                 const struct iceberg_manifest *m, size_t manifests,
                                 int64_t snapshot_id)
 {

@@ -9,7 +9,9 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 
+#include "base/alloc.h"
 #include "table/parquet/parquet_chunk.h"
 #include "table/parquet/thrift.h"
 
@@ -363,7 +365,7 @@ static void put_footer(struct thrift *t, const struct parquet *p)
         put_column(t, s->column[i], s->decimals);
     thrift_i64(t, 3, p->summary.rows);
     thrift_list(t, 4, THRIFT_STRUCT, p->summary.groups);
-    out_buffer_put(&t->out, p->groups.out.data, p->groups.out.bytes);
+    buffer_put(&t->out, p->groups.out.data, p->groups.out.bytes);
     thrift_text(t, 6, "sluice");
     /* Without the order of each column, readers do not trust its bounds. */
     thrift_list(t, 7, THRIFT_STRUCT, p->summary.columns);
@@ -384,8 +386,8 @@ int parquet_finish(struct parquet *p)
 
     put_footer(&t, p);
     bytes = (uint32_t)t.out.bytes;
-    out_buffer_put(&t.out, &bytes, sizeof bytes);
-    out_buffer_put(&t.out, MAGIC, strlen(MAGIC));
+    buffer_put(&t.out, &bytes, sizeof bytes);
+    buffer_put(&t.out, MAGIC, strlen(MAGIC));
     if (e == 0)
         e = t.out.failed ? -ENOMEM : write_counted(p, t.out.data, t.out.bytes);
     free(t.out.data);

@@ -8,10 +8,12 @@
 #include "table/parquet/parquet_chunk.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 #include <zlib.h>
 #include <zstd.h>
 
+#include "base/alloc.h"
 #include "table/parquet/thrift.h"
 
 #define PAGE_ROWS  (64u << 10)
@@ -21,7 +23,7 @@
 struct parquet_encoder {
     struct column_sink sink;
     ZSTD_CCtx *zstd;
-    struct out_buffer page, packed;
+    struct buffer page, packed;
     struct thrift header;
     uint32_t *at;    /* the places of the chunk's values that are not null */
     uint16_t *index; /* of each of them in the dictionary */
@@ -124,7 +126,7 @@ static int write_page(struct parquet_encoder *e, struct parquet_chunk *c, int ty
     int rc;
 
     e->packed.bytes = 0;
-    if (e->page.failed || out_buffer_room(&e->packed, bound) == NULL)
+    if (e->page.failed || buffer_room(&e->packed, bound) == NULL)
         return -ENOMEM;
     e->packed.bytes =
         ZSTD_compressCCtx(e->zstd, e->packed.data, bound, e->page.data, e->page.bytes, ZSTD_LEVEL);
@@ -141,13 +143,13 @@ static int write_page(struct parquet_encoder *e, struct parquet_chunk *c, int ty
 }
 
 /* Levels have their length in front. `level` is NULL if all n are `same`. */
-static void put_levels(struct out_buffer *page, const uint16_t *level, size_t n, unsigned bits,
+static void put_levels(struct buffer *page, const uint16_t *level, size_t n, unsigned bits,
                        uint8_t same)
 {
     const size_t from = page->bytes;
     uint32_t bytes = 0;
 
-    out_buffer_put(page, &bytes, sizeof bytes);
+    buffer_put(page, &bytes, sizeof bytes);
     if (level != NULL)
         parquet_put_hybrid(page, level, n, bits);
     else
@@ -227,7 +229,7 @@ static void put_indexes(struct parquet_encoder *e, size_t first, size_t n)
                          : entries <= 256 ? 8
                                           : 16;
 
-    out_buffer_put(&e->page, &bits, 1);
+    buffer_put(&e->page, &bits, 1);
     parquet_put_hybrid(&e->page, e->index + first, n, bits);
 }
 

@@ -48,7 +48,7 @@ static uint8_t *put_decimals(uint8_t *to, const __int128 *value, const uint32_t 
     return to;
 }
 
-void parquet_put_plain(struct out_buffer *out, const struct column_vector *v, const uint32_t *at,
+void parquet_put_plain(struct buffer *out, const struct column_vector *v, const uint32_t *at,
                        size_t n)
 {
     const enum column_type type = v->column->type;
@@ -57,7 +57,7 @@ void parquet_put_plain(struct out_buffer *out, const struct column_vector *v, co
 
     for (size_t i = 0; column_has_offsets(type) && i < n; i++)
         bytes += parquet_value_at(v, 0, at[i]).bytes;
-    to = out_buffer_room(out, bytes);
+    to = buffer_room(out, bytes);
     if (to == NULL)
         return;
     if (type == COLUMN_BOOL)
@@ -72,7 +72,7 @@ void parquet_put_plain(struct out_buffer *out, const struct column_vector *v, co
     else
         for (size_t i = 0; i < n; i++)
             to = mempcpy(to, (const int64_t *)v->values + at[i], 8);
-    out_buffer_end_at(out, to);
+    buffer_end_at(out, to);
 }
 
 /* --- runs and packed bits --------------------------------------------------------------------- */
@@ -97,9 +97,9 @@ static uint8_t *put_packed(uint8_t *to, const uint16_t *number, size_t n, unsign
     return to;
 }
 
-void parquet_put_hybrid(struct out_buffer *out, const uint16_t *number, size_t n, unsigned bits)
+void parquet_put_hybrid(struct buffer *out, const uint16_t *number, size_t n, unsigned bits)
 {
-    uint8_t *to = out_buffer_room(out, 3 * n + 64);
+    uint8_t *to = buffer_room(out, 3 * n + 64);
     size_t done = 0, at = 0;
 
     assert(bits >= 1 && bits <= 16);
@@ -117,14 +117,14 @@ void parquet_put_hybrid(struct out_buffer *out, const uint16_t *number, size_t n
         to = put_run(put_packed(to, number + done, at - done, bits), number[at], end - at, bits);
         done = at = end;
     }
-    out_buffer_end_at(out, put_packed(to, number + done, n - done, bits));
+    buffer_end_at(out, put_packed(to, number + done, n - done, bits));
 }
 
-void parquet_put_run(struct out_buffer *out, uint8_t number, size_t n)
+void parquet_put_run(struct buffer *out, uint8_t number, size_t n)
 {
     uint8_t run[16];
 
-    out_buffer_put(out, run, (size_t)(put_run(run, number, n, 8) - run));
+    buffer_put(out, run, (size_t)(put_run(run, number, n, 8) - run));
 }
 
 /* --- dictionaries ----------------------------------------------------------------------------- */

@@ -2,12 +2,12 @@
  * parquet_encoding.h - the encodings of Parquet's pages: PLAIN, dictionaries, and the hybrid of
  * runs and packed bits for levels and for the indexes into a dictionary.
  *
- * Thread:  any; no state.  Errors:  those of out_buffer.h.
+ * Thread:  any; no state.  Errors:  those of buffer.h.
  */
 #ifndef SLUICE_TABLE_PARQUET_PARQUET_ENCODING_H
 #define SLUICE_TABLE_PARQUET_PARQUET_ENCODING_H
 
-#include "table/columns/out_buffer.h"
+#include "base/output/buffer.h"
 #include "table/columns/column_batch.h"
 
 #define PARQUET_DICTIONARY_MAX (16u << 10)
@@ -35,13 +35,13 @@ static inline unsigned parquet_width(enum column_type type)
 }
 
 /* Appends the values at these places of the vector, which are in rising order. */
-void parquet_put_plain(struct out_buffer *out, const struct column_vector *v, const uint32_t *at,
+void parquet_put_plain(struct buffer *out, const struct column_vector *v, const uint32_t *at,
                        size_t n);
 
 /* Appends n numbers of so many bits. */
-void parquet_put_hybrid(struct out_buffer *out, const uint16_t *number, size_t n, unsigned bits);
+void parquet_put_hybrid(struct buffer *out, const uint16_t *number, size_t n, unsigned bits);
 /* The same for one number of at most eight bits, n times. */
-void parquet_put_run(struct out_buffer *out, uint8_t number, size_t n);
+void parquet_put_run(struct buffer *out, uint8_t number, size_t n);
 
 struct parquet_dictionary {
     uint32_t entries;

@@ -8,14 +8,14 @@
 
 static void put_byte(struct thrift *t, unsigned value)
 {
-    out_buffer_put(&t->out, &(uint8_t){ (uint8_t)value }, 1);
+    buffer_put(&t->out, &(uint8_t){ (uint8_t)value }, 1);
 }
 
 static void put_varint(struct thrift *t, uint64_t value)
 {
     uint8_t bytes[10];
 
-    out_buffer_put(&t->out, bytes, (size_t)(wire_put_varint(bytes, value) - bytes));
+    buffer_put(&t->out, bytes, (size_t)(wire_put_varint(bytes, value) - bytes));
 }
 
 static void put_field(struct thrift *t, unsigned field, enum thrift_type type)
@@ -45,7 +45,7 @@ void thrift_binary(struct thrift *t, unsigned field, const void *data, size_t by
 {
     put_field(t, field, THRIFT_BINARY);
     put_varint(t, bytes);
-    out_buffer_put(&t->out, data, bytes);
+    buffer_put(&t->out, data, bytes);
 }
 
 void thrift_text(struct thrift *t, unsigned field, const char *text)

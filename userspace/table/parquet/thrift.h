@@ -4,12 +4,12 @@
  * The fields of a struct must come in rising order, and at most 15 apart. Field 0 stands for an
  * entry of a list, or for the outermost struct.
  *
- * Thread:  one owner.  Errors:  those of out_buffer.h.
+ * Thread:  one owner.  Errors:  those of buffer.h.
  */
 #ifndef SLUICE_TABLE_PARQUET_THRIFT_H
 #define SLUICE_TABLE_PARQUET_THRIFT_H
 
-#include "table/columns/out_buffer.h"
+#include "base/output/buffer.h"
 
 enum thrift_type {
     THRIFT_TRUE = 1,
@@ -21,7 +21,7 @@ enum thrift_type {
 };
 
 struct thrift {
-    struct out_buffer out;
+    struct buffer out;
     unsigned depth;
     uint8_t last[12]; /* the last field of each open struct */
 };

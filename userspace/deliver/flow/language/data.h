@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "base/json/json_tree.h"
+#include "base/output/buffer.h"
 #include "deliver/flow/language/asl.h"
-#include "deliver/message/buffer.h"
 
 #define ASL_TEXT(literal) ((struct asl_text){ literal, sizeof(literal) - 1 })
 #define ASL_NONE          ((struct asl_text){ NULL, 0 })

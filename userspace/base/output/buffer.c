@@ -1,7 +1,7 @@
 /*
  * buffer.c - see buffer.h.
  */
-#include "deliver/message/buffer.h"
+#include "base/output/buffer.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 
 #define KEPT_BYTES_MAX (1u << 20)
 
-char *buffer_room(struct buffer *b, size_t bytes)
+void *buffer_room(struct buffer *b, size_t bytes)
 {
     size_t room = b->room > 0 ? b->room : 256;
     char *more;
