@@ -11,7 +11,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
@@ -20,6 +19,7 @@
 #include "base/calendar/calendar.h"
 #include "base/distance.h"
 #include "base/file.h"
+#include "base/output/format_rest.h"
 #include "base/text_fault.h"
 #include "config/config_table.h"
 
@@ -152,12 +152,9 @@ __attribute__((format(printf, 3, 4))) static int broken(struct walk *w, const ch
 {
     char sentence[CONFIG_ERROR_BYTES - 256];
     uint32_t i = key_find(path);
-    va_list args;
 
     assert(i < config_keys_n);
-    va_start(args, format);
-    vsnprintf(sentence, sizeof sentence, format, args);
-    va_end(args);
+    FORMAT_REST(sentence, sizeof sentence, format);
     if (w->c->origin_line[i] == 0)
         return yaml_refuse(w->error, w->file, 1, 1, "%s", sentence);
     return yaml_refuse(w->error, w->file, w->c->origin_line[i], w->column[i], "%s", sentence);

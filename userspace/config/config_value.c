@@ -4,9 +4,9 @@
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "base/text.h"
 #include "config/config_table.h"
 #include "config/quantity.h"
@@ -403,11 +403,8 @@ int config_value_set(void *into, const struct config_key *key, const struct yaml
 __attribute__((format(printf, 2, 3))) static void text_add(char *text, const char *format, ...)
 {
     size_t used = strlen(text);
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(text + used, CONFIG_VALUE_BYTES - used, format, args);
-    va_end(args);
+    FORMAT_REST(text + used, CONFIG_VALUE_BYTES - used, format);
 }
 
 static void text_add_quoted(char *text, const char *s)

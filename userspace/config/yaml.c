@@ -5,13 +5,13 @@
  * ever followed.
  */
 #include "base/encoding.h"
+#include "base/output/format_rest.h"
 #include "base/utf8.h"
 #include "config/yaml.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <jansson.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,13 +33,10 @@ struct reader {
 int yaml_refuse(char error[YAML_ERROR_BYTES], const char *file, uint32_t line, uint32_t column,
                 const char *format, ...)
 {
-    va_list args;
     int n = snprintf(error, YAML_ERROR_BYTES, "%.200s:%u:%u: ", file, line, column);
 
     assert(n > 0 && (size_t)n < YAML_ERROR_BYTES);
-    va_start(args, format);
-    vsnprintf(error + n, YAML_ERROR_BYTES - (size_t)n, format, args);
-    va_end(args);
+    FORMAT_REST(error + n, YAML_ERROR_BYTES - (size_t)n, format);
     return -EINVAL;
 }
 

@@ -2,11 +2,11 @@
  * runner.c - see runner.h.
  */
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "base/report.h"
 #include "base/thread.h"
 #include "base/utf8.h"
@@ -401,11 +401,8 @@ uint64_t runner_next(const struct runner *r) { return atomic_load(&r->scanned); 
 void runner_complain(struct runner *r, bool failing, const char *format, ...)
 {
     char error[TARGET_ERROR_BYTES];
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(error, sizeof error, format, args);
-    va_end(args);
+    FORMAT_REST(error, sizeof error, format);
     pthread_mutex_lock(&r->lock);
     if (error[0] != '\0' && (strcmp(error, r->health.error) != 0 || !r->failing[TARGET_ROLES]))
         runner_note(r, error);

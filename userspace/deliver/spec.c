@@ -4,22 +4,18 @@
 #include "deliver/spec.h"
 
 #include <errno.h>
-#include <stdarg.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "config/quantity.h"
 
 #define DIGITS "0123456789"
 
 int spec_fault(struct text_fault *ret, const struct yaml_node *n, const char *format, ...)
 {
-    va_list args;
-
     ret->line = n->line;
     ret->column = n->column;
-    va_start(args, format);
-    vsnprintf(ret->sentence, sizeof ret->sentence, format, args);
-    va_end(args);
+    FORMAT_REST(ret->sentence, sizeof ret->sentence, format);
     return -EINVAL;
 }
 

@@ -4,10 +4,10 @@
 #include "doctor/doctor.h"
 
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "doctor/checks.h"
 #include "doctor/memory.h"
 
@@ -15,33 +15,22 @@ void doctor_say(struct doctor *d, enum doctor_level level, const char *subject, 
                 ...)
 {
     struct doctor_finding *f = &d->at[d->n < DOCTOR_FINDINGS_MAX ? d->n : DOCTOR_FINDINGS_MAX - 1];
-    va_list args;
 
     *f = (struct doctor_finding){ .level = level, .subject = subject };
-    va_start(args, format);
-    vsnprintf(f->what, sizeof f->what, format, args);
-    va_end(args);
+    FORMAT_REST(f->what, sizeof f->what, format);
     d->n += d->n < DOCTOR_FINDINGS_MAX;
 }
 
 void doctor_cost(struct doctor *d, const char *format, ...)
 {
-    va_list args;
-
     assert(d->n > 0);
-    va_start(args, format);
-    vsnprintf(d->at[d->n - 1].cost, sizeof d->at[0].cost, format, args);
-    va_end(args);
+    FORMAT_REST(d->at[d->n - 1].cost, sizeof d->at[0].cost, format);
 }
 
 void doctor_mend(struct doctor *d, const char *format, ...)
 {
-    va_list args;
-
     assert(d->n > 0);
-    va_start(args, format);
-    vsnprintf(d->at[d->n - 1].remedy, sizeof d->at[0].remedy, format, args);
-    va_end(args);
+    FORMAT_REST(d->at[d->n - 1].remedy, sizeof d->at[0].remedy, format);
 }
 
 static void check_config(struct doctor *d)

@@ -6,11 +6,11 @@
  *          because the node cannot take events any more.
  */
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "base/report.h"
 #include "ingest/core.h"
 
@@ -18,11 +18,8 @@ void worker_note(struct worker *w, const char *format, ...)
 {
     size_t used = strlen(w->fallback);
     char text[sizeof w->fallback];
-    va_list ap;
 
-    va_start(ap, format);
-    vsnprintf(text, sizeof text, format, ap);
-    va_end(ap);
+    FORMAT_REST(text, sizeof text, format);
     /* Several sockets may have the same note. */
     if (strstr(w->fallback, text) == NULL)
         snprintf(w->fallback + used, sizeof w->fallback - used, "%s%s", used > 0 ? "; " : "", text);

@@ -3,10 +3,10 @@
  */
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "base/text.h"
 #include "pattern/pattern_private.h"
 
@@ -30,12 +30,9 @@ int compile_fault(const struct compiler *c, const struct json_node *where,
                   const struct pattern_field *f, const char *format, ...)
 {
     char sentence[TEXT_FAULT_BYTES], path[6 * 80 + 2] = "";
-    va_list args;
     int n = 0;
 
-    va_start(args, format);
-    vsnprintf(sentence, sizeof sentence, format, args);
-    va_end(args);
+    FORMAT_REST(sentence, sizeof sentence, format);
     if (f != NULL)
         n = (int)text_json_put(path, f->path, f->path_bytes < 80 ? f->path_bytes : 80);
     /* Without the quotes, which no name needs here. */

@@ -4,9 +4,9 @@
 #include "table/verify.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 
 #include "base/alloc.h"
+#include "base/output/format_rest.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "store/follow/follower.h"
@@ -40,16 +40,13 @@ differs(struct verification *v, const struct data_file *about, const char *forma
     sluice_v1_TableVerification *r = v->report;
     char text[sizeof r->difference[0]], day[TEXT_TIME_BYTES_MAX], type[ICEBERG_TYPE_BYTES];
     int at = 0;
-    va_list args;
 
     if (about != NULL) {
         text_time_put(day, (uint64_t)about->day * EXPIRY_DAY_NS);
         data_type_name(type, about->type, v->site->log->type_names(v->site->log->arg));
         at = snprintf(text, sizeof text, "%.10s %s: ", day, type);
     }
-    va_start(args, format);
-    vsnprintf(text + at, sizeof text - (size_t)at, format, args);
-    va_end(args);
+    FORMAT_REST(text + at, sizeof text - (size_t)at, format);
     pthread_mutex_lock(v->lock);
     r->differences++;
     if (r->difference_count < sizeof r->difference / sizeof *r->difference)

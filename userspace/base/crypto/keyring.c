@@ -14,6 +14,7 @@
 #include "base/hex.h"
 #include "base/program.h"
 #include "base/report.h"
+#include "base/text_fault.h"
 
 #define TEXT_BYTES_MAX (1u << 20)
 #define COMMAND_MS_MAX 30000
@@ -92,10 +93,9 @@ static int parse(struct keys *k, char *text, size_t bytes, const char *name, cha
 
     /* A line with a key is longer than its digits, and the first bad line ends the loop. */
     k->key = calloc(bytes / (2 * KEYRING_KEY_BYTES) + 1, sizeof *k->key);
-    if (k->key == NULL) {
-        snprintf(error, KEYRING_ERROR_BYTES, "there is no memory for the keys of %s", name);
-        return -ENOKEY;
-    }
+    if (k->key == NULL)
+        return text_fail(error, KEYRING_ERROR_BYTES, -ENOKEY,
+                         "there is no memory for the keys of %s", name);
     while (why == NULL && text != NULL) {
         char *line = strsep(&text, "\n");
 
@@ -122,8 +122,7 @@ static int read_command(const struct keyring *r, struct program_output *o, char 
 
     if (program_ask(o, r->source, COMMAND_MS_MAX, NULL, why, sizeof why) == 0)
         return 0;
-    snprintf(error, KEYRING_ERROR_BYTES, "the key command %s", why);
-    return -ENOKEY;
+    return text_fail(error, KEYRING_ERROR_BYTES, -ENOKEY, "the key command %s", why);
 }
 
 static int read_file(const struct keyring *r, struct program_output *o, char *error)
@@ -133,11 +132,9 @@ static int read_file(const struct keyring *r, struct program_output *o, char *er
     o->text = malloc(TEXT_BYTES_MAX + 1);
     n = o->text != NULL ? file_load(AT_FDCWD, r->source, o->text, TEXT_BYTES_MAX) : -ENOMEM;
     o->bytes = n > 0 ? (size_t)n : 0;
-    if (n < 0 || n == TEXT_BYTES_MAX) {
-        snprintf(error, KEYRING_ERROR_BYTES, "cannot read the key file %s: %s", r->source,
-                 strerror(n < 0 ? (int)-n : EFBIG));
-        return -ENOKEY;
-    }
+    if (n < 0 || n == TEXT_BYTES_MAX)
+        return text_fail(error, KEYRING_ERROR_BYTES, -ENOKEY, "cannot read the key file %s: %s",
+                         r->source, strerror(n < 0 ? (int)-n : EFBIG));
     o->text[n] = '\0';
     return 0;
 }
@@ -148,10 +145,9 @@ static int keep_former(struct keys *k, const struct keyring *r, char *error)
 {
     struct keys all = { calloc(r->keys.n + k->n, sizeof *all.key), 0, 0 };
 
-    if (all.key == NULL) {
-        snprintf(error, KEYRING_ERROR_BYTES, "there is no memory for the keys of %s", name_of(r));
-        return -ENOKEY;
-    }
+    if (all.key == NULL)
+        return text_fail(error, KEYRING_ERROR_BYTES, -ENOKEY,
+                         "there is no memory for the keys of %s", name_of(r));
     for (size_t i = 0; i < r->keys.n; i++) {
         const struct keyring_key *key = &r->keys.key[i];
 
@@ -220,8 +216,7 @@ int keyring_open(struct keyring **ret, const char *file, const char *command,
     assert(is_command != (file != NULL && *file != '\0'));
     if (r == NULL || (r->source = strdup(is_command ? command : file)) == NULL) {
         free(r);
-        snprintf(error, KEYRING_ERROR_BYTES, "there is no memory for the keys");
-        return -ENOKEY;
+        return text_fail(error, KEYRING_ERROR_BYTES, -ENOKEY, "there is no memory for the keys");
     }
     r->is_command = is_command;
     pthread_mutex_init(&r->loading, NULL);

@@ -7,12 +7,12 @@
 #include "base/job/job.h"
 
 #include <linux/futex.h>
-#include <stdarg.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
+#include "base/output/format_rest.h"
 #include "base/report.h"
 #include "base/step_back.h"
 
@@ -162,12 +162,8 @@ void job_progress(struct job *j) { j->progress_ns = MAX(job_now_ns(j), 1); }
 
 int job_fail(struct job *j, int e, const char *format, ...)
 {
-    va_list ap;
-
     assert(e < 0);
-    va_start(ap, format);
-    vsnprintf(j->why, sizeof j->why, format, ap);
-    va_end(ap);
+    FORMAT_REST(j->why, sizeof j->why, format);
     return e;
 }
 

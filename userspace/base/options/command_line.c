@@ -7,10 +7,10 @@
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "base/text.h"
 
 #define HELP_COLUMN 19
@@ -20,11 +20,8 @@ __attribute__((format(printf, 2, 3))) static int say(struct command_words *w, co
                                                      ...)
 {
     size_t at = strlen(w->error);
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(w->error + at, sizeof w->error - at, format, args);
-    va_end(args);
+    FORMAT_REST(w->error + at, sizeof w->error - at, format);
     return -EINVAL;
 }
 

@@ -8,10 +8,10 @@
 #include "cli/send/send.h"
 
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "cli/common/cli.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapping_set.h"
@@ -24,11 +24,8 @@ __attribute__((format(printf, 2, 3))) static void say(struct send_events *e, con
                                                       ...)
 {
     const size_t bytes = strlen(e->kind);
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(e->kind + bytes, sizeof e->kind - bytes, format, args);
-    va_end(args);
+    FORMAT_REST(e->kind + bytes, sizeof e->kind - bytes, format);
     utf8_make_plain(e->kind);
 }
 

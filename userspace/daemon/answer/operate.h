@@ -7,8 +7,7 @@
 #ifndef SLUICE_DAEMON_ANSWER_OPERATE_H
 #define SLUICE_DAEMON_ANSWER_OPERATE_H
 
-#include <stdarg.h>
-
+#include "base/output/format_rest.h"
 #include "daemon/state/pipeline_internal.h"
 #include "store/gaps/gaps.h"
 
@@ -16,12 +15,8 @@
 __attribute__((format(printf, 3, 4))) static inline int refuse(char error[ADMIN_ERROR_BYTES],
                                                                int code, const char *format, ...)
 {
-    va_list args;
-
     assert(code < 0);
-    va_start(args, format);
-    vsnprintf(error, ADMIN_ERROR_BYTES, format, args);
-    va_end(args);
+    FORMAT_REST(error, ADMIN_ERROR_BYTES, format);
     return code;
 }
 

@@ -4,25 +4,22 @@
  * `sluice endpoints` shows the list. It has the services that are configured, also those that
  * could listen only in part.
  */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/output/format_rest.h"
 #include "daemon/answer/operate.h"
 
 __attribute__((format(printf, 4, 5))) static void
 add(sluice_v1_StatusResponse *r, const char *service, const char *protocol, const char *format, ...)
 {
     sluice_v1_Endpoint *e = &r->endpoints[r->endpoints_count];
-    va_list args;
 
     if (r->endpoints_count == sizeof r->endpoints / sizeof r->endpoints[0])
         return;
     snprintf(e->service, sizeof e->service, "%s", service);
     snprintf(e->protocol, sizeof e->protocol, "%s", protocol);
-    va_start(args, format);
-    vsnprintf(e->address, sizeof e->address, format, args);
-    va_end(args);
+    FORMAT_REST(e->address, sizeof e->address, format);
     r->endpoints_count++;
 }
 

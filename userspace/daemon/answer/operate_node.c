@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/text_fault.h"
 #include "client/sluice.h"
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
@@ -554,9 +555,8 @@ static int check_bar_setting(const struct settings_call *call, const char *key,
         return 0;
     if (node < 0)
         return node;
-    snprintf(sentence, LOG_ERROR_BYTES, "%s: earlier releases do not know bars",
-             cluster_lack((uint32_t)node).text);
-    return -EOPNOTSUPP;
+    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP,
+                     "%s: earlier releases do not know bars", cluster_lack((uint32_t)node).text);
 }
 
 static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
@@ -576,9 +576,8 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
         index = cluster_propose_setting(call->p->cluster, epoch, change, sentence);
     if (index <= 0 || has_effect(call, (uint64_t)index))
         return index;
-    snprintf(sentence, LOG_ERROR_BYTES,
-             "another change came first, and excludes this one: check it, and try again");
-    return -EAGAIN;
+    return text_fail(sentence, LOG_ERROR_BYTES, -EAGAIN,
+                     "another change came first, and excludes this one: check it, and try again");
 }
 
 int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *r,

@@ -5,11 +5,11 @@
 
 #include <errno.h>
 #include <sodium.h>
-#include <stdarg.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/hex.h"
+#include "base/output/format_rest.h"
 #include "deliver/message/attributes.h"
 #include "net/transfer.h"
 #include "proto/event.pb.h"
@@ -18,12 +18,8 @@ static const char unreadable[] = "the event cannot be read";
 
 int attempt_fail(struct target_outcome *ret, const char *format, ...)
 {
-    va_list args;
-
     ret->result = TARGET_FAILED;
-    va_start(args, format);
-    vsnprintf(ret->error, sizeof ret->error, format, args);
-    va_end(args);
+    FORMAT_REST(ret->error, sizeof ret->error, format);
     return -EIO;
 }
 

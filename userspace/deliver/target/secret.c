@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/text_fault.h"
 #include "deliver/target/nkey.h"
 #include "base/file.h"
 
@@ -81,10 +82,9 @@ int secret_read(struct buffer *ret, const struct config_rules *config, const cha
     int fd;
 
     buffer_reset(ret);
-    if (config->secrets_dir[0] == '\0') {
-        snprintf(error, TARGET_ERROR_BYTES, "the secret %s needs rules.secrets_dir", name);
-        return -EACCES;
-    }
+    if (config->secrets_dir[0] == '\0')
+        return text_fail(error, TARGET_ERROR_BYTES, -EACCES,
+                         "the secret %s needs rules.secrets_dir", name);
     /* Links are followed: the directory is the operator's, and Kubernetes makes secrets so. */
     fd = open(secret_path(path, config, name), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     why = fd < 0 ? strerror(errno) : secret_of_file(ret, fd);
@@ -94,9 +94,8 @@ int secret_read(struct buffer *ret, const struct config_rules *config, const cha
         why = bytes_check(ret, which);
     if (why == NULL)
         return 0;
-    snprintf(error, TARGET_ERROR_BYTES, "the secret %s in rules.secrets_dir cannot be used: %s",
-             name, why);
-    return -EACCES;
+    return text_fail(error, TARGET_ERROR_BYTES, -EACCES,
+                     "the secret %s in rules.secrets_dir cannot be used: %s", name, why);
 }
 
 void secret_fini(struct buffer *b)

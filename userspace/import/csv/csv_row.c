@@ -5,11 +5,11 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/output/format_rest.h"
 #include "base/utf8.h"
 #include "import/csv/csv_wide.h"
 
@@ -40,13 +40,10 @@ void csv_row_fini(struct csv_row *r)
 
 int csv_row_fail(struct csv_row *r, const char *format, ...)
 {
-    va_list args;
     int n = snprintf(r->error, r->error_bytes_max, "line %llu", (unsigned long long)r->line_number);
 
     assert(n > 0 && (size_t)n < r->error_bytes_max);
-    va_start(args, format);
-    vsnprintf(r->error + n, r->error_bytes_max - (size_t)n, format, args);
-    va_end(args);
+    FORMAT_REST(r->error + n, r->error_bytes_max - (size_t)n, format);
     utf8_make_plain(r->error);
     return -EINVAL;
 }

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "base/text_fault.h"
 #include "base/time/date.h"
 
 int local_time_open(struct local_time *l, const char *date, const char *zone, char *error,
@@ -20,14 +21,12 @@ int local_time_open(struct local_time *l, const char *date, const char *zone, ch
     char zone_error[ZONE_ERROR_BYTES];
 
     *l = (struct local_time){ .date = date, .order = l->order };
-    if (!zone && date) {
-        snprintf(error, error_bytes_max, "--date also needs --time-zone: the place of its clocks");
-        return -EINVAL;
-    }
+    if (!zone && date)
+        return text_fail(error, error_bytes_max, -EINVAL,
+                         "--date also needs --time-zone: the place of its clocks");
     if (!zone || zone_open(&l->zone, zone, zone_error) == 0)
         return 0;
-    snprintf(error, error_bytes_max, "--time-zone: %s", zone_error);
-    return -EINVAL;
+    return text_fail(error, error_bytes_max, -EINVAL, "--time-zone: %s", zone_error);
 }
 
 void local_time_close(struct local_time *l)

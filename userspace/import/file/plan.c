@@ -4,11 +4,11 @@
 #include "import/file/plan.h"
 
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "base/text.h"
 #include "import/csv/csv_value.h"
 #include "import/event_form_private.h"
@@ -23,14 +23,11 @@
 __attribute__((format(printf, 2, 3))) static void need(struct plan *p, const char *format, ...)
 {
     size_t bytes = strlen(p->error);
-    va_list args;
 
     if (bytes + 8 > sizeof p->error)
         return;
     bytes = (size_t)(stpcpy(p->error + bytes, bytes > 0 ? "; and " : "") - p->error);
-    va_start(args, format);
-    vsnprintf(p->error + bytes, sizeof p->error - bytes, format, args);
-    va_end(args);
+    FORMAT_REST(p->error + bytes, sizeof p->error - bytes, format);
     utf8_make_plain(p->error);
 }
 

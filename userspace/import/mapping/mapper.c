@@ -3,12 +3,12 @@
  * each record.
  */
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/alloc.h"
 #include "base/json/json_span.h"
+#include "base/output/format_rest.h"
 #include "import/event_form_private.h"
 #include "import/csv/csv_header.h"
 #include "import/mapping/mapper_private.h"
@@ -47,15 +47,12 @@ void mapper_close(struct mapper *x)
 int mapper_refuse(struct mapper *x, const char *member, const char *format, ...)
 {
     struct mapping_fault *fault = &x->fault;
-    va_list args;
     int n = 0;
 
     snprintf(fault->member, sizeof fault->member, "%s", member);
     if (member[0] != '\0')
         n = snprintf(fault->sentence, sizeof fault->sentence, "%s: ", fault->member);
-    va_start(args, format);
-    vsnprintf(fault->sentence + n, sizeof fault->sentence - (size_t)n, format, args);
-    va_end(args);
+    FORMAT_REST(fault->sentence + n, sizeof fault->sentence - (size_t)n, format);
     utf8_make_plain(fault->member);
     utf8_make_plain(fault->sentence);
     return -EINVAL;

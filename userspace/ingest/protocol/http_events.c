@@ -5,7 +5,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 
 #include "base/encoding.h"
 #include "base/json/json_span.h"
+#include "base/output/format_rest.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
@@ -130,12 +130,8 @@ struct mapper *http_reader_mapper(struct http_reader *r)
 __attribute__((format(printf, 3, 4))) static bool refuse(struct http_events *ret, unsigned status,
                                                          const char *format, ...)
 {
-    va_list args;
-
     ret->status = status;
-    va_start(args, format);
-    vsnprintf(ret->error, sizeof ret->error, format, args);
-    va_end(args);
+    FORMAT_REST(ret->error, sizeof ret->error, format);
     return false;
 }
 

@@ -8,7 +8,6 @@
 #include "ingest/protocol/put_events.h"
 
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -16,6 +15,7 @@
 #include "base/hash.h"
 #include "base/json/json_check.h"
 #include "base/json/json_tree.h"
+#include "base/output/format_rest.h"
 #include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
@@ -59,13 +59,9 @@ struct reading {
 __attribute__((format(printf, 4, 5))) static bool fail(struct put_events_error *e, const char *code,
                                                        const char *member, const char *format, ...)
 {
-    va_list arguments;
-
     e->code = code;
     e->member = member;
-    va_start(arguments, format);
-    vsnprintf(e->message, sizeof e->message, format, arguments);
-    va_end(arguments);
+    FORMAT_REST(e->message, sizeof e->message, format);
     utf8_end_whole(e->message);
     return false;
 }

@@ -4,12 +4,12 @@
  * Thread:  the one that opens the prefilter and the workers.
  */
 #include <assert.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "ingest/xdp/prefilter_internal.h"
 
 #define AGAIN_NS       (3 * NS_PER_S)
@@ -19,11 +19,8 @@ void prefilter_note(struct prefilter_port *port, const char *format, ...)
 {
     size_t used = strlen(port->note);
     char text[PREFILTER_NOTE_BYTES];
-    va_list ap;
 
-    va_start(ap, format);
-    vsnprintf(text, sizeof text, format, ap);
-    va_end(ap);
+    FORMAT_REST(text, sizeof text, format);
     if (strstr(port->note, text) == NULL)
         snprintf(port->note + used, sizeof port->note - used, "%s%s",
                  used > 0 ? PREFILTER_NOTE_END : "", text);

@@ -10,7 +10,6 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -18,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/output/format_rest.h"
 #include "net/tls/tls_internal.h"
 
 #define KEY_FILE_BYTES_MAX 16384u      /* RSA with 16,384 bits has 12.9 KB */
@@ -28,12 +28,8 @@ static const char suites[] =
 
 int tls_refuse(char error[TLS_ERROR_BYTES], int rc, const char *format, ...)
 {
-    va_list list;
-
     assert(rc < 0);
-    va_start(list, format);
-    vsnprintf(error, TLS_ERROR_BYTES, format, list);
-    va_end(list);
+    FORMAT_REST(error, TLS_ERROR_BYTES, format);
     ERR_clear_error();
     return rc;
 }

@@ -8,7 +8,6 @@
 #include <linux/sockios.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -16,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "base/text.h"
 #include "net/http/http_response.h"
 
@@ -156,11 +156,8 @@ void http_refuse(struct http_connection *c, unsigned status, const char *format,
     const bool as_event = status == 503 && http_accepts(c, HTTP_EVENT_STREAM);
     char sentence[SENTENCE_BYTES], body[6 * SENTENCE_BYTES + 64];
     size_t n = 0;
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(sentence, sizeof sentence, format, args);
-    va_end(args);
+    FORMAT_REST(sentence, sizeof sentence, format);
     n += (size_t)snprintf(body, sizeof body,
                           "%s{\"error\":", as_event ? "event: error\ndata: " : "");
     n += text_json_put(body + n, sentence, strlen(sentence));

@@ -5,7 +5,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +12,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "base/thread.h"
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
@@ -60,13 +60,9 @@ struct holds {
 __attribute__((format(printf, 3, 4))) static void refuse(struct hold *hold, unsigned code,
                                                          const char *format, ...)
 {
-    va_list args;
-
     hold->refusal = (sluice_v1_Error)sluice_v1_Error_init_zero;
     hold->refusal.code = (sluice_v1_ErrorCode)code;
-    va_start(args, format);
-    vsnprintf(hold->refusal.message, sizeof hold->refusal.message, format, args);
-    va_end(args);
+    FORMAT_REST(hold->refusal.message, sizeof hold->refusal.message, format);
     atomic_store(&hold->state, HOLD_REFUSED);
 }
 

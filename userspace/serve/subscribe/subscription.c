@@ -5,12 +5,12 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "base/protobuf/wire.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"
@@ -53,12 +53,8 @@ struct subscription {
 __attribute__((format(printf, 3, 4))) static unsigned fail(sluice_v1_Error *ret, unsigned code,
                                                            const char *format, ...)
 {
-    va_list args;
-
     ret->code = (sluice_v1_ErrorCode)code;
-    va_start(args, format);
-    vsnprintf(ret->message, sizeof ret->message, format, args);
-    va_end(args);
+    FORMAT_REST(ret->message, sizeof ret->message, format);
     return code;
 }
 

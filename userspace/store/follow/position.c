@@ -6,10 +6,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "cluster/cluster.h"
 #include "cluster/log/epoch.h"
 
@@ -184,12 +184,8 @@ uint64_t position_lag_entries(const struct ingestion_id *at, const struct ingest
 __attribute__((format(printf, 4, 5))) static enum follow_code
 fault(struct follow_fault *ret, enum follow_code code, int error, const char *format, ...)
 {
-    va_list args;
-
     *ret = (struct follow_fault){ .code = code, .error = error };
-    va_start(args, format);
-    vsnprintf(ret->message, sizeof ret->message, format, args);
-    va_end(args);
+    FORMAT_REST(ret->message, sizeof ret->message, format);
     return code;
 }
 

@@ -5,11 +5,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/decimal.h"
+#include "base/output/format_rest.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/text.h"
 #include "proto/event.pb.h"
@@ -99,11 +99,8 @@ __attribute__((format(printf, 3, 4))) static uint8_t *put_attribute(uint8_t *to,
 {
     uint8_t entry[2 * VALUE_BYTES], *end;
     char value[VALUE_BYTES];
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(value, sizeof value, format, args);
-    va_end(args);
+    FORMAT_REST(value, sizeof value, format);
     end = put_bytes(entry, sluice_v1_Event_AttributesEntry_key_tag, key, strlen(key));
     end = put_bytes(end, sluice_v1_Event_AttributesEntry_value_tag, value, strlen(value));
     return put_bytes(to, sluice_v1_Event_attributes_tag, entry, (size_t)(end - entry));

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/output/format_rest.h"
 #include "cluster/log/tiers.h"
 
 #define REFUSED_LIMIT      100u
@@ -22,11 +23,8 @@ __attribute__((format(printf, 3, 4))) static void conclude(struct why *w, const 
                                                            const char *format, ...)
 {
     char text[400];
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    FORMAT_REST(text, sizeof text, format);
     utf8_make_plain(text);
     why_set(w, "found", json_boolean(strcmp(verdict, "stored") == 0));
     why_set(w, "verdict", json_string(verdict));

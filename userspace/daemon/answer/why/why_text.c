@@ -4,16 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output/format_rest.h"
 #include "daemon/answer/why/why.h"
 
 void why_say(struct why *w, const char *topic, const char *format, ...)
 {
     char text[1024];
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
+    FORMAT_REST(text, sizeof text, format);
     utf8_make_plain(text);
     json_array_append_new(json_object_get(w->all, "story"),
                           json_pack("{s:s, s:s}", "topic", topic, "text", text));
@@ -61,11 +59,8 @@ void why_list_add(char list[WHY_LIST_BYTES], const char *format, ...)
 {
     const size_t used = strlen(list);
     char entry[WHY_LIST_BYTES];
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(entry, sizeof entry, format, args);
-    va_end(args);
+    FORMAT_REST(entry, sizeof entry, format);
     if (used + strlen(entry) + sizeof ", , ..." <= WHY_LIST_BYTES)
         strcpy(stpcpy(list + used, used > 0 ? ", " : ""), entry);
     else if (used + sizeof ", ..." <= WHY_LIST_BYTES && strstr(list, ", ...") == NULL)

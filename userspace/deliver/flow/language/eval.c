@@ -3,10 +3,10 @@
  */
 #include "deliver/flow/language/eval.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <xxhash.h>
 
+#include "base/output/format_rest.h"
 #include "base/utf8.h"
 
 #define STEP_WORK 16u /* what the smallest step costs, whatever it reads */
@@ -26,11 +26,8 @@ bool asl_fail_with(struct asl_eval *e, struct asl_text error, struct asl_text ca
 bool asl_fail(struct asl_eval *e, const char *error, const char *format, ...)
 {
     char cause[TEXT_FAULT_BYTES + 128];
-    va_list args;
 
-    va_start(args, format);
-    vsnprintf(cause, sizeof cause, format, args);
-    va_end(args);
+    FORMAT_REST(cause, sizeof cause, format);
     utf8_make_plain(cause); /* it may quote a part of the data */
     return asl_fail_with(e, asl_text_of(error), asl_text_of(cause));
 }

@@ -3,9 +3,10 @@
  */
 #include "deliver/flow/language/reader.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#include "base/output/format_rest.h"
 
 struct asl_block {
     struct asl_block *next;
@@ -56,13 +57,10 @@ struct asl_text asl_keep_buffer(struct asl_reader *r, struct buffer *b)
 bool asl_refuse(struct asl_reader *r, const struct json_node *node, const char *format, ...)
 {
     char sentence[TEXT_FAULT_BYTES];
-    va_list args;
 
     if (r->rc != 0)
         return false;
-    va_start(args, format);
-    vsnprintf(sentence, sizeof sentence, format, args);
-    va_end(args);
+    FORMAT_REST(sentence, sizeof sentence, format);
     if (r->state != NULL)
         r->rc = text_fault(r->fault, r->text, node->at, "state \"%s\": %s", r->state, sentence);
     else
