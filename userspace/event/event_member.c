@@ -12,10 +12,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
 #include "event/event_private.h"
-#include "proto/event.pb.h"
 
 enum kind {
     KIND_TYPE,
@@ -46,20 +46,17 @@ struct member {
     const char *name;
     uint8_t name_bytes, kind;
     uint8_t top, enrichment;
-    uint8_t trade, quote, orderbook, custom, bar;
-    uint8_t other; /* the member is left out if it and this field are both 0 */
     bool is_appended;
+    uint8_t other; /* the member is left out if it and this field are both 0 */
+    uint8_t trade, quote, orderbook, bar, custom;
 };
 
 #define TOP(field)         .top = sluice_v1_Event_##field##_tag
 #define ENRICHMENT(field)  .enrichment = sluice_v1_Enrichment_##field##_tag
-#define TRADE(field)       .trade = sluice_v1_Trade_##field##_tag
-#define QUOTE(field)       .quote = sluice_v1_Quote_##field##_tag
-#define ORDERBOOK(field)   .orderbook = sluice_v1_OrderBook_##field##_tag
-#define CUSTOM(field)      .custom = sluice_v1_Custom_##field##_tag
-#define BAR(field)         .bar = sluice_v1_Bar_##field##_tag
-#define OTHER(field)       .other = sluice_v1_Quote_##field##_tag
 #define MEMBER(name, kind) name, sizeof(name) - 1, KIND_##kind
+#define DETAIL(ID, name, json, KIND, appended, pair, t, q, o, b, c)                                \
+    { MEMBER(json, KIND), .is_appended = appended, .other = pair, .trade = t,                      \
+      .quote = q,         .orderbook = o,          .bar = b,      .custom = c },
 
 /* In the order in which they are printed. */
 static const struct member members[] = {
@@ -68,39 +65,8 @@ static const struct member members[] = {
     { MEMBER("id", ID), TOP(id) },
     { MEMBER("timestamp", TIME), TOP(timestamp_ns) },
     { MEMBER("symbol", TEXT), TOP(symbol) },
-    { MEMBER("price", PRICE), TRADE(price) },
-    { MEMBER("size", SIZE), TRADE(size) },
-    { MEMBER("bidPrice", PRICE), QUOTE(bid_price), OTHER(bid_size) },
-    { MEMBER("bidSize", SIZE), QUOTE(bid_size), OTHER(bid_price) },
-    { MEMBER("askPrice", PRICE), QUOTE(ask_price), OTHER(ask_size) },
-    { MEMBER("askSize", SIZE), QUOTE(ask_size), OTHER(ask_price) },
-    { MEMBER("bids", LEVELS), ORDERBOOK(bids) },
-    { MEMBER("asks", LEVELS), ORDERBOOK(asks) },
-    { MEMBER("isSnapshot", FLAG), ORDERBOOK(is_snapshot) },
-    { MEMBER("open", PRICE), BAR(open), .is_appended = true },
-    { MEMBER("high", PRICE), BAR(high), .is_appended = true },
-    { MEMBER("low", PRICE), BAR(low), .is_appended = true },
-    { MEMBER("close", PRICE), BAR(close), .is_appended = true },
-    { MEMBER("volume", SIZE), BAR(volume), .is_appended = true },
-    { MEMBER("lengthNs", COUNT), BAR(length_ns), .is_appended = true },
-    { MEMBER("trades", COUNT), BAR(trades), .is_appended = true },
-    { MEMBER("vwap", PRICE), BAR(vwap), .other = sluice_v1_Bar_vwap_tag, .is_appended = true },
-    { MEMBER("currency", TEXT), TRADE(currency), QUOTE(currency), ORDERBOOK(currency),
-      BAR(currency) },
-    { MEMBER("venue", TEXT), TRADE(venue), ORDERBOOK(venue), BAR(venue) },
-    { MEMBER("bidVenue", TEXT), QUOTE(bid_venue) },
-    { MEMBER("askVenue", TEXT), QUOTE(ask_venue) },
-    { MEMBER("conditions", TEXT), TRADE(conditions), QUOTE(conditions) },
-    { MEMBER("aggressor", SIDE), TRADE(aggressor) },
-    { MEMBER("tradeId", TEXT), TRADE(trade_id) },
-    { MEMBER("cancels", TEXT), TRADE(cancels), .is_appended = true },
-    { MEMBER("corrects", TEXT), TRADE(corrects), .is_appended = true },
-    { MEMBER("sequence", COUNT), TRADE(sequence), QUOTE(sequence), ORDERBOOK(sequence) },
-    { MEMBER("venueTimestamp", TIME), TRADE(venue_timestamp_ns), QUOTE(venue_timestamp_ns),
-      ORDERBOOK(venue_timestamp_ns) },
-    { MEMBER("schema", TEXT), CUSTOM(schema) },
-    { MEMBER("body", BODY), CUSTOM(body) },
-    { MEMBER("bodyBase64", BODY_BASE64), CUSTOM(body) },
+    EVENT_DETAILS(DETAIL) /* the last of them is the body */
+    { MEMBER("bodyBase64", BODY_BASE64), .custom = sluice_v1_Custom_body_tag },
     { MEMBER("attributes", ATTRIBUTES), TOP(attributes) },
     { MEMBER("traceparent", TRACE), TOP(traceparent) },
     { MEMBER("ingestionId", TEXT), ENRICHMENT(ingestion_id) },

@@ -15,22 +15,26 @@
 #include <string.h>
 
 #include "base/json/json_same.h"
+#include "base/protobuf/event_details.h"
 #include "base/protobuf/event_known.h"
 #include "base/protobuf/wire.h"
-#include "proto/event.pb.h"
 
 enum kind {
     KIND_UNKNOWN, /* no such field */
     KIND_NUMBER,
-    KIND_BOOL,
-    KIND_FIXED,
+    KIND_FLAG,
+    KIND_TIME,
     KIND_TEXT,
     KIND_PRICE, /* signed, and scaled */
     KIND_SIZE,
     KIND_PRICE_SCALE,
     KIND_SIZE_SCALE,
-    KIND_LEVEL,
+    KIND_LEVELS,
     KIND_JSON, /* compared apart from the list */
+    /* The other kinds of event_details.h. */
+    KIND_COUNT = KIND_NUMBER,
+    KIND_SIDE = KIND_NUMBER,
+    KIND_BODY = KIND_TEXT,
 };
 
 struct message {
@@ -44,57 +48,16 @@ struct message {
         name##_kind, sizeof name##_kind                                                            \
     }
 
-static const uint8_t trade_kind[] = {
-    [TAG(Trade, price)] = KIND_PRICE,
-    [TAG(Trade, price_scale)] = KIND_PRICE_SCALE,
-    [TAG(Trade, size)] = KIND_SIZE,
-    [TAG(Trade, size_scale)] = KIND_SIZE_SCALE,
-    [TAG(Trade, venue)] = KIND_TEXT,
-    [TAG(Trade, conditions)] = KIND_TEXT,
-    [TAG(Trade, sequence)] = KIND_NUMBER,
-    [TAG(Trade, trade_id)] = KIND_TEXT,
-    [TAG(Trade, aggressor)] = KIND_NUMBER,
-    [TAG(Trade, currency)] = KIND_TEXT,
-    [TAG(Trade, venue_timestamp_ns)] = KIND_FIXED,
-    [TAG(Trade, cancels)] = KIND_TEXT,
-    [TAG(Trade, corrects)] = KIND_TEXT,
-};
+#define KIND_OF(ID, json, KIND, number, ...) [number] = KIND_##KIND,
+#define SCALED(Message)                                                                            \
+    [TAG(Message, price_scale)] = KIND_PRICE_SCALE, [TAG(Message, size_scale)] = KIND_SIZE_SCALE,  \
+                  EVENT_DETAILS_OF(Message, KIND_OF)
 
-static const uint8_t quote_kind[] = {
-    [TAG(Quote, bid_price)] = KIND_PRICE,         [TAG(Quote, bid_size)] = KIND_SIZE,
-    [TAG(Quote, ask_price)] = KIND_PRICE,         [TAG(Quote, ask_size)] = KIND_SIZE,
-    [TAG(Quote, price_scale)] = KIND_PRICE_SCALE, [TAG(Quote, size_scale)] = KIND_SIZE_SCALE,
-    [TAG(Quote, bid_venue)] = KIND_TEXT,          [TAG(Quote, ask_venue)] = KIND_TEXT,
-    [TAG(Quote, conditions)] = KIND_TEXT,         [TAG(Quote, sequence)] = KIND_NUMBER,
-    [TAG(Quote, currency)] = KIND_TEXT,           [TAG(Quote, venue_timestamp_ns)] = KIND_FIXED,
-};
-
-static const uint8_t orderbook_kind[] = {
-    [TAG(OrderBook, bids)] = KIND_LEVEL,
-    [TAG(OrderBook, asks)] = KIND_LEVEL,
-    [TAG(OrderBook, price_scale)] = KIND_PRICE_SCALE,
-    [TAG(OrderBook, size_scale)] = KIND_SIZE_SCALE,
-    [TAG(OrderBook, venue)] = KIND_TEXT,
-    [TAG(OrderBook, sequence)] = KIND_NUMBER,
-    [TAG(OrderBook, is_snapshot)] = KIND_BOOL,
-    [TAG(OrderBook, currency)] = KIND_TEXT,
-    [TAG(OrderBook, venue_timestamp_ns)] = KIND_FIXED,
-};
-
-static const uint8_t bar_kind[] = {
-    [TAG(Bar, open)] = KIND_PRICE,
-    [TAG(Bar, high)] = KIND_PRICE,
-    [TAG(Bar, low)] = KIND_PRICE,
-    [TAG(Bar, close)] = KIND_PRICE,
-    [TAG(Bar, price_scale)] = KIND_PRICE_SCALE,
-    [TAG(Bar, volume)] = KIND_SIZE,
-    [TAG(Bar, size_scale)] = KIND_SIZE_SCALE,
-    [TAG(Bar, length_ns)] = KIND_NUMBER,
-    [TAG(Bar, trades)] = KIND_NUMBER,
-    [TAG(Bar, vwap)] = KIND_PRICE,
-    [TAG(Bar, venue)] = KIND_TEXT,
-    [TAG(Bar, currency)] = KIND_TEXT,
-};
+static const uint8_t trade_kind[] = { SCALED(Trade) };
+static const uint8_t quote_kind[] = { SCALED(Quote) };
+static const uint8_t orderbook_kind[] = { SCALED(OrderBook) };
+static const uint8_t bar_kind[] = { SCALED(Bar) };
+static const uint8_t custom_kind[] = { EVENT_DETAILS_OF(Custom, KIND_OF) };
 
 static const uint8_t level_kind[] = {
     [TAG(Level, price)] = KIND_PRICE,
@@ -102,23 +65,18 @@ static const uint8_t level_kind[] = {
     [TAG(Level, orders)] = KIND_NUMBER,
 };
 
-static const uint8_t custom_kind[] = {
-    [TAG(Custom, schema)] = KIND_TEXT,
-    [TAG(Custom, body)] = KIND_TEXT,
-};
-
 static const uint8_t extra_kind[] = {
     [TAG(Extra, json)] = KIND_JSON,
-    [TAG(Extra, is_whole)] = KIND_BOOL,
+    [TAG(Extra, is_whole)] = KIND_FLAG,
     [TAG(Extra, type)] = KIND_TEXT,
     [TAG(Extra, envelope)] = KIND_JSON,
-    [TAG(Extra, timestamp_assigned)] = KIND_BOOL,
+    [TAG(Extra, timestamp_assigned)] = KIND_FLAG,
 };
 
 /* Those of an event that are messages are looked at before this. */
 static const uint8_t event_kind[] = {
     [TAG(Event, type)] = KIND_NUMBER, [TAG(Event, source)] = KIND_TEXT,
-    [TAG(Event, id)] = KIND_TEXT,     [TAG(Event, timestamp_ns)] = KIND_FIXED,
+    [TAG(Event, id)] = KIND_TEXT,     [TAG(Event, timestamp_ns)] = KIND_TIME,
     [TAG(Event, symbol)] = KIND_TEXT, [TAG(Event, traceparent)] = KIND_TEXT,
 };
 
@@ -137,9 +95,9 @@ static const struct message detail_message[] = {
 #define DETAILS (sizeof detail_message / sizeof *detail_message)
 
 static const unsigned wire_of[] = {
-    [KIND_NUMBER] = WIRE_VARINT,      [KIND_BOOL] = WIRE_VARINT,       [KIND_FIXED] = WIRE_FIXED64,
+    [KIND_NUMBER] = WIRE_VARINT,      [KIND_FLAG] = WIRE_VARINT,       [KIND_TIME] = WIRE_FIXED64,
     [KIND_TEXT] = WIRE_LENGTH,        [KIND_PRICE] = WIRE_VARINT,      [KIND_SIZE] = WIRE_VARINT,
-    [KIND_PRICE_SCALE] = WIRE_VARINT, [KIND_SIZE_SCALE] = WIRE_VARINT, [KIND_LEVEL] = WIRE_LENGTH,
+    [KIND_PRICE_SCALE] = WIRE_VARINT, [KIND_SIZE_SCALE] = WIRE_VARINT, [KIND_LEVELS] = WIRE_LENGTH,
     [KIND_JSON] = WIRE_LENGTH,
 };
 
@@ -253,7 +211,7 @@ static bool number_read(struct event_meaning *m, enum kind kind, uint64_t path, 
     if (kind == KIND_PRICE_SCALE || kind == KIND_SIZE_SCALE || number == 0)
         return true;
     v = add(m, path);
-    v->number = kind == KIND_BOOL    ? 1
+    v->number = kind == KIND_FLAG    ? 1
                 : kind == KIND_PRICE ? (uint64_t)wire_unzigzag(number)
                                      : number;
     v->scale = kind == KIND_PRICE ? UNSCALED_PRICE : kind == KIND_SIZE ? UNSCALED_SIZE : 0;
@@ -285,7 +243,7 @@ static bool field_read(struct event_meaning *m, const struct message *message, u
         return false;
     if (kind == KIND_JSON)
         return wire_skip(w, type);
-    if (kind == KIND_LEVEL)
+    if (kind == KIND_LEVELS)
         return level_read(m, parent, number, w, scaled);
     return kind == KIND_TEXT ? text_read(m, path, w) : number_read(m, kind, path, w, scaled);
 }

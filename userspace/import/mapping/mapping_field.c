@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/decimal.h"
+#include "base/protobuf/event_details.h"
 #include "import/mapping/mapping_compiler.h"
 
 #define IN_TRADE  (1u << (sluice_v1_Event_trade_tag - sluice_v1_Event_trade_tag))
@@ -11,86 +12,27 @@
 #define IN_BOOK   (1u << (sluice_v1_Event_orderbook_tag - sluice_v1_Event_trade_tag))
 #define IN_CUSTOM (1u << (sluice_v1_Event_custom_tag - sluice_v1_Event_trade_tag))
 #define IN_BAR    (1u << (sluice_v1_Event_bar_tag - sluice_v1_Event_trade_tag))
-#define IN_MARKET (IN_TRADE | IN_QUOTE | IN_BOOK)
 
 #define ATTRIBUTE  "attributes."
 #define BOTH_SIDES MEMBERS
 
-static const char *const field_names[] = {
-    [TYPE] = "type",
-    [SOURCE] = "source",
-    [ID] = "id",
-    [TIMESTAMP] = "timestamp",
-    [SYMBOL] = "symbol",
-    [ATTRIBUTES] = ATTRIBUTE "KEY",
-    [TRACEPARENT] = "traceparent",
-    [PRICE] = "price",
-    [SIZE] = "size",
-    [BID_PRICE] = "bid_price",
-    [BID_SIZE] = "bid_size",
-    [ASK_PRICE] = "ask_price",
-    [ASK_SIZE] = "ask_size",
-    [VENUE] = "venue",
-    [BID_VENUE] = "bid_venue",
-    [ASK_VENUE] = "ask_venue",
-    [CONDITIONS] = "conditions",
-    [SEQUENCE] = "sequence",
-    [TRADE_ID] = "trade_id",
-    [AGGRESSOR] = "aggressor",
-    [CURRENCY] = "currency",
-    [VENUE_TIMESTAMP] = "venue_timestamp",
-    [BIDS] = "bids",
-    [ASKS] = "asks",
-    [IS_SNAPSHOT] = "is_snapshot",
-    [SCHEMA] = "schema",
-    [BODY] = "body",
-    [CANCELS] = "cancels",
-    [CORRECTS] = "corrects",
-    [OPEN] = "open",
-    [HIGH] = "high",
-    [LOW] = "low",
-    [CLOSE] = "close",
-    [VOLUME] = "volume",
-    [VWAP] = "vwap",
-    [LENGTH] = "length",
-    [LENGTH_NS] = "length_ns",
-    [TRADES] = "trades",
-    [BOTH_SIDES] = "levels",
-};
+#define NAME_OF(ID, name, ...) [ID] = name,
+#define DETAILS_OF(ID, name, json, KIND, is_appended, pair, t, q, o, b, c)                         \
+    [ID] = (t ? IN_TRADE : 0) | (q ? IN_QUOTE : 0) | (o ? IN_BOOK : 0) | (b ? IN_BAR : 0) |        \
+           (c ? IN_CUSTOM : 0),
 
-static const uint8_t field_details[MEMBERS] = {
-    [PRICE] = IN_TRADE,
-    [SIZE] = IN_TRADE,
-    [BID_PRICE] = IN_QUOTE,
-    [BID_SIZE] = IN_QUOTE,
-    [ASK_PRICE] = IN_QUOTE,
-    [ASK_SIZE] = IN_QUOTE,
-    [BID_VENUE] = IN_QUOTE,
-    [ASK_VENUE] = IN_QUOTE,
-    [VENUE] = IN_TRADE | IN_BOOK | IN_BAR,
-    [SEQUENCE] = IN_MARKET,
-    [TRADE_ID] = IN_TRADE,
-    [CONDITIONS] = IN_TRADE | IN_QUOTE,
-    [AGGRESSOR] = IN_TRADE,
-    [CURRENCY] = IN_MARKET | IN_BAR,
-    [VENUE_TIMESTAMP] = IN_MARKET,
-    [BIDS] = IN_BOOK,
-    [ASKS] = IN_BOOK,
-    [IS_SNAPSHOT] = IN_BOOK,
-    [SCHEMA] = IN_CUSTOM,
-    [BODY] = IN_CUSTOM,
-    [CANCELS] = IN_TRADE,
-    [CORRECTS] = IN_TRADE,
-    [OPEN] = IN_BAR,
-    [HIGH] = IN_BAR,
-    [LOW] = IN_BAR,
-    [CLOSE] = IN_BAR,
-    [VOLUME] = IN_BAR,
-    [VWAP] = IN_BAR,
-    [LENGTH] = IN_BAR,
-    [LENGTH_NS] = IN_BAR,
-    [TRADES] = IN_BAR,
-};
+static const char *const field_names[] = { [TYPE] = "type",
+                                           [SOURCE] = "source",
+                                           [ID] = "id",
+                                           [TIMESTAMP] = "timestamp",
+                                           [SYMBOL] = "symbol",
+                                           [ATTRIBUTES] = ATTRIBUTE "KEY",
+                                           [TRACEPARENT] = "traceparent",
+                                           [LENGTH] = "length",
+                                           [BOTH_SIDES] = "levels",
+                                           EVENT_DETAILS(NAME_OF) };
+
+static const uint8_t field_details[MEMBERS] = { [LENGTH] = IN_BAR, EVENT_DETAILS(DETAILS_OF) };
 
 enum key {
     KEY_FROM,

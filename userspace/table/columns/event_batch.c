@@ -11,9 +11,9 @@
 #include <sys/param.h>
 
 #include "base/output/buffer.h"
+#include "base/protobuf/event_details.h"
 #include "base/utf8.h"
 #include "event/event_private.h"
-#include "proto/event.pb.h"
 #include "table/columns/column_value.h"
 
 #define FIELDS 16u
@@ -39,11 +39,16 @@ enum kind {
     KIND_OTHER_TYPE,
     KIND_RISK,
     KIND_POSITION,
+    /* The other kinds of event_details.h. */
+    KIND_COUNT = KIND_LONG,
+    KIND_SIDE = KIND_WORD,
+    KIND_BODY = KIND_MEMBER,
 };
 
 struct step {
     uint8_t column, kind, field;
     uint8_t pair, unless; /* a 0 is null if the field `pair` is 0 too, or if `unless` has text */
+    bool is_in_trade;     /* a trade has this column */
     const char *member;   /* for KIND_MEMBER and KIND_WORD */
 };
 
@@ -54,11 +59,19 @@ struct step {
     }
 #define EVENT(...)      STEP(Event, __VA_ARGS__)
 #define ENRICHMENT(...) STEP(Enrichment, __VA_ARGS__)
-#define TRADE(...)      STEP(Trade, __VA_ARGS__)
-#define QUOTE(...)      STEP(Quote, __VA_ARGS__)
-#define BOOK(...)       STEP(OrderBook, __VA_ARGS__)
-#define BAR(...)        STEP(Bar, __VA_ARGS__)
-#define CUSTOM(...)     STEP(Custom, __VA_ARGS__)
+#define DETAIL(ID, json, KIND, number, other, in_trade)                                            \
+    { EVENT_COLUMN_##ID,                                                                           \
+      KIND_##KIND,                                                                                 \
+      number,                                                                                      \
+      other,                                                                                       \
+      .unless = in_trade && (KIND_##KIND == KIND_PRICE || KIND_##KIND == KIND_SIZE)                \
+                    ? sluice_v1_Trade_cancels_tag                                                  \
+                    : 0,                                                                           \
+      .is_in_trade = in_trade,                                                                     \
+      .member = KIND_##KIND == KIND_WORD || KIND_##KIND == KIND_MEMBER ? json : NULL },
+#define MARKET(Message)                                                                            \
+    STEP(Message, VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns, .is_in_trade = true),              \
+        EVENT_DETAILS_OF(Message, DETAIL)
 
 static const struct step of_event[] = {
     EVENT(TIME, TIME, timestamp_ns),
@@ -89,61 +102,13 @@ static const struct step of_enrichment[] = {
     ENRICHMENT(LOG_POSITION, POSITION, ingestion_id),
 };
 
-static const struct step of_trade[] = {
-    TRADE(PRICE, PRICE, price, .unless = sluice_v1_Trade_cancels_tag),
-    TRADE(SIZE, SIZE, size, .unless = sluice_v1_Trade_cancels_tag),
-    TRADE(CURRENCY, TEXT, currency),
-    TRADE(VENUE, TEXT, venue),
-    TRADE(CONDITIONS, TEXT, conditions),
-    TRADE(AGGRESSOR, WORD, aggressor, .member = "aggressor"),
-    TRADE(TRADE_ID, TEXT, trade_id),
-    TRADE(CANCELS, TEXT, cancels),
-    TRADE(CORRECTS, TEXT, corrects),
-    TRADE(SEQUENCE, LONG, sequence),
-    TRADE(VENUE_TIMESTAMP, TIME, venue_timestamp_ns),
-    TRADE(VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns),
-};
-
-#define QUOTE_SIDES 6u /* the first steps are also taken for a trade's quote */
-
-static const struct step of_quote[] = {
-    QUOTE(BID_PRICE, PRICE, bid_price, .pair = sluice_v1_Quote_bid_size_tag),
-    QUOTE(BID_SIZE, SIZE, bid_size, .pair = sluice_v1_Quote_bid_price_tag),
-    QUOTE(ASK_PRICE, PRICE, ask_price, .pair = sluice_v1_Quote_ask_size_tag),
-    QUOTE(ASK_SIZE, SIZE, ask_size, .pair = sluice_v1_Quote_ask_price_tag),
-    QUOTE(BID_VENUE, TEXT, bid_venue),
-    QUOTE(ASK_VENUE, TEXT, ask_venue),
-    QUOTE(CURRENCY, TEXT, currency),
-    QUOTE(CONDITIONS, TEXT, conditions),
-    QUOTE(SEQUENCE, LONG, sequence),
-    QUOTE(VENUE_TIMESTAMP, TIME, venue_timestamp_ns),
-    QUOTE(VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns),
-};
-
-static const struct step of_book[] = {
-    BOOK(BIDS, LEVELS, bids),
-    BOOK(ASKS, LEVELS, asks),
-    BOOK(IS_SNAPSHOT, FLAG, is_snapshot),
-    BOOK(CURRENCY, TEXT, currency),
-    BOOK(VENUE, TEXT, venue),
-    BOOK(SEQUENCE, LONG, sequence),
-    BOOK(VENUE_TIMESTAMP, TIME, venue_timestamp_ns),
-    BOOK(VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns),
-};
-
-static const struct step of_bar[] = {
-    BAR(OPEN, PRICE, open),        BAR(HIGH, PRICE, high),
-    BAR(LOW, PRICE, low),          BAR(CLOSE, PRICE, close),
-    BAR(VOLUME, SIZE, volume),     BAR(VWAP, PRICE, vwap, .pair = sluice_v1_Bar_vwap_tag),
-    BAR(TRADES, LONG, trades),     BAR(LENGTH_NS, LONG, length_ns),
-    BAR(CURRENCY, TEXT, currency), BAR(VENUE, TEXT, venue),
-};
-
-static const struct step of_custom[] = {
-    CUSTOM(SCHEMA, TEXT, schema),
-    CUSTOM(BODY, MEMBER, body, .member = "body"),
-    CUSTOM(BODY_BASE64, MEMBER, body, .member = "bodyBase64"),
-};
+static const struct step of_trade[] = { MARKET(Trade) };
+static const struct step of_quote[] = { MARKET(Quote) };
+static const struct step of_book[] = { MARKET(OrderBook) };
+static const struct step of_bar[] = { EVENT_DETAILS_OF(Bar, DETAIL) };
+static const struct step of_custom[] = { STEP(Custom, BODY_BASE64, MEMBER, body,
+                                              .member = "bodyBase64"),
+                                         EVENT_DETAILS_OF(Custom, DETAIL) };
 
 static const struct step time_of_quote[] = {
     EVENT(QUOTE_TIME, TIME, timestamp_ns),
@@ -522,18 +487,19 @@ INLINE void take_step(struct event_batch *b, const struct step *s, struct column
 }
 
 INLINE void take_steps(struct event_batch *b, const struct step *step, unsigned steps,
-                       const struct event_field *fields)
+                       const struct event_field *fields, bool is_beside_trade)
 {
     const uint32_t row = b->rows.rows;
 
 #pragma GCC unroll 16
     for (unsigned i = 0; i < steps; i++)
-        if (b->of[step[i].column] != NULL)
+        if (b->of[step[i].column] != NULL && !(is_beside_trade && step[i].is_in_trade))
             take_step(b, &step[i], b->of[step[i].column], row, fields);
 }
 
-/* Takes the first steps of a message in the event, if that is there. */
-INLINE void put_message(struct event_batch *b, enum part part, unsigned steps)
+/* Takes the steps of a message in the event, if that is there. A quote beside a trade leaves the
+ * trade's columns alone. */
+INLINE void put_message(struct event_batch *b, enum part part, bool is_beside_trade)
 {
     const struct event_field *f = &b->view.top[parts[part].field];
     struct event_field in[FIELDS];
@@ -550,21 +516,21 @@ INLINE void put_message(struct event_batch *b, enum part part, unsigned steps)
         event_trade_fields_check(in, &b->view);
     b->price_scale = (unsigned)in[parts[part].price_scale].number;
     b->size_scale = (unsigned)in[parts[part].size_scale].number;
-    take_steps(b, parts[part].step, steps, in);
+    take_steps(b, parts[part].step, parts[part].steps, in, is_beside_trade);
 }
 
 static void put_detail(struct event_batch *b)
 {
     if (b->view.detail == sluice_v1_Event_trade_tag)
-        put_message(b, PART_TRADE, COUNT_OF(of_trade));
+        put_message(b, PART_TRADE, false);
     else if (b->view.detail == sluice_v1_Event_quote_tag)
-        put_message(b, PART_QUOTE, COUNT_OF(of_quote));
+        put_message(b, PART_QUOTE, false);
     else if (b->view.detail == sluice_v1_Event_orderbook_tag)
-        put_message(b, PART_BOOK, COUNT_OF(of_book));
+        put_message(b, PART_BOOK, false);
     else if (b->view.detail == sluice_v1_Event_bar_tag)
-        put_message(b, PART_BAR, COUNT_OF(of_bar));
+        put_message(b, PART_BAR, false);
     else
-        put_message(b, PART_CUSTOM, COUNT_OF(of_custom));
+        put_message(b, PART_CUSTOM, false);
 }
 
 /* Copies the event, and finds its fields. */
@@ -586,8 +552,8 @@ static int put_quote(struct event_batch *b, const struct event_out *quote)
 
     if (e < 0)
         return e;
-    take_steps(b, STEPS(time_of_quote), b->view.top);
-    put_message(b, PART_QUOTE, QUOTE_SIDES);
+    take_steps(b, STEPS(time_of_quote), b->view.top, false);
+    put_message(b, PART_QUOTE, true);
     return 0;
 }
 
@@ -612,8 +578,8 @@ int event_batch_add(struct event_batch *b, const struct event_out *event,
         return e;
     raw_bytes = MIN(event->event_bytes, bytes_sent(v));
     b->is_rounded = b->is_changed = false;
-    take_steps(b, STEPS(of_event), v->top);
-    put_message(b, PART_ENRICHMENT, COUNT_OF(of_enrichment));
+    take_steps(b, STEPS(of_event), v->top, false);
+    put_message(b, PART_ENRICHMENT, false);
     put_detail(b);
     if (quote != NULL && !v->is_bad && v->detail != sluice_v1_Event_quote_tag)
         e = put_quote(b, quote);

@@ -5,6 +5,8 @@
 
 #include <assert.h>
 
+#include "base/protobuf/event_details.h"
+
 #define LEVEL(first)                                                                               \
     {                                                                                              \
         { .name = "price", .type = COLUMN_DECIMAL, .id = (first), .required = true },              \
@@ -24,6 +26,18 @@ static const struct column attribute[] = {
     [EVENT_COLUMN_##                                                                               \
         ID] = { .name = text, .type = COLUMN_##TYPE, .id = EVENT_COLUMN_##ID, __VA_ARGS__ }
 
+/* The kinds of event_details.h. Levels have rows of their own, for the ids within them. */
+#define DETAIL(ID, name, json, KIND, ...) OF_##KIND(ID, name)
+#define OF_TEXT(ID, name)                 COLUMN(ID, name, TEXT),
+#define OF_SIDE                           OF_TEXT
+#define OF_BODY                           OF_TEXT
+#define OF_PRICE(ID, name)                COLUMN(ID, name, DECIMAL),
+#define OF_SIZE                           OF_PRICE
+#define OF_COUNT(ID, name)                COLUMN(ID, name, LONG),
+#define OF_FLAG(ID, name)                 COLUMN(ID, name, BOOL),
+#define OF_TIME(ID, name)                 COLUMN(ID, name, TIME), COLUMN(ID##_NS, name "_ns", LONG),
+#define OF_LEVELS(ID, name)
+
 static const struct column columns[EVENT_COLUMNS_END] = {
     COLUMN(TIME, "time", TIME),
     COLUMN(TIME_NS, "time_ns", LONG),
@@ -31,37 +45,8 @@ static const struct column columns[EVENT_COLUMNS_END] = {
     COLUMN(SYMBOL, "symbol", TEXT),
     COLUMN(SOURCE, "source", TEXT),
     COLUMN(ID, "id", TEXT),
-    COLUMN(PRICE, "price", DECIMAL),
-    COLUMN(SIZE, "size", DECIMAL),
-    COLUMN(BID_PRICE, "bid_price", DECIMAL),
-    COLUMN(BID_SIZE, "bid_size", DECIMAL),
-    COLUMN(ASK_PRICE, "ask_price", DECIMAL),
-    COLUMN(ASK_SIZE, "ask_size", DECIMAL),
     COLUMN(BIDS, "bids", LIST, .element_id = 201, .children = 3, .child = bid),
     COLUMN(ASKS, "asks", LIST, .element_id = 205, .children = 3, .child = ask),
-    COLUMN(IS_SNAPSHOT, "is_snapshot", BOOL),
-    COLUMN(OPEN, "open", DECIMAL),
-    COLUMN(HIGH, "high", DECIMAL),
-    COLUMN(LOW, "low", DECIMAL),
-    COLUMN(CLOSE, "close", DECIMAL),
-    COLUMN(VOLUME, "volume", DECIMAL),
-    COLUMN(VWAP, "vwap", DECIMAL),
-    COLUMN(TRADES, "trades", LONG),
-    COLUMN(LENGTH_NS, "length_ns", LONG),
-    COLUMN(CURRENCY, "currency", TEXT),
-    COLUMN(VENUE, "venue", TEXT),
-    COLUMN(BID_VENUE, "bid_venue", TEXT),
-    COLUMN(ASK_VENUE, "ask_venue", TEXT),
-    COLUMN(CONDITIONS, "conditions", TEXT),
-    COLUMN(AGGRESSOR, "aggressor", TEXT),
-    COLUMN(TRADE_ID, "trade_id", TEXT),
-    COLUMN(CANCELS, "cancels", TEXT),
-    COLUMN(CORRECTS, "corrects", TEXT),
-    COLUMN(SEQUENCE, "sequence", LONG),
-    COLUMN(VENUE_TIMESTAMP, "venue_timestamp", TIME),
-    COLUMN(VENUE_TIMESTAMP_NS, "venue_timestamp_ns", LONG),
-    COLUMN(SCHEMA, "schema", TEXT),
-    COLUMN(BODY, "body", TEXT),
     COLUMN(BODY_BASE64, "body_base64", TEXT),
     COLUMN(OTHER_TYPE, "other_type", TEXT),
     COLUMN(ATTRIBUTES, "attributes", MAP, .children = 2, .child = attribute),
@@ -83,6 +68,7 @@ static const struct column columns[EVENT_COLUMNS_END] = {
     COLUMN(QUOTE_TIME, "quote_time", TIME),
     COLUMN(QUOTE_TIME_NS, "quote_time_ns", LONG),
     COLUMN(LOG_POSITION, "log_position", LONG),
+    EVENT_DETAILS(DETAIL)
 };
 
 _Static_assert(EVENT_COLUMNS_END <= COLUMNS_MAX, "a schema can have them all");
