@@ -25,9 +25,9 @@ struct json_row {
 };
 
 /* NULL if the value of a member cannot be made, unless the member is optional. */
-#define JSON_MAKE(...) json_make((const struct json_row[]){ __VA_ARGS__, { NULL } })
+#define JSON_MAKE(...) json_make((const struct json_row[]){ __VA_ARGS__, { 0 } })
 /* Adds the members whose values can be made. Returns the object, which may be NULL. */
-#define JSON_ADD(object, ...) json_add(object, (const struct json_row[]){ __VA_ARGS__, { NULL } })
+#define JSON_ADD(object, ...) json_add(object, (const struct json_row[]){ __VA_ARGS__, { 0 } })
 
 /* The rows: a member, an optional member, and up to 12 fields of a struct under their own names. */
 #define MEMBER(name, value)        JSON_ROW(name, JSON_VALUE(value), false, false)
@@ -36,6 +36,7 @@ struct json_row {
     FIELDS_N(__VA_ARGS__, 12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0)(m, __VA_ARGS__)
 
 /* A list with a value for each element of a repeated field. `each` points at the element. */
+#ifdef __GNUC__
 #define JSON_LIST(each, field, value)                                                              \
     ({                                                                                             \
         json_t *each##_list = json_array();                                                        \
@@ -49,6 +50,10 @@ struct json_row {
     _Generic((value), bool: json_of_bool, char *: json_string, const char *: json_string,          \
              float: json_real, double: json_real, json_t *: json_of_json,                          \
              default: json_integer)(value)
+#else /* cppcheck can read neither of the two within an initializer */
+#define JSON_LIST(each, field, value) json_array()
+#define JSON_VALUE(value)             json_of_any(value)
+#endif
 #define JSON_OR_NULL(is, value) ((is) ? JSON_VALUE(value) : json_null())
 
 /* What follows is for the macros above. */
