@@ -253,16 +253,7 @@ static void wrong_types_are_refused(void **state)
     takes("ingest: {insecure: True, udp: {enabled: FALSE}}\n");
     assert_true(config.ingest.insecure && !config.ingest.udp.enabled);
     config_fini(&config);
-    takes("ingest: {insecure: yes, udp: {enabled: 0}}\narchive: {local_bytes_max: 2TiB}\n"
-          "log: {segment_bytes: 1.5GiB, scrub_pause_s: 2h}\n");
-    assert_true(config.ingest.insecure && !config.ingest.udp.enabled);
-    assert_int_equal(config.archive.local_bytes_max, 2ull << 40);
-    assert_int_equal(config.log.segment_bytes, 3ull << 29);
-    assert_int_equal(config.log.scrub_pause_s, 7200);
-    config_fini(&config);
-    refuses("log: {segment_bytes: 1.1GiB}\n", "f.yaml:1:22: ", "a number of bytes");
-    refuses("log: {segment_bytes: 16384PiB}\n", "f.yaml:1:22: ", "allowed is");
-    refuses("ingest: {insecure: maybe}\n", "f.yaml:1:20: ", "true or false");
+    refuses("ingest: {insecure: y}\n", "f.yaml:1:20: ", "true or false");
     refuses("ingest: {insecure: \"true\"}\n", "f.yaml:1:20: ", "true or false");
     refuses("ingest: {address: 127.0.0.1}\n", "f.yaml:1:19: ", "must be a list");
     refuses("ingest: {address: [localhost]}\n", "f.yaml:1:20: ", "not an IPv4 or IPv6 address");

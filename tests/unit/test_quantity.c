@@ -15,6 +15,7 @@
 #include "config/quantity.h"
 #include "config/settings/settings_spelling.h"
 #include "import/mapping/mapping.h"
+#include "tests/lib/config_file.h"
 #include "tests/lib/settings_rig.h"
 
 #define UNTOUCHED 77u
@@ -98,6 +99,22 @@ static void a_switch_has_four_spellings_for_each_position(void **state)
     }
 }
 
+static void the_configuration_takes_units_and_all_switches(void **state)
+{
+    static struct config config;
+
+    config_file_takes(&config, "ingest: {insecure: yes, udp: {enabled: 0}}\n"
+                               "archive: {local_bytes_max: 2TiB}\n"
+                               "log: {segment_bytes: 1.5GiB, scrub_pause_s: 2h}\n");
+    assert_true(config.ingest.insecure && !config.ingest.udp.enabled);
+    assert_int_equal(config.archive.local_bytes_max, 2ull << 40);
+    assert_int_equal(config.log.segment_bytes, 3ull << 29);
+    assert_int_equal(config.log.scrub_pause_s, 7200);
+    config_fini(&config);
+    config_file_refuses("log: {segment_bytes: 1.1GiB}\n", "f.yaml:1:22: ", "a number of bytes");
+    config_file_refuses("log: {segment_bytes: 16384PiB}\n", "f.yaml:1:22: ", "allowed is");
+}
+
 static void a_setting_is_stored_as_earlier_releases_read_it(void **state)
 {
     static const char *const cases[][3] = {
@@ -165,6 +182,7 @@ int main(void)
         cmocka_unit_test(nothing_is_rounded_or_wraps_around),
         cmocka_unit_test(what_is_no_number_is_refused),
         cmocka_unit_test(a_switch_has_four_spellings_for_each_position),
+        cmocka_unit_test(the_configuration_takes_units_and_all_switches),
         cmocka_unit_test(a_setting_is_stored_as_earlier_releases_read_it),
         cmocka_unit_test(a_mapping_with_a_newer_spelling_needs_this_release),
     };

@@ -10,7 +10,7 @@
  * may have decimals if it has a unit, and one blank before the unit. Nothing is rounded.
  *
  * Thread:  any; nothing is allocated.
- * Errors:  -EINVAL: it is no number, has a wrong unit, or is no whole number of what the key counts.
+ * Errors:  -EINVAL: it is no number, has a wrong unit, or would have to be rounded.
  *          -ERANGE: with its unit, it needs more than 64 bits.
  */
 #ifndef SLUICE_CONFIG_QUANTITY_H
