@@ -1,6 +1,6 @@
 # sluiced.yaml - every key of a node's configuration, at its default.
 #
-# Keys that are left out have their defaults. Sizes take KiB, MiB and GiB.
+# Keys that are left out have their defaults. Sizes take KiB, MiB, GiB and TiB.
 # `sluice config show` prints the values that are in effect, and where they come from.
 
 # What this installation is for, like dev or prod: the same name on all of its nodes. `sluice

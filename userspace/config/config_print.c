@@ -260,7 +260,7 @@ static int print_sample(FILE *f)
         f,
         "# sluiced.yaml - every key of a node's configuration, at its default.\n"
         "#\n"
-        "# Keys that are left out have their defaults. Sizes take KiB, MiB and GiB.\n"
+        "# Keys that are left out have their defaults. Sizes take KiB, MiB, GiB and TiB.\n"
         "# `sluice config show` prints the values that are in effect, and where they come from.\n");
     for (uint32_t i = 0; i < config_keys_n; i++) {
         const struct config_key *key = &config_keys[i];

@@ -13,7 +13,7 @@
 
 enum config_type {
     TYPE_NUMBER,     /* uint32_t */
-    TYPE_SIZE,       /* uint64_t, in bytes; KiB, MiB and GiB are understood */
+    TYPE_SIZE,       /* uint64_t, in bytes; quantity.h has the units */
     TYPE_BOOL,       /* bool */
     TYPE_NAME,       /* char[]: [A-Za-z0-9._-]; empty only if the default is */
     TYPE_PATH,       /* char[] */
