@@ -1,28 +1,18 @@
 /*
- * byte_range.c - reads and writes ranges of bytes in files and in memory.
+ * byte_range.c - reads and writes ranges of bytes in memory.
  */
 #include "base/byte_range.h"
 
 #include <assert.h>
+#include <errno.h>
 
 #include "base/alloc.h"
-#include "base/file.h"
-
-static int read_file(void *arg, void *buf, size_t bytes, uint64_t offset)
-{
-    return file_read((int)(intptr_t)arg, buf, bytes, offset);
-}
 
 static int read_memory(void *arg, void *buf, size_t bytes, uint64_t offset)
 {
     if (bytes > 0)
         memcpy(buf, (const uint8_t *)arg + offset, bytes);
     return 0;
-}
-
-static int write_file(void *arg, const void *buf, size_t bytes, uint64_t offset)
-{
-    return file_write((int)(intptr_t)arg, buf, bytes, offset);
 }
 
 static int write_memory(void *arg, const void *buf, size_t bytes, uint64_t offset)
@@ -38,21 +28,9 @@ static int write_memory(void *arg, const void *buf, size_t bytes, uint64_t offse
     return 0;
 }
 
-struct byte_source byte_source_file(int fd, uint64_t bytes, const char *name)
-{
-    assert(fd >= 0);
-    return (struct byte_source){ read_file, (void *)(intptr_t)fd, bytes, name };
-}
-
 struct byte_source byte_source_memory(const void *data, size_t bytes, const char *name)
 {
     return (struct byte_source){ read_memory, (void *)data, bytes, name };
-}
-
-struct byte_sink byte_sink_file(int fd)
-{
-    assert(fd >= 0);
-    return (struct byte_sink){ write_file, (void *)(intptr_t)fd };
 }
 
 struct byte_sink byte_sink_memory(struct byte_buffer *b)

@@ -31,9 +31,7 @@ struct byte_buffer {
 };
 
 /* These borrow their arguments. */
-struct byte_source byte_source_file(int fd, uint64_t bytes, const char *name);
 struct byte_source byte_source_memory(const void *data, size_t bytes, const char *name);
-struct byte_sink byte_sink_file(int fd);
 struct byte_sink byte_sink_memory(struct byte_buffer *b); /* grows b */
 
 /* Calls s->read, unless the range goes past the end. */

@@ -230,7 +230,7 @@ static int top_read(struct compiler *c, const struct yaml_node *n)
         m->rounds = CHOICE("exact", "round") == 1;
         return i;
     case IDS:
-        m->has_content_ids = m->remembers = true;
+        m->has_content_ids = true;
         m->has_row_ids = CHOICE("content", "rows") == 1;
         return i;
     case FILE_NAME:
@@ -337,8 +337,6 @@ bool mapping_needs_finish(const struct mapping *m)
 }
 
 bool mapping_walks_lists(const struct mapping *m) { return m->walks_lists; }
-
-bool mapping_remembers(const struct mapping *m) { return m->remembers; }
 
 size_t mapping_object_bytes_max(const struct mapping *m)
 {

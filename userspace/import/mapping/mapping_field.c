@@ -251,7 +251,6 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
         return i;
     case KEY_EMPTY:
         f->unchanged = unchanged_place(f);
-        c->m->remembers = true;
         return compiler_word_find(c, n, (const char *const[]){ "unchanged" }, 1);
     default:
         return key >= KEY_PRICE && key <= KEY_SIDE
@@ -297,7 +296,6 @@ static int levels_check(struct compiler *c, struct mapping_field *f, const struc
     f->is_numbered = price->from.at->base == BASE_NUMBERED;
     price->may_lack = f->is_numbered || f->optional;
     c->m->is_extended |= f->optional;
-    c->m->remembers |= joins;
     if (f->has_sides && yaml_child(n, "side") == NULL)
         return REFUSE(c, n, "levels needs the key side; bids and asks have one side each");
     if (f->is_numbered && (f->from.at != NULL || f->has_sides))

@@ -145,7 +145,7 @@ struct mapping {
     bool stores_invalid; /* as an event of another type */
     bool rounds;         /* prices and sizes lose the decimals that do not fit */
     bool is_extended;    /* see mapping.h for these three */
-    bool walks_lists, remembers;
+    bool walks_lists;
     bool has_bars, has_content_ids, has_row_ids, has_decimal_comma;
     bool has_in_id, id_lacks_volume;
     bool has_other_switch; /* a switch is not spelled true or false, but like on or 1 */
