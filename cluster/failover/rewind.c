@@ -51,8 +51,20 @@ static int read_base(struct disk *d, const struct packed *stub, struct log_base 
     return e;
 }
 
-/* Returns the first record of the pack with record `last`, and the base before it. -ENOENT: no stub
- * has it, or its segment is not the one that the local segments name as theirs. */
+/* A fenced node does not fetch its stubs again, so the operator has to mend one. */
+static int open_stub(struct disk *d, uint64_t last, struct segment *ret)
+{
+    const uint64_t archived = d->tiers->archived_first;
+    const int file = tiers_open_stub(d, last, ret);
+
+    if (file != -EILSEQ && (file != -ENOENT || archived == 0 || archived > last))
+        return file;
+    return tiers_unavailable("its stub is missing or damaged: stop this node, and copy the stubs "
+                             "of another fenced node into its folder log");
+}
+
+/* Returns the first record of the pack with record `last`, and the base before it. -ENOENT: it is
+ * not archived, or its segment is not the one that the local segments name as theirs. */
 static int64_t look_at_stub(struct disk *d, uint64_t last, struct log_base *ret)
 {
     struct segment_header *h = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
@@ -64,7 +76,7 @@ static int64_t look_at_stub(struct disk *d, uint64_t last, struct log_base *ret)
     int file;
 
     e = e ?: next != NULL ? segment_header_of(d, next, h) : -ENOENT;
-    e = file = e ?: tiers_open_stub(d, last, &s);
+    e = file = e ?: open_stub(d, last, &s);
     if (file >= 0) {
         const struct packed *p = tiers_packed(d, file);
 

@@ -156,18 +156,19 @@ int tiers_open_stub(struct disk *d, uint64_t index, struct segment *ret)
 {
     struct tiers *t = d->tiers;
     struct packed *p;
+    int e = -ENOENT;
 
     for (size_t i = 0; i < t->names; i++) {
         const struct pack_name *n = &t->name[i];
 
         if (!n->stub || n->first > index || n->last < index ||
-            packed_open(&p, d, t->cache, n, NULL) < 0)
+            (e = packed_open(&p, d, t->cache, n, NULL)) < 0)
             continue;
         p->segment = pack_segment_of(p->pack, index);
         *ret = (struct segment){ .epoch = p->segment->epoch, .first = p->segment->range.first };
         return make_handle(t, p);
     }
-    return -ENOENT;
+    return e;
 }
 
 static int open_file(struct disk *d, const char *name, bool create)

@@ -2,7 +2,9 @@
 import glob
 import json
 import os
+import pathlib
 import re
+import shutil
 
 from archive_rig import freed, send
 from sluice_cluster import Cluster
@@ -65,6 +67,30 @@ def test_fenced():
     cluster[6].cli("cluster", "rejoin")
     expect_equal(cluster[6].cli("cluster", "orphans").stdout, b"none\n", "orphans")
     expect_equal(cluster[1].cli("query", "--count", "--barrier").stdout, b"2000\n", "events")
+    cluster.stop()
+
+
+def test_unusable_stub():
+    """a node that cannot get its records back blames its stub, and rejoins with another node's"""
+    cluster, _ = failed_over("stubs")
+    stubs = {n: sorted(pathlib.Path(cluster[n].data).glob("log/*.stub")) for n in (1, 2, 3)}
+    for stub in stubs[1]:
+        stub.write_bytes(bytes(stub.stat().st_size))
+    for stub in stubs[2]:
+        stub.unlink()
+    for n in 1, 2:
+        cluster[n].launch()
+        cluster[n].heard("its stub is missing or damaged")
+        expect("has removed the place" not in cluster[n].stderr(1000), "it blames retention")
+        cluster[n].stop()
+        for stub in stubs[n]:
+            stub.unlink(missing_ok=True)
+        for stub in stubs[3]:
+            shutil.copy(stub, cluster[n].data + "/log")
+    for n in 1, 2, 3:
+        cluster[n].launch()
+    for n in 1, 2, 3:
+        cluster[n].heard("are back from the archive")
     cluster.stop()
 
 
