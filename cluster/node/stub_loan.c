@@ -55,11 +55,13 @@ void stub_loan_answer(const struct node_caller *to, const sluice_v1_StubRequest 
 {
     struct cluster *c = to->c;
     sluice_v1_NodeReply reply = sluice_v1_NodeReply_init_zero;
+    struct cluster_tiers tiers;
     int e = -EAGAIN;
 
+    archived_tell(c, &tiers);
     if (to->ask == NULL && !to->remote.member)
         e = -EACCES;
-    else if (archived_committed(c) > 0 && q->epoch == c->state.term >> CLUSTER_EPOCH_SHIFT)
+    else if (tiers.open && q->epoch == c->state.term >> CLUSTER_EPOCH_SHIFT)
         e = read_piece(c, q, &reply.stub);
     reply.has_stub = e == 0;
     node_answer(to, e, &reply);
