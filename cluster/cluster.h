@@ -431,11 +431,12 @@ int64_t cluster_propose_setting(struct cluster *c, uint64_t epoch, const sluice_
 int cluster_beginning(struct cluster *c, sluice_v1_Begins *ret);
 /* Where the entries of this node's log are. */
 struct cluster_tiers {
-    uint64_t first;    /* of readers */
-    uint64_t base;     /* the local entries begin after it */
-    uint64_t settled;  /* the end of the last segment that no failover can cut, and so may be
+    uint64_t first;        /* of readers */
+    uint64_t base;         /* the local entries begin after it */
+    uint64_t settled;      /* the end of the last segment that no failover can cut, and so may be
                         * uploaded; 0: there is none, or it is not known now */
-    uint64_t archived; /* sluice.v1.Begins.archived, as far as it is applied */
+    uint64_t archived;     /* sluice.v1.Begins.archived, as far as it is applied */
+    uint64_t lost, losses; /* the same */
     /* No failover brings back the entries before it. It follows `first`, and may be 0. */
     uint64_t first_kept;
     uint64_t segment_bytes, pack_bytes;

@@ -548,7 +548,8 @@ static int since(struct log_reader *r, uint64_t time_ns, uint64_t last, void *bu
         e = search_list(r, time_ns, last, buf, cap, &index);
     for (; e >= 0 && index <= last; index++) {
         e = log_reader_get(r, index, buf, cap, &record, &payload);
-        if (e == 0 && record.time_ns >= time_ns)
+        e = e == -EREMOTEIO && tiers_hole_at(index) != NULL ? 1 : e; /* its reader is told */
+        if (e > 0 || (e == 0 && record.time_ns >= time_ns))
             break;
     }
     if (e >= 0)

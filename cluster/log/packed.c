@@ -6,16 +6,19 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "base/text_fault.h"
+#include "cluster/log/block.h"
 
 static struct tiers_access given;
 static _Thread_local char sentence[PACK_ERROR_BYTES];
 static _Thread_local bool is_of_pack;
 static _Atomic uint64_t lost;
+static const struct tiers_hole *_Atomic holes; /* they stay until the process ends */
 
 void tiers_set_access(const struct tiers_access *a)
 {
@@ -35,6 +38,38 @@ int tiers_unavailable(const char *why)
     return text_fail(sentence, sizeof sentence, -EREMOTEIO, "%s", why);
 }
 
+const struct tiers_hole *tiers_hole_at(uint64_t index)
+{
+    const struct tiers_hole *h = holes;
+
+    while (h != NULL && (index < h->first || index > h->last))
+        h = h->next;
+    return h;
+}
+
+int tiers_refuse_hole(const struct tiers_hole *h)
+{
+    is_of_pack = true;
+    return text_fail(sentence, sizeof sentence, -EREMOTEIO,
+                     "the records %" PRIu64 " to %" PRIu64 " are lost, with %" PRIu64
+                     " events: in the order of the log, continue after %" PRIu64 "-%" PRIu64 "-%u",
+                     h->first, h->last, h->events, h->epoch, h->last, BLOCK_EVENTS_MAX - 1);
+}
+
+static int note_hole(const struct pack_range *r)
+{
+    struct tiers_hole *h;
+
+    if (tiers_hole_at(r->first) != NULL && tiers_hole_at(r->last) != NULL)
+        return 0;
+    if ((h = malloc(sizeof *h)) == NULL)
+        return text_fail(sentence, sizeof sentence, -ENOMEM, "out of memory");
+    *h = (struct tiers_hole){ r->first, r->last, r->events, segment_epoch(r->last_term), holes };
+    while (!atomic_compare_exchange_weak(&holes, &h->next, h)) {
+    }
+    return 0;
+}
+
 static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
 {
     struct packed *p = arg;
@@ -44,6 +79,8 @@ static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
 
     if (offset >= p->file.trailer.held_from)
         return pack_file_read(&p->file, buf, bytes, offset);
+    if (p->pack != NULL && tiers_hole_at(p->pack->range.first) != NULL)
+        return tiers_refuse_hole(tiers_hole_at(p->pack->range.first));
     if (given.read == NULL)
         e = text_fail(p->fetch_error, sizeof p->fetch_error, -EREMOTEIO,
                       "these entries are only in the archive, which is not configured: %.300s",
@@ -78,6 +115,8 @@ int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
                    (name->stub && name->first != p->pack->range.first)))
         e = text_fail(sentence, sizeof sentence, -EILSEQ,
                       "%s: the file's name does not match its content", p->file.text);
+    if (e == 0 && name->stub && strstr(p->file.locator, TIERS_HOLE_MARK) != NULL)
+        e = note_hole(&p->pack->range);
     if (e < 0)
         packed_close(p);
     else
@@ -118,6 +157,8 @@ int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cache
     int e = 0;
 
     assert(f >= p->pack->frame && f < p->pack->frame + p->pack->frames);
+    if (p->file.name.stub && tiers_hole_at(f->range.first) != NULL) /* whatever the caches have */
+        return tiers_refuse_hole(tiers_hole_at(f->range.first));
     if (f == p->failed)
         return p->failure;
     c = pack_cache_take_frame(p->cache, p->file.name.id, (uint32_t)(f - p->pack->frame));

@@ -61,6 +61,20 @@ bool tiers_error_is_of_pack(void);
 /* Neither the bucket nor another node has a stub for the archived records that begin here. */
 void tiers_set_lost(uint64_t first);
 bool tiers_is_lost(uint64_t first);
+
+/* A pack whose loss an operator has accepted. Its stub has TIERS_HOLE_MARK in its locator. That is
+ * final, so the process remembers the hole from the first time that it opens such a stub. */
+#define TIERS_HOLE_MARK "\"lost\":true"
+struct tiers_hole {
+    uint64_t first, last, events;
+    uint64_t epoch; /* of the last record */
+    const struct tiers_hole *next;
+};
+/* The hole that has this record, or NULL. Any thread. */
+const struct tiers_hole *tiers_hole_at(uint64_t index);
+/* Sets a sentence with the position after the hole, and returns -EREMOTEIO. */
+int tiers_refuse_hole(const struct tiers_hole *h);
+
 /* That sentence for the errors above, and strerror() for all others. */
 const char *tiers_strerror(int e);
 

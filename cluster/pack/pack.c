@@ -355,14 +355,23 @@ int pack_skim_frame(const struct pack *p, const struct byte_source *from,
 
 int pack_verify(const struct pack *p, const struct byte_source *from, char error[PACK_ERROR_BYTES])
 {
+    return pack_verify_with(p, from, NULL, error);
+}
+
+int pack_verify_with(const struct pack *p, const struct byte_source *from,
+                     const struct pack_visitor *v, char error[PACK_ERROR_BYTES])
+{
     const struct pack_record *records;
     struct unpacker *u;
     int e = unpacker_open(&u);
 
     if (e < 0)
         return unreadable(from, e, error);
-    for (uint32_t i = 0; e == 0 && i < p->frames; i++)
-        e = pack_read_frame(p, from, &p->frame[i], u, &records, error);
+    for (const struct pack_frame *f = p->frame; e == 0 && f < p->frame + p->frames; f++) {
+        e = pack_read_frame(p, from, f, u, &records, error);
+        for (uint64_t k = 0; e == 0 && v != NULL && k <= f->range.last - f->range.first; k++)
+            v->each(v->arg, &records[k]);
+    }
     for (uint32_t i = 0; e == 0 && i < p->sections; i++) {
         void *section = NULL;
 

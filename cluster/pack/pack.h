@@ -136,5 +136,12 @@ int pack_skim_frame(const struct pack *p, const struct byte_source *from,
  * callback can set the pace, or cancel. The caller compares p->range.after with a digest that it
  * trusts. */
 int pack_verify(const struct pack *p, const struct byte_source *from, char error[PACK_ERROR_BYTES]);
+/* The same, and it shows each record to a visitor, which may be NULL. */
+struct pack_visitor {
+    void (*each)(void *arg, const struct pack_record *r);
+    void *arg;
+};
+int pack_verify_with(const struct pack *p, const struct byte_source *from,
+                     const struct pack_visitor *v, char error[PACK_ERROR_BYTES]);
 
 #endif

@@ -103,6 +103,8 @@ void archived_tell(struct cluster *c, struct cluster_tiers *ret)
     ret->base = c->config.log.base.index;
     ret->settled = cluster_writes(c, PEER_VERSION_PACKS) ? archived_settled(c) : 0;
     ret->archived = c->engine->begins.archived;
+    ret->lost = c->engine->begins.lost;
+    ret->losses = c->engine->begins.losses;
     ret->first_kept =
         region_keeps(c, c->engine->begins_entry) ? ret->first : c->engine->forget.archived_told;
     ret->pack_bytes = log_pack_bytes(c->log);

@@ -48,6 +48,9 @@ void begins_keep_highest(sluice_v1_Begins *b, const sluice_v1_Begins *before)
     /* A cluster that begins with a copied log has an archive of its own. */
     if (b->archived < before->archived && !b->keeps_all)
         b->archived = before->archived;
+    b->losses = before->losses + (b->lost != 0);
+    if (b->lost < before->lost && !b->keeps_all)
+        b->lost = before->lost;
 }
 
 /* The engine forgets the entries below the beginning with the next checkpoint, which is taken when
@@ -88,7 +91,8 @@ const char *begins_check(const struct cluster *c, const sluice_v1_Begins *b)
         return "the log's time was confirmed up to a later moment already";
     if (b->index > c->applied_index || b->archived > c->applied_index)
         return "the log does not reach that place yet";
-    if (b->index <= now->index && b->clock_ns <= now->clock_ns && b->archived <= now->archived)
+    if (b->index <= now->index && b->clock_ns <= now->clock_ns && b->archived <= now->archived &&
+        b->lost == 0)
         return "this changes nothing";
     return NULL;
 }

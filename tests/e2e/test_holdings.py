@@ -72,7 +72,8 @@ def test_glacier_is_chosen_later(s3):
     rule = next(i for i, path in enumerate(writes) if "lifecycle" in path)
     expect(any(stems[0] + "tail" in path for path in writes[:rule]), "the ends come before the rule:", writes)
     two.thaw = "frozen"
-    expect_equal(drill("--config", old.config)["frozenPacks"], 2, "frozen packs in the drill")
+    said = json.loads(sluice("archive", "drill", "--config", old.config, "--json", code=4).stdout)
+    expect_equal((said["restorable"], said["reason"], said["frozenPacks"]), (True, "frozen", 2), "the drill")
 
     new = Node("restored", **settings(s3, "new"))
     sluice("restore", "--from", "s3://ticks/old", "--to", new.data, "--config", new.config)
@@ -224,6 +225,33 @@ def test_drill(aged):
             sluice("restore", "--from", str(bucket), "--to", WORK + "/verified", "--config", node.config, "--verify",
                    code=1)
         path.write_bytes(good)
+
+
+def test_drill_finds_what_is_missing(aged):
+    """the log tells which days and checkpoints the bucket must have"""
+    node, bucket = aged[0], copy_of(aged[1], "lacking")
+    for pattern in "audit/*.jsonl", "checkpoints/*.note":
+        path = min(bucket.glob(pattern))
+        path.rename(bucket / "aside")
+        said = drill(str(bucket), "--config", node.config, code=1)["problem"]
+        expect(path.name[:20] in said and "is missing" in said, said)
+        (bucket / "aside").rename(path)
+    drill(str(bucket), "--config", node.config)
+
+
+def test_drill_reads_the_table():
+    """a file of the table that is damaged or missing fails the drill, although a restore would work"""
+    table = pathlib.Path(WORK, "drilled-table")
+    with Node("tabled", **EAGER, archive__url=os.path.join(WORK, "tabled-bucket"), table__url=str(table),
+              table__delay_s_max=1) as node:
+        freed(node, send(node, "one"))
+        node.cli("table", "status", "--wait")
+    expect_equal(drill("--config", node.config)["holdings"]["tableFiles"], 1, "the table's files")
+    path, = table.glob("*/data/*.parquet")
+    for harm in lambda: path.write_bytes(path.read_bytes()[::-1]), path.unlink:
+        harm()
+        said = json.loads(sluice("archive", "drill", "--config", node.config, "--json", code=1).stdout)
+        expect(said["restorable"] and path.name in said["problem"], said)
 
 
 def test_node_finds_damage(aged):

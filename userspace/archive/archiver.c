@@ -21,8 +21,9 @@
 #define LATER_S        3600
 #define OWNER_NS       (5 * NS_PER_S) /* for so long, cluster.json is not read again */
 #define HEAL_RETRY_NS  (60 * NS_PER_S)
-#define HELPER_NS      (15 * NS_PER_S) /* that a node has to fill a gap alone */
-#define PAGE_OBJECTS   1000u           /* so many are listed with one request */
+#define PASS_NS        (600 * NS_PER_S) /* between two rounds that pass unreadable packs */
+#define HELPER_NS      (15 * NS_PER_S)  /* that a node has to fill a gap alone */
+#define PAGE_OBJECTS   1000u            /* so many are listed with one request */
 #define SAMPLE_BYTES   (4u << 20)
 
 static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
@@ -62,7 +63,12 @@ static int look_at_log(struct archiver *a)
     runs_short = is_short_of_room(a, t.segment_bytes + t.pack_bytes);
     has_changed = runs_short > f->runs_short || t.first != f->first ||
                   t.first_kept != f->first_kept || t.base != f->base || t.settled != f->settled ||
-                  t.archived != f->archived || t.leads != f->leads || t.lacks_room > f->lacks_room;
+                  t.archived != f->archived || t.leads != f->leads ||
+                  t.lacks_room > f->lacks_room || t.losses != a->loop.losses;
+    if (t.losses != a->loop.losses) /* a short list would not show that pack */
+        atomic_store(&a->is_stale, true);
+    a->loop.lost = t.lost;
+    a->loop.losses = t.losses;
     pthread_mutex_lock(&a->job.thread.lock);
     f->freed = a->history == history ? f->freed : 0;
     a->history = history;
@@ -298,14 +304,35 @@ static int64_t run_step(struct archiver *a, const struct archive_action *action)
     return 0;
 }
 
+/* After a pack that cannot be read, one round tries all other records that the bucket lacks.
+ * Returns whether the step was a part of it, and so is no new failure. */
+static bool pass_unreadable(struct archiver_loop *l, const struct archive_action *action)
+{
+    struct archive_facts *f = &l->a->facts;
+    const bool begins = !action->passes && l->unreadable != 0 && f->now_ns >= l->pass_ns;
+
+    pthread_mutex_lock(&l->a->job.thread.lock);
+    f->heal_from = action->passes && l->unreadable != 0 ? l->unreadable + 1 : begins;
+    pthread_mutex_unlock(&l->a->job.thread.lock);
+    if (begins || l->unreadable == 0)
+        l->pass_ns = begins ? f->now_ns + PASS_NS : 0;
+    return action->passes && l->unreadable != 0;
+}
+
 static int take_step(struct archiver_loop *l, const struct archive_action *action)
 {
     struct archiver *a = l->a;
     struct catalog_object *o = action->object;
-    const int64_t e = run_step(a, action);
-    uint64_t retry_ns = job_now_ns(&a->job);
+    uint64_t retry_ns;
+    int64_t e;
 
-    if (action->step == ARCHIVE_STUB && e == -EILSEQ && !o->has[CATALOG_BAD])
+    l->unreadable = 0;
+    e = run_step(a, action);
+    retry_ns = job_now_ns(&a->job);
+    if (action->heals && e < 0 && pass_unreadable(l, action))
+        return 0;
+    if ((action->step == ARCHIVE_STUB && e == -EILSEQ && !o->has[CATALOG_BAD]) ||
+        (o != NULL && e == -ENOKEY && archiver_may_replace_key(a, o)))
         atomic_store(&a->access->suspect, o->first);
     if (e > 0)
         retry_ns += (uint64_t)e * NS_PER_S;
@@ -359,6 +386,8 @@ static int sample(struct archiver_loop *l)
         if (catalog_is_good(o) &&
             (o->first == suspect || (is_due && i == l->sample % a->catalog.n)))
             e = archiver_check(a, &a->call, o, o->first == suspect ? UINT64_MAX : SAMPLE_BYTES);
+        if (e == -ENOKEY && archiver_may_replace_key(a, o))
+            e = archiver_mark_bad(a, &a->call, o);
         if (e == 0 && o->first == suspect && catalog_is_good(o) && o->notes.has_stub &&
             o->notes.fetched_until_s == 0)
             e = archiver_write_stub(a, a->bucket, &a->call, o, 0);
@@ -382,9 +411,13 @@ static void note_gap(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
     const struct archive_facts *f = &a->facts;
-    const uint64_t gap = archive_plan_coverage(f).gap_first;
+    const struct archive_coverage coverage = archive_plan_coverage(f);
+    const uint64_t gap = coverage.gap_first;
     uint64_t turns = 0;
 
+    pthread_mutex_lock(&a->job.thread.lock);
+    a->facts.heal_from = f->heal_from <= coverage.gap_last ? f->heal_from : 0;
+    pthread_mutex_unlock(&a->job.thread.lock);
     if (gap == l->gap && f->leads == l->leads)
         return;
     /* A short list does not show the marks that the last leader has set. */
@@ -440,7 +473,7 @@ static int turn(struct archiver_loop *l)
         action = archive_plan(&a->facts);
         if (action.step == ARCHIVE_REST) {
             work |= archiver_borrow_stub(a);
-            e = sample(l) ?: check_keys(l);
+            e = archiver_repeat_loss(a) ?: sample(l) ?: check_keys(l);
             l->is_partial = e < 0;
             archiver_rehearse(a);
             break;

@@ -26,9 +26,12 @@ struct archiver_loop {
     uint64_t gap;              /* its first record; 0: none */
     uint64_t turn_ns, poll_ns; /* the end of the last turn, and the pause after it */
     uint64_t whole_ns, sample_ns, owner_ns;
-    uint64_t retry_ns;    /* of the last step that has failed */
-    uint64_t noted_first; /* in the bucket, by this process */
-    uint64_t noted_epoch; /* in which it has compared that note with the log */
+    uint64_t retry_ns;     /* of the last step that has failed */
+    uint64_t noted_first;  /* in the bucket, by this process */
+    uint64_t noted_epoch;  /* in which it has compared that note with the log */
+    uint64_t pass_ns;      /* no round of facts.heal_from begins before then */
+    uint64_t unreadable;   /* the last record of the pack at which this step has failed; or 0 */
+    uint64_t lost, losses; /* as in struct cluster_tiers */
     size_t sample;
 };
 
@@ -117,6 +120,14 @@ int archiver_advance_head(struct archiver *a);
 /* For a bucket without cluster.json. Returns 1 if its other objects are this cluster's, or 0. */
 int archiver_recognise_bucket(struct archiver *a);
 
+/* loss.c. Answers ACCEPT_LOSS, on the thread of the request. */
+int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
+                         const sluice_v1_ArchiveRequest *request, sluice_v1_ArchivePack *ret);
+/* Writes the tail and the mark of a lost pack, from the stub with this record. */
+int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t index);
+/* For the job: a failover may have cut the entry that tells of a loss. */
+int archiver_repeat_loss(struct archiver *a);
+
 /* rehearsal.c. For a job that has nothing else to do. */
 void archiver_rehearse(struct archiver *a);
 
@@ -135,6 +146,9 @@ int archiver_compare(const struct archiver *a, struct bucket_call *call,
 /* Does that for all packs that the plan might record or free. Returns 1 if it has marked one, and 2
  * if it has to wait for a verdict. */
 int archiver_compare_all(struct archiver *a, uint64_t epoch);
+/* Marks a pack as damaged, for the reason in the call. Returns -EILSEQ. */
+int archiver_mark_bad(const struct archiver *a, struct bucket_call *call,
+                      const struct catalog_object *o);
 /* Reads a new pack back, and writes its entry. */
 int archiver_verify(const struct archiver *a, struct bucket_call *call,
                     const struct catalog_object *o);
@@ -148,6 +162,13 @@ int archiver_check(const struct archiver *a, struct bucket_call *call,
 int archiver_match_stubs(struct archiver *a, bool all);
 /* Do this node's keys open all its stubs and packs? -ENOKEY if not. */
 int archiver_check_keys(struct archiver *a);
+/* May a verified pack whose key does not fit be uploaded again, with this node's key? */
+bool archiver_may_replace_key(struct archiver *a, const struct catalog_object *o);
+/* Opens a pack by this node's stub with that record, and tells the object and the place that the
+ * stub names. Frames are read from a->bucket. object_close() is due in every case. */
+int archiver_open_stub(struct archiver *a, struct bucket_call *call, uint64_t index,
+                       struct object_reader *ret, struct catalog_object *ret_object,
+                       struct locator *ret_place);
 /* Asks the other members for the first stub that the bucket cannot give. Returns 1 if it came. */
 int archiver_borrow_stub(struct archiver *a);
 /* With a time, the stub keeps the whole pack until then. */

@@ -20,7 +20,8 @@ static const struct {
 } files[CATALOG_FILES] = {
     [CATALOG_PACK] = { CATALOG_PACKS, ".pack" }, [CATALOG_ENTRY] = { "catalog/", ".json" },
     [CATALOG_TAIL] = { "catalog/", ".tail" },    [CATALOG_BAD] = { "catalog/", ".bad" },
-    [CATALOG_CUT] = { "catalog/", ".cut" },      [CATALOG_GONE] = { "catalog/", ".gone" },
+    [CATALOG_CUT] = { "catalog/", ".cut" },      [CATALOG_LOST] = { "catalog/", ".lost" },
+    [CATALOG_GONE] = { "catalog/", ".gone" },
 };
 
 void catalog_name(const struct catalog_object *o, enum catalog_file file,
@@ -144,6 +145,7 @@ static int add(void *arg, const struct bucket_object *listed)
         *o = named;
     }
     o->has[file] = true;
+    o->has[CATALOG_ENTRY] |= file == CATALOG_LOST; /* which may be lost with its pack */
     if (file == CATALOG_PACK) {
         o->bytes = listed->bytes;
         snprintf(o->storage_class, sizeof o->storage_class, "%.19s", listed->storage_class);
@@ -198,6 +200,9 @@ int catalog_update(struct catalog *c, const struct catalog *list, uint64_t from,
         /* A removal or its end is another step, for which no earlier one has to be awaited. */
         if (old != NULL && old->has[CATALOG_GONE] != o->has[CATALOG_GONE])
             o->notes.retry_ns = 0;
+        if (old != NULL &&
+            old->has[CATALOG_LOST] != o->has[CATALOG_LOST]) /* it needs another stub */
+            o->notes = (struct catalog_notes){ .seen_ns = now_ns };
         /* Another node has verified it since we first saw it. */
         if (old != NULL && !old->has[CATALOG_ENTRY] && o->notes.checked_ns == 0)
             o->notes.checked_ns = o->has[CATALOG_ENTRY] ? o->notes.seen_ns : 0;

@@ -17,6 +17,8 @@
  *   catalog/STEM.bad    a sentence: a node has found the pack damaged
  *   catalog/STEM.cut    a sentence: a failover has cut the pack's last records from the log. This
  *                       may be their only copy, so only retention removes it
+ *   catalog/STEM.lost   {"bytes": N}: an operator has accepted the loss of this pack of N bytes. With
+ *                       its tail, it counts as a good pack that is frozen for ever (loss.c)
  *   catalog/STEM.gone   {"since": SECONDS}: from this Unix time on, the pack awaits its removal,
  *                       and is no part of the log (removal.c)
  *
@@ -49,6 +51,7 @@ enum catalog_file {
     CATALOG_TAIL,
     CATALOG_BAD,
     CATALOG_CUT,
+    CATALOG_LOST,
     CATALOG_GONE,
     CATALOG_FILES
 };
@@ -98,8 +101,9 @@ struct catalog_head {
 
 static inline bool catalog_is_usable(const struct catalog_object *o)
 {
-    return o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT] &&
-           !o->has[CATALOG_GONE];
+    return (o->has[CATALOG_LOST] ? o->has[CATALOG_TAIL]
+                                 : o->has[CATALOG_PACK] && !o->has[CATALOG_BAD]) &&
+           !o->has[CATALOG_CUT] && !o->has[CATALOG_GONE];
 }
 
 static inline bool catalog_is_good(const struct catalog_object *o)
@@ -139,6 +143,8 @@ int catalog_locate(struct bucket *b, struct bucket_call *call, const struct cata
 int catalog_remove(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                    enum catalog_file file, bool versions);
 
+int catalog_write_lost(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
+                       uint64_t bytes);
 /* The reader gives 0 for a mark that is missing or damaged. */
 int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                        uint64_t since_s);

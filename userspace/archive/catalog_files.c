@@ -66,6 +66,30 @@ static int json_get(struct bucket *b, struct bucket_call *call, struct bucket_ob
     return e;
 }
 
+/* A note is an object with one number, which is positive. */
+static int write_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
+                      const char *key, uint64_t value)
+{
+    char text[48];
+
+    o->bytes = (uint64_t)snprintf(text, sizeof text, "{\"%s\": %" PRIu64 "}\n", key, value);
+    return bucket_replace(b, call, o, text);
+}
+
+static int read_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
+                     const char *key, uint64_t *ret)
+{
+    json_t *note;
+    const int e = json_get(b, call, o, &note);
+    const json_int_t value = json_integer_value(json_object_get(note, key));
+
+    json_decref(note);
+    if (e < 0 && e != -ENOENT)
+        return e;
+    *ret = value > 0 ? (uint64_t)value : 0;
+    return 0;
+}
+
 /* A damaged entry does no harm, because every reader of a pack checks its chain. In a copy of the
  * bucket, the versions have other ids. */
 int catalog_locate(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
@@ -76,6 +100,12 @@ int catalog_locate(struct bucket *b, struct bucket_call *call, const struct cata
     json_t *entry = NULL;
     int e;
 
+    if (o->has[CATALOG_LOST]) {
+        *ret = (struct bucket_object){ .thaw = BUCKET_LOST };
+        catalog_name(o, CATALOG_PACK, ret->name);
+        catalog_name(o, CATALOG_LOST, file.name);
+        return read_note(b, call, &file, "bytes", &ret->bytes);
+    }
     catalog_name(o, CATALOG_ENTRY, file.name);
     e = o->has[CATALOG_ENTRY] ? json_get(b, call, &file, &entry) : 0;
     (void)json_unpack(entry, "{s:s}", "version", &version);
@@ -128,28 +158,13 @@ int catalog_remove(struct bucket *b, struct bucket_call *call, const struct cata
                          o->is_recent || file == CATALOG_BAD || file == CATALOG_GONE);
 }
 
-/* A note is an object with one number, which is positive. */
-static int write_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
-                      const char *key, uint64_t value)
+int catalog_write_lost(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
+                       uint64_t bytes)
 {
-    char text[48];
+    struct bucket_object object = { 0 };
 
-    o->bytes = (uint64_t)snprintf(text, sizeof text, "{\"%s\": %" PRIu64 "}\n", key, value);
-    return bucket_replace(b, call, o, text);
-}
-
-static int read_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
-                     const char *key, uint64_t *ret)
-{
-    json_t *note;
-    const int e = json_get(b, call, o, &note);
-    const json_int_t value = json_integer_value(json_object_get(note, key));
-
-    json_decref(note);
-    if (e < 0 && e != -ENOENT)
-        return e;
-    *ret = value > 0 ? (uint64_t)value : 0;
-    return 0;
+    catalog_name(o, CATALOG_LOST, object.name);
+    return write_note(b, call, &object, "bytes", bytes);
 }
 
 int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,

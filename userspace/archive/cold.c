@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "archive/archiver_private.h"
-#include "cluster/log/stub.h"
 
 #define WORK_NS  NS_PER_S /* in one turn, so that uploads go on */
 #define RETRY_NS (60 * NS_PER_S)
@@ -35,44 +34,21 @@ bool archiver_may_freeze(const struct archiver *a)
     return rule_freezes(bucket_config(a->bucket));
 }
 
-struct search {
-    struct disk *disk;
-    const struct catalog_object *object;
-    void *tail;
-    uint64_t bytes;
-};
-
-static int read_stub(void *arg, const struct pack_name *name)
-{
-    struct search *s = arg;
-    struct pack_file f;
-
-    if (name->first != s->object->first || name->last != s->object->last ||
-        pack_file_open(&f, s->disk, name) < 0)
-        return 0;
-    s->bytes = f.trailer.pack_bytes - f.trailer.held_from;
-    s->tail = f.trailer.pack_bytes == s->object->bytes ? malloc(s->bytes + 1) : NULL;
-    if (s->tail != NULL && pack_file_read(&f, s->tail, s->bytes, f.trailer.held_from) < 0) {
-        free(s->tail);
-        s->tail = NULL;
-    }
-    pack_file_close(&f);
-    return s->tail != NULL;
-}
-
 /* Of a pack that is frozen already, this node's stub has the same bytes. */
 static int keep_tail(struct archiver *a, struct bucket_call *call, const struct catalog_object *o)
 {
-    struct search s = { .object = o };
+    struct catalog_object named;
     struct object_reader r;
+    struct locator place;
     int e = object_open(&r, a->bucket, call, a->access->ring, o);
 
-    if (e == -ENOMEDIUM && archiver_open_log(a, call, &s.disk) == 0) {
-        (void)stub_list(s.disk, read_stub, &s);
-        s.disk->ops->fini(s.disk);
+    if (e == -ENOMEDIUM) {
+        object_close(&r);
+        if (archiver_open_stub(a, &(struct bucket_call){ 0 }, o->first, &r, &named, &place) == 0 &&
+            r.object.bytes == o->bytes)
+            e = 0;
+        r.call = call;
     }
-    if (s.tail != NULL)
-        e = object_open_by_tail(&r, a->access->ring, o, s.tail, s.bytes);
     e = e ?: object_keep_tail(&r, a->access->ring, o);
     object_close(&r);
     return e;
@@ -149,7 +125,7 @@ int archiver_prepare_cold(struct archiver *a)
     if (!lacks)
         c->problem[0] = '\0';
     if (atomic_exchange(&c->has_thawed, false))
-        a->facts.heal_ns = a->loop.retry_ns = 0;
+        a->facts.heal_ns = a->loop.retry_ns = a->loop.pass_ns = 0;
     pthread_mutex_unlock(&a->job.thread.lock);
     if (!c->has_tried_rule && config->cool.days + config->cold.days > 0 &&
         strncmp(config->url, "s3://", 5) == 0 && !(lacks && rule_freezes(config)))

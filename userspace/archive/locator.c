@@ -18,8 +18,11 @@ int locator_write(char *ret, size_t bytes, const struct bucket *b, struct bucket
     json_t *j = json_pack(FORMAT, "url", config->url, "endpoint", config->endpoint, "region",
                           config->region, "object", o->name, "version", o->version, "bytes",
                           (json_int_t)o->bytes, "fetchedUntil", (json_int_t)fetched_until_s);
-    const size_t n = json_dumpb(j, ret, bytes, JSON_COMPACT);
+    size_t n;
 
+    if (o->thaw == BUCKET_LOST) /* TIERS_HOLE_MARK */
+        json_object_set_new(j, "lost", json_true());
+    n = json_dumpb(j, ret, bytes, JSON_COMPACT);
     json_decref(j);
     if (n == 0 || n >= bytes)
         return text_fail(call->why, sizeof call->why, -ENAMETOOLONG,
@@ -46,6 +49,7 @@ int locator_read(const char *text, struct locator *ret)
         COPY(ret->object.name, name) && COPY(ret->object.version, version) &&
         catalog_name_read(name, &o) == CATALOG_PACK;
     ret->object.bytes = (uint64_t)bytes;
+    ret->object.thaw = json_is_true(json_object_get(j, "lost")) ? BUCKET_LOST : BUCKET_READABLE;
     ret->fetched_until_s = (uint64_t)until_s;
     json_decref(j);
     return is_good ? 0 : -EINVAL;

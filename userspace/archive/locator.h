@@ -4,6 +4,7 @@
  *   url, endpoint, region   of the bucket, so that any program finds it; no credentials
  *   object, version, bytes  of the pack
  *   fetchedUntil            Unix time until which the stub keeps the whole pack; 0: it does not
+ *   lost                    true if an operator has accepted the pack's loss; else it is left out
  *
  * Thread:  any.
  */

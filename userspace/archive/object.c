@@ -10,6 +10,13 @@
 
 #define FAIL(r, code, ...) text_fail((r)->call->why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
+static int fetch(struct object_reader *r, const struct bucket_object *file, void *buf, size_t bytes,
+                 uint64_t offset)
+{
+    return file->thaw == BUCKET_LOST ? FAIL(r, -ENOMEDIUM, "%s is lost for good", file->name)
+                                     : bucket_read(r->bucket, r->call, file, buf, bytes, offset);
+}
+
 /* Fetches `bytes` of a file from `offset` on, which stand for the pack's bytes from `at` on. */
 static int window_fill(struct object_reader *r, const struct bucket_object *file, uint64_t offset,
                        uint64_t bytes, uint64_t at)
@@ -18,7 +25,7 @@ static int window_fill(struct object_reader *r, const struct bucket_object *file
 
     free(r->window);
     r->window = malloc(bytes + 1);
-    e = r->window != NULL ? bucket_read(r->bucket, r->call, file, r->window, bytes, offset)
+    e = r->window != NULL ? fetch(r, file, r->window, bytes, offset)
                           : FAIL(r, -ENOMEM, "there is no memory to read %s", file->name);
     r->window_at = at;
     r->window_end = e == 0 ? at + bytes : at;
@@ -37,7 +44,7 @@ static int source_read(void *arg, void *buf, size_t bytes, uint64_t offset)
         return -EILSEQ;
     if (offset < r->window_at || offset + bytes > r->window_end) {
         if (!follows || bytes >= OBJECT_WINDOW_BYTES)
-            return r->error = bucket_read(r->bucket, r->call, &r->object, buf, bytes, offset);
+            return r->error = fetch(r, &r->object, buf, bytes, offset);
         r->error = window_fill(r, &r->object, offset,
                                left < OBJECT_WINDOW_BYTES ? left : OBJECT_WINDOW_BYTES, offset);
     }
@@ -71,7 +78,8 @@ static int locate(struct object_reader *r, struct bucket *b, struct bucket_call 
 
     *r = (struct object_reader){ .bucket = b, .call = call };
     e = catalog_locate(b, call, o, &r->object);
-    if (e == 0 && r->object.thaw != BUCKET_READABLE && o->has[CATALOG_TAIL])
+    if (e == 0 && r->object.thaw != BUCKET_READABLE &&
+        (o->has[CATALOG_TAIL] || o->has[CATALOG_LOST]))
         e = load_tail(r, o);
     r->source = (struct byte_source){ source_read, r, r->object.bytes, r->object.name };
     return e;
@@ -113,6 +121,7 @@ int object_open_by_tail(struct object_reader *r, struct keyring *ring,
 {
     free(r->window);
     r->window = tail;
+    r->source = (struct byte_source){ source_read, r, r->object.bytes, r->object.name };
     r->window_end = r->object.bytes;
     r->window_at = bytes <= r->window_end ? r->window_end - bytes : r->window_end;
     return open_pack(r, ring, o);
@@ -134,7 +143,7 @@ int object_verify(struct object_reader *r, uint64_t bytes_max)
     int e;
 
     if (p->bytes <= bytes_max)
-        return result(r, pack_verify(p, &r->source, error), error);
+        return result(r, pack_verify_with(p, &r->source, r->visitor, error), error);
     e = unpacker_open(&u);
     for (uint64_t bytes = 0; e == 0 && bytes < bytes_max;) {
         const struct pack_frame *f = &p->frame[arc4random_uniform(p->frames)];

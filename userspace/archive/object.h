@@ -19,6 +19,7 @@ struct object_reader {
     struct bucket_object object;
     struct byte_source source;
     struct pack *pack;
+    const struct pack_visitor *visitor; /* for object_verify() of all bytes; may be NULL */
 
     uint8_t *window;
     uint64_t window_at, window_end, next; /* next: where the last read has ended */
@@ -29,7 +30,7 @@ struct object_reader {
  * pack come from the catalog, if it has them. object_close() is due in every case. */
 int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                 struct keyring *ring, const struct catalog_object *o);
-/* After -ENOMEDIUM: opens it with a copy of its last bytes, and takes that. */
+/* For a reader with its bucket, call and object: opens that with a copy of its last bytes, and takes that. */
 int object_open_by_tail(struct object_reader *r, struct keyring *ring,
                         const struct catalog_object *o, void *tail, uint64_t bytes);
 void object_close(struct object_reader *r);

@@ -121,7 +121,7 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
         time_ns,
         .cuts_segment = pack_segment_of(p, w->end + 1)->range.first <= w->end,
         .has_base = o->first == 1 || pack_section_of(p, o->first, CATALOG_BASE_SECTION) != NULL,
-        .is_frozen = r->object.thaw != BUCKET_READABLE,
+        .is_frozen = r->object.thaw != BUCKET_READABLE && !o->has[CATALOG_LOST],
     };
     w->end = o->last;
     return w->stubs != NULL && !o->is_recent

@@ -41,6 +41,7 @@ struct pack_chain {
     void *arg;
     size_t links_max;  /* it stops after so many, as if the next were damaged; 0: no limit */
     bool is_selection; /* the packs were picked by hand, so they may begin anywhere */
+    const struct pack_visitor *visitor; /* sees the packs that are checked whole; may be NULL */
 
     struct pack_chain_link *at;
     size_t n, room;

@@ -64,6 +64,7 @@ static int open_link(struct pack_chain *c, struct object_reader *r, const struct
 {
     const int e = object_open(r, c->bucket, &c->call, c->ring, &l->object);
 
+    r->visitor = c->visitor;
     return e == 0 && memcmp(&r->pack->range, &l->range, sizeof l->range) != 0
                ? FAIL(c, -EILSEQ, "%s was altered while it was read", r->object.name)
                : e;

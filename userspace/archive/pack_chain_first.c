@@ -64,7 +64,8 @@ static const struct catalog_object *newest_before(const struct catalog *catalog,
     const struct catalog_object *newest = NULL;
 
     CATALOG_EACH (o, catalog) {
-        if (o->first < index && catalog_is_usable(o) && (newest == NULL || o->last > newest->last))
+        if (o->first < index && catalog_is_usable(o) && !o->has[CATALOG_LOST] &&
+            (newest == NULL || o->last > newest->last))
             newest = o;
     }
     return newest;

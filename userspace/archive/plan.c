@@ -60,11 +60,12 @@ static uint64_t chain_end(const struct archive_facts *f, uint64_t end, unsigned 
 /* Nothing up to there is new to the bucket. */
 static uint64_t frontier(const struct archive_facts *f) { return max(f->archived, f->first - 1); }
 
-/* Finds the newest one, because nodes most likely still have its records. */
-static void find_gap(const struct archive_facts *f, unsigned with, uint64_t *ret_first,
-                     uint64_t *ret_last)
+/* Finds the first one from that record on. From 0, it finds the newest one, because nodes most
+ * likely still have its records. */
+static void find_gap(const struct archive_facts *f, unsigned with, uint64_t from,
+                     uint64_t *ret_first, uint64_t *ret_last)
 {
-    uint64_t end = f->first - 1;
+    uint64_t end = max(f->first, from) - 1;
 
     *ret_first = *ret_last = 0;
     CATALOG_EACH (o, f->catalog) {
@@ -73,6 +74,8 @@ static void find_gap(const struct archive_facts *f, unsigned with, uint64_t *ret
         if (o->first > end + 1) {
             *ret_first = end + 1;
             *ret_last = o->first - 1;
+            if (from != 0)
+                return;
         }
         end = max(end, o->last);
     }
@@ -87,7 +90,7 @@ struct archive_coverage archive_plan_coverage(const struct archive_facts *f)
     const uint64_t end = frontier(f);
     struct archive_coverage c = { .newest = chain(f, end > 0 ? end - 1 : 0, WITH_RECENT) };
 
-    find_gap(f, FINAL_GOOD, &c.gap_first, &c.gap_last);
+    find_gap(f, FINAL_GOOD, 0, &c.gap_first, &c.gap_last);
     return c;
 }
 
@@ -183,8 +186,12 @@ static struct archive_action heal(const struct archive_facts *f)
     /* The name of a pack that has vanished is not used again, because stubs may still have it. */
     struct archive_action a = { .kind = UPLOAD_FINAL, .copy = 1, .heals = true };
 
-    find_gap(f, WITH_UNVERIFIED, &a.first, &a.last);
-    if (a.first == 0 || f->now_ns < f->heal_ns || (a.last <= f->base && !f->leads && !f->is_moving))
+    find_gap(f, WITH_UNVERIFIED, f->heal_from, &a.first, &a.last);
+    a.passes = f->heal_from != 0 && a.first != 0;
+    if (f->heal_from != 0 && !a.passes)
+        find_gap(f, WITH_UNVERIFIED, 0, &a.first, &a.last);
+    if (a.first == 0 || (f->now_ns < f->heal_ns && !a.passes) ||
+        (a.last <= f->base && !f->leads && !f->is_moving))
         return (struct archive_action){ 0 };
     a.first = a.last > f->base ? max(a.first, f->base + 1) : a.first;
     return upload_of(f, a);
@@ -226,7 +233,7 @@ static struct archive_action record(const struct archive_facts *f)
 
 static bool has_other_size(const struct catalog_object *o)
 {
-    return o->notes.good_bytes != 0 && o->notes.good_bytes != o->bytes;
+    return o->notes.good_bytes != 0 && o->notes.good_bytes != o->bytes && !o->has[CATALOG_LOST];
 }
 
 /* May this node give up its own copy of the pack's records? */
@@ -359,8 +366,9 @@ static struct archive_action remove_object(const struct archive_facts *f)
 static struct archive_action bring_back(const struct archive_facts *f)
 {
     CATALOG_EACH (o, f->catalog) {
-        if (f->leads && o->has[CATALOG_GONE] && o->has[CATALOG_PACK] && o->last >= f->first &&
-            may_try(f, o->notes.verify_ns) && !archive_plan_is_replaced(f, o))
+        if (f->leads && o->has[CATALOG_GONE] && (o->has[CATALOG_PACK] || o->has[CATALOG_LOST]) &&
+            o->last >= f->first && may_try(f, o->notes.verify_ns) &&
+            !archive_plan_is_replaced(f, o))
             return (struct archive_action){ ARCHIVE_BRING_BACK, .object = o };
     }
     return (struct archive_action){ 0 };

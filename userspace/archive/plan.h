@@ -35,6 +35,7 @@ struct archive_facts {
     bool retries;           /* the plan's own: steps that have failed before count, too */
     uint64_t whole;         /* the plan's own: final packs reach this record without a gap */
     uint64_t heal_ns;       /* no gap is filled before then */
+    uint64_t heal_from;     /* but the gaps from this record on are, the oldest first; 0: none */
 
     /* The configuration. */
     uint64_t pack_bytes, local_bytes_max; /* the latter may be 0: no limit */
@@ -60,7 +61,8 @@ struct archive_action {
     /* ARCHIVE_UPLOAD. With IF_DUE, the pack is recent unless archive_plan_is_due(). */
     enum { UPLOAD_RECENT, UPLOAD_IF_DUE, UPLOAD_FINAL } kind;
     uint16_t copy;
-    bool heals; /* it fills a gap among the recorded packs */
+    bool heals;  /* it fills a gap among the recorded packs */
+    bool passes; /* and that is one from heal_from on */
 };
 
 struct archive_action archive_plan(const struct archive_facts *f);

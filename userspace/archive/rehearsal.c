@@ -54,8 +54,9 @@ void archiver_rehearse(struct archiver *a)
         const uint64_t next =
             c.n > 0 ? c.at[c.n - 1].range.last + 1 : MAX(r->since, a->facts.first);
 
-        /* If that pack is damaged, it is marked and replaced. */
-        if (e == -EILSEQ && catalog_is_good(o) && o->first <= next && next <= o->last)
+        /* If that pack is damaged or has a mistyped key, it is marked and replaced. */
+        if ((e == -EILSEQ || e == -ENOKEY) && catalog_is_good(o) && o->first <= next &&
+            next <= o->last)
             atomic_store(&a->access->suspect, o->first);
     }
     pthread_mutex_lock(&a->job.thread.lock);

@@ -17,6 +17,8 @@
 
 #define STATE(name) sluice_v1_ArchivePack_State_##name
 
+#define KIND(name) sluice_v1_ArchiveRequest_Kind_##name
+
 #define COPY(to, from) snprintf(to, sizeof to, "%s", from)
 
 /* With the lock. The list may not have the packs yet that were recorded after it was begun. */
@@ -41,6 +43,13 @@ static uint64_t first_without_stub(const struct archiver *a, uint64_t end)
     return a->is_listed && end < a->facts.base ? end + 1 : 0;
 }
 
+static void add_hole(const struct catalog_object *o, sluice_v1_ArchiveStatus *ret)
+{
+    ret->lost_events += o->events;
+    if (ret->holes_count < pb_arraysize(sluice_v1_ArchiveStatus, holes))
+        ret->holes[ret->holes_count++] = (sluice_v1_ArchiveHole){ o->first, o->last, o->events };
+}
+
 void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatus *ret)
 {
     struct archive_coverage c = { 0 };
@@ -60,6 +69,8 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
         ret->bucket_bytes += o->bytes;
         ret->pack_bytes += o->notes.has_stub && o->notes.fetched_until_s != 0 ? o->bytes : 0;
         ret->bucket_packs += o->has[CATALOG_PACK];
+        if (o->has[CATALOG_LOST] && o->last >= f.first)
+            add_hole(o, ret);
         if (catalog_is_usable(o) && !o->has[CATALOG_ENTRY] && o->last > a->facts.archived) {
             ret->unverified_packs++;
             is_stuck |= o->notes.seen_ns + VERIFY_NS_MAX < job_now_ns(&a->job);
@@ -118,11 +129,12 @@ static void describe(const struct archiver *a, const struct catalog_object *o,
         .is_recent = o->is_recent,
         .is_local = o->first > a->facts.base && !o->has[CATALOG_CUT],
         .fetched_until_ns = o->notes.has_stub ? o->notes.fetched_until_s * NS_PER_S : 0,
-        .state = !o->has[CATALOG_PACK] ? STATE(MISSING)
-                 : o->has[CATALOG_CUT] ? STATE(CUT)
-                 : o->has[CATALOG_BAD] ? STATE(DAMAGED)
-                 : catalog_is_good(o)  ? STATE(VERIFIED)
-                                       : STATE(UPLOADED),
+        .state = o->has[CATALOG_LOST]    ? STATE(LOST)
+                 : !o->has[CATALOG_PACK] ? STATE(MISSING)
+                 : o->has[CATALOG_CUT]   ? STATE(CUT)
+                 : o->has[CATALOG_BAD]   ? STATE(DAMAGED)
+                 : catalog_is_good(o)    ? STATE(VERIFIED)
+                                         : STATE(UPLOADED),
     };
     catalog_name(o, CATALOG_PACK, ret->name);
     COPY(ret->storage_class, o->storage_class);
@@ -271,7 +283,7 @@ static int act(struct archiver *a, struct bucket_call *call,
                const sluice_v1_ArchiveRequest *request, const struct catalog_object *o,
                const struct locator *far, sluice_v1_ArchivePack *ret)
 {
-    const bool verifies = request->kind == sluice_v1_ArchiveRequest_Kind_VERIFY;
+    const bool verifies = request->kind == KIND(VERIFY);
     struct bucket *b = a->bucket;
     int e = far != NULL ? archive_access_bucket(a->access, far, &b, call) : 0;
 
@@ -279,7 +291,7 @@ static int act(struct archiver *a, struct bucket_call *call,
         e = FAIL(call, -ENOENT, "%s has no pack of them", bucket_url(a->bucket));
     else if (e == 0)
         e = verifies ? verify(a, call, o, ret) : fetch(a, b, call, o, request->days ?: 1, ret);
-    if (e < 0 || o->has[CATALOG_BAD] || request->kind == sluice_v1_ArchiveRequest_Kind_FETCH) {
+    if (e < 0 || o->has[CATALOG_BAD] || request->kind == KIND(FETCH)) {
         atomic_store(&a->is_stale, true);
         job_wake(&a->job);
     }
@@ -343,7 +355,7 @@ static bool is_moving(struct archiver *a)
 int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
                     sluice_v1_ArchiveResponse *ret, char why[BUCKET_WHY_BYTES])
 {
-    const bool lists = request->kind == sluice_v1_ArchiveRequest_Kind_LIST;
+    const bool lists = request->kind == KIND(LIST);
     struct bucket_call call = { .stop = &a->job.thread.stop };
     const struct catalog_object *found;
     struct catalog_object o;
@@ -355,9 +367,12 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
     int e;
 
     memset(ret, 0, sizeof *ret);
-    if (request->kind == sluice_v1_ArchiveRequest_Kind_VERIFY && kind != NULL &&
-        kind->form == HOLDING_OBJECTS)
+    if (request->kind == KIND(VERIFY) && kind != NULL && kind->form == HOLDING_OBJECTS)
         return verify_objects(a, kind, request->name, ret, why);
+    if (request->kind == KIND(ACCEPT_LOSS)) {
+        e = archiver_accept_loss(a, &call, request, &ret->packs[ret->packs_count++]);
+        return e < 0 ? text_fail(why, BUCKET_WHY_BYTES, e, "%s", call.why) : 0;
+    }
     e = is_moving(a) ? elsewhere_read(&w, &call) : 0;
     if (is_named && w.n > 0 && strcmp(w.at[0].locator.object.name, request->name) == 0)
         far = &w.at[0].locator;
@@ -370,7 +385,7 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
                 ?: FAIL(&call, -EAGAIN, "%s",
                         a->problem[0] != '\0' ? a->problem
                                               : "this node has not listed the bucket yet");
-    } else if (request->kind > sluice_v1_ArchiveRequest_Kind_FETCH || request->days > 36500) {
+    } else if (request->kind > KIND(FETCH) || request->days > 36500) {
         e = FAIL(&call, -EINVAL, "this node does not know that request");
     } else if (lists) {
         list(a, is_named ? &o : NULL, &w, ret);
@@ -379,7 +394,7 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
         describe(a, &o, &ret->packs[ret->packs_count++]);
     }
     pthread_mutex_unlock(&a->job.thread.lock);
-    if (!lists && ret->packs_count > 0 && !o.has[CATALOG_CUT])
+    if (!lists && ret->packs_count > 0 && !o.has[CATALOG_CUT] && !o.has[CATALOG_LOST])
         e = act(a, &call, request, &o, far, &ret->packs[0]);
     free(w.at);
     if (e > 0 && ret->packs[0].state == STATE(MISSING) && is_needless(a, &o))

@@ -1,6 +1,7 @@
 /*
  * stubs.c - keeps this node's stubs in step with the catalog.
  */
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -66,6 +67,7 @@ static int match_stub(void *arg, const struct pack_name *name)
         (void)catalog_name_read(l.object.name, &named);
         /* A stub that a failover has shortened does not stand for its whole pack. */
         o = named.last == name->last ? catalog_find(&a->catalog, &named) : NULL;
+        o = o != NULL && o->has[CATALOG_LOST] && l.object.thaw != BUCKET_LOST ? NULL : o;
         pthread_mutex_lock(&a->job.thread.lock);
         if (o != NULL) {
             o->notes.fetched_until_s = l.fetched_until_s;
@@ -132,20 +134,91 @@ int archiver_borrow_stub(struct archiver *a)
     return e == 0;
 }
 
+struct key_check {
+    struct archiver *a;
+    char *why;
+    uint64_t stubs_end; /* stubs that end after this record are left out */
+    uint64_t last;      /* of the file that was checked last */
+};
+
 static int check_key(void *arg, const struct cipher_key *key, const char *file, uint64_t last)
 {
-    struct archiver *a = arg;
+    struct key_check *k = arg;
+    const bool counts = key->id[0] != '\0' && (last <= k->stubs_end || !strstr(file, ".stub"));
     struct cipher c;
-    const int e = key->id[0] != '\0' ? cipher_init(&c, a->access->ring, key, file, a->call.why) : 0;
+    const int e = counts ? cipher_init(&c, k->a->access->ring, key, file, k->why) : 0;
 
     cipher_fini(&c);
-    return e == -ENOKEY ? e : job_stops(&a->job);
+    k->last = last;
+    return e == -ENOKEY ? e : job_stops(&k->a->job);
 }
 
 /* Damage is the scrub's business. */
 int archiver_check_keys(struct archiver *a)
 {
-    return log_keys_each(a->log_dir, check_key, a) == -ENOKEY ? -ENOKEY : 0;
+    struct key_check k = { a, a->call.why, UINT64_MAX, 0 };
+
+    if (log_keys_each(a->log_dir, check_key, &k) != -ENOKEY)
+        return 0;
+    CATALOG_EACH (o, &a->catalog) {
+        if (o->last == k.last && catalog_is_good(o) && archiver_may_replace_key(a, o))
+            atomic_store(&a->access->suspect, o->first);
+    }
+    return -ENOKEY;
+}
+
+/* In a cluster, another node has verified the pack with its own key. A key that does not open all
+ * of which this node has no other copy may itself be the mistyped one. */
+bool archiver_may_replace_key(struct archiver *a, const struct catalog_object *o)
+{
+    struct key_check k = { a, (char[BUCKET_WHY_BYTES]){ "" }, a->facts.base, 0 };
+
+    return a->facts.members == 1 && o->first > a->facts.base &&
+           log_keys_each(a->log_dir, check_key, &k) == 0;
+}
+
+/* Of the stubs with the record wanted[0].first, wanted[1] gets the one that begins last. */
+static int find_stub(void *arg, const struct pack_name *name)
+{
+    struct pack_name *wanted = arg;
+
+    if (name->first <= wanted->first && wanted->first <= name->last &&
+        name->first > wanted[1].first)
+        wanted[1] = *name;
+    return 0;
+}
+
+int archiver_open_stub(struct archiver *a, struct bucket_call *call, uint64_t index,
+                       struct object_reader *ret, struct catalog_object *ret_object,
+                       struct locator *ret_place)
+{
+    struct pack_name name[2] = { { .first = index } };
+    struct pack_file f = { .file = -1 };
+    uint64_t bytes = 0;
+    void *tail = NULL;
+    struct disk *d;
+    int e = archiver_open_log(a, call, &d);
+
+    *ret = (struct object_reader){ .bucket = a->bucket, .call = call };
+    if (e < 0)
+        return e;
+    e = stub_list(d, find_stub, name) ?: name[1].stub ? pack_file_open(&f, d, &name[1]) : -ENOENT;
+    e = e ?: locator_read(f.locator, ret_place);
+    if (e == 0) {
+        bytes = f.trailer.pack_bytes - f.trailer.held_from;
+        tail = malloc(bytes + 1);
+        e = tail != NULL ? pack_file_read(&f, tail, bytes, f.trailer.held_from) : -ENOMEM;
+    }
+    pack_file_close(&f);
+    d->ops->fini(d);
+    if (e < 0) {
+        free(tail);
+        return FAIL(call, e, "this node has no stub of an archived record %" PRIu64 "%s%s", index,
+                    e != -ENOENT ? ": " : "", e != -ENOENT ? strerror(-e) : "");
+    }
+    ret->object = ret_place->object;
+    (void)catalog_name_read(ret->object.name, ret_object);
+    return object_open_by_tail(ret, a->access->ring, ret_object, tail, bytes);
 }
 
 struct stub_source {

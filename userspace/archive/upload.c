@@ -18,7 +18,7 @@ struct upload {
     struct archiver *a;
     struct disk *disk;
     struct sealed_list segments;
-    uint64_t first;
+    uint64_t first, last; /* that it has packed, also after a failure */
     struct byte_buffer pack;
     struct catalog_object object;
 };
@@ -177,7 +177,6 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     const int state = state_find(u);
     struct pack_writer *w = NULL;
     struct pack_range range;
-    uint64_t last;
     int e = state == -ENODATA || action->heals ? 0 : state;
 
     e = e ?: pack_writer_open(&w, &sink, cluster_hash_key(a->cluster), a->access->ring, error);
@@ -185,8 +184,8 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     e = e
             ?: pack_segments(w, u->disk, u->first, action->last,
                              a->facts.pack_bytes * (action->heals ? 2 : 1), goes_on, &a->job,
-                             &last);
-    if (e == 0 && last < u->first)
+                             &u->last);
+    if (e == 0 && u->last < u->first)
         e = -ENOENT;
     if (e == 0 && state == 0 && u->first > 1)
         e = state_add(u, w);
@@ -205,6 +204,29 @@ static int pack_make(struct upload *u, const struct archive_action *action,
         (action->kind == UPLOAD_IF_DUE &&
          !archive_plan_is_due(&a->facts, u->pack.bytes, range.events, u->object.time_s));
     return 0;
+}
+
+/* A gap is filled through stubs, and one of their packs may be frozen, missing or damaged. Then the
+ * new pack ends in front of that one. */
+static int pack_readable(struct upload *u, struct archive_action action,
+                         char error[PACK_ERROR_BYTES])
+{
+    const int e = pack_make(u, &action, error);
+    const uint64_t failed = u->last + 1;
+
+    if (!action.heals || (e != -EILSEQ && (e != -EREMOTEIO || !tiers_error_is_of_pack())))
+        return e;
+    for (const struct sealed_segment *s = u->segments.at; s < u->segments.at + u->segments.n; s++) {
+        if (s->tier != SEALED_COLD || failed < s->first || failed >= s->next)
+            continue;
+        if (s->pack.first > u->first) {
+            action.last = s->pack.first - 1;
+            u->pack.bytes = 0;
+            return pack_make(u, &action, error);
+        }
+        u->a->loop.unreadable = s->pack.last;
+    }
+    return e;
 }
 
 int archiver_upload(struct archiver *a, const struct archive_action *action)
@@ -226,8 +248,10 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
         if (u.segments.at[i].first <= action->first && action->first < u.segments.at[i].next)
             u.first = u.segments.at[i].first;
     }
-    e = e ?: pack_make(&u, action, error);
-    if (e < 0)
+    e = e ?: pack_readable(&u, *action, error);
+    if (a->loop.unreadable != 0 && tiers_hole_at(action->first) != NULL)
+        e = archiver_write_hole(a, &a->call, action->first) ?: 1;
+    else if (e < 0)
         FAIL(&a->call, e, "cannot pack the records from %" PRIu64 " on for the bucket: %s", u.first,
              error[0] != '\0' && e != -EREMOTEIO ? error
              : e == -EILSEQ                      ? "they are damaged"
@@ -241,5 +265,5 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
         (void)state_advance(&u, u.object.last + 1);
     sealed_list_fini(&u.segments);
     u.disk->ops->fini(u.disk);
-    return e;
+    return e < 0 ? e : 0;
 }

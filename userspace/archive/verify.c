@@ -54,8 +54,8 @@ int archiver_compare(const struct archiver *a, struct bucket_call *call,
     return compare(a, call, o, o->digest, sizeof o->digest);
 }
 
-static int mark_bad(const struct archiver *a, struct bucket_call *call,
-                    const struct catalog_object *o)
+int archiver_mark_bad(const struct archiver *a, struct bucket_call *call,
+                      const struct catalog_object *o)
 {
     struct bucket_call marking = { .stop = call->stop };
 
@@ -124,7 +124,7 @@ static int mark_if_unverifiable(struct archiver *a, struct catalog_object *o)
     pthread_mutex_unlock(&a->job.thread.lock);
     if (e != -ENOKEY && e != -ENOMEDIUM)
         return 0;
-    (void)mark_bad(a, &a->call, o);
+    (void)archiver_mark_bad(a, &a->call, o);
     return 1;
 }
 
@@ -176,7 +176,7 @@ static int open_checked(struct object_reader *r, const struct archiver *a, struc
         object_close(r);
         e = object_open(r, a->bucket, call, a->access->ring, o) ?: object_verify(r, UINT64_MAX);
     }
-    return e == -EILSEQ ? mark_bad(a, call, o) : e;
+    return e == -EILSEQ ? archiver_mark_bad(a, call, o) : e;
 }
 
 /* The chain leads through every record to the last digest, so that one vouches for all. */
@@ -191,7 +191,7 @@ int archiver_verify(const struct archiver *a, struct bucket_call *call,
     if (e == 0 && a->access->ring != NULL && r.pack->key_id[0] == '\0') {
         FAIL(call, e, "node %u has uploaded %s without encryption, so it is replaced", o->node,
              r.object.name);
-        e = mark_bad(a, call, o);
+        e = archiver_mark_bad(a, call, o);
     }
     if (e == 0 && !o->is_recent && archiver_may_freeze(a))
         e = object_keep_tail(&r, a->access->ring, o);

@@ -271,6 +271,25 @@ static bool choose_readers(struct scanner *s, struct cursor *c)
     return any;
 }
 
+static void pass_hole(struct scanner *s, const struct tiers_hole *hole)
+{
+    for (struct reader *r = s->reader; r < s->reader + s->n; r++) {
+        if (!r->is_served)
+            continue;
+        report_warn("rule_skips",
+                    "the rule %s misses records %" PRIu64 " to %" PRIu64 ", which are lost",
+                    runner_rule(r->runner)->name, r->next, hole->last);
+        runner_complain(r->runner, false,
+                        "records %" PRIu64 " to %" PRIu64 " were lost before the rule came to them",
+                        r->next, hole->last);
+        runner_skipped(r->runner);
+        r->again_ns = 0;
+        r->next = hole->last + 1;
+        r->place = place_make(r->next, 0);
+        runner_scanned(r->runner, r->place, 0);
+    }
+}
+
 /* Returns 0, also when it has only read a record for the risk scores of the next ones, and 1
  * while the record is fetched from the archive. Places do not move past entries of the rules, or
  * else each report would be the reason for the next one. */
@@ -283,6 +302,10 @@ static int scan_record(struct scanner *s, struct cursor *c, uint64_t last)
         return 0;
     if (e == FOLLOWER_WAITS)
         return 1;
+    if (e == -EREMOTEIO && tiers_hole_at(f->next) != NULL) {
+        pass_hole(s, tiers_hole_at(f->next));
+        return 1;
+    }
     e = e == FOLLOWER_READ ? 0 : e == 0 ? -EAGAIN : e;
     if (e == 0 && f->record.type == LOG_EVENTS) {
         scan_events(s, c);

@@ -87,6 +87,7 @@ static int apply_begins(struct store *s, const struct log_record *r, const void 
         return -EBADMSG;
     dedupe_commit(s->dedupe, r->index);
     dedupe_forget(s->dedupe, b.index);
+    dedupe_lose(s->dedupe, b.lost, s->event_ns_max ?: UINT64_MAX);
     expiry_set_beginning(&s->expiry, &b);
     if (b.keeps_all && r->index > s->loaded_index) {
         settings_keep_all(&s->settings);
@@ -184,6 +185,7 @@ static int store_open(void *arg, const uint8_t cluster_id[16], uint64_t last_ind
         .repeated = on_repeated,
         .find_archived = has_archive(s) ? find_archived : NULL,
         .archived_index = s->base_index,
+        .lost_index = s->lost,
         .archived_ns = s->event_ns_max != 0 ? s->event_ns_max : UINT64_MAX,
         .arg = s,
     };
@@ -220,7 +222,7 @@ static void store_close(void *arg)
     cluster_rules_clear(s->rules);
     cluster_gaps_clear(s->gaps);
     tell_rules(s);
-    s->loaded_index = s->content_index = s->log_first = s->event_ns_max = 0;
+    s->loaded_index = s->content_index = s->log_first = s->lost = s->event_ns_max = 0;
     s->have_hash_key = s->settings_told = false;
 }
 
@@ -452,6 +454,7 @@ static int store_load(void *arg, const struct cluster_checkpoint *c)
     s->loaded_index = m->index;
     s->event_ns_max = m->event_ns_max;
     s->log_first = m->has_begins ? m->begins.index : 0;
+    s->lost = m->begins.lost;
 #ifdef PLANT_FORGETS_AT_START
     s->log_first = m->index;
 #endif

@@ -18,6 +18,7 @@ struct store {
     struct expiry_now expiry;
     bool settings_told; /* since the index was closed; the workers start with the defaults */
     uint64_t log_first; /* the log's beginning, as the checkpoint has it; 0: not known */
+    uint64_t lost;      /* the same for sluice.v1.Begins.lost */
     uint64_t log_end; /* when the index was opened: up to there, the settings are at least as new */
     sluice_v1_Setting history[STORE_HISTORY_MAX];
     size_t history_n;

@@ -10,6 +10,7 @@
 #include <errno.h>
 
 #include "base/alloc.h"
+#include "base/report.h"
 #include "base/text_fault.h"
 #include "cluster/cluster.h"
 
@@ -144,6 +145,7 @@ static int fail_to_read(const struct scan *s, const struct scan_context *c, int 
 static int read_record(struct scan *s, const struct scan_context *c)
 {
     struct follower *f = &s->follower;
+    const struct tiers_hole *hole;
     struct follow_fault fault;
     int e;
 
@@ -156,6 +158,14 @@ static int read_record(struct scan *s, const struct scan_context *c)
         return fail_to_read(s, c, e, &fault);
     }
     e = follower_read(f, c->log);
+    /* A file with rows of a lost pack is their last copy, so it is not written again. */
+    if (e == -EREMOTEIO && s->range == NULL && (hole = tiers_hole_at(f->next)) != NULL) {
+        report_warn("table_skips", "the table goes on without some events: %s", tiers_error());
+        if (hole->last > s->at.index)
+            s->at = (struct ingestion_id){ hole->epoch, hole->last, POSITION_RECORD_END };
+        follower_seek(f, c->log, hole->last + 1);
+        return 1;
+    }
     if (e < 0) {
         fault_unreadable(&fault, f->next, e);
         return fail_to_read(s, c, e, &fault);

@@ -160,6 +160,10 @@ static int count_events(struct verification *v)
             follower_seek(f, log, f->expiry.first - 1);
             continue;
         }
+        if (e == -EREMOTEIO && tiers_hole_at(f->next) != NULL) {
+            follower_seek(f, log, tiers_hole_at(f->next)->last);
+            continue;
+        }
         if (e < 0) {
             fault_unreadable(&fault, f->next, e);
             return FAIL(v, e, "%s", fault.message);

@@ -38,7 +38,8 @@ struct bucket_call {
     char why[BUCKET_WHY_BYTES];
 };
 
-enum bucket_thaw { BUCKET_READABLE, BUCKET_FROZEN, BUCKET_THAWING };
+/* BUCKET_LOST comes from the catalog, and from no store. */
+enum bucket_thaw { BUCKET_READABLE, BUCKET_FROZEN, BUCKET_THAWING, BUCKET_LOST };
 
 struct bucket_object {
     char name[BUCKET_NAME_BYTES];       /* after the prefix */

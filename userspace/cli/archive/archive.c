@@ -11,6 +11,7 @@
 #include "archive/holdings/holdings.h"
 #include "base/clock.h"
 #include "cli/archive/archive_status.h"
+#include "cli/common/confirm.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/times.h"
 #include "cli/print/view.h"
@@ -28,6 +29,8 @@ static const char about[] =
     "sluice archive verify [RECORD]  reads packs back, and checks every record\n"
     "sluice archive fetch [RECORD]   brings packs back to the node's disk, and thaws them first\n"
     "sluice archive drill [URL]      shows that a restore from the bucket alone would work\n"
+    "sluice archive accept-loss RECORD\n"
+    "                                gives up the events of a missing or damaged pack for good\n"
     "\n"
     "RECORD is an index or an event's id, and chooses the pack that has it. The node does the "
     "work\n"
@@ -39,7 +42,9 @@ static const char about[] =
     "\n"
     "The drill does what `sluice restore --verify` does, in $TMPDIR, and needs no node. It takes\n"
     "the bucket, the credentials and the keys from --config, or else from the environment, and it\n"
-    "only reads. Exit code 1 if the bucket is damaged or incomplete, and 4 if it cannot be read.\n";
+    "only reads. Exit code 1 if the bucket is damaged or incomplete, and 4 if some of it cannot "
+    "be\n"
+    "read, such as a frozen pack.\n";
 
 static const char examples[] =
     "Examples:\n"
@@ -52,7 +57,7 @@ struct archive_options {
     struct cli_options common;
     const char *from, *to, *zone;
     uint32_t days;
-    bool wait;
+    bool wait, dry_run, yes;
 };
 
 #define FLAG_STRUCT struct archive_options
@@ -64,6 +69,8 @@ static const struct flag flags[] = {
       "the zone of times without one (default: " TIMES_ZONE ")" },
     { "days", "N", FLAG_NUMBER(days, 1, 3650), "with fetch: how long the packs stay (default: 7)" },
     { "wait", NULL, FLAG_BOOL(wait), "with fetch: wait until the store has thawed them" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run), "with accept-loss: only show what would be given up" },
+    { "yes", NULL, FLAG_BOOL(yes), "with accept-loss: do not ask" },
     { .name = NULL },
 };
 
@@ -184,7 +191,7 @@ static int ask(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind ki
     return cli_answers(&o->common, &q, kind == KIND(LIST) ? ASK_MS_MAX : -1, take_response, ret);
 }
 
-/* The records of a cut pack are not the log's, so it is only listed. */
+/* The records of a cut pack are not the log's. It is only listed, and so is a lost one. */
 static int choose(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind kind,
                   struct packs *ret)
 {
@@ -208,7 +215,8 @@ static int choose(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind
             struct choice aside = c;
             const bool is_cut = r->packs[i].state == STATE(CUT);
 
-            if (is_chosen(is_cut ? &aside : &c, &r->packs[i]) && (!is_cut || kind == KIND(LIST)))
+            if (is_chosen(is_cut ? &aside : &c, &r->packs[i]) &&
+                ((!is_cut && r->packs[i].state != STATE(LOST)) || kind == KIND(LIST)))
                 ret->at[ret->n++] = (struct entry){ .pack = r->packs[i] };
         }
     }
@@ -223,7 +231,7 @@ static int choose(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind
 static const char *state_of(const sluice_v1_ArchivePack *p)
 {
     static const char *const names[] = { "uploaded", "verified", "damaged", "missing",
-                                         "frozen",   "thawing",  "cut" };
+                                         "frozen",   "thawing",  "cut",     "lost" };
 
     return (size_t)p->state < sizeof names / sizeof *names ? names[p->state] : "unknown";
 }
@@ -424,6 +432,39 @@ static int run(const struct archive_options *o, sluice_v1_ArchiveRequest_Kind ki
     return rc;
 }
 
+/* A dry run comes first, so that the question can say what goes. */
+static int accept_loss(const struct archive_options *o, sluice_v1_ArchiveResponse *r)
+{
+    struct admin_request q = { .which = ADMIN_ARCHIVE,
+                               .archive = { KIND(ACCEPT_LOSS), .dry_run = true } };
+    char amount[CONFIRM_TEXT_BYTES], what[2 * CONFIRM_TEXT_BYTES];
+    const sluice_v1_ArchivePack *p = &r->packs[0];
+    struct choice c;
+    int rc = choice_read(o, &c);
+
+    q.archive.record = c.index;
+    if ((rc = rc ?: cli_answers(&o->common, &q, -1, take_response, r)) != CLI_OK)
+        return rc;
+    snprintf(what, sizeof what,
+             "This %s up the records %" PRIu64 " to %" PRIu64 " for good, with %s.%s",
+             o->dry_run ? "would give" : "gives", p->first, p->last,
+             confirm_amount(amount, p->events, "event", "taken", p->first_ns, p->last_ns),
+             p->state == STATE(DAMAGED) ? " Some of them may still be readable." : "");
+    q.archive.dry_run = false;
+    if (!o->dry_run && (rc = confirm(o->yes, CONFIRM_NEEDS_YES, what)
+                                 ?: cli_answers(&o->common, &q, -1, take_response, r)) != CLI_OK)
+        return rc;
+    if (o->common.json)
+        return cli_print_json(json_pack("{s:b, s:I, s:I, s:I, s:I, s:I}", "accepted", !o->dry_run,
+                                        "firstIndex", (json_int_t)p->first, "lastIndex",
+                                        (json_int_t)p->last, "events", (json_int_t)p->events,
+                                        "fromTimeNs", (json_int_t)p->first_ns, "toTimeNs",
+                                        (json_int_t)p->last_ns),
+                              CLI_OK);
+    puts(o->dry_run ? what : "the loss is accepted, and those events can be sent again");
+    return cli_finish(CLI_OK);
+}
+
 static const struct archive_command {
     struct subcommand is;
     sluice_v1_ArchiveRequest_Kind kind;
@@ -431,8 +472,9 @@ static const struct archive_command {
     { { "status", "", 0, 0, "no argument" }, KIND(LIST) },
     { { "list", "from|to|time-zone", 0, 1, "one record at most" }, KIND(LIST) },
     { { "verify", "from|to|time-zone", 0, 1, "one record at most" }, KIND(VERIFY) },
-    { { "fetch", NULL, 0, 1, "one record at most" }, KIND(FETCH) },
+    { { "fetch", "from|to|time-zone|days|wait", 0, 1, "one record at most" }, KIND(FETCH) },
     { { "drill", "", 0, 1, "one bucket at most" }, KIND(LIST) },
+    { { "accept-loss", "dry-run|yes", 1, 1, "a record of the pack" }, KIND(ACCEPT_LOSS) },
 };
 
 int archive_main(int argc, char **argv)
@@ -449,6 +491,8 @@ int archive_main(int argc, char **argv)
     /* Thawing a year costs money, and it would not fit on the disk. */
     if (c->kind == KIND(FETCH) && o.common.words.arg[0] == NULL && o.from == NULL && o.to == NULL)
         return cli_usage("fetch needs a record, --from or --to");
+    if (c->kind == KIND(ACCEPT_LOSS))
+        return accept_loss(&o, &(sluice_v1_ArchiveResponse){ 0 });
     if (strcmp(c->is.word, "drill") == 0)
         return drill_run(&o.common);
     return c == &commands[0] ? status(&o) : run(&o, c->kind);

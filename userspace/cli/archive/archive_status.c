@@ -32,6 +32,12 @@ static void bucket_rows(struct columns *t, const sluice_v1_ArchiveStatus *s, boo
     columns_text(t, "at risk");
     columns_text(t, "%s events would be lost with all nodes",
                  columns_number_text(n, s->unsafe_events, t->separators));
+    for (const sluice_v1_ArchiveHole *h = s->holes; h < s->holes + s->holes_count; h++) {
+        columns_text(t, "lost");
+        columns_text(
+            t, "records %" PRIu64 " to %" PRIu64 ", with %" PRIu64 " of %" PRIu64 " lost events",
+            h->first, h->last, h->events, s->lost_events);
+    }
     if (!details)
         return;
     columns_text(t, "the store has");

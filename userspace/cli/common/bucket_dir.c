@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "cli/common/cli.h"
+#include "cli/common/confirm.h"
 #include "cli/common/incomplete.h"
 #include "cluster/log/tiers.h"
 
@@ -139,6 +140,26 @@ static int refuse_lost(const struct bucket_dir *b)
     return incomplete_note("beginning");
 }
 
+json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out)
+{
+    json_t *holes = json_array();
+
+    for (size_t i = 0; i < b->chain.n && (i <= b->last || b->point == NULL); i++) {
+        const struct pack_range *r = &b->chain.at[i].range;
+        char amount[CONFIRM_TEXT_BYTES];
+
+        if (!b->chain.at[i].object.has[CATALOG_LOST])
+            continue;
+        fprintf(
+            out, "the records %" PRIu64 " to %" PRIu64 " are lost, with %s\n", r->first, r->last,
+            confirm_amount(amount, r->events, "event", "taken", r->first_time_ns, r->last_time_ns));
+        json_array_append_new(
+            holes, json_pack("{s:I, s:I, s:I}", "firstIndex", (json_int_t)r->first, "lastIndex",
+                             (json_int_t)r->last, "events", (json_int_t)r->events));
+    }
+    return holes;
+}
+
 /* --- the chain -------------------------------------------------------------------------------- */
 
 /* Returns whether the chain certainly has all records up to the point. */
@@ -148,6 +169,8 @@ static bool find_last(struct bucket_dir *b)
     const struct as_of *p = b->point;
 
     b->last = c->n - 1;
+    while (p == NULL && b->last > 0 && c->at[b->last].object.has[CATALOG_LOST])
+        b->last--; /* a log cannot end in a hole */
     if (p == NULL)
         return !c->is_broken;
     while (b->last > 0 && (p->index > 0 ? c->at[b->last].new_first > p->index
@@ -200,8 +223,11 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
 
     if (e != CLI_OK)
         return e;
-    *c = (struct pack_chain){ access->bucket, access->ring, .progress = bucket_dir_progress,
+    *c = (struct pack_chain){ access->bucket,
+                              access->ring,
+                              .progress = bucket_dir_progress,
                               .arg = b,
+                              .visitor = b->visitor,
                               .is_selection =
                                   has(b->name, CATALOG_PACKS) && !has(b->name, "catalog") };
     b->told_ns = clock_monotonic_ns();
@@ -223,6 +249,11 @@ int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access)
                          b->name, b->since > 0 ? " from that record on" : "");
     if (e > 0)
         return refuse_broken(b);
+    if (b->for_queries && b->point == NULL && b->last + 1 < c->n) {
+        cli_error(CLI_NEGATIVE, "%s: the records after %" PRIu64 " are lost", b->name,
+                  c->at[b->last].range.last);
+        incomplete_note("lost");
+    }
     if (b->for_queries && c->at[0].range.first > 1)
         fprintf(stderr, "%s begins with record %" PRIu64 ": it has no older ones\n", b->name,
                 c->at[0].range.first);

@@ -7,6 +7,7 @@
 #ifndef SLUICE_CLI_COMMON_BUCKET_DIR_H
 #define SLUICE_CLI_COMMON_BUCKET_DIR_H
 
+#include <jansson.h>
 #include <limits.h>
 
 #include "archive/access.h"
@@ -19,6 +20,7 @@ struct bucket_dir {
     uint64_t since;            /* see pack_chain_read() */
     const struct as_of *point; /* the directory ends with the pack that has it; NULL: the last */
     bool for_queries;          /* it also has stubs of the earlier packs */
+    const struct pack_visitor *visitor; /* see struct pack_chain */
 
     struct pack_chain chain;
     size_t first, last; /* the links that it has whole */
@@ -32,6 +34,9 @@ bool bucket_dir_is(const char *name);
 
 /* Only once in a process, before it has threads. The access has this bucket. */
 int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access);
+
+/* The lost packs up to the point, as objects for --json. Each one is also printed to `out`. */
+json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out);
 
 /* Shows b->work and its progress now and then; with `done` equal to `all`, it clears the line. */
 void bucket_dir_progress(void *b, uint64_t done, uint64_t all);

@@ -64,7 +64,9 @@ static int count_bucket(struct keys *k, const char *name)
         const struct catalog_object *o = &catalog.at[i];
         struct cipher_key key;
 
-        e = o->has[CATALOG_PACK] ? object_read_key(bucket, &b.chain.call, o, &key) : -ENOENT;
+        e = o->has[CATALOG_PACK] || o->has[CATALOG_LOST]
+                ? object_read_key(bucket, &b.chain.call, o, &key)
+                : -ENOENT;
         if (e == 0)
             e = count(k, &key, name, o->last);
         else if (e == -ENOENT || (e == -EILSEQ && !catalog_is_usable(o)))

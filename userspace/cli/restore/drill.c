@@ -12,11 +12,21 @@
 
 #include "archive/access.h"
 #include "archive/holdings/holdings.h"
+#include "archive/trail/days.h"
+#include "base/clock.h"
 #include "base/hex.h"
+#include "base/text.h"
+#include "base/text_fault.h"
 #include "cli/common/incomplete.h"
 #include "cli/common/log_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/restore.h"
+#include "store/proof/signed_entry.h"
+#include "table/progress.h"
+
+#define CHECKPOINTS "checkpoints/"
+#define NAME_BYTES  (sizeof CHECKPOINTS + 20) /* up to the end of a checkpoint's index */
+#define UPLOAD_NS   (600 * NS_PER_S)
 
 static int take_status(void *ret, const struct admin_response *r)
 {
@@ -35,7 +45,7 @@ static bool node_runs(const struct cli_options *o)
 
 /* The status stays empty if no node is asked. */
 static int find_bucket(const struct cli_options *o, sluice_v1_StatusResponse *status,
-                       const char **ret_url)
+                       const struct archive_access **ret)
 {
     const struct admin_request q = { .which = ADMIN_STATUS };
     const char *url = o->words.arg[0];
@@ -52,7 +62,7 @@ static int find_bucket(const struct cli_options *o, sluice_v1_StatusResponse *st
     if (rc == CLI_OK && url == NULL && node_runs(o))
         rc = cli_answer(o, &q, take_status, status);
     if (rc == CLI_OK)
-        *ret_url = bucket_url(access->bucket);
+        *ret = access;
     return rc;
 }
 
@@ -69,43 +79,155 @@ static int check_end(const char *url, const sluice_v1_ArchiveStatus *node, uint6
     return incomplete_note("end");
 }
 
+/* --- objects that the log tells of ------------------------------------------------------------ */
+
+/* Notes the name of the object that must have this record's content, and from when on. */
+static void expect_object(void *expected, const struct pack_record *p)
+{
+    const struct log_record *r = &p->record;
+    char name[NAME_BYTES] = DAYS_IN_BUCKET;
+    uint64_t due_ns = r->time_ns;
+    struct signed_entry entry;
+
+    if (r->type == LOG_TRAIL && r->payload_bytes > strlen(TRAIL_HEAD)) {
+        days_name(r->time_ns / TRAIL_DAY_NS, name + strlen(name));
+        due_ns += TRAIL_DAY_NS - due_ns % TRAIL_DAY_NS;
+    } else if (signed_entry_read(&entry, r, p->payload) && note_signers(&entry.note) > 0) {
+        snprintf(name, sizeof name, CHECKPOINTS "%020" PRIu64, entry.note.index);
+    } else {
+        return;
+    }
+    json_object_set_new(expected, name, json_integer((json_int_t)due_ns));
+}
+
+struct finding {
+    json_t *expected;
+    char newest[NAME_BYTES];
+};
+
+static int note_object(void *arg, const struct bucket_object *o)
+{
+    struct finding *f = arg;
+
+    snprintf(f->newest, sizeof f->newest, "%.*s", (int)NAME_BYTES - 1, o->name);
+    json_object_del(f->expected, f->newest);
+    return 0;
+}
+
+/* They are uploaded in order. The newest ones may be on their way, unless packs are far ahead. */
+static int check_expected(struct bucket *b, const char *folder, json_t *expected, uint64_t end_ns)
+{
+    const struct holding *k = holding_of(folder);
+    struct bucket_call call = { 0 };
+    struct finding f = { expected, "" };
+    const char *name;
+    json_t *due_ns;
+    int rc = CLI_OK;
+
+    if (holding_each(&(struct holdings){ b, .call = &call }, k, note_object, &f) < 0)
+        return cli_error(CLI_REFUSED, "%s", call.why);
+    json_object_foreach(expected, name, due_ns)
+    {
+        if (holding_of(name) == k && (strcmp(name, f.newest) < 0 ||
+                                      (uint64_t)json_integer_value(due_ns) + UPLOAD_NS < end_ns))
+            rc = cli_error(CLI_NEGATIVE, "%s/%s* is missing among the %s", bucket_url(b), name,
+                           k->words);
+    }
+    return rc;
+}
+
+/* --- the table -------------------------------------------------------------------------------- */
+
+static int check_file(struct bucket *b, struct bucket_call *call, const struct data_file *f)
+{
+    struct bucket_object o = { 0 };
+    void *data = malloc(f->stored->bytes + 1);
+    int e;
+
+    strcpy(o.name, f->stored->name);
+    e = data != NULL ? bucket_read(b, call, &o, data, f->stored->bytes, 0)
+                     : text_fail(call->why, sizeof call->why, -ENOMEM, "there is no memory");
+    if (e == 0 && crc32c(0, data, f->stored->bytes) != f->checksum)
+        e = text_fail(call->why, sizeof call->why, -EILSEQ, "%s is damaged", o.name);
+    free(data);
+    return e;
+}
+
+/* Reads its metadata and the files of its newest snapshot. */
+static int check_table(const struct archive_access *access, json_t *counts)
+{
+    struct iceberg_config table = { .name = access->config->table.name };
+    struct bucket_call call = { 0 };
+    struct data_files files = { 0 };
+    struct config_bucket config;
+    struct iceberg *t = NULL;
+    struct progress progress;
+    char owner[33] = "";
+    uint8_t id[16] = { 0 };
+    int e;
+
+    config_table_bucket(access->config, &config);
+    if (config.url[0] == '\0')
+        return CLI_OK;
+    e = catalog_read_owner(access->bucket, &call, id);
+    text_hex_put(owner, id, sizeof id);
+    table.owner = owner;
+    e = e ?: bucket_open(&table.bucket, &config, call.why) ?: iceberg_open(&t, &table, call.why);
+    e = e ?: progress_load(t, &call, &progress, &files);
+    if (e == 0 && iceberg_state(t).version == 0)
+        e = text_fail(call.why, sizeof call.why, -ENOENT, "%.400s has none", config.url);
+    for (size_t i = 0; e == 0 && i < files.n; i++)
+        e = check_file(table.bucket, &call, &files.at[i]);
+    json_object_set_new(counts, "tableFiles", json_integer((json_int_t)files.n));
+    data_files_fini(&files);
+    iceberg_close(t);
+    bucket_close(table.bucket);
+    return e == 0 ? CLI_OK
+                  : cli_error(e == -EILSEQ || e == -ENOENT || e == -EUCLEAN ? CLI_NEGATIVE
+                                                                            : CLI_REFUSED,
+                              "the table: %s", call.why);
+}
+
+/* --- the verdict ------------------------------------------------------------------------------ */
+
 static int print_json(const char *url, const struct rehearsal *r, int rc)
 {
-    json_t *o = json_pack("{s:b, s:o*}", "restorable", rc == CLI_OK, "url", json_string(url));
+    json_t *o = json_pack("{s:b, s:o*}", "restorable", r->is_restorable, "url", json_string(url));
     char digest[2 * SHA256_BYTES + 1];
 
     hex_put(digest, r->copied.digest, SHA256_BYTES);
     if (r->counts != NULL)
         json_object_update_new(
-            o, json_pack("{s:I, s:I, s:I, s:s, s:O, s:I}", "firstIndex",
+            o, json_pack("{s:I, s:I, s:I, s:s, s:O, s:I, s:O}", "firstIndex",
                          (json_int_t)r->copied.first, "lastIndex", (json_int_t)r->copied.index,
                          "timeNs", (json_int_t)r->copied.time_ns, "digest", digest, "holdings",
-                         r->counts, "frozenPacks", (json_int_t)r->frozen));
+                         r->counts, "frozenPacks", (json_int_t)r->frozen, "lost", r->holes));
     return cli_print_json(o, rc);
 }
 
 static int print_text(const char *url, const struct rehearsal *r, int rc)
 {
+    const json_t *files = json_object_get(r->counts, "tableFiles");
     char time[CLI_TIME_BYTES];
 
-    if (rc != CLI_OK) {
+    if (!r->is_restorable) {
         printf("a restore from %s would not bring everything back\n", url);
         return cli_finish(rc);
     }
     printf("a restore from %s would work: it has the records %" PRIu64 " to %" PRIu64
-           ", up to %s\n",
-           url, r->copied.first, r->copied.index, cli_time(time, r->copied.time_ns));
+           ", up to %s%s\n",
+           url, r->copied.first, r->copied.index, cli_time(time, r->copied.time_ns),
+           json_array_size(r->holes) > 0 ? ", but for those whose loss was accepted" : "");
     HOLDINGS_EACH (k) {
         const json_int_t n = json_integer_value(json_object_get(r->counts, k->name));
 
         if (k->form != HOLDING_DERIVED)
             printf("%s checked: %lld\n", k->words, n);
+        else if (files != NULL)
+            printf("files of the table checked: %lld\n", json_integer_value(files));
         else if (n > 0)
-            printf("%s not checked, since they can be made again from the log: %lld\n", k->words,
-                   n);
+            printf("%s not checked, for lack of --config with table.url: %lld\n", k->words, n);
     }
-    if (r->frozen > 0)
-        printf("frozen packs, whose events were not read: %" PRIu64 "\n", r->frozen);
     return cli_finish(rc);
 }
 
@@ -113,20 +235,35 @@ int drill_run(const struct cli_options *o)
 {
     sluice_v1_StatusResponse *status = cli_alloc(sizeof *status);
     struct rehearsal r = { .counts = NULL };
-    const char *url = NULL;
-    int rc = find_bucket(o, status, &url);
+    const struct archive_access *access = NULL;
+    json_t *expected = json_object();
+    int rc = find_bucket(o, status, &access);
 
     if (rc == CLI_OK) {
-        rc = restore_rehearse(url, o->config, &r)
-                 ?: check_end(url, &status->archive, r.copied.index);
+        const char *url = bucket_url(access->bucket);
+
+        rc = restore_rehearse(url, o->config, &(struct pack_visitor){ expect_object, expected }, &r)
+                 ?: check_end(url, &status->archive, r.end);
+        rc = rc ?: check_expected(access->bucket, DAYS_IN_BUCKET, expected, r.copied.time_ns);
+        rc = rc ?: check_expected(access->bucket, CHECKPOINTS, expected, r.copied.time_ns);
+        r.is_restorable = rc == CLI_OK; /* a restored cluster makes its table again */
+        if (rc == CLI_OK && o->words.arg[0] == NULL)
+            rc = check_table(access, r.counts);
         if (rc != CLI_OK)
             incomplete_note(rc == CLI_NEGATIVE ? "damaged" : "unreadable");
+        if (rc == CLI_OK && r.frozen > 0) {
+            rc = cli_error(CLI_REFUSED, "frozen packs, whose events were not read: %" PRIu64,
+                           r.frozen);
+            incomplete_note("frozen");
+        }
         if (status->archive.problem[0] != '\0') /* such as a move that has yet to bring the trail */
             fprintf(stderr, "the node has a problem with its archive: %s\n",
                     status->archive.problem);
         rc = (o->json ? print_json : print_text)(url, &r, rc);
     }
     json_decref(r.counts);
+    json_decref(r.holes);
+    json_decref(expected);
     free(status);
     return rc;
 }

@@ -59,12 +59,13 @@ static int write_all(const struct stubs *s, uint64_t check_bytes, uint64_t *ret_
     b->work = checks_all ? "checking" : "writing stubs";
     for (size_t i = b->first; e == 0 && i-- > 0;) {
         const struct pack_chain_link *l = &b->chain.at[i];
+        const bool is_lost = l->object.has[CATALOG_LOST];
         const bool check =
-            (bytes += l->object.bytes) <= check_bytes && (checks_all || !l->is_frozen);
+            (bytes += l->object.bytes) <= check_bytes && (checks_all || !l->is_frozen) && !is_lost;
 
-        if (check || !s->is_there[i])
+        if (check || is_lost || !s->is_there[i])
             e = pack_chain_write_stub(&b->chain, s->disk, i, check, s->is_there[i]);
-        if (!check && *ret_unread == 0)
+        if (!check && !is_lost && *ret_unread == 0)
             *ret_unread = l->range.last;
         bucket_dir_progress(b, b->first - i, b->first);
     }

@@ -342,17 +342,26 @@ static json_t *bucket_json(const struct restore *o, const struct log_copied *r)
 static int print(const struct restore *o, const struct log_copied *r)
 {
     const uint64_t first = o->bucket.chain.n > 0 ? o->bucket.chain.at[0].range.first : r->first;
+    json_t *holes = bucket_dir_holes(&o->bucket, stderr);
+    const bool is_whole = json_array_size(holes) == 0;
     char digest[2 * SHA256_BYTES + 1], time[CLI_TIME_BYTES];
 
     hex_put(digest, r->digest, sizeof r->digest);
+    if (!is_whole) {
+        cli_error(CLI_NEGATIVE, "%s lacks lost records, but a node can start on it", o->to);
+        incomplete_note("lost");
+    }
+    if (is_whole || !o->common.json)
+        json_decref(holes);
     if (o->common.json)
-        return cli_print_json(json_pack("{s:I, s:I, s:I, s:s, s:b, s:o*}", "firstIndex",
+        return cli_print_json(json_pack("{s:I, s:I, s:I, s:s, s:b, s:o*, s:o*}", "firstIndex",
                                         (json_int_t)first, "lastIndex", (json_int_t)r->index,
                                         "timeNs", (json_int_t)r->time_ns, "digest", digest,
-                                        "verified", o->verify, "bucket", bucket_json(o, r)),
+                                        "verified", o->verify, "bucket", bucket_json(o, r), "lost",
+                                        is_whole ? NULL : holes),
                               CLI_OK);
-    printf("%s has everything up to record %" PRIu64 ", of %s\n", o->to, r->index,
-           cli_time(time, r->time_ns));
+    printf("%s has %s up to record %" PRIu64 ", of %s\n", o->to,
+           is_whole ? "everything" : "what is left", r->index, cli_time(time, r->time_ns));
     if (o->dated > 0)
         printf("the records from %" PRIu64 " on were dated in the future, and have new times\n",
                o->dated);
@@ -437,18 +446,27 @@ static void restore_fini(struct restore *o)
     json_decref(o->counts);
 }
 
-int restore_rehearse(const char *url, const char *config, struct rehearsal *ret)
+int restore_rehearse(const char *url, const char *config, const struct pack_visitor *visitor,
+                     struct rehearsal *ret)
 {
     char to[PATH_MAX];
-    struct restore o = { url, to, .verify = true, .is_drill = true, .common.config = config };
+    struct restore o = { url,
+                         to,
+                         .verify = true,
+                         .is_drill = true,
+                         .bucket.visitor = visitor,
+                         .common.config = config };
     int rc = open_source(&o);
 
     snprintf(to, sizeof to, "%.4080s-restored", o.bucket.path);
     rc = rc ?: copy_dir_look(&o.target, to) ?: copy(&o);
     *ret = (struct rehearsal){ .copied = o.copied, .counts = json_incref(o.counts) };
     ret->copied.first = o.bucket.chain.n > 0 ? o.bucket.chain.at[0].range.first : 0;
-    for (size_t i = 0; i < o.bucket.chain.n; i++)
+    ret->holes = bucket_dir_holes(&o.bucket, stderr);
+    for (size_t i = 0; i < o.bucket.chain.n; i++) {
         ret->frozen += o.bucket.chain.at[i].is_frozen;
+        ret->end = o.bucket.chain.at[i].range.last;
+    }
     restore_fini(&o);
     return rc;
 }

@@ -7,15 +7,20 @@
 #include <jansson.h>
 
 #include "cluster/log/copy.h"
+#include "cluster/pack/pack.h"
 
 struct rehearsal {
     struct log_copied copied; /* its first record is the bucket's */
     json_t *counts;           /* by the names of holdings.h; may be NULL. The caller releases it */
     uint64_t frozen;          /* packs of which only the end was read */
+    bool is_restorable;       /* the drill's verdict */
+    uint64_t end;             /* the bucket's last record */
+    json_t *holes;            /* of bucket_dir_holes(). The caller releases it */
 };
 
-/* config may be NULL. Returns CLI_OK, or an exit code after an error message. Sets *ret in every
+/* config may be NULL. The visitor sees all records that are read. Returns CLI_OK, or an exit code after an error message. Sets *ret in every
  * case. */
-int restore_rehearse(const char *url, const char *config, struct rehearsal *ret);
+int restore_rehearse(const char *url, const char *config, const struct pack_visitor *visitor,
+                     struct rehearsal *ret);
 
 #endif

@@ -13,6 +13,12 @@ double archive_days_until_full(const sluice_v1_ArchiveStatus *s)
     return (double)(s->disk_full_s * 100 / DAY_S) / 100;
 }
 
+static json_t *hole_json(const sluice_v1_ArchiveHole *h)
+{
+    return JSON_MAKE(MEMBER("firstIndex", h->first), MEMBER("lastIndex", h->last),
+                     FIELDS(h, events));
+}
+
 static json_t *bucket_json(const sluice_v1_ArchiveStatus *s)
 {
     return JSON_MAKE(FIELDS(s, url, problem, note), MEMBER("listed", s->is_listed),
@@ -23,6 +29,8 @@ static json_t *bucket_json(const sluice_v1_ArchiveStatus *s)
                      MEMBER("objectLock", s->has_lock), MEMBER("storageClasses", s->has_classes),
                      MEMBER_IF(s->is_listed, "newestIndex", s->safe_index),
                      MEMBER_IF(s->is_listed, "eventsAtRisk", s->unsafe_events),
+                     MEMBER_IF(s->is_listed, "lostEvents", s->lost_events),
+                     MEMBER_IF(s->is_listed, "lost", JSON_LIST(h, s->holes, hole_json(h))),
                      MEMBER_IF(s->safe_ns != 0, "newestTimeNs", s->safe_ns));
 }
 

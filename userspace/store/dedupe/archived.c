@@ -308,6 +308,8 @@ static int find_in_segment(struct archived *a, const struct span *s,
     int e = 0;
 
     within.last = MIN(asked->last, s->segment.next - 1);
+    if (s->segment.tier == SEALED_COLD && tiers_hole_at(s->segment.first) != NULL)
+        return 0;
     if (!a->waits && s->segment.tier == SEALED_AWAY && tiers_is_lost(s->segment.first))
         return leave_out(a, q, q->last);
     if (s->events > 0 && !fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key))

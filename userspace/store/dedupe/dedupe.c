@@ -94,9 +94,12 @@ static void take_up(struct dedupe *d)
 uint64_t dedupe_floor_ns(struct dedupe *d)
 {
     uint64_t files = atomic_load_explicit(&d->floor_ns, memory_order_relaxed);
+    const uint64_t kept = atomic_load_explicit(&d->kept, memory_order_relaxed);
     uint64_t archive =
-        d->unseen >= d->table.first ? atomic_load_explicit(&d->unseen_ns, memory_order_relaxed) : 0;
+        d->unseen >= kept ? atomic_load_explicit(&d->unseen_ns, memory_order_relaxed) : 0;
 
+    if (d->table.first > kept && d->table.first > d->unseen + 1 && d->lost_ns > archive)
+        archive = d->lost_ns;
 #ifdef PLANT_DEDUPE_ARCHIVE_UNSEEN
     archive = 0;
 #endif
@@ -458,7 +461,7 @@ void dedupe_sealed(struct dedupe *d)
         publish(d, true);
 }
 
-void dedupe_forget(struct dedupe *d, uint64_t first_index)
+static void raise_first(struct dedupe *d, uint64_t first_index)
 {
     uint64_t committed = atomic_load_explicit(&d->committed, memory_order_relaxed);
 
@@ -468,6 +471,22 @@ void dedupe_forget(struct dedupe *d, uint64_t first_index)
     d->table.first = first_index;
     atomic_store_explicit(&d->first_told, committed, memory_order_relaxed);
     atomic_store_explicit(&d->first, first_index, memory_order_release);
+}
+
+void dedupe_forget(struct dedupe *d, uint64_t first_index)
+{
+    if (first_index > d->kept)
+        d->kept = first_index;
+    raise_first(d, first_index);
+}
+
+void dedupe_lose(struct dedupe *d, uint64_t index, uint64_t latest_ns)
+{
+    if (index < d->table.first || index > d->archived)
+        return;
+    d->lost_ns = latest_ns;
+    raise_first(d, index + 1);
+    publish(d, false);
 }
 
 void dedupe_archive(struct dedupe *d, uint64_t index)

@@ -103,6 +103,7 @@ struct dedupe_config {
     /* The entries up to this index cannot be entered any more. None of their events is later than
      * archived_ns. */
     uint64_t archived_index, archived_ns;
+    uint64_t lost_index; /* of dedupe_lose(), as far as it is known like log_first_index */
     void *arg;
     /* 0: as many as the memory allows, and RUN_KEYS_MAX. Smaller values make more and smaller
      * runs. */
@@ -196,6 +197,11 @@ void dedupe_forget(struct dedupe *d, uint64_t first_index);
 
 /* The entries up to this index are archived or forgotten, so their keys may leave the runs. */
 void dedupe_archive(struct dedupe *d, uint64_t index);
+
+/* Some events up to this index are lost, so only find_archived is believed about all of them. None
+ * is later than latest_ns. All nodes call it at the same entry, like dedupe_forget(). It does nothing
+ * unless the index is archived here. */
+void dedupe_lose(struct dedupe *d, uint64_t index, uint64_t latest_ns);
 
 /* Finds the event of that key with the earliest timestamp in memory. The files may have an earlier
  * one. Returns 1, or 0. */

@@ -136,6 +136,10 @@ struct dedupe {
     /* Events below `first` are forgotten. The log said so at index first_told, or before that. A
      * writes first_told first, and B reads it last. */
     _Atomic uint64_t first, first_told;
+    /* The log's own beginning. After a loss, `first` is higher, and the archive answers for the
+     * entries between the two. No event of those is later than lost_ns, which is A's. */
+    _Atomic uint64_t kept;
+    uint64_t lost_ns;
     _Atomic uint64_t archived;
     struct ring asked;
 
@@ -181,6 +185,12 @@ struct dedupe {
 static inline uint64_t runs_before(const struct run_set *s)
 {
     return s->count > 0 ? s->run[0]->info.from : s->covered;
+}
+
+/* The archive answers for the entries up to this index. first: read after s was taken. */
+static inline uint64_t archive_end(const struct run_set *s, uint64_t first)
+{
+    return runs_before(s) >= first ? runs_before(s) : first - 1;
 }
 
 /* A's. Events up to this time may be in files or the archive, and never were in the table. */

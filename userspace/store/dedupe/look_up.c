@@ -36,7 +36,7 @@ struct lookup *lookup_of(struct dedupe *d, const void *owner)
         d->answered_n--;
         l->state = LOOKUP_USED;
         for (uint32_t k = 0; k < l->n; k++)
-            if (entry_index(&l->entry[k]) < d->table.first)
+            if (entry_index(&l->entry[k]) < d->kept)
                 l->verdict[k] = DEDUPE_NEW;
         return l;
     }
@@ -255,6 +255,7 @@ static int ask_run(struct dedupe *d, struct group *g, const struct run *r)
  * run side by side. */
 static int ask_archive(struct dedupe *d, struct group *g, uint64_t last)
 {
+    const uint64_t kept = d->kept;
     bool has_read = false;
     int result = 0;
 
@@ -263,8 +264,7 @@ static int ask_archive(struct dedupe *d, struct group *g, uint64_t last)
         const struct dedupe_question q = { .key = e->key,
                                            .min_ns = e->timestamp_ns,
                                            .max_ns = is_retry(e) ? UINT64_MAX : e->timestamp_ns,
-                                           .first =
-                                               g->since[i] < g->first ? g->first : g->since[i] + 1,
+                                           .first = g->since[i] < kept ? kept : g->since[i] + 1,
                                            .last = last };
         struct entry first;
         int r = !g->sure[i] && q.first <= last ? d->find_archived(d->arg, &q, &first) : 0;
@@ -306,11 +306,12 @@ static int answer_some(struct dedupe *d, struct lookup *l)
 {
     uint64_t begun_ns = clock_monotonic_ns();
     struct run_set *s = runs_hold(d);
-    const uint64_t archived = runs_before(s);
+    const uint64_t first = atomic_load_explicit(&d->first, memory_order_acquire);
+    const uint64_t archived = archive_end(s, first);
     struct group g;
     int e = 0, away;
 
-    group_begin(&g, l, atomic_load_explicit(&d->first, memory_order_acquire));
+    group_begin(&g, l, first);
     if (s->covered < l->to)
         l->to = s->covered;
     for (uint32_t i = s->count; i-- > 0 && e == 0;)
@@ -532,7 +533,7 @@ struct dedupe_question dedupe_archive_question(struct dedupe *d, struct key128 k
 {
     struct run_set *s = runs_hold(d);
     const struct dedupe_question q = {
-        .key = key, .max_ns = UINT64_MAX, .first = atomic_load(&d->first), .last = runs_before(s)
+        .key = key, .max_ns = UINT64_MAX, .first = d->kept, .last = archive_end(s, d->first)
     };
 
     runs_let_go(d, s);

@@ -20,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -172,14 +173,18 @@ static int read_manifest(struct dedupe *d, const struct dedupe_config *c, struct
  * makes superfluous, and takes them out. */
 static uint32_t open_beginning(struct dedupe *d, const struct dedupe_config *c, struct manifest *m)
 {
+    const uint64_t lost = c->lost_index <= d->archived ? c->lost_index : 0;
+    const uint64_t wanted = MAX(c->log_first_index, lost > 0 ? lost + 1 : 0);
     uint64_t first = m->first_index, told = m->first_told;
     uint32_t n = 0;
 
-    if (first < c->log_first_index) {
-        first = c->log_first_index;
+    if (first < wanted) {
+        first = wanted;
         told = c->log_last_index; /* at the latest */
     }
     d->table.first = first > 1 ? first : 1;
+    d->kept = d->find_archived != NULL ? MAX(c->log_first_index, 1) : d->table.first;
+    d->lost_ns = c->archived_ns;
     atomic_store(&d->first_told, told);
     atomic_store(&d->first, d->table.first);
     while (n < m->count && m->run[n].to <= absent_to(d))

@@ -157,6 +157,7 @@ static int feed(struct consumer *c, struct job *j, uint64_t first, uint64_t last
     const bool skips = c->kind->skips_events && c->all != NULL && c->all->skip != NULL;
     struct ingestion_id *at = &c->place.at;
     bool has_missed = false; /* then `first` comes next, whatever it has */
+    bool has_taken = false;
     struct follow_fault fault;
     struct log_record r;
     const void *payload;
@@ -179,6 +180,13 @@ static int feed(struct consumer *c, struct job *j, uint64_t first, uint64_t last
         e = log->get(log->arg, index, &r, &payload);
         if (log->history(log->arg) != c->history)
             return -EAGAIN;
+        if (e == -EREMOTEIO && c->kind->misses_holes && tiers_hole_at(index) != NULL) {
+            if (has_taken) /* as after a prune, a step begins with what is missed */
+                return CONSUMER_PAUSE;
+            first = tiers_hole_at(index)->last + 1;
+            r.payload_bytes = 0;
+            continue;
+        }
         if (e < 0) {
             fault_unreadable(&fault, index, e);
             return fail_to_read(c, j, &fault, first);
@@ -186,6 +194,7 @@ static int feed(struct consumer *c, struct job *j, uint64_t first, uint64_t last
         assert(r.index == index && index >= at->index);
         if ((e = c->kind->take(c->arg, &r, payload, index == at->index ? at->slot + 1 : 0)) != 0)
             return e;
+        has_taken = true;
         c->place = (struct consumer_place){
             { r.term >> CLUSTER_EPOCH_SHIFT, index, POSITION_RECORD_END }, r.term, r.time_ns
         };

@@ -78,6 +78,7 @@ struct consumer_kind {
     int (*take)(void *arg, const struct log_record *r, const void *payload, uint32_t slot);
     /* Ends a step that has moved the place. The hold follows only then. May be NULL. */
     int (*save)(void *arg, const struct consumer_place *place);
+    bool misses_holes; /* a pack whose loss is accepted is missed(), and no failure */
 };
 
 struct consumer {

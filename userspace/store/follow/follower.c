@@ -357,6 +357,8 @@ static enum follow_code run_records(struct follower *f, const struct record_sour
 
         if (e == -ESTALE)
             return fault_log_cut(ret_fault);
+        if (e < 0 && !f->counts_expired)
+            return fault_not_read(ret_fault, f->next, e);
         if (e <= 0)
             return e == 0 ? FOLLOW_OK : fault_unreadable(ret_fault, f->next, e);
         if (e == FOLLOWER_WAITS)

@@ -47,12 +47,15 @@ static int read_place(const struct record_source *log, uint64_t index, struct in
 
 int position_of_record(const struct record_source *log, uint64_t index, struct ingestion_id *ret)
 {
-    const uint64_t epoch = log->archived_epoch != NULL ? log->archived_epoch(log->arg, index) : 0;
-    int e = epoch == 0 ? read_place(log, index, ret) : 0;
+    uint64_t epoch = log->archived_epoch != NULL ? log->archived_epoch(log->arg, index) : 0;
+    const int e = epoch == 0 ? read_place(log, index, ret) : 0;
+    const struct tiers_hole *hole = e == -EREMOTEIO ? tiers_hole_at(index) : NULL;
 
+    if (hole != NULL && index == hole->last)
+        epoch = hole->epoch;
     if (epoch != 0) /* other readers of this thread do not wait for the archive */
         *ret = (struct ingestion_id){ epoch, index, POSITION_RECORD_END };
-    return e < 0 ? e : 0;
+    return e < 0 && epoch == 0 ? e : 0;
 }
 
 /* The record in front of the first one is gone, so that position has the first one's epoch. */
@@ -142,6 +145,10 @@ int position_find_last_event(const struct record_source *log, uint64_t last,
         for (uint64_t i = from; i < end && step <= SEARCH_RECORDS_MAX / 2; i++) {
             int events = read_place(log, i, &at);
 
+            if (events == -EREMOTEIO && tiers_hole_at(i) != NULL) { /* it may have had any */
+                found = (struct ingestion_id){ 0, i, POSITION_RECORD_END };
+                continue;
+            }
             if (events < 0)
                 return events;
 #ifdef PLANT_LAG_OF_ALL_ENTRIES
@@ -208,6 +215,17 @@ enum follow_code fault_unreadable(struct follow_fault *ret, uint64_t index, int 
     return fault(ret, FOLLOW_NOT_READY, error, "index %" PRIu64 " cannot be read: %s", index,
                  error == -EILSEQ || error == -EBADMSG ? "what is on disk is damaged"
                                                        : tiers_strerror(error));
+}
+
+enum follow_code fault_not_read(struct follow_fault *ret, uint64_t index, int error)
+{
+    const struct tiers_hole *hole = error == -EREMOTEIO ? tiers_hole_at(index) : NULL;
+
+    if (hole == NULL)
+        return fault_unreadable(ret, index, error);
+    fault(ret, FOLLOW_EXPIRED, -ENOENT, "%s", tiers_strerror(tiers_refuse_hole(hole)));
+    ret->resume = (struct ingestion_id){ hole->epoch, hole->last, POSITION_RECORD_END };
+    return ret->code;
 }
 
 enum follow_code fault_no_risk(struct follow_fault *ret, int error)

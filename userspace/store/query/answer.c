@@ -4,6 +4,7 @@
 #include "store/query/answer.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,7 @@ struct asking {
     struct matcher matcher;
     struct market *market;
     struct query_result *result;
+    const struct tiers_hole *hole;
 };
 
 static int refuse(char error[ANSWER_ERROR_BYTES], int e, const char *sentence)
@@ -107,6 +109,9 @@ static int take_request(struct asking *a, char error[ANSWER_ERROR_BYTES])
     q->history = a->from->history;
     q->expiry = a->from->expiry;
     q->stop = a->from->stop;
+    /* A replay is told at the hole, and the state of a market cannot do without any event. */
+    if (!r->log_order && r->market == sluice_v1_QueryRequest_Market_NO_MARKET)
+        q->hole = a->from->hole ?: &a->hole;
     q->on_cold = a->sink->on_cold;
     q->on_cold_arg = a->sink->arg;
     q->events_read_max = r->scan_max;
@@ -251,6 +256,15 @@ const char *query_sentence(int e)
     }
 }
 
+int query_refuse_hole(const struct tiers_hole *hole, char error[ANSWER_ERROR_BYTES])
+{
+    snprintf(error, ANSWER_ERROR_BYTES,
+             "the answer is incomplete: the records %" PRIu64 " to %" PRIu64
+             " are lost, with %" PRIu64 " events",
+             hole->first, hole->last, hole->events);
+    return -EREMOTEIO;
+}
+
 int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *request,
                  const struct answer_sink *sink, struct query_result *ret,
                  char error[ANSWER_ERROR_BYTES])
@@ -272,6 +286,8 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
     e = why != NULL ? refuse(error, -EINVAL, why) : take_request(a, error);
     if (e == 0)
         e = give(a, error);
+    if (e >= 0 && a->hole != NULL)
+        e = query_refuse_hole(a->hole, error);
     if (e < 0 && ret->fault.code != FOLLOW_OK && ret->fault.code != FOLLOW_NOT_READY)
         snprintf(error, ANSWER_ERROR_BYTES, "the event to continue after is not in the log: %s",
                  ret->fault.message);

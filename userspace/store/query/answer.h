@@ -34,6 +34,7 @@ struct answer_from {
     uint64_t history;                        /* as of struct query */
     struct market **market; /* as of market_give(); NULL: the answer is made in one piece */
     const struct calendar_set *calendars; /* for bars; NULL: only the built-in one */
+    const struct tiers_hole **hole; /* as of struct query, for all slices; NULL: there is one */
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */
@@ -41,6 +42,8 @@ int query_answer(const struct answer_from *from, const sluice_v1_QueryRequest *r
                  const struct answer_sink *sink, struct query_result *ret,
                  char error[ANSWER_ERROR_BYTES]);
 
+/* Ends an answer that has left out a lost pack. Returns -EREMOTEIO. */
+int query_refuse_hole(const struct tiers_hole *hole, char error[ANSWER_ERROR_BYTES]);
 /* The sentence for an error of a query, on the thread that has got it. */
 const char *query_sentence(int e);
 

@@ -203,7 +203,7 @@ static int push_parts(struct merge *m, const struct part_list *list)
 static int push_frames(struct merge *m, struct part *part)
 {
     struct part_list frames = { 0 };
-    int e = run_excludes(&m->run, part)
+    int e = run_leaves_out(&m->run, part) || run_excludes(&m->run, part)
                 ? 0
                 : frames_list(&m->run.frames, &part->segment, part->first, part->next, &frames);
 

@@ -285,6 +285,8 @@ static int frame_open(struct unpacked **ret, struct frame_reader *r, const struc
     struct sealed_pack p;
     int e;
 
+    if (part_hole(part) != NULL)
+        return tiers_refuse_hole(part_hole(part));
     if ((*ret = unpacked_get(key_of(r, part))) != NULL)
         return 0;
     e = open_pack(&p, r, &part->segment);

@@ -25,7 +25,8 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .stop = stop,
                                 .history = q->history,
                                 .market = &q->market,
-                                .calendars = q->calendars };
+                                .calendars = q->calendars,
+                                .hole = &q->hole };
 
     if (q->end.last_index == 0)
         q->end.last_index = log->last(log->arg);
@@ -137,6 +138,8 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
     if (log->history(log->arg) != q->history)
         refuse(q, -ESTALE, "a failover has cut the log of this node while it was read: ask again");
     account(q, &done, (clock_monotonic_ns() - start_ns) / NS_PER_MS);
+    if (q->result == 0 && !q->more && q->hole != NULL)
+        q->result = query_refuse_hole(q->hole, q->error);
 }
 
 void live_query_fini(struct live_query *q) { market_free(q->market); }

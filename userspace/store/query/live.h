@@ -34,9 +34,10 @@ struct live_query {
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */
     struct market *market;  /* of an answer about the state of the market */
     uint64_t history;       /* of the log that has end.last_index */
-    bool more;              /* another slice has to follow */
-    bool limited;           /* ended by the limit, so there may be more events */
-    int result;             /* 0 or a negative errno */
+    const struct tiers_hole *hole;  /* that a slice has left out, or NULL */
+    bool more;                      /* another slice has to follow */
+    bool limited;                   /* ended by the limit, so there may be more events */
+    int result;                     /* 0 or a negative errno */
     char error[ANSWER_ERROR_BYTES]; /* why; "": strerror() says it */
 };
 

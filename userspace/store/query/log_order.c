@@ -145,7 +145,7 @@ static int skip_in(struct scan *s, struct part *part, unsigned depth, uint64_t *
     const struct query *q = s->run.query;
     struct index_record row;
     struct part *inner;
-    bool wanted = run_wants(&s->run, part);
+    bool wanted = run_wants(&s->run, part) && !run_leaves_out(&s->run, part);
     int e = 0;
 
     *index = *index > part->first ? *index : part->first;

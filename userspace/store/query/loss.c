@@ -84,9 +84,11 @@ int loss_count(struct loss *ret, struct parts *p, const struct query *all,
     const bool begins_later = after->first > all->expiry->first;
     int64_t lost[SETTINGS_TYPES] = { 0 };
     struct loss l = { 0 };
+    const struct tiers_hole *hole = NULL; /* its events are gone already */
     struct query q = *all;
     int e = parts_find_time(p, all->last, after->since_ns_max, &q.last);
 
+    q.hole = &hole;
     if (begins_later)
         q.last = MAX(q.last, after->first - 1);
     if (e == 0 && q.last >= MAX(all->expiry->first, 1))

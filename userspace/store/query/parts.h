@@ -64,6 +64,11 @@ static inline bool part_has_frames(const struct part *part)
     return part->form != PART_INDEXED && part->form != PART_FRAME;
 }
 
+static inline const struct tiers_hole *part_hole(const struct part *part)
+{
+    return part->segment.tier == SEALED_COLD ? tiers_hole_at(part->first) : NULL;
+}
+
 /* May it have events in [from_ns, to_ns)? */
 static inline bool part_overlaps(const struct part *part, uint64_t from_ns, uint64_t to_ns)
 {

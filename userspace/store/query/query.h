@@ -60,6 +60,9 @@ struct query {
     /* Called before the query may have to wait for the bucket. May be NULL. */
     void (*on_cold)(void *arg);
     void *on_cold_arg;
+    /* If not NULL, the query leaves out lost packs, and notes here the first one that it needed.
+     * Otherwise it fails there. */
+    const struct tiers_hole **hole;
 };
 
 struct query_result {

@@ -283,6 +283,24 @@ bool run_excludes(struct run *r, struct part *part)
     return !symbol || !kind;
 }
 
+bool run_leaves_out(struct run *r, struct part *part)
+{
+    const struct tiers_hole **noted = r->query->hole, *hole = part_hole(part);
+    struct part_list segments = { 0 };
+
+    if (noted == NULL || hole == NULL)
+        return false;
+    if (part->form == PART_SEGMENTS && *noted == NULL &&
+        frames_list(&r->frames, &part->segment, part->first, part->next, &segments) == 0) {
+        for (size_t i = 0; i < segments.n; i++) /* only these have summaries */
+            (void)(run_wants(r, segments.at[i]) && run_leaves_out(r, segments.at[i]));
+    } else if (*noted == NULL && !run_excludes(r, part)) {
+        *noted = hole;
+    }
+    parts_put(&segments);
+    return true;
+}
+
 bool opened_is_whole(const struct opened *o, const struct query *q)
 {
     return q->match == NULL && o->since == NULL && o->part->next - 1 <= q->last;

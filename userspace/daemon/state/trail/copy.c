@@ -286,7 +286,8 @@ int trail_copy_step(struct trail_copy *c)
 
 void trail_copy_init(struct trail_copy *c, struct consumers *all)
 {
-    static const struct consumer_kind kind = { "trail", true, load, take_back, missed, take, save };
+    static const struct consumer_kind kind = { "trail", true, load, take_back,
+                                               missed,  take, save, true };
 
     consumer_init(&c->consumer, &kind, c, &c->log, all);
 }

@@ -1,0 +1,301 @@
+"""test_lost_pack.py - one bad object in the bucket costs only its own events, and an operator can accept their loss."""
+import collections
+import json
+import os
+import pathlib
+import re
+import shutil
+import time
+
+import pytest
+
+from archive_rig import EAGER, archived, expect_events, freed, in_store, problem, send, state, well
+from kept_node import read_to_end, subscribed
+from rule_rig import put, reaches
+from s3_server import KEY, REGION, SECRET, S3Server
+from sluice_cluster import Cluster
+from sluice_node import WORK, Node, expect, expect_equal, places, stored, trade, wait_until, wire
+from target_servers import Webhook
+
+N = 50
+BEGUN_NS = time.time_ns() - 600 * 10**9
+# The times of the three sources overlap, so no time tells their packs apart.
+EVENTS = {source: [trade(source, b"%d" % i, i, when=BEGUN_NS + i * 10**8) for i in range(N)]
+          for source in ("before", "lost", "after")}
+
+
+@pytest.fixture
+def s3():
+    with S3Server() as server:
+        yield server
+
+
+def fill(leader, *nodes):
+    """Each source gets a pack of its own. Returns their records."""
+    leader.set("skew.past_ms", "3600000")
+    records = {}
+    for source, events in EVENTS.items():
+        records[source] = stored(leader.port, events).index
+        for node in nodes or [leader]:
+            freed(node, records[source])
+    return records
+
+
+def has_record(name, index):
+    first, last = map(int, os.path.basename(name).split("-")[:2])
+    return first <= index <= last
+
+
+def files_of(bucket, index):
+    """The pack comes first."""
+    return [p for folder in ("packs", "catalog") for p in bucket.glob(folder + "/0*") if has_record(p.name, index)]
+
+
+def lose(bucket, index):
+    for path in files_of(bucket, index):
+        path.unlink()
+
+
+def accept(node, index, *more, code=0):
+    return node.cli("archive", "accept-loss", str(index), *more, code=code)
+
+
+def sources(done):
+    return dict(collections.Counter(json.loads(line).get("source") for line in done.stdout.splitlines()))
+
+
+def how(node, source):
+    """Sends its events again."""
+    return {verdict for _, _, verdict in places(stored(node.port, EVENTS[source]), N)}
+
+
+def expect_hole(node, records):
+    wait_until(lambda: state(node).lost_events == N, "the status has the hole")
+    well(node)
+    wait_until(lambda: node.cli("status", code=None).returncode == 0, "the node has no problem")
+    hole, = node.json("archive", "status")["bucket"]["lost"]
+    expect(records["before"] < hole["firstIndex"] <= records["lost"] <= hole["lastIndex"] < records["after"], hole)
+    return hole
+
+
+@pytest.fixture(scope="module")
+def holed():
+    """A stopped node that has accepted the loss of the source `lost`, its bucket, and the records."""
+    bucket = pathlib.Path(WORK, "holed-bucket")
+    node = Node("holed", **EAGER, archive__url=str(bucket), table__url=os.path.join(WORK, "holed-table"),
+                table__delay_s_max=1, audit__sign_interval_s=1)
+    with node:
+        records = fill(node)
+        node.cli("table", "status", "--wait")
+        lose(bucket, records["lost"])
+    with node:
+        problem(node, "no good pack")
+        accept(node, records["lost"], "--yes")
+    return node, bucket, records
+
+
+def twin(holed, name, copies=True):
+    """With a bucket and a table of its own."""
+    node, other = holed[0], Node(name)
+    other.configure({**node.keys, **other.keys, "archive.url": os.path.join(WORK, name + "-bucket"),
+                     "table.url": os.path.join(WORK, name + "-table")})
+    if copies:
+        shutil.copytree(node.data, other.data, dirs_exist_ok=True)
+    return other
+
+
+def test_refusals(s3):
+    """nothing is given up while a copy may be left, or without a yes"""
+    with Node("refusing", **in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/log")) as node:
+        index = fill(node)["lost"]
+        name, pack = next((k, v) for k, v in s3.newest("log/packs/").items() if has_record(k, index))
+
+        def refuses(words):
+            said = accept(node, index, "--yes", code=4).stderr.decode()
+            expect(words in said, said)
+        refuses("can be read")
+        expect(b"no stub" in accept(node, 10**6, "--yes", code=1).stderr, "a record that is not archived")
+        s3.fail("GET", os.path.basename(name), "garble")
+        refuses("can be read")
+        pack.thaw = "frozen"
+        refuses("is frozen")
+        pack.thaw = "thawed"
+        s3.add(name.replace("-n1-c0", "-n2-c0.recent"), pack.data, {})
+        s3.add(name.replace("-n1-c0.pack", "-n2-c0.recent.gone").replace("packs/", "catalog/"), b"{}", {})
+        node.stop()
+        del s3.objects[name]
+        node.configure({**node.keys, "archive.remove_after_s": 3600})
+        node.start()
+        problem(node, "no good pack")
+        refuses("a restore would bring back")
+        del s3.objects[name.replace("-n1-c0", "-n2-c0.recent")]
+        said = json.loads(accept(node, index, "--dry-run", "--json").stdout)
+        expect_equal((said["accepted"], said["events"]), (False, N), "the dry run")
+        expect(b"with %d events, taken from 20" % N in accept(node, index, code=2).stderr, "the question")
+        expect_equal(s3.newest(".lost"), {}, "marks")
+        accept(node, index, "--yes")
+        expect_equal(state(node).missing_index, 0, "the gap")
+        trail = json.loads(node.cli("audit", "list", "--action", "archive accept-loss", "--json", code=None).stdout)
+        expect_equal([(e["detail"], e["result"]) for e in trail["entries"]], [(str(index), "ok")], "the trail")
+
+
+def test_readers(holed):
+    """each reader is told of the hole, and gets what lies behind it"""
+    node, bucket, records = holed
+    hook = Webhook()
+    with node:
+        hole = expect_hole(node, records)
+        told = b"records %d to %d are lost" % (hole["firstIndex"], hole["lastIndex"])
+        expect(b"records %d to" % hole["firstIndex"] in node.cli("archive", "status").stdout, "the text")
+        expect_equal([p["events"] for p in node.json("archive", "list") if p["state"] == "lost"], [N], "the list")
+        node.cli("archive", "verify")
+        for where, code in ([], 4), (["--dir", node.data], 1), (["--dir", str(bucket)], 1):
+            done = node.cli("query", "--json", *where, code=code)
+            expect_equal({k: n for k, n in sources(done).items() if k}, {"before": N, "after": N}, "what is left")
+            expect(told in done.stderr, done.stderr)
+        for question in ["--count"], ["--group-by", "symbol"], ["--bars", "1m", "--symbol", "SYM7"], ["--latest"]:
+            expect(told in node.cli("query", *question, code=4).stderr, question)
+        expect_equal(node.cli("query", "--count", "--source", "after").stdout, b"%d\n" % N, "beside the hole")
+        for command in (["tail", "--no-follow", "--json"], ["query", "--order", "log", "--json"],
+                        ["replay", "--target", "stdout"]):
+            done = node.cli(*command, *(["--from", "1"] if "tail" in command else []), code=None)
+            expect(done.returncode != 0 and told in done.stderr, command, done.stderr)
+            expect_equal(sources(done), {"before": N}, "in front of the hole")
+            after = re.search(rb"continue after ([\d-]+)", done.stderr)[1].decode()
+            expect_equal(sources(node.cli(*command, "--after", after)), {"after": N}, "behind the hole")
+        with subscribed(node, from_first=True, to_now=True) as s:
+            while not (frame := s.next()).HasField("error"):
+                expect_equal({e.source for e in frame.events.events} - {"before"}, set(), "other sources")
+        expect_equal((frame.error.code, frame.error.position), (wire.ERROR_LOG_BEGINS_LATER, after), "the error")
+        with subscribed(node, after=after, to_now=True) as s:
+            expect_equal([e.source for e in read_to_end(s)], ["after"] * N, "the subscription")
+        put(node, "behind", "after", {"webhook": hook.url}, "--from", "first")
+        reaches(node, "behind", delivered=N)
+        node.heard("the rule behind misses records %d to %d" % (hole["firstIndex"], hole["lastIndex"]))
+        node.cli("rule", "delete", "behind")
+
+
+def test_move_and_table(holed):
+    """the hole moves along, a new table passes it, and retention ends it"""
+    records = holed[2]
+    with twin(holed, "moved") as node:
+        hole = expect_hole(node, records)
+        said = json.loads(node.cli("archive", "drill", node.keys["archive.url"], "--json").stdout)
+        expect_equal(said["lost"], [hole], "the drill")
+        expect_equal(node.json("table", "status", "--wait")["rows"], 2 * N, "rows")
+        node.cli("table", "verify")
+        node.cli("log", "prune", "--before", str(hole["lastIndex"] + 1), "--yes")
+        wait_until(lambda: not files_of(pathlib.Path(node.keys["archive.url"]), records["lost"]), "the mark goes")
+        expect_equal(node.cli("query", "--count").stdout, b"%d\n" % N, "events")
+
+
+def test_restore(holed):
+    """it goes past the hole and says so, and the new cluster takes those events again"""
+    _, bucket, records = holed
+    node = twin(holed, "restored", copies=False)
+    restore = "restore", "--from", str(bucket), "--to"
+    said = json.loads(node.cli(*restore, node.data, "--verify", "--json", code=1).stdout)
+    expect_equal((said["complete"], said["reason"], said["lost"][0]["events"]), (False, "lost", N), "the answer")
+    expect(b"everything" not in node.cli(*restore, WORK + "/again", code=1).stdout, "it claims to be complete")
+    node.cli(*restore, WORK + "/earlier", "--at", str(records["before"]))
+    expect(b"lost" in node.cli(*restore, WORK + "/within", "--at", str(records["lost"]), code=4).stderr, "within")
+    with node:
+        expect_hole(node, records)
+        expect_equal([how(node, s) for s in EVENTS], [{"duplicate"}, {"new"}, {"duplicate"}], "sent again")
+        expect_equal(sources(node.cli("query", "--json", code=4)), dict.fromkeys(EVENTS, N), "events")
+
+
+def test_hole_at_the_end(holed):
+    """a bucket whose last pack is lost restores what lies before it, and no reader calls that complete"""
+    node, records = holed[0], holed[2]
+    bucket = pathlib.Path(shutil.copytree(holed[1], WORK + "/short-bucket"))
+    for path in bucket.glob("*/0*-0*"):
+        if int(path.name.split("-")[0]) > records["lost"]:
+            path.unlink()
+    said = node.json("restore", "--from", str(bucket), "--to", WORK + "/short", code=1)
+    expect_equal((said["lastIndex"] + 1, said["reason"]), (said["lost"][0]["firstIndex"], "lost"), "the answer")
+    expect_equal(node.cli("query", "--dir", str(bucket), "--count", code=1).stdout, b"%d\n" % N, "events")
+
+
+def test_sent_again():
+    """no node's memory makes a lost event a duplicate, and no later leader stores it a second time"""
+    bucket = pathlib.Path(WORK, "again-bucket")
+    cluster = Cluster("again", tls=False, archive__url=str(bucket), **EAGER)
+    cluster.start()
+    cluster.init()
+    records = fill(cluster.leader(), *cluster)
+    first = cluster.leader()
+    second, third = (node for node in cluster if node is not first)
+    third.cli("archive", "fetch", str(records["lost"]))
+    pack = files_of(bucket, records["lost"])[0]
+    pack.write_bytes(b"x" * 100 + pack.read_bytes()[100:])
+    expect(b"node %d still has" % third.number in accept(second, records["lost"], "--yes", code=4).stderr, "fetched")
+    third.stop()
+    expect(b"does not say" in accept(second, records["lost"], "--yes", code=4).stderr, "a member is down")
+    for stub in pathlib.Path(third.data).glob("log/*.stub"):
+        stub.unlink()
+    third.start()
+    cluster.healthy()
+    expect_equal(how(first, "lost"), {"duplicate"}, "the leader remembers them")
+    expect(b"may still be readable" in accept(second, records["lost"], "--yes").stderr, "the warning")
+    expect_equal([how(first, s) for s in EVENTS], [{"duplicate"}, {"new"}, {"duplicate"}], "sent again")
+    new = cluster.member(4)
+    new.start()
+    first.insist("cluster", "add", new.place)
+    third.kill()
+    third.start()
+    for node in second, third, new, first:
+        expect_hole(node, records)
+        node.insist("cluster", "transfer", str(node.number))
+        wait_until(lambda: cluster.leader() is node, "it leads")
+        expect_equal([how(node, s) for s in EVENTS], [{"duplicate"}] * 3, "sent a third time")
+        expect_equal(sources(node.cli("query", "--json", "--barrier", code=4)), dict.fromkeys(EVENTS, N), "events")
+    cluster.stop()
+
+
+def test_move_passes_bad_packs(s3):
+    """the packs between a frozen and a missing one, and those after them, reach the new bucket"""
+    node = Node("passing", **in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/old"))
+    records = []
+    with node:
+        for source in "abcde":
+            records.append(send(node, source))
+            freed(node, records[-1])
+    frozen, missing = (next(k for k in s3.newest("old/packs/") if has_record(k, records[i])) for i in (1, 3))
+    s3.objects[frozen][-1].thaw = "frozen"
+    del s3.objects[missing]
+
+    def copied():
+        return [any(has_record(k, r) for k in s3.newest("new/packs/")) for r in records]
+    node.configure({**node.keys, "archive.url": "s3://ticks/new"})
+    with node:
+        wait_until(lambda: copied() == [True, False, True, False, True], "the good packs are copied")
+        problem(node, "no good pack")
+        s3.objects[frozen][-1].thaw = "thawed"
+        node.cli("archive", "fetch", str(records[1]))
+        wait_until(lambda: copied() == [True, True, True, False, True], "the thawed pack is copied")
+        accept(node, records[3], "--yes")
+        well(node)
+
+
+def test_verified_with_mistyped_key():
+    """a node that is alone uploads its verified packs again once its key is corrected"""
+    bucket, keys = pathlib.Path(WORK, "rekeyed-bucket"), pathlib.Path(WORK, "rekeyed-keys")
+    keys.touch(0o600)
+    keys.write_text("only %s\n" % ("ba" * 32))
+    node = Node("rekeyed", **{**EAGER, "archive__local_days": 30, "archive__pack_bytes": "64KiB"},
+                archive__url=str(bucket), encryption__keys_file=str(keys), log__pack_padded_after_s=86400)
+    with node:
+        for _ in range(4):
+            index = stored(node.port, [trade("big", os.urandom(60), i) for i in range(300)]).index
+        wait_until(lambda: any(pathlib.Path(node.data).glob("log/*.stub")), "a pack is recorded")
+        archived(node, send(node, "one"))
+    keys.write_text("only %s\n" % ("ab" * 32))
+    node.configure({**node.keys, "log.scrub_pause_s": 1})
+    with node:
+        node.heard("archive_damaged")
+        wait_until(lambda: node.cli("query", "--dir", str(bucket), "--config", node.config, "--count",
+                                    code=None).stdout == b"1400\n", "the bucket opens with the right key")
+        well(node)
+        expect(state(node).archived_index >= index, "the first pack was recorded")
+        expect_events(node, "one")
