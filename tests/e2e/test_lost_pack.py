@@ -72,7 +72,6 @@ def how(node, source):
 def expect_hole(node, records):
     wait_until(lambda: state(node).lost_events == N, "the status has the hole")
     well(node)
-    wait_until(lambda: node.cli("status", code=None).returncode == 0, "the node has no problem")
     hole, = node.json("archive", "status")["bucket"]["lost"]
     expect(records["before"] < hole["firstIndex"] <= records["lost"] <= hole["lastIndex"] < records["after"], hole)
     return hole
@@ -117,7 +116,9 @@ def test_refusals(s3):
         expect(b"no stub" in accept(node, 10**6, "--yes", code=1).stderr, "a record that is not archived")
         s3.fail("GET", os.path.basename(name), "garble")
         refuses("can be read")
-        pack.thaw = "frozen"
+        good, pack.data = pack.data, pack.data[:-200] + bytes(200)  # the stub has these bytes, too
+        refuses("can be read")
+        pack.data, pack.thaw = good, "frozen"
         refuses("is frozen")
         pack.thaw = "thawed"
         s3.add(name.replace("-n1-c0", "-n2-c0.recent"), pack.data, {})

@@ -99,7 +99,9 @@ static int save(void *arg, const struct consumer_place *place)
     return w.save_error;
 }
 
-static const struct consumer_kind kind = { "test", false, load, take_back, missed, take, save };
+static const struct consumer_kind kind = {
+    "test", false, load, take_back, missed, take, save, false
+};
 
 static void write_from(uint64_t from, uint64_t to, uint64_t epoch)
 {

@@ -32,14 +32,14 @@ static char log_dir[FIXTURE_DIR_BYTES], dedupe_dir[FIXTURE_DIR_BYTES];
 static struct entry event[EVENTS];
 static struct archived *archived;
 static struct dedupe *dedupe;
-static uint64_t last, base;
+static uint64_t last, base, lost_first, lost_last;
 
 static int find_archived(void *arg, const struct dedupe_question *q, struct entry *ret)
 {
     int e = archived_find(archived, q, ret);
 
     dedupe_archive_ends(dedupe, archived_latest_ns(archived));
-    return e;
+    return e == 1 && entry_index(ret) >= lost_first && entry_index(ret) <= lost_last ? 0 : e;
 }
 
 static struct dedupe_events events_of(const struct entry *e, size_t n)
@@ -69,6 +69,7 @@ static void start(void)
                                           .table_keys_max = 4000,
                                           .find_archived = find_archived,
                                           .archived_index = base,
+                                          .lost_index = lost_last,
                                           .archived_ns = UINT64_MAX };
     uint64_t covered;
 
@@ -123,7 +124,7 @@ static int begin(void **state)
             event_log_seal(&l);
     }
     last = event_log_index(&l) - 1;
-    base = 0;
+    base = lost_first = lost_last = 0;
     event_log_close(&l);
     return 0;
 }
@@ -210,6 +211,26 @@ static void archived_keys_leave_the_runs_and_are_still_known(void **state)
         assert_true(verdict[0] == DEDUPE_CONFLICT && first[0].slot == 7);
     }
     assert_int_equal(archive_rig.downloads, 2 * COLD / SEGMENT); /* each frame once */
+}
+
+/* The table and the runs still have the keys when the second pack is lost. */
+static void only_the_events_of_a_lost_pack_are_new_again(void **state)
+{
+    start();
+    archive();
+    dedupe_archive(dedupe, base);
+    lost_first = entry_index(&event[COLD / 2]);
+    lost_last = base;
+    dedupe_lose(dedupe, lost_last, SAMPLE_TIME_NS + EVENTS * 1000);
+    for (unsigned starts = 0; starts < 2; starts++, start()) {
+        const struct entry *again = &event[COLD - (starts + 1) * BLOCK];
+
+        assert_int_equal(decide(again, BLOCK), BLOCK);
+        assert_int_equal(decide(again, BLOCK), 0);
+        assert_int_equal(first[0].index, last);
+        expect_duplicates(0, COLD / 2);
+        expect_duplicates(COLD, EVENTS);
+    }
 }
 
 static void a_node_that_never_had_them_knows_them(void **state)
@@ -425,6 +446,7 @@ int main(void)
 #define ARCHIVED_TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
     const struct CMUnitTest tests[] = {
         ARCHIVED_TEST(archived_keys_leave_the_runs_and_are_still_known),
+        ARCHIVED_TEST(only_the_events_of_a_lost_pack_are_new_again),
         ARCHIVED_TEST(a_node_that_never_had_them_knows_them),
         ARCHIVED_TEST(new_late_events_seldom_need_the_bucket),
         ARCHIVED_TEST(without_the_bucket_a_duplicate_is_refused),

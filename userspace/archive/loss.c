@@ -27,36 +27,55 @@ struct loss {
     struct object_reader reader; /* has the tail in memory */
     struct catalog_object object;
     struct locator place;
+    struct bucket *bucket; /* that is being searched */
+    struct bucket_object version;
     bool is_damaged;
     int members;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
     sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX];
 };
 
+static int read_version(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    struct loss *l = arg;
+
+    return bucket_read(l->bucket, l->call, &l->version, buf, bytes, offset);
+}
+
+/* The stub has all but the frames, so only they count. One garbled read proves nothing. */
+static int read_frames(struct loss *l)
+{
+    const struct pack *p = l->reader.pack;
+    const struct byte_source from = { read_version, l, p->bytes, l->version.name };
+    const struct pack_record *records;
+    char error[PACK_ERROR_BYTES];
+    struct unpacker *u = NULL;
+    int e = unpacker_open(&u) < 0 ? FAIL(l->call, -ENOMEM, "there is no memory") : 0;
+
+    for (const struct pack_frame *f = p->frame; e == 0 && f < p->frame + p->frames; f++) {
+        if (pack_read_frame(p, &from, f, u, &records, error) < 0)
+            e = pack_read_frame(p, &from, f, u, &records, error);
+    }
+    unpacker_close(u);
+    return e;
+}
+
 /* Returns 0 if this version of the object cannot be read, now or later. */
 static int check_version(void *arg, const struct bucket_object *version)
 {
     struct loss *l = arg;
-    struct bucket_object o = *version;
-    struct locator place;
-    struct object_reader r;
-    int e = -EILSEQ;
+    int e;
 
     if (version->is_delete_marker || strcmp(version->name, l->place.object.name) != 0)
         return 0;
-    for (int i = 0; i < 2 && e == -EILSEQ; i++) { /* a read may be garbled */
-        e = archiver_open_stub(l->a, l->call, l->object.first, &r, &l->object, &place);
-        r.bucket = l->reader.bucket;
-        strcpy(r.object.version, o.version);
-        e = e != 0 ? -EIO : bucket_stat(r.bucket, l->call, &o) ?: object_verify(&r, UINT64_MAX);
-        object_close(&r);
-    }
+    l->version = *version;
+    e = bucket_stat(l->bucket, l->call, &l->version) ?: read_frames(l);
     l->is_damaged |= e == -EILSEQ;
     if (e == 0 || e == -ENOMEDIUM)
-        return FAIL(l->call, -EEXIST, "%s %s: run `sluice archive %s %" PRIu64 "`", o.name,
+        return FAIL(l->call, -EEXIST, "%s %s: run `sluice archive %s %" PRIu64 "`", version->name,
                     e == 0 ? "can be read" : "is frozen, and not lost", e == 0 ? "verify" : "fetch",
                     l->object.first);
-    return e == -EILSEQ || e == -ENOENT || e == -ENOTSUP ? 0 : e;
+    return e == -EILSEQ || e == -ENOENT || (e == -ENOTSUP && version->version[0] != '\0') ? 0 : e;
 }
 
 /* A directory that is not mounted has lost nothing. A pack that awaits its removal is a copy. */
@@ -70,7 +89,7 @@ static int check_bucket(struct loss *l, struct bucket *b)
 
     if (e == -ENOENT)
         FAIL(l->call, e, "%s has no archive now: mount it, or put it back", bucket_url(b));
-    l->reader.bucket = b;
+    l->bucket = b;
     newest.version[0] = '\0';
     e = e ?: check_version(l, &newest);
     if (e == 0 && l->place.object.version[0] != '\0')
