@@ -206,6 +206,43 @@ def test_restore(holed):
         expect_equal(sources(node.cli("query", "--json", code=4)), dict.fromkeys(EVENTS, N), "events")
 
 
+def test_backup_with_the_lost_records():
+    """a restore says that it may have events twice, and how to avoid that"""
+    bucket, backup = pathlib.Path(WORK, "kept-bucket"), WORK + "/kept-backup"
+    with Node("kept", **EAGER, archive__url=str(bucket)) as node:
+        records = fill(node)
+        node.cli("backup", backup)
+        lose(bucket, records["lost"])
+    with node:
+        problem(node, "no good pack")
+        accept(node, records["lost"], "--yes")
+        expect_equal(how(node, "lost"), {"new"}, "sent again")
+        node.cli("backup", backup)
+    said = node.json("restore", "--from", backup, "--to", WORK + "/twice", code=1)
+    expect_equal(said["reason"], "doubled", "the reason")
+    node.cli("restore", "--from", backup, "--to", WORK + "/once", "--at", re.search(r"--at (\d+)", said["problem"])[1])
+    expect_equal(sources(node.cli("query", "--dir", WORK + "/once", "--json")), dict.fromkeys(EVENTS, N), "events")
+
+
+def test_stub_without_the_mark():
+    """a crash may leave the old stub beside the one that tells of the loss, and the next start removes it"""
+    bucket = pathlib.Path(WORK, "crash-bucket")
+    with Node("crash", **EAGER, archive__url=str(bucket)) as node:
+        records = fill(node)
+        lose(bucket, records["lost"])
+    old, = (p for p in pathlib.Path(node.data).glob("log/*.stub") if int(p.name.split("-")[0], 16) <= records["lost"]
+            <= int(p.name.split("-")[1], 16))
+    content = old.read_bytes()
+    with node:
+        problem(node, "no good pack")
+        accept(node, records["lost"], "--yes")
+    expect(not old.exists(), "the old stub is replaced")
+    old.write_bytes(content)
+    with node:
+        wait_until(lambda: not old.exists(), "the old stub is removed")
+        expect(b"incomplete" in node.cli("query", "--count", code=4).stderr, "the count")
+
+
 def test_hole_at_the_end(holed):
     """a bucket whose last pack is lost restores what lies before it, and no reader calls that complete"""
     node, records = holed[0], holed[2]

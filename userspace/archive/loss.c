@@ -30,6 +30,7 @@ struct loss {
     struct bucket *bucket; /* that is being searched */
     struct bucket_object version;
     bool is_damaged;
+    uint64_t entry; /* of the log, which tells of the loss */
     int members;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
     sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX];
@@ -78,6 +79,20 @@ static int check_version(void *arg, const struct bucket_object *version)
     return e == -EILSEQ || e == -ENOENT || (e == -ENOTSUP && version->version[0] != '\0') ? 0 : e;
 }
 
+/* The stub may be that of an earlier object of this name. */
+static int check_other_bytes(struct loss *l)
+{
+    struct object_reader r;
+    const int e = object_open(&r, l->bucket, l->call, l->a->access->ring, &l->object)
+                      ?: object_verify(&r, UINT64_MAX);
+
+    object_close(&r);
+    if (e == 0)
+        return FAIL(l->call, -EEXIST, "%s can be read: run `sluice archive verify %" PRIu64 "`",
+                    l->place.object.name, l->object.first);
+    return e == -EILSEQ || e == -ENOENT ? 0 : e;
+}
+
 /* A directory that is not mounted has lost nothing. A pack that awaits its removal is a copy. */
 static int check_bucket(struct loss *l, struct bucket *b)
 {
@@ -96,7 +111,7 @@ static int check_bucket(struct loss *l, struct bucket *b)
         e = check_version(l, &l->place.object);
     if (e == 0 && b == l->a->bucket && l->a->features.versions)
         e = bucket_list(b, l->call, &versions);
-    e = e ?: catalog_list_all(&c, b, l->call, 0);
+    e = e ?: check_other_bytes(l) ?: catalog_list_all(&c, b, l->call, 0);
     CATALOG_EACH (o, &c) {
         catalog_name(o, CATALOG_PACK, name);
         if (e == 0 && o->first <= l->object.last && o->last >= l->object.first &&
@@ -148,13 +163,24 @@ static int check_members(struct loss *l)
     return 0;
 }
 
-static int await_stubs(struct loss *l)
+/* A failover could cut an entry that the other region lacks. */
+static bool knows(struct loss *l, int i, uint64_t entry)
 {
-    const uint64_t end_ns = clock_monotonic_ns() + STUBS_NS;
+    const sluice_v1_NodeRequest status = { .which_body = sluice_v1_NodeRequest_status_tag };
     struct locator place;
 
+    return cluster_ask_node(l->a->cluster, (uint16_t)l->member[i].node, &status, ANSWER_NS,
+                            &l->reply[i]) == 0 &&
+           l->reply[i].status.applied_index >= entry && ask_stub(l, i, &place) == 0 &&
+           place.object.thaw == BUCKET_LOST;
+}
+
+static int await_members(struct loss *l)
+{
+    const uint64_t end_ns = clock_monotonic_ns() + STUBS_NS;
+
     for (int i = 0; i < l->members; i++) {
-        while (ask_stub(l, i, &place) < 0 || place.object.thaw != BUCKET_LOST) {
+        while (!knows(l, i, l->entry)) {
             if (clock_monotonic_ns() > end_ns || *l->call->stop)
                 return FAIL(l->call, -ETIMEDOUT,
                             "the loss is accepted, but node %" PRIu32 " does not know yet: repeat "
@@ -166,7 +192,7 @@ static int await_stubs(struct loss *l)
     return 0;
 }
 
-static int commit_entry(struct archiver *a, struct bucket_call *call, uint64_t last)
+static int commit_entry(struct archiver *a, struct bucket_call *call, uint64_t last, uint64_t *ret)
 {
     sluice_v1_Begins b = { .lost = last, .reason = "a pack is lost" };
     char sentence[LOG_ERROR_BYTES] = "";
@@ -177,7 +203,7 @@ static int commit_entry(struct archiver *a, struct bucket_call *call, uint64_t l
     if (index < 0)
         return FAIL(call, (int)index, "the log cannot record the loss: %s",
                     sentence[0] != '\0' ? sentence : strerror((int)-index));
-    (void)cluster_wait(a->cluster, (uint64_t)index, ANSWER_NS);
+    (void)cluster_wait(a->cluster, *ret = (uint64_t)index, ANSWER_NS);
     return 0;
 }
 
@@ -189,7 +215,7 @@ int archiver_repeat_loss(struct archiver *a)
         last = o->has[CATALOG_LOST] && o->last >= a->facts.first ? o->last : last;
     }
     return a->facts.leads && last > a->loop.lost && cluster_writes(a->cluster, PEER_VERSION_FINISH)
-               ? commit_entry(a, &a->call, last)
+               ? commit_entry(a, &a->call, last, &(uint64_t){ 0 })
                : 0;
 }
 
@@ -248,7 +274,8 @@ int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
                                    : sluice_v1_ArchivePack_State_MISSING,
         };
     if (e == 0 && !request->dry_run) {
-        e = commit_entry(a, call, ret->last) ?: archiver_write_hole(a, call, request->record);
+        e = commit_entry(a, call, ret->last, &l->entry)
+                ?: archiver_write_hole(a, call, request->record);
         atomic_store(&a->is_stale, true);
         job_wake(&a->job);
         if (e == 0)
@@ -257,7 +284,7 @@ int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
                         " events",
                         ret->first, ret->last, ret->events);
         /* The second entry makes the other nodes list the bucket at once. */
-        e = e ?: commit_entry(a, call, ret->last) ?: await_stubs(l);
+        e = e ?: commit_entry(a, call, ret->last, &l->entry) ?: await_members(l);
     }
     object_close(&l->reader);
     free(l);

@@ -16,7 +16,7 @@ struct match {
     struct archiver *a;
     struct disk *disk;
     bool all;
-    bool *has_stub; /* for each object of the catalog */
+    enum { STUB_FOUND = 1, STUB_HIDES_LOSS = 2 } * found; /* for each object of the catalog */
     int ours, stubs;
     uint64_t from; /* the lowest first record of a stub */
     uint64_t end;  /* of the stubs that follow the log's beginning without a gap */
@@ -67,7 +67,11 @@ static int match_stub(void *arg, const struct pack_name *name)
         (void)catalog_name_read(l.object.name, &named);
         /* A stub that a failover has shortened does not stand for its whole pack. */
         o = named.last == name->last ? catalog_find(&a->catalog, &named) : NULL;
-        o = o != NULL && o->has[CATALOG_LOST] && l.object.thaw != BUCKET_LOST ? NULL : o;
+        /* It is written again even beside one that has the mark, since readers take either. */
+        if (o != NULL && o->has[CATALOG_LOST] && l.object.thaw != BUCKET_LOST) {
+            m->found[o - a->catalog.at] |= STUB_HIDES_LOSS;
+            o = NULL;
+        }
         pthread_mutex_lock(&a->job.thread.lock);
         if (o != NULL) {
             o->notes.fetched_until_s = l.fetched_until_s;
@@ -80,7 +84,7 @@ static int match_stub(void *arg, const struct pack_name *name)
         return 0;
     }
     if (o != NULL)
-        m->has_stub[o - a->catalog.at] = true;
+        m->found[o - a->catalog.at] |= STUB_FOUND;
     if (name->first <= m->end + 1)
         m->end = MAX(m->end, name->last);
     return 0;
@@ -93,9 +97,9 @@ int archiver_match_stubs(struct archiver *a, bool all)
 
     if (e < 0)
         return e;
-    m.has_stub = calloc(a->catalog.n + 1, sizeof *m.has_stub);
+    m.found = calloc(a->catalog.n + 1, sizeof *m.found);
     pthread_mutex_lock(&a->stub_lock);
-    e = m.has_stub != NULL ? stub_list(m.disk, match_stub, &m) : -ENOMEM;
+    e = m.found != NULL ? stub_list(m.disk, match_stub, &m) : -ENOMEM;
     a->stubs_from = e == 0 ? m.from : 0;
     pthread_mutex_unlock(&a->stub_lock);
     m.disk->ops->fini(m.disk);
@@ -103,9 +107,9 @@ int archiver_match_stubs(struct archiver *a, bool all)
     a->facts.is_moving = m.stubs > m.ours;
     a->stubs_end = e == 0 ? m.end : a->stubs_end;
     for (size_t i = 0; e == 0 && i < a->catalog.n; i++)
-        a->catalog.at[i].notes.has_stub = m.has_stub[i];
+        a->catalog.at[i].notes.has_stub = m.found[i] == STUB_FOUND;
     pthread_mutex_unlock(&a->job.thread.lock);
-    free(m.has_stub);
+    free(m.found);
     return e < 0 ? FAIL(&a->call, e, "cannot list the stubs: %s", strerror(-e)) : m.ours;
 }
 

@@ -151,7 +151,7 @@ static int missed(void *arg, uint64_t from, uint64_t first)
 
     if (e < 0 && e != -ENODATA)
         return e;
-    c->lost_from = e < 0 ? from : 0;
+    c->lost_from = c->lost_from ?: e < 0 ? from : 0;
     c->saved_ns = 0;
     return 0;
 }
