@@ -17,8 +17,8 @@
  *   catalog/STEM.bad    a sentence: a node has found the pack damaged
  *   catalog/STEM.cut    a sentence: a failover has cut the pack's last records from the log. This
  *                       may be their only copy, so only retention removes it
- *   catalog/STEM.lost   {"bytes": N}: an operator has accepted the loss of this pack of N bytes. With
- *                       its tail, it counts as a good pack that is frozen for ever (loss.c)
+ *   catalog/STEM.lost   {"bytes": N}: an operator has accepted the loss of this pack of N bytes.
+ *                       With its tail, it counts as a good pack that is frozen for ever (loss.c)
  *   catalog/STEM.gone   {"since": SECONDS}: from this Unix time on, the pack awaits its removal,
  *                       and is no part of the log (removal.c)
  *

@@ -30,7 +30,8 @@ struct object_reader {
  * pack come from the catalog, if it has them. object_close() is due in every case. */
 int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                 struct keyring *ring, const struct catalog_object *o);
-/* For a reader with its bucket, call and object: opens that with a copy of its last bytes, and takes that. */
+/* For a reader with its bucket, call and object: opens that with a copy of its last bytes, and
+ * takes that. */
 int object_open_by_tail(struct object_reader *r, struct keyring *ring,
                         const struct catalog_object *o, void *tail, uint64_t bytes);
 void object_close(struct object_reader *r);

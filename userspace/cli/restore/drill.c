@@ -12,6 +12,7 @@
 
 #include "archive/access.h"
 #include "archive/holdings/holdings.h"
+#include "archive/object.h"
 #include "archive/trail/days.h"
 #include "base/clock.h"
 #include "base/hex.h"

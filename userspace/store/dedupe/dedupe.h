@@ -199,8 +199,8 @@ void dedupe_forget(struct dedupe *d, uint64_t first_index);
 void dedupe_archive(struct dedupe *d, uint64_t index);
 
 /* Some events up to this index are lost, so only find_archived is believed about all of them. None
- * is later than latest_ns. All nodes call it at the same entry, like dedupe_forget(). It does nothing
- * unless the index is archived here. */
+ * is later than latest_ns. All nodes call it at the same entry, like dedupe_forget(). It does
+ * nothing unless the index is archived here. */
 void dedupe_lose(struct dedupe *d, uint64_t index, uint64_t latest_ns);
 
 /* Finds the event of that key with the earliest timestamp in memory. The files may have an earlier

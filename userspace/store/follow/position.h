@@ -95,7 +95,7 @@ enum follow_code fault_unreadable(struct follow_fault *ret, uint64_t index, int 
 enum follow_code fault_no_risk(struct follow_fault *ret, int error);
 enum follow_code fault_pruned(struct follow_fault *ret, const struct record_source *log,
                               uint64_t first);
-/* As fault_unreadable(), but a reader that comes to a lost pack can go on as after expired events. */
+/* As fault_unreadable(), but a reader can go on after a lost pack, as after expired events. */
 enum follow_code fault_not_read(struct follow_fault *ret, uint64_t index, int error);
 /* record_end: of the record up to which so many wanted events have expired. */
 enum follow_code fault_expired(struct follow_fault *ret, const struct ingestion_id *record_end,
