@@ -208,11 +208,13 @@ def test_frozen_pack(s3):
         node.set("gaps.producers", "feed")
         send_numbered(node, 1)
         with node.stream() as s:
-            batch = batch_bytes([trade("late", b"2", when=BEGUN_NS + 1), OLD[7]], seq=2, producer="feed")
-            s.send(client_frame(2, number_field(1, 1) + field(2, batch)))
-            expect_equal(s.receipt().accepted, 1, "accepted of a numbered batch")
-        send_numbered(node, 3)
-        wait_until(lambda: gaps_of(node)["open"] == [[2, 2]], "the batch with the refused event is a gap")
+            batches = {n: batch_bytes([trade("late", b"%d" % n, when=BEGUN_NS + 1)] + [OLD[7]] * (n == 3), seq=n,
+                                      producer="feed") for n in (2, 3, 4)}
+            s.send(b"".join(client_frame(2, number_field(1, n) + field(2, batch)) for n, batch in batches.items()))
+            receipts = [s.receipt() for _ in batches]
+            expect_equal({(r.accepted, r.index) for r in receipts}, {(1, receipts[0].index)}, "accepted in one block")
+        send_numbered(node, 5)
+        wait_until(lambda: gaps_of(node)["open"] == [[3, 3]], "only the batch with the refused event is a gap")
         for pack in packs:
             pack.thaw = "thawed"
         expect_duplicates(node, first)

@@ -204,7 +204,7 @@ void ack_block(struct worker *w, const struct block *b)
     latency_count(&w->latency, w->now_ns > b->opened_ns ? w->now_ns - b->opened_ns : 0, b->events);
     if (b->traces != NULL)
         tracer_answered(w, b);
-    if (b->ranges > 0)
+    if (b->ranges > 0 || b->late)
         range_queue_add(w, b);
     doubt_begin(w, b);
     if (tally(w, b) > 0)

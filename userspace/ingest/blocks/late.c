@@ -91,6 +91,7 @@ static bool open_next(struct worker *w, uint32_t kept)
         close_open(l);
     l->open = l->free[--l->free_n];
     block_reset(l->open);
+    late_batches_of(l, l->open)->n = 0;
     return true;
 }
 

@@ -7,7 +7,18 @@
 #include "ingest/blocks/fill.h"
 #include "ingest/core.h"
 
+/* The numbered batches of a late block. If one of its events is refused, the log gets none of its
+ * ranges, and the other batches are reported one by one. */
+struct late_batches {
+    uint32_t n;
+    struct late_batch {
+        uint64_t number, earliest_ns, latest_ns;
+        uint32_t range, first, end; /* its events are among those from `first` up to `end` */
+    } at[BLOCK_REQUESTS_MAX];
+};
+
 struct late {
+    struct late_batches batches[LATE_BLOCKS]; /* as block[] */
     struct block *block[LATE_BLOCKS], *free[LATE_BLOCKS];
     uint32_t ready /* block_init()ed */, free_n;
     struct block *open; /* NULL: none has been needed since the last one was closed */
@@ -20,6 +31,16 @@ struct late {
     bool sent, answered; /* about the first one */
     uint64_t sent_ns;    /* when the last one was handed over; 0: none was */
 };
+
+static inline struct late_batches *late_batches_of(struct late *l, const struct block *b)
+{
+    uint32_t i = 0;
+
+    while (i + 1 < LATE_BLOCKS && l->block[i] != b)
+        i++;
+    assert(l->block[i] == b);
+    return &l->batches[i];
+}
 
 int late_open(struct worker *w, char error[256]);
 void late_close(struct worker *w);

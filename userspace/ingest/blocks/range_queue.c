@@ -7,6 +7,7 @@
 
 #include "base/alloc.h"
 #include "base/job/job.h"
+#include "ingest/blocks/late.h"
 
 #define ITEMS (2 * RANGE_QUEUE_MAX)
 
@@ -28,23 +29,44 @@ void range_queue_close(struct worker *w)
     free(w->range_queue);
 }
 
+static void push(struct range_queue *q, const struct block *b, const struct block_range *r)
+{
+    struct worker_range *item = &q->item[q->pushed % ITEMS];
+
+    *item = (struct worker_range){ *r, b->term >> CLUSTER_EPOCH_SHIFT };
+    if (ring_push(&q->ring, item))
+        q->pushed++;
+    else
+        atomic_fetch_add_explicit(&q->unreported, r->last - r->first + 1, memory_order_relaxed);
+}
+
+static void push_others(struct worker *w, const struct block *b)
+{
+    const struct late_batches *all = late_batches_of(w->late, b);
+
+    for (const struct late_batch *x = all->at; x < all->at + all->n; x++) {
+        struct block_range r = b->range[x->range];
+
+        r.first = r.last = x->number;
+        r.earliest_ns = x->earliest_ns;
+        r.latest_ns = x->latest_ns;
+        if (memchr(b->verdict + x->first, VERDICT_REFUSED, x->end - x->first) == NULL)
+            push(w->range_queue, b, &r);
+    }
+}
+
 void range_queue_add(struct worker *w, const struct block *b)
 {
-    struct range_queue *q = w->range_queue;
+    const uint64_t pushed = w->range_queue->pushed;
 
-    if (memchr(b->verdict, VERDICT_COMMITTED, b->events) != NULL ||
-        memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL)
-        return;
-    for (const struct block_range *r = b->range; r < b->range + b->ranges; r++) {
-        struct worker_range *item = &q->item[q->pushed % ITEMS];
-
-        *item = (struct worker_range){ *r, b->term >> CLUSTER_EPOCH_SHIFT };
-        if (ring_push(&q->ring, item))
-            q->pushed++;
-        else
-            atomic_fetch_add_explicit(&q->unreported, r->last - r->first + 1, memory_order_relaxed);
+    if (memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
+        if (b->late && b->refuse_reason == 0)
+            push_others(w, b);
+    } else if (memchr(b->verdict, VERDICT_COMMITTED, b->events) == NULL) {
+        for (const struct block_range *r = b->range; r < b->range + b->ranges; r++)
+            push(w->range_queue, b, r);
     }
-    if (b->ranges > 0)
+    if (w->range_queue->pushed != pushed)
         jobs_tell(JOB_ON_RANGES);
 }
 

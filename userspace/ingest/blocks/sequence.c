@@ -94,6 +94,21 @@ static struct block_range *newest_range(struct block *b, struct slice producer)
     return NULL;
 }
 
+/* For the batch of n events that has just become the last one of r. */
+static void note_late(struct worker *w, const struct block *b, const struct block_range *r,
+                      uint64_t earliest_ns, uint64_t latest_ns, uint32_t n)
+{
+    struct late_batches *all = b->late ? late_batches_of(w->late, b) : NULL;
+
+    if (all != NULL && all->n < BLOCK_REQUESTS_MAX)
+        all->at[all->n++] = (struct late_batch){ r->last,
+                                                 earliest_ns,
+                                                 latest_ns,
+                                                 (uint32_t)(r - b->range),
+                                                 b->events - MIN(n, b->events),
+                                                 b->events };
+}
+
 /* Batches with and without times do not share a range, because the times must be those of its
  * numbers: they tell a copy from a restart. Returns false if there is no room. */
 static bool add_number(struct worker *w, struct block *b, const struct numbered *batch, uint32_t n)
@@ -111,6 +126,7 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
         r->last++;
         r->earliest_ns = MIN(r->earliest_ns, earliest_ns);
         r->latest_ns = MAX(r->latest_ns, latest_ns);
+        note_late(w, b, r, earliest_ns, latest_ns, n);
         return true;
     }
     if (!fill_fits(w, fill_of(b), 0, sizeof *r, false))
@@ -123,6 +139,7 @@ static bool add_number(struct worker *w, struct block *b, const struct numbered 
                                .received_ns = w->now_unix_ns,
                                .flags = batch->flags };
     memcpy(r->producer, batch->producer.data, batch->producer.bytes);
+    note_late(w, b, r, earliest_ns, latest_ns, n);
     return true;
 }
 
