@@ -301,7 +301,7 @@ static int fake_operate(void *arg, const struct admin_request *request,
         int rc;
 
         pthread_mutex_lock(&lock);
-        rc = fake_setting_set(arg, &request->setting_set, asker, &ret->setting, error);
+        rc = fake_setting_set(arg, &request->setting_set, asker, &ret->setting_set, error);
         pthread_mutex_unlock(&lock);
         return rc;
     }
@@ -312,14 +312,14 @@ static int fake_operate(void *arg, const struct admin_request *request,
     if (request->which == ADMIN_SUBSCRIPTIONS) {
         ret->subscriptions.subscriptions_count = 0;
     } else if (request->which == ADMIN_CLUSTER_STATUS) {
-        ret->status = c->status;
+        ret->cluster_status = c->status;
     } else if (request->which == ADMIN_READ_POINT) {
         ret->read_point = c->point;
     } else {
         pthread_mutex_lock(&lock);
         c->asked = *request;
         pthread_mutex_unlock(&lock);
-        snprintf(ret->done.sentence, sizeof ret->done.sentence, "it is done");
+        snprintf(ret->recovery.sentence, sizeof ret->recovery.sentence, "it is done");
     }
     return 0;
 }

@@ -18,7 +18,7 @@
 
 #include "base/job/job.h"
 #include "serve/admin/admin_connection.h"
-#include "serve/http/route.h"
+#include "serve/http/audit_answer.h"
 #include "tests/lib/fake_admin.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* rows end where they have no more */
@@ -262,6 +262,39 @@ static void each_request_has_its_roles_and_its_words(void **state)
     }
 }
 
+/* The class in a row has to be the one that the request is seen to have. */
+static void each_row_has_a_role_and_the_class_of_its_request(void **state)
+{
+    static const enum class classes[] = { [ADMIN_INLINE] = INLINE,
+                                          [ADMIN_STREAM] = STREAM,
+                                          [ADMIN_LOOK] = LOOK,
+                                          [ADMIN_WORK] = WORK,
+                                          [ADMIN_CHANGE] = CHANGE };
+    bool is_reached[ADMIN_ROWS] = { false };
+
+    for (const struct expected *e = requests; e < requests + REQUESTS; e++) {
+        const struct admin_row *row = admin_row_of(&e->request);
+
+        is_reached[row - admin_rows] = true;
+        if (e->class != FAILOVER)
+            assert_int_equal(classes[row->class], e->class);
+    }
+    for (unsigned i = 0; i < ADMIN_ROWS; i++)
+        assert_int_equal(is_reached[i], admin_rows[i].role != ADMIN_NOBODY);
+}
+
+static void a_row_without_a_role_is_refused_to_everybody(void **state)
+{
+    static struct http_connection http = { .access.is_admin = true };
+    const struct admin_row row = { .class = ADMIN_INLINE };
+
+    for (enum certificate_role role = 0; role < CERTIFICATE_ROLES; role++)
+        assert_false(remote_may(&(struct admin_connection){ .role = role }, &row));
+    assert_false(http_role_check(&http, &row));
+    assert_int_equal(http.access.status, 403);
+    assert_string_equal(take_words(), "request: ");
+}
+
 static void check_places(const struct expected *e, enum certificate_role role, int places)
 {
     struct admin_connection *c = begin(&e->request, role);
@@ -350,6 +383,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_request_is_left_out_here),
         cmocka_unit_test(each_request_has_its_roles_and_its_words),
+        cmocka_unit_test(each_row_has_a_role_and_the_class_of_its_request),
+        cmocka_unit_test(a_row_without_a_role_is_refused_to_everybody),
         cmocka_unit_test(each_request_that_may_wait_has_its_places),
         cmocka_unit_test(each_route_has_its_roles_and_its_words),
     };

@@ -65,39 +65,12 @@ int admin_frame_find(const uint8_t *data, size_t bytes, size_t bytes_max, size_t
     return bytes - *ret_head < length ? -EAGAIN : 0;
 }
 
+#define FIELDS(name, number, member, message, ...) [number] = sluice_v1_##message##_fields,
+
 static const pb_msgdesc_t *request_fields(uint32_t which)
 {
-    static const pb_msgdesc_t *const fields[] = {
-        [ADMIN_STATUS] = sluice_v1_StatusRequest_fields,
-        [ADMIN_LEDGER] = sluice_v1_LedgerRequest_fields,
-        [ADMIN_GET] = sluice_v1_GetRequest_fields,
-        [ADMIN_TAIL] = sluice_v1_TailRequest_fields,
-        [ADMIN_SETTINGS] = sluice_v1_SettingsRequest_fields,
-        [ADMIN_SETTING_SET] = sluice_v1_SettingSetRequest_fields,
-        [ADMIN_CONFIG_SHOW] = sluice_v1_ConfigShowRequest_fields,
-        [ADMIN_XDP_STATUS] = sluice_v1_XdpStatusRequest_fields,
-        [ADMIN_POLICY_TEST] = sluice_v1_PolicyTestRequest_fields,
-        [ADMIN_TAP] = sluice_v1_TapRequest_fields,
-        [ADMIN_CLUSTER_STATUS] = sluice_v1_ClusterStatusRequest_fields,
-        [ADMIN_CLUSTER_INIT] = sluice_v1_ClusterInitRequest_fields,
-        [ADMIN_CLUSTER_CHANGE] = sluice_v1_MembershipRequest_fields,
-        [ADMIN_READ_POINT] = sluice_v1_ReadPointRequest_fields,
-        [ADMIN_RECOVERY] = sluice_v1_RecoveryRequest_fields,
-        [ADMIN_QUERY] = sluice_v1_QueryRequest_fields,
-        [ADMIN_TAIL_WHERE] = sluice_v1_TailRequest_fields,
-        [ADMIN_SUBSCRIPTIONS] = sluice_v1_SubscriptionsRequest_fields,
-        [ADMIN_SUBSCRIPTION_SET] = sluice_v1_SubscriptionSetRequest_fields,
-        [ADMIN_PRUNE] = sluice_v1_PruneRequest_fields,
-        [ADMIN_RULE] = sluice_v1_RuleRequest_fields,
-        [ADMIN_ARCHIVE] = sluice_v1_ArchiveRequest_fields,
-        [ADMIN_GAPS] = sluice_v1_GapsRequest_fields,
-        [ADMIN_GAPS_ACCEPT] = sluice_v1_GapsAcceptRequest_fields,
-        [ADMIN_TABLE] = sluice_v1_TableRequest_fields,
-        [ADMIN_SIGNED] = sluice_v1_SignedRequest_fields,
-        [ADMIN_PROOF] = sluice_v1_ProofRequest_fields,
-        [ADMIN_WHY] = sluice_v1_WhyRequest_fields,
-        [ADMIN_AUDIT] = sluice_v1_AuditRequest_fields,
-    };
+    static const pb_msgdesc_t *const fields[ADMIN_REQUESTS_END] = { ADMIN_REQUESTS(FIELDS,
+                                                                                   FIELDS) };
 
     return which < sizeof fields / sizeof *fields ? fields[which] : NULL;
 }
@@ -173,7 +146,7 @@ int admin_response_decode(struct admin_response *ret, const uint8_t *message, si
             ret->done = f.value != 0;
             break;
         default:
-            if (f.tag < ADMIN_BODY_STATUS || f.tag > ADMIN_RESPONSE_BODY_MAX)
+            if (f.tag < ADMIN_BODY_STATUS || f.tag >= ADMIN_BODIES_END)
                 break;
             if (f.wire != PB_WT_STRING || ret->body != NULL)
                 return -EBADMSG;

@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "net/admin_requests.h"
 #include "proto/admin.pb.h"
 
 #define ADMIN_REQUEST_BYTES_MAX  (64u * 1024u)
@@ -30,103 +31,17 @@
 #define ADMIN_QUERY_WHAT_MARKET ((sluice_v1_QueryRequest_What)7)
 
 /* Field numbers of AdminRequest. */
-enum admin_request_body {
-    ADMIN_STATUS = 1,
-    ADMIN_LEDGER = 2,
-    ADMIN_GET = 3,
-    ADMIN_TAIL = 4,
-    ADMIN_SETTINGS = 5,
-    ADMIN_SETTING_SET = 6,
-    ADMIN_CONFIG_SHOW = 7,
-    ADMIN_XDP_STATUS = 8,
-    ADMIN_POLICY_TEST = 9,
-    ADMIN_TAP = 10,
-    ADMIN_CLUSTER_STATUS = 11,
-    ADMIN_CLUSTER_INIT = 12,
-    ADMIN_CLUSTER_CHANGE = 13,
-    ADMIN_READ_POINT = 14,
-    ADMIN_RECOVERY = 15,
-    ADMIN_QUERY = 16,
-    ADMIN_TAIL_WHERE = 17, /* a tail, too */
-    ADMIN_SUBSCRIPTIONS = 18,
-    ADMIN_SUBSCRIPTION_SET = 19,
-    ADMIN_PRUNE = 20,
-    ADMIN_RULE = 21,
-    ADMIN_ARCHIVE = 22,
-    ADMIN_GAPS = 23,
-    ADMIN_GAPS_ACCEPT = 24,
-    ADMIN_TABLE = 25,
-    ADMIN_PROOF = 30,
-    ADMIN_SIGNED = 31,
-    ADMIN_WHY = 33,
-    ADMIN_AUDIT = 32,
-};
-#define ADMIN_REQUEST_BODY_MAX ADMIN_WHY
+#define ADMIN_NUMBER(name, number, ...) ADMIN_##name = number,
+enum admin_request_body { ADMIN_REQUESTS(ADMIN_NUMBER, ADMIN_NUMBER) ADMIN_REQUESTS_END };
+#define ADMIN_REQUEST_BODY_MAX (ADMIN_REQUESTS_END - 1)
 /* Not all numbers up to that are in use. */
 bool admin_request_is_known(uint32_t which);
 
-/* Field numbers of AdminResponse. */
-enum admin_response_body {
-    ADMIN_BODY_NONE = 0,
-    ADMIN_BODY_STATUS = 4,
-    ADMIN_BODY_LEDGER = 5,
-    ADMIN_BODY_EVENT = 6,
-    ADMIN_BODY_SETTINGS = 7,
-    ADMIN_BODY_SETTING = 8,
-    ADMIN_BODY_CONFIG = 9,
-    ADMIN_BODY_XDP_STATUS = 10,
-    ADMIN_BODY_POLICY_TEST = 11,
-    ADMIN_BODY_TAP_SAMPLE = 12,
-    ADMIN_BODY_CLUSTER_STATUS = 13,
-    ADMIN_BODY_CLUSTER_DONE = 14,
-    ADMIN_BODY_READ_POINT = 15,
-    ADMIN_BODY_QUERY_COUNT = 16,
-    ADMIN_BODY_QUERY_BAR = 17,
-    ADMIN_BODY_QUERY_END = 18,
-    ADMIN_BODY_SUBSCRIPTIONS = 19,
-    ADMIN_BODY_PRUNE = 20,
-    ADMIN_BODY_RULE = 21,
-    ADMIN_BODY_ARCHIVE = 22,
-    ADMIN_BODY_GAPS = 23,
-    ADMIN_BODY_TABLE = 24,
-    ADMIN_BODY_PROOF = 30,
-    ADMIN_BODY_SIGNED = 31,
-    ADMIN_BODY_WHY = 33,
-    ADMIN_BODY_AUDIT = 32,
-};
-#define ADMIN_RESPONSE_BODY_MAX ADMIN_BODY_WHY
-
+#define ADMIN_MEMBER(name, number, member, message, ...) sluice_v1_##message member;
 struct admin_request {
     enum admin_request_body which;
     union {
-        sluice_v1_StatusRequest status;
-        sluice_v1_LedgerRequest ledger;
-        sluice_v1_GetRequest get;
-        sluice_v1_TailRequest tail;
-        sluice_v1_SettingsRequest settings;
-        sluice_v1_SettingSetRequest setting_set;
-        sluice_v1_ConfigShowRequest config_show;
-        sluice_v1_XdpStatusRequest xdp_status;
-        sluice_v1_PolicyTestRequest policy_test;
-        sluice_v1_TapRequest tap;
-        sluice_v1_ClusterStatusRequest cluster_status;
-        sluice_v1_ClusterInitRequest cluster_init;
-        sluice_v1_MembershipRequest cluster_change;
-        sluice_v1_ReadPointRequest read_point;
-        sluice_v1_RecoveryRequest recovery;
-        sluice_v1_QueryRequest query;
-        sluice_v1_SubscriptionsRequest subscriptions;
-        sluice_v1_SubscriptionSetRequest subscription_set;
-        sluice_v1_PruneRequest prune;
-        sluice_v1_RuleRequest rule;
-        sluice_v1_ArchiveRequest archive;
-        sluice_v1_GapsRequest gaps;
-        sluice_v1_GapsAcceptRequest gaps_accept;
-        sluice_v1_TableRequest table;
-        sluice_v1_SignedRequest signed_list;
-        sluice_v1_ProofRequest proof;
-        sluice_v1_WhyRequest why;
-        sluice_v1_AuditRequest audit;
+        ADMIN_REQUESTS(ADMIN_MEMBER, ADMIN_MEMBER)
     };
 };
 

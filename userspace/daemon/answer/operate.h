@@ -42,10 +42,11 @@ void pipeline_xdp_line(struct pipeline *p, char *ret, size_t bytes);
 void pipeline_xdp_ledger(struct pipeline *p, const struct ledger *run, const struct ledger *all,
                          sluice_v1_XdpLedger *r);
 
-/* operate_node.c: changes a setting; its part of operate(). */
-int pipeline_set(struct pipeline *p, const sluice_v1_SettingSetRequest *request,
-                 const struct admin_asker *asker, sluice_v1_SettingEntry *ret,
-                 char error[ADMIN_ERROR_BYTES]);
+/* The handlers of the requests that may wait (net/admin_requests.h), as operate(). Any thread. */
+#define OPERATE_HANDLER(name, number, member, message, handler, body, answer, ...)                 \
+    int handler(struct pipeline *p, const sluice_v1_##message *request,                            \
+                const struct admin_asker *asker, answer *ret, char error[ADMIN_ERROR_BYTES]);
+ADMIN_REQUESTS(ADMIN_SKIP, OPERATE_HANDLER)
 
 /* operate_cluster.c: the admin server's operate(), on any thread; its part of status. */
 int pipeline_operate(void *arg, const struct admin_request *request,
@@ -62,15 +63,10 @@ void pipeline_actor(const struct pipeline *p, const struct admin_asker *asker, c
 /* operate_endpoints.c: its part of status: the environment's name, and where this node listens. */
 void pipeline_endpoints(const struct pipeline *p, sluice_v1_StatusResponse *r);
 
-/* operate_subscription.c: named subscriptions; its parts of operate(). */
-int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequest *request,
-                           sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES]);
+/* operate_subscription.c: lists the named subscriptions. */
 int pipeline_subscriptions_each(struct pipeline *p,
                                 void (*each)(void *arg, const sluice_v1_SubscriptionEntry *e),
                                 void *arg, char error[ADMIN_ERROR_BYTES]);
-int pipeline_subscription_set(struct pipeline *p, const sluice_v1_SubscriptionSetRequest *request,
-                              const struct admin_asker *asker, sluice_v1_SubscriptionsResponse *ret,
-                              char error[ADMIN_ERROR_BYTES]);
 
 /* operate_retention.c: what the log does not keep any more. */
 #define RETENTION_MEMBERS_NS (2 * NS_PER_S) /* until the others have answered */
@@ -90,44 +86,25 @@ bool retention_ask_disks(struct pipeline *p, struct plan_facts *f);
 int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
                           char sentence[LOG_ERROR_BYTES]);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
-int pipeline_prune(struct pipeline *p, const sluice_v1_PruneRequest *request,
-                   const struct admin_asker *asker, sluice_v1_PruneResponse *ret,
-                   char error[ADMIN_ERROR_BYTES]);
 
-/* operate_archive.c: its parts of status and of operate(). The first one takes a sample, and is due
- * about once a minute. */
+/* operate_archive.c: its parts of status. The first one takes a sample, and is due about once
+ * a minute. */
 uint64_t pipeline_disk_full_s(struct pipeline *p, uint64_t free_bytes);
 void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r);
-int pipeline_archive(struct pipeline *p, const sluice_v1_ArchiveRequest *request,
-                     sluice_v1_ArchiveResponse *ret, char error[ADMIN_ERROR_BYTES]);
 
-/* operate_proof.c: its part of operate(); adds the tree's frontier to a new beginning, if known. */
-int pipeline_proof(struct pipeline *p, const sluice_v1_ProofRequest *request,
-                   struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES]);
+/* operate_proof.c: adds the tree's frontier to a new beginning, if known. */
 void pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
                             sluice_v1_Begins *b);
 
-/* operate_gaps.c: its parts of status, of the ledger, of admin_source and of operate(). The first
- * one returns false if the cluster has never tracked a producer. */
+/* operate_gaps.c: its parts of status, of the ledger and of admin_source. The first one returns
+ * false if the cluster has never tracked a producer. */
 bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret);
 uint32_t pipeline_gaps_during(void *arg, uint64_t from_ns, uint64_t to_ns);
-int pipeline_gaps(struct pipeline *p, const sluice_v1_GapsRequest *request,
-                  sluice_v1_GapsResponse *ret, char error[ADMIN_ERROR_BYTES]);
-int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *request,
-                         const struct admin_asker *asker, sluice_v1_GapsResponse *ret,
-                         char error[ADMIN_ERROR_BYTES]);
 /* Writes a LOG_GAPS, and waits until this node has applied it. */
 int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, uint32_t ranges,
                          uint64_t timeout_ns, char error[ADMIN_ERROR_BYTES]);
 
-/* operate_signed.c: the answer is the text to print. */
-int pipeline_signed(struct pipeline *p, const sluice_v1_SignedRequest *request,
-                    struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES]);
-
-/* rule/: rules, alarms and dead letters; their parts of operate() and of status. */
-int pipeline_rule(struct pipeline *p, const sluice_v1_RuleRequest *request,
-                  const struct admin_asker *asker, struct admin_rule_answer *ret,
-                  char error[ADMIN_ERROR_BYTES]);
+/* rule/: rules, alarms and dead letters; their parts of status. */
 void pipeline_rules_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 /* As RulesStatus.waiting_ns. */
 uint64_t pipeline_rules_waiting_ns(struct pipeline *p);
@@ -139,11 +116,6 @@ int pipeline_problems(struct pipeline *p, sluice_v1_ClusterStatusResponse *clust
 /* view/: the HTTP server's view(), on a task's thread. */
 int pipeline_view(void *arg, const char *path, const char *query, FILE *out,
                   char error[ADMIN_ERROR_BYTES]);
-
-/* why/: the life of an event, and single refusals; their part of operate(). */
-int pipeline_why(struct pipeline *p, const sluice_v1_WhyRequest *request,
-                 const struct admin_asker *asker, struct admin_rule_answer *ret,
-                 char error[ADMIN_ERROR_BYTES]);
 
 /* manifest.c: writes the manifest into done->manifest, from the other members of done. Only with
  * TLS. Returns 0, or an error if there is none, or if it could not be kept. */

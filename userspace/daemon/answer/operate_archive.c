@@ -41,7 +41,8 @@ void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r)
 }
 
 int pipeline_archive(struct pipeline *p, const sluice_v1_ArchiveRequest *request,
-                     sluice_v1_ArchiveResponse *ret, char error[ADMIN_ERROR_BYTES])
+                     const struct admin_asker *asker, sluice_v1_ArchiveResponse *ret,
+                     char error[ADMIN_ERROR_BYTES])
 {
     if (p->archiver == NULL)
         return refuse(error, -ENOTSUP, "this node has no bucket: set archive.url");

@@ -92,8 +92,9 @@ struct asked {
     sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX];
 };
 
-static int do_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *request,
-                     sluice_v1_ClusterStatusResponse *ret, char error[ADMIN_ERROR_BYTES])
+int pipeline_cluster_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *request,
+                            const struct admin_asker *asker, sluice_v1_ClusterStatusResponse *ret,
+                            char error[ADMIN_ERROR_BYTES])
 {
     struct asked *all = calloc(1, sizeof *all);
     uint64_t ns = request->timeout_ms != 0 ? request->timeout_ms * NS_PER_MS : STATUS_NS;
@@ -118,7 +119,9 @@ static int do_status(struct pipeline *p, const sluice_v1_ClusterStatusRequest *r
                  all->reply[i].sentence);
     }
     free(all);
-    return n < 0 ? refuse(error, n, "this node is being stopped") : 0;
+    if (n < 0)
+        return refuse(error, n, "this node is being stopped");
+    return request->problems ? pipeline_problems(p, ret, error) : 0;
 }
 
 /* --- a new cluster ------------------------------------------------------------------------------
@@ -164,8 +167,9 @@ static void wait_for_members(struct pipeline *p)
     free(all);
 }
 
-static int do_init(struct pipeline *p, const sluice_v1_ClusterInitRequest *request,
-                   sluice_v1_ClusterDone *ret, char error[ADMIN_ERROR_BYTES])
+int pipeline_cluster_init(struct pipeline *p, const sluice_v1_ClusterInitRequest *request,
+                          const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
+                          char error[ADMIN_ERROR_BYTES])
 {
     char sentence[LOG_ERROR_BYTES] = "";
     sluice_v1_NodeStatus *self;
@@ -309,9 +313,9 @@ static bool is_other_way(const sluice_v1_MembershipRequest *m, const char *under
 
 /* Asks until the change is done. The leader makes one change at a time, and gives each a minute. A
  * node that has to fetch a whole log may take longer. */
-static int do_change(struct pipeline *p, const sluice_v1_MembershipRequest *asked,
-                     const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
-                     char error[ADMIN_ERROR_BYTES])
+int pipeline_cluster_change(struct pipeline *p, const sluice_v1_MembershipRequest *asked,
+                            const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
+                            char error[ADMIN_ERROR_BYTES])
 {
     const uint64_t until =
         clock_monotonic_ns() + (may_be_long(asked) ? CHANGE_NS_MAX : SHORT_NS_MAX);
@@ -578,9 +582,9 @@ static int do_finish_upgrade(struct pipeline *p, const struct admin_asker *asker
     return 0;
 }
 
-static int do_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,
-                       const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
-                       char error[ADMIN_ERROR_BYTES])
+int pipeline_recovery(struct pipeline *p, const sluice_v1_RecoveryRequest *asked,
+                      const struct admin_asker *asker, sluice_v1_ClusterDone *ret,
+                      char error[ADMIN_ERROR_BYTES])
 {
     switch (asked->kind) {
     case sluice_v1_RecoveryRequest_Kind_FAILOVER:
@@ -635,8 +639,9 @@ static int check_lag(const struct cluster_status *c, uint32_t ms_max, char error
         c->leader == 0 ? ", once there is one" : "");
 }
 
-static int do_read_point(struct pipeline *p, const sluice_v1_ReadPointRequest *request,
-                         sluice_v1_ReadPoint *ret, char error[ADMIN_ERROR_BYTES])
+int pipeline_read_point(struct pipeline *p, const sluice_v1_ReadPointRequest *request,
+                        const struct admin_asker *asker, sluice_v1_ReadPoint *ret,
+                        char error[ADMIN_ERROR_BYTES])
 {
     const uint64_t begun = clock_monotonic_ns();
     sluice_v1_NodeStatus *self = calloc(1, sizeof *self);
@@ -666,53 +671,31 @@ static int do_read_point(struct pipeline *p, const sluice_v1_ReadPointRequest *r
     return e;
 }
 
+int pipeline_table(struct pipeline *p, const sluice_v1_TableRequest *request,
+                   const struct admin_asker *asker, sluice_v1_TableResponse *ret,
+                   char error[ADMIN_ERROR_BYTES])
+{
+    return p->table != NULL ? table_answer(p->table, request, ret, error)
+                            : refuse(error, -ENOTSUP, "this node has no table: set table.url");
+}
+
+int pipeline_audit(struct pipeline *p, const sluice_v1_AuditRequest *request,
+                   const struct admin_asker *asker, struct admin_rule_answer *ret,
+                   char error[ADMIN_ERROR_BYTES])
+{
+    return trail_answer(p->trail, request, ret, error);
+}
+
+#define OPERATE(name, number, member, message, handler, ...)                                       \
+    case number:                                                                                   \
+        return handler(arg, &request->member, asker, &ret->member, error);
+
 int pipeline_operate(void *arg, const struct admin_request *request,
                      const struct admin_asker *asker, union admin_operation_answer *ret,
                      char error[ADMIN_ERROR_BYTES])
 {
-    struct pipeline *p = arg;
-
     switch (request->which) {
-    case ADMIN_SETTING_SET:
-        return pipeline_set(p, &request->setting_set, asker, &ret->setting, error);
-    case ADMIN_CLUSTER_STATUS:
-        return do_status(p, &request->cluster_status, &ret->status, error)
-                   ?: request->cluster_status.problems ? pipeline_problems(p, &ret->status, error)
-                                                       : 0;
-    case ADMIN_CLUSTER_INIT:
-        return do_init(p, &request->cluster_init, &ret->done, error);
-    case ADMIN_CLUSTER_CHANGE:
-        return do_change(p, &request->cluster_change, asker, &ret->done, error);
-    case ADMIN_RECOVERY:
-        return do_recovery(p, &request->recovery, asker, &ret->done, error);
-    case ADMIN_READ_POINT:
-        return do_read_point(p, &request->read_point, &ret->read_point, error);
-    case ADMIN_SUBSCRIPTIONS:
-        return pipeline_subscriptions(p, &request->subscriptions, &ret->subscriptions, error);
-    case ADMIN_SUBSCRIPTION_SET:
-        return pipeline_subscription_set(p, &request->subscription_set, asker, &ret->subscriptions,
-                                         error);
-    case ADMIN_PRUNE:
-        return pipeline_prune(p, &request->prune, asker, &ret->prune, error);
-    case ADMIN_ARCHIVE:
-        return pipeline_archive(p, &request->archive, &ret->archive, error);
-    case ADMIN_TABLE:
-        return p->table != NULL ? table_answer(p->table, &request->table, &ret->table, error)
-                                : refuse(error, -ENOTSUP, "this node has no table: set table.url");
-    case ADMIN_AUDIT:
-        return trail_answer(p->trail, &request->audit, &ret->rule, error);
-    case ADMIN_SIGNED:
-        return pipeline_signed(p, &request->signed_list, &ret->rule, error);
-    case ADMIN_GAPS:
-        return pipeline_gaps(p, &request->gaps, &ret->gaps, error);
-    case ADMIN_GAPS_ACCEPT:
-        return pipeline_gaps_accept(p, &request->gaps_accept, asker, &ret->gaps, error);
-    case ADMIN_PROOF:
-        return pipeline_proof(p, &request->proof, &ret->rule, error);
-    case ADMIN_WHY:
-        return pipeline_why(p, &request->why, asker, &ret->rule, error);
-    case ADMIN_RULE:
-        return pipeline_rule(p, &request->rule, asker, &ret->rule, error);
+        ADMIN_REQUESTS(ADMIN_SKIP, OPERATE)
     default:
         return refuse(error, -EOPNOTSUPP, "this is no operation");
     }

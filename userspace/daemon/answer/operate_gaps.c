@@ -74,7 +74,8 @@ uint32_t pipeline_gaps_during(void *arg, uint64_t from_ns, uint64_t to_ns)
 }
 
 int pipeline_gaps(struct pipeline *p, const sluice_v1_GapsRequest *request,
-                  sluice_v1_GapsResponse *ret, char error[ADMIN_ERROR_BYTES])
+                  const struct admin_asker *asker, sluice_v1_GapsResponse *ret,
+                  char error[ADMIN_ERROR_BYTES])
 {
     const int e = cluster_call(p->cluster, list_run, &(struct question){ p, request, ret });
 

@@ -173,7 +173,8 @@ static int prove(struct pipeline *p, const sluice_v1_ProofRequest *request,
 
 /* A follower may give a receipt before it has applied the event, so it catches up first. */
 int pipeline_proof(struct pipeline *p, const sluice_v1_ProofRequest *request,
-                   struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
+                   const struct admin_asker *asker, struct admin_rule_answer *ret,
+                   char error[ADMIN_ERROR_BYTES])
 {
     const int e = prove(p, request, ret, error);
     char why[ADMIN_ERROR_BYTES];

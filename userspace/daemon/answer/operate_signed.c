@@ -29,8 +29,10 @@ static int print(FILE *out, const char *dir, const sluice_v1_SignedRequest *requ
     return fputs(text, out) != EOF ? 0 : -EIO;
 }
 
+/* The answer is the text to print. */
 int pipeline_signed(struct pipeline *p, const sluice_v1_SignedRequest *request,
-                    struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
+                    const struct admin_asker *asker, struct admin_rule_answer *ret,
+                    char error[ADMIN_ERROR_BYTES])
 {
     FILE *out = fmemopen(ret->data, sizeof ret->data, "w");
     int e = out != NULL ? print(out, p->config->data.dir, request) : -ENOMEM;

@@ -120,7 +120,8 @@ static int tell_one(struct pipeline *p, const struct positions *positions, const
 }
 
 int pipeline_subscriptions(struct pipeline *p, const sluice_v1_SubscriptionsRequest *request,
-                           sluice_v1_SubscriptionsResponse *ret, char error[ADMIN_ERROR_BYTES])
+                           const struct admin_asker *asker, sluice_v1_SubscriptionsResponse *ret,
+                           char error[ADMIN_ERROR_BYTES])
 {
     struct known *c;
     uint32_t from = 0;
@@ -149,7 +150,7 @@ int pipeline_subscriptions_each(struct pipeline *p,
 
     for (bool more = true; e == 0 && more; more = r->more && r->subscriptions_count > 0) {
         memset(r, 0, sizeof *r);
-        e = pipeline_subscriptions(p, &request, r, error);
+        e = pipeline_subscriptions(p, &request, &(struct admin_asker){ .name = "" }, r, error);
         for (pb_size_t i = 0; i < r->subscriptions_count; i++) {
             each(arg, &r->subscriptions[i]);
             memcpy(request.after, r->subscriptions[i].position.name, sizeof request.after);

@@ -244,7 +244,7 @@ static void limit_tails(struct admin *a, struct admin_connection *c)
 /* Is the client not known yet, or may it ask for nothing? */
 static bool is_stranger(const struct admin_connection *c)
 {
-    return !connection_is_known(c) || (c->tls != NULL && !remote_may(c, ADMIN_STATUS));
+    return !connection_is_known(c) || (c->tls != NULL && !remote_may(c, &admin_rows[ADMIN_STATUS]));
 }
 
 static unsigned strangers_from(const struct admin *a, const struct in6_addr *from)

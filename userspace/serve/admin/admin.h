@@ -3,9 +3,9 @@
  * for other machines, over mutual TLS.
  *
  * The socket belongs to the daemon's user alone, and the peer's credentials are checked again when
- * it is accepted. Over TLS an admin may send all requests, a reader only those that read
- * (remote_may()), and others get a sentence for each request. It knows the daemon and the log
- * only through struct admin_source.
+ * it is accepted. Over TLS an admin may send all requests, a reader only those whose rows say
+ * so (net/admin_requests.h), and others get a sentence for each request. It knows the daemon and
+ * the log only through struct admin_source.
  *
  * Thread:  one, poll(); struct admin_source's functions run on it and may wait for other threads. A
  *          turn does a bounded piece of work for each connection: one request, a few records of its
@@ -43,6 +43,45 @@
 #define ADMIN_OPEN_ERROR_BYTES 256u
 #define ADMIN_CONNECTIONS_MAX  1024u
 
+/* Who may ask. Each value includes those before it. A client of the socket is an admin.
+ * ADMIN_HTTP_READERS: readers get its HTTP route, but may not send the request itself. */
+enum admin_role { ADMIN_NOBODY, ADMIN_ADMINS, ADMIN_HTTP_READERS, ADMIN_READERS };
+
+/* From ADMIN_LOOK on, a request may wait, and a later class may take more of the threads. */
+enum admin_class {
+    ADMIN_INLINE, /* the server answers at once */
+    ADMIN_STREAM, /* the server answers piece by piece */
+    ADMIN_LOOK,   /* it only reads */
+    ADMIN_WORK,   /* settings, rules, the archive and the like */
+    ADMIN_CHANGE, /* of the cluster's members: this node makes one at a time */
+};
+
+struct audit_note;
+
+/* The columns of net/admin_requests.h that both servers go by. */
+struct admin_row {
+    enum admin_role role;
+    enum admin_class class;
+    /* Words a change for the audit trail. It sets no action if this request changes nothing. */
+    void (*changes)(struct audit_note *n, const struct admin_request *r);
+    /* If it reads events: its words in the trail, and a function that adds to them, or NULL. */
+    const char *reads;
+    void (*detail)(struct audit_note *n, const struct admin_request *r);
+    /* For refusals: its action in the trail, and what its HTTP route shows. */
+    const char *command, *shows;
+};
+
+/* The rows of subcommands follow those of the requests. */
+#define ADMIN_SUBCOMMAND(name, ...) ADMIN_##name,
+enum {
+    ADMIN_SUBCOMMANDS_AFTER = ADMIN_REQUESTS_END,
+    ADMIN_SUBCOMMANDS(ADMIN_SUBCOMMAND) ADMIN_ROWS
+};
+extern const struct admin_row admin_rows[ADMIN_ROWS];
+
+/* The row of the request's subcommand, or else its own. */
+const struct admin_row *admin_row_of(const struct admin_request *r);
+
 /* Takes one setting; nonzero ends the listing. */
 typedef int (*admin_setting_fn)(void *arg, const sluice_v1_SettingEntry *entry);
 
@@ -59,17 +98,13 @@ struct admin_rule_answer {
     uint8_t data[256u * 1024u];
 };
 
+/* In a row, it stands for the message of an answer that its handler encodes. */
+#define ADMIN_ENCODED        struct admin_rule_answer
+#define ADMIN_ENCODED_fields NULL
+
+#define ADMIN_ANSWER(name, number, member, message, handler, body, answer, ...) answer member;
 union admin_operation_answer {
-    struct admin_rule_answer rule;
-    sluice_v1_ClusterStatusResponse status;
-    sluice_v1_ClusterDone done;
-    sluice_v1_ReadPoint read_point;
-    sluice_v1_SettingEntry setting;
-    sluice_v1_SubscriptionsResponse subscriptions;
-    sluice_v1_PruneResponse prune;
-    sluice_v1_ArchiveResponse archive;
-    sluice_v1_GapsResponse gaps;
-    sluice_v1_TableResponse table;
+    ADMIN_REQUESTS(ADMIN_SKIP, ADMIN_ANSWER)
 };
 
 /* The questions that the server asks the daemon, on the server's thread except for operate(). All
@@ -121,9 +156,7 @@ struct admin_source {
     /* As gaps_during() of store/gaps/list.h, for QueryEnd. Any thread; may be NULL. */
     uint32_t (*gaps_during)(void *arg, uint64_t from_ns, uint64_t to_ns);
 
-    /* Answers requests that may take long, because other nodes are asked: setting_set,
-     * cluster_status, cluster_init, cluster_change, recovery, read_point, subscriptions,
-     * subscription_set, prune, rule, archive, gaps, gaps_accept, table. On a thread of its own,
+    /* Answers the requests that may wait, because other nodes are asked. On a thread of its own,
      * several at a time. Fills in the request's member of a zeroed answer. Returns 0, or a negative
      * errno with a sentence in error. */
     int (*operate)(void *arg, const struct admin_request *request, const struct admin_asker *asker,

@@ -1,10 +1,11 @@
 /*
- * admin_audit.c - puts operators' requests into words for the audit trail.
+ * admin_audit.c - puts operators' requests into words for the audit trail, and has the rows of
+ * net/admin_requests.h, which name the functions that do so.
  *
  * Definitions of rules and values of refused settings may have secrets, so they are left out, and
  * so is all that an error quotes.
  *
- * Thread:  the server's; audit_result() also an operation's.
+ * Thread:  the server's; audit_result() also an operation's. Any thread may read the rows.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -133,36 +134,55 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
     }
 }
 
-static void describe_read(struct audit_note *n, const struct admin_request *r)
+static void describe_event(struct audit_note *n, const struct admin_request *r)
+{
+    const sluice_v1_GetRequest *g = r->which == ADMIN_GET ? &r->get : &r->proof.event;
+
+    ADD(n, "%s%s%s%.*s", g->ingestion_id, g->source, g->id.size > 0 ? " " : "", (int)g->id.size,
+        (const char *)g->id.bytes);
+}
+
+static void describe_query(struct audit_note *n, const struct admin_request *r)
 {
     char time[TEXT_TIME_BYTES_MAX];
 
-    if (r->which == ADMIN_GET || (r->which == ADMIN_PROOF && r->proof.has_event)) {
-        const sluice_v1_GetRequest *g = r->which == ADMIN_GET ? &r->get : &r->proof.event;
+    for (unsigned i = 0; i < 2; i++) {
+        const uint64_t ns = i == 0 ? r->query.from_ns : r->query.to_ns;
 
-        name(n, "read events", 0, r->which == ADMIN_GET ? "get " : "audit prove ");
-        ADD(n, "%s%s%s%.*s", g->ingestion_id, g->source, g->id.size > 0 ? " " : "", (int)g->id.size,
-            (const char *)g->id.bytes);
-    } else if (r->which == ADMIN_TAIL || r->which == ADMIN_TAIL_WHERE) {
-        name(n, "read events", 0, "tail");
-    } else if (r->which == ADMIN_TAP || r->which == ADMIN_WHY) {
-        name(n, "read events", 0, r->which == ADMIN_TAP ? "tap" : "why");
-    } else if (r->which == ADMIN_RULE && (r->rule.kind == sluice_v1_RuleRequest_Kind_TRACE ||
-                                          r->rule.kind == sluice_v1_RuleRequest_Kind_LETTERS)) {
-        name(n, "read events", 0,
-             r->rule.kind == sluice_v1_RuleRequest_Kind_TRACE ? "rule trace" : "deadletter list");
-    } else if (r->which == ADMIN_QUERY) {
-        name(n, "read events", 0, "query");
-        for (unsigned i = 0; i < 2; i++) {
-            const uint64_t ns = i == 0 ? r->query.from_ns : r->query.to_ns;
-
-            text_time_put(time, ns);
-            if (ns != 0)
-                ADD(n, " --%s %s", i == 0 ? "from" : "to", time);
-        }
-        for (pb_size_t i = 0; i < r->query.symbols_count; i++)
-            ADD(n, " --symbol %s", r->query.symbols[i]);
+        text_time_put(time, ns);
+        if (ns != 0)
+            ADD(n, " --%s %s", i == 0 ? "from" : "to", time);
     }
+    for (pb_size_t i = 0; i < r->query.symbols_count; i++)
+        ADD(n, " --symbol %s", r->query.symbols[i]);
+}
+
+#define SERVED(name, number, member, message, handler, ...)              [number] = { __VA_ARGS__ },
+#define WAITS(name, number, member, message, handler, body, answer, ...) [number] = { __VA_ARGS__ },
+#define SUBCOMMAND(name, request, condition, ...)                        [ADMIN_##name] = { __VA_ARGS__ },
+
+const struct admin_row admin_rows[ADMIN_ROWS] = { ADMIN_REQUESTS(SERVED, WAITS)
+                                                      ADMIN_SUBCOMMANDS(SUBCOMMAND) };
+
+#define FIND(name, request, condition, ...)                                                        \
+    if (r->which == ADMIN_##request && (condition))                                                \
+        return &admin_rows[ADMIN_##name];
+
+const struct admin_row *admin_row_of(const struct admin_request *r)
+{
+    assert(r->which < ADMIN_REQUESTS_END);
+    ADMIN_SUBCOMMANDS(FIND)
+    return &admin_rows[r->which];
+}
+
+static void describe_read(struct audit_note *n, const struct admin_request *r)
+{
+    const struct admin_row *row = admin_row_of(r);
+
+    if (row->reads != NULL)
+        name(n, "read events", 0, row->reads);
+    if (row->detail != NULL)
+        row->detail(n, r);
 }
 
 static struct audit_note note_of(const struct admin_connection *c)
@@ -181,9 +201,11 @@ static struct audit_note note_of(const struct admin_connection *c)
 
 struct audit_note audit_change(const struct admin_connection *c, const struct admin_request *r)
 {
+    const struct admin_row *row = admin_row_of(r);
     struct audit_note n = note_of(c);
 
-    describe_change(&n, r);
+    if (row->changes != NULL)
+        row->changes(&n, r);
     n.time_ns = clock_unix_ns();
     return n;
 }
@@ -221,7 +243,7 @@ void audit_refusal(const struct admin_connection *c, const struct admin_request 
     if (n.action[0] == '\0' && code == -EACCES)
         describe_read(&n, r);
     if (n.action[0] == '\0' && code == -EACCES)
-        name(&n, r->which == ADMIN_AUDIT ? "audit list" : "request", 0, "");
+        name(&n, admin_rows[r->which].command ?: "request", 0, "");
     n.since_index = UINT64_MAX >> 1; /* it has left no entry */
     audit_result(&n, code, why);
 }

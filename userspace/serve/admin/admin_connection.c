@@ -114,7 +114,8 @@ void connection_reply_bytes(struct admin_connection *c, enum admin_response_body
     connection_answer(c, head > 0 ? head + (int64_t)bytes : head);
 }
 
-static void answer_status(struct admin_answerer *a, struct admin_connection *c)
+void status_answer(struct admin_answerer *a, struct admin_connection *c,
+                   const sluice_v1_StatusRequest *request)
 {
     memset(&a->scratch, 0, sizeof a->scratch);
     a->source.status(a->source.arg, &a->scratch.status);
@@ -122,7 +123,8 @@ static void answer_status(struct admin_answerer *a, struct admin_connection *c)
                      &a->scratch.status);
 }
 
-static void answer_ledger(struct admin_answerer *a, struct admin_connection *c)
+void ledger_answer(struct admin_answerer *a, struct admin_connection *c,
+                   const sluice_v1_LedgerRequest *request)
 {
     memset(&a->scratch, 0, sizeof a->scratch);
     a->source.ledger(a->source.arg, &a->scratch.ledger);
@@ -157,7 +159,8 @@ static int settings_add(void *arg, const sluice_v1_SettingEntry *entry)
     return 0;
 }
 
-static void answer_settings(struct admin_answerer *a, struct admin_connection *c, bool history)
+void settings_answer(struct admin_answerer *a, struct admin_connection *c,
+                     const sluice_v1_SettingsRequest *request)
 {
     struct settings_body body = { .data = malloc(ADMIN_RESPONSE_BYTES_MAX) };
     int rc;
@@ -166,7 +169,7 @@ static void answer_settings(struct admin_answerer *a, struct admin_connection *c
         connection_fail(c, ENOMEM, false, "no memory for the settings");
         return;
     }
-    rc = a->source.settings(a->source.arg, history, settings_add, &body);
+    rc = a->source.settings(a->source.arg, request->history, settings_add, &body);
     if (rc != 0)
         connection_fail(c, rc < 0 ? -rc : EIO, false, "the settings cannot be listed: %s",
                         strerror(rc < 0 ? -rc : EIO));
@@ -202,7 +205,8 @@ static char *config_text(struct admin_answerer *a, bool json, size_t *ret_bytes)
     return text;
 }
 
-static void answer_config(struct admin_answerer *a, struct admin_connection *c)
+void config_answer(struct admin_answerer *a, struct admin_connection *c,
+                   const sluice_v1_ConfigShowRequest *request)
 {
     size_t text_bytes = 0, json_bytes = 0, text_field, body, cap;
     char *text = config_text(a, false, &text_bytes);
@@ -230,61 +234,18 @@ done:
     free(json);
 }
 
+#define SERVE(name, number, member, message, handler, ...)                                         \
+    case number:                                                                                   \
+        handler(a, c, &r->member);                                                                 \
+        break;
+
 static void answer(struct admin_answerer *a, struct admin_connection *c,
-                   const struct admin_request *r, uint64_t now_ns)
+                   const struct admin_request *r)
 {
     switch (r->which) {
-    case ADMIN_STATUS:
-        answer_status(a, c);
-        break;
-    case ADMIN_LEDGER:
-        answer_ledger(a, c);
-        break;
-    case ADMIN_GET:
-        get_answer(a, c, &r->get);
-        break;
-    case ADMIN_TAIL:
-    case ADMIN_TAIL_WHERE:
-        tail_begin(a, c, &r->tail);
-        break;
-    case ADMIN_SETTINGS:
-        answer_settings(a, c, r->settings.history);
-        break;
-    case ADMIN_CONFIG_SHOW:
-        answer_config(a, c);
-        break;
-    case ADMIN_XDP_STATUS:
-        xdp_status_answer(a, c, r->xdp_status.sources);
-        break;
-    case ADMIN_POLICY_TEST:
-        policy_test_answer(a, c, &r->policy_test);
-        break;
-    case ADMIN_TAP:
-        tap_begin(a, c, &r->tap, now_ns);
-        break;
-    case ADMIN_SETTING_SET:
-    case ADMIN_CLUSTER_STATUS:
-    case ADMIN_CLUSTER_INIT:
-    case ADMIN_CLUSTER_CHANGE:
-    case ADMIN_READ_POINT:
-    case ADMIN_RECOVERY:
-    case ADMIN_SUBSCRIPTIONS:
-    case ADMIN_SUBSCRIPTION_SET:
-    case ADMIN_PRUNE:
-    case ADMIN_RULE:
-    case ADMIN_ARCHIVE:
-    case ADMIN_GAPS:
-    case ADMIN_GAPS_ACCEPT:
-    case ADMIN_TABLE:
-    case ADMIN_SIGNED:
-    case ADMIN_PROOF:
-    case ADMIN_WHY:
-    case ADMIN_AUDIT:
+        ADMIN_REQUESTS(SERVE, ADMIN_SKIP)
+    default:
         operation_begin(a, c, r);
-        break;
-    case ADMIN_QUERY:
-        query_begin(a, c, &r->query);
-        break;
     }
 }
 
@@ -357,9 +318,9 @@ int connection_work(struct admin_answerer *a, struct admin_connection *c, uint64
     }
     c->in_bytes -= head + body;
     memmove(c->in, c->in + head + body, c->in_bytes);
-    if (remote_may(c, request.which)) {
+    if (remote_may(c, admin_row_of(&request))) {
         audit_request(c, &request);
-        answer(a, c, &request, now_ns);
+        answer(a, c, &request);
     } else {
         audit_refusal(c, &request, -EACCES, "the certificate's role may not ask for this");
         connection_fail(c, EACCES, false, "%s, whose role is %s, may not ask for this", c->name,

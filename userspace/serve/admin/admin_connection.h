@@ -167,6 +167,12 @@ static inline void connection_commit(struct admin_connection *c, size_t bytes)
     assert(c->out_bytes <= ADMIN_OUT_BYTES);
 }
 
+/* The handlers of the requests that the server answers itself. */
+#define ADMIN_HANDLER(name, number, member, message, handler, ...)                                 \
+    void handler(struct admin_answerer *a, struct admin_connection *c,                             \
+                 const sluice_v1_##message *request);
+ADMIN_REQUESTS(ADMIN_HANDLER, ADMIN_SKIP)
+
 /* serve/admin/admin_remote.c */
 /* Returns a socket that listens, or a negative errno with a sentence. */
 int remote_listen(const struct in6_addr *ip, uint16_t port, char error[ADMIN_OPEN_ERROR_BYTES]);
@@ -179,14 +185,12 @@ void remote_handshake(struct admin_connection *c);
 /* Is this a client for events, which has come to the wrong port? */
 bool remote_wants_events(const struct admin_connection *c);
 /* May this client send this request? */
-bool remote_may(const struct admin_connection *c, uint32_t which);
+bool remote_may(const struct admin_connection *c, const struct admin_row *row);
 
 /* serve/admin/admin_query.c */
-void query_begin(struct admin_answerer *a, struct admin_connection *c,
-                 const sluice_v1_QueryRequest *request);
-/* Would query_work() do anything now? */
 void query_begin_get(struct admin_answerer *a, struct admin_connection *c,
                      const struct live_get *get);
+/* Would query_work() do anything now? */
 bool query_runnable(const struct admin_connection *c);
 int query_work(struct admin_connection *c);
 /* To be called before c is closed. Does nothing if it has no query. */
@@ -206,20 +210,11 @@ void operations_reap(struct admin_answerer *a);
 void operations_end(struct admin_answerer *a);
 
 /* serve/admin/admin_tail.c */
-void tail_begin(struct admin_answerer *a, struct admin_connection *c,
-                const sluice_v1_TailRequest *request);
 bool tail_is_due(const struct admin_connection *c, const struct record_source *log);
 int tail_work(struct admin_answerer *a, struct admin_connection *c);
 void tail_close(struct admin_tail *t);
-void get_answer(struct admin_answerer *a, struct admin_connection *c,
-                const sluice_v1_GetRequest *request);
 
 /* serve/admin/admin_xdp.c */
-void xdp_status_answer(struct admin_answerer *a, struct admin_connection *c, bool sources);
-void policy_test_answer(struct admin_answerer *a, struct admin_connection *c,
-                        const sluice_v1_PolicyTestRequest *request);
-void tap_begin(struct admin_answerer *a, struct admin_connection *c,
-               const sluice_v1_TapRequest *request, uint64_t now_ns);
 int tap_work(struct admin_answerer *a, struct admin_connection *c, uint64_t now_ns);
 /* To be called before c is closed. Does nothing if it has no tap. */
 void tap_stop(struct admin_answerer *a, struct admin_connection *c);

@@ -43,16 +43,7 @@ _Static_assert(sluice_v1_ClusterStatusResponse_size + 64u < ADMIN_RESPONSE_BYTES
 
 static bool is_change(const struct admin_request *r)
 {
-    return r->which == ADMIN_CLUSTER_INIT || r->which == ADMIN_CLUSTER_CHANGE ||
-           (r->which == ADMIN_RECOVERY &&
-            r->recovery.kind != sluice_v1_RecoveryRequest_Kind_ORPHANS && !r->recovery.dry_run);
-}
-
-static bool is_read(const struct admin_request *r)
-{
-    return r->which == ADMIN_READ_POINT || r->which == ADMIN_CLUSTER_STATUS ||
-           r->which == ADMIN_SUBSCRIPTIONS || r->which == ADMIN_GAPS || r->which == ADMIN_WHY ||
-           r->which == ADMIN_PROOF || r->which == ADMIN_SIGNED || r->which == ADMIN_AUDIT;
+    return admin_row_of(r)->class == ADMIN_CHANGE;
 }
 
 static bool is_switchover(const struct admin_request *r)
@@ -74,11 +65,13 @@ static bool is_failover(const struct admin_request *r)
  * leader, all other operations wait, and a failover is the way out. */
 static unsigned places(const struct admin_connection *c, const struct admin_request *r)
 {
-    return is_failover(r)                  ? ADMIN_OPERATIONS_MAX
-           : is_change(r)                  ? ADMIN_OPERATIONS_MAX - 1
-           : !is_read(r)                   ? ADMIN_OPERATIONS_MAX - 2
-           : c->role != CERTIFICATE_READER ? ADMIN_OPERATIONS_MAX - 4
-                                           : ADMIN_OPERATIONS_MAX / 2;
+    const enum admin_class class = admin_row_of(r)->class;
+
+    return c->role == CERTIFICATE_READER ? ADMIN_OPERATIONS_MAX / 2
+           : is_failover(r)              ? ADMIN_OPERATIONS_MAX
+           : class == ADMIN_CHANGE       ? ADMIN_OPERATIONS_MAX - 1
+           : class == ADMIN_WORK         ? ADMIN_OPERATIONS_MAX - 2
+                                         : ADMIN_OPERATIONS_MAX - 4;
 }
 
 /* May r begin beside that change? */
@@ -198,61 +191,22 @@ bool operation_has_ended(const struct admin_connection *c)
     return atomic_load(&c->operation->ended);
 }
 
+#define ANSWER(name, number, member, message, handler, body, answer, ...)                          \
+    [number] = { ADMIN_BODY_##body, answer##_fields },
+
 static void send_answer(struct admin_connection *c, const struct admin_operation *o)
 {
-    switch (o->request.which) {
-    case ADMIN_CLUSTER_STATUS:
-        connection_reply(c, true, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields,
-                         &o->answer.status);
-        break;
-    case ADMIN_READ_POINT:
-        connection_reply(c, true, ADMIN_BODY_READ_POINT, sluice_v1_ReadPoint_fields,
-                         &o->answer.read_point);
-        break;
-    case ADMIN_SETTING_SET:
-        connection_reply(c, true, ADMIN_BODY_SETTING, sluice_v1_SettingEntry_fields,
-                         &o->answer.setting);
-        break;
-    case ADMIN_SUBSCRIPTIONS:
-    case ADMIN_SUBSCRIPTION_SET:
-        connection_reply(c, true, ADMIN_BODY_SUBSCRIPTIONS, sluice_v1_SubscriptionsResponse_fields,
-                         &o->answer.subscriptions);
-        break;
-    case ADMIN_PRUNE:
-        connection_reply(c, true, ADMIN_BODY_PRUNE, sluice_v1_PruneResponse_fields,
-                         &o->answer.prune);
-        break;
-    case ADMIN_ARCHIVE:
-        connection_reply(c, true, ADMIN_BODY_ARCHIVE, sluice_v1_ArchiveResponse_fields,
-                         &o->answer.archive);
-        break;
-    case ADMIN_TABLE:
-        connection_reply(c, true, ADMIN_BODY_TABLE, sluice_v1_TableResponse_fields,
-                         &o->answer.table);
-        break;
-    case ADMIN_GAPS:
-    case ADMIN_GAPS_ACCEPT:
-        connection_reply(c, true, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, &o->answer.gaps);
-        break;
-    case ADMIN_PROOF:
-        connection_reply_bytes(c, ADMIN_BODY_PROOF, o->answer.rule.data, o->answer.rule.bytes);
-        break;
-    case ADMIN_SIGNED:
-        connection_reply_bytes(c, ADMIN_BODY_SIGNED, o->answer.rule.data, o->answer.rule.bytes);
-        break;
-    case ADMIN_WHY:
-        connection_reply_bytes(c, ADMIN_BODY_WHY, o->answer.rule.data, o->answer.rule.bytes);
-        break;
-    case ADMIN_AUDIT:
-        connection_reply_bytes(c, ADMIN_BODY_AUDIT, o->answer.rule.data, o->answer.rule.bytes);
-        break;
-    case ADMIN_RULE:
-        connection_reply_bytes(c, ADMIN_BODY_RULE, o->answer.rule.data, o->answer.rule.bytes);
-        break;
-    default:
-        connection_reply(c, true, ADMIN_BODY_CLUSTER_DONE, sluice_v1_ClusterDone_fields,
-                         &o->answer.done);
-    }
+    static const struct answer {
+        enum admin_response_body body;
+        const pb_msgdesc_t *fields; /* NULL: the handler has encoded it */
+    } answers[] = { ADMIN_REQUESTS(ADMIN_SKIP, ANSWER) };
+    const struct answer *a = &answers[o->request.which];
+
+    /* The members of the union all begin where it begins. */
+    if (a->fields != NULL)
+        connection_reply(c, true, a->body, a->fields, &o->answer);
+    else
+        connection_reply_bytes(c, a->body, o->answer.rule.data, o->answer.rule.bytes);
 }
 
 int operation_work(struct admin_answerer *a, struct admin_connection *c)

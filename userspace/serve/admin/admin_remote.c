@@ -125,30 +125,8 @@ bool remote_wants_events(const struct admin_connection *c)
            f.kind == CLIENT_HELLO && frame_get_hello(&hello, &f) == 0 && hello.protocol > 0;
 }
 
-bool remote_may(const struct admin_connection *c, uint32_t which)
+bool remote_may(const struct admin_connection *c, const struct admin_row *row)
 {
-    if (c->role == CERTIFICATE_ADMIN)
-        return true;
-    if (c->role != CERTIFICATE_READER)
-        return false;
-    switch (which) {
-    case ADMIN_STATUS:
-    case ADMIN_LEDGER:
-    case ADMIN_GET:
-    case ADMIN_TAIL:
-    case ADMIN_SETTINGS:
-    case ADMIN_XDP_STATUS:
-    case ADMIN_CLUSTER_STATUS:
-    case ADMIN_READ_POINT:
-    case ADMIN_QUERY:
-    case ADMIN_TAIL_WHERE:
-    case ADMIN_SUBSCRIPTIONS:
-    case ADMIN_GAPS:
-    case ADMIN_SIGNED:
-    case ADMIN_PROOF:
-    case ADMIN_WHY:
-        return true;
-    default: /* what changes something, and what says more than the log: files, dropped datagrams */
-        return false;
-    }
+    return (c->role == CERTIFICATE_ADMIN && row->role >= ADMIN_ADMINS) ||
+           (c->role == CERTIFICATE_READER && row->role >= ADMIN_READERS);
 }

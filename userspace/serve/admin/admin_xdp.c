@@ -22,10 +22,11 @@ _Static_assert(sluice_v1_XdpStatusResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX
                    sluice_v1_PolicyTestResponse_size + 64u < ADMIN_RESPONSE_BYTES_MAX,
                "one response");
 
-void xdp_status_answer(struct admin_answerer *a, struct admin_connection *c, bool sources)
+void xdp_status_answer(struct admin_answerer *a, struct admin_connection *c,
+                       const sluice_v1_XdpStatusRequest *request)
 {
     memset(&a->scratch, 0, sizeof a->scratch);
-    a->source.xdp_status(a->source.arg, sources, &a->scratch.xdp_status);
+    a->source.xdp_status(a->source.arg, request->sources, &a->scratch.xdp_status);
     connection_reply(c, true, ADMIN_BODY_XDP_STATUS, sluice_v1_XdpStatusResponse_fields,
                      &a->scratch.xdp_status);
 }
@@ -47,7 +48,7 @@ void policy_test_answer(struct admin_answerer *a, struct admin_connection *c,
 }
 
 void tap_begin(struct admin_answerer *a, struct admin_connection *c,
-               const sluice_v1_TapRequest *request, uint64_t now_ns)
+               const sluice_v1_TapRequest *request)
 {
     char error[ADMIN_ERROR_BYTES] = "";
     int rc;
@@ -63,7 +64,6 @@ void tap_begin(struct admin_answerer *a, struct admin_connection *c,
     }
     a->tap = c;
     c->tap = (struct admin_tap){ .on = true,
-                                 .next_ns = now_ns,
                                  .left = request->follow || request->count_max == 0
                                              ? UINT64_MAX
                                              : request->count_max };

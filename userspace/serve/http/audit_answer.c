@@ -9,7 +9,6 @@
 #include "base/audit/notes.h"
 #include "base/text.h"
 #include "net/http/http_query.h"
-#include "serve/health/view_request.h"
 #include "serve/http/task_answer.h"
 
 struct audit_task {
@@ -137,46 +136,27 @@ void http_answer_audit(struct http_answerer *a, struct http_connection *c)
     http_answer_by_task(a, c, &q->base);
 }
 
-bool http_admin_check(struct http_connection *c)
+bool http_role_check(struct http_connection *c, const struct admin_row *row)
 {
-    const enum view view = view_find(c->request.path);
-    const char *action = view == VIEW_RULE                         ? "rule show"
-                         : view == VIEW_TRACE                      ? "rule trace"
-                         : http_text_is(c->request.path, "/audit") ? "audit list"
-                                                                   : NULL;
     struct audit_note n = { .result = "refused", .message = "this needs the role admin" };
 
-    if (action != NULL && c->access.is_admin)
-        c->access.roles = c->access.who.roles & ROLE_ADMIN;
-    if (action == NULL || c->access.is_admin || c->access.status != 0)
+    if (c->access.status != 0 || row->role >= ADMIN_HTTP_READERS)
         return true;
-    AUDIT_SET(n.action, "%s", action);
+    if (row->role == ADMIN_ADMINS && c->access.is_admin) {
+        c->access.roles = c->access.who.roles & ROLE_ADMIN;
+        return true;
+    }
+    AUDIT_SET(n.action, "%s", row->command ?: "request");
     AUDIT_SET(n.actor, "%s", c->access.name);
     audit_address(&n, &c->access.ip);
     audit_note(AUDIT_REFUSAL, &n);
     c->access.status = 403;
-    AUDIT_SET(c->access.error, "only admins may read %s",
-              view == VIEW_RULE    ? "the definition of a rule"
-              : view == VIEW_TRACE ? "the steps of a rule"
-                                   : "the audit trail");
-    return false;
-}
-
-static bool reads_events(struct http_text path)
-{
-    static const char *const begins[] = { "/events",      "/bars",     "/latest", "/book",
-                                          "/why",         "/refused",  "/proof",  "/trace",
-                                          "/deadletters", "/subscribe" };
-
-    for (size_t i = 0; i < sizeof begins / sizeof *begins; i++) {
-        if (path.bytes >= strlen(begins[i]) && memcmp(path.at, begins[i], strlen(begins[i])) == 0)
-            return true;
-    }
+    AUDIT_SET(c->access.error, "only admins may read %s", row->shows ?: "this");
     return false;
 }
 
 /* Only known parameters are kept, because a client may put its token into another one. */
-void http_audit_request(const struct http_connection *c)
+void http_audit_request(const struct http_connection *c, const struct admin_row *row)
 {
     static const char *const kept[] = {
         "symbol", "source", "type", "from", "to", "format", "name"
@@ -187,7 +167,7 @@ void http_audit_request(const struct http_connection *c)
 
     if (c->access.status != 0)
         audit_login(c->access.name, &c->access.ip, "http", c->access.error);
-    if (c->access.status != 0 || !audit_records_reads() || !reads_events(c->request.path))
+    if (c->access.status != 0 || !audit_records_reads() || row->reads == NULL)
         return;
     n = (size_t)snprintf(what, sizeof what, "GET %.*s", (int)c->request.path.bytes,
                          c->request.path.at);

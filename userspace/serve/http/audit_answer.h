@@ -13,10 +13,10 @@ void http_answer_audit(struct http_answerer *a, struct http_connection *c);
 const char *http_audit_query_read(sluice_v1_AuditRequest *ret, bool *ret_is_csv,
                                   struct http_text query);
 
-/* If the path is for admins and the client is only a reader, this turns its access into a 403,
- * notes that, and returns false. */
-bool http_admin_check(struct http_connection *c);
-/* Notes a request that was authorized, if it was refused or reads events. */
-void http_audit_request(const struct http_connection *c);
+/* If the row does not allow the client's role, this turns its access into a 403, notes that, and
+ * returns false. */
+bool http_role_check(struct http_connection *c, const struct admin_row *row);
+/* Notes a request that was authorized, if it was refused or its row reads events. */
+void http_audit_request(const struct http_connection *c, const struct admin_row *row);
 
 #endif

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "event/event_json.h"
+#include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
 #include "serve/http/catalog_answer.h"
 #include "serve/http/openapi.h"
@@ -173,46 +174,48 @@ static void answer_event(struct http_answerer *a, struct http_connection *c)
 
 /* --- the table -------------------------------------------------------------------------------- */
 
+#define OPEN ADMIN_ROWS /* to everybody: probes have no token */
+
 static const struct route {
     const char *path; /* with a '/' at its end: and all below */
     void (*answer)(struct http_answerer *a, struct http_connection *c);
-    bool is_open;   /* to everybody: probes have no token */
+    unsigned row;   /* of admin_rows: the request whose role and audit class it has; or OPEN */
     bool is_stream; /* it may last: it takes a reader's place */
 } routes[] = {
-    { "/health/live", answer_live, true, false },
-    { "/health/ready", answer_ready, true, false },
-    { "/metrics", answer_metrics, false, false },
-    { "/openapi.json", answer_openapi, true, false },
-    { "/cluster", http_answer_cluster, false, true },
-    { "/refusals", http_answer_refusals, false, false },
-    { "/refused", http_answer_refused, false, true },
-    { "/why/", http_answer_why, false, true },
-    { "/gaps", http_answer_gaps, false, false },
-    { "/audit", http_answer_audit, false, true },
-    { "/settings", http_answer_settings, false, false },
-    { "/checkpoint", http_answer_checkpoint, false, false },
-    { "/checkpoints", http_answer_checkpoints, false, false },
-    { "/keys", http_answer_keys, false, false },
-    { "/", http_answer_page, true, false },
-    { "/page/", http_answer_page, true, false },
-    { "/problems", http_answer_view, false, true },
-    { "/history", http_answer_view, false, true },
-    { "/rules", http_answer_view, false, true },
-    { "/rules/", http_answer_view, false, true },
-    { "/alarms", http_answer_view, false, true },
-    { "/trace/", http_answer_view, false, true },
-    { "/deadletters", http_answer_view, false, true },
-    { "/subscriptions", http_answer_view, false, true },
-    { "/archive", http_answer_view, false, true },
-    { "/events", http_answer_events, false, true },
-    { "/events/", answer_event, false, false },
-    { "/proof/", http_answer_proof, false, true },
-    { "/consistency/", http_answer_consistency, false, true },
-    { "/bars", http_answer_bars, false, true },
-    { "/latest", http_answer_latest, false, true },
-    { "/book", http_answer_book, false, true },
-    { "/subscribe", http_answer_subscribe, false, true },
-    { HTTP_CATALOG_PATH "/", http_answer_catalog, false, true },
+    { "/health/live", answer_live, OPEN, false },
+    { "/health/ready", answer_ready, OPEN, false },
+    { "/metrics", answer_metrics, ADMIN_STATUS, false },
+    { "/openapi.json", answer_openapi, OPEN, false },
+    { "/cluster", http_answer_cluster, ADMIN_CLUSTER_STATUS, true },
+    { "/refusals", http_answer_refusals, ADMIN_LEDGER, false },
+    { "/refused", http_answer_refused, ADMIN_WHY, true },
+    { "/why/", http_answer_why, ADMIN_WHY, true },
+    { "/gaps", http_answer_gaps, ADMIN_GAPS, false },
+    { "/audit", http_answer_audit, ADMIN_AUDIT, true },
+    { "/settings", http_answer_settings, ADMIN_SETTINGS, false },
+    { "/checkpoint", http_answer_checkpoint, ADMIN_SIGNED, false },
+    { "/checkpoints", http_answer_checkpoints, ADMIN_SIGNED, false },
+    { "/keys", http_answer_keys, ADMIN_SIGNED, false },
+    { "/", http_answer_page, OPEN, false },
+    { "/page/", http_answer_page, OPEN, false },
+    { "/problems", http_answer_view, ADMIN_CLUSTER_STATUS, true },
+    { "/history", http_answer_view, ADMIN_STATUS, true },
+    { "/rules", http_answer_view, ADMIN_RULE_LIST, true },
+    { "/rules/", http_answer_view, ADMIN_RULE_STEPS, true },
+    { "/alarms", http_answer_view, ADMIN_RULE_LIST, true },
+    { "/trace/", http_answer_view, ADMIN_RULE_TRACE, true },
+    { "/deadletters", http_answer_view, ADMIN_RULE_LETTERS, true },
+    { "/subscriptions", http_answer_view, ADMIN_SUBSCRIPTIONS, true },
+    { "/archive", http_answer_view, ADMIN_STATUS, true },
+    { "/events", http_answer_events, ADMIN_QUERY, true },
+    { "/events/", answer_event, ADMIN_GET, false },
+    { "/proof/", http_answer_proof, ADMIN_PROOF_OF_EVENT, true },
+    { "/consistency/", http_answer_consistency, ADMIN_PROOF, true },
+    { "/bars", http_answer_bars, ADMIN_QUERY, true },
+    { "/latest", http_answer_latest, ADMIN_QUERY, true },
+    { "/book", http_answer_book, ADMIN_QUERY, true },
+    { "/subscribe", http_answer_subscribe, ADMIN_TAIL, true },
+    { HTTP_CATALOG_PATH "/", http_answer_catalog, ADMIN_STATUS, true },
 };
 
 static const struct route *find_route(struct http_text path)
@@ -228,6 +231,18 @@ static const struct route *find_route(struct http_text path)
     return NULL;
 }
 
+/* Two views share the route "/rules/". A path that is no view gets its 404 without a further
+ * check of the role. */
+static void check_access(struct http_connection *c, const struct route *route)
+{
+    const enum view view = view_find(c->request.path);
+    const struct admin_row *row = &admin_rows[view == VIEW_RULE ? ADMIN_RULE_SHOW : route->row];
+    const bool is_nothing = route->answer == http_answer_view && view == VIEW_NONE;
+
+    if (is_nothing || http_role_check(c, row))
+        http_audit_request(c, row);
+}
+
 #define NOT_YET "this node takes no events yet: /health/ready says why"
 
 void http_route(struct http_answerer *a, struct http_connection *c)
@@ -236,10 +251,9 @@ void http_route(struct http_answerer *a, struct http_connection *c)
     const struct http_serve_config *config = a->config;
     const struct route *route = find_route(c->request.path);
 
-    if (route != NULL && !route->is_open && config->authorize != NULL) {
+    if (route != NULL && route->row != OPEN && config->authorize != NULL) {
         config->authorize(config->authorize_arg, &c->request, c->fd, c->tls, &c->access);
-        if (http_admin_check(c))
-            http_audit_request(c);
+        check_access(c, route);
     }
     /* These come here only without workers. */
     if (c->request.method == METHOD_POST &&

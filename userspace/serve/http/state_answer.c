@@ -55,7 +55,7 @@ static void cluster_run(struct task *t)
     int e = q->source->operate(q->source->arg, &request, &asker, &q->answer, q->error);
 
     if (e == 0)
-        q->text = write_status(&q->answer.status);
+        q->text = write_status(&q->answer.cluster_status);
     else if (q->error[0] == '\0')
         snprintf(q->error, sizeof q->error, "%s", strerror(-e));
 }

@@ -26,7 +26,7 @@ static int put(const struct view_asked *v, json_t *document)
 
 static int view_problems(struct view_asked *v)
 {
-    const sluice_v1_ClusterStatusResponse *s = &v->answer.status;
+    const sluice_v1_ClusterStatusResponse *s = &v->answer.cluster_status;
     const struct admin_asker asker = { .name = "" };
 
     v->request =

@@ -150,7 +150,8 @@ void why_subscriptions(struct why *w)
 
     for (bool more = is_known; more; more = is_known && r->more && r->subscriptions_count > 0) {
         memset(r, 0, sizeof *r);
-        is_known = pipeline_subscriptions(w->p, &request, r, error) == 0;
+        is_known = pipeline_subscriptions(w->p, &request, &(struct admin_asker){ .name = "" }, r,
+                                          error) == 0;
         for (pb_size_t i = 0; is_known && i < r->subscriptions_count; i++) {
             const sluice_v1_NamedPosition *at = &r->subscriptions[i].position;
             const bool has_passed =
