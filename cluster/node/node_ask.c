@@ -72,40 +72,16 @@ static void on_reply(void *arg, const struct peer_answer *answered)
     ask_end(a, node_reply_decode(&a->reply, answered));
 }
 
-/* Returns the version between nodes that brought a setting, or 0. */
-static uint16_t version_of_setting(const char *key)
-{
-    if (strstr(key, "._other") != NULL || strncmp(key, "envelope.", 9) == 0)
-        return PEER_VERSION_FLOWS;
-    if (strncmp(key, "retention.", 10) == 0)
-        return PEER_VERSION_BEGINS;
-    if (strncmp(key, "gaps.", 5) == 0)
-        return PEER_VERSION_GAPS;
-    if (strncmp(key, "audit.", 6) == 0)
-        return PEER_VERSION_AUDIT;
-    if (strcmp(key, "log.packs") == 0)
-        return PEER_VERSION_PACKS;
-    return strncmp(key, "risk.", 5) == 0 ? PEER_VERSION_RISK : 0;
-}
-
-/* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
- * be known to support it, even if another node leads. Nor could such a leader say why it does not
- * finish an upgrade. Returns true if the request is refused. */
+/* A leader of an earlier release could not say why it does not finish an upgrade. Returns true if
+ * the request is refused. */
 static bool ask_refuse_early(const struct node_caller *self)
 {
-    const sluice_v1_NodeRequest *r = &self->ask->request;
-    const bool finishes = r->which_body == sluice_v1_NodeRequest_finish_tag;
-    const uint16_t version = r->which_body == sluice_v1_NodeRequest_setting_tag
-                                 ? version_of_setting(r->body.setting.key)
-                                 : 0;
-    const uint32_t lacking = finishes       ? peers_lacking(self->c->peers, PEER_VERSION_MAX)
-                             : version != 0 ? upgrade_lacking(self->c, version)
-                                            : 0;
+    const bool finishes = self->ask->request.which_body == sluice_v1_NodeRequest_finish_tag;
+    const uint32_t lacking = finishes ? peers_lacking(self->c->peers, PEER_VERSION_MAX) : 0;
 
     assert(!self->ask->answered);
     if (lacking != 0)
-        node_refuse(self, -EOPNOTSUPP, "%s: %s", cluster_lack(lacking).text,
-                    finishes ? NEEDS_ALL_NODES : "earlier releases do not know this setting");
+        node_refuse(self, -EOPNOTSUPP, "%s: %s", cluster_lack(lacking).text, NEEDS_ALL_NODES);
     return lacking != 0;
 }
 

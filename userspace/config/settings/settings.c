@@ -242,17 +242,18 @@ static void list_envelope(const struct settings *s, const struct settings_family
 /* --- the table ---------------------------------------------------------------------------------
  */
 
-#define NUMBER(name, member, lowest, highest, at_first)                                            \
+#define NUMBER(name, member, lowest, highest, at_first, ...)                                       \
     {                                                                                              \
         .prefix = name, .set = set_number, .list = list_number,                                    \
         .offset = offsetof(struct settings, member),                                               \
         .wide = sizeof((struct settings *)0)->member == sizeof(uint64_t), .min = lowest,           \
-        .max = highest, .value_default = at_first                                                  \
+        .max = highest, .value_default = at_first, __VA_ARGS__                                     \
     }
 #define ROOM(name, member, lowest, highest)                                                        \
     {                                                                                              \
         .prefix = name, .set = settings_set_room, .list = list_number,                             \
-        .offset = offsetof(struct settings, member), .wide = true, .min = lowest, .max = highest   \
+        .offset = offsetof(struct settings, member), .wide = true, .min = lowest, .max = highest,  \
+        .version = SINCE_BEGINS                                                                    \
     }
 #define LIMIT(member, lowest, highest, at_first)                                                   \
     {                                                                                              \
@@ -263,7 +264,7 @@ static void list_envelope(const struct settings *s, const struct settings_family
 #define ENVELOPE(member)                                                                           \
     {                                                                                              \
         .prefix = "envelope." #member, .set = set_envelope, .list = list_envelope,                 \
-        .offset = offsetof(struct settings_envelope, member)                                       \
+        .offset = offsetof(struct settings_envelope, member), .version = SINCE_FLOWS               \
     }
 #define POLICY(name)                                                                               \
     {                                                                                              \
@@ -285,20 +286,35 @@ static const struct settings_family families[] = {
     NUMBER("region.wait_ms", region_wait_ms, 10, 30000, 2000),
     NUMBER("region.stop_after_s", region_stop_after_s, 0, 86400, 0),
     NUMBER("ingest.paused", ingest_paused, 0, 1, 0),
-    NUMBER("risk.memory_events", risk_memory_events, 16, 65536, 128),
-    NUMBER("risk.price", risk_price, 0, 100, 100),
-    NUMBER("risk.size", risk_size, 0, 100, 60),
-    NUMBER("risk.spread", risk_spread, 0, 100, 80),
-    NUMBER("risk.book", risk_book, 0, 100, 50),
-    NUMBER("retention.days", retention_days, 0, SETTINGS_DAYS_MAX, 0),
-    { .prefix = "retention.days.", .set = settings_set_days, .list = settings_list_days },
+    NUMBER("risk.memory_events", risk_memory_events, 16, 65536, 128, .version = SINCE_RISK),
+    NUMBER("risk.price", risk_price, 0, 100, 100, .version = SINCE_RISK),
+    NUMBER("risk.size", risk_size, 0, 100, 60, .version = SINCE_RISK),
+    NUMBER("risk.spread", risk_spread, 0, 100, 80, .version = SINCE_RISK),
+    NUMBER("risk.book", risk_book, 0, 100, 50, .version = SINCE_RISK),
+    NUMBER("retention.days", retention_days, 0, SETTINGS_DAYS_MAX, 0, .version = SINCE_BEGINS),
+    { .prefix = "retention.days.",
+      .set = settings_set_days,
+      .list = settings_list_days,
+      .version = SINCE_BEGINS },
     ROOM("retention.bytes", retention_bytes, 64ull << 20, 1ull << 60),
     ROOM("retention.disk_percent", retention_disk_percent, 50, 95),
-    { .prefix = "log.packs", .set = settings_set_packs, .list = settings_list_packs },
-    { .prefix = "audit.tree", .set = settings_set_packs, .list = settings_list_packs },
-    { .prefix = "gaps.producers", .set = settings_set_producers, .list = settings_list_producers },
-    NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000),
-    { .prefix = "audit.reads", .set = settings_set_reads, .list = settings_list_reads },
+    { .prefix = "log.packs",
+      .set = settings_set_packs,
+      .list = settings_list_packs,
+      .version = SINCE_PACKS },
+    { .prefix = "audit.tree",
+      .set = settings_set_packs,
+      .list = settings_list_packs,
+      .version = SINCE_AUDIT },
+    { .prefix = "gaps.producers",
+      .set = settings_set_producers,
+      .list = settings_list_producers,
+      .version = SINCE_GAPS },
+    NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000, .version = SINCE_GAPS),
+    { .prefix = "audit.reads",
+      .set = settings_set_reads,
+      .list = settings_list_reads,
+      .version = SINCE_AUDIT },
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),
@@ -350,20 +366,40 @@ static const struct settings_family *family_of(const char *key)
     return NULL;
 }
 
+/* The key without the prefix of the shadow. */
+static const char *within_shadow(const char *key)
+{
+    const size_t bytes = strlen(SETTINGS_SHADOW_PREFIX);
+
+    return strncmp(key, SETTINGS_SHADOW_PREFIX, bytes) == 0 ? key + bytes : key;
+}
+
+uint16_t settings_version(const struct settings *s, const char *key)
+{
+    static const uint16_t of_type[SETTINGS_TYPES] = {
+        [SETTINGS_BAR] = SINCE_BARS, [SETTINGS_OTHER] = SINCE_FLOWS
+    };
+    const char *within = within_shadow(key);
+    const struct settings_family *f = family_of(within);
+    int type;
+
+    assert(f != NULL);
+    /* A key may end with a type that is younger than its family. type.NAME makes a new one. */
+    type = f->set != set_type ? named_type(s, within + strlen(f->prefix)) : -ENOENT;
+    return type > 0 && of_type[type] > f->version ? of_type[type] : f->version;
+}
+
 static int change(struct settings *s, const char *key, const char *value, char *error)
 {
-    struct settings_change c = { .key = key, .value = value, .error = error };
-    const struct settings_family *f;
-    const char *within = key;
+    const char *within = within_shadow(key);
+    struct settings_change c = {
+        .key = key, .value = value, .shadow = within != key, .error = error
+    };
+    const struct settings_family *f = family_of(within);
 
     if (strlen(key) >= SETTINGS_KEY_BYTES || strlen(value) >= SETTINGS_VALUE_BYTES)
         return REFUSE(error, "a key has at most %u bytes and a value at most %u",
                       SETTINGS_KEY_BYTES - 1, SETTINGS_VALUE_BYTES - 1);
-    if (strncmp(key, SETTINGS_SHADOW_PREFIX, strlen(SETTINGS_SHADOW_PREFIX)) == 0) {
-        c.shadow = true;
-        within += strlen(SETTINGS_SHADOW_PREFIX);
-    }
-    f = family_of(within);
     if (f != NULL && (!c.shadow || f->policy)) {
         c.rest = within + strlen(f->prefix);
         return f->set(s, f, &c);

@@ -542,21 +542,25 @@ static bool has_effect(struct settings_call *call, uint64_t index)
     return call->n > 0 && call->history[0].index > index; /* it is among those that came before */
 }
 
-/* A node that does not know bars would skip a setting for them, for good. */
-static int check_bar_setting(const struct settings_call *call, const char *key,
-                             char sentence[LOG_ERROR_BYTES])
-{
-    const char *dot = strrchr(key, '.');
-    int node;
+_Static_assert(SINCE_RISK == PEER_VERSION_RISK && SINCE_BEGINS == PEER_VERSION_BEGINS &&
+                   SINCE_FLOWS == PEER_VERSION_FLOWS && SINCE_PACKS == PEER_VERSION_PACKS &&
+                   SINCE_GAPS == PEER_VERSION_GAPS && SINCE_BARS == PEER_VERSION_BARS &&
+                   SINCE_AUDIT == PEER_VERSION_AUDIT,
+               "the settings name versions between nodes");
 
-    if (dot == NULL || strncmp(key, "type.", 5) == 0 || strstr(dot, "bar") == NULL ||
-        settings_type(&call->settings, dot + 1) != SETTINGS_BAR ||
-        (node = cluster_lacking(call->p->cluster, PEER_VERSION_BARS)) == 0)
-        return 0;
-    if (node < 0)
+/* Nodes of earlier releases ignore a setting that they do not know, for good. So all members must
+ * be known to support it, even if another node leads. */
+static int check_version(const struct settings_call *call, const char *key,
+                         char sentence[LOG_ERROR_BYTES])
+{
+    const uint16_t version = settings_version(&call->settings, key);
+    const int node = version != 0 ? cluster_lacking(call->p->cluster, version) : 0;
+
+    if (node <= 0)
         return node;
-    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP,
-                     "%s: earlier releases do not know bars", cluster_lack((uint32_t)node).text);
+    return text_fail(sentence, LOG_ERROR_BYTES, -EOPNOTSUPP, "%s: earlier releases do not know %s",
+                     cluster_lack((uint32_t)node).text,
+                     version == SINCE_BARS ? "bars" : "this setting");
 }
 
 static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
@@ -571,7 +575,7 @@ static int64_t set(struct settings_call *call, sluice_v1_Setting *change,
         index = settings_check(&call->settings, change->key, change->value, sentence);
     }
     if (index == 0)
-        index = check_bar_setting(call, change->key, sentence);
+        index = check_version(call, change->key, sentence);
     if (index == 0)
         index = cluster_propose_setting(call->p->cluster, epoch, change, sentence);
     if (index <= 0 || has_effect(call, (uint64_t)index))
