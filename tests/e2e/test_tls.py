@@ -326,6 +326,22 @@ def test_remote_reader():
     expect(b"feed, whose role is producer, may not ask for this" in done.stderr, done.stderr)
 
 
+def test_remote_reader_rules():
+    """a reader lists the rules, and gets nothing of their definitions"""
+    remote("config", "set", "type.hunter2", "99")
+    remote("rule", "set", "secret", "--pattern", '{"type": ["trade"]}', "--target", "log:hunter2")
+    try:
+        whole, public = (json.loads(remote("rule", "list", "--json", who=who).stdout)[0]
+                         for who in ("admin-alice", "reader-bob"))
+        expect_equal((whole["target"], public["target"]), ("log hunter2", "?"), "the target")
+        expect_equal((public.keys(), public["name"], public["enabled"]), (whole.keys(), "secret", True), "the rest")
+        for args in ["rule", "show", "secret"], ["rule", "history"], ["deadletter", "list"]:
+            done = remote(*args, who="reader-bob", code=4)
+            expect(b"bob, whose role is reader, may not ask for this" in done.stderr, args, done.stderr)
+    finally:
+        remote("rule", "delete", "secret")
+
+
 def test_remote_refusals():
     """who is nobody administers nothing"""
     done = remote("status", who="producer-feed", directory=OTHER, ca=OTHER, code=4)

@@ -90,7 +90,7 @@ static const struct expected {
     { { ADMIN_PRUNE, .prune.before_index = 7 }, ADMINS, WORK, "log prune: --before 7" },
     { { ADMIN_PRUNE, .prune.dry_run = true }, ADMINS, WORK },
     { RULE(NONE), ADMINS, WORK },
-    { RULE(LIST), ADMINS, WORK },
+    { RULE(LIST), READERS, WORK },
     { RULE(LIST, .name = "r"), ADMINS, WORK },
     { RULE(HISTORY), ADMINS, WORK },
     { RULE(SET, .name = "r"), ADMINS, WORK, "rule set: r" },

@@ -94,7 +94,7 @@
         .role = ADMIN_ADMINS, .class = ADMIN_WORK, .changes = describe_change)                     \
     ROW(RULE_LIST, RULE,                                                                           \
         r->rule.kind == sluice_v1_RuleRequest_Kind_LIST && r->rule.name[0] == '\0',                \
-        .role = ADMIN_HTTP_READERS, .class = ADMIN_WORK)                                           \
+        .role = ADMIN_READERS, .class = ADMIN_WORK)                                                \
     ROW(RULE_SHOW, RULE, r->rule.kind == sluice_v1_RuleRequest_Kind_LIST, .role = ADMIN_ADMINS,    \
         .class = ADMIN_WORK, .command = "rule show", .shows = "the definition of a rule")          \
     ROW(RULE_TRACE, RULE, r->rule.kind == sluice_v1_RuleRequest_Kind_TRACE, .role = ADMIN_ADMINS,  \

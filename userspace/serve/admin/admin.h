@@ -89,6 +89,7 @@ typedef int (*admin_setting_fn)(void *arg, const sluice_v1_SettingEntry *entry);
 struct admin_asker {
     uint32_t uid;                      /* uid of the client, by the socket */
     char name[CERTIFICATE_NAME_BYTES]; /* name of the client, over TLS; else "" */
+    bool sees_definitions;             /* of rules, which may have secrets */
     const _Atomic bool *wanted;        /* false: no client waits for it, or it was replaced */
 };
 

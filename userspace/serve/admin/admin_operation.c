@@ -135,6 +135,7 @@ static int operation_start(struct admin_answerer *a, struct admin_connection *c,
         o->note.since_index = a->source.log.last(a->source.log.arg);
     o->asker.uid = c->uid;
     memcpy(o->asker.name, c->name, sizeof o->asker.name);
+    o->asker.sees_definitions = c->role == CERTIFICATE_ADMIN;
     o->asker.wanted = &o->wanted;
     atomic_store(&o->wanted, true);
     rc = thread_start(&o->thread, "sluice-operator", operation_main, o);

@@ -17,6 +17,29 @@ static bool saves_nothing(struct pipeline *p)
     return c.refuses_routine && c.lag_ns <= BEHIND_NS;
 }
 
+/* Leaves only what GET /rules shows a reader, too (rule_json()). The command takes the target from
+ * the definition, so it cannot show one. */
+static void keep_public(sluice_v1_RuleListed *l)
+{
+    const sluice_v1_RuleState all = l->state;
+    sluice_v1_RuleState *r = &l->state;
+
+    *r = (sluice_v1_RuleState){ .enabled = all.enabled,
+                                .is_alarm = all.is_alarm,
+                                .place = place_make(place_index(all.place), 0),
+                                .has_counts = true,
+                                .counts = all.counts,
+                                .has_health = true,
+                                .health = all.health,
+                                .has_alarm = all.is_alarm,
+                                .alarm = all.alarm };
+    memcpy(r->name, all.name, sizeof r->name);
+    r->counts.execution_durations_count = 0;
+    r->alarm.rule = r->alarm.changed = 0;
+    r->alarm.tells = false;
+    l->definition[0] = '\0';
+}
+
 int rule_list(struct asked *a)
 {
     const bool not_saving = saves_nothing(a->p);
@@ -41,11 +64,13 @@ int rule_list(struct asked *a)
         listed.letters = rules_letters(&a->rules, rule->id, &listed.redriving);
         memcpy(listed.definition, text, rule->definition_bytes);
         listed.definition[rule->definition_bytes] = '\0';
-        a->answer.has_next =
-            !asked_put(a, sluice_v1_RuleResponse_rules_tag, sluice_v1_RuleListed_fields, &listed);
-        a->answer.next.index = rule->id;
-        if (a->answer.has_next)
+        if (!a->asker->sees_definitions)
+            keep_public(&listed);
+        if (!asked_put(a, sluice_v1_RuleResponse_rules_tag, sluice_v1_RuleListed_fields, &listed)) {
+            a->answer.has_next = true;
+            a->answer.next.index = rule->id;
             break;
+        }
     }
     return 0;
 }

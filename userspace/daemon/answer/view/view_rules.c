@@ -33,7 +33,7 @@ static const char *type_name(unsigned type) { return own_type_name(type) ?: alar
 
 static int ask(struct view_asked *v, sluice_v1_RuleRequest_Kind kind, struct rule_answers *a)
 {
-    const struct admin_asker asker = { .name = "" };
+    const struct admin_asker asker = { .name = "", .sees_definitions = true };
     struct admin_rule_answer *answer = &v->answer.rule;
 
     own_type_name = pipeline_type_names(v->p);
