@@ -1,7 +1,7 @@
 /*
  * test_admin_rights.c - who may send each request and get each route, what the audit trail says of
- * it, and how it is run. The tables here are written by hand, and are compared with what the servers
- * do, so no right can change unnoticed. A client of the socket has the role of an admin.
+ * it, and how it is run. The tables here are written by hand, and are compared with what the
+ * servers do, so no right can change unnoticed. A client of the socket has the role of an admin.
  */
 #include <stdarg.h>
 #include <stddef.h>

@@ -26,14 +26,10 @@ enum {
     EVENT_TIME = 6,
 };
 
-_Static_assert(sluice_v1_QueryRequest_size > sluice_v1_PolicyTestRequest_size &&
-                   sluice_v1_QueryRequest_size > sluice_v1_TailRequest_size &&
-                   sluice_v1_QueryRequest_size > sluice_v1_TapRequest_size &&
-                   sluice_v1_QueryRequest_size > sluice_v1_RuleRequest_size &&
-                   sluice_v1_QueryRequest_size > sluice_v1_ClusterInitRequest_size &&
-                   sluice_v1_QueryRequest_size > sluice_v1_MembershipRequest_size &&
-                   ADMIN_REQUEST_ENCODED_MAX <= ADMIN_REQUEST_BYTES_MAX,
-               "the longest request");
+#define FITS(name, number, member, message, ...)                                                   \
+    _Static_assert(sluice_v1_##message##_size <= sluice_v1_QueryRequest_size, #name);
+ADMIN_REQUESTS(FITS, FITS)
+_Static_assert(ADMIN_REQUEST_ENCODED_MAX <= ADMIN_REQUEST_BYTES_MAX, "the longest request");
 
 /* Bytes of a field with a one-byte tag. */
 static size_t string_bytes(size_t bytes) { return 1 + wire_varint_bytes(bytes) + bytes; }

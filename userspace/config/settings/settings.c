@@ -266,11 +266,11 @@ static void list_envelope(const struct settings *s, const struct settings_family
         .prefix = "envelope." #member, .set = set_envelope, .list = list_envelope,                 \
         .offset = offsetof(struct settings_envelope, member), .version = SINCE_FLOWS               \
     }
-#define POLICY(name)                                                                               \
+#define FAMILY(key, name, ...)                                                                     \
     {                                                                                              \
-        .prefix = #name ".", .set = settings_set_##name, .list = settings_list_##name,             \
-        .policy = true                                                                             \
+        .prefix = key, .set = settings_set_##name, .list = settings_list_##name, __VA_ARGS__       \
     }
+#define POLICY(name) FAMILY(#name ".", name, .policy = true)
 
 static const struct settings_family families[] = {
     { .prefix = "type.", .set = set_type, .list = list_type },
@@ -279,10 +279,8 @@ static const struct settings_family families[] = {
     NUMBER("skew.past_ms", skew_past_ms, 0, 366ull * 86400 * 1000, 7ull * 86400 * 1000),
     NUMBER("skew.future_ms", skew_future_ms, 0, 86400ull * 1000, 5000),
     NUMBER("event.bytes_max", event_bytes_max, 256, 65535, SETTINGS_EVENT_BYTES_DEFAULT),
-    { .prefix = "durability.", .set = settings_set_durability, .list = settings_list_durability },
-    { .prefix = "region.unreachable",
-      .set = settings_set_unreachable,
-      .list = settings_list_unreachable },
+    FAMILY("durability.", durability),
+    FAMILY("region.unreachable", unreachable),
     NUMBER("region.wait_ms", region_wait_ms, 10, 30000, 2000),
     NUMBER("region.stop_after_s", region_stop_after_s, 0, 86400, 0),
     NUMBER("ingest.paused", ingest_paused, 0, 1, 0),
@@ -292,29 +290,14 @@ static const struct settings_family families[] = {
     NUMBER("risk.spread", risk_spread, 0, 100, 80, .version = SINCE_RISK),
     NUMBER("risk.book", risk_book, 0, 100, 50, .version = SINCE_RISK),
     NUMBER("retention.days", retention_days, 0, SETTINGS_DAYS_MAX, 0, .version = SINCE_BEGINS),
-    { .prefix = "retention.days.",
-      .set = settings_set_days,
-      .list = settings_list_days,
-      .version = SINCE_BEGINS },
+    FAMILY("retention.days.", days, .version = SINCE_BEGINS),
     ROOM("retention.bytes", retention_bytes, 64ull << 20, 1ull << 60),
     ROOM("retention.disk_percent", retention_disk_percent, 50, 95),
-    { .prefix = "log.packs",
-      .set = settings_set_packs,
-      .list = settings_list_packs,
-      .version = SINCE_PACKS },
-    { .prefix = "audit.tree",
-      .set = settings_set_packs,
-      .list = settings_list_packs,
-      .version = SINCE_AUDIT },
-    { .prefix = "gaps.producers",
-      .set = settings_set_producers,
-      .list = settings_list_producers,
-      .version = SINCE_GAPS },
+    FAMILY("log.packs", packs, .version = SINCE_PACKS),
+    FAMILY("audit.tree", packs, .version = SINCE_AUDIT),
+    FAMILY("gaps.producers", producers, .version = SINCE_GAPS),
     NUMBER("gaps.wait_ms", gaps_wait_ms, 10, 3600000, 1000, .version = SINCE_GAPS),
-    { .prefix = "audit.reads",
-      .set = settings_set_reads,
-      .list = settings_list_reads,
-      .version = SINCE_AUDIT },
+    FAMILY("audit.reads", reads, .version = SINCE_AUDIT),
     ENVELOPE(source),
     ENVELOPE(detail_type),
     ENVELOPE(account),

@@ -159,10 +159,12 @@ static void describe_query(struct audit_note *n, const struct admin_request *r)
 
 #define SERVED(name, number, member, message, handler, ...)              [number] = { __VA_ARGS__ },
 #define WAITS(name, number, member, message, handler, body, answer, ...) [number] = { __VA_ARGS__ },
-#define SUBCOMMAND(name, request, condition, ...)                        [ADMIN_##name] = { __VA_ARGS__ },
 
-const struct admin_row admin_rows[ADMIN_ROWS] = { ADMIN_REQUESTS(SERVED, WAITS)
-                                                      ADMIN_SUBCOMMANDS(SUBCOMMAND) };
+#define SUBCOMMAND(name, request, condition, ...) [ADMIN_##name] = { __VA_ARGS__ },
+
+#define ROWS ADMIN_REQUESTS(SERVED, WAITS) ADMIN_SUBCOMMANDS(SUBCOMMAND)
+
+const struct admin_row admin_rows[ADMIN_ROWS] = { ROWS };
 
 #define FIND(name, request, condition, ...)                                                        \
     if (r->which == ADMIN_##request && (condition))                                                \
