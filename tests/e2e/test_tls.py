@@ -338,6 +338,9 @@ def test_remote_reader_rules():
         for args in ["rule", "show", "secret"], ["rule", "history"], ["deadletter", "list"]:
             done = remote(*args, who="reader-bob", code=4)
             expect(b"bob, whose role is reader, may not ask for this" in done.stderr, args, done.stderr)
+        for args in ["xdp", "policy", "suggest"], ["rule", "set", "secret", "--target", "log:hunter2"]:
+            done = remote(*args, who="reader-bob", code=4)
+            expect(b"only admins may read the definition" in done.stderr, args, done.stderr)
     finally:
         remote("rule", "delete", "secret")
 

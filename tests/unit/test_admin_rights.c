@@ -109,6 +109,8 @@ static const struct expected {
     { OF(ARCHIVE, archive, Archive, LIST), ADMINS, WORK },
     { OF(ARCHIVE, archive, Archive, VERIFY), ADMINS, WORK },
     { OF(ARCHIVE, archive, Archive, FETCH, .name = "p"), ADMINS, WORK, "archive fetch: p" },
+    { OF(ARCHIVE, archive, Archive, ACCEPT_LOSS, .record = 7), ADMINS, WORK,
+      "archive accept-loss: 7" },
     { { .which = ADMIN_GAPS }, READERS, LOOK },
     { { ADMIN_GAPS_ACCEPT, .gaps_accept.last = 1 }, ADMINS, WORK, "gaps accept: --all" },
     { { .which = ADMIN_TABLE }, ADMINS, WORK },

@@ -36,11 +36,22 @@ int rule_ask(const struct cli_options *o, const sluice_v1_RuleRequest *request,
     return note[0] != '\0' ? cli_error(rc, "%s", note) : rc;
 }
 
+/* A reader gets the rules without their definitions. */
+static int take_whole(void *arg, const sluice_v1_RuleListed *rule)
+{
+    const struct rule_answers *to = arg;
+
+    return rule->definition[0] != '\0'
+               ? to->rule(to->arg, rule)
+               : cli_error(CLI_REFUSED, "only admins may read the definition of a rule");
+}
+
 int rule_each(const struct cli_options *o, int (*each)(void *arg, const sluice_v1_RuleListed *rule),
               void *arg)
 {
     const sluice_v1_RuleRequest request = { .kind = sluice_v1_RuleRequest_Kind_LIST };
-    struct rule_answers answers = { .arg = arg, .rule = each };
+    struct rule_answers to = { .arg = arg, .rule = each };
+    struct rule_answers answers = { .arg = &to, .rule = take_whole };
 
     return rule_ask(o, &request, &answers);
 }
