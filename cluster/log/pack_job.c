@@ -204,6 +204,8 @@ static int write_from_stubs(struct pack_job *j, struct disk *d, struct pack_outp
             e = pack_writer_open(&w, &sink, p->pack->hash_key, packed_access()->ring, j->error);
         if (e == 0)
             e = pack_writer_copy(w, p->pack, &p->source, p->segment);
+        if (e == -EILSEQ && packed_access()->refused != NULL)
+            packed_access()->refused(packed_access()->arg, p->file.locator, 0);
         next = p->segment->range.last + 1;
         d->ops->close(d, file);
     }
