@@ -88,8 +88,9 @@ static void find_gap(const struct archive_facts *f, unsigned with, uint64_t from
 struct archive_coverage archive_plan_coverage(const struct archive_facts *f)
 {
     const uint64_t end = frontier(f);
-    struct archive_coverage c = { .newest = chain(f, end > 0 ? end - 1 : 0, WITH_RECENT) };
+    struct archive_coverage c = { .newest = chain(f, end, WITH_RECENT) };
 
+    c.newest = c.newest ?: chain(f, end > 0 ? end - 1 : 0, WITH_RECENT);
     find_gap(f, FINAL_GOOD, 0, &c.gap_first, &c.gap_last);
     return c;
 }
