@@ -42,6 +42,7 @@ struct trail {
 
     /* With uploader.thread.lock. It holds the whole log while these two days differ. */
     uint64_t copied_day, uploaded_day; /* the files, and the bucket, have all days before it */
+    uint64_t day_index, history;       /* a record of copied_day, and the log that has it */
     struct log_hold *upload_hold;
     uint64_t short_ns; /* the uploader's: from then on, a short day will do; 0: none waits */
 };
@@ -258,8 +259,26 @@ static void on_day(struct trail_copy *c, uint64_t day)
 {
     struct trail *t = c->job->arg;
 
+    pthread_mutex_lock(&t->uploader.thread.lock);
+    t->day_index = day != t->copied_day ? c->at.index : t->day_index;
+    t->history = c->consumer.history;
+    pthread_mutex_unlock(&t->uploader.thread.lock);
     if (set_day(t, &t->copied_day, day))
         job_wake(&t->uploader);
+}
+
+/* Otherwise a failover may cut the day's end, and give the day other entries. */
+static bool both_regions_have(struct trail *t, uint64_t index)
+{
+    sluice_v1_NodeStatus *s = malloc(sizeof *s);
+    bool have = s != NULL && cluster_self(t->cluster, s, NULL) == 0 && s->members_count > 0;
+    struct member m;
+
+    for (pb_size_t i = 0; have && s->region_index < index && i < s->members_count; i++)
+        have = member_parse(s->members[i].address, &m) != NULL || m.region == 0 ||
+               m.region == s->region;
+    free(s);
+    return have;
 }
 
 static int upload_step(void *arg, struct job *j)
@@ -267,16 +286,20 @@ static int upload_step(void *arg, struct job *j)
     struct trail *t = arg;
     struct days d = days_of(t, &j->thread.stop);
     struct cluster_tiers tiers;
-    uint64_t today;
+    uint64_t today, index, history;
     int e;
 
     pthread_mutex_lock(&j->thread.lock);
     today = t->copied_day;
+    index = t->day_index;
+    history = t->history;
     pthread_mutex_unlock(&j->thread.lock);
     if (today == t->uploaded_day)
         return 0;
     if (cluster_tiers(t->cluster, &tiers) < 0)
         return -EAGAIN;
+    if (!both_regions_have(t, index) || cluster_history(t->cluster) != history)
+        return job_fail(j, -EAGAIN, "the other region lacks the end of a day");
     d.read = trail_files_read_sure;
     trail_files_look(&t->copy.files);
     e = t->copy.files.doubt < today && t->copy.files.is_changed
