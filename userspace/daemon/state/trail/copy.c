@@ -124,20 +124,30 @@ static int load(void *arg, struct consumer_place *ret)
 }
 
 /* The position that is left has only an epoch, and no day, so no day counts as finished by it. If
- * it is not known where the logs have parted, all is read again that is cheap to read. */
+ * it is not known where the logs have parted, all is read again that is cheap to read. They may part
+ * before the epoch's end, unless its last record has the position's term: a failover may keep
+ * records of a deposed leader. */
 static int take_back(void *arg, enum follow_code why, uint64_t kept)
 {
     struct trail_copy *c = arg;
     struct days_position to = { kept, c->at.term >> CLUSTER_EPOCH_SHIFT << CLUSTER_EPOCH_SHIFT, 0 };
+    struct log_record r = { .term = c->at.term };
     struct cluster_status status;
-    int e = 0;
+    const void *payload;
+    int e = why == FOLLOW_TAKEN_BACK && kept >= c->log.first(c->log.arg)
+                ? c->log.get(c->log.arg, kept, &r, &payload)
+                : 0;
 
+    if (e < 0)
+        return e;
     cluster_status(c->cluster, &status);
     if (why == FOLLOW_AHEAD && c->at.index <= status.last_index)
         return -EAGAIN;
-    if (why != FOLLOW_TAKEN_BACK) {
+    if (why != FOLLOW_TAKEN_BACK || r.term != c->at.term) {
+        const uint64_t last = why == FOLLOW_TAKEN_BACK ? kept : c->at.index;
+
         e = find_day(c, has_archived(c) && c->at.day > 0 ? c->at.day - 1 : 0, &kept);
-        to = (struct days_position){ .index = MIN(kept - 1, c->at.index) };
+        to = (struct days_position){ .index = MIN(kept - 1, last) };
     }
     c->on_day(c, 0);
     c->saved_ns = 0;
