@@ -87,16 +87,11 @@ static int take_entries(struct page *p, const json_t *all)
     return 0;
 }
 
-/* A node may lack the beginning of its oldest day, so for that one the bucket is preferred. A
- * bucket that is away keeps nobody from reading what the node has. */
-static int read_day(struct days *d, struct page *p, uint64_t oldest, const json_t *recent,
-                    struct byte_buffer *text)
+static int read_day(struct days *d, struct page *p, const json_t *recent, struct byte_buffer *text)
 {
     const struct byte_sink sink = byte_sink_memory(text);
     int e = 0;
 
-    if (p->uploaded.has[p->day] && (!p->local.has[p->day] || p->day == oldest))
-        return days_read_bucket(d, p->day, text);
     if (p->local.has[p->day])
         e = d->read(d, p->day, text);
     while (text->bytes > 0 && text->data[text->bytes - 1] != '\n') /* it is being written */
@@ -110,14 +105,40 @@ static int read_day(struct days *d, struct page *p, uint64_t oldest, const json_
     return e;
 }
 
+/* A node may lack the beginning of its oldest day, and the bucket gives only that: its day may end
+ * with another history's entries. A bucket that is away keeps nobody from reading later days. */
+static int add_beginning(struct days *d, struct page *p, struct byte_buffer *text)
+{
+    struct byte_buffer all = { 0 };
+    const struct byte_sink sink = byte_sink_memory(&all);
+    json_t *line = json_loadb((const char *)text->data, text->bytes, JSON_DISABLE_EOF_CHECK, NULL);
+    struct trail_id first;
+    int e = days_read_bucket(d, p->day, &all);
+
+    if (e == 0 && lines_id(line, &first)) {
+        all.bytes = lines_bytes_before((const char *)all.data, all.bytes, first.index, 0);
+        if (sink.write(sink.arg, text->data, text->bytes, all.bytes) < 0)
+            e = FAIL(-ENOMEM, "there is no memory");
+    }
+    json_decref(line);
+    free(text->data);
+    *text = all;
+    return e;
+}
+
 static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_t *recent)
 {
     struct byte_buffer text = { 0 };
     json_t *all = NULL;
-    int e = read_day(d, p, oldest, recent, &text) ?: days_settle(d, p->day, &text, &all);
+    int e = read_day(d, p, recent, &text);
     const json_t *loss;
     json_t *uploaded;
 
+    if (p->uploaded.has[p->day] && (!p->local.has[p->day] || p->day == oldest)) {
+        text.bytes = e == 0 && p->local.has[p->day] ? text.bytes : 0;
+        e = add_beginning(d, p, &text);
+    }
+    e = e ?: days_settle(d, p->day, &text, &all);
     text.bytes = 0;
     if (lines_loss(all) != NULL && d->bucket != NULL && days_read_bucket(d, p->day, &text) == 0 &&
         days_settle(d, p->day, &text, &uploaded) == 0) { /* another node may have had it all */
