@@ -137,7 +137,11 @@ static int app_apply(void *arg, const struct log_record *r, const void *payload,
         if (r->index > h->committed)
             h->committed = r->index;
         note_events(h, r, payload);
+        e->chain = h->entry[r->index - 1].chain * 0x9e3779b97f4a7c15ull + r->term + r->time_ns +
+                   crc32c(0, e->sha256, sizeof e->sha256);
+        twin_note(h, r->index);
         proofs_note(e, r, payload);
+        trails_note(e, r, payload);
     } else if (e->term != r->term || memcmp(e->sha256, r->payload_sha256, sizeof e->sha256) != 0) {
         violation("node %u applies another entry %" PRIu64 " (term %" PRIx64 ", not %" PRIx64 ")",
                   number_of(n), r->index, r->term, e->term);

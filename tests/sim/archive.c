@@ -5,34 +5,39 @@
  *   - a pack is uploaded only when both regions have its entries
  *   - a pack is recorded only when it is verified. An intact one of the log is neither marked as
  *     damaged nor removed, since an earlier leader may have recorded it
+ *   - a pack is removed only archive.remove_after_s after its mark
  *   - whenever a node frees entries, and in the end, the bucket has each entry from the log's
  *     beginning up to there in a verified pack that was stored intact, and they are the committed
  *     ones
  *   - after the faults, every member's archiver catches up or lists a problem
- *   - in the end, a restore from the bucket alone has the committed log up to its last archived
- *     entry, and up to each entry that a member calls safe
+ *   - in the end, a member lists and verifies all that the bucket holds, and fetches a pack
+ *
+ * In some runs the packs are encrypted, and the operator adds keys. In some, archive.url changes:
+ * each node gets the new one with its next start.
  *
  * The readers of readers.c get their events through the stubs.
  */
 #include "tests/sim/sim.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "archive/archiver.h"
-#include "archive/pack_chain.h"
+#include "archive/holdings/holdings.h"
 #include "cluster/log/packed.h"
 #include "store/dedupe/fingerprints.h"
-#include "tests/lib/test_disk.h"
 #include "tests/sim/bucket.h"
 
+#define LISTED_NS (6 * NS_PER_S) /* a node takes steps for so long with one list of the bucket */
+
 /* Number 0 is the operator's own machine. */
-static struct {
-    struct tiers_access tiers;
-    struct archiver *archiver;
-} nodes[NODES + 1];
+static struct tiers_access tiers[NODES + 1];
+static char keys_file[96];
+static enum place_number place;
 
 /* --- the nodes -------------------------------------------------------------------------------- */
 
@@ -42,72 +47,136 @@ static int describe(void *arg, int dir, const struct sealed_segment *s, struct p
     return fingerprints_write(w, dir, s);
 }
 
-void archive_enter(const struct sim_node *n) { tiers_set_access(&nodes[number_of(n)].tiers); }
+void archive_enter(const struct sim_node *n) { tiers_set_access(&tiers[number_of(n)]); }
 
-void archive_open(struct sim_node *n)
+static bool has_access(void)
+{
+    return sim.archives || sim.signs || sim.has_trail || sim.retains != RETAINS_NOT;
+}
+
+static void write_keys(void)
+{
+    const int fd = open(keys_file, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+
+    for (unsigned k = 1; k <= sim.keys; k++) {
+        if (dprintf(fd, "key-%u %064x\n", k, k) < 0)
+            violation("cannot write %s", keys_file);
+    }
+    close(fd);
+}
+
+static void open_at(struct sim_node *n, enum place_number at)
 {
     const unsigned i = number_of(n);
     struct config *c = &n->config;
     char why[BUCKET_WHY_BYTES] = "no memory";
 
-    if (!sim.archives && !sim.signs && !sim.has_trail)
-        return;
     if (config_init_defaults(c) < 0)
         violation("%s", why);
-    c->node.id = i;
+    c->node.id = i ?: 1;
     c->log.segment_bytes = n->segment_bytes;
     c->log.disk_free_bytes_min = 0;
     c->log.scrub_pause_s = sim.scrub_pause_s;
-    if (sim.archives)
+    n->place = at;
+    if (sim.archives) {
         c->archive = sim.archive;
+        snprintf(c->archive.bucket.url, sizeof c->archive.bucket.url, "s3://simulated/%d", at);
+    }
     c->archive.cache_bytes_max = CACHE_BYTES_MIN;
     snprintf(c->data.dir, sizeof c->data.dir, "%s", n->dir);
+    snprintf(c->encryption.keys_file, sizeof c->encryption.keys_file, "%s", keys_file);
     if (archive_access_open(&n->access, c, why) < 0)
         violation("node %u: %s", i, why);
-    nodes[i].tiers = *packed_access();
-    nodes[i].tiers.describe = describe;
+    tiers[i] = *packed_access();
+    tiers[i].describe = describe;
     archive_enter(n);
+}
+
+void archive_open(struct sim_node *n)
+{
+    if (sim.keys > 0 && keys_file[0] == '\0') {
+        snprintf(keys_file, sizeof keys_file, "%s/keys", sim.node[0].dir);
+        write_keys();
+    }
+    if (has_access())
+        open_at(n, place);
 }
 
 void archive_start(struct sim_node *n)
 {
-    const unsigned i = number_of(n);
-
-    if (sim.archives &&
-        archiver_start(&nodes[i].archiver, n->access, n->c, &n->app, n->log_dir) < 0)
+    if (!sim.archives)
+        return;
+    archiver_prepare_move(&n->config, n->log_dir);
+    if (archiver_start(&n->archiver, n->access, n->c, &n->app, n->log_dir) < 0 ||
+        archiver_start_move(n->archiver) < 0)
         violation("no memory");
 }
 
 void archive_stop(struct sim_node *n)
 {
-    archiver_close(nodes[number_of(n)].archiver);
-    nodes[number_of(n)].archiver = NULL;
+    archiver_close(n->archiver);
+    n->archiver = NULL;
 }
 
 void archive_close(struct sim_node *n)
 {
-    const unsigned i = number_of(n);
-
-    if (!sim.archives && !sim.signs && !sim.has_trail)
+    if (!has_access())
         return;
     archive_access_close(n->access);
     config_fini(&n->config);
     n->access = NULL;
-    nodes[i].tiers = (struct tiers_access){ 0 };
+    tiers[number_of(n)] = (struct tiers_access){ 0 };
+}
+
+void archive_reopen(enum place_number at)
+{
+    struct sim_node *n = &sim.node[0];
+
+    machine_enter(n);
+    n->is_dying = true;
+    archive_close(n);
+    n->is_dying = false;
+    open_at(n, at);
+}
+
+enum place_number archive_place(void) { return place; }
+
+void archive_operate(void)
+{
+    if (sim.keys > 0 && twin_side() == 0 && chance(5)) {
+        trace("the operator adds key %u", ++sim.keys);
+        write_keys();
+    }
+    if (sim.move_ns == 0 || sim.now_ns < sim.move_ns || place == PLACE_MOVED)
+        return;
+    trace("archive.url changes");
+    place = PLACE_MOVED;
+    if (sim.freed > 0)
+        reach(RARE_MOVED);
+    if (chance(50))
+        archive_heal();
+}
+
+void archive_heal(void)
+{
+    for (struct sim_node *n = &sim.node[1]; n <= &sim.node[sim.nodes]; n++) {
+        if (n->c != NULL && n->place != place)
+            machine_crash(n);
+    }
 }
 
 void archive_draw(void)
 {
     sim.archive = (struct config_archive){
-        .bucket.url = "s3://simulated/archive",
         .local_days = chance(40),
         .delay_s_max = chance(70) ? (uint32_t)between(1, 6) : 0,
-        .remove_after_s = (uint32_t)draw(6),
+        .remove_after_s = (uint32_t)draw(8),
         .pack_bytes = 20u << 10 << draw(3),
     };
     sim.archive.local_bytes_max = sim.archive.local_days > 0 ? 2u << 20 : 0;
     sim.scrub_pause_s = chance(50) ? (uint32_t)between(2, 6) : 3600;
     sim.has_versions = chance(50);
+    sim.keys = chance(35);
     sim.bucket_faults = (unsigned)draw(1u << BUCKET_FAULTS);
     if ((sim.bucket_faults >> BUCKET_FREEZES_PACKS & 1) != 0)
         sim.archive.bucket.cold = (struct config_storage_class){ "GLACIER", 30 };
@@ -119,36 +188,43 @@ static bool is_good(const struct stored *s, const struct history *h, struct cata
 {
     return s->was_verified && !s->is_damaged &&
            catalog_name_read(s->object.name, ret) == CATALOG_PACK && !ret->is_recent &&
-           h->entry[ret->last].term == s->last_term;
+           h->entry[ret->last].term == s->last_term && twin_has(s->side, ret->last);
 }
 
-static uint64_t beginning(void) { return MAX(retention_at(sim.newest, sim.newest->committed), 1); }
+uint64_t archive_beginning(void)
+{
+    return MAX(retention_at(sim.newest, sim.newest->committed), MAX(twin_beginning(), 1));
+}
 
-/* How far good packs continue the record `end`. With `without`, only unharmed other ones count. */
-static uint64_t good_end(const struct history *h, uint64_t end, const struct stored *without)
+/* How far good packs continue the record `end`. With `without`, only other ones of its bucket
+ * count, and none that was lost up to known_ns. */
+static uint64_t good_end(const struct history *h, uint64_t end, const struct stored *without,
+                         uint64_t known_ns)
 {
     struct catalog_object o;
 
     STORED_EACH(s)
     {
-        if ((without == NULL || (s != without && s->harm != HARM_LOST)) && is_good(s, h, &o) &&
-            o.first <= end + 1)
+        if (without != NULL && (s == without || s->place != without->place ||
+                                (s->harm == HARM_LOST && s->harm_ns <= known_ns)))
+            continue;
+        if (is_good(s, h, &o) && o.first <= end + 1)
             end = MAX(end, o.last);
     }
     return end;
 }
 
-bool archive_is_replaced(const struct stored *s)
+bool archive_is_replaced(const struct stored *s, uint64_t known_ns)
 {
     struct catalog_object o;
 
     return is_good(s, sim.newest, &o) &&
-           good_end(sim.newest, MAX(o.first, beginning()) - 1, s) >= o.last;
+           good_end(sim.newest, MAX(o.first, archive_beginning()) - 1, s, known_ns) >= o.last;
 }
 
 void archive_check(const struct sim_node *n, const struct history *h, uint64_t last)
 {
-    const uint64_t end = good_end(h, beginning() - 1, NULL);
+    const uint64_t end = good_end(h, archive_beginning() - 1, NULL, 0);
 
     if (end < last)
         violation("node %u counts on the bucket up to entry %" PRIu64
@@ -162,17 +238,34 @@ static void check_upload(struct stored *s, const struct catalog_object *o)
     char error[PACK_ERROR_BYTES];
     struct pack *p;
 
-    if (sim.current->c->engine->region.two && o->last > sim.region)
+    if (sim.current->c->engine->region.two && o->last > sim.region &&
+        !loss_cuts(sim.current->epoch))
         violation("node %u uploads entry %" PRIu64 ", and both regions have the log to %" PRIu64,
                   number_of(sim.current), o->last, sim.region);
     if (pack_open(&p, &source, packed_access()->ring, error) < 0)
         violation("node %u uploads %s: %s", number_of(sim.current), s->object.name, error);
     s->last_term = p->range.last_term;
+    if ((sim.keys > 0) != (p->key_id[0] != '\0'))
+        violation("node %u uploads %s without encryption", number_of(sim.current), s->object.name);
+    if (sim.keys > 0 && strcmp(p->key_id, "key-1") != 0)
+        reach(RARE_KEY_ROTATED);
     pack_close(p);
     if (o->is_recent)
         reach(RARE_RECENT_PACK);
     if (o->last <= sim.current->c->engine->begins.archived)
         reach(RARE_PACK_REPLACED);
+}
+
+static void check_needless(struct stored *s)
+{
+    struct catalog_object o;
+
+    twin_on_remove(s);
+    if (is_good(s, sim.newest, &o) && o.last >= archive_beginning() &&
+        !(s->was_harmed && archive_is_replaced(s, sim.now_ns - MIN(sim.now_ns, LISTED_NS))))
+        violation("node %u removes the good pack up to entry %" PRIu64, number_of(sim.current),
+                  o.last);
+    s->was_verified = false;
 }
 
 void archive_on_write(struct stored *new)
@@ -183,33 +276,40 @@ void archive_on_write(struct stored *new)
 
     if (file == CATALOG_PACK)
         check_upload(new, &o);
+    if (file == CATALOG_CUT)
+        reach(RARE_UPLOADED_CUT);
     if (file != CATALOG_ENTRY && file != CATALOG_BAD && file != CATALOG_GONE)
         return;
     catalog_name(&o, CATALOG_PACK, name);
     STORED_EACH(s)
     {
-        if (strcmp(s->object.name, name) != 0)
+        if (s->place != new->place || strcmp(s->object.name, name) != 0)
             continue;
         s->was_verified |= file == CATALOG_ENTRY;
         if (file == CATALOG_BAD && !s->is_damaged && !s->was_harmed)
             violation("node %u marks the intact %s as damaged", number_of(sim.current), name);
         if (file == CATALOG_BAD)
             reach(RARE_PACK_MARKED_BAD);
-        if (file == CATALOG_GONE) /* readers ignore it from now on */
-            archive_on_remove(s);
+        if (file == CATALOG_GONE) { /* readers ignore it from now on */
+            check_needless(s);
+            s->gone_ns = s->gone_ns ?: sim.now_ns;
+        }
         return;
     }
 }
 
+/* The mark has whole seconds, and so has what a node hears of the other clocks. */
 void archive_on_remove(struct stored *s)
 {
     struct catalog_object o;
 
-    if (is_good(s, sim.newest, &o) && o.last >= beginning() &&
-        !(s->was_harmed && archive_is_replaced(s)))
-        violation("node %u removes the good pack up to entry %" PRIu64, number_of(sim.current),
-                  o.last);
-    s->was_verified = false;
+    check_needless(s);
+    if (catalog_name_read(s->object.name, &o) == CATALOG_PACK && sim.has_one_wrong_clock &&
+        sim.current != sim.node && !s->object.is_delete_marker &&
+        (s->gone_ns == 0 ||
+         sim.now_ns + 3 * NS_PER_S < s->gone_ns + sim.archive.remove_after_s * NS_PER_S))
+        violation("node %u removes %s before its delay has passed", number_of(sim.current),
+                  s->object.name);
 }
 
 WRAP(cluster_begins);
@@ -219,27 +319,32 @@ int64_t __wrap_cluster_begins(struct cluster *c, uint64_t epoch, const sluice_v1
     bool is_verified = b->archived <= c->engine->begins.archived;
     struct catalog_object o;
 
+    if (sim.current == sim.node)
+        return __real_cluster_begins(c, epoch, b, sentence);
+    retainer_check(sim.current, epoch, b);
     STORED_EACH(s)
     {
         is_verified |= s->was_verified && catalog_name_read(s->object.name, &o) == CATALOG_PACK &&
                        o.last == b->archived;
     }
     if (!is_verified && consensus_leads(c) && sim.current->epoch == sim.newest->epoch &&
-        b->archived >= beginning())
+        b->archived >= archive_beginning())
         violation("node %u records the pack up to entry %" PRIu64 ", which nobody has verified",
                   number_of(sim.current), (uint64_t)b->archived);
-    return retention_may_move(sim.current) ? __real_cluster_begins(c, epoch, b, sentence) : -EAGAIN;
+    return retention_may_move(sim.current) && (b->index == 0 || !loss_holds_beginning())
+               ? __real_cluster_begins(c, epoch, b, sentence)
+               : -EAGAIN;
 }
 
 /* --- the end ---------------------------------------------------------------------------------- */
 
-static sluice_v1_ArchiveStatus *status_of(struct sim_node *n)
+const sluice_v1_ArchiveStatus *archive_status(struct sim_node *n)
 {
     static sluice_v1_ArchiveStatus s;
 
     machine_enter(n);
     s = (sluice_v1_ArchiveStatus)sluice_v1_ArchiveStatus_init_zero;
-    archiver_status(nodes[number_of(n)].archiver, n->c->engine->events, &s);
+    archiver_status(n->archiver, n->c->engine->events, &s);
     return &s;
 }
 
@@ -257,11 +362,12 @@ const char *__wrap_tiers_strerror(int e)
 bool archive_may_refuse(uint64_t sent_ns)
 {
     struct sim_node *before = sim.current;
-    bool may = sim.archives && sent_ns <= MAX(FAULTS_NS + NS_PER_S, stubless_ns);
+    bool may = sim.has_hole || twin_is_behind() ||
+               (sim.archives && sent_ns <= MAX(FAULTS_NS + NS_PER_S, stubless_ns));
 
     for (unsigned i = 1; sim.archives && !may && i <= sim.nodes; i++) {
         const sluice_v1_ArchiveStatus *s =
-            sim.node[i].c != NULL && sim.node[i].led ? status_of(&sim.node[i]) : NULL;
+            sim.node[i].c != NULL && sim.node[i].led ? archive_status(&sim.node[i]) : NULL;
 
         may = s != NULL && (s->problem[0] != '\0' || !s->is_listed);
     }
@@ -271,7 +377,7 @@ bool archive_may_refuse(uint64_t sent_ns)
 
 const char *archive_lag(struct sim_node *n, const char **ret_problem)
 {
-    const sluice_v1_ArchiveStatus *s = sim.archives ? status_of(n) : NULL;
+    const sluice_v1_ArchiveStatus *s = sim.archives ? archive_status(n) : NULL;
     uint64_t last = sim.newest->committed;
     struct cluster_tiers t, own;
 
@@ -284,6 +390,8 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
     last = sim.archive.delay_s_max > 0 ? last : MIN(last, t.settled);
     if (s->problem[0] != '\0')
         return *ret_problem = s->problem;
+    if (bucket_lacks_owner())
+        return "the bucket lacks " CATALOG_OWNER;
     if (!s->is_listed)
         return "the archiver has not listed the bucket";
     /* A follower with segments of another size may not have sealed the newest pack's last record.
@@ -293,38 +401,47 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
     return s->safe_index < last && last >= t.first ? "the bucket lacks events" : NULL;
 }
 
-void archive_check_restore(const struct member *m, int members)
-{
-    struct pack_chain c = { .bucket = sim.node[0].access->bucket,
-                            .ring = sim.node[0].access->ring };
-    struct disk *d = test_disk_make(draw(UINT64_MAX));
-    uint64_t last = 0;
-    int e;
+/* --- an operator's requests ------------------------------------------------------------------- */
 
-    for (int i = 0; i < members; i++) {
-        last = MAX(last, sim.node[m[i].node].c->engine->begins.archived);
-        last = MAX(last, status_of(&sim.node[m[i].node])->safe_index);
+#define KIND(name)  sluice_v1_ArchiveRequest_Kind_##name
+#define STATE(name) sluice_v1_ArchivePack_State_##name
+
+static void ask(struct sim_node *n, unsigned kind, const char *name, sluice_v1_ArchiveResponse *ret)
+{
+    sluice_v1_ArchiveRequest request = { .kind = kind };
+    char why[BUCKET_WHY_BYTES];
+
+    snprintf(request.name, sizeof request.name, "%s", name);
+    if (archiver_answer(n->archiver, &request, ret, why) < 0)
+        violation("node %u refuses a request about %s: %s", number_of(n), name, why);
+}
+
+/* A node may not have read a recent pack since it was lost, or an upload since it was damaged. */
+void archive_check_end(struct sim_node *n)
+{
+    static sluice_v1_ArchiveResponse list, answer;
+    uint64_t end = archive_beginning() - 1;
+
+    machine_enter(n);
+    ask(n, KIND(LIST), "", &list);
+    for (const sluice_v1_ArchivePack *p = list.packs; p < list.packs + list.packs_count; p++) {
+        if (p->state != STATE(VERIFIED) || p->is_recent || p->last <= end)
+            continue;
+        ask(n, KIND(VERIFY), p->name, &answer);
+        if (answer.packs_count == 1 && answer.packs[0].state == STATE(VERIFIED) &&
+            p->first <= end + 1)
+            end = p->last;
+        if (p->last == end && chance(20))
+            ask(n, KIND(FETCH), p->name, &answer);
     }
-    machine_enter(&sim.node[0]);
-    e = last >= beginning() ? pack_chain_read(&c, 0, d) : 1;
-    if (e == 0 && (c.n == 0 || c.is_broken || c.lost > 0 || c.at[0].range.first > beginning() ||
-                   c.at[c.n - 1].range.last < last))
-        violation("a restore needs the entries %" PRIu64 " to %" PRIu64 ", and gets %" PRIu64
-                  " to %" PRIu64 ", lost from %" PRIu64 ": %s",
-                  beginning(), last, c.n > 0 ? c.at[0].range.first : 0,
-                  c.n > 0 ? c.at[c.n - 1].range.last : 0, c.lost, c.problem);
-    e = e ?: pack_chain_write_log(&c, d, pack_chain_first_local(&c, c.n - 1), c.n - 1);
-    if (e == 0 && pack_chain_first_local(&c, c.n - 1) > 0)
-        e = tiers_set_first(d, c.at[0].range.first);
-    if (e < 0)
-        violation("a restore from the bucket fails: %s", c.call.why);
-    if (e == 0) {
-        tiers_set_reach(d, TIERS_ALL);
-        if (backup_check_log(d, sim.newest, c.at[c.n - 1].range.last, "the restored log") >
-            beginning())
-            violation("the restored log begins after entry %" PRIu64, beginning());
-        reach(c.at[0].range.first > 1 ? RARE_RESTORE_AFTER_PRUNE : RARE_RESTORE);
+    if (end < n->c->engine->begins.archived &&
+        list.packs_count < pb_arraysize(sluice_v1_ArchiveResponse, packs))
+        violation("node %u verifies the archive only up to entry %" PRIu64, number_of(n), end);
+    HOLDINGS_EACH (k) {
+        if (k->form != HOLDING_OBJECTS)
+            continue;
+        ask(n, KIND(VERIFY), k->folder, &answer);
+        if (answer.problem[0] != '\0')
+            violation("node %u verifies the bucket: %s", number_of(n), answer.problem);
     }
-    pack_chain_fini(&c);
-    test_disk_free(d);
 }

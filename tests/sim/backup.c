@@ -210,18 +210,22 @@ static struct dedupe_place place_then(const struct history *h, uint32_t number, 
     return p.index <= last && p.index >= retention_at(h, last) ? p : (struct dedupe_place){ 0 };
 }
 
-static void check_events(const struct restored *r, const struct history *h, uint64_t first,
+void backup_check_events(struct store *store, const struct history *h, uint64_t first,
                          uint64_t last)
 {
     for (uint32_t number = (uint32_t)between(1, CHECKED_STEP); number <= sim.number;
          number += CHECKED_STEP) {
         struct dedupe_place was = place_then(h, number, last);
         struct store_find f;
+        int found;
 
         if (was.index < first) /* a later entry has removed it, before the backup began */
             was = (struct dedupe_place){ 0 };
-        store_find_recent(r->store, "sim", 3, &number, sizeof number, &f);
-        if (store_find(r->store, &f) < 0 || f.place.index != was.index || f.place.slot != was.slot)
+        store_find_recent(store, "sim", 3, &number, sizeof number, &f);
+        found = store_find(store, &f);
+        if (found == -EINPROGRESS)
+            found = store_find_archived(store, &f);
+        if (found < 0 || f.place.index != was.index || f.place.slot != was.slot)
             violation("restored to entry %" PRIu64 ", event %u is at %" PRIu64
                       " slot %u, and was at %" PRIu64 " slot %u",
                       last, number, f.place.index, f.place.slot, was.index, was.slot);
@@ -267,7 +271,7 @@ static void restore(void)
     backup_check_log(c.to, h, c.last, "a restored log");
     start(&r, c.to);
     check_id(r.c->state.cluster_id);
-    check_events(&r, h, report.first_index, c.last);
+    backup_check_events(r.store, h, report.first_index, c.last);
     (void)rule_checks_at(r.store, c.last, h->entry[c.last].term, "from a restored log");
     trace("a node has begun a cluster with the backup, up to entry %" PRIu64, c.last);
     node_free(r.c);

@@ -37,15 +37,16 @@ void beside_make(struct sim_node *n)
     const unsigned i = number_of(n);
 
     snprintf(n->log_dir, sizeof n->log_dir, "%s/log", n->dir);
-    if (mkdir(n->dir, 0700) < 0 || mkdir(n->log_dir, 0700) < 0 ||
-        (dirs[i].fd = open(n->log_dir, O_RDONLY | O_DIRECTORY)) < 0 ||
+    (void)mkdir(n->dir, 0700); /* a copy has them already */
+    (void)mkdir(n->log_dir, 0700);
+    if ((dirs[i].fd = open(n->log_dir, O_RDONLY | O_DIRECTORY)) < 0 ||
         fstat(dirs[i].fd, &dirs[i].stat) < 0)
         violation("cannot make %s: %s", n->log_dir, strerror(errno));
 }
 
 static struct sim_node *node_at(const char *path)
 {
-    for (unsigned i = 1; i <= NODES; i++) {
+    for (unsigned i = 0; i <= NODES; i++) {
         if (strcmp(path, sim.node[i].log_dir) == 0 || strcmp(path, sim.node[i].dir) == 0)
             return &sim.node[i];
     }
@@ -58,7 +59,7 @@ static struct sim_node *node_with(int dir)
 
     if (fstat(dir, &s) < 0)
         return NULL;
-    for (unsigned i = 1; i <= NODES; i++) {
+    for (unsigned i = 0; i <= NODES; i++) {
         if (s.st_ino == dirs[i].stat.st_ino && s.st_dev == dirs[i].stat.st_dev)
             return &sim.node[i];
     }
@@ -222,4 +223,17 @@ int __wrap_statvfs(const char *path, struct statvfs *ret)
                              .f_bfree = bytes / LOG_ALIGN,
                              .f_bavail = bytes / LOG_ALIGN };
     return 0;
+}
+
+WRAP(fstat);
+int __wrap_fstat(int fd, struct stat *ret)
+{
+    int64_t n;
+
+    if (fd < FIRST_FD)
+        return __real_fstat(fd, ret);
+    n = ON(&sim.node[(fd - FIRST_FD) / FILES_MAX], size, fd % FILES_MAX);
+    *ret = (struct stat){ .st_mode = S_IFREG, .st_size = n };
+    errno = n < 0 ? (int)-n : 0;
+    return n < 0 ? -1 : 0;
 }

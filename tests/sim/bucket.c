@@ -4,23 +4,53 @@
  * A run has some of these faults: it is slow or away, it loses the answers to writes and removals,
  * it stores a pack with a flipped bit, and it garbles one read of a pack. Packs that lie in it are
  * lost, garbled or frozen. When all heals, the operator puts back those that have no replacement.
+ * cluster.json may be lost, too, and the nodes have to write it again.
  */
 #include "tests/sim/sim.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "archive/bucket/bucket_kind.h"
 #include "tests/sim/bucket.h"
 
-struct stored *stored_list;
+#define SHARED_BYTES (1u << 30)
+
+struct store_memory *stored;
 static uint64_t away_ns, slow_ns; /* until then */
-static uint64_t versions;
 
 static bool happens(enum bucket_fault fault, unsigned percent)
 {
     return !sim.healing && (sim.bucket_faults >> fault & 1) != 0 && chance(percent);
+}
+
+void bucket_begin(void)
+{
+    static struct store_memory own;
+
+    stored = sim.twin_ns == 0 ? &own
+                              : mmap(NULL, SHARED_BYTES, PROT_READ | PROT_WRITE,
+                                     MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (stored == MAP_FAILED)
+        violation("no memory");
+}
+
+static void *allocate(size_t bytes)
+{
+    void *p = sim.twin_ns == 0 ? calloc(1, bytes) : (uint8_t *)(stored + 1) + stored->used;
+
+    stored->used += sim.twin_ns == 0 ? 0 : (bytes + 7) / 8 * 8;
+    if (p == NULL || stored->used > SHARED_BYTES - sizeof *stored)
+        violation("no memory");
+    return p;
+}
+
+/* The last digit of a URL is its place. */
+static enum place_number place_of(const struct bucket *b)
+{
+    return (enum place_number)(b->config.url[strlen(b->config.url) - 1] - '0');
 }
 
 static bool is_pack(const struct stored *s)
@@ -32,18 +62,20 @@ static bool is_pack(const struct stored *s)
 
 static void drop(struct stored *s)
 {
-    struct stored **at = &stored_list;
+    struct stored **at = &stored->list;
 
     while (*at != s)
         at = &(*at)->next;
     *at = s->next;
+    if (sim.twin_ns != 0)
+        return;
     free(s->data);
     free(s);
 }
 
 static void add(struct stored *s)
 {
-    struct stored **at = &stored_list;
+    struct stored **at = &stored->list;
 
     while (*at != NULL && strcmp((*at)->object.name, s->object.name) < 0)
         at = &(*at)->next;
@@ -51,28 +83,30 @@ static void add(struct stored *s)
     *at = s;
 }
 
-static struct stored *find(const char *name, const char *version)
+static struct stored *find(const struct bucket *b, const char *name, const char *version)
 {
     STORED_EACH(s)
     {
-        if (s->harm != HARM_LOST && strcmp(s->object.name, name) == 0 &&
+        if (s->harm != HARM_LOST && s->place == place_of(b) && strcmp(s->object.name, name) == 0 &&
             (version[0] == '\0' || strcmp(s->object.version, version) == 0))
             return s->object.is_delete_marker && version[0] == '\0' ? NULL : s;
     }
     return NULL;
 }
 
-static struct stored *make(const struct bucket_object *o, const void *data)
+static struct stored *make(const struct bucket *b, const struct bucket_object *o, const void *data)
 {
-    struct stored *s = calloc(1, sizeof *s);
+    struct stored *s = allocate(sizeof *s);
 
-    if (s == NULL || (s->data = malloc(o->bytes + 1)) == NULL)
-        violation("no memory");
+    s->data = allocate(o->bytes + 1);
+    s->place = place_of(b);
+    s->side = twin_side();
+    s->epoch = sim.current->epoch;
     memcpy(s->object.name, o->name, sizeof o->name);
     s->object.bytes = o->bytes;
     memcpy(s->data, data, o->bytes);
     if (sim.has_versions)
-        snprintf(s->object.version, sizeof s->object.version, "v%" PRIu64, ++versions);
+        snprintf(s->object.version, sizeof s->object.version, "v%" PRIu64, ++stored->versions);
     return s;
 }
 
@@ -106,17 +140,28 @@ static int missing(struct bucket_call *c, const struct bucket_object *o)
     return BUCKET_FAIL(c, -ENOENT, "%s does not exist", o->name);
 }
 
+/* An earlier bucket is only read, and so is the one from which a cluster was restored. */
+static void check_change(const struct bucket *b, const struct bucket_object *o)
+{
+    if (place_of(b) != (sim.current == sim.node ? PLACE_RESTORED : sim.current->place))
+        violation("node %u changes %s/%s", number_of(sim.current), b->config.url, o->name);
+}
+
 static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_object *o,
                     const void *data, bool replaces)
 {
     const int e = travel(c);
-    struct stored *old = find(o->name, ""), *s;
+    struct stored *old = find(b, o->name, ""), *s;
 
     if (e < 0)
         return e;
     if (old != NULL && !replaces)
         return BUCKET_FAIL(c, -EEXIST, "%s exists already", o->name);
-    s = make(o, data);
+    s = make(b, o, data);
+    check_change(b, o);
+    if (old != NULL)
+        twin_on_remove(old);
+    twin_on_write(s);
     archive_on_write(s);
     s->is_damaged = is_pack(s) && happens(BUCKET_DAMAGES_WRITES, 10);
     if (s->is_damaged)
@@ -124,7 +169,8 @@ static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_objec
     if (old != NULL && !sim.has_versions)
         drop(old);
     add(s);
-    trace("node %u writes %s%s", number_of(sim.current), o->name, s->is_damaged ? ", damaged" : "");
+    trace("node %u writes %d/%s%s", number_of(sim.current), s->place, o->name,
+          s->is_damaged ? ", damaged" : "");
     memcpy(o->version, s->object.version, sizeof o->version);
     return answer_change(c);
 }
@@ -132,7 +178,7 @@ static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_objec
 static int on_stat(struct bucket *b, struct bucket_call *c, struct bucket_object *o)
 {
     const int e = travel(c);
-    const struct stored *s = find(o->name, o->version);
+    const struct stored *s = find(b, o->name, o->version);
 
     if (e < 0 || s == NULL)
         return e ?: missing(c, o);
@@ -145,7 +191,7 @@ static int on_read(struct bucket *b, struct bucket_call *c, const struct bucket_
                    void *buf, size_t bytes, uint64_t offset)
 {
     const int e = travel(c);
-    struct stored *s = find(o->name, o->version);
+    struct stored *s = find(b, o->name, o->version);
 
     if (e < 0 || s == NULL)
         return e ?: missing(c, o);
@@ -184,7 +230,8 @@ static int on_list(struct bucket *b, struct bucket_call *c, const struct bucket_
     {
         const char *name = s->object.name;
 
-        if (s->harm == HARM_LOST || strncmp(name, l->prefix, strlen(l->prefix)) != 0 ||
+        if (s->harm == HARM_LOST || s->place != place_of(b) ||
+            strncmp(name, l->prefix, strlen(l->prefix)) != 0 ||
             (l->after != NULL && strcmp(name, l->after) <= 0))
             continue;
         if (l->versions || (strcmp(name, before) != 0 && !s->object.is_delete_marker))
@@ -204,14 +251,15 @@ static int on_list(struct bucket *b, struct bucket_call *c, const struct bucket_
 static int on_remove(struct bucket *b, struct bucket_call *c, const struct bucket_object *o)
 {
     const int e = travel(c);
-    struct stored *s = find(o->name, o->version);
+    struct stored *s = find(b, o->name, o->version);
 
     if (e < 0 || s == NULL)
         return e ?: missing(c, o);
     trace("node %u removes %s", number_of(sim.current), o->name);
+    check_change(b, o);
     archive_on_remove(s);
     if (sim.has_versions && o->version[0] == '\0') {
-        s = make(&(struct bucket_object){ .bytes = 0 }, "");
+        s = make(b, &(struct bucket_object){ .bytes = 0 }, "");
         memcpy(s->object.name, o->name, sizeof o->name);
         s->object.is_delete_marker = true;
         add(s);
@@ -262,12 +310,39 @@ static void harm(unsigned kind)
         return;
     trace("%s is %s", chosen->object.name, words[kind]);
     chosen->harm = kind;
+    chosen->harm_ns = sim.now_ns;
     chosen->was_harmed |= kind != HARM_FROZEN;
     chosen->garbled_at = draw(chosen->object.bytes);
 }
 
+static struct stored *find_first(const char *prefix)
+{
+    STORED_EACH(s)
+    {
+        if (s->place == archive_place() && strncmp(s->object.name, prefix, strlen(prefix)) == 0)
+            return s;
+    }
+    return NULL;
+}
+
+bool bucket_lacks_owner(void) { return find_first(CATALOG_OWNER) == NULL; }
+
+/* Without a head, the bucket would look like one that is not mounted. An earlier bucket is never
+ * written to, so a move would wait for the operator. */
+static void lose_owner(void)
+{
+    if (bucket_lacks_owner() || find_first("heads/") == NULL ||
+        (sim.move_ns != 0 && archive_place() != PLACE_MOVED))
+        return;
+    trace(CATALOG_OWNER " is lost");
+    reach(RARE_OWNER_LOST);
+    drop(find_first(CATALOG_OWNER));
+}
+
 void bucket_fault(void)
 {
+    if (happens(BUCKET_LOSES_PACKS, 2))
+        lose_owner();
     if (happens(BUCKET_GOES_AWAY, 5))
         away_ns = sim.now_ns + between(100 * NS_PER_MS, 3 * NS_PER_S);
     if (happens(BUCKET_IS_SLOW, 8))
@@ -282,9 +357,9 @@ void bucket_fault(void)
 
 void bucket_heal(void)
 {
-    for (struct stored *s = stored_list, *next; s != NULL; s = next) {
+    for (struct stored *s = stored->list, *next; s != NULL; s = next) {
         next = s->next;
-        if (s->harm == HARM_LOST && archive_is_replaced(s))
+        if (s->harm == HARM_LOST && archive_is_replaced(s, UINT64_MAX))
             drop(s);
         else
             s->harm = HARM_NONE;
@@ -293,6 +368,6 @@ void bucket_heal(void)
 
 void bucket_free(void)
 {
-    while (stored_list != NULL)
-        drop(stored_list);
+    while (sim.twin_ns == 0 && stored->list != NULL)
+        drop(stored->list);
 }

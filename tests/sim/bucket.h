@@ -11,23 +11,36 @@ struct stored {
     struct stored *next;
     struct bucket_object object;
     uint8_t *data;
+    enum place_number place;
+    uint64_t epoch; /* of its writer */
+    unsigned side;  /* twin_side() of its writer */
+    bool is_owners; /* twin.c: it was written when the other side could no longer own the bucket */
     uint64_t last_term;                                            /* of a pack */
     enum { HARM_NONE, HARM_LOST, HARM_GARBLED, HARM_FROZEN } harm; /* until all heals */
-    uint64_t garbled_at;
+    uint64_t harm_ns, garbled_at;
+    uint64_t gone_ns;  /* when a pack got the mark for its removal */
     bool is_damaged;   /* from its beginning */
     bool was_harmed;   /* so that a node may have found it lost or damaged */
     bool was_misread;  /* on the way, which happens only once */
     bool was_verified; /* a pack whose entry was written */
 };
 
-extern struct stored *stored_list;
+extern struct store_memory {
+    struct stored *list;
+    uint64_t versions;
+    size_t used; /* of the bytes that follow this, if two processes share it */
+} * stored;
 
-#define STORED_EACH(s) for (struct stored *s = stored_list; s != NULL; s = s->next)
+#define STORED_EACH(s) for (struct stored *s = stored->list; s != NULL; s = s->next)
 
 /* archive.c. A node is about to add that object, or to remove that one for good. */
 void archive_on_write(struct stored *s);
 void archive_on_remove(struct stored *s);
-/* Do other packs have all the records of this one? */
-bool archive_is_replaced(const struct stored *s);
+/* Do other packs have all the records of this one? Those that were lost after that time count. */
+bool archive_is_replaced(const struct stored *s, uint64_t known_ns);
+
+/* twin.c. The same; an object that is replaced counts as removed. */
+void twin_on_write(struct stored *s);
+void twin_on_remove(const struct stored *s);
 
 #endif

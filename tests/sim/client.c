@@ -122,16 +122,16 @@ static void fill_block(const struct cluster *c, struct block *b, struct sent *se
     block_seal(b, c->config.node, c->config.region);
 }
 
-/* Sends a setting through a random leader. It may be lost with that leader. */
-static void send_setting(struct sim_node *n)
+/* A setting may be lost with its leader. */
+void client_set(struct sim_node *n, const char *key, unsigned value)
 {
     sluice_v1_Setting s = sluice_v1_Setting_init_zero;
     uint8_t bytes[sluice_v1_Setting_size];
     pb_ostream_t out = pb_ostream_from_buffer(bytes, sizeof bytes);
     struct proposal *p;
 
-    snprintf(s.key, sizeof s.key, "skew.past_ms");
-    snprintf(s.value, sizeof s.value, "%u", 1000 + (unsigned)draw(1000));
+    snprintf(s.key, sizeof s.key, "%s", key);
+    snprintf(s.value, sizeof s.value, "%u", value);
     if (n->c == NULL || n->c->lead != LEAD_READY || !pb_encode(&out, sluice_v1_Setting_fields, &s))
         return;
     p = proposal_new(LOG_SETTING, bytes, out.bytes_written);
@@ -161,7 +161,8 @@ void client_send(void)
     struct sim_node *n = &sim.node[between(1, sim.nodes)], *leader = the_leader();
 
     sim.client_ns = sim.now_ns + between(NS_PER_MS, 20 * NS_PER_MS);
-    readers_step();
+    if (!sim.has_hole && !twin_is_behind())
+        readers_step();
     if (sim.has_rules && chance(10)) {
         rules_send();
         return;
@@ -169,7 +170,11 @@ void client_send(void)
     if (leader != NULL && chance(sim.to_leader_percent))
         n = leader;
     if (chance(2))
-        send_setting(n);
+        client_set(n, "skew.past_ms", 1000 + (unsigned)draw(1000));
+    if (sim.has_trail && n->c != NULL && chance(2))
+        trails_send(n);
+    if (leader != NULL && sim.retains != RETAINS_NOT && chance(1))
+        retainer_send(leader);
     if (leader != NULL && chance(15))
         positions_send(leader);
     if (leader != NULL && sim.forgets && chance(1))

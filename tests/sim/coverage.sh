@@ -13,7 +13,7 @@ sources() { find "userspace/$1" -maxdepth 1 -name '*.c' ! -name 's3*' | sort; }
 mapfile -t all < <(for f in "${folders[@]}"; do sources "$f"; done)
 make -s -j"$(nproc)" BUILD=release COVERED="${all[*]}" $out/sim >/dev/null
 find $out -name '*.gcda' -delete
-$out/sim -s "${2:-1}" -n "${1:-60}" -j "$(nproc)" | tail -n 1
+$out/sim -s "${2:-1}" -n "${1:-60}" -j "$(nproc)" | grep -v ' runs: '
 for f in "${folders[@]}"; do
   for c in $(sources "$f"); do
     gcov -t -o "$out/${c%.c}.o" "$c" 2>/dev/null | tee "$out/${c//\//-}.gcov" |

@@ -181,7 +181,7 @@ void failover_ask(void)
         return;
     }
     sim.failover_ns = sim.now_ns + between(100 * NS_PER_MS, 8 * NS_PER_S);
-    if (loss_is_declared() && !loss_is_offered() && chance(70)) {
+    if (loss_is_declared() && !loss_is_offered() && (sim.cuts_uploads || chance(70))) {
         ask_survivor();
         return;
     }

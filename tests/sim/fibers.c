@@ -17,7 +17,7 @@
 
 #include "tests/lib/test_disk.h"
 
-#define FIBERS_MAX  16u /* of a node */
+#define FIBERS_MAX  20u /* of a node */
 #define STACK_BYTES (2u << 20)
 #define GUARD_BYTES (64u << 10)
 #define ROUNDS_MAX  100000u /* until a dead node's fiber has ended */
@@ -230,7 +230,8 @@ void fibers_step(struct sim_node *n)
         make_due(next, sim.now_ns + between(NS_PER_US, chance(2) ? 300 * NS_PER_MS : NS_PER_MS));
         call->fn(call->arg);
         call->done = true;
-        machine_run(n);
+        if (packs_survives_call(n))
+            machine_run(n);
     } else if (next != NULL) {
         resume(next);
         if (!had_failed && (loss_has_failed(n) || test_disk_is_off(n->disk))) {
@@ -250,6 +251,15 @@ const char *fibers_problem(struct sim_node *n)
             return s.text;
     }
     return NULL;
+}
+
+struct job *fibers_job(struct sim_node *n, const char *name)
+{
+    for (struct fiber *f = fibers[number_of(n)]; f < fibers[number_of(n)] + FIBERS_MAX; f++) {
+        if (f->is_used && f->job != NULL && strcmp(f->job->kind->name, name) == 0)
+            return f->job;
+    }
+    violation("node %u has no job %s", number_of(n), name);
 }
 
 /* --- the runner's driver ---------------------------------------------------------------------- */

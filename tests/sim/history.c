@@ -99,6 +99,25 @@ static void inherit(struct history *h, const struct history *parent)
     }
 }
 
+/* A survivor that was behind gives up entries that both regions had. They count again if the other
+ * region goes on with its own log after all. */
+static void follow_cut(const struct sim_node *n, const struct history *h)
+{
+    static uint64_t region, term;
+
+    if (!loss_cuts(sim.region_term >> CLUSTER_EPOCH_SHIFT))
+        return;
+    if (sim.region > h->fork && number_of(n) == sim.declared.survivor) {
+        region = sim.region;
+        term = sim.region_term;
+        sim.region = sim.declared.kept = h->fork;
+        sim.region_term = h->term[h->fork];
+    } else if (region > sim.region && h->term[region] == term) {
+        sim.region = region;
+        sim.region_term = term;
+    }
+}
+
 static struct history *begin(struct sim_node *n, uint64_t epoch)
 {
     struct history *h = calloc(1, sizeof *h);
@@ -125,6 +144,7 @@ static struct history *begin(struct sim_node *n, uint64_t epoch)
     trace("epoch %" PRIu64 " begins behind entry %" PRIu64 " of epoch %" PRIu64 ", where %" PRIu64
           " are committed",
           epoch, h->fork, before, h->parent->committed);
+    follow_cut(n, h);
     history_check_region(sim.region, sim.region_term);
     inherit(h, h->parent);
     return h;
@@ -159,6 +179,7 @@ void history_follow(struct sim_node *n)
           n->c->fenced ? ", fenced" : "", log_last_index(n->c->log));
     sim.rejoined += n->epoch != 0 && epoch != n->epoch;
     n->epoch = epoch;
+    n->region_known = 0;
     n->fenced = n->c->fenced;
     n->epoch_ns = sim.now_ns;
     if (n->reconciles == RECONCILED)
@@ -233,6 +254,10 @@ static void check_receipt(const struct history *h, uint64_t shared, uint32_t num
 {
     uint64_t is = sim.newest->event[number].place.index;
 
+    /* Only the dead nodes had it, and the operator has given it up. */
+    if (loss_cuts(h->epoch) && a->place.index > sim.declared.left &&
+        a->place.index <= sim.declared.committed)
+        return;
     if (!a->receipted || a->place.index <= shared || kept[number] || is > shared ||
         (is != 0 && is >= retention_at(sim.newest, shared)))
         return;

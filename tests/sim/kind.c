@@ -4,6 +4,48 @@
  */
 #include "tests/sim/sim.h"
 
+/* What the operator does to the archive. Only one of the first three happens in a run. */
+static void draw_archive(void)
+{
+    archive_draw();
+    if (!sim.two && chance(40))
+        sim.twin_ns = between(4 * NS_PER_S, 10 * NS_PER_S);
+    else if (sim.two && chance(40))
+        sim.cuts_uploads = true;
+    else if (chance(50))
+        sim.move_ns = between(6 * NS_PER_S, 16 * NS_PER_S);
+    if (sim.twin_ns != 0) {
+        sim.forgets = true;
+        sim.retains = RETAINS_NOT;
+    }
+    if (sim.cuts_uploads) {
+        sim.archive.local_days = sim.archive.local_bytes_max = 0;
+        sim.archive.delay_s_max = 1;
+    }
+}
+
+static bool has(char feature)
+{
+    switch (feature) {
+    case 'a':
+        return sim.archives;
+    case 'c':
+        return sim.cuts_uploads;
+    case 'k':
+        return sim.keys > 0;
+    case 'm':
+        return sim.move_ns != 0;
+    case 'p':
+        return sim.signs;
+    case 'r':
+        return sim.retains != RETAINS_NOT;
+    case 't':
+        return sim.has_trail;
+    default:
+        return feature == 'w' && sim.twin_ns != 0;
+    }
+}
+
 static void draw_features(void)
 {
     sim.has_rules = chance(40);
@@ -13,18 +55,24 @@ static void draw_features(void)
     sim.remembers = chance(25) && !sim.archives; /* no table is filled from the archive */
     sim.signs = chance(sim.archives ? 45 : 20);
     sim.forgets = chance(sim.archives || sim.signs ? 55 : 30);
+    if (chance(30))
+        sim.retains = sim.packs && chance(75) ? RETAINS_BY_AGE : RETAINS_BY_SIZE;
+    sim.kept_ns = between(3 * NS_PER_S, 10 * NS_PER_S);
+    sim.has_trail = chance(sim.archives ? 45 : 20);
+    sim.bootstrap.time_ns = 20717 * EXPIRY_DAY_NS - 3600 * NS_PER_S -
+                            between(3 * NS_PER_S, 15 * NS_PER_S); /* a day ends during the faults */
     sim.backs_up = chance(33);
     sim.two = chance(sim.archives ? 55 : 20) && !sim.grows;
     sim.founders = sim.two ? 2 * FOUNDERS : sim.grows ? 1 : FOUNDERS;
     sim.nodes = sim.two ? 2 * FOUNDERS + chance(50) : chance(70) ? FOUNDERS + JOINERS : FOUNDERS;
     sim.spare_region = (uint8_t)between(1, 2);
     sim.wan_ns = between(5 * NS_PER_MS, 80 * NS_PER_MS);
+    if (sim.archives)
+        draw_archive();
     for (const char *w = sim.wanted; w != NULL && *w != '\0'; w++) {
-        if (!(*w == 'a' ? sim.archives : *w == 'p' ? sim.signs : sim.has_trail))
+        if (!has(*w))
             exit(0);
     }
-    if (sim.archives)
-        archive_draw();
 }
 
 /* In half of the runs, nodes forget old entries so soon, and are down for so long, that others have
@@ -40,9 +88,9 @@ static void draw_faults(void)
         if (chance(75))
             sim.fetch_bytes_per_s = between(100 << 10, 500 << 10);
     }
-    sim.fails_over = sim.two && chance(sim.archives ? 90 : 60);
-    if (sim.fails_over && chance(sim.archives ? 80 : 20))
-        sim.most_ns = between(5 * NS_PER_S, 12 * NS_PER_S);
+    sim.fails_over = sim.cuts_uploads || (sim.two && chance(sim.archives ? 90 : 60));
+    if (sim.cuts_uploads || (sim.fails_over && chance(sim.archives ? 60 : 20)))
+        sim.most_ns = between(4 * NS_PER_S, (sim.cuts_uploads ? 7 : 12) * NS_PER_S);
     if (sim.most_ns != 0) /* it needs a moment at which all nodes are well */
         sim.long_percent = 0;
     if (chance(50) && sim.most_ns == 0)
@@ -53,18 +101,21 @@ static void draw_faults(void)
         sim.drift = between(1, 20);
     sim.has_one_wrong_clock = chance(67) && !sim.grows; /* a single node has to believe its own */
     sim.lies = !sim.two && chance(30);
-    sim.sizes_differ = sim.packs && chance(30);
+    /* A node whose stubs end inside a segment cannot get its records back, to set them aside. It
+     * asks to be replaced, which the operator here cannot do. */
+    sim.sizes_differ = sim.packs && chance(30) && !sim.cuts_uploads;
 }
 
 void kind_draw(void)
 {
     draw_features();
     draw_faults();
-    trace("%u nodes%s%s%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
+    trace("%u nodes%s%s%s%s%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
           sim.two ? ", two regions" : "", sim.has_rules ? ", rules" : "",
           sim.forgets ? ", retention" : "", sim.packs ? ", packs" : "",
           sim.archives ? ", an archive" : "", sim.signs ? ", proofs" : "",
-          sim.has_trail ? ", a trail" : "", sim.bucket_faults);
+          sim.has_trail ? ", a trail" : "", sim.keys > 0 ? ", keys" : "",
+          sim.retains != RETAINS_NOT ? ", the job retain" : "", sim.bucket_faults);
 }
 
 void kind_schedule(void)
@@ -73,7 +124,8 @@ void kind_schedule(void)
     sim.operator.next_ns = sim.grows ? between(NS_PER_S, 5 * NS_PER_S) : NS_PER_S;
     sim.failover_ns = sim.fails_over ? between(2 * NS_PER_S, 8 * NS_PER_S) : UINT64_MAX;
     if (sim.most_ns != 0)
-        sim.operator.next_ns = sim.failover_ns = sim.most_ns + MOST_WAIT_NS;
+        sim.operator.next_ns = sim.failover_ns = sim.cuts_uploads ? FAULTS_NS
+                                                                  : sim.most_ns + MOST_WAIT_NS;
     if (!sim.two && !sim.grows && sim.nodes > FOUNDERS && chance(5))
         plan_begin();
 }

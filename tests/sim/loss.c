@@ -8,11 +8,14 @@
  *
  * With two regions, two machines of one region may be lost at the same time, if the third one has
  * all their entries. The operator declares the two dead, and continues with two new ones.
+ * In some runs with a bucket, the third one was cut off for seconds, and does not reach the other
+ * region before its failover. That cuts entries which both regions had, uploaded and freed.
  */
 #include "tests/sim/sim.h"
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/lib/test_disk.h"
 
@@ -81,7 +84,8 @@ static bool may_lose(const struct sim_node *n)
     struct member m[CLUSTER_MEMBERS_MAX];
     int members = newest_members(m);
 
-    if (sim.healing || sim.two || plan_runs() || sim.nodes == NODES || sim.rotten != 0 || n->gone)
+    if (sim.healing || sim.two || sim.twin_ns != 0 || plan_runs() || sim.nodes == NODES ||
+        sim.rotten != 0 || n->gone)
         return false;
     for (unsigned i = 1; i <= sim.nodes; i++) {
         const struct sim_node *other = &sim.node[i];
@@ -160,7 +164,7 @@ static bool may_be_left(const struct sim_node *n, unsigned ret_dead[2])
             self++;
             continue;
         }
-        if (others == 2 || !is_whole(other) || !has_all_of(n, other))
+        if (others == 2 || !is_whole(other) || (!sim.cuts_uploads && !has_all_of(n, other)))
             return false;
         ret_dead[others++] = m[i].node;
     }
@@ -185,15 +189,17 @@ static bool are_founders(void)
     return true;
 }
 
-void loss_of_most(void)
+static bool may_survive(unsigned i, unsigned ret_dead[2])
+{
+    return sim.fails_over && !sim.healing && sim.declared.survivor == 0 && sim.lost == 0 &&
+           sim.rotten == 0 && sim.nodes + 2 <= NODES && region_of(i) == sim.spare_region &&
+           are_founders() && may_be_left(&sim.node[i], ret_dead);
+}
+
+static void lose_others(unsigned i, const unsigned dead[2])
 {
     struct declared *d = &sim.declared;
-    unsigned i = (unsigned)between(1, sim.nodes), dead[2];
 
-    if (!sim.fails_over || sim.healing || d->survivor != 0 || sim.lost > 0 || sim.rotten != 0 ||
-        sim.nodes + 2 > NODES || region_of(i) != sim.spare_region || !are_founders() ||
-        !may_be_left(&sim.node[i], dead))
-        return;
     d->survivor = i;
     d->index = log_last_index(sim.node[i].c->log);
     for (unsigned k = 0; k < 2; k++) {
@@ -211,8 +217,77 @@ void loss_of_most(void)
           dead[0], dead[1], i, d->fresh[0], d->fresh[1]);
 }
 
+void loss_of_most(void)
+{
+    unsigned i = (unsigned)between(1, sim.nodes), dead[2];
+
+    if (!sim.cuts_uploads && may_survive(i, dead))
+        lose_others(i, dead);
+}
+
+static void block(unsigned node, uint64_t until_ns)
+{
+    for (unsigned i = 1; i <= sim.nodes; i++)
+        sim.link[i][node].blocked_ns = sim.link[node][i].blocked_ns = until_ns;
+}
+
+static bool has_freed_beyond(uint64_t index)
+{
+    for (unsigned i = 1; i <= sim.nodes; i++) {
+        if (region_of(i) != sim.spare_region && sim.node[i].base > index)
+            return true;
+    }
+    return false;
+}
+
+/* Cuts a node off, and loses the others of its region once the rest is well ahead. */
+static bool leave_behind(void)
+{
+    struct declared *d = &sim.declared;
+    const unsigned i = (unsigned)between(1, sim.nodes);
+    const struct sim_node *n = &sim.node[d->behind ?: i];
+
+    if (sim.now_ns < sim.most_ns ||
+        (d->behind != 0 ? loss_is_offered() : sim.now_ns >= sim.most_ns + MOST_WAIT_NS))
+        return false;
+    sim.chaos_ns = sim.now_ns + between(NS_PER_MS, 10 * NS_PER_MS);
+    if (d->behind == 0 && may_survive(i, d->dead) && n->fails_at == 0 &&
+        n->c->engine->begins.index >= sim.asked_beginning) {
+        trace("node %u is left behind", i);
+        d->behind = i;
+        d->epoch = n->epoch;
+        block(i, FAULTS_NS);
+    } else if (d->behind != 0 && d->survivor == 0 && n->c != NULL &&
+               sim.node[d->dead[0]].c != NULL && sim.node[d->dead[1]].c != NULL &&
+               (has_freed_beyond(log_last_index(n->c->log)) ||
+                sim.now_ns >= FAULTS_NS - MOST_WAIT_NS)) {
+        lose_others(d->behind, d->dead);
+        d->committed = sim.newest->committed;
+        for (n = &sim.node[1]; n <= &sim.node[2 * FOUNDERS]; n++) {
+            if (!n->gone && n->c != NULL && n->c->log != NULL)
+                d->left = MAX(d->left, MIN(n->c->applied_index, log_persisted_index(n->c->log)));
+        }
+        sim.failover_ns = sim.now_ns + between(NS_PER_MS, 500 * NS_PER_MS);
+    }
+    return true;
+}
+
+bool loss_cuts(uint64_t epoch) { return sim.declared.behind != 0 && epoch <= sim.declared.epoch; }
+
+bool loss_holds_beginning(void)
+{
+    bool holds =
+        sim.cuts_uploads && sim.now_ns >= sim.most_ns && sim.now_ns < sim.most_ns + MOST_WAIT_NS;
+
+    for (unsigned i = 1; i <= 2 * FOUNDERS; i++)
+        holds |= !sim.node[i].gone && loss_cuts(sim.node[i].epoch);
+    return holds;
+}
+
 bool loss_awaits_most(void)
 {
+    if (sim.cuts_uploads)
+        return leave_behind();
     if (sim.most_ns == 0 || sim.now_ns < sim.most_ns || sim.now_ns >= sim.most_ns + MOST_WAIT_NS ||
         sim.declared.survivor != 0)
         return false;
@@ -245,6 +320,8 @@ bool loss_is_offered(void)
 
 void loss_offer(uint64_t epoch)
 {
+    if (sim.declared.behind != 0 && !loss_is_offered())
+        block(sim.declared.behind, 0);
     for (unsigned k = 0; k < 2; k++) {
         struct sim_node *n = &sim.node[sim.declared.fresh[k]];
 

@@ -13,6 +13,7 @@
 #include "cluster/log/log_private.h"
 #include "cluster/node/node_call.h"
 #include "proto/wire.pb.h"
+#include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
 
 unsigned number_of(const struct sim_node *n) { return (unsigned)(n - sim.node); }
@@ -55,8 +56,8 @@ void sim_random(void *arg, void *ret, size_t bytes)
         ((uint8_t *)ret)[i] = (uint8_t)draw(256);
 }
 
-static int sim_background(struct cluster *c, void (*fn)(struct cluster *),
-                          void (*done)(struct cluster *, int))
+int machine_background(struct cluster *c, void (*fn)(struct cluster *),
+                       void (*done)(struct cluster *, int))
 {
     struct sim_node *n = c->environment.arg;
 
@@ -99,6 +100,8 @@ void machine_make(struct sim_node *n)
     n->disk = test_disk_make(draw(UINT64_MAX));
     n->segment_bytes = (sim.sizes_differ ? (uint32_t)between(4, 6) : 4) << 18;
     beside_make(n);
+    if (n == sim.node)
+        return;
     if (sim.drift > 0)
         n->drift = (int64_t)draw(2 * sim.drift + 1) - (int64_t)sim.drift;
     if (ring_init(&n->link.submit, BLOCKS) < 0 || ring_init(&n->link.answer, BLOCKS) < 0 ||
@@ -124,6 +127,9 @@ void machine_start(struct sim_node *n)
         .join_epoch = n->join_epoch != 0 ? n->join_epoch : 1,
         .trailing = sim.trailing,
         .packs = packs_setting(),
+        .pack_padded_after_ns = draw(3 * NS_PER_S),
+        .trail = trails_answer,
+        .trail_arg = n,
         .fetch_bytes_per_s = sim.fetch_bytes_per_s,
     };
     struct cluster_app app;
@@ -140,7 +146,7 @@ void machine_start(struct sim_node *n)
     rot_at_start(n);
     app_start(n, &app);
     n->c = node_new(&config, &app, &environment);
-    n->c->background = sim_background;
+    n->c->background = machine_background;
     n->work = NULL;
     e = node_open(n->c);
     if (e < 0)
@@ -155,9 +161,11 @@ void machine_start(struct sim_node *n)
     n->pack_ns = sim.packs ? sim.now_ns : UINT64_MAX;
     n->turn_ns = sim.now_ns;
     n->disk_ns = UINT64_MAX;
-    memset(&n->consumers, 0, sizeof n->consumers);
+    retainer_open(n);
     proofs_start(n);
     archive_start(n);
+    trails_start(n);
+    retainer_start(n);
 }
 
 void machine_end(struct sim_node *n)
@@ -166,6 +174,8 @@ void machine_end(struct sim_node *n)
 
     machine_enter(n);
     fibers_kill(n);
+    retainer_stop(n);
+    trails_stop(n);
     proofs_stop(n);
     archive_stop(n);
     packs_stop(n);
@@ -175,6 +185,7 @@ void machine_end(struct sim_node *n)
     node_free(n->c);
     n->c = NULL;
     app_stop(n);
+    retainer_close(n);
     archive_close(n);
     n->is_dying = false;
     machine_enter(before);
@@ -306,6 +317,8 @@ static void check_configuration(struct sim_node *n)
         sim.newest_change = n->c->engine->configuration_index;
         sim.newest_change_epoch = history_configured(n->c);
         region_check_members();
+        for (unsigned i = 1; i <= sim.nodes; i++)
+            sim.node[i].was_removed |= sim.node[i].led_ns != 0 && operator_role(n->c, i) < 0;
     }
     if (n->changing != 0 || n->c->engine->configuration_index == 0 || n->c->fetching)
         return;
@@ -353,8 +366,7 @@ bool machine_check(struct sim_node *n, int e)
     return false;
 }
 
-/* As the cluster thread does before it sleeps. */
-static void tell_jobs(struct sim_node *n)
+void machine_tell_jobs(struct sim_node *n)
 {
     struct cluster *c = n->c;
     const uint64_t commit = n->news.commit;
@@ -374,6 +386,10 @@ void machine_run(struct sim_node *n)
     int e;
 
     machine_enter(n);
+    if (n == sim.node) {
+        restore_turn();
+        return;
+    }
     retention_fault(n);
     do {
         if (n->opened)
@@ -402,7 +418,7 @@ void machine_run(struct sim_node *n)
         check_fetching(n);
         take_answers(n);
     }
-    tell_jobs(n);
+    machine_tell_jobs(n);
     n->turn_ns = machine_true_ns(n, node_deadline_ns(n->c, machine_monotonic_ns(n)));
     if (n->turn_ns <= sim.now_ns)
         n->turn_ns = sim.now_ns + 1000;

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "cluster/peers/peer.h"
+#include "cluster/repair/repair.h"
 #include "cluster/wire/peer_decoder.h"
 
 #define POST_IOVS 256u

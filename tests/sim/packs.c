@@ -1,7 +1,7 @@
 /*
- * packs.c - in more than half of the runs, each node packs its sealed segments, as the daemon's
- * packer does (cluster/node/packer.c). Anything may happen to the node between the steps of a job,
- * and its disk may fail within them. Packs rot, too.
+ * packs.c - in more than half of the runs, each node has the daemon's packer
+ * (cluster/node/packer.c). Anything may happen to the node while it writes a pack, and its disk may
+ * fail then or in the commit. Packs rot, too.
  *
  * Checked: a commit that fails removes no segment. The other checks are those of the other files:
  * they read the log, wherever its segments are.
@@ -18,11 +18,7 @@
 
 #define TIGHT_BYTES (2900 << 10) /* less than three segments */
 
-static struct {
-    enum { JOB_NONE, JOB_PLANNED, JOB_WRITTEN } step;
-    struct pack_job job;
-    uint8_t key[HASH_KEY_BYTES];
-} packers[NODES + 1];
+static bool has_committed; /* in the call that is running */
 
 const _Atomic unsigned *packs_setting(void)
 {
@@ -33,9 +29,8 @@ const _Atomic unsigned *packs_setting(void)
 
 void packs_stop(struct sim_node *n)
 {
-    if (packers[number_of(n)].step != JOB_NONE)
-        pack_job_end(&packers[number_of(n)].job, n->disk);
-    packers[number_of(n)].step = JOB_NONE;
+    packer_stop(n->c->packer);
+    n->c->packer = NULL;
 }
 
 void packs_may_fail(struct sim_node *n, unsigned within)
@@ -56,51 +51,49 @@ bool packs_survives(struct sim_node *n)
     return true;
 }
 
-/* A node that repairs its log or is fenced packs only while its disk fills. */
-static void tighten_disk(struct sim_node *n)
+bool packs_survives_call(struct sim_node *n)
 {
-    const bool is_down = n->c->repairing || n->c->fenced;
+    const bool has = has_committed;
 
+    has_committed = false;
+    return !has || packs_survives(n);
+}
+
+/* A node that repairs its log or is fenced packs only while its disk fills. */
+void packs_step(struct sim_node *n)
+{
+    struct cluster *c = n->c;
+    const bool is_down = c->repairing || c->fenced;
+
+    n->pack_ns = sim.now_ns + between(NS_PER_MS, is_down ? 10 * NS_PER_MS : 200 * NS_PER_MS);
     if (n->full_ns == 0)
         test_disk_set_free(n->disk, is_down ? TIGHT_BYTES : INT64_MAX);
-    if (is_down) /* these states are short */
-        n->pack_ns = sim.now_ns + between(NS_PER_MS / 10, 10 * NS_PER_MS);
+    if (c->packer != NULL || !packer_is_wanted(c))
+        return;
+    c->config.disk = NULL; /* it opens the log beside the node */
+    if (packer_start(&c->packer, c) < 0)
+        violation("no memory");
+    c->config.disk = n->disk;
 }
 
-static int plan(struct sim_node *n)
+WRAP(pack_job_write);
+int __wrap_pack_job_write(struct pack_job *j, struct disk *from, struct disk *to,
+                          const uint8_t hash_key[HASH_KEY_BYTES])
 {
-    struct pack_policy policy = { 0 };
-    int e;
-
-    if (!packer_look(n->c, &policy, packers[number_of(n)].key))
-        return 0;
-    policy.padded_after_ns = draw(3 * NS_PER_S);
-    policy.after_ns = draw(10 * NS_PER_S);
-    policy.alone |= chance(15);
-    policy.rewrite = atomic_exchange(&n->c->pack_wanted, 0);
-    e = pack_job_tidy(n->disk);
-    return e < 0 ? e : pack_job_plan(&packers[number_of(n)].job, n->disk, &policy);
-}
-
-static int write_pack(struct sim_node *n)
-{
-    struct pack_job *j = &packers[number_of(n)].job;
-    int e = -EILSEQ;
-
-    for (unsigned origin = PACK_FROM_FRAMES; e == -EILSEQ && origin <= PACK_FROM_BUCKET; origin++) {
-        j->request.origin = origin;
-        e = pack_job_write(j, n->disk, n->disk, packers[number_of(n)].key);
-    }
-    return e;
+    if (from == to && !fiber_pause(between(NS_PER_MS, chance(20) ? NS_PER_S : 50 * NS_PER_MS)))
+        return -ECANCELED;
+    return __real_pack_job_write(j, from, to, hash_key);
 }
 
 /* Other nodes would repair the loss, so no other check would see it. */
-static int commit(struct sim_node *n)
+static int check_commit(struct sim_node *n, const struct pack_job *j, int e)
 {
-    struct pack_job *j = &packers[number_of(n)].job;
-    const int e = packer_commit(n->c, j);
     struct segment_list list;
 
+    trace("node %u packs %" PRIu64 " to %" PRIu64 "%s: %s", number_of(n), j->request.first,
+          j->request.last, n->c->repairing ? " under repair" : "", strerror(-e));
+    has_committed = true;
+    sim.packed += e == 0;
     if (e == 0 || e == -ESTALE || test_disk_is_off(n->disk) ||
         segment_list_read(&list, n->disk) < 0)
         return e;
@@ -115,34 +108,17 @@ static int commit(struct sim_node *n)
     return e;
 }
 
-void packs_step(struct sim_node *n)
+WRAP(pack_job_commit);
+int __wrap_pack_job_commit(struct pack_job *j, struct log *l)
 {
-    const struct pack_job *j = &packers[number_of(n)].job;
-    const unsigned step = packers[number_of(n)].step;
-    int e;
+    packs_may_fail(sim.current, 6);
+    return check_commit(sim.current, j, __real_pack_job_commit(j, l));
+}
 
-    n->pack_ns = sim.now_ns + between(NS_PER_MS, chance(20) ? 2 * NS_PER_S : 200 * NS_PER_MS);
-    tighten_disk(n);
-    if (n->fails_at != 0)
-        return;
-    if (step != JOB_NONE)
-        packs_may_fail(n, step == JOB_PLANNED ? 20 : 6);
-    e = step == JOB_NONE ? plan(n) : step == JOB_PLANNED ? write_pack(n) : commit(n);
-    if (step == JOB_NONE ? e == 1 : step == JOB_PLANNED && e == 0) {
-        packers[number_of(n)].step++;
-    } else if (step != JOB_NONE) {
-        trace("node %u packs %" PRIu64 " to %" PRIu64 "%s: %s", number_of(n), j->request.first,
-              j->request.last,
-              n->c->repairing ? " under repair"
-              : n->c->fenced  ? " while fenced"
-                              : "",
-              strerror(-e));
-        sim.packed += e == 0;
-        if (n->c->repairing) /* it may have waited for this */
-            n->turn_ns = sim.now_ns;
-        packs_stop(n);
-    }
-    (void)packs_survives(n);
+WRAP(pack_job_commit_closed);
+int __wrap_pack_job_commit_closed(struct pack_job *j, struct disk *d)
+{
+    return check_commit(sim.current, j, __real_pack_job_commit_closed(j, d));
 }
 
 uint64_t packs_rot(struct sim_node *n, uint64_t last, bool is_down)

@@ -53,7 +53,7 @@ static bool caught_up(struct sim_node *l)
 /* Chooses the next request to node l, the leader. Returns false if there is none now. */
 bool plan_request(struct sim_node *l, struct change_request *r)
 {
-    struct plan *p = &sim.plan;
+    struct sim_plan *p = &sim.plan;
 
     if (sim.now_ns >= p->until_ns) {
         p->step = PLAN_NONE;
@@ -85,7 +85,7 @@ bool plan_request(struct sim_node *l, struct change_request *r)
 /* Does node l, a leader, have a change in its log? */
 void plan_changes(const struct sim_node *l)
 {
-    struct plan *p = &sim.plan;
+    struct sim_plan *p = &sim.plan;
     unsigned with = 0;
 
     if (p->step == PLAN_FIRST && number_of(l) == p->first) {

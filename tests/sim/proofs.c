@@ -5,6 +5,9 @@
  *   - every member has a checkpoint of all events, and no problem
  *   - each checkpoint in a member's list has good signatures, and the root of the committed events
  *   - each member proves random events against its newest checkpoint, and the proofs verify
+ *
+ * A checkpoint that both regions have signed is never withdrawn. If a failover cuts one, the nodes
+ * that have it must raise the alarm and sign no more, and that is the only problem allowed.
  */
 #include "tests/sim/sim.h"
 
@@ -19,6 +22,7 @@
 #include "store/proof/proof.h"
 #include "store/proof/signed_entry.h"
 #include "store/proof/signed_list.h"
+#include "store/proof/tree_private.h"
 
 #define NOTES_MAX 1024u
 #define PROOFS    6u /* on each member */
@@ -118,7 +122,7 @@ void proofs_start(struct sim_node *n)
                                          .is_on = is_on,
                                          .frontier_of = signed_entry_frontier,
                                          .beginning = beginning,
-                                         .consumers = &n->consumers,
+                                         .consumers = n->consumers,
                                          .fetch = fetch,
                                          .trusts = trusts },
                   &log) < 0 ||
@@ -127,13 +131,14 @@ void proofs_start(struct sim_node *n)
                                                           .cluster = n->c,
                                                           .store = n->store,
                                                           .tree = p->tree,
-                                                          .consumers = &n->consumers,
+                                                          .consumers = n->consumers,
                                                           .is_on = is_on,
                                                           .arg = n,
                                                           .common = &n->link.common,
                                                           .access = n->access }) < 0 ||
         tree_start(p->tree) < 0)
         violation("node %u cannot start its tree", number_of(n));
+    n->tree = p->tree;
 }
 
 void proofs_stop(struct sim_node *n)
@@ -171,6 +176,14 @@ bool proofs_note_beginning(struct sim_node *n, sluice_v1_Begins *b)
 
 /* --- the end ---------------------------------------------------------------------------------- */
 
+static bool is_forked(unsigned node)
+{
+    sluice_v1_SignedStatus s;
+
+    return sim.declared.kept != 0 && signer_status(provers[node].signer, &s) &&
+           s.differs_at > sim.declared.kept && s.differs_at == s.index && s.signatures == 2;
+}
+
 const char *proofs_lag(struct sim_node *n, const char **ret_problem)
 {
     static sluice_v1_SignedStatus s;
@@ -178,6 +191,13 @@ const char *proofs_lag(struct sim_node *n, const char **ret_problem)
     machine_enter(n);
     if (!signer_status(provers[number_of(n)].signer, &s))
         return NULL;
+    if (provers[number_of(n)].tree->hole != 0)
+        return "the tree has skipped records, and has not read them since";
+    for (unsigned i = 1; i <= sim.nodes; i++) {
+        if (is_forked(i) && (i == number_of(n) || s.differs_at == 0) &&
+            (s.problem[0] != '\0' || sim.node[i].led))
+            return NULL;
+    }
     if (s.problem[0] != '\0')
         return *ret_problem = s.problem;
     return s.size != n->c->engine->events ? "no checkpoint has all events" : NULL;
@@ -245,7 +265,7 @@ void proofs_check_end(struct sim_node *n)
     struct record_source log;
     struct frontier model;
 
-    if (!sim.signs)
+    if (!sim.signs || is_forked(number_of(n)))
         return;
     machine_enter(n);
     if (count <= 0 || keys_n <= 0)

@@ -357,7 +357,7 @@ static void turn(struct program *p, struct sim_node *n)
 
 /* --- all of them ------------------------------------------------------------------------------ */
 
-void readers_open(void)
+void readers_begin(void)
 {
     sim.quotes_kept = chance(50) ? between(10, 300) : 0;
     for (unsigned i = 0; i < PROGRAMS; i++) {

@@ -128,6 +128,8 @@ static unsigned may_lack(unsigned region, unsigned members, uint64_t index)
 {
     const struct declared *d = &sim.declared;
 
+    if (d->survivor != 0 && d->behind != 0 && loss_cuts(sim.region_term >> CLUSTER_EPOCH_SHIFT))
+        return members;
     if (d->survivor != 0 && region_of(d->survivor) == region && index <= d->index)
         return members - 1;
     return members / 2;
@@ -195,7 +197,7 @@ void region_check(struct sim_node *n)
     if (index <= n->region_known)
         return;
     n->region_known = index;
-    if (index <= sim.region)
+    if (index <= sim.region || (loss_cuts(n->epoch) && !loss_cuts(sim.newest->epoch)))
         return;
     if (!consensus_leads(n->c))
         violation("node %u has heard that both regions have entry %" PRIu64

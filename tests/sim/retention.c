@@ -13,6 +13,7 @@
 #include <pb_encode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/log/base.h"
 
@@ -31,8 +32,9 @@ static void retention_propose(struct sim_node *n, const sluice_v1_Begins *b)
     pb_ostream_t out = pb_ostream_from_buffer(bytes, sizeof bytes);
     struct proposal *p;
 
-    if (!retention_may_move(n))
+    if (!retention_may_move(n) || loss_holds_beginning())
         return;
+    sim.asked_beginning = MAX(sim.asked_beginning, b->index);
     if (!pb_encode(&out, sluice_v1_Begins_fields, b))
         violation("a beginning cannot be written: %s", PB_GET_ERROR(&out));
     p = proposal_new(LOG_BEGINS, bytes, out.bytes_written);
@@ -57,7 +59,7 @@ void retention_send(struct sim_node *n)
         return;
     b.index = between(first + 1, chance(80) ? first + 1 + (end - first - 1) / 2 : end);
     machine_enter(n);
-    b.index = log_holds_allow(&n->consumers, b.index, holders, sizeof holders);
+    b.index = log_holds_allow(n->consumers, MIN(b.index, twin_allows()), holders, sizeof holders);
     if (b.index <= first || !proofs_note_beginning(n, &b))
         return;
     if (begins_check(n->c, &b) != NULL)
@@ -176,19 +178,26 @@ void retention_check_admitted(const struct sim_node *n, const struct block *b)
  * entries that it has not applied. */
 static void look_at_base(struct sim_node *n, uint64_t applied)
 {
-    uint64_t base = n->c->config.log.base.index;
+    const uint64_t base = n->c->config.log.base.index;
+    const uint64_t epoch = n->c->config.log.base.term >> CLUSTER_EPOCH_SHIFT;
 
     if (base == n->base)
         return;
     trace("node %u: the log begins behind entry %" PRIu64 "%s", number_of(n), base,
           base > applied ? ", as on another node" : "");
+    if (base < n->base && n->c->fenced && loss_cuts(n->epoch)) { /* it has them back, to cut them */
+        n->base = base;
+        reach(RARE_FREED_CUT);
+        return;
+    }
     if (base < n->base)
         violation("node %u has entries again that it had removed: the base is at %" PRIu64
                   ", and was at %" PRIu64,
                   number_of(n), base, n->base);
     n->base = base;
     if (n->c->engine->forget.archived_first > 0) {
-        archive_check(n, sim.newest, base);
+        archive_check(
+            n, loss_cuts(epoch) && loss_cuts(n->epoch) ? sim.history[n->epoch] : sim.newest, base);
         sim.freed++;
         reach(sim.sizes_differ ? RARE_SIZES_DIFFER : RARE_FREED);
     } else if (base >= retention_at(sim.newest, sim.newest->committed) && !sim.fails_over) {

@@ -15,6 +15,7 @@
 
 #include "cluster/log/base.h"
 #include "cluster/log/log_private.h"
+#include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
 
 struct place {

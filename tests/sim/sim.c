@@ -48,7 +48,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/access.h"
 #include "cluster/log/log_private.h"
+#include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
 #include "tests/sim/sim.h"
 
@@ -72,7 +74,7 @@ bool chance(unsigned percent) { return draw(100) < percent; }
 
 __attribute__((format(printf, 1, 0))) static void say(const char *format, va_list a)
 {
-    printf("%10.3f ms  ", (double)sim.now_ns / 1e6);
+    printf("%10.3f ms  %s", (double)sim.now_ns / 1e6, twin_side() > 1 ? "the copy: " : "");
     vprintf(format, a);
     printf("\n");
 }
@@ -180,12 +182,15 @@ static void chaos(void)
         sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
         return;
     }
+    if (twin_begins())
+        return;
     n = victim();
     what = draw(100);
     sim.chaos_ns = sim.now_ns + between(20 * NS_PER_MS, 800 * NS_PER_MS);
     if (chance(10) && sim.now_ns > sim.most_ns)
         rot_running(n);
     bucket_fault();
+    archive_operate();
     backup_perhaps(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         rot_remember(&sim.node[i]);
@@ -246,7 +251,9 @@ static void heal(void)
         (sim.failover_ns != UINT64_MAX && sim.failover_ns > sim.now_ns + NS_PER_S))
         sim.failover_ns = sim.now_ns + NS_PER_S;
     trace("all heals");
-    bucket_heal();
+    archive_heal();
+    if (!twin_is_behind())
+        bucket_heal();
     for (unsigned i = 1; i <= sim.nodes; i++) {
         struct sim_node *n = &sim.node[i];
 
@@ -365,6 +372,7 @@ void sim_step(void)
         failover_ask();
     else
         chaos();
+    twin_step();
 }
 
 /* --- a run --------------------------------------------------------------------------------------
@@ -457,10 +465,14 @@ static void check_end(void)
         archive_check(&sim.node[m[i].node], sim.newest,
                       sim.node[m[i].node].c->engine->begins.archived);
         proofs_check_end(&sim.node[m[i].node]);
+        trails_check_end(&sim.node[m[i].node]);
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
-    if (sim.archives)
-        archive_check_restore(m, n);
+    history_check_end();
+    if (sim.archives) {
+        archive_check_end(&sim.node[m[draw((uint64_t)n)].node]);
+        restore_check(m, n);
+    }
 }
 
 static int remove_one(const char *path, const struct stat *s, int flag, struct FTW *f)
@@ -475,9 +487,10 @@ void remove_dirs(pid_t pid)
 {
     char dir[64];
 
-    for (unsigned i = 1; i <= NODES; i++) {
+    for (unsigned i = 0; i <= NODES; i++) {
         snprintf(dir, sizeof dir, DIRS, (int)pid, i);
         remove_dir(dir);
+        remove_dir(strcat(dir, DIR_OF_COPY));
     }
 }
 
@@ -486,19 +499,21 @@ static void sim_open(uint64_t seed)
     sim.seed = sim.random = seed;
     remove_dirs(getpid()); /* of a process of that number that was killed */
     sim_random(NULL, sim.bootstrap.cluster_id, sizeof sim.bootstrap.cluster_id);
-    sim.bootstrap.time_ns = 1790000000ull * NS_PER_S;
     kind_draw();
-    archive_open(sim.current);
-    for (unsigned i = 1; i <= NODES; i++) {
-        if (i <= sim.founders)
+    bucket_begin();
+    if (sim.twin_ns != 0)
+        twin_open();
+    for (unsigned i = 0; i <= NODES; i++) {
+        if (i > 0 && i <= sim.founders)
             sim.bootstrap.member[sim.bootstrap.members++] = operator_member(i);
         snprintf(sim.node[i].dir, sizeof sim.node[i].dir, DIRS, (int)getpid(), i);
         machine_make(&sim.node[i]);
     }
+    archive_open(sim.current);
     for (unsigned i = 1; i <= sim.nodes; i++)
         machine_start(&sim.node[i]);
     kind_schedule();
-    readers_open();
+    readers_begin();
 }
 
 static void sim_close(void)
@@ -507,6 +522,7 @@ static void sim_close(void)
     machine_enter(&sim.node[0]);
     sim.node[0].is_dying = true;
     archive_close(&sim.node[0]);
+    test_disk_free(sim.node[0].disk);
     for (unsigned i = 1; i <= NODES; i++) {
         struct sim_node *n = &sim.node[i];
 
@@ -527,6 +543,7 @@ static void sim_close(void)
         wake_close(&n->link.wake);
     }
     bucket_free();
+    twin_end();
 }
 
 static void say_nodes(void)
@@ -587,13 +604,17 @@ static bool all_together(void) { return together() && all_answered() && all_mend
 /* Returns the first member with a job that has not caught up, or 0. */
 static unsigned lagging(const char **ret_why, const char **ret_problem)
 {
+    static char holders[128];
     struct member m[CLUSTER_MEMBERS_MAX];
 
     for (int i = newest_members(m); i-- > 0;) {
         struct sim_node *n = &sim.node[m[i].node];
 
         *ret_problem = fibers_problem(n);
-        *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem;
+        *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem ?: trails_lag(n) ?: retainer_lag(n);
+        if (*ret_why == NULL &&
+            log_holds_are_behind(n->consumers, sim.newest->committed + 1, holders, sizeof holders))
+            *ret_why = holders;
         if (*ret_why != NULL)
             return m[i].node;
     }
@@ -666,6 +687,42 @@ static void await_jobs(void)
               problem != NULL ? "a" : "no", why);
 }
 
+static unsigned unaware; /* a member that lists no problem */
+
+static bool all_are_fenced(void)
+{
+    struct member m[CLUSTER_MEMBERS_MAX];
+    const int members = newest_members(m);
+
+    for (int i = 0; i < members; i++) {
+        struct sim_node *n = &sim.node[unaware = m[i].node];
+
+        if (n->c == NULL || archive_status(n)->problem[0] == '\0' ||
+            !bucket_is_fenced(n->access->bucket))
+            return false;
+    }
+    return members > 0;
+}
+
+/* Runs until the faults end. Returns false if this side's run ends there (twin.c). */
+static bool run_faults(void)
+{
+    enum twin_fate fate;
+
+    while (sim.now_ns < FAULTS_NS && !twin_is_decided())
+        sim_step();
+    fate = twin_decide();
+    if (fate != TWIN_LEAVES)
+        heal();
+    if (fate == TWIN_IS_FENCED && !step_until(2, all_are_fenced))
+        violation("the bucket has another history, and node %u does not say so", unaware);
+    if (fate == TWIN_IS_FENCED)
+        reach(RARE_TWIN_FENCED);
+    if (fate != TWIN_OWNS)
+        sim_close();
+    return fate == TWIN_OWNS;
+}
+
 void sim_run(uint64_t seed)
 {
     bool quiet; /* members change although the log has no other new entries */
@@ -673,9 +730,8 @@ void sim_run(uint64_t seed)
 
     sim_open(seed);
     quiet = chance(50);
-    while (sim.now_ns < FAULTS_NS)
-        sim_step();
-    heal();
+    if (!run_faults())
+        return;
     quiet = quiet && sim.lost == 0; /* otherwise, one of the members may never come back */
     sim.settled = quiet;
     if (quiet)
@@ -704,6 +760,7 @@ void sim_run(uint64_t seed)
     if (together() && !step_until(stretches, readers_finish))
         violation("a reader does not get to the end of the log");
     (void)step_until(stretches, all_together);
+    await_jobs(); /* retention may have added an entry */
     say_nodes();
     if (!all_answered())
         violation("a block has no answer");
@@ -713,7 +770,6 @@ void sim_run(uint64_t seed)
         violation("the members do not come together, of %" PRIu64 " entries",
                   sim.newest->committed);
     check_end();
-    history_check_end();
     say_counts();
     sim_close();
     trace("%" PRIu64 " entries, %" PRIu64 " receipts, %" PRIu64 " refused, %" PRIu64

@@ -13,11 +13,16 @@
  * rules.c    operators change rules, and leaders record their progress
  * rule_checks.c checks of the rules' places and dead letters
  * retention.c moves the log's beginning, and knows what is forgotten
+ * retainer.c the daemon's job that does so by age or size
  * packs.c    the nodes pack their segments
  * archive.c  their archivers upload them and free them; checks of the bucket
  * bucket.c   the store, and its faults
+ * twin.c     a copy of all disks that writes to the same bucket
+ * restore.c  restores from the bucket, a node on such a log, and packs that are lost for good
+ * trails.c   the nodes' audit trails, and checks of them
  * proofs.c   their Merkle trees and signers; checks of checkpoints and proofs
  * calls.c    passes a job's request to another node
+ * cheap.c    a faster hash in the place of SHA-256
  * fibers.c   runs the nodes' jobs as coroutines
  * beside.c   lets the jobs read and write the disks in memory
  * backup.c   backups and restores, and nodes that start on restored logs
@@ -42,9 +47,9 @@
 #include "cluster/failover/failover.h"
 #include "cluster/node/news.h"
 #include "cluster/node/node.h"
-#include "cluster/repair/repair.h"
 #include "cluster/log/segment.h"
 #include "config/config.h"
+#include "proto/admin.pb.h"
 #include "store/apply.h"
 #include "store/dedupe/entry.h"
 #include "store/follow/consumer.h"
@@ -60,13 +65,14 @@
 #define LINK_MAX     4096 /* messages under way on one link */
 #define DURABLE_MAX  4096
 #define FAULTS_NS    (20ull * NS_PER_S)
-#define SIM_UNIX_NS  (1790003600ull * NS_PER_S) /* by a right clock, when a run begins */
+#define SIM_UNIX_NS  (sim.bootstrap.time_ns + 3600 * NS_PER_S) /* by a right clock, at first */
 #define HEAL_NS      (30ull * NS_PER_S)
 #define MOST_WAIT_NS (4ull * NS_PER_S) /* for a moment at which most of a region may be lost */
 #define EVENTS_MAX   20u
 #define EVENT_BYTES  64u
 #define EPOCHS_MAX   128u
 #define TYPE_QUOTE   2u        /* of some events; the others are trades */
+#define DIR_OF_COPY  "-copy"   /* twin.c: ends the names of its directories */
 #define READER_NAME  "reader-" /* the names of readers.c begin so */
 
 #define RULE_NAMES       3u    /* "0", "1", ... */
@@ -91,6 +97,7 @@
     X(ANSWER_LOST, "the bucket's answer is lost")                                                  \
     X(MISREAD, "a read of a pack is garbled")                                                      \
     X(FROZEN_READ, "a frozen pack is read")                                                        \
+    X(OWNER_LOST, "cluster.json is lost")                                                          \
     X(RECENT_PACK, "a recent pack is uploaded")                                                    \
     X(PACK_MARKED_BAD, "a pack is marked as damaged")                                              \
     X(PACK_REPLACED, "an archived pack is uploaded again")                                         \
@@ -98,7 +105,20 @@
     X(PROOF, "a proof with one region's signature")                                                \
     X(PROOF_OF_TWO, "a proof with both")                                                           \
     X(RESTORE, "a restore from the bucket")                                                        \
-    X(RESTORE_AFTER_PRUNE, "the same after a prune")
+    X(RESTORE_AFTER_PRUNE, "the same after a prune")                                               \
+    X(RESTORED_SAME_PREFIX, "a restored node has the old archive.url")                             \
+    X(RESTORED_NEW_PREFIX, "a restored node fills a new bucket")                                   \
+    X(LOST_FOR_GOOD, "the only copy of a pack is lost for good")                                   \
+    X(TWIN_FENCED, "a second writer is fenced")                                                    \
+    X(MOVED, "the archive moves with freed entries")                                               \
+    X(KEY_ROTATED, "a pack has a rotated key")                                                     \
+    X(UPLOADED_CUT, "a failover cuts entries that were uploaded")                                  \
+    X(FREED_CUT, "the same with entries that were freed")                                          \
+    X(RETAINED_BY_AGE, "the job removes entries for their age")                                    \
+    X(RETAINED_BY_SIZE, "the same for the log's size")                                             \
+    X(TRAIL, "audit trails are compared with the log")                                             \
+    X(TRAIL_EDITED, "a file of the trail is edited")                                               \
+    X(TRAIL_UPLOADED, "a day of the trail is in the bucket")
 
 #define RARE_NAME(name, text) RARE_##name,
 enum rare { RARE_PATHS(RARE_NAME) RARES };
@@ -114,6 +134,9 @@ enum bucket_fault {
     BUCKET_FREEZES_PACKS,
     BUCKET_FAULTS
 };
+
+/* The values of archive.url. */
+enum place_number { PLACE_FIRST, PLACE_MOVED, PLACE_RESTORED, PLACE_NUMBERS };
 
 struct message {
     uint64_t due_ns;
@@ -197,6 +220,7 @@ struct sim_node {
     uint64_t fails_at;   /* the operation of its disk that fails; 0: none */
     bool gone;           /* with its disk */
     uint64_t join_epoch; /* in which it is offered its place */
+    bool was_removed;    /* at any time */
     bool removed;        /* that the operator knows of */
     struct old_file old;
     uint64_t applied;
@@ -215,9 +239,12 @@ struct sim_node {
     uint64_t scrub_ns, scrub_index; /* the next segment; when */
     uint64_t pack_ns, fiber_ns;     /* of the next steps */
     struct log_news news;
-    struct config config; /* these three are for its jobs */
+    struct config config; /* these are for its jobs */
     struct archive_access *access;
-    struct consumers consumers;
+    struct consumers *consumers;
+    struct archiver *archiver;
+    struct tree *tree;
+    enum place_number place;
     uint32_t segment_bytes;
     bool is_dying; /* its fibers unwind */
     bool opened;   /* its log is whole */
@@ -231,6 +258,8 @@ struct committed_entry {
     uint8_t sha256[SHA256_BYTES];
     uint64_t begins; /* the log's beginning, once this entry is applied */
     uint64_t time_ns;
+    uint64_t chain;          /* stands for all entries up to this one */
+    const char *trail;       /* trails.c: its lines */
     size_t leaf;             /* proofs.c: of its first event */
     uint32_t events, quotes; /* how many; a bit for each one that is a quote */
     bool known;
@@ -279,7 +308,7 @@ struct operator
 
 /* plan.c */
 enum plan_step { PLAN_NONE, PLAN_GROW, PLAN_FIRST, PLAN_SECOND };
-struct plan {
+struct sim_plan {
     enum plan_step step;
     unsigned first; /* the leader of that step */
     uint64_t quiet_ns, until_ns;
@@ -290,6 +319,10 @@ struct declared {
     uint64_t index;    /* of the last entry that the survivor had then */
     unsigned survivor; /* 0: it did not happen */
     unsigned dead[2], fresh[2];
+    unsigned behind; /* this node is cut off, so that it will survive with less than the others */
+    uint64_t epoch;  /* in which it was */
+    uint64_t left, committed; /* when the two were lost: what any other disk had, and their log */
+    uint64_t kept; /* its failover has cut the later entries, which both regions had; or 0 */
 };
 
 /* A disk that lies about flushing; lie.c. */
@@ -338,10 +371,17 @@ struct sim {
     bool packs, archives;                            /* in this run */
     struct config_archive archive;
     uint32_t scrub_pause_s;
-    bool sizes_differ;                  /* of the nodes' segments */
-    bool has_versions;                  /* the bucket */
-    unsigned bucket_faults;             /* a bit for each enum bucket_fault */
-    bool signs, has_trail;              /* in this run */
+    enum { RETAINS_NOT, RETAINS_BY_AGE, RETAINS_BY_SIZE } retains; /* the job of retainer.c */
+    uint64_t kept_ns;                                              /* its age */
+    uint64_t asked_beginning;  /* the latest one that was proposed */
+    uint64_t twin_ns, move_ns; /* from then on, disks are copied, and the archive moves; 0: never */
+    unsigned keys;             /* for encryption; 0: there is none */
+    bool has_hole;             /* a pack is lost for good */
+    bool cuts_uploads;         /* the survivor of most of a region is behind */
+    bool sizes_differ;         /* of the nodes' segments */
+    bool has_versions;         /* the bucket */
+    unsigned bucket_faults;    /* a bit for each enum bucket_fault */
+    bool signs, has_trail;     /* in this run */
     bool backs_up, has_one_wrong_clock; /* in this run */
     uint64_t most_ns;         /* from then on, most of a region is to be lost; 0: only by chance */
     struct sim_node *current; /* whose code runs; node 0 is the operator's machine */
@@ -353,7 +393,7 @@ struct sim {
     unsigned trailing, long_percent, to_leader_percent; /* of power cuts, of blocks */
     uint64_t fetch_bytes_per_s, segment_age_ns;
     struct operator operator;
-    struct plan plan;
+    struct sim_plan plan;
     struct declared declared;
     bool lies; /* a disk may, in this run */
     struct lie lie;
@@ -404,6 +444,7 @@ void app_check_end(struct sim_node *n, struct sim_node *other);
 
 /* client.c */
 void client_send(void);
+void client_set(struct sim_node *leader, const char *key, unsigned value);
 void client_answered(struct sim_node *n, unsigned at);
 void client_lost(struct sim_node *n);
 /* Writes an event's EVENT_BYTES bytes, and reads them back. */
@@ -417,7 +458,7 @@ void positions_send(struct sim_node *leader);
 void positions_check(struct sim_node *n, struct history *h, uint64_t index);
 
 /* readers.c */
-void readers_open(void);
+void readers_begin(void);
 void readers_step(void);
 void readers_lost(const struct sim_node *n);
 /* Lets all programs read on at one member. Do they have all events? */
@@ -457,10 +498,20 @@ void retention_check_admitted(const struct sim_node *n, const struct block *b);
 /* After a turn, before which the node had applied so much. */
 void retention_check(struct sim_node *n, uint64_t applied);
 
+/* retainer.c. A node's consumers exist from the first of these to the last. */
+void retainer_open(struct sim_node *n);
+void retainer_start(struct sim_node *n);
+void retainer_stop(struct sim_node *n);
+void retainer_close(struct sim_node *n);
+void retainer_send(struct sim_node *leader);
+void retainer_check(struct sim_node *n, uint64_t epoch, const sluice_v1_Begins *b); /* proposed */
+const char *retainer_lag(struct sim_node *n);
+
 /* packs.c */
 const _Atomic unsigned *packs_setting(void);
 void packs_step(struct sim_node *n);
 void packs_stop(struct sim_node *n);
+bool packs_survives_call(struct sim_node *n); /* as packs_survives(), after a job's call */
 /* Around work beside the log: the disk may fail in it. False: the node has lost its power. */
 void packs_may_fail(struct sim_node *n, unsigned within);
 bool packs_survives(struct sim_node *n);
@@ -481,7 +532,42 @@ void archive_check(const struct sim_node *n, const struct history *h, uint64_t l
 const char *archive_lag(struct sim_node *n, const char **ret_problem);
 /* May a block of that time be refused, because a node cannot ask the archive about it? */
 bool archive_may_refuse(uint64_t sent_ns);
-void archive_check_restore(const struct member *m, int members);
+void archive_check_end(struct sim_node *n);
+void archive_reopen(enum place_number place); /* on the operator's machine */
+void archive_operate(void);                   /* perhaps moves it, or rotates the key */
+void archive_heal(void);
+enum place_number archive_place(void); /* of a node that starts now */
+uint64_t archive_beginning(void);      /* from there on, the bucket must have the log */
+const sluice_v1_ArchiveStatus *archive_status(struct sim_node *n); /* until the next call */
+
+/* restore.c */
+void restore_check(const struct member *m, int members);
+void restore_turn(void); /* of the node on a restored log */
+
+/* twin.c */
+enum twin_fate { TWIN_OWNS, TWIN_IS_FENCED, TWIN_LEAVES };
+void twin_open(void);
+bool twin_begins(void);           /* perhaps; then it returns in two processes */
+void twin_step(void);             /* may give the other side its turn */
+void twin_end(void);              /* the original waits for the copy's end */
+enum twin_fate twin_decide(void); /* when the faults end */
+bool twin_is_decided(void);       /* and this side has to leave */
+unsigned twin_side(void);         /* 0: no copy was made so far */
+void twin_note(const struct history *h, uint64_t index); /* it is committed */
+bool twin_has(unsigned side, uint64_t index); /* is that side's log this one's, up to there? */
+bool twin_is_behind(void);                    /* the other side owns the bucket, */
+uint64_t twin_beginning(void);                /* and keeps it from there on; or 0 */
+uint64_t twin_allows(void);                   /* so far the log's beginning may move */
+
+/* trails.c */
+void trails_start(struct sim_node *n);
+void trails_stop(struct sim_node *n);
+void trails_send(struct sim_node *n); /* it notes a request */
+void trails_note(struct committed_entry *e, const struct log_record *r, const void *payload);
+int trails_answer(void *node, const sluice_v1_TrailRequest *request, sluice_v1_TrailPage *ret);
+const char *trails_lag(struct sim_node *n);
+void trails_check_end(struct sim_node *n);
+void trails_check_bucket(struct archive_access *access);
 
 /* proofs.c */
 void proofs_start(struct sim_node *n);
@@ -494,8 +580,10 @@ const char *proofs_lag(struct sim_node *n, const char **ret_problem); /* as arch
 void proofs_check_end(struct sim_node *n);
 
 /* bucket.c */
+void bucket_begin(void);
 void bucket_fault(void); /* perhaps */
 void bucket_heal(void);
+bool bucket_lacks_owner(void);
 void bucket_free(void);
 
 /* fibers.c */
@@ -504,6 +592,7 @@ void fibers_step(struct sim_node *n);
 void fibers_tell(struct sim_node *n);           /* it has had a turn */
 void fibers_kill(struct sim_node *n);           /* before its jobs are stopped */
 const char *fibers_problem(struct sim_node *n); /* of a job that fails or stalls, or NULL */
+struct job *fibers_job(struct sim_node *n, const char *name);
 /* Lets time pass, if a fiber calls it. Returns false if its node has crashed. */
 bool fiber_pause(uint64_t ns);
 bool fiber_await(uint64_t until_ns); /* the same, at most until fibers_tell() */
@@ -516,6 +605,10 @@ void backup_perhaps(struct sim_node *n);
 void backup_close(void);
 /* The log on that disk is the history's, up to there. Returns its first entry. */
 uint64_t backup_check_log(struct disk *d, const struct history *h, uint64_t last, const char *what);
+
+/* A store on a log that was restored up to `last` knows the events from `first` on. */
+void backup_check_events(struct store *store, const struct history *h, uint64_t first,
+                         uint64_t last);
 
 /* operator.c */
 void operator_ask(void);
@@ -546,6 +639,9 @@ bool loss_has_failed(const struct sim_node *n);
 void loss_of_machine(struct sim_node *n);
 void loss_of_most(void);     /* of a region, for good; perhaps */
 bool loss_awaits_most(void); /* then there must be no other faults now */
+/* Has the survivor of that epoch lost entries that both regions had, or is it about to? */
+bool loss_cuts(uint64_t epoch);
+bool loss_holds_beginning(void); /* a prune would keep a node from rejoining */
 /* Is there still a failover to do, if those are lost? */
 bool loss_is_declared(void);
 bool loss_is_offered(void); /* to those that are new, a place, once */
@@ -606,7 +702,10 @@ uint64_t machine_monotonic_ns(void *node);
 uint64_t machine_unix_ns(void *node);
 uint64_t machine_true_ns(const struct sim_node *n, uint64_t monotonic_ns);
 void machine_enter(struct sim_node *n); /* its code runs from now on */
-void machine_end(struct sim_node *n);   /* its process */
+int machine_background(struct cluster *c, void (*fn)(struct cluster *),
+                       void (*done)(struct cluster *, int));
+void machine_tell_jobs(struct sim_node *n); /* as the cluster thread does before it sleeps */
+void machine_end(struct sim_node *n);       /* its process */
 void machine_start(struct sim_node *n);
 void machine_crash(struct sim_node *n);
 void machine_run(struct sim_node *n);

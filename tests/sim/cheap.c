@@ -1,0 +1,26 @@
+/*
+ * cheap.c - a faster hash in the place of SHA-256, which took a seventh of a run's time.
+ *
+ * Nothing in a run forges a digest, and none is compared with one from outside.
+ */
+#include "tests/sim/sim.h"
+
+#include <string.h>
+#define XXH_STATIC_LINKING_ONLY
+#include <xxhash.h>
+
+WRAP(sha256);
+void __wrap_sha256(uint8_t ret[SHA256_BYTES], const void *a, size_t a_bytes, const void *b,
+                   size_t b_bytes)
+{
+    XXH128_hash_t half[2];
+    XXH3_state_t state;
+
+    XXH3_INITSTATE(&state);
+    XXH3_128bits_reset(&state);
+    XXH3_128bits_update(&state, a, a_bytes);
+    XXH3_128bits_update(&state, b, b_bytes);
+    half[0] = XXH3_128bits_digest(&state);
+    half[1] = XXH3_128bits(half, sizeof *half);
+    memcpy(ret, half, SHA256_BYTES);
+}

@@ -1,0 +1,331 @@
+/*
+ * restore.c - what a run with a bucket ends with, after all other checks.
+ *
+ * The operator restores the bucket alone, in the steps of `sluice restore --verify`. Checked:
+ *
+ *   - the restored log is the committed one, from its beginning up to the last entry that is
+ *     archived, or that a member calls safe
+ *   - without any one of its packs, the bucket gives the same log, or says that it cannot
+ *
+ * Then one of two things happens. A node starts on the restored log, as number 0:
+ *
+ *   - it knows each event of that log, at its place
+ *   - with the old archive.url, it lists a problem and changes nothing
+ *   - with a new one, it catches up, and that bucket alone then gives the log and the trail
+ *
+ * Or a pack is lost for good, and the cluster goes on:
+ *
+ *   - later events still reach the bucket
+ *   - every member lists a problem, unless the pack is replaced and a restore is complete
+ */
+#include "tests/sim/sim.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cli/restore/from_bucket.h"
+#include "cluster/log/copy.h"
+#include "cluster/node/node_call.h"
+#include "cluster/raft/checkpoint.h"
+#include "tests/lib/test_disk.h"
+#include "tests/sim/bucket.h"
+
+#define LOSS_NS (150 * NS_PER_S) /* an idle node lists the bucket once a minute */
+
+static struct sim_node *const own = &sim.node[0];
+
+/* --- the chain -------------------------------------------------------------------------------- */
+
+static struct pack_chain chain_of(void)
+{
+    machine_enter(own);
+    return (struct pack_chain){ .bucket = own->access->bucket, .ring = own->access->ring };
+}
+
+static bool says_complete(const struct pack_chain *c)
+{
+    return c->n > 0 && !c->is_broken && c->lost == 0;
+}
+
+static void read_chain(struct pack_chain *c, uint64_t last, bool may_refuse)
+{
+    if (pack_chain_read(c, 0, NULL) < 0)
+        violation("a restore from the bucket fails: %s", c->call.why);
+    if (says_complete(c)
+            ? c->at[0].range.first > archive_beginning() || c->at[c->n - 1].range.last < last
+            : !may_refuse)
+        violation("a restore needs the entries %" PRIu64 " to %" PRIu64 ", and gets %" PRIu64
+                  " to %" PRIu64 ", lost from %" PRIu64 ": %s",
+                  archive_beginning(), last, c->n > 0 ? c->at[0].range.first : 0,
+                  c->n > 0 ? c->at[c->n - 1].range.last : 0, c->lost,
+                  says_complete(c) ? "it does not say so" : c->problem);
+}
+
+static void hide(const struct catalog_object *o, enum catalog_file last_file, unsigned harm)
+{
+    char name[BUCKET_NAME_BYTES];
+
+    for (enum catalog_file file = 0; file <= last_file; file++) {
+        catalog_name(o, file, name);
+        STORED_EACH(s)
+        {
+            if (strcmp(s->object.name, name) == 0) {
+                s->harm = harm;
+                s->was_harmed = true;
+            }
+        }
+    }
+}
+
+/* Nothing tells of a newest pack that is gone with its entry. */
+static void check_without(const struct pack_chain *whole, size_t link, uint64_t last)
+{
+    struct pack_chain c = chain_of();
+
+    hide(&whole->at[link].object,
+         whole->at[link].range.last < last && chance(70) ? CATALOG_TAIL : CATALOG_PACK, HARM_LOST);
+    read_chain(&c, last, true);
+    hide(&whole->at[link].object, CATALOG_TAIL, HARM_NONE);
+    pack_chain_fini(&c);
+}
+
+/* --- the directory ---------------------------------------------------------------------------- */
+
+/* As fill() of cli/common/bucket_dir.c, and copy() of cli/restore/restore.c. */
+static void restore(struct bucket_dir *b, struct disk *to, const char *dir)
+{
+    struct pack_chain *c = &b->chain;
+    struct log_copy copy = { test_disk_make(draw(UINT64_MAX)), to, c->at[c->n - 1].range.last,
+                             .unfinished = true, .to_base = checkpoint_to_base };
+    char error[LOG_ERROR_BYTES] = "";
+    uint8_t id[COPY_LOG_ID_BYTES];
+    json_t *counts = json_object();
+    struct log_copied copied;
+    uint64_t genesis, unread = 0;
+    bool has_objects;
+
+    b->told_ns = UINT64_MAX / 2;
+    b->last = c->n - 1;
+    b->first = pack_chain_first_local(c, b->last);
+    if (pack_chain_write_log(c, copy.from, b->first, b->last) < 0)
+        violation("a restore from the bucket fails: %s", c->call.why);
+    tiers_set_reach(copy.from, TIERS_WHOLE);
+    if (log_copy_id(copy.from, id, &genesis) < 0 ||
+        from_bucket_stubs(b, &(struct copy_dir){ dir, .disk = to }, UINT64_MAX, &unread) != 0 ||
+        log_copy(&copy, &copied, error) < 0 ||
+        from_bucket_place(b, dir, (struct holding_point){ copied.index, copied.time_ns / NS_PER_S },
+                          &has_objects) != 0 ||
+        log_copy_finish(to, id, copied.term) < 0 || from_bucket_check(b, NULL, counts) != 0)
+        violation("a restore from the bucket fails: %s%s", error, c->call.why);
+    json_decref(counts);
+    test_disk_free(copy.from);
+    tiers_set_reach(to, TIERS_ALL);
+    if (backup_check_log(to, sim.newest, copy.last, "the restored log") > archive_beginning())
+        violation("the restored log begins after entry %" PRIu64, archive_beginning());
+    tiers_set_reach(to, TIERS_LOCAL);
+}
+
+/* --- a node on it ----------------------------------------------------------------------------- */
+
+static void on_settings(void *arg, const struct settings *s) {}
+
+static void on_failed(void *arg, const char *sentence)
+{
+    violation("the node on a restored log has failed: %s", sentence);
+}
+
+void restore_turn(void)
+{
+    struct cluster *c = own->c;
+    int e;
+
+    do {
+        void (*work)(struct cluster *) = own->work;
+
+        own->work = NULL;
+        if (work != NULL) {
+            work(c);
+            own->work_done(c, 0);
+        }
+        e = node_turn(c) ?: store_do_work(own->store);
+    } while (e > 0);
+    if (e < 0)
+        on_failed(NULL, c->error);
+    machine_tell_jobs(own);
+}
+
+static void node_start(enum place_number place)
+{
+    const struct store_config store = { .dir = own->dedupe_dir,
+                                        .dedupe_memory_bytes_max = DEDUPE_MEMORY_BYTES_MIN,
+                                        .on_settings = on_settings,
+                                        .log_dir = own->log_dir,
+                                        .failed = on_failed };
+    const struct cluster_config config = {
+        .dir = own->dir,
+        .node = 1,
+        .region = 1,
+        .segment_age_ns_max = sim.segment_age_ns,
+        .log = { .segment_bytes = own->segment_bytes, .writes_max = 8, .mark_idle_ms = 10 },
+        .disk = own->disk,
+    };
+    const struct node_environment environment = {
+        machine_monotonic_ns, machine_unix_ns, sim_random, NULL, NULL, own
+    };
+
+    archive_reopen(place);
+    snprintf(own->dedupe_dir, sizeof own->dedupe_dir, "%s/dedupe", own->dir);
+    if (store_init(&own->store, &store) < 0)
+        violation("no memory");
+    store_app(own->store, &own->app);
+    own->c = node_new(&config, &own->app, &environment);
+    own->c->background = machine_background;
+    if (node_open(own->c) < 0)
+        on_failed(NULL, own->c->error);
+    archive_start(own);
+}
+
+static void node_stop(void)
+{
+    fibers_kill(own);
+    archive_stop(own);
+    node_calls_end(own->c);
+    node_free(own->c);
+    own->c = NULL;
+    store_fini(own->store);
+}
+
+/* The other nodes stand still meanwhile. Returns the node's problem, or NULL if it has none. */
+static const char *node_run(uint64_t ns, uint64_t safe)
+{
+    const uint64_t until_ns = sim.now_ns + ns;
+    const sluice_v1_ArchiveStatus *s;
+
+    do {
+        restore_turn();
+        sim.now_ns = MAX(sim.now_ns + 1, MIN(own->fiber_ns, sim.now_ns + 20 * NS_PER_MS));
+        fibers_step(own);
+        s = archive_status(own);
+    } while (sim.now_ns < until_ns && (s->problem[0] != '\0' || s->safe_index < safe));
+    return s->problem[0] != '\0' ? s->problem : s->safe_index < safe ? "" : NULL;
+}
+
+static void check_same_prefix(void)
+{
+    const char *problem;
+
+    node_start(archive_place());
+    problem = node_run(5 * NS_PER_S, UINT64_MAX);
+    if (problem[0] == '\0')
+        violation("a restored node has the old cluster's archive.url, and lists no problem");
+    trace("the restored node says: %s", problem);
+    reach(RARE_RESTORED_SAME_PREFIX);
+}
+
+/* The log has one more segment of its own after the restore, which need not be due. */
+static void check_new_prefix(const struct pack_chain *old)
+{
+    const size_t local = pack_chain_first_local(old, old->n - 1);
+    const uint64_t last = sim.archive.delay_s_max > 0 ? old->at[old->n - 1].range.last
+                                                      : old->at[local].range.first - 1;
+    const char *problem;
+
+    node_start(PLACE_RESTORED);
+    problem = node_run(HEAL_NS, last);
+    if (problem != NULL)
+        violation("a restored node does not fill its new bucket: %s", problem);
+    reach(RARE_RESTORED_NEW_PREFIX);
+    if (last >= archive_beginning()) {
+        struct pack_chain c = chain_of();
+
+        read_chain(&c, last, false);
+        pack_chain_fini(&c);
+    }
+    if (sim.newest->entry[old->at[old->n - 1].range.last].time_ns / EXPIRY_DAY_NS >
+        sim.bootstrap.time_ns / EXPIRY_DAY_NS)
+        trails_check_bucket(own->access);
+}
+
+/* --- a pack that is lost for good ------------------------------------------------------------- */
+
+static const char *lacks(struct sim_node *n, uint64_t last, bool is_complete)
+{
+    const sluice_v1_ArchiveStatus *s = archive_status(n);
+
+    if (s->problem[0] == '\0' && !is_complete)
+        return "lists no problem";
+    return n->led && s->safe_index < last ? "uploads no later events" : NULL;
+}
+
+static void lose_pack(const struct pack_chain_link *link, bool is_newest, uint64_t last)
+{
+    const uint64_t until_ns = sim.now_ns + LOSS_NS, quiet_ns = sim.now_ns + NS_PER_S;
+    const uint64_t later = sim.archive.delay_s_max > 0 ? sim.newest->committed + 1 : 0;
+    const char *why = NULL;
+    struct member m[CLUSTER_MEMBERS_MAX];
+    int i;
+
+    trace("the pack of the entries %" PRIu64 " to %" PRIu64 " is lost for good", link->range.first,
+          link->range.last);
+    hide(&link->object, !is_newest && chance(50) ? CATALOG_TAIL : CATALOG_PACK, HARM_LOST);
+    sim.has_hole = true;
+    sim.client_ns = sim.now_ns;
+    do {
+        struct pack_chain c;
+
+        for (const uint64_t look_ns = sim.now_ns + NS_PER_S; sim.now_ns < look_ns;) {
+            sim_step();
+            sim.client_ns = sim.now_ns < quiet_ns ? sim.client_ns : UINT64_MAX;
+        }
+        c = chain_of();
+        read_chain(&c, last, true);
+        for (i = newest_members(m), why = NULL; why == NULL && i-- > 0;)
+            why = lacks(&sim.node[m[i].node], later, says_complete(&c));
+        if (why == NULL && !says_complete(&c))
+            reach(RARE_LOST_FOR_GOOD);
+        pack_chain_fini(&c);
+    } while (why != NULL && sim.now_ns < until_ns);
+    if (why != NULL)
+        violation("a pack is lost for good, and node %u %s", m[i].node, why);
+}
+
+/* --- the end of a run ------------------------------------------------------------------------- */
+
+void restore_check(const struct member *m, int members)
+{
+    static struct bucket_dir b = { .name = "the bucket" };
+    struct pack_chain *c = &b.chain;
+    const struct pack_chain_link *link;
+    uint64_t last = 0, archived = 0;
+
+    for (int i = 0; i < members; i++) {
+        archived = MAX(archived, sim.node[m[i].node].c->engine->begins.archived);
+        last = MAX(last, MAX(archived, archive_status(&sim.node[m[i].node])->safe_index));
+    }
+    archive_reopen(archive_place());
+    trails_check_bucket(own->access);
+    if (last < archive_beginning())
+        return;
+    *c = chain_of();
+    read_chain(c, last, false);
+    restore(&b, own->disk, own->dir);
+    reach(c->at[0].range.first > 1 ? RARE_RESTORE_AFTER_PRUNE : RARE_RESTORE);
+    check_without(c, 0, last);
+    link = &c->at[draw(c->n)];
+    check_without(c, (size_t)(link - c->at), last);
+    if (chance(50) && link->range.last <= archived && link->range.last >= archive_beginning() &&
+        !link->object.is_recent) {
+        lose_pack(link, link->range.last >= last, last);
+    } else {
+        if (chance(30))
+            check_same_prefix();
+        else
+            check_new_prefix(c);
+        backup_check_events(own->store, sim.newest, cluster_first_index(own->c),
+                            c->at[c->n - 1].range.last);
+        node_stop();
+    }
+    pack_chain_fini(c);
+}
