@@ -103,6 +103,8 @@ static void back_up(struct sim_node *n)
           e == 0 ? "done" : error);
     /* The bucket is away, or a stub is missing. */
     fault = fault || (sim.archives && (e == -EREMOTEIO || e == -EAGAIN));
+    /* Garbled bytes from the bucket are blamed on the stub through which they came. */
+    fault = fault || (e == -EILSEQ && bucket_has_garbled() && strstr(error, ".stub ") != NULL);
     if (e < 0 && !fault && e != -ESTALE && !(e == -EILSEQ && sim.rotten == number_of(n)))
         violation("node %u cannot be backed up: %s", number_of(n), error);
     if (e == 0) {

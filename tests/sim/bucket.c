@@ -20,6 +20,7 @@
 
 struct store_memory *stored;
 static uint64_t away_ns, slow_ns; /* until then */
+static bool has_garbled;
 
 static bool happens(enum bucket_fault fault, unsigned percent)
 {
@@ -202,12 +203,14 @@ static int on_read(struct bucket *b, struct bucket_call *c, const struct bucket_
     if (offset + bytes > s->object.bytes)
         return BUCKET_FAIL(c, -EILSEQ, "%s is too short", o->name);
     memcpy(buf, s->data + offset, bytes);
-    if (s->harm == HARM_GARBLED && s->garbled_at - offset < bytes)
+    if (s->harm == HARM_GARBLED && s->garbled_at - offset < bytes) {
         ((uint8_t *)buf)[s->garbled_at - offset] ^= 0x10;
+        has_garbled = true;
+    }
     if (!s->was_misread && is_pack(s) && happens(BUCKET_GARBLES_READS, 25)) {
         trace("node %u misreads %s", number_of(sim.current), o->name);
         reach(RARE_MISREAD);
-        s->was_misread = true;
+        s->was_misread = has_garbled = true;
         ((uint8_t *)buf)[draw(bytes)] ^= (uint8_t)(1u << draw(8));
     }
     return travel(c);
@@ -324,6 +327,8 @@ static struct stored *find_first(const char *prefix)
     }
     return NULL;
 }
+
+bool bucket_has_garbled(void) { return has_garbled; }
 
 bool bucket_lacks_owner(void) { return find_first(CATALOG_OWNER) == NULL; }
 

@@ -1,6 +1,8 @@
 /*
  * calls.c - passes the requests of a job to another node, which the daemon does over its
  * connections. A request or its answer is lost if the link is blocked, or a node crashes.
+ *
+ * Checked: no request is carried out in a later epoch than its own.
  */
 #include "tests/sim/sim.h"
 
@@ -68,15 +70,25 @@ static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest
     return w.status <= 0 ? w.status : n->is_dying ? -ESHUTDOWN : -ETIMEDOUT;
 }
 
+/* A job may stand still between making a request and sending it. */
 WRAP(cluster_ask_in);
 int __wrap_cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request,
                           uint64_t timeout_ns, sluice_v1_NodeReply *ret)
 {
-    const uint16_t leader = c->log != NULL ? consensus_leader(c) : 0;
+    uint64_t present;
+    uint16_t leader;
+    int e;
 
-    if (leader == 0 || leader == c->config.node || epoch != c->state.term >> CLUSTER_EPOCH_SHIFT)
-        return __real_cluster_ask_in(c, epoch, request, timeout_ns, ret);
-    return call(&sim.node[leader], epoch, request, timeout_ns, ret);
+    if (sim.fails_over && !sim.cuts_uploads && !sim.healing && chance(15))
+        (void)fiber_pause(draw(4 * NS_PER_S));
+    present = c->state.term >> CLUSTER_EPOCH_SHIFT;
+    leader = c->log != NULL ? consensus_leader(c) : 0;
+    if (leader != 0 && leader != c->config.node && epoch == present)
+        return call(&sim.node[leader], epoch, request, timeout_ns, ret);
+    e = __real_cluster_ask_in(c, epoch, request, timeout_ns, ret);
+    if (e == 0 && epoch != 0 && epoch < present)
+        violation("node %u has a request of an earlier epoch carried out", number_of(sim.current));
+    return e;
 }
 
 WRAP(cluster_ask_node);

@@ -27,6 +27,8 @@ static void draw_archive(void)
 static bool has(char feature)
 {
     switch (feature) {
+    case '2':
+        return sim.two;
     case 'a':
         return sim.archives;
     case 'c':

@@ -5,7 +5,7 @@
  *   sim [-s FIRST] [-n SEEDS] [-j JOBS] [-1] [-w FEATURES] [-r] [-v]
  *
  *   -1  stops when a seed has failed
- *   -w  leaves out the seeds whose runs lack one of these: a (archive), c (a cut of
+ *   -w  leaves out the seeds whose runs lack one of these: 2 (regions), a (archive), c (a cut of
  *       uploads), k (keys), m (move), p (proofs), r (the job retain), t (trail), w (second writer)
  *   -r  fails if no run has reached one of the rare paths. So that chance cannot cause that, it
  *       first goes on with up to three times as many seeds again

@@ -312,7 +312,11 @@ void restore_check(const struct member *m, int members)
     read_chain(c, last, false);
     restore(&b, own->disk, own->dir);
     reach(c->at[0].range.first > 1 ? RARE_RESTORE_AFTER_PRUNE : RARE_RESTORE);
-    check_without(c, 0, last);
+    for (size_t i = 0; i < c->n; i++) { /* the first one, and one in the place of a cut one */
+        if (i == 0 || (c->at[i].range.first <= sim.declared.kept + 1 &&
+                       c->at[i].range.last > sim.declared.kept))
+            check_without(c, i, last);
+    }
     link = &c->at[draw(c->n)];
     check_without(c, (size_t)(link - c->at), last);
     if (chance(50) && link->range.last <= archived && link->range.last >= archive_beginning() &&

@@ -714,6 +714,8 @@ static bool run_faults(void)
     fate = twin_decide();
     if (fate != TWIN_LEAVES)
         heal();
+    if (fate == TWIN_IS_FENCED) /* it must not need new entries to notice */
+        sim.client_ns = UINT64_MAX;
     if (fate == TWIN_IS_FENCED && !step_until(2, all_are_fenced))
         violation("the bucket has another history, and node %u does not say so", unaware);
     if (fate == TWIN_IS_FENCED)

@@ -584,6 +584,7 @@ void bucket_begin(void);
 void bucket_fault(void); /* perhaps */
 void bucket_heal(void);
 bool bucket_lacks_owner(void);
+bool bucket_has_garbled(void); /* any read so far */
 void bucket_free(void);
 
 /* fibers.c */
