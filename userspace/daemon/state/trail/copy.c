@@ -124,8 +124,8 @@ static int load(void *arg, struct consumer_place *ret)
 }
 
 /* The position that is left has only an epoch, and no day, so no day counts as finished by it. If
- * it is not known where the logs have parted, all is read again that is cheap to read. They may part
- * before the epoch's end, unless its last record has the position's term: a failover may keep
+ * it is not known where the logs have parted, all is read again that is cheap to read. They may
+ * part before the epoch's end, unless its last record has the position's term: a failover may keep
  * records of a deposed leader. */
 static int take_back(void *arg, enum follow_code why, uint64_t kept)
 {
@@ -138,8 +138,10 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
                 ? c->log.get(c->log.arg, kept, &r, &payload)
                 : 0;
 
-    if (e < 0)
+    if (e < 0 && e != -EREMOTEIO)
         return e;
+    r.term = e == 0 ? r.term : 0; /* its pack may never come back */
+    e = 0;
     cluster_status(c->cluster, &status);
     if (why == FOLLOW_AHEAD && c->at.index <= status.last_index)
         return -EAGAIN;
