@@ -237,9 +237,8 @@ static bool is_of_another_history(void)
 
 static void check_list(struct sim_node *n, const char *who)
 {
-    static struct admin_rule_answer answer;
     sluice_v1_AuditRequest request = { .limit = (uint32_t)between(20, 200) };
-    char error[ADMIN_ERROR_BYTES] = "";
+    char error[BUCKET_WHY_BYTES] = "";
     json_t *due, *page;
     size_t repeats = 0;
     const bool may_lack = may_be_lost() || (nodes[number_of(n)].was_edited && sim.beginnings > 0);
@@ -251,8 +250,7 @@ static void check_list(struct sim_node *n, const char *who)
     add_committed(due, first_day());
     add_committed(due, first_day() + 1);
     do {
-        if (trail_answer(nodes[number_of(n)].trail, &request, &answer, error) < 0 ||
-            (page = json_loadb((const char *)answer.data, answer.bytes, 0, NULL)) == NULL)
+        if (trail_answer(nodes[number_of(n)].trail, &request, &page, error) < 0)
             violation("%s cannot be listed: %s", who, error);
         repeats += tick_off(due, json_object_get(page, "entries"), who);
         warns |= json_object_get(page, "warning") != NULL;

@@ -683,7 +683,15 @@ int pipeline_audit(struct pipeline *p, const sluice_v1_AuditRequest *request,
                    const struct admin_asker *asker, struct admin_rule_answer *ret,
                    char error[ADMIN_ERROR_BYTES])
 {
-    return trail_answer(p->trail, request, ret, error);
+    char why[BUCKET_WHY_BYTES];
+    json_t *page;
+    const int e = trail_answer(p->trail, request, &page, why);
+
+    if (e < 0)
+        return refuse(error, e, "%s", why);
+    ret->bytes = json_dumpb(page, (char *)ret->data, sizeof ret->data, JSON_COMPACT);
+    json_decref(page);
+    return ret->bytes > 0 && ret->bytes <= sizeof ret->data ? 0 : -EMSGSIZE;
 }
 
 #define OPERATE(name, number, member, message, handler, ...)                                       \

@@ -363,8 +363,8 @@ static int list(struct trail *t, struct days *d, const sluice_v1_AuditRequest *r
     return e;
 }
 
-int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
-                 struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES])
+int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request, json_t **ret,
+                 char why[BUCKET_WHY_BYTES])
 {
     struct days d = days_of(t, &t->writer.thread.stop);
     json_t *page = NULL;
@@ -374,16 +374,15 @@ int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
         audit_turn_wait();
     e = list(t, &d, request, &page);
     if (e < 0)
-        return text_fail(error, ADMIN_ERROR_BYTES, e, "%s", d.call.why);
+        return text_fail(why, BUCKET_WHY_BYTES, e, "%s", d.call.why);
     if (atomic_load(&t->copy_fails))
         add_warning(page, "this node cannot write its copy of the trail, so it lacks the newest "
                           "entries: check its disk, or ask another node");
     else if (t->copy.share->lacks)
         add_warning(page, "the trail is incomplete until this node has fetched the entries that a "
                           "prune has removed from its log: try again later, or ask another node");
-    ret->bytes = json_dumpb(page, (char *)ret->data, sizeof ret->data, JSON_COMPACT);
-    json_decref(page);
-    return ret->bytes > 0 && ret->bytes <= sizeof ret->data ? 0 : -EMSGSIZE;
+    *ret = page;
+    return 0;
 }
 
 static const struct job_kind writer_kind = {

@@ -13,7 +13,7 @@
 
 #include "archive/access.h"
 #include "daemon/state/trail/share.h"
-#include "serve/admin/admin.h"
+#include "proto/admin.pb.h"
 #include "store/committed.h"
 #include "store/follow/consumer.h"
 
@@ -35,8 +35,8 @@ void trail_stop(struct trail *t);
 /* Saves the notes that are left, for the next start. */
 void trail_close(struct trail *t);
 
-/* A page as JSON. */
-int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request,
-                 struct admin_rule_answer *ret, char error[ADMIN_ERROR_BYTES]);
+/* Makes a page, which the caller releases. */
+int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request, json_t **ret,
+                 char why[BUCKET_WHY_BYTES]);
 
 #endif
