@@ -14,8 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/ring.h"
-#include "base/wake.h"
+#include "base/thread/ring.h"
+#include "base/thread/wake.h"
 #include "cluster/gaps.h"
 #include "cluster/log/block.h"
 #include "cluster/log/log.h"

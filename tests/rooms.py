@@ -3,7 +3,7 @@
 
 Reads the sources: an arrow goes from a file to each header that it includes, and to each file whose function or
 constant it names. A file may use only its own room and the rooms before it in ROOMS, so an arrow to a later room is an
-error. So is a circle of arrows that crosses a folder, and any circle in userspace/ingest/. With --count it also prints
+error. So is a circle of folders at any depth, and any circle of files in userspace/ingest/. With --count it also prints
 how many files, arrows and circles there are.
 """
 import collections
@@ -17,20 +17,19 @@ from typing import Iterable, NamedTuple
 ROOMS = '''
     bpf/
     base/ config/ net/ telemetry/
-    cluster/log/ cluster/wire/ cluster/core cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/
-    cluster/node/ cluster/cluster.c
-    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ pattern/ client/ store/
-    archive/bucket/ archive/ signer/
+    cluster/log/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/ cluster/wire/ cluster/
+    cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/ cluster/node/
+    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ pattern/ client/
+    store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/index/ store/retention/ store/follow/ store/query/
+    store/bars/ store/market/ store/answer/
+    archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
-    ingest/stages/ ingest/xdp/ ingest/core ingest/transport/ ingest/feed/ ingest/blocks/ ingest/protocol/
-    ingest/worker.c
+    ingest/stages/ ingest/xdp/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/blocks/ ingest/protocol/
+    ingest/
     serve/ deliver/ doctor/
-    daemon/state/ daemon/answer/ daemon/
-    cli/common/ cli/print/ cli/
+    daemon/state/ daemon/answer/ daemon/jobs/ daemon/
+    cli/common/ cli/files/ cli/print/ cli/
 '''.split()
-# Headers that declare what a higher file defines, for the rooms between the two.
-ELSEWHERE = {'cluster/cluster.h': 'cluster/core', 'cluster/rules.h': 'cluster/core', 'cluster/gaps.h': 'cluster/core',
-             'ingest/worker.h': 'ingest/core', 'daemon/pipeline.h': 'daemon/state/'}
 # These are used apart from the rest, so they may use less than the order allows.
 ONLY = {'cluster/': ('cluster/', 'base/', 'net/'), 'client/': ('client/', 'base/', 'net/'),
         'cli/': tuple(room for room in ROOMS if not room.startswith(('daemon/', 'ingest/')))}
@@ -48,11 +47,10 @@ CONSTANT = re.compile(r'^(?!static\b|extern\b)(?:const )?struct \w+ \**(\w+)(?:\
 
 
 def room_of(path: str) -> str:
-    path = path.replace('cluster/pack/', 'cluster/log/')  # the log reads packs, and packs are made of its records
     rooms = [room for room in ROOMS if path.startswith(room)]
-    if not rooms and path not in ELSEWHERE:
+    if not rooms:
         sys.exit(f'{path} is in none of the rooms of tests/rooms.py')
-    return ELSEWHERE.get(path) or max(rooms, key=len)
+    return max(rooms, key=len)
 
 
 def circles(arrows: dict[str, set[str]]) -> list[list[str]]:
@@ -133,6 +131,15 @@ def is_allowed(a: Arrow) -> bool:
     return a.there.startswith(only) and ROOMS.index(room_of(a.there)) <= ROOMS.index(room_of(a.here))
 
 
+def folder_circles(arrows: list[Arrow]) -> list[str]:
+    """At each depth, a folder stands for all that it contains."""
+    found = set()
+    for depth in range(1, max(a.here.count('/') for a in arrows) + 1):
+        pairs = {tuple('/'.join(path.split('/')[:-1][:depth]) for path in (a.here, a.there)) for a in arrows}
+        found |= {' '.join(circle) for circle in circles(grouped((here, there) for here, there in pairs))}
+    return [f'these folders use each other in a circle: {circle}' for circle in sorted(found)]
+
+
 def main() -> int:
     os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..'))
     sources = read_sources()
@@ -142,22 +149,21 @@ def main() -> int:
     problems = [f'{what}: ' + ', '.join(sorted(names)) for what, names in sorted(wrong.items())]
     files = grouped((a.here, a.there) for a in arrows)
     found = circles(files)
-    crossing = [circle for circle in found if len({os.path.dirname(path) for path in circle}) > 1]
+    problems += folder_circles(arrows)
     for circle in found:
-        if circle in crossing or circle[0].startswith('ingest/'):
+        if circle[0].startswith('ingest/') or len({os.path.dirname(path) for path in circle}) > 1:
             problems.append('these files use each other in a circle: ' + ' '.join(circle))
             problems += [f'  {a.here} uses {a.name} of {a.there}' for a in arrows if {a.here, a.there} <= set(circle)]
-    folders = collections.Counter(os.path.dirname(path) for path in sources if not path.startswith('cluster/'))
-    problems += [f'userspace/{folder}/ has {n} files: give some of them a folder' for folder, n in folders.items()
+    folders = collections.Counter(os.path.dirname(path) for path in sources)
+    problems += [f'{folder}/ has {n} files: give some of them a folder' for folder, n in folders.items()
                  if n > FOLDER_FILES_MAX]
     for problem in problems:
         print(problem)
     if '--count' in sys.argv:
-        print(f'{len(sources)} files, {sum(map(len, files.values()))} arrows, {len(found)} circles, '
-              f'{len(crossing)} of them across folders')
+        print(f'{len(sources)} files, {sum(map(len, files.values()))} arrows, {len(found)} circles of files')
         for circle in found:
             print(f'  {len(circle)}: ' + ' '.join(circle))
-        print('the largest folders of userspace/: ' + ', '.join(f'{name}/ {n}' for name, n in folders.most_common(3)))
+        print('the largest folders: ' + ', '.join(f'{name}/ {n}' for name, n in folders.most_common(3)))
     return 1 if problems else 0
 
 

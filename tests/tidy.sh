@@ -28,12 +28,12 @@ fi
 # Each library stays in the folder that owns it, and each folder uses only those before it in tests/rooms.py.
 hit=$(grep -lE '#include <(uv|raft)\.h>' "${source[@]}" | grep -v '^cluster/' || true)
 [ -z "$hit" ] || bad "only cluster/ knows libuv and libraft: $hit"
-hit=$(grep -lE '#include <(bpf|xdp)/|skel\.h"' "${source[@]}" | grep -vE '^(bpf/|userspace/ingest/(xdp/(attach|prefilter)|transport/afxdp)\.c)' || true)
+hit=$(grep -lE '#include <(bpf|xdp)/|skel\.h"' "${source[@]}" | grep -vE '^(bpf/|userspace/ingest/(xdp/(attach|prefilter)|udp/afxdp)\.c)' || true)
 [ -z "$hit" ] || bad "only attach.c, prefilter.c and afxdp.c of ingest/ know libbpf and libxdp: $hit"
-hit=$(grep -lE '#include <liburing\.h>' "${source[@]}" | grep -vE '^(cluster/log/disk_uring\.c|userspace/ingest/)' || true)
-[ -z "$hit" ] || bad "liburing belongs to ingest/ and cluster/log/disk_uring.c: $hit"
+hit=$(grep -lE '#include <liburing\.h>' "${source[@]}" | grep -vE '^(cluster/disk/disk_uring\.c|userspace/ingest/)' || true)
+[ -z "$hit" ] || bad "liburing belongs to ingest/ and cluster/disk/disk_uring.c: $hit"
 hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/base/thread\.h$' || true)
-[ -z "$hit" ] || bad "threads are started by base/thread.h: $hit"
+[ -z "$hit" ] || bad "threads are started by base/thread/thread.h: $hit"
 hit=$(git grep -lE '\b(query_answer|live_query_slice|fetch_one)\(' -- userspace/daemon || true)
 [ -z "$hit" ] || bad "a query goes from serve/ straight down to store/, not through the daemon: $hit"
 tests/rooms.py || rc=1

@@ -18,7 +18,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"

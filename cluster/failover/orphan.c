@@ -19,7 +19,7 @@
 #include "base/hex.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
-#include "cluster/log/packed.h"
+#include "cluster/disk/packed.h"
 #include "cluster/log/record.h"
 #include "cluster/pack/pack_writer.h"
 

@@ -27,7 +27,7 @@
 #define SLUICE_CLUSTER_ORPHAN_H
 
 #include "cluster/log/log.h"
-#include "cluster/log/log_keys.h"
+#include "cluster/copy/log_keys.h"
 
 #define ORPHAN_MAGIC             0x4e524f53u /* "SORN" */
 #define ORPHAN_VERSION           1u

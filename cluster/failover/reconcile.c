@@ -28,7 +28,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cluster/log/block_lean.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
 #include "proto/event.pb.h"

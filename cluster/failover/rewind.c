@@ -18,10 +18,10 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "cluster/failover/failover.h"
-#include "cluster/log/base.h"
-#include "cluster/log/pack_job.h"
-#include "cluster/log/tiers_private.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/write/pack_job.h"
+#include "cluster/disk/tiers_private.h"
+#include "cluster/snapshot/checkpoint.h"
 
 #define AGAIN_NS (2 * NS_PER_S)
 

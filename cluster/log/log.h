@@ -59,7 +59,7 @@ enum log_type {
     LOG_GAPS = 11,  /* userspace/store/gaps/gaps.h. Nodes before PEER_VERSION_GAPS refuse it. */
     /* A signed checkpoint, or a public key. Nodes before PEER_VERSION_AUDIT refuse it. */
     LOG_SIGNED = 12,
-    LOG_TRAIL = 13, /* userspace/archive/trail/lines.h. The same nodes refuse it. */
+    LOG_TRAIL = 13, /* userspace/audit/trail/lines.h. The same nodes refuse it. */
     LOG_TYPE_END
 };
 

@@ -6,8 +6,8 @@
  * The command goes to one node, whose region becomes the active one. The nodes of that region
  * become voters, and those of the other region standbys.
  *
- * If that node has a copied log (log/copy.h), only it begins, with that log. The others are offered
- * their places then, as if they were added, and get the log from it.
+ * If that node has a copied log (copy/copy.h), only it begins, with that log. The others are
+ * offered their places then, as if they were added, and get the log from it.
  *
  * If the command is interrupted, it may be given again, to any of the nodes. A node that has a
  * beginning already reports it, and the others get the same one. An incomplete cluster loses

@@ -26,8 +26,8 @@
 #include "base/clock.h"
 #include "base/protobuf/event_meaning.h"
 #include "base/report.h"
-#include "base/thread.h"
-#include "cluster/log/tiers.h"
+#include "base/thread/thread.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 
 #define COMPARE_NS_MAX (CLUSTER_FORWARD_MS * NS_PER_MS)

@@ -11,8 +11,8 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "cluster/log/pack_segments.h"
-#include "cluster/log/walk.h"
+#include "cluster/read/pack_segments.h"
+#include "cluster/write/walk.h"
 #include "cluster/peers/peer.h"
 #include "cluster/raft/consensus.h"
 

@@ -21,14 +21,14 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/report.h"
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
 #include "cluster/node/node.h"
-#include "cluster/log/pack_job.h"
-#include "cluster/log/place.h"
-#include "cluster/log/tiers.h"
+#include "cluster/write/pack_job.h"
+#include "cluster/write/place.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/peers/peer.h"
 
 /* If this user may not read a directory, it cannot be synced. The user who created its files has

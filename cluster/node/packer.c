@@ -15,7 +15,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/node/packer_limits.h"
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"

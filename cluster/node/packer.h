@@ -1,6 +1,6 @@
 /*
  * packer.h - the job that turns this node's sealed segments into local packs
- * (cluster/log/pack_job.h). It has the lowest priority, and reads and writes past the page cache.
+ * (cluster/write/pack_job.h). It has the lowest priority, and reads and writes past the page cache.
  *
  * The steps are functions of their own, so that the simulator can run them among its faults.
  *
@@ -11,7 +11,7 @@
 #define SLUICE_CLUSTER_PACKER_H
 
 #include "cluster/core.h"
-#include "cluster/log/pack_job.h"
+#include "cluster/write/pack_job.h"
 
 struct packer;
 

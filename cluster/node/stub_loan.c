@@ -9,8 +9,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/log/packed.h"
-#include "cluster/log/stub.h"
+#include "cluster/disk/packed.h"
+#include "cluster/disk/stub.h"
 #include "cluster/node/node_call.h"
 
 #define ANSWER_NS (2 * NS_PER_S)

@@ -14,7 +14,7 @@ struct node_caller;
 
 /* On the cluster thread. */
 void stub_loan_answer(const struct node_caller *to, const sluice_v1_StubRequest *q);
-/* For the thread that writes this node's stubs (cluster/log/stub.h): the one with that record. */
+/* For the thread that writes this node's stubs (cluster/disk/stub.h): the one with that record. */
 int stub_loan_take(struct cluster *c, struct disk *d, uint64_t index);
 
 #endif

@@ -4,7 +4,7 @@
  *
  * To the engine, a freed segment is removed like one that retention has passed (forget.c). So a new
  * node gets a base in its place, and this thread never waits for a bucket. The base says from which
- * entry on readers still find the entries before it, through stubs (cluster/log/tiers.h).
+ * entry on readers still find the entries before it, through stubs (cluster/disk/tiers.h).
  *
  * Thread: the node's, but for the functions of cluster.h.
  */
@@ -12,7 +12,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 
 /* The last entry that is applied and durable here; 0 while the node is not open. */

@@ -2,7 +2,7 @@
  * begin.c - the entries with which a cluster begins: those that say who its members are. Written by
  * the node itself, before its engine is started.
  *
- * A new log begins with them. A log that was copied from another cluster (log/copy.h) goes on with
+ * A new log begins with them. A log that was copied from another cluster (copy/copy.h) goes on with
  * them, in an epoch of its own, as after a failover: so none of the old members counts any more.
  * The chain of digests still begins with the old cluster's id (state_log_id()). In greetings, the
  * nodes use a new id, so that no node of one cluster joins the other.

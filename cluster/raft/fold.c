@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/base.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "cluster/raft/consensus.h"
 
 /* Remembers the terms, as snapshot.c does: of each the last index. */

@@ -3,7 +3,7 @@
  *
  * Of the removed entries, a node still needs what they have led to: settings, members, named
  * positions, the hash key. So this state is first folded into the base, segment by segment, by a
- * thread beside the node. The base is durable (log/base.h) before the segments are removed.
+ * thread beside the node. The base is durable (disk/base.h) before the segments are removed.
  *
  * A segment is removed only if
  * - the entry with the new beginning is durable in both regions, so no failover takes it back;
@@ -29,10 +29,10 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "cluster/log/base.h"
-#include "cluster/log/tiers.h"
-#include "cluster/log/walk.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/disk/tiers.h"
+#include "cluster/write/walk.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "cluster/raft/consensus.h"
 
 #define FOLD_SEGMENTS_MAX 16u /* before a base is written, so that a crash costs little work */

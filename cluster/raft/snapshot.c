@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "cluster/raft/consensus.h"
 
 #define CHECKPOINT_KEEP                                                                            \

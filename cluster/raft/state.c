@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 #include "cluster/raft/consensus.h"
 
 /* What a new directory starts with: the first term of this region's first epoch. */

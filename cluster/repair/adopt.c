@@ -1,6 +1,6 @@
 /*
  * adopt.c - a node that needs entries which the others have removed gets the base of their log
- * instead (log/base.h), and its own log begins behind it from then on.
+ * instead (disk/base.h), and its own log begins behind it from then on.
  *
  * The node that is asked for removed entries by a FETCH answers with the state at its base:
  *
@@ -24,8 +24,8 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "cluster/log/base.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "cluster/repair/repair.h"
 
 #define PIECE_BYTES (512u << 10)

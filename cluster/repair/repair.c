@@ -35,7 +35,7 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "cluster/wire/peer_fetch.h"
-#include "cluster/log/pack_file.h"
+#include "cluster/disk/pack_file.h"
 #include "cluster/log/segment.h"
 
 #define REPAIR_WINDOW        (4u << 20) /* asked for at a time */

@@ -4,7 +4,7 @@
  *   fetch.c   entries that a node never had, since it is far behind or new; and serves what others
  *             fetch
  *   adopt.c   the state at the beginning of the others' log, for entries that they have removed
- *   repair.c  entries that have rotted: log/rebuild.c makes their segment anew from them
+ *   repair.c  entries that have rotted: write/rebuild.c makes their segment anew from them
  *   scrub.c   looks for such rot (scrub.h)
  *
  * The log itself stays the same. To get another one is recovery (failover/failover.h).

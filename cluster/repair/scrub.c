@@ -17,9 +17,9 @@
 #include <sys/param.h>
 
 #include "base/report.h"
-#include "cluster/log/pack_check.h"
-#include "cluster/log/stub.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/pack_check.h"
+#include "cluster/disk/stub.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/repair/repair.h"
 
 #define SCRUB_BUSY_NS  (100 * NS_PER_MS) /* another one is being mended */

@@ -24,7 +24,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
-#include "store/apply.h"
+#include "store/state/apply.h"
 
 #define EVENT_BYTES    128u
 #define BLOCK_EVENTS   1400u

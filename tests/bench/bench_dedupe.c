@@ -28,7 +28,7 @@
 #include "store/dedupe/dedupe.h"
 #include "store/dedupe/manifest.h"
 #include "store/dedupe/run.h"
-#include "store/share.h"
+#include "store/state/share.h"
 
 #define BATCH        512u
 #define MILLION      1000000ull

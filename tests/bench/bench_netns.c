@@ -53,7 +53,7 @@
 #include "tests/lib/load.h"
 #include "tests/lib/median.h"
 #include "tests/lib/peer.h"
-#include "ingest/worker.h"
+#include "ingest/core/worker.h"
 
 #define INGEST_S     2.0
 #define SENDER_S     1.0

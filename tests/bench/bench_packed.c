@@ -13,7 +13,7 @@
 
 #include "base/clock.h"
 #include "store/dedupe/archived.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 #include "store/index/make.h"
 #include "store/bars/bars.h"
 #include "store/unpacked.h"

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 #include "cluster/log/segment.h"
 #include "tests/lib/daemon.h"
 #include "tests/lib/lane.h"

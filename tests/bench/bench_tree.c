@@ -21,8 +21,8 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "store/follow/position.h"
-#include "store/proof/proof.h"
-#include "store/proof/tiles.h"
+#include "audit/tree/proof.h"
+#include "audit/tree/tiles.h"
 #include "tests/lib/lane.h"
 #include "tests/lib/median.h"
 

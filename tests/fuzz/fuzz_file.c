@@ -13,7 +13,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "cli/common/mapped_file.h"
+#include "cli/files/mapped_file.h"
 #include "import/csv/read_csv.h"
 #include "import/file/plan.h"
 #include "import/file/unpack.h"

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/protocol/http_reply.h"
 #include "net/frame.h"
 

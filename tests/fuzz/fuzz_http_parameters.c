@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "archive/trail/list.h"
+#include "audit/trail/list.h"
 #include "serve/health/view_request.h"
 #include "serve/http/audit_answer.h"
 #include "serve/http/parameters.h"

@@ -12,7 +12,7 @@
 
 #include "proto/event.pb.h"
 #include "store/index/build.h"
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/index_walk.h"
 #include "tests/lib/test_block.h"

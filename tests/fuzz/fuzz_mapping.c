@@ -11,7 +11,7 @@
 
 #include "base/json/json_check.h"
 #include "base/protobuf/event_extra.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/protocol/http_events.h"
 #include "tests/lib/line.h"
 #include "tests/lib/sample.h"

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "store/proof/signed_entry.h"
+#include "audit/tree/signed_entry.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 

@@ -14,10 +14,10 @@
 #include <string.h>
 #include <zstd.h>
 
-#include "cluster/log/packed.h"
+#include "cluster/disk/packed.h"
 
 #include "archive/catalog.h"
-#include "archive/holdings/places.h"
+#include "archiver/holdings/places.h"
 #include "archive/locator.h"
 #include "cluster/pack/pack_format.h"
 #include "tests/lib/pack_rig.h"

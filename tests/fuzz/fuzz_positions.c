@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/positions.h"
+#include "store/state/positions.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 

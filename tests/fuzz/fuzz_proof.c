@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/proof/proof.h"
-#include "store/proof/span.h"
+#include "audit/tree/proof.h"
+#include "audit/tree/span.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "archive/trail/check.h"
-#include "archive/trail/list.h"
+#include "audit/trail/check.h"
+#include "audit/trail/list.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 

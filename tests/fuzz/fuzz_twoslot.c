@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"
 

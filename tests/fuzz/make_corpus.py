@@ -310,7 +310,7 @@ def varints(*numbers: int) -> bytes:
     )
 
 
-# The saved state of the risk score (store/risk/risk.c): settings, events so far, and two symbols.
+# The saved state of the risk score (store/index/risk/risk.c): settings, events so far, and two symbols.
 saved = varints(0, 128, 100, 60, 80, 50, 900, 2)
 saved += b"\4AAPL" + varints(3, 2 * 187 * 10**18, 10**16, 300 * 10**18, 2 * 10**16, 128, 128, 128, 128, 700)
 saved += b"\1V" + varints(1, 2 * 10**18 - 1, 0, 0, 0, 1, 1, 0, 0, 0)

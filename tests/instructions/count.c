@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "base/crypto/event_keys.h"
 #include "net/frame.h"
-#include "store/apply.h"
+#include "store/state/apply.h"
 #include "store/index/make.h"
 #include "tests/instructions/fake_ring.h"
 #include "tests/instructions/wrap.h"

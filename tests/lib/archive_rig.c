@@ -11,9 +11,9 @@
 
 #include "base/alloc.h"
 #include "cluster/log/block_lean.h"
-#include "cluster/log/pack_segments.h"
-#include "cluster/log/stub.h"
-#include "store/describe.h"
+#include "cluster/read/pack_segments.h"
+#include "cluster/disk/stub.h"
+#include "store/index/describe.h"
 #include "store/unpacked.h"
 #include "tests/lib/pack_rig.h"
 

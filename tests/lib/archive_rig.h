@@ -5,7 +5,7 @@
 #ifndef SLUICE_TESTS_LIB_ARCHIVE_RIG_H
 #define SLUICE_TESTS_LIB_ARCHIVE_RIG_H
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "store/dedupe/entry.h"
 #include "tests/lib/event_log.h"
 

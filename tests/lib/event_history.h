@@ -8,7 +8,7 @@
 #ifndef SLUICE_TESTS_EVENT_HISTORY_H
 #define SLUICE_TESTS_EVENT_HISTORY_H
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/log_fixture.h"
 

@@ -7,7 +7,7 @@
 #define SLUICE_TESTS_INGEST_RIG_H
 
 #include "fake_cluster.h"
-#include "ingest/worker.h"
+#include "ingest/core/worker.h"
 #include "net/auth/auth.h"
 #include "net/tls/tls.h"
 #include "proto/event.pb.h"

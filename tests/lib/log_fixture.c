@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "cluster/log/record.h"
 
 const struct log_origin fixture_origin = { .index = 0, .digest = { 1, 2, 3 } };

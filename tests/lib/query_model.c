@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 #include "store/index/make.h"
 #include "store/query/fetch.h"
 #include "event/event_view.h"

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 
 #include "base/hash.h"
 

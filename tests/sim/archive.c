@@ -26,9 +26,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "archive/archiver.h"
-#include "archive/holdings/holdings.h"
-#include "cluster/log/packed.h"
+#include "archiver/archiver.h"
+#include "archiver/holdings/holdings.h"
+#include "cluster/disk/packed.h"
 #include "store/dedupe/fingerprints.h"
 #include "tests/sim/bucket.h"
 

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 #include "tests/lib/test_disk.h"
 
 #define RESTORES_MAX   4u

@@ -3,7 +3,7 @@
  *
  * The real directory is empty. The linker leads the calls that open it here (WRAP), and they get a
  * view of the node's disk: another struct disk with the same files, faults and power. Segments that
- * are read without a disk (cluster/log/sealed.c) get descriptors of the simulator's own.
+ * are read without a disk (cluster/read/sealed.c) get descriptors of the simulator's own.
  */
 #include "tests/sim/sim.h"
 
@@ -16,7 +16,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "cluster/log/tiers_private.h"
+#include "cluster/disk/tiers_private.h"
 
 #define FIRST_FD   (1 << 24)
 #define FILES_MAX  (1 << 16) /* of a disk */

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "tests/lib/test_disk.h"
 
 #define LOOK_NS NS_PER_MS

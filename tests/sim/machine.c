@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "cluster/node/node_call.h"
 #include "proto/wire.pb.h"
 #include "cluster/repair/repair.h"

@@ -12,7 +12,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "cluster/log/tiers_private.h"
+#include "cluster/disk/tiers_private.h"
 #include "cluster/node/packer.h"
 #include "tests/lib/test_disk.h"
 

@@ -18,11 +18,11 @@
 
 #include "archive/access.h"
 #include "base/alloc.h"
-#include "signer/signer.h"
-#include "store/proof/proof.h"
-#include "store/proof/signed_entry.h"
-#include "store/proof/signed_list.h"
-#include "store/proof/tree_private.h"
+#include "audit/sign/signer.h"
+#include "audit/tree/proof.h"
+#include "audit/tree/signed_entry.h"
+#include "audit/tree/signed_list.h"
+#include "audit/tree/tree_private.h"
 
 #define NOTES_MAX 1024u
 #define PROOFS    6u /* on each member */

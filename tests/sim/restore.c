@@ -26,9 +26,9 @@
 #include <sys/param.h>
 
 #include "cli/restore/from_bucket.h"
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 #include "cluster/node/node_call.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "tests/lib/test_disk.h"
 #include "tests/sim/bucket.h"
 
@@ -93,7 +93,7 @@ static void check_without(const struct pack_chain *whole, size_t link, uint64_t 
 
 /* --- the directory ---------------------------------------------------------------------------- */
 
-/* As fill() of cli/common/bucket_dir.c, and copy() of cli/restore/restore.c. */
+/* As fill() of cli/files/bucket_dir.c, and copy() of cli/restore/restore.c. */
 static void restore(struct bucket_dir *b, struct disk *to, const char *dir)
 {
     struct pack_chain *c = &b->chain;

@@ -17,8 +17,8 @@
 #include <sys/param.h>
 
 #include "base/alloc.h"
-#include "cluster/log/log_private.h"
-#include "daemon/answer/operate.h"
+#include "cluster/write/log_private.h"
+#include "daemon/state/operate.h"
 
 #define BYTES_SCALE 24u /* of retention.bytes */
 

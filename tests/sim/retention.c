@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 
 /* --- the leader is told ----------------------------------------------------------------------- */
 

@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/base.h"
-#include "cluster/log/log_private.h"
+#include "cluster/disk/base.h"
+#include "cluster/write/log_private.h"
 #include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
 

@@ -49,7 +49,7 @@
 #include <unistd.h>
 
 #include "archive/access.h"
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "cluster/repair/repair.h"
 #include "tests/lib/test_disk.h"
 #include "tests/sim/sim.h"

@@ -50,7 +50,7 @@
 #include "cluster/log/segment.h"
 #include "config/config.h"
 #include "proto/admin.pb.h"
-#include "store/apply.h"
+#include "store/state/apply.h"
 #include "store/dedupe/entry.h"
 #include "store/follow/consumer.h"
 

@@ -21,11 +21,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "archive/trail/check.h"
-#include "archive/trail/list.h"
+#include "audit/trail/check.h"
+#include "audit/trail/list.h"
 #include "base/audit/notes.h"
 #include "base/text.h"
-#include "daemon/state/trail/trail.h"
+#include "audit/trail/trail.h"
 #include "tests/sim/bucket.h"
 
 static struct {

@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/apply.h"
-#include "store/saved.h"
+#include "store/state/apply.h"
+#include "store/state/saved.h"
 #include "tests/lib/settings_rig.h"
 #include "tests/lib/test_app.h"
 

@@ -14,7 +14,7 @@
 #include "archive/forecast.h"
 #include "archive/plan.h"
 #include "base/clock.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define NOW_S 1800000000u
 

@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "archive/trail/lines.h"
+#include "audit/trail/lines.h"
 #include "base/job/job.h"
 #include "serve/admin/admin_connection.h"
 

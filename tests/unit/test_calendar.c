@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/calendar/calendar.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "base/time/zone_rule.h"
 #include "proto/event.pb.h"
 

@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "ingest/transport/umem.h"
+#include "ingest/udp/umem.h"
 #include "ingest/xdp/card.h"
 #include "ingest/xdp/prefilter_internal.h"
 

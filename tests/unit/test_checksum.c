@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ingest/transport/checksum.h"
+#include "ingest/udp/checksum.h"
 #include "tests/lib/frames.h"
 #include "tests/lib/ingest_rig.h"
 

@@ -17,7 +17,7 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/node/node.h"
 #include "proto/wire.pb.h"
-#include "store/apply.h"
+#include "store/state/apply.h"
 #include "tests/lib/quiet_app.h"
 #include "tests/lib/test_app.h"
 #include "tests/lib/test_disk.h"

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/calendar/calendar.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "cluster/log/block.h"
 #include "config/config_table.h"
 #include "base/distance.h"

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "store/index/copy.h"
+#include "store/index/format/copy.h"
 #include "tests/lib/sample.h"
 
 #define ROUNDS 20000u

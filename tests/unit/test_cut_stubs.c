@@ -15,9 +15,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/log/pack_segments.h"
+#include "cluster/read/pack_segments.h"
 #include "cluster/log/segment.h"
-#include "cluster/log/stub.h"
+#include "cluster/disk/stub.h"
 #include "cluster/raft/consensus.h"
 #include "store/dedupe/archived.h"
 #include "store/query/query.h"

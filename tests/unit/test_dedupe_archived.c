@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "store/apply.h"
+#include "store/state/apply.h"
 #include "store/dedupe/archived.h"
 #include "store/unpacked.h"
 #include "tests/lib/archive_rig.h"

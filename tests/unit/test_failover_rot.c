@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "tests/lib/regions_rig.h"
 
 /* Turns a bit of that record. */

@@ -16,7 +16,7 @@
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
 #include "cluster/node/node.h"
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "cluster/wire/peer_fetch.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/quiet_app.h"

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "cluster/wire/member.h"
 #include "cluster/failover/orphan.h"
 #include "cluster/wire/peer_fetch.h"

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "config/settings/settings.h"
 #include "store/gaps/list.h"
 #include "tests/lib/gaps_check.h"

@@ -17,9 +17,9 @@
 
 #include "base/clock.h"
 #include "base/file.h"
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 #include "cluster/log/block.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "store/index/journal.h"
 #include "store/index/make.h"
 #include "store/index/scores.h"

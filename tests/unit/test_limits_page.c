@@ -21,7 +21,7 @@
 #include "deliver/definition.h"
 #include "cli/send/send.h"
 #include "cluster/wire/member.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "proto/entry.pb.h"
 #include "net/http/http_request.h"
 #include "proto/event.pb.h"
@@ -29,7 +29,7 @@
 #include "serve/http2/http2_connection.h"
 #include "serve/subscribe/subscription.h"
 #include "serve/task.h"
-#include "store/positions.h"
+#include "store/state/positions.h"
 #include "store/query/query.h"
 #include "store/rules/rules.h"
 

@@ -13,10 +13,10 @@
 #include <string.h>
 
 #include "base/crypto/keyring.h"
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 #include "cluster/log/segment.h"
 #include "cluster/log/state.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/log/twoslot.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"

@@ -14,8 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/log/copy.h"
-#include "cluster/log/heads.h"
+#include "cluster/copy/copy.h"
+#include "cluster/write/heads.h"
 #include "cluster/log/record.h"
 #include "tests/lib/log_fixture.h"
 

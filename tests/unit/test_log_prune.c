@@ -12,11 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/base.h"
-#include "cluster/log/copy.h"
+#include "cluster/disk/base.h"
+#include "cluster/copy/copy.h"
 #include "cluster/log/state.h"
 #include "cluster/log/twoslot.h"
-#include "cluster/log/walk.h"
+#include "cluster/write/walk.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"
 

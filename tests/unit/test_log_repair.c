@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"
 

@@ -17,7 +17,7 @@
 #include "proto/event.pb.h"
 #include "store/index/make.h"
 #include "store/market/market.h"
-#include "store/query/answer.h"
+#include "store/answer/answer.h"
 #include "tests/lib/archive_rig.h"
 #include "tests/lib/event_history.h"
 #include "tests/lib/sample.h"

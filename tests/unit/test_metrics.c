@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "serve/http/metrics.h"
+#include "serve/health/metrics.h"
 
 static const struct http_answers answers = { .by_status = { [200] = 3, [404] = 1 } };
 

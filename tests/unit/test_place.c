@@ -20,7 +20,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "cluster/log/place.h"
+#include "cluster/write/place.h"
 #include "tests/lib/log_fixture.h"
 
 #define STATE_BYTES 8192u

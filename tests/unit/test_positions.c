@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/positions.h"
+#include "store/state/positions.h"
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 #define EPOCH      3u

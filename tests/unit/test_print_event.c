@@ -16,7 +16,7 @@
 #include "cli/print/print_event.h"
 #include "event/event_json.h"
 #include "import/json/json_event.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 
 static struct form form;
 static uint8_t encoded[65536];

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "serve/health/problem.h"
+#include "serve/problem.h"
 #include "telemetry/timeline.h"
 
 #define NOW_S  1800000000ull

@@ -14,10 +14,10 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 #include "cluster/log/segment.h"
-#include "cluster/raft/checkpoint.h"
-#include "store/index/fields.h"
+#include "cluster/snapshot/checkpoint.h"
+#include "store/index/format/fields.h"
 #include "store/index/make.h"
 #include "store/query/backlog.h"
 #include "store/query/fetch.h"

@@ -20,7 +20,7 @@
 #include "base/clock.h"
 #include "net/frame.h"
 #include "serve/subscribe/reader.h"
-#include "store/committed.h"
+#include "store/follow/committed.h"
 #include "tests/lib/test_app.h"
 
 #define BLOCKS    12u

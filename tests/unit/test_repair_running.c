@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "cluster/log/log_private.h"
+#include "cluster/write/log_private.h"
 #include "tests/lib/regions_rig.h"
 
 static char name[SEGMENT_NAME_BYTES];

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "deliver/retry.h"
+#include "deliver/target/retry.h"
 
 #define STATE(name) sluice_v1_RuleHealth_Breaker_##name
 #define NOW         (1000 * NS_PER_S)

@@ -9,8 +9,8 @@
 #include <poll.h>
 #include <pthread.h>
 
-#include "base/ring.h"
-#include "base/wake.h"
+#include "base/thread/ring.h"
+#include "base/thread/wake.h"
 
 static void a_ring_of_n_slots_takes_n_pointers_and_no_more(void **state)
 {

@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 #include "base/decimal.h"
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/test_block.h"

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "tests/lib/rules_rig.h"
 
 #define KIND(name) sluice_v1_RuleChange_Kind_##name

@@ -16,7 +16,7 @@
 
 #include "base/clock.h"
 #include "cluster/core.h"
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 #include "cluster/wire/peer_frame.h"
 #include "deliver/bus.h"
 #include "tests/lib/daemon.h"

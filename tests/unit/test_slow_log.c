@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "ingest/transport/flood.h"
+#include "ingest/udp/flood.h"
 #include "tests/lib/ingest_rig.h"
 
 #define BLOCKS 64u /* the default */

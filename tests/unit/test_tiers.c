@@ -13,12 +13,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/base.h"
-#include "cluster/log/copy.h"
-#include "cluster/log/log_private.h"
-#include "cluster/log/pack_job.h"
-#include "cluster/log/stub.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/base.h"
+#include "cluster/copy/copy.h"
+#include "cluster/write/log_private.h"
+#include "cluster/write/pack_job.h"
+#include "cluster/disk/stub.h"
+#include "cluster/disk/tiers.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/test_disk.h"
 

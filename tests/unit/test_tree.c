@@ -13,8 +13,8 @@
 
 #include "base/file.h"
 #include "cluster/cluster.h"
-#include "store/proof/proof.h"
-#include "store/proof/tree.h"
+#include "audit/tree/proof.h"
+#include "audit/tree/tree.h"
 #include "tests/lib/event_log.h"
 #include "tests/lib/pack_rig.h"
 

@@ -7,7 +7,7 @@
 #include <xxhash.h>
 
 #include "base/text_fault.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 
 #define FETCHERS       4u
 #define AHEAD          4u /* pieces */

@@ -38,7 +38,7 @@
 #define SLUICE_ARCHIVE_CATALOG_H
 
 #include "archive/bucket/bucket.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 
 #define CATALOG_OWNER        "cluster.json"
 #define CATALOG_PACKS        "packs/"

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define STEP_S       10u
 #define HALVINGS_MAX 6u /* 128 samples that are 640 s apart cover a day */

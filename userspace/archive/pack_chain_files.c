@@ -9,10 +9,10 @@
 
 #include "archive/locator.h"
 #include "base/text_fault.h"
-#include "cluster/log/base.h"
-#include "cluster/log/copy.h"
-#include "cluster/log/stub.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/copy/copy.h"
+#include "cluster/disk/stub.h"
+#include "cluster/snapshot/checkpoint.h"
 
 #define FAIL(c, code, ...) text_fail((c)->call.why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 

@@ -12,7 +12,7 @@
 #include <sys/param.h>
 
 #include "base/text_fault.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 
 static int first_of_state(struct object_reader *r, uint64_t *first)
 {

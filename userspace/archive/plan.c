@@ -4,7 +4,7 @@
 #include "archive/plan.h"
 
 #include "base/clock.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define TURN_NS          (2 * NS_PER_S)  /* that a verifier has before the next one begins */
 #define VERIFY_BYTE_NS   50u             /* and for each byte */

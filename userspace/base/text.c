@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/hex.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define SCALE_MAX  18
 #define DIGITS_MAX 2000 /* of a number as it is written; a double has at most 1,075 */

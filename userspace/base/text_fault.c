@@ -6,7 +6,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/utf8.h"
 
 int text_fault(struct text_fault *ret, const char *text, size_t at, const char *format, ...)

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "cli/common/mapped_file.h"
+#include "cli/files/mapped_file.h"
 #include "cli/common/subcommand.h"
 #include "cli/common/text_file.h"
 #include "cli/common/type_names.h"

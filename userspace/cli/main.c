@@ -9,7 +9,7 @@
 #include "base/distance.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/complete.h"
 #include "cli/manual.h"
 #include "cli/send/send.h"

@@ -22,7 +22,7 @@
 
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "net/frame.h"
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"

@@ -23,7 +23,7 @@
 #include <stdint.h>
 
 #include "base/clock.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "client/sluice.h"
 #include "net/frame.h"
 #include "net/tls/tls.h"

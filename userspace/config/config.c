@@ -19,7 +19,7 @@
 #include "base/calendar/calendar.h"
 #include "base/distance.h"
 #include "base/file.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text_fault.h"
 #include "config/config_table.h"
 

@@ -6,7 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text.h"
 #include "config/config_table.h"
 #include "config/quantity.h"

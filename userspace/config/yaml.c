@@ -5,7 +5,7 @@
  * ever followed.
  */
 #include "base/encoding.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/utf8.h"
 #include "config/yaml.h"
 

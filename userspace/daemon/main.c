@@ -22,7 +22,7 @@
 #include "base/report.h"
 #include "client/sluice.h"
 #include "cluster/raft/engine.h"
-#include "daemon/pipeline.h"
+#include "daemon/state/pipeline.h"
 #include "daemon/state/relay.h"
 #include "doctor/libraries.h"
 #include "doctor/memory.h"

@@ -5,9 +5,9 @@
  *   stage     file                       thread   gets                  gives
  *   --------  -------------------------  -------  --------------------  -------------------------
  *   filter    bpf/ingress.bpf.c          driver   frames                datagrams, by class
- *   receive   transport/afxdp.c (driver) worker   datagrams             datagrams, by class
- *             transport/socket.c (UDP)   worker   datagrams             datagrams, by class
- *             feed/arbiter.c           worker   datagrams of feeds    their first copies
+ *   receive   udp/afxdp.c (driver)       worker   datagrams             datagrams, by class
+ *             udp/socket.c (UDP)         worker   datagrams             datagrams, by class
+ *             feed/arbiter.c             worker   datagrams of feeds    their first copies
  *             protocol/receive.c         worker   datagrams, by class   events and batches
  *             protocol/stream.c (TCP)    worker   frames                batches
  *   decode    stages/decode.c            worker   bytes                 events: slices of it
@@ -15,11 +15,11 @@
  *   enrich    stages/enrich.c            worker   events                + session, id, hashes
  *   batch     stages/batch.c             worker   events                the open block (one copy)
  *   propose   cluster/raft/propose.c     cluster  blocks                entries, no duplicates
- *             store/apply.c: admit       cluster  blocks                verdicts
+ *             state/apply.c: admit       cluster  blocks                verdicts
  *   order     cluster/raft/consensus.c   cluster  entries               commit index
- *   write     cluster/log/log.c          cluster  entries               durable records
+ *   write     cluster/write/log.c        cluster  entries               durable records
  *   commit    cluster/raft/commit.c      cluster  the commit index      applied, answered blocks
- *             store/apply.c: apply       cluster  committed entries     settings, dedupe index
+ *             state/apply.c: apply       cluster  committed entries     settings, dedupe index
  *   answer    blocks/ack.c               worker   answered blocks       receipts; free blocks
  *   compare   cluster/node/compare.c     compare  events in conflict    duplicates, or conflicts
  *   index     store/dedupe/flush.c       store    frozen tables         runs on disk
@@ -31,12 +31,12 @@
  *   table     table/writer.c             table    committed records     Parquet files, snapshots
  *   pack      cluster/node/packer.c      pack     settled segments      packs
  *   scrub     cluster/repair/scrub.c     scrub    old segments          repairs
- *   archive   archive/archiver.c         archive  settled segments      packs in the bucket, stubs
- *   retain    pipeline_retention.c       retain   settings, holds       the log's beginning
- *   prove     store/proof/tree.c         tree     committed records     the Merkle tree
- *             signer/signer.c            signer   the tree              signed checkpoints
- *   audit     state/trail/trail.c        audit    notes, records        the audit trail
- *   gaps      pipeline_gaps.c            gaps     numbers of batches    records of gaps
+ *   archive   archiver/archiver.c        archive  settled segments      packs in the bucket, stubs
+ *   retain    jobs/pipeline_retention.c  retain   settings, holds       the log's beginning
+ *   prove     audit/tree/tree.c          tree     committed records     the Merkle tree
+ *             audit/sign/signer.c        signer   the tree              signed checkpoints
+ *   audit     audit/trail/trail.c        audit    notes, records        the audit trail
+ *   gaps      jobs/pipeline_gaps.c       gaps     numbers of batches    records of gaps
  *   keep      pipeline_keeper.c          ledger   ledgers               the ledger file
  *             pipeline_policy.c          keeper   settings              the policy in the driver
  *             pipeline_files.c           files    files                 certificates, tokens
@@ -72,12 +72,12 @@
 #include "base/text_fault.h"
 #include "client/sluice.h"
 #include "doctor/memory.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "daemon/state/privileges.h"
 #include "daemon/state/relay.h"
 #include "net/tls/tls.h"
-#include "daemon/state/trail/trail.h"
-#include "store/follow/marks.h"
+#include "audit/trail/trail.h"
+#include "store/state/marks.h"
 
 #define COMPARISONS_MAX 1024u /* of a worker, on their way */
 

@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 
 #include "base/clock.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "ingest/transport/endpoint.h"
 #include "serve/http2/http2_serve.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/report.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 
 #define PORTS_LOOK_NS NS_PER_S
 #define LEDGER_REPORT "ledger_not_saved"

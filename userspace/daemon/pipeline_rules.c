@@ -2,7 +2,7 @@
  * pipeline_rules.c - connects the rules (deliver/bus.h) with the node: its types, and its counts.
  */
 
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 
 void pipeline_on_rules(void *arg)
 {

@@ -7,7 +7,7 @@
 #ifndef SLUICE_DELIVER_ALARM_H
 #define SLUICE_DELIVER_ALARM_H
 
-#include "deliver/spec.h"
+#include "config/spec.h"
 #include "proto/rule.pb.h"
 #include "telemetry/latency.h"
 

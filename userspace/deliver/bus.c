@@ -18,14 +18,14 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/report.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "deliver/append.h"
 #include "deliver/flow/calls.h"
 #include "deliver/lost_letters.h"
 #include "deliver/recorder.h"
 #include "deliver/scanner.h"
 #include "deliver/watcher.h"
-#include "store/committed.h"
+#include "store/follow/committed.h"
 
 #define LOOK_MS     100               /* whether this node leads */
 #define RECORD_NS   NS_PER_S          /* between two reports */

@@ -28,7 +28,7 @@
 
 #include "cluster/cluster.h"
 #include "config/config.h"
-#include "store/apply.h"
+#include "store/state/apply.h"
 
 #define BUS_NICE 5 /* of the threads that match and deliver, so that producers go first */
 

@@ -12,7 +12,7 @@
 
 #include "deliver/alarm.h"
 #include "deliver/flow/flow_spec.h"
-#include "deliver/retry.h"
+#include "deliver/target/retry.h"
 #include "deliver/target/target.h"
 #include "pattern/pattern.h"
 

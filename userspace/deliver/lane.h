@@ -7,7 +7,7 @@
 
 #include <sys/queue.h>
 
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "deliver/flow/calls.h"
 #include "deliver/flow/history.h"
 #include "deliver/runner.h"

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/report.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "base/utf8.h"
 #include "deliver/lane.h"
 

@@ -13,9 +13,9 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "pattern/pattern_set.h"
-#include "store/committed.h"
+#include "store/follow/committed.h"
 #include "store/follow/follower.h"
 
 #define SLICE_RECORDS 32u

@@ -10,7 +10,8 @@
  * always meet the new definition.
  *
  * Thread:  sluice-match, while it is started. All functions are for one other thread.
- * Memory:  for each of up to SCANNER_CURSORS places in the log, what store/committed.h reads ahead.
+ * Memory:  for each of up to SCANNER_CURSORS places in the log, what store/follow/committed.h reads
+ *          ahead.
  */
 #ifndef SLUICE_DELIVER_SCANNER_H
 #define SLUICE_DELIVER_SCANNER_H

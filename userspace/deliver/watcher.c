@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "deliver/definition.h"
 
 #define SAMPLE_NS  NS_PER_S

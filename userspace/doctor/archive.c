@@ -10,7 +10,7 @@
 
 #include "archive/catalog.h"
 #include "base/crypto/keyring.h"
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 #include "cluster/log/disk.h"
 #include "doctor/checks.h"
 

@@ -5,7 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/time/date.h"
+#include "base/date.h"
 #include "doctor/checks.h"
 #include "net/tls/tls.h"
 

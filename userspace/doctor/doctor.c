@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "doctor/checks.h"
 #include "doctor/memory.h"
 

@@ -17,7 +17,7 @@
 
 #include "base/file.h"
 #include "cluster/log/block.h"
-#include "ingest/worker.h"
+#include "ingest/core/worker.h"
 
 #define MIB ((uint64_t)1 << 20)
 /* Measured, without any peer and with two; the rest is of the settings. */
@@ -48,7 +48,7 @@ uint64_t memory_of_xdp_queue(const struct config *c)
     return XDP_QUEUE_BYTES + c->ingest.xdp.ring * XDP_FRAME_BYTES;
 }
 
-/* Large rings give way if the limit is low (ingest/transport/umem.c). */
+/* Large rings give way if the limit is low (ingest/udp/umem.c). */
 static uint64_t xdp_bytes(const struct config *c, uint64_t limit)
 {
     const uint64_t n = c->ingest.xdp.interfaces.n, wanted = n * memory_of_xdp_queue(c);

@@ -13,7 +13,7 @@
 #include "base/json/json_tree.h"
 #include "base/program.h"
 #include "base/text.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 
 #define FILE_BYTES_MAX   (1u << 20)
 #define COMMAND_MS_MAX   30000

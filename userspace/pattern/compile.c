@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text.h"
 #include "pattern/pattern_private.h"
 

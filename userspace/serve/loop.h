@@ -13,7 +13,7 @@
 
 #include <poll.h>
 
-#include "base/thread.h"
+#include "base/thread/thread.h"
 
 /* The part that differs between servers. arg is that of struct loop_config. */
 struct loop_kind {

@@ -11,7 +11,7 @@
 #ifndef SLUICE_SERVE_TASK_H
 #define SLUICE_SERVE_TASK_H
 
-#include "base/thread.h"
+#include "base/thread/thread.h"
 
 #define TASKS_MAX      8u
 #define TASKS_COLD_MAX 24u

@@ -15,7 +15,7 @@
 #ifndef SLUICE_TABLE_DATA_FILE_H
 #define SLUICE_TABLE_DATA_FILE_H
 
-#include "store/retention/expiry.h"
+#include "store/expiry.h"
 #include "table/iceberg/iceberg.h"
 
 enum data_level {

@@ -11,7 +11,7 @@
 #define SLUICE_TABLE_TABLE_H
 
 #include "proto/admin.pb.h"
-#include "store/committed.h"
+#include "store/follow/committed.h"
 #include "store/follow/consumer.h"
 #include "table/writer.h"
 

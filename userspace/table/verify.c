@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "base/alloc.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "store/follow/follower.h"

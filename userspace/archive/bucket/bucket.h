@@ -67,7 +67,7 @@ const struct config_bucket *bucket_config(const struct bucket *b);
 const char *bucket_url(const struct bucket *b);
 
 /* The archiver closes the gate of a node's bucket while that may have another history of the
- * cluster (archive/fence.c). All calls that change it fail then, so writers need not ask. */
+ * cluster (archiver/fence.c). All calls that change it fail then, so writers need not ask. */
 enum bucket_gate { BUCKET_OPEN, BUCKET_UNDECIDED, BUCKET_FENCED };
 void bucket_set_gate(struct bucket *b, enum bucket_gate gate);
 enum bucket_gate bucket_gate(const struct bucket *b);

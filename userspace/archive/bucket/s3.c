@@ -13,7 +13,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "net/transfer.h"
 
 #define PAGE_BYTES_MAX    (4u << 20) /* 1,000 keys with their owners and checksums */

@@ -57,7 +57,7 @@ enum audit_take {
     AUDIT_COPY_ALL, /* they stay */
 };
 
-/* Prints rows as JSON lines (archive/trail/lines.h). now_ns is monotonic. */
+/* Prints rows as JSON lines (audit/trail/lines.h). now_ns is monotonic. */
 void audit_notes_print(FILE *out, enum audit_take how, uint64_t now_ns);
 /* The taker's turns. audit_turn_end() returns true if it has to come again in a while, because
  * notes wait or keep coming. Otherwise the next note wakes it. */

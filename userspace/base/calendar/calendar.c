@@ -12,7 +12,7 @@
 #include "base/calendar/calendar_private.h"
 #include "base/clock.h"
 #include "base/text_fault.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 /* The anonymous Gregorian algorithm (Nature, 1876; Meeus, Astronomical Algorithms, chapter 8). */
 int32_t calendar_easter(int32_t year)

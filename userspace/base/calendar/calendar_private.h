@@ -5,7 +5,7 @@
 #define SLUICE_BASE_CALENDAR_PRIVATE_H
 
 #include "base/calendar/calendar.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 enum { DAY_OPEN = 0, DAY_CLOSED = 1, DAY_EARLY = 2 };
 _Static_assert(DAY_EARLY + CALENDAR_RULES_MAX <= 256, "calendar.day is a byte");

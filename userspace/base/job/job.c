@@ -12,9 +12,9 @@
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/report.h"
-#include "base/step_back.h"
+#include "base/thread/step_back.h"
 
 /* Half of the usual size, since vm.overcommit_memory=2 counts all of each stack. */
 #define STACK_BYTES (4u << 20)

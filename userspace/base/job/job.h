@@ -13,7 +13,7 @@
 #ifndef SLUICE_BASE_JOB_JOB_H
 #define SLUICE_BASE_JOB_JOB_H
 
-#include "base/thread.h"
+#include "base/thread/thread.h"
 
 #define JOB_TEXT_BYTES  512u
 #define JOB_PATIENCE_NS (600 * NS_PER_S)

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text.h"
 
 #define HELP_COLUMN 19

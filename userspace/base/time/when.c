@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "base/text_fault.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define REFUSE(error, ...) text_refuse((error), WHEN_ERROR_BYTES, __VA_ARGS__)
 

@@ -14,7 +14,7 @@
 #include <strings.h>
 
 #include "base/file.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "base/time/zone_rule.h"
 
 #define DIGITS          "0123456789"

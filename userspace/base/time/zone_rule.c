@@ -10,7 +10,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "base/time/date.h"
+#include "base/date.h"
 
 static int parse_number(const char **s, int32_t max, int32_t *ret)
 {

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "archive/holdings/holdings.h"
+#include "archiver/holdings/holdings.h"
 #include "base/clock.h"
 #include "cli/archive/archive_status.h"
 #include "cli/common/confirm.h"

@@ -4,16 +4,16 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "archive/trail/check.h"
-#include "archive/trail/list.h"
+#include "audit/trail/check.h"
+#include "audit/trail/list.h"
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/text.h"
 #include "cli/audit/audit.h"
-#include "cli/common/bucket_dir.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/bucket_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/print/columns.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 
 struct listing {
     const struct audit_options *o;

@@ -15,7 +15,7 @@
 #include "cli/common/text_file.h"
 #include "cli/print/print_event.h"
 #include "store/follow/position.h"
-#include "store/proof/proof.h"
+#include "audit/tree/proof.h"
 
 #define LOOK_MS        100
 #define TELL_LOOKS     20 /* after so many, the user learns what the command waits for */

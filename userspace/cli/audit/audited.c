@@ -12,7 +12,7 @@
 #include "cluster/log/block_lean.h"
 #include "cluster/log/disk.h"
 #include "cluster/log/segment.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "proto/entry.pb.h"
 
 int audited_open(struct audited *a)

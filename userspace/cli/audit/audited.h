@@ -7,7 +7,7 @@
 
 #include <limits.h>
 
-#include "store/proof/signed_entry.h"
+#include "audit/tree/signed_entry.h"
 
 struct audited {
     const char *name;

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "archive/trail/check.h"
+#include "audit/trail/check.h"
 #include "cli/audit/audit.h"
 #include "cli/audit/audited.h"
-#include "cli/common/bucket_dir.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/bucket_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/common/text_file.h"
 
 #define DIFFERENCES_MAX 20u

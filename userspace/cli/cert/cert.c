@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "base/time/date.h"
+#include "base/date.h"
 #include "cli/common/subcommand.h"
 
 #define DIR_DEFAULT   "./sluice-certs"

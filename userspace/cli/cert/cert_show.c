@@ -12,7 +12,7 @@
 
 #include "base/hash.h"
 #include "base/hex.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "cli/cert/cert.h"
 #include "cli/print/columns.h"
 

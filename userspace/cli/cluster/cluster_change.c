@@ -14,7 +14,7 @@
 
 #include "cli/cluster/cluster.h"
 #include "cli/common/confirm.h"
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 
 #define LOOK_MS        1000 /* between two questions what the change waits for */
 #define LOOK_ANSWER_MS 500u

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/json/json_make.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "cli/cluster/cluster.h"
 #include "cli/print/columns.h"
 

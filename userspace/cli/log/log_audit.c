@@ -10,10 +10,10 @@
 #include <string.h>
 #include <time.h>
 
-#include "archive/trail/entries.h"
+#include "audit/trail/entries.h"
 #include "cli/common/cli.h"
 #include "cluster/log/log.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 
 #define TRIES    10u
 #define AGAIN_NS 50000000l

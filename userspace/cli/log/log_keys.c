@@ -1,17 +1,17 @@
 /*
  * log_keys.c - `sluice log keys`: which keys a directory or a bucket still needs.
  */
-#include "cluster/log/log_keys.h"
+#include "cluster/copy/log_keys.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "archive/holdings/holdings.h"
+#include "archiver/holdings/holdings.h"
 #include "base/clock.h"
-#include "cli/common/bucket_dir.h"
+#include "cli/files/bucket_dir.h"
 #include "cli/common/cli.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/print/columns.h"
 #include "cluster/failover/orphan.h"
 

@@ -9,7 +9,7 @@
 #include "cli/common/cli.h"
 #include "cli/print/print_event.h"
 #include "cluster/failover/orphan.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "store/event_out.h"
 
 static int print_one(const struct event_out *e, bool json)

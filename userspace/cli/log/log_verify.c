@@ -8,11 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "archive/trail/check.h"
+#include "audit/trail/check.h"
 #include "base/hex.h"
 #include "base/json/json_make.h"
 #include "cli/common/cli.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/common/subcommand.h"
 #include "cli/log/log_prune.h"
 #include "cli/print/columns.h"

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "cli/common/cli.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/common/subcommand.h"
 #include "store/index/make.h"
 #include "store/index/summary.h"

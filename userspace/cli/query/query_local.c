@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/common/bucket_dir.h"
-#include "cli/common/gaps_dir.h"
+#include "cli/files/bucket_dir.h"
+#include "cli/files/gaps_dir.h"
 #include "cli/common/incomplete.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/query/query.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "store/gaps/list.h"
-#include "store/query/answer.h"
+#include "store/answer/answer.h"
 
 static int on_event(void *arg, const struct event_out *event)
 {

@@ -11,7 +11,7 @@
 #include "cli/common/type_names.h"
 #include "cli/query/query.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 #include "store/market/event_list.h"
 #include "store/bars/options.h"
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/common/log_dir.h"
-#include "cluster/log/copy.h"
+#include "cli/files/log_dir.h"
+#include "cluster/copy/copy.h"
 
 _Static_assert(ORIGIN_ID_BYTES == COPY_LOG_ID_BYTES, "the same id");
 

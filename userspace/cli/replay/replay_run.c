@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/step_back.h"
+#include "base/thread/step_back.h"
 #include "cli/replay/origin.h"
 #include "cli/replay/replay_state.h"
 #include "cli/replay/target.h"

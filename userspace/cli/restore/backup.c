@@ -12,13 +12,13 @@
 #include "base/hex.h"
 #include "cli/common/cli.h"
 #include "cli/common/confirm.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/restore/backup_keys.h"
 #include "cli/restore/backup_note.h"
 #include "cli/restore/copy_dir.h"
 #include "cli/restore/node_log.h"
 #include "cluster/log/block.h"
-#include "cluster/raft/epoch_end.h"
+#include "cluster/snapshot/epoch_end.h"
 
 static const char about[] =
     "sluice backup DIR\n"

@@ -9,9 +9,9 @@
 
 #include "base/file.h"
 #include "cli/common/cli.h"
-#include "cluster/log/base.h"
-#include "cluster/log/tiers.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/disk/tiers.h"
+#include "cluster/snapshot/checkpoint.h"
 
 #define ENCRYPTED "encrypted"
 

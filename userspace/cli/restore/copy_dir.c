@@ -17,9 +17,9 @@
 #include "base/file.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/restore/backup_note.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 
 #define WRITES_MAX 8u
 

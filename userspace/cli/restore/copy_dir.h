@@ -12,7 +12,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 
 /* The state of DIR before anything is written there. */
 enum copy_target {

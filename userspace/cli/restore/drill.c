@@ -11,18 +11,18 @@
 #include <string.h>
 
 #include "archive/access.h"
-#include "archive/holdings/holdings.h"
+#include "archiver/holdings/holdings.h"
 #include "archive/object.h"
-#include "archive/trail/days.h"
+#include "audit/trail/days.h"
 #include "base/clock.h"
 #include "base/hex.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 #include "cli/common/incomplete.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/restore.h"
-#include "store/proof/signed_entry.h"
+#include "audit/tree/signed_entry.h"
 #include "table/progress.h"
 
 #define CHECKPOINTS "checkpoints/"

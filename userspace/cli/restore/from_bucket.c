@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "archive/holdings/places.h"
+#include "archiver/holdings/places.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
 #include "cluster/log/segment.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 
 struct stubs {
     struct bucket_dir *bucket;

@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "archive/holdings/holdings.h"
-#include "cli/common/bucket_dir.h"
+#include "archiver/holdings/holdings.h"
+#include "cli/files/bucket_dir.h"
 #include "cli/restore/copy_dir.h"
 
 /* Removes what an interrupted restore from a bucket has left in the target, but for the stubs that

@@ -12,8 +12,8 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "cli/common/log_dir.h"
-#include "cluster/log/tiers.h"
+#include "cli/files/log_dir.h"
+#include "cluster/disk/tiers.h"
 #include "config/config.h"
 
 #define TRIES_MAX   3u /* a new leader may replace the newest record, which is not committed yet */

@@ -12,7 +12,7 @@
 #include <limits.h>
 
 #include "cli/common/cli.h"
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 #include "proto/admin.pb.h"
 
 struct node_log {

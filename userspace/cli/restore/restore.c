@@ -12,13 +12,13 @@
 #include "base/hex.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
-#include "cli/common/log_dir.h"
+#include "cli/files/log_dir.h"
 #include "cli/common/times.h"
 #include "cli/restore/backup_note.h"
 #include "cli/restore/restore.h"
 #include "cli/restore/from_bucket.h"
 #include "cli/restore/time_back.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 
 static const char about[] =
     "sluice restore --from DIR --to NEW_DIR [--at POINT] [--verify]\n"

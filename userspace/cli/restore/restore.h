@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 
 struct pack_visitor;
 

@@ -12,9 +12,9 @@
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
-#include "cluster/log/base.h"
-#include "cluster/log/scan.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/disk/base.h"
+#include "cluster/read/scan.h"
+#include "cluster/snapshot/checkpoint.h"
 
 #define WRITES 8u /* in flight */
 

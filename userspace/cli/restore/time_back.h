@@ -10,7 +10,7 @@
 #ifndef SLUICE_CLI_RESTORE_TIME_BACK_H
 #define SLUICE_CLI_RESTORE_TIME_BACK_H
 
-#include "cluster/log/copy.h"
+#include "cluster/copy/copy.h"
 
 /* `copied` describes the copy that has just been made on `to`, and is brought up to date.
  * *ret_first: the first record with a new time; 0: none was ahead. Returns CLI_OK, or an exit code

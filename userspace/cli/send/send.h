@@ -35,7 +35,7 @@
 
 #include "net/tls/tls.h"
 #include "import/event_form.h"
-#include "cli/common/mapped_file.h"
+#include "cli/files/mapped_file.h"
 #include "cli/send/generate.h"
 #include "cli/print/histogram.h"
 #include "base/options/command_line.h"

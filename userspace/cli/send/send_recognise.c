@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "cli/common/cli.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapping_set.h"

@@ -14,7 +14,7 @@
 #include "cli/print/columns.h"
 #include "serve/health/state_json.h"
 #include "store/event_out.h"
-#include "store/positions.h"
+#include "store/state/positions.h"
 
 static const char about[] =
     "sluice subscription list             lists named subscriptions, their positions and readers\n"

@@ -13,7 +13,7 @@
 
 #include "base/clock.h"
 #include "cli/print/screen.h"
-#include "serve/health/problem.h"
+#include "serve/problem.h"
 #include "telemetry/latency.h"
 
 static const char about[] =

@@ -30,7 +30,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/hex.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "net/tls/signed.h"
 
 #define VERSION    1

@@ -3,7 +3,7 @@
  *
  * Thread:  any but workers and the cluster thread.
  */
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 
 uint64_t pipeline_disk_full_s(struct pipeline *p, uint64_t free_bytes)
 {

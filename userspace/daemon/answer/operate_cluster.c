@@ -17,8 +17,8 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "client/sluice.h"
-#include "daemon/answer/operate.h"
-#include "daemon/state/trail/trail.h"
+#include "daemon/state/operate.h"
+#include "audit/trail/trail.h"
 
 #define STATUS_NS       (2 * NS_PER_S)  /* unless the request has another value */
 #define STATUS_NS_MAX   (30 * NS_PER_S) /* the most that a request may ask for */

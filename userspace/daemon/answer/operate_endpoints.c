@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/output/format_rest.h"
-#include "daemon/answer/operate.h"
+#include "base/format_rest.h"
+#include "daemon/state/operate.h"
 
 __attribute__((format(printf, 4, 5))) static void
 add(sluice_v1_StatusResponse *r, const char *service, const char *protocol, const char *format, ...)

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "store/gaps/list.h"
 
 #define ACCEPT_NS (10 * NS_PER_S)

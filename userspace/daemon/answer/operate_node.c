@@ -16,7 +16,7 @@
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
 #include "config/settings/settings_spelling.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "daemon/state/relay.h"
 #include "store/gaps/list.h"
 
@@ -530,7 +530,7 @@ int pipeline_recent_settings(void *arg, bool history, admin_setting_fn each, voi
 }
 
 /* Two changes that were checked at the same time may exclude each other, and then the later one
- * changes nothing (store/apply.c). Had the change at this index an effect? */
+ * changes nothing (store/state/apply.c). Had the change at this index an effect? */
 static bool has_effect(struct settings_call *call, uint64_t index)
 {
     if (cluster_call(call->p->cluster, settings_run, call) < 0)

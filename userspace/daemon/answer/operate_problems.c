@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "daemon/answer/operate.h"
-#include "serve/health/problem.h"
+#include "daemon/state/operate.h"
+#include "serve/problem.h"
 #include "store/rules/rules.h"
 
 struct gathered {

@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/protobuf/wire.h"
-#include "daemon/answer/operate.h"
-#include "store/proof/proof.h"
-#include "store/proof/signed_list.h"
+#include "daemon/state/operate.h"
+#include "audit/tree/proof.h"
+#include "audit/tree/signed_list.h"
 
 #define TEXT_TAG       1  /* of ProofResponse */
 #define SECOND_LOOKS   40 /* for the other region's signature, which follows the leader's */

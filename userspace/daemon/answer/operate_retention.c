@@ -1,6 +1,6 @@
 /*
  * operate_retention.c - plans what the log forgets (store/retention/plan.h), says what comes next,
- * and removes what an operator asks for. daemon/pipeline_retention.c carries out the plans.
+ * and removes what an operator asks for. daemon/jobs/pipeline_retention.c carries out the plans.
  *
  * Thread:  any that may wait.
  */
@@ -12,14 +12,14 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-#include "archive/archiver.h"
+#include "archiver/archiver.h"
 #include "base/audit/notes.h"
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text.h"
 #include "cluster/node/packer_limits.h"
 #include "config/settings/settings_spelling.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "store/follow/position.h"
 #include "store/query/backlog.h"
 #include "store/query/loss.h"

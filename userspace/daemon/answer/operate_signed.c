@@ -3,8 +3,8 @@
  */
 #include <string.h>
 
-#include "daemon/answer/operate.h"
-#include "store/proof/signed_json.h"
+#include "daemon/state/operate.h"
+#include "audit/tree/signed_json.h"
 
 static int print_json(FILE *out, json_t *document)
 {

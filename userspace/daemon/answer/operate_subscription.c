@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "serve/subscribe/holds.h"
-#include "store/committed.h"
+#include "store/follow/committed.h"
 #include "store/follow/follower.h"
 #include "store/query/backlog.h"
 

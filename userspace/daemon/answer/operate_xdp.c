@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 
 #define COUNT_OF(a) (sizeof(a) / sizeof((a)[0]))
 

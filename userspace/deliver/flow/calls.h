@@ -13,9 +13,9 @@
 #ifndef SLUICE_DELIVER_FLOW_CALLS_H
 #define SLUICE_DELIVER_FLOW_CALLS_H
 
-#include "base/wake.h"
+#include "base/thread/wake.h"
 #include "deliver/flow/language/asl.h"
-#include "deliver/retry.h"
+#include "deliver/target/retry.h"
 #include "deliver/target/target.h"
 #include "telemetry/trace/trace.h"
 

@@ -11,7 +11,7 @@
 #define SLUICE_DELIVER_FLOW_FLOW_SPEC_H
 
 #include "deliver/flow/language/asl.h"
-#include "deliver/spec.h"
+#include "config/spec.h"
 
 #define FLOW_DEFINITION_BYTES_MAX (1u << 20)
 #define FLOW_TIMEOUT_S            300u

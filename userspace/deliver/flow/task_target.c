@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "deliver/flow/callee.h"
 
 #define DELIVERED "{\"delivered\":true}"

@@ -12,7 +12,7 @@
 #define SLUICE_DELIVER_MESSAGE_TEMPLATE_H
 
 #include "base/output/buffer.h"
-#include "deliver/spec.h"
+#include "config/spec.h"
 #include "event/event_json.h"
 
 #define TEMPLATE_BYTES_MAX  16384u

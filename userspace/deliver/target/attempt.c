@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/hex.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "deliver/message/attributes.h"
 #include "net/transfer.h"
 #include "proto/event.pb.h"

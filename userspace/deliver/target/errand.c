@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "deliver/target/attempt.h"
 
 #define STACK_BYTES (512u * 1024)

@@ -18,7 +18,7 @@
 
 #include "base/hash.h"
 #include "config/config.h"
-#include "deliver/spec.h"
+#include "config/spec.h"
 #include "event/event_json.h"
 
 #define TARGET_ERROR_BYTES   192u

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/utf8.h"
 #include "import/csv/csv_wide.h"
 

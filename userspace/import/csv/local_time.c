@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "base/text_fault.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 int local_time_open(struct local_time *l, const char *date, const char *zone, char *error,
                     size_t error_bytes_max)

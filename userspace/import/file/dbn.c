@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "base/text_fault.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define PRELUDE_BYTES    8u
 #define FIXED_BYTES      100u

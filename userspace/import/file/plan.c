@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text.h"
 #include "import/csv/csv_value.h"
 #include "import/event_form_private.h"

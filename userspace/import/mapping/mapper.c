@@ -8,7 +8,7 @@
 
 #include "base/alloc.h"
 #include "base/json/json_span.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "import/event_form_private.h"
 #include "import/csv/csv_header.h"
 #include "import/mapping/mapper_private.h"

@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 #include "import/undefined.h"

@@ -19,7 +19,7 @@
 #include "ingest/blocks/range_queue.h"
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/blocks/tracer.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "net/frame.h"
 
 /* Returns how many events are doubted (doubt.c), and so not decided yet. */

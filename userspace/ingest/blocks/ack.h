@@ -4,7 +4,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_ACK_H
 #define SLUICE_INGEST_BLOCKS_ACK_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "net/frame.h"
 
 /* Scratch memory of ack.c: exceptions by request, and those of one request by position. */

@@ -34,7 +34,7 @@
 #include "ingest/blocks/late.h"
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/blocks/tracer.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/feed/arbiter.h"
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"

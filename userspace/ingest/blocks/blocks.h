@@ -5,8 +5,8 @@
 #define SLUICE_INGEST_BLOCKS_BLOCKS_H
 
 #include "ingest/blocks/fill.h"
-#include "ingest/core.h"
-#include "ingest/transport/meter.h"
+#include "ingest/core/core.h"
+#include "ingest/udp/meter.h"
 
 struct blocks {
     struct block *all;

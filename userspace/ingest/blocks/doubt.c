@@ -25,7 +25,7 @@
 #include "base/alloc.h"
 #include "ingest/blocks/doubt.h"
 #include "ingest/blocks/region_receipts.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "net/frame.h"
 

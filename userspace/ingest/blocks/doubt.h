@@ -4,7 +4,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_DOUBT_H
 #define SLUICE_INGEST_BLOCKS_DOUBT_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "net/frame.h"
 
 struct doubt;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "ingest/blocks/fill.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 
 uint16_t fill_request(struct worker *w, struct block *b, const struct block_request *request)

@@ -7,7 +7,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_FILL_H
 #define SLUICE_INGEST_BLOCKS_FILL_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 
 #define ASSIGNED_ID_ROOM   18u /* tag, length, id */
 #define BLOCK_PADDING_ROOM 32u

@@ -31,7 +31,7 @@
 #include "ingest/blocks/ack.h"
 #include "ingest/blocks/fill.h"
 #include "ingest/blocks/late.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
 

@@ -5,7 +5,7 @@
 #define SLUICE_INGEST_BLOCKS_LATE_H
 
 #include "ingest/blocks/fill.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 
 /* The numbered batches of a late block. If one of its events is refused, the log gets none of its
  * ranges, and the other batches are reported one by one. */

@@ -8,7 +8,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_RANGE_QUEUE_H
 #define SLUICE_INGEST_BLOCKS_RANGE_QUEUE_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 
 #define RANGE_QUEUE_MAX 2048u
 

@@ -12,10 +12,10 @@
 #include <string.h>
 
 #include "ingest/blocks/receipt.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/refused.h"
-#include "ingest/transport/socket.h"
+#include "ingest/udp/socket.h"
 #include "net/frame.h"
 
 /* Returns the number of bytes, or 0 if not even the counts fit. */

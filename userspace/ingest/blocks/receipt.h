@@ -4,7 +4,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_RECEIPT_H
 #define SLUICE_INGEST_BLOCKS_RECEIPT_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "net/frame.h"
 
 #define RECEIPT_BYTES_BASE  96u /* frame, and a receipt without lists */

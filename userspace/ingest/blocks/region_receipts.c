@@ -30,7 +30,7 @@
 #include "base/clock.h"
 #include "ingest/blocks/receipt.h"
 #include "ingest/blocks/region_receipts.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "net/frame.h"
 
 #define DRAIN_NS            (1 * NS_PER_S) /* a worker that ends waits no longer than that */

@@ -11,7 +11,7 @@
 #define SLUICE_INGEST_BLOCKS_SEQUENCE_H
 
 #include "ingest/blocks/blocks.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/stages/event.h"
 #include "store/gaps/feed_producers.h"
 

@@ -14,7 +14,7 @@
 #ifndef SLUICE_INGEST_BLOCKS_TRACER_H
 #define SLUICE_INGEST_BLOCKS_TRACER_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "telemetry/trace/trace.h"
 
 struct tracer_mark {

@@ -9,9 +9,9 @@
 #ifndef SLUICE_INGEST_FEED_ARBITER_H
 #define SLUICE_INGEST_FEED_ARBITER_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/feed/window.h"
-#include "ingest/transport/datagram.h"
+#include "ingest/udp/datagram.h"
 
 /* A datagram of a feed while it is served. */
 struct feed_datagram {

@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "ingest/feed/feeds.h"
-#include "ingest/transport/socket.h"
+#include "ingest/udp/socket.h"
 
 _Static_assert(CONFIG_LINES_MAX *CONFIG_ADDRESSES_MAX <= XDP_GROUPS_MAX, "every source has a key");
 

@@ -6,8 +6,8 @@
 #ifndef SLUICE_INGEST_FEED_MEMBERSHIP_H
 #define SLUICE_INGEST_FEED_MEMBERSHIP_H
 
-#include "ingest/core.h"
-#include "ingest/transport/datagram.h"
+#include "ingest/core/core.h"
+#include "ingest/udp/datagram.h"
 
 /* Joins the groups of this worker, after udp_open(), and again where an interface has changed. A
  * failure is reported and counted. Returns when to call it next. */

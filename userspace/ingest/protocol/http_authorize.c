@@ -9,10 +9,10 @@
  */
 #include "ingest/protocol/http_authorize.h"
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/protocol/http_refused.h"
 #include "ingest/transport/sender.h"
-#include "net/http/http_bearer.h"
+#include "net/auth/http_bearer.h"
 #include "net/http/http_host.h"
 
 unsigned http_authorize(struct worker *w, struct connection *c, const struct http_request *r,

@@ -13,7 +13,7 @@
 
 #include "base/encoding.h"
 #include "base/json/json_span.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "base/utf8.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "net/auth/auth.h"
 #include "net/auth/identities.h"

@@ -6,7 +6,7 @@
 #ifndef SLUICE_INGEST_PROTOCOL_HTTP_REFUSED_H
 #define SLUICE_INGEST_PROTOCOL_HTTP_REFUSED_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 
 struct http_exchange;
 

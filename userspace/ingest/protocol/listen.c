@@ -17,7 +17,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "ingest/blocks/receipt.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/protocol/http.h"
 #include "ingest/protocol/listen.h"
 #include "ingest/protocol/stream.h"

@@ -15,7 +15,7 @@
 #include "base/hash.h"
 #include "base/json/json_check.h"
 #include "base/json/json_tree.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"

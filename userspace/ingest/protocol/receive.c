@@ -18,16 +18,16 @@
 #include "ingest/blocks/fill.h"
 #include "ingest/blocks/receipt.h"
 #include "ingest/blocks/sequence.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/feed/arbiter.h"
 #include "ingest/feed/membership.h"
 #include "ingest/protocol/receive.h"
 #include "ingest/stages/stages.h"
-#include "ingest/transport/afxdp.h"
-#include "ingest/transport/datagram.h"
+#include "ingest/udp/afxdp.h"
+#include "ingest/udp/datagram.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/sender.h"
-#include "ingest/transport/socket.h"
+#include "ingest/udp/socket.h"
 
 #define REJECTED_BYTES_PER_EVENT 128u /* checking so many bytes takes as long as an event */
 #define STARVED_NS               (100 * NS_PER_MS)

@@ -4,7 +4,7 @@
 #ifndef SLUICE_INGEST_PROTOCOL_RECEIVE_H
 #define SLUICE_INGEST_PROTOCOL_RECEIVE_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 
 struct receive {
     uint64_t class_ns[WORKER_CLASSES]; /* when the class was last served */

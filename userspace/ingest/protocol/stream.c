@@ -20,7 +20,7 @@
 #include "import/mapping/mapping_set.h"
 #include "ingest/blocks/blocks.h"
 #include "ingest/blocks/receipt.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/protocol/stream.h"
 #include "ingest/protocol/tcp.h"
 #include "ingest/stages/stages.h"

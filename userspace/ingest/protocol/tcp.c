@@ -13,7 +13,7 @@
 #include "ingest/blocks/fill.h"
 #include "ingest/blocks/late.h"
 #include "ingest/blocks/tracer.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/protocol/tcp.h"
 #include "ingest/transport/secure.h"
 #include "ingest/transport/sender.h"

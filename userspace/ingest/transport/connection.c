@@ -22,7 +22,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/refused.h"

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "config/config.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/error_frame.h"
 #include "ingest/transport/reserve.h"

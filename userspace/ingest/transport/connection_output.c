@@ -11,7 +11,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/error_frame.h"
 #include "net/tls/tls.h"

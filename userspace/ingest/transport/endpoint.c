@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/endpoint.h"
 
 #define BUSY_WAIT_MS  3000u

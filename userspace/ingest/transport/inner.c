@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "net/tls/tls.h"
 
 void inner_open(struct worker *w) { pthread_mutex_init(&w->inner->lock, NULL); }

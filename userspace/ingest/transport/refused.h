@@ -6,7 +6,7 @@
 #ifndef SLUICE_INGEST_TRANSPORT_REFUSED_H
 #define SLUICE_INGEST_TRANSPORT_REFUSED_H
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "telemetry/refusals.h"
 
 void refused_note(struct worker *w, const struct refusal *r);

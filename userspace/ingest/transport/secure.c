@@ -16,7 +16,7 @@
 #include <errno.h>
 
 #include "base/report.h"
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/secure.h"
 #include "net/tls/tls.h"

@@ -12,7 +12,7 @@
 
 #include <stdio.h>
 
-#include "ingest/core.h"
+#include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "ingest/transport/endpoint.h"
 #include "net/tls/tls.h"

@@ -18,7 +18,7 @@
 
 #define CARD_TEXT_BYTES     160u
 #define CARD_FRAME_HEADROOM 256u /* XDP_PACKET_HEADROOM, which AF_XDP leaves free in every frame */
-/* Rings above this size have small frames (ingest/transport/umem.c). Linux allows none smaller. */
+/* Rings above this size have small frames (ingest/udp/umem.c). Linux allows none smaller. */
 #define CARD_FULL_RING_MAX     32768u
 #define CARD_SMALL_FRAME_BYTES 448u
 /* Large rings shrink to their share of the node's memory, but not below so many full frames. */

@@ -9,7 +9,7 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "ingest/xdp/prefilter_internal.h"
 
 #define AGAIN_NS       (3 * NS_PER_S)

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/report.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "net/auth/strict_json.h"
 #include "net/transfer.h"
 

@@ -10,7 +10,7 @@
 #include <time.h>
 
 #include "base/text.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define DATE_S_MAX INT64_C(253402300799) /* the end of the year 9999 */
 

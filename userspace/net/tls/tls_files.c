@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "net/tls/tls_internal.h"
 
 #define KEY_FILE_BYTES_MAX 16384u      /* RSA with 16,384 bits has 12.9 KB */

@@ -20,7 +20,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "base/text_fault.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "serve/admin/admin_connection.h"
 
 #define ACCEPTS_PER_TURN  8u

@@ -31,14 +31,14 @@
 #include <stdio.h>
 #include <sys/types.h>
 
-#include "base/wake.h"
+#include "base/thread/wake.h"
 #include "cluster/log/log.h"
 #include "config/config.h"
 #include "net/admin_frame.h"
 #include "net/tls/tls.h"
 #include "proto/admin.pb.h"
 #include "store/follow/source.h"
-#include "store/query/live.h"
+#include "store/answer/live.h"
 
 #define ADMIN_OPEN_ERROR_BYTES 256u
 #define ADMIN_CONNECTIONS_MAX  1024u

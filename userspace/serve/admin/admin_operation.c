@@ -20,7 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/thread.h"
+#include "base/thread/thread.h"
 
 struct admin_operation {
     const struct admin_source *source;

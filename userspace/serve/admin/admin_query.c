@@ -1,5 +1,5 @@
 /*
- * admin_query.c - queries of admin connections, in slices (store/query/live.h): a task fills a
+ * admin_query.c - queries of admin connections, in slices (store/answer/live.h): a task fills a
  * buffer with responses. While that buffer is sent, the next task fills a second one.
  *
  * Thread:  the server's, and a task for each slice. While that runs, the server only touches
@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/step_back.h"
+#include "base/thread/step_back.h"
 
 #define SLICE_BYTES   (512u * 1024u)
 #define TIMEOUT_MS    60000u

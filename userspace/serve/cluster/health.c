@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/output/bytes_text.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "serve/cluster/state.h"
 
 #define CERTIFICATE_DAYS_NOTE 30

@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "proto/admin.pb.h"
-#include "serve/health/problem.h"
+#include "serve/problem.h"
 
 #define CLUSTER_VOTERS_MIN 3u /* as in cluster/wire/member.h */
 #define CLUSTER_REGIONS    2u

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "base/json/json_make.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 double archive_days_until_full(const sluice_v1_ArchiveStatus *s)
 {

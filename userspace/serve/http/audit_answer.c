@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "archive/trail/list.h"
+#include "audit/trail/list.h"
 #include "base/audit/notes.h"
 #include "base/text.h"
 #include "net/http/http_query.h"

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/text.h"
 #include "net/http/http_response.h"
 

@@ -1,6 +1,6 @@
 /*
  * query_answer.c - writes a query's answer as the body of an HTTP response, in slices
- * (store/query/live.h). A task fills a buffer with rows. While they are sent, the next task runs.
+ * (store/answer/live.h). A task fills a buffer with rows. While they are sent, the next task runs.
  *
  *   JSON      {"events":[ rows ],"next":"1-42-7","complete":true,"lagMs":0,"lastIndex":42}
  *   NDJSON    rows

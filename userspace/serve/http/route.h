@@ -7,7 +7,7 @@
 #define SLUICE_SERVE_HTTP_ROUTE_H
 
 #include "serve/http/http_connection.h"
-#include "serve/http/metrics.h"
+#include "serve/health/metrics.h"
 #include "serve/task.h"
 #include "store/follow/position.h"
 

@@ -9,7 +9,7 @@
 
 #include "base/text.h"
 #include "net/http/http_query.h"
-#include "store/proof/signed_json.h"
+#include "audit/tree/signed_json.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
 #define LIMIT_MAX 200u

@@ -12,8 +12,8 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "base/output/format_rest.h"
-#include "base/thread.h"
+#include "base/format_rest.h"
+#include "base/thread/thread.h"
 
 #define KIND(name) sluice_v1_PositionChange_Kind_##name
 #define CODE(name) sluice_v1_ErrorCode_ERROR_##name

@@ -2,9 +2,9 @@
  * holds.h - named subscriptions that this node's readers hold: asks the cluster for them, renews
  * them, and reports the positions of their programs.
  *
- * All of that goes through the log (store/positions.h), so a name can be held at one node only.
- * The changes of all readers are collected in one entry, at most once a second; while they are
- * idle, every ten seconds. If the node dies before that, some events are given again.
+ * All of that goes through the log (store/state/positions.h), so a name can be held at one node
+ * only. The changes of all readers are collected in one entry, at most once a second; while they
+ * are idle, every ten seconds. If the node dies before that, some events are given again.
  *
  * Thread:  hold_x() any, one at a time for each hold; one thread of its own waits for the leader.
  * Memory:  1 KiB for each hold.
@@ -16,7 +16,7 @@
 #include "cluster/cluster.h"
 #include "proto/wire.pb.h"
 #include "serve/subscribe/subscription.h"
-#include "store/apply.h"
+#include "store/state/apply.h"
 
 struct holds;
 struct hold;

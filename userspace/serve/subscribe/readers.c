@@ -7,7 +7,7 @@
 #include "base/alloc.h"
 #include "serve/loop.h"
 #include "serve/subscribe/reader.h"
-#include "store/committed.h"
+#include "store/follow/committed.h"
 
 /* One thread and its readers. */
 struct serving {

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/protobuf/wire.h"
 #include "store/follow/follower.h"
 #include "store/query/filter.h"

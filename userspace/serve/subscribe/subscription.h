@@ -6,7 +6,7 @@
  *
  * Thread:  one at a time, and so for the log that it is given.
  * Memory:  the compiled pattern; with a pattern that asks for the risk score, that of
- *          store/risk/risk.h.
+ *          store/index/risk/risk.h.
  * Errors:  an ErrorCode of wire.proto, with a sentence, and for some codes a position.
  */
 #ifndef SLUICE_SERVE_SUBSCRIBE_SUBSCRIPTION_H

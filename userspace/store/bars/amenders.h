@@ -13,8 +13,8 @@
 #ifndef SLUICE_STORE_BARS_AMENDERS_H
 #define SLUICE_STORE_BARS_AMENDERS_H
 
-#include "store/index/fields.h"
-#include "store/index/names.h"
+#include "store/index/format/fields.h"
+#include "store/index/format/names.h"
 #include "store/query/query.h"
 
 #define AMENDERS_DAYS 7u /* a trade is at most so much older than its amendment */

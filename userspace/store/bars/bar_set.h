@@ -13,7 +13,7 @@
 
 #include "store/bars/periods.h"
 #include "store/bars/turnover.h"
-#include "store/index/names.h"
+#include "store/index/format/names.h"
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 

@@ -8,7 +8,7 @@
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 
 void making_fini(struct making *m)
 {

@@ -15,7 +15,7 @@
 #ifndef SLUICE_STORE_DEDUPE_FINGERPRINTS_H
 #define SLUICE_STORE_DEDUPE_FINGERPRINTS_H
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "cluster/pack/pack_writer.h"
 
 /* Reads the segment, and adds its filter. */

@@ -23,7 +23,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "base/ring.h"
+#include "base/thread/ring.h"
 #include "store/dedupe/dedupe.h"
 #include "store/dedupe/manifest.h"
 #include "store/dedupe/run.h"

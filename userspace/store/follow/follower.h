@@ -10,14 +10,14 @@
  *
  * Thread:  one at a time, and so for the source that it is given.
  * Memory:  5 KiB, which the caller zeroes before the first use; with risk scores, that of
- *          store/risk/risk.h. Twice as much while it passes expired events.
+ *          store/index/risk/risk.h. Twice as much while it passes expired events.
  * Errors:  a struct follow_fault. The follower has to be started again after one.
  */
 #ifndef SLUICE_STORE_FOLLOW_FOLLOWER_H
 #define SLUICE_STORE_FOLLOW_FOLLOWER_H
 
 #include "store/follow/position.h"
-#include "store/risk/follow.h"
+#include "store/index/risk/follow.h"
 
 struct follower {
     /* The reader sets these. */

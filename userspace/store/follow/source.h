@@ -1,8 +1,8 @@
 /*
  * source.h - the committed records of a log, as all readers get them.
  *
- * store/committed.h is the source of a running node, and store/query/log_order.c has one that
- * reads with the help of the indexes.
+ * store/follow/committed.h is the source of a running node, and store/query/log_order.c has one
+ * that reads with the help of the indexes.
  *
  * Thread:  one at a time, except where a function says otherwise.
  */
@@ -11,12 +11,12 @@
 
 #include <stdint.h>
 
-#include "cluster/raft/epoch_end.h"
+#include "cluster/snapshot/epoch_end.h"
 #include "cluster/log/log.h"
-#include "cluster/log/tiers.h"
+#include "cluster/disk/tiers.h"
 #include "store/event_out.h"
-#include "store/retention/expiry.h"
-#include "store/risk/risk.h"
+#include "store/expiry.h"
+#include "store/index/risk/risk.h"
 
 struct record_source {
     void *arg;
@@ -33,7 +33,7 @@ struct record_source {
     uint64_t (*last)(void *arg); /* any thread */
     /* The number changes when committed records may have been removed. Any thread. */
     uint64_t (*history)(void *arg);
-    /* Opens the risk scores for a reader that begins at this record (store/risk/follow.h). */
+    /* Opens the risk scores for a reader that begins at this record (store/index/risk/follow.h). */
     int (*risk)(void *arg, uint64_t index, struct risk **ret);
     /* Names the users' own types on this thread, for patterns. */
     const char *(*(*type_names)(void *arg))(unsigned type);

@@ -16,12 +16,12 @@
 #include "base/alloc.h"
 #include "base/decimal.h"
 #include "proto/event.pb.h"
-#include "store/index/copies.h"
-#include "store/index/fields.h"
-#include "store/index/names.h"
-#include "store/index/pack.h"
-#include "store/index/pages.h"
-#include "store/risk/risk.h"
+#include "store/index/format/copies.h"
+#include "store/index/format/fields.h"
+#include "store/index/format/names.h"
+#include "store/index/format/pack.h"
+#include "store/index/format/pages.h"
+#include "store/index/risk/risk.h"
 
 #define AHEAD           8u   /* events of a symbol are far from each other in memory */
 #define LOG_BYTES_EVENT 100u /* of log for an event: hardly ever less */

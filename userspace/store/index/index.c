@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "cluster/log/sealed.h"
-#include "store/index/pack.h"
+#include "cluster/read/sealed.h"
+#include "store/index/format/pack.h"
 #include "store/index/totals.h"
 
 /* --- opening ---------------------------------------------------------------------------------- */

@@ -13,9 +13,9 @@
 #include <stdint.h>
 
 #include "base/decimal.h"
-#include "store/index/bits.h"
-#include "store/index/copy.h"
-#include "store/index/format.h"
+#include "store/index/format/bits.h"
+#include "store/index/format/copy.h"
+#include "store/index/format/format.h"
 
 struct index {
     int file;                       /* -1: in memory */

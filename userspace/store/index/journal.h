@@ -7,9 +7,9 @@
  *
  *   | entry | the whole state | entry | changes | entry | changes | ...
  *
- * An entry is a struct journal_entry, and store/risk/risk.c saves the bytes after it. Changes are
- * appended until they are larger than the whole state. Then the file is replaced. It ends before
- * the first entry that is torn or damaged. Like an index, it is derived and may be deleted.
+ * An entry is a struct journal_entry, and store/index/risk/risk.c saves the bytes after it. Changes
+ * are appended until they are larger than the whole state. Then the file is replaced. It ends
+ * before the first entry that is torn or damaged. Like an index, it is derived and may be deleted.
  *
  * Thread:  any may read; only the node's indexer writes.
  * Memory:  an entry for each state in the file, and the bytes of one state.
@@ -18,7 +18,7 @@
 #ifndef SLUICE_STORE_INDEX_JOURNAL_H
 #define SLUICE_STORE_INDEX_JOURNAL_H
 
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 
 #define JOURNAL_NAME        "risk"
 #define JOURNAL_MAGIC       0x4b53524543554c53ull /* "SLUCERSK" */

@@ -13,10 +13,10 @@
 
 #include <stdbool.h>
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "store/index/build.h"
 #include "store/index/index.h"
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 
 /* Kept by a caller that makes one index after the other; zeroed at first. It may be NULL. */
 struct index_maker {

@@ -7,15 +7,15 @@
  * them. The state is freed with the last reader.
  *
  * Thread:  any; a struct risk has one owner, and there is a lock inside.
- * Memory:  one state (store/risk/risk.h), and a byte for each event without an index; 64 KiB for
- *          each reader. While an index in the middle of the log is missing, its readers have a byte
- *          for each of its events, which they compute one after the other with a second state.
+ * Memory:  one state (store/index/risk/risk.h), and a byte for each event without an index; 64 KiB
+ *          for each reader. While an index in the middle of the log is missing, its readers have a
+ *          byte for each of its events, which they compute one after the other with a second state.
  * Errors:  from risk_take(): -ENOENT: the record was removed; -EILSEQ: the log is damaged.
  */
 #ifndef SLUICE_STORE_INDEX_SCORES_H
 #define SLUICE_STORE_INDEX_SCORES_H
 
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 
 /* The most segments without an index that are read to find the next scores. */
 #define SCORES_WITHOUT_MAX 4u

@@ -8,13 +8,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/log/base.h"
+#include "cluster/disk/base.h"
 #include "cluster/log/block.h"
-#include "cluster/raft/checkpoint.h"
+#include "cluster/snapshot/checkpoint.h"
 #include "store/index/journal.h"
 #include "store/index/make.h"
 #include "store/index/summary.h"
-#include "store/saved.h"
+#include "store/state/saved.h"
 
 static int load_packed(struct risk **ret, int dir, const struct sealed_segment *s)
 {

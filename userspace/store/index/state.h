@@ -14,8 +14,8 @@
 
 #include <stdbool.h>
 
-#include "cluster/log/sealed.h"
-#include "store/risk/risk.h"
+#include "cluster/read/sealed.h"
+#include "store/index/risk/risk.h"
 
 /* Moves *risk to the segment that begins with `first`, where the chain has this digest. *risk may
  * be NULL or at any other place before. On failure it is NULL. stop: as make.h. */

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "store/index/totals.h"
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 
 #define TOTALS_NAME  "totals"
 #define SUMMARY_NAME "summary"

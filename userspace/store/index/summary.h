@@ -18,7 +18,7 @@
 #ifndef SLUICE_STORE_INDEX_SUMMARY_H
 #define SLUICE_STORE_INDEX_SUMMARY_H
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "cluster/pack/pack_writer.h"
 #include "store/unpacked.h"
 #include "store/index/index.h"

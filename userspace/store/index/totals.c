@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
-#include "store/index/pack.h"
+#include "store/index/format/pack.h"
 
 #define GROUP_ROWS     16u
 #define TIME_ZEROS_MAX 9u

@@ -5,7 +5,7 @@
 
 #include "base/decimal.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 
 static void take_number(struct book_event *b, uint32_t field, uint64_t value)
 {

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/decimal.h"
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/text.h"
 #include "proto/event.pb.h"

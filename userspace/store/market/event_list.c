@@ -10,7 +10,7 @@
 #include "base/alloc.h"
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 
 #define RIVALS_MAX 32u /* beyond so many sources at one timestamp, the log decides */
 

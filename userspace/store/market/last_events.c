@@ -8,7 +8,7 @@
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 #include "store/query/selection.h"
 
 void last_events_fini(struct last_events *t)

@@ -12,7 +12,7 @@
 #ifndef SLUICE_STORE_MARKET_LAST_EVENTS_H
 #define SLUICE_STORE_MARKET_LAST_EVENTS_H
 
-#include "store/index/names.h"
+#include "store/index/format/names.h"
 #include "store/market/event_list.h"
 #include "store/query/query.h"
 

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 #include "store/market/standing_trade.h"
 
 #define LOCK_WAIT_NS (10 * NS_PER_MS) /* between two looks at the query's deadline */

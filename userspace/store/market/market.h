@@ -3,7 +3,7 @@
  * with the quotes that were in force, and order books. docs/market-state.md has the rules.
  *
  * All three answer with events. These are prepared some at a time, and wait in a struct market for
- * the next slice of the answer (store/query/live.h).
+ * the next slice of the answer (store/answer/live.h).
  *
  * Thread:  any; a struct market has one owner.
  * Memory:  that of last_events.h, and copies of the events that wait. The log's parts keep up to

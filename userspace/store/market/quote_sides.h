@@ -12,7 +12,7 @@
 #ifndef SLUICE_STORE_MARKET_QUOTE_SIDES_H
 #define SLUICE_STORE_MARKET_QUOTE_SIDES_H
 
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 #include "store/market/event_list.h"
 #include "store/query/query.h"
 

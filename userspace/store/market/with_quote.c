@@ -8,7 +8,7 @@
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
-#include "store/index/fields.h"
+#include "store/index/format/fields.h"
 
 #define TRADES_BYTES_MAX (1u << 20)
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/index/names.h"
+#include "store/index/format/names.h"
 #include "store/query/selection.h"
 
 struct counting {

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 
 int fetch_buffer_init(struct fetch_buffer *b)
 {

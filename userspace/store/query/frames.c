@@ -8,10 +8,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/log/packed.h"
+#include "cluster/disk/packed.h"
 #include "store/index/build.h"
 #include "store/index/summary.h"
-#include "store/risk/risk.h"
+#include "store/index/risk/risk.h"
 
 void frame_reader_fini(struct frame_reader *r)
 {

@@ -19,7 +19,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "store/index/index.h"
 
 /* The most bytes of log without an index that a query reads. If there are more, the indexes have to

@@ -19,7 +19,7 @@
 #include "store/event_out.h"
 #include "store/follow/position.h"
 #include "store/query/parts.h"
-#include "store/retention/expiry.h"
+#include "store/expiry.h"
 
 #define QUERY_NAMES_MAX  32u
 #define QUERY_FRAMES_MAX 32u

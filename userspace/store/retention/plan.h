@@ -15,7 +15,7 @@
 #ifndef SLUICE_STORE_PLAN_H
 #define SLUICE_STORE_PLAN_H
 
-#include "store/retention/expiry.h"
+#include "store/expiry.h"
 
 #define PLAN_DISKS_MAX     16u
 #define PLAN_CLOCK_STEP_NS 3600000000000ull /* so often the log's time is found right again */

@@ -7,7 +7,7 @@
 #ifndef SLUICE_STORE_SEGMENTS_H
 #define SLUICE_STORE_SEGMENTS_H
 
-#include "cluster/log/sealed.h"
+#include "cluster/read/sealed.h"
 #include "store/retention/plan.h"
 
 struct segments {

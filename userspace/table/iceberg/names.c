@@ -9,7 +9,7 @@
 #include <xxhash.h>
 
 #include "base/text.h"
-#include "base/time/date.h"
+#include "base/date.h"
 
 #define LETTERS   "abcdefghijklmnopqrstuvwxyz"
 #define DIGITS    "0123456789"

@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/report.h"
-#include "base/thread.h"
+#include "base/thread/thread.h"
 #include "net/transfer.h"
 #include "telemetry/trace/spans.h"
 

@@ -11,7 +11,7 @@
 #ifndef SLUICE_TELEMETRY_TRACE_TRACE_H
 #define SLUICE_TELEMETRY_TRACE_TRACE_H
 
-#include "base/ring.h"
+#include "base/thread/ring.h"
 
 #define TRACES_MAX         4096u /* of a worker; a power of two */
 #define TRACE_PARENT_BYTES 25u   /* Event.traceparent: trace id, parent id, flags */

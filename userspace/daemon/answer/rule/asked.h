@@ -6,7 +6,7 @@
 #define SLUICE_DAEMON_ANSWER_RULE_ASKED_H
 
 #include "base/text_fault.h"
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 #include "deliver/definition.h"
 #include "deliver/rule_event.h"
 

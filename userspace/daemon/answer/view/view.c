@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/json/json_times.h"
-#include "serve/health/problem.h"
+#include "serve/problem.h"
 #include "serve/health/state_json.h"
 #include "serve/health/view_request.h"
 

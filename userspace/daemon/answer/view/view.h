@@ -5,7 +5,7 @@
 #ifndef SLUICE_DAEMON_ANSWER_VIEW_VIEW_H
 #define SLUICE_DAEMON_ANSWER_VIEW_VIEW_H
 
-#include "daemon/answer/operate.h"
+#include "daemon/state/operate.h"
 
 struct view_asked {
     struct pipeline *p;

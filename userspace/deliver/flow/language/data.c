@@ -7,7 +7,7 @@
 #include <ctype.h>
 
 #include "base/json/json_text.h"
-#include "base/time/date.h"
+#include "base/date.h"
 #include "base/utf8.h"
 #include "base/json/json_number.h"
 

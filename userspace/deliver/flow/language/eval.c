@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <xxhash.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 #include "base/utf8.h"
 
 #define STEP_WORK 16u /* what the smallest step costs, whatever it reads */

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/output/format_rest.h"
+#include "base/format_rest.h"
 
 struct asl_block {
     struct asl_block *next;

@@ -1,0 +1,326 @@
+/*
+ * packed.c - rebuilds the bytes of a segment's file from the frames of a pack, which come from the
+ * disk or from the bucket.
+ */
+#include "cluster/disk/packed.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/text_fault.h"
+#include "cluster/log/block.h"
+
+static struct tiers_access given;
+static _Thread_local char sentence[PACK_ERROR_BYTES];
+static _Thread_local bool is_of_pack;
+static _Atomic uint64_t lost;
+static const struct tiers_hole *_Atomic holes; /* they stay until the process ends */
+
+void tiers_set_access(const struct tiers_access *a)
+{
+    given = *a;
+    lost = 0;
+}
+
+const struct tiers_access *packed_access(void) { return &given; }
+char *packed_error(void) { return sentence; }
+const char *tiers_error(void) { return sentence; }
+bool tiers_error_is_of_pack(void) { return is_of_pack; }
+void tiers_set_lost(uint64_t first) { lost = first; }
+bool tiers_is_lost(uint64_t first) { return lost == first; }
+
+int tiers_unavailable(const char *why)
+{
+    return text_fail(sentence, sizeof sentence, -EREMOTEIO, "%s", why);
+}
+
+const struct tiers_hole *tiers_hole_at(uint64_t index)
+{
+    const struct tiers_hole *h = holes;
+
+    while (h != NULL && (index < h->first || index > h->last))
+        h = h->next;
+    return h;
+}
+
+int tiers_refuse_hole(const struct tiers_hole *h)
+{
+    is_of_pack = true;
+    return text_fail(sentence, sizeof sentence, -EREMOTEIO,
+                     "the records %" PRIu64 " to %" PRIu64 " are lost, with %" PRIu64
+                     " events: in the order of the log, continue after %" PRIu64 "-%" PRIu64 "-%u",
+                     h->first, h->last, h->events, h->epoch, h->last, BLOCK_EVENTS_MAX - 1);
+}
+
+static int note_hole(const struct pack_range *r)
+{
+    struct tiers_hole *h;
+
+    if (tiers_hole_at(r->first) != NULL && tiers_hole_at(r->last) != NULL)
+        return 0;
+    if ((h = malloc(sizeof *h)) == NULL)
+        return text_fail(sentence, sizeof sentence, -ENOMEM, "out of memory");
+    *h = (struct tiers_hole){ r->first, r->last, r->events, segment_epoch(r->last_term), holes };
+    while (!atomic_compare_exchange_weak(&holes, &h->next, h)) {
+    }
+    return 0;
+}
+
+static int read_source(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    struct packed *p = arg;
+    /* Only a command without a node leaves sections in the bucket (archive/pack_chain.h). */
+    const bool waits = p->waits || (p->pack != NULL && offset >= p->pack->sections_offset);
+    int e;
+
+    if (offset >= p->file.trailer.held_from)
+        return pack_file_read(&p->file, buf, bytes, offset);
+    if (p->pack != NULL && tiers_hole_at(p->pack->range.first) != NULL)
+        return tiers_refuse_hole(tiers_hole_at(p->pack->range.first));
+    if (given.read == NULL)
+        e = text_fail(p->fetch_error, sizeof p->fetch_error, -EREMOTEIO,
+                      "these entries are only in the archive, which is not configured: %.300s",
+                      p->file.locator);
+    else
+        e = given.read(given.arg, p->file.locator, buf, bytes, offset, waits, p->fetch_error);
+    is_of_pack = e == -ENOMEDIUM;
+    return e == -EREMOTEIO || e == -ENOMEDIUM ? tiers_unavailable(p->fetch_error) : e;
+}
+
+int packed_open(struct packed **ret, struct disk *d, struct pack_cache *cache,
+                const struct pack_name *name, const char *temporary)
+{
+    struct packed *p = calloc(1, sizeof *p);
+    int e;
+
+    if (p == NULL)
+        return text_fail(sentence, sizeof sentence, -ENOMEM, "out of memory");
+    e = temporary != NULL ? pack_file_open_as(&p->file, d, name, temporary)
+                          : pack_file_open(&p->file, d, name);
+    p->cache = cache;
+    p->waits = true;
+    p->source = (struct byte_source){ read_source, p, p->file.trailer.pack_bytes, p->file.text };
+    if (e < 0)
+        text_fail(sentence, sizeof sentence, e, "%s: %s", p->file.text,
+                  e == -EILSEQ            ? "the pack is truncated or damaged"
+                  : e == -EPROTONOSUPPORT ? "a later release has written this pack"
+                                          : strerror(-e));
+    else
+        e = pack_cache_get(cache, name->id, &p->source, given.ring, &p->pack, sentence);
+    if (e == 0 && (name->first < p->pack->range.first || name->last > p->pack->range.last ||
+                   (name->stub && name->first != p->pack->range.first)))
+        e = text_fail(sentence, sizeof sentence, -EILSEQ,
+                      "%s: the file's name does not match its content", p->file.text);
+    if (e == 0 && name->stub && strstr(p->file.locator, TIERS_HOLE_MARK) != NULL)
+        e = note_hole(&p->pack->range);
+    if (e < 0)
+        packed_close(p);
+    else
+        *ret = p;
+    return e;
+}
+
+void packed_close(struct packed *p)
+{
+    if (p == NULL)
+        return;
+    if (p->pack != NULL)
+        pack_cache_put(p->cache, p->pack);
+    pack_file_close(&p->file);
+    free(p);
+}
+
+/* A frame from the bucket is not this node's damage, and no repair of the log can mend it. */
+static int fetch_failed(struct packed *p, const struct pack_frame *f, int e)
+{
+    assert(e < 0 && p->file.name.stub);
+    is_of_pack |= e == -EILSEQ;
+    if (e == -EILSEQ && given.refused != NULL)
+        given.refused(given.arg, p->file.locator, f->extent.offset);
+    if (e == -EILSEQ)
+        return text_fail(sentence, sizeof sentence, -EREMOTEIO,
+                         "the archive's copy of record %" PRIu64
+                         " is truncated or altered: run `sluice archive verify %" PRIu64 "`",
+                         f->range.first, f->range.first);
+    if (p->fetch_error[0] != '\0')
+        memcpy(sentence, p->fetch_error, sizeof sentence);
+    return e;
+}
+
+int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cached_frame **ret)
+{
+    struct cached_frame *c;
+    int e = 0;
+
+    assert(f >= p->pack->frame && f < p->pack->frame + p->pack->frames);
+    if (p->file.name.stub && tiers_hole_at(f->range.first) != NULL) /* whatever the caches have */
+        return tiers_refuse_hole(tiers_hole_at(f->range.first));
+    if (f == p->failed)
+        return p->failure;
+    c = pack_cache_take_frame(p->cache, p->file.name.id, (uint32_t)(f - p->pack->frame));
+    if (c == NULL)
+        return text_fail(sentence, sizeof sentence, -ENOMEM, "out of memory");
+    p->fetch_error[0] = '\0';
+    if (c->record == NULL)
+        e = pack_read_frame(p->pack, &p->source, f, c->unpacker, &c->record, sentence);
+    if (e == 0) {
+        *ret = c;
+        return 0;
+    }
+    c->record = NULL;
+    pack_cache_give_frame(p->cache, c);
+    if (f->extent.offset < p->file.trailer.held_from)
+        e = fetch_failed(p, f, e);
+    p->failed = e != -EINPROGRESS ? f : NULL;
+    p->failure = e;
+    return e;
+}
+
+/* A part of the segment's file, which is zero until something is put into it. */
+struct window {
+    uint8_t *buf;
+    uint64_t from, to;
+};
+
+static void put(const struct window *w, const void *bytes, size_t n, uint64_t offset)
+{
+    const uint64_t from = offset > w->from ? offset : w->from;
+    const uint64_t to = offset + n < w->to ? offset + n : w->to;
+
+    assert(w->from < w->to);
+    if (from < to)
+        memcpy(w->buf + (from - w->from), (const uint8_t *)bytes + (from - offset), to - from);
+}
+
+static void put_header(const struct window *w, const struct pack_segment *s)
+{
+    const struct segment segment = { .epoch = s->epoch, .first = s->range.first };
+    struct segment_header h;
+
+    segment_encode(&h, &segment, s->previous_first, s->segment_bytes, s->range.before);
+    put(w, &h, sizeof h, 0);
+}
+
+static void put_records(const struct window *w, uint32_t seed, const struct pack_record *r,
+                        size_t n)
+{
+    size_t low = 0, high = n;
+
+    assert(n > 0);
+    while (low + 1 < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (r[middle].segment_offset <= w->from)
+            low = middle;
+        else
+            high = middle;
+    }
+    for (; low < n && r[low].segment_offset < w->to; low++) {
+        const struct pack_record *at = &r[low];
+        const uint32_t bytes = at->record.payload_bytes;
+        struct record_header h;
+
+        if (at->segment_offset + sizeof h > w->from) {
+            record_encode_header(&h, seed, at->segment_offset, at->before, &at->record,
+                                 crc32c(0, at->payload, bytes), at->record.index - 1);
+            put(w, &h, sizeof h, at->segment_offset);
+        }
+        put(w, at->payload, bytes, at->segment_offset + sizeof h);
+    }
+}
+
+uint64_t packed_last(const struct packed *p)
+{
+    return p->file.name.stub ? MIN(p->segment->range.last, p->file.name.last)
+                             : p->segment->range.last;
+}
+
+int64_t packed_read(struct packed *p, void *buf, size_t bytes, uint64_t offset)
+{
+    const struct pack_segment *s = p->segment;
+    const struct pack_frame *f = p->pack->frame + s->frame, *end = f + s->frames;
+    const uint64_t last = packed_last(p);
+    struct window w = { buf, offset, offset + bytes };
+
+    assert(s->frames > 0);
+    if (w.to > s->segment_bytes)
+        w.to = s->segment_bytes;
+    if (w.from >= w.to)
+        return 0;
+    memset(buf, 0, w.to - w.from);
+    if (w.from < LOG_ALIGN)
+        put_header(&w, s);
+    for (; f < end && f->segment_offset < w.to && f->range.first <= last; f++) {
+        struct cached_frame *c;
+        int e;
+
+        if ((f + 1 < end ? f[1].segment_offset : s->end_offset) <= w.from)
+            continue;
+        e = packed_take_frame(p, f, &c);
+        if (e < 0)
+            return e;
+        put_records(&w, record_seed(s->range.before), c->record,
+                    MIN(f->range.last, last) - f->range.first + 1);
+        pack_cache_give_frame(p->cache, c);
+    }
+    return (int64_t)(w.to - w.from);
+}
+
+int packed_find(struct packed *p, uint64_t index, uint64_t *ret_offset)
+{
+    const struct pack_frame *f = pack_frame_of(p->pack, index);
+    struct cached_frame *c;
+    int e;
+
+    if (index < p->segment->range.first || index > packed_last(p))
+        return -ENOENT;
+    assert(f != NULL);
+    e = packed_take_frame(p, f, &c);
+    if (e < 0)
+        return e;
+    *ret_offset = c->record[index - f->range.first].segment_offset;
+    pack_cache_give_frame(p->cache, c);
+    return 0;
+}
+
+struct paced {
+    const struct pack_file *file;
+    bool (*pace)(void *arg, uint64_t bytes);
+    void *arg;
+};
+
+static int read_paced(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    const struct paced *p = arg;
+
+    if (p->pace != NULL && !p->pace(p->arg, bytes))
+        return -ECANCELED;
+    return pack_file_read(p->file, buf, bytes, offset);
+}
+
+int packed_verify(const struct packed *p, bool frames, bool (*pace)(void *arg, uint64_t bytes),
+                  void *arg)
+{
+    struct paced paced = { &p->file, pace, arg };
+    const struct byte_source from = { read_paced, &paced, p->source.bytes, p->source.name };
+    struct pack *pack;
+    int e = pack_open(&pack, &from, given.ring, sentence);
+
+    if (e < 0)
+        return e;
+    if (frames)
+        e = pack_verify(pack, &from, sentence);
+    for (uint32_t i = 0; e == 0 && !frames && i < pack->sections; i++) {
+        void *data;
+
+        e = pack_read_section(pack, &from, &pack->section[i], &data, sentence);
+        if (e == 0)
+            free(data);
+    }
+    pack_close(pack);
+    return e;
+}

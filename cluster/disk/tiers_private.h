@@ -1,0 +1,51 @@
+/*
+ * tiers_private.h - shared by the files that tiers.h lists, and by sealed.c.
+ */
+#ifndef SLUICE_CLUSTER_DISK_TIERS_PRIVATE_H
+#define SLUICE_CLUSTER_DISK_TIERS_PRIVATE_H
+
+#include "cluster/disk/packed.h"
+
+#define TIERS_FIRST_FORMAT "%016" PRIx64 ".archived"
+#define TIERS_UNPACK       "unpack.tmp"
+#define STUB_TEMPORARY     "stub.tmp"
+#define TIERS_TRIES        8u /* while files come and go */
+
+/* The epochs of listed segments that stand for records without a stub, and for those whose local
+ * pack is damaged or missing. */
+#define TIERS_AWAY_EPOCH UINT64_MAX
+#define TIERS_LOST_EPOCH (UINT64_MAX - 1)
+
+struct tiers {
+    struct disk_ops ops;
+    const struct disk_ops *below;
+    bool beside, waits, lists_indexes;
+    enum tiers_reach reach;
+    struct pack_cache own, *cache;
+    struct pack_name *name; /* of the packs and stubs that were seen last, sorted */
+    size_t names;
+    bool knows_packs;                  /* no local pack is missing among them */
+    const struct segment_list *of_log; /* of the log that is open on this disk, or NULL */
+    uint64_t archived_first;           /* that was seen or set last */
+    struct packed **open;              /* by handle; NULL: free */
+    size_t open_room, opened;
+};
+
+/* Lists the files without opening any: list->at has only the segments with a file of their own. */
+int tiers_read_names(struct segment_list *list, struct disk *d);
+/* The same with only the local packs. The owner knows them without reading the directory. */
+int tiers_local_packs(struct segment_list *list, struct disk *d);
+/* The next segment that is opened is first looked for in this pack. */
+int tiers_expect(struct disk *d, const struct pack_name *name, size_t n);
+struct packed *tiers_packed(struct disk *d, int file);
+/* Opens the segment in a local pack, or in a stub, whatever else has it. */
+int tiers_open_in(struct packed **ret, struct disk *d, const struct segment *s, bool stub);
+/* Opens the stub that has this record, as a file whose segment is *ret. */
+int tiers_open_stub(struct disk *d, uint64_t index, struct segment *ret);
+/* The key in the pack that has the segment. */
+int tiers_hash_key(struct disk *d, const struct segment *s, uint8_t ret[HASH_KEY_BYTES]);
+/* A section of the segment in its stub, which the caller frees. -ENODATA: there is none. */
+int tiers_archived_section(struct disk *d, const struct segment *s, const char *name, void **ret,
+                           size_t *ret_bytes);
+
+#endif

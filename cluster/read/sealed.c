@@ -1,0 +1,557 @@
+/*
+ * sealed.c - see sealed.h.
+ */
+#include "cluster/read/sealed.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "cluster/disk/tiers_private.h"
+
+#define PACKED_PIECE LOG_RECORD_BYTES_MAX /* a walk that ends early unpacks little in vain */
+
+_Static_assert(SEALED_NAME_BYTES == SEGMENT_NAME_BYTES, "both are a segment's name");
+_Static_assert(SEALED_BUFFER_BYTES >= 2 * LOG_RECORD_BYTES_MAX, "a record fits behind another");
+_Static_assert((int)SEALED_PACKED == SEGMENT_PACKED && (int)SEALED_COLD == SEGMENT_COLD &&
+                   (int)SEALED_AWAY == SEGMENT_AWAY,
+               "the same tiers");
+
+/* A sector that cannot be read is damage, too. */
+static int read_exactly(struct disk *d, int file, void *buf, size_t bytes, uint64_t offset)
+{
+    int64_t n;
+
+    if (d == NULL)
+        n = file_read(file, buf, bytes, offset);
+    else if ((n = packed_read(tiers_packed(d, file), buf, bytes, offset)) >= 0)
+        n = n == (int64_t)bytes ? 0 : -EILSEQ;
+    return n == -EIO ? -EILSEQ : (int)n;
+}
+
+/* --- the list --------------------------------------------------------------------------------- */
+
+static struct sealed_segment sealed_of(const struct segment_list *list, const struct segment *s)
+{
+    struct sealed_segment ret = {
+        .epoch = s->epoch, .first = s->first, .tier = s->tier, .stored = s->stored
+    };
+
+    if ((s->tier == SEGMENT_PACKED || s->tier == SEGMENT_COLD) && s->pack < list->packs)
+        ret.pack = list->pack[s->pack];
+    return ret;
+}
+
+static int join(struct sealed_list *ret, const struct segment_list *list)
+{
+    size_t k = 0;
+
+    ret->at = calloc(list->n, sizeof *ret->at);
+    if (ret->at == NULL)
+        return -ENOMEM;
+    for (size_t i = 0; i + 1 < list->n; i++) {
+        const struct segment *s = &list->at[i], *next = &list->at[i + 1];
+        struct sealed_segment *to = &ret->at[ret->n];
+
+        if (next->first == s->first)
+            continue;
+        while (k < list->indexes && segment_compare(&list->index[k], s) < 0)
+            k++;
+        *to = sealed_of(list, s);
+        to->next_epoch = next->epoch;
+        to->next = next->first;
+        to->has_index = k < list->indexes && segment_compare(&list->index[k], s) == 0;
+        ret->n++;
+    }
+    ret->tail = sealed_of(list, &list->at[list->n - 1]);
+    return 0;
+}
+
+static int read_list(struct sealed_list *ret, int dir, enum tiers_reach reach, uint64_t detail_last)
+{
+    struct segment_list list;
+    struct disk *d;
+    int e = disk_uring_open_at(&d, dir);
+
+    *ret = (struct sealed_list){ 0 };
+    if (e < 0)
+        return e;
+    tiers_set_reach(d, reach);
+    d->tiers->lists_indexes = true;
+    e = segment_list_read_brief(&list, d, 0, detail_last);
+    if (e == 0 && list.n > 0)
+        e = join(ret, &list);
+    segment_list_fini(&list);
+    d->ops->fini(d);
+    return e;
+}
+
+int sealed_list_read(struct sealed_list *ret, int dir)
+{
+    return read_list(ret, dir, TIERS_ALL, UINT64_MAX);
+}
+
+int sealed_list_read_brief(struct sealed_list *ret, int dir)
+{
+    return read_list(ret, dir, TIERS_ALL, 0);
+}
+
+int sealed_list_read_local(struct sealed_list *ret, int dir)
+{
+    return read_list(ret, dir, TIERS_READER, 0);
+}
+
+bool sealed_is_stub(const struct sealed_segment *s) { return s->epoch == SEGMENT_STUB_EPOCH; }
+
+struct sealed_segment sealed_segment_in(const struct sealed_segment *all,
+                                        const struct pack_segment *at)
+{
+    struct sealed_segment s = *all;
+
+    assert(at->range.first >= all->first && at->range.first < all->next);
+    s.epoch = at->epoch;
+    s.first = at->range.first;
+    if (at->range.last + 1 < all->next) {
+        s.next_epoch = at[1].epoch;
+        s.next = at[1].range.first;
+    }
+    return s;
+}
+
+int sealed_list_expand(struct sealed_list *list, int dir, size_t i)
+{
+    const struct sealed_segment all = list->at[i];
+    struct sealed_segment *at = list->at;
+    struct sealed_pack p;
+    size_t n;
+    int e;
+
+    assert(i < list->n);
+    if (!sealed_is_stub(&all))
+        return 0;
+    e = sealed_pack_open(dir, &all, false, &p);
+    if (e == 0 && p.pack->range.last + 1 >= all.next) {
+        n = (size_t)(pack_segment_of(p.pack, all.next - 1) - p.segment) + 1;
+        assert(p.segment->range.first == all.first && n <= p.pack->segments);
+        at = reallocarray(at, list->n + n, sizeof *at);
+        if (at != NULL) {
+            memmove(at + i + n, at + i + 1, (list->n - i - 1) * sizeof *at);
+            for (size_t k = 0; k < n; k++)
+                at[i + k] = sealed_segment_in(&all, p.segment + k);
+            list->at = at;
+            list->n += n - 1;
+        }
+    } else {
+        at[i].epoch = TIERS_AWAY_EPOCH;
+        at[i].tier = SEALED_AWAY;
+        at[i].pack = (struct pack_name){ 0 };
+    }
+    sealed_pack_close(&p);
+    return at == NULL || e == -ENOMEM ? -ENOMEM : 0;
+}
+
+int sealed_list_expand_at(struct sealed_list *list, int dir, uint64_t index)
+{
+    size_t i = list->n;
+
+    while (i > 0 && list->at[i - 1].next > index)
+        i--;
+    return i < list->n ? sealed_list_expand(list, dir, i) : 0;
+}
+
+void sealed_list_fini(struct sealed_list *list)
+{
+    free(list->at);
+    *list = (struct sealed_list){ 0 };
+}
+
+void sealed_index_name(uint64_t epoch, uint64_t first, char ret[SEALED_NAME_BYTES])
+{
+    struct segment s = { .epoch = epoch, .first = first };
+
+    segment_index_name(&s, ret);
+}
+
+/* --- a segment -------------------------------------------------------------------------------- */
+
+static void close_segment(struct disk *d, int file)
+{
+    if (d != NULL) {
+        d->ops->close(d, file);
+        d->ops->fini(d);
+    } else {
+        close(file);
+    }
+}
+
+/* Would the stub answer for s with records that a failover has cut from it? */
+static bool is_cut_within(const struct packed *p, const struct sealed_segment *s)
+{
+    const struct pack_name *name = &p->file.name;
+
+    return name->stub && name->last < p->pack->range.last && name->last + 1 < s->next;
+}
+
+static int open_in_pack(int dir, const struct sealed_segment *s, const char *name,
+                        struct disk **ret_disk)
+{
+    struct disk *d;
+    int file = disk_uring_open_at(&d, dir);
+
+    if (file < 0)
+        return file;
+    tiers_set_reach(d, TIERS_ALL);
+    file = tiers_expect(d, &s->pack, s->pack.first > 0);
+    if (file == 0)
+        file = d->ops->open(d, name, false);
+    if (tiers_is_packed(file) && is_cut_within(tiers_packed(d, file), s)) {
+        d->ops->close(d, file);
+        file = -ENOENT;
+    }
+    if (tiers_is_packed(file))
+        *ret_disk = d;
+    else /* it may have got a file of its own just now */
+        d->ops->fini(d);
+    return file;
+}
+
+/* Returns a descriptor, or a file of *ret_disk. */
+static int open_segment(int dir, const struct sealed_segment *s, struct disk **ret_disk)
+{
+    const struct segment segment = { .epoch = s->epoch, .first = s->first };
+    char name[SEGMENT_NAME_BYTES];
+    int file;
+
+    segment_name(&segment, name);
+    *ret_disk = NULL;
+    file = openat(dir, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (file >= 0 || errno != ENOENT)
+        return file < 0 ? -errno : file;
+    return open_in_pack(dir, s, name, ret_disk);
+}
+
+static int read_header(struct disk *d, int file, const struct sealed_segment *s,
+                       struct segment_header *ret)
+{
+    struct segment segment = { .epoch = s->epoch, .first = s->first };
+    int e = read_exactly(d, file, ret, sizeof *ret, 0);
+
+    if (e < 0)
+        return e;
+    if (sealed_is_stub(s)) /* it follows the segment whose digest is wanted */
+        segment.epoch = ret->epoch;
+    /* The length of a sealed file follows from its content. */
+    return segment_check(ret, &segment, ret->segment_bytes) == NULL ? 0 : -EILSEQ;
+}
+
+int sealed_pack_open(int dir, const struct sealed_segment *s, bool wait, struct sealed_pack *ret)
+{
+    struct disk *d;
+    int file = open_segment(dir, s, &d);
+    struct packed *p;
+
+    *ret = (struct sealed_pack){ .disk = NULL };
+    if (file < 0)
+        return file;
+    if (d == NULL) {
+        close(file);
+        return -ENODATA;
+    }
+    p = tiers_packed(d, file);
+    p->waits = wait;
+    *ret = (struct sealed_pack){ p->pack, p->segment, p->source, p, d, file };
+    return 0;
+}
+
+void sealed_pack_close(struct sealed_pack *p)
+{
+    if (p->disk != NULL)
+        close_segment(p->disk, p->file);
+    p->disk = NULL;
+}
+
+int sealed_pack_take(const struct sealed_pack *p, const struct pack_frame *f,
+                     struct cached_frame **ret)
+{
+    assert(p->disk != NULL);
+    return packed_take_frame(p->packed, f, ret);
+}
+
+void sealed_pack_give(const struct sealed_pack *p, struct cached_frame *f)
+{
+    pack_cache_give_frame(p->packed->cache, f);
+}
+
+bool sealed_pack_is_cold(const struct sealed_pack *p)
+{
+    return p->packed->file.trailer.held_from > 0;
+}
+
+int sealed_section(int dir, const struct sealed_segment *s, const char *name, void **ret,
+                   size_t *ret_bytes)
+{
+    const struct pack_section *section;
+    struct sealed_pack p;
+    int e = sealed_pack_open(dir, s, false, &p);
+
+    if (e < 0)
+        return e;
+    section = pack_section_of(p.pack, s->first, name);
+    e = section != NULL ? pack_read_section(p.pack, &p.source, section, ret, packed_error())
+                        : -ENODATA;
+    if (e == 0)
+        *ret_bytes = section->extent.plain_bytes;
+    sealed_pack_close(&p);
+    return e;
+}
+
+int sealed_range(int dir, const struct sealed_segment *s, struct pack_range *ret)
+{
+    struct sealed_pack p;
+    int e = sealed_pack_open(dir, s, false, &p);
+
+    if (e == 0)
+        *ret = p.segment->range;
+    while (e == 0 && sealed_is_stub(s) && ret->last + 1 < s->next && ret->last < p.pack->range.last)
+        (void)pack_range_join(ret, &(++p.segment)->range);
+    sealed_pack_close(&p);
+    return e;
+}
+
+int sealed_digest(int dir, const struct sealed_segment *s, uint8_t ret[SHA256_BYTES])
+{
+    const struct sealed_segment next = { .epoch = s->next_epoch, .first = s->next };
+    struct segment_header h;
+    struct pack_range range;
+    struct disk *d;
+    int file, e;
+
+    if (s->tier != SEALED_PLAIN && sealed_range(dir, s, &range) == 0 && range.last + 1 == s->next) {
+        memcpy(ret, range.after, SHA256_BYTES);
+        return 0;
+    }
+    file = open_segment(dir, &next, &d);
+    if (file < 0)
+        return file;
+    e = read_header(d, file, &next, &h);
+    close_segment(d, file);
+    if (e == 0)
+        memcpy(ret, h.before, SHA256_BYTES);
+    return e;
+}
+
+int sealed_walk_open(struct sealed_walk *w, int dir, const struct sealed_segment *s, bool tail)
+{
+    struct segment_header h;
+    int e;
+
+    assert(s->first > 0 && (tail || s->next > s->first));
+    *w = (struct sealed_walk){ .file = -1, .segment = *s, .tail = tail };
+    w->buf = aligned_alloc(LOG_ALIGN, SEALED_BUFFER_BYTES);
+    if (w->buf == NULL)
+        return -ENOMEM;
+    w->file = open_segment(dir, s, &w->disk);
+    if (w->file < 0)
+        return w->file;
+    e = read_header(w->disk, w->file, s, &h);
+    if (e < 0)
+        return e;
+    /* RANDOM: the kernel reads nothing ahead. */
+    if (w->disk == NULL)
+        (void)posix_fadvise(w->file, 0, 0, tail ? POSIX_FADV_RANDOM : POSIX_FADV_SEQUENTIAL);
+    w->segment_bytes = h.segment_bytes;
+    w->seed = record_seed(h.before);
+    memcpy(w->digest, h.before, SHA256_BYTES);
+    w->offset = w->at = LOG_ALIGN;
+    w->index = s->first;
+    return 0;
+}
+
+bool sealed_walk_is_gone(const struct sealed_walk *w, int dir)
+{
+    const struct segment s = { .epoch = w->segment.epoch, .first = w->segment.first };
+    char name[SEGMENT_NAME_BYTES];
+    struct stat open, named;
+
+    segment_name(&s, name);
+    if (w->disk != NULL)
+        return !tiers_is_named(w->disk, w->file, name);
+    return fstat(w->file, &open) < 0 || fstatat(dir, name, &named, 0) < 0 ||
+           open.st_dev != named.st_dev || open.st_ino != named.st_ino;
+}
+
+void sealed_walk_close(struct sealed_walk *w)
+{
+    if (w->file >= 0)
+        close_segment(w->disk, w->file);
+    free(w->buf);
+    *w = (struct sealed_walk){ .file = -1 };
+}
+
+/* Gets the file's bytes from w->offset on, at least so many. */
+static int load(struct sealed_walk *w, size_t bytes, const void **ret)
+{
+    uint64_t skip = w->offset - w->at, keep = w->loaded - skip;
+    ssize_t n;
+
+    assert(w->offset >= w->at && skip <= w->loaded && bytes <= LOG_RECORD_BYTES_MAX);
+    if (keep < bytes) {
+        memmove(w->buf, w->buf + skip, keep);
+        w->at = w->offset;
+        w->loaded = keep;
+        skip = 0;
+    }
+    if (w->disk != NULL && w->loaded - skip < bytes) {
+        n = packed_read(tiers_packed(w->disk, w->file), w->buf + w->loaded, PACKED_PIECE,
+                        w->at + w->loaded);
+        if (n < 0 || (uint64_t)n < bytes - (w->loaded - skip))
+            return n < 0 ? (int)n : -EILSEQ;
+        w->loaded += (uint64_t)n;
+    }
+    while (w->loaded - skip < bytes) {
+        n = pread(w->file, w->buf + w->loaded,
+                  w->tail ? bytes - (w->loaded - skip) : SEALED_BUFFER_BYTES - w->loaded,
+                  (off_t)(w->at + w->loaded));
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n <= 0)
+            return n == 0 || errno == EIO ? -EILSEQ : -errno;
+        w->loaded += (uint64_t)n;
+    }
+    *ret = w->buf + skip;
+    return 0;
+}
+
+int sealed_walk_next(struct sealed_walk *w, struct log_record *ret, const void **ret_payload,
+                     uint64_t *ret_offset)
+{
+    const struct record_header *h;
+    const void *p;
+    uint32_t bytes;
+    int e;
+
+    if (w->index >= w->segment.next || (w->tail && w->ended))
+        return 0;
+    e = load(w, LOG_ALIGN, &p);
+    if (e < 0)
+        return e;
+    h = p;
+    if (w->tail && record_is_zero(h, LOG_ALIGN))
+        return 0;
+    if (record_check_header(h, w->seed, w->offset) != NULL || h->agreed.index != w->index ||
+        memcmp(h->agreed.before, w->digest, SHA256_BYTES) != 0)
+        return -EILSEQ;
+    bytes = record_bytes(h->agreed.payload_bytes);
+    e = load(w, bytes, &p);
+    if (e < 0)
+        return e;
+    h = p;
+    if (record_check_payload(h) != NULL)
+        return -EILSEQ;
+    record_digest(h, w->digest);
+    record_decode(h, ret);
+    *ret_payload = h + 1;
+    *ret_offset = w->offset;
+    w->offset += bytes;
+    w->index++;
+    w->ended =
+        w->offset <= w->segment_bytes && segment_ends(w->segment_bytes, w->offset, h->agreed.type);
+    return 1;
+}
+
+/* --- pieces ----------------------------------------------------------------------------------- */
+
+int sealed_open(struct sealed_file *f, int dir, const struct sealed_segment *s)
+{
+    struct segment_header h;
+    struct stat st;
+    int e;
+
+    f->fd = open_segment(dir, s, &f->disk);
+    if (f->fd < 0) {
+        e = f->fd;
+        f->fd = -1;
+        return e;
+    }
+    e = read_header(f->disk, f->fd, s, &h);
+    if (e == 0 && f->disk == NULL && fstat(f->fd, &st) < 0)
+        e = -errno;
+    if (e < 0) {
+        sealed_close(f);
+        return e;
+    }
+    if (f->disk != NULL) {
+        f->bytes = tiers_packed(f->disk, f->fd)->segment->end_offset;
+    } else {
+        f->bytes = (uint64_t)st.st_size;
+        (void)posix_fadvise(f->fd, 0, 0, POSIX_FADV_RANDOM);
+    }
+    f->seed = record_seed(h.before);
+    return 0;
+}
+
+void sealed_close(struct sealed_file *f)
+{
+    if (f->fd >= 0)
+        close_segment(f->disk, f->fd);
+    f->fd = -1;
+}
+
+static int check_header(const struct sealed_file *f, uint64_t offset, uint64_t index,
+                        const struct record_header *h)
+{
+    return record_check_header(h, f->seed, offset) == NULL && h->agreed.index == index ? 0
+                                                                                       : -EILSEQ;
+}
+
+int sealed_read_header(const struct sealed_file *f, uint64_t offset, uint64_t index,
+                       struct log_record *ret, void *payload, size_t payload_bytes)
+{
+    struct {
+        struct record_header h;
+        uint8_t payload[64];
+    } at;
+    int e = read_exactly(f->disk, f->fd, &at, sizeof at.h + payload_bytes, offset);
+
+    assert(payload_bytes <= sizeof at.payload);
+    if (e == 0)
+        e = check_header(f, offset, index, &at.h);
+    if (e < 0)
+        return e;
+    record_decode(&at.h, ret);
+    if (payload_bytes > 0)
+        memcpy(payload, at.payload, payload_bytes);
+    return 0;
+}
+
+int sealed_read_record(const struct sealed_file *f, uint64_t offset, uint64_t index, void *buf,
+                       struct log_record *ret, const void **ret_payload)
+{
+    struct record_header *h = buf;
+    int e = read_exactly(f->disk, f->fd, h, sizeof *h, offset);
+
+    assert(((uintptr_t)buf & 7) == 0);
+    if (e == 0)
+        e = check_header(f, offset, index, h);
+    if (e == 0)
+        e = read_exactly(f->disk, f->fd, h + 1, record_bytes(h->agreed.payload_bytes) - sizeof *h,
+                         offset + sizeof *h);
+    if (e == 0 && record_check_payload(h) != NULL)
+        e = -EILSEQ;
+    if (e < 0)
+        return e;
+    record_decode(h, ret);
+    *ret_payload = h + 1;
+    return 0;
+}
+
+int sealed_read(const struct sealed_file *f, uint64_t offset, uint64_t at, void *buf, size_t bytes)
+{
+    assert(at + bytes <= LOG_RECORD_BYTES_MAX - LOG_HEADER_BYTES);
+    return read_exactly(f->disk, f->fd, buf, bytes, offset + LOG_HEADER_BYTES + at);
+}

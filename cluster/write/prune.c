@@ -1,0 +1,79 @@
+/*
+ * prune.c - removes segments from the log's beginning, once a durable base (base.h) stands for
+ * them.
+ *
+ * The order does not matter: a start removes every segment that begins at or below the base's
+ * index, because the base is where a segment of the cluster's log ends.
+ */
+#include "cluster/write/log_private.h"
+
+#include <errno.h>
+#include <string.h>
+
+static int remove_segment(struct disk *d, const struct segment *s)
+{
+    char name[SEGMENT_NAME_BYTES];
+    int e = segment_index_remove(s, d);
+
+    assert(s->first > 0);
+    segment_name(s, name);
+    if (e >= 0)
+        e = d->ops->remove(d, name);
+    return e == -ENOENT ? 0 : e;
+}
+
+uint64_t log_segment_end(const struct log *l, uint64_t index)
+{
+    const struct segment *next = segment_list_find(&l->segments, index + 1);
+
+    assert(index <= l->last_index);
+    return next != NULL && next != l->segments.at ? next->first - 1 : 0;
+}
+
+int log_prune(struct log *l, const struct log_origin *base)
+{
+    struct segment_list *list = &l->segments;
+    int e = 0;
+
+    if (l->error < 0)
+        return l->error;
+    assert(base->index >= l->config.base.index && base->index <= l->persisted);
+    l->config.base = *base;
+    if (l->origin.index < base->index)
+        l->origin = *base;
+    if (list->n < 2 || list->at[0].first > base->index)
+        return 0;
+    assert(list->at[1].first <= base->index + 1);
+    if (segment_is_in_pack(&list->at[0]) && l->packs_pruned < base->index) {
+        l->packs_pruned = base->index;
+        e = tiers_prune(l->disk, base->index);
+    }
+    if (e == 0)
+        e = remove_segment(l->disk, &list->at[0]);
+    if (e < 0)
+        return log_fail(l, e);
+    memmove(list->at, list->at + 1, --list->n * sizeof *list->at);
+    return 1;
+}
+
+int log_prune_disk(struct disk *d, const struct log_origin *base)
+{
+    struct segment_list list;
+    bool any;
+    int e = segment_list_read(&list, d);
+
+    assert(base->index > 0);
+    if (e < 0)
+        return e;
+    any = list.n > 0 && list.at[0].first <= base->index;
+    for (size_t i = 0; i < list.packs; i++) /* a damaged pack has no segments in the list */
+        any = any || (!list.pack[i].stub && list.pack[i].first <= base->index);
+    if (any) /* the process that gave the base its name may have been killed before its sync */
+        e = d->ops->sync_dir(d);
+    if (e == 0 && any && list.packs > 0)
+        e = tiers_prune(d, base->index);
+    for (size_t i = 0; e == 0 && i < list.n && list.at[i].first <= base->index; i++)
+        e = remove_segment(d, &list.at[i]);
+    segment_list_fini(&list);
+    return e == 0 && any ? d->ops->sync_dir(d) : e;
+}

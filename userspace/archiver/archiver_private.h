@@ -1,0 +1,178 @@
+/*
+ * archiver_private.h - struct archiver, and the steps that its files provide.
+ *
+ * A step returns 0, or a negative errno with a sentence in the call.
+ */
+#ifndef SLUICE_ARCHIVER_ARCHIVER_PRIVATE_H
+#define SLUICE_ARCHIVER_ARCHIVER_PRIVATE_H
+
+#include "archiver/archiver.h"
+#include "archive/object.h"
+#include "archive/plan.h"
+#include "base/job/job.h"
+#include "base/text_fault.h"
+#include "cluster/log/disk.h"
+
+#define FAIL(call, code, ...) text_fail((call)->why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
+
+/* The job's memory of its turns. Times are monotonic. */
+struct archiver_loop {
+    struct archiver *a;
+    bool is_probed, is_prepared, was_ours, has_right_keys;
+    bool is_partial;           /* the turn has failed for one pack, and others can go on */
+    bool leads;                /* when the gap was noted */
+    bool has_healed;           /* a part of the gap, so it goes on at once */
+    bool has_written;          /* so the next list has to differ */
+    uint64_t gap;              /* its first record; 0: none */
+    uint64_t turn_ns, poll_ns; /* the end of the last turn, and the pause after it */
+    uint64_t whole_ns, sample_ns, owner_ns;
+    uint64_t retry_ns;     /* of the last step that has failed */
+    uint64_t noted_first;  /* in the bucket, by this process */
+    uint64_t noted_epoch;  /* in which it has compared that note with the log */
+    uint64_t pass_ns;      /* no round of facts.heal_from begins before then */
+    uint64_t unreadable;   /* the last record of the pack at which this step has failed; or 0 */
+    uint64_t lost, losses; /* as in struct cluster_tiers */
+    size_t sample;
+};
+
+struct archiver_cold {
+    bool has_tried_rule;
+    _Atomic bool has_thawed; /* a request has found a pack readable that a move may wait for */
+    uint64_t done;     /* this round has passed the packs that begin up to there; 0: none is on */
+    uint64_t retry_ns; /* no round begins before then */
+    char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
+};
+
+struct archiver_fence {
+    struct catalog_head head; /* the newest one, as it was judged in this epoch */
+    uint64_t epoch, oldest;
+    bool is_accepted; /* this log may continue that head */
+    bool is_ours, is_overtaken, has_other_pack;
+    struct catalog_head awaited; /* was ahead of the log at this time */
+    uint64_t awaited_ns;
+};
+
+struct archiver_rehearsal {
+    uint64_t due_ns, since; /* the next part of the chain begins with the pack of that record */
+    char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
+};
+
+struct archiver {
+    struct archive_access *access;
+    struct bucket *bucket;
+    const struct config *config;
+    struct cluster *cluster;
+    struct cluster_app app;
+    const char *log_dir;
+    struct job job;
+    _Atomic uint64_t limit_bytes, limit_percent; /* see archiver_limit() */
+
+    /* Only the job changes these, and it holds job.thread.lock for that. */
+    struct catalog catalog;
+    struct archive_facts facts;
+    struct bucket_features features;
+    bool is_listed, has_classes;
+    uint64_t listed_archived; /* facts.archived when the list was begun */
+    uint64_t stubs_end;       /* up to there, the stubs had no gap when they were last listed */
+    char problem[BUCKET_WHY_BYTES], note[BUCKET_WHY_BYTES];
+
+    _Atomic uint64_t history;  /* cluster_history() before the facts were read */
+    _Atomic bool is_stale;     /* a request has changed the bucket or a stub */
+    pthread_mutex_t stub_lock; /* one thread at a time writes stubs */
+    uint64_t stubs_from;       /* under that lock: no stub begins before this record */
+    _Atomic uint64_t uploaded_bytes, failures;
+
+    /* mover.c. Its sentences change under job.thread.lock. */
+    struct job move_job;
+    struct mover *mover;
+    _Atomic bool may_move; /* the bucket was found to be this cluster's */
+    char move_problem[BUCKET_WHY_BYTES], move_note[BUCKET_WHY_BYTES];
+
+    /* The job's own. */
+    struct archiver_loop loop;
+    struct archiver_fence fence;
+    struct archiver_rehearsal rehearsal;
+    struct bucket_call call;
+    struct archiver_cold cold;
+    uint16_t member[CLUSTER_MEMBERS_MAX];
+    struct cluster_checkpoint *state; /* upload.c: after the last record that it has folded */
+};
+
+/* With less free space, the disk runs short: uploading and freeing take time, and the log grows. */
+static inline uint64_t archiver_room_wanted(const struct archiver *a, uint64_t log_bytes)
+{
+    return a->config->log.disk_free_bytes_min + 4 * a->config->log.segment_bytes + log_bytes / 4;
+}
+
+/* cold.c. For the archiver's thread, after a list. Returns 1 if it has more to do, or 0. */
+int archiver_prepare_cold(struct archiver *a);
+bool archiver_may_freeze(const struct archiver *a);
+
+/* fence.c. Compares the newest head with the log, and sets the bucket's gate. Returns -EXDEV if it
+ * is of another history, and 1 if a leader cannot tell yet. */
+int archiver_check_head(struct archiver *a);
+/* The same for a pack that is not of this log. NULL: there is none any more. */
+int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o);
+/* Is all that the facts let a leader upload or remove covered by the head? The second function is
+ * due before such a step, and makes it so. */
+bool archiver_head_covers(const struct archiver *a);
+int archiver_advance_head(struct archiver *a);
+/* For a bucket without cluster.json. Returns 1 if its other objects are this cluster's, or 0. */
+int archiver_recognise_bucket(struct archiver *a);
+
+/* loss.c. Answers ACCEPT_LOSS, on the thread of the request. */
+int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
+                         const sluice_v1_ArchiveRequest *request, sluice_v1_ArchivePack *ret);
+/* Writes the tail and the mark of a lost pack, from the stub with this record. */
+int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t index);
+/* For the job: a failover may have cut the entry that tells of a loss. */
+int archiver_repeat_loss(struct archiver *a);
+
+/* rehearsal.c. For a job that has nothing else to do. */
+void archiver_rehearse(struct archiver *a);
+
+/* removal.c. Returns the seconds after which the pack can be removed; 0: it is gone. */
+int64_t archiver_remove(struct archiver *a, struct catalog_object *o);
+int archiver_bring_back(struct archiver *a, struct catalog_object *o);
+
+/* upload.c */
+int archiver_upload(struct archiver *a, const struct archive_action *action);
+
+/* verify.c. Opens the log for a step; the caller ends it with d->ops->fini(). */
+int archiver_open_log(const struct archiver *a, struct bucket_call *call, struct disk **ret);
+/* Compares the digest in the name with this node's log. */
+int archiver_compare(const struct archiver *a, struct bucket_call *call,
+                     const struct catalog_object *o);
+/* Does that for all packs that the plan might record or free. Returns 1 if it has marked one, and 2
+ * if it has to wait for a verdict. */
+int archiver_compare_all(struct archiver *a, uint64_t epoch);
+/* Marks a pack as damaged, for the reason in the call. Returns -EILSEQ. */
+int archiver_mark_bad(const struct archiver *a, struct bucket_call *call,
+                      const struct catalog_object *o);
+/* Reads a new pack back, and writes its entry. */
+int archiver_verify(const struct archiver *a, struct bucket_call *call,
+                    const struct catalog_object *o);
+/* Reads up to about bytes_max of a pack, and marks it if it is damaged: -EILSEQ. */
+int archiver_check(const struct archiver *a, struct bucket_call *call,
+                   const struct catalog_object *o, uint64_t bytes_max);
+
+/* stubs.c. Notes in the catalog which packs have a stub here, and removes the stubs of packs that
+ * were replaced. With `all`, it reads every stub again. Returns the number of stubs that name this
+ * bucket, or an error. */
+int archiver_match_stubs(struct archiver *a, bool all);
+/* Do this node's keys open all its stubs and packs? -ENOKEY if not. */
+int archiver_check_keys(struct archiver *a);
+/* May a verified pack whose key does not fit be uploaded again, with this node's key? */
+bool archiver_may_replace_key(struct archiver *a, const struct catalog_object *o);
+/* Opens a pack by this node's stub with that record, and tells the object and the place that the
+ * stub names. Frames are read from a->bucket. object_close() is due in every case. */
+int archiver_open_stub(struct archiver *a, struct bucket_call *call, uint64_t index,
+                       struct object_reader *ret, struct catalog_object *ret_object,
+                       struct locator *ret_place);
+/* Asks the other members for the first stub that the bucket cannot give. Returns 1 if it came. */
+int archiver_borrow_stub(struct archiver *a);
+/* With a time, the stub keeps the whole pack until then. */
+int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
+                        const struct catalog_object *o, uint64_t fetched_until_s);
+
+#endif

@@ -1,0 +1,292 @@
+/*
+ * loss.c - an operator gives up a pack of which no copy is left.
+ *
+ *   1. An entry of the log makes all nodes ask the archive about the events up to the pack's end,
+ *      so that no node calls one of the pack's events a duplicate from its own memory.
+ *   2. The bucket gets the pack's tail from this node's stub, and then the mark. From then on, the
+ *      pack counts as a good one that is frozen for ever.
+ *   3. Each node's archiver writes a stub that says so, by which its readers know the hole.
+ *
+ * No step does harm without the later ones, and all may be repeated.
+ */
+#include <inttypes.h>
+#include <poll.h>
+#include <string.h>
+
+#include "archiver/archiver_private.h"
+#include "base/report.h"
+#include "cluster/wire/peer_frame.h"
+
+#define ANSWER_NS (5 * NS_PER_S)
+#define STUBS_NS  (60 * NS_PER_S) /* for step 3 */
+#define POLL_MS   100
+
+struct loss {
+    struct archiver *a;
+    struct bucket_call *call;
+    struct object_reader reader; /* has the tail in memory */
+    struct catalog_object object;
+    struct locator place;
+    struct bucket *bucket; /* that is being searched */
+    struct bucket_object version;
+    bool is_damaged;
+    uint64_t entry; /* of the log, which tells of the loss */
+    int members;
+    sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
+    sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX];
+};
+
+static int read_version(void *arg, void *buf, size_t bytes, uint64_t offset)
+{
+    struct loss *l = arg;
+
+    return bucket_read(l->bucket, l->call, &l->version, buf, bytes, offset);
+}
+
+/* The stub has all but the frames, so only they count. One garbled read proves nothing. */
+static int read_frames(struct loss *l)
+{
+    const struct pack *p = l->reader.pack;
+    const struct byte_source from = { read_version, l, p->bytes, l->version.name };
+    const struct pack_record *records;
+    char error[PACK_ERROR_BYTES];
+    struct unpacker *u = NULL;
+    int e = unpacker_open(&u) < 0 ? FAIL(l->call, -ENOMEM, "there is no memory") : 0;
+
+    for (const struct pack_frame *f = p->frame; e == 0 && f < p->frame + p->frames; f++) {
+        if (pack_read_frame(p, &from, f, u, &records, error) < 0)
+            e = pack_read_frame(p, &from, f, u, &records, error);
+    }
+    unpacker_close(u);
+    return e;
+}
+
+/* Returns 0 if this version of the object cannot be read, now or later. */
+static int check_version(void *arg, const struct bucket_object *version)
+{
+    struct loss *l = arg;
+    int e;
+
+    if (version->is_delete_marker || strcmp(version->name, l->place.object.name) != 0)
+        return 0;
+    l->version = *version;
+    e = bucket_stat(l->bucket, l->call, &l->version) ?: read_frames(l);
+    l->is_damaged |= e == -EILSEQ;
+    if (e == 0 || e == -ENOMEDIUM)
+        return FAIL(l->call, -EEXIST, "%s %s: run `sluice archive %s %" PRIu64 "`", version->name,
+                    e == 0 ? "can be read" : "is frozen, and not lost", e == 0 ? "verify" : "fetch",
+                    l->object.first);
+    return e == -EILSEQ || e == -ENOENT || (e == -ENOTSUP && version->version[0] != '\0') ? 0 : e;
+}
+
+/* The stub may be that of an earlier object of this name. */
+static int check_other_bytes(struct loss *l)
+{
+    struct object_reader r;
+    const int e = object_open(&r, l->bucket, l->call, l->a->access->ring, &l->object)
+                      ?: object_verify(&r, UINT64_MAX);
+
+    object_close(&r);
+    if (e == 0)
+        return FAIL(l->call, -EEXIST, "%s can be read: run `sluice archive verify %" PRIu64 "`",
+                    l->place.object.name, l->object.first);
+    return e == -EILSEQ || e == -ENOENT ? 0 : e;
+}
+
+/* A directory that is not mounted has lost nothing. A pack that awaits its removal is a copy. */
+static int check_bucket(struct loss *l, struct bucket *b)
+{
+    const struct bucket_listing versions = { l->place.object.name, NULL, true, check_version, l };
+    struct bucket_object newest = l->place.object;
+    char name[BUCKET_NAME_BYTES];
+    struct catalog c = { 0 };
+    int e = catalog_read_owner(b, l->call, (uint8_t[16]){ 0 });
+
+    if (e == -ENOENT)
+        FAIL(l->call, e, "%s has no archive now: mount it, or put it back", bucket_url(b));
+    l->bucket = b;
+    newest.version[0] = '\0';
+    e = e ?: check_version(l, &newest);
+    if (e == 0 && l->place.object.version[0] != '\0')
+        e = check_version(l, &l->place.object);
+    if (e == 0 && b == l->a->bucket && l->a->features.versions)
+        e = bucket_list(b, l->call, &versions);
+    e = e ?: check_other_bytes(l) ?: catalog_list_all(&c, b, l->call, 0);
+    CATALOG_EACH (o, &c) {
+        catalog_name(o, CATALOG_PACK, name);
+        if (e == 0 && o->first <= l->object.last && o->last >= l->object.first &&
+            o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT] &&
+            strcmp(name, newest.name) != 0)
+            e = FAIL(l->call, -EEXIST,
+                     "%.200s/%s has records of that pack, which a restore would bring back",
+                     bucket_url(b), name);
+    }
+    catalog_fini(&c);
+    return e;
+}
+
+/* What a member's stub says about the pack. -ENOENT: it has none. */
+static int ask_stub(struct loss *l, int i, struct locator *ret)
+{
+    struct cluster *c = l->a->cluster;
+    const sluice_v1_NodeRequest request = {
+        .which_body = sluice_v1_NodeRequest_stub_tag,
+        .body.stub = { .epoch = cluster_epoch(c, 0), .first = l->object.last },
+    };
+    const sluice_v1_StubPiece *piece = &l->reply[i].stub;
+    char text[STUB_LOCATOR_BYTES];
+    const int e =
+        cluster_ask_node(c, (uint16_t)l->member[i].node, &request, ANSWER_NS, &l->reply[i]);
+
+    snprintf(text, sizeof text, "%.*s", (int)piece->data.size, (const char *)piece->data.bytes);
+    return e ?: locator_read(text, ret);
+}
+
+static int check_members(struct loss *l)
+{
+    for (int i = 0; i < l->members; i++) {
+        const uint32_t node = l->member[i].node;
+        const uint64_t first = l->reply[i].status.first_index;
+        struct locator place = { 0 };
+        const int e = l->reply[i].has_status ? ask_stub(l, i, &place) : -EHOSTDOWN;
+
+        if (e < 0 && e != -ENOENT)
+            return FAIL(l->call, -EHOSTDOWN,
+                        "node %" PRIu32 " does not say whether it has a copy (%s): bring it back, "
+                        "or remove it from the cluster",
+                        node, strerror(-e));
+        if (first <= l->object.last || place.fetched_until_s != 0)
+            return FAIL(l->call, -EEXIST,
+                        "node %" PRIu32 " still has records of that pack, and uploads them again%s",
+                        node, first > l->object.last ? " when it leads" : "");
+    }
+    return 0;
+}
+
+/* A failover could cut an entry that the other region lacks. */
+static bool knows(struct loss *l, int i, uint64_t entry)
+{
+    const sluice_v1_NodeRequest status = { .which_body = sluice_v1_NodeRequest_status_tag };
+    struct locator place;
+
+    return cluster_ask_node(l->a->cluster, (uint16_t)l->member[i].node, &status, ANSWER_NS,
+                            &l->reply[i]) == 0 &&
+           l->reply[i].status.applied_index >= entry && ask_stub(l, i, &place) == 0 &&
+           place.object.thaw == BUCKET_LOST;
+}
+
+static int await_members(struct loss *l)
+{
+    const uint64_t end_ns = clock_monotonic_ns() + STUBS_NS;
+
+    for (int i = 0; i < l->members; i++) {
+        while (!knows(l, i, l->entry)) {
+            if (clock_monotonic_ns() > end_ns || *l->call->stop)
+                return FAIL(l->call, -ETIMEDOUT,
+                            "the loss is accepted, but node %" PRIu32 " does not know yet: repeat "
+                            "the command before you send those events again",
+                            l->member[i].node);
+            (void)poll(NULL, 0, POLL_MS);
+        }
+    }
+    return 0;
+}
+
+static int commit_entry(struct archiver *a, struct bucket_call *call, uint64_t last, uint64_t *ret)
+{
+    sluice_v1_Begins b = { .lost = last, .reason = "a pack is lost" };
+    char sentence[LOG_ERROR_BYTES] = "";
+    int64_t index;
+
+    snprintf(b.actor, sizeof b.actor, "node %u", a->config->node.id);
+    index = cluster_begins(a->cluster, cluster_epoch(a->cluster, 0), &b, sentence);
+    if (index < 0)
+        return FAIL(call, (int)index, "the log cannot record the loss: %s",
+                    sentence[0] != '\0' ? sentence : strerror((int)-index));
+    (void)cluster_wait(a->cluster, *ret = (uint64_t)index, ANSWER_NS);
+    return 0;
+}
+
+int archiver_repeat_loss(struct archiver *a)
+{
+    uint64_t last = 0;
+
+    CATALOG_EACH (o, &a->catalog) {
+        last = o->has[CATALOG_LOST] && o->last >= a->facts.first ? o->last : last;
+    }
+    return a->facts.leads && last > a->loop.lost && cluster_writes(a->cluster, PEER_VERSION_FINISH)
+               ? commit_entry(a, &a->call, last, &(uint64_t){ 0 })
+               : 0;
+}
+
+int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t index)
+{
+    struct catalog_object o;
+    struct object_reader r;
+    struct locator place;
+    int e = archiver_open_stub(a, call, index, &r, &o, &place);
+
+    e = e ?: object_keep_tail(&r, a->access->ring, &o);
+    e = e ?: catalog_write_lost(a->bucket, call, &o, r.object.bytes);
+    object_close(&r);
+    return e;
+}
+
+static int check(struct loss *l)
+{
+    struct archiver *a = l->a;
+    struct bucket *named;
+    int e;
+
+    if (!cluster_writes(a->cluster, PEER_VERSION_FINISH))
+        return FAIL(l->call, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
+    if (bucket_gate(a->bucket) != BUCKET_OPEN)
+        return FAIL(l->call, -EROFS, "this node may not write to the bucket: see its status");
+    l->members = cluster_members(a->cluster, ANSWER_NS, l->member, l->reply);
+    if (l->members <= 0)
+        return FAIL(l->call, -EAGAIN, "this node does not know the members of its cluster now");
+    if (l->place.object.thaw == BUCKET_LOST)
+        return 0;
+    e = archive_access_bucket(a->access, &l->place, &named, l->call) ?: check_bucket(l, named);
+    e = e == 0 && named != a->bucket ? check_bucket(l, a->bucket) : e;
+    return e ?: check_members(l);
+}
+
+int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
+                         const sluice_v1_ArchiveRequest *request, sluice_v1_ArchivePack *ret)
+{
+    struct loss *l = calloc(1, sizeof *l);
+    int e;
+
+    if (l == NULL)
+        return FAIL(call, -ENOMEM, "there is no memory");
+    l->a = a;
+    l->call = call;
+    e = archiver_open_stub(a, call, request->record, &l->reader, &l->object, &l->place) ?: check(l);
+    if (e == 0)
+        *ret = (sluice_v1_ArchivePack){
+            .first = l->object.first,
+            .last = l->object.last,
+            .first_ns = l->reader.pack->range.first_time_ns,
+            .last_ns = l->reader.pack->range.last_time_ns,
+            .events = l->object.events,
+            .state = l->is_damaged ? sluice_v1_ArchivePack_State_DAMAGED
+                                   : sluice_v1_ArchivePack_State_MISSING,
+        };
+    if (e == 0 && !request->dry_run) {
+        e = commit_entry(a, call, ret->last, &l->entry)
+                ?: archiver_write_hole(a, call, request->record);
+        atomic_store(&a->is_stale, true);
+        job_wake(&a->job);
+        if (e == 0)
+            report_warn("archive_lost",
+                        "the records %" PRIu64 " to %" PRIu64 " are given up, with %" PRIu64
+                        " events",
+                        ret->first, ret->last, ret->events);
+        /* The second entry makes the other nodes list the bucket at once. */
+        e = e ?: commit_entry(a, call, ret->last, &l->entry) ?: await_members(l);
+    }
+    object_close(&l->reader);
+    free(l);
+    return e;
+}

@@ -1,0 +1,269 @@
+/*
+ * upload.c - packs segments in memory, adds the state before them, and writes them to the bucket.
+ *
+ * The state lets a restore begin with any pack. It is folded from the records, like the log's base
+ * (forget.c), beginning with the nearest state that is known.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "archiver/archiver_private.h"
+#include "cluster/disk/base.h"
+#include "cluster/read/pack_segments.h"
+#include "cluster/read/sealed.h"
+#include "cluster/disk/tiers.h"
+#include "cluster/snapshot/checkpoint.h"
+
+struct upload {
+    struct archiver *a;
+    struct disk *disk;
+    struct sealed_list segments;
+    uint64_t first, last; /* that it has packed, also after a failure */
+    struct byte_buffer pack;
+    struct catalog_object object;
+};
+
+/* --- the state -------------------------------------------------------------------------------- */
+
+/* After a failure, the state is that of an empty log. */
+static int state_take(struct cluster_checkpoint *k, const void *bytes, size_t n, uint64_t index)
+{
+    if (bytes != NULL && checkpoint_decode(bytes, n, k) == 0 && k->message.index == index)
+        return 0;
+    memset(k, 0, sizeof *k);
+    return -EILSEQ;
+}
+
+static void state_from_base(struct upload *u)
+{
+    struct log_base base;
+
+    if (base_read(u->disk, &base) < 0)
+        return;
+    if (base.at.index < u->first && base.at.index > u->a->state->message.index)
+        (void)state_take(u->a->state, base.state, base.bytes, base.at.index);
+    free(base.state);
+}
+
+/* From the last pack in the bucket that is nearer than the state which we have. */
+static void state_from_bucket(struct upload *u)
+{
+    struct archiver *a = u->a;
+    int e = -ENOENT;
+
+    for (size_t i = a->catalog.n, tries = 0; e < 0 && tries < 3 && i-- > 0;) {
+        const struct catalog_object *o = &a->catalog.at[i];
+        struct object_reader r;
+        void *bytes = NULL;
+        size_t n = 0;
+
+        if (o->first > u->first || o->first - 1 <= a->state->message.index || !catalog_is_good(o))
+            continue;
+        tries++;
+        e = object_open(&r, a->bucket, &a->call, a->access->ring, o)
+                ?: object_read_base(&r, &bytes, &n);
+        e = e ?: state_take(a->state, bytes, n, o->first - 1);
+        object_close(&r);
+        free(bytes);
+    }
+}
+
+/* From the stubs of another bucket, from which the log is being copied. */
+static void state_from_stubs(struct upload *u)
+{
+    for (size_t i = u->segments.n; i-- > 0;) {
+        const struct sealed_segment *s = &u->segments.at[i];
+        const struct pack_section *section;
+        char error[PACK_ERROR_BYTES];
+        struct sealed_pack p;
+        void *bytes = NULL;
+
+        if (s->first > u->first || s->first - 1 <= u->a->state->message.index ||
+            s->tier != SEALED_COLD || sealed_pack_open(disk_uring_dir(u->disk), s, true, &p) < 0)
+            continue;
+        section = pack_section_of(p.pack, s->first, CATALOG_BASE_SECTION);
+        if (section != NULL && pack_read_section(p.pack, &p.source, section, &bytes, error) == 0)
+            (void)state_take(u->a->state, bytes, section->extent.plain_bytes, s->first - 1);
+        sealed_pack_close(&p);
+        free(bytes);
+    }
+}
+
+static int state_fold(struct upload *u, const struct sealed_segment *s)
+{
+    struct cluster_checkpoint *k = u->a->state;
+    struct log_record record = { 0 };
+    struct sealed_walk w;
+    const void *payload;
+    uint64_t offset;
+    int e = sealed_walk_open(&w, disk_uring_dir(u->disk), s, false);
+
+    while (e == 0 && (e = sealed_walk_next(&w, &record, &payload, &offset)) == 1)
+        e = job_stops(&u->a->job) ? -ECANCELED : checkpoint_fold(&u->a->app, k, &record, payload);
+    k->message.index = record.index;
+    k->message.term = record.term;
+    k->message.record_time_ns = record.time_ns;
+    memcpy(k->message.digest, w.digest, SHA256_BYTES);
+    sealed_walk_close(&w);
+    if (e < 0)
+        memset(k, 0, sizeof *k);
+    return e;
+}
+
+/* Folds the segments before `end`. */
+static int state_advance(struct upload *u, uint64_t end)
+{
+    const sluice_v1_Checkpoint *m = &u->a->state->message;
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < u->segments.n && m->index + 1 < end; i++) {
+        if (u->segments.at[i].first == m->index + 1)
+            e = sealed_list_expand(&u->segments, disk_uring_dir(u->disk), i)
+                    ?: state_fold(u, &u->segments.at[i]);
+    }
+    return e < 0 ? e : m->index + 1 == end ? 0 : -ENODATA;
+}
+
+/* A failover may have cut the records from which the state was folded. */
+static bool state_is_of_log(const struct upload *u)
+{
+    const sluice_v1_Checkpoint *m = &u->a->state->message;
+    uint8_t digest[SHA256_BYTES];
+
+    return m->index == 0 || (log_digest_before(u->disk, m->index + 1, digest) == 0 &&
+                             memcmp(digest, m->digest, sizeof digest) == 0);
+}
+
+static int state_find(struct upload *u)
+{
+    struct cluster_checkpoint *k = u->a->state;
+
+    if (k->message.index >= u->first || !state_is_of_log(u))
+        memset(k, 0, sizeof *k);
+    state_from_base(u);
+    state_from_bucket(u);
+    state_from_stubs(u);
+    return state_advance(u, u->first);
+}
+
+static int state_add(struct upload *u, struct pack_writer *w)
+{
+    struct cluster_checkpoint *k = u->a->state;
+    uint8_t *bytes = malloc(CHECKPOINT_BYTES_MAX);
+    size_t n;
+    int e = bytes != NULL ? checkpoint_encode(k, bytes, &n) : -ENOMEM;
+
+    for (size_t i = 0; i < BLOCK_TYPES; i++)
+        u->object.total += k->message.events_by_type[i];
+    e = e ?: pack_writer_section(w, u->first, CATALOG_BASE_SECTION, bytes, n);
+    free(bytes);
+    return e;
+}
+
+/* --- the pack --------------------------------------------------------------------------------- */
+
+static bool goes_on(void *arg, uint64_t bytes)
+{
+    job_progress(arg);
+    return !job_stops(arg);
+}
+
+/* A replacement may lack the state: a restore to a later point does not need it. */
+static int pack_make(struct upload *u, const struct archive_action *action,
+                     char error[PACK_ERROR_BYTES])
+{
+    struct archiver *a = u->a;
+    const struct byte_sink sink = byte_sink_memory(&u->pack);
+    const int state = state_find(u);
+    struct pack_writer *w = NULL;
+    struct pack_range range;
+    int e = state == -ENODATA || action->heals ? 0 : state;
+
+    e = e ?: pack_writer_open(&w, &sink, cluster_hash_key(a->cluster), a->access->ring, error);
+    /* A replacement should not end a little before the damaged pack does. */
+    e = e
+            ?: pack_segments(w, u->disk, u->first, action->last,
+                             a->facts.pack_bytes * (action->heals ? 2 : 1), goes_on, &a->job,
+                             &u->last);
+    if (e == 0 && u->last < u->first)
+        e = -ENOENT;
+    if (e == 0 && state == 0 && u->first > 1)
+        e = state_add(u, w);
+    e = e ?: pack_writer_finish(w, &range);
+    pack_writer_close(w);
+    if (e < 0)
+        return e;
+    u->object.first = range.first;
+    u->object.last = range.last;
+    u->object.time_s = range.last_time_ns / NS_PER_S;
+    u->object.events = range.events;
+    u->object.total += range.events;
+    memcpy(u->object.digest, range.after, sizeof u->object.digest);
+    u->object.is_recent =
+        action->kind == UPLOAD_RECENT ||
+        (action->kind == UPLOAD_IF_DUE &&
+         !archive_plan_is_due(&a->facts, u->pack.bytes, range.events, u->object.time_s));
+    return 0;
+}
+
+/* A gap is filled through stubs, and one of their packs may be frozen, missing or damaged. Then the
+ * new pack ends in front of that one. */
+static int pack_readable(struct upload *u, struct archive_action action,
+                         char error[PACK_ERROR_BYTES])
+{
+    const int e = pack_make(u, &action, error);
+    const uint64_t failed = u->last + 1;
+
+    if (!action.heals || (e != -EILSEQ && (e != -EREMOTEIO || !tiers_error_is_of_pack())))
+        return e;
+    for (const struct sealed_segment *s = u->segments.at; s < u->segments.at + u->segments.n; s++) {
+        if (s->tier != SEALED_COLD || failed < s->first || failed >= s->next)
+            continue;
+        if (s->pack.first > u->first) {
+            action.last = s->pack.first - 1;
+            u->pack.bytes = 0;
+            return pack_make(u, &action, error);
+        }
+        u->a->loop.unreadable = s->pack.last;
+    }
+    return e;
+}
+
+int archiver_upload(struct archiver *a, const struct archive_action *action)
+{
+    struct upload u = { a, .first = action->first,
+                        .object = { .node = a->facts.node, .copy = action->copy } };
+    char error[PACK_ERROR_BYTES] = "";
+    /* The other nodes may have got their keys since this one started. */
+    int e = a->access->ring == NULL ? catalog_check_keyless(a->bucket, &a->call) : 0;
+
+    e = e ?: archiver_open_log(a, &a->call, &u.disk);
+    if (e < 0)
+        return e;
+    a->state = a->state != NULL ? a->state : calloc(1, sizeof *a->state);
+    e = a->state != NULL ? sealed_list_read_brief(&u.segments, disk_uring_dir(u.disk)) : -ENOMEM;
+    e = e ?: sealed_list_expand_at(&u.segments, disk_uring_dir(u.disk), action->first);
+    /* Retention may have moved the log's beginning into a segment. */
+    for (size_t i = 0; i < u.segments.n; i++) {
+        if (u.segments.at[i].first <= action->first && action->first < u.segments.at[i].next)
+            u.first = u.segments.at[i].first;
+    }
+    e = e ?: pack_readable(&u, *action, error);
+    if (a->loop.unreadable != 0 && tiers_hole_at(action->first) != NULL)
+        e = archiver_write_hole(a, &a->call, action->first) ?: 1;
+    else if (e < 0)
+        FAIL(&a->call, e, "cannot pack the records from %" PRIu64 " on for the bucket: %s", u.first,
+             error[0] != '\0' && e != -EREMOTEIO ? error
+             : e == -EILSEQ                      ? "they are damaged"
+                                                 : tiers_strerror(e));
+    e = e ?: catalog_write(a->bucket, &a->call, &u.object, CATALOG_PACK, u.pack.data, u.pack.bytes);
+    if (e == 0)
+        a->uploaded_bytes += u.pack.bytes;
+    free(u.pack.data);
+    /* Now, while the segments are here. */
+    if (e == 0 && !action->heals)
+        (void)state_advance(&u, u.object.last + 1);
+    sealed_list_fini(&u.segments);
+    u.disk->ops->fini(u.disk);
+    return e < 0 ? e : 0;
+}

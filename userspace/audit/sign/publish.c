@@ -1,0 +1,246 @@
+/*
+ * publish.c - see publish.h.
+ */
+#include "audit/sign/publish.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "archive/catalog.h"
+#include "base/crypto/encrypted_file.h"
+#include "base/text.h"
+#include "audit/tree/signed_list.h"
+
+static struct bucket_object object_of(const struct note *n)
+{
+    struct bucket_object o = { .is_locked = true };
+
+    snprintf(o.name, sizeof o.name, "checkpoints/%020" PRIu64 "-e%" PRIu64 "-s%u.note", n->index,
+             n->epoch, note_signers(n));
+    return o;
+}
+
+static int create(struct publisher *p, struct bucket_object *o, const char *text)
+{
+    int e;
+
+    o->bytes = strlen(text);
+    e = bucket_create(p->config->access->bucket, &p->call, o, text);
+    return e == -EEXIST ? 0 : e;
+}
+
+/* They are written in order, so the bucket has all that precede the newest one that it has. */
+static int put_checkpoints(struct publisher *p)
+{
+    const char *dir = p->config->config->data.dir;
+    char text[NOTE_BYTES_MAX];
+    uint64_t from = UINT64_MAX;
+    struct bucket_object o;
+    struct note n;
+    int e;
+
+    while ((e = signed_before(dir, from, &n)) == 0) {
+        o = object_of(&n);
+        e = bucket_stat(p->config->access->bucket, &p->call, &o);
+        if (e != -ENOENT)
+            break;
+        from = n.index;
+    }
+    if (e < 0 && e != -ENOENT)
+        return e;
+    while ((e = signed_covering(dir, from, &n)) == 0) {
+        o = object_of(&n);
+        note_put(text, &n);
+        if ((e = create(p, &o, text)) < 0)
+            return e;
+        from = n.index + 1;
+        job_progress(&p->job);
+    }
+    return e == -ENOENT ? 0 : e;
+}
+
+/* *done: the number of keys that the bucket has. A new one may be anywhere in the list. */
+static int put_keys(struct publisher *p, ssize_t *done)
+{
+    struct signed_key *k = malloc(NOTE_KEYS_MAX * sizeof *k);
+    const ssize_t n =
+        k != NULL ? signed_keys(p->config->config->data.dir, k, NOTE_KEYS_MAX) : -ENOMEM;
+    int e = n < 0 ? (int)n : 0;
+
+    for (ssize_t i = 0; e == 0 && *done < n && i < n; i++) {
+        struct bucket_object o = { .is_locked = true };
+        char text[NOTE_KEY_TEXT_BYTES + 1], hex[17] = "";
+
+        text_hex_put(hex, k[i].key.bytes, 8);
+        snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k[i].key.node, hex);
+        note_key_put(text, &k[i].key);
+        memcpy(text + strlen(text), "\n", 2);
+        e = create(p, &o, text);
+    }
+    if (e == 0)
+        *done = n;
+    free(k);
+    return e;
+}
+
+/* --- tiles ------------------------------------------------------------------------------------ */
+
+/* With a checkpoint, hashes in clear text would let anybody test a guess of single events. */
+static int put_span(struct publisher *p, uint64_t first, uint64_t end)
+{
+    struct archive_access *a = p->config->access;
+    struct byte_buffer plain = { 0 }, encrypted = { 0 };
+    const struct byte_buffer *body = a->ring != NULL ? &encrypted : &plain;
+    struct bucket_object o = { .is_locked = true };
+    struct span span;
+    int e = tree_span_name(p->config->tree, end, o.name)
+                ?: tree_span(p->config->tree, first, end, &plain);
+
+    if (e == 0 && span_parse(&span, o.name, plain.data, plain.bytes) < 0)
+        e = -EAGAIN; /* the tree was cut meanwhile */
+    if (e == 0 && a->ring != NULL) {
+        const struct byte_source from = byte_source_memory(plain.data, plain.bytes, o.name);
+        const struct byte_sink to = byte_sink_memory(&encrypted);
+
+        e = encrypted_file_write(a->ring, o.name, &from, &to, p->call.why);
+    } else if (e == 0) {
+        e = catalog_check_keyless(a->bucket, &p->call);
+    }
+    o.bytes = body->bytes;
+    e = e ?: bucket_create(a->bucket, &p->call, &o, body->data);
+    free(plain.data);
+    free(encrypted.data);
+    return e == -EEXIST ? 0 : e;
+}
+
+/* Returns 1 if the bucket has a span that ends there, or if this node cannot give one. */
+static int has_span(struct publisher *p, uint64_t end)
+{
+    struct bucket_object o = { 0 };
+    int e = end > 0 ? tree_span_name(p->config->tree, end, o.name) : -ENOENT;
+
+    if (e < 0)
+        return e == -ENOENT ? 1 : e;
+    e = bucket_stat(p->config->access->bucket, &p->call, &o);
+    return e == 0 ? 1 : e == -ENOENT ? 0 : e;
+}
+
+/* Spans end with a checkpoint, or at a multiple of SPAN_TILES_MAX. Those of the second kind are
+ * whole, so that a reader needs few. They are written in order, like the checkpoints. */
+static int put_spans(struct publisher *p, uint64_t end)
+{
+    uint64_t from = end - end % SPAN_TILES_MAX;
+    int e = has_span(p, end);
+
+    if (e == 0 && p->tiles > from && p->tiles < end && (e = has_span(p, p->tiles)) > 0) {
+        from = p->tiles;
+        e = 0;
+    }
+    if (e != 0)
+        return MIN(e, 0);
+    while (from != p->tiles && (e = has_span(p, from)) == 0)
+        from -= SPAN_TILES_MAX;
+    while ((e >= 0 || e == -ENOENT) && from < end) {
+        const uint64_t to = MIN(end, from - from % SPAN_TILES_MAX + SPAN_TILES_MAX);
+
+        e = put_span(p, from, to);
+        from = to;
+        job_progress(&p->job);
+    }
+    return e == -ENOENT ? 0 : e;
+}
+
+static int put_tiles(struct publisher *p)
+{
+    struct note n;
+    int e = signed_newest(p->config->config->data.dir, &n);
+
+    if (e < 0 || !p->config->is_on(p->config->arg))
+        return e == -ENOENT ? 0 : e;
+    e = put_spans(p, n.size / TILE_LEAVES);
+    p->tiles = e == 0 ? n.size / TILE_LEAVES : p->tiles;
+    return e;
+}
+
+static int fetch_from(struct archive_access *a, struct bucket *b, struct job *j, const char *name,
+                      struct byte_buffer *ret)
+{
+    struct bucket_call call = { .stop = &j->thread.stop };
+    const struct byte_sink to = byte_sink_memory(ret);
+    struct bucket_object o = { 0 };
+    struct byte_source from;
+    void *data;
+    int e;
+
+    snprintf(o.name, sizeof o.name, "%s", name);
+    if ((e = bucket_stat(b, &call, &o)) < 0 || o.bytes == 0 || o.bytes > SPAN_BYTES_MAX)
+        return e ?: -EBADMSG;
+    data = malloc(o.bytes);
+    from = byte_source_memory(data, o.bytes, name);
+    e = data != NULL ? bucket_read(b, &call, &o, data, o.bytes, 0) : -ENOMEM;
+    if (e == 0)
+        e = encrypted_file_is(data, o.bytes)
+                ? encrypted_file_read(a->ring, name, &from, &to, call.why)
+                : to.write(to.arg, data, o.bytes, 0);
+    free(data);
+    return e == -ENOMEDIUM ? -ENOENT : e;
+}
+
+int publish_fetch(struct archive_access *a, struct job *j, const char *name,
+                  struct byte_buffer *ret)
+{
+    int e = a->bucket != NULL ? fetch_from(a, a->bucket, j, name, ret) : -ENOENT;
+
+    for (unsigned i = 0; e == -ENOENT && i < ACCESS_BUCKETS_MAX; i++) {
+        struct bucket *b;
+
+        pthread_mutex_lock(&a->lock);
+        b = a->other[i];
+        pthread_mutex_unlock(&a->lock);
+        e = b != NULL ? fetch_from(a, b, j, name, ret) : e;
+    }
+    return e;
+}
+
+/* --- the job ---------------------------------------------------------------------------------- */
+
+static int step(void *arg, struct job *j)
+{
+    struct publisher *p = arg;
+    int e;
+
+    if (!atomic_exchange(&p->is_due, false))
+        return 0;
+    p->call = (struct bucket_call){ .stop = &j->thread.stop };
+    e = catalog_check_owner(p->config->access->bucket, &p->call, cluster_id(p->config->cluster))
+            ?: put_keys(p, &p->keys) ?: put_checkpoints(p) ?: put_tiles(p);
+    if (e == 0)
+        return 0;
+    p->is_due = true;
+    /* The archiver has yet to claim a new bucket. */
+    return job_fail(j, e == -ENOENT ? -EAGAIN : e, "%s",
+                    p->call.why[0] != '\0' ? p->call.why : strerror(-e));
+}
+
+static const struct job_kind kind = {
+    .name = "publish",
+    .report = "checkpoints_not_published",
+    .failure = "checkpoints do not reach the bucket",
+    .problem = "proofs",
+    .retry_ns_min = NS_PER_S,
+    .retry_ns_max = 30 * NS_PER_S,
+    .step = step,
+};
+
+int publisher_start(struct publisher *p, const struct signer_config *config)
+{
+    p->config = config;
+    return job_start(&p->job, &kind, p);
+}
+
+void publisher_wake(struct publisher *p)
+{
+    p->is_due = true;
+    job_wake(&p->job);
+}

@@ -1,0 +1,35 @@
+/*
+ * publish.h - the leader copies the signed checkpoints, the keys and the tiles to the bucket:
+ *
+ *   checkpoints/INDEX-eEPOCH-sSIGNATURES.note   INDEX has 20 digits
+ *   signers/node-NODE-KEY.pub                   KEY is the beginning of the key
+ *   tree/TILES-HASH.tiles                       a span (audit/tree/span.h). With keys, it is an
+ *                                               encrypted_file.h whose label is this name
+ *
+ * Nothing there is overwritten or removed.
+ *
+ * Thread:  a job of its own, so that a silent bucket delays no signature.
+ */
+#ifndef SLUICE_AUDIT_SIGN_PUBLISH_H
+#define SLUICE_AUDIT_SIGN_PUBLISH_H
+
+#include "audit/sign/signer.h"
+
+struct publisher {
+    const struct signer_config *config;
+    struct job job;
+    struct bucket_call call;
+    _Atomic bool is_due;
+    uint64_t tiles; /* a span that ends there was put last */
+    ssize_t keys;   /* so many are in the bucket */
+};
+
+/* p is zeroed. job_stop() ends it. */
+int publisher_start(struct publisher *p, const struct signer_config *config);
+/* The node leads, and its list may have more than the bucket. Any thread; p need not be started. */
+void publisher_wake(struct publisher *p);
+/* Appends a span from the bucket, or from another one that has packs of this log. */
+int publish_fetch(struct archive_access *a, struct job *j, const char *name,
+                  struct byte_buffer *ret);
+
+#endif

@@ -1,0 +1,425 @@
+/*
+ * tree.c - follows the log, and adds its events to the tree. It finds out where to go on after a
+ * start or a failover, and moves its base with the log's beginning.
+ */
+#include "audit/tree/tree_private.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/cluster.h"
+
+static void hide(struct tree *t)
+{
+    pthread_mutex_lock(&t->lock);
+    t->shown.now.first = 0;
+    t->generation++;
+    pthread_mutex_unlock(&t->lock);
+}
+
+/* The signer waits for this. */
+static void show(struct tree *t)
+{
+    const struct frontier *now = &t->own.now, *was = &t->shown.now;
+    const bool is_news = now->first != was->first || now->index != was->index;
+
+    if (!t->is_whole)
+        return;
+    assert(now->size / TILE_LEAVES == t->own.tiles.end && now->size >= t->own.tiles.base.size);
+    pthread_mutex_lock(&t->lock);
+    t->shown = t->own;
+    pthread_mutex_unlock(&t->lock);
+    if (is_news)
+        jobs_tell(JOB_ON_CONSUMER);
+}
+
+/* --- where it goes on ------------------------------------------------------------------------- */
+
+/* The mark of the record after a base. Another history or cluster has another one. An archived
+ * record is not read for that, and leaves *ret as it is. */
+static int read_witness(struct tree *t, uint64_t index, uint64_t *ret)
+{
+    struct log_record r;
+    const void *payload;
+    int e;
+
+    if (index <= tree_archived(&t->log))
+        return 0;
+    e = t->log.get(t->log.arg, index, &r, &payload);
+    if (e == 0)
+        *ret = r.time_ns ^ r.term;
+    return e;
+}
+
+int tree_begin_with(struct tree *t, const struct frontier *base)
+{
+    uint64_t witness = 0;
+    const int e = read_witness(t, base->index + 1, &witness);
+
+    hide(t);
+    return e ?: tiles_begin(&t->own.tiles, base, witness) ?: CONSUMER_LOAD;
+}
+
+/* If nobody has said how the tree was at the log's beginning, a new one begins there. It gives way
+ * to the first frontier that a record states. */
+static int begin_anew(struct tree *t, uint64_t first)
+{
+    struct frontier base;
+
+    if (!tree_find_beginning(t, first, &base))
+        frontier_init(&base, first);
+    return tree_begin_with(t, &base);
+}
+
+/* Drops the tiles that end after this record. A damaged row counts as one of them. */
+static int take_back(void *arg, enum follow_code why, uint64_t kept)
+{
+    struct tree *t = arg;
+    uint64_t good = tiles_first(&t->own.tiles), end = t->own.tiles.end;
+
+    if (kept <= t->own.tiles.base.index)
+        return MIN(begin_anew(t, t->log.first(t->log.arg)), 0);
+    while (good < end) {
+        const uint64_t tile = good + (end - good) / 2;
+        struct ingestion_id last;
+        struct merkle_hash hash;
+        const int e = tiles_get(&t->own.tiles, TILE_LEVEL, tile, &hash, &last);
+
+        if (e < 0 && e != -EILSEQ)
+            return e;
+        if (e == 0 && last.index <= kept)
+            good = tile + 1;
+        else
+            end = tile;
+    }
+    return tiles_cut(&t->own.tiles, good);
+}
+
+/* Are the files those of this log? Begins anew if not. */
+static int check_base(struct tree *t)
+{
+    const struct tiles *tiles = &t->own.tiles;
+    const uint64_t first = t->log.first(t->log.arg);
+    uint64_t witness = tiles->witness;
+    int e = 0;
+
+    if (first == 0)
+        return -EAGAIN;
+    if (tiles->base.first != 0 && tiles->base.index + 1 >= first)
+        e = read_witness(t, tiles->base.index + 1, &witness);
+    if (tiles->base.first == 0 || e == -EAGAIN || witness != tiles->witness)
+        e = begin_anew(t, first);
+    return MIN(e, 0);
+}
+
+/* Goes to the end of the last good tile. -EILSEQ: it has found a damaged row. */
+static int try_to_resume(struct tree *t, struct ingestion_id *ret_last)
+{
+    struct tiles *tiles = &t->own.tiles;
+    const uint64_t damaged = atomic_exchange(&t->damaged, TREE_NO_TILE);
+    const uint64_t end = MAX(MIN(damaged, tiles->end), tiles_first(tiles));
+    struct merkle_hash hash;
+    int e = tiles_cut(tiles, end);
+
+    t->own.now = tiles->base;
+    t->own.open = (struct leaves){ .error = 0 };
+    *ret_last = (struct ingestion_id){ 0, tiles->base.index, POSITION_RECORD_END };
+    if (e < 0 || end == tiles_first(tiles))
+        return e;
+    e = tiles_get(tiles, TILE_LEVEL, end - 1, &hash, ret_last);
+    if (e == -EILSEQ)
+        t->damaged = end - 1;
+    return e ?: tree_read_frontier(t, end, &t->own.now);
+}
+
+static int resume(struct tree *t, struct ingestion_id *ret_last)
+{
+    int e;
+
+    do
+        e = try_to_resume(t, ret_last);
+    while (e == -EILSEQ && t->damaged != TREE_NO_TILE);
+    t->is_whole = e == 0 && ret_last->slot >= POSITION_RECORD_END;
+    t->own.now.index = ret_last->index - (ret_last->slot < POSITION_RECORD_END);
+    return e;
+}
+
+static int load(void *arg, struct consumer_place *ret)
+{
+    struct tree *t = arg;
+    const bool has_passed = t->has_passed && t->own.history == t->consumer.history;
+    struct ingestion_id last = { 0, t->own.now.index, POSITION_RECORD_END };
+    int e = t->own.tiles.fd < 0 ? tiles_open(&t->own.tiles, t->config.dir) : 0;
+
+    t->has_passed = false;
+    *ret = (struct consumer_place){ .at = last };
+    if (has_passed)
+        return 0;
+    hide(t);
+    t->own.history = t->consumer.history;
+    t->based_on = t->looked_for = 0;
+    t->edge_size = UINT64_MAX;
+    e = e ?: check_base(t) ?: resume(t, &last);
+    if (e == 0 && (e = tree_fetch(t, t->own.now.index + 1)) > 0)
+        e = resume(t, &last);
+    ret->at = last;
+    return e;
+}
+
+/* Does the tree give way to one with another beginning? Once a checkpoint has named it, it takes no
+ * hashes from anybody, or this node would sign what it has not computed. It then gives way only to
+ * a tree that begins with the log, for which *stated is made empty. */
+static bool gives_way(const struct tree *t, uint64_t first, struct frontier *stated)
+{
+    if (stated->first == t->own.now.first)
+        return false;
+    if (stated->first == first)
+        frontier_init(stated, first);
+    return stated->first == first || (first > 1 && !t->own.tiles.is_named);
+}
+
+int tree_fits_tiles(struct tree *t, const struct frontier *f)
+{
+    struct frontier own;
+    const int e = tree_read_frontier(t, f->size / TILE_LEAVES, &own);
+
+    for (unsigned level = TILE_LEVEL; e == 0 && level < MERKLE_LEVELS; level++) {
+        if ((f->size >> level & 1) && !merkle_same(&own.hash[level], &f->hash[level]))
+            return 0;
+    }
+    return e ?: 1;
+}
+
+/* The rows stay if only leaves of the open tile are missed. */
+static int missed(void *arg, uint64_t from, uint64_t first)
+{
+    struct tree *t = arg;
+    struct frontier base;
+    uint64_t witness = 0;
+    int e;
+
+    if (!tree_find_beginning(t, first, &base) || base.first != t->own.now.first ||
+        base.size < t->own.now.size || base.size / TILE_LEAVES != t->own.tiles.end ||
+        tree_fits_tiles(t, &base) != 1)
+        return begin_anew(t, first);
+    e = read_witness(t, first, &witness) ?: tiles_trim(&t->own.tiles, &base, witness);
+    return e ?: CONSUMER_LOAD;
+}
+
+/* Moves the base to the log's beginning. A new node may learn the frontier there only after it has
+ * begun without. That happens once for each beginning, so a checkpoint has the last word. */
+static int move_base(struct tree *t, uint64_t first)
+{
+    struct tiles *tiles = &t->own.tiles;
+    struct frontier base;
+    uint64_t witness = 0;
+    int e;
+
+    if (first == t->based_on || first == t->looked_for || t->own.now.index < first)
+        return 0;
+    t->looked_for = first;
+    if (!tree_find_beginning(t, first, &base))
+        return 0;
+    t->based_on = first;
+    if (base.first != tiles->base.first)
+        return gives_way(t, first, &base) ? tree_begin_with(t, &base) : 0;
+    if (base.index < tiles->base.index)
+        return t->hole == 0 ? tree_begin_with(t, &base) : 0;
+    if (base.index == tiles->base.index || base.size > t->own.now.size ||
+        base.size < tiles->base.size)
+        return 0;
+    if ((e = tree_fits_tiles(t, &base)) <= 0)
+        return e;
+    e = tree_fill_edges(t, tiles->end) ?: read_witness(t, first, &witness);
+    hide(t);
+    return e ?: tiles_trim(tiles, &base, witness);
+}
+
+/* --- records ---------------------------------------------------------------------------------- */
+
+static int take_events(struct tree *t, const struct log_record *r, const void *payload,
+                       uint32_t slot)
+{
+    struct ingestion_id at = { r->term >> CLUSTER_EPOCH_SHIFT, r->index, slot };
+    struct tree_state *s = &t->own;
+    struct block_view view;
+
+    if (block_view(&view, payload, r->payload_bytes) < 0)
+        return -EBADMSG;
+    for (; at.slot < view.header->events; at.slot++) {
+        const struct block_desc *d = &view.desc[at.slot];
+        const struct merkle_hash leaf = merkle_leaf(&at, view.payload + d->offset, d->bytes);
+        const unsigned i = s->now.size % TILE_LEAVES;
+        int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, 0, leaf, &at) : 0;
+
+        if (e < 0)
+            return e;
+        s->open.hash[i] = leaf;
+        s->open.place[i] = tree_place(&at);
+        s->open.state[i] = LEAF_KNOWN;
+        frontier_append(&s->now, 0, leaf);
+        if (i < TILE_LEAVES - 1)
+            continue;
+        if (t->edge_size > s->now.size - TILE_LEAVES &&
+            (e = tree_fill_edges(t, s->tiles.end - 1)) < 0)
+            return e;
+        if (t->edge_size == UINT64_MAX)
+            t->edge_size = s->now.size;
+        s->open.error = 0;
+        memset(s->open.state, LEAF_UNKNOWN, sizeof s->open.state);
+    }
+    return 0;
+}
+
+/* Only a tree with another beginning is replaced, and then this returns CONSUMER_LOAD. Any other
+ * difference is for the checkpoints' checks to report. */
+static int take_frontier(struct tree *t, const struct log_record *r, const void *payload)
+{
+    struct frontier stated;
+    uint64_t first;
+
+    if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
+        return 0;
+    if (stated.first == t->own.now.first) {
+        t->edge_size = MAX(t->edge_size, stated.size);
+        t->has_new_edge = true;
+        return tiles_set_named(&t->own.tiles) ?: tree_note_edge(t, stated.index, stated.size);
+    }
+    first = t->log.first(t->log.arg);
+    if (first == 0)
+        return -EAGAIN;
+    if (stated.index + 1 < first || stated.index >= r->index || !gives_way(t, first, &stated))
+        return 0;
+    return tree_begin_with(t, &stated);
+}
+
+static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
+{
+    struct tree *t = arg;
+    const int e =
+        r->type == LOG_EVENTS ? take_events(t, r, payload, slot) : take_frontier(t, r, payload);
+
+    assert(r->index == t->own.now.index + 1);
+    if (r->type == LOG_BEGINS)
+        t->looked_for = 0;
+    t->is_whole = e == 0;
+    t->own.now.index += e == 0;
+    return e;
+}
+
+/* Retention asks for the frontier as soon as the hold has moved. */
+static int save(void *arg, const struct consumer_place *place)
+{
+    struct tree *t = arg;
+    const int e = t->has_new_edge ? tree_fill_edges(t, t->own.tiles.end) : 0;
+
+    t->has_new_edge = false;
+    show(t);
+    return e;
+}
+
+static const struct consumer_kind consumer_kind = {
+    .name = "tree",
+    .load = load,
+    .take_back = take_back,
+    .missed = missed,
+    .take = take,
+    .save = save,
+};
+
+static int step(void *arg, struct job *j)
+{
+    struct tree *t = arg;
+    struct consumer *c = &t->consumer;
+    const uint64_t first = t->log.first(t->log.arg);
+    int e, moved;
+
+    if (first == 0 || t->log.last(t->log.arg) < first) {
+        hide(t);
+        return 0;
+    }
+    if (!t->config.is_on(t->config.arg)) {
+        hide(t);
+        consumer_release(c);
+        if (t->log.rest != NULL)
+            t->log.rest(t->log.arg);
+        return 0;
+    }
+    c->is_loaded &= !tree_hole_is_gone(t) && t->damaged == TREE_NO_TILE;
+    e = consumer_step(c, j, UINT64_MAX);
+    /* One failure may be chance. */
+    if (tree_is_hole(e) && (t->hole != 0 || t->failed_at == t->own.now.index + 1))
+        e = tree_pass_hole(t, e);
+    t->failed_at = tree_is_hole(e) ? t->own.now.index + 1 : 0;
+    moved = c->is_loaded && t->is_whole ? move_base(t, first) : 0;
+    c->is_loaded &= moved == 0;
+    if (c->is_loaded)
+        show(t);
+    if (moved != 0)
+        e = moved;
+    return e == -EILSEQ && t->damaged != TREE_NO_TILE ? 1 : e;
+}
+
+static const struct job_kind job_kind = {
+    .name = "tree",
+    .report = "tree_failed",
+    .failure = "the tree cannot go on, so newer events have no proofs",
+    .problem = "proofs",
+    .priority = JOB_LOW,
+    .events = JOB_ON_LOG | JOB_ON_SETTINGS,
+    .pace_ns = 100 * NS_PER_MS,
+    .retry_ns_min = 250 * NS_PER_MS,
+    .retry_ns_max = 5 * NS_PER_S,
+    .step = step,
+};
+
+bool tree_do_work(struct tree *t) { return step(t, &t->job) > 0; }
+
+int tree_now(struct tree *t, struct frontier *ret)
+{
+    bool has;
+
+    pthread_mutex_lock(&t->lock);
+    has = t->shown.now.first != 0 && t->shown.history == t->log.history(t->log.arg);
+    if (has)
+        *ret = t->shown.now;
+    pthread_mutex_unlock(&t->lock);
+    return has ? 0 : -EAGAIN;
+}
+
+/* --- start and stop --------------------------------------------------------------------------- */
+
+int tree_open(struct tree **ret, const struct tree_config *config, const struct record_source *log)
+{
+    struct tree *t = calloc(1, sizeof *t);
+
+    if (t == NULL)
+        return -ENOMEM;
+    t->config = *config;
+    t->log = *log;
+    t->own.tiles.dir = t->own.tiles.fd = t->own.tiles.edges_fd = -1;
+    pthread_mutex_init(&t->lock, NULL);
+    consumer_init(&t->consumer, &consumer_kind, t, &t->log, config->consumers);
+    t->damaged = TREE_NO_TILE;
+    *ret = t;
+    return 0;
+}
+
+int tree_start(struct tree *t) { return job_start(&t->job, &job_kind, t); }
+
+void tree_stop(struct tree *t)
+{
+    if (t != NULL)
+        job_stop(&t->job);
+}
+
+void tree_close(struct tree *t)
+{
+    if (t == NULL)
+        return;
+    tree_stop(t);
+    pthread_mutex_destroy(&t->lock);
+    tiles_close(&t->own.tiles);
+    free(t);
+}

@@ -1,0 +1,281 @@
+/*
+ * tree_fetch.c - spares the tree's job the archive. It takes tiles from the bucket, and passes
+ * records that cannot be read. Both rest on a signed checkpoint of the log.
+ */
+#include "audit/tree/tree_private.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/file.h"
+#include "base/report.h"
+
+#define SEARCH_RECORDS_MAX (1u << 22)
+#define SEARCH_BYTES_MAX   (256u << 20) /* of the archive */
+#define CHECKPOINTS_TRIED  3u           /* the leader may not have published the last ones */
+#define STUB_WAITS_MAX     6u
+#define HOLE_LOOK_NS_MIN   (5 * NS_PER_S)
+#define HOLE_LOOK_NS_MAX   (3600 * NS_PER_S)
+
+/* Goes backwards in stretches that double, and forwards in each, because the log is read ahead. */
+uint64_t tree_find_stated(const struct tree *t, const struct record_source *log, uint64_t size_max,
+                          struct frontier *ret)
+{
+    const uint64_t first = log->first(log->arg), archived = tree_archived(log);
+    uint64_t end = log->last(log->arg) + 1, found = 0, bytes = 0;
+    bool has_failed = first == 0 || t->config.frontier_of == NULL;
+
+    for (uint64_t step = 1; found == 0 && !has_failed && end > first; step *= 2) {
+        const uint64_t from =
+            end - MIN(step, end - (end > archived + 1 ? MAX(first, archived + 1) : first));
+
+        for (uint64_t i = from; i < end && !job_stops(&t->job); i++) {
+            struct log_record r = { 0 };
+            const void *payload;
+            struct frontier f;
+
+            if (log->get(log->arg, i, &r, &payload) < 0) {
+                has_failed = true;
+            } else if (t->config.frontier_of(&r, payload, &f) && f.size <= size_max) {
+                *ret = f;
+                found = i;
+            }
+            bytes += i <= archived ? r.payload_bytes : 0;
+        }
+        has_failed |= step > SEARCH_RECORDS_MAX || bytes > SEARCH_BYTES_MAX;
+        step = from == archived + 1 ? 1 : step;
+        end = from;
+    }
+    return found;
+}
+
+/* --- tiles from the bucket -------------------------------------------------------------------- */
+
+/* Spans are found from the last to the first, and used the other way. Its size follows each. */
+struct stack {
+    int fd;
+    uint64_t bytes;
+    struct byte_buffer top;
+};
+
+static int push(struct stack *s)
+{
+    const uint64_t at = s->bytes, bytes = s->top.bytes;
+
+    s->bytes += bytes + sizeof bytes;
+    return file_write(s->fd, s->top.data, bytes, at)
+               ?: file_write(s->fd, &bytes, sizeof bytes, at + bytes);
+}
+
+static int pop(struct stack *s, struct span *ret)
+{
+    uint64_t bytes;
+    const int e = file_read(s->fd, &bytes, sizeof bytes, s->bytes - sizeof bytes);
+
+    free(s->top.data);
+    s->top = (struct byte_buffer){ .data = e == 0 ? malloc(bytes) : NULL };
+    if (s->top.data == NULL)
+        return e ?: -ENOMEM;
+    s->bytes -= bytes + sizeof bytes;
+    return file_read(s->fd, s->top.data, bytes, s->bytes)
+               ?: span_parse(ret, NULL, s->top.data, bytes);
+}
+
+/* Does the span, which has that size, go through the own tree's last full tile? */
+static bool joins(struct tree *t, const struct span *span, uint64_t size)
+{
+    struct frontier f = span->from;
+
+    for (uint32_t i = 0; f.size < size; i++)
+        frontier_append(&f, TILE_LEVEL, span_row(span, i).hash);
+    return tree_fits_tiles(t, &f) == 1;
+}
+
+/* Fetches the spans from the signed tree back to the own one, and then as many as there are down to
+ * the size `lowest`. */
+static int fetch_spans(struct tree *t, struct frontier f, uint64_t lowest, struct stack *s)
+{
+    const uint64_t own = t->own.tiles.end * TILE_LEAVES;
+    bool has_joined = false;
+    int e = 0;
+
+    while (e == 0 && f.size >= lowest + TILE_LEAVES) {
+        char name[SPAN_NAME_BYTES];
+        struct span span;
+
+        span_name(&f, name);
+        s->top.bytes = 0;
+        e = t->config.fetch(t->config.arg, &t->job, name, &s->top)
+                ?: span_parse(&span, name, s->top.data, s->top.bytes);
+        if (e < 0)
+            return has_joined ? 0 : e;
+        if (!has_joined && span.from.size <= own && !(has_joined = joins(t, &span, own)))
+            return -EUCLEAN;
+        f = span.from;
+        e = push(s);
+        job_progress(&t->job);
+    }
+    return e;
+}
+
+static int take_span(struct tiles *tiles, const struct span *span, uint64_t lowest)
+{
+    struct frontier f = span->from;
+    struct edge edge;
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < span->edges; i++) {
+        if (span_edge(span, i, &edge) && edge.size >= lowest)
+            e = tiles_put_edge(tiles, &edge);
+    }
+    for (uint32_t i = 0; e == 0 && i < span->tiles; i++) {
+        const struct span_row row = span_row(span, i);
+        const struct ingestion_id last = { row.epoch, row.place >> 16, (uint16_t)row.place };
+
+        if (f.size >= lowest)
+            e = tiles_add(tiles, &f, TILE_LEVEL, row.hash, &last);
+        frontier_append(&f, TILE_LEVEL, row.hash);
+    }
+    return e;
+}
+
+/* A tree without rows also wants those in front of its base, to compare old checkpoints. */
+int tree_fetch(struct tree *t, uint64_t next)
+{
+    struct tiles *tiles = &t->own.tiles;
+    const bool is_new = tiles->end == tiles_first(tiles) && tiles->edges == 0;
+    const uint64_t end = tiles->end, lowest = is_new ? 0 : end * TILE_LEAVES;
+    struct stack s = { .fd = -1 };
+    struct frontier f = { .size = UINT64_MAX };
+    struct span span;
+    struct log_record r;
+    const void *payload;
+    int e = -ENOENT;
+
+    t->lacks_spans = true;
+    if (t->config.fetch == NULL || (next > tree_archived(&t->log) && !(is_new && end > 0)))
+        return 0;
+    /* A new node gets its stubs one by one. After a restore, this opens the bucket with spans. */
+    if (next <= tree_archived(&t->log) &&
+        tree_is_hole(t->log.get(t->log.arg, tree_archived(&t->log), &r, &payload)) && is_new &&
+        t->stub_waits++ < STUB_WAITS_MAX)
+        return job_fail(&t->job, -EAGAIN, "the last archived record cannot be read yet");
+    for (unsigned i = 0; i < CHECKPOINTS_TRIED && e == -ENOENT; i++) {
+        if (tree_find_stated(t, &t->log, f.size - f.size % TILE_LEAVES - 1, &f) == 0 ||
+            f.first != tiles->base.first || f.size < MAX(lowest + TILE_LEAVES, end * TILE_LEAVES))
+            break;
+        if (s.fd < 0 && (s.fd = file_create(tiles->dir, "spans")) < 0)
+            return s.fd;
+        s.bytes = 0;
+        e = fetch_spans(t, f, lowest, &s);
+    }
+    t->lacks_spans = e == -ENOENT || e == -EBADMSG || e == -EILSEQ || e == -ENOKEY || e == -EACCES;
+    if (e < 0 && e != -ENOENT && e != -ECANCELED)
+        report_warn("tiles_not_fetched",
+                    "the tree is made from the log, because the bucket's tiles cannot be used: %s",
+                    e == -EUCLEAN ? "they are not of this node's tree" : strerror(-e));
+    s.bytes = e == 0 ? s.bytes : 0;
+    e = e == 0 && f.size / TILE_LEAVES > end ? t->config.trusts(t->config.arg, next, f.index) : 0;
+    while (e == 0 && s.bytes > 0)
+        e = pop(&s, &span) ?: take_span(tiles, &span, lowest);
+    free(s.top.data);
+    if (s.fd >= 0) {
+        close(s.fd);
+        (void)file_remove(tiles->dir, "spans");
+    }
+    return e ?: tiles->end > end;
+}
+
+/* --- holes ------------------------------------------------------------------------------------ */
+
+/* The first checkpoint that covers the record. */
+static bool find_after(struct tree *t, uint64_t index, struct frontier *ret)
+{
+    const uint64_t last = tree_find_stated(t, &t->log, UINT64_MAX, ret);
+
+    if (last == 0 || ret->index < index)
+        return false;
+    for (uint64_t i = index + 1; i < last && !job_stops(&t->job); i++) {
+        struct log_record r;
+        const void *payload;
+        struct frontier f;
+
+        if (t->log.get(t->log.arg, i, &r, &payload) == 0 &&
+            t->config.frontier_of(&r, payload, &f) && f.index >= index && f.first == ret->first) {
+            *ret = f;
+            break;
+        }
+    }
+    return true;
+}
+
+/* Only leaves of the open tile become unknown, and the checkpoint's edge stands for them. */
+static int pass_leaves(struct tree *t, const struct frontier *f)
+{
+    struct edge edge = { .known = f->size % TILE_LEAVES, .index = f->index, .size = f->size };
+    uint64_t at = tiles_find_edge(&t->own.tiles, f->size);
+    struct edge own;
+    int e = 0;
+
+    memcpy(edge.hash, f->hash, sizeof edge.hash);
+    if (edge.known != 0) {
+        const bool has = tiles_get_edge(&t->own.tiles, &at, &own) && own.size == f->size;
+
+        if (has && own.index == f->index && (own.known & edge.known) == edge.known)
+            edge = own;
+        e = tiles_put_edge(&t->own.tiles, &edge);
+        tree_mark_edge(&t->own.open, f->index, f->size);
+    }
+    if (e < 0)
+        return e;
+    t->own.open.error = -EREMOTEIO;
+    t->own.now = *f;
+    t->is_whole = t->has_passed = true;
+    return CONSUMER_LOAD;
+}
+
+int tree_pass_hole(struct tree *t, int error)
+{
+    const uint64_t hole = t->own.now.index + 1;
+    struct frontier f;
+    int e;
+
+    if (!find_after(t, hole, &f) || t->log.history(t->log.arg) != t->own.history ||
+        (f.first == t->own.now.first ? f.size < t->own.now.size : t->own.tiles.is_named))
+        return error;
+    if (f.first == t->own.now.first && f.size / TILE_LEAVES == t->own.tiles.end)
+        e = tree_fits_tiles(t, &f) == 1 ? pass_leaves(t, &f) : error;
+    else
+        e = t->lacks_spans ? tree_begin_with(t, &f) : error;
+    if (e < 0)
+        return e;
+    report_warn("tree_skipped",
+                "record %" PRIu64
+                " cannot be read, so the tree goes on from the signed checkpoint of record %" PRIu64
+                ". Events in front of that may have no proofs on this node until it can",
+                hole, f.index);
+    t->hole = t->hole != 0 ? MIN(t->hole, hole) : hole;
+    t->hole_wait_ns = HOLE_LOOK_NS_MIN;
+    t->hole_look_ns = job_now_ns(&t->job) + t->hole_wait_ns;
+    return e;
+}
+
+bool tree_hole_is_gone(struct tree *t)
+{
+    struct log_record r;
+    const void *payload;
+
+    if (t->hole == 0)
+        return false;
+    if (job_now_ns(&t->job) >= t->hole_look_ns) {
+        if (!tree_is_hole(t->log.get(t->log.arg, t->hole, &r, &payload))) {
+            t->hole = 0;
+            return true;
+        }
+        t->hole_wait_ns = MIN(2 * t->hole_wait_ns, HOLE_LOOK_NS_MAX);
+        t->hole_look_ns = job_now_ns(&t->job) + t->hole_wait_ns;
+    }
+    job_due(&t->job, t->hole_look_ns);
+    return false;
+}

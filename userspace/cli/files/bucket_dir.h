@@ -1,0 +1,46 @@
+/*
+ * bucket_dir.h - makes a bucket look like a log's directory, for commands that have no node.
+ *
+ * The directory is in $TMPDIR, and goes when the process ends, in whatever way. It has the last
+ * packs whole, as a node would. Functions return CLI_OK, or an exit code after an error message.
+ */
+#ifndef SLUICE_CLI_FILES_BUCKET_DIR_H
+#define SLUICE_CLI_FILES_BUCKET_DIR_H
+
+#include <jansson.h>
+#include <limits.h>
+
+#include "archive/access.h"
+#include "archive/pack_chain.h"
+#include "cli/common/times.h"
+
+struct bucket_dir {
+    /* The caller's. */
+    const char *name;
+    uint64_t since;            /* see pack_chain_read() */
+    const struct as_of *point; /* the directory ends with the pack that has it; NULL: the last */
+    bool for_queries;          /* it also has stubs of the earlier packs */
+    const struct pack_visitor *visitor; /* see struct pack_chain */
+
+    struct pack_chain chain;
+    size_t first, last; /* the links that it has whole */
+    char path[PATH_MAX];
+    const char *work; /* for the progress */
+    uint64_t told_ns;
+};
+
+/* Is it a URL, or a directory with an archive? */
+bool bucket_dir_is(const char *name);
+
+/* Only once in a process, before it has threads. The access has this bucket. */
+int bucket_dir_make(struct bucket_dir *b, const struct archive_access *access);
+
+/* The lost packs up to the point, as objects for --json. Each one is also printed to `out`. */
+json_t *bucket_dir_holes(const struct bucket_dir *b, FILE *out);
+
+/* Shows b->work and its progress now and then; with `done` equal to `all`, it clears the line. */
+void bucket_dir_progress(void *b, uint64_t done, uint64_t all);
+/* Reports an error of b->chain. */
+int bucket_dir_refuse(const struct bucket_dir *b, int e);
+
+#endif

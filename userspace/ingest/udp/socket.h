@@ -1,0 +1,81 @@
+/*
+ * socket.h - UDP from the kernel's sockets.
+ */
+#ifndef SLUICE_INGEST_UDP_SOCKET_H
+#define SLUICE_INGEST_UDP_SOCKET_H
+
+#include <liburing.h>
+
+#include "config/config.h"
+#include "ingest/core/core.h"
+#include "ingest/udp/datagram.h"
+#include "ingest/transport/endpoint.h"
+#include "ingest/udp/meter.h"
+#include "ingest/transport/reserve.h"
+
+#define UDP_SEGMENTS_MAX 256u /* the kernel joins at most 128 datagrams */
+
+/* The waiting datagrams of one class in one buffer: a buffer holds up to UDP_SEGMENTS_MAX. */
+struct udp_node {
+    uint64_t mask[UDP_SEGMENTS_MAX / 64];
+    uint32_t next; /* buffer with the next node of this class */
+};
+
+struct udp_buffer {
+    struct sockaddr_in6 peer;
+    struct in6_addr local; /* the address it was sent to, for a socket on every address; else :: */
+    uint32_t offset, bytes, segment_bytes; /* payload in the buffer */
+    uint16_t socket;
+    uint16_t nodes; /* datagrams that still wait */
+    struct udp_node node[WORKER_CLASSES];
+};
+
+struct udp_queue {
+    uint32_t head, tail;
+};
+
+struct udp {
+    struct listener at[CONFIG_ADDRESSES_MAX + CONFIG_LINES_MAX];
+    uint32_t n;
+    uint32_t lines_at; /* the sockets of lines follow those of addresses; they may be closed (-1) */
+    uint8_t line_of[CONFIG_LINES_MAX];
+    bool gro;
+    bool stopped; /* empty once while draining, so new datagrams count as STOPPING */
+    uint64_t drain_until_ns;
+    struct msghdr msg; /* the shape that multishot receives fill */
+    struct io_uring_buf_ring *ring;
+    uint32_t ring_entries;
+    struct reserve memory;
+    struct udp_buffer *buffer;
+    uint32_t buffers, low_water;
+    uint32_t *free; /* LIFO, so that warm buffers are used first */
+    uint32_t free_n, published;
+    struct udp_queue queue[WORKER_CLASSES];
+    struct meter received, charged; /* buffers, and about what they took of the kernel's */
+    bool holds;                     /* new datagrams stay in the kernel: udp_shed() */
+    uint64_t overload_until_ns;
+};
+
+int udp_open(struct worker *w, char error[256]);
+int udp_register(struct worker *w, char error[256]);
+/* Takes the socket of a feed's line, or -1, in place of the one that it had. */
+void udp_set_line(struct worker *w, uint32_t line, int fd);
+void udp_close(struct worker *w);
+void udp_on_receive(struct worker *w, uint32_t at, const struct io_uring_cqe *cqe);
+/* The first waiting datagram of a class. udp_done() removes it. Its bytes stay until the turn's
+ * end. */
+bool udp_next(struct worker *w, unsigned class, struct datagram *ret);
+void udp_done(struct worker *w, unsigned class);
+void udp_shed(struct worker *w);
+bool udp_waiting(const struct worker *w, unsigned class);
+void udp_turn_end(struct worker *w);
+void udp_count_kernel_drops(struct worker *w);
+/* How long no datagram is lost at the present rate while none is served, or METER_FOREVER.
+ * `running`: the worker still receives. */
+uint32_t udp_lasts_ms(const struct worker *w, bool running);
+/* Are the kernel's sockets empty? */
+bool udp_is_drained(const struct worker *w);
+/* Drops the waiting datagrams, and all new ones. */
+void udp_stop(struct worker *w);
+
+#endif

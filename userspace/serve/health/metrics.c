@@ -1,0 +1,765 @@
+/*
+ * metrics.c - see metrics.h.
+ *
+ * A family is written with all its samples, also when it has none, so that the page of the manual
+ * can be compared with any node's answer.
+ */
+#include "serve/health/metrics.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/hex.h"
+#include "cluster/log/log.h"
+#include "store/rules/rules.h"
+#include "telemetry/latency.h"
+#include "telemetry/ledger.h"
+
+enum kind { COUNTER, GAUGE, HISTOGRAM };
+
+struct writer {
+    FILE *out;
+    bool open_metrics;
+    const char *name; /* of the family */
+    enum kind kind;
+};
+
+/* --- the format ------------------------------------------------------------------------------- */
+
+/* In OpenMetrics, a counter's family is named without the suffix that its samples have. */
+static void family(struct writer *w, enum kind kind, const char *name, const char *help)
+{
+    static const char *const type[] = { "counter", "gauge", "histogram" };
+    const char *suffix = kind == COUNTER && !w->open_metrics ? "_total" : "";
+
+    w->name = name;
+    w->kind = kind;
+    fprintf(w->out, "# HELP sluice_%s%s %s\n# TYPE sluice_%s%s %s\n", name, suffix, help, name,
+            suffix, type[kind]);
+}
+
+static void put_label(FILE *out, const char *name, const char *value)
+{
+    fprintf(out, "%s=\"", name);
+    for (; *value != '\0'; value++) {
+        if (*value == '\n')
+            fputs("\\n", out);
+        else if (*value == '"' || *value == '\\')
+            fprintf(out, "\\%c", *value);
+        else
+            fputc(*value, out);
+    }
+    fputc('"', out);
+}
+
+static void begin(struct writer *w, const char *label, const char *value)
+{
+    fprintf(w->out, "sluice_%s%s", w->name, w->kind == COUNTER ? "_total" : "");
+    if (label != NULL) {
+        fputc('{', w->out);
+        put_label(w->out, label, value);
+        fputc('}', w->out);
+    }
+    fputc(' ', w->out);
+}
+
+static void sample(struct writer *w, const char *label, const char *value, uint64_t n)
+{
+    begin(w, label, value);
+    fprintf(w->out, "%" PRIu64 "\n", n);
+}
+
+static void sample_numbered(struct writer *w, const char *label, uint32_t number, uint64_t n)
+{
+    char value[16];
+
+    snprintf(value, sizeof value, "%" PRIu32, number);
+    sample(w, label, value, n);
+}
+
+static void put_seconds(FILE *out, uint64_t ns)
+{
+    fprintf(out,
+            "%llu.%09llu"
+            "\n",
+            ns / NS_PER_S, ns % NS_PER_S);
+}
+
+/* All ones stand for a time that is not known, and may have any length. */
+static void sample_seconds(struct writer *w, const char *label, const char *value, uint64_t ns)
+{
+    begin(w, label, value);
+    if (ns == UINT64_MAX)
+        fputs("+Inf\n", w->out);
+    else
+        put_seconds(w->out, ns);
+}
+
+static void one(struct writer *w, enum kind kind, const char *name, const char *help, uint64_t n)
+{
+    family(w, kind, name, help);
+    sample(w, NULL, "", n);
+}
+
+static void one_seconds(struct writer *w, enum kind kind, const char *name, const char *help,
+                        uint64_t ns)
+{
+    family(w, kind, name, help);
+    sample_seconds(w, NULL, "", ns);
+}
+
+/* --- the node --------------------------------------------------------------------------------- */
+
+static void put_node(struct writer *w, const sluice_v1_StatusResponse *s)
+{
+    static const char *const roles[] = { "starting", "waiting", "repairing", "fenced",
+                                         "follower", "leader",  "failed",    "stopped" };
+    char cluster[2 * sizeof s->cluster_id.bytes + 1], number[16];
+
+    family(w, GAUGE, "build_info", "The release that runs, as a label; always 1.");
+    sample(w, "version", s->version, 1);
+    family(w, GAUGE, "node_info", "Names of the node, as labels; always 1.");
+    hex_put(cluster, s->cluster_id.bytes, s->cluster_id.size);
+    fputs("sluice_node_info{", w->out);
+    snprintf(number, sizeof number, "%" PRIu32, s->node);
+    put_label(w->out, "node", number);
+    fputc(',', w->out);
+    put_label(w->out, "node_name", s->node_name);
+    snprintf(number, sizeof number, "%" PRIu32, s->region);
+    fputc(',', w->out);
+    put_label(w->out, "region", number);
+    fputc(',', w->out);
+    put_label(w->out, "region_name", s->region_name);
+    fputc(',', w->out);
+    put_label(w->out, "cluster", cluster);
+    fputc(',', w->out);
+    put_label(w->out, "environment", s->environment);
+    fputs("} 1\n", w->out);
+    family(w, GAUGE, "node_role", "1 for the role that the node has now, 0 for the others.");
+    for (size_t i = 0; i < sizeof roles / sizeof roles[0]; i++)
+        sample(w, "role", roles[i], strcmp(roles[i], s->role) == 0);
+    one(w, GAUGE, "node_ready", "1 if the node can take and commit events now.",
+        s->refuses[0] == '\0');
+    one_seconds(w, GAUGE, "uptime_seconds", "Time since the start.", s->uptime_ns);
+    one(w, GAUGE, "resident_memory_bytes", "Memory that the process has in RAM.", s->rss_bytes);
+    one(w, GAUGE, "warnings", "Notes that `sluice status` shows now.", s->notes_count);
+    family(w, GAUGE, "certificate_expiry_timestamp_seconds",
+           "Unix time when the node's certificate expires; none without TLS.");
+    if (s->certificate_until_s > 0)
+        sample(w, NULL, "", (uint64_t)s->certificate_until_s);
+    one(w, COUNTER, "traces_sent", "Requests and events whose spans a collector has accepted.",
+        s->traces_sent);
+    one(w, COUNTER, "traces_dropped",
+        "Requests and events whose spans were dropped, since the collector is slow or gone.",
+        s->traces_dropped);
+}
+
+static void put_cluster(struct writer *w, const sluice_v1_StatusResponse *s)
+{
+    one(w, GAUGE, "cluster_term", "The Raft term, without the epoch.",
+        s->term & ((1u << CLUSTER_EPOCH_SHIFT) - 1));
+    one(w, GAUGE, "cluster_epoch",
+        "The epoch, which a failover between regions or a restore raises.", s->epoch);
+    one(w, GAUGE, "cluster_leader_node", "The leader's number; 0: not known.", s->leader);
+    one_seconds(w, GAUGE, "cluster_leader_silence_seconds",
+                "Time since the leader was heard; 0 on the leader.", s->leader_heard_ns);
+    one_seconds(w, GAUGE, "cluster_lag_seconds",
+                "Replication lag: how stale a read at this node may be; +Inf: not known.",
+                s->lag_ns);
+    one_seconds(w, GAUGE, "cluster_stalled_seconds",
+                "For how long the log here has not grown, although the leader has committed more.",
+                s->still_ns);
+    one(w, GAUGE, "cluster_incomplete_node",
+        "On the leader: a node that has lost confirmed entries and is not catching up; 0: none.",
+        s->lost_node);
+    one(w, GAUGE, "cluster_differing_node",
+        "A node whose committed entries are not the same as this node's; 0: none.",
+        s->differs_from);
+    family(w, GAUGE, "peer_connected", "1 if this node has a connection to that member.");
+    for (pb_size_t i = 0; i < s->peers_count; i++)
+        sample_numbered(w, "peer", s->peers[i].node, s->peers[i].connected_ns > 0);
+    family(w, GAUGE, "region_unconfirmed_entries",
+           "Committed log entries that are not known to be in both regions; none with one region.");
+    if (s->region_index > 0)
+        sample(w, NULL, "",
+               s->commit_index > s->region_index ? s->commit_index - s->region_index : 0);
+    one_seconds(w, GAUGE, "region_unreachable_seconds",
+                "For how long the leader has not heard a majority of each region; 0: it does.",
+                s->region_lost_ns);
+}
+
+static void put_log(struct writer *w, const sluice_v1_StatusResponse *s)
+{
+    one(w, GAUGE, "log_first_index", "Index of the first entry.", s->first_index);
+    one(w, GAUGE, "log_last_index", "Index of the last entry.", s->last_index);
+    one(w, GAUGE, "log_persisted_index", "Index of the last entry on this node's disk.",
+        s->persisted_index);
+    one(w, GAUGE, "log_commit_index", "Index of the last committed entry.", s->commit_index);
+    one(w, GAUGE, "log_applied_index", "Index of the last applied entry.", s->applied_index);
+    one(w, GAUGE, "log_checkpoint_index", "Index of the last checkpoint.", s->checkpoint_index);
+    one(w, GAUGE, "log_events",
+        "Events that the log has taken, including those that retention has removed.", s->events);
+    one(w, GAUGE, "log_size_bytes", "Size of the log on this node's disk.", s->log_bytes);
+    one(w, GAUGE, "disk_free_bytes", "Free space of the file system with the log.",
+        s->disk_free_bytes);
+    one(w, GAUGE, "disk_full", "1 if events are refused until the disk has room.", s->disk_full);
+    one(w, GAUGE, "log_sealed_segments", "Complete segments on the node, packed or not.",
+        s->segments);
+    one(w, GAUGE, "index_missing_segments",
+        "Sealed segments without an index, which queries have to read as a whole.",
+        s->segments_without_index);
+}
+
+static void put_archive(struct writer *w, const sluice_v1_ArchiveStatus *s)
+{
+    const uint64_t now_ns = clock_unix_ns();
+
+    family(w, GAUGE, "tier_bytes", "Size of the log in each tier: segments, packs and bucket.");
+    sample(w, "tier", "segments", s->segment_bytes);
+    sample(w, "tier", "packs", s->pack_bytes);
+    if (s->is_listed)
+        sample(w, "tier", "bucket", s->bucket_bytes);
+    one_seconds(
+        w, GAUGE, "disk_time_to_full_seconds",
+        "Time until the disk is full, at the pace of the last day; +Inf: it is not filling.",
+        s->disk_full_s != 0 ? s->disk_full_s * NS_PER_S : UINT64_MAX);
+    family(w, GAUGE, "archive_newest_age_seconds",
+           "Age of the newest record that is verified in the bucket; none without one.");
+    if (s->safe_ns != 0)
+        sample_seconds(w, NULL, "", now_ns > s->safe_ns ? now_ns - s->safe_ns : 0);
+    family(w, GAUGE, "archive_events_at_risk",
+           "Events that are not in the bucket yet; none without a bucket.");
+    if (s->is_listed)
+        sample(w, NULL, "", s->unsafe_events);
+    one(w, GAUGE, "archive_problem", "1 if `sluice archive status` shows a problem.",
+        s->problem[0] != '\0');
+    one(w, GAUGE, "archive_missing_index",
+        "An archived record that has no good pack in the bucket; 0: none.", s->missing_index);
+    one(w, GAUGE, "archive_cache_bytes", "Memory of the cache for the bucket.", s->cache_bytes);
+    one(w, COUNTER, "archive_uploaded_bytes", "Bytes that this node has uploaded.",
+        s->uploaded_bytes);
+    one(w, COUNTER, "archive_failures", "Steps of the archive that failed, and were tried again.",
+        s->failures);
+}
+
+/* The node that writes the table has its figures. */
+static void put_table(struct writer *w, const sluice_v1_TableStatus *s)
+{
+    const struct {
+        const char *name, *help;
+        uint64_t value;
+    } size[] = {
+        { "table_rows", "Rows of the table; only the leader has them.", s->rows },
+        { "table_files", "Data files of the table; only the leader has them.", s->files },
+        { "table_size_bytes", "Size of the table's data files; only the leader has it.", s->bytes },
+    };
+
+    for (size_t i = 0; i < sizeof size / sizeof *size; i++) {
+        family(w, GAUGE, size[i].name, size[i].help);
+        if (s->is_loaded)
+            sample(w, NULL, "", size[i].value);
+    }
+    family(w, GAUGE, "table_behind_seconds",
+           "Age of the oldest event that the table lacks; only the leader has it.");
+    if (s->is_loaded)
+        sample_seconds(w, NULL, "", s->behind_ns);
+    one(w, GAUGE, "table_problem", "1 if the table's writer has a problem, or is too far behind.",
+        s->problem[0] != '\0');
+    one(w, COUNTER, "table_commits", "Snapshots that this node has committed.", s->commits);
+    one(w, COUNTER, "table_written_bytes", "Bytes of data files that this node has written.",
+        s->written_bytes);
+    one(w, COUNTER, "table_failures", "Steps of the writer that failed, and were tried again.",
+        s->failures);
+    one(w, COUNTER, "table_overtaken_entries",
+        "Entries that retention removed before the table had their events.", s->overtaken_entries);
+}
+
+static void put_signed(struct writer *w, const sluice_v1_SignedStatus *s)
+{
+    one(w, GAUGE, "checkpoint_events", "Events that the newest signed checkpoint covers.", s->size);
+    one_seconds(w, GAUGE, "checkpoint_single_seconds",
+                "For how long signed checkpoints have had only one region's signature.",
+                s->single_ns);
+    one(w, GAUGE, "checkpoint_differs", "1 if this node's events do not fit a signed checkpoint.",
+        s->differs_at != 0);
+    one(w, GAUGE, "checkpoint_problem", "1 if the status has a note about signed checkpoints.",
+        s->problem[0] != '\0');
+}
+
+static void put_jobs(struct writer *w, const sluice_v1_JobStatus *all, pb_size_t n)
+{
+    family(w, GAUGE, "job_problem", "1 if a background job fails, or makes no progress.");
+    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
+        sample(w, "name", j->name, j->problem[0] != '\0');
+    family(w, COUNTER, "job_steps", "Steps that it has taken, since the start.");
+    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
+        sample(w, "name", j->name, j->steps);
+    family(w, COUNTER, "job_failures", "Those that have failed.");
+    for (const sluice_v1_JobStatus *j = all; j < all + n; j++)
+        sample(w, "name", j->name, j->failures);
+}
+
+static void put_dedupe(struct writer *w, const sluice_v1_StatusResponse *s)
+{
+    one(w, GAUGE, "dedupe_keys", "Event ids in the duplicate index.", s->dedupe_keys);
+    one(w, GAUGE, "dedupe_memory_bytes", "Memory of the duplicate index.", s->dedupe_memory_bytes);
+    one(w, GAUGE, "dedupe_disk_bytes", "Size of its files.", s->dedupe_disk_bytes);
+    one(w, GAUGE, "dedupe_files", "Number of its files.", s->dedupe_runs);
+    one(w, GAUGE, "dedupe_lookups_waiting", "Batches whose old events are being looked up on disk.",
+        s->dedupe_lookups_waiting);
+    one(w, GAUGE, "dedupe_lookups_per_second", "Events that were looked up in the last second.",
+        s->dedupe_lookups_per_s);
+    one_seconds(w, GAUGE, "dedupe_lookup_seconds", "How long a batch waited for that, on average.",
+                s->dedupe_lookup_ns);
+    one(w, COUNTER, "dedupe_repeated_ids",
+        "Ids that came again with another timestamp, since the start.", s->dedupe_repeated);
+}
+
+static void put_workers(struct writer *w, const struct metrics_of *m)
+{
+    const sluice_v1_StatusResponse *s = &m->status;
+
+    family(w, GAUGE, "worker_connections", "Open TCP connections.");
+    for (pb_size_t i = 0; i < s->workers_count; i++)
+        sample_numbered(w, "worker", s->workers[i].worker, s->workers[i].connections);
+    family(w, GAUGE, "worker_blocks", "Blocks, which hold events until they are committed.");
+    for (pb_size_t i = 0; i < s->workers_count; i++)
+        sample_numbered(w, "worker", s->workers[i].worker, s->workers[i].blocks);
+    family(w, GAUGE, "worker_blocks_free",
+           "Free blocks; at 0, TCP clients wait and datagrams are dropped.");
+    for (pb_size_t i = 0; i < s->workers_count; i++)
+        sample_numbered(w, "worker", s->workers[i].worker, s->workers[i].blocks_free);
+    family(w, GAUGE, "pause_tolerance_seconds",
+           "How long a pause may last at the present rate before a datagram is lost.");
+    sample_seconds(w, "of", "disk", s->has_pause ? s->pause.disk_ms * NS_PER_MS : UINT64_MAX);
+    sample_seconds(w, "of", "worker", s->has_pause ? s->pause.worker_ms * NS_PER_MS : UINT64_MAX);
+    one(w, GAUGE, "reader_connections", "Programs that read events by a subscription over TCP.",
+        s->readers);
+    one(w, GAUGE, "http_connections", "HTTP connections, without those that send events.",
+        m->http_connections);
+}
+
+static void sample_subscription(struct writer *w, const sluice_v1_NamedPosition *at, uint64_t n)
+{
+    char share[16];
+
+    snprintf(share, sizeof share, "%" PRIu32, at->share);
+    fprintf(w->out, "sluice_%s{", w->name);
+    put_label(w->out, "subscription", at->name);
+    fputc(',', w->out);
+    put_label(w->out, "share", share);
+    fprintf(w->out, "} %" PRIu64 "\n", n);
+}
+
+/* Entries are counted, and not events, because that needs no index. */
+static void put_subscriptions(struct writer *w, const struct metrics_of *m)
+{
+    const sluice_v1_SubscriptionsResponse *s = &m->subscriptions;
+
+    family(w, GAUGE, "subscription_lag_entries",
+           "Log entries from the position of a named subscription to the last event, of up to 256 "
+           "KiB of events each. It is 0 when all events are acknowledged.");
+    for (pb_size_t i = 0; i < s->subscriptions_count; i++) {
+        const sluice_v1_NamedPosition *name = &s->subscriptions[i].position;
+        const struct ingestion_id at = { name->epoch, name->index, name->slot };
+
+        sample_subscription(w, name,
+                            position_lag_entries(&at, &m->last_event, m->status.first_index));
+    }
+    family(w, GAUGE, "subscription_read", "1 if a program reads the subscription now.");
+    for (pb_size_t i = 0; i < s->subscriptions_count; i++)
+        sample_subscription(w, &s->subscriptions[i].position, s->subscriptions[i].held);
+}
+
+static void put_gaps(struct writer *w, const sluice_v1_GapsStatus *s,
+                     const sluice_v1_GapsResponse *g)
+{
+    uint64_t missing = 0;
+
+    one(w, GAUGE, "gaps_open", "Open gaps in the batch numbers of tracked producers.", s->gaps);
+    one(w, COUNTER, "gaps_opened", "Gaps that the log has recorded.", s->counts.opened);
+    one(w, COUNTER, "gaps_joined", "Gaps that were joined with a neighbour, for lack of room.",
+        s->counts.joined);
+    one(w, COUNTER, "batches_received", "Batches of tracked producers in the log.",
+        s->counts.received);
+    one(w, GAUGE, "batches_missing", "Batches in open gaps.", s->missing);
+    one(w, COUNTER, "batches_recovered", "Batches that came into an open gap.",
+        s->counts.recovered);
+    one(w, COUNTER, "batches_accepted_lost", "Missing batches that an operator has given up.",
+        s->counts.accepted);
+    one(w, COUNTER, "batches_untracked", "Batches whose numbers could not be tracked.",
+        s->counts.untracked + s->unreported);
+    one(w, GAUGE, "producers_tracked", "Producers whose batch numbers are tracked.", s->producers);
+    one(w, COUNTER, "producer_restarts", "Times that a producer's numbers began again.",
+        s->counts.restarts);
+    one(w, COUNTER, "producer_jumps", "Times that a producer's numbers rose by more than 2^31.",
+        s->counts.jumps);
+    one(w, COUNTER, "producer_runs_evicted",
+        "Runs of producers that were forgotten, for lack of room.", s->counts.evicted);
+    family(w, GAUGE, "producer_batches_missing",
+           "Batches in open gaps, for the first producers that have any.");
+    for (pb_size_t i = 0; i < g->runs_count; i++) {
+        missing += g->runs[i].missing;
+        if (i + 1 < g->runs_count &&
+            strcmp(g->runs[i].run.producer, g->runs[i + 1].run.producer) == 0)
+            continue;
+        sample(w, "producer", g->runs[i].run.producer, missing);
+        missing = 0;
+    }
+}
+
+static void put_answers(struct writer *w, const struct http_answers *a)
+{
+    family(w, COUNTER, "http_answers",
+           "Answers to HTTP requests, without those that send events, by status.");
+    for (unsigned i = 0; i < HTTP_STATUSES_MAX; i++) {
+        if (a->by_status[i] > 0)
+            sample_numbered(w, "status", i, a->by_status[i]);
+    }
+}
+
+/* --- the ledger ------------------------------------------------------------------------------- */
+
+static uint64_t count_of(const sluice_v1_LedgerDrop *list, pb_size_t n, const char *reason)
+{
+    for (pb_size_t i = 0; i < n; i++)
+        if (strcmp(list[i].reason, reason) == 0)
+            return list[i].count;
+    return 0;
+}
+
+static void put_datagrams(struct writer *w, const sluice_v1_LedgerResponse *l)
+{
+    one(w, COUNTER, "datagrams_seen", "UDP datagrams that have arrived.", l->datagrams_seen);
+    one(w, COUNTER, "datagrams_delivered", "UDP datagrams whose events were looked at.",
+        l->datagrams_delivered);
+    family(w, COUNTER, "datagrams_dropped", "UDP datagrams that were dropped, by reason.");
+    for (unsigned d = 0; d < DROP_N; d++) {
+        const char *name = datagram_drop_name((enum datagram_drop)d);
+
+        sample(w, "reason", name, count_of(l->drops, l->drops_count, name));
+    }
+}
+
+/* A term of the account, by type. */
+static void put_term(struct writer *w, const sluice_v1_LedgerResponse *l, enum kind kind,
+                     const char *name, const char *help, size_t offset)
+{
+    family(w, kind, name, help);
+    for (pb_size_t i = 0; i < l->types_count; i++) {
+        uint64_t n;
+
+        memcpy(&n, (const char *)&l->types[i] + offset, sizeof n);
+        sample(w, "type", l->types[i].name, n);
+    }
+}
+
+static void put_events(struct writer *w, const sluice_v1_LedgerResponse *l)
+{
+#define TERM(member) offsetof(sluice_v1_LedgerType, member)
+    put_term(w, l, COUNTER, "events_decoded", "Events that have arrived, by type.", TERM(decoded));
+    put_term(w, l, COUNTER, "events_invalid", "Events that failed validation.", TERM(invalid));
+    put_term(w, l, COUNTER, "events_refused",
+             "Events that were refused because of a setting, a rate limit or overload.",
+             TERM(refused));
+    put_term(w, l, COUNTER, "events_duplicate", "Events that the log had already.",
+             TERM(duplicate));
+    put_term(w, l, COUNTER, "events_conflict", "Events with a known id but different contents.",
+             TERM(conflict));
+    put_term(w, l, COUNTER, "events_committed", "Events that were added to the log.",
+             TERM(committed));
+    put_term(w, l, COUNTER, "events_unaccounted",
+             "Events that were in flight when an earlier run was killed.", TERM(unaccounted));
+    put_term(w, l, GAUGE, "events_in_flight", "Events that are not answered yet.", TERM(in_flight));
+#undef TERM
+    family(w, COUNTER, "events_rejected", "Invalid and refused events, by reason.");
+    for (unsigned i = 1; i < LEDGER_REASONS; i++) {
+        const char *name = reason_name(i);
+
+        if (strcmp(name, "unknown") != 0)
+            sample(w, "reason", name, count_of(l->reasons, l->reasons_count, name));
+    }
+}
+
+#define TOKEN "token_" /* in the account, before the reason */
+
+/* The names in the account are those of the metrics. */
+static void put_streams(struct writer *w, const sluice_v1_LedgerResponse *l)
+{
+    static const struct {
+        const char *name, *help;
+    } known[] = {
+        { "connections_accepted", "TCP connections that were accepted." },
+        { "connections_refused", "TCP connections that were refused, for any reason." },
+        { "connections_denied", "Of the refused ones, those from a source that is not allowed." },
+        { "connections_unauthenticated", "Of the refused ones, those without a valid token." },
+        { "connections_closed", "TCP connections that have ended." },
+        { "connections_timed_out", "TCP connections that were closed because the client was slow "
+                                   "or silent." },
+        { "frames", "Frames that clients have sent over TCP." },
+        { "frames_malformed", "Of these, those that were not valid." },
+        { "receipts", "Receipts that were sent over TCP." },
+        { "receipts_undeliverable", "Receipts whose client had gone." },
+        { "receive_paused", "Times that back-pressure made a worker stop reading from TCP." },
+        { "udp_receipts", "Receipts that were sent in datagrams." },
+        { "udp_receipts_unsent", "Receipts that did not fit into a datagram, or were not taken by "
+                                 "the socket." },
+        { "region_receipts", "Receipts for events that both regions have confirmed." },
+        { "region_degraded", "Receipts that say that only the active region has the events." },
+        { "region_late", "Receipts that say that the other region did not answer in time." },
+        { "late_events", "Events too old for the duplicate index's memory." },
+        { "late_refused", "Such events that were refused because too many were waiting." },
+    };
+
+    for (pb_size_t i = 0; i < l->streams_count; i++) {
+        const char *help = "See `sluice ledger`.";
+
+        if (strncmp(l->streams[i].reason, TOKEN, strlen(TOKEN)) == 0)
+            continue;
+
+        for (size_t k = 0; k < sizeof known / sizeof known[0]; k++)
+            if (strcmp(known[k].name, l->streams[i].reason) == 0)
+                help = known[k].help;
+        one(w, COUNTER, l->streams[i].reason, help, l->streams[i].count);
+    }
+}
+
+static void put_tokens(struct writer *w, const sluice_v1_LedgerResponse *l)
+{
+    family(w, COUNTER, "tokens_refused", "Tokens that were refused, by reason.");
+    for (enum token_fault f = TOKEN_MISSING; f < TOKEN_FAULTS; f++) {
+        char name[sizeof l->streams[0].reason];
+
+        snprintf(name, sizeof name, TOKEN "%s", token_fault_name(f));
+        sample(w, "reason", token_fault_name(f), count_of(l->streams, l->streams_count, name));
+    }
+}
+
+static void put_balance(struct writer *w, const sluice_v1_LedgerResponse *l)
+{
+    bool xdp = l->has_xdp && l->xdp.present;
+
+    family(w, GAUGE, "ledger_balances",
+           "1 if this part of the account balances, as `sluice ledger` shows it.");
+    sample(w, "part", "datagrams", l->datagrams_balance);
+    sample(w, "part", "events", l->events_balance);
+    sample(w, "part", "log", l->log_agrees);
+    sample(w, "part", "xdp", !xdp || (l->xdp.balances && l->xdp.rings_agree));
+}
+
+/* --- times ------------------------------------------------------------------------------------ */
+
+static void put_stages(struct writer *w, const sluice_v1_LedgerResponse *l)
+{
+    family(w, COUNTER, "stage_events", "Events that have entered a stage of the workers.");
+    for (pb_size_t i = 0; i < l->stages_count; i++)
+        sample(w, "stage", l->stages[i].name, l->stages[i].events);
+    family(w, COUNTER, "stage_seconds", "Time that the workers have spent in a stage.");
+    for (pb_size_t i = 0; i < l->stages_count; i++)
+        sample_seconds(w, "stage", l->stages[i].name, l->stages[i].ns);
+}
+
+/* A bound in seconds as OpenMetrics wants it: "0.00025", "1.0". */
+static void put_bound(FILE *out, uint64_t ns)
+{
+    char text[32];
+    int n = snprintf(text, sizeof text, "%llu.%09llu", ns / NS_PER_S, ns % NS_PER_S);
+
+    while (text[n - 1] == '0' && text[n - 2] != '.')
+        n--;
+    fprintf(out, "%.*s", n, text);
+}
+
+/* bound_ns 0: the last bucket, which has no bound. */
+static void put_bucket(struct writer *w, const char *name, uint64_t bound_ns, uint64_t n)
+{
+    fprintf(w->out, "sluice_%s_bucket{le=\"", name);
+    if (bound_ns != 0)
+        put_bound(w->out, bound_ns);
+    else
+        fputs("+Inf", w->out);
+    fprintf(w->out, "\"} %" PRIu64 "\n", n);
+}
+
+static void put_histogram_end(struct writer *w, const char *name, uint64_t sum_ns, uint64_t n)
+{
+    fprintf(w->out, "sluice_%s_sum ", name);
+    put_seconds(w->out, sum_ns);
+    fprintf(w->out, "sluice_%s_count %" PRIu64 "\n", name, n);
+}
+
+static void put_latency(struct writer *w, const sluice_v1_Latency *l)
+{
+    uint64_t sum = 0;
+
+    family(w, HISTOGRAM, "event_latency_seconds",
+           "Time from the arrival of an event's block to its answer.");
+    for (pb_size_t i = 0; i < l->events_count; i++) {
+        sum += l->events[i];
+        put_bucket(w, "event_latency_seconds", i < LATENCY_BOUNDS ? latency_bound_ns[i] : 0, sum);
+    }
+    if (l->events_count > 0)
+        put_histogram_end(w, "event_latency_seconds", l->sum_ns, sum);
+}
+
+/* --- feeds ------------------------------------------------------------------------------------ */
+
+static void begin_line(struct writer *w, const sluice_v1_FeedLine *l)
+{
+    fprintf(w->out, "sluice_%s%s{", w->name, w->kind == COUNTER ? "_total" : "");
+    put_label(w->out, "feed", l->feed);
+    fputc(',', w->out);
+    put_label(w->out, "line", l->line);
+    fputs("} ", w->out);
+}
+
+static void put_lines(struct writer *w, const sluice_v1_StatusResponse *s, enum kind kind,
+                      const char *name, const char *help, size_t offset)
+{
+    family(w, kind, name, help);
+    for (pb_size_t i = 0; i < s->lines_count; i++) {
+        uint64_t n;
+
+        memcpy(&n, (const char *)&s->lines[i] + offset, sizeof n);
+        begin_line(w, &s->lines[i]);
+        if (strstr(name, "_seconds") == NULL)
+            fprintf(w->out, "%" PRIu64 "\n", n);
+        else
+            put_seconds(w->out, n != UINT64_MAX ? n : s->uptime_ns);
+    }
+}
+
+static void put_feeds(struct writer *w, const sluice_v1_StatusResponse *s)
+{
+#define PART(member) offsetof(sluice_v1_FeedLine, member)
+    family(w, GAUGE, "line_up", "1 if the line's group is joined, and its interface is up.");
+    for (pb_size_t i = 0; i < s->lines_count; i++) {
+        begin_line(w, &s->lines[i]);
+        fprintf(w->out, "%d\n", s->lines[i].problem[0] == '\0');
+    }
+    put_lines(w, s, COUNTER, "line_join_failures",
+              "Attempts to join the line's group that have failed.", PART(join_failures));
+    put_lines(w, s, COUNTER, "line_datagrams", "Datagrams that the line has delivered.",
+              PART(datagrams));
+    put_lines(w, s, COUNTER, "line_first", "Of these, the ones that came before any other copy.",
+              PART(first));
+    put_lines(w, s, COUNTER, "line_missed",
+              "Datagrams that only other lines have delivered in time.", PART(missed));
+    put_lines(w, s, GAUGE, "line_lag_seconds",
+              "How long after the first copy the line's latest datagrams came, on average.",
+              PART(lag_ns));
+    put_lines(w, s, COUNTER, "line_delay_seconds", "That time, added up for all of its datagrams.",
+              PART(lag_sum_ns));
+    put_lines(w, s, GAUGE, "line_silence_seconds",
+              "Time since the line's last datagram, or since the start.", PART(silent_ns));
+#undef PART
+}
+
+/* --- XDP -------------------------------------------------------------------------------------- */
+
+static void put_interfaces(struct writer *w, const sluice_v1_XdpStatusResponse *x, const char *name,
+                           const char *help, size_t offset)
+{
+    family(w, COUNTER, name, help);
+    for (pb_size_t i = 0; i < x->interfaces_count; i++) {
+        uint64_t n;
+
+        memcpy(&n, (const char *)&x->interfaces[i] + offset, sizeof n);
+        sample(w, "interface", x->interfaces[i].name, n);
+    }
+}
+
+static void put_xdp(struct writer *w, const sluice_v1_XdpStatusResponse *x)
+{
+#define PART(member) offsetof(sluice_v1_XdpInterface, member)
+    family(w, GAUGE, "xdp_attached", "1 if the interface has the XDP program.");
+    for (pb_size_t i = 0; i < x->interfaces_count; i++)
+        sample(w, "interface", x->interfaces[i].name, x->interfaces[i].attached);
+    put_interfaces(w, x, "xdp_datagrams", "UDP datagrams for us that the driver has seen.",
+                   PART(arrived));
+    put_interfaces(w, x, "xdp_dropped", "Of these, dropped there.", PART(dropped));
+    put_interfaces(w, x, "xdp_redirected", "Of these, given to the workers by AF_XDP.",
+                   PART(redirected));
+    put_interfaces(w, x, "xdp_passed", "Of these, given to the kernel's sockets.", PART(passed));
+    put_interfaces(w, x, "xdp_bytes", "Size of what has arrived, without headers.", PART(bytes));
+#undef PART
+}
+
+static void put_rules(struct writer *w, const sluice_v1_RulesStatus *r)
+{
+    const uint64_t now_ns = clock_unix_ns();
+
+    one(w, GAUGE, "rules_enabled", "Rules and alarms that are enabled.",
+        r->rules + r->alarms - r->disabled);
+    one(w, GAUGE, "rules_failing",
+        "Of those, the ones whose last attempt has failed, or that cannot run.", r->failing);
+    one(w, GAUGE, "rule_breakers_open", "Of those, the ones whose breaker is open or half open.",
+        r->breakers_open);
+    one(w, GAUGE, "alarms_raised", "Alarms in the state alarm.", r->raised);
+    one(w, GAUGE, "dead_letters", "Open dead letters.", r->letters);
+    one(w, COUNTER, "rule_events_delivered", "Events that rules have delivered.",
+        r->counts.delivered);
+    one(w, COUNTER, "rule_events_failed", "Events that rules could not deliver.", r->counts.failed);
+    one(w, COUNTER, "rule_skips",
+        "Times that retention removed events before a rule had read them, or removed the "
+        "events of its open dead letters.",
+        r->counts.skips);
+    one(w, COUNTER, "rule_attempts_failed", "Attempts of rules that have failed.",
+        r->counts.failures);
+    one_seconds(
+        w, GAUGE, "rule_lag_seconds",
+        "For how long the oldest undelivered event has waited for its rule; 0 below a second.",
+        r->waiting_ns != 0 && now_ns > r->waiting_ns ? now_ns - r->waiting_ns : 0);
+}
+
+static void put_executions(struct writer *w, const sluice_v1_RuleCounts *c)
+{
+    uint64_t sum = 0;
+
+    one(w, COUNTER, "executions_started",
+        "Executions of flows that have started, or started again.", c->executions_started);
+    one(w, COUNTER, "executions_succeeded", "Executions that have succeeded, also after a Catch.",
+        c->executions_succeeded);
+    one(w, COUNTER, "executions_failed", "Executions that have failed or timed out.",
+        c->executions_failed);
+    family(w, HISTOGRAM, "execution_duration_seconds",
+           "Time from the start of an execution to its end.");
+    for (unsigned i = 0; i <= RULE_DURATIONS; i++) {
+        sum += i < c->execution_durations_count ? c->execution_durations[i] : 0;
+        put_bucket(w, "execution_duration_seconds",
+                   i < RULE_DURATIONS ? rule_duration_ms[i] * NS_PER_MS : 0, sum);
+    }
+    put_histogram_end(w, "execution_duration_seconds", c->execution_sum_us * NS_PER_US, sum);
+}
+
+void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
+{
+    struct writer w = { .out = out, .open_metrics = open_metrics };
+
+    put_node(&w, &m->status);
+    put_cluster(&w, &m->status);
+    put_log(&w, &m->status);
+    put_archive(&w, &m->status.archive);
+    put_table(&w, &m->status.table);
+    put_signed(&w, &m->status.signed_status);
+    put_jobs(&w, m->status.jobs, m->status.jobs_count);
+    put_dedupe(&w, &m->status);
+    put_workers(&w, m);
+    put_subscriptions(&w, m);
+    put_gaps(&w, &m->status.gaps, &m->gaps);
+    put_rules(&w, &m->status.rules);
+    put_executions(&w, &m->status.rules.counts);
+    put_answers(&w, m->http_answers);
+    put_datagrams(&w, &m->ledger);
+    put_events(&w, &m->ledger);
+    put_streams(&w, &m->ledger);
+    put_tokens(&w, &m->ledger);
+    put_balance(&w, &m->ledger);
+    put_stages(&w, &m->ledger);
+    put_latency(&w, &m->status.latency);
+    put_xdp(&w, &m->xdp);
+    put_feeds(&w, &m->status);
+    if (open_metrics)
+        fputs("# EOF\n", out);
+}

@@ -1,0 +1,113 @@
+/*
+ * problem.h - the list of all that is wrong with a node and its cluster, the worst first. The node
+ * makes it, and `sluice status`, `sluice top` and the web page show it (docs/problems.md).
+ *
+ * problem.c  the kinds of problems, and the list
+ * checks.c   finds those of the node; serve/cluster/health.c finds those of the cluster
+ *
+ * Thread:  any; no state.
+ */
+#ifndef SLUICE_SERVE_PROBLEM_H
+#define SLUICE_SERVE_PROBLEM_H
+
+#include <jansson.h>
+
+#include "proto/admin.pb.h"
+
+/* The ClusterStatusRequest for the list. A silent member delays the answer by its timeout. */
+#define PROBLEMS_REQUEST                                                                           \
+    {                                                                                              \
+        .timeout_ms = 500, .problems = true                                                        \
+    }
+
+/* From the worst to the least. */
+enum problem_kind {
+    PROBLEM_NODE_FAILED,
+    PROBLEM_LOGS_DIFFER,
+    PROBLEM_NO_LEADER,
+    PROBLEM_NO_QUORUM,
+    PROBLEM_DISK_FULL,
+    PROBLEM_REFUSING,
+    PROBLEM_CERTIFICATE_EXPIRED,
+    PROBLEM_REGION_DOWN,
+    PROBLEM_LOG_STALLED,
+    PROBLEM_LEADER_SILENT,
+    PROBLEM_NODE_DOWN,
+    PROBLEM_QUORUM_AT_RISK,
+    PROBLEM_FENCED,
+    PROBLEM_EPOCH,
+    PROBLEM_NODE_NOT_READY,
+    PROBLEM_NODE_REMOVED,
+    PROBLEM_BOTH_REGIONS_VOTE,
+    PROBLEM_DISK_LOW,
+    PROBLEM_ALARM,
+    PROBLEM_RULE_FAILING,
+    PROBLEM_PROOFS,
+    PROBLEM_ARCHIVE_FAILING,
+    PROBLEM_TABLE_FAILING,
+    PROBLEM_JOB_FAILING,
+    PROBLEM_FEED_DOWN,
+    PROBLEM_REGION_BEHIND,
+    PROBLEM_NODE_BEHIND,
+    PROBLEM_DEAD_LETTERS,
+    PROBLEM_GAPS,
+    PROBLEM_RULE_BEHIND,
+    PROBLEM_SUBSCRIPTION_STALLED,
+    PROBLEM_NODE_ARCHIVE,
+    PROBLEM_ARCHIVE_BEHIND,
+    PROBLEM_TABLE_BEHIND,
+    PROBLEM_TABLE_ROUNDED,
+    PROBLEM_REFUSALS,
+    PROBLEM_CERTIFICATE_ENDING,
+    PROBLEM_TLS_FILES,
+    PROBLEM_CLOCK,
+    PROBLEM_CERTIFICATE_DUE,
+    PROBLEM_CHANGE,
+    PROBLEM_VERSIONS,
+    PROBLEM_UPGRADE,
+    PROBLEM_ONE_VOTER,
+    PROBLEM_EVEN_VOTERS,
+    PROBLEM_SHARED_ZONE,
+    PROBLEM_NOTE,
+    PROBLEM_KINDS,
+};
+
+/* Takes what is found: into the list or, without one, as sentences into the two arrays of
+ * `sluice cluster status`. */
+struct problem_sink {
+    sluice_v1_ProblemList *list;
+    json_t *problems, *notes;
+};
+
+void problem_say(const struct problem_sink *to, enum problem_kind kind, const char *subject,
+                 const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* The same with a node as the subject. */
+void problem_of_node(const struct problem_sink *to, enum problem_kind kind, uint32_t node,
+                     const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* PROBLEM_KINDS if there is no such code. */
+enum problem_kind problem_kind_of(const char *code);
+
+json_t *problems_json(const sluice_v1_ProblemList *list);
+
+/* checks.c. Times are Unix times. */
+
+#define PROBLEMS_GRACE_S 600u /* that the archive and the table get beyond their delay_s_max */
+
+struct problem_limits {
+    uint64_t reserve_bytes;      /* with less free space, the disk counts as full */
+    uint64_t archive_s, table_s; /* by then they should have an event */
+    uint64_t events_due;         /* the log had taken so many archive_s ago; 0: not known */
+};
+
+void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
+                         const sluice_v1_ClusterStatusResponse *cluster,
+                         const struct problem_limits *limits, uint64_t now_ns);
+void problems_check_rule(const struct problem_sink *to, const sluice_v1_RuleState *r,
+                         uint64_t letters, uint64_t now_ns);
+void problems_check_subscription(const struct problem_sink *to,
+                                 const sluice_v1_SubscriptionEntry *e, uint64_t now_ns);
+/* The figures are those of the last minute. */
+void problems_check_refusals(const struct problem_sink *to, double refused, double taken);
+
+#endif

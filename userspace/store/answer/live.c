@@ -1,0 +1,185 @@
+/*
+ * live.c - keeps a query within the committed log while that changes, and carries its place and its
+ * limits from one slice to the next; see live.h.
+ */
+#include "store/answer/live.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "store/market/market.h"
+
+static void refuse(struct live_query *q, int e, const char *sentence)
+{
+    q->result = e;
+    snprintf(q->error, sizeof q->error, "%s", sentence);
+}
+
+static void run(struct live_query *q, const struct record_source *log, struct parts *parts,
+                const _Atomic bool *stop, const struct answer_sink *sink, struct query_result *ret)
+{
+    struct expiry expiry;
+    struct answer_from from = { .parts = parts,
+                                .expiry = &expiry,
+                                .stop = stop,
+                                .history = q->history,
+                                .market = &q->market,
+                                .calendars = q->calendars,
+                                .hole = &q->hole };
+
+    if (q->end.last_index == 0)
+        q->end.last_index = log->last(log->arg);
+    from.last = q->end.last_index;
+    if (from.last == 0) {
+        refuse(q, -EAGAIN,
+               "this node has no log open that is known as committed (see sluice status): "
+               "ask another");
+        return;
+    }
+    parts_follow(parts, log->history(log->arg));
+    if (q->request.pattern[0] != '\0')
+        from.type_name = log->type_names(log->arg);
+    log->expiry(log->arg, &expiry);
+    parts_begin(parts, expiry.first);
+    q->result = query_answer(&from, &q->request, sink, ret, q->error);
+    if (q->result < 0 && log->kept(log->arg) > (expiry.first > 0 ? expiry.first : 1))
+        refuse(q, -ESTALE,
+               "the oldest events of the log were removed while they were read: ask again");
+}
+
+/* The next slice only has the rest of the limits. */
+static void account(struct live_query *q, const struct query_result *done, uint64_t took_ms)
+{
+    sluice_v1_QueryRequest *r = &q->request;
+
+    q->end.events += done->events;
+    q->end.scanned += done->events_read;
+    q->end.expired += done->expired;
+    q->end.late = done->late;
+    q->end.full = done->full;
+    if (done->last.index != 0) {
+        r->after_epoch = done->last.epoch;
+        r->after_index = done->last.index;
+        r->after_slot = done->last.slot;
+    }
+    if (r->limit > 0 && r->what == sluice_v1_QueryRequest_What_EVENTS) {
+        r->limit -= done->events < r->limit ? done->events : r->limit;
+        q->limited = r->limit == 0;
+    }
+    q->more = done->cut && q->result == 0 && !q->limited;
+    if (!q->more)
+        return;
+    q->end.late |= took_ms >= r->timeout_ms;
+    q->end.full |= r->scan_max > 0 && done->events_read >= r->scan_max;
+    q->more = !q->end.late && !q->end.full;
+    if (q->more) {
+        r->timeout_ms -= (uint32_t)took_ms;
+        r->scan_max -= r->scan_max > 0 ? done->events_read : 0;
+    }
+}
+
+struct getting {
+    struct expiry expiry;
+    const struct answer_sink *sink;
+};
+
+static int give_archived(void *arg, const struct event_out *event)
+{
+    const struct getting *g = arg;
+
+    if (!expiry_sees_event(&g->expiry, event->index, event->record_ns, event->event,
+                           event->event_bytes))
+        return -ENOENT;
+    return g->sink->event(g->sink->arg, event);
+}
+
+static void get_archived(struct live_query *q, const struct record_source *log, struct parts *parts,
+                         const struct answer_sink *sink)
+{
+    const struct query query = { .to_ns = UINT64_MAX, .last = log->last(log->arg) };
+    struct getting g = { .sink = sink };
+    struct live_get *get = &q->get;
+    struct query_place place;
+    int e = 0;
+
+    if (sink->on_cold != NULL)
+        sink->on_cold(sink->arg);
+    if (get->at.index == 0)
+        e = log->find_archived(log->arg, get->source, get->id, get->id_bytes, &get->at);
+    place = (struct query_place){ get->at.index, get->at.slot,
+                                  get->source[0] == '\0' ? get->at.epoch : 0 };
+    if (get->source[0] == '\0' && place.epoch == 0) /* no event has that one */
+        e = -ENOENT;
+    parts_follow(parts, log->history(log->arg));
+    log->expiry(log->arg, &g.expiry);
+    parts_begin(parts, g.expiry.first);
+    if (e == 0)
+        e = query.last > 0 ? query_find_event(parts, &query, place, give_archived, &g) : -EAGAIN;
+    if (e < 0)
+        refuse(q, e, e == -ENOENT ? "there is no such event" : query_sentence(e));
+    q->more = false;
+}
+
+void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
+                      const _Atomic bool *stop, const struct answer_sink *sink)
+{
+    const uint64_t start_ns = clock_monotonic_ns();
+    struct query_result done = { 0 };
+
+    if (q->is_get) {
+        get_archived(q, log, parts, sink);
+        return;
+    }
+    if (q->end.last_index == 0)
+        q->history = log->history(log->arg);
+    if (log->history(log->arg) == q->history)
+        run(q, log, parts, stop, sink, &done);
+    if (log->history(log->arg) != q->history)
+        refuse(q, -ESTALE, "a failover has cut the log of this node while it was read: ask again");
+    account(q, &done, (clock_monotonic_ns() - start_ns) / NS_PER_MS);
+    if (q->result == 0 && !q->more && q->hole != NULL)
+        q->result = query_refuse_hole(q->hole, q->error);
+}
+
+void live_query_fini(struct live_query *q) { market_free(q->market); }
+
+/* Finds the record by its segment's index, if a query has opened that. Otherwise the source walks
+ * there. */
+static int read_stored(const struct record_source *log, struct parts *parts,
+                       struct fetch_buffer *buffer, const struct ingestion_id *at,
+                       struct event_out *ret, uint64_t *ret_epoch)
+{
+    const uint64_t history = log->history(log->arg);
+    struct log_record record;
+    const void *payload;
+    int e;
+
+    if (at->index <= log->last(log->arg) && parts_history(parts) == history &&
+        fetch_one(buffer, parts, at->index, at->slot, ret, ret_epoch) == 0 &&
+        log->history(log->arg) == history)
+        return 0;
+    e = log->get(log->arg, at->index, &record, &payload);
+    if (e < 0)
+        return e == -EAGAIN ? -ENOENT : e;
+    *ret_epoch = record.term >> CLUSTER_EPOCH_SHIFT;
+    return event_out_find(ret, &record, payload, at->slot);
+}
+
+int live_event(const struct record_source *log, struct parts *parts, struct fetch_buffer *buffer,
+               const struct ingestion_id *at, struct event_out *ret, uint64_t *ret_epoch)
+{
+    struct expiry expiry;
+    int e = -ENOENT;
+
+    log->expiry(log->arg, &expiry);
+    if (at->index >= expiry.first && at->index > 0 && log->archived != NULL &&
+        at->index <= log->archived(log->arg))
+        return -EINPROGRESS;
+    if (at->index >= expiry.first)
+        e = read_stored(log, parts, buffer, at, ret, ret_epoch);
+    if (e == 0 &&
+        !expiry_sees_event(&expiry, ret->index, ret->record_ns, ret->event, ret->event_bytes))
+        e = -ENOENT;
+    return e;
+}

@@ -1,0 +1,57 @@
+/*
+ * live.h - queries and single events from the log of a running node, for all of its servers.
+ *
+ * A long answer is made in slices: the receiver ends one when its buffer is full, and the next one
+ * continues after the last event. Counts and bars cannot be continued, so they are one slice. All
+ * slices of a query see the log as it was when the first one began.
+ *
+ * Thread:  live_query_slice() on any, without the cluster thread; live_event() on that of the log's
+ *          source.
+ * Errors:  -ESTALE: a failover or retention has removed records while they were read.
+ */
+#ifndef SLUICE_STORE_ANSWER_LIVE_H
+#define SLUICE_STORE_ANSWER_LIVE_H
+
+#include "store/follow/source.h"
+#include "store/answer/answer.h"
+#include "store/query/fetch.h"
+
+/* One event, by its place with the epoch, or else by source and id. */
+struct live_get {
+    struct ingestion_id at; /* index 0: not known */
+    char source[INDEX_SOURCE_BYTES + 1];
+    uint8_t id[64];
+    size_t id_bytes;
+};
+
+/* It begins as zeros and the request, which has a timeout, or as zeros and `get`. */
+struct live_query {
+    bool is_get; /* of an archived event, for which a server's thread may not wait */
+    struct live_get get;
+    const struct calendar_set *calendars; /* as of struct answer_from */
+    sluice_v1_QueryRequest
+        request;            /* the part that is not answered yet, with the rest of the limits */
+    sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */
+    struct market *market;  /* of an answer about the state of the market */
+    uint64_t history;       /* of the log that has end.last_index */
+    const struct tiers_hole *hole;  /* that a slice has left out, or NULL */
+    bool more;                      /* another slice has to follow */
+    bool limited;                   /* ended by the limit, so there may be more events */
+    int result;                     /* 0 or a negative errno */
+    char error[ANSWER_ERROR_BYTES]; /* why; "": strerror() says it */
+};
+
+/* Passes one slice to the sink, whose event() returns 1 when it is full. stop becomes true when
+ * nobody waits any more. */
+void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
+                      const _Atomic bool *stop, const struct answer_sink *sink);
+
+void live_query_fini(struct live_query *q);
+
+/* Reads the event at that index and slot, and its record's epoch. It is borrowed from the buffer or
+ * the source. -ENOENT: there is none, or it has expired. -EINPROGRESS: it is archived, so a
+ * live_query has to get it. */
+int live_event(const struct record_source *log, struct parts *parts, struct fetch_buffer *buffer,
+               const struct ingestion_id *at, struct event_out *ret, uint64_t *ret_epoch);
+
+#endif

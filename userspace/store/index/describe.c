@@ -1,0 +1,49 @@
+/*
+ * describe.c - takes a segment's index from its file, or makes it, and writes the pack's sections.
+ */
+#include "store/index/describe.h"
+
+#include <errno.h>
+
+#include "store/dedupe/fingerprints.h"
+#include "store/index/make.h"
+#include "store/index/summary.h"
+
+/* A summary is never renewed, so an index with the scores of version 2 is of no use, and neither is
+ * one whose bars ignore `sequence`. */
+static int from_file(struct pack_writer *w, int dir, const struct sealed_segment *s)
+{
+    struct index *x;
+    int e = index_open_valid(&x, dir, s);
+
+    if (e < 0)
+        return e;
+    e = x->header.version >= 5 ? summary_write(w, x) : -ENOENT;
+    index_close(x);
+    return e;
+}
+
+static int from_segment(struct pack_writer *w, int dir, const struct sealed_segment *s)
+{
+    struct index *x;
+    size_t bytes;
+    void *image;
+    int e = index_make(dir, s, NULL, &image, &bytes);
+
+    if (e == 0)
+        e = index_take(&x, image, bytes);
+    if (e < 0)
+        return e;
+    e = summary_write(w, x);
+    index_close(x);
+    return e;
+}
+
+int store_describe(void *arg, int dir, const struct sealed_segment *s, struct pack_writer *w)
+{
+    int e = from_file(w, dir, s);
+
+    if (e == -ENOENT || e == -EILSEQ)
+        e = from_segment(w, dir, s);
+    return e == 0 ? fingerprints_write(w, dir, s) : e;
+}

@@ -1,0 +1,48 @@
+/*
+ * names.h - gives numbers to names, in the order in which they appear.
+ *
+ * Thread:  one owner.  Memory:  grows with the names.
+ */
+#ifndef SLUICE_STORE_INDEX_FORMAT_NAMES_H
+#define SLUICE_STORE_INDEX_FORMAT_NAMES_H
+
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#define NAMES_BYTES_MAX 96u /* a symbol, its length and a time */
+
+struct name {
+    uint32_t hash;
+    uint32_t uses; /* for the caller to count; it begins at 0 */
+    uint8_t tag, bytes;
+    char text[NAMES_BYTES_MAX]; /* not terminated, zeros behind it */
+};
+
+struct names {
+    struct name *at;
+    uint32_t n, room;
+    uint32_t *slot; /* number + 1 */
+    uint32_t slots; /* a power of two */
+};
+
+void names_fini(struct names *names);
+
+/* Returns the number of (tag, text), which is at most NAMES_BYTES_MAX long, or -ENOMEM. */
+int64_t names_get(struct names *names, uint8_t tag, const void *text, size_t bytes);
+
+/* The same, but quicker if *hint is the answer. It may be any number, and becomes the answer. */
+static inline int64_t names_get_hinted(struct names *names, uint32_t *hint, uint8_t tag,
+                                       const void *text, size_t bytes)
+{
+    const struct name *name = *hint < names->n ? &names->at[*hint] : NULL;
+    int64_t number = *hint;
+
+    if (name == NULL || name->tag != tag || name->bytes != bytes ||
+        memcmp(name->text, text, bytes) != 0)
+        number = names_get(names, tag, text, bytes);
+    *hint = (uint32_t)number;
+    return number;
+}
+
+#endif

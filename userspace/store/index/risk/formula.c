@@ -1,0 +1,124 @@
+/*
+ * formula.c - see formula.h.
+ */
+#include "store/index/risk/formula.h"
+
+#define LEAST_SHIFT 11u /* a price may always move by 1/2048 (0.05 %) */
+#define PART_ONE    1024
+/* A value counts when it is more than 2^FROM times the usual one. */
+#define FROM_PRICE  2
+#define FROM_SIZE   3
+#define FROM_SPREAD 2
+/* A value beyond 2^FAR_SHIFT times the usual one changes the means only as if it were at that
+ * bound, so one wrong price does not hide the next. */
+#define FAR_SHIFT 5u
+
+static __int128 larger(__int128 a, __int128 b) { return a > b ? a : b; }
+static __int128 distance(__int128 a, __int128 b) { return a > b ? a - b : b - a; }
+
+/* 256 * log2(v), on a straight line between powers of two; 0 for 0. */
+static int log2_of(__int128 v)
+{
+    uint64_t high = (uint64_t)(v >> 64), low = (uint64_t)v;
+    unsigned bits = high != 0 ? 127u - (unsigned)__builtin_clzll(high)
+                              : 63u - (unsigned)__builtin_clzll(low | 1);
+    unsigned rest = (unsigned)(bits >= 8 ? v >> (bits - 8) : v << (8 - bits));
+
+    return v > 0 ? (int)(bits << 8 | (rest & 255u)) : 0;
+}
+
+/* 0 up to 2^from times the usual, then a quarter more for each doubling, up to PART_ONE. */
+static int part(__int128 value, __int128 usual, int from)
+{
+    int above;
+
+    if (__builtin_expect(value >> from < usual, 1)) /* the same result, but quicker */
+        return 0;
+    above = log2_of(value) - log2_of(usual) - from * 256;
+
+    return above < 0 ? 0 : above < PART_ONE ? above : PART_ONE;
+}
+
+/* The remainder of 100 after a deduction for this part, by its weight and by how much is known. */
+static uint64_t rest(int part, uint32_t seen, uint32_t weight, uint32_t memory)
+{
+    uint32_t known = seen < 1u << memory ? seen : 1u << memory;
+
+    if (part == 0)
+        return RISK_SCORE_MAX;
+    return RISK_SCORE_MAX - ((((uint64_t)(uint32_t)part * known) >> memory) * weight >> 10);
+}
+
+/* Moves the mean by 1/2^memory of the way, and by more while there are few values. */
+static void approach(__int128 *mean, __int128 to, uint32_t seen, uint32_t memory)
+{
+    uint32_t shift = 31u - (uint32_t)__builtin_clz(seen + 1);
+
+    *mean += (to - *mean) >> (shift < memory ? shift : memory);
+}
+
+static void count(uint32_t *seen, uint32_t memory)
+{
+    *seen = *seen < 1u << memory ? *seen + 1 : 1u << memory;
+}
+
+/* Updates the mean of a distance or size, which is never negative. */
+static void learn(__int128 *mean, uint32_t *seen, __int128 value, __int128 usual, uint32_t memory)
+{
+    if (*seen > 0 && value >> FAR_SHIFT >= usual)
+        value = usual << FAR_SHIFT;
+    approach(mean, value, *seen, memory);
+    count(seen, memory);
+}
+
+static void learn_price(struct risk_usual *u, __int128 price, __int128 usual, uint32_t memory)
+{
+    __int128 away = distance(price, u->price);
+
+    if (u->prices > 0) {
+        if (away >> FAR_SHIFT >= usual)
+            away = usual << FAR_SHIFT;
+        price = price > u->price ? u->price + away : u->price - away;
+        approach(&u->deviation, away, u->prices, memory);
+    }
+    approach(&u->price, price, u->prices, memory);
+    count(&u->prices, memory);
+}
+
+static void learn_sides(struct risk_usual *u, bool is_broken, uint32_t memory)
+{
+    __int128 broken = u->broken;
+
+    approach(&broken, is_broken ? RISK_BROKEN_ONE : 0, u->sides, memory);
+    u->broken = (uint32_t)broken;
+    count(&u->sides, memory);
+}
+
+unsigned risk_score(struct risk_usual *u, const struct risk_sight *s, const struct risk_weights *w)
+{
+    __int128 least = larger(distance(u->price, 0) >> LEAST_SHIFT, 1);
+    __int128 spread = larger(u->spread, least), size = larger(u->size, 1);
+    __int128 away = larger(u->deviation, spread);
+    uint64_t left = 1;
+
+    left *= s->has_price ? rest(part(distance(s->price, u->price), away, FROM_PRICE), u->prices,
+                                w->price, w->memory)
+                         : RISK_SCORE_MAX;
+    left *= s->has_size ? rest(part(s->size, size, FROM_SIZE), u->sizes, w->size, w->memory)
+                        : RISK_SCORE_MAX;
+    left *= s->has_spread
+                ? rest(part(s->spread, spread, FROM_SPREAD), u->spreads, w->spread, w->memory)
+                : RISK_SCORE_MAX;
+    left *= s->is_broken
+                ? rest((int)((RISK_BROKEN_ONE - u->broken) >> 6), u->sides, w->book, w->memory)
+                : RISK_SCORE_MAX;
+    if (s->has_price)
+        learn_price(u, s->price, away, w->memory);
+    if (s->has_size)
+        learn(&u->size, &u->sizes, s->size, size, w->memory);
+    if (s->has_spread)
+        learn(&u->spread, &u->spreads, s->spread, spread, w->memory);
+    if (s->has_sides)
+        learn_sides(u, s->is_broken, w->memory);
+    return RISK_SCORE_MAX - (unsigned)((left + 999999) / 1000000);
+}

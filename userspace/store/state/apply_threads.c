@@ -1,0 +1,153 @@
+/*
+ * apply_threads.c - the two threads of the dedupe index: one writes and merges its files, and the
+ * other looks up late events. Events wait for both, so they are not jobs.
+ */
+#include <poll.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "store/state/apply_private.h"
+#include "store/state/share.h"
+
+#define STORE_RETRY_MS 200  /* after a full disk, and after the last work */
+#define STORE_IDLE_MS  6400 /* a thread that finds no work doubles its rest up to this */
+/* Writing a run takes a core for a tenth of a second or longer, and the rings in front of the
+ * workers hold fewer events than come in that time. So the other threads go first, but only as far
+ * as runs do not fall behind. */
+#define STORE_NICE 5
+
+int store_do_work(struct store *s)
+{
+    int e;
+
+    pthread_rwlock_rdlock(&s->lock);
+    e = atomic_load(&s->opened) ? dedupe_do_work(s->dedupe) : 0;
+    pthread_rwlock_unlock(&s->lock);
+    return e;
+}
+
+int store_look_up(struct store *s)
+{
+    int e;
+
+    pthread_rwlock_rdlock(&s->lock);
+    e = atomic_load(&s->opened) ? dedupe_look_up(s->dedupe) : 0;
+    pthread_rwlock_unlock(&s->lock);
+    return e;
+}
+
+/* New events wait for writes, but not for merges. So merges get only a share of the time, and a
+ * node with much to merge does not slow down its producers. */
+static int store_turn(struct store *s, struct share *merges)
+{
+    uint64_t begun_ns = clock_monotonic_ns();
+    int e = 0;
+
+    pthread_rwlock_rdlock(&s->lock);
+    if (atomic_load(&s->opened)) {
+        e = dedupe_write(s->dedupe);
+        if (e == 0 && !share_rests(merges, begun_ns)) {
+            if (s->config.log_dir != NULL)
+                e = learner_do_work(&s->learner, s->dedupe, s->config.log_dir);
+            if (e == 0)
+                e = dedupe_merge(s->dedupe);
+            if (e > 0)
+                share_took(merges, begun_ns, clock_monotonic_ns());
+        }
+    }
+    pthread_rwlock_unlock(&s->lock);
+    return e;
+}
+
+static void fail(struct store *s, int error)
+{
+    char sentence[256];
+
+    snprintf(sentence, sizeof sentence, "dedupe index: %s", strerror(-error));
+    s->config.failed(s->config.arg, sentence);
+}
+
+/* Sleeps unless there is work, which may have come before others could see this thread sleep. */
+static void rest(struct store *s, const struct thread *t, struct wake *wake,
+                 bool (*has_work)(struct dedupe *d), int timeout_ms)
+{
+    struct pollfd p = { .fd = wake->fd, .events = POLLIN };
+    bool work;
+
+    wake_prepare(wake);
+    pthread_rwlock_rdlock(&s->lock);
+    work = atomic_load(&s->opened) && has_work != NULL && has_work(s->dedupe);
+    pthread_rwlock_unlock(&s->lock);
+    if (!work && !thread_stops(t))
+        poll(&p, 1, timeout_ms);
+    wake_done(wake);
+    wake_drain(wake);
+}
+
+static int next_rest_ms(int last_ms, bool is_idle)
+{
+    return !is_idle ? STORE_RETRY_MS : last_ms < STORE_IDLE_MS ? 2 * last_ms : last_ms;
+}
+
+static void store_main(void *arg)
+{
+    struct store *s = arg;
+    struct share merges = { 0 };
+    int rest_ms = STORE_RETRY_MS;
+
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), STORE_NICE);
+    while (!thread_stops(&s->thread)) {
+        int e = store_turn(s, &merges);
+        uint64_t now_ns = clock_monotonic_ns();
+
+        if (e < 0 && e != -ENOSPC) {
+            fail(s, e);
+            return;
+        }
+        if (e > 0 ? share_rests(&merges, now_ns) : rest_ms == STORE_RETRY_MS)
+            wake_up(&s->look_up_wake); /* there may be another filter to read */
+        rest_ms = next_rest_ms(rest_ms, e == 0);
+        if (e > 0 && !share_rests(&merges, now_ns))
+            continue;
+        rest(s, &s->thread, &s->wake, e < 0 ? NULL : dedupe_is_due,
+             share_rests(&merges, now_ns) ? (int)((merges.rests_until_ns - now_ns) / NS_PER_MS) + 1
+                                          : rest_ms);
+    }
+}
+
+static void look_up_main(void *arg)
+{
+    struct store *s = arg;
+    int rest_ms = STORE_RETRY_MS;
+
+    while (!thread_stops(&s->look_up_thread)) {
+        int e = store_look_up(s);
+
+        if (e < 0) {
+            fail(s, e);
+            return;
+        }
+        rest_ms = next_rest_ms(rest_ms, e == 0);
+        if (e == DEDUPE_ANSWERED && s->config.looked_up != NULL)
+            s->config.looked_up(s->config.arg);
+        if (e == DEDUPE_WAITS)
+            rest(s, &s->look_up_thread, &s->look_up_wake, NULL, DEDUPE_WAIT_MS);
+        if (e == 0)
+            rest(s, &s->look_up_thread, &s->look_up_wake, dedupe_is_asked, rest_ms);
+    }
+}
+
+int store_start(struct store *s)
+{
+    int e = thread_start(&s->thread, "sluice-store", store_main, s);
+
+    return e < 0 ? e : thread_start(&s->look_up_thread, "sluice-lookup", look_up_main, s);
+}
+
+void store_stop(struct store *s)
+{
+    if (s == NULL)
+        return;
+    thread_stop(&s->thread, &s->wake);
+    thread_stop(&s->look_up_thread, &s->look_up_wake);
+}

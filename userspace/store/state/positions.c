@@ -1,0 +1,244 @@
+/*
+ * positions.c - see positions.h.
+ */
+#include "store/state/positions.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pb_decode.h>
+#include <pb_encode.h>
+#include <string.h>
+
+#define KIND(name) sluice_v1_PositionChange_Kind_##name
+
+_Static_assert(sizeof((sluice_v1_PositionChange *)0)->name ==
+                       sizeof((sluice_v1_NamedPosition *)0)->name &&
+                   sizeof((sluice_v1_PositionChange *)0)->holder ==
+                       sizeof((sluice_v1_NamedPosition *)0)->holder,
+               "entry.options");
+
+/* An entry that is being applied. */
+struct applying {
+    struct positions *p;
+    const struct log_record *record;
+    const sluice_v1_PositionChanges *message; /* its epoch comes before its changes */
+};
+
+bool positions_name_is_good(const char *name)
+{
+    size_t n = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
+
+    return n > 0 && n <= POSITIONS_NAME_MAX && name[n] == '\0';
+}
+
+size_t positions_encode(uint64_t epoch, const sluice_v1_PositionChange *change, size_t *n,
+                        uint8_t *to, size_t room)
+{
+    pb_ostream_t out = pb_ostream_from_buffer(to, room);
+    size_t i = 0;
+    bool ok;
+
+    assert(*n > 0 && room >= POSITIONS_ROOM_MIN);
+    ok = pb_encode_tag(&out, PB_WT_VARINT, sluice_v1_PositionChanges_epoch_tag) &&
+         pb_encode_varint(&out, epoch);
+    while (ok && i < *n && (i == 0 || room - out.bytes_written >= POSITIONS_ROOM_MIN))
+        ok = pb_encode_tag(&out, PB_WT_STRING, sluice_v1_PositionChanges_changes_tag) &&
+             pb_encode_submessage(&out, sluice_v1_PositionChange_fields, &change[i++]);
+    assert(ok);
+    *n = i;
+    return out.bytes_written;
+}
+
+/* The place of a name's first share, or the place where it would be inserted. */
+static uint32_t place_of(const struct positions *p, const char *name)
+{
+    uint32_t low = 0, high = p->n;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (strcmp(p->at[middle].name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+const sluice_v1_NamedPosition *positions_find(const struct positions *p, const char *name)
+{
+    uint32_t i = place_of(p, name);
+
+    return i < p->n && strcmp(p->at[i].name, name) == 0 ? &p->at[i] : NULL;
+}
+
+static bool is_before(const sluice_v1_NamedPosition *at, uint64_t index, uint32_t slot)
+{
+    return at->index < index || (at->index == index && at->slot < slot);
+}
+
+static void move(sluice_v1_NamedPosition *at, const struct applying *a,
+                 const sluice_v1_PositionChange *c)
+{
+    at->epoch = c->epoch;
+    at->index = c->index;
+    at->slot = c->slot;
+    at->moved_ns = a->record->time_ns;
+}
+
+/* Replaces the `had` positions of a name at i with room for `shares` positions. */
+static bool make_room(struct positions *p, uint32_t i, uint32_t had, uint32_t shares)
+{
+    assert(i + had <= p->n);
+    if (p->n - had + shares > CLUSTER_POSITIONS_MAX)
+        return false;
+    memmove(&p->at[i + shares], &p->at[i + had], (p->n - i - had) * sizeof p->at[0]);
+    p->n = p->n - had + shares;
+    return true;
+}
+
+/* All shares of a name begin at one place: the place in the change, or the earliest one that they
+ * had while there was another number of shares. */
+static bool begin(const struct applying *a, uint32_t i, uint32_t had,
+                  const sluice_v1_PositionChange *c)
+{
+    struct positions *p = a->p;
+    sluice_v1_NamedPosition first = { .shares = c->shares };
+
+    if (had == 0)
+        move(&first, a, c);
+    for (uint32_t k = 0; k < had; k++) {
+        if (k == 0 || !is_before(&first, p->at[i + k].index, p->at[i + k].slot))
+            first = p->at[i + k];
+    }
+    if (!make_room(p, i, had, c->shares))
+        return false;
+    first.shares = c->shares;
+    first.session = first.held_ns = first.renewed_ns = 0;
+    memset(first.holder, 0, sizeof first.holder);
+    memcpy(first.name, c->name, sizeof first.name);
+    for (uint32_t k = 0; k < c->shares; k++) {
+        first.share = k;
+        p->at[i + k] = first;
+    }
+    return true;
+}
+
+static void hold(const struct applying *a, uint32_t i, uint32_t had,
+                 const sluice_v1_PositionChange *c)
+{
+    uint64_t now_ns = a->record->time_ns;
+    sluice_v1_NamedPosition *at;
+    size_t pattern_bytes;
+
+    if (had != c->shares) {
+        for (uint32_t k = 0; k < had; k++) {
+            if (position_is_held(&a->p->at[i + k], now_ns))
+                return;
+        }
+        if (!begin(a, i, had, c))
+            return;
+    }
+    at = &a->p->at[i + c->share];
+    if (at->session != c->session && position_is_held(at, now_ns))
+        return;
+    at->continued = at->session == c->session;
+    if (!at->continued || at->holder[0] == '\0')
+        at->held_ns = now_ns;
+    at->session = c->session;
+    at->renewed_ns = now_ns;
+    memcpy(at->holder, c->holder, sizeof at->holder);
+    pattern_bytes = strlen(c->pattern);
+    at->pattern_cut = pattern_bytes >= sizeof at->pattern;
+    memset(at->pattern, 0, sizeof at->pattern);
+    if (!at->pattern_cut)
+        memcpy(at->pattern, c->pattern, pattern_bytes);
+}
+
+/* Moves a position, if the program still holds it. A change by an earlier holder comes too late. */
+static void go_on(const struct applying *a, sluice_v1_NamedPosition *at,
+                  const sluice_v1_PositionChange *c)
+{
+    if (at->holder[0] == '\0' || at->session != c->session)
+        return;
+    if (c->kind == KIND(RELEASE) && strcmp(at->holder, c->holder) == 0)
+        memset(at->holder, 0, sizeof at->holder); /* otherwise, it already reads at another node */
+    else
+        at->renewed_ns = a->record->time_ns;
+#ifdef PLANT_POSITION_BACK
+    if (c->index != 0)
+#else
+    if (c->index != 0 && is_before(at, c->index, c->slot))
+#endif
+        move(at, a, c);
+}
+
+/* An operator's change, for all shares. */
+static void seek_or_remove(const struct applying *a, uint32_t i, uint32_t had,
+                           const sluice_v1_PositionChange *c)
+{
+    for (uint32_t k = 0; k < had; k++) {
+        if (position_is_held(&a->p->at[i + k], a->record->time_ns))
+            return;
+    }
+    if (c->kind == KIND(REMOVE)) {
+        (void)make_room(a->p, i, had, 0);
+        return;
+    }
+    for (uint32_t k = 0; k < had; k++) {
+        move(&a->p->at[i + k], a, c);
+        a->p->at[i + k].session = 0;
+        memset(a->p->at[i + k].holder, 0, sizeof a->p->at[i + k].holder);
+    }
+}
+
+static void apply_change(const struct applying *a, const sluice_v1_PositionChange *c)
+{
+    uint32_t i = place_of(a->p, c->name), had = 0;
+
+    if (i < a->p->n && strcmp(a->p->at[i].name, c->name) == 0)
+        had = a->p->at[i].shares;
+    if (!positions_name_is_good(c->name) || c->index >= a->record->index)
+        return;
+    if (c->kind == KIND(SEEK) || c->kind == KIND(REMOVE)) {
+        seek_or_remove(a, i, had, c);
+        return;
+    }
+    if (c->session == 0 || c->shares == 0 || c->shares > POSITIONS_SHARES_MAX ||
+        c->share >= c->shares)
+        return;
+    if (c->kind == KIND(HOLD) && c->holder[0] != '\0')
+        hold(a, i, had, c);
+    else if ((c->kind == KIND(MOVE) || c->kind == KIND(RELEASE)) && had == c->shares)
+        go_on(a, &a->p->at[i + c->share], c);
+}
+
+/* Called for each change in the entry. */
+static bool decode_change(pb_istream_t *s, const pb_field_t *field, void **arg)
+{
+    const struct applying *a = *arg;
+    sluice_v1_PositionChange c = sluice_v1_PositionChange_init_zero;
+
+    (void)field;
+    if (!pb_decode(s, sluice_v1_PositionChange_fields, &c))
+        return false;
+#ifndef PLANT_POSITION_OF_ANOTHER_LOG
+    if (a->message->epoch != a->record->term >> CLUSTER_EPOCH_SHIFT)
+        return true;
+#endif
+    apply_change(a, &c);
+    return true;
+}
+
+int positions_apply(struct positions *p, const struct log_record *r, const void *payload)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
+    sluice_v1_PositionChanges message = sluice_v1_PositionChanges_init_zero;
+    struct applying a = { p, r, &message };
+
+    message.changes = (pb_callback_t){ .funcs.decode = decode_change, .arg = &a };
+    /* The payload is padded with zeros, and a zero tag ends the message. */
+    return pb_decode_ex(&in, sluice_v1_PositionChanges_fields, &message, PB_DECODE_NULLTERMINATED)
+               ? 0
+               : -EBADMSG;
+}

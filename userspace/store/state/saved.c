@@ -1,0 +1,141 @@
+/*
+ * saved.c - see saved.h.
+ */
+#include "store/state/saved.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pb_decode.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/state/apply.h"
+#include "store/gaps/gaps.h"
+
+static void put_setting(void *arg, const struct setting_line *line)
+{
+    struct cluster_checkpoint *c = arg;
+    sluice_v1_Setting *to = &c->setting[c->settings];
+
+    if (strcmp(line->value, line->value_default) == 0)
+        return;
+    assert(c->settings < CLUSTER_SETTINGS_MAX);
+    *to = (sluice_v1_Setting){ 0 };
+    snprintf(to->key, sizeof to->key, "%s", line->key);
+    snprintf(to->value, sizeof to->value, "%s", line->value);
+    c->settings++;
+}
+
+void saved_put_settings(struct cluster_checkpoint *c, const struct settings *s)
+{
+    c->settings = 0;
+    settings_list(s, put_setting, c);
+}
+
+int saved_get_settings(const struct cluster_checkpoint *c, struct settings *s)
+{
+    for (uint32_t i = 0; i < c->settings; i++) {
+        if (settings_apply(s, c->setting[i].key, c->setting[i].value) < 0)
+            return -EBADMSG;
+    }
+    return 0;
+}
+
+void saved_add_history(sluice_v1_Setting *history, size_t *n, const sluice_v1_Setting *change)
+{
+    if (*n == STORE_HISTORY_MAX)
+        memmove(&history[0], &history[1], --*n * sizeof history[0]);
+    history[(*n)++] = *change;
+}
+
+static int fold_setting(struct cluster_checkpoint *c, const struct log_record *r,
+                        const void *payload)
+{
+    pb_istream_t in = pb_istream_from_buffer(payload, r->payload_bytes);
+    sluice_v1_Setting change = sluice_v1_Setting_init_zero;
+    struct settings *s = malloc(sizeof *s);
+    size_t history = c->message.history_count;
+    int e = s != NULL ? 0 : -ENOMEM;
+
+    if (e == 0) {
+        settings_init(s);
+        e = saved_get_settings(c, s);
+    }
+    if (e == 0 && !pb_decode_ex(&in, sluice_v1_Setting_fields, &change, PB_DECODE_NULLTERMINATED))
+        e = -EBADMSG;
+    /* One that excludes an earlier one changes nothing, as in apply.c. */
+    if (e == 0 && settings_apply(s, change.key, change.value) == 0) {
+        change.index = r->index;
+        saved_put_settings(c, s);
+        saved_add_history(c->message.history, &history, &change);
+        c->message.history_count = (pb_size_t)history;
+    }
+    free(s);
+    return e;
+}
+
+/* The limits of retention that a cluster begins with, or that a copied log loses: see apply.c. */
+static int fold_limits(struct cluster_checkpoint *c, bool begins)
+{
+    struct settings *s = malloc(sizeof *s);
+    int e = s != NULL ? 0 : -ENOMEM;
+
+    if (e == 0) {
+        settings_init(s);
+        e = saved_get_settings(c, s);
+    }
+    if (e == 0 && !begins)
+        settings_keep_all(s);
+    else if (e == 0 && c->message.genesis.retention_days <= SETTINGS_DAYS_MAX)
+        s->retention_days = c->message.genesis.retention_days;
+    if (e == 0)
+        saved_put_settings(c, s);
+    free(s);
+    return e;
+}
+
+static int fold_positions(struct cluster_checkpoint *c, const struct log_record *r,
+                          const void *payload)
+{
+    struct positions *p = malloc(sizeof *p);
+    int e;
+
+    if (p == NULL)
+        return -ENOMEM;
+    p->n = c->positions;
+    memcpy(p->at, c->position, c->positions * sizeof c->position[0]);
+    e = positions_apply(p, r, payload);
+    c->positions = p->n;
+    memcpy(c->position, p->at, p->n * sizeof c->position[0]);
+    free(p);
+    return e;
+}
+
+uint64_t saved_event_ns_max(uint64_t before, const struct log_record *r, const void *payload)
+{
+    const struct block_header *h = payload;
+    const struct block_desc *desc;
+
+    if (r->type != LOG_EVENTS || before == 0) /* the cluster has checked the block */
+        return r->type == LOG_GENESIS && before == 0 ? 1 : before;
+    desc = (const struct block_desc *)((const uint8_t *)payload + h->desc_offset);
+    for (uint32_t i = 0; i < h->events; i++)
+        before = desc[i].timestamp_ns > before ? desc[i].timestamp_ns : before;
+    return before;
+}
+
+int saved_fold(void *arg, struct cluster_checkpoint *c, const struct log_record *r,
+               const void *payload)
+{
+    (void)arg;
+    c->message.event_ns_max = saved_event_ns_max(c->message.event_ns_max, r, payload);
+    gaps_apply(&c->gaps, NULL, r, payload);
+    if (r->type == LOG_SETTING)
+        return fold_setting(c, r, payload);
+    if (r->type == LOG_GENESIS || (r->type == LOG_BEGINS && c->message.begins.keeps_all))
+        return fold_limits(c, r->type == LOG_GENESIS);
+    if (r->type == LOG_RULES)
+        rules_apply(&c->rules, r, payload);
+    return r->type == LOG_POSITIONS ? fold_positions(c, r, payload) : 0;
+}
