@@ -72,7 +72,8 @@ LIB_OBJ   := $(LIB_SRC:%.c=$(OUT)/%.o) $(GEN_C:%.c=%.o) $(LLHTTP)
 CORE      := $(OUT)/core.a
 TESTLIB_O := $(patsubst %.c,$(OUT)/%.o,$(filter-out $(BPF),$(wildcard tests/lib/*.c)))
 TESTLIB   := $(OUT)/tests.a
-UNIT      := $(patsubst tests/unit/%.c,$(OUT)/unit/%,$(wildcard tests/unit/test_*.c))
+UNIT_SRC  := $(wildcard tests/unit/*/test_*.c)
+UNIT      := $(addprefix $(OUT)/unit/,$(basename $(notdir $(UNIT_SRC))))
 FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
@@ -177,7 +178,7 @@ $(OUT)/wan: $(OUT)/tests/netns/wan.o
 
 # That it is enough, and that C++ takes its header.
 UNIT += $(OUT)/unit/test_libsluice_cxx
-$(OUT)/unit/test_libsluice_cxx: tests/unit/test_libsluice_cxx.cc $(OUT)/libsluice.a
+$(OUT)/unit/test_libsluice_cxx: tests/unit/client/test_libsluice_cxx.cc $(OUT)/libsluice.a
 	@mkdir -p $(@D)
 	@$(if $(filter fuzz,$(BUILD)),clang++,g++) -std=c++17 -Wall -Wextra -Werror -Iuserspace $(CFLAGS_$(BUILD)) $(LDFLAGS) -o $@ $^ -lprotobuf-nanopb -lssl -lcrypto -lpthread
 
@@ -193,9 +194,11 @@ $(OUT)/unit/test_query: LDFLAGS += -Wl,--wrap=sealed_walk_open,--wrap=sealed_rea
 $(OUT)/fuzz/fuzz_sections: LDFLAGS += -Wl,--wrap=sealed_section
 $(OUT)/fuzz/fuzz_send: LDFLAGS += -Wl,--wrap=send_stop_begin,--wrap=send_stop_end
 
-$(OUT)/unit/%: $(OUT)/tests/unit/%.o $(TESTLIB) $(CORE)
+# The programs are in one folder, wherever their sources are.
+$(foreach c,$(UNIT_SRC),$(eval $(OUT)/unit/$(basename $(notdir $c)): $(OUT)/$(c:.c=.o)))
+$(OUT)/unit/%: $(TESTLIB) $(CORE)
 	@mkdir -p $(@D)
-	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
+	@$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS) -lcmocka
 
 SIM_OBJ := $(patsubst %.c,$(OUT)/%.o,$(wildcard tests/sim/*.c))
 $(OUT)/sim $(OUT)/coverage/sim: private LDFLAGS += $(shell sed -n 's/^WRAP(\(.*\));/-Wl,--wrap=\1/p' tests/sim/*.c)

@@ -133,7 +133,7 @@ build() { # build BUILD [PLANT] TARGET...
 }
 
 # Tests in which threads meet; they run under TSan as well.
-threaded() { grep -lE '^ \* .*[Tt]hread|pthread_create|worker_start|admin_start|sluice_open|cluster_start' tests/unit/test_*.c; }
+threaded() { grep -lE '^ \* .*[Tt]hread|pthread_create|worker_start|admin_start|sluice_open|cluster_start' tests/unit/*/test_*.c; }
 
 # side_by_side AT-ONCE SECONDS BUILD:FILE...: runs tests beside one another, and tells of each when it has ended.
 side_by_side() {
@@ -296,16 +296,16 @@ if [ "$mode" = asan ] || [ "$mode" = tsan ]; then
   exit
 fi
 [ "$mode" != quick ] || printf 'sample %s: SLUICE_SAMPLE=%s repeats it\n' "$sample" "$sample"
-part "unit tests, asan" unit asan tests/unit/test_*.c tests/unit/test_*.cc
+part "unit tests, asan" unit asan tests/unit/*/test_*.c tests/unit/*/test_*.cc
 mapfile -t with_threads < <(threaded | sampled 8)
 part "unit tests, tsan" unit tsan "${with_threads[@]}"
-part "unit tests, release" unit release tests/unit/test_no_alloc.c tests/unit/test_pattern_event.c
+part "unit tests, release" unit release tests/unit/daemon/test_no_alloc.c tests/unit/pattern/test_pattern_event.c
 part corpora corpora
 part simulator simulated
 [ "$mode" != quick ] || part "end-to-end tests" daemons_sampled
 part "planted bugs" all_planted
 if [ "$mode" = full ]; then
-  part "unit tests, release" unit release tests/unit/test_*.c
+  part "unit tests, release" unit release tests/unit/*/test_*.c
   for b in asan release tsan; do part "end-to-end tests, $b" daemons "${end_to_end[@]/#/$b:}"; done
   check systemd 3000 tests/systemd/run.sh
   check container 3000 tests/container/run.sh

@@ -1,5 +1,5 @@
 """test_problems.py - a follower's list of problems, in `sluice status`, `sluice top` and over HTTP, and the routes that
-show the state behind it. tests/unit/test_problems.c has the limits that take minutes to reach.
+show the state behind it. tests/unit/serve/test_problems.c has the limits that take minutes to reach.
 """
 import json
 import urllib.error

@@ -20,7 +20,7 @@
 /* --- the leader is told ----------------------------------------------------------------------- */
 
 /* A node that has rot and has missed a failover would have to be replaced, which the operator here
- * cannot do. tests/unit/test_failover_rot.c has that case. */
+ * cannot do. tests/unit/cluster/test_failover_rot.c has that case. */
 bool retention_may_move(const struct sim_node *n)
 {
     return sim.rotten == 0 || sim.node[sim.rotten].epoch >= n->epoch;
