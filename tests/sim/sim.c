@@ -611,7 +611,8 @@ static unsigned lagging(const char **ret_why, const char **ret_problem)
         struct sim_node *n = &sim.node[m[i].node];
 
         *ret_problem = fibers_problem(n);
-        *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem ?: trails_lag(n) ?: retainer_lag(n);
+        *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem;
+        *ret_why = *ret_why ?: trails_lag(n) ?: retainer_lag(n);
         if (*ret_why == NULL &&
             log_holds_are_behind(n->consumers, sim.newest->committed + 1, holders, sizeof holders))
             *ret_why = holders;
