@@ -14,7 +14,8 @@ make -s -j"$(nproc)" BUILD=release build/release/sim >/dev/null || exit 1
 for name in "${names[@]}"; do
   tests/plant.sh release "$name"
   make -s -j"$(nproc)" BUILD=release PLANT="$name" "build/release-$name/sim" >/dev/null || { rc=1; continue; }
-  said=$("build/release-$name/sim" -s 1 -n "$seeds" -1 2>&1 | grep -E '^seed ' | head -n 1)
+  features=$(awk -v name="$name" '$1 == name && $2 == "-w" { print $3 }' tests/sim/mutants.txt)
+  said=$("build/release-$name/sim" -w "$features" -s 1 -n "$seeds" -1 2>&1 | grep -E '^seed ' | head -n 1)
   if [ -n "$said" ]; then
     printf 'found      %-20s %s\n' "$name" "$(tr -s ' ' <<<"$said" | cut -c1-110)"
   else

@@ -142,6 +142,9 @@ int object_verify(struct object_reader *r, uint64_t bytes_max)
     char error[PACK_ERROR_BYTES] = "there is no memory";
     int e;
 
+#ifdef PLANT_VERIFY_READS_NOTHING
+    bytes_max = 0;
+#endif
     if (p->bytes <= bytes_max)
         return result(r, pack_verify_with(p, &r->source, r->visitor, error), error);
     e = unpacker_open(&u);

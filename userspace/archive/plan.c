@@ -177,6 +177,9 @@ static struct archive_action upload(const struct archive_facts *f)
     } else if (fills_soon(f, final)) {
         a.last = 0;
     }
+#ifdef PLANT_GAP_STOPS_UPLOADS
+    a.last = archive_plan_coverage(f).gap_first != 0 ? 0 : a.last;
+#endif
     return f->leads && a.first <= a.last ? upload_of(f, a) : (struct archive_action){ 0 };
 }
 

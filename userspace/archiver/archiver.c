@@ -614,6 +614,9 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
         .call = { .stop = &a->job.thread.stop },
     };
     cluster_seal_by(cluster, config->delay_s_max * NS_PER_S);
+#ifdef PLANT_DELAY_IGNORED
+    cluster_seal_by(cluster, 0);
+#endif
     *ret = a;
     bucket_set_gate(a->bucket, BUCKET_UNDECIDED);
     tell_access(a, &a->job);

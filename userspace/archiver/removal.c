@@ -48,6 +48,9 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
     if (e < 0)
         return e;
     note_file(a, o, CATALOG_GONE, true);
+#ifdef PLANT_REMOVED_AT_ONCE
+    return 0;
+#endif
     return delay_s == 0 || since_s + delay_s <= now_s
                ? 0
                : (int64_t)MIN(since_s + delay_s - now_s, delay_s);
