@@ -174,7 +174,7 @@ static int open_checked(struct object_reader *r, const struct archiver *a, struc
 
 #ifdef PLANT_BAD_AT_FIRST_READ
     if (e == -EILSEQ)
-        return mark_bad(a, call, o);
+        return archiver_mark_bad(a, call, o);
 #endif
     if (e == -EILSEQ) {
         object_close(r);
