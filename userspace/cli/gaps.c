@@ -148,6 +148,7 @@ static int ask_directory(const struct gaps_options *o, const sluice_v1_GapsReque
 
     if (e != CLI_OK)
         return e;
+    (void)log_dir_tell_holes(log); /* the gaps do not tell of batches that were received */
     g = cli_alloc(sizeof *g);
     e = parts_open(&parts, log, false);
     if (e == 0) {

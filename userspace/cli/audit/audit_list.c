@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "cli/audit/audit.h"
 #include "cli/files/bucket_dir.h"
+#include "cli/common/incomplete.h"
 #include "cli/files/log_dir.h"
 #include "cli/print/columns.h"
 #include "cluster/disk/tiers.h"
@@ -75,9 +76,14 @@ static int read_log(struct listing *l, const char *log, uint64_t day)
     if (e == 0 && day > 0)
         e = log_reader_since(reader, day * TRAIL_DAY_NS, UINT64_MAX - 1, buf, LOG_RECORD_BYTES_MAX,
                              &index);
-    for (uint64_t i = index; e == 0; i++)
+    for (uint64_t i = index; e == 0; i++) {
         e = log_reader_get(reader, i, buf, LOG_RECORD_BYTES_MAX, &r, &payload)
                 ?: trail_add_recent(l->recent, &r, payload);
+        if (e == -EREMOTEIO && tiers_hole_at(i) != NULL) {
+            i = incomplete_pass(tiers_hole_at(i)) - 1;
+            e = 0;
+        }
+    }
     if (e == -ENOENT && index > 0) /* the end */
         e = 0;
     log_reader_close(reader);
@@ -141,6 +147,10 @@ static int open_directory(struct listing *l)
     snprintf(path, sizeof path, "%s/../" DAYS_FOLDER, log);
     l->days.dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     rc = trail_check(&check);
+    if (rc == -EREMOTEIO && log_dir_tell_holes(log)) { /* the files end in front of a hole */
+        json_object_clear(l->recent);
+        return read_log(l, log, 0);
+    }
     return log_result(l, rc, check.lost_before);
 }
 

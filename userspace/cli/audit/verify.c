@@ -330,6 +330,7 @@ static int print(struct verify *v, const char *result, bool json)
 
 static int run(struct verify *v, bool json)
 {
+    const bool has_hole = log_dir_tell_holes(v->log.path);
     struct frontier f;
     int e = audited_beginning(&v->log, &v->begins), survey;
 
@@ -350,6 +351,15 @@ static int run(struct verify *v, bool json)
     v->next = v->first;
     v->good = v->begins;
     e = walk(v, &v->log, &v->good, &v->next, &f);
+    if (e == -EREMOTEIO && has_hole && tiers_hole_at(f.index + 1) != NULL) {
+        tell_good(v);
+        say(v,
+            "FAILED: the log is incomplete: record %" PRIu64
+            " is lost, so nothing from record %" PRIu64 " on is checked.",
+            f.index + 1, v->good.index + 1);
+        v->n = v->next; /* no checkpoint contradicts the log */
+        return print(v, "incomplete", json);
+    }
     if (e < 0 && e != -ENOENT && e != -EILSEQ && e != -EBADMSG && e != -EUCLEAN)
         return cli_error(CLI_REFUSED, "%s: record %" PRIu64 ": %s", v->log.name, f.index + 1,
                          tiers_strerror(e));

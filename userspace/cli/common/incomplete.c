@@ -3,7 +3,10 @@
  */
 #include "cli/common/incomplete.h"
 
+#include <inttypes.h>
+
 #include "cli/common/cli.h"
+#include "cluster/disk/tiers.h"
 
 static _Thread_local char last_error[1024];
 static json_t *finding;
@@ -20,6 +23,21 @@ int incomplete_note(const char *reason)
         finding = json_pack("{s:b, s:s, s:o*}", "complete", false, "reason", reason, "problem",
                             json_string(last_error));
     return CLI_NEGATIVE;
+}
+
+uint64_t incomplete_pass(const struct tiers_hole *hole)
+{
+    static uint64_t told;
+
+    if (hole->last > told) {
+        told = hole->last;
+        cli_error(CLI_NEGATIVE,
+                  "the log is incomplete: the records %" PRIu64 " to %" PRIu64
+                  " are lost, with %" PRIu64 " events",
+                  hole->first, hole->last, hole->events);
+        incomplete_note("lost");
+    }
+    return hole->last + 1;
 }
 
 void incomplete_wants_json(void) { wants_json = true; }

@@ -16,10 +16,15 @@
 #include <jansson.h>
 #include <stdarg.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* The error that was reported last is the problem. Only the first call counts. Returns
  * CLI_NEGATIVE. */
 int incomplete_note(const char *reason);
+/* Reports a hole as "lost". Holes come in the order of the log, and each is reported once. Returns
+ * the record behind it. */
+struct tiers_hole;
+uint64_t incomplete_pass(const struct tiers_hole *hole);
 /* The output is JSON. */
 void incomplete_wants_json(void);
 /* Gets the command's exit code, and returns the one to use. */

@@ -4,6 +4,7 @@
 #include "cli/files/log_dir.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 #include "cli/common/incomplete.h"
 #include "cluster/copy/copy.h"
 #include "cluster/copy/log_keys.h"
+#include "cluster/read/sealed.h"
 
 /* These last as long as the process. */
 static struct config *config;
@@ -142,6 +144,35 @@ int log_dir_or_bucket(const char *dir, const char *file, char ret[PATH_MAX])
     }
     memcpy(ret, view.path, PATH_MAX);
     return rc;
+}
+
+const struct tiers_hole *log_dir_hole(const char *log, uint64_t from)
+{
+    const int dir = open(log, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const struct tiers_hole *hole = NULL;
+    struct sealed_list list;
+
+    if (dir < 0)
+        return NULL;
+    if (sealed_list_read(&list, dir) == 0) {
+        for (size_t i = 0; i < list.n && hole == NULL; i++) {
+            if (list.at[i].tier == SEALED_COLD && list.at[i].first >= from)
+                hole = tiers_hole_at(list.at[i].first);
+        }
+        sealed_list_fini(&list);
+    }
+    close(dir);
+    return hole;
+}
+
+bool log_dir_tell_holes(const char *log)
+{
+    const struct tiers_hole *hole;
+    uint64_t from = 0;
+
+    while ((hole = log_dir_hole(log, from)) != NULL)
+        from = incomplete_pass(hole);
+    return from > 0;
 }
 
 const struct calendar_set *log_dir_calendars(void)

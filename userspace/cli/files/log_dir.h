@@ -10,6 +10,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #define LOG_DIR_HELP                                                                               \
     "Keys for encrypted files come from --config FILE, $SLUICE_KEYS_FILE or "                      \
@@ -20,6 +21,7 @@
 #define LOG_DIR_UNFINISHED "unfinished" /* beside the log of a copy, until that is complete */
 
 struct archive_access;
+struct tiers_hole;
 
 /* Lets this process read encrypted and archived packs. bucket: the one that it is about to read, or
  * NULL. Only the first call counts. */
@@ -36,6 +38,11 @@ int log_dir_find(const char *dir, const char *config, char ret[PATH_MAX], bool *
 /* The same for a reader of records, which may also be given a bucket. A directory that lacks
  * the beginning or the end of its log is reported, and is no error: see incomplete.h. */
 int log_dir_or_bucket(const char *dir, const char *config, char ret[PATH_MAX]);
+
+/* The first hole (tiers.h) of a log's directory from this record on, or NULL. Opens all stubs. */
+const struct tiers_hole *log_dir_hole(const char *log, uint64_t from);
+/* Reports all of them: see incomplete.h. Returns whether there is one. */
+bool log_dir_tell_holes(const char *log);
 
 /* After one of these: the calendars of that configuration. May be NULL. */
 const struct calendar_set *log_dir_calendars(void);

@@ -12,6 +12,7 @@
 
 #include "audit/trail/entries.h"
 #include "cli/common/cli.h"
+#include "cli/common/incomplete.h"
 #include "cluster/log/log.h"
 #include "cluster/disk/tiers.h"
 
@@ -75,9 +76,15 @@ int log_audit(const char *dir, bool json)
         e = log_reader_first(reader, &first);
     index = first;
 
-    while (e == 0 && (e = read_record(reader, index, buf, &r, &payload)) == 0 &&
-           (e = audit_entries(&r, payload, &to)) == 0)
-        index++;
+    while (e == 0) {
+        e = read_record(reader, index, buf, &r, &payload) ?: audit_entries(&r, payload, &to);
+        if (e == 0) {
+            index++;
+        } else if (e == -EREMOTEIO && tiers_hole_at(index) != NULL) {
+            index = incomplete_pass(tiers_hole_at(index));
+            e = 0;
+        }
+    }
     if (reader != NULL)
         log_reader_close(reader);
     free(buf);

@@ -32,7 +32,7 @@ static const char examples[] =
     "  sluice query --dir /mnt/copy --group-by type\n"
     "\n"
     "Exit codes: 0 ok, 1 the answer is incomplete, 2 usage, 3 cannot reach the daemon,\n"
-    "4 refused.\n";
+    "4 refused. An answer that needs a lost pack exits with 4 at a node, and with 1 with --dir.\n";
 
 #define FLAG_STRUCT struct query_options
 static const struct flag flags[] = {

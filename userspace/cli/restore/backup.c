@@ -17,6 +17,7 @@
 #include "cli/restore/backup_note.h"
 #include "cli/restore/copy_dir.h"
 #include "cli/restore/node_log.h"
+#include "cluster/disk/tiers.h"
 #include "cluster/log/block.h"
 #include "cluster/snapshot/epoch_end.h"
 
@@ -346,6 +347,10 @@ static int copy(struct backup *b)
     rc = copy_dir_fill(&b->target, &c, copy_dir_bytes(b->node.path), &copied);
     if (rc == CLI_REFUSED)
         warn_of_removed(b);
+    if (rc == CLI_REFUSED && !c.local && tiers_error_is_of_pack() &&
+        log_dir_hole(b->node.path, 0) != NULL)
+        cli_error(rc, "a backup cannot go past lost records: begin one in a new directory with "
+                      "--skip-archived, which leaves out all that only the bucket has");
     if (rc == CLI_OK)
         rc = copy_dir_finish(&b->target, b->log_id, copied.term);
     if (rc != CLI_OK)

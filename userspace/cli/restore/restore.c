@@ -231,6 +231,20 @@ static int find_source(struct restore *o)
                                : log_dir_find(o->from, o->common.config, o->log, &in_data);
 }
 
+/* A copy of a directory cannot go past a hole. */
+static int check_holes(const struct restore *o, uint64_t last)
+{
+    const struct tiers_hole *hole = o->bucket.chain.n == 0 ? log_dir_hole(o->log, 0) : NULL;
+
+    if (hole == NULL || hole->first > last)
+        return CLI_OK;
+    return cli_error(CLI_REFUSED,
+                     "%s: the records %" PRIu64 " to %" PRIu64
+                     " are lost, and only a restore from the bucket goes past them: give its "
+                     "archive.url with --from",
+                     o->from, hole->first, hole->last);
+}
+
 static int open_source(struct restore *o)
 {
     uint64_t genesis = 0;
@@ -258,6 +272,8 @@ static int open_source(struct restore *o)
         incomplete_note("beginning");
         return CLI_REFUSED;
     }
+    if (e == -EREMOTEIO && (rc = check_holes(o, UINT64_MAX)) != CLI_OK)
+        return rc;
     if (e < 0)
         return cli_error(e == -EILSEQ ? CLI_NEGATIVE : CLI_REFUSED, "%s: %s", o->from,
                          e == -EILSEQ ? "the log's beginning is damaged" : tiers_strerror(e));
@@ -280,7 +296,7 @@ static int open_source(struct restore *o)
                              " is the first that can be restored",
                              o->from, genesis);
     }
-    return rc > CLI_OK ? rc : CLI_OK;
+    return rc > CLI_OK ? rc : check_holes(o, o->last);
 }
 
 /* --- the copy --------------------------------------------------------------------------------- */

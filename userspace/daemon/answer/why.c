@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/format_rest.h"
 #include "cluster/disk/tiers.h"
+#include "store/dedupe/archived.h"
 
 #define REFUSED_LIMIT      100u
 #define REFUSED_NS         NS_PER_S
@@ -145,9 +146,15 @@ static void tell_searched(struct why *w)
 
 static void tell_unknown_id(struct why *w)
 {
+    const struct tiers_hole *hole = archived_take_hole();
     const json_t *refusal = tell_refusals(w);
 
-    if (refusal != NULL)
+    if (hole != NULL) /* a refusal may be that of a later attempt */
+        conclude(w, "unknown",
+                 "The log has no event with this source and id, but it may have been in the "
+                 "records %" PRIu64 " to %" PRIu64 ", which are lost.",
+                 hole->first, hole->last);
+    else if (refusal != NULL)
         conclude(w, "refused", "The event is not stored: it was refused as %s.",
                  TEXT(refusal, "reason"));
     else
@@ -261,6 +268,7 @@ static int tell_event(struct why *w, const struct admin_asker *asker, char error
         set_names(w, event->source, strlen(event->source), event->id.bytes, event->id.size);
     else
         set_place(w);
+    (void)archived_take_hole();
     e = by_id ? committed_find(p->cluster, p->store, event->source, event->id.bytes, event->id.size,
                                1, &w->at)
               : 0;

@@ -5,9 +5,11 @@
 #include "store/answer/live.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "store/dedupe/archived.h"
 #include "store/market/market.h"
 
 static void refuse(struct live_query *q, int e, const char *sentence)
@@ -100,13 +102,16 @@ static void get_archived(struct live_query *q, const struct record_source *log, 
     const struct query query = { .to_ns = UINT64_MAX, .last = log->last(log->arg) };
     struct getting g = { .sink = sink };
     struct live_get *get = &q->get;
+    const struct tiers_hole *hole;
     struct query_place place;
     int e = 0;
 
     if (sink->on_cold != NULL)
         sink->on_cold(sink->arg);
+    (void)archived_take_hole();
     if (get->at.index == 0)
         e = log->find_archived(log->arg, get->source, get->id, get->id_bytes, &get->at);
+    hole = e == -ENOENT ? archived_take_hole() : NULL;
     place = (struct query_place){ get->at.index, get->at.slot,
                                   get->source[0] == '\0' ? get->at.epoch : 0 };
     if (get->source[0] == '\0' && place.epoch == 0) /* no event has that one */
@@ -118,6 +123,11 @@ static void get_archived(struct live_query *q, const struct record_source *log, 
         e = query.last > 0 ? query_find_event(parts, &query, place, give_archived, &g) : -EAGAIN;
     if (e < 0)
         refuse(q, e, e == -ENOENT ? "there is no such event" : query_sentence(e));
+    if (hole != NULL)
+        snprintf(q->error, sizeof q->error,
+                 "there is no such event, but it may have been in the records %" PRIu64
+                 " to %" PRIu64 ", which are lost",
+                 hole->first, hole->last);
     q->more = false;
 }
 

@@ -46,6 +46,16 @@ struct archived {
     uint64_t unreadable;     /* the last record that this search had to leave out; 0: none */
 };
 
+static _Thread_local const struct tiers_hole *suspect;
+
+const struct tiers_hole *archived_take_hole(void)
+{
+    const struct tiers_hole *hole = suspect;
+
+    suspect = NULL;
+    return hole;
+}
+
 int archived_open(struct archived **ret, const char *dir, bool waits)
 {
     struct archived *a = calloc(1, sizeof *a);
@@ -308,8 +318,12 @@ static int find_in_segment(struct archived *a, const struct span *s,
     int e = 0;
 
     within.last = MIN(asked->last, s->segment.next - 1);
-    if (s->segment.tier == SEALED_COLD && tiers_hole_at(s->segment.first) != NULL)
+    if (s->segment.tier == SEALED_COLD && tiers_hole_at(s->segment.first) != NULL) {
+        if (a->waits && (s->events == 0 ||
+                         fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key)))
+            suspect = tiers_hole_at(s->segment.first);
         return 0;
+    }
     if (!a->waits && s->segment.tier == SEALED_AWAY && tiers_is_lost(s->segment.first))
         return leave_out(a, q, q->last);
     if (s->events > 0 && !fingerprints_may_have(a->dir, &s->segment, s->events, s->digest, q->key))

@@ -16,6 +16,7 @@
 #include "store/dedupe/dedupe.h"
 
 struct archived;
+struct tiers_hole;
 
 /* dir: the log's. waits: a search waits for the bucket. Otherwise it begins the download, and
  * returns -EINPROGRESS. */
@@ -25,6 +26,11 @@ void archived_close(struct archived *a); /* safe on NULL */
 /* Returns 1 and the event, 0, or a negative errno. Without `waits`, as
  * dedupe_config.find_archived. */
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret);
+
+/* After a search with `waits` that has found nothing: a hole (tiers.h) whose filter may have the
+ * key, or NULL. It is this thread's, and the call forgets it. So a caller who cannot know whether a
+ * search will take place also calls this beforehand. */
+const struct tiers_hole *archived_take_hole(void);
 
 /* No event up to the last question's index is later than this. UINT64_MAX: that is not known. */
 uint64_t archived_latest_ns(const struct archived *a);

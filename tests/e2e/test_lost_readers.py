@@ -1,0 +1,111 @@
+"""test_lost_readers.py - the readers that are no queries are told of an accepted loss, too."""
+import http.client
+import json
+import os
+import pathlib
+import types
+
+import pytest
+
+from archive_rig import freed, send
+from sluice_node import WAIT_S, WORK, expect, expect_equal, free_port, wait_until
+from test_lost_pack import expect_hole, holed  # noqa: F401
+
+KEPT = "retention.days"
+
+
+@pytest.fixture(scope="module")
+def log(holed):  # noqa: F811
+    """The stopped node, with a setting and a signed checkpoint behind the hole."""
+    node, bucket, records = holed
+    port, key, note = free_port(), pathlib.Path(WORK, "key"), pathlib.Path(WORK, "note")
+    node.configure({**node.keys, "http.listen": "127.0.0.1:%d" % port})
+    with node:
+        hole = expect_hole(node, records)
+        node.set(KEPT, "60")
+        freed(node, send(node, "last"))
+        wait_until(lambda: node.json("why", "0", "--source", "after")["checkpoint"], "a checkpoint is signed")
+        key.write_bytes(node.cli("audit", "keys").stdout)
+        note.write_bytes(node.cli("audit", "checkpoint").stdout)
+    return types.SimpleNamespace(node=node, bucket=str(bucket), records=records, port=port,
+                                 places=(str(bucket), node.data), signed=("--key", str(key), "--checkpoint", str(note)),
+                                 told="records %d to %d" % (hole["firstIndex"], hole["lastIndex"]))
+
+
+def incomplete(log, *command):
+    """Returns its lines of JSON."""
+    expect(log.told in log.node.cli(*command, code=1).stderr.decode(), command)
+    lines = [json.loads(line) for line in log.node.cli(*command, "--json", code=1).stdout.splitlines()]
+    expect_equal((lines[-1]["complete"], lines[-1]["reason"]), (False, "lost"), " ".join(command))
+    expect(log.told in lines[-1]["problem"], lines[-1])
+    return lines
+
+
+def test_gaps(log):
+    """a log with a hole is not free of gaps"""
+    for place in log.places:
+        expect_equal(incomplete(log, "gaps", "--dir", place)[0]["gaps"], [], "the gaps")
+
+
+def test_single_events(log):
+    """only an event that the filter of the lost pack may have is said to be possibly lost"""
+    def get(path):
+        c = http.client.HTTPConnection("127.0.0.1", log.port, timeout=WAIT_S)
+        c.request("GET", path)
+        answer = c.getresponse()
+        expect_equal(answer.status, 404, path)
+        return answer.read()
+
+    def answers(source, ident):
+        return [log.node.cli("get", ident, "--source", source, code=1).stderr,
+                log.node.cli("why", ident, "--source", source, code=1).stdout,
+                get("/events/%s/%s" % (source, ident))]
+    with log.node as node:
+        node.cli("get", "7", "--source", "after")
+        for said in answers("lost", "7"):
+            expect("may have been in the " + log.told in said.decode(), said)
+        # The filter errs for one key in 65,536, so one of two keys is enough.
+        expect(any(all(b"may have been" not in said for said in answers("never", i)) for i in "12"), "other events")
+
+
+def test_audit_entries(log):
+    """the entries on both sides of the hole are listed"""
+    restored = WORK + "/restored"
+    log.node.cli("restore", "--from", log.bucket, "--to", restored, code=1)
+    commands = [("log", "audit", place) for place in log.places]
+    for command in commands + [("audit", "list", "--dir", place) for place in (log.bucket, restored)]:
+        said = json.dumps(incomplete(log, *command))
+        expect("skew.past_ms" in said and KEPT in said, command, said)
+
+
+def test_audit_verify(log):
+    """its result is incomplete, and no record is suspected"""
+    for place in log.places:
+        said, = incomplete(log, "audit", "verify", place, *log.signed)
+        expect_equal((said["result"], said["suspect"]), ("incomplete", None), "the result")
+
+
+def test_restore_of_directory(log):
+    """it names the way and writes nothing, unless its point lies before the hole"""
+    restore = "restore", "--from", log.node.data, "--config", log.node.config, "--to", WORK + "/copy"
+    said = log.node.cli(*restore, code=4).stderr.decode()
+    expect(log.told in said and "restore from the bucket" in said, said)
+    expect(not os.path.exists(WORK + "/copy"), "an unfinished copy is left")
+    log.node.cli(*restore, "--at", str(log.records["before"]))
+
+
+def test_backup(log):
+    """its refusal names the option that works"""
+    with log.node as node:
+        said = node.cli("backup", WORK + "/backup", code=4).stderr.decode()
+        expect(log.told in said and "--skip-archived" in said, said)
+        node.cli("backup", WORK + "/new-backup", "--skip-archived")
+
+
+def test_query_codes(log):
+    """they are those of the help"""
+    expect(b"lost pack exits with 4 at a node, and with 1 with --dir" in log.node.cli("query", "--help").stdout, "help")
+    with log.node as node:
+        node.cli("query", code=4)
+    for order in "oldest", "log":
+        incomplete(log, "query", "--dir", log.bucket, "--order", order)
