@@ -243,6 +243,7 @@ static bool gives_up_copied(const struct copying *k, const struct record_header 
     pb_istream_t in = pb_istream_from_buffer((const uint8_t *)(h + 1), h->agreed.payload_bytes);
     sluice_v1_Begins b;
 
+    assert(k->ret->from > 0); /* an entry without a loss has 0 */
     return pb_decode_ex(&in, sluice_v1_Begins_fields, &b, PB_DECODE_NULLTERMINATED) &&
            b.lost >= k->ret->from;
 }

@@ -49,6 +49,7 @@ const struct tiers_hole *tiers_hole_at(uint64_t index)
 
 int tiers_refuse_hole(const struct tiers_hole *h)
 {
+    assert(h != NULL && h->first <= h->last);
     is_of_pack = true;
     return text_fail(sentence, sizeof sentence, -EREMOTEIO,
                      "the records %" PRIu64 " to %" PRIu64 " are lost, with %" PRIu64
@@ -60,6 +61,7 @@ static int note_hole(const struct pack_range *r)
 {
     struct tiers_hole *h;
 
+    assert(r->first > 0 && r->first <= r->last);
     if (tiers_hole_at(r->first) != NULL && tiers_hole_at(r->last) != NULL)
         return 0;
     if ((h = malloc(sizeof *h)) == NULL)

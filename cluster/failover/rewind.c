@@ -57,6 +57,7 @@ static int open_stub(struct disk *d, uint64_t last, struct segment *ret)
     const uint64_t archived = d->tiers->archived_first;
     const int file = tiers_open_stub(d, last, ret);
 
+    assert(file < 0 || ret->first <= last);
     if (file != -EILSEQ && (file != -ENOENT || archived == 0 || archived > last))
         return file;
     return tiers_unavailable("its stub is missing or damaged: stop this node, and copy the stubs "

@@ -61,7 +61,7 @@ static int read_event(const struct record_source *log, const sluice_v1_GetReques
           !expiry_sees_event(&expiry, at.index, record.time_ns, event.event, event.event_bytes))))
         return refuse(error, -ENOENT, "there is no such event");
     if (e < 0)
-        return refuse(error, e, "the event cannot be read: %s", strerror(-e));
+        return refuse(error, e, "the event cannot be read: %s", tiers_strerror(e));
     ret->at = (struct ingestion_id){ event.epoch, at.index, at.slot };
     ret->event_bytes = event.event_bytes;
     memcpy(ret->event, event.event, event.event_bytes);

@@ -76,9 +76,9 @@ int asked_record(struct asked *a, uint64_t index, struct log_record *ret, const 
     e = index < cluster_first_index(a->p->cluster) || index > cluster_commit_index(a->p->cluster)
             ? -ENOENT
             : committed_get(a->log, index, ret, ret_payload);
-    return e == 0
-               ? 0
-               : asked_refuse(a, e, "record %" PRIu64 " cannot be read: %s", index, strerror(-e));
+    return e == 0 ? 0
+                  : asked_refuse(a, e, "record %" PRIu64 " cannot be read: %s", index,
+                                 tiers_strerror(e));
 }
 
 int asked_event(struct asked *a, uint64_t place)
