@@ -143,6 +143,21 @@ static void a_failure_is_repeated_with_backoff_and_is_a_problem_until_it_ends(vo
     assert_int_equal(last.failures, 4);
 }
 
+static void a_job_that_fails_between_steps_with_more_to_do_becomes_a_problem(void **state)
+{
+    struct line lines[14] = { 0 };
+    struct job_status last;
+
+    for (unsigned i = 0; i < 13; i++)
+        lines[i].result = i % 2 == 0 ? -EIO : 1;
+    last = PLAY(lines, 0, 2, 2, 4, 4, 6, 6, 8, 8, 10, 10, 12, 12, 14);
+    assert_int_equal(script.before[7].state, JOB_WAITS);
+    assert_int_equal(script.before[11].state, JOB_FAILS);
+    assert_int_equal(script.during[12].state, JOB_FAILS);
+    assert_string_equal(script.during[12].text, "it cannot: its reason");
+    assert_int_equal(last.state, JOB_RESTS);
+}
+
 static void a_long_wait_and_a_long_step_are_stalls(void **state)
 {
     static const struct line lines[] = {
@@ -221,6 +236,7 @@ int main(void)
         cmocka_unit_test(no_event_is_missed), /* first, since the others replace the driver */
         cmocka_unit_test(a_job_wakes_only_for_its_events_and_deadlines),
         cmocka_unit_test(a_failure_is_repeated_with_backoff_and_is_a_problem_until_it_ends),
+        cmocka_unit_test(a_job_that_fails_between_steps_with_more_to_do_becomes_a_problem),
         cmocka_unit_test(a_long_wait_and_a_long_step_are_stalls),
         cmocka_unit_test(a_job_that_fails_in_part_goes_on),
     };

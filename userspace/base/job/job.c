@@ -19,9 +19,11 @@
 /* Half of the usual size, since vm.overcommit_memory=2 counts all of each stack. */
 #define STACK_BYTES (4u << 20)
 
-#define EVENTS    4u
-#define NICE_LOW  10
-#define REPORT_NS (600 * NS_PER_S) /* between two warnings about one failure */
+#define EVENTS       4u
+#define NICE_LOW     10
+#define RELAPSES     5u               /* so many failures with little between them are a circle */
+#define CIRCLE_STEPS 8u               /* so many good steps in a row are more than little */
+#define REPORT_NS    (600 * NS_PER_S) /* between two warnings about one failure */
 
 _Static_assert(JOB_ON_RANGES == 1 << (EVENTS - 1), "each event has a counter");
 
@@ -206,13 +208,30 @@ static void note_result(struct job *j, int e, uint64_t now_ns)
     }
 }
 
+struct circle {
+    unsigned failures, steps; /* the good steps since the last failure */
+};
+
+/* A job that keeps failing between steps with more to do has not recovered, unless it says that it
+ * makes progress. Returns whether this is such a step. */
+static bool goes_in_circles(struct circle *c, int e, bool has_progressed)
+{
+    if (e < 0 && e != -EAGAIN)
+        *c = (struct circle){ MIN(c->failures + 1, RELAPSES), 0 };
+    else if (e == 0 || (e > 0 && (has_progressed || ++c->steps >= CIRCLE_STEPS)))
+        *c = (struct circle){ 0 };
+    return e > 0 && c->failures == RELAPSES;
+}
+
 static void run(struct job *j)
 {
     const struct job_kind *k = j->kind;
+    struct circle circle = { 0 };
 
     while (!job_stops(j)) {
         const uint32_t seen = count_told(k->events);
-        uint64_t now_ns;
+        uint64_t now_ns, began_ns;
+        bool circles;
         int e;
 
         armed |= k->events;
@@ -221,11 +240,13 @@ static void run(struct job *j)
         j->why[0] = '\0';
         j->fails_in_part = false;
         job_progress(j);
+        began_ns = j->progress_ns;
         e = k->step(j->arg, j);
         if (job_stops(j))
             break;
         now_ns = job_now_ns(j);
-        note_result(j, j->fails_in_part ? -EIO : e, now_ns);
+        circles = goes_in_circles(&circle, e, j->progress_ns != began_ns);
+        note_result(j, j->fails_in_part ? -EIO : circles ? -EAGAIN : e, now_ns);
         j->retry_ns = e >= 0 ? 0 : MIN(MAX(2 * j->retry_ns, k->retry_ns_min), k->retry_ns_max);
         if (e < 0 && e != -EAGAIN)
             j->due_ns = THREAD_FOREVER;
