@@ -140,10 +140,16 @@ static int compare(struct recheck *r)
 
 static int pass_hole(struct recheck *r)
 {
+    const struct tiers_hole *lost = tiers_hole_at(r->left.next);
     const int e = compare(r);
 
     if (e < 0)
         return e;
+    r->made.first = 0;
+    if (lost != NULL) { /* its loss was accepted, so there is nothing to wait for */
+        r->left.next = MIN(lost->last, r->left.last);
+        return 0;
+    }
     if (r->hole_last == 0)
         report_error("checkpoints_skipped",
                      "the archive cannot be read from record %" PRIu64 " on, so this node may lack "
@@ -151,7 +157,6 @@ static int pass_hole(struct recheck *r)
                      r->left.next);
     r->hole = r->hole ?: r->left.next;
     r->hole_last = MAX(r->hole_last, r->left.next);
-    r->made.first = 0;
     return 0;
 }
 
@@ -189,7 +194,8 @@ static int take_records(struct recheck *r)
     before = r->made;
     for (; e == 0 && left->next <= left->last && bytes < STEP_BYTES; left->next += e == 0) {
         /* Within a hole, only the first record of a step is worth the question. */
-        if (r->made.first == 0 && (left->next == from || left->next - 1 == r->hole_last + 1))
+        if (r->made.first == 0 && (left->next == from || left->next - 1 == r->hole_last + 1 ||
+                                   tiers_hole_at(left->next - 2) != NULL))
             e = MIN(ask_tree(r, left->next - 1, &r->made), 0);
         e = e ?: take_record(r, &bytes);
     }
@@ -204,16 +210,16 @@ static int take_records(struct recheck *r)
     return e;
 }
 
-/* Begins again if there are new wishes, or if the first hole can be read now. Returns whether there
- * are records to take at once. */
+/* Begins again if there are new wishes, if the first hole can be read now, or if the loss of the
+ * last one was accepted. Returns whether there are records to take at once. */
 static bool look(struct recheck *r)
 {
     const uint64_t now_ns = job_now_ns(&r->job);
     struct log_record record;
     const void *payload;
-    bool begins = false;
+    bool begins = r->left.last == 0 && tiers_hole_at(r->hole_last) != NULL;
 
-    if (r->left.last == 0 && r->hole != 0 && now_ns >= r->look_ns) {
+    if (!begins && r->left.last == 0 && r->hole != 0 && now_ns >= r->look_ns) {
         begins = !tree_is_hole(r->log.get(r->log.arg, r->hole, &record, &payload));
         r->wait_ns = MIN(2 * r->wait_ns, LOOK_NS_MAX);
         r->look_ns = now_ns + r->wait_ns;

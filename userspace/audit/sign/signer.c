@@ -17,9 +17,10 @@
 #include "audit/tree/signed_entry.h"
 #include "audit/tree/signed_list.h"
 
-#define ASK_NS        (2 * NS_PER_S)
-#define RANK_NS       (2 * NS_PER_S)  /* a node leaves the second signature to each lower one */
-#define SINGLE_NS_MAX (10 * NS_PER_S) /* until the status has a note */
+#define ASK_NS           (2 * NS_PER_S)
+#define RANK_NS          (2 * NS_PER_S)  /* a node leaves the second signature to each lower one */
+#define LOSS_RECORDS_MAX (1u << 20)      /* that are searched for an accepted loss */
+#define SINGLE_NS_MAX    (10 * NS_PER_S) /* until the status has a note */
 
 struct signer {
     struct signer_config config;
@@ -46,12 +47,14 @@ struct signer {
     uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
     uint64_t quiet_ns; /* until then nothing is due, so an error is no failure yet */
     bool has_two_regions, has_led;
-    bool signs_again;    /* a node may have joined, and cannot read `newest` in its log */
-    uint64_t archived;   /* the last such record, when the list was loaded */
-    uint64_t passed;     /* the records up to this one are left to recheck.c */
-    uint64_t repeated;   /* this node has announced all keys again after that record */
-    struct note differs; /* it does not fit the own tree; index 0: all do */
-    bool is_forked;      /* that one is in the list */
+    bool signs_again;   /* a node may have joined, and cannot read `newest` in its log */
+    uint64_t archived;  /* the last such record, when the list was loaded */
+    uint64_t passed;    /* the records up to this one are left to recheck.c */
+    uint64_t repeated;  /* this node has announced all keys again after that record */
+    uint64_t newest_at; /* the record that has brought `newest`, or 0 */
+    const struct tiers_hole *covered; /* this node has signed past that accepted loss */
+    struct note differs;              /* it does not fit the own tree; index 0: all do */
+    bool is_forked;                   /* that one is in the list */
 
     struct note_key key; /* node 0: there is none */
     uint8_t secret[NOTE_KEY_BYTES];
@@ -136,6 +139,28 @@ static int compare(struct signer *s, const struct note *n)
     if (e == -ENOENT || tree_is_hole(e))
         return TOO_OLD;
     return e == -EAGAIN ? e : job_fail(&s->job, e, "%s", why[0] != '\0' ? why : strerror(-e));
+}
+
+/* An accepted loss after the newest checkpoint, up to this record, or NULL. */
+static const struct tiers_hole *find_loss(const struct signer *s, uint64_t last)
+{
+    const struct tiers_hole *h = last > s->newest.index ? tiers_hole_at(last) : NULL;
+
+    last = MIN(last, s->newest.index + LOSS_RECORDS_MAX);
+    for (uint64_t i = s->newest.index + 1; h == NULL && i < last; i++)
+        h = tiers_hole_at(i);
+    return h;
+}
+
+/* Behind an accepted loss, two nodes may sign the old and the new tree at the same time. The second
+ * of these checkpoints is void. */
+static bool came_second(struct signer *s, const struct frontier *stated)
+{
+    struct frontier own;
+
+    return stated->index < MAX(s->newest_at, s->newest.index + 1) &&
+           tree_now(s->config.tree, &own) == 0 && own.first != stated->first &&
+           tiers_hole_at(MAX(own.first, stated->first) - 1) != NULL;
 }
 
 /* A failover during this turn may have put another history under the comparison. */
@@ -250,7 +275,7 @@ static int load(void *arg, struct consumer_place *ret)
         return e;
     close(e);
     if (s->loaded_epoch != s->cluster.epoch) {
-        s->passed = 0;
+        s->passed = s->newest_at = 0;
         s->differs = (struct note){ 0 };
         s->is_checked = false;
     }
@@ -285,12 +310,19 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
 /* Later checkpoints cover those that are gone, and the leader announces the keys again. */
 static int missed(void *arg, uint64_t from, uint64_t first) { return 0; }
 
-static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
+static int take_checkpoint(struct signer *s, const struct signed_entry *entry, uint64_t at)
 {
     const struct note *n = &entry->note;
     const bool is_new = n->index > s->newest.index;
-    int e = is_new && n->size < s->newest.size ? DIFFERS : compare(s, n);
+    struct frontier f;
+    const bool states = frontier_decode(&f, entry->frontier, entry->frontier_bytes) == 0 &&
+                        f.index == n->index && f.first > 0 && f.first <= at;
+    int e = is_new && n->size < s->newest.size && !(states && find_loss(s, f.first - 1) != NULL)
+                ? DIFFERS
+                : compare(s, n);
 
+    if (e == DIFFERS && states && came_second(s, &f))
+        return 0;
     if (e < 0 || e == DIFFERS)
         return e < 0 ? e : raise_alarm(s, n, false);
     e = (is_new ? check_newest(s) : 0) ?: list(s, n);
@@ -301,6 +333,7 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry)
     if (note_signers(n) == 2)
         s->waits_ns = 0;
     s->signs_again &= !is_new;
+    s->newest_at = is_new ? at : s->newest_at;
     if (note_is_same(n, &s->newest))
         s->entry = *entry;
     if (is_new && s->cluster.state != CLUSTER_LEADER)
@@ -322,7 +355,7 @@ static int take(void *arg, const struct log_record *r, const void *payload, uint
         publish(s);
         s->signs_again |= s->newest.index < committed_first(s->committed);
     }
-    return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry) : 0;
+    return e < 0 ? e : note_signers(&entry.note) > 0 ? take_checkpoint(s, &entry, r->index) : 0;
 }
 
 static const struct consumer_kind consumer_kind = {
@@ -416,14 +449,16 @@ static int repeat_keys(struct signer *s)
 }
 
 /* A tree that begins after record 1 may only be this node's part of the cluster's tree. It is the
- * whole one if a checkpoint has confirmed it, or if the node has seen all members begin to sign. */
+ * whole one if a checkpoint has confirmed it, or if the node has seen all members begin to sign.
+ * Only an accepted loss excuses a tree that does not extend the last checkpoint. */
 static int check_beginning(struct signer *s, const struct frontier *f)
 {
     struct signed_key *k;
     ssize_t n;
     int e = 0;
 
-    if (f->first == 1 || (s->newest.index != 0 && compare(s, &s->newest) == FITS))
+    if (f->first == 1 || (s->newest.index != 0 && compare(s, &s->newest) == FITS) ||
+        find_loss(s, f->first - 1) != NULL)
         return 0;
     if (s->newest.index != 0 && f->first > s->newest.index)
         return job_fail(&s->job, -ENOENT,
@@ -448,9 +483,13 @@ static int check_beginning(struct signer *s, const struct frontier *f)
     return e;
 }
 
-/* Before the leader's own first record, an earlier leader may still have stated another tree. */
-static int sign_first(struct signer *s, const struct frontier *f)
+/* Before the leader's own first record, an earlier leader may still have stated another tree.
+ * An accepted loss that no checkpoint covers is signed at once, and by a follower too if it has the
+ * old tree, because the other nodes are about to give that up. */
+static int sign_first(struct signer *s, const struct frontier *f, bool leads)
 {
+    const struct tiers_hole *lost =
+        find_loss(s, MAX(MIN(f->index, s->log.archived(s->log.arg)), f->first - 1));
     const struct merkle_hash root = frontier_root(f);
     struct signed_entry entry = { .note = { .size = f->size, .index = f->index },
                                   .key = { s->key } };
@@ -459,10 +498,14 @@ static int sign_first(struct signer *s, const struct frontier *f)
     const void *payload;
     int e;
 
-    if (f->size == 0 || f->index <= s->newest.index ||
-        (signed_fits(&s->newest, f) && is_ours(s, &s->newest) && !s->signs_again) ||
-        committed_get(s->committed, f->index, &r, &payload) < 0 || r.term != s->cluster.term ||
-        !is_due(s, s->sign_ns))
+    if (!leads && (lost == NULL || f->first > s->newest.index))
+        return 0;
+    if (lost == NULL &&
+        (f->size == 0 || (signed_fits(&s->newest, f) && is_ours(s, &s->newest) && !s->signs_again)))
+        return 0;
+    if (f->index <= s->newest.index || committed_get(s->committed, f->index, &r, &payload) < 0 ||
+        r.term != s->cluster.term ||
+        ((lost == NULL || lost == s->covered) && !is_due(s, s->sign_ns)))
         return 0;
     memcpy(entry.note.cluster_id, s->cluster.cluster_id, sizeof entry.note.cluster_id);
     memcpy(entry.note.root, root.bytes, sizeof root.bytes);
@@ -471,9 +514,11 @@ static int sign_first(struct signer *s, const struct frontier *f)
     entry.frontier_bytes = (uint32_t)frontier_encode(f, entry.frontier);
     e = check_newest(s) ?: check_beginning(s, f)
             ?: note_sign(&entry.note.by[0], &entry.note, &s->key, s->secret) ?: commit(s, &entry);
-    if (e == 0)
-        s->sign_ns = now_ns + s->interval_ns;
-    return e;
+    if (e < 0)
+        return e;
+    s->sign_ns = now_ns + s->interval_ns;
+    s->covered = lost;
+    return 0;
 }
 
 /* Majorities of both regions must have the record, so that no failover can cut it. All of the text
@@ -547,7 +592,7 @@ static int turn(struct signer *s)
     if (is_due(s, s->key_ns) || (s->key.node == 0 && s->newest.index != 0))
         e = renew_key(s);
     job_due(&s->job, s->key_ns);
-    e = e ?: sign_second(s) ?: leads && s->key.node != 0 ? sign_first(s, &f) : 0;
+    e = e ?: sign_second(s) ?: s->key.node != 0 ? sign_first(s, &f, leads) : 0;
     return e ?: leads ? repeat_keys(s) : 0;
 }
 
@@ -586,6 +631,8 @@ static int step(void *arg, struct job *j)
     }
     e = turn(s);
     show(s);
+    if (tiers_hole_at(s->recheck.hole_last) != NULL)
+        job_wake(&s->recheck.job);
     if (s->is_forked) /* that has its own alarm; the next step releases the log */
         return e < 0;
     return e < 0 && job_now_ns(j) < s->quiet_ns ? -EAGAIN : e;

@@ -158,11 +158,13 @@ static int load(void *arg, struct consumer_place *ret)
         return 0;
     hide(t);
     t->own.history = t->consumer.history;
-    t->based_on = t->looked_for = 0;
+    t->based_on = t->looked_for = t->stated = 0;
+    t->is_past_hole = false;
     t->edge_size = UINT64_MAX;
     e = e ?: check_base(t) ?: resume(t, &last);
     if (e == 0 && (e = tree_fetch(t, t->own.now.index + 1)) > 0)
         e = resume(t, &last);
+    (void)tree_is_behind_loss(t, t->own.now.first); /* the signer has to know that hole */
     ret->at = last;
     return e;
 }
@@ -219,7 +221,9 @@ static int move_base(struct tree *t, uint64_t first)
     if (first == t->based_on || first == t->looked_for || t->own.now.index < first)
         return 0;
     t->looked_for = first;
-    if (!tree_find_beginning(t, first, &base))
+    if (tree_is_behind_loss(t, tiles->base.first) && tiles->base.first > first)
+        frontier_init(&base, tiles->base.first);
+    else if (!tree_find_beginning(t, first, &base))
         return 0;
     t->based_on = first;
     if (base.first != tiles->base.first)
@@ -284,8 +288,17 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
     if (stated.first == t->own.now.first) {
         t->edge_size = MAX(t->edge_size, stated.size);
         t->has_new_edge = true;
+        t->stated = MAX(t->stated, stated.index);
         return tiles_set_named(&t->own.tiles) ?: tree_note_edge(t, stated.index, stated.size);
     }
+    /* The first checkpoint that covers an accepted loss decides which tree goes on. */
+    if (stated.first > t->own.now.first && tree_is_behind_loss(t, stated.first))
+        return t->stated + 1 < stated.first && stated.first <= r->index
+                   ? tree_begin_behind(t, stated.first)
+                   : 0;
+    if (tree_is_behind_loss(t, t->own.now.first) &&
+        (t->own.tiles.is_named || stated.index + 1 < t->own.now.first))
+        return 0;
     first = t->log.first(t->log.arg);
     if (first == 0)
         return -EAGAIN;
@@ -346,10 +359,12 @@ static int step(void *arg, struct job *j)
             t->log.rest(t->log.arg);
         return 0;
     }
-    c->is_loaded &= !tree_hole_is_gone(t) && t->damaged == TREE_NO_TILE;
+    if (tree_hole_is_gone(t) || t->damaged != TREE_NO_TILE)
+        c->is_loaded = t->has_passed = false;
     e = consumer_step(c, j, UINT64_MAX);
     /* One failure may be chance. */
-    if (tree_is_hole(e) && (t->hole != 0 || t->failed_at == t->own.now.index + 1))
+    if (tree_is_hole(e) && (t->hole != 0 || t->failed_at == t->own.now.index + 1 ||
+                            tiers_hole_at(t->own.now.index + 1) != NULL))
         e = tree_pass_hole(t, e);
     t->failed_at = tree_is_hole(e) ? t->own.now.index + 1 : 0;
     moved = c->is_loaded && t->is_whole ? move_base(t, first) : 0;

@@ -1,20 +1,24 @@
 /*
  * tree_fetch.c - spares the tree's job the archive. It takes tiles from the bucket, and passes
- * records that cannot be read. Both rest on a signed checkpoint of the log.
+ * records that cannot be read. Both rest on a signed checkpoint. If there is none for records whose
+ * loss was accepted, a new tree begins behind them.
  */
 #include "audit/tree/tree_private.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "base/file.h"
 #include "base/report.h"
+#include "store/proof/signed_list.h"
 
 #define SEARCH_RECORDS_MAX (1u << 22)
 #define SEARCH_BYTES_MAX   (256u << 20) /* of the archive */
 #define CHECKPOINTS_TRIED  3u           /* the leader may not have published the last ones */
 #define STUB_WAITS_MAX     6u
+#define ANEW_NS            (5 * NS_PER_S) /* for a node that has the hashes to sign them */
 #define HOLE_LOOK_NS_MIN   (5 * NS_PER_S)
 #define HOLE_LOOK_NS_MAX   (3600 * NS_PER_S)
 
@@ -36,7 +40,7 @@ uint64_t tree_find_stated(const struct tree *t, const struct record_source *log,
             struct frontier f;
 
             if (log->get(log->arg, i, &r, &payload) < 0) {
-                has_failed = true;
+                has_failed |= tiers_hole_at(i) == NULL;
             } else if (t->config.frontier_of(&r, payload, &f) && f.size <= size_max) {
                 *ret = f;
                 found = i;
@@ -231,23 +235,172 @@ static int pass_leaves(struct tree *t, const struct frontier *f)
         return e;
     t->own.open.error = -EREMOTEIO;
     t->own.now = *f;
-    t->is_whole = t->has_passed = true;
+    t->is_whole = t->has_passed = t->is_past_hole = true;
     return CONSUMER_LOAD;
+}
+
+bool tree_is_behind_loss(struct tree *t, uint64_t first)
+{
+    const struct tiers_hole *h;
+    struct log_record r;
+    const void *payload;
+
+    /* The process learns of a hole when it opens the stub. */
+    if (first > t->log.first(t->log.arg) && first - 1 <= tree_archived(&t->log))
+        (void)t->log.get(t->log.arg, first - 1, &r, &payload);
+    h = tiers_hole_at(first - 1);
+    return h != NULL && h->last == first - 1;
+}
+
+int tree_begin_behind(struct tree *t, uint64_t first)
+{
+    struct frontier f;
+
+    report_warn("tree_begins_anew",
+                "the hashes of the events up to record %" PRIu64 " are lost with their pack, so a "
+                "new tree begins, which does not extend earlier checkpoints: see docs/audit.md",
+                first - 1);
+    t->hole = 0;
+    t->has_passed = false;
+    frontier_init(&f, first);
+    return tree_begin_with(t, &f);
+}
+
+/* The size of the tree at the end of the hole. -ENOENT: it cannot be known any more. */
+static int size_after(struct tree *t, const struct tiers_hole *h, uint64_t *ret)
+{
+    const struct tiles *tiles = &t->own.tiles;
+    struct ingestion_id at = { .index = t->own.now.index + 1 };
+    uint64_t size = t->own.now.size, tile = tiles->end;
+    struct merkle_hash hash;
+    int e = 0;
+
+    if (!t->is_whole || at.index != h->first) {
+        do
+            e = tile > tiles_first(tiles) ? tiles_get(tiles, TILE_LEVEL, --tile, &hash, &at) : 1;
+        while (e == 0 && at.index >= h->first);
+        at = e == 0 ? (struct ingestion_id){ 0, at.index, at.slot + 1 }
+                    : (struct ingestion_id){ .index = tiles->base.index + 1 };
+        size = e == 0 ? (tile + 1) * TILE_LEAVES : tiles->base.size;
+    }
+    if (e == -EILSEQ)
+        t->damaged = tile;
+    for (; e >= 0 && at.index < h->first; at.index++, at.slot = 0) {
+        struct log_record r;
+        struct block_view b;
+        const void *payload;
+
+        e = t->log.get(t->log.arg, at.index, &r, &payload);
+        if (e < 0 && tiers_hole_at(at.index) != NULL)
+            return -ENOENT;
+        if (e == 0 && r.type == LOG_EVENTS && (e = block_view(&b, payload, r.payload_bytes)) == 0)
+            size += b.header->events - at.slot;
+    }
+    *ret = size + h->events;
+    return e < 0 ? e : at.index == h->first ? 0 : -ENOENT;
+}
+
+/* The frontier of a checkpoint whose own record is lost, from the rows and its edge. A failover may
+ * have left a wrong edge, so it must fit the list of signed checkpoints beside the tree. */
+static bool find_listed(struct tree *t, const struct tiers_hole *h, struct frontier *ret)
+{
+    char dir[PATH_MAX];
+    struct edge edge;
+    struct note n;
+    uint64_t at;
+
+    snprintf(dir, sizeof dir, "%s/..", t->config.dir);
+    if (signed_before(dir, h->last + 1, &n) < 0 || n.epoch != h->epoch ||
+        n.size / TILE_LEAVES != t->own.tiles.end)
+        return false;
+    at = tiles_find_edge(&t->own.tiles, n.size);
+    *ret = t->own.now;
+    if (!tiles_get_edge(&t->own.tiles, &at, &edge))
+        return false;
+    memcpy(ret->hash, edge.hash, TILE_LEVEL * sizeof *edge.hash);
+    ret->size = n.size;
+    ret->index = n.index;
+    return signed_fits(&n, ret);
+}
+
+/* Finds the tree at the end of an accepted loss: the first checkpoint that covers it, or else one
+ * within it that has all of its events. Returns 1, 0 if there is none, or an error. */
+static int find_behind(struct tree *t, const struct tiers_hole *h, struct frontier *ret)
+{
+    const uint64_t last = t->log.last(t->log.arg);
+    uint64_t size;
+    int e;
+
+    *ret = t->own.now;
+    for (uint64_t i = h->last + 1; i <= last && !job_stops(&t->job); i++) {
+        struct log_record r;
+        const void *payload;
+        struct frontier f;
+
+        e = t->log.get(t->log.arg, i, &r, &payload);
+        if (e < 0 && tiers_hole_at(i) == NULL) /* it may be one, so nothing is given up */
+            return find_after(t, h->last, ret) ? 1 : e;
+        if (e == 0 && t->config.frontier_of != NULL && t->config.frontier_of(&r, payload, &f)) {
+            *ret = f;
+            if (f.index >= h->last)
+                return 1;
+        }
+        job_progress(&t->job);
+    }
+    if ((e = size_after(t, h, &size)) < 0)
+        return e == -ENOENT ? 0 : e;
+    if (t->own.now.size == size)
+        *ret = t->own.now;
+    return (ret->first == t->own.now.first && ret->size == size) ||
+           (find_listed(t, h, ret) && ret->size == size);
+}
+
+/* Another node may still have the hashes. Its checkpoint ends the wait. */
+static int give_up(struct tree *t, const struct tiers_hole *h)
+{
+    if (t->awaited != h)
+        t->anew_ns = job_now_ns(&t->job) + ANEW_NS;
+    t->awaited = h;
+    if (job_now_ns(&t->job) >= t->anew_ns)
+        return tree_begin_behind(t, h->last + 1);
+    job_due(&t->job, t->anew_ns);
+    return job_fail(&t->job, -EAGAIN, "another node may have the hashes of the lost records");
+}
+
+/* Goes on from that frontier, which stands for the records up to `last`. */
+static int pass_to(struct tree *t, struct frontier f, uint64_t last, int error)
+{
+    int e;
+
+    if (f.first == t->own.now.first ? f.size < t->own.now.size : t->own.tiles.is_named)
+        return error;
+    if (f.first != t->own.now.first || f.size / TILE_LEAVES != t->own.tiles.end) {
+        f.index = last;
+        return t->lacks_spans ? tree_begin_with(t, &f) : error;
+    }
+    e = tree_fits_tiles(t, &f) == 1 ? pass_leaves(t, &f) : error;
+    if (e >= 0)
+        t->own.now.index = last;
+    return e;
 }
 
 int tree_pass_hole(struct tree *t, int error)
 {
     const uint64_t hole = t->own.now.index + 1;
+    const struct tiers_hole *lost = tiers_hole_at(hole);
+    const uint64_t last = lost != NULL ? lost->last : hole;
     struct frontier f;
-    int e;
+    int e = lost != NULL ? find_behind(t, lost, &f) : find_after(t, hole, &f);
 
-    if (!find_after(t, hole, &f) || t->log.history(t->log.arg) != t->own.history ||
-        (f.first == t->own.now.first ? f.size < t->own.now.size : t->own.tiles.is_named))
+    if (t->log.history(t->log.arg) != t->own.history || job_stops(&t->job))
         return error;
-    if (f.first == t->own.now.first && f.size / TILE_LEAVES == t->own.tiles.end)
-        e = tree_fits_tiles(t, &f) == 1 ? pass_leaves(t, &f) : error;
-    else
-        e = t->lacks_spans ? tree_begin_with(t, &f) : error;
+    if (e <= 0) {
+        t->has_passed = t->is_past_hole; /* or it would pass the same records again and again */
+        return e == 0 && lost != NULL ? give_up(t, lost) : error;
+    }
+    if (f.first > hole && tree_is_behind_loss(t, f.first))
+        return tree_begin_behind(t, f.first);
+    e = pass_to(t, f, MAX(f.index, last), error);
     if (e < 0)
         return e;
     report_warn("tree_skipped",

@@ -58,6 +58,10 @@ struct tree {
     bool has_passed;  /* own.now is after a hole, and the next load goes on from there */
     uint64_t hole;    /* the first record that it has passed because it could not be read, or 0 */
     uint64_t hole_look_ns, hole_wait_ns;
+    bool is_past_hole;                /* it has passed one since it was loaded from the files */
+    const struct tiers_hole *awaited; /* an accepted loss whose hashes it lacks */
+    uint64_t anew_ns;                 /* then a new tree begins behind that */
+    uint64_t stated;    /* the last record that a checkpoint of this tree has covered */
     uint64_t failed_at; /* the record that the last step could not read, or 0 */
     bool is_whole;      /* own.now ends with a record */
     uint64_t looked_for,
@@ -89,6 +93,10 @@ int tree_fits_tiles(struct tree *t, const struct frontier *f);
 int tree_fetch(struct tree *t, uint64_t next);
 /* The next record cannot be read. Returns CONSUMER_LOAD if the tree goes on after it. */
 int tree_pass_hole(struct tree *t, int error);
+/* Is the record in front of this one the last of an accepted loss? */
+bool tree_is_behind_loss(struct tree *t, uint64_t first);
+/* Begins an empty tree with such a record. Returns CONSUMER_LOAD or an error. */
+int tree_begin_behind(struct tree *t, uint64_t first);
 /* Looks now and then whether that record can be read again, or was removed. */
 bool tree_hole_is_gone(struct tree *t);
 

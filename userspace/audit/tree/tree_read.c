@@ -277,6 +277,11 @@ static int view_close(struct view *v, int e)
         return text_fail(v->why, TREE_WHY_BYTES, e,
                          "this node's tree has only %" PRIu64 " events, up to record %" PRIu64,
                          v->s.now.size, v->s.now.index);
+    if (e == -ENOENT && v->s.tiles.base.size == 0 && tiers_hole_at(v->s.now.first - 1) != NULL)
+        return text_fail(v->why, TREE_WHY_BYTES, e,
+                         "a new tree has begun with record %" PRIu64
+                         ", behind records whose loss was accepted: earlier events have no proofs",
+                         v->s.now.first);
     if (e == -ENOENT)
         return text_fail(v->why, TREE_WHY_BYTES, e,
                          "this node lacks the records for that: it has the tree from size %" PRIu64

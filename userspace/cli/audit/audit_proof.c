@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "archive/trail/list.h"
 #include "base/clock.h"
 #include "base/protobuf/field_walk.h"
 #include "base/text.h"
@@ -268,6 +269,57 @@ static int load_note(const struct audit_options *o, const char *path, struct not
 
 #define FINDING(o, name, ...) (snprintf(w.why, sizeof w.why, __VA_ARGS__), report(o, name))
 
+/* The record that a page of the audit trail gives up between the two checkpoints, or 0. */
+static uint64_t loss_in(const json_t *page)
+{
+    const json_t *e;
+
+    for (size_t i = 0; (e = json_array_get(json_object_get(page, "entries"), i)) != NULL; i++) {
+        struct trail_id id;
+
+        if (lines_id(e, &id) && id.index > w.proof.old.index && id.index <= w.proof.note.index &&
+            strcmp(lines_text(e, "result"), "refused") != 0)
+            return strtoull(lines_text(e, "detail"), NULL, 10);
+    }
+    return 0;
+}
+
+/* The new checkpoint does not extend the old one. An accepted loss between them may be why. That is
+ * only the node's word, so the check fails all the same. */
+static int report_break(const struct audit_options *o, const char *finding)
+{
+    struct admin_request q = {
+        .which = ADMIN_AUDIT, .audit = { .action = "archive accept-loss", .limit = TRAIL_PAGE_MAX }
+    };
+    uint64_t record = 0;
+
+    while (record == 0 && w.proof.old.index < w.proof.note.index) {
+        struct admin_client client;
+        struct admin_response r;
+        json_t *page = NULL;
+
+        if (cli_ask(&client, &o->common, &q) == CLI_OK &&
+            cli_response_in(&client, -1, &r) == CLI_OK && r.which == ADMIN_BODY_AUDIT)
+            page = json_loadb((const char *)r.body, r.body_bytes, 0, NULL);
+        admin_client_close(&client);
+        record = loss_in(page);
+        snprintf(q.audit.cursor, sizeof q.audit.cursor, "%s", lines_text(page, "next"));
+        json_decref(page);
+        if (q.audit.cursor[0] == '\0')
+            break;
+    }
+    if (record == 0)
+        return report(o, finding);
+    return FINDING(o, "lost",
+                   "the two cannot be shown consistent: between them, the loss of the pack with "
+                   "record %" PRIu64
+                   " was accepted (see `sluice audit list`), and a new tree begins "
+                   "if its hashes are gone",
+                   record);
+}
+
+#define BREAK(o, name, ...) (snprintf(w.why, sizeof w.why, __VA_ARGS__), report_break(o, name))
+
 /* The node has sent its own roots at both sizes, and its path between them. */
 static int judge(const struct audit_options *o)
 {
@@ -285,12 +337,11 @@ static int judge(const struct audit_options *o)
     if (proof_fits(p))
         return conclude(o);
     if (merkle_check_consistency(&p->path, p->old.size, &has_old, p->note.size, &new))
-        return FINDING(o, "forked",
-                       "the first %" PRIu64
-                       " events of the new checkpoint are not those of the old "
-                       "one, which ends with record %" PRIu64 "%s",
-                       p->old.size, p->old.index,
-                       p->note.epoch > p->old.epoch ? "; a failover lies between the two" : "");
+        return BREAK(o, "forked",
+                     "the first %" PRIu64 " events of the new checkpoint are not those of the old "
+                     "one, which ends with record %" PRIu64 "%s",
+                     p->old.size, p->old.index,
+                     p->note.epoch > p->old.epoch ? "; a failover lies between the two" : "");
     return FINDING(o, "forked", "the log of this node is not that of the new checkpoint, and %s",
                    merkle_same(&has_old, &old) ? "differs only after the old one"
                                                : "not that of the old one either");
@@ -316,14 +367,14 @@ int audit_consistent(const struct audit_options *o)
                        "before it: were the two files given in the wrong order?",
                        p->old.size - p->note.size);
     if (p->note.size < p->old.size)
-        return FINDING(o, "rolled back",
-                       "the old checkpoint has %" PRIu64 " events, and the new one only %" PRIu64,
-                       p->old.size, p->note.size);
+        return BREAK(o, "rolled back",
+                     "the old checkpoint has %" PRIu64 " events, and the new one only %" PRIu64,
+                     p->old.size, p->note.size);
     if (p->note.size == p->old.size || p->old.size == 0)
         return proof_fits(p) ? conclude(o)
-                             : FINDING(o, "forked",
-                                       "both checkpoints have %" PRIu64 " events, but not the same",
-                                       p->old.size);
+                             : BREAK(o, "forked",
+                                     "both checkpoints have %" PRIu64 " events, but not the same",
+                                     p->old.size);
     q.proof = (sluice_v1_ProofRequest){ .old_size = p->old.size, .size = p->note.size };
     for (unsigned looks = 0; (rc = ask(o, &q, &error)) == CLI_OK && error != 0; looks++) {
         if (error == ERANGE && (looks >= CATCH_UP_LOOKS || !waits(o, looks)))

@@ -1,0 +1,204 @@
+"""test_lost_tree.py - signing and proofs go on after the loss of a pack was accepted."""
+import os
+import pathlib
+import shutil
+
+import pytest
+
+from archive_rig import EAGER, freed, problem
+from sluice_cluster import Cluster
+from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
+from test_lost_pack import accept, files_of, lose
+from test_signed import keys_of, signed, written
+
+N = 100  # so that the events stay in the open tile, whose leaves a restart forgets
+
+
+def send(node, source, n=N):
+    return stored(node.port, [trade(source, b"%d" % i, i) for i in range(n)]).index
+
+
+def settings(name, interval_s=1, delay_s=1):
+    return {**EAGER, "archive__url": os.path.join(WORK, name + "-bucket"), "audit__sign_interval_s": interval_s,
+            "archive__delay_s_max": delay_s}
+
+
+def bucket_of(node):
+    return pathlib.Path(node.keys["archive.url"])
+
+
+def change(node, **keys):
+    node.configure({**node.keys, **{k.replace("__", "."): v for k, v in keys.items()}})
+
+
+def give_up(node, index):
+    problem(node, "no good pack")
+    accept(node, index, "--yes")
+
+
+def tree_job(node):
+    return next(j for j in node.json("status", code=None)["jobs"] if j["name"] == "tree")
+
+
+def proves(node, source):
+    proof = written("event.proof", node.cli("audit", "prove", "0", "--source", source).stdout.decode())
+    node.cli("audit", "check", proof, "--key", keys_of(node))
+    wait_until(lambda: tree_job(node)["state"] == "resting", "the tree rests")
+    expect_equal(node.status().signed_status.differs_at, 0, "the alarm")
+
+
+def consistent(node, old, new, code):
+    return node.json("audit", "consistent", written("old", old["note"]), written("new", new["note"]), "--key",
+                     keys_of(node), code=code)
+
+
+def stop_signing(leader, *nodes):
+    """Archives a checkpoint and returns it. The nodes then sign no more, so none covers the next pack."""
+    note = signed(leader, send(leader, "before", 20))
+    for node in nodes:
+        signed(node, note["index"])
+        freed(node, note["index"] + 1)
+        node.stop()
+        change(node, audit__sign_interval_s=3600)
+    for node in nodes:
+        node.start()
+    return note
+
+
+@pytest.mark.parametrize("n", [N, 300])
+def test_last_checkpoint_is_lost(n):
+    """the node's own files have the tree of a checkpoint whose record is lost, so that tree goes on"""
+    node = Node("own%d" % n, **settings("own%d" % n, delay_s=3600))
+    with node:
+        index = send(node, "lost", n)
+        old = signed(node, index)
+    change(node, archive__delay_s_max=1)
+    with node:
+        freed(node, old["index"] + 1)
+    lose(bucket_of(node), index)
+    with node:
+        give_up(node, index)
+        new = signed(node, send(node, "after"))
+        expect_equal(new["size"], n + N, "the size")
+        proves(node, "after")
+        consistent(node, old, new, 0)
+
+
+def test_two_holes():
+    """a tree that has passed an accepted loss waits at a pack that is only missing, and does not go in circles"""
+    node = Node("circle", **settings("circle"))
+    node.start()
+    first = send(node, "first", 10)
+    freed(node, signed(node, first)["index"] + 1)
+    stop_signing(node, node)
+    second = send(node, "second")
+    freed(node, second)
+    node.stop()
+    lose(bucket_of(node), first)
+    with node:
+        give_up(node, first)
+    pack = files_of(bucket_of(node), second)[0]
+    content = pack.read_bytes()
+    pack.unlink()
+    change(node, audit__sign_interval_s=1)
+    since = os.path.getsize(node.log)
+    with node:
+        wait_until(lambda: int(tree_job(node)["failures"]) >= 4, "the tree has tried again")
+        expect_equal(tree_job(node)["state"], "failing", "the job")
+        said = pathlib.Path(node.log).read_text()[since:]
+        expect_equal((said.count("tree_skipped"), said.count("tree_begins_anew")), (1, 0), "passes and new trees")
+        pack.write_bytes(content)
+        expect_equal(signed(node, second)["size"], 30 + N, "the size")
+        proves(node, "second")
+
+
+def test_new_tree():
+    """nobody has the hashes: a new tree begins, but only once the loss is accepted, and the auditor learns why"""
+    node = Node("anew", **settings("anew"))
+    node.start()
+    old = stop_signing(node, node)
+    index = send(node, "lost")
+    freed(node, index)
+    node.stop()
+    lose(bucket_of(node), index)
+    change(node, audit__sign_interval_s=1)
+    with node:
+        node.heard("tree_failed")
+        after = send(node, "after", 10)
+        wait_until(lambda: tree_job(node)["state"] == "failing", "the tree waits for the pack")
+        expect_equal(node.json("audit", "checkpoint"), old, "the checkpoint")
+        give_up(node, index)
+        small = signed(node, after)
+        expect_equal(small["size"], 10, "the size")
+        proves(node, "after")
+        said = node.cli("audit", "prove", "0", "--source", "before", code=None).stderr
+        expect(b"a new tree has begun" in said, said)
+        large = signed(node, send(node, "more"))
+        consistent(node, small, large, 0)
+        freed(node, large["index"] + 1)
+    restored = Node("anew-restored", **settings("anew-restored"))
+    node.cli("restore", "--from", str(bucket_of(node)), "--to", restored.data, code=1)
+    with restored:
+        expect_equal(signed(restored, send(restored, "restored"))["size"], 10 + 2 * N, "the restored size")
+        proves(restored, "after")
+    with node:
+        node.cli("log", "prune", "--before", str(after), "--yes")
+    with node:
+        expect_equal(signed(node, send(node, "last"))["size"], 10 + 2 * N, "the size after a prune")
+        proves(node, "more")
+        for new in small, large:
+            said = consistent(node, old, new, 1)
+            expect(said["finding"] == "lost" and "record %d" % index in str(said), said)
+
+
+@pytest.mark.parametrize("follower_remembers", [True, False])
+def test_cluster(follower_remembers):
+    """the tree goes on if only a follower has it, and else all nodes begin the same new one"""
+    name = "kept" if follower_remembers else "forgotten"
+    c = Cluster(name, tls=False, **settings(name))
+    c.start()
+    c.init()
+    old = stop_signing(c.leader(), *c)
+    c.healthy()
+    index = send(c.leader(), "lost")
+    for node in c:
+        freed(node, index)
+    keeper = next(node for node in c if node is not c.leader())
+    others = [node for node in c if node is not keeper or not follower_remembers]
+    for node in others:
+        node.stop()
+    lose(bucket_of(keeper), index)
+    for node in others:
+        change(node, audit__sign_interval_s=1)
+        node.start()
+    others[0].insist("cluster", "transfer", str(others[0].number))
+    wait_until(lambda: c.leader() is others[0], "a node without the hashes leads")
+    others[0].insist("archive", "accept-loss", str(index), "--yes")
+    after = send(others[0], "after")
+    for node in c:
+        new = signed(node, after)
+        expect_equal(new["size"], 20 + 2 * N if follower_remembers else N, "the size")
+    last = send(others[0], "last")
+    for node in c:
+        signed(node, last)
+        proves(node, "last")
+    expect_equal(consistent(keeper, old, new, None)["finding"], "valid" if follower_remembers else "lost", "finding")
+    c.stop()
+
+
+def test_recheck_ends():
+    """a node that reads the archive for older checkpoints gives up the lost pack with the operator"""
+    node = Node("recheck", **settings("recheck"))
+    with node:
+        records = []
+        for source in "abc":
+            records.append(send(node, source, 300))
+            freed(node, signed(node, records[-1])["index"] + 1)
+    lose(bucket_of(node), records[1])
+    shutil.rmtree(os.path.join(node.data, "signed"))
+    with node:
+        wait_until(lambda: any("could not read the archive" in n for n in node.status().notes), "the status says it")
+        give_up(node, records[1])
+        node.heard("archive_rechecked")
+        expect_equal([n for n in node.status().notes if "checkpoint" in n], [], "notes")
+        expect(not os.path.exists(node.data + "/signed/unchecked"), "nothing is left to check")
