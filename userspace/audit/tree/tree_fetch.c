@@ -12,7 +12,7 @@
 
 #include "base/file.h"
 #include "base/report.h"
-#include "store/proof/signed_list.h"
+#include "audit/tree/signed_list.h"
 
 #define SEARCH_RECORDS_MAX (1u << 22)
 #define SEARCH_BYTES_MAX   (256u << 20) /* of the archive */

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "archive/trail/list.h"
+#include "audit/trail/list.h"
 #include "base/clock.h"
 #include "base/protobuf/field_walk.h"
 #include "base/text.h"
