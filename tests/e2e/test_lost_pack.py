@@ -255,6 +255,164 @@ def test_hole_at_the_end(holed):
     expect_equal(node.cli("query", "--dir", str(bucket), "--count", code=1).stdout, b"%d\n" % N, "events")
 
 
+def test_pack_in_the_cache():
+    """a node that still has the pack in its cache uploads it, and gives nothing up"""
+    bucket = pathlib.Path(WORK, "cached-bucket")
+    with Node("cached", **EAGER, archive__url=str(bucket)) as node:
+        index = fill(node)["lost"]
+    with node:
+        well(node)
+        expect_events(node, "lost", N)
+        files_of(bucket, index)[0].unlink()
+        said = accept(node, index, "--yes", code=4).stderr
+        expect(b"in its cache" in said or b"has records of that pack" in said, said)
+        wait_until(lambda: [p["state"] for p in node.json("archive", "list", str(index))] == ["verified"], "repaired")
+    with node:
+        expect_events(node, "lost", N)
+
+
+def test_good_pack_beside_the_mark():
+    """a repair that ends after the loss was accepted counts for no reader, and is removed"""
+    bucket = pathlib.Path(WORK, "late-bucket")
+    with Node("late", **EAGER, archive__url=str(bucket)) as node:
+        records = fill(node)
+    late = {p.with_name(p.name.replace("-c0", "-c1")): p.read_bytes() for p in files_of(bucket, records["lost"])}
+    lose(bucket, records["lost"])
+    with node:
+        accept(node, records["lost"], "--yes")
+        freed(node, stored(node.port, EVENTS["lost"]).index)
+    for path, content in late.items():
+        path.write_bytes(content)
+    tail, = bucket.glob("catalog/*.tail")
+    expect_equal(sources(node.cli("query", "--dir", str(bucket), "--json", code=1))["lost"], N, "events")
+    tail.unlink()
+    expect(tail.name.encode() in node.cli("query", "--dir", str(bucket), "--json", code=1).stderr, "without the tail")
+    with node:
+        wait_until(lambda: not any(path.exists() for path in late), "the late pack is removed")
+        expect_hole(node, records)
+        expect_equal(sources(node.cli("query", "--json", code=4)), dict.fromkeys(EVENTS, N), "events")
+
+
+def fill_with_recent(name):
+    """A stopped node and its bucket, in which the pack of `b` has replaced recent ones that await their removal."""
+    bucket = pathlib.Path(WORK, name + "-bucket")
+    records = {}
+    with Node(name, **{**EAGER, "archive__remove_after_s": 3600}, archive__url=str(bucket)) as node:
+        for source in "abcde":
+            if source == "b":
+                node.set("retention.days", "77")
+                wait_until(lambda: any(int(p.name.split("-")[0]) > records["a"]
+                                       for p in bucket.glob("catalog/*.recent.json")), "a recent pack")
+            records[source] = send(node, source)
+            freed(node, records[source])
+    joined, = (p for p in bucket.glob("packs/*-c0.pack") if has_record(p.name, records["b"]))
+    expect(any(has_record(p.name, records["b"]) for p in bucket.glob("catalog/*.recent.gone")), "it has replaced one")
+    return node, bucket, records, joined
+
+
+@pytest.mark.parametrize("harm", ["missing", "damaged"])
+def test_joined_again(harm):
+    """a bad pack is made again from the recent ones that it has replaced"""
+    node, bucket, records, joined = fill_with_recent("rejoined-" + harm)
+    content = joined.read_bytes()
+    joined.unlink()
+    if harm == "damaged":
+        joined.write_bytes(b"x" * 100 + content[100:])
+    with node:
+        wait_until(lambda: state(node).is_listed, "the list")
+        node.cli("archive", "verify", code=None)
+        wait_until((bucket / "catalog" / joined.with_suffix(".gone").name).exists, "the pack is replaced")
+        well(node)
+        expect_events(node, "b")
+        node.cli("archive", "drill")
+
+
+def test_recent_packs_with_a_part():
+    """the refusal names a way to read what the recent packs have, after which the loss can be accepted"""
+    node, bucket, records, joined = fill_with_recent("part")
+    joined.unlink()
+    *others, recent = sorted(p for p in bucket.glob("packs/*.recent.pack") if has_record(joined.name, int(p.name[:20])))
+    for path in others:
+        path.unlink()
+    with node:
+        problem(node, "no good pack")
+        expect(b"move those to DIR/packs" in accept(node, records["b"], "--yes", code=4).stderr, "the way out")
+        os.makedirs(WORK + "/aside/packs")
+        shutil.move(recent, WORK + "/aside/packs")
+        expect_equal(sources(node.cli("query", "--dir", WORK + "/aside", "--json")), {"b": 200}, "events")
+        accept(node, records["b"], "--yes")
+        well(node)
+
+
+def test_hole_after_recent_packs():
+    """a restore takes recent packs for a missing one, goes past a later hole, and keeps their records itself"""
+    node, bucket, records, joined = fill_with_recent("both")
+    lose(bucket, records["d"])
+    with node:
+        accept(node, records["d"], "--yes")
+    for path in joined, *bucket.glob("catalog/*.recent.gone"):
+        path.unlink()
+    left = dict.fromkeys("abce", 200)
+    done = node.cli("query", "--dir", str(bucket), "--json", code=1)
+    expect_equal({k: n for k, n in sources(done).items() if k}, left, "the bucket's events")
+    node.cli("archive", "drill", str(bucket))
+    restored = Node("both-restored", **EAGER, archive__url=WORK + "/both-new")
+    expect_equal(node.json("restore", "--from", str(bucket), "--to", restored.data, code=1)["reason"], "lost", "reason")
+    for path in bucket.glob("packs/*.recent.pack"):
+        path.unlink()
+    with restored:
+        wait_until(lambda: state(restored).lost_events == 200, "the hole has moved")
+        well(restored)
+        expect_equal(sources(restored.cli("query", "--json", code=4)), left, "the restored events")
+
+
+def flipped(content):
+    return content[:40] + bytes([content[40] ^ 0x55]) + content[41:]
+
+
+def test_damaged_tail_or_mark(holed):
+    """a restore names the file, and both `archive verify` and the regular check write it again"""
+    node, bucket, _ = holed
+    (tail,), (mark,) = bucket.glob("catalog/*.tail"), bucket.glob("catalog/*.lost")
+    good = {path: path.read_bytes() for path in (tail, mark)}
+    harms = [(tail, flipped(good[tail])), (tail, b""), (tail, good[tail][10:]), (tail, good[tail][:-1]), (mark, b""),
+             (mark, b'{"bytes": %d}' % (json.loads(good[mark])["bytes"] + 1))]
+    for i, (path, content) in enumerate(harms):
+        path.write_bytes(content)
+        said = node.cli("restore", "--from", str(bucket), "--to", WORK + "/blocked%d" % i, code=1).stderr
+        expect(tail.name.encode() + b" is damaged" in said, i, said)
+        path.write_bytes(good[path])
+    with node:
+        well(node)
+        for path, content in harms:
+            path.write_bytes(content)
+            node.cli("archive", "verify")
+            expect(path.read_bytes() == good[path], path, len(content))
+    keys = node.keys
+    node.configure({**keys, "log.scrub_pause_s": 1})
+    with node:
+        well(node)
+        tail.write_bytes(flipped(good[tail]))
+        wait_until(lambda: tail.read_bytes() == good[tail], "the regular check mends it")
+    node.configure(keys)
+
+
+def test_damaged_tail_of_a_frozen_pack(s3):
+    """it is written again, and the pack is not taken for a damaged one"""
+    with Node("cold", **in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/cold"),
+              archive__cold__class="GLACIER") as node:
+        index = send(node, "one")
+        freed(node, index)
+        pack, = (v for k, v in s3.newest("cold/packs/").items() if has_record(k, index))
+        name, = (k for k in s3.newest(".tail") if has_record(k, index))
+        good = s3.objects[name][-1].data
+        for pack.thaw in pack.thaw, "frozen":
+            s3.objects[name][-1].data = good[:-1]
+            node.cli("archive", "verify", str(index), code=int(pack.thaw == "frozen"))
+            expect(s3.objects[name][-1].data == good, "the tail", pack.thaw)
+        expect_equal(s3.newest(".bad"), {}, "marks")
+
+
 def test_sent_again():
     """no node's memory makes a lost event a duplicate, and no later leader stores it a second time"""
     bucket = pathlib.Path(WORK, "again-bucket")

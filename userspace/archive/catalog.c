@@ -153,6 +153,34 @@ static int add(void *arg, const struct bucket_object *listed)
     return 0;
 }
 
+/* A hole that retention has passed no longer counts against a pack with later records. */
+static bool gives_up(const struct catalog_object *hole, uint64_t first, uint64_t last)
+{
+    return hole->has[CATALOG_LOST] && !hole->has[CATALOG_CUT] && hole->first <= last &&
+           first <= hole->last && (!hole->has[CATALOG_GONE] || last <= hole->last);
+}
+
+const struct catalog_object *catalog_hole_in(const struct catalog *c, uint64_t first, uint64_t last)
+{
+    CATALOG_EACH (hole, c) {
+        if (gives_up(hole, first, last))
+            return hole;
+    }
+    return NULL;
+}
+
+/* A repair may have been under way when the loss was accepted. The mark wins. */
+static void note_given_up(struct catalog *c)
+{
+    CATALOG_EACH (o, c) {
+        o->is_given_up = false;
+    }
+    CATALOG_EACH (hole, c) {
+        for (struct catalog_object *o = c->at; hole->has[CATALOG_LOST] && o < c->at + c->n; o++)
+            o->is_given_up |= !o->has[CATALOG_LOST] && gives_up(hole, o->first, o->last);
+    }
+}
+
 int catalog_list_all(struct catalog *ret, struct bucket *b, struct bucket_call *call, uint64_t from)
 {
     struct listing listing = { ret, from };
@@ -169,6 +197,7 @@ int catalog_list_all(struct catalog *ret, struct bucket *b, struct bucket_call *
     }
     if (e < 0)
         catalog_fini(ret);
+    note_given_up(ret);
     return e == -ENOMEM ? text_fail(call->why, sizeof call->why, e, "there is no memory") : e;
 }
 
@@ -211,6 +240,7 @@ int catalog_update(struct catalog *c, const struct catalog *list, uint64_t from,
     if (list->n > 0)
         memcpy(c->at + kept, list->at, list->n * sizeof *c->at);
     c->n = kept + list->n;
+    note_given_up(c);
     return changes;
 }
 

@@ -26,7 +26,7 @@
  *
  * FIRST and LAST are indexes with 20 digits, and TIME is the last record's. TOTAL counts the events
  * since record 1. DIGEST is the beginning of the chain's digest at LAST. NODE has uploaded the
- * pack, and COPY counts its attempts. None of these is ever overwritten.
+ * pack, and COPY counts its attempts. Only a damaged tail or note is ever overwritten.
  *
  * A recent pack limits what a disaster loses. No node frees its records, and it is removed once a
  * larger pack has them.
@@ -65,6 +65,7 @@ struct catalog_object {
 
     /* From the list. */
     bool has[CATALOG_FILES];
+    bool is_given_up; /* it has records of a lost pack, whose events may have been sent again */
     char storage_class[20];
     uint64_t bytes;
 
@@ -103,7 +104,7 @@ static inline bool catalog_is_usable(const struct catalog_object *o)
 {
     return (o->has[CATALOG_LOST] ? o->has[CATALOG_TAIL]
                                  : o->has[CATALOG_PACK] && !o->has[CATALOG_BAD]) &&
-           !o->has[CATALOG_CUT] && !o->has[CATALOG_GONE];
+           !o->has[CATALOG_CUT] && !o->has[CATALOG_GONE] && !o->is_given_up;
 }
 
 static inline bool catalog_is_good(const struct catalog_object *o)
@@ -127,6 +128,9 @@ int catalog_update(struct catalog *c, const struct catalog *list, uint64_t from,
 /* The position of the first object that is not before o; and that object, if it is the same one. */
 size_t catalog_position(const struct catalog *c, const struct catalog_object *o);
 struct catalog_object *catalog_find(const struct catalog *c, const struct catalog_object *o);
+/* The first lost pack that has any of these records, or NULL. */
+const struct catalog_object *catalog_hole_in(const struct catalog *c, uint64_t first,
+                                             uint64_t last);
 void catalog_fini(struct catalog *c);
 
 /* Writes one of an object's files. A file that exists

@@ -65,6 +65,7 @@ static int load_tail(struct object_reader *r, const struct catalog_object *o)
     int e;
 
     catalog_name(o, CATALOG_TAIL, tail.name);
+    strcpy(r->tail, tail.name);
     e = bucket_stat(r->bucket, r->call, &tail);
     return e < 0 || tail.bytes > r->object.bytes
                ? e
@@ -110,10 +111,31 @@ static int open_pack(struct object_reader *r, struct keyring *ring, const struct
     return e;
 }
 
+int object_refuse_tail(struct object_reader *r)
+{
+    if (r->tail[0] == '\0')
+        return FAIL(r, -EILSEQ, "%s is damaged or altered after its last frame", r->object.name);
+    return FAIL(
+        r, -EILSEQ,
+        "%s is damaged%s: run `sluice archive verify` on a node with the stub of that pack, "
+        "or put a good copy back",
+        r->tail, r->object.thaw == BUCKET_LOST ? ", or the .lost file beside it is" : "");
+}
+
+/* For a reader that has nothing but the catalog's tail. One that is too short leads into the pack. */
+static int open_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o)
+{
+    const int e = open_pack(r, ring, o);
+
+    return e == -EILSEQ || e == -ENOMEDIUM || (e == 0 && r->window_at > r->pack->sections_offset)
+               ? object_refuse_tail(r)
+               : e;
+}
+
 int object_open(struct object_reader *r, struct bucket *b, struct bucket_call *call,
                 struct keyring *ring, const struct catalog_object *o)
 {
-    return locate(r, b, call, o) ?: open_pack(r, ring, o);
+    return locate(r, b, call, o) ?: (r->tail[0] != '\0' ? open_tail : open_pack)(r, ring, o);
 }
 
 int object_open_by_tail(struct object_reader *r, struct keyring *ring,
@@ -170,13 +192,10 @@ int object_read_base(struct object_reader *r, void **ret, size_t *ret_bytes)
     return result(r, pack_read_section(r->pack, &r->source, s, ret, error), error);
 }
 
-/* The copy is never replaced, so the very bytes that are written are checked. */
-int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o)
+static int check_sections(struct object_reader *r)
 {
-    const uint64_t at = r->pack->sections_offset, bytes = r->object.bytes - at;
-    const bool has_it = r->window != NULL && r->window_at <= at && r->window_end == at + bytes;
     char error[PACK_ERROR_BYTES];
-    int e = (has_it ? 0 : window_fill(r, &r->object, at, bytes, at)) ?: open_pack(r, ring, o);
+    int e = 0;
 
     for (uint32_t i = 0; e == 0 && i < r->pack->sections; i++) {
         void *data = NULL;
@@ -185,11 +204,43 @@ int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct
                    error);
         free(data);
     }
+    return e;
+}
+
+int object_check_tail(struct bucket *b, struct bucket_call *call, struct keyring *ring,
+                      const struct catalog_object *o)
+{
+    struct object_reader r;
+    int e = locate(&r, b, call, o);
+
+    if (e == 0 && r.tail[0] == '\0')
+        e = load_tail(&r, o);
+    r.object.thaw = BUCKET_LOST; /* so that fetch() refuses */
+    e = e ?: open_tail(&r, ring, o);
+    if (e == 0 && (e = check_sections(&r)) == -EILSEQ)
+        object_refuse_tail(&r);
+    object_close(&r);
+    return e;
+}
+
+/* The very bytes that are written are checked. */
+int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o,
+                     bool replaces)
+{
+    const uint64_t at = r->pack->sections_offset, bytes = r->object.bytes - at;
+    const bool has_it = r->window != NULL && r->window_at <= at && r->window_end == at + bytes;
+    struct bucket_object tail = { .bytes = bytes, .is_locked = true };
+    int e = (has_it ? 0 : window_fill(r, &r->object, at, bytes, at)) ?: open_pack(r, ring, o);
+
+    e = e ?: check_sections(r);
     if (e == 0 && (r->window_at > at || r->window_end != at + bytes))
         e = FAIL(r, -EILSEQ, "%s was altered while it was read", r->object.name);
-    return e
-               ?: catalog_write(r->bucket, r->call, o, CATALOG_TAIL,
-                                r->window + (at - r->window_at), bytes);
+    if (e < 0)
+        return e;
+    catalog_name(o, CATALOG_TAIL, tail.name);
+    return replaces ? bucket_replace(r->bucket, r->call, &tail, r->window + (at - r->window_at))
+                    : catalog_write(r->bucket, r->call, o, CATALOG_TAIL,
+                                    r->window + (at - r->window_at), bytes);
 }
 
 int object_load(struct object_reader *r)

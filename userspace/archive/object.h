@@ -21,6 +21,7 @@ struct object_reader {
     struct pack *pack;
     const struct pack_visitor *visitor; /* for object_verify() of all bytes; may be NULL */
 
+    char tail[BUCKET_NAME_BYTES]; /* the catalog's file that stands for its end; "": none does */
     uint8_t *window;
     uint64_t window_at, window_end, next; /* next: where the last read has ended */
     int error;                            /* of the bucket, in the last read */
@@ -45,8 +46,14 @@ int object_read_key(struct bucket *b, struct bucket_call *call, const struct cat
 int object_verify(struct object_reader *r, uint64_t bytes_max);
 /* The encoded checkpoint before its first record, for free(). -ENODATA: the pack has none. */
 int object_read_base(struct object_reader *r, void **ret, size_t *ret_bytes);
-/* Copies all that follows the last frame into the catalog. */
-int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o);
+/* Copies all that follows the last frame into the catalog. replaces: even if that has a copy. */
+int object_keep_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o,
+                     bool replaces);
+/* Checks every byte of that copy, and reads none of the pack. */
+int object_check_tail(struct bucket *b, struct bucket_call *call, struct keyring *ring,
+                      const struct catalog_object *o);
+/* Says that the pack's end is damaged, and in which file. Returns -EILSEQ. */
+int object_refuse_tail(struct object_reader *r);
 /* Puts the whole pack into memory, so that the source no longer needs the bucket. */
 int object_load(struct object_reader *r);
 

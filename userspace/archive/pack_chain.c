@@ -30,7 +30,7 @@ static bool counts(const struct walk *w, const struct catalog_object *o)
 #ifdef PLANT_RESTORE_TAKES_CUT
     return o->last > w->end && (o->has[CATALOG_PACK] || o->has[CATALOG_ENTRY]);
 #endif
-    return o->last > w->end && !o->has[CATALOG_CUT] &&
+    return o->last > w->end && !o->has[CATALOG_CUT] && !o->is_given_up &&
            (o->has[CATALOG_PACK] || o->has[CATALOG_ENTRY]);
 }
 
@@ -140,7 +140,7 @@ static int try_object(struct walk *w, const struct catalog_object *o)
     struct object_reader r;
     int e = object_open(&r, c->bucket, &c->call, c->ring, o);
 
-    catalog_name(o, CATALOG_PACK, name);
+    catalog_name(o, o->has[CATALOG_LOST] ? CATALOG_TAIL : CATALOG_PACK, name);
     if (e == -ENOENT)
         FAIL(c, e, "%s is missing", name);
     e = e ?: check_link(w, &r, &begin);

@@ -54,8 +54,8 @@ struct pack_chain {
 };
 
 /* Begins with the oldest pack that has the record `since`, or a later one. A gap, a damaged pack or
- * a cut one ends the chain, and is no error. `stubs` gets a stub of each pack, whose sections stay
- * in the bucket. It may be NULL. */
+ * a cut one ends the chain, and is no error. `stubs` gets a stub of each pack that is not recent,
+ * whose sections stay in the bucket. It may be NULL. */
 int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs);
 void pack_chain_fini(struct pack_chain *c);
 
@@ -65,7 +65,8 @@ size_t pack_chain_first_local(const struct pack_chain *c, size_t last);
  * before them are archived. */
 int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, size_t last);
 /* Writes the stub that a node needs. With `check`, it first reads and checks the whole pack.
- * replaces: the link has a stub already, which is removed. */
+ * replaces: the link has a stub already, which is removed. The stub of a recent pack has all its
+ * frames, because a cluster that still runs removes that pack soon. */
 int pack_chain_write_stub(struct pack_chain *c, struct disk *d, size_t link, bool check,
                           bool replaces);
 /* The link below `end` for which this stub was written, or -1. */

@@ -70,12 +70,18 @@ static int open_link(struct pack_chain *c, struct object_reader *r, const struct
                : e;
 }
 
-/* No stub may name a recent pack, because a cluster that still runs removes it soon. But local
- * segments must not overlap. */
+/* The recent packs are local ones if possible. But local segments must not overlap, and no lost or
+ * frozen pack can be among them. */
 size_t pack_chain_first_local(const struct pack_chain *c, size_t last)
 {
-    size_t first = 0;
+    size_t lowest = last, first;
 
+    while (lowest > 0 && !c->at[lowest - 1].object.has[CATALOG_LOST] &&
+           !c->at[lowest - 1].is_frozen)
+        lowest--;
+    while (lowest > 0 && lowest < last && !c->at[lowest].has_base)
+        lowest++;
+    first = lowest;
     while (first < last && !c->at[first].object.is_recent)
         first++;
     for (size_t i = first + 1; i <= last; i++)
@@ -130,17 +136,20 @@ int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, siz
 int pack_chain_write_stub(struct pack_chain *c, struct disk *d, size_t link, bool check,
                           bool replaces)
 {
+    const bool is_whole = c->at[link].object.is_recent && !c->at[link].is_frozen;
     char locator[STUB_LOCATOR_BYTES] = "";
     struct object_reader r;
     int e = open_link(c, &r, &c->at[link]);
 
-    if (e == 0 && check)
+    if (e == 0 && (check || is_whole))
         e = object_verify(&r, UINT64_MAX);
     e = e ?: locator_write(locator, sizeof locator, c->bucket, &c->call, &r.object, 0);
-    if (e == 0 &&
-        (e = (replaces ? stub_write : stub_add)(d, r.pack, &r.source, locator)) == -EILSEQ &&
-        r.error == 0)
-        FAIL(c, e, "%s is damaged or altered after its last frame", r.object.name);
+    if (e == 0 && is_whole)
+        e = written(c, &r, stub_write_whole(d, r.pack, &r.source, locator));
+    else if (e == 0 &&
+             (e = (replaces ? stub_write : stub_add)(d, r.pack, &r.source, locator)) == -EILSEQ &&
+             r.error == 0)
+        object_refuse_tail(&r);
     else if (e < 0 && locator[0] != '\0')
         written(c, &r, e);
     object_close(&r);

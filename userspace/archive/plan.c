@@ -271,7 +271,7 @@ static struct archive_action stub(const struct archive_facts *f)
 
     CATALOG_EACH (o, f->catalog) {
         if (o->is_recent || !o->has[CATALOG_ENTRY] || o->has[CATALOG_CUT] || o->has[CATALOG_GONE] ||
-            o->last > f->archived || o->last <= end)
+            o->is_given_up || o->last > f->archived || o->last <= end)
             continue;
         if (catalog_is_good(o))
             end = o->last;

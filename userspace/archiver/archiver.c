@@ -367,8 +367,8 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
     return e < 0 ? (int)e : 0;
 }
 
-/* Checks a pack that a reader suspects, and one more after each pause of the scrub. If the suspect
- * is good, its stub may describe an earlier object of that name. */
+/* Checks a pack that a reader suspects. After each pause of the scrub, it checks one more, and the
+ * lost ones. If the suspect is good, its stub may describe an earlier object of that name. */
 static int sample(struct archiver_loop *l)
 {
     struct archiver *a = l->a;
@@ -384,17 +384,19 @@ static int sample(struct archiver_loop *l)
         const struct catalog_object *o = &a->catalog.at[i];
 
         if (catalog_is_good(o) &&
-            (o->first == suspect || (is_due && i == l->sample % a->catalog.n)))
+            (o->first == suspect ||
+             (is_due && (i == l->sample % a->catalog.n || o->has[CATALOG_LOST]))))
             e = archiver_check(a, &a->call, o, o->first == suspect ? UINT64_MAX : SAMPLE_BYTES);
         if (e == -ENOKEY && archiver_may_replace_key(a, o))
             e = archiver_mark_bad(a, &a->call, o);
         if (e == 0 && o->first == suspect && catalog_is_good(o) && o->notes.has_stub &&
             o->notes.fetched_until_s == 0)
             e = archiver_write_stub(a, a->bucket, &a->call, o, 0);
+        if (e == -EILSEQ || e == -ENOENT)
+            atomic_store(&a->is_stale, true);
+        e = e == -ENOMEDIUM || e == -ENOENT ? 0 : e;
     }
-    if (e == -EILSEQ || e == -ENOENT)
-        atomic_store(&a->is_stale, true);
-    return e == -ENOMEDIUM || e == -ENOENT ? 0 : e;
+    return e;
 }
 
 /* A wrong key would otherwise be noticed only by the first reader of old events. */

@@ -107,6 +107,10 @@ static inline uint64_t archiver_room_wanted(const struct archiver *a, uint64_t l
 /* cold.c. For the archiver's thread, after a list. Returns 1 if it has more to do, or 0. */
 int archiver_prepare_cold(struct archiver *a);
 bool archiver_may_freeze(const struct archiver *a);
+/* For any thread. Checks a pack's tail in the catalog, and the mark of a lost pack. It writes them
+ * again if they are damaged. */
+int archiver_mend_tail(struct archiver *a, struct bucket_call *call,
+                       const struct catalog_object *o);
 
 /* fence.c. Compares the newest head with the log, and sets the bucket's gate. Returns -EXDEV if it
  * is of another history, and 1 if a leader cannot tell yet. */
@@ -152,9 +156,10 @@ int archiver_mark_bad(const struct archiver *a, struct bucket_call *call,
 /* Reads a new pack back, and writes its entry. */
 int archiver_verify(const struct archiver *a, struct bucket_call *call,
                     const struct catalog_object *o);
-/* Reads up to about bytes_max of a pack, and marks it if it is damaged: -EILSEQ. */
-int archiver_check(const struct archiver *a, struct bucket_call *call,
-                   const struct catalog_object *o, uint64_t bytes_max);
+/* Reads up to about bytes_max of a pack, and marks it if it is damaged: -EILSEQ. It first mends the
+ * tail, which is all that a lost pack has. */
+int archiver_check(struct archiver *a, struct bucket_call *call, const struct catalog_object *o,
+                   uint64_t bytes_max);
 
 /* stubs.c. Notes in the catalog which packs have a stub here, and removes the stubs of packs that
  * were replaced. With `all`, it reads every stub again. Returns the number of stubs that name this

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "archiver/archiver_private.h"
+#include "base/report.h"
 
 #define WORK_NS  NS_PER_S /* in one turn, so that uploads go on */
 #define RETRY_NS (60 * NS_PER_S)
@@ -37,11 +38,13 @@ bool archiver_may_freeze(const struct archiver *a)
 /* Of a pack that is frozen already, this node's stub has the same bytes. */
 static int keep_tail(struct archiver *a, struct bucket_call *call, const struct catalog_object *o)
 {
-    struct catalog_object named;
+    struct catalog_object named, bare = *o;
     struct object_reader r;
     struct locator place;
-    int e = object_open(&r, a->bucket, call, a->access->ring, o);
+    int e;
 
+    bare.has[CATALOG_TAIL] = false;
+    e = object_open(&r, a->bucket, call, a->access->ring, &bare);
     if (e == -ENOMEDIUM) {
         object_close(&r);
         if (archiver_open_stub(a, &(struct bucket_call){ 0 }, o->first, &r, &named, &place) == 0 &&
@@ -49,9 +52,29 @@ static int keep_tail(struct archiver *a, struct bucket_call *call, const struct 
             e = 0;
         r.call = call;
     }
-    e = e ?: object_keep_tail(&r, a->access->ring, o);
+    e = e ?: object_keep_tail(&r, a->access->ring, o, o->has[CATALOG_TAIL]);
     object_close(&r);
     return e;
+}
+
+/* One garbled read proves nothing. */
+int archiver_mend_tail(struct archiver *a, struct bucket_call *call, const struct catalog_object *o)
+{
+    struct bucket_call mending = { .stop = call->stop };
+    const bool is_lost = o->has[CATALOG_LOST];
+    char name[BUCKET_NAME_BYTES];
+    int e = object_check_tail(a->bucket, call, a->access->ring, o);
+
+    e = e == 0 ? 0 : object_check_tail(a->bucket, call, a->access->ring, o);
+    if (e != -EILSEQ && e != -ENOKEY && e != -EPROTONOSUPPORT && (e != -ENOENT || !is_lost))
+        return e;
+    catalog_name(o, CATALOG_TAIL, name);
+    if ((is_lost ? archiver_write_hole(a, &mending, o->last) : keep_tail(a, &mending, o)) < 0)
+        return FAIL(call, e, "%s cannot be used, and cannot be written again: %.300s", name,
+                    mending.why);
+    report_warn("archive_damaged", "%s%s was damaged, and is written again", name,
+                is_lost ? ", or the .lost file beside it," : "");
+    return object_check_tail(a->bucket, call, a->access->ring, o);
 }
 
 static bool lacks_tail(const struct catalog_object *o)

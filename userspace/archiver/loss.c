@@ -7,14 +7,17 @@
  *      pack counts as a good one that is frozen for ever.
  *   3. Each node's archiver writes a stub that says so, by which its readers know the hole.
  *
- * No step does harm without the later ones, and all may be repeated.
+ * No step does harm without the later ones, and all may be repeated. A pack with the same records
+ * that another node uploads meanwhile does not count (catalog.c), and is removed.
  */
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "archiver/archiver_private.h"
 #include "base/report.h"
+#include "cluster/read/sealed.h"
 #include "cluster/wire/peer_frame.h"
 
 #define ANSWER_NS (5 * NS_PER_S)
@@ -30,6 +33,7 @@ struct loss {
     struct bucket *bucket; /* that is being searched */
     struct bucket_object version;
     bool is_damaged;
+    uint16_t copy;  /* the highest one among the packs with its records */
     uint64_t entry; /* of the log, which tells of the loss */
     int members;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
@@ -113,15 +117,80 @@ static int check_bucket(struct loss *l, struct bucket *b)
         e = bucket_list(b, l->call, &versions);
     e = e ?: check_other_bytes(l) ?: catalog_list_all(&c, b, l->call, 0);
     CATALOG_EACH (o, &c) {
+        if (o->first > l->object.last || o->last < l->object.first)
+            continue;
         catalog_name(o, CATALOG_PACK, name);
-        if (e == 0 && o->first <= l->object.last && o->last >= l->object.first &&
-            o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT] &&
+        l->copy = MAX(l->copy, o->copy);
+        if (e == 0 && o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT] &&
             strcmp(name, newest.name) != 0)
             e = FAIL(l->call, -EEXIST,
-                     "%.200s/%s has records of that pack, which a restore would bring back",
-                     bucket_url(b), name);
+                     "%.150s/%s has records of that pack, which a restore would bring back%s",
+                     bucket_url(b), name,
+                     o->is_recent
+                         ? ". The leader repairs it if recent packs have them all. If not, "
+                           "move those to DIR/packs, where `sluice query --dir DIR` reads "
+                           "them"
+                         : "");
     }
     catalog_fini(&c);
+    return e;
+}
+
+/* Reads the pack as this node's readers do, through the stub and the cache. Returns 1 if all its
+ * bytes are good, 0, or -ENOMEM. */
+static int read_cached(struct loss *l, int dir, const struct sealed_segment *s, uint8_t *ret)
+{
+    const struct pack *p = l->reader.pack;
+    const struct byte_source copy = byte_source_memory(ret, p->bytes, l->place.object.name);
+    const uint64_t end = p->sections_offset;
+    char error[PACK_ERROR_BYTES];
+    struct sealed_pack stub;
+    int e = sealed_pack_open(dir, s, true, &stub);
+
+    if (e == 0) {
+        e = byte_source_read(&stub.source, ret, end, 0)
+                ?: byte_source_read(&l->reader.source, ret + end, p->bytes - end, end);
+        sealed_pack_close(&stub);
+    }
+    e = e ?: pack_verify(p, &copy, error);
+    return e == -ENOMEM ? e : e == 0;
+}
+
+/* The cache may drop the last copy at any time, so that is uploaded here and now. */
+static int check_cache(struct loss *l)
+{
+    struct archiver *a = l->a;
+    const uint64_t bytes = l->reader.pack->bytes;
+    struct catalog_object o = l->object;
+    struct sealed_list list = { 0 };
+    uint8_t *pack;
+    struct disk *d;
+    int e = archiver_open_log(a, l->call, &d);
+
+    if (e < 0)
+        return e;
+    pack = malloc(bytes);
+    e = pack != NULL ? sealed_list_read_brief(&list, disk_uring_dir(d)) : -ENOMEM;
+    for (size_t i = 0; e == 0 && i < list.n; i++) {
+        if (list.at[i].first <= o.last && o.last < list.at[i].next)
+            e = read_cached(l, disk_uring_dir(d), &list.at[i], pack);
+    }
+    sealed_list_fini(&list);
+    d->ops->fini(d);
+    o.node = (uint16_t)a->config->node.id;
+    o.copy = (uint16_t)(MAX(l->copy, o.copy) + 1u);
+    o.is_recent = false;
+    if (e < 0)
+        FAIL(l->call, e, "this node cannot look for a copy of its own: %s", strerror(-e));
+    if (e > 0) {
+        e = catalog_write(a->bucket, l->call, &o, CATALOG_PACK, pack, bytes)
+                ?: FAIL(l->call, -EEXIST,
+                        "this node still had that pack in its cache, and has uploaded it again");
+        atomic_store(&a->access->suspect, o.first);
+        atomic_store(&a->is_stale, true);
+        job_wake(&a->job);
+    }
+    free(pack);
     return e;
 }
 
@@ -226,7 +295,7 @@ int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t i
     struct locator place;
     int e = archiver_open_stub(a, call, index, &r, &o, &place);
 
-    e = e ?: object_keep_tail(&r, a->access->ring, &o);
+    e = e ?: object_keep_tail(&r, a->access->ring, &o, true);
     e = e ?: catalog_write_lost(a->bucket, call, &o, r.object.bytes);
     object_close(&r);
     return e;
@@ -249,7 +318,7 @@ static int check(struct loss *l)
         return 0;
     e = archive_access_bucket(a->access, &l->place, &named, l->call) ?: check_bucket(l, named);
     e = e == 0 && named != a->bucket ? check_bucket(l, a->bucket) : e;
-    return e ?: check_members(l);
+    return e ?: check_members(l) ?: check_cache(l);
 }
 
 int archiver_accept_loss(struct archiver *a, struct bucket_call *call,

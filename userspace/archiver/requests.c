@@ -342,6 +342,31 @@ static int verify_objects(struct archiver *a, const struct holding *k, const cha
     return 0;
 }
 
+/* A lost pack is no pack to ask about, but a restore needs its files in the catalog. */
+static int verify_holes(struct archiver *a, char why[BUCKET_WHY_BYTES])
+{
+    struct bucket_call call = { .stop = &a->job.thread.stop };
+    struct catalog c;
+    int e = catalog_list(&c, a->bucket, &call, 0);
+
+    CATALOG_EACH (o, &c) {
+        if (e == 0 && o->has[CATALOG_LOST])
+            e = archiver_mend_tail(a, &call, o);
+    }
+    catalog_fini(&c);
+    return e < 0 ? text_fail(why, BUCKET_WHY_BYTES, e, "%s", call.why) : 0;
+}
+
+/* A check of the whole bucket asks for each kind until an answer is empty. */
+static bool ends_verify(const struct holding *k, const sluice_v1_ArchiveResponse *answer)
+{
+    for (k++; k->name != NULL; k++) {
+        if (k->form == HOLDING_OBJECTS)
+            return false;
+    }
+    return answer->packs_count == 0;
+}
+
 static bool is_moving(struct archiver *a)
 {
     bool is;
@@ -368,7 +393,9 @@ int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
 
     memset(ret, 0, sizeof *ret);
     if (request->kind == KIND(VERIFY) && kind != NULL && kind->form == HOLDING_OBJECTS)
-        return verify_objects(a, kind, request->name, ret, why);
+        return verify_objects(a, kind, request->name, ret, why)
+                   ?: ends_verify(kind, ret) ? verify_holes(a, why)
+                                             : 0;
     if (request->kind == KIND(ACCEPT_LOSS)) {
         e = archiver_accept_loss(a, &call, request, &ret->packs[ret->packs_count++]);
         return e < 0 ? text_fail(why, BUCKET_WHY_BYTES, e, "%s", call.why) : 0;

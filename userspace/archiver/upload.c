@@ -6,6 +6,7 @@
  */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "archiver/archiver_private.h"
 #include "cluster/disk/base.h"
@@ -19,6 +20,7 @@ struct upload {
     struct disk *disk;
     struct sealed_list segments;
     uint64_t first, last; /* that it has packed, also after a failure */
+    bool joins;           /* it takes the segments from the bucket's other packs */
     struct byte_buffer pack;
     struct catalog_object object;
 };
@@ -168,6 +170,56 @@ static bool goes_on(void *arg, uint64_t bytes)
     return !job_stops(arg);
 }
 
+/* Of the bucket's packs with that record, the one that ends last. It may await its removal. */
+static const struct catalog_object *source_of(const struct catalog *c, uint64_t index)
+{
+    const struct catalog_object *best = NULL;
+
+    CATALOG_EACH (o, c) {
+        if (o->first <= index && index <= o->last && o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] &&
+            !o->has[CATALOG_CUT] && !o->has[CATALOG_LOST] && (best == NULL || o->last > best->last))
+            best = o;
+    }
+    return best;
+}
+
+static bool has_sources(const struct catalog *c, uint64_t first, uint64_t last)
+{
+    for (const struct catalog_object *o; first <= last && (o = source_of(c, first)) != NULL;)
+        first = o->last + 1;
+    return first > last;
+}
+
+static int join_sources(struct upload *u, struct pack_writer *w, uint64_t last,
+                        char error[PACK_ERROR_BYTES])
+{
+    struct archiver *a = u->a;
+    int e = 0;
+
+    for (u->last = u->first - 1; e == 0 && u->last < last;) {
+        const struct catalog_object *o = source_of(&a->catalog, u->last + 1);
+        struct bucket_call call = { .stop = a->call.stop };
+        struct object_reader r;
+
+        e = object_open(&r, a->bucket, &call, a->access->ring, o) ?: object_verify(&r, UINT64_MAX);
+        if (e == -EILSEQ)
+            archiver_mark_bad(a, &call, o);
+        while (e == 0 && u->last < MIN(last, o->last)) {
+            const struct pack_segment *s = pack_segment_of(r.pack, u->last + 1);
+
+            e = s->range.first == u->last + 1 && s->range.last <= last
+                    ? pack_writer_copy(w, r.pack, &r.source, s)
+                    : FAIL(&call, -ERANGE, "%s has other segments", r.object.name);
+            u->last = s->range.last;
+        }
+        if (e < 0 && call.why[0] != '\0')
+            snprintf(error, PACK_ERROR_BYTES, "%s", call.why);
+        object_close(&r);
+        job_progress(&a->job);
+    }
+    return e < 0 ? -EIO : 0;
+}
+
 /* A replacement may lack the state: a restore to a later point does not need it. */
 static int pack_make(struct upload *u, const struct archive_action *action,
                      char error[PACK_ERROR_BYTES])
@@ -181,10 +233,11 @@ static int pack_make(struct upload *u, const struct archive_action *action,
 
     e = e ?: pack_writer_open(&w, &sink, cluster_hash_key(a->cluster), a->access->ring, error);
     /* A replacement should not end a little before the damaged pack does. */
-    e = e
-            ?: pack_segments(w, u->disk, u->first, action->last,
-                             a->facts.pack_bytes * (action->heals ? 2 : 1), goes_on, &a->job,
-                             &u->last);
+    if (e == 0)
+        e = u->joins ? join_sources(u, w, action->last, error)
+                     : pack_segments(w, u->disk, u->first, action->last,
+                                     a->facts.pack_bytes * (action->heals ? 2 : 1), goes_on,
+                                     &a->job, &u->last);
     if (e == 0 && u->last < u->first)
         e = -ENOENT;
 #ifdef PLANT_UPLOAD_WITHOUT_STATE
@@ -210,12 +263,31 @@ static int pack_make(struct upload *u, const struct archive_action *action,
     return 0;
 }
 
+/* The recent packs that a bad pack has replaced may still be there. A part of its records is not
+ * uploaded, because the loss of the rest could then not be accepted. Returns `failure` if so. */
+static int pack_again(struct upload *u, struct archive_action action, uint64_t last, int failure,
+                      char error[PACK_ERROR_BYTES])
+{
+    struct bucket_call call = { .stop = u->a->call.stop };
+    int e;
+
+    action.last = MIN(action.last, last);
+    if (tiers_hole_at(action.first) != NULL || !has_sources(&u->a->catalog, u->first, action.last))
+        return failure;
+    u->joins = true;
+    u->pack.bytes = 0;
+    e = pack_make(u, &action, error);
+    if (e == 0 && archiver_compare(u->a, &call, &u->object) == -EXDEV)
+        e = text_fail(error, PACK_ERROR_BYTES, -EIO, "%s", call.why);
+    return e;
+}
+
 /* A gap is filled through stubs, and one of their packs may be frozen, missing or damaged. Then the
  * new pack ends in front of that one. */
 static int pack_readable(struct upload *u, struct archive_action action,
                          char error[PACK_ERROR_BYTES])
 {
-    const int e = pack_make(u, &action, error);
+    int e = pack_make(u, &action, error);
     const uint64_t failed = u->last + 1;
 
     if (!action.heals || (e != -EILSEQ && (e != -EREMOTEIO || !tiers_error_is_of_pack())))
@@ -228,8 +300,31 @@ static int pack_readable(struct upload *u, struct archive_action action,
             u->pack.bytes = 0;
             return pack_make(u, &action, error);
         }
-        u->a->loop.unreadable = s->pack.last;
+        e = pack_again(u, action, s->pack.last, e, error);
+        u->a->loop.unreadable = e < 0 ? s->pack.last : 0;
     }
+    return e;
+}
+
+/* A node may still read records whose loss was accepted since its last list. The log tells of a
+ * loss first. Returns 1 if the pack has such records, and their hole was written in its place. */
+static int keep_hole(struct upload *u)
+{
+    struct archiver *a = u->a;
+    const struct catalog_object *hole;
+    struct cluster_tiers t;
+    struct catalog c;
+    int e;
+
+    if (cluster_tiers(a->cluster, &t) == 0 && t.lost < u->object.first)
+        return 0;
+    e = catalog_list(&c, a->bucket, &a->call, 0);
+    hole = catalog_hole_in(&c, u->object.first, u->object.last);
+    if (hole != NULL) {
+        atomic_store(&a->is_stale, true);
+        e = archiver_write_hole(a, &a->call, hole->last) ?: 1;
+    }
+    catalog_fini(&c);
     return e;
 }
 
@@ -260,6 +355,8 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
              error[0] != '\0' && e != -EREMOTEIO ? error
              : e == -EILSEQ                      ? "they are damaged"
                                                  : tiers_strerror(e));
+    else if (action->heals)
+        e = keep_hole(&u);
     e = e ?: catalog_write(a->bucket, &a->call, &u.object, CATALOG_PACK, u.pack.data, u.pack.bytes);
     if (e == 0)
         a->uploaded_bytes += u.pack.bytes;

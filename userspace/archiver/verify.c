@@ -198,19 +198,28 @@ int archiver_verify(const struct archiver *a, struct bucket_call *call,
         e = archiver_mark_bad(a, call, o);
     }
     if (e == 0 && !o->is_recent && archiver_may_freeze(a))
-        e = object_keep_tail(&r, a->access->ring, o);
+        e = object_keep_tail(&r, a->access->ring, o, false);
     if (e == 0)
         e = catalog_write_entry(a->bucket, call, o, &r.object, a->config->node.id);
     object_close(&r);
     return e;
 }
 
-int archiver_check(const struct archiver *a, struct bucket_call *call,
-                   const struct catalog_object *o, uint64_t bytes_max)
+int archiver_check(struct archiver *a, struct bucket_call *call, const struct catalog_object *o,
+                   uint64_t bytes_max)
 {
     struct object_reader r;
-    const int e = open_checked(&r, a, call, o, bytes_max);
+    struct bucket_call of_tail = *call;
+    const int tail =
+        o->has[CATALOG_TAIL] || o->has[CATALOG_LOST] ? archiver_mend_tail(a, &of_tail, o) : 0;
+    int e = 0;
 
-    object_close(&r);
-    return e;
+    /* A damaged pack makes its tail look wrong, too, so the verdict on the pack comes first. */
+    if (!o->has[CATALOG_LOST]) {
+        e = open_checked(&r, a, call, o, bytes_max);
+        object_close(&r);
+    }
+    return e == 0 && tail < 0 && (o->has[CATALOG_LOST] || tail == -EILSEQ)
+               ? FAIL(call, tail, "%s", of_tail.why)
+               : e;
 }

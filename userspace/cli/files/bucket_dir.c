@@ -193,6 +193,8 @@ static int fill(struct bucket_dir *b, struct disk *d)
     b->first = pack_chain_first_local(c, b->last);
     b->work = "fetching the last records";
     e = pack_chain_write_log(c, d, b->first, b->last);
+    for (size_t i = 0; e == 0 && b->for_queries && i < b->first; i++)
+        e = c->at[i].object.is_recent ? pack_chain_write_stub(c, d, i, false, false) : 0;
     if (e == 0 && b->for_queries && b->first > 0 &&
         (e = tiers_set_first(d, c->at[0].range.first)) < 0)
         snprintf(c->call.why, sizeof c->call.why, "%.400s: %s", b->path, strerror(-e));
