@@ -263,10 +263,11 @@ def test_pack_in_the_cache():
     with node:
         well(node)
         expect_events(node, "lost", N)
-        files_of(bucket, index)[0].unlink()
+        pack, entry = files_of(bucket, index)
+        pack.unlink()
         said = accept(node, index, "--yes", code=4).stderr
         expect(b"in its cache" in said or b"has records of that pack" in said, said)
-        wait_until(lambda: [p["state"] for p in node.json("archive", "list", str(index))] == ["verified"], "repaired")
+        wait_until(lambda: not entry.exists(), "the pack is replaced")
     with node:
         expect_events(node, "lost", N)
 

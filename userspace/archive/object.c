@@ -122,7 +122,7 @@ int object_refuse_tail(struct object_reader *r)
         r->tail, r->object.thaw == BUCKET_LOST ? ", or the .lost file beside it is" : "");
 }
 
-/* For a reader that has nothing but the catalog's tail. One that is too short leads into the pack. */
+/* For a reader that has only the catalog's tail. One that is too short leads into the pack. */
 static int open_tail(struct object_reader *r, struct keyring *ring, const struct catalog_object *o)
 {
     const int e = open_pack(r, ring, o);

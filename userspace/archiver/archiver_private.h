@@ -127,8 +127,9 @@ int archiver_recognise_bucket(struct archiver *a);
 /* loss.c. Answers ACCEPT_LOSS, on the thread of the request. */
 int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
                          const sluice_v1_ArchiveRequest *request, sluice_v1_ArchivePack *ret);
-/* Writes the tail and the mark of a lost pack, from the stub with this record. */
-int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t index);
+/* Writes the tail and the mark of a lost pack, from the stub of exactly these records. */
+int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t first,
+                        uint64_t last);
 /* For the job: a failover may have cut the entry that tells of a loss. */
 int archiver_repeat_loss(struct archiver *a);
 

@@ -69,7 +69,8 @@ int archiver_mend_tail(struct archiver *a, struct bucket_call *call, const struc
     if (e != -EILSEQ && e != -ENOKEY && e != -EPROTONOSUPPORT && (e != -ENOENT || !is_lost))
         return e;
     catalog_name(o, CATALOG_TAIL, name);
-    if ((is_lost ? archiver_write_hole(a, &mending, o->last) : keep_tail(a, &mending, o)) < 0)
+    if ((is_lost ? archiver_write_hole(a, &mending, o->first, o->last)
+                 : keep_tail(a, &mending, o)) < 0)
         return FAIL(call, e, "%s cannot be used, and cannot be written again: %.300s", name,
                     mending.why);
     report_warn("archive_damaged", "%s%s was damaged, and is written again", name,

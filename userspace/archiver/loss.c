@@ -288,13 +288,17 @@ int archiver_repeat_loss(struct archiver *a)
                : 0;
 }
 
-int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t index)
+int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t first, uint64_t last)
 {
     struct catalog_object o;
     struct object_reader r;
     struct locator place;
-    int e = archiver_open_stub(a, call, index, &r, &o, &place);
+    int e = archiver_open_stub(a, call, last, &r, &o, &place);
 
+    /* A repair may have come between, and its pack may have more records. */
+    if (e == 0 && (o.first != first || o.last != last))
+        e = FAIL(call, -EAGAIN,
+                 "this node's stub of record %" PRIu64 " is that of another pack now", last);
     e = e ?: object_keep_tail(&r, a->access->ring, &o, true);
     e = e ?: catalog_write_lost(a->bucket, call, &o, r.object.bytes);
     object_close(&r);
@@ -344,7 +348,7 @@ int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
         };
     if (e == 0 && !request->dry_run) {
         e = commit_entry(a, call, ret->last, &l->entry)
-                ?: archiver_write_hole(a, call, request->record);
+                ?: archiver_write_hole(a, call, ret->first, ret->last);
         atomic_store(&a->is_stale, true);
         job_wake(&a->job);
         if (e == 0)

@@ -203,7 +203,7 @@ static int join_sources(struct upload *u, struct pack_writer *w, uint64_t last,
 
         e = object_open(&r, a->bucket, &call, a->access->ring, o) ?: object_verify(&r, UINT64_MAX);
         if (e == -EILSEQ)
-            archiver_mark_bad(a, &call, o);
+            atomic_store(&a->access->suspect, o->first);
         while (e == 0 && u->last < MIN(last, o->last)) {
             const struct pack_segment *s = pack_segment_of(r.pack, u->last + 1);
 
@@ -322,7 +322,7 @@ static int keep_hole(struct upload *u)
     hole = catalog_hole_in(&c, u->object.first, u->object.last);
     if (hole != NULL) {
         atomic_store(&a->is_stale, true);
-        e = archiver_write_hole(a, &a->call, hole->last) ?: 1;
+        e = archiver_write_hole(a, &a->call, hole->first, hole->last) ?: 1;
     }
     catalog_fini(&c);
     return e;
@@ -333,6 +333,7 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
     struct upload u = { a, .first = action->first,
                         .object = { .node = a->facts.node, .copy = action->copy } };
     char error[PACK_ERROR_BYTES] = "";
+    const struct tiers_hole *hole;
     /* The other nodes may have got their keys since this one started. */
     int e = a->access->ring == NULL ? catalog_check_keyless(a->bucket, &a->call) : 0;
 
@@ -348,8 +349,8 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
             u.first = u.segments.at[i].first;
     }
     e = e ?: pack_readable(&u, *action, error);
-    if (a->loop.unreadable != 0 && tiers_hole_at(action->first) != NULL)
-        e = archiver_write_hole(a, &a->call, action->first) ?: 1;
+    if (a->loop.unreadable != 0 && (hole = tiers_hole_at(action->first)) != NULL)
+        e = archiver_write_hole(a, &a->call, hole->first, hole->last) ?: 1;
     else if (e < 0)
         FAIL(&a->call, e, "cannot pack the records from %" PRIu64 " on for the bucket: %s", u.first,
              error[0] != '\0' && e != -EREMOTEIO ? error
