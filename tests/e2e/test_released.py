@@ -324,6 +324,28 @@ def test_archived(commit, source):
         node.cli("archive", "verify")
 
 
+@released("lost.tar.xz")
+@pytest.mark.parametrize("source", ["data", "bucket"])
+def test_lost(commit, source):
+    """an accepted loss is still known, and only its events are new when they come again"""
+    home, sent = unpacked(commit, "lost")
+    node = with_bucket(home)
+    if source != "data":
+        shutil.rmtree(node.data)
+        node.cli("restore", "--from", os.path.join(home, source), "--to", node.data, "--config", node.config, code=1)
+        os.mkdir(os.path.join(home, "new"))
+        node = with_bucket(home, {"archive.url": os.path.join(home, "new")})
+    node.start()
+    left = node.cli("query", "--json", code=4)
+    expect_equal([json.loads(line).get("source") for line in left.stdout.splitlines()], ["before", "after"], "events")
+    expect(b"are lost, with 1 events" in left.stderr, left.stderr)
+    with node.stream(hello=False) as s:
+        s.send(client_frame(1, wire.Hello(protocol=1, history=True).SerializeToString()))
+        expect(s.next().HasField("welcome"), "a welcome")
+        expect_equal({name: places(s.batch([bytes.fromhex(raw)]), 1)[0][2] for name, raw in sent.items()},
+                     {"before": "duplicate", "lost": "new", "after": "duplicate"}, "sent again")
+
+
 @released("three.tar.xz")
 def test_three(commit):
     """three nodes, one of which was behind: they have the same log again, and go on"""

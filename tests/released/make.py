@@ -17,6 +17,7 @@ No event in them expires, and they have no certificates, so they do not age.
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
     archived       a pruned node with encrypted packs and stubs, its bucket (a directory), its backup, and their key
+    lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
     three          three nodes; one of them was killed under load
@@ -341,6 +342,31 @@ def archived(target: str) -> None:
     pack("archived", home, expected, target)
 
 
+def lost(target: str) -> None:
+    home = os.path.join(WORK, "lost")
+    os.makedirs(os.path.join(home, "bucket"))
+    write_keys(home)
+    node = with_bucket(home, {"archive.local_days": 0, "archive.delay_s_max": 1})
+    sent, index = {}, {}
+    node.start()
+    keep_events(node)
+    for source in "before", "lost", "after":
+        sent[source] = trade(source, b"1")
+        with node.stream() as s:
+            index[source] = s.batch([sent[source]]).index
+        archive_rig.freed(node, index[source])
+    node.stop()
+    for path in glob.glob(home + "/bucket/*/0*-0*"):
+        first, last = map(int, os.path.basename(path).split("-")[:2])
+        if first <= index["lost"] <= last:
+            os.unlink(path)
+    node.start()
+    archive_rig.problem(node, "no good pack")
+    node.cli("archive", "accept-loss", str(index["lost"]), "--yes")
+    node.stop()
+    pack("lost", home, {source: raw.hex() for source, raw in sent.items()}, target)
+
+
 def table(target: str) -> None:
     home = os.path.join(WORK, "table")
     os.makedirs(os.path.join(home, "warehouse"))
@@ -508,8 +534,8 @@ def make(target: str, *parts: str) -> None:
     print("written by", version)
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
-    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, table, audit, three,
-                  regions, packed_regions, secret_regions, commands, cluster_commands, requests, protocol,
+    for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
+                  three, regions, packed_regions, secret_regions, commands, cluster_commands, requests, protocol,
                   configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
