@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <pb_decode.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +18,6 @@
 #include "cluster/write/pack_job.h"
 #include "cluster/disk/share.h"
 #include "cluster/disk/tiers_private.h"
-#include "proto/entry.pb.h"
 
 #define COPY_NAME   "copy.tmp"
 #define PIECE_BYTES (4u << 20)
@@ -237,17 +235,6 @@ static int remove_others(struct copying *k)
     return e < 0 ? refuse_disk(k, e, "the copy's old files cannot be removed") : 0;
 }
 
-/* Does this record give up a pack whose records the copy has? */
-static bool gives_up_copied(const struct copying *k, const struct record_header *h)
-{
-    pb_istream_t in = pb_istream_from_buffer((const uint8_t *)(h + 1), h->agreed.payload_bytes);
-    sluice_v1_Begins b;
-
-    assert(k->ret->from > 0); /* an entry without a loss has 0 */
-    return pb_decode_ex(&in, sluice_v1_Begins_fields, &b, PB_DECODE_NULLTERMINATED) &&
-           b.lost >= k->ret->from;
-}
-
 static void note_record(struct copying *k, const struct record_header *h)
 {
     const struct block_header *b = (const void *)(h + 1);
@@ -262,8 +249,6 @@ static void note_record(struct copying *k, const struct record_header *h)
     r->read += record_bytes(h->agreed.payload_bytes);
     if (h->agreed.type == LOG_EVENTS && h->agreed.payload_bytes >= sizeof *b)
         r->events += b->events;
-    if (h->agreed.type == LOG_BEGINS && r->given_up == 0 && gives_up_copied(k, h))
-        r->given_up = r->index;
 }
 
 /* Checks the end of the source: did it have more records once? */

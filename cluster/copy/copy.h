@@ -30,7 +30,6 @@ struct log_copied {
     uint8_t digest[SHA256_BYTES];  /* of the chain there */
     uint64_t from;                 /* the first record that this call has copied */
     uint64_t other;                /* from here on, the copy had other records; 0: it had none */
-    uint64_t given_up;             /* this record accepts the loss of copied ones; 0: none does */
     uint64_t bytes, events;        /* copied by this call */
     uint64_t shared;               /* of these bytes, by reflinks or hard links */
     uint64_t read;                 /* of the source's files */

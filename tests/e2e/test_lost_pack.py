@@ -207,7 +207,7 @@ def test_restore(holed):
 
 
 def test_backup_with_the_lost_records():
-    """a restore says that it may have events twice, and how to avoid that"""
+    """it is not continued, since it would get events twice, and it stays whole"""
     bucket, backup = pathlib.Path(WORK, "kept-bucket"), WORK + "/kept-backup"
     with Node("kept", **EAGER, archive__url=str(bucket)) as node:
         records = fill(node)
@@ -217,10 +217,8 @@ def test_backup_with_the_lost_records():
         problem(node, "no good pack")
         accept(node, records["lost"], "--yes")
         expect_equal(how(node, "lost"), {"new"}, "sent again")
-        node.cli("backup", backup)
-    said = node.json("restore", "--from", backup, "--to", WORK + "/twice", code=1)
-    expect_equal(said["reason"], "doubled", "the reason")
-    node.cli("restore", "--from", backup, "--to", WORK + "/once", "--at", re.search(r"--at (\d+)", said["problem"])[1])
+        expect(b"twice" in node.cli("backup", backup, code=4).stderr, "the reason")
+    node.cli("restore", "--from", backup, "--to", WORK + "/once")
     expect_equal(sources(node.cli("query", "--dir", WORK + "/once", "--json")), dict.fromkeys(EVENTS, N), "events")
 
 

@@ -295,6 +295,10 @@ int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t f
     struct locator place;
     int e = archiver_open_stub(a, call, last, &r, &o, &place);
 
+    if (e == 0 && o.first > first) { /* the next pack overlaps this one */
+        object_close(&r);
+        e = archiver_open_stub(a, call, first, &r, &o, &place);
+    }
     /* A repair may have come between, and its pack may have more records. */
     if (e == 0 && (o.first != first || o.last != last))
         e = FAIL(call, -EAGAIN,

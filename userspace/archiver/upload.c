@@ -300,8 +300,11 @@ static int pack_readable(struct upload *u, struct archive_action action,
             u->pack.bytes = 0;
             return pack_make(u, &action, error);
         }
-        e = pack_again(u, action, s->pack.last, e, error);
-        u->a->loop.unreadable = e < 0 ? s->pack.last : 0;
+        const uint64_t last = s->pack.last; /* pack_again() may move the list */
+
+        e = pack_again(u, action, last, e, error);
+        u->a->loop.unreadable = e < 0 ? last : 0;
+        break;
     }
     return e;
 }

@@ -333,7 +333,8 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry, u
     if (note_signers(n) == 2)
         s->waits_ns = 0;
     s->signs_again &= !is_new;
-    s->newest_at = is_new ? at : s->newest_at;
+    if (is_new || (s->newest_at == 0 && note_is_same(n, &s->newest)))
+        s->newest_at = at;
     if (note_is_same(n, &s->newest))
         s->entry = *entry;
     if (is_new && s->cluster.state != CLUSTER_LEADER)

@@ -4,7 +4,7 @@
  * It may still give what there is, but it never exits with 0. With --json, its document gets
  *
  *   "complete": false, "reason": "beginning" | "gap" | "abandoned" | "end" | "unfinished" |
- *   "damaged" | "lost" | "doubled" | "unreadable" | "frozen", "problem": the sentence
+ *   "damaged" | "lost" | "unreadable" | "frozen", "problem": the sentence
  *
  * and an output without such a document ends with these as one line.
  *

@@ -332,6 +332,26 @@ static int confirm_replaced(const struct backup *b)
     return cli_finish(CLI_OK);
 }
 
+/* The events of a pack that was given up may be in the node's log a second time. */
+static int check_holes(const struct backup *b)
+{
+    char error[LOG_ERROR_BYTES];
+    const struct tiers_hole *h;
+    struct log_origin at;
+
+    for (uint64_t from = 0; (h = log_dir_hole(b->node.path, from)) != NULL; from = h->last + 1) {
+        if (log_copy_place(b->target.disk, h->first, &at, error) == 0 ||
+            log_copy_place(b->target.disk, h->last, &at, error) == 0)
+            return cli_error(CLI_REFUSED,
+                             "%s has the records %" PRIu64 " to %" PRIu64
+                             ", whose loss was accepted, and would get their events twice if they "
+                             "are sent again: keep it, and begin a backup in a new directory with "
+                             "--skip-archived",
+                             b->target.path, h->first, h->last);
+    }
+    return CLI_OK;
+}
+
 static int copy(struct backup *b)
 {
     struct log_copy c = {
@@ -340,8 +360,9 @@ static int copy(struct backup *b)
     uint8_t hash_key[HASH_KEY_BYTES];
     struct log_copied copied;
     struct backup_note note = { .node = b->node.status.node };
-    int rc = backup_keys_choose(&b->target, b->access->ring != NULL, &c, hash_key);
+    int rc = b->target.was != COPY_TARGET_NEW ? check_holes(b) : CLI_OK;
 
+    rc = rc ?: backup_keys_choose(&b->target, b->access->ring != NULL, &c, hash_key);
     if (rc != CLI_OK)
         return rc;
     rc = copy_dir_fill(&b->target, &c, copy_dir_bytes(b->node.path), &copied);

@@ -82,6 +82,21 @@ static int check_end(const char *url, const sluice_v1_ArchiveStatus *node, uint6
 
 /* --- objects that the log tells of ------------------------------------------------------------ */
 
+/* Of two trees that were signed at once behind an accepted loss, the second is void (signer.c). */
+static bool is_void(const struct log_record *r, const void *payload)
+{
+    static uint64_t at, first; /* of the checkpoint before */
+    struct frontier f;
+
+    if (!signed_entry_frontier(r, payload, &f))
+        return false;
+    if (f.index < at && at < r->index && f.first != first)
+        return true;
+    at = r->index;
+    first = f.first;
+    return false;
+}
+
 /* Notes the name of the object that must have this record's content, and from when on. */
 static void expect_object(void *expected, const struct pack_record *p)
 {
@@ -93,7 +108,8 @@ static void expect_object(void *expected, const struct pack_record *p)
     if (r->type == LOG_TRAIL && r->payload_bytes > strlen(TRAIL_HEAD)) {
         days_name(r->time_ns / TRAIL_DAY_NS, name + strlen(name));
         due_ns += TRAIL_DAY_NS - due_ns % TRAIL_DAY_NS;
-    } else if (signed_entry_read(&entry, r, p->payload) && note_signers(&entry.note) > 0) {
+    } else if (signed_entry_read(&entry, r, p->payload) && note_signers(&entry.note) > 0 &&
+               !is_void(r, p->payload)) {
         snprintf(name, sizeof name, CHECKPOINTS "%020" PRIu64, entry.note.index);
     } else {
         return;

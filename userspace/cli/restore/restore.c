@@ -367,14 +367,6 @@ static int print(const struct restore *o, const struct log_copied *r)
         cli_error(CLI_NEGATIVE, "%s lacks lost records, but a node can start on it", o->to);
         incomplete_note("lost");
     }
-    if (r->given_up != 0) {
-        cli_error(CLI_NEGATIVE,
-                  "%s has the records of a pack that was given up, so it has an event twice if "
-                  "that was sent again. A node can start on it. --at %" PRIu64
-                  " restores the log as it was before",
-                  o->to, r->given_up - 1);
-        incomplete_note("doubled");
-    }
     if (is_whole || !o->common.json)
         json_decref(holes);
     if (o->common.json)
