@@ -32,7 +32,7 @@ hit=$(grep -lE '#include <(bpf|xdp)/|skel\.h"' "${source[@]}" | grep -vE '^(bpf/
 [ -z "$hit" ] || bad "only attach.c, prefilter.c and afxdp.c of ingest/ know libbpf and libxdp: $hit"
 hit=$(grep -lE '#include <liburing\.h>' "${source[@]}" | grep -vE '^(cluster/disk/disk_uring\.c|userspace/ingest/)' || true)
 [ -z "$hit" ] || bad "liburing belongs to ingest/ and cluster/disk/disk_uring.c: $hit"
-hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/base/thread\.h$' || true)
+hit=$(grep -lE '\bpthread_create\(' "${source[@]}" | grep -v '^userspace/base/thread/thread\.h$' || true)
 [ -z "$hit" ] || bad "threads are started by base/thread/thread.h: $hit"
 hit=$(git grep -lE '\b(query_answer|live_query_slice|fetch_one)\(' -- userspace/daemon || true)
 [ -z "$hit" ] || bad "a query goes from serve/ straight down to store/, not through the daemon: $hit"

@@ -66,6 +66,7 @@ int quantity_read(const char *key, const char *text, uint64_t *ret)
     value = (unsigned __int128)number.digits * from->factor;
     for (divisor = to->factor; number.scale > 0; number.scale--)
         divisor *= 10;
+    assert(divisor > 0);
     if (value % divisor != 0)
         return -EINVAL;
     if (value / divisor > UINT64_MAX)

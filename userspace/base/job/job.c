@@ -216,6 +216,7 @@ struct circle {
  * makes progress. Returns whether this is such a step. */
 static bool goes_in_circles(struct circle *c, int e, bool has_progressed)
 {
+    assert(c->failures <= RELAPSES && c->steps < CIRCLE_STEPS);
     if (e < 0 && e != -EAGAIN)
         *c = (struct circle){ MIN(c->failures + 1, RELAPSES), 0 };
     else if (e == 0 || (e > 0 && (has_progressed || ++c->steps >= CIRCLE_STEPS)))

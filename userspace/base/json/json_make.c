@@ -26,6 +26,7 @@ json_t *json_make(const struct json_row *rows)
     json_t *object = json_object();
     bool is_whole = true;
 
+    assert(rows != NULL);
     for (; rows->name != NULL; rows++)
         is_whole &= set(object, rows) || rows->is_optional;
     if (is_whole)

@@ -3,6 +3,7 @@
  */
 #include "base/output/buffer.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +19,7 @@ void *buffer_room(struct buffer *b, size_t bytes)
     size_t room = b->room > 0 ? b->room : 256;
     char *more;
 
+    assert(b->bytes <= b->room);
     if (b->failed)
         return NULL;
     if (b->room - b->bytes > bytes)
