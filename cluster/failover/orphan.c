@@ -547,6 +547,40 @@ static int tell_keys(struct orphan_reader *r, const char *name, log_keys_fn each
     return e;
 }
 
+static bool has_record(const char *dir, const struct orphan_file *f, const struct log_record *of)
+{
+    struct orphan_reader *reader;
+    struct log_record r = { 0 };
+    const void *payload;
+    int e = 1;
+
+    if (of->index < f->head.first || of->index > f->head.last ||
+        orphan_reader_open(&reader, dir, f->name) < 0)
+        return false;
+    while (e > 0 && r.index < of->index)
+        e = orphan_reader_next(reader, &r, &payload);
+    orphan_reader_close(reader);
+    return e > 0 && (of->term ?: r.term) == r.term && (of->time_ns ?: r.time_ns) == r.time_ns;
+}
+
+int orphan_first_cut(const struct cluster *c, uint64_t epoch, const struct log_record *of,
+                     uint64_t *ret_index)
+{
+    struct orphan_file *f = malloc(ORPHANS_MAX * sizeof *f);
+    const int n = f != NULL ? orphan_list(c->config.dir, f, ORPHANS_MAX) : -ENOMEM;
+
+    *ret_index = UINT64_MAX;
+    for (int i = 0; i < n; i++) {
+        const struct orphan_head *h = &f[i].head;
+
+        if (f[i].error == 0 && epoch <= h->epoch && epoch < h->into && h->first < *ret_index &&
+            (of == NULL || has_record(c->config.dir, &f[i], of)))
+            *ret_index = h->first;
+    }
+    free(f);
+    return n < 0 ? n : 0;
+}
+
 int orphan_keys_each(const char *dir, log_keys_fn each, void *arg)
 {
     struct orphan_file *file = calloc(ORPHANS_MAX, sizeof *file);

@@ -68,6 +68,13 @@ struct orphan_file {
  * not there has none. */
 int orphan_list(const char *dir, struct orphan_file *ret, int max);
 
+/* The lowest index at which this node has cut its log to leave that epoch or a later one;
+ * UINT64_MAX: no file tells of such a cut. Unless `of` is NULL, only a cut counts that has removed
+ * a record with that index, term and time, where 0 stands for any term or time. Any thread. */
+struct cluster;
+int orphan_first_cut(const struct cluster *c, uint64_t epoch, const struct log_record *of,
+                     uint64_t *ret_index);
+
 /* As log_keys_each(), for the files under dir. A file is told once for each of its keys. */
 int orphan_keys_each(const char *dir, log_keys_fn each, void *arg);
 

@@ -16,6 +16,7 @@
 
 static struct world {
     uint64_t epoch[RECORDS], first, last, history, archived;
+    uint64_t term[RECORDS], cut; /* within the epoch; where the node has cut epoch 1, or 0 */
     bool bucket_is_away;
     struct consumer_place saved;
     int save_error;
@@ -34,7 +35,7 @@ static int get(void *arg, uint64_t index, struct log_record *ret, const void **r
     if (index <= w.archived && w.bucket_is_away)
         return -EREMOTEIO;
     *ret = (struct log_record){ .index = index,
-                                .term = w.epoch[index] << CLUSTER_EPOCH_SHIFT | 1,
+                                .term = w.epoch[index] << CLUSTER_EPOCH_SHIFT | w.term[index],
                                 .time_ns = index,
                                 .type = LOG_TRAIL };
     *ret_payload = "";
@@ -51,6 +52,14 @@ static int epoch_end(void *arg, uint64_t epoch, uint64_t later, struct epoch_end
     return 0;
 }
 
+static int first_cut(void *arg, uint64_t epoch, const struct log_record *of, uint64_t *ret_index)
+{
+    const bool has = of == NULL || of->term == (1ull << CLUSTER_EPOCH_SHIFT | 2);
+
+    *ret_index = epoch == 1 && w.cut != 0 && has ? w.cut : UINT64_MAX;
+    return 0;
+}
+
 static void expiry(void *arg, struct expiry *ret) { *ret = (struct expiry){ .first = w.first }; }
 static uint64_t first(void *arg) { return w.first; }
 static uint64_t last(void *arg) { return w.last; }
@@ -63,7 +72,8 @@ static const struct record_source source = { .get = get,
                                              .last = last,
                                              .history = history,
                                              .archived = archived,
-                                             .epoch_end = epoch_end };
+                                             .epoch_end = epoch_end,
+                                             .first_cut = first_cut };
 
 static int load(void *arg, struct consumer_place *ret)
 {
@@ -106,8 +116,10 @@ static const struct consumer_kind kind = {
 static void write_from(uint64_t from, uint64_t to, uint64_t epoch)
 {
     w.history += from <= w.last;
-    for (w.last = to; from <= to; from++)
+    for (w.last = to; from <= to; from++) {
         w.epoch[from] = epoch;
+        w.term[from] = 2;
+    }
 }
 
 static void expect(int result, const char *told, uint64_t held)
@@ -158,6 +170,61 @@ static void a_prune_does_not_hide_a_failover(void **state)
     expect(0, "back to 3, missed 4-7, 8 9 ", 10);
 }
 
+/* The new epoch begins after records 3 to `end` of a leader that the node had seen deposed. */
+static void fail_over_to_a_deposed_leader(uint64_t end)
+{
+    write_from(3, end, 1);
+    for (uint64_t i = 1; i <= end; i++)
+        w.term[i] = 1;
+    write_from(end + 1, 8, 2);
+    w.cut = 3;
+}
+
+static void logs_that_part_before_the_epochs_end_go_back_to_the_cut(void **state)
+{
+    fail_over_to_a_deposed_leader(4);
+    expect(0, "back to 2, 3 4 5 6 7 8 ", 9);
+}
+
+static void a_place_without_a_term_goes_back_to_the_cut_once(void **state)
+{
+    const struct consumer_place vague = { .at = w.saved.at };
+
+    w.saved = vague;
+    fail_over_to_a_deposed_leader(6);
+    expect(0, "back to 2, 3 4 5 6 7 8 ", 9);
+    w.saved = vague;
+    w.c.is_loaded = false;
+    expect(0, "6 7 8 ", 9);
+}
+
+static void an_archived_place_of_a_cut_record_goes_back(void **state)
+{
+    fail_over_to_a_deposed_leader(6);
+    w.archived = 5;
+    expect(0, "back to 2, 3 4 5 6 7 8 ", 9);
+}
+
+static void a_place_that_names_the_new_record_stays(void **state)
+{
+    fail_over_to_a_deposed_leader(6);
+    w.saved.term = 1ull << CLUSTER_EPOCH_SHIFT | 1;
+    restart();
+    expect(0, "6 7 8 ", 9);
+    w.saved = (struct consumer_place){ { 1, 5, POSITION_RECORD_END },
+                                       .term = 1ull << CLUSTER_EPOCH_SHIFT | 1 };
+    w.first = 6;
+    restart();
+    expect(0, "6 7 8 ", 9);
+}
+
+static void a_prune_does_not_hide_a_cut_record(void **state)
+{
+    fail_over_to_a_deposed_leader(6);
+    w.first = 6;
+    expect(0, "back to 2, missed 3-5, 6 7 8 ", 9);
+}
+
 static void another_copy_of_the_log_begins_anew(void **state)
 {
     w.saved.time_ns++;
@@ -206,6 +273,11 @@ int main(void)
         T(a_restart_waits_for_the_log_and_repeats_nothing),
         T(a_failover_takes_back),
         T(a_prune_does_not_hide_a_failover),
+        T(logs_that_part_before_the_epochs_end_go_back_to_the_cut),
+        T(a_place_without_a_term_goes_back_to_the_cut_once),
+        T(an_archived_place_of_a_cut_record_goes_back),
+        T(a_place_that_names_the_new_record_stays),
+        T(a_prune_does_not_hide_a_cut_record),
         T(another_copy_of_the_log_begins_anew),
         T(what_is_not_saved_is_held_and_comes_again),
         T(only_archived_records_need_the_bucket),

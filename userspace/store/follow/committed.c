@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cluster/failover/orphan.h"
 #include "store/index/scores.h"
 
 #define PLACES         2u
@@ -366,6 +367,12 @@ static int source_epoch_end(void *arg, uint64_t epoch, uint64_t later, struct ep
     return e;
 }
 
+static int source_first_cut(void *arg, uint64_t epoch, const struct log_record *of,
+                            uint64_t *ret_index)
+{
+    return orphan_first_cut(((const struct committed *)arg)->cluster, epoch, of, ret_index);
+}
+
 static uint64_t source_last(void *arg)
 {
     return cluster_commit_index(((const struct committed *)arg)->cluster);
@@ -426,5 +433,6 @@ struct record_source committed_source(struct committed *c,
                                    .find_archived = source_find_archived,
                                    .archived = source_archived,
                                    .epoch_end = source_epoch_end,
+                                   .first_cut = source_first_cut,
                                    .rest = source_rest };
 }

@@ -68,6 +68,16 @@ bool log_holds_are_behind(const struct consumers *all, uint64_t wanted, char *re
 
 /* --- the check -------------------------------------------------------------------------------- */
 
+/* Returns 1 or 0, or why the log's record cannot be read. */
+static int has_other_record(const struct record_source *log, const struct consumer_place *place)
+{
+    struct log_record r;
+    const void *payload;
+
+    return log->get(log->arg, place->at.index, &r, &payload)
+               ?: (place->term ?: r.term) != r.term || (place->time_ns ?: r.time_ns) != r.time_ns;
+}
+
 enum follow_code consumer_check(const struct record_source *log, const struct consumer_place *place,
                                 struct follow_fault *ret_fault)
 {
@@ -83,7 +93,7 @@ enum follow_code consumer_check(const struct record_source *log, const struct co
     if (log->archived != NULL && at->index <= log->archived(log->arg) && last > 0 &&
         log->get(log->arg, last, &r, &payload) == 0)
         present = r.term >> CLUSTER_EPOCH_SHIFT;
-    /* An epoch has one history, so a place in the present one needs nothing of the bucket. */
+    /* No failover has cut the present epoch, so a place in it needs nothing of the bucket. */
     if (present == at->epoch)
         return FOLLOW_OK;
     /* Nor does one whose epoch has a known end. */
@@ -102,8 +112,7 @@ enum follow_code consumer_check(const struct record_source *log, const struct co
     if (position_check(log, at, ret_fault) != FOLLOW_OK)
         return ret_fault->code == FOLLOW_PRUNED ? FOLLOW_OK : ret_fault->code;
     /* A data directory that was put back from a copy writes other records at the same place. */
-    if (log->get(log->arg, at->index, &r, &payload) < 0 ||
-        ((place->term ?: r.term) == r.term && (place->time_ns ?: r.time_ns) == r.time_ns))
+    if (has_other_record(log, place) <= 0)
         return FOLLOW_OK;
     *ret_fault = (struct follow_fault){ FOLLOW_INVALID, -EUCLEAN,
                                         .message = "it is of another copy of this log" };
@@ -126,28 +135,55 @@ static int fail_to_read(struct consumer *c, struct job *j, const struct follow_f
     return job_fail(j, has_moved || f->error == -ESTALE ? -EAGAIN : f->error, "%s", f->message);
 }
 
+/* A failover may keep records of a deposed leader, in whose place this node had committed others of
+ * the same epoch. The logs then part before the epoch's end, where the node has cut its own. A
+ * place from there on that does not tell which record it means goes back once for each history. */
+static bool may_be_cut(const struct consumer *c)
+{
+    const struct consumer_place *p = &c->place;
+    const struct log_record of = { .index = p->at.index, .term = p->term, .time_ns = p->time_ns };
+    uint64_t cut;
+    int e;
+
+    if (p->term == 0 && p->time_ns == 0)
+        return !c->is_of_history;
+    if ((e = has_other_record(c->log, p)) >= 0)
+        return e > 0;
+    /* After a prune, or without the bucket, only what was set aside can tell. */
+    return c->log->first_cut(c->log->arg, p->at.epoch, &of, &cut) == 0 && cut != UINT64_MAX;
+}
+
 /* Returns 0 if the place is good, and CONSUMER_LOAD if the consumer has gone back. */
 static int load(struct consumer *c, struct job *j, uint64_t first)
 {
     const struct record_source *log = c->log;
+    const struct ingestion_id *at = &c->place.at;
     struct follow_fault fault;
     int e = c->kind->load(c->arg, &c->place);
-    const enum follow_code code = e == 0 ? consumer_check(log, &c->place, &fault) : FOLLOW_OK;
+    enum follow_code code = e == 0 ? consumer_check(log, &c->place, &fault) : FOLLOW_OK;
     const uint64_t last = log->last(log->arg);
+    uint64_t cut = UINT64_MAX, kept = code == FOLLOW_TAKEN_BACK ? fault.resume.index
+                                      : code == FOLLOW_AHEAD    ? MIN(last, at->index - 1)
+                                                                : 0;
 
-    if (e < 0 || log->history(log->arg) != c->history)
-        return e < 0 ? e : -EAGAIN;
-    if (code == FOLLOW_OK)
-        return 0;
+    if (e < 0)
+        return e;
+    if (at->epoch != 0 && log->first_cut != NULL &&
+        (e = log->first_cut(log->arg, at->epoch, NULL, &cut)) < 0)
+        return job_fail(j, e, "the folder orphans of the data directory: %s", strerror(-e));
+    if (code == FOLLOW_OK && cut <= at->index && may_be_cut(c)) {
+        code = FOLLOW_TAKEN_BACK;
+        kept = cut - 1;
+    }
+    if (log->history(log->arg) != c->history)
+        return -EAGAIN;
     if (code == FOLLOW_NOT_READY)
         return fail_to_read(c, j, &fault, first);
-    e = c->kind->take_back(c->arg, code,
-                           code == FOLLOW_TAKEN_BACK ? fault.resume.index
-                           : code == FOLLOW_AHEAD    ? MIN(last, c->place.at.index - 1)
-                                                     : 0);
+    e = code != FOLLOW_OK ? c->kind->take_back(c->arg, code, MIN(kept, cut - 1)) : 0;
     if (e == -EAGAIN && code == FOLLOW_AHEAD)
         return job_fail(j, e, "%s", fault.message);
-    return e ?: CONSUMER_LOAD;
+    c->is_of_history |= e == 0 && (code == FOLLOW_OK || cut <= at->index);
+    return e ?: code != FOLLOW_OK ? CONSUMER_LOAD : 0;
 }
 
 /* Returns 0 at the end, CONSUMER_PAUSE if there is more, or as take(). */
@@ -211,6 +247,7 @@ static int take_step(struct consumer *c, struct job *j, uint64_t last)
     int e;
 
     c->is_loaded &= history == c->history;
+    c->is_of_history &= history == c->history;
     c->history = history;
     last = MIN(last, committed);
     if (c->is_loaded && next_index(c) > last)

@@ -93,6 +93,7 @@ struct consumer {
     struct consumer_place place;
     uint64_t history; /* of the log that has the place */
     uint64_t rest_ns;
+    bool is_of_history; /* nothing is left in the results that a cut before `history` has removed */
 };
 
 /* Borrows its arguments; `all` may be NULL. */

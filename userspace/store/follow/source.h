@@ -38,7 +38,7 @@ struct record_source {
     /* Names the users' own types on this thread, for patterns. */
     const char *(*(*type_names)(void *arg))(unsigned type);
 
-    /* The source of a running node has these six; otherwise they are NULL. */
+    /* The source of a running node has these seven; otherwise they are NULL. */
     /* Retention has given up the records below this one. Never waits; any thread. */
     uint64_t (*kept)(void *arg);
     /* Finds the event (source, id), without its epoch. Returns 0, -ENOENT, or another negative
@@ -52,6 +52,8 @@ struct record_source {
     uint64_t (*archived)(void *arg);
     /* As epoch_end_find(), which also knows the records in front of the first one. */
     int (*epoch_end)(void *arg, uint64_t epoch, uint64_t later, struct epoch_end *ret);
+    /* As orphan_first_cut(). */
+    int (*first_cut)(void *arg, uint64_t epoch, const struct log_record *of, uint64_t *ret_index);
     /* Closes the files that retention removes. To be called at least every LOG_READER_REST_MS. */
     void (*rest)(void *arg);
 
