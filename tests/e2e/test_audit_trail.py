@@ -181,6 +181,29 @@ def test_days(encrypted):
     node.cli("log", "verify", node.data, "--config", node.config)
 
 
+def test_old_days():
+    """a node removes an old day only if the bucket's object has its entries"""
+    bucket = pathlib.Path(WORK, "bucket-old")
+    node = Node("old", **EAGER, archive__url=str(bucket))
+    for age in (40, 39, 38):
+        node.wrap = wrong_clock(-age * 86400)
+        with node:
+            node.cli("config", "set", "gaps.wait_ms", str(500 + age))
+            wait_until(lambda: len(list(bucket.glob("audit/*.jsonl"))) == 40 - age, "the finished days")
+    same, other = sorted(bucket.glob("audit/*.jsonl"))
+    text = other.read_bytes()
+    other.unlink()
+    other.write_bytes(text.replace(b"gaps.wait_ms 539", b"gaps.wait_ms 999"))
+    node.wrap = ()
+    with node:
+        node.cli("config", "set", "gaps.wait_ms", "500")
+        wait_until(lambda: len(list(bucket.glob("audit/*.jsonl"))) == 3, "the third day, which comes last")
+        expect_equal([pathlib.Path(node.data, "trail", day.name).exists() for day in (same, other)], [False, True],
+                     "the node's files")
+        expect_equal([e["detail"] for e in listed(node, "--action", "config set")],
+                     ["gaps.wait_ms %d" % ms for ms in (500, 538, 539, 540)], "the entries")
+
+
 def test_late_copy():
     """a node that begins its copy after a prune says that it lacks entries"""
     with Node("late", dedupe__memory_bytes_max="16MiB") as node:

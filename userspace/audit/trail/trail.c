@@ -213,12 +213,39 @@ static int write_step(void *arg, struct job *j)
 
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
+/* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
+ * If either cannot be read, the answer is no, and the next day asks again. */
+static bool bucket_has_entries(struct days *d, uint64_t day)
+{
+    struct byte_buffer text = { 0 }, object = { 0 };
+    json_t *own = NULL, *uploaded = NULL;
+    bool has = d->read(d, day, &text) == 0 && days_settle(d, day, &text, &own) == 0 &&
+               days_read_bucket(d, day, &object) == 0 &&
+               days_settle(d, day, &object, &uploaded) == 0;
+
+    for (size_t i = 0, k = 0; has && i < json_array_size(own); i++) {
+        json_t *entry = json_array_get(own, i);
+
+        if (strcmp(lines_text(entry, "action"), TRAIL_LOSS) == 0)
+            continue;
+        while (k < json_array_size(uploaded) && !json_equal(entry, json_array_get(uploaded, k)))
+            k++;
+        has = k++ < json_array_size(uploaded);
+    }
+    json_decref(own);
+    json_decref(uploaded);
+    free(text.data);
+    free(object.data);
+    return has;
+}
+
 /* A day's lines follow from committed records alone, and an object is only created, never replaced.
  * So any node that has the whole day may come first. Returns -ENODATA if a short day is left. */
 static int upload_days(struct trail *t, struct days *d, uint64_t today, bool takes_short)
 {
     struct days_set *local = calloc(2, sizeof *local), *uploaded = local + 1;
     bool has_listed = false, has_short = false;
+    bool keeps = false; /* a listing asks the bucket only for days up to the oldest file */
     int e = local != NULL ? days_list_local(d, local) : -ENOMEM;
 
     for (uint64_t day = 0; e == 0 && day < today && day < DAYS_MAX; day++) {
@@ -233,7 +260,8 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
         if (e == 0 && !uploaded->has[day])
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
                     ?: days_upload(d, day, takes_short && !t->access->awaits_objects);
-        else if (e == 0 && is_old && uploaded->has[day])
+        keeps = keeps || e < 0 || !is_old || !uploaded->has[day] || !bucket_has_entries(d, day);
+        if (!keeps)
             trail_files_remove(&t->copy.files, day);
         has_short |= e == -ENODATA;
         e = e == -ENODATA ? 0 : e;
