@@ -1,6 +1,6 @@
 """target_checks.py - each kind of target against a real server that answers well, late, with errors, twice or never.
 
-tests/unit/deliver/test_targets.c runs it with pytest, and makes the attempts. An attempt that should end by itself has an hour,
+test_targets.c runs it with pytest, and makes the attempts. An attempt that should end by itself has an hour,
 so only the checks of deadlines depend on one.
 """
 import base64

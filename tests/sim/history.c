@@ -100,7 +100,7 @@ static void inherit(struct history *h, const struct history *parent)
 }
 
 /* A survivor that was behind gives up entries that both regions had. They count again if the other
- * region goes on with its own log after all. */
+ * region goes on with its own log after all, in a later epoch than the survivor. */
 static void follow_cut(const struct sim_node *n, const struct history *h)
 {
     static uint64_t region, term;
@@ -112,7 +112,7 @@ static void follow_cut(const struct sim_node *n, const struct history *h)
         term = sim.region_term;
         sim.region = sim.declared.kept = h->fork;
         sim.region_term = h->term[h->fork];
-    } else if (region > sim.region && h->term[region] == term) {
+    } else if (h == sim.newest && region > sim.region && h->term[region] == term) {
         sim.region = region;
         sim.region_term = term;
     }
