@@ -105,7 +105,7 @@ static int read_header(struct disk *d, const struct segment *s, void *page)
  * there. Returns 1, 0 or an error. */
 static int is_shared(struct copying *k, const struct segment *s, size_t *ret_at)
 {
-    struct segment_header *a = k->buf, *b = (void *)((uint8_t *)k->buf + LOG_ALIGN);
+    uint8_t *a = k->buf, *b = a + LOG_ALIGN;
     int e;
 
     for (size_t i = k->from.n; i > 0; i--) {
@@ -117,9 +117,6 @@ static int is_shared(struct copying *k, const struct segment *s, size_t *ret_at)
         e = read_header(k->c->from, f, a);
         if (e == 0)
             e = read_header(k->c->to, s, b);
-        if (e == 0 && !k->c->unfinished && a->segment_bytes != b->segment_bytes &&
-            memcmp(a->before, b->before, SHA256_BYTES) == 0)
-            return -ESTALE; /* the copy would give up good records before it has them again */
         return e == -EILSEQ ? 0 : e < 0 ? e : memcmp(a, b, LOG_ALIGN) == 0;
     }
     return 0;
@@ -169,10 +166,6 @@ static int find_begin(struct copying *k)
     }
     if (e == -ENOENT && k->c->live)
         return refuse_removed(k, &k->to.at[keep - 1]);
-    if (e == -ESTALE)
-        return refuse(k, e,
-                      "the copy has segments of another size, so it cannot be continued: keep it, "
-                      "and begin another one in a new directory");
     if (e < 0)
         return refuse_disk(k, e, "the copy cannot be read");
     k->anew = keep == 0;

@@ -106,6 +106,7 @@ static void draw_faults(void)
     /* A node whose stubs end inside a segment cannot get its records back, to set them aside. It
      * asks to be replaced, which the operator here cannot do. */
     sim.sizes_differ = sim.packs && chance(30) && !sim.cuts_uploads;
+    sim.backs_up &= !sim.sizes_differ; /* it would begin anew: see docs/backup.md */
 }
 
 void kind_draw(void)
