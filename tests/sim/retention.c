@@ -186,7 +186,8 @@ static void look_at_base(struct sim_node *n, uint64_t applied)
     trace("node %u: the log begins behind entry %" PRIu64 "%s", number_of(n), base,
           base > applied ? ", as on another node" : "");
     /* It has them back, to cut them. */
-    if (base < n->base && n->c->fenced && sim.declared.behind != 0 && n->epoch < sim.newest->epoch) {
+    if (base < n->base && n->c->fenced && sim.declared.behind != 0 &&
+        n->epoch < sim.newest->epoch) {
         n->base = base;
         reach(RARE_FREED_CUT);
         return;

@@ -171,7 +171,8 @@ static int load(struct consumer *c, struct job *j, uint64_t first)
     if (at->epoch != 0 && log->first_cut != NULL &&
         (e = log->first_cut(log->arg, at->epoch, NULL, &cut)) < 0)
         return job_fail(j, e, "the folder orphans of the data directory: %s", strerror(-e));
-    if (code == FOLLOW_OK && cut <= at->index && may_be_cut(c)) {
+    /* The log knows nothing of an epoch that was abandoned as a whole. */
+    if (cut <= at->index && (code == FOLLOW_INVALID || (code == FOLLOW_OK && may_be_cut(c)))) {
         code = FOLLOW_TAKEN_BACK;
         kept = cut - 1;
     }
