@@ -292,6 +292,11 @@ def test_way_back_with_packs_and_checkpoints(how):
     for place in backup, new.data:
         node.cli("log", "verify", place, *config)
         node.cli("audit", "verify", place, "--checkpoint", early, "--checkpoint", late, "--key", old_keys, *config)
+    usual = dict(new.keys)
+    new.configure({**usual, "audit.sign_interval_s": 3600})
+    with new:  # it stops before it has signed anything itself
+        wait_until(lambda: new.status().signed_status.size >= 420, "it lists the last old checkpoint")
+    new.configure(usual)
     with new:
         send(new, "new")
         expect_equal(undated(new)[:420], events, "the same events, with the same ids")
@@ -299,7 +304,7 @@ def test_way_back_with_packs_and_checkpoints(how):
         signed = ("--checkpoint", checkpoint(new, 430), "--key", keys(new))
         new.cli("audit", "check", prove(new, "during", 3), *signed[2:])
         expect("checkpoint_differs" not in new.stderr(1000) and not said(new), new.stderr(), said(new))
-        new.cli("audit", "list")
+        expect(b"withdraw" not in new.cli("audit", "list").stdout, "an old checkpoint is withdrawn")
     new.cli("audit", "verify", new.data, *signed, *config)
 
 

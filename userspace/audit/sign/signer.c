@@ -289,7 +289,8 @@ static int load(void *arg, struct consumer_place *ret)
         return e;
     *ret =
         (struct consumer_place){ .at = { s->newest.epoch, s->newest.index, POSITION_RECORD_END } };
-    if (s->newest.epoch < s->cluster.epoch) /* the log may have another record there now */
+    /* The log may have another record there now. A restore may have changed only its time. */
+    if (s->newest.epoch < s->cluster.epoch && is_ours(s, &s->newest))
         ret->time_ns = s->newest.time_ns;
     if (s->passed > s->newest.index)
         ret->at = (struct ingestion_id){ 0, s->passed, POSITION_RECORD_END };
