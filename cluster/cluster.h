@@ -380,6 +380,7 @@ struct cluster_status {
     uint16_t leader;       /* 0: not known */
     uint16_t differs_from; /* a member whose committed entries are not this node's; 0: none */
     uint64_t differs_at;   /* at or before this index */
+    uint64_t lost_index;   /* the end of the newest pack whose loss was accepted, or 0 */
     uint64_t scrub_passes, repaired_segments; /* of this process */
     uint64_t events_by_type[BLOCK_TYPES];
     uint8_t cluster_id[16], digest[SHA256_BYTES];

@@ -612,6 +612,7 @@ static void status_fill(void *arg)
     r->still_ns = lag_still_ms(c) * NS_PER_MS;
     r->differs_from = c->differs_from;
     r->differs_at = c->differs_at;
+    r->lost_index = c->raft_open ? c->engine->begins.lost : 0;
     r->lost_node = confirmed_lost_node(c);
 }
 

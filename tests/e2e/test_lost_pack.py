@@ -218,8 +218,28 @@ def test_backup_with_the_lost_records():
         accept(node, records["lost"], "--yes")
         expect_equal(how(node, "lost"), {"new"}, "sent again")
         expect(b"twice" in node.cli("backup", backup, code=4).stderr, "the reason")
+        hole, = node.json("archive", "status")["bucket"]["lost"]
+        node.cli("log", "prune", "--before", str(hole["lastIndex"] + 1), "--yes")
+        wait_until(lambda: not files_of(bucket, records["lost"]), "the mark goes")
+        expect(b"twice" in node.cli("backup", backup, code=4).stderr, "the reason, after retention")
     node.cli("restore", "--from", backup, "--to", WORK + "/once")
     expect_equal(sources(node.cli("query", "--dir", WORK + "/once", "--json")), dict.fromkeys(EVENTS, N), "events")
+
+
+def test_backup_begins_behind_the_hole():
+    """it is continued, although its base is the last of the lost records"""
+    bucket, backup = pathlib.Path(WORK, "behind-bucket"), WORK + "/behind-backup"
+    with Node("behind", **EAGER, archive__url=str(bucket)) as node:
+        records = fill(node)
+    lose(bucket, records["after"])
+    node.configure({**node.keys, "archive.delay_s_max": 3600})
+    with node:
+        problem(node, "no good pack")
+        accept(node, records["after"], "--yes")
+        wait_until(lambda: state(node).lost_events == N, "the status has the hole")
+        hole, = node.json("archive", "status")["bucket"]["lost"]
+        for _ in range(2):
+            expect_equal(node.json("backup", backup, "--skip-archived")["firstIndex"], hole["lastIndex"] + 1, "begins")
 
 
 def test_stub_without_the_mark():

@@ -332,24 +332,29 @@ static int confirm_replaced(const struct backup *b)
     return cli_finish(CLI_OK);
 }
 
-/* The events of a pack that was given up may be in the node's log a second time. */
-static int check_holes(const struct backup *b)
+/* The events of a pack that was given up may be in the node's log a second time. That stays so when
+ * retention has removed the hole. */
+static int check_loss(const struct backup *b)
 {
-    char error[LOG_ERROR_BYTES];
-    const struct tiers_hole *h;
-    struct log_origin at;
+    const uint64_t lost = b->node.status.lost_index;
+    struct log_reader *reader = NULL;
+    uint64_t first = 0;
+    int e;
 
-    for (uint64_t from = 0; (h = log_dir_hole(b->node.path, from)) != NULL; from = h->last + 1) {
-        if (log_copy_place(b->target.disk, h->first, &at, error) == 0 ||
-            log_copy_place(b->target.disk, h->last, &at, error) == 0)
-            return cli_error(CLI_REFUSED,
-                             "%s has the records %" PRIu64 " to %" PRIu64
-                             ", whose loss was accepted, and would get their events twice if they "
-                             "are sent again: keep it, and begin a backup in a new directory with "
-                             "--skip-archived",
-                             b->target.path, h->first, h->last);
-    }
-    return CLI_OK;
+    if (lost == 0)
+        return CLI_OK;
+    e = log_reader_open_on(&reader, b->target.disk) ?: log_reader_first(reader, &first);
+    log_reader_close(reader);
+    if (e < 0 && e != -ENOENT)
+        return cli_error(CLI_REFUSED, "%s: %s", b->target.path, strerror(-e));
+    if (e == -ENOENT || first > lost)
+        return CLI_OK;
+    return cli_error(CLI_REFUSED,
+                     "the loss of a pack that ends with record %" PRIu64
+                     " was accepted, so %s would have a hole, or get that pack's events twice if "
+                     "they are sent again: keep it, and begin a backup in a new directory with "
+                     "--skip-archived",
+                     lost, b->target.path);
 }
 
 static int copy(struct backup *b)
@@ -360,7 +365,7 @@ static int copy(struct backup *b)
     uint8_t hash_key[HASH_KEY_BYTES];
     struct log_copied copied;
     struct backup_note note = { .node = b->node.status.node };
-    int rc = b->target.was != COPY_TARGET_NEW ? check_holes(b) : CLI_OK;
+    int rc = b->target.was != COPY_TARGET_NEW ? check_loss(b) : CLI_OK;
 
     rc = rc ?: backup_keys_choose(&b->target, b->access->ring != NULL, &c, hash_key);
     if (rc != CLI_OK)

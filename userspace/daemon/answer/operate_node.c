@@ -351,6 +351,7 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
     r->lost_node = c.lost_node;
     r->differs_from = c.differs_from;
     r->differs_at = c.differs_at;
+    r->lost_index = c.lost_index;
     r->start_ns = c.start_ns;
     r->rss_bytes = rss_bytes();
     r->digest.size = sizeof c.digest;
