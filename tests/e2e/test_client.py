@@ -441,10 +441,12 @@ def test_largest_frame():
 
 def test_many_connections():
     """500 connections at once, each with its receipts"""
-    streams = [Stream(node.port, hello=False) for _ in range(500)]
-    hello = client_frame(1, wire.Hello(protocol=1).SerializeToString())
+    streams, hello = [], client_frame(1, wire.Hello(protocol=1).SerializeToString())
+    for _ in range(500):
+        streams.append(Stream(node.port, hello=False))
+        streams[-1].send(hello)  # the node does not wait long for it
     for s in streams:
-        s.send(hello + batch_frame([trade("many", fresh()) for _ in range(10)], 9))
+        s.send(batch_frame([trade("many", fresh()) for _ in range(10)], 9))
     for s in streams:
         expect(s.next().HasField("welcome"), "a welcome")
         r = s.receipt()

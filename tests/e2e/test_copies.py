@@ -12,7 +12,7 @@ import time
 import pytest
 
 from sluice_cluster import Cluster
-from sluice_node import BIN, FULL, WORK, Node, Stream, expect, expect_equal, trade, wait_until
+from sluice_node import BIN, FULL, WORK, Node, Stream, expect, expect_equal, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -283,7 +283,7 @@ def test_a_cluster_on_a_backup():
 
 def test_base():
     """a point behind the removed segments can be restored; one rotten copy of the base is mended, two are refused"""
-    place = node.status().last_index
+    place = stored(node.port, [trade("place", b"1")]).index  # the log's last record may be a checkpoint
     send(node, "third", 12)
     node.cli("log", "prune", "--before", str(place), "--yes")
 

@@ -91,15 +91,16 @@ def test_reasons():
                 ]
                 sent, wanted = 0, {}
                 with p.udp() as s:
-                    # The first of these is taken.
-                    for make in (quote, custom):
-                        s.send(make("tap", ids()))
-                        sent += 1
+                    s.send(quote("tap", ids()))  # the first one is taken
+                    sent += 1
                     node.settled(sent)
                     for reason, payload, source in cases:
                         with Tap(node, reason) as tap, p.udp(source=source) as own:
                             for other in (b"\xfd", b"", trade("tap", ids()), book("tap", ids())):
                                 s.send(other)
+                            if reason == "type_rate":  # this one takes the share of this second
+                                own.send(custom("tap", ids()))
+                                sent += 1
                             own.send(payload)
                             sent += 5
                             for k in ("not_protobuf", "empty", "type_dropped", reason):
