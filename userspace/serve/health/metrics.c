@@ -702,8 +702,8 @@ static void put_rules(struct writer *w, const sluice_v1_RulesStatus *r)
         r->counts.delivered);
     one(w, COUNTER, "rule_events_failed", "Events that rules could not deliver.", r->counts.failed);
     one(w, COUNTER, "rule_skips",
-        "Times that retention removed events before a rule had read them, or removed the "
-        "events of its open dead letters.",
+        "Times that events were removed or lost before a rule had read them, or that retention "
+        "removed the events of its open dead letters.",
         r->counts.skips);
     one(w, COUNTER, "rule_attempts_failed", "Attempts of rules that have failed.",
         r->counts.failures);
