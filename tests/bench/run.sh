@@ -6,6 +6,7 @@
 # the targets at the end included, goes to stderr. Exit 1 when a bench failed; a target that was missed is
 # said, and is no failure: how fast a machine is depends on the machine.
 # SLUICE_BENCH_DIR: where the log is written (default /tmp). SLUICE_BENCHES: the benches to run, by name.
+# SLUICE_BENCH_ARGUMENTS: words for each of them. SLUICE_BENCH_TARGETS=no leaves out the comparison.
 # SLUICE_TICKS: a CSV file of real ticks, for the benches of packs and the table (tests/lib/ticks.h).
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
@@ -49,10 +50,12 @@ benches() {
 
 # Two regions take namespaces, and the archive a store, so they are driven from Python.
 run() {
+  local -a words
+  read -r -a words <<<"${SLUICE_BENCH_ARGUMENTS-}"
   if [ -e "tests/bench/$1.py" ]; then
-    exec /usr/bin/python3 -B "tests/bench/$1.py"
+    exec /usr/bin/python3 -B "tests/bench/$1.py" "${words[@]}"
   fi
-  exec "$build/bench/bench_$1"
+  exec "$build/bench/bench_$1" "${words[@]}"
 }
 
 # All time of the processors, and the part that the host of a virtual machine has given to others, in ticks.
@@ -80,6 +83,7 @@ for n in ${SLUICE_BENCHES:-$(benches)}; do
   ran=$((ran + 1))
 done
 [ $ran -gt 0 ] || { echo "# no bench in $build/bench" >&2; exit 1; }
+[ "${SLUICE_BENCH_TARGETS-}" != no ] || exit $rc
 
 # The ratios to peers have targets, too.
 awk '$1 == "ratio" { print "of", "ratio_" $2, $3, "ratio" }' "$results" >"$one"
