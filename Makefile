@@ -77,7 +77,7 @@ UNIT      := $(addprefix $(OUT)/unit/,$(basename $(notdir $(UNIT_SRC))))
 FUZZ      := $(patsubst tests/fuzz/%.c,$(OUT)/fuzz/%,$(wildcard tests/fuzz/fuzz_*.c))
 BENCH     := $(patsubst tests/bench/%.c,$(OUT)/bench/%,$(wildcard tests/bench/bench_*.c))
 
-.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-release bench-peers check-full check-netns install deb wheel cross tidy lint clean
+.PHONY: all help deps test demo fuzz test-web test-ecosystem sim sim-mutants instructions instructions-update bench bench-page bench-release bench-peers check-full check-netns install deb wheel cross tidy lint clean
 .DELETE_ON_ERROR:
 .SECONDARY:
 
@@ -308,6 +308,11 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@deploy/deps.sh
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/run.sh build/release
+
+bench-page: ## measure for docs/performance.md and the README, and write them (20 minutes, root; PARTS repeats some)
+	@deploy/deps.sh
+	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
+	@tests/bench/report.py --run $(PARTS)
 
 RELEASE ?= c889112c
 build/commit-%/build/release/sluiced:
