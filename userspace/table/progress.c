@@ -4,17 +4,19 @@
 #include "table/progress.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/text.h"
 #include "base/text_fault.h"
+#include "cluster/cluster.h"
 
 #define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
-enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED };
+enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS };
 static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position", "sluice.writer-epoch",
-                                                      "sluice.pruned", "sluice.expired",
-                                                      "sluice.rounded" };
+                                                      "sluice.pruned",   "sluice.expired",
+                                                      "sluice.rounded",  "sluice.terms" };
 
 static void raise_to(uint64_t *at, uint64_t value) { *at = value > *at ? value : *at; }
 
@@ -85,9 +87,9 @@ static char *put_entry(char *to, unsigned type, uint64_t index, uint64_t number)
 
 void progress_write(const struct progress *p, struct progress_text *ret)
 {
-    const char *const value[] = { ret->position, ret->epoch, ret->pruned, ret->expired,
-                                  ret->rounded };
-    char *expired = ret->expired, *rounded = ret->rounded;
+    const char *const value[] = { ret->position, ret->epoch,   ret->pruned,
+                                  ret->expired,  ret->rounded, ret->terms };
+    char *expired = ret->expired, *rounded = ret->rounded, *terms = ret->terms;
 
     snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
              p->at.index, p->record_ns);
@@ -98,6 +100,10 @@ void progress_write(const struct progress *p, struct progress_text *ret)
                             p->removed.expired[type].record_ns);
         rounded = put_entry(rounded, type, p->rounded.of[type].index, p->rounded.of[type].decimals);
     }
+    *terms = '\0';
+    for (unsigned i = 0; i < p->terms; i++)
+        terms += snprintf(terms, PROGRESS_ENTRY_BYTES + 1, "%" PRIu64 ":%" PRIu64 ",",
+                          p->term[i].term, p->term[i].index);
     for (unsigned i = 0; i < PROGRESS_PROPERTIES; i++)
         ret->property[i] = (struct iceberg_property){ key[i], value[i] };
 }
@@ -129,6 +135,9 @@ static bool read_summary(const struct iceberg *table, struct progress *p)
     while (list != NULL && *list != '\0' && (list = take_type(list, &type)) != NULL)
         list =
             take(take(list, &p->rounded.of[type].index, ':'), &p->rounded.of[type].decimals, ',');
+    list = list != NULL ? iceberg_summary(table, key[TERMS]) ?: "" : NULL;
+    for (; list != NULL && *list != '\0' && p->terms < PROGRESS_TERMS; p->terms++)
+        list = take(take(list, &p->term[p->terms].term, ':'), &p->term[p->terms].index, ',');
     return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
            take(iceberg_summary(table, key[EPOCH]), &p->writer_epoch, 0) &&
            take(iceberg_summary(table, key[PRUNED]), &p->removed.pruned, 0);
@@ -151,6 +160,82 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
     if (e == 0)
         *ret = p;
     return e;
+}
+
+void progress_move(struct progress *p, const struct record_source *log, struct ingestion_id at)
+{
+    struct log_record r;
+    const void *payload;
+    const bool is_read = at.index > 0 && log->get(log->arg, at.index, &r, &payload) == 0;
+
+    p->at = at;
+    p->record_ns = is_read ? r.time_ns : 0;
+    while (p->terms > 0 && (p->term[p->terms - 1].index > at.index ||
+                            (is_read && p->term[p->terms - 1].term == r.term)))
+        p->terms--;
+    if (!is_read)
+        return;
+    if (p->terms == PROGRESS_TERMS)
+        memmove(p->term, p->term + 1, --p->terms * sizeof *p->term);
+    p->term[p->terms++] = (struct progress_term){ r.term, at.index };
+}
+
+/* One leader writes all records of a term. So if the table had a position in a term, and the log
+ * has a record of that term there or earlier, both are equal up to that record. */
+static enum follow_code find_common(const struct progress *p, const struct record_source *log,
+                                    uint64_t last, struct follow_fault *ret)
+{
+    const uint64_t first = log->first(log->arg);
+
+    *ret = (struct follow_fault){ .code = FOLLOW_TAKEN_BACK, .error = -ESTALE };
+    for (unsigned i = p->terms; i-- > 0 && MIN(p->term[i].index, last) >= first;) {
+        const uint64_t index = MIN(p->term[i].index, last);
+        struct log_record r;
+        const void *payload;
+        const int e = log->get(log->arg, index, &r, &payload);
+
+        if (e < 0 && tiers_hole_at(index) == NULL)
+            return fault_unreadable(ret, index, e);
+        if (e == 0 && r.term == p->term[i].term) {
+            ret->resume =
+                (struct ingestion_id){ r.term >> CLUSTER_EPOCH_SHIFT, index, POSITION_RECORD_END };
+            break;
+        }
+    }
+    return ret->code;
+}
+
+enum follow_code progress_check(const struct progress *p, const struct record_source *log,
+                                struct follow_fault *ret_fault)
+{
+    const uint64_t index = p->at.index, first = log->first(log->arg), last = log->last(log->arg);
+    const enum follow_code code = index > 0 ? position_check(log, &p->at, ret_fault) : FOLLOW_OK;
+    const struct progress_term *newest = p->terms > 0 ? &p->term[p->terms - 1] : NULL;
+    const struct tiers_hole *hole = tiers_hole_at(index);
+    struct ingestion_id end;
+    struct log_record r;
+    const void *payload;
+    int e;
+
+    /* Rows in front of the log's first record leave the table anyway, whatever their history. */
+    if (code == FOLLOW_TAKEN_BACK && ret_fault->resume.index >= first)
+        return find_common(p, log, ret_fault->resume.index, ret_fault);
+    if (index == 0 || index < first ||
+        (code != FOLLOW_OK && (hole == NULL || ret_fault->error != -EREMOTEIO)))
+        return code;
+    if ((e = position_of_record(log, last, &end)) < 0)
+        return fault_unreadable(ret_fault, last, e);
+    if (end.epoch == p->at.epoch)
+        return FOLLOW_OK;
+    if (hole != NULL)
+        return hole->first > first ? find_common(p, log, hole->first - 1, ret_fault) : FOLLOW_OK;
+    if ((e = log->get(log->arg, index, &r, &payload)) < 0)
+        return fault_unreadable(ret_fault, index, e);
+    /* A table of an earlier release knows only the record's time. */
+    if (newest != NULL && newest->index == index ? newest->term == r.term
+                                                 : p->record_ns == r.time_ns)
+        return FOLLOW_OK;
+    return find_common(p, log, index, ret_fault);
 }
 
 int progress_lag(const struct ingestion_id *at, const struct record_source *log,

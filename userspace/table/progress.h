@@ -8,6 +8,8 @@
  *   sluice.expired       TYPE:INDEX:NS, for each type the last row that was left out for its age
  *   sluice.rounded       TYPE:INDEX:DECIMALS, for each type the end of the last file with rounded
  *                        values, and the decimals that all need. Release 0.3 drops this property
+ *   sluice.terms         TERM:INDEX, for the latest terms the last position that the table had in
+ *                        each, oldest first. Earlier releases drop this property
  *
  * Thread:  any; nothing is shared.
  */
@@ -17,8 +19,9 @@
 #include "store/follow/position.h"
 #include "table/data_file.h"
 
-#define PROGRESS_PROPERTIES  5u
-#define PROGRESS_ENTRY_BYTES 46u /* of one type in a list */
+#define PROGRESS_PROPERTIES  6u
+#define PROGRESS_TERMS       16u
+#define PROGRESS_ENTRY_BYTES 46u /* of one type or term in a list */
 
 /* The rows that the table lacks because of retention. */
 struct removed {
@@ -41,12 +44,17 @@ struct progress {
     uint64_t writer_epoch;
     struct removed removed;
     struct rounded rounded;
+    unsigned terms;
+    struct progress_term {
+        uint64_t term, index;
+    } term[PROGRESS_TERMS];
 };
 
 struct progress_text {
     struct iceberg_property property[PROGRESS_PROPERTIES];
     char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
     char rounded[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
+    char terms[PROGRESS_TERMS * PROGRESS_ENTRY_BYTES + 1];
 };
 
 /* Notes rows up to this one, which x does not see. */
@@ -66,6 +74,13 @@ void progress_write(const struct progress *p, struct progress_text *ret);
 /* Loads the table, its progress and its files. Errors are those of iceberg.h. */
 int progress_load(struct iceberg *table, struct bucket_call *c, struct progress *ret,
                   struct data_files *files);
+
+/* Moves the position, forwards or back, in a log that has all of the table's rows up to there. */
+void progress_move(struct progress *p, const struct record_source *log, struct ingestion_id at);
+/* As position_check(), but it also finds logs that diverge before the end of an epoch. After
+ * FOLLOW_TAKEN_BACK, the rows up to `resume` are surely right, and its index may be 0. */
+enum follow_code progress_check(const struct progress *p, const struct record_source *log,
+                                struct follow_fault *ret_fault);
 
 /* How far a table with this position is behind the log's last event. *ret_since_ns: when the log
  * took the first event that the table lacks, or 0. Returns 0 or a negative errno. */

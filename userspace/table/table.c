@@ -381,8 +381,7 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
     e = e ?: await_hint(t, &a->site, c, iceberg_state(table).version);
     if (e == 0) {
         const struct iceberg_state state = iceberg_state(table);
-        const enum follow_code code =
-            p.at.index > 0 ? position_check(&a->log, &p.at, &fault) : FOLLOW_OK;
+        const enum follow_code code = progress_check(&p, &a->log, &fault);
 
         put_state(s, &state, &p.at);
         put_shape(t, s, state.shape, rounded_decimals(&p.rounded, &files));

@@ -197,11 +197,10 @@ static int check_position(struct verification *v)
 {
     const struct record_source *log = v->site->log;
     struct follow_fault fault;
-    enum follow_code code = FOLLOW_OK;
+    enum follow_code code;
 
     follower_seek(&v->follower, log, log->first(log->arg) ?: 1);
-    if (v->progress.at.index > 0)
-        code = position_check(log, &v->progress.at, &fault);
+    code = progress_check(&v->progress, log, &fault);
     if (code == FOLLOW_TAKEN_BACK || code == FOLLOW_INVALID) {
         differs(v, NULL, "the table has rows that a failover has cut from the log");
         return 0;

@@ -27,7 +27,7 @@ enum job {
     JOB_NONE,
     JOB_REWRITE,   /* replaces the files of its selection */
     JOB_REBUILD,   /* replaces the files up to job_at */
-    JOB_TAKE_BACK, /* moves the position back to job_at; like the next one, it stops appends */
+    JOB_TAKE_BACK, /* moves the position to job_at; like the next one, it stops appends */
     JOB_REPLACE,   /* begins the table anew */
 };
 
@@ -121,22 +121,6 @@ static void begin_append(struct writer *w)
     w->commit_ns = 0;
 }
 
-/* 0: it cannot be read. */
-static uint64_t record_ns(const struct writer *w, uint64_t index)
-{
-    const struct record_source *log = w->site.log;
-    struct log_record record;
-    const void *payload;
-
-    return index > 0 && log->get(log->arg, index, &record, &payload) == 0 ? record.time_ns : 0;
-}
-
-static void move_to(const struct writer *w, struct progress *p, struct ingestion_id at)
-{
-    p->at = at;
-    p->record_ns = record_ns(w, at.index);
-}
-
 /* The state has changed. */
 static int take_state(struct writer *w)
 {
@@ -194,12 +178,18 @@ static int commit(struct writer *w, const struct scan *s, const struct progress 
 
 /* --- jobs ------------------------------------------------------------------------------------- */
 
+/* Does the job write all files again? */
+static bool is_whole(const struct writer *w)
+{
+    return w->job != JOB_NONE && w->rewrite.range == NULL;
+}
+
 static bool is_replaced(const struct writer *w, const struct data_file *f)
 {
     if (w->job == JOB_REWRITE)
         return data_files_find(&w->rewrite.selection, f->day, f->type, f->first) != NULL;
     if (w->job == JOB_TAKE_BACK)
-        return f->last > w->job_at.index;
+        return is_whole(w) || f->last > w->job_at.index;
     return w->job == JOB_REBUILD && f->first <= w->job_at.index;
 }
 
@@ -214,7 +204,8 @@ static int begin_job(struct writer *w, enum job job, struct ingestion_id at,
     return 0;
 }
 
-static int begin_replacing(struct writer *w)
+/* The job writes the whole log. */
+static int begin_anew(struct writer *w, enum job job)
 {
     const struct record_source *log = w->site.log;
     const uint64_t last = log->last(log->arg);
@@ -223,10 +214,14 @@ static int begin_replacing(struct writer *w)
     const int e = position_of_record(log, last, &end);
 
     if (e == 0)
-        return iceberg_reshape(w->table, &w->call, w->moment.shape)
-                   ?: begin_job(w, JOB_REPLACE, end, NULL);
+        return begin_job(w, job, end, NULL);
     fault_unreadable(&fault, last, e);
     return FAIL(w, e, "%s", fault.message);
+}
+
+static int begin_replacing(struct writer *w)
+{
+    return iceberg_reshape(w->table, &w->call, w->moment.shape) ?: begin_anew(w, JOB_REPLACE);
 }
 
 /* The files that have rows on both sides of the cut are written again. */
@@ -234,6 +229,11 @@ static int begin_taking_back(struct writer *w, const struct ingestion_id *kept)
 {
     struct data_files selection = { 0 };
 
+    if (kept->index == 0) {
+        report_warn("table_rebuilds", "the table is made again, since it cannot tell which of its "
+                                      "rows a failover has cut from the log");
+        return begin_anew(w, JOB_TAKE_BACK);
+    }
     for (size_t i = 0; i < w->files.n; i++) {
         const struct data_file *f = &w->files.at[i];
 
@@ -243,32 +243,32 @@ static int begin_taking_back(struct writer *w, const struct ingestion_id *kept)
         }
     }
     report_warn("table_taken_back",
-                "a failover has cut the log after index %" PRIu64
-                ", so the table gives up its later rows",
+                "a failover has cut the log, so the table gives up its rows after index %" PRIu64,
                 kept->index);
     return begin_job(w, JOB_TAKE_BACK, *kept, &selection);
 }
 
 static int finish_job(struct writer *w)
 {
-    const bool is_whole = w->job == JOB_REBUILD || w->job == JOB_REPLACE;
     const bool moves = w->job >= JOB_TAKE_BACK;
     struct progress p = w->progress;
     int e;
 
-    if (is_whole)
+    if (is_whole(w))
         p.removed = (struct removed){ 0 };
-    if (w->job == JOB_REPLACE)
+    if (is_whole(w) && moves) {
         p.rounded = (struct rounded){ 0 };
+        p.terms = 0;
+    }
     removed_add(&p.removed, &w->rewrite.removed);
     rounded_add(&p.rounded, &w->rewrite.rounded);
     if (moves)
-        move_to(w, &p, w->job_at);
+        progress_move(&p, w->site.log, w->job_at);
     p.writer_epoch = w->epoch;
     e = commit(w, &w->rewrite, &p, is_replaced);
     if (e < 0)
         return e;
-    if (is_whole) {
+    if (is_whole(w)) {
         report_info("table", "the table is rebuilt");
         w->part[PART_CLEAN].due_ns = 0;
     }
@@ -329,14 +329,17 @@ static int resume(struct writer *w, bool is_requested)
     /* Iceberg cannot change a scale, and files of two shapes must never be in one snapshot. */
     if (is_requested && !table_shape_is_same(w->figures.state.shape, w->moment.shape))
         return begin_replacing(w);
-    switch (p.at.index > 0 ? position_check(w->site.log, &p.at, &fault) : FOLLOW_OK) {
+    switch (progress_check(&p, w->site.log, &fault)) {
     case FOLLOW_OK:
+        progress_move(&p, w->site.log, p.at); /* a table of an earlier release gets its term */
         /* A data directory that was put back from a copy writes other records at the same place. */
-        if (p.record_ns != 0 && (record_ns(w, p.at.index) ?: p.record_ns) != p.record_ns)
+        if (p.record_ns != 0 && (w->progress.record_ns ?: p.record_ns) != p.record_ns)
             return is_requested ? begin_replacing(w)
                                 : FAIL(w, -EUCLEAN,
                                        "the table was made from another copy of this log, which "
                                        "has other events");
+        if (p.record_ns != 0)
+            w->progress = p;
         /* fall through */
     case FOLLOW_PRUNED: /* the scan counts what it misses */
         begin_append(w);
@@ -506,7 +509,7 @@ static int finish_append(struct writer *w)
 
     note_removed(w, &p, &w->append.removed);
     rounded_add(&p.rounded, &w->append.rounded);
-    move_to(w, &p, w->append.at);
+    progress_move(&p, w->site.log, w->append.at);
     e = commit(w, &w->append, &p, NULL);
     if (e < 0)
         return e;
@@ -655,8 +658,7 @@ const struct writer_figures *writer_figures(struct writer *w)
     f->problem[0] = '\0';
     for (unsigned part = 0; part < PARTS && f->problem[0] == '\0'; part++)
         strcpy(f->problem, w->part[part].problem);
-    f->rebuild_index =
-        w->job == JOB_REBUILD || w->job == JOB_REPLACE ? w->rewrite.follower.next : 0;
+    f->rebuild_index = is_whole(w) ? w->rewrite.follower.next : 0;
     f->written_bytes = w->context.written_bytes;
     return f;
 }

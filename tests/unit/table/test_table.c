@@ -31,7 +31,7 @@
 static struct {
     char dir[64];
     struct chain chain;
-    uint64_t history, epoch;
+    uint64_t history, epoch, term; /* the term within the epoch */
     uint64_t reads, unreadable;
     uint64_t pruned_when_read;
     struct expiry expiry;
@@ -98,7 +98,7 @@ static const struct record_source source = { .get = log_get,
 static void add_other_record(void)
 {
     t.chain.time_ns = t.now_ns;
-    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | 1;
+    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | t.term;
     chain_add(&t.chain, LOG_SEAL, "", 0);
 }
 
@@ -106,7 +106,7 @@ static void add_other_record(void)
 static void add(unsigned type, unsigned events, unsigned ago, unsigned days)
 {
     t.chain.time_ns = t.now_ns;
-    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | 1;
+    t.chain.term = t.epoch << CLUSTER_EPOCH_SHIFT | t.term;
     for (unsigned i = 0; i < events * days; i++) {
         const uint64_t time_ns = BEGIN_NS - (ago + i % days) * DAY_NS - i;
         const struct event_log_event e = {
@@ -119,11 +119,16 @@ static void add(unsigned type, unsigned events, unsigned ago, unsigned days)
     chain_flush(&t.chain);
 }
 
-static void fail_over(uint64_t kept)
+static void cut_after(uint64_t kept)
 {
     while (t.chain.n > kept)
         free((void *)t.chain.at[--t.chain.n].payload);
     t.history++;
+}
+
+static void fail_over(uint64_t kept)
+{
+    cut_after(kept);
     t.epoch++;
     add_other_record();
 }
@@ -198,6 +203,7 @@ static int begin(void **state)
     char why[BUCKET_WHY_BYTES];
 
     t = (typeof(t)){ .epoch = 1,
+                     .term = 1,
                      .now_ns = BEGIN_NS,
                      .shape = { COLUMN_DECIMALS, true },
                      .table = { .name = "events",
@@ -498,6 +504,136 @@ static void a_failover_takes_rows_back_and_stops_the_old_leader(void **state)
     assert_table(50);
 }
 
+/* Record 2 has 10 trades, and is followed by three of a second leader, with 20 trades each. */
+static void write_with_two_leaders(void)
+{
+    add(TRADE, 10, 0, 1);
+    run(32);
+    t.term = 2;
+    for (unsigned i = 0; i < 3; i++)
+        add(TRADE, 20, 0, 1);
+    run(32);
+    assert_table(70);
+}
+
+/* The other region has not heard of the second leader, and has more records of the first. */
+static void fail_over_to_the_deposed_leader(unsigned records)
+{
+    cut_after(2);
+    t.term = 1;
+    for (unsigned i = 0; i < records; i++)
+        add(QUOTE, 1, 0, 1);
+    fail_over(t.chain.n);
+    restart();
+}
+
+static void logs_that_diverge_before_the_end_of_an_epoch_leave_no_wrong_row(void **state)
+{
+    for (unsigned records = 1; records <= 4; records++) {
+        assert_int_equal(end(state) ?: begin(state), 0);
+        write_with_two_leaders();
+        fail_over_to_the_deposed_leader(records);
+        assert_has(verified()->difference[0], "a failover has cut");
+        run(35);
+        assert_table(10 + records);
+        assert_int_equal(figures()->commits, 3); /* the epoch, the way back, and the new rows */
+        restart();
+        run(35);
+        assert_int_equal(figures()->commits, 0);
+    }
+}
+
+static void a_failover_back_to_the_first_region_brings_its_rows_again(void **state)
+{
+    write_with_two_leaders();
+    fail_over_to_the_deposed_leader(3);
+    run(35);
+    assert_table(13);
+    cut_after(2);
+    t.epoch = 1;
+    t.term = 2;
+    for (unsigned i = 0; i < 5; i++)
+        add(TRADE, 20, 0, 1);
+    t.epoch = 2;
+    fail_over(t.chain.n);
+    run(35);
+    assert_table(110);
+}
+
+static void a_failover_within_one_term_reads_only_the_files_at_the_cut(void **state)
+{
+    write_with_two_leaders();
+    fail_over(4);
+    t.unreadable = 2;
+    run(2);
+    t.unreadable = 0;
+    assert_int_equal(figures()->at.index, 4);
+    assert_table(50);
+}
+
+static void a_table_that_has_outlived_its_terms_is_made_again_in_one_commit(void **state)
+{
+    write_with_two_leaders();
+    for (unsigned i = 0; i < PROGRESS_TERMS; i++) {
+        t.term++;
+        add(TRADE, 1, 0, 1);
+        run(32);
+    }
+    fail_over_to_the_deposed_leader(2);
+    run(2);
+    assert_int_equal(figures()->commits, 2);
+    assert_true(figures()->state.snapshots > PROGRESS_TERMS);
+    assert_table(12);
+}
+
+/* Commits the summary as earlier releases write it. */
+static void drop_the_terms(void)
+{
+    struct progress_text text;
+    struct iceberg_change change = { .property = text.property,
+                                     .properties = PROGRESS_PROPERTIES - 1,
+                                     .keep_ms = 3600000 };
+    struct data_files files = { 0 };
+    struct bucket_call c = { 0 };
+    struct iceberg *table;
+    struct progress p;
+
+    assert_int_equal(site_open_table(&table, &t.site, c.why), 0);
+    assert_int_equal(progress_load(table, &c, &p, &files), 0);
+    progress_write(&p, &text);
+    assert_int_equal(iceberg_commit(table, &c, &change), 0);
+    assert_null(iceberg_summary(table, "sluice.terms"));
+    data_files_fini(&files);
+    iceberg_close(table);
+}
+
+static void a_table_without_terms_is_made_again_if_it_may_have_wrong_rows(void **state)
+{
+    for (unsigned records = 1; records <= 4; records++) {
+        assert_int_equal(end(state) ?: begin(state), 0);
+        write_with_two_leaders();
+        drop_the_terms();
+        fail_over_to_the_deposed_leader(records);
+        run(35);
+        assert_table(10 + records);
+    }
+}
+
+static void a_table_without_terms_goes_on_if_the_log_has_its_record(void **state)
+{
+    write_with_two_leaders();
+    drop_the_terms();
+    fail_over(5);
+    restart();
+    add(QUOTE, 1, 0, 1);
+    t.unreadable = 2;
+    run(35);
+    fail_over(6);
+    run(2);
+    t.unreadable = 0;
+    assert_table(70);
+}
+
 static void another_cluster_gets_the_table_only_by_a_rebuild(void **state)
 {
     add(TRADE, 10, 0, 1);
@@ -750,6 +886,12 @@ int main(void)
         TEST(a_full_bucket_is_a_problem_until_it_has_room),
         TEST(two_leaders_at_once_write_each_event_once),
         TEST(a_failover_takes_rows_back_and_stops_the_old_leader),
+        TEST(logs_that_diverge_before_the_end_of_an_epoch_leave_no_wrong_row),
+        TEST(a_failover_back_to_the_first_region_brings_its_rows_again),
+        TEST(a_failover_within_one_term_reads_only_the_files_at_the_cut),
+        TEST(a_table_that_has_outlived_its_terms_is_made_again_in_one_commit),
+        TEST(a_table_without_terms_is_made_again_if_it_may_have_wrong_rows),
+        TEST(a_table_without_terms_goes_on_if_the_log_has_its_record),
         TEST(another_cluster_gets_the_table_only_by_a_rebuild),
         TEST(a_log_that_was_put_back_from_a_copy_does_not_continue_the_table),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
