@@ -9,6 +9,8 @@ import time
 
 import pytest
 
+import parquet_reader
+import table_rig
 from archive_rig import EAGER, archived, expect_events, freed, in_store, problem, send, state, well
 from kept_node import read_to_end, subscribed
 from rule_rig import put, reaches
@@ -188,6 +190,53 @@ def test_move_and_table(holed):
         node.cli("log", "prune", "--before", str(hole["lastIndex"] + 1), "--yes")
         wait_until(lambda: not files_of(pathlib.Path(node.keys["archive.url"]), records["lost"]), "the mark goes")
         expect_equal(node.cli("query", "--count").stdout, b"%d\n" % N, "events")
+
+
+def expect_rows(node, wanted):
+    location = node.json("table", "status", "--wait")["location"]
+    rows = [(r["source"], r["id"]) for found in table_rig.files(location).values() for r in found]
+    expect_equal(sorted(rows), sorted((source, str(i)) for source in wanted for i in range(N)), "the table's rows")
+    node.cli("table", "verify")
+
+
+@pytest.mark.parametrize("case", ["files", "one-file", "last", "stopped"])
+def test_table_drops_the_rows(case):
+    """the table has an event once that is sent again, and the rows of the lost pack are kept beside it"""
+    bucket, lake = pathlib.Path(WORK, case + "-bucket"), pathlib.Path(WORK, case + "-table")
+    node = Node("drops-" + case, **EAGER, archive__url=str(bucket))
+    plain = node.keys
+    with_table = {**plain, "table.url": str(lake), "table.delay_s_max": 1, "table.compact_after_s": 1}
+    written = ["before", "lost"] if case == "last" else list(EVENTS)
+    records = {}
+    node.configure(plain if case == "one-file" else with_table)
+    with node:
+        node.set("skew.past_ms", "3600000")
+        for source in written:
+            records[source] = stored(node.port, EVENTS[source]).index
+            if case != "one-file":
+                expect_rows(node, records)
+            freed(node, records[source])
+    node.configure(with_table)
+    with node:
+        expect_rows(node, written)
+    lose(bucket, records["lost"])
+    if case == "stopped":  # the loss is older than this writer
+        node.configure(plain)
+        with node:
+            accept(node, records["lost"], "--yes")
+        node.configure(with_table)
+    with node:
+        if case != "stopped":
+            accept(node, records["lost"], "--yes")
+        expect_rows(node, set(written) - {"lost"})
+        kept = sorted(lake.glob("events/lost/*"))
+        ids = [r["id"] for path in kept for r in parquet_reader.read(path.read_bytes()).rows() if r["source"] == "lost"]
+        expect_equal(sorted(map(int, ids)), list(range(N)), "the rows that are kept")
+        expect_equal(how(node, "lost"), {"new"}, "sent again")
+        expect_rows(node, written)
+        node.cli("table", "rebuild")
+        expect_rows(node, written)
+        expect_equal(sorted(lake.glob("events/lost/*")), kept, "the copies after a rebuild")
 
 
 def test_restore(holed):

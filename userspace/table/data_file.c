@@ -144,6 +144,27 @@ void data_files_fini(struct data_files *files)
     *files = (struct data_files){ 0 };
 }
 
+int holes_add(struct holes *holes, const struct tiers_hole *hole)
+{
+    for (size_t i = 0; i < holes->n; i++) {
+        if (holes->at[i] == hole)
+            return 0;
+    }
+    if (!ALLOC_GROW(holes->at, holes->room, holes->n + 1))
+        return -ENOMEM;
+    holes->at[holes->n++] = hole;
+    return 0;
+}
+
+bool holes_meet(const struct holes *holes, uint64_t first, uint64_t last)
+{
+    for (size_t i = 0; holes != NULL && i < holes->n; i++) {
+        if (holes->at[i]->first <= last && holes->at[i]->last >= first)
+            return true;
+    }
+    return false;
+}
+
 struct data_file *data_files_find(const struct data_files *files, int32_t day, uint8_t type,
                                   uint64_t index)
 {

@@ -3,7 +3,8 @@
  *
  * A file has all events of one day and type from a range of records, except those that retention
  * had removed when it was written. The ranges of one day and type never overlap. So any file can be
- * written again from the log, and the node needs no reader for Parquet.
+ * written again from the log, and the node needs no reader for Parquet. A range that meets a lost
+ * pack is from before the loss, since no later file reaches across one.
  *
  * The facts are kept in the note, which is a part of the file's name. Each is a number in base 36:
  *
@@ -15,6 +16,7 @@
 #ifndef SLUICE_TABLE_DATA_FILE_H
 #define SLUICE_TABLE_DATA_FILE_H
 
+#include "cluster/disk/tiers.h"
 #include "store/expiry.h"
 #include "table/iceberg/iceberg.h"
 
@@ -42,6 +44,12 @@ struct data_files {
     size_t n, room;
 };
 
+/* Lost packs, in no order. */
+struct holes {
+    const struct tiers_hole **at;
+    size_t n, room;
+};
+
 typedef const char *(*type_name_fn)(unsigned type);
 
 static inline int32_t data_day(uint64_t time_ns) { return (int32_t)(time_ns / EXPIRY_DAY_NS); }
@@ -63,6 +71,11 @@ void data_files_check_names(struct data_files *files, type_name_fn names);
 /* Appends a copy, which borrows nothing. Returns 0 or -ENOMEM. */
 int data_files_add(struct data_files *files, const struct data_file *f);
 void data_files_fini(struct data_files *files);
+
+/* Does nothing if it has this one. Returns 0 or -ENOMEM. */
+int holes_add(struct holes *holes, const struct tiers_hole *hole);
+/* Is one of these records lost? holes may be NULL. */
+bool holes_meet(const struct holes *holes, uint64_t first, uint64_t last);
 
 /* The file for an event of this record, or NULL. */
 struct data_file *data_files_find(const struct data_files *files, int32_t day, uint8_t type,

@@ -27,7 +27,7 @@ static bool is_outdated(const struct table_facts *t, const struct data_file *f)
 {
     const uint64_t since_ns = t->expiry->since_ns[f->type];
 
-    if (f->is_misnamed)
+    if (f->is_misnamed || holes_meet(t->holes, f->first, f->last))
         return true;
     if (f->first_ns < since_ns)
         return f->first_ns + TABLE_EXPIRED_NS < since_ns;
@@ -66,6 +66,7 @@ static struct choice choose(const struct table_facts *t, const struct data_file 
 
         for (uint64_t rows = c.from->rows;
              c.from > from && joins(c.from - 1, level, rows) &&
+             !holes_meet(t->holes, c.from[-1].last, c.from->first) &&
              c.memory_bytes + c.from[-1].memory_bytes <= t->memory_bytes;
              rows += c.from->rows)
             c.memory_bytes += (--c.from)->memory_bytes;

@@ -19,9 +19,10 @@ struct table_facts {
     const struct expiry *expiry;
     uint64_t now_ns; /* Unix */
     uint64_t compact_after_ns;
-    uint64_t memory_bytes; /* for the rows of all chosen files */
-    uint64_t unreadable;   /* files that begin with this record or before it are left alone */
-    bool may_trim;         /* files whose first records were pruned before they expired */
+    uint64_t memory_bytes;     /* for the rows of all chosen files */
+    uint64_t unreadable;       /* files that begin with this record or before it are left alone */
+    bool may_trim;             /* files whose first records were pruned before they expired */
+    const struct holes *holes; /* may be NULL */
 };
 
 /* Has retention removed the first row of the file, or all of them? A file that is not whole in this

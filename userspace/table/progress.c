@@ -252,6 +252,10 @@ int progress_lag(const struct ingestion_id *at, const struct record_source *log,
         entries = memo->at.index - at->index;
     for (uint64_t i = from; e == 0 && i <= memo->at.index && i < from + LAG_RECORDS_MAX; i++) {
         e = log->get(log->arg, i, &record, &payload);
+        if (e == -EREMOTEIO && tiers_hole_at(i) != NULL) {
+            i = tiers_hole_at(i)->last;
+            e = 0;
+        }
         if (record.type == LOG_EVENTS)
             break;
     }

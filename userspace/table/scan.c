@@ -141,11 +141,23 @@ static int fail_to_read(const struct scan *s, const struct scan_context *c, int 
     return FAIL(c, e, "%s", fault->message);
 }
 
+/* The files end in front of it, so that their ranges show that they have none of its rows. */
+static int pass_hole(struct scan *s, struct scan_context *c, const struct tiers_hole *hole)
+{
+    if (holes_add(&c->holes, hole) < 0 || sorter_seal(&s->sorter) < 0)
+        return FAIL(c, -ENOMEM, "there is no memory to sort the events");
+    report_warn("table_skips", "the table goes on without some events: %s",
+                tiers_strerror(tiers_refuse_hole(hole)));
+    if (hole->last > s->at.index)
+        s->at = (struct ingestion_id){ hole->epoch, hole->last, POSITION_RECORD_END };
+    follower_seek(&s->follower, c->log, hole->last + 1);
+    return 1;
+}
+
 /* Returns 1 if it has got further. */
-static int read_record(struct scan *s, const struct scan_context *c)
+static int read_record(struct scan *s, struct scan_context *c)
 {
     struct follower *f = &s->follower;
-    const struct tiers_hole *hole;
     struct follow_fault fault;
     int e;
 
@@ -153,19 +165,15 @@ static int read_record(struct scan *s, const struct scan_context *c)
     if (has_read_all(s) || f->next > c->log->last(c->log->arg))
         return 0;
     e = follower_open_risk(f, c->log);
+    if (e == -EREMOTEIO && tiers_hole_at(f->next) != NULL)
+        return pass_hole(s, c, tiers_hole_at(f->next));
     if (e < 0) {
         fault_no_risk(&fault, e);
         return fail_to_read(s, c, e, &fault);
     }
     e = follower_read(f, c->log);
-    /* A file with rows of a lost pack is their last copy, so it is not written again. */
-    if (e == -EREMOTEIO && s->range == NULL && (hole = tiers_hole_at(f->next)) != NULL) {
-        report_warn("table_skips", "the table goes on without some events: %s", tiers_error());
-        if (hole->last > s->at.index)
-            s->at = (struct ingestion_id){ hole->epoch, hole->last, POSITION_RECORD_END };
-        follower_seek(f, c->log, hole->last + 1);
-        return 1;
-    }
+    if (e == -EREMOTEIO && tiers_hole_at(f->next) != NULL)
+        return pass_hole(s, c, tiers_hole_at(f->next));
     if (e < 0) {
         fault_unreadable(&fault, f->next, e);
         return fail_to_read(s, c, e, &fault);
@@ -243,16 +251,19 @@ static void turn_round(struct scan *s, const struct record_source *log)
     }
 }
 
+static bool takes_more(const struct sorter *s)
+{
+    return !sorter_is_sealed(s) && !sorter_is_full(s);
+}
+
 int scan_step(struct scan *s, struct scan_context *c)
 {
     size_t bytes = 0;
 
     turn_round(s, c->log);
-    if (s->sorter.rows > 0 &&
-        (sorter_is_sealed(&s->sorter) || sorter_is_full(&s->sorter) || has_read_all(s)))
+    if (s->sorter.rows > 0 && (!takes_more(&s->sorter) || has_read_all(s)))
         return write_file(s, c);
-    for (unsigned n = 0; n < STEP_RECORDS && bytes < STEP_BYTES && !sorter_is_full(&s->sorter);
-         n++) {
+    for (unsigned n = 0; n < STEP_RECORDS && bytes < STEP_BYTES && takes_more(&s->sorter); n++) {
         const int e = read_record(s, c);
 
         if (e <= 0)

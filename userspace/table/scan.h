@@ -2,7 +2,8 @@
  * scan.h - goes through a part of the log, and writes data files for a later commit.
  *
  * Appending, compacting and rebuilding are all scans. They differ in their records, and in whether
- * they take all events or those of some files. Events that retention has removed are left out.
+ * they take all events or those of some files. Events that retention has removed are left out,
+ * and so are those of a lost pack.
  *
  * Thread:  one owner.
  * Memory:  a sorter's, and 400 bytes for each file that waits for its commit.
@@ -24,6 +25,7 @@ struct scan_context {
     struct expiry expiry;
     type_name_fn names;
     uint64_t written_bytes; /* a counter */
+    struct holes holes;     /* a scan adds those that it passes */
 };
 
 struct scan {

@@ -87,6 +87,25 @@ int site_remove_request(const struct site *site, struct bucket_call *c)
     return bucket_remove(site->bucket, c, &o);
 }
 
+int site_keep_file(const struct site *site, struct bucket_call *c, const char *name)
+{
+    struct bucket_object file = { 0 }, copy = { 0 };
+    void *data;
+    int e;
+
+    strcpy(file.name, name);
+    snprintf(copy.name, sizeof copy.name, "%s/lost%s", site->table->name, strrchr(name, '/'));
+    e = exists(site, c, copy) ?: bucket_stat(site->bucket, c, &file);
+    if (e != 0)
+        return e > 0 || e == -ENOENT ? 0 : e;
+    data = malloc(file.bytes + 1);
+    e = data != NULL ? bucket_read(site->bucket, c, &file, data, file.bytes, 0)
+                     : ICEBERG_NO_MEMORY(c);
+    e = e ?: warehouse_write(site->bucket, c, copy.name, data, file.bytes);
+    free(data);
+    return e;
+}
+
 static size_t memo_of(const struct site *site, char ret[MEMO_BYTES])
 {
     snprintf(ret, MEMO_BYTES, "1 %s/%s\n", bucket_url(site->bucket), site->table->name);

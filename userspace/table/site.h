@@ -4,6 +4,9 @@
  * A request for a rebuild is the object NAME/rebuild-CLUSTER, which the leader removes when it is
  * done. So any node can take the request, and it outlasts the leader.
  *
+ * A data file with rows of a lost pack may be their last copy. So it is copied to NAME/lost/ before
+ * it leaves the table, and nothing removes it from there.
+ *
  * A directory that is not mounted looks empty. So each node notes where it has seen a table, in the
  * file `table-location` of its data directory. That is one line, which begins with its version:
  *
@@ -38,6 +41,9 @@ int site_has_hint(const struct site *site, struct bucket_call *c, uint64_t versi
 int site_request_rebuild(const struct site *site, struct bucket_call *c);
 int site_has_request(const struct site *site, struct bucket_call *c);
 int site_remove_request(const struct site *site, struct bucket_call *c);
+
+/* Copies a data file to NAME/lost/, unless it is there already, or is missing itself. */
+int site_keep_file(const struct site *site, struct bucket_call *c, const char *name);
 
 bool site_is_remembered(const struct site *site, const char *data_dir);
 int site_remember(const struct site *site, const char *data_dir);

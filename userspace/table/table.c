@@ -3,13 +3,16 @@
  */
 #include "table/table.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 
 #include "base/job/job.h"
 #include "base/text.h"
 #include "base/text_fault.h"
+#include "cluster/read/sealed.h"
 #include "cluster/wire/peer_frame.h"
 #include "table/verify.h"
 
@@ -17,7 +20,8 @@
 #define LOOK_NS  (100 * NS_PER_MS) /* at the cluster, and at a log that grows */
 #define HINT_NS  (3 * NS_PER_S)
 #define PEEK_S   10u /* at most between two looks for a table that the node has not seen yet */
-#define LATE_NS  (30 * NS_PER_S) /* beyond table.delay_s_max: the lag is a problem */
+#define HOLES_NS (600 * NS_PER_S) /* at most between two looks for lost packs */
+#define LATE_NS  (30 * NS_PER_S)  /* beyond table.delay_s_max: the lag is a problem */
 
 /* One thread's access to the log and the table. */
 struct access {
@@ -41,6 +45,8 @@ struct table {
     uint64_t needs, needs_history; /* the first record that the table may lack; 0: not known */
     uint64_t peek_ns;
     bool is_remembered;
+    struct holes holes;
+    uint64_t losses, losses_ns, holes_ns; /* the log's count, since when it is so, the next look */
 
     /* With job.thread.lock. */
     char owner[33]; /* "": the node belongs to no cluster yet */
@@ -72,26 +78,67 @@ static struct table_shape wanted_shape(const struct table *t)
                : TABLE_SHAPE_FIRST;
 }
 
+/* Opens all stubs, but only while the log has a lost pack. */
+static int find_holes(const struct table *t, const struct cluster_tiers *tiers, struct holes *ret)
+{
+    struct sealed_list list;
+    int dir, e;
+
+    ret->n = 0;
+    if (tiers->lost == 0 || tiers->lost < tiers->first)
+        return 0;
+    if ((dir = open(t->config.log_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
+        return -errno;
+    e = sealed_list_read(&list, dir);
+    close(dir);
+    if (e < 0)
+        return e;
+    for (size_t i = 0; e == 0 && i < list.n; i++) {
+        const struct tiers_hole *hole = tiers_hole_at(list.at[i].first);
+
+        e = hole != NULL && list.at[i].tier == SEALED_COLD ? holes_add(ret, hole) : 0;
+    }
+    sealed_list_fini(&list);
+    return e;
+}
+
 /* --- the job ---------------------------------------------------------------------------------- */
 
 /* Returns whether the node leads, and has applied all that earlier leaders committed. */
-static bool look_at_cluster(struct table *t, struct writer_moment *moment)
+static bool look_at_cluster(struct table *t, struct writer_moment *moment,
+                            struct cluster_tiers *tiers)
 {
     struct cluster *cluster = t->config.cluster;
     struct cluster_status status;
-    struct cluster_tiers tiers = { 0 };
 
     moment->history = cluster_history(cluster);
     cluster_status(cluster, &status);
     moment->epoch = status.epoch;
     if (status.state == CLUSTER_LEADER)
-        (void)cluster_tiers(cluster, &tiers);
+        (void)cluster_tiers(cluster, tiers);
     pthread_mutex_lock(&t->job.thread.lock);
     t->leader = status.leader;
     if (t->owner[0] == '\0' && status.commit_index > 0)
         text_hex_put(t->owner, status.cluster_id, sizeof status.cluster_id);
     pthread_mutex_unlock(&t->job.thread.lock);
-    return tiers.open && tiers.leads && t->owner[0] != '\0';
+    return tiers->open && tiers->leads && t->owner[0] != '\0';
+}
+
+/* A stub gets its mark a little after the log has recorded the loss, so the leader looks again,
+ * after pauses that double. */
+static int look_for_holes(struct table *t, const struct cluster_tiers *tiers)
+{
+    const uint64_t now_ns = job_now_ns(&t->job);
+    int e = 0;
+
+    if (tiers->losses != t->losses || t->holes_ns == 0)
+        t->losses_ns = t->holes_ns = now_ns;
+    t->losses = tiers->losses;
+    if (now_ns >= t->holes_ns && (e = find_holes(t, tiers, &t->holes)) == 0)
+        t->holes_ns = now_ns + MIN(now_ns - t->losses_ns + LOOK_NS, HOLES_NS);
+    if (tiers->lost >= tiers->first)
+        job_due(&t->job, t->holes_ns);
+    return e;
 }
 
 static void publish(struct table *t, struct writer *w, struct access *a)
@@ -199,14 +246,19 @@ static int check_fence(const struct table *t, char why[BUCKET_WHY_BYTES])
 static int step(void *arg, struct job *j)
 {
     struct table *t = arg;
-    struct writer_moment moment;
-    const bool leads = look_at_cluster(t, &moment);
+    struct writer_moment moment = { .holes = &t->holes };
+    struct cluster_tiers tiers = { 0 };
+    const bool leads = look_at_cluster(t, &moment, &tiers);
     char why[BUCKET_WHY_BYTES];
     int e = leads ? check_fence(t, why) : 0;
 
     t->hold->rests = t->leader != 0 && t->leader != t->config.config->node.id;
     if (e < 0)
         return job_fail(j, e, "%s", why);
+    if (!leads || moment.history != t->needs_history)
+        t->holes_ns = 0;
+    if (leads && (e = look_for_holes(t, &tiers)) < 0)
+        return job_fail(j, e, "the log's files cannot be listed: %s", strerror(-e));
     e = leads && t->writer == NULL ? open_writer(t) : 0;
     if (t->writer != NULL) {
         if (leads) {
@@ -358,6 +410,21 @@ static void put_differences(sluice_v1_TableStatus *s, const sluice_v1_TableVerif
     }
 }
 
+static void put_lost_rows(const struct table *t, sluice_v1_TableStatus *s,
+                          const struct data_files *files)
+{
+    struct cluster_tiers tiers = { 0 };
+    struct holes holes = { 0 };
+
+    if (cluster_tiers(t->config.cluster, &tiers) == 0 && tiers.open)
+        (void)find_holes(t, &tiers, &holes);
+    for (size_t i = 0; i < files->n && s->problem[0] == '\0'; i++) {
+        if (holes_meet(&holes, files->at[i].first, files->at[i].last))
+            strcpy(s->problem, "the table still has rows of a lost pack, which the leader removes");
+    }
+    free(holes.at);
+}
+
 /* Reads the figures from the bucket, so that all nodes give the same ones. */
 static int look_at_table(struct table *t, struct access *a, struct bucket_call *c, uint64_t epoch,
                          sluice_v1_TableResponse *ret)
@@ -396,6 +463,7 @@ static int look_at_table(struct table *t, struct access *a, struct bucket_call *
         if (code == FOLLOW_AHEAD && (p.at.epoch < epoch || s->writer == 0) && s->problem[0] == '\0')
             strcpy(s->problem, "the table is ahead of this node, which waits for a leader: it may "
                                "still have rows that a failover has cut from the log");
+        put_lost_rows(t, s, &files);
         put_differences(s, &ret->verification, &state);
         put_lag(t, s, entries, since_ns);
     }
@@ -518,5 +586,6 @@ void table_close(struct table *t)
     writer_close(t->writer);
     committed_close(t->access.committed);
     bucket_close(t->bucket);
+    free(t->holes.at);
     free(t);
 }

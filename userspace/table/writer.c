@@ -248,6 +248,25 @@ static int begin_taking_back(struct writer *w, const struct ingestion_id *kept)
     return begin_job(w, JOB_TAKE_BACK, *kept, &selection);
 }
 
+/* The rows of a lost pack leave the table, because producers may send those events again. */
+static int keep_lost_rows(struct writer *w)
+{
+    for (size_t i = 0; i < w->files.n; i++) {
+        const struct data_file *f = &w->files.at[i];
+        int e;
+
+        if (!holes_meet(&w->context.holes, f->first, f->last) ||
+            (w->job != JOB_REPLACE && !is_replaced(w, f)))
+            continue;
+        if ((e = site_keep_file(&w->site, &w->call, f->stored->name)) < 0)
+            return e;
+        report_warn("table_keeps_lost_rows",
+                    "%s may have rows of a lost pack, so a copy of it stays in %s/lost/",
+                    f->stored->name, iceberg_state(w->table).location);
+    }
+    return 0;
+}
+
 static int finish_job(struct writer *w)
 {
     const bool moves = w->job >= JOB_TAKE_BACK;
@@ -265,7 +284,7 @@ static int finish_job(struct writer *w)
     if (moves)
         progress_move(&p, w->site.log, w->job_at);
     p.writer_epoch = w->epoch;
-    e = commit(w, &w->rewrite, &p, is_replaced);
+    e = keep_lost_rows(w) ?: commit(w, &w->rewrite, &p, is_replaced);
     if (e < 0)
         return e;
     if (is_whole(w)) {
@@ -475,6 +494,7 @@ static int plan(struct writer *w)
         job_bytes(w) / 16 * 15,
         now_ns < w->unreadable_until_ns ? w->unreadable : 0,
         now_ns >= w->trim_ns,
+        &w->context.holes,
     };
     struct data_files selection = { 0 };
     int e = w->job < JOB_TAKE_BACK ? drop_files(w) : 0;
@@ -593,6 +613,19 @@ static bool is_due(const struct writer *w, enum part part)
     return w->moment.now_ns >= w->part[part].due_ns;
 }
 
+/* Files that have waited for a pack need not wait any more once it is given up. */
+static int take_holes(struct writer *w, const struct holes *known)
+{
+    const size_t before = w->context.holes.n;
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && known != NULL && i < known->n; i++)
+        e = holes_add(&w->context.holes, known->at[i]);
+    if (w->context.holes.n > before)
+        w->unreadable_until_ns = w->job_due_ns = w->part[PART_PLAN].due_ns = 0;
+    return e;
+}
+
 bool writer_step(struct writer *w, const struct writer_moment *moment)
 {
     static int (*const run[PARTS])(struct writer *
@@ -603,12 +636,16 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
     if (w->has_to_rest)
         w->rest_until_ns = moment->now_ns + (moment->now_ns - w->moment.now_ns);
     w->has_to_rest = false;
+    if (moment->history != w->moment.history)
+        w->context.holes.n = 0;
     w->moment = *moment;
     w->had_table |= moment->had_table;
     if (moment->history != w->history || moment->epoch != w->epoch)
         unload(w);
     if (moment->is_asked)
         w->part[PART_LOAD].due_ns = w->part[PART_LOOK].due_ns = 0;
+    if (take_holes(w, moment->holes) < 0)
+        return false;
     log->expiry(log->arg, &w->context.expiry);
     w->context.names = log->type_names(log->arg);
     w->owes_plan = !is_due(w, PART_PLAN);
@@ -688,6 +725,7 @@ void writer_close(struct writer *w)
         return;
     unload(w);
     data_files_fini(&w->files);
+    free(w->context.holes.at);
     iceberg_close(w->table);
     free(w);
 }

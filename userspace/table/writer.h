@@ -25,7 +25,8 @@ struct writer_moment {
     uint64_t history; /* of the log, read before the epoch */
     bool is_asked;    /* a request for a rebuild may just have been stored */
     bool had_table;   /* the node has seen a table at this place, perhaps before a restart */
-    struct table_shape shape; /* for a table that is made now */
+    struct table_shape shape;  /* for a table that is made now */
+    const struct holes *holes; /* the lost packs that the node knows of; may be NULL */
 };
 
 struct writer_figures {
