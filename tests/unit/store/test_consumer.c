@@ -16,7 +16,8 @@
 
 static struct world {
     uint64_t epoch[RECORDS], first, last, history, archived;
-    uint64_t term[RECORDS], cut; /* within the epoch; where the node has cut epoch 1, or 0 */
+    uint64_t term[RECORDS];  /* within the epoch */
+    uint64_t cut, cut_epoch; /* where the node has cut its log, or 0, and to leave which epoch */
     bool bucket_is_away;
     struct consumer_place saved;
     int save_error;
@@ -56,7 +57,7 @@ static int first_cut(void *arg, uint64_t epoch, const struct log_record *of, uin
 {
     const bool has = of == NULL || of->term == (1ull << CLUSTER_EPOCH_SHIFT | 2);
 
-    *ret_index = epoch == 1 && w.cut != 0 && has ? w.cut : UINT64_MAX;
+    *ret_index = epoch <= w.cut_epoch && w.cut != 0 && has ? w.cut : UINT64_MAX;
     return 0;
 }
 
@@ -140,7 +141,7 @@ static void restart(void) { consumer_init(&w.c, &kind, NULL, &source, &w.all); }
 
 static int set_up(void **state)
 {
-    w = (struct world){ .first = 1 };
+    w = (struct world){ .first = 1, .cut_epoch = 1 };
     write_from(1, 5, 1);
     restart();
     expect(0, "1 2 3 4 5 ", 6);
@@ -225,6 +226,46 @@ static void a_prune_does_not_hide_a_cut_record(void **state)
     expect(0, "back to 2, missed 3-5, 6 7 8 ", 9);
 }
 
+static void a_place_in_an_abandoned_epoch_goes_back_to_the_cut(void **state)
+{
+    write_from(6, 7, 2);
+    expect(0, "6 7 ", 8);
+    write_from(6, 9, 3);
+    w.cut = 6;
+    w.cut_epoch = 2;
+    expect(0, "back to 5, 6 7 8 9 ", 10);
+}
+
+static void a_prune_does_not_hide_an_abandoned_epoch(void **state)
+{
+    write_from(6, 7, 2);
+    expect(0, "6 7 ", 8);
+    write_from(6, 10, 3);
+    w.cut = 6;
+    w.cut_epoch = 2;
+    w.first = 9;
+    restart();
+    expect(0, "back to 5, missed 6-8, 9 10 ", 11);
+}
+
+static void a_reader_is_sent_back_to_the_cut_once(void **state)
+{
+    struct follow_fault fault;
+
+    fail_over_to_a_deposed_leader(4);
+    for (w.first = 1; w.first <= 6; w.first++) {
+        assert_int_equal(position_check(&source, &w.saved.at, &fault), FOLLOW_TAKEN_BACK);
+        assert_int_equal(fault.resume.epoch, 1);
+        assert_int_equal(fault.resume.index, 2);
+        assert_non_null(
+            strstr(fault.message, "a forced failover has removed events: continue after 1-2-"));
+    }
+    w.first = 1;
+    for (uint64_t i = 2; i <= 4; i++)
+        assert_int_equal(position_check(&source, &(struct ingestion_id){ 1, i, 0 }, &fault),
+                         FOLLOW_OK);
+}
+
 static void another_copy_of_the_log_begins_anew(void **state)
 {
     w.saved.time_ns++;
@@ -278,6 +319,9 @@ int main(void)
         T(an_archived_place_of_a_cut_record_goes_back),
         T(a_place_that_names_the_new_record_stays),
         T(a_prune_does_not_hide_a_cut_record),
+        T(a_place_in_an_abandoned_epoch_goes_back_to_the_cut),
+        T(a_prune_does_not_hide_an_abandoned_epoch),
+        T(a_reader_is_sent_back_to_the_cut_once),
         T(another_copy_of_the_log_begins_anew),
         T(what_is_not_saved_is_held_and_comes_again),
         T(only_archived_records_need_the_bucket),

@@ -282,7 +282,7 @@ static const char *cause_of(bool is_restored)
     return is_restored ? "a restore from a backup" : "a forced failover";
 }
 
-/* kept: the last record of its epoch. */
+/* kept: the last record that the reader may keep. */
 static enum follow_code fault_taken_back(struct follow_fault *ret, const struct ingestion_id *kept,
                                          bool is_restored)
 {
@@ -445,11 +445,32 @@ static enum follow_code check(const struct record_source *log, const struct inge
     return check_lost(log, at, first, last, ret);
 }
 
+/* The logs may diverge before the epoch's end. A node that has cut its own log knows where. */
+static enum follow_code go_back_to_cut(const struct record_source *log, struct follow_fault *ret)
+{
+    struct ingestion_id kept = ret->resume;
+    uint64_t cut = UINT64_MAX;
+    int e = log->first_cut != NULL ? log->first_cut(log->arg, kept.epoch, NULL, &cut) : 0;
+
+    if (e == 0 && cut <= kept.index) {
+        kept = (struct ingestion_id){ kept.epoch, cut - 1, POSITION_RECORD_END };
+        e = cut > log->first(log->arg) ? position_of_record(log, cut - 1, &kept) : 0;
+    }
+    if (e < 0)
+        return fault_unreadable(ret, kept.index, e);
+    /* A cut in front of the epoch has removed another one. */
+    return kept.epoch == ret->resume.epoch && kept.index > 0
+               ? fault_taken_back(ret, &kept, strcmp(ret->cause, cause_of(true)) == 0)
+               : ret->code;
+}
+
 enum follow_code position_check(const struct record_source *log, const struct ingestion_id *at,
                                 struct follow_fault *ret_fault)
 {
     const uint64_t history = log->history(log->arg);
     enum follow_code code = check(log, at, ret_fault);
 
+    if (code == FOLLOW_TAKEN_BACK)
+        code = go_back_to_cut(log, ret_fault);
     return log->history(log->arg) == history ? code : fault_log_cut(ret_fault);
 }
