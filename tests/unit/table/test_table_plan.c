@@ -59,9 +59,32 @@ static void a_late_event_does_not_make_the_writer_read_months_of_the_log(void **
     data_files_fini(&selection);
 }
 
+static void no_file_is_left_or_made_that_reaches_across_a_lost_pack(void **state)
+{
+    const struct tiers_hole *hole = &(struct tiers_hole){ .first = 4, .last = 6 };
+    struct data_file at[] = { { TODAY - 1, TRADE, .first = 1, .last = 3, .rows = 1 },
+                              { TODAY - 1, TRADE, .first = 7, .last = 9, .rows = 1 } };
+    const struct table_facts facts = { &(struct data_files){ at, 2, 2 }, &(struct expiry){ 0 },
+                                       BEGIN_NS, .holes = &(struct holes){ &hole, 1, 1 } };
+    struct data_files selection = { 0 };
+
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 0);
+    at[1].first = 6;
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 1);
+    assert_int_equal(selection.at[0].last, 9);
+    selection.n = 0;
+    hole = &(struct tiers_hole){ .first = 10, .last = 12 };
+    assert_int_equal(table_plan(&facts, &selection), 0);
+    assert_int_equal(selection.n, 2);
+    data_files_fini(&selection);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_file_is_left_or_made_that_reaches_across_a_lost_pack),
         cmocka_unit_test(a_large_day_is_written_again_only_for_many_late_events),
         cmocka_unit_test(a_late_event_does_not_make_the_writer_read_months_of_the_log),
     };
