@@ -5,6 +5,13 @@
  * One round undoes the freeing of one pack: the records become a local pack, and then the state
  * before them becomes the base. After a crash in between, the start removes that local pack.
  *
+ * The bucket has the segments of the node that uploaded them. If this node's own ones ended
+ * elsewhere, the last records are divided anew, so that they lead into its first local segment:
+ *
+ *   the bucket   | copied | copied |         |         |
+ *   this node    | copied | copied | between     | own   | local
+ *                first             between       own    last
+ *
  * Thread: the node's, and c->background(), while nothing else changes the log.
  * Errors: a negative errno is final for the node. It waits for the bucket, a key, and room.
  */
@@ -14,6 +21,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -24,6 +32,12 @@
 #include "cluster/snapshot/checkpoint.h"
 
 #define AGAIN_NS (2 * NS_PER_S)
+
+/* Each part begins with that record, and is empty if the next one does, too. */
+struct round {
+    uint64_t first, between, own, last;
+    int stub; /* the open one that begins with `first`, and has the segments to copy */
+};
 
 /* The base of a log that begins with this archived segment. */
 static int read_base(struct disk *d, const struct packed *stub, struct log_base *ret)
@@ -64,43 +78,162 @@ static int open_stub(struct disk *d, uint64_t last, struct segment *ret)
                              "of another fenced node into its folder log");
 }
 
-/* Returns the first record of the pack with record `last`, and the base before it. -ENOENT: it is
- * not archived, or its segment is not the one that the local segments name as theirs. */
-static int64_t look_at_stub(struct disk *d, uint64_t last, struct log_base *ret)
+/* A segment that is divided anew. */
+struct piece {
+    uint64_t first, last;
+    struct pack_writer *writer; /* NULL: it is only measured */
+    struct segment_header *header;
+    uint64_t previous_first;
+    uint64_t segment_bytes; /* of a file that is full with the last record, and no earlier one */
+    bool has_seal;
+};
+
+static int take_record(struct piece *p, const struct pack_record *at)
+{
+    const struct log_record *r = &at->record;
+    int e = 0;
+
+    assert(r->index >= p->first && r->index <= p->last);
+    if (p->writer == NULL) {
+        p->segment_bytes += record_bytes(r->payload_bytes);
+        p->has_seal = r->type == LOG_SEAL;
+        return p->has_seal && r->index < p->last ? -ENOENT : 0;
+    }
+    if (r->index == p->first) {
+        segment_encode(p->header,
+                       &(struct segment){ .epoch = segment_epoch(r->term), .first = r->index },
+                       p->previous_first, MAX(p->segment_bytes, SEGMENT_BYTES_MIN), at->before);
+        e = pack_writer_segment(p->writer, p->header);
+    }
+    return e ?: pack_writer_record(p->writer, r, at->payload);
+}
+
+/* The records may be in several packs. */
+static int take_records(struct disk *d, struct piece *p)
+{
+    int e = 0;
+
+    for (uint64_t next = p->first; e == 0 && next <= p->last;) {
+        struct segment s;
+        const int file = open_stub(d, next, &s);
+        struct packed *stub = file >= 0 ? tiers_packed(d, file) : NULL;
+        const struct pack_frame *f = stub != NULL ? pack_frame_of(stub->pack, next) : NULL;
+        struct cached_frame *c;
+
+        if (stub == NULL)
+            return file;
+        if ((e = packed_take_frame(stub, f, &c)) == 0) {
+            for (; e == 0 && next <= MIN(p->last, MIN(f->range.last, packed_last(stub))); next++)
+                e = take_record(p, &c->record[next - f->range.first]);
+            pack_cache_give_frame(stub->cache, c);
+        }
+        d->ops->close(d, file);
+    }
+    return e;
+}
+
+/* Returns 1 if the records are too few to end a segment. */
+static int measure(struct disk *d, struct piece *p)
+{
+    int e;
+
+    assert(p->writer == NULL && p->first <= p->last);
+    p->segment_bytes = LOG_RECORD_BYTES_MAX;
+    e = take_records(d, p);
+    if (e < 0 || p->segment_bytes > SEGMENT_BYTES_MAX)
+        return e ?: -ENOENT;
+    return !p->has_seal && p->segment_bytes < SEGMENT_BYTES_MIN;
+}
+
+static int write_piece(struct disk *d, struct pack_writer *w, struct piece p)
+{
+    int e = p.first <= p.last ? measure(d, &p) : 0;
+
+    if (e != 0 || p.first > p.last)
+        return e > 0 ? -ENOENT : e;
+    p.writer = w;
+    p.header = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
+    e = p.header != NULL ? take_records(d, &p) : -ENOMEM;
+    free(p.header);
+    return e;
+}
+
+static int write_round(void *arg, struct disk *d, struct pack_writer *w)
+{
+    const struct round *r = arg;
+    const struct packed *stub = tiers_packed(d, r->stub);
+    const uint64_t previous = stub->segment->previous_first;
+    int e = 0;
+
+    assert(r->first <= r->between && r->between <= r->own && r->own <= r->last + 1);
+    for (const struct pack_segment *s = stub->pack->segment;
+         e == 0 && s <= stub->segment && s->range.first < r->between; s++)
+        e = pack_job_copy(w, stub, s);
+    e = e
+            ?: write_piece(d, w,
+                           (struct piece){ r->between, r->own - 1, .previous_first = previous });
+    return e
+               ?: write_piece(d, w,
+                              (struct piece){ r->own, r->last,
+                                              .previous_first =
+                                                  r->between < r->own ? r->between : previous });
+}
+
+/* The first local segment says where the one before it began, unless it does not know. */
+static int find_own(struct disk *d, struct round *r)
 {
     struct segment_header *h = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
     struct segment_list list = { 0 };
     int e = h != NULL ? segment_list_read(&list, d) : -ENOMEM;
-    const struct segment *next = segment_list_find(&list, last + 1);
-    struct segment s;
-    uint64_t first = 0;
-    int file;
+    const struct segment *next = segment_list_find(&list, r->last + 1);
 
     e = e ?: next != NULL ? segment_header_of(d, next, h) : -ENOENT;
-    e = file = e ?: open_stub(d, last, &s);
-    if (file >= 0) {
-        const struct packed *p = tiers_packed(d, file);
-
-        first = p->pack->range.first;
-        e = p->segment->range.last != last || (h->previous_first ?: s.first) != s.first ? -ENOENT
-            : first > 1 ? read_base(d, p, ret)
-                        : 0;
-        d->ops->close(d, file);
-    }
+    if (e == 0)
+        r->own = h->previous_first ?: r->last + 1;
     segment_list_fini(&list);
     free(h);
-    return e < 0 ? e : (int64_t)first;
+    return e;
+}
+
+/* Goes back by the bucket's segments, until the records between fill one. -ENOENT: they are not
+ * archived. */
+static int find_between(struct disk *d, struct round *r)
+{
+    for (uint64_t index = MIN(r->own, r->last);; index = r->between - 1) {
+        const struct packed *p;
+        struct segment s;
+        int e = 0;
+
+        if ((r->stub = index > 0 ? open_stub(d, index, &s) : -ENOENT) < 0)
+            return r->stub;
+        p = tiers_packed(d, r->stub);
+        r->first = p->pack->range.first;
+        r->between = s.first;
+        if (p->segment->range.last == r->last && (r->own == s.first || r->own > r->last))
+            r->between = r->own = r->last + 1;
+        if (r->between < r->own)
+            e = measure(d, &(struct piece){ .first = r->between, r->own - 1 });
+        if (e <= 0)
+            return e;
+        d->ops->close(d, r->stub);
+    }
 }
 
 static int rewind_on(struct disk *d, struct rewind *w)
 {
+    struct round r = { .last = w->last, .stub = -1 };
     struct log_base base = { .state = NULL };
-    const int64_t first = look_at_stub(d, w->last, &base);
-    int e = first < 0 ? (int)first : pack_job_fetch(d, (uint64_t)first, w->last);
+    int e = find_own(d, &r) ?: find_between(d, &r);
 
+    if (e == 0 && r.first > 1)
+        e = read_base(d, tiers_packed(d, r.stub), &base);
+    e = e ?: pack_job_fetch_by(d, r.last, write_round, &r);
+    if (r.stub >= 0)
+        d->ops->close(d, r.stub);
     if (e == 0) {
-        assert(base.at.index + 1 == (uint64_t)first && base.at.index < w->last);
-        e = first > 1 ? base_write(d, &base) : d->ops->remove(d, BASE_NAME) ?: d->ops->sync_dir(d);
+        assert(base.at.index + 1 == r.first && base.at.index < w->last);
+        e = r.first > 1 ? base_write(d, &base)
+                        : d->ops->remove(d, BASE_NAME) ?: d->ops->sync_dir(d);
         w->has_changed = e != -ENOSPC && e != -EDQUOT;
     }
     free(base.state);

@@ -183,56 +183,68 @@ void pack_job_end(struct pack_job *j, struct disk *d)
         (void)d->ops->sync_dir(d);
 }
 
-/* Copies the frames of the bucket's segments, which must begin and end where the request does. */
-static int write_from_stubs(struct pack_job *j, struct disk *d, struct pack_output *o)
+int pack_job_copy(struct pack_writer *w, const struct packed *stub, const struct pack_segment *s)
 {
-    const struct byte_sink sink = pack_output_sink(o);
-    struct pack_writer *w = NULL;
+    const int e = pack_writer_copy(w, stub->pack, &stub->source, s);
+
+    if (e == -EILSEQ && packed_access()->refused != NULL)
+        packed_access()->refused(packed_access()->arg, stub->file.locator, 0);
+    return e;
+}
+
+/* Copies the frames of the bucket's segments, which must begin and end where the request does. */
+static int copy_stubs(void *arg, struct disk *d, struct pack_writer *w)
+{
+    const struct pack_request *r = arg;
     int e = 0;
 
-    for (uint64_t next = j->request.first; e == 0 && next <= j->request.last;) {
+    for (uint64_t next = r->first; e == 0 && next <= r->last;) {
         struct segment s;
         const int file = tiers_open_stub(d, next, &s);
         const struct packed *p = file >= 0 ? tiers_packed(d, file) : NULL;
 
-        if (p == NULL) {
-            e = file;
-            break;
-        }
-        e = s.first == next && p->segment->range.last <= j->request.last ? 0 : -ENOENT;
-        if (e == 0 && w == NULL)
-            e = pack_writer_open(&w, &sink, p->pack->hash_key, packed_access()->ring, j->error);
-        if (e == 0)
-            e = pack_writer_copy(w, p->pack, &p->source, p->segment);
-        if (e == -EILSEQ && packed_access()->refused != NULL)
-            packed_access()->refused(packed_access()->arg, p->file.locator, 0);
+        if (p == NULL)
+            return file;
+        e = s.first == next && p->segment->range.last <= r->last ? pack_job_copy(w, p, p->segment)
+                                                                 : -ENOENT;
         next = p->segment->range.last + 1;
         d->ops->close(d, file);
     }
-    if (e == 0)
-        e = finish_pack(j, w, o);
-    pack_writer_close(w);
     return e;
 }
 
-/* It has a temporary name of its own, because the packer may be at work. */
 int pack_job_fetch(struct disk *d, uint64_t first, uint64_t last)
 {
-    struct pack_job j = { .request = { .first = first, .last = last } };
+    assert(first > 0 && first <= last);
+    return pack_job_fetch_by(d, last, copy_stubs, &(struct pack_request){ .first = first, last });
+}
+
+/* It has a temporary name of its own, because the packer may be at work. */
+int pack_job_fetch_by(struct disk *d, uint64_t last, pack_job_fill fill, void *arg)
+{
+    struct pack_job j = { .request = { .last = last } };
     char name[PACK_FILE_NAME_BYTES];
+    uint8_t hash_key[HASH_KEY_BYTES];
+    struct pack_writer *w = NULL;
     struct segment_list list;
     struct pack_output o;
     struct segment s;
     int e = segment_list_read(&list, d);
 
-    assert(first > 0 && first <= last);
     if (e == 0) /* a node without stubs must not get the marker of packs */
         e = tiers_open_stub(d, last, &s);
     if (e >= 0) {
+        const struct byte_sink sink = pack_output_sink(&o);
+
+        memcpy(hash_key, tiers_packed(d, e)->pack->hash_key, sizeof hash_key);
         d->ops->close(d, e);
-        e = pack_output_open(&o, d, TIERS_UNPACK) ?: write_from_stubs(&j, d, &o);
+        e = pack_output_open(&o, d, TIERS_UNPACK)
+                ?: pack_writer_open(&w, &sink, hash_key, packed_access()->ring, j.error);
+        e = e ?: fill(arg, d, w) ?: finish_pack(&j, w, &o);
+        pack_writer_close(w);
         pack_output_close(&o, false);
     }
+    assert(e < 0 || j.name.last == last);
     if (e == 0)
         e = leads_into(&j, &list, d) ? read_back(&j, d, TIERS_UNPACK) : -ENOENT;
     segment_list_fini(&list);

@@ -6,6 +6,7 @@ from sluice_node import WORK, ev, expect_equal, stored, trade, wait_until
 # Segments are closed after a second, and leave the disk as soon as they are archived. Removals do not wait.
 EAGER = {"log__segment_bytes": "1MiB", "dedupe__memory_bytes_max": "16MiB", "archive__delay_s_max": 1,
          "archive__local_days": 0, "archive__remove_after_s": 0}
+LARGE = 400  # events in each record of send_large()
 
 
 def in_store(endpoint, region, key, secret, url):
@@ -20,6 +21,13 @@ def in_store(endpoint, region, key, secret, url):
 def send(node, source, n=200):
     """Returns the index of their record."""
     return stored(node.port, [trade(source, b"%d" % i, i) for i in range(n)]).index
+
+
+def send_large(node, source, records):
+    """Without a seal, some 15 of these records end a segment, where its size says. Returns the last index."""
+    for _ in range(records):
+        index = stored(node.port, [trade(source, os.urandom(60), i) for i in range(LARGE)]).index
+    return index
 
 
 def state(node):

@@ -6,7 +6,7 @@ import pathlib
 import re
 import shutil
 
-from archive_rig import freed, send
+from archive_rig import LARGE, freed, send, send_large
 from sluice_cluster import Cluster
 from sluice_node import WORK, expect, expect_equal, stored, trade, wait_until
 
@@ -92,6 +92,41 @@ def test_unusable_stub():
     for n in 1, 2, 3:
         cluster[n].heard("are back from the archive")
     cluster.stop()
+
+
+def test_other_segments():
+    """nodes rejoin although their segments end elsewhere than those in the bucket"""
+    cluster = Cluster("sizes", 6, tls=False, second_region=4, archive__url=os.path.join(WORK, "sizes-bucket"),
+                      archive__pack_bytes="64KiB", archive__delay_s_max=3600, archive__local_days=0)
+    for n, size in (1, "1MiB"), (2, "1300KiB"), (3, "1900KiB"):
+        cluster[n].configure({**cluster[n].keys, "log.segment_bytes": size})
+    cluster.start()
+    cluster.init()
+    kept = send_large(cluster.leader(), "kept", 56)
+    wait_until(lambda: cluster[6].cli("query", "--count").stdout == b"%d\n" % (56 * LARGE), "node 6 has them")
+    cluster[6].stop()
+    send_large(cluster.leader(), "cut", 80)
+    for n in 1, 2, 3:
+        freed(cluster[n], kept + 15)
+    for n in 1, 2, 3, 4, 5:
+        cluster[n].kill()
+    for node in cluster[6], cluster.member(7), cluster.member(8):
+        node.launch()
+        wait_until(node.answers, "it answers")
+    cluster[6].insist("cluster", "failover", "--to", "2", "--dead", "4", "5", cluster[7].place, cluster[8].place,
+                      "--yes")
+    send(cluster[6], "new")
+    for n in 1, 2, 3:
+        cluster[n].launch()
+    for n in 1, 2, 3:
+        cluster[n].heard("with %d events" % (80 * LARGE))
+        wait_until(lambda: cluster[n].cli("query", "--count", "--barrier", code=None).stdout
+                   == b"%d\n" % (56 * LARGE + 200), "node %d has the new history" % n)
+        expect_equal(cluster[n].cli("query", "--count", "--source", "kept", "--symbol", "SYM7").stdout,
+                     cluster[6].cli("query", "--count", "--source", "kept", "--symbol", "SYM7").stdout, "one symbol")
+    cluster.stop()
+    for n in 1, 2, 3:
+        cluster[n].cli("log", "verify", cluster[n].data)
 
 
 def test_marked_at_once():
