@@ -9,7 +9,7 @@ import pytest
 
 from archive_rig import freed, send
 from sluice_node import WAIT_S, WORK, expect, expect_equal, free_port, wait_until
-from test_lost_pack import expect_hole, holed  # noqa: F401
+from test_lost_pack import N, expect_hole, holed  # noqa: F401
 
 KEPT = "retention.days"
 
@@ -27,7 +27,7 @@ def log(holed):  # noqa: F811
         wait_until(lambda: node.json("why", "0", "--source", "after")["checkpoint"], "a checkpoint is signed")
         key.write_bytes(node.cli("audit", "keys").stdout)
         note.write_bytes(node.cli("audit", "checkpoint").stdout)
-    return types.SimpleNamespace(node=node, bucket=str(bucket), records=records, port=port,
+    return types.SimpleNamespace(node=node, bucket=str(bucket), records=records, port=port, hole=hole,
                                  places=(str(bucket), node.data), signed=("--key", str(key), "--checkpoint", str(note)),
                                  told="records %d to %d" % (hole["firstIndex"], hole["lastIndex"]))
 
@@ -59,13 +59,48 @@ def test_single_events(log):
     def answers(source, ident):
         return [log.node.cli("get", ident, "--source", source, code=1).stderr,
                 log.node.cli("why", ident, "--source", source, code=1).stdout,
-                get("/events/%s/%s" % (source, ident))]
+                log.node.cli("audit", "prove", ident, "--source", source, code=1).stderr,
+                get("/events/%s/%s" % (source, ident)), get("/proof/%s/%s" % (source, ident))]
     with log.node as node:
         node.cli("get", "7", "--source", "after")
         for said in answers("lost", "7"):
             expect("may have been in the " + log.told in said.decode(), said)
         # The filter errs for one key in 65,536, so one of two keys is enough.
         expect(any(all(b"may have been" not in said for said in answers("never", i)) for i in "12"), "other events")
+
+
+def test_http(log):
+    """an answer has what is left, names the hole, and does not look complete"""
+    def get(query, path="/events"):
+        c = http.client.HTTPConnection("127.0.0.1", log.port, timeout=WAIT_S)
+        c.request("GET", path + "?" + query)
+        return c.getresponse()
+
+    def page(query, path="/events"):
+        answer = get(query, path)
+        expect_equal(answer.status, 200, query)
+        said = json.load(answer)
+        expect_equal((said["complete"], said["lost"]), (False, log.hole), query)
+        return said
+    with log.node:
+        whole = page("type=trade&limit=1000")
+        expect_equal(([e["source"] for e in whole["events"]].count("after"), len(whole["events"]), whole["next"]),
+                     (N, 2 * N + 200, None), "the events")
+        first = page("type=trade&limit=30")
+        expect_equal(first["events"] + page("type=trade&limit=1000&after=" + first["next"])["events"], whole["events"],
+                     "two pages")
+        expect(page("length=1m&symbol=SYM7", "/bars")["bars"], "the bars")
+        beside = json.load(get("source=after"))
+        expect_equal((beside["complete"], "lost" in beside, len(beside["events"])), (True, False, N), "beside the hole")
+        for form in "ndjson", "csv":
+            answer = get("format=" + form)
+            expect_equal((answer.status, answer.getheader("Sluice-Lost")),
+                         (200, "%(firstIndex)d-%(lastIndex)d" % log.hole), form)
+            with pytest.raises((http.client.IncompleteRead, ConnectionResetError)):
+                answer.read()
+        for form in "parquet", "arrow":
+            answer = get("format=" + form)
+            expect(answer.status == 503 and log.told in answer.read().decode(), form)
 
 
 def test_audit_entries(log):

@@ -12,6 +12,7 @@
 #include "daemon/state/operate.h"
 #include "audit/tree/proof.h"
 #include "audit/tree/signed_list.h"
+#include "store/dedupe/archived.h"
 
 #define TEXT_TAG       1  /* of ProofResponse */
 #define SECOND_LOOKS   40 /* for the other region's signature, which follows the leader's */
@@ -42,6 +43,7 @@ static int read_event(const struct record_source *log, const sluice_v1_GetReques
 {
     const bool has_place = r->ingestion_id[0] != '\0';
     struct ingestion_id at = { 0 };
+    const struct tiers_hole *hole;
     struct log_record record;
     struct event_out event;
     struct expiry expiry;
@@ -51,7 +53,13 @@ static int read_event(const struct record_source *log, const sluice_v1_GetReques
     if (has_place ? ingestion_id_parse(&at, r->ingestion_id) < 0
                   : r->source[0] == '\0' || r->id.size == 0)
         return refuse(error, -EINVAL, "give an ingestion id, or a source and an id");
+    (void)archived_take_hole();
     e = has_place ? 0 : log->find_archived(log->arg, r->source, r->id.bytes, r->id.size, &at);
+    if (e == -ENOENT && (hole = archived_take_hole()) != NULL)
+        return refuse(error, e,
+                      "there is no such event, but it may have been in the records %" PRIu64
+                      " to %" PRIu64 ", which are lost",
+                      hole->first, hole->last);
     e = e ?: log->get(log->arg, at.index, &record, &payload);
     e = e ?: event_out_find(&event, &record, payload, at.slot);
     log->expiry(log->arg, &expiry);

@@ -9,7 +9,8 @@
  * Parquet and Arrow come in whole row groups and record batches, so their slices are larger.
  *
  * Only JSON can say that rows are missing, so an answer of another form that could not be completed
- * ends with a reset, which HTTP clients report as an error.
+ * ends with a reset, which HTTP clients report as an error. A hole in the log (tiers.h) is named
+ * in the member "lost", and in a header if the first slice has met it.
  */
 #include "serve/http/query_answer.h"
 
@@ -64,9 +65,25 @@ static ssize_t append_rows(void *arg, const char *data, size_t bytes)
     return sink.write(sink.arg, data, bytes, rows->bytes) < 0 ? 0 : (ssize_t)bytes;
 }
 
+static bool ends_early(const struct query_stream *q)
+{
+    return q->query.end.late || q->query.end.full;
+}
+
 static bool is_complete(const struct query_stream *q)
 {
-    return !q->query.end.late && !q->query.end.full;
+    return !ends_early(q) && q->query.hole == NULL;
+}
+
+/* A query that has given all rows beside a hole ends with an error. Text can do without that. */
+static void pass_hole(struct query_stream *q)
+{
+    char error[ANSWER_ERROR_BYTES];
+
+    if (q->query.hole != NULL && q->output.format < FORMAT_PARQUET &&
+        q->query.result == query_refuse_hole(q->query.hole, error) &&
+        strcmp(q->query.error, error) == 0)
+        q->query.result = 0;
 }
 
 /* Separates the rows of a JSON array. */
@@ -164,6 +181,7 @@ static void slice_run(struct task *t)
     q->type_name = ask->log.type_names(ask->log.arg);
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
+    pass_hole(q);
     if (e == 0 && q->query.result == 0 && !q->query.more)
         e = export_end(q->export, is_complete(q));
     if (e < 0 || fflush(q->out) != 0 || ferror(q->out))
@@ -230,19 +248,26 @@ static void refuse(struct query_stream *q, struct http_connection *c)
 /* Returns false if no rows follow: the answer is an error, or HEAD asked for it. */
 static bool begin(struct query_stream *q, struct http_connection *c)
 {
-    char head[32];
+    const struct tiers_hole *hole = q->query.hole;
+    const size_t used = strlen(c->access.headers);
+    char head[64];
 
     http_tell_lag(c, q->lag_ns);
+    if (q->query.result == 0 && hole != NULL && q->output.format >= FORMAT_PARQUET)
+        q->query.result = query_refuse_hole(hole, q->query.error);
     if (q->query.result < 0) {
         refuse(q, c);
         return false;
     }
-    if (!is_complete(q) &&
+    if (ends_early(q) &&
         (!market_can_continue(&q->query.request) || q->output.format >= FORMAT_PARQUET)) {
         http_refuse(c, 503, "the query was ended by %s; ask for less, or allow more",
                     q->query.end.late ? "timeout" : "scan-max");
         return false;
     }
+    if (hole != NULL && used + sizeof head <= sizeof c->access.headers)
+        snprintf(c->access.headers + used, sizeof head, "Sluice-Lost: %" PRIu64 "-%" PRIu64 "\r\n",
+                 hole->first, hole->last);
     http_put_head(c, media_type(q->query.is_get ? FORMAT_JSON : q->output.format), q->gaps);
     if (q->output.format == FORMAT_JSON)
         http_put(c, head, (size_t)snprintf(head, sizeof head, "{\"%s\":[\n", rows_name(q)));
@@ -253,8 +278,9 @@ static bool begin(struct query_stream *q, struct http_connection *c)
 static void finish(struct query_stream *q, struct http_connection *c)
 {
     const sluice_v1_QueryRequest *r = &q->query.request;
-    bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || !is_complete(q));
-    char next[64] = "null", lag[32] = "null", gaps[32] = "", tail[256];
+    bool goes_on = q->sent > 0 && market_can_continue(r) && (q->query.limited || ends_early(q));
+    char next[64] = "null", lag[32] = "null", gaps[32] = "", lost[128] = "", tail[384];
+    const struct tiers_hole *hole = q->query.hole;
 
     if (q->output.format != FORMAT_JSON) {
         if (is_complete(q))
@@ -270,11 +296,17 @@ static void finish(struct query_stream *q, struct http_connection *c)
         snprintf(lag, sizeof lag, "%" PRIu64, (uint64_t)(q->lag_ns / NS_PER_MS));
     if (q->gaps > 0)
         snprintf(gaps, sizeof gaps, ",\"gaps\":%" PRIu32, q->gaps);
+    if (hole != NULL)
+        snprintf(lost, sizeof lost,
+                 ",\"lost\":{\"firstIndex\":%" PRIu64 ",\"lastIndex\":%" PRIu64
+                 ",\"events\":%" PRIu64 "}",
+                 hole->first, hole->last, hole->events);
     http_put(c, tail,
-             (size_t)snprintf(
-                 tail, sizeof tail,
-                 "],\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64 "%s}\n", next,
-                 is_complete(q) ? "true" : "false", lag, q->query.end.last_index, gaps));
+             (size_t)snprintf(tail, sizeof tail,
+                              "],\"next\":%s,\"complete\":%s,\"lagMs\":%s,\"lastIndex\":%" PRIu64
+                              "%s%s}\n",
+                              next, is_complete(q) ? "true" : "false", lag, q->query.end.last_index,
+                              gaps, lost));
     http_end(c);
 }
 
