@@ -182,7 +182,7 @@ def test_days(encrypted):
 
 
 def test_old_days():
-    """a node removes an old day only if the bucket's object has its entries"""
+    """a day of another history stays in the bucket, and the node's own follows it before the node removes its file"""
     bucket = pathlib.Path(WORK, "bucket-old")
     node = Node("old", **EAGER, archive__url=str(bucket))
     for age in (40, 39, 38):
@@ -192,16 +192,21 @@ def test_old_days():
             wait_until(lambda: len(list(bucket.glob("audit/*.jsonl"))) == 40 - age, "the finished days")
     same, other = sorted(bucket.glob("audit/*.jsonl"))
     text = other.read_bytes()
+    foreign = text.replace(b"gaps.wait_ms 539", b"gaps.wait_ms 999")
     other.unlink()
-    other.write_bytes(text.replace(b"gaps.wait_ms 539", b"gaps.wait_ms 999"))
+    other.write_bytes(foreign)
     node.wrap = ()
-    with node:
-        node.cli("config", "set", "gaps.wait_ms", "500")
-        wait_until(lambda: len(list(bucket.glob("audit/*.jsonl"))) == 3, "the third day, which comes last")
-        expect_equal([pathlib.Path(node.data, "trail", day.name).exists() for day in (same, other)], [False, True],
-                     "the node's files")
-        expect_equal([e["detail"] for e in listed(node, "--action", "config set")],
-                     ["gaps.wait_ms %d" % ms for ms in (500, 538, 539, 540)], "the entries")
+    for _ in range(2):
+        with node:
+            node.cli("config", "set", "gaps.wait_ms", "500")
+            wait_until(lambda: len(list(bucket.glob("audit/*.jsonl"))) == 4, "the third day, which comes last")
+            expect_equal((other.read_bytes(), other.with_stem(other.stem + "_2").read_bytes()), (foreign, text), "both")
+            for where in [], ["--dir", str(bucket)]:
+                expect_equal([e["detail"] for e in listed(node, "--action", "config set", *where)][-3:],
+                             ["gaps.wait_ms %d" % ms for ms in (538, 539, 540)], "the entries")
+            node.cli("archive", "verify")
+    expect_equal([pathlib.Path(node.data, "trail", day.name).exists() for day in (same, other)], [False, False],
+                 "the node's files")
 
 
 def test_late_copy():

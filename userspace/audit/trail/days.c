@@ -25,11 +25,13 @@ void days_name(uint64_t day, char ret[DAYS_NAME_BYTES])
     snprintf(ret, DAYS_NAME_BYTES, "%.10s.jsonl", time);
 }
 
-static struct bucket_object object_of(uint64_t day)
+static struct bucket_object object_of(uint64_t day, int edition)
 {
     struct bucket_object o = { .name = DAYS_IN_BUCKET };
 
     days_name(day, o.name + strlen(DAYS_IN_BUCKET));
+    if (edition > 1)
+        sprintf(strchr(o.name, '.'), "_%d.jsonl", edition);
     return o;
 }
 
@@ -115,12 +117,24 @@ int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to)
     return e < 0 ? FAIL(e, DAYS_FOLDER "/%s: %s", name, strerror(-e)) : 0;
 }
 
+int days_editions(struct days *d, uint64_t day)
+{
+    for (int n = 1;; n++) {
+        struct bucket_object o = object_of(day, n + 1);
+        const int e = bucket_stat(d->bucket, &d->call, &o);
+
+        if (e < 0)
+            return e == -ENOENT ? n : e;
+    }
+}
+
 int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to)
 {
     const struct byte_sink sink = byte_sink_memory(to);
-    struct bucket_object o = object_of(day);
+    const int edition = days_editions(d, day);
+    struct bucket_object o = object_of(day, edition);
     char why[KEYRING_ERROR_BYTES], *data;
-    int e = bucket_stat(d->bucket, &d->call, &o);
+    int e = edition < 0 ? edition : bucket_stat(d->bucket, &d->call, &o);
 
     if (e < 0 || o.bytes == 0)
         return e;
@@ -167,11 +181,11 @@ static int append(const char *text, size_t bytes, void *buffer)
     return sink.write(sink.arg, text, bytes, ((struct byte_buffer *)buffer)->bytes);
 }
 
-int days_upload(struct days *d, uint64_t day, bool takes_short)
+int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
 {
     struct byte_buffer text = { 0 }, encrypted = { 0 };
     const struct byte_buffer *body = d->ring != NULL ? &encrypted : &text;
-    struct bucket_object o = object_of(day);
+    struct bucket_object o = object_of(day, edition);
     char why[KEYRING_ERROR_BYTES];
     json_t *all = NULL;
     int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &all);

@@ -6,6 +6,8 @@
  *   DATA/trail/digests            see digests.h
  *   BUCKET/audit/2026-12-21.jsonl the settled lines of a finished day. With keys, it has the form
  *                                 of base/crypto/encrypted_file.h. It is never overwritten
+ *   BUCKET/audit/2026-12-21_2.jsonl   the next edition of a day that lacked entries of the log, as
+ *                                 one of another history does. Readers take the last edition
  *
  * A day is a number: the days since 1970, in UTC.
  *
@@ -58,10 +60,12 @@ int days_list_bucket(struct days *d, struct days_set *set);
 /* These append to the buffer. */
 int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to);
 int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to);
+/* Returns the number of a day's editions in the bucket, which must have the first one. */
+int days_editions(struct days *d, uint64_t day);
 /* As lines_settle(), but damage is an error. */
 int days_settle(struct days *d, uint64_t day, const struct byte_buffer *text, json_t **ret);
-/* Writes a local day to the bucket. One that is there already is no error. Without
+/* Writes a local day to the bucket. An edition that is there already is no error. Without
  * takes_short, a day that tells of a loss is not written, and the result is -ENODATA. */
-int days_upload(struct days *d, uint64_t day, bool takes_short);
+int days_upload(struct days *d, uint64_t day, int edition, bool takes_short);
 
 #endif

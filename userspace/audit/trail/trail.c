@@ -214,14 +214,14 @@ static int write_step(void *arg, struct job *j)
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
 /* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
- * If either cannot be read, the answer is no, and the next day asks again. */
-static bool bucket_has_entries(struct days *d, uint64_t day)
+ * Returns 1 if it has all entries of this node's day, 0, or an error. */
+static int bucket_has_entries(struct days *d, uint64_t day)
 {
     struct byte_buffer text = { 0 }, object = { 0 };
     json_t *own = NULL, *uploaded = NULL;
-    bool has = d->read(d, day, &text) == 0 && days_settle(d, day, &text, &own) == 0 &&
-               days_read_bucket(d, day, &object) == 0 &&
-               days_settle(d, day, &object, &uploaded) == 0;
+    const int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own)
+                      ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
+    bool has = e == 0;
 
     for (size_t i = 0, k = 0; has && i < json_array_size(own); i++) {
         json_t *entry = json_array_get(own, i);
@@ -236,7 +236,26 @@ static bool bucket_has_entries(struct days *d, uint64_t day)
     json_decref(uploaded);
     free(text.data);
     free(object.data);
-    return has;
+    return e ?: has;
+}
+
+/* Returns 1 if the bucket has all entries of a day that it has, or else 0 or an error. A node that
+ * has the whole day adds the next edition. An object that cannot be read must not hold the log, so
+ * then the file stays, and the next day asks again. */
+static int compare_day(struct days *d, uint64_t day)
+{
+    const int editions = days_editions(d, day);
+    int e = editions < 0 ? editions : bucket_has_entries(d, day);
+
+    if (e != 0)
+        return e > 0;
+    e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
+            ?: days_upload(d, day, editions + 1, false);
+    if (e == 0)
+        report_warn("audit_edition",
+                    "a day of the audit trail in the bucket lacked entries of this log, and has a "
+                    "new edition: see docs/audit.md");
+    return e == -ENODATA ? 0 : e;
 }
 
 /* A day's lines follow from committed records alone, and an object is only created, never replaced.
@@ -259,12 +278,14 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
         has_listed = true;
         if (e == 0 && !uploaded->has[day])
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
-                    ?: days_upload(d, day, takes_short && !t->access->awaits_objects);
-        keeps = keeps || e < 0 || !is_old || !uploaded->has[day] || !bucket_has_entries(d, day);
+                    ?: days_upload(d, day, 1, takes_short && !t->access->awaits_objects);
+        else if (e == 0)
+            e = compare_day(d, day);
+        keeps = keeps || e != 1 || !is_old;
         if (!keeps)
             trail_files_remove(&t->copy.files, day);
         has_short |= e == -ENODATA;
-        e = e == -ENODATA ? 0 : e;
+        e = e == -ENODATA || e == 1 ? 0 : e;
     }
     free(local);
     return e == 0 && has_short ? -ENODATA : e;
