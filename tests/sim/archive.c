@@ -379,11 +379,10 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
 {
     const sluice_v1_ArchiveStatus *s = sim.archives ? archive_status(n) : NULL;
     uint64_t last = sim.newest->committed;
-    struct cluster_tiers t, own;
+    struct cluster_tiers t;
 
     if (s == NULL)
         return NULL;
-    archived_tell(n->c, &own);
     archived_tell((the_leader() ?: n)->c, &t); /* only its segments say what is due */
     while (last > 0 && sim.newest->entry[last].events == 0)
         last--;
@@ -394,10 +393,6 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
         return "the bucket lacks " CATALOG_OWNER;
     if (!s->is_listed)
         return "the archiver has not listed the bucket";
-    /* A follower with segments of another size may not have sealed the newest pack's last record.
-     * It does not count that pack yet, so only the others are asked. */
-    if (own.settled < t.settled && sim.sizes_differ)
-        return NULL;
     return s->safe_index < last && last >= t.first ? "the bucket lacks events" : NULL;
 }
 

@@ -71,6 +71,7 @@ static int look_at_log(struct archiver *a)
     a->loop.losses = t.losses;
     pthread_mutex_lock(&a->job.thread.lock);
     f->freed = a->history == history ? f->freed : 0;
+    a->kept = a->history == history ? a->kept : 0;
     a->history = history;
     f->first = t.first;
     f->first_kept = t.first_kept;
@@ -91,11 +92,19 @@ static void look_at_members(struct archiver *a)
 {
     sluice_v1_NodeStatus *s = calloc(1, sizeof *s);
     const pb_size_t n = s != NULL && cluster_self(a->cluster, s, NULL) == 0 ? s->members_count : 0;
+    uint64_t kept = n > 0 ? s->applied_index : 0;
 
-    for (pb_size_t i = 0; i < n; i++)
+    for (pb_size_t i = 0; i < n; i++) {
+        struct member m;
+
         a->member[i] = (uint16_t)s->members[i].node;
+        if (member_parse(s->members[i].address, &m) == NULL && m.region != 0 &&
+            m.region != s->region)
+            kept = min(kept, s->region_index);
+    }
     pthread_mutex_lock(&a->job.thread.lock);
     a->facts.members = n;
+    a->kept = kept;
     pthread_mutex_unlock(&a->job.thread.lock);
     free(s);
 }
