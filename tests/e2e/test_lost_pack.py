@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from archive_rig import EAGER, archived, expect_events, freed, in_store, problem, send, state, well
+from archive_rig import EAGER, LARGE, archived, expect_events, freed, in_store, problem, send, send_large, state, well
 from kept_node import read_to_end, subscribed
 from rule_rig import put, reaches
 from s3_server import KEY, REGION, SECRET, S3Server
@@ -446,6 +446,59 @@ def test_sent_again():
         expect_equal([how(node, s) for s in EVENTS], [{"duplicate"}] * 3, "sent a third time")
         expect_equal(sources(node.cli("query", "--json", "--barrier", code=4)), dict.fromkeys(EVENTS, N), "events")
     cluster.stop()
+
+
+def packs_of(bucket):
+    return sorted((*map(int, p.name.split("-")[:2]), p) for p in bucket.glob("packs/*.pack"))
+
+
+def test_overlapping_packs():
+    """two bad packs that share records are given up together, and each lost event is counted once"""
+    bucket = pathlib.Path(WORK, "overlap-bucket")
+    cluster = Cluster("overlap", tls=False, archive__url=str(bucket), archive__pack_bytes="64KiB",
+                      **{**EAGER, "archive__delay_s_max": 3600})
+    cluster[2].configure({**cluster[2].keys, "log.segment_bytes": "1500KiB"})
+    cluster.start()
+    cluster.init()
+    for node, records, local in (cluster[1], 30, 15), (cluster[2], 70, 50):
+        node.insist("cluster", "transfer", str(node.number))
+        wait_until(lambda: cluster.leader() is node, "it leads")
+        freed(node, send_large(node, "large", records) - local)
+    packs = packs_of(bucket)
+    pairs = [(a, b) for a, b in zip(packs, packs[1:])
+             if a[0] < b[0] <= a[1] < b[1] and sum(p[0] <= b[1] and a[0] <= p[1] for p in packs) == 2]
+    expect(pairs, "no two packs overlap", [p[:2] for p in packs])
+    one, other = pairs[0]
+    for node in cluster:
+        freed(node, other[1])
+    lost = LARGE * len({json.loads(line)["ingestionId"].split("-")[1]
+                        for line in node.cli("query", "--dir", str(bucket), "--json").stdout.splitlines()}
+                       & set(map(str, range(one[0], other[1] + 1))))
+    for bad, good in (one, other), (other, one):
+        content = bad[2].read_bytes()
+        bad[2].write_bytes(b"x" * 100 + content[100:])
+        said = accept(node, one[0] if bad is one else other[1], "--dry-run", code=4).stderr
+        expect(good[2].name.encode() in said, said)
+        bad[2].write_bytes(content)
+    for _, _, path in one, other:
+        path.write_bytes(b"x" * 100 + path.read_bytes()[100:])
+    hole = {"firstIndex": one[0], "lastIndex": other[1], "events": lost}
+    for record, how in (one[0], "--dry-run"), (other[1], "--dry-run"), (one[1], "--yes"):
+        said = json.loads(accept(node, record, how, "--json").stdout)
+        expect_equal({key: said[key] for key in hole}, hole, "the answer")
+    for node in cluster:
+        well(node)
+        expect_equal(node.json("archive", "status")["bucket"]["lost"], [hole], "the status")
+        expect_equal(state(node).lost_events, lost, "lost events")
+        expect_equal(node.cli("query", "--count", "--barrier", code=4).stdout, b"%d\n" % (100 * LARGE - lost), "events")
+    (tail, content), *_ = ((p, p.read_bytes()) for p in sorted(bucket.glob("catalog/*.tail")))
+    tail.write_bytes(flipped(content))
+    node.cli("archive", "verify")
+    expect(tail.read_bytes() == content, "the first tail is written again")
+    cluster.stop()
+    node.cli("archive", "drill", str(bucket))
+    said = node.json("restore", "--from", str(bucket), "--to", WORK + "/overlap-restored", code=1)
+    expect_equal((said["reason"], said["lastIndex"]), ("lost", max(p[1] for p in packs_of(bucket))), "the restore")
 
 
 def test_move_passes_bad_packs(s3):

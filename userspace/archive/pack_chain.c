@@ -65,7 +65,8 @@ static int refuse_foreign(struct pack_chain *c, const char *name, const struct c
 }
 
 /* The chain's digest before a record of the pack, and that record's time. Nodes with different
- * segment sizes cut the same records differently, so it may be inside a frame. */
+ * segment sizes cut the same records differently, so it may be inside a frame. Returns 1 if
+ * that frame is lost for good. */
 static int place_before(struct pack_chain *c, struct object_reader *r, uint64_t index,
                         struct log_origin *ret)
 {
@@ -79,6 +80,8 @@ static int place_before(struct pack_chain *c, struct object_reader *r, uint64_t 
     memcpy(ret->digest, f != NULL ? f->range.before : r->pack->range.after, SHA256_BYTES);
     if (f == NULL || f->range.first == index)
         return 0;
+    if (r->object.thaw == BUCKET_LOST)
+        return 1;
     e = unpacker_open(&u) ?: pack_read_frame(r->pack, &r->source, f, u, &records, error);
     if (e == 0) {
         ret->time_ns = records[index - f->range.first].record.time_ns;
@@ -106,7 +109,7 @@ static int check_link(const struct walk *w, struct object_reader *r, struct log_
         if (e == 0 && memcmp(end.digest, o->digest, sizeof o->digest) != 0)
             return refuse_foreign(c, r->object.name, o);
     }
-    return e;
+    return MIN(e, 0);
 }
 
 static int add_link(struct walk *w, const struct catalog_object *o, struct object_reader *r,

@@ -131,6 +131,8 @@ int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
 /* Writes the tail and the mark of a lost pack, from the stub of exactly these records. */
 int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t first,
                         uint64_t last);
+/* The events of a pack, without those that it shares with the one before it, which may be NULL. */
+uint64_t archiver_events_after(const struct catalog_object *before, const struct catalog_object *o);
 /* For the job: a failover may have cut the entry that tells of a loss. */
 int archiver_repeat_loss(struct archiver *a);
 

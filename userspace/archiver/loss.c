@@ -7,6 +7,9 @@
  *      pack counts as a good one that is frozen for ever.
  *   3. Each node's archiver writes a stub that says so, by which its readers know the hole.
  *
+ * Nodes with different segments upload packs that overlap. A mark makes all packs with its records
+ * void, so such packs are checked and given up together.
+ *
  * No step does harm without the later ones, and all may be repeated. A pack with the same records
  * that another node uploads meanwhile does not count (catalog.c), and is removed.
  */
@@ -16,6 +19,7 @@
 #include <sys/param.h>
 
 #include "archiver/archiver_private.h"
+#include "base/alloc.h"
 #include "base/report.h"
 #include "cluster/read/sealed.h"
 #include "cluster/wire/peer_frame.h"
@@ -32,12 +36,13 @@ struct loss {
     struct locator place;
     struct bucket *bucket; /* that is being searched */
     struct bucket_object version;
+    struct catalog all; /* the packs to give up, in their order; the reader has one of them */
     bool is_damaged;
     uint16_t copy;  /* the highest one among the packs with its records */
     uint64_t entry; /* of the log, which tells of the loss */
     int members;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
-    sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX];
+    sluice_v1_NodeReply reply[CLUSTER_MEMBERS_MAX], stub;
 };
 
 static int read_version(void *arg, void *buf, size_t bytes, uint64_t offset)
@@ -122,7 +127,7 @@ static int check_bucket(struct loss *l, struct bucket *b)
         catalog_name(o, CATALOG_PACK, name);
         l->copy = MAX(l->copy, o->copy);
         if (e == 0 && o->has[CATALOG_PACK] && !o->has[CATALOG_BAD] && !o->has[CATALOG_CUT] &&
-            strcmp(name, newest.name) != 0)
+            !o->is_given_up && catalog_find(&l->all, o) == NULL)
             e = FAIL(l->call, -EEXIST,
                      "%.150s/%s has records of that pack, which a restore would bring back%s",
                      bucket_url(b), name,
@@ -172,7 +177,8 @@ static int check_cache(struct loss *l)
     pack = malloc(bytes);
     e = pack != NULL ? sealed_list_read_brief(&list, disk_uring_dir(d)) : -ENOMEM;
     for (size_t i = 0; e == 0 && i < list.n; i++) {
-        if (list.at[i].first <= o.last && o.last < list.at[i].next)
+        if (list.at[i].tier == SEALED_COLD && list.at[i].pack.first == o.first &&
+            (i == 0 || list.at[i - 1].pack.first != o.first))
             e = read_cached(l, disk_uring_dir(d), &list.at[i], pack);
     }
     sealed_list_fini(&list);
@@ -202,10 +208,9 @@ static int ask_stub(struct loss *l, int i, struct locator *ret)
         .which_body = sluice_v1_NodeRequest_stub_tag,
         .body.stub = { .epoch = cluster_epoch(c, 0), .first = l->object.last },
     };
-    const sluice_v1_StubPiece *piece = &l->reply[i].stub;
+    const sluice_v1_StubPiece *piece = &l->stub.stub;
     char text[STUB_LOCATOR_BYTES];
-    const int e =
-        cluster_ask_node(c, (uint16_t)l->member[i].node, &request, ANSWER_NS, &l->reply[i]);
+    const int e = cluster_ask_node(c, (uint16_t)l->member[i].node, &request, ANSWER_NS, &l->stub);
 
     snprintf(text, sizeof text, "%.*s", (int)piece->data.size, (const char *)piece->data.bytes);
     return e ?: locator_read(text, ret);
@@ -293,12 +298,8 @@ int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t f
     struct catalog_object o;
     struct object_reader r;
     struct locator place;
-    int e = archiver_open_stub(a, call, last, &r, &o, &place);
+    int e = archiver_open_stub(a, call, first, &r, &o, &place);
 
-    if (e == 0 && o.first > first) { /* the next pack overlaps this one */
-        object_close(&r);
-        e = archiver_open_stub(a, call, first, &r, &o, &place);
-    }
     /* A repair may have come between, and its pack may have more records. */
     if (e == 0 && (o.first != first || o.last != last))
         e = FAIL(call, -EAGAIN,
@@ -309,11 +310,66 @@ int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t f
     return e;
 }
 
-static int check(struct loss *l)
+/* A name that lacks the total makes the shared events too few, and never too many. */
+uint64_t archiver_events_after(const struct catalog_object *before, const struct catalog_object *o)
+{
+    const uint64_t earlier = o->total - o->events;
+
+    if (before == NULL || before->last < o->first || earlier == 0 || before->total < earlier)
+        return o->events;
+    return o->events - MIN(before->total - earlier, o->events);
+}
+
+static int open_pack(struct loss *l, uint64_t index)
+{
+    object_close(&l->reader);
+    return archiver_open_stub(l->a, l->call, index, &l->reader, &l->object, &l->place);
+}
+
+/* Finds the pack with that record, and all that overlap it or one another. */
+static int find_packs(struct loss *l, uint64_t record, sluice_v1_ArchivePack *ret)
+{
+    struct catalog *c = &l->all;
+    uint64_t first;
+    int e = open_pack(l, record);
+
+    if (e < 0)
+        return e;
+    do
+        first = l->object.first;
+    while (first > 1 && (e = open_pack(l, first - 1)) == 0 && l->object.last >= first);
+    e = e == 0 || e == -ENOENT ? open_pack(l, first) : e;
+    while (e == 0 && l->object.last > ret->last) {
+        if (!ALLOC_GROW(c->at, c->room, c->n + 1))
+            return FAIL(l->call, -ENOMEM, "there is no memory");
+        ret->first = first;
+        ret->first_ns = ret->first_ns ?: l->reader.pack->range.first_time_ns;
+        ret->last = l->object.last;
+        ret->last_ns = l->reader.pack->range.last_time_ns;
+        ret->events += archiver_events_after(c->n > 0 ? &c->at[c->n - 1] : NULL, &l->object);
+        c->at[c->n++] = l->object;
+        e = open_pack(l, ret->last);
+    }
+    return e;
+}
+
+static int check_pack(struct loss *l)
 {
     struct archiver *a = l->a;
     struct bucket *named;
     int e;
+
+    if (l->place.object.thaw == BUCKET_LOST)
+        return 0;
+    e = archive_access_bucket(a->access, &l->place, &named, l->call) ?: check_bucket(l, named);
+    e = e == 0 && named != a->bucket ? check_bucket(l, a->bucket) : e;
+    return e ?: check_members(l) ?: check_cache(l);
+}
+
+static int check(struct loss *l, uint64_t record)
+{
+    struct archiver *a = l->a;
+    char why[BUCKET_WHY_BYTES];
 
     if (!cluster_writes(a->cluster, PEER_VERSION_FINISH))
         return FAIL(l->call, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
@@ -322,11 +378,39 @@ static int check(struct loss *l)
     l->members = cluster_members(a->cluster, ANSWER_NS, l->member, l->reply);
     if (l->members <= 0)
         return FAIL(l->call, -EAGAIN, "this node does not know the members of its cluster now");
-    if (l->place.object.thaw == BUCKET_LOST)
-        return 0;
-    e = archive_access_bucket(a->access, &l->place, &named, l->call) ?: check_bucket(l, named);
-    e = e == 0 && named != a->bucket ? check_bucket(l, a->bucket) : e;
-    return e ?: check_members(l) ?: check_cache(l);
+    CATALOG_EACH (o, &l->all) {
+        const int e = open_pack(l, o->first) ?: check_pack(l);
+
+        if (e < 0 && (record < o->first || record > o->last))
+            return FAIL(l->call, e, "another pack shares records with that one: %.440s",
+                        strcpy(why, l->call->why));
+        if (e < 0)
+            return e;
+    }
+    return 0;
+}
+
+static int give_up(struct loss *l, const sluice_v1_ArchivePack *all)
+{
+    struct archiver *a = l->a;
+    int e = commit_entry(a, l->call, all->last, &l->entry);
+
+    CATALOG_EACH (o, &l->all) {
+        e = e ?: archiver_write_hole(a, l->call, o->first, o->last);
+    }
+    atomic_store(&a->is_stale, true);
+    job_wake(&a->job);
+    if (e == 0)
+        report_warn("archive_lost",
+                    "the records %" PRIu64 " to %" PRIu64 " are given up, with %" PRIu64 " events",
+                    all->first, all->last, all->events);
+    /* The second entry makes the other nodes list the bucket at once. */
+    e = e ?: commit_entry(a, l->call, all->last, &l->entry);
+    CATALOG_EACH (o, &l->all) {
+        l->object = *o;
+        e = e ?: await_members(l);
+    }
+    return e;
 }
 
 int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
@@ -339,30 +423,13 @@ int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
         return FAIL(call, -ENOMEM, "there is no memory");
     l->a = a;
     l->call = call;
-    e = archiver_open_stub(a, call, request->record, &l->reader, &l->object, &l->place) ?: check(l);
-    if (e == 0)
-        *ret = (sluice_v1_ArchivePack){
-            .first = l->object.first,
-            .last = l->object.last,
-            .first_ns = l->reader.pack->range.first_time_ns,
-            .last_ns = l->reader.pack->range.last_time_ns,
-            .events = l->object.events,
-            .state = l->is_damaged ? sluice_v1_ArchivePack_State_DAMAGED
-                                   : sluice_v1_ArchivePack_State_MISSING,
-        };
-    if (e == 0 && !request->dry_run) {
-        e = commit_entry(a, call, ret->last, &l->entry)
-                ?: archiver_write_hole(a, call, ret->first, ret->last);
-        atomic_store(&a->is_stale, true);
-        job_wake(&a->job);
-        if (e == 0)
-            report_warn("archive_lost",
-                        "the records %" PRIu64 " to %" PRIu64 " are given up, with %" PRIu64
-                        " events",
-                        ret->first, ret->last, ret->events);
-        /* The second entry makes the other nodes list the bucket at once. */
-        e = e ?: commit_entry(a, call, ret->last, &l->entry) ?: await_members(l);
-    }
+    *ret = (sluice_v1_ArchivePack){ 0 };
+    e = find_packs(l, request->record, ret) ?: check(l, request->record);
+    ret->state =
+        l->is_damaged ? sluice_v1_ArchivePack_State_DAMAGED : sluice_v1_ArchivePack_State_MISSING;
+    if (e == 0 && !request->dry_run)
+        e = give_up(l, ret);
+    catalog_fini(&l->all);
     object_close(&l->reader);
     free(l);
     return e;

@@ -43,11 +43,27 @@ static uint64_t first_without_stub(const struct archiver *a, uint64_t end)
     return a->is_listed && end < a->facts.base ? end + 1 : 0;
 }
 
-static void add_hole(const struct catalog_object *o, sluice_v1_ArchiveStatus *ret)
+/* Packs that overlap are one hole. */
+static void add_holes(const struct archiver *a, sluice_v1_ArchiveStatus *ret)
 {
-    ret->lost_events += o->events;
-    if (ret->holes_count < pb_arraysize(sluice_v1_ArchiveStatus, holes))
-        ret->holes[ret->holes_count++] = (sluice_v1_ArchiveHole){ o->first, o->last, o->events };
+    const struct catalog_object *before = NULL;
+    sluice_v1_ArchiveHole *h = NULL;
+
+    CATALOG_EACH (o, &a->catalog) {
+        const uint64_t events = archiver_events_after(before, o);
+
+        if (!o->has[CATALOG_LOST] || o->last < a->facts.first)
+            continue;
+        if (before == NULL || before->last < o->first)
+            h = ret->holes_count < pb_arraysize(sluice_v1_ArchiveStatus, holes)
+                    ? memset(&ret->holes[ret->holes_count++], 0, sizeof *h)
+                    : NULL;
+        if (h != NULL)
+            *h = (sluice_v1_ArchiveHole){ h->first ?: o->first, MAX(h->last, o->last),
+                                          h->events + events };
+        ret->lost_events += events;
+        before = o;
+    }
 }
 
 void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatus *ret)
@@ -66,12 +82,11 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     f.settled = MAX(f.settled, a->kept); /* the pack may end inside a segment of this node */
     if (a->is_listed && !bucket_is_fenced(a->bucket))
         c = archive_plan_coverage(&f);
+    add_holes(a, ret);
     CATALOG_EACH (o, &a->catalog) {
         ret->bucket_bytes += o->bytes;
         ret->pack_bytes += o->notes.has_stub && o->notes.fetched_until_s != 0 ? o->bytes : 0;
         ret->bucket_packs += o->has[CATALOG_PACK];
-        if (o->has[CATALOG_LOST] && o->last >= f.first)
-            add_hole(o, ret);
         if (catalog_is_usable(o) && !o->has[CATALOG_ENTRY] && o->last > a->facts.archived) {
             ret->unverified_packs++;
             is_stuck |= o->notes.seen_ns + VERIFY_NS_MAX < job_now_ns(&a->job);
