@@ -186,6 +186,49 @@ def test_cluster(follower_remembers):
     c.stop()
 
 
+def test_away_for_new_tree_and_prune():
+    """a node that has missed the beginning of the new tree, and finds the hole pruned, raises no alarm"""
+    c = Cluster("missed", tls=False, **settings("missed"))
+    c.start()
+    c.init()
+    stop_signing(c.leader(), *c)
+    c.healthy()
+    index = send(c.leader(), "lost")
+    for node in c:
+        freed(node, index)
+    for node in c:
+        node.stop()
+    lose(bucket_of(c[1]), index)
+    for node in c:
+        change(node, audit__sign_interval_s=1)
+    change(c[3], audit__sign_interval_s=0)  # so it lists no checkpoint before it stops
+    for node in c:
+        node.start()
+    c[1].insist("cluster", "transfer", "1")
+    c[1].insist("archive", "accept-loss", str(index), "--yes")
+    c[3].stop()
+    signed(c[1], send(c[1], "after", 2))
+    gone = send(c[1], "gone", 1)
+    for node in c[1], c[2]:
+        freed(node, gone)
+    first = send(c[1], "kept", 3)
+    expect_equal(signed(c[1], first)["size"], 6, "the new tree, which is smaller than the old one")
+    c[1].insist("log", "prune", "--before", str(first), "--yes")
+    wait_until(lambda: not files_of(bucket_of(c[1]), index), "the hole is pruned")
+    c[3].start()  # its process still knows the hole
+    wait_until(lambda: c[3].status().first_index == first and all(
+        int(p.name.split("-")[1], 16) >= first for p in pathlib.Path(c[3].data).glob("log/*.stub")), "its stub goes")
+    c[3].stop()
+    change(c[3], audit__sign_interval_s=1)
+    c[3].start()
+    expect_equal(signed(c[3], send(c[1], "later", 3))["size"], 9, "the size")
+    c[3].insist("cluster", "transfer", "3")
+    expect_equal(signed(c[3], send(c[3], "last", 3))["size"], 12, "the size that it signs")
+    proves(c[3], "last")
+    expect("checkpoint_differs" not in pathlib.Path(c[3].log).read_text(), "the alarm")
+    c.stop()
+
+
 def test_recheck_ends():
     """a node that reads the archive for older checkpoints gives up the lost pack with the operator"""
     node = Node("recheck", **settings("recheck"))

@@ -152,6 +152,19 @@ static const struct tiers_hole *find_loss(const struct signer *s, uint64_t last)
     return h;
 }
 
+/* May a tree that begins with this record follow the newest checkpoint without extending it? Once
+ * retention has passed a hole, the log only remembers where the last one ended. A node that checks
+ * a checkpoint allows for an earlier hole; one that is to sign does not. */
+static bool follows_loss(const struct signer *s, uint64_t first, bool signs)
+{
+    struct cluster_tiers t;
+
+    if (find_loss(s, first - 1) != NULL)
+        return true;
+    return first > s->newest.index + 1 && cluster_tiers(s->config.cluster, &t) == 0 &&
+           first <= t.first && (signs ? first == t.lost + 1 : first <= t.lost + 1);
+}
+
 /* Behind an accepted loss, two nodes may sign the old and the new tree at the same time. The second
  * of these checkpoints is void. */
 static bool came_second(struct signer *s, const struct frontier *stated)
@@ -319,7 +332,7 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry, u
     struct frontier f;
     const bool states = frontier_decode(&f, entry->frontier, entry->frontier_bytes) == 0 &&
                         f.index == n->index && f.first > 0 && f.first <= at;
-    int e = is_new && n->size < s->newest.size && !(states && find_loss(s, f.first - 1) != NULL)
+    int e = is_new && n->size < s->newest.size && !(states && follows_loss(s, f.first, false))
                 ? DIFFERS
                 : compare(s, n);
 
@@ -461,7 +474,7 @@ static int check_beginning(struct signer *s, const struct frontier *f)
     int e = 0;
 
     if (f->first == 1 || (s->newest.index != 0 && compare(s, &s->newest) == FITS) ||
-        find_loss(s, f->first - 1) != NULL)
+        follows_loss(s, f->first, true))
         return 0;
     if (s->newest.index != 0 && f->first > s->newest.index)
         return job_fail(&s->job, -ENOENT,
