@@ -4,6 +4,8 @@ import os
 import pathlib
 import shutil
 
+import pytest
+
 from archive_rig import EAGER, archived, freed
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
@@ -116,6 +118,35 @@ def test_tiles_from_bucket():
         expect_equal([n for n in new.status().notes if "checkpoint" in n], [], "notes")
         expect(not os.path.exists(new.data + "/signed/unchecked"), "nothing is left to check")
         published(bucket + "-new", 4)
+
+
+@pytest.mark.parametrize("encrypts", [False, True])
+def test_damaged_span(encrypts):
+    """`archive verify` and the leader's regular check write a damaged span again, and a new tree can use it"""
+    name = "span%d" % encrypts
+    bucket = os.path.join(WORK, name + "-bucket")
+    node = Node(name, **{**EAGER, **SIGNING}, archive__url=bucket,
+                **({"encryption__keys_file": keys_file("span-key")} if encrypts else {}))
+    with node:
+        spans = []
+        for source in "abc":
+            freed(node, signed(node, send_tile(node, source))["index"] + 1)
+            spans += map(pathlib.Path, published(bucket, len(spans) + 1))
+        good = spans[0].read_bytes()
+        for bad in good[:-1] + bytes([good[-1] ^ 1]), good[:-1], b"":
+            for span in spans:
+                span.write_bytes(bad)
+            node.cli("archive", "verify")
+            expect(all(span.read_bytes() != bad for span in spans), "they are written again")
+    node.configure({**node.keys, "log.scrub_pause_s": 1})
+    with node:
+        spans[2].write_bytes(good)  # whole, but of another tree
+        wait_until(lambda: spans[2].read_bytes() != good, "the regular check mends it")
+    shutil.rmtree(os.path.join(node.data, "tree"))
+    with node:
+        expect_equal(signed(node, send(node, "d"))["size"], 900 + EVENTS, "the size")
+        node.cli("archive", "drill")
+    expect("tiles_not_fetched" not in pathlib.Path(node.log).read_text(), "the spans cannot be used")
 
 
 def test_tiles_of_other_events():

@@ -9,8 +9,11 @@
 
 #include "archive/catalog.h"
 #include "base/crypto/encrypted_file.h"
+#include "base/report.h"
 #include "base/text.h"
 #include "audit/tree/signed_list.h"
+
+#define CHECKED_SPANS 256u
 
 static struct bucket_object object_of(const struct note *n)
 {
@@ -87,15 +90,16 @@ static int put_keys(struct publisher *p, ssize_t *done)
 /* --- tiles ------------------------------------------------------------------------------------ */
 
 /* With a checkpoint, hashes in clear text would let anybody test a guess of single events. */
-static int put_span(struct publisher *p, uint64_t first, uint64_t end)
+static int put_span(const struct signer_config *config, struct bucket_call *call, uint64_t first,
+                    uint64_t end, bool replaces)
 {
-    struct archive_access *a = p->config->access;
+    struct archive_access *a = config->access;
     struct byte_buffer plain = { 0 }, encrypted = { 0 };
     const struct byte_buffer *body = a->ring != NULL ? &encrypted : &plain;
     struct bucket_object o = { .is_locked = true };
     struct span span;
-    int e = tree_span_name(p->config->tree, end, o.name)
-                ?: tree_span(p->config->tree, first, end, &plain);
+    int e =
+        tree_span_name(config->tree, end, o.name) ?: tree_span(config->tree, first, end, &plain);
 
     if (e == 0 && span_parse(&span, o.name, plain.data, plain.bytes) < 0)
         e = -EAGAIN; /* the tree was cut meanwhile */
@@ -103,12 +107,12 @@ static int put_span(struct publisher *p, uint64_t first, uint64_t end)
         const struct byte_source from = byte_source_memory(plain.data, plain.bytes, o.name);
         const struct byte_sink to = byte_sink_memory(&encrypted);
 
-        e = encrypted_file_write(a->ring, o.name, &from, &to, p->call.why);
+        e = encrypted_file_write(a->ring, o.name, &from, &to, call->why);
     } else if (e == 0) {
-        e = catalog_check_keyless(a->bucket, &p->call);
+        e = catalog_check_keyless(a->bucket, call);
     }
     o.bytes = body->bytes;
-    e = e ?: bucket_create(a->bucket, &p->call, &o, body->data);
+    e = e ?: (replaces ? bucket_replace : bucket_create)(a->bucket, call, &o, body->data);
     free(plain.data);
     free(encrypted.data);
     return e == -EEXIST ? 0 : e;
@@ -144,7 +148,7 @@ static int put_spans(struct publisher *p, uint64_t end)
     while ((e >= 0 || e == -ENOENT) && from < end) {
         const uint64_t to = MIN(end, from - from % SPAN_TILES_MAX + SPAN_TILES_MAX);
 
-        e = put_span(p, from, to);
+        e = put_span(p->config, &p->call, from, to, false);
         from = to;
         job_progress(&p->job);
     }
@@ -163,10 +167,9 @@ static int put_tiles(struct publisher *p)
     return e;
 }
 
-static int fetch_from(struct archive_access *a, struct bucket *b, struct job *j, const char *name,
-                      struct byte_buffer *ret)
+static int fetch_from(struct archive_access *a, struct bucket *b, struct bucket_call *call,
+                      const char *name, struct byte_buffer *ret)
 {
-    struct bucket_call call = { .stop = &j->thread.stop };
     const struct byte_sink to = byte_sink_memory(ret);
     struct bucket_object o = { 0 };
     struct byte_source from;
@@ -174,33 +177,91 @@ static int fetch_from(struct archive_access *a, struct bucket *b, struct job *j,
     int e;
 
     snprintf(o.name, sizeof o.name, "%s", name);
-    if ((e = bucket_stat(b, &call, &o)) < 0 || o.bytes == 0 || o.bytes > SPAN_BYTES_MAX)
+    if ((e = bucket_stat(b, call, &o)) < 0 || o.bytes == 0 || o.bytes > SPAN_BYTES_MAX)
         return e ?: -EBADMSG;
     data = malloc(o.bytes);
     from = byte_source_memory(data, o.bytes, name);
-    e = data != NULL ? bucket_read(b, &call, &o, data, o.bytes, 0) : -ENOMEM;
+    e = data != NULL ? bucket_read(b, call, &o, data, o.bytes, 0) : -ENOMEM;
     if (e == 0)
         e = encrypted_file_is(data, o.bytes)
-                ? encrypted_file_read(a->ring, name, &from, &to, call.why)
+                ? encrypted_file_read(a->ring, name, &from, &to, call->why)
                 : to.write(to.arg, data, o.bytes, 0);
     free(data);
-    return e == -ENOMEDIUM ? -ENOENT : e;
+    return e;
 }
 
 int publish_fetch(struct archive_access *a, struct job *j, const char *name,
                   struct byte_buffer *ret)
 {
-    int e = a->bucket != NULL ? fetch_from(a, a->bucket, j, name, ret) : -ENOENT;
+    struct bucket_call call = { .stop = &j->thread.stop };
+    int e = a->bucket != NULL ? fetch_from(a, a->bucket, &call, name, ret) : -ENOENT;
 
-    for (unsigned i = 0; e == -ENOENT && i < ACCESS_BUCKETS_MAX; i++) {
+    for (unsigned i = 0; (e == -ENOENT || e == -ENOMEDIUM) && i < ACCESS_BUCKETS_MAX; i++) {
         struct bucket *b;
 
         pthread_mutex_lock(&a->lock);
         b = a->other[i];
         pthread_mutex_unlock(&a->lock);
-        e = b != NULL ? fetch_from(a, b, j, name, ret) : e;
+        e = b != NULL ? fetch_from(a, b, &call, name, ret) : e;
     }
+    return e == -ENOMEDIUM ? -ENOENT : e;
+}
+
+/* One garbled read proves nothing. The name says what the span must have, so any node may write. */
+int publish_mend_span(const struct signer_config *config, struct bucket_call *call,
+                      const char *name, uint64_t *ret_first)
+{
+    const uint64_t end = strtoull(name + strlen(SPAN_FOLDER), NULL, 10);
+    struct archive_access *a = config->access;
+    struct byte_buffer plain = { 0 };
+    char own[SPAN_NAME_BYTES];
+    struct span span = { 0 };
+    int e = -EILSEQ;
+
+    if (end == 0 || tree_span_name(config->tree, end, own) < 0 || strcmp(name, own) != 0)
+        return -ENOENT;
+    for (unsigned i = 0; i < 2 && (e == -EILSEQ || e == -EBADMSG); i++) {
+        plain.bytes = 0;
+        e = fetch_from(a, a->bucket, call, name, &plain)
+                ?: span_parse(&span, name, plain.data, plain.bytes);
+    }
+    free(plain.data);
+    *ret_first = e == 0 ? span.from.size / TILE_LEAVES : end - 1 - (end - 1) % SPAN_TILES_MAX;
+    if (e != -EILSEQ && e != -EBADMSG && e != -ENOENT)
+        return e;
+    e = catalog_check_owner(a->bucket, call, cluster_id(config->cluster))
+            ?: put_span(config, call, *ret_first, end, true);
+    if (e == 0)
+        report_warn("archive_damaged", "%s was damaged or missing, and is written again", name);
     return e;
+}
+
+/* Follows the spans as a new node does, some after each pause of the scrub. `sluice archive verify`
+ * names those that cannot be mended here, and the archiver tells of a bucket that is away. */
+static void check_spans(struct publisher *p)
+{
+    const struct config *config = p->config->config;
+    const uint64_t now_ns = job_now_ns(&p->job);
+    struct cluster_status c;
+
+    if (p->tiles == 0 || config->log.scrub_bytes_per_s == 0)
+        return;
+    cluster_status(p->config->cluster, &c);
+    if (c.state != CLUSTER_LEADER)
+        return;
+    for (unsigned i = 0; p->check_ns != 0 && now_ns >= p->check_ns && i < CHECKED_SPANS; i++) {
+        const uint64_t end = p->check_end ?: p->tiles;
+        char name[SPAN_NAME_BYTES];
+
+        p->check_end = 0;
+        if (tree_span_name(p->config->tree, end, name) < 0 ||
+            publish_mend_span(p->config, &p->call, name, &p->check_end) < 0 || p->check_end == 0)
+            break;
+        job_progress(&p->job);
+    }
+    if (now_ns >= p->check_ns)
+        p->check_ns = job_now_ns(&p->job) + config->log.scrub_pause_s * NS_PER_S;
+    job_due(&p->job, p->check_ns);
 }
 
 /* --- the job ---------------------------------------------------------------------------------- */
@@ -208,15 +269,16 @@ int publish_fetch(struct archive_access *a, struct job *j, const char *name,
 static int step(void *arg, struct job *j)
 {
     struct publisher *p = arg;
-    int e;
+    int e = 0;
 
-    if (!atomic_exchange(&p->is_due, false))
-        return 0;
     p->call = (struct bucket_call){ .stop = &j->thread.stop };
-    e = catalog_check_owner(p->config->access->bucket, &p->call, cluster_id(p->config->cluster))
-            ?: put_keys(p, &p->keys) ?: put_checkpoints(p) ?: put_tiles(p);
-    if (e == 0)
+    if (atomic_exchange(&p->is_due, false))
+        e = catalog_check_owner(p->config->access->bucket, &p->call, cluster_id(p->config->cluster))
+                ?: put_keys(p, &p->keys) ?: put_checkpoints(p) ?: put_tiles(p);
+    if (e == 0) {
+        check_spans(p);
         return 0;
+    }
     p->is_due = true;
     /* The archiver has yet to claim a new bucket. */
     return job_fail(j, e == -ENOENT ? -EAGAIN : e, "%s",

@@ -6,7 +6,7 @@
  *   tree/TILES-HASH.tiles                       a span (audit/tree/span.h). With keys, it is an
  *                                               encrypted_file.h whose label is this name
  *
- * Nothing there is overwritten or removed.
+ * Nothing there is removed, and only a damaged span is overwritten.
  *
  * Thread:  a job of its own, so that a silent bucket delays no signature.
  */
@@ -20,8 +20,9 @@ struct publisher {
     struct job job;
     struct bucket_call call;
     _Atomic bool is_due;
-    uint64_t tiles; /* a span that ends there was put last */
-    ssize_t keys;   /* so many are in the bucket */
+    uint64_t tiles;               /* a span that ends there was put last */
+    uint64_t check_ns, check_end; /* of the next check of spans; 0: it begins with the newest */
+    ssize_t keys;                 /* so many are in the bucket */
 };
 
 /* p is zeroed. job_stop() ends it. */
@@ -31,5 +32,9 @@ void publisher_wake(struct publisher *p);
 /* Appends a span from the bucket, or from another one that has packs of this log. */
 int publish_fetch(struct archive_access *a, struct job *j, const char *name,
                   struct byte_buffer *ret);
+/* Reads a span, and writes it again if it is damaged or missing. *ret_first: the tile with which it
+ * begins. -ENOENT: this node's tree does not have that span. Any thread that may wait. */
+int publish_mend_span(const struct signer_config *config, struct bucket_call *call,
+                      const char *name, uint64_t *ret_first);
 
 #endif

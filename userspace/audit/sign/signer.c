@@ -721,6 +721,11 @@ int signer_fetch(struct signer *s, struct job *j, const char *name, struct byte_
     return s != NULL ? publish_fetch(s->config.access, j, name, ret) : -ENOENT;
 }
 
+int signer_mend_span(struct signer *s, struct bucket_call *call, const char *name)
+{
+    return s != NULL ? publish_mend_span(&s->config, call, name, &(uint64_t){ 0 }) : -ENOENT;
+}
+
 int signer_trusts(struct signer *s, uint64_t from, uint64_t last)
 {
     return recheck_want(&s->recheck, from, last);

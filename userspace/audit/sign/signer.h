@@ -46,6 +46,9 @@ void signer_close(struct signer *s);
 /* As fetch() and trusts() of struct tree_config. Without a signer, there are no spans. */
 int signer_fetch(struct signer *s, struct job *j, const char *name, struct byte_buffer *ret);
 int signer_trusts(struct signer *s, uint64_t from, uint64_t last);
+/* Writes a damaged span of the bucket again, from this node's tree. Returns 0 if the span is good
+ * now. Any thread that may wait. */
+int signer_mend_span(struct signer *s, struct bucket_call *call, const char *name);
 
 /* The record of the newest checkpoint that both regions have signed, or 0. Any thread, or NULL. */
 uint64_t signer_both_index(const struct signer *s);
