@@ -512,6 +512,7 @@ static bool waits(const struct archiver_loop *l)
     CATALOG_EACH (o, f->catalog) {
         has_work |= !o->has[CATALOG_CUT] && !o->has[CATALOG_GONE] &&
                     (!catalog_is_good(o) || (o->is_recent && o->last <= f->archived) ||
+                     (o->is_recent && archive_plan_is_due(f, o->bytes, o->events, o->time_s)) ||
                      (f->leads && o->last > f->settled && o->last > f->archived));
     }
     return has_work;
