@@ -145,7 +145,7 @@ def test_damaged_span(encrypts):
     shutil.rmtree(os.path.join(node.data, "tree"))
     with node:
         expect_equal(signed(node, send(node, "d"))["size"], 900 + EVENTS, "the size")
-        node.cli("archive", "drill")
+        node.cli("archive", "drill", "--config", node.config)
     expect("tiles_not_fetched" not in pathlib.Path(node.log).read_text(), "the spans cannot be used")
 
 

@@ -214,12 +214,14 @@ static int write_step(void *arg, struct job *j)
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
 /* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
- * Returns 1 if it has all entries of this node's day, 0, or an error. */
-static int bucket_has_entries(struct days *d, uint64_t day)
+ * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it
+ * begins earlier than the node's oldest day, which may lack its beginning without saying so. */
+static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
 {
     struct byte_buffer text = { 0 }, object = { 0 };
     json_t *own = NULL, *uploaded = NULL;
-    const int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own)
+    struct trail_id first, theirs;
+    int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own)
                       ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
     bool has = e == 0;
 
@@ -232,6 +234,9 @@ static int bucket_has_entries(struct days *d, uint64_t day)
             k++;
         has = k++ < json_array_size(uploaded);
     }
+    if (e == 0 && !has && is_oldest && lines_id(json_array_get(own, 0), &first) &&
+        lines_id(json_array_get(uploaded, 0), &theirs) && theirs.index < first.index)
+        e = -ENODATA;
     json_decref(own);
     json_decref(uploaded);
     free(text.data);
@@ -242,10 +247,10 @@ static int bucket_has_entries(struct days *d, uint64_t day)
 /* Returns 1 if the bucket has all entries of a day that it has, or else 0 or an error. A node that
  * has the whole day adds the next edition. An object that cannot be read must not hold the log, so
  * then the file stays, and the next day asks again. */
-static int compare_day(struct days *d, uint64_t day)
+static int compare_day(struct days *d, uint64_t day, bool is_oldest)
 {
     const int editions = days_editions(d, day);
-    int e = editions < 0 ? editions : bucket_has_entries(d, day);
+    int e = editions < 0 ? editions : bucket_has_entries(d, day, is_oldest);
 
     if (e != 0)
         return e > 0;
@@ -268,7 +273,7 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
     int e = local != NULL ? days_list_local(d, local) : -ENOMEM;
 
     for (uint64_t day = 0; e == 0 && day < today && day < DAYS_MAX; day++) {
-        const bool is_old = day + DAYS_LOCAL < today;
+        const bool is_old = day + DAYS_LOCAL < today, is_oldest = !has_listed;
 
         if (!local->has[day])
             continue;
@@ -280,7 +285,7 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
                     ?: days_upload(d, day, 1, takes_short && !t->access->awaits_objects);
         else if (e == 0)
-            e = compare_day(d, day);
+            e = compare_day(d, day, is_oldest);
         keeps = keeps || e != 1 || !is_old;
         if (!keeps)
             trail_files_remove(&t->copy.files, day);
