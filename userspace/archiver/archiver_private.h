@@ -73,6 +73,7 @@ struct archiver {
     struct bucket_features features;
     bool is_listed, has_classes;
     uint64_t listed_archived; /* facts.archived when the list was begun */
+    uint64_t kept;            /* this record is applied here, and all regions have it */
     uint64_t stubs_end;       /* up to there, the stubs had no gap when they were last listed */
     char problem[BUCKET_WHY_BYTES], note[BUCKET_WHY_BYTES];
 
@@ -130,6 +131,8 @@ int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
 /* Writes the tail and the mark of a lost pack, from the stub of exactly these records. */
 int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t first,
                         uint64_t last);
+/* The events of a pack, without those that it shares with the one before it, which may be NULL. */
+uint64_t archiver_events_after(const struct catalog_object *before, const struct catalog_object *o);
 /* For the job: a failover may have cut the entry that tells of a loss. */
 int archiver_repeat_loss(struct archiver *a);
 
