@@ -54,7 +54,7 @@ struct member {
 #define TOP(field)         .top = sluice_v1_Event_##field##_tag
 #define ENRICHMENT(field)  .enrichment = sluice_v1_Enrichment_##field##_tag
 #define MEMBER(name, kind) name, sizeof(name) - 1, KIND_##kind
-#define DETAIL(ID, name, json, KIND, appended, pair, t, q, o, b, c)                                \
+#define DETAIL(ID, name, json, KIND, if_time, turn, bytes, appended, pair, t, q, o, b, c)          \
     { MEMBER(json, KIND), .is_appended = appended, .other = pair, .trade = t,                      \
       .quote = q,         .orderbook = o,          .bar = b,      .custom = c },
 

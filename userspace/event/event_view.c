@@ -12,7 +12,6 @@
 #include "proto/event.pb.h"
 
 _Static_assert(sluice_v1_Event_enrichment_tag < EVENT_TOP_FIELDS, "the last field of Event");
-_Static_assert(sluice_v1_Trade_corrects_tag < EVENT_DETAIL_FIELDS, "the longest detail");
 _Static_assert(sluice_v1_Enrichment_risk_tag < EVENT_ENRICHMENT_FIELDS, "its last member");
 
 /* Reads a field; of one that is there twice the last counts, as protobuf has it. */

@@ -28,7 +28,8 @@ struct event_field {
     const uint8_t *data; /* NULL: it is a number, or absent */
 };
 
-enum { EVENT_TOP_FIELDS = 16, EVENT_DETAIL_FIELDS = 14, EVENT_ENRICHMENT_FIELDS = 9 };
+/* A detail may have each number whose tag is one byte. */
+enum { EVENT_TOP_FIELDS = 16, EVENT_DETAIL_FIELDS = 16, EVENT_ENRICHMENT_FIELDS = 9 };
 
 struct event_view {
     const uint8_t *event;

@@ -10,7 +10,7 @@
 #include <pb_encode.h>
 
 #include "base/protobuf/wire.h"
-#include "import/event_form.h"
+#include "import/event_form_private.h"
 
 #define PLAIN_BYTES_MAX 8192u /* of such an event with all its attributes */
 
@@ -55,8 +55,7 @@ static uint8_t *detail_put(uint8_t *to, const struct form_message *m, const char
         else if (m->field[i].kind == FORM_FIXED64)
             to = wire_put_fixed64(to, i + 1, *wide);
         else
-            to = wire_put_number(
-                to, i + 1, m->field[i].bytes == 8 ? *wide : *(const uint32_t *)(const void *)at);
+            to = wire_put_number(to, i + 1, form_integer(&m->field[i], at));
     }
     return to;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
 #include "import/event_form_private.h"
@@ -30,6 +31,14 @@ TABLE(level, sluice_v1_Level);
 TABLE(bar, sluice_v1_Bar);
 TABLE(custom, sluice_v1_Custom);
 TABLE(enrichment, sluice_v1_Enrichment);
+
+#define BIT_OF_TAG(message, at, rule, type, field, tag) | 1u << tag
+#define HAS_NO_GAP(lower, message)                                                                 \
+    ((1 message##_FIELDLIST(BIT_OF_TAG, )) + 1 ==                                                  \
+     2u << sizeof lower##_fields / sizeof(struct form_field))
+_Static_assert(HAS_NO_GAP(trade, sluice_v1_Trade) && HAS_NO_GAP(quote, sluice_v1_Quote) &&
+                   HAS_NO_GAP(bar, sluice_v1_Bar),
+               "event_encode.c writes entry n as field n + 1");
 
 /* By hand: nanopb's list has the oneof and the map in a form of its own. */
 static const struct form_field event_fields[] = {
@@ -66,13 +75,12 @@ static const char *const *enum_names(const struct form_field *f, unsigned *ret_n
         *ret_n = sizeof(type_names) / sizeof(type_names[0]);
         return type_names;
     }
-    if (strcmp(f->name, "aggressor") == 0) {
-        *ret_n = _sluice_v1_Side_ARRAYSIZE;
-        return side_names;
+    if (strcmp(f->name, "session") == 0) {
+        *ret_n = _sluice_v1_Session_ARRAYSIZE;
+        return session_names;
     }
-    assert(strcmp(f->name, "session") == 0);
-    *ret_n = _sluice_v1_Session_ARRAYSIZE;
-    return session_names;
+    *ret_n = _sluice_v1_Side_ARRAYSIZE; /* a detail has no other enum */
+    return side_names;
 }
 
 const char *form_enum_name(const struct form_field *f, unsigned value)
@@ -170,12 +178,12 @@ const struct form_field *form_find(const struct form_message *m, const char *nam
     return NULL;
 }
 
+#define IS_SIZE(ID, text, json, KIND, ...)                                                         \
+    || (EVENT_KIND_##KIND == EVENT_KIND_SIZE && strcmp(f->name, text) == 0)
+
 bool form_is_size(const struct form_field *f)
 {
-    size_t bytes = strlen(f->name);
-
-    return f->kind == FORM_UINT64 && ((bytes >= 4 && strcmp(f->name + bytes - 4, "size") == 0) ||
-                                      strcmp(f->name, "volume") == 0);
+    return f->kind == FORM_UINT64 && (false EVENT_DETAILS(IS_SIZE));
 }
 
 /* --- one field ------------------------------------------------------------------------------ */

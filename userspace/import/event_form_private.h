@@ -4,11 +4,27 @@
 #ifndef SLUICE_IMPORT_EVENT_FORM_PRIVATE_H
 #define SLUICE_IMPORT_EVENT_FORM_PRIVATE_H
 
+#include <string.h>
+
 #include "import/event_form.h"
 
 /* Arguments of "%.*s" for a text that an error quotes. */
 #define SHOWN(text, bytes)                                                                         \
     (int)((bytes) < FORM_SHOWN_BYTES_MAX ? (bytes) : FORM_SHOWN_BYTES_MAX), (text)
+
+static inline bool form_is_scale(const struct form_field *f)
+{
+    return f->kind == FORM_UINT32 &&
+           (strcmp(f->name, "price_scale") == 0 || strcmp(f->name, "size_scale") == 0);
+}
+
+/* The value of a number, an enum or a flag that is at this address. */
+static inline uint64_t form_integer(const struct form_field *f, const void *at)
+{
+    return f->bytes == 8   ? *(const uint64_t *)at
+           : f->bytes == 4 ? *(const uint32_t *)at
+                           : *(const bool *)at;
+}
 
 /* event_number.c */
 int form_number_set(struct form *f, const struct form_field *field, void *at, const char *text,

@@ -107,6 +107,56 @@ static void usual_events_are_taken(void **state)
         assert_taken(usual[i]);
 }
 
+/* The fields are those of event.proto, so one without a row in event_details.h fails here. */
+static void each_field_is_taken_by_each_of_its_names(void **state)
+{
+    static const char *const values[] = {
+        [FORM_SINT64] = "7",      [FORM_UINT64] = "7",       [FORM_FIXED64] = "1797966861959975812",
+        [FORM_STRING] = "\"x\"",  [FORM_BYTES] = "\"eA==\"", [FORM_BOOL] = "true",
+        [FORM_UENUM] = "\"BUY\"", [FORM_UINT32] = "2",       [FORM_MESSAGE] = "[{\"price\":1}]",
+    };
+    static const struct {
+        const char *type;
+        const struct form_message *m;
+        const char *needs[5];
+    } details[] = {
+        { "trade", &form_trade, { "price" } },
+        { "quote", &form_quote, { "bid_price", "ask_price" } },
+        { "orderbook", &form_orderbook, { NULL } },
+        { "bar", &form_bar, { "open", "high", "low", "close", "length_ns" } },
+        { "64", &form_custom, { NULL } },
+    };
+
+    for (size_t i = 0; i < sizeof details / sizeof *details; i++) {
+        const struct form_message *m = details[i].m;
+
+        for (const struct form_field *f = m->field; f < m->field + m->fields; f++) {
+            char camel[FORM_NAME_BYTES_MAX], needs[128] = "", text[256];
+            const char *const names[] = { f->name, camel };
+
+            for (size_t n = 0; n < 5 && details[i].needs[n] != NULL; n++) {
+                if (strcmp(details[i].needs[n], f->name) != 0)
+                    sprintf(needs + strlen(needs), "\"%s\":7,", details[i].needs[n]);
+            }
+            form_camel(camel, f->name);
+            for (size_t n = 0; n < 2; n++) {
+                snprintf(text, sizeof text, "{\"type\":\"%s\",\"%s\":{%s\"%s\":%s}}",
+                         details[i].type, m->name, needs, names[n], values[f->kind]);
+                assert_taken(text);
+            }
+            if (f->kind == FORM_UINT32) /* the flat form has no scales */
+                continue;
+            if (f->kind == FORM_FIXED64)
+                camel[strlen(camel) - strlen("Ns")] = '\0';
+            for (size_t n = 0; n < 2; n++) {
+                snprintf(text, sizeof text, "{\"type\":\"%s\",%s\"%s\":%s}", details[i].type, needs,
+                         names[n], values[f->kind]);
+                assert_taken(text);
+            }
+        }
+    }
+}
+
 static void times_in_other_units_are_taken(void **state)
 {
     static const struct {
@@ -445,6 +495,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(usual_events_are_taken),
+        cmocka_unit_test(each_field_is_taken_by_each_of_its_names),
         cmocka_unit_test(times_in_other_units_are_taken),
         cmocka_unit_test(numbers_beside_a_scale_are_what_the_user_says),
         cmocka_unit_test(both_readers_agree_on_events_of_random_parts),

@@ -157,6 +157,13 @@ const char *csv_name_field(const char *name)
                                  : csv_column_field(&c)->name;
 }
 
+const struct form_field *csv_name_find(const char *name)
+{
+    struct csv_column c = { 0 };
+
+    return field_take(&c, name) ? csv_column_field(&c) : NULL;
+}
+
 /* The cell's text without blanks around it. */
 static char *cell_name(const struct csv_row *row, unsigned i)
 {

@@ -70,6 +70,8 @@ void csv_header_fini(struct csv_header *h);
 bool csv_name_is(const char *a, const char *b);
 /* The field that a column of this name is without any option, as event.proto names it, or NULL. */
 const char *csv_name_field(const char *name);
+/* The same field itself; NULL also for an attribute or a day. */
+const struct form_field *csv_name_find(const char *name);
 
 /* The column's field, of the first type that has it; NULL if it is none. */
 const struct form_field *csv_column_field(const struct csv_column *c);

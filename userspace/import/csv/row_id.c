@@ -16,6 +16,7 @@
 #include <xxhash.h>
 
 #include "base/text.h"
+#include "import/event_form_private.h"
 
 #define SLOTS (2 * ROW_IDS_KEPT)
 
@@ -72,29 +73,6 @@ static void put_scaled(struct text *t, uint64_t n, bool negative, uint32_t scale
     put_number(t, scale);
 }
 
-static uint64_t number_of(const struct form_field *f, const uint8_t *at)
-{
-    uint64_t wide;
-    uint32_t narrow;
-
-    if (f->bytes == 8) {
-        memcpy(&wide, at, 8);
-        return wide;
-    }
-    if (f->bytes == 1)
-        return *at;
-    assert(f->bytes == 4);
-    memcpy(&narrow, at, 4);
-    return narrow;
-}
-
-/* Scales are said with the numbers. */
-static bool is_scale(const struct form_field *f)
-{
-    return f->kind == FORM_UINT32 &&
-           (strcmp(f->name, "price_scale") == 0 || strcmp(f->name, "size_scale") == 0);
-}
-
 static void put_field(struct text *t, const struct form_field *f, const uint8_t *at,
                       uint32_t price_scale, uint32_t size_scale)
 {
@@ -110,7 +88,7 @@ static void put_field(struct text *t, const struct form_field *f, const uint8_t 
         put_text(t, f->kind == FORM_STRING ? at : data->bytes, bytes);
         return;
     }
-    n = number_of(f, at);
+    n = form_integer(f, at);
     if (n == 0)
         return;
     put(t, f->name, strlen(f->name) + 1);
@@ -126,8 +104,8 @@ static void put_field(struct text *t, const struct form_field *f, const uint8_t 
 static void scales_find(const struct form_message *m, const uint8_t *message, uint32_t ret[2])
 {
     for (size_t i = 0, n = 0; i < m->fields && n < 2; i++) {
-        if (is_scale(&m->field[i]))
-            ret[n++] = (uint32_t)number_of(&m->field[i], message + m->field[i].offset);
+        if (form_is_scale(&m->field[i]))
+            ret[n++] = (uint32_t)form_integer(&m->field[i], message + m->field[i].offset);
     }
 }
 
@@ -157,8 +135,9 @@ static void put_detail(struct text *t, const sluice_v1_Event *e, bool has_volume
     const uint32_t price_scale = scales[0], size_scale = scales[1];
 
     put(t, m->name, strlen(m->name) + 1);
+    /* Scales are said with the numbers. */
     for (size_t i = 0; i < m->fields; i++)
-        if (m->field[i].kind != FORM_MESSAGE && !is_scale(&m->field[i]) &&
+        if (m->field[i].kind != FORM_MESSAGE && !form_is_scale(&m->field[i]) &&
             (has_volume || strcmp(m->field[i].name, "volume") != 0))
             put_field(t, &m->field[i], detail + m->field[i].offset, price_scale, size_scale);
     if (e->which_detail == sluice_v1_Event_orderbook_tag) {

@@ -383,23 +383,14 @@ static void times_settle(struct plan *p)
 
 bool plan_is_amount(const char *field)
 {
-    static const char *const amounts[] = { "price",     "size",     "bid_price", "bid_size",
-                                           "ask_price", "ask_size", "open",      "high",
-                                           "low",       "close",    "volume",    "vwap" };
-    const char *own = csv_name_field(field);
+    const struct form_field *f = csv_name_find(field);
 
-    for (size_t i = 0; own != NULL && i < sizeof amounts / sizeof *amounts; i++) {
-        if (strcmp(own, amounts[i]) == 0)
-            return true;
-    }
-    return false;
+    return f != NULL && (f->kind == FORM_SINT64 || form_is_size(f));
 }
 
 bool plan_is_size(const char *field)
 {
-    const char *own = csv_name_field(field);
-
-    return plan_is_amount(field) && (strstr(own, "size") != NULL || strcmp(own, "volume") == 0);
+    return plan_is_amount(field) && form_is_size(csv_name_find(field));
 }
 
 /* Between commas, 1.234 has a decimal point. Other separators are how tables with decimal commas

@@ -118,14 +118,16 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, const char 
 
     if (field == NULL || strcmp(field, "day") == 0 || strcmp(field, "timestamp_ns") == 0)
         return;
-    const bool is_time = strcmp(field, "venue_timestamp_ns") == 0;
+    const struct form_field *own = csv_name_find(field);
+    const bool is_time = own != NULL && own->kind == FORM_FIXED64;
     const bool is_size = plan_is_size(field);
     const bool is_amount = plan_is_amount(field);
 
     if (field == name && strchr(field, '.') != NULL)
         key_print(out, "  ", field, ": { from: ");
     else
-        fprintf(out, "  %s: { from: ", is_time ? "venue_timestamp" : field);
+        fprintf(out, "  %.*s: { from: ", (int)(strlen(field) - (is_time ? strlen("_ns") : 0)),
+                field);
     if (is_json && is_size)
         paths_print(out, p, i, field);
     else

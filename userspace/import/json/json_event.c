@@ -12,8 +12,10 @@
 #include <string.h>
 
 #include "base/json/json_tree.h"
+#include "base/protobuf/event_details.h"
 #include "base/text.h"
 #include "base/utf8.h"
+#include "import/event_form_private.h"
 #include "import/json/json_extra.h"
 
 static bool is(const struct json_node *n, enum value_kind kind)
@@ -155,14 +157,6 @@ static int attributes_take(struct form *f, const struct json_tree *t,
 
 /* --- the form of docs/events.md -------------------------------------------------------------- */
 
-static bool is_one_of(const char *const *list, size_t n, const char *name)
-{
-    for (size_t i = 0; i < n; i++)
-        if (*list[i] == *name && strcmp(list[i], name) == 0)
-            return true;
-    return false;
-}
-
 const char *json_event_added(unsigned i)
 {
     static const char *const added[] = { "ingestionId", "receiveTime", "latencyMs",
@@ -182,19 +176,27 @@ static bool is_added(const char *name)
     return false;
 }
 
-/* The field that this member is in a detail. Numbers are values here, so there are no scales. */
+#define TIME_OF(ID, name, json, KIND, if_time, ...) if_time({ json, json "Ns", name "_ns" }, )
+
+/* The field that this member is in a detail. Numbers are values here, so there are no scales, and
+ * times are texts, so their names have no Ns. */
 static const struct form_field *flat_find(const struct form_message *detail, const char *name)
 {
-    static const char *const others[] = { "priceScale", "price_scale", "sizeScale", "size_scale",
-                                          "venueTimestampNs" };
+    static const struct {
+        const char *flat, *nested, *field;
+    } times[] = { EVENT_DETAILS(TIME_OF) };
+    const struct form_field *field;
 
-    if (detail == NULL || is_one_of(others, sizeof(others) / sizeof(others[0]), name))
+    if (detail == NULL)
         return NULL;
-    if (strcmp(name, "venueTimestamp") == 0)
-        name = "venue_timestamp_ns";
-    if (strcmp(name, "bodyBase64") == 0)
-        name = "body";
-    return form_find(detail, name);
+    for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
+        if (*name == *times[i].nested && strcmp(name, times[i].nested) == 0)
+            return NULL;
+        if (strcmp(name, times[i].flat) == 0)
+            return form_find(detail, times[i].field);
+    }
+    field = form_find(detail, strcmp(name, "bodyBase64") == 0 ? "body" : name);
+    return field != NULL && form_is_scale(field) ? NULL : field;
 }
 
 static bool is_flat(const struct json_tree *t, const struct json_node *object)

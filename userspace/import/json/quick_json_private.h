@@ -8,7 +8,11 @@
 #include <string.h>
 
 #include "base/json/json_tree.h"
+#include "base/protobuf/event_details.h"
 #include "import/json/quick_json.h"
+
+#define MEMBER_OF(ID, name, json, KIND, if_time, turn, ...) ID = SIZE_SCALE + turn,
+#define ONE_MORE(...)                                       +1
 
 enum member {
     NO_MEMBER,
@@ -24,41 +28,14 @@ enum member {
     QUOTE,
     ORDERBOOK,
 
-    CANCELS, /* before the price, which a cancel does not need */
-    CORRECTS,
-    PRICE,
-    SIZE,
-    ORDERS,
-    BID_PRICE,
-    BID_SIZE,
-    ASK_PRICE,
-    ASK_SIZE,
-    OPEN,
-    HIGH,
-    LOW,
-    CLOSE,
-    VOLUME,
-    VWAP,
-    LENGTH, /* a text with a unit, of which quick_json_bar() makes LENGTH_NS */
-    LENGTH_NS,
-    TRADES,
+    ORDERS, /* from here on, the members of details */
     PRICE_SCALE,
     SIZE_SCALE,
-    VENUE,
-    BID_VENUE,
-    ASK_VENUE,
-    CONDITIONS,
-    SEQUENCE,
-    TRADE_ID,
-    AGGRESSOR,
-    CURRENCY,
-    VENUE_TIMESTAMP,
-    BIDS,
-    ASKS,
-    IS_SNAPSHOT,
-    SCHEMA,
-    BODY,
-    MEMBERS,
+    /* clang-format off */
+    EVENT_DETAILS(MEMBER_OF)
+    /* clang-format on */
+    LENGTH = LENGTH_NS - 1, /* a text with a unit, of which quick_json_bar() makes LENGTH_NS */
+    MEMBERS = SIZE_SCALE + 2 EVENT_DETAILS(ONE_MORE),
 
     /* Mappings do not have the others. */
     BODY_BASE64 = MEMBERS,
@@ -77,11 +54,16 @@ enum place { TOP = 1, FLAT = 2, NESTED = 4, LEVEL = 8 };
 
 #define BIT(member) (UINT64_C(1) << (member))
 
-#define OHLC   (BIT(OPEN) | BIT(HIGH) | BIT(LOW) | BIT(CLOSE))
-#define PRICES (BIT(PRICE) | BIT(BID_PRICE) | BIT(ASK_PRICE) | OHLC | BIT(VWAP))
-#define SIZES  (BIT(SIZE) | BIT(BID_SIZE) | BIT(ASK_SIZE) | BIT(VOLUME))
+#define BIT_IF_PRICE(ID, name, json, KIND, ...)                                                    \
+    | (EVENT_KIND_##KIND == EVENT_KIND_PRICE ? BIT(ID) : 0)
+#define BIT_IF_SIZE(ID, name, json, KIND, ...)                                                     \
+    | (EVENT_KIND_##KIND == EVENT_KIND_SIZE ? BIT(ID) : 0)
 
-#define OF_DETAILS (BIT(BODY_BASE64 + 1) - BIT(CANCELS))
+#define OHLC   (BIT(OPEN) | BIT(HIGH) | BIT(LOW) | BIT(CLOSE))
+#define PRICES (0 EVENT_DETAILS(BIT_IF_PRICE))
+#define SIZES  (0 EVENT_DETAILS(BIT_IF_SIZE))
+
+#define OF_DETAILS (BIT(BODY_BASE64 + 1) - BIT(ORDERS))
 #define DETAILS    (BIT(TRADE) | BIT(QUOTE) | BIT(ORDERBOOK) | BIT(CUSTOM) | BIT(BAR))
 #define ADDED      (BIT(ALL_MEMBERS) - BIT(INGESTION_ID))
 
@@ -113,7 +95,7 @@ struct level {
 };
 
 #define SLOT_BITS 10u /* of the table by which names are found */
-#define NAMES_MAX 88u
+#define NAMES_MAX (2u * ALL_MEMBERS)
 
 struct quick_name {
     uint64_t head; /* its first eight characters */

@@ -12,20 +12,18 @@
 #include "import/event_form_private.h"
 #include "import/json/quick_json_private.h"
 
+#define FIELD_OF(ID, json, KIND, number, ...) [number - 1] = ID,
+#define SCALE(Message, field, ID)             [sluice_v1_##Message##_##field##_tag - 1] = ID
+#define SCALED(Message)                                                                            \
+    SCALE(Message, price_scale, PRICE_SCALE), SCALE(Message, size_scale, SIZE_SCALE),              \
+        EVENT_DETAILS_OF(Message, FIELD_OF)
+
 /* Field n + 1 of a detail. */
-static const uint8_t trade_fields[] = {
-    PRICE,    PRICE_SCALE, SIZE,     SIZE_SCALE,      VENUE,   CONDITIONS, SEQUENCE,
-    TRADE_ID, AGGRESSOR,   CURRENCY, VENUE_TIMESTAMP, CANCELS, CORRECTS
-};
-static const uint8_t quote_fields[] = { BID_PRICE,   BID_SIZE,   ASK_PRICE, ASK_SIZE,
-                                        PRICE_SCALE, SIZE_SCALE, BID_VENUE, ASK_VENUE,
-                                        CONDITIONS,  SEQUENCE,   CURRENCY,  VENUE_TIMESTAMP };
-static const uint8_t orderbook_fields[] = { BIDS,        ASKS,     PRICE_SCALE,
-                                            SIZE_SCALE,  VENUE,    SEQUENCE,
-                                            IS_SNAPSHOT, CURRENCY, VENUE_TIMESTAMP };
-static const uint8_t bar_fields[] = { OPEN,       HIGH,      LOW,    CLOSE, PRICE_SCALE, VOLUME,
-                                      SIZE_SCALE, LENGTH_NS, TRADES, VWAP,  VENUE,       CURRENCY };
-static const uint8_t custom_fields[] = { SCHEMA, BODY };
+static const uint8_t trade_fields[] = { SCALED(Trade) };
+static const uint8_t quote_fields[] = { SCALED(Quote) };
+static const uint8_t orderbook_fields[] = { SCALED(OrderBook) };
+static const uint8_t bar_fields[] = { SCALED(Bar) };
+static const uint8_t custom_fields[] = { EVENT_DETAILS_OF(Custom, FIELD_OF) };
 
 static const struct detail {
     const uint8_t *field;

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/decimal.h"
-#include "base/protobuf/event_details.h"
 #include "import/mapping/mapping_compiler.h"
 
 #define IN_TRADE  (1u << (sluice_v1_Event_trade_tag - sluice_v1_Event_trade_tag))
@@ -17,7 +16,7 @@
 #define BOTH_SIDES MEMBERS
 
 #define NAME_OF(ID, name, ...) [ID] = name,
-#define DETAILS_OF(ID, name, json, KIND, is_appended, pair, t, q, o, b, c)                         \
+#define DETAILS_OF(ID, name, json, KIND, if_time, turn, bytes, appended, pair, t, q, o, b, c)      \
     [ID] = (t ? IN_TRADE : 0) | (q ? IN_QUOTE : 0) | (o ? IN_BOOK : 0) | (b ? IN_BAR : 0) |        \
            (c ? IN_CUSTOM : 0),
 

@@ -59,7 +59,7 @@ struct step {
     }
 #define EVENT(...)      STEP(Event, __VA_ARGS__)
 #define ENRICHMENT(...) STEP(Enrichment, __VA_ARGS__)
-#define DETAIL(ID, json, KIND, number, other, in_trade)                                            \
+#define DETAIL(ID, json, KIND, number, other, in_trade, if_time)                                   \
     { EVENT_COLUMN_##ID,                                                                           \
       KIND_##KIND,                                                                                 \
       number,                                                                                      \
@@ -68,10 +68,8 @@ struct step {
                     ? sluice_v1_Trade_cancels_tag                                                  \
                     : 0,                                                                           \
       .is_in_trade = in_trade,                                                                     \
-      .member = KIND_##KIND == KIND_WORD || KIND_##KIND == KIND_MEMBER ? json : NULL },
-#define MARKET(Message)                                                                            \
-    STEP(Message, VENUE_TIMESTAMP_NS, LONG, venue_timestamp_ns, .is_in_trade = true),              \
-        EVENT_DETAILS_OF(Message, DETAIL)
+      .member = KIND_##KIND == KIND_WORD || KIND_##KIND == KIND_MEMBER ? json : NULL },            \
+        if_time({ EVENT_COLUMN_##ID##_NS, KIND_LONG, number, .is_in_trade = in_trade }, )
 
 static const struct step of_event[] = {
     EVENT(TIME, TIME, timestamp_ns),
@@ -102,9 +100,9 @@ static const struct step of_enrichment[] = {
     ENRICHMENT(LOG_POSITION, POSITION, ingestion_id),
 };
 
-static const struct step of_trade[] = { MARKET(Trade) };
-static const struct step of_quote[] = { MARKET(Quote) };
-static const struct step of_book[] = { MARKET(OrderBook) };
+static const struct step of_trade[] = { EVENT_DETAILS_OF(Trade, DETAIL) };
+static const struct step of_quote[] = { EVENT_DETAILS_OF(Quote, DETAIL) };
+static const struct step of_book[] = { EVENT_DETAILS_OF(OrderBook, DETAIL) };
 static const struct step of_bar[] = { EVENT_DETAILS_OF(Bar, DETAIL) };
 static const struct step of_custom[] = { STEP(Custom, BODY_BASE64, MEMBER, body,
                                               .member = "bodyBase64"),
