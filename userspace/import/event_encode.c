@@ -18,17 +18,9 @@ _Static_assert(PLAIN_BYTES_MAX > 2 * (sizeof(sluice_v1_Trade) + offsetof(sluice_
                                      sizeof((sluice_v1_Event *)0)->attributes + 512,
                "with room for tags and lengths");
 
-static uint8_t *bytes_put(uint8_t *to, unsigned field, const void *data, size_t bytes)
-{
-    if (bytes == 0)
-        return to;
-    *to++ = (uint8_t)(field << 3 | WIRE_LENGTH);
-    return mempcpy(wire_put_varint(to, bytes), data, bytes);
-}
-
 static uint8_t *text_put(uint8_t *to, unsigned field, const char *text)
 {
-    return *text != '\0' ? bytes_put(to, field, text, strlen(text)) : to;
+    return *text != '\0' ? form_bytes_put(to, field, text, strlen(text)) : to;
 }
 
 /* Writes the tag and the length of a message whose contents were written from to + 2 up to end. */
@@ -64,7 +56,7 @@ static uint8_t *plain_put(uint8_t *to, const sluice_v1_Event *e)
 {
     to = wire_put_number(to, sluice_v1_Event_type_tag, e->type);
     to = text_put(to, sluice_v1_Event_source_tag, e->source);
-    to = bytes_put(to, sluice_v1_Event_id_tag, e->id.bytes, e->id.size);
+    to = form_bytes_put(to, sluice_v1_Event_id_tag, e->id.bytes, e->id.size);
     to = wire_put_fixed64(to, sluice_v1_Event_timestamp_ns_tag, e->timestamp_ns);
     to = text_put(to, sluice_v1_Event_symbol_tag, e->symbol);
     to = message_end(to, e->which_detail,
@@ -73,8 +65,8 @@ static uint8_t *plain_put(uint8_t *to, const sluice_v1_Event *e)
         to = message_end(
             to, sluice_v1_Event_attributes_tag,
             text_put(text_put(to + 2, 1, e->attributes[i].key), 2, e->attributes[i].value));
-    return bytes_put(to, sluice_v1_Event_traceparent_tag, e->traceparent.bytes,
-                     e->traceparent.size);
+    return form_bytes_put(to, sluice_v1_Event_traceparent_tag, e->traceparent.bytes,
+                          e->traceparent.size);
 }
 
 ssize_t form_encode(const struct form *f, uint8_t *ret, size_t bytes_max)

@@ -301,7 +301,7 @@ static int enum_set(struct form *f, const struct form_field *field, void *at, co
     uint64_t value;
 
     for (unsigned i = 0; i < n; i++)
-        if (strlen(names[i]) == bytes && strncasecmp(names[i], text, bytes) == 0) {
+        if (form_is_word(names[i], text, bytes)) {
             if (names == type_names && i == sluice_v1_EventType_BAR)
                 return bar_type_set(f, text, bytes);
             memcpy(at, &i, sizeof(i));
@@ -414,9 +414,9 @@ int form_set(struct form *f, const struct form_field *field, void *message, cons
     case FORM_UENUM:
         return enum_set(f, field, at, text, bytes);
     case FORM_BOOL:
-        if ((bytes == 4 && strncasecmp(text, "true", 4) == 0) || (bytes == 1 && *text == '1'))
+        if (form_is_word("true", text, bytes) || (bytes == 1 && *text == '1'))
             *(bool *)at = true;
-        else if ((bytes == 5 && strncasecmp(text, "false", 5) == 0) || (bytes == 1 && *text == '0'))
+        else if (form_is_word("false", text, bytes) || (bytes == 1 && *text == '0'))
             *(bool *)at = false;
         else
             return form_fail(f, "%s: is neither true nor false", field->name);

@@ -9,7 +9,6 @@
 #include "base/text.h"
 #include "import/event_form_private.h"
 
-#define DAY_NS (86400 * NS_PER_S)
 #define MONTHS UINT64_MAX
 
 static uint64_t unit_ns(const char *text, size_t bytes)
@@ -22,8 +21,8 @@ static uint64_t unit_ns(const char *text, size_t bytes)
         { { "s", "sec", "second" }, NS_PER_S },
         { { "m", "min", "minute" }, 60 * NS_PER_S },
         { { "h", "hour" }, 3600 * NS_PER_S },
-        { { "d", "day" }, DAY_NS },
-        { { "w", "wk", "week" }, 7 * DAY_NS },
+        { { "d", "day" }, FORM_DAY_NS },
+        { { "w", "wk", "week" }, 7 * FORM_DAY_NS },
         { { "mo", "month" }, MONTHS },
     };
 

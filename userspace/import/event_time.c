@@ -13,14 +13,7 @@
 #include "import/event_form_private.h"
 #include "import/undefined.h"
 
-/* 1 January 1971. Before it lie microseconds up to the year 2969 that are read as nanoseconds, and
- * dates in digits alone (20261221100000123) that are read in any unit. */
-#define NUMBER_NS_MIN 31536000000000000u
-#define YEAR_1980_NS  315532800000000000u /* no time since midnight gets so far in a wrong unit */
-#define YEAR_2100_NS  4102444800000000000u
-
-/* 2262-04-11T23:47:16Z: the date that others make of the largest signed number of nanoseconds. */
-#define NO_TIME_S (INT64_MAX / NS_PER_S)
+#define YEAR_1980_NS 315532800000000000u /* no time since midnight gets so far in a wrong unit */
 
 static const struct unit {
     const char *name, *words;
@@ -56,22 +49,41 @@ int form_time_ns(enum form_time_unit unit, uint64_t digits, int scale, uint64_t 
     return __builtin_mul_overflow(digits, ns, ret_ns) ? -ERANGE : 0;
 }
 
+/* An exponent is how spreadsheets write a number of which they have dropped the end. */
+bool form_time_number(const char *text, size_t bytes, struct text_decimal *ret)
+{
+    return memchr(text, 'e', bytes) == NULL && memchr(text, 'E', bytes) == NULL &&
+           text_decimal_round(text, bytes, TEXT_EXACT, ret) == 0 && !ret->negative;
+}
+
+bool form_time_unit_find(const struct text_decimal *d, uint64_t until_ns, enum form_time_unit *ret)
+{
+    uint64_t ns;
+
+    for (enum form_time_unit unit = FORM_TIME_NS; unit <= FORM_TIME_S; unit++) {
+        if (form_time_ns(unit, d->digits, d->scale, &ns) == 0 && ns >= YEAR_1980_NS &&
+            ns < until_ns) {
+            *ret = unit;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Says what the number is in each unit, and names the one that makes a time of our days of it. */
 static int wrong_unit(struct form *f, const struct form_field *field, const char *text,
-                      size_t bytes, uint64_t digits, int scale)
+                      size_t bytes, const struct text_decimal *d)
 {
     char date[4][TEXT_TIME_BYTES_MAX];
-    const char *unit = NULL;
+    enum form_time_unit found;
+    const char *unit = form_time_unit_find(d, FORM_2100_NS, &found) ? units[found].name : NULL;
 
     for (unsigned i = 0; i < 4; i++) {
         uint64_t ns;
 
         strcpy(date[i], "no date");
-        if (form_time_ns((enum form_time_unit)i, digits, scale, &ns) < 0)
-            continue;
-        text_time_put(date[i], ns);
-        if (ns >= YEAR_1980_NS && ns < YEAR_2100_NS)
-            unit = units[i].name;
+        if (form_time_ns((enum form_time_unit)i, d->digits, d->scale, &ns) == 0)
+            text_time_put(date[i], ns);
     }
     return form_fail(f,
                      "%s: %.*s would be %s in seconds, %s in milliseconds, %s in microseconds and "
@@ -115,16 +127,14 @@ int form_time_set(struct form *f, const struct form_field *field, uint64_t *at, 
         return 0;
     }
     if (text_time(text, bytes, &ns) == 0) {
-        *at = ns / NS_PER_S == NO_TIME_S && !f->printed ? 0 : ns;
+        *at = ns / NS_PER_S == FORM_NO_TIME_S && !f->printed ? 0 : ns;
         return 0;
     }
-    /* An exponent is how spreadsheets write a number of which they have dropped the end. */
-    if (text_decimal_round(text, bytes, TEXT_EXACT, &d) < 0 || d.negative ||
-        memchr(text, 'e', bytes) || memchr(text, 'E', bytes))
+    if (!form_time_number(text, bytes, &d))
         return not_a_time(f, field, text, bytes);
     if (d.digits != 0 &&
-        (form_time_ns(f->time_unit, d.digits, d.scale, &ns) < 0 || ns < NUMBER_NS_MIN))
-        return wrong_unit(f, field, text, bytes, d.digits, d.scale);
+        (form_time_ns(f->time_unit, d.digits, d.scale, &ns) < 0 || ns < FORM_1971_NS))
+        return wrong_unit(f, field, text, bytes, &d);
     *at = d.digits ? ns : 0;
     return 0;
 }

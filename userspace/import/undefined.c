@@ -6,7 +6,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
+
+#include "import/event_form_private.h"
 
 #define DIGITS_MAX        19 /* that a uint64_t holds, whatever they are */
 #define DIGITS_ANYWHERE   12 /* in common with a limit they are no chance, wherever the point is */
@@ -17,7 +18,7 @@
 static const char *const words[] = {
     "nan",       "-nan",  "+nan", "nan(ind)", "-nan(ind)", "nat",       "inf",       "+inf", "-inf",
     "infinity",  "null",  "none", "nil",      "na",        "n/a",       "#na",       "#n/a", "<na>",
-    "undefined", "undef", "\\n",  "-",        "--",        "+infinity", "-infinity",
+    "undefined", "undef", "\\n",  "-",        "--",        "+infinity", "-infinity", NULL,
 };
 
 /* The first digits of each limit, and where its first digit stands: that of 187 is at 2. */
@@ -87,21 +88,17 @@ static bool is_near(const struct digits *d, const struct limit *l)
     return d->value == first || d->value == first + 1;
 }
 
-static bool is_one_of(const char *const *list, size_t n, const char *text, size_t bytes)
+static bool is_word_for_none(const char *text, size_t bytes)
 {
-    for (size_t i = 0; i < n; i++)
-        if (strlen(list[i]) == bytes && strncasecmp(list[i], text, bytes) == 0)
-            return true;
-    return bytes == 0;
+    return bytes == 0 || form_is_one_of(words, text, bytes);
 }
 
 bool is_undefined_time(const char *text, size_t bytes)
 {
     static const char *const times[] = { "18446744073709551615", "9223372036854775807",
-                                         "-9223372036854775808" };
+                                         "-9223372036854775808", NULL };
 
-    return is_one_of(words, sizeof(words) / sizeof(words[0]), text, bytes) ||
-           is_one_of(times, sizeof(times) / sizeof(times[0]), text, bytes);
+    return is_word_for_none(text, bytes) || form_is_one_of(times, text, bytes);
 }
 
 /* Nearly all prices differ from all limits in their first three digits. */
@@ -126,7 +123,7 @@ bool is_undefined(const char *text, size_t bytes)
     if (begins_unlike_a_limit(text, bytes))
         return false;
     if (!digits_read(text, bytes, &d))
-        return is_one_of(words, sizeof(words) / sizeof(words[0]), text, bytes);
+        return is_word_for_none(text, bytes);
     for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++)
         if (is_near(&d, &limits[i]))
             return true;

@@ -6,14 +6,12 @@
  */
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/json/json_text.h"
 #include "import/csv/csv_value.h"
 #include "import/event_form_private.h"
 #include "import/undefined.h"
 
 #define DIGITS_MAX 18u
-#define YEAR_NS    (365 * 86400 * NS_PER_S)
 
 static const char *digits_read(const char *at, uint64_t *value)
 {
@@ -107,7 +105,7 @@ static bool time_take(const struct csv_values *v, const struct form *f, uint64_t
               ? f->time_unit == FORM_TIME_NS || form_time_ns(f->time_unit, ns, 0, &ns) == 0
               : text[bytes - 1] == 'Z' && v->local.zone == NULL &&
                     text_time(text, bytes, &ns) == 0) ||
-        ns < YEAR_NS || ns >= INT64_MAX / NS_PER_S * NS_PER_S)
+        !form_time_is_usual(ns))
         return false;
     *at = ns;
     return true;

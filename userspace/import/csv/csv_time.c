@@ -17,10 +17,6 @@
 #include "import/event_form_private.h"
 #include "import/undefined.h"
 
-#define DAY_NS       (86400 * NS_PER_S)
-#define YEAR_NS      (366 * DAY_NS)
-#define YEAR_1980_NS 315532800000000000u
-
 /* A trading day may begin on the evening before a long weekend, and a venue's time may be late. */
 #define DAYS_APART_MAX 7
 
@@ -93,7 +89,8 @@ static bool is_since_1970(const struct csv_values *v, const struct number *n,
 
 static bool is_since_midnight(const struct number *n, enum form_time_unit unit, uint64_t *ret_ns)
 {
-    return form_time_ns(unit, n->value.digits, n->value.scale, ret_ns) == 0 && *ret_ns < DAY_NS;
+    return form_time_ns(unit, n->value.digits, n->value.scale, ret_ns) == 0 &&
+           *ret_ns < FORM_DAY_NS;
 }
 
 /* Names the unit that makes a time of this day of the number, if there is one. */
@@ -177,18 +174,9 @@ static int number_set(struct csv_values *v, struct form *f, const struct form_fi
 bool csv_time_unit_find(const char *text, enum form_time_unit *ret)
 {
     struct text_decimal d;
-    uint64_t ns;
 
-    if (text_decimal_round(text, strlen(text), TEXT_EXACT, &d) < 0)
-        return false;
-    for (enum form_time_unit unit = FORM_TIME_NS; unit <= FORM_TIME_S; unit++) {
-        if (form_time_ns(unit, d.digits, d.scale, &ns) == 0 && ns >= YEAR_1980_NS &&
-            ns < clock_unix_ns() + YEAR_NS) {
-            *ret = unit;
-            return true;
-        }
-    }
-    return false;
+    return text_decimal_round(text, strlen(text), TEXT_EXACT, &d) == 0 &&
+           form_time_unit_find(&d, clock_unix_ns() + 366 * FORM_DAY_NS, ret);
 }
 
 /* A number that fails in the table's unit. CryptoDataDownload's oldest rows are in seconds. */

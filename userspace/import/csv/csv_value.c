@@ -47,14 +47,6 @@ static void blanks_trim(char **text, size_t *bytes)
         *bytes -= 2;
 }
 
-static bool is_one_of(const char *const *words, const char *text, size_t bytes)
-{
-    for (; *words; words++)
-        if (strlen(*words) == bytes && strncasecmp(*words, text, bytes) == 0)
-            return true;
-    return false;
-}
-
 /* --- sides ---------------------------------------------------------------------------------- */
 
 static int side_set(struct form *f, const struct csv_column *c, const struct form_field *field,
@@ -66,8 +58,8 @@ static int side_set(struct form *f, const struct csv_column *c, const struct for
     static const char *const yes[] = { "true", "t", "1", "yes", NULL };
     static const char *const no[] = { "false", "f", "0", "no", NULL };
     bool about_maker = c->words == CSV_BUYER_IS_MAKER;
-    bool is_buy = is_one_of(about_maker ? no : buy, text, bytes);
-    bool is_sell = is_one_of(about_maker ? yes : sell, text, bytes);
+    bool is_buy = form_is_one_of(about_maker ? no : buy, text, bytes);
+    bool is_sell = form_is_one_of(about_maker ? yes : sell, text, bytes);
     void *detail = &f->event.detail;
 
     if (c->words == CSV_MAKER_SIDE && is_buy != is_sell) {
@@ -78,11 +70,11 @@ static int side_set(struct form *f, const struct csv_column *c, const struct for
         return form_set(f, field, detail, is_buy ? "BUY" : "SELL", is_buy ? 3 : 4);
     if (about_maker)
         return form_fail(f, "\"%.*s\" is neither true nor false", SHOWN(text, bytes));
-    if (is_one_of(none, text, bytes))
+    if (form_is_one_of(none, text, bytes))
         return 0;
     if (c->words == CSV_MAKER_SIDE)
         return form_fail(f, "\"%.*s\" is neither buy nor sell", SHOWN(text, bytes));
-    if (text[0] > '9' && (is_one_of(yes, text, bytes) || is_one_of(no, text, bytes)))
+    if (text[0] > '9' && (form_is_one_of(yes, text, bytes) || form_is_one_of(no, text, bytes)))
         return form_fail(f,
                          "\"%.*s\" is no side; --map %.40s=buyer_is_maker says that true is "
                          "a trade that the seller began",

@@ -17,6 +17,12 @@
  *   csv_time.c    times and days; local_time.c for times without a zone
  *   row_id.c      ids for rows that have none
  *
+ * This reader stays beside the mapper (mapping/mapper.h), because the two give some rows different
+ * ids and bytes, and a table that is sent again has to give the same ones as before. Here blanks
+ * count in `conditions` and not within the quotes of a symbol, an id may be "hex:...", attributes
+ * keep the order of their columns, and a price keeps all its zeros. A mapping also cannot read
+ * scales, levels in one cell or an export, and it does not look for rows within a stray quote.
+ *
  * Thread:  one reader, one thread.
  * Memory:  twice CSV_ROW_BYTES_MAX, the columns, and what row_id.h says.
  * Errors:  -EINVAL with read_csv.error, which names line and column; the next call goes on with the

@@ -14,6 +14,7 @@
 #include "base/json/json_span.h"
 #include "base/text_fault.h"
 #include "base/utf8.h"
+#include "import/event_form_private.h"
 #include "import/file/column_names.h"
 #include "import/file/foreign.h"
 
@@ -161,20 +162,17 @@ static int trial_run(struct layout *l, char separator, struct trial *t)
 /* Such a unit leaves the values as they are, as cents and thousands do not. */
 static bool is_plain_unit(const char *text)
 {
-    static const char *const units[] = { "s",      "ms",    "us",   "\u00b5s",   "ns",  "utc",
-                                         "shares", "units", "lots", "contracts", "$",   "\u20ac",
-                                         "\u00a3", "usd",   "usdt", "usdc",      "eur", "gbp",
-                                         "chf",    "jpy",   "btc",  "eth",       "-",   "" };
+    static const char *const units[] = { "s",    "ms",     "us",     "\u00b5s", "ns",
+                                         "utc",  "shares", "units",  "lots",    "contracts",
+                                         "$",    "\u20ac", "\u00a3", "usd",     "usdt",
+                                         "usdc", "eur",    "gbp",    "chf",     "jpy",
+                                         "btc",  "eth",    "-",      "",        NULL };
     size_t bytes;
 
     text += strspn(text, BLANKS "([");
     for (bytes = strlen(text); bytes > 0 && strchr(BLANKS ")]", text[bytes - 1]) != NULL;)
         bytes--;
-    for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
-        if (strlen(units[i]) == bytes && strncasecmp(text, units[i], bytes) == 0)
-            return strncmp(text, "GBp", 3) != 0; /* pence */
-    }
-    return false;
+    return form_is_one_of(units, text, bytes) && strncmp(text, "GBp", 3) != 0; /* pence */
 }
 
 /* yfinance repeats the ticker below each name but that of the date. */
@@ -256,11 +254,7 @@ static bool is_word(const char *at, const char *end, const char *const *words)
 
     while (at + bytes < end && isalpha((unsigned char)at[bytes]))
         bytes++;
-    for (; *words != NULL; words++) {
-        if (strlen(*words) == bytes && strncasecmp(at, *words, bytes) == 0)
-            return true;
-    }
-    return false;
+    return form_is_one_of(words, at, bytes);
 }
 
 /* A date or a clock, or so many digits in a row. */

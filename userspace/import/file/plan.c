@@ -16,7 +16,6 @@
 
 #define ATTRIBUTE(member) sizeof(((sluice_v1_Event *)0)->attributes member)
 #define TIMES             (SURVEY_LOCAL | SURVEY_ZONED | SURVEY_EPOCH)
-#define DAY_NS            (86400 * NS_PER_S)
 #define BARS_SEEN_MIN     5u /* gaps of one length show the length of the bars */
 
 /* Adds to the one sentence that lists all that is missing. */
@@ -510,9 +509,9 @@ static uint64_t gap_find(const struct plan *p, struct layout *l)
     }
     local_time_close(&local);
     if (p->options.day_is_time) /* weekends and holidays make gaps of up to five days */
-        return gap_ns <= 5 * DAY_NS                           ? DAY_NS
-               : 2 * shortest >= gaps && gap_ns == 7 * DAY_NS ? gap_ns
-                                                              : 0;
+        return gap_ns <= 5 * FORM_DAY_NS                           ? FORM_DAY_NS
+               : 2 * shortest >= gaps && gap_ns == 7 * FORM_DAY_NS ? gap_ns
+                                                                   : 0;
     return shortest >= BARS_SEEN_MIN && 2 * shortest >= gaps &&
                    (divisor == gap_ns || 4 * shortest >= 3 * gaps)
                ? gap_ns
@@ -525,7 +524,7 @@ static void length_settle(struct plan *p, struct layout *l)
         uint64_t ns;
         const char *name;
     } units[] = {
-        { DAY_NS, "d" }, { 3600 * NS_PER_S, "h" }, { 60 * NS_PER_S, "m" }, { NS_PER_S, "s" }
+        { FORM_DAY_NS, "d" }, { 3600 * NS_PER_S, "h" }, { 60 * NS_PER_S, "m" }, { NS_PER_S, "s" }
     };
     uint64_t ns;
 

@@ -15,8 +15,7 @@
 #include "import/csv/number_style.h"
 #include "import/event_form_private.h"
 
-#define DIGITS  "0123456789"
-#define YEAR_NS (366 * 86400 * NS_PER_S)
+#define DIGITS "0123456789"
 
 static unsigned order_of(const char *text)
 {
@@ -56,7 +55,8 @@ static unsigned time_kind(const char *text, enum form_time_unit *ret_unit)
     if (digits == 8 && (*text == '1' || *text == '2') && strchr(" T", text[8]) != NULL)
         return text[8] == '\0' ? SURVEY_DAY : has_zone(text) ? SURVEY_ZONED : SURVEY_LOCAL;
     if (digits == 5 && strchr(".,", text[5]) != NULL && atoi(text) >= LOCAL_SERIAL_1970 + 3652 &&
-        (uint64_t)(atoi(text) - LOCAL_SERIAL_1970) * 86400 * NS_PER_S < clock_unix_ns() + YEAR_NS)
+        (uint64_t)(atoi(text) - LOCAL_SERIAL_1970) * FORM_DAY_NS <
+            clock_unix_ns() + 366 * FORM_DAY_NS)
         return SURVEY_SERIAL;
     if (digits >= 9 && csv_time_unit_find(text, ret_unit))
         return SURVEY_EPOCH;

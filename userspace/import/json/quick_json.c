@@ -10,7 +10,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/clock.h"
 #include "base/decimal.h"
 #include "base/json/json_text.h"
 #include "base/text.h"
@@ -225,7 +224,6 @@ static bool plain_whole_read(struct quick_json *q, uint64_t *ret)
 /* A time between 1971 and 2262: a number of the form's unit, or RFC 3339. */
 static bool plain_time_read(struct quick_json *q, uint64_t *ret)
 {
-    const uint64_t min_ns = 365 * 86400 * NS_PER_S, max_ns = INT64_MAX / NS_PER_S * NS_PER_S;
     const enum form_time_unit unit = q->form->time_unit;
     struct text text;
     bool read;
@@ -237,7 +235,7 @@ static bool plain_time_read(struct quick_json *q, uint64_t *ret)
         read = plain_whole_read(q, ret) &&
                (unit == FORM_TIME_NS || form_time_ns(unit, *ret, 0, ret) == 0);
     }
-    return read && *ret >= min_ns && *ret < max_ns;
+    return read && form_time_is_usual(*ret);
 }
 
 static bool plain_side_read(struct quick_json *q, uint64_t *ret)

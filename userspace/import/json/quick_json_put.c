@@ -226,15 +226,6 @@ static uint8_t *decimal_put(uint8_t *to, unsigned field, const struct decimal *d
     return wire_put_number(to, field, 2 * d->digits - (d->negative && d->digits > 0)); /* zigzag */
 }
 
-/* Empty texts are not written, as proto3 has it. */
-static uint8_t *bytes_put(uint8_t *to, unsigned field, const void *data, size_t bytes)
-{
-    if (bytes == 0)
-        return to;
-    *to++ = (uint8_t)(field << 3 | 2);
-    return mempcpy(wire_put_varint(to, bytes), data, bytes);
-}
-
 static uint8_t *levels_put(uint8_t *to, unsigned field, const struct level *level, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
@@ -261,7 +252,7 @@ static uint8_t *detail_put(const struct quick_json *q, uint8_t *to)
             continue;
         switch ((enum kind)quick_kind[m]) {
         case TEXT:
-            to = bytes_put(to, i + 1, q->text[m].at, q->text[m].bytes);
+            to = form_bytes_put(to, i + 1, q->text[m].at, q->text[m].bytes);
             break;
         case DECIMAL:
             to = decimal_put(to, i + 1, &q->decimal[m], (BIT(m) & PRICES) != 0);
@@ -290,8 +281,8 @@ static uint8_t *attributes_put(const struct quick_json *q, uint8_t *to)
 
         if (a[1].at == NULL)
             continue;
-        end = bytes_put(entry, 1, a[0].at, a[0].bytes);
-        end = bytes_put(end, 2, a[1].at, a[1].bytes);
+        end = form_bytes_put(entry, 1, a[0].at, a[0].bytes);
+        end = form_bytes_put(end, 2, a[1].at, a[1].bytes);
         *to++ = sluice_v1_Event_attributes_tag << 3 | 2;
         to = mempcpy(wire_put_varint(to, (uint64_t)(end - entry)), entry, (size_t)(end - entry));
     }
@@ -362,12 +353,14 @@ size_t quick_json_write(struct quick_json *q, uint8_t *to)
 
     at = wire_put_number(at, sluice_v1_Event_type_tag, q->type);
     if ((q->seen & BIT(SOURCE)) != 0)
-        at = bytes_put(at, sluice_v1_Event_source_tag, q->text[SOURCE].at, q->text[SOURCE].bytes);
-    at = bytes_put(at, sluice_v1_Event_id_tag, q->id, q->id_bytes);
+        at = form_bytes_put(at, sluice_v1_Event_source_tag, q->text[SOURCE].at,
+                            q->text[SOURCE].bytes);
+    at = form_bytes_put(at, sluice_v1_Event_id_tag, q->id, q->id_bytes);
     if ((q->seen & BIT(TIMESTAMP)) != 0)
         at = wire_put_fixed64(at, sluice_v1_Event_timestamp_ns_tag, q->number[TIMESTAMP]);
     if ((q->seen & BIT(SYMBOL)) != 0)
-        at = bytes_put(at, sluice_v1_Event_symbol_tag, q->text[SYMBOL].at, q->text[SYMBOL].bytes);
+        at = form_bytes_put(at, sluice_v1_Event_symbol_tag, q->text[SYMBOL].at,
+                            q->text[SYMBOL].bytes);
     if (q->detail != 0) {
         const size_t bytes = (size_t)(detail_put(q, q->written) - q->written);
 
@@ -378,12 +371,12 @@ size_t quick_json_write(struct quick_json *q, uint8_t *to)
     if ((q->seen & BIT(TRACEPARENT)) == 0)
         return (size_t)(at - to);
     if (q->trace_is_decoded)
-        return (size_t)(bytes_put(at, sluice_v1_Event_traceparent_tag, q->text[TRACEPARENT].at,
-                                  q->text[TRACEPARENT].bytes) -
+        return (size_t)(form_bytes_put(at, sluice_v1_Event_traceparent_tag, q->text[TRACEPARENT].at,
+                                       q->text[TRACEPARENT].bytes) -
                         to);
     if (text_traceparent(q->text[TRACEPARENT].at, q->text[TRACEPARENT].bytes, trace) < 0)
         return 0;
-    return (size_t)(bytes_put(at, sluice_v1_Event_traceparent_tag, trace, sizeof trace) - to);
+    return (size_t)(form_bytes_put(at, sluice_v1_Event_traceparent_tag, trace, sizeof trace) - to);
 }
 
 size_t quick_json_put(struct quick_json *q, const char *id, size_t id_bytes, uint8_t *to,

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "import/csv/csv_header.h"
+#include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 
 #define NAME_BYTES_MAX 256u /* a row that is kept repeats the names */
@@ -78,8 +79,7 @@ static bool has_a_name_of(const struct csv_row *row, const struct yaml_node *lis
         for (unsigned i = 0; i < row->cells && n->text[0] != '\0'; i++) {
             const struct text cell = cell_text(row, i);
 
-            if ((cell.bytes == strlen(n->text) && strncasecmp(cell.at, n->text, cell.bytes) == 0) ||
-                is_first_of_two(cell, n->text))
+            if (form_is_word(n->text, cell.at, cell.bytes) || is_first_of_two(cell, n->text))
                 return true;
         }
     }

@@ -5,35 +5,28 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/date.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 #include "import/undefined.h"
 
 /* A number in a wrong unit is a time in 1970, or after 2262. */
-#define YEAR_1971_NS 31536000000000000u
-#define YEAR_1980_NS 315532800000000000u
-#define YEAR_2100_NS 4102444800000000000u
-
 static int number_time_read(const struct field_value *r, const struct text_decimal *d,
                             uint64_t *ret)
 {
     const int unit = r->f->unit;
+    enum form_time_unit found;
 
     if (unit == MAPPING_UNIT_UNSAID)
         return mapper_misfit(r,
                              "is a number, and the mapping gives no unit for it (s, ms, us or ns)");
     if (unit != MAPPING_UNIT_AUTO &&
         form_time_ns((enum form_time_unit)unit, d->digits, d->scale, ret) == 0 &&
-        *ret >= YEAR_1971_NS && *ret < INT64_MAX)
+        *ret >= FORM_1971_NS && *ret < INT64_MAX)
         return 1;
     if (unit != MAPPING_UNIT_AUTO && (r->x->context == NULL || !r->x->context->may_change_unit))
         return mapper_misfit(r, "is no time between 1971 and 2262 in the mapping's unit");
-    for (enum form_time_unit u = FORM_TIME_NS; u <= FORM_TIME_S; u++) {
-        if (form_time_ns(u, d->digits, d->scale, ret) == 0 && *ret >= YEAR_1980_NS &&
-            *ret < YEAR_2100_NS)
-            return 1;
-    }
+    if (form_time_unit_find(d, FORM_2100_NS, &found))
+        return form_time_ns(found, d->digits, d->scale, ret) == 0;
     return mapper_misfit(r, "is no time between 1980 and 2100 in any unit");
 }
 
@@ -57,13 +50,6 @@ static struct local_time local_of(const struct field_value *r)
     return l;
 }
 
-/* An exponent is how spreadsheets write a number of which they have dropped the end. */
-static bool number_read(struct text v, struct text_decimal *ret)
-{
-    return memchr(v.at, 'e', v.bytes) == NULL && memchr(v.at, 'E', v.bytes) == NULL &&
-           text_decimal_round(v.at, v.bytes, TEXT_EXACT, ret) == 0 && !ret->negative;
-}
-
 static int local_result(const struct field_value *r, int rc, const uint64_t *ns)
 {
     return rc < 0 ? mapper_misfit(r, "is in an hour that clocks there show twice or never")
@@ -79,12 +65,12 @@ static int count_read(const struct field_value *r, uint64_t *ret)
     static const int decimals[] = { [FORM_TIME_US] = 3, [FORM_TIME_MS] = 6, [FORM_TIME_S] = 9 };
     struct text_decimal d;
 
-    if (!number_read(r->v, &d))
+    if (!form_time_number(r->v.at, r->v.bytes, &d))
         return -EINVAL;
     for (; d.scale > decimals[r->f->unit]; d.scale--)
         d.digits = (d.digits + (d.scale == decimals[r->f->unit] + 1 ? 5 : 0)) / 10;
     return form_time_ns((enum form_time_unit)r->f->unit, d.digits, d.scale, ret) == 0 &&
-                   *ret < DAY_S * NS_PER_S
+                   *ret < FORM_DAY_NS
                ? 0
                : -EINVAL;
 }
@@ -155,7 +141,7 @@ int mapper_time_read(const struct field_value *r, uint64_t *ret)
         d.digits > 0 && d.digits < INT64_MAX)
         return number_time_read(r, &d, ret);
     if (text_time(r->v.at, r->v.bytes, ret) == 0)
-        return *ret != 0 && *ret / NS_PER_S != INT64_MAX / NS_PER_S;
+        return *ret != 0 && *ret / NS_PER_S != FORM_NO_TIME_S;
     l = local_of(r);
     if (d.digits == 0 && (rc = local_time_ns(&l, r->v.at, r->v.bytes, ret)) != 0)
         return local_result(r, rc, ret);
@@ -165,7 +151,7 @@ int mapper_time_read(const struct field_value *r, uint64_t *ret)
         return mapper_misfit(r, "is before 1970, which no event can be");
     if (unsaid)
         return mapper_misfit(r, "needs date_order: dmy or mdy, or --date-order");
-    if (!number_read(r->v, &d))
+    if (!form_time_number(r->v.at, r->v.bytes, &d))
         return mapper_misfit(r, "is not a time: RFC 3339, a number, or a local time with the "
                                 "mapping's zone and date_order");
     return d.digits == 0 ? 0 : number_time_read(r, &d, ret);
@@ -180,7 +166,7 @@ int mapper_length_read(const struct field_value *r, uint64_t *ret)
     int rc;
 
     if (!r->f->is_end)
-        return number_read(r->v, &d) &&
+        return form_time_number(r->v.at, r->v.bytes, &d) &&
                        form_time_ns((enum form_time_unit)r->f->unit, d.digits, d.scale, ret) == 0 &&
                        *ret < INT64_MAX
                    ? 1

@@ -19,10 +19,7 @@ int mapper_misfit(const struct field_value *r, const char *why)
     return mapper_refuse(r->x, r->member, "\"%.*s\" %s", SHOWN(r->v.at, r->v.bytes), why);
 }
 
-static bool is_word(struct text v, const char *word)
-{
-    return v.bytes == strlen(word) && strncasecmp(v.at, word, v.bytes) == 0;
-}
+static bool is_word(struct text v, const char *word) { return form_is_word(word, v.at, v.bytes); }
 
 static struct text whole_text(const struct field_value *r)
 {
