@@ -28,10 +28,11 @@ void days_name(uint64_t day, char ret[DAYS_NAME_BYTES])
 static struct bucket_object object_of(uint64_t day, int edition)
 {
     struct bucket_object o = { .name = DAYS_IN_BUCKET };
+    const size_t ending = strlen(DAYS_IN_BUCKET "2026-12-21");
 
     days_name(day, o.name + strlen(DAYS_IN_BUCKET));
     if (edition > 1)
-        sprintf(strchr(o.name, '.'), "_%d.jsonl", edition);
+        snprintf(o.name + ending, sizeof o.name - ending, "_%d.jsonl", edition);
     return o;
 }
 

@@ -221,10 +221,11 @@ static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
     struct byte_buffer text = { 0 }, object = { 0 };
     json_t *own = NULL, *uploaded = NULL;
     struct trail_id first, theirs;
-    int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own)
-                      ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
-    bool has = e == 0;
+    int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own);
+    bool has;
 
+    e = e ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
+    has = e == 0;
     for (size_t i = 0, k = 0; has && i < json_array_size(own); i++) {
         json_t *entry = json_array_get(own, i);
 
