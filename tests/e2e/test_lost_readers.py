@@ -76,8 +76,8 @@ def test_http(log):
         c.request("GET", path + "?" + query)
         return c.getresponse()
 
-    def page(query, path="/events"):
-        answer = get(query, path)
+    def page(query):
+        answer = get(query)
         expect_equal(answer.status, 200, query)
         said = json.load(answer)
         expect_equal((said["complete"], said["lost"]), (False, log.hole), query)
@@ -89,7 +89,6 @@ def test_http(log):
         first = page("type=trade&limit=30")
         expect_equal(first["events"] + page("type=trade&limit=1000&after=" + first["next"])["events"], whole["events"],
                      "two pages")
-        expect(page("length=1m&symbol=SYM7", "/bars")["bars"], "the bars")
         beside = json.load(get("source=after"))
         expect_equal((beside["complete"], "lost" in beside, len(beside["events"])), (True, False, N), "beside the hole")
         for form in "ndjson", "csv":
@@ -98,9 +97,9 @@ def test_http(log):
                          (200, "%(firstIndex)d-%(lastIndex)d" % log.hole), form)
             with pytest.raises((http.client.IncompleteRead, ConnectionResetError)):
                 answer.read()
-        for form in "parquet", "arrow":
-            answer = get("format=" + form)
-            expect(answer.status == 503 and log.told in answer.read().decode(), form)
+        for query in ["format=parquet"], ["format=arrow"], ["length=1m&symbol=SYM7", "/bars"]:
+            answer = get(*query)
+            expect(answer.status == 503 and log.told in answer.read().decode(), query)
 
 
 def test_audit_entries(log):

@@ -103,9 +103,7 @@ static void draw_faults(void)
         sim.drift = between(1, 20);
     sim.has_one_wrong_clock = chance(67) && !sim.grows; /* a single node has to believe its own */
     sim.lies = !sim.two && chance(30);
-    /* A node whose stubs end inside a segment cannot get its records back, to set them aside. It
-     * asks to be replaced, which the operator here cannot do. */
-    sim.sizes_differ = sim.packs && chance(30) && !sim.cuts_uploads;
+    sim.sizes_differ = sim.packs && chance(30);
     sim.backs_up &= !sim.sizes_differ; /* it would begin anew: see docs/backup.md */
 }
 

@@ -249,18 +249,19 @@ static void refuse(struct query_stream *q, struct http_connection *c)
 static bool begin(struct query_stream *q, struct http_connection *c)
 {
     const struct tiers_hole *hole = q->query.hole;
+    const bool may_be_part =
+        market_can_continue(&q->query.request) && q->output.format < FORMAT_PARQUET;
     const size_t used = strlen(c->access.headers);
     char head[64];
 
     http_tell_lag(c, q->lag_ns);
-    if (q->query.result == 0 && hole != NULL && q->output.format >= FORMAT_PARQUET)
+    if (q->query.result == 0 && hole != NULL && !may_be_part)
         q->query.result = query_refuse_hole(hole, q->query.error);
     if (q->query.result < 0) {
         refuse(q, c);
         return false;
     }
-    if (ends_early(q) &&
-        (!market_can_continue(&q->query.request) || q->output.format >= FORMAT_PARQUET)) {
+    if (ends_early(q) && !may_be_part) {
         http_refuse(c, 503, "the query was ended by %s; ask for less, or allow more",
                     q->query.end.late ? "timeout" : "scan-max");
         return false;

@@ -30,6 +30,8 @@ export class View {
   /** @param {string} path @param {Query} [query] */
   async json(path, query) {
     const answer = parse(await (await this.ask(url(path, query))).text())
+    const { lost } = answer
+    if (lost) throw new Refusal(200, `The records ${lost.firstIndex} to ${lost.lastIndex} are lost.`)
     if (answer.complete === false) throw new Refusal(200, 'The query took too long. Ask for a shorter range.')
     return answer
   }
