@@ -27,7 +27,7 @@ static bool is_outdated(const struct table_facts *t, const struct data_file *f)
 {
     const uint64_t since_ns = t->expiry->since_ns[f->type];
 
-    if (f->is_misnamed || holes_meet(t->holes, f->first, f->last))
+    if (f->is_misnamed)
         return true;
     if (f->first_ns < since_ns)
         return f->first_ns + TABLE_EXPIRED_NS < since_ns;
@@ -77,11 +77,31 @@ static struct choice choose(const struct table_facts *t, const struct data_file 
     return (struct choice){ 0 };
 }
 
+/* Files with rows of a lost pack are written again alone, so that no frozen pack of another file
+ * stops that. Returns as table_plan(). */
+static int choose_lost(const struct table_facts *t, struct data_files *ret)
+{
+    uint64_t memory_bytes = 0;
+
+    for (const struct data_file *f = t->files->at; f < t->files->at + t->files->n; f++) {
+        if (f->first <= t->unreadable || !holes_meet(t->holes, f->first, f->last) ||
+            (ret->n > 0 && (data_same_partition(&ret->at[ret->n - 1], f) ||
+                            memory_bytes + f->memory_bytes > t->memory_bytes)))
+            continue;
+        memory_bytes += f->memory_bytes;
+        if (data_files_add(ret, f) < 0)
+            return -ENOMEM;
+    }
+    return ret->n > 0;
+}
+
 int table_plan(const struct table_facts *t, struct data_files *ret)
 {
     uint64_t memory_bytes = 0;
-    int is_partial = 0;
+    int is_partial = t->files->n > 0 ? choose_lost(t, ret) : 0;
 
+    if (is_partial != 0)
+        return is_partial;
     for (size_t i = 0, end = 0; i < t->files->n; i = end) {
         const struct data_file *at = t->files->at;
         struct choice c;

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text_fault.h"
+#include "table/iceberg/warehouse.h"
 #include "table/plan.h"
 #include "table/scan.h"
 
@@ -67,6 +68,7 @@ struct writer {
     bool is_requested;
     uint64_t job_begun_ns, job_due_ns, trim_ns;
     uint64_t unreadable, unreadable_until_ns;
+    size_t holes_seen;
 };
 
 static uint64_t min(uint64_t a, uint64_t b) { return a < b ? a : b; }
@@ -382,6 +384,21 @@ static int resume(struct writer *w, bool is_requested)
     }
 }
 
+static int keep_listed(void *arg, const struct bucket_object *o)
+{
+    struct writer *w = arg;
+
+    return site_keep_file(&w->site, &w->call, o->name);
+}
+
+/* Of a table that cannot be loaded, any file may have rows of a lost pack. */
+static int keep_all_files(struct writer *w)
+{
+    if (w->context.holes.n == 0)
+        return 0;
+    return warehouse_list(w->site.bucket, &w->call, w->site.table->name, "data/", keep_listed, w);
+}
+
 static int load(struct writer *w)
 {
     struct bucket_features features;
@@ -405,7 +422,7 @@ static int load(struct writer *w)
     if (e == -EUCLEAN || e == -EPERM || e == -ENODEV)
         w->figures.is_loaded = false;
     if ((e == -EUCLEAN || e == -EPERM) && is_requested)
-        e = begin_replacing(w);
+        e = keep_all_files(w) ?: begin_replacing(w);
     else if (e == 0)
         e = take_state(w) ?: resume(w, is_requested);
     if (e < 0) {
@@ -616,13 +633,13 @@ static bool is_due(const struct writer *w, enum part part)
 /* Files that have waited for a pack need not wait any more once it is given up. */
 static int take_holes(struct writer *w, const struct holes *known)
 {
-    const size_t before = w->context.holes.n;
     int e = 0;
 
     for (size_t i = 0; e == 0 && known != NULL && i < known->n; i++)
         e = holes_add(&w->context.holes, known->at[i]);
-    if (w->context.holes.n > before)
+    if (w->context.holes.n > w->holes_seen) /* a scan may have found one, too */
         w->unreadable_until_ns = w->job_due_ns = w->part[PART_PLAN].due_ns = 0;
+    w->holes_seen = w->context.holes.n;
     return e;
 }
 
@@ -637,7 +654,7 @@ bool writer_step(struct writer *w, const struct writer_moment *moment)
         w->rest_until_ns = moment->now_ns + (moment->now_ns - w->moment.now_ns);
     w->has_to_rest = false;
     if (moment->history != w->moment.history)
-        w->context.holes.n = 0;
+        w->context.holes.n = w->holes_seen = 0;
     w->moment = *moment;
     w->had_table |= moment->had_table;
     if (moment->history != w->history || moment->epoch != w->epoch)

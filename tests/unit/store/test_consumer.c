@@ -266,6 +266,21 @@ static void a_reader_is_sent_back_to_the_cut_once(void **state)
                          FOLLOW_OK);
 }
 
+static void the_cut_of_an_earlier_epoch_sends_no_reader_back(void **state)
+{
+    struct follow_fault fault;
+
+    write_from(6, 7, 2);
+    write_from(8, 9, 4);
+    w.cut = 3;
+    w.cut_epoch = 3;
+    for (w.first = 1; w.first <= 5; w.first++) {
+        assert_int_equal(position_check(&source, &(struct ingestion_id){ 2, 9, 0 }, &fault),
+                         FOLLOW_TAKEN_BACK);
+        assert_int_equal(fault.resume.index, 7);
+    }
+}
+
 static void another_copy_of_the_log_begins_anew(void **state)
 {
     w.saved.time_ns++;
@@ -322,6 +337,7 @@ int main(void)
         T(a_place_in_an_abandoned_epoch_goes_back_to_the_cut),
         T(a_prune_does_not_hide_an_abandoned_epoch),
         T(a_reader_is_sent_back_to_the_cut_once),
+        T(the_cut_of_an_earlier_epoch_sends_no_reader_back),
         T(another_copy_of_the_log_begins_anew),
         T(what_is_not_saved_is_held_and_comes_again),
         T(only_archived_records_need_the_bucket),

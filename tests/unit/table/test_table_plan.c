@@ -71,9 +71,11 @@ static void no_file_is_left_or_made_that_reaches_across_a_lost_pack(void **state
     assert_int_equal(table_plan(&facts, &selection), 0);
     assert_int_equal(selection.n, 0);
     at[1].first = 6;
-    assert_int_equal(table_plan(&facts, &selection), 0);
+    at[0].is_misnamed = true; /* it is due, too, but its pack might be frozen */
+    assert_int_equal(table_plan(&facts, &selection), 1);
     assert_int_equal(selection.n, 1);
     assert_int_equal(selection.at[0].last, 9);
+    at[0].is_misnamed = false;
     selection.n = 0;
     hole = &(struct tiers_hole){ .first = 10, .last = 12 };
     assert_int_equal(table_plan(&facts, &selection), 0);

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/format_rest.h"
 #include "cluster/cluster.h"
@@ -453,8 +454,12 @@ static enum follow_code go_back_to_cut(const struct record_source *log, struct f
     int e = log->first_cut != NULL ? log->first_cut(log->arg, kept.epoch, NULL, &cut) : 0;
 
     if (e == 0 && cut <= kept.index) {
-        kept = (struct ingestion_id){ kept.epoch, cut - 1, POSITION_RECORD_END };
-        e = cut > log->first(log->arg) ? position_of_record(log, cut - 1, &kept) : 0;
+        const uint64_t first = log->first(log->arg);
+
+        e = position_of_record(log, cut > first ? cut - 1 : first, &kept);
+        if (cut <= first) /* no record in front of the first one has a later epoch than that */
+            kept = (struct ingestion_id){ MIN(kept.epoch, ret->resume.epoch), cut - 1,
+                                          POSITION_RECORD_END };
     }
     if (e < 0)
         return fault_unreadable(ret, kept.index, e);
