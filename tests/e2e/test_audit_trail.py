@@ -202,8 +202,10 @@ def test_old_days():
             wait_until(lambda: len(list(bucket.glob("audit/*.jsonl"))) == 4, "the third day, which comes last")
             expect_equal((other.read_bytes(), other.with_stem(other.stem + "_2").read_bytes()), (foreign, text), "both")
             for where in [], ["--dir", str(bucket)]:
-                expect_equal([e["detail"] for e in listed(node, "--action", "config set", *where)][-3:],
+                said = node.json("audit", "list", "--action", "config set", *where, code=None)
+                expect_equal([e["detail"] for e in said["entries"]][-3:],
                              ["gaps.wait_ms %d" % ms for ms in (538, 539, 540)], "the entries")
+            expect("edition 2 of audit/" + other.name in str(said), "no warning names the edition:", said)
             node.cli("archive", "verify")
     expect_equal([pathlib.Path(node.data, "trail", day.name).exists() for day in (same, other)], [False, False],
                  "the node's files")

@@ -89,6 +89,8 @@ def test_http(log):
         first = page("type=trade&limit=30")
         expect_equal(first["events"] + page("type=trade&limit=1000&after=" + first["next"])["events"], whole["events"],
                      "two pages")
+        expect_equal(page("type=trade&after=" + whole["events"][-2]["ingestionId"])["events"], whole["events"][-1:],
+                     "a page behind the hole")
         beside = json.load(get("source=after"))
         expect_equal((beside["complete"], "lost" in beside, len(beside["events"])), (True, False, N), "beside the hole")
         for form in "ndjson", "csv":

@@ -36,13 +36,15 @@ static struct bucket_object object_of(uint64_t day, int edition)
     return o;
 }
 
-static void add_name(struct days_set *set, const char *name)
+static void add_name(struct days_set *set, const char *name, bool has_editions)
 {
     char time[32];
     uint64_t ns;
 
     snprintf(time, sizeof time, "%.10sT00:00:00Z", name);
-    if (strlen(name) > 10 && strcmp(name + 10, ".jsonl") == 0 &&
+    if (strlen(name) > 10 &&
+        (strcmp(name + 10, ".jsonl") == 0 ||
+         (has_editions && strcmp(name + 10, "_2.jsonl") == 0)) &&
         text_time(time, strlen(time), &ns) == 0 && ns / TRAIL_DAY_NS < DAYS_MAX)
         set->has[ns / TRAIL_DAY_NS] = true;
 }
@@ -79,7 +81,7 @@ int days_list_local(struct days *d, struct days_set *set)
     if (n < 0)
         return FAIL(-errno, "the trail's directory cannot be read: %s", strerror(errno));
     for (int i = 0; i < n; i++) {
-        add_name(set, names[i]->d_name);
+        add_name(set, names[i]->d_name, false);
         free(names[i]);
     }
     if (d->dir >= 0)
@@ -90,7 +92,7 @@ int days_list_local(struct days *d, struct days_set *set)
 static int add_object(void *set, const struct bucket_object *o)
 {
     if (strncmp(o->name, DAYS_IN_BUCKET, strlen(DAYS_IN_BUCKET)) == 0)
-        add_name(set, o->name + strlen(DAYS_IN_BUCKET));
+        add_name(set, o->name + strlen(DAYS_IN_BUCKET), true);
     return 0;
 }
 
@@ -137,6 +139,7 @@ int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to)
     char why[KEYRING_ERROR_BYTES], *data;
     int e = edition < 0 ? edition : bucket_stat(d->bucket, &d->call, &o);
 
+    d->edition = edition;
     if (e < 0 || o.bytes == 0)
         return e;
     data = o.bytes <= DAY_BYTES_MAX ? malloc(o.bytes) : NULL;

@@ -47,6 +47,7 @@ struct days {
     /* For a listing and an upload: reads a local day into an empty buffer, and vouches for it. */
     int (*read)(struct days *d, uint64_t day, struct byte_buffer *to);
     void *arg;
+    int edition; /* that days_read_bucket() has read last */
 };
 
 void days_name(uint64_t day, char ret[DAYS_NAME_BYTES]);

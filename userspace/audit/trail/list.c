@@ -132,8 +132,10 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
     json_t *all = NULL;
     int e = read_day(d, p, recent, &text);
     const json_t *loss;
+    char name[DAYS_NAME_BYTES];
     json_t *uploaded;
 
+    d->edition = 0;
     if (p->uploaded.has[p->day] && (!p->local.has[p->day] || p->day == oldest)) {
         text.bytes = e == 0 && p->local.has[p->day] ? text.bytes : 0;
         e = add_beginning(d, p, &text);
@@ -149,6 +151,11 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
     if (loss != NULL && p->warning[0] == '\0')
         snprintf(p->warning, sizeof p->warning, "the trail is incomplete before %.19sZ: %s",
                  lines_text(loss, "time"), lines_text(loss, "message"));
+    days_name(p->day, name);
+    if (d->edition > 1 && p->warning[0] == '\0') /* Object Lock protects only what was first */
+        snprintf(p->warning, sizeof p->warning,
+                 "this is edition %d of audit/%s: the earlier ones have other entries", d->edition,
+                 name);
     if (e == 0 && take_entries(p, all) < 0)
         e = FAIL(-ENOMEM, "there is no memory");
     json_decref(all);

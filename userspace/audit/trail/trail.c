@@ -14,6 +14,7 @@
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "audit/trail/copy.h"
+#include "cluster/wire/peer_frame.h"
 
 #define PENDING    "pending"
 #define HEAD_BYTES (sizeof TRAIL_HEAD - 1)
@@ -214,8 +215,8 @@ static int write_step(void *arg, struct job *j)
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
 /* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
- * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it
- * begins earlier than the node's oldest day, which may lack its beginning without saying so. */
+ * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it begins earlier than
+ * the node's oldest day, or with a loss, and that day may lack its beginning without saying so. */
 static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
 {
     struct byte_buffer text = { 0 }, object = { 0 };
@@ -236,7 +237,8 @@ static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
         has = k++ < json_array_size(uploaded);
     }
     if (e == 0 && !has && is_oldest && lines_id(json_array_get(own, 0), &first) &&
-        lines_id(json_array_get(uploaded, 0), &theirs) && theirs.index < first.index)
+        lines_id(json_array_get(uploaded, 0), &theirs) &&
+        (theirs.index < first.index || lines_loss(uploaded) != NULL))
         e = -ENODATA;
     json_decref(own);
     json_decref(uploaded);
@@ -248,12 +250,12 @@ static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
 /* Returns 1 if the bucket has all entries of a day that it has, or else 0 or an error. A node that
  * has the whole day adds the next edition. An object that cannot be read must not hold the log, so
  * then the file stays, and the next day asks again. */
-static int compare_day(struct days *d, uint64_t day, bool is_oldest)
+static int compare_day(struct trail *t, struct days *d, uint64_t day, bool is_oldest)
 {
     const int editions = days_editions(d, day);
     int e = editions < 0 ? editions : bucket_has_entries(d, day, is_oldest);
 
-    if (e != 0)
+    if (e != 0 || !cluster_writes(t->cluster, PEER_VERSION_FINISH))
         return e > 0;
     e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
             ?: days_upload(d, day, editions + 1, false);
@@ -286,7 +288,7 @@ static int upload_days(struct trail *t, struct days *d, uint64_t today, bool tak
             e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
                     ?: days_upload(d, day, 1, takes_short && !t->access->awaits_objects);
         else if (e == 0)
-            e = compare_day(d, day, is_oldest);
+            e = compare_day(t, d, day, is_oldest);
         keeps = keeps || e != 1 || !is_old;
         if (!keeps)
             trail_files_remove(&t->copy.files, day);

@@ -272,6 +272,13 @@ static int run_merge(struct merge *m, uint64_t limit,
     struct event_out event;
     int e = find_after(m);
 
+    /* A later page still tells of a hole that an earlier one has passed. */
+    for (size_t i = 0; e == 0 && m->after.index != 0 && i < m->run.list.n; i++) {
+        struct part *part = m->run.list.at[i];
+
+        if (run_wants(&m->run, part) && !part_overlaps(part, m->from_ns, m->to_ns))
+            (void)run_leaves_out(&m->run, part);
+    }
     if (e == 0)
         e = push_parts(m, &m->run.list);
     while (e == 0 && (limit == 0 || m->run.result->events < limit)) {

@@ -38,8 +38,9 @@ export class View {
 
   /** An answer without pages. @param {string} path @param {Query} query @returns {Promise<LogEvent[]>} */
   async events(path, query) {
-    const text = await (await this.ask(url(path, { ...query, format: 'ndjson' }))).text()
-    return text.split('\n').filter(line => line.trim()).map(parse)
+    const answer = await this.ask(url(path, { ...query, format: 'ndjson' })), lost = answer.headers.get('Sluice-Lost')
+    if (lost) throw new Refusal(200, `The records ${lost.replace('-', ' to ')} are lost.`)
+    return (await answer.text()).split('\n').filter(line => line.trim()).map(parse)
   }
 
   /** Adds a card, and returns its body. @param {string} title @param {string} kind `half` shares its row; `bare` has no frame */
