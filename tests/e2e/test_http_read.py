@@ -308,13 +308,16 @@ def test_described():
     described_answer = api["paths"]["/ingest"]["post"]["responses"]["200"]["content"]["application/json"]
     check(json.load(answer), described_answer["schema"], "/ingest")
     c.close()
-    with open(os.path.join(ROOT, "userspace/serve/http/parameters.c"), encoding="utf-8") as source:
-        table = re.findall(r'\{ "([\w-]+)", ([A-Z |]+), take_\w+ \}', source.read())
-    for path, group in (("/events", "QUERY"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
+    table = []
+    for name in ("query_flags.h", "http/parameters.c"):
+        with open(os.path.join(ROOT, "userspace/serve", name), encoding="utf-8") as source:
+            text = source.read().replace("ANY_QUERY", "NOT_BOOK | BOOK").replace("NOT_BOOK", "EVENTS | BARS | LATEST")
+        table += re.findall(r'ROW\(([A-Z |]+), "([\w-]+)"', text)
+    for path, group in (("/events", "EVENTS"), ("/bars", "BARS"), ("/subscribe", "SUBSCRIBE"), ("/latest", "LATEST"),
                         ("/book", "BOOK")):
         parameters = map(find, api["paths"][path]["get"]["parameters"])
         expect_equal(sorted(p["name"] for p in parameters if p["in"] == "query"),
-                     sorted(name for name, groups in table if group in groups.split(" | ")), "parameters of " + path)
+                     sorted(name for groups, name in table if group in groups.split(" | ")), "parameters of " + path)
 
 
 def test_page_commands():

@@ -25,11 +25,11 @@ __attribute__((format(printf, 2, 3))) static int say(struct command_words *w, co
     return -EINVAL;
 }
 
-static int refuse(struct command_words *w, const struct flag *f, const char *value)
+void command_line_tell_values(struct command_words *w, const struct flag *f)
 {
     const struct flag_target *t = &f->to;
 
-    say(w, "--%s takes ", f->name);
+    say(w, "%s takes ", f->name);
     if (t->takes != NULL) {
         say(w, "%s", t->takes);
     } else if (t->kind == FLAG_IS_CHOICE) {
@@ -45,6 +45,12 @@ static int refuse(struct command_words *w, const struct flag *f, const char *val
         say(w, "%s from %" PRIu64 " to %" PRIu64, t->unit != NULL ? t->unit : "a number", t->min,
             t->max);
     }
+}
+
+static int refuse(struct command_words *w, const struct flag *f, const char *value)
+{
+    say(w, "--");
+    command_line_tell_values(w, f);
     return say(w, ", not '%.60s'", value);
 }
 
@@ -67,10 +73,10 @@ int command_line_choice(const char *list, const char *word)
     return -1;
 }
 
-/* Returns as a flag_call does. */
-static int take(const struct flag *f, void *member, const char *value)
+int command_line_take(const struct flag *f, void *options, const char *value)
 {
     const struct flag_target *t = &f->to;
+    void *member = (char *)options + t->offset;
     uint64_t n = t->min;
     int place;
 
@@ -140,7 +146,7 @@ int command_line_parse(const struct command_line *c, int argc, char **argv, void
         f = ret->flag[i];
         if (ret->given[i]++ > 0 && c->once && !f->to.shared)
             return say(ret, "--%s is given twice", f->name);
-        rc = take(f, (char *)(f->to.shared ? shared : own) + f->to.offset, optarg);
+        rc = command_line_take(f, f->to.shared ? shared : own, optarg);
         if (rc != 0 || f->to.last)
             return rc < 0 ? refuse(ret, f, optarg) : rc;
     }

@@ -106,6 +106,10 @@ struct command_words {
  * flag_call, or -EINVAL with ret->error, which is empty if getopt_long() has printed the reason. */
 int command_line_parse(const struct command_line *c, int argc, char **argv, void *own, void *shared,
                        struct command_words *ret);
+/* Stores one option's value, which is NULL for FLAG_SET. Returns as a flag_call does. */
+int command_line_take(const struct flag *f, void *options, const char *value);
+/* Adds "NAME takes ..." to w->error. */
+void command_line_tell_values(struct command_words *w, const struct flag *f);
 /* How often was this option given? The command must have it. */
 unsigned command_line_given(const struct command_words *w, const char *name);
 /* Returns the place of a word in a list like "oldest|newest|log", or -1. */

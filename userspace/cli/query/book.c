@@ -42,7 +42,7 @@ static const struct flag flags[] = {
     { "at", "TIME", FLAG_TEXT(at), "with the events up to and at this time (default: all)" },
     { "time-zone", "ZONE", FLAG_TEXT(query.zone),
       "the zone of that time (default: " TIMES_ZONE ")" },
-    { "source", "SOURCE", FLAG_CALL(query.request, query_take_source),
+    { "source", "SOURCE", FLAG_CALL(query, query_take_source),
       "the book of this source; if repeated, they feed one book together" },
     { "venue", "VENUE", FLAG_TEXT(venue), "the book of this venue" },
     { "depth", "N", FLAG_NUMBER(query.request.book_depth, 1, EVENT_LEVELS_MAX),
@@ -149,7 +149,7 @@ static int read_options(struct book_options *o)
     strcpy(r->book_venue, o->venue != NULL ? o->venue : "");
     r->market = sluice_v1_QueryRequest_Market_BOOK;
     r->timeout_ms = o->query.timeout_s * 1000;
-    rc = query_take_symbol(r, "symbol", w->arg[0]);
+    rc = query_take_symbol(&o->query, "symbol", w->arg[0]);
     rc = rc ?: query_options_end(&o->query) ?: query_print_open(&o->query);
     if (r->book_depth == 0 && o->query.format == QUERY_TABLE)
         r->book_depth = LADDER_DEPTH;

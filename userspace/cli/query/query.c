@@ -34,84 +34,11 @@ static const char examples[] =
     "Exit codes: 0 ok, 1 the answer is incomplete, 2 usage, 3 cannot reach the daemon,\n"
     "4 refused. An answer that needs a lost pack exits with 4 at a node, and with 1 with --dir.\n";
 
-#define FLAG_STRUCT struct query_options
-static const struct flag flags[] = {
-    { .help = "Which events:" },
-    { "symbol", "SYMBOL", FLAG_CALL(request, query_take_symbol),
-      "of this symbol; --symbol, --source and --type may be repeated" },
-    { "source", "SOURCE", FLAG_CALL(request, query_take_source), "from this source" },
-    { "type", "TYPE", FLAG_CALL_ALL(query_take_type),
-      "of this type: trade, quote, orderbook, bar, or a name or number of your own" },
-    { "from", "TIME", FLAG_TEXT(from), "at this time or later" },
-    { "to", "TIME", FLAG_TEXT(to), "before this time" },
-    { "time-zone", "ZONE", FLAG_TEXT(zone),
-      "the zone of these times (default: America/New_York): a name, an\n"
-      "offset like +03:00, or `local` for this machine's. With this option,\n"
-      "daily bars are the zone's days, and not those of UTC" },
-    { "where", "PATTERN", FLAG_TEXT(where),
-      "events that match this pattern: a file, or JSON (docs/patterns.md)" },
-    { "as-of", "POINT", FLAG_TEXT(as_of),
-      "answer as if the log ended at this time, index or event id" },
-    { .help = "\n"
-              "What to print:" },
-    { "limit", "N", FLAG_NUMBER(request.limit, 1, UINT64_MAX),
-      "only the first N events, groups or bars" },
-    { "order", "ORDER", FLAG_CHOICE(order, "oldest|newest|log"),
-      "oldest (default), newest, or log: the order of the log" },
-    { "after", "ID", FLAG_TEXT(after), "continue after the event with this id" },
-    { "count", NULL, FLAG_SET(request.what, sluice_v1_QueryRequest_What_COUNT),
-      "only the number of events" },
-    { "group-by", "WHAT",
-      FLAG_CHOICE(request.what, "type|symbol|source|minute",
-                  .min = sluice_v1_QueryRequest_What_BY_TYPE),
-      "the number of events for each type, symbol, source or minute" },
-    { "bars", "LENGTH", FLAG_CALL(request, query_take_bars),
-      "open, high, low, close and volume: 1s, 5m, 1h, 1d, 1w and so on" },
-    { "latest", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_LATEST),
-      "the last trade and quote of each symbol; with --as-of TIME, those of\n"
-      "that moment" },
-    { "with-quote", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE),
-      "trades, each with the quote that was in force" },
-    { "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart|parquet|arrow"),
-      "table, json, csv, parquet or arrow; for bars also chart;\n"
-      "--json is --format json" },
-    { "columns", "NAMES", FLAG_TEXT(columns),
-      "only these columns, like time,symbol,price (docs/export.md)" },
-    { "decimals", "N", FLAG_NUMBER(decimals, 0, 18),
-      "in Parquet and Arrow, round prices and sizes to N decimals (default: 9);\n"
-      "18 are always exact" },
-    { "shape", "SHAPE", FLAG_CHOICE(shape, "event|envelope|original"),
-      "print events as JSON in EventBridge's envelope, or as the producer's\n"
-      "original object (default: event)" },
-    { "verbatim", NULL, FLAG_BOOL(verbatim),
-      "in CSV, leave out the apostrophe that keeps a spreadsheet from taking\n"
-      "text for a formula: for programs" },
-    { .help = "\n"
-              "Bars (docs/bars.md):" },
-    { "session", "SESSION", FLAG_CALL(request, query_take_bars),
-      "only regular, pre, post or extended hours; bars begin when it opens" },
-    { "calendar", "NAME", FLAG_CALL(request, query_take_bars),
-      "the calendar of the sessions (default: that of each event's venue)" },
-    { "conditions", "TABLE", FLAG_TEXT(conditions),
-      "count trades by their sale conditions: cta, utp, or a file" },
-    { "listing-venue", "VENUE", FLAG_CALL(request, query_take_bars),
-      "with --conditions: take the official open and close of this venue" },
-    { "price", "PRICE", FLAG_CALL(request, query_take_bars),
-      "bars of quotes: bid, ask, mid or spread" },
-    { "vwap", NULL, FLAG_BOOL(request.bar_vwap), "add the volume-weighted average price" },
-    { "fill", NULL, FLAG_BOOL(request.bar_fill), "fill empty periods with the close before them" },
-    { .help = "\n"
-              "Limits:" },
-    { "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"),
-      "end after S seconds (default: 60; a day for Parquet and Arrow)" },
-    { "scan-max", "N", FLAG_NUMBER(request.scan_max, 1, UINT64_MAX), "end after reading N events" },
-    { .help = "\n"
-              "Where:" },
-    { "dir", "DIR", FLAG_TEXT(dir),
-      "read a data directory, a backup or a bucket (s3://...), without a node;\n"
-      "--config FILE gives keys and credentials" },
-    { .name = NULL },
-};
+#define FLAG_STRUCT      struct query_options
+#define HEADING(text)    { .help = text },
+#define ROW(routes, ...) { __VA_ARGS__ },
+#define TAKE(what)       query_take_##what
+static const struct flag flags[] = { QUERY_FLAGS(HEADING, ROW, TAKE){ .name = NULL } };
 
 static const struct command_line command = {
     .name = "query",

@@ -9,6 +9,7 @@
 #include "cli/common/read_point.h"
 #include "cli/query/query_print.h"
 #include "event/event_json.h"
+#include "serve/query_flags.h"
 #include "store/event_out.h"
 
 struct query_options {
@@ -22,7 +23,7 @@ struct query_options {
     uint32_t timeout_s;
     enum query_format format;
     enum event_shape shape;
-    enum { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER } order;
+    enum query_order order;
     bool verbatim, has_decimals;
     const char *columns;
     uint32_t decimals;
@@ -35,17 +36,16 @@ struct query_options {
     uint64_t last;   /* the answer covers the log up to here; from a node, known at the end */
 };
 
-/* query_options.c. These are for FLAG_CALL: the first two for the member `request`. */
-int query_take_symbol(void *request, const char *name, const char *value);
-int query_take_source(void *request, const char *name, const char *value);
+/* query_options.c. These are for FLAG_CALL, with a struct query_options. */
+int query_take_symbol(void *options, const char *name, const char *value);
+int query_take_source(void *options, const char *name, const char *value);
 int query_take_type(void *options, const char *name, const char *value);
 /* Refuses arguments that are no options. Returns as cli_parse(), whose result rc is. */
 int query_refuse_arguments(const struct query_options *o, int rc);
 /* Checks and combines all options. Returns CLI_OK, or an exit code after an error message. */
 int query_options_end(struct query_options *o);
 
-/* query_bars.c: the options of bars, for FLAG_CALL, and after all of them. */
-int query_take_bars(void *request, const char *name, const char *value);
+/* query_bars.c: checks the options of bars, after all of them. */
 int query_bars_end(struct query_options *o);
 
 /* Both print the answer or pass it to event(), and return an exit code. query_local.c: for a data

@@ -11,16 +11,6 @@
 #include "store/bars/conditions.h"
 #include "store/bars/options.h"
 
-int query_take_bars(void *request, const char *name, const char *value)
-{
-    sluice_v1_QueryRequest *r = request;
-    const char *right = bars_option(r, name, value);
-
-    if (strcmp(name, "bars") == 0)
-        r->what = sluice_v1_QueryRequest_What_BARS;
-    return right != NULL ? cli_usage("--%s takes %s, not '%.60s'", name, right, value) : CLI_OK;
-}
-
 /* The table is checked here, too, so that a mistake is reported with the name of its file. */
 static int read_conditions(const char *text, char *ret, size_t cap)
 {

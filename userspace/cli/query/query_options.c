@@ -30,17 +30,17 @@ static int take_name(char *list, size_t cap, pb_size_t *n, size_t max, const cha
     return CLI_OK;
 }
 
-int query_take_symbol(void *request, const char *name, const char *value)
+int query_take_symbol(void *options, const char *name, const char *value)
 {
-    sluice_v1_QueryRequest *r = request;
+    sluice_v1_QueryRequest *r = &((struct query_options *)options)->request;
 
     return take_name((char *)r->symbols, sizeof r->symbols[0], &r->symbols_count,
                      sizeof r->symbols / sizeof r->symbols[0], name, value);
 }
 
-int query_take_source(void *request, const char *name, const char *value)
+int query_take_source(void *options, const char *name, const char *value)
 {
-    sluice_v1_QueryRequest *r = request;
+    sluice_v1_QueryRequest *r = &((struct query_options *)options)->request;
 
     return take_name((char *)r->sources, sizeof r->sources[0], &r->sources_count,
                      sizeof r->sources / sizeof r->sources[0], name, value);

@@ -44,9 +44,9 @@ static const struct flag flags[] = {
     { "time-zone", "ZONE", FLAG_TEXT(query.zone),
       "the zone of these times (default: America/New_York); `local` is this\n"
       "machine's" },
-    { "symbol", "SYMBOL", FLAG_CALL(query.request, query_take_symbol),
+    { "symbol", "SYMBOL", FLAG_CALL(query, query_take_symbol),
       "of this symbol; --symbol, --source and --type may be repeated" },
-    { "source", "SOURCE", FLAG_CALL(query.request, query_take_source), "from this source" },
+    { "source", "SOURCE", FLAG_CALL(query, query_take_source), "from this source" },
     { "type", "TYPE", FLAG_CALL(query, query_take_type),
       "of this type: trade, quote, orderbook, bar, or a name or number of your own" },
     { "where", "PATTERN", FLAG_TEXT(query.where),

@@ -1,12 +1,12 @@
 /*
  * parameters.h - what the parameters of queries, /gaps and /subscribe ask for.
  *
- * They have the names and values of the options of `sluice query` (docs/query.md), so --time-zone
- * is time-zone. A parameter that is not known is refused, because the answer would not be what the
- * client wants.
+ * They have the names and values of the options of `sluice query` (serve/query_flags.h), so
+ * --time-zone is time-zone. A parameter that is not known is refused, because the answer would not
+ * be what the client wants.
  *
  * Thread:  any.
- * Memory:  the caller's, and some KiB of the stack.
+ * Memory:  the caller's, and 64 KiB of the stack.
  * Errors:  -EINVAL with a sentence.
  */
 #ifndef SLUICE_SERVE_HTTP_PARAMETERS_H
@@ -28,9 +28,9 @@ enum http_format {
     FORMAT_JSON,
     FORMAT_NDJSON,
     FORMAT_CSV,
-    FORMAT_SSE,
     FORMAT_PARQUET,
-    FORMAT_ARROW
+    FORMAT_ARROW,
+    FORMAT_SSE
 };
 
 /* type_name: of the users' own types. now_ns: Unix time, for "15m ago". accepted: the

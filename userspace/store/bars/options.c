@@ -3,6 +3,7 @@
  */
 #include "store/bars/options.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -12,8 +13,9 @@
 
 #define WEEK_S (7 * PERIODS_DAY_S)
 
-static bool take_length(sluice_v1_QueryRequest *r, const char *value)
+int bars_take_length(void *request, const char *name, const char *value)
 {
+    sluice_v1_QueryRequest *r = request;
     static const char units[] = "smhdw";
     static const uint32_t unit_s[] = { 1, 60, 3600, PERIODS_DAY_S, WEEK_S };
     const size_t digits = strspn(value, "0123456789");
@@ -22,50 +24,35 @@ static bool take_length(sluice_v1_QueryRequest *r, const char *value)
 
     if (unit == NULL || text_uint64(value, digits, &s) < 0 || s == 0 ||
         s > WEEK_S / unit_s[unit - units])
-        return false;
+        return -EINVAL;
     s *= unit_s[unit - units];
     r->bar_from_monday = *unit == 'w';
     r->bar_minutes = s % 60 == 0 ? (uint32_t)s / 60 : 0;
     r->bar_seconds = s % 60 == 0 ? 0 : (uint32_t)s;
-    return true;
-}
-
-/* Returns the place of the value among the four words, from 1 on, or 0. */
-static int place_of(const char *value, const char *const words[4])
-{
-    for (int i = 0; i < 4; i++)
-        if (strcmp(words[i], value) == 0)
-            return i + 1;
+    r->what = sluice_v1_QueryRequest_What_BARS;
     return 0;
 }
 
-static bool take_name(char *ret, size_t cap, const char *value)
+static int take_name(char *ret, size_t cap, const char *value)
 {
-    return value[0] != '\0' && strlen(value) < cap && strcpy(ret, value) != NULL;
+    if (value[0] == '\0' || strlen(value) >= cap)
+        return -EINVAL;
+    strcpy(ret, value);
+    return 0;
 }
 
-const char *bars_option(sluice_v1_QueryRequest *r, const char *name, const char *value)
+int bars_take_calendar(void *request, const char *name, const char *value)
 {
-    static const char *const sessions[] = { "pre", "regular", "post", "extended" };
-    static const char *const prices[] = { "bid", "ask", "mid", "spread" };
+    sluice_v1_QueryRequest *r = request;
 
-    if (strcmp(name, "session") == 0) {
-        r->bar_session = (sluice_v1_QueryRequest_Hours)place_of(value, sessions);
-        return r->bar_session != 0 ? NULL : "regular, pre, post or extended";
-    }
-    if (strcmp(name, "price") == 0) {
-        r->bar_price = (sluice_v1_QueryRequest_Price)place_of(value, prices);
-        return r->bar_price != 0 ? NULL : "bid, ask, mid or spread";
-    }
-    if (strcmp(name, "calendar") == 0)
-        return take_name(r->bar_calendar, sizeof r->bar_calendar, value)
-                   ? NULL
-                   : "the name of a calendar, like us_equities";
-    if (strcmp(name, "listing-venue") == 0)
-        return take_name(r->bar_listing_venue, sizeof r->bar_listing_venue, value)
-                   ? NULL
-                   : "a venue, like XNYS";
-    return take_length(r, value) ? NULL : BARS_LENGTHS;
+    return take_name(r->bar_calendar, sizeof r->bar_calendar, value);
+}
+
+int bars_take_venue(void *request, const char *name, const char *value)
+{
+    sluice_v1_QueryRequest *r = request;
+
+    return take_name(r->bar_listing_venue, sizeof r->bar_listing_venue, value);
 }
 
 static const char *check_type(sluice_v1_QueryRequest *r)

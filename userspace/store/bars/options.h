@@ -10,9 +10,10 @@
 
 #define BARS_LENGTHS "a length from a second to a week, like 1s, 5m, 1h, 1d or 1w"
 
-/* name: length, session, calendar, listing-venue or price. Returns NULL, or for a wrong value the
- * words that complete "NAME takes". */
-const char *bars_option(sluice_v1_QueryRequest *r, const char *name, const char *value);
+/* For FLAG_CALL with a QueryRequest. They return 0, or -EINVAL for a wrong value. */
+int bars_take_length(void *request, const char *name, const char *value);
+int bars_take_calendar(void *request, const char *name, const char *value);
+int bars_take_venue(void *request, const char *name, const char *value);
 
 /* After the last option: fills in what follows from them. Returns NULL, or a sentence. */
 const char *bars_options_end(sluice_v1_QueryRequest *r);

@@ -1,0 +1,98 @@
+/*
+ * query_flags.h - the one table of a query's options, for `sluice query` and for HTTP.
+ *
+ * A ROW() has the routes of HTTP that take the option, and then what a struct flag has. Each of the
+ * two readers has a FLAG_STRUCT with these members, and the functions that TAKE() names.
+ */
+#ifndef SLUICE_SERVE_QUERY_FLAGS_H
+#define SLUICE_SERVE_QUERY_FLAGS_H
+
+#include "base/options/command_line.h"
+#include "store/bars/options.h"
+
+enum query_order { QUERY_OLDEST, QUERY_NEWEST, QUERY_LOG_ORDER };
+
+/* clang-format off */
+#define QUERY_FLAGS(HEADING, ROW, TAKE) \
+    HEADING("Which events:") \
+    ROW(ANY_QUERY, "symbol", "SYMBOL", FLAG_CALL_ALL(TAKE(symbol)), \
+        "of this symbol; --symbol, --source and --type may be repeated") \
+    ROW(ANY_QUERY, "source", "SOURCE", FLAG_CALL_ALL(TAKE(source)), "from this source") \
+    ROW(NOT_BOOK, "type", "TYPE", FLAG_CALL_ALL(TAKE(type)), \
+        "of this type: trade, quote, orderbook, bar, or a name or number of your own") \
+    ROW(NOT_BOOK | SUBSCRIBE | GAPS, "from", "TIME", FLAG_TEXT(from), "at this time or later") \
+    ROW(NOT_BOOK | SUBSCRIBE | GAPS, "to", "TIME", FLAG_TEXT(to), "before this time") \
+    ROW(ANY_QUERY | SUBSCRIBE | GAPS, "time-zone", "ZONE", FLAG_TEXT(zone), \
+        "the zone of these times (default: America/New_York): a name, an\n" \
+        "offset like +03:00, or `local` for this machine's. With this option,\n" \
+        "daily bars are the zone's days, and not those of UTC") \
+    ROW(NOT_BOOK | SUBSCRIBE, "where", "PATTERN", FLAG_TEXT(where), \
+        "events that match this pattern: a file, or JSON (docs/patterns.md)") \
+    ROW(ANY_QUERY, "as-of", "POINT", FLAG_TEXT(as_of), \
+        "answer as if the log ended at this time, index or event id") \
+    HEADING("\nWhat to print:") \
+    ROW(NOT_BOOK, "limit", "N", FLAG_NUMBER(request.limit, 1, UINT64_MAX), \
+        "only the first N events, groups or bars") \
+    ROW(EVENTS, "order", "ORDER", FLAG_CHOICE(order, "oldest|newest|log"), \
+        "oldest (default), newest, or log: the order of the log") \
+    ROW(EVENTS | SUBSCRIBE, "after", "ID", FLAG_TEXT(after), \
+        "continue after the event with this id") \
+    ROW(EVENTS, "count", NULL, FLAG_SET(request.what, sluice_v1_QueryRequest_What_COUNT), \
+        "only the number of events") \
+    ROW(EVENTS, "group-by", "WHAT", \
+        FLAG_CHOICE(request.what, "type|symbol|source|minute", \
+                    .min = sluice_v1_QueryRequest_What_BY_TYPE), \
+        "the number of events for each type, symbol, source or minute") \
+    ROW(NO_ROUTE, "bars", "LENGTH", FLAG_CALL(request, bars_take_length, .takes = BARS_LENGTHS), \
+        "open, high, low, close and volume: 1s, 5m, 1h, 1d, 1w and so on") \
+    ROW(NO_ROUTE, "latest", NULL, FLAG_SET(request.market, sluice_v1_QueryRequest_Market_LATEST), \
+        "the last trade and quote of each symbol; with --as-of TIME, those of\n" \
+        "that moment") \
+    ROW(EVENTS, "with-quote", NULL, \
+        FLAG_SET(request.market, sluice_v1_QueryRequest_Market_WITH_QUOTE), \
+        "trades, each with the quote that was in force") \
+    ROW(NO_ROUTE, "format", "FORMAT", FLAG_CHOICE(format, "table|json|csv|chart|parquet|arrow"), \
+        "table, json, csv, parquet or arrow; for bars also chart;\n" \
+        "--json is --format json") \
+    ROW(ANY_QUERY, "columns", "NAMES", FLAG_TEXT(columns), \
+        "only these columns, like time,symbol,price (docs/export.md)") \
+    ROW(ANY_QUERY, "decimals", "N", FLAG_NUMBER(decimals, 0, 18), \
+        "in Parquet and Arrow, round prices and sizes to N decimals (default: 9);\n" \
+        "18 are always exact") \
+    ROW(EVENTS | SUBSCRIBE, "shape", "SHAPE", FLAG_CHOICE(shape, "event|envelope|original"), \
+        "print events as JSON in EventBridge's envelope, or as the producer's\n" \
+        "original object (default: event)") \
+    ROW(ANY_QUERY, "verbatim", NULL, FLAG_BOOL(verbatim), \
+        "in CSV, leave out the apostrophe that keeps a spreadsheet from taking\n" \
+        "text for a formula: for programs") \
+    HEADING("\nBars (docs/bars.md):") \
+    ROW(BARS, "session", "SESSION", \
+        FLAG_CHOICE(request.bar_session, "pre|regular|post|extended", .min = 1, \
+                    .takes = "regular, pre, post or extended"), \
+        "only regular, pre, post or extended hours; bars begin when it opens") \
+    ROW(BARS, "calendar", "NAME", \
+        FLAG_CALL(request, bars_take_calendar, \
+                  .takes = "the name of a calendar, like us_equities"), \
+        "the calendar of the sessions (default: that of each event's venue)") \
+    ROW(BARS, "conditions", "TABLE", FLAG_TEXT(conditions), \
+        "count trades by their sale conditions: cta, utp, or a file") \
+    ROW(BARS, "listing-venue", "VENUE", \
+        FLAG_CALL(request, bars_take_venue, .takes = "a venue, like XNYS"), \
+        "with --conditions: take the official open and close of this venue") \
+    ROW(BARS, "price", "PRICE", FLAG_CHOICE(request.bar_price, "bid|ask|mid|spread", .min = 1), \
+        "bars of quotes: bid, ask, mid or spread") \
+    ROW(BARS, "vwap", NULL, FLAG_BOOL(request.bar_vwap), "add the volume-weighted average price") \
+    ROW(BARS, "fill", NULL, FLAG_BOOL(request.bar_fill), \
+        "fill empty periods with the close before them") \
+    HEADING("\nLimits:") \
+    ROW(ANY_QUERY, "timeout", "S", FLAG_NUMBER(timeout_s, 1, 86400, .unit = "seconds"), \
+        "end after S seconds (default: 60; a day for Parquet and Arrow)") \
+    ROW(ANY_QUERY, "scan-max", "N", FLAG_NUMBER(request.scan_max, 1, UINT64_MAX), \
+        "end after reading N events") \
+    HEADING("\nWhere:") \
+    ROW(NO_ROUTE, "dir", "DIR", FLAG_TEXT(dir), \
+        "read a data directory, a backup or a bucket (s3://...), without a node;\n" \
+        "--config FILE gives keys and credentials")
+/* clang-format on */
+
+#endif
