@@ -28,28 +28,16 @@ _Static_assert(KIND(ENTERED) && KIND(CALLED) && KIND(FAILED) && KIND(WAITING) &&
                "rule.proto");
 _Static_assert(ZSTD_COMPRESSBOUND(BYTES_MAX) <= sizeof((sluice_v1_RuleHistory *)0)->steps.bytes,
                "every history fits");
+_Static_assert(TAG(data) < 16, "the last field's tag has one byte");
 _Static_assert(sluice_v1_RuleFlowStep_size < 1 << 14, "a length has two bytes");
-
-static uint8_t *put_varint(uint8_t *to, uint64_t n)
-{
-    for (; n >= 0x80; n >>= 7)
-        *to++ = (uint8_t)(n | 0x80);
-    *to++ = (uint8_t)n;
-    return to;
-}
-
-static uint8_t *put_number(uint8_t *to, uint32_t tag, uint64_t n)
-{
-    return n != 0 ? put_varint(put_varint(to, tag << 3 | WIRE_VARINT), n) : to;
-}
 
 /* Readers repair a character that was cut. */
 static uint8_t *put_text(uint8_t *to, uint32_t tag, const char *text, size_t bytes, size_t max)
 {
     bytes = bytes < max ? bytes : max;
-    return bytes > 0
-               ? mempcpy(put_varint(put_varint(to, tag << 3 | WIRE_LENGTH), bytes), text, bytes)
-               : to;
+    return bytes > 0 ? mempcpy(wire_put_varint(wire_put_varint(to, tag << 3 | WIRE_LENGTH), bytes),
+                               text, bytes)
+                     : to;
 }
 
 static bool make_room(struct history *h, size_t bytes)
@@ -76,18 +64,18 @@ void history_add(struct history *h, const struct asl_step *s, uint64_t begun_ns)
     uint8_t step[2 + sluice_v1_RuleFlowStep_size], *to = step + 2;
     size_t bytes;
 
-    to = put_number(to, TAG(kind), 1u + s->kind);
+    to = wire_put_number(to, TAG(kind), 1u + s->kind);
     to = put_text(to, TAG(state), s->state, strlen(s->state), SIZE(state));
     to = put_text(to, TAG(type), s->type, strlen(s->type), SIZE(type));
-    to = put_number(to, TAG(depth), s->depth);
-    to = put_number(to, TAG(index), s->index);
-    to = put_number(to, TAG(attempt), s->attempt);
-    to = put_number(to, TAG(after_us), (s->now_ns - begun_ns) / NS_PER_US);
-    to = put_number(to, TAG(wait_ms), s->wait_ns / NS_PER_MS);
+    to = wire_put_number(to, TAG(depth), s->depth);
+    to = wire_put_number(to, TAG(index), s->index);
+    to = wire_put_number(to, TAG(attempt), s->attempt);
+    to = wire_put_number(to, TAG(after_us), (s->now_ns - begun_ns) / NS_PER_US);
+    to = wire_put_number(to, TAG(wait_ms), s->wait_ns / NS_PER_MS);
     to = put_text(to, TAG(error), s->error.at, s->error.bytes, SIZE(error));
     to = put_text(to, TAG(cause), s->cause.at, s->cause.bytes, is_detailed ? SIZE(cause) : 0);
-    to = put_number(to, TAG(data_bytes), s->data.bytes);
-    to = put_number(to, TAG(repeats), repeats);
+    to = wire_put_number(to, TAG(data_bytes), s->data.bytes);
+    to = wire_put_number(to, TAG(repeats), repeats);
     to = put_text(to, TAG(data), s->data.at, kept, is_detailed && !repeats ? kept : 0);
     bytes = (size_t)(to - step);
     if (h->left_out > 0 || h->bytes + bytes > BYTES_MAX || !make_room(h, bytes)) {

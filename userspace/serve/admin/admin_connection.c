@@ -5,12 +5,12 @@
 
 #include <errno.h>
 #include <pb_encode.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/format_rest.h"
 #include "config/settings/settings.h"
 #include "net/port.h"
 
@@ -67,12 +67,9 @@ void connection_fail(struct admin_connection *c, int code, bool fatal, const cha
     char error[ADMIN_ERROR_BYTES];
     size_t cap;
     uint8_t *to = admin_reserve(c, &cap);
-    va_list args;
     int64_t n;
 
-    va_start(args, format);
-    vsnprintf(error, sizeof error, format, args);
-    va_end(args);
+    FORMAT_REST(error, sizeof error, format);
     assert(code > 0 && error[0] != '\0');
     n = admin_response_begin(to, cap, error, (uint32_t)code, true, ADMIN_BODY_NONE, 0);
     if (n > 0)

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/output/buffer.h"
 #include "base/thread/step_back.h"
 
 #define SLICE_BYTES   (512u * 1024u)
@@ -24,10 +25,9 @@ struct admin_query {
     struct task task; /* first: this is what task.h frees */
     const struct admin_source *source;
     struct live_query query;
-    uint8_t *out; /* the slice fills it */
-    size_t bytes, room;
-    uint8_t *ready; /* of the slice before; it is sent from `at` on */
-    size_t at, ready_bytes, ready_room;
+    struct buffer out;   /* the slice fills it */
+    struct buffer ready; /* of the slice before; it is sent from `at` on */
+    size_t at;
 };
 
 /* --- a slice's thread ------------------------------------------------------------------------- */
@@ -35,19 +35,7 @@ struct admin_query {
 /* Makes room for so many more bytes. */
 static int reserve(struct admin_query *q, size_t bytes)
 {
-    size_t room = q->room;
-    uint8_t *out;
-
-    while (room - q->bytes < bytes)
-        room *= 2;
-    if (room == q->room)
-        return 0;
-    out = room <= OUT_BYTES_MAX ? realloc(q->out, room) : NULL;
-    if (out == NULL)
-        return -ENOMEM;
-    q->out = out;
-    q->room = room;
-    return 0;
+    return q->out.bytes + bytes < OUT_BYTES_MAX && buffer_room(&q->out, bytes) ? 0 : -ENOMEM;
 }
 
 static int put_event(struct admin_query *q, const struct event_out *event)
@@ -59,13 +47,13 @@ static int put_event(struct admin_query *q, const struct event_out *event)
                              .time_ns = event->time_ns,
                              .enrichment_bytes = event->enrichment_bytes };
     uint8_t *to;
-    int64_t n =
-        admin_response_event(q->out + q->bytes, q->room - q->bytes, q->query.is_get, &e, &to);
+    int64_t n = admin_response_event(q->out.data + q->out.bytes, q->out.room - q->out.bytes,
+                                     q->query.is_get, &e, &to);
 
     if (n < 0)
         return (int)n;
     event_out_write(event, to);
-    q->bytes += (size_t)n;
+    q->out.bytes += (size_t)n;
     return 0;
 }
 
@@ -74,18 +62,19 @@ static int on_event(void *arg, const struct event_out *event)
     struct admin_query *q = arg;
     const int e = (event->quote != NULL ? put_event(q, event->quote) : 0) ?: put_event(q, event);
 
-    return e < 0 ? e : q->room - q->bytes < 2 * FRAME_MAX;
+    return e < 0 ? e : q->out.room - q->out.bytes < 2 * FRAME_MAX;
 }
 
 static int put(struct admin_query *q, enum admin_response_body which, const pb_msgdesc_t *fields,
                const void *message)
 {
     int e = reserve(q, FRAME_MAX);
-    int64_t n = e == 0 ? admin_response_encode(q->out + q->bytes, q->room - q->bytes, false, which,
-                                               fields, message)
-                       : e;
+    int64_t n = e == 0
+                    ? admin_response_encode(q->out.data + q->out.bytes, q->out.room - q->out.bytes,
+                                            false, which, fields, message)
+                    : e;
 
-    q->bytes += n > 0 ? (size_t)n : 0;
+    q->out.bytes += n > 0 ? (size_t)n : 0;
     return n < 0 ? (int)n : 0;
 }
 
@@ -119,8 +108,8 @@ static void query_free(struct task *t)
     struct admin_query *q = (struct admin_query *)t;
 
     live_query_fini(&q->query);
-    free(q->out);
-    free(q->ready);
+    buffer_fini(&q->out);
+    buffer_fini(&q->ready);
     free(q);
 }
 
@@ -131,11 +120,8 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
 {
     struct admin_query *q = calloc(1, sizeof *q);
 
-    if (q != NULL) {
-        q->out = malloc(SLICE_BYTES);
-        q->ready = malloc(SLICE_BYTES);
-    }
-    if (q == NULL || q->out == NULL || q->ready == NULL) {
+    if (q == NULL || buffer_room(&q->out, SLICE_BYTES - 1) == NULL ||
+        buffer_room(&q->ready, SLICE_BYTES - 1) == NULL) {
         if (q != NULL)
             query_free(&q->task);
         connection_fail(c, ENOMEM, false, "no memory for the query");
@@ -143,7 +129,6 @@ void query_begin(struct admin_answerer *a, struct admin_connection *c,
     }
     q->task = (struct task){ .all = &a->tasks, .run = slice_run, .free = query_free };
     q->source = &a->source;
-    q->room = q->ready_room = SLICE_BYTES;
     q->query.request = *request;
     if (request->what == ADMIN_QUERY_WHAT_MARKET)
         q->query.request.what = sluice_v1_QueryRequest_What_EVENTS;
@@ -170,8 +155,8 @@ bool query_runnable(const struct admin_connection *c)
 {
     const struct admin_query *q = c->query;
 
-    return q->at < q->ready_bytes ||
-           (!task_runs(&q->task) && (q->bytes > 0 || !q->query.more || task_may_start(&q->task)));
+    return q->at < q->ready.bytes || (!task_runs(&q->task) && (q->out.bytes > 0 || !q->query.more ||
+                                                               task_may_start(&q->task)));
 }
 
 static void finish(struct admin_connection *c)
@@ -189,15 +174,11 @@ static void finish(struct admin_connection *c)
 /* Makes the output of the slice that has ended ready, and gives the next slice the other buffer. */
 static void turn_over(struct admin_query *q)
 {
-    uint8_t *sent = q->ready;
-    size_t room = q->ready_room;
+    const struct buffer sent = q->ready;
 
     q->ready = q->out;
-    q->ready_room = q->room;
-    q->ready_bytes = q->bytes;
     q->out = sent;
-    q->room = room;
-    q->at = q->bytes = 0;
+    q->at = q->out.bytes = 0;
 }
 
 static void begin_slice(struct admin_query *q)
@@ -218,20 +199,20 @@ int query_work(struct admin_connection *c)
 
     if (!query_runnable(c))
         return 0;
-    if (q->at == q->ready_bytes) {
+    if (q->at == q->ready.bytes) {
         turn_over(q);
         begin_slice(q);
     }
-    if (q->at < q->ready_bytes) {
+    if (q->at < q->ready.bytes) {
         to = admin_reserve(c, &cap);
-        n = q->ready_bytes - q->at < cap ? q->ready_bytes - q->at : cap;
-        memcpy(to, q->ready + q->at, n);
+        n = q->ready.bytes - q->at < cap ? q->ready.bytes - q->at : cap;
+        memcpy(to, q->ready.data + q->at, n);
         connection_commit(c, n);
         q->at += n;
-        if (q->at < q->ready_bytes || !connection_has_room(c))
+        if (q->at < q->ready.bytes || !connection_has_room(c))
             return 1; /* else the end goes along */
     }
-    if (!task_runs(&q->task) && q->bytes == 0 && !q->query.more)
+    if (!task_runs(&q->task) && q->out.bytes == 0 && !q->query.more)
         finish(c);
     return 1;
 }

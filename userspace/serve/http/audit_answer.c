@@ -11,26 +11,6 @@
 #include "net/http/http_query.h"
 #include "serve/http/task_answer.h"
 
-struct audit_task {
-    struct task_answer base;
-    const struct admin_source *source;
-    struct admin_request request;
-    bool is_csv;
-    int result;
-    char error[ADMIN_ERROR_BYTES];
-    union admin_operation_answer answer;
-};
-
-static void run(struct task *t)
-{
-    struct audit_task *q = (struct audit_task *)t;
-    const struct admin_asker asker = { .name = "" };
-
-    q->result = q->source->operate(q->source->arg, &q->request, &asker, &q->answer, q->error);
-}
-
-static void release(struct task *t) { free(t); }
-
 static void add_header(struct http_connection *c, const char *name, const char *value)
 {
     const size_t used = strlen(c->access.headers), room = sizeof c->access.headers - used;
@@ -59,17 +39,24 @@ static void answer_csv(struct http_connection *c, const struct admin_rule_answer
     json_decref(page);
 }
 
-static void finish(struct task_answer *t, struct http_connection *c)
+static void finish_json(struct task_answer *t, struct http_connection *c)
 {
-    const struct audit_task *q = (struct audit_task *)t;
+    const struct operation_answer *q = (struct operation_answer *)t;
 
     if (q->result < 0)
-        http_refuse(c, q->result == -EINVAL ? 400 : 503, "%s",
-                    q->error[0] != '\0' ? q->error : strerror(-q->result));
-    else if (q->is_csv)
-        answer_csv(c, &q->answer.rule);
+        http_refuse(c, q->result == -EINVAL ? 400 : 503, "%s", q->error);
     else
         http_answer(c, 200, "application/json", q->answer.rule.data, q->answer.rule.bytes);
+}
+
+static void finish_csv(struct task_answer *t, struct http_connection *c)
+{
+    const struct operation_answer *q = (struct operation_answer *)t;
+
+    if (q->result < 0)
+        finish_json(t, c);
+    else
+        answer_csv(c, &q->answer.rule);
 }
 
 #define TAKE(to) (http_unescape(value, true, to, sizeof to) >= 0)
@@ -118,22 +105,14 @@ const char *http_audit_query_read(sluice_v1_AuditRequest *ret, bool *ret_is_csv,
 
 void http_answer_audit(struct http_answerer *a, struct http_connection *c)
 {
-    struct audit_task *q = calloc(1, sizeof *q);
-    const char *wrong = NULL;
+    struct admin_request request = { .which = ADMIN_AUDIT, .audit = { 0 } };
+    bool is_csv = http_accepts(c, "text/csv");
+    const char *wrong = http_audit_query_read(&request.audit, &is_csv, c->request.query);
 
-    if (q != NULL) {
-        q->is_csv = http_accepts(c, "text/csv");
-        wrong = http_audit_query_read(&q->request.audit, &q->is_csv, c->request.query);
-    }
-    if (q == NULL || wrong != NULL) {
-        http_refuse(c, q == NULL ? 503 : 400, "%s", wrong ?: "no memory");
-        free(q);
-        return;
-    }
-    q->base = (struct task_answer){ .task = { .run = run, .free = release }, .finish = finish };
-    q->source = &a->config->source;
-    q->request.which = ADMIN_AUDIT;
-    http_answer_by_task(a, c, &q->base);
+    if (wrong != NULL)
+        http_refuse(c, 400, "%s", wrong);
+    else
+        http_answer_by_operation(a, c, &request, is_csv ? finish_csv : finish_json);
 }
 
 bool http_role_check(struct http_connection *c, const struct admin_row *row)

@@ -42,7 +42,7 @@ void http_connection_give_back(struct http_connection *c)
 {
     if (c->stream != NULL)
         c->stream->kind->close(c->stream);
-    free(c->out);
+    buffer_fini(&c->out);
     free(c);
 }
 
@@ -55,7 +55,7 @@ void http_connection_close(struct http_connection *c)
 
 /* --- output ----------------------------------------------------------------------------------- */
 
-static size_t pending(const struct http_connection *c) { return c->out_bytes - c->out_at; }
+static size_t pending(const struct http_connection *c) { return c->out.bytes - c->out_at; }
 
 static bool has_output(const struct http_connection *c)
 {
@@ -65,38 +65,22 @@ static bool has_output(const struct http_connection *c)
 /* Makes room for so many more bytes. */
 static char *reserve(struct http_connection *c, size_t bytes)
 {
-    size_t cap = c->out_cap > 0 ? c->out_cap : 4096;
-    char *out;
-
     if (c->broken)
         return NULL;
     if (c->out_at > 0) {
-        memmove(c->out, c->out + c->out_at, pending(c));
-        c->out_bytes -= c->out_at;
+        memmove(c->out.at, c->out.at + c->out_at, pending(c));
+        c->out.bytes -= c->out_at;
         c->out_at = 0;
     }
-    while (cap - c->out_bytes < bytes)
-        cap *= 2;
-    assert(cap <= 2 * HTTP_OUT_BYTES_MAX);
-    if (cap != c->out_cap) {
-        out = realloc(c->out, cap);
-        c->broken = out == NULL;
-        if (out == NULL)
-            return NULL;
-        c->out = out;
-        c->out_cap = cap;
-    }
-    return c->out + c->out_bytes;
+    assert(c->out.bytes + bytes <= 2 * HTTP_OUT_BYTES_MAX);
+    c->broken = buffer_room(&c->out, bytes) == NULL;
+    return c->broken ? NULL : c->out.at + c->out.bytes;
 }
 
 static void put(struct http_connection *c, const void *data, size_t bytes)
 {
-    char *to = bytes > 0 ? reserve(c, bytes) : NULL;
-
-    if (to == NULL)
-        return;
-    memcpy(to, data, bytes);
-    c->out_bytes += bytes;
+    if (bytes > 0 && reserve(c, bytes) != NULL)
+        buffer_put(&c->out, data, bytes);
 }
 
 void http_tell_lag(struct http_connection *c, uint64_t lag_ns)
@@ -133,7 +117,7 @@ static struct http_head head_begin(struct http_connection *c, unsigned status, c
 static void head_end(struct http_connection *c, struct http_head *h)
 {
     http_head_put_lines(h, c->access.headers);
-    c->out_bytes += http_head_end(h);
+    c->out.bytes += http_head_end(h);
     c->broken |= h->full;
 }
 
@@ -232,7 +216,7 @@ static void send_some(struct http_connection *c, uint64_t now_ns)
 
     if (c->broken)
         return;
-    n = output_send(&c->output, c->fd, c->tls, c->out, &c->out_at, c->out_bytes);
+    n = output_send(&c->output, c->fd, c->tls, c->out.at, &c->out_at, c->out.bytes);
     c->broken = n < 0;
     if (n > 0)
         c->since_ns = now_ns;

@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "base/output/buffer.h"
 #include "net/http/http_request.h"
 #include "net/tls/tls.h"
 #include "serve/http/http_serve.h"
@@ -71,8 +72,8 @@ struct http_connection {
     struct http_stream *stream; /* NULL: the answer is whole, or there is none yet */
     struct http_request request;
     size_t in_bytes;
-    char *out;
-    size_t out_at, out_bytes, out_cap;
+    struct buffer out; /* it is sent from out_at on */
+    size_t out_at;
     char in[HTTP_HEAD_BYTES_MAX + 1];
     struct output output;
 };

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "net/http/http_query.h"
 #include "audit/tree/signed_json.h"
+#include "serve/http/task_answer.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
 #define LIMIT_MAX 200u
@@ -54,7 +55,6 @@ void http_answer_checkpoints(struct http_answerer *a, struct http_connection *c)
     struct note n[LIMIT_MAX + 1];
     json_t *list, *all;
     ssize_t found;
-    char *text;
 
     if (!read_parameters(c->request.query, &from, &limit)) {
         http_refuse(c, 400, "the parameters are from, a record's index, and limit, 1 to 200");
@@ -68,13 +68,7 @@ void http_answer_checkpoints(struct http_answerer *a, struct http_connection *c)
     all =
         json_pack("{s:o, s:o}", "checkpoints", list, "next",
                   found > (ssize_t)limit ? json_integer((json_int_t)n[limit].index) : json_null());
-    text = found >= 0 ? json_dumps(all, JSON_COMPACT) : NULL;
-    if (text != NULL)
-        http_answer(c, 200, "application/json", text, strlen(text));
-    else
-        refuse_unread(c, found < 0 ? (int)found : -ENOMEM);
-    free(text);
-    json_decref(all);
+    http_answer_json(c, all, "the list of signed checkpoints", found < 0 ? (int)found : 0);
 }
 
 void http_answer_keys(struct http_answerer *a, struct http_connection *c)

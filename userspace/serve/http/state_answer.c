@@ -21,75 +21,29 @@
 #include "store/gaps/gaps_json.h"
 #include "telemetry/refusals.h"
 
-#define JSON_TYPE "application/json"
-
 /* --- the cluster ------------------------------------------------------------------------------ */
-
-struct cluster_request {
-    struct task_answer base;
-    const struct admin_source *source;
-    union admin_operation_answer answer;
-    char *text; /* NULL: there is none */
-    char error[ADMIN_ERROR_BYTES];
-};
-
-static char *write_status(const sluice_v1_ClusterStatusResponse *s)
-{
-    json_t *problems = json_array(), *notes = json_array(), *all;
-    char *text;
-
-    cluster_judge(s, time(NULL), problems, notes);
-    all = cluster_status_json(s, problems, notes);
-    text = json_dumps(all, JSON_COMPACT);
-    json_decref(all);
-    json_decref(problems);
-    json_decref(notes);
-    return text;
-}
-
-static void cluster_run(struct task *t)
-{
-    struct cluster_request *q = (struct cluster_request *)t;
-    const struct admin_request request = { .which = ADMIN_CLUSTER_STATUS };
-    const struct admin_asker asker = { .name = "" };
-    int e = q->source->operate(q->source->arg, &request, &asker, &q->answer, q->error);
-
-    if (e == 0)
-        q->text = write_status(&q->answer.cluster_status);
-    else if (q->error[0] == '\0')
-        snprintf(q->error, sizeof q->error, "%s", strerror(-e));
-}
-
-static void cluster_free(struct task *t)
-{
-    struct cluster_request *q = (struct cluster_request *)t;
-
-    free(q->text);
-    free(q);
-}
 
 static void cluster_finish(struct task_answer *t, struct http_connection *c)
 {
-    const struct cluster_request *q = (struct cluster_request *)t;
+    const struct operation_answer *q = (struct operation_answer *)t;
+    const sluice_v1_ClusterStatusResponse *s = &q->answer.cluster_status;
+    json_t *problems = json_array(), *notes = json_array();
 
-    if (q->text != NULL)
-        http_answer(c, 200, JSON_TYPE, q->text, strlen(q->text));
-    else
-        http_refuse(c, 503, "%s", q->error[0] != '\0' ? q->error : "no memory");
+    if (q->result == 0) {
+        cluster_judge(s, time(NULL), problems, notes);
+        http_answer_json(c, cluster_status_json(s, problems, notes), "the cluster's status", 0);
+    } else {
+        http_refuse(c, 503, "%s", q->error);
+    }
+    json_decref(problems);
+    json_decref(notes);
 }
 
 void http_answer_cluster(struct http_answerer *a, struct http_connection *c)
 {
-    struct cluster_request *q = calloc(1, sizeof *q);
+    const struct admin_request request = { .which = ADMIN_CLUSTER_STATUS };
 
-    if (q == NULL) {
-        http_refuse(c, 503, "no memory");
-        return;
-    }
-    q->base.task = (struct task){ .run = cluster_run, .free = cluster_free };
-    q->base.finish = cluster_finish;
-    q->source = &a->config->source;
-    http_answer_by_task(a, c, &q->base);
+    http_answer_by_operation(a, c, &request, cluster_finish);
 }
 
 /* --- the settings ----------------------------------------------------------------------------- */
@@ -121,19 +75,11 @@ void http_answer_settings(struct http_answerer *a, struct http_connection *c)
 {
     const struct admin_source *ask = &a->config->source;
     json_t *all = json_pack("{s:[], s:[]}", "settings", "changes");
-    char *text = NULL;
     int e = ask->settings(ask->arg, false, put_setting, json_object_get(all, "settings"));
 
     if (e == 0)
         e = ask->settings(ask->arg, true, put_change, json_object_get(all, "changes"));
-    if (e == 0)
-        text = json_dumps(all, JSON_COMPACT);
-    if (text != NULL)
-        http_answer(c, 200, JSON_TYPE, text, strlen(text));
-    else
-        http_refuse(c, 503, "the settings cannot be read: %s", strerror(e < 0 ? -e : ENOMEM));
-    free(text);
-    json_decref(all);
+    http_answer_json(c, all, "the settings", e);
 }
 
 /* --- refusals --------------------------------------------------------------------------------- */
@@ -142,52 +88,26 @@ void http_answer_refusals(struct http_answerer *a, struct http_connection *c)
 {
     sluice_v1_LedgerResponse *l = calloc(1, sizeof *l);
     json_t *all = NULL;
-    char *text;
 
     if (l != NULL) {
         a->config->source.ledger(a->config->source.arg, l);
         all = json_pack("{s:o}", "refusals", refusals_json(l));
     }
-    text = json_dumps(all, JSON_COMPACT);
-    if (text != NULL)
-        http_answer(c, 200, JSON_TYPE, text, strlen(text));
-    else
-        http_refuse(c, 503, "no memory");
-    free(text);
-    json_decref(all);
+    http_answer_json(c, all, "the refusals", 0);
     free(l);
 }
 
 /* --- one event's life, and single refusals ---------------------------------------------------- */
 
-struct why_task {
-    struct task_answer base;
-    const struct admin_source *source;
-    struct admin_request request;
-    union admin_operation_answer answer;
-    int result;
-    char error[ADMIN_ERROR_BYTES];
-};
-
-static void why_run(struct task *t)
-{
-    struct why_task *q = (struct why_task *)t;
-    const struct admin_asker asker = { .name = "" };
-
-    q->result = q->source->operate(q->source->arg, &q->request, &asker, &q->answer, q->error);
-}
-
-static void why_free(struct task *t) { free(t); }
-
 static void why_finish(struct task_answer *t, struct http_connection *c)
 {
-    const struct why_task *q = (struct why_task *)t;
+    const struct operation_answer *q = (struct operation_answer *)t;
     struct field_walk walk;
     struct field json;
 
     field_walk_init(&walk, q->answer.rule.data, q->answer.rule.bytes);
     if (q->result == 0 && field_walk_next(&walk, &json) > 0)
-        http_answer(c, 200, JSON_TYPE, (const char *)json.data, json.bytes);
+        http_answer(c, 200, "application/json", (const char *)json.data, json.bytes);
     else
         http_refuse(c, 503, "%s", q->error);
 }
@@ -195,18 +115,10 @@ static void why_finish(struct task_answer *t, struct http_connection *c)
 static void why_ask(struct http_answerer *a, struct http_connection *c,
                     const sluice_v1_WhyRequest *r)
 {
-    struct why_task *q = calloc(1, sizeof *q);
+    struct admin_request request = { .which = ADMIN_WHY, .why = *r };
 
-    if (q == NULL) {
-        http_refuse(c, 503, "no memory");
-        return;
-    }
-    q->base.task = (struct task){ .run = why_run, .free = why_free };
-    q->base.finish = why_finish;
-    q->source = &a->config->source;
-    q->request = (struct admin_request){ .which = ADMIN_WHY, .why = *r };
-    q->request.why.filter.with_bytes = c->access.is_admin;
-    http_answer_by_task(a, c, &q->base);
+    request.why.filter.with_bytes = c->access.is_admin;
+    http_answer_by_operation(a, c, &request, why_finish);
 }
 
 void http_answer_why(struct http_answerer *a, struct http_connection *c)
@@ -314,7 +226,7 @@ int http_ask_gaps(const void *source, const sluice_v1_GapsRequest *request,
 void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
 {
     const struct parameters_from from = { .query = c->request.query, .now_ns = clock_unix_ns() };
-    char error[PARAMETERS_ERROR_BYTES], *text;
+    char error[PARAMETERS_ERROR_BYTES];
     struct gaps_parameters asked;
     json_t *all = NULL;
     int e;
@@ -324,11 +236,5 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
         return;
     }
     e = gaps_json(http_ask_gaps, &a->config->source, &asked.request, asked.skip, asked.limit, &all);
-    text = json_dumps(all, JSON_COMPACT);
-    if (text != NULL)
-        http_answer(c, 200, JSON_TYPE, text, strlen(text));
-    else
-        http_refuse(c, 503, "the gaps cannot be read: %s", strerror(e < 0 ? -e : ENOMEM));
-    free(text);
-    json_decref(all);
+    http_answer_json(c, all, "the gaps", e);
 }

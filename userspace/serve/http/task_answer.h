@@ -6,6 +6,8 @@
 #ifndef SLUICE_SERVE_HTTP_TASK_ANSWER_H
 #define SLUICE_SERVE_HTTP_TASK_ANSWER_H
 
+#include <jansson.h>
+
 #include "serve/http/route.h"
 
 /* The first member of the request's own struct. The caller sets task.run, task.free and finish. */
@@ -19,5 +21,23 @@ struct task_answer {
 
 /* Takes t. */
 void http_answer_by_task(struct http_answerer *a, struct http_connection *c, struct task_answer *t);
+
+/* An admin request, which the daemon carries out on a task's thread. */
+struct operation_answer {
+    struct task_answer base;
+    const struct admin_source *source;
+    struct admin_request request;
+    union admin_operation_answer answer;
+    int result;
+    char error[ADMIN_ERROR_BYTES]; /* has a sentence if the result is negative */
+};
+
+/* finish() gets the base of a struct operation_answer. */
+void http_answer_by_operation(struct http_answerer *a, struct http_connection *c,
+                              const struct admin_request *request,
+                              void (*finish)(struct task_answer *t, struct http_connection *c));
+/* Answers with the document, and releases it. Without one, it refuses: `what` cannot be read
+ * because of the negative errno e, or with 0 for lack of memory. */
+void http_answer_json(struct http_connection *c, json_t *document, const char *what, int e);
 
 #endif

@@ -19,38 +19,24 @@
 
 /* --- bytes ------------------------------------------------------------------------------------ */
 
-static size_t held(const struct http2_bytes *b) { return b->end - b->start; }
+static size_t held(const struct http2_bytes *b) { return b->all.bytes - b->start; }
 
 static void drop(struct http2_bytes *b)
 {
-    free(b->at);
-    *b = (struct http2_bytes){ .at = NULL };
+    buffer_fini(&b->all);
+    b->start = 0;
 }
 
 /* Returns false without memory. */
 static bool put(struct http2_bytes *b, const void *data, size_t n)
 {
-    size_t cap = b->cap > 0 ? b->cap : 256;
-    char *at;
-
-    if (b->cap - b->end < n && b->start > 0) {
-        memmove(b->at, b->at + b->start, held(b));
-        b->end -= b->start;
+    if (b->all.room - b->all.bytes <= n && b->start > 0) {
+        memmove(b->all.at, b->all.at + b->start, held(b));
+        b->all.bytes -= b->start;
         b->start = 0;
     }
-    while (cap - b->end < n)
-        cap *= 2;
-    if (cap != b->cap) {
-        at = realloc(b->at, cap);
-        if (at == NULL)
-            return false;
-        b->at = at;
-        b->cap = cap;
-    }
-    if (n > 0)
-        memcpy(b->at + b->end, data, n);
-    b->end += n;
-    return true;
+    buffer_put(&b->all, data, n);
+    return !b->all.failed;
 }
 
 static bool put_text(struct http2_bytes *b, const char *text) { return put(b, text, strlen(text)); }
@@ -181,10 +167,11 @@ unsigned http2_stream_begin(struct http2_stream *s, bool has_body)
     s->is_head = strcmp(s->method, "HEAD") == 0;
     s->in_chunks = has_body && !s->has_length;
     good = put_text(&s->out, s->method) && put_text(&s->out, " ") &&
-           put(&s->out, s->path.at, held(&s->path)) && put_text(&s->out, " HTTP/1.1\r\nHost: ") &&
-           put(&s->out, s->host.at, held(&s->host)) &&
+           put(&s->out, s->path.all.at, held(&s->path)) &&
+           put_text(&s->out, " HTTP/1.1\r\nHost: ") &&
+           put(&s->out, s->host.all.at, held(&s->host)) &&
            put_text(&s->out, "\r\nConnection: close\r\n") &&
-           put(&s->out, s->headers.at, held(&s->headers)) &&
+           put(&s->out, s->headers.all.at, held(&s->headers)) &&
            (!s->in_chunks || put_text(&s->out, "Transfer-Encoding: chunked\r\n")) &&
            put_text(&s->out, "\r\n");
     s->piece = s->head = held(&s->out);
@@ -231,7 +218,7 @@ void http2_stream_send(struct http2_stream *s)
         const bool frame = s->frame_at < s->frame_bytes;
         size_t head;
         ssize_t n =
-            send(s->fd, frame ? s->frame + s->frame_at : s->out.at + s->out.start,
+            send(s->fd, frame ? s->frame + s->frame_at : s->out.all.at + s->out.start,
                  frame ? s->frame_bytes - s->frame_at : s->piece, MSG_DONTWAIT | MSG_NOSIGNAL);
 
         if (n < 0 && errno != EAGAIN && errno != EINTR)

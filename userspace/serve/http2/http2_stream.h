@@ -20,14 +20,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/output/buffer.h"
 #include "net/http/http_chunks.h"
 
 #define HTTP2_PIECE_BYTES        16384u
 #define HTTP2_ANSWER_HEADERS_MAX 32u
 
 struct http2_bytes {
-    char *at;
-    size_t start, end, cap;
+    struct buffer all;
+    size_t start; /* the bytes before it are sent */
 };
 
 enum http2_answer { HTTP2_WAITS, HTTP2_BODY, HTTP2_DONE, HTTP2_BROKEN };
