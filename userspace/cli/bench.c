@@ -256,13 +256,6 @@ static void bench_sum(const struct bench *b, struct bench_connection *ret)
     }
 }
 
-static void row(struct columns *t, const char *name, uint64_t n, const char *unit)
-{
-    columns_text(t, "%s", name);
-    columns_number(t, n);
-    columns_text(t, "%s", unit);
-}
-
 static void print_text(const struct bench *b, const struct bench_connection *sum)
 {
     static const struct {
@@ -272,24 +265,22 @@ static void print_text(const struct bench *b, const struct bench_connection *sum
                  { "receipt p90", 900 },
                  { "receipt p99", 990 },
                  { "receipt p99.9", 999 } };
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("lrl", isatty(STDOUT_FILENO), NULL);
     size_t i;
 
-    columns_init(t, "lrl", isatty(STDOUT_FILENO));
-    row(t, "events sent", b->sent_events, "");
-    row(t, "accepted", sum->accepted, "");
-    row(t, "duplicate", sum->duplicate, "");
-    row(t, "refused", sum->refused, "");
-    row(t, "batches", sum->batches, "");
-    row(t, "without receipt", sum->unanswered, "batches");
-    row(t, "rate", (uint64_t)((double)sum->accepted * 1e9 / (double)b->done_ns),
-        "events/s accepted");
+    columns_count(t, "events sent", b->sent_events, "");
+    columns_count(t, "accepted", sum->accepted, "");
+    columns_count(t, "duplicate", sum->duplicate, "");
+    columns_count(t, "refused", sum->refused, "");
+    columns_count(t, "batches", sum->batches, "");
+    columns_count(t, "without receipt", sum->unanswered, "batches");
+    columns_count(t, "rate", (uint64_t)((double)sum->accepted * 1e9 / (double)b->done_ns),
+                  "events/s accepted");
     for (i = 0; i < sizeof rows / sizeof *rows; i++)
-        row(t, rows[i].name, histogram_percentile(&sum->latency_ns, rows[i].per_mille) / NS_PER_US,
-            "us");
-    row(t, "receipt max", sum->latency_ns.max / NS_PER_US, "us");
-    columns_print(t, stdout, 0);
-    free(t);
+        columns_count(t, rows[i].name,
+                      histogram_percentile(&sum->latency_ns, rows[i].per_mille) / NS_PER_US, "us");
+    columns_count(t, "receipt max", sum->latency_ns.max / NS_PER_US, "us");
+    columns_close(t);
 }
 
 static int bench_print(const struct bench *b)

@@ -140,13 +140,8 @@ struct settings_printer {
 
 static void print_header(struct settings_printer *p)
 {
-    static const char *const heads[2][5] = { { "key", "value", "", NULL },
-                                             { "index", "time", "by", "key", "value" } };
-    int i;
-
-    columns_init(p->table, p->history ? "rlrll" : "lll", false);
-    for (i = 0; i < 5 && heads[p->history][i] != NULL; i++)
-        columns_text(p->table, "%s", heads[p->history][i]);
+    columns_init(p->table, p->history ? "rlrll" : "lll", false,
+                 p->history ? "index|time|by|key|value" : "key|value|");
 }
 
 static void print_row(struct settings_printer *p, const sluice_v1_SettingEntry *e)

@@ -53,12 +53,11 @@ static json_t *endpoints_json(const void *answer)
 static void print_text(const void *answer)
 {
     const sluice_v1_StatusResponse *s = answer;
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("llll", false, NULL);
 
     printf("environment %s, region %" PRIu32 " %s, node %" PRIu32 " %s\n",
            s->environment[0] != '\0' ? s->environment : "without a name", s->region, s->region_name,
            s->node, s->node_name);
-    columns_init(t, "llll", false);
     for (pb_size_t i = 0; i < s->endpoints_count; i++) {
         columns_text(t, "node %" PRIu32, s->node);
         columns_text(t, "%s", s->endpoints[i].service);
@@ -71,8 +70,7 @@ static void print_text(const void *answer)
         columns_text(t, "%s", "");
         columns_text(t, "%.*s", place_bytes(&s->peers[i]), s->peers[i].address);
     }
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
 }
 
 /* Earlier releases send no list. */

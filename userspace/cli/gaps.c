@@ -105,19 +105,18 @@ static void print_table(const struct gaps_options *o, const json_t *list)
     static const char *const runs[] = { "producer", "run",   "first", "last",  "received",
                                         "missing",  "cause", "began", "heard", NULL };
     const char *const *names = o->runs ? runs : o->closed ? closed : open;
-    struct columns *t = cli_alloc(sizeof *t);
+    const char *align = o->runs ? "lrrrrrlll" : o->closed ? "lrrrrlll" : "lrrrrll";
+    struct columns *t = columns_open(align, false, NULL);
 
-    columns_init(t, o->runs ? "lrrrrrlll" : o->closed ? "lrrrrlll" : "lrrrrll", false);
-    columns_head(t, names);
+    for (const char *const *name = names; *name != NULL; name++)
+        columns_text(t, "%s", *name);
     for (size_t i = 0; i < json_array_size(list); i++) {
         if ((i + 1) % COLUMNS_ROWS_MAX == 0)
             columns_print(t, stdout, 0);
         for (const char *const *name = names; *name != NULL; name++)
             put_cell(t, json_object_get(json_array_get(list, i), *name));
     }
-    columns_print(t, stdout, 0);
-    columns_fini(t);
-    free(t);
+    columns_close(t);
 }
 
 /* --- commands --------------------------------------------------------------------------------- */

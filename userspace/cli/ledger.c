@@ -95,13 +95,9 @@ static void print_datagrams(struct columns *t, const sluice_v1_LedgerResponse *l
     pb_size_t i;
 
     printf("datagrams\n");
-    columns_init(t, "lrl", sep);
-    columns_text(t, "seen");
-    columns_number(t, l->datagrams_seen);
-    columns_text(t, "%s", verdict(l->datagrams_balance));
-    columns_text(t, "delivered");
-    columns_number(t, l->datagrams_delivered);
-    columns_text(t, "%s", "");
+    columns_init(t, "lrl", sep, NULL);
+    columns_count(t, "seen", l->datagrams_seen, verdict(l->datagrams_balance));
+    columns_count(t, "delivered", l->datagrams_delivered, "");
     for (i = 0; i < l->drops_count; i++) {
         columns_text(t, "dropped: %s", l->drops[i].reason);
         columns_number(t, l->drops[i].count);
@@ -110,35 +106,28 @@ static void print_datagrams(struct columns *t, const sluice_v1_LedgerResponse *l
     columns_print(t, stdout, 2);
 }
 
-static void count_row(struct columns *t, const char *name, uint64_t n, const char *verdict_text)
-{
-    columns_text(t, "%s", name);
-    columns_number(t, n);
-    columns_text(t, "%s", verdict_text);
-}
-
 static void print_xdp(struct columns *t, const sluice_v1_XdpLedger *x, bool sep)
 {
     pb_size_t i;
 
     printf("\nxdp\n");
-    columns_init(t, "lrl", sep);
-    count_row(t, "arrived", x->arrived, verdict(x->balances));
+    columns_init(t, "lrl", sep, NULL);
+    columns_count(t, "arrived", x->arrived, verdict(x->balances));
     for (i = 0; i < x->drops_count; i++) {
         columns_text(t, "dropped: %s", x->drops[i].reason);
         columns_number(t, x->drops[i].count);
         columns_text(t, "%s", "");
     }
-    count_row(t, "dropped in the kernel", x->dropped, "");
-    count_row(t, "passed to the kernel's sockets", x->passed, "");
-    count_row(t, "redirected", x->redirected, verdict(x->rings_agree));
-    count_row(t, "  taken from the rings", x->ring_taken, "");
-    count_row(t, "  ring full", x->ring_dropped, "");
-    count_row(t, "  waiting", x->ring_waiting, "");
-    count_row(t, "fragments, passed", x->fragments, "");
-    count_row(t, "tcp: passed", x->tcp_passed, "");
-    count_row(t, "tcp: denied", x->tcp_denied, "");
-    count_row(t, "tcp: syn_rate", x->tcp_syn_rate, "");
+    columns_count(t, "dropped in the kernel", x->dropped, "");
+    columns_count(t, "passed to the kernel's sockets", x->passed, "");
+    columns_count(t, "redirected", x->redirected, verdict(x->rings_agree));
+    columns_count(t, "  taken from the rings", x->ring_taken, "");
+    columns_count(t, "  ring full", x->ring_dropped, "");
+    columns_count(t, "  waiting", x->ring_waiting, "");
+    columns_count(t, "fragments, passed", x->fragments, "");
+    columns_count(t, "tcp: passed", x->tcp_passed, "");
+    columns_count(t, "tcp: denied", x->tcp_denied, "");
+    columns_count(t, "tcp: syn_rate", x->tcp_syn_rate, "");
     columns_print(t, stdout, 2);
 }
 
@@ -158,16 +147,12 @@ static void type_row(struct columns *t, const sluice_v1_LedgerType *e, const cha
 
 static void print_events(struct columns *t, const sluice_v1_LedgerResponse *l, bool sep)
 {
-    static const char *const head[] = { "type",        "decoded",  "invalid",   "refused",
-                                        "duplicate",   "conflict", "in flight", "committed",
-                                        "unaccounted", "" };
     pb_size_t i;
-    size_t k;
 
     printf("\nevents\n");
-    columns_init(t, "lrrrrrrrrl", sep);
-    for (k = 0; k < sizeof head / sizeof *head; k++)
-        columns_text(t, "%s", head[k]);
+    columns_init(
+        t, "lrrrrrrrrl", sep,
+        "type|decoded|invalid|refused|duplicate|conflict|in flight|committed|unaccounted|");
     for (i = 0; i < l->types_count; i++)
         type_row(t, &l->types[i], l->types[i].name[0] ? l->types[i].name : "unknown");
     type_row(t, &l->total, "total");
@@ -182,7 +167,7 @@ static void print_counts(struct columns *t, const char *title, const sluice_v1_L
     if (n == 0)
         return;
     printf("\n%s\n", title);
-    columns_init(t, "lr", sep);
+    columns_init(t, "lr", sep, NULL);
     for (i = 0; i < n; i++) {
         columns_text(t, "%s", list[i].reason);
         columns_number(t, list[i].count);
@@ -193,38 +178,29 @@ static void print_counts(struct columns *t, const char *title, const sluice_v1_L
 static void print_log(struct columns *t, const sluice_v1_LedgerResponse *l, bool sep)
 {
     printf("\nlog\n");
-    columns_init(t, "lrl", sep);
-    columns_text(t, "events in the log");
-    columns_number(t, l->log_events);
-    columns_text(t, "%s", "including any that were removed");
-    columns_text(t, "of those from earlier runs");
-    columns_number(t, l->log_events_before);
-    columns_text(t, "%s", "");
-    columns_text(t, "of those taken by this node in this run");
-    columns_number(t, l->own_events);
-    columns_text(t, "%s", l->log_agrees ? "agrees" : "DIFFERS FROM THE LEDGER");
-    if (l->doubtful_events > 0) {
-        columns_text(t, "of those at most, answered otherwise");
-        columns_number(t, l->doubtful_events);
-        columns_text(t, "%s", "sent to two leaders, or not answered in time");
-    }
-    if (l->orphaned_events > 0) {
-        columns_text(t, "of those once, set aside since");
-        columns_number(t, l->orphaned_events);
-        columns_text(t, "%s", "by a failover: see sluice cluster orphans");
-    }
+    columns_init(t, "lrl", sep, NULL);
+    columns_count(t, "events in the log", l->log_events, "including any that were removed");
+    columns_count(t, "of those from earlier runs", l->log_events_before, "");
+    columns_count(t, "of those taken by this node in this run", l->own_events,
+                  l->log_agrees ? "agrees" : "DIFFERS FROM THE LEDGER");
+    if (l->doubtful_events > 0)
+        columns_count(t, "of those at most, answered otherwise", l->doubtful_events,
+                      "sent to two leaders, or not answered in time");
+    if (l->orphaned_events > 0)
+        columns_count(t, "of those once, set aside since", l->orphaned_events,
+                      "by a failover: see sluice cluster orphans");
     columns_print(t, stdout, 2);
 }
 
 static void print_batches(struct columns *t, const sluice_v1_GapsStatus *g, bool sep)
 {
     printf("batches of tracked producers, in the whole cluster\n");
-    columns_init(t, "lrl", sep);
-    count_row(t, "received", g->counts.received, "");
-    count_row(t, "  recovered", g->counts.recovered, "came into an open gap");
-    count_row(t, "awaited", g->awaited, "missing for less than gaps.wait_ms");
-    count_row(t, "missing", g->missing, g->missing > 0 ? "see sluice gaps" : "");
-    count_row(t, "accepted as lost", g->counts.accepted, "");
+    columns_init(t, "lrl", sep, NULL);
+    columns_count(t, "received", g->counts.received, "");
+    columns_count(t, "  recovered", g->counts.recovered, "came into an open gap");
+    columns_count(t, "awaited", g->awaited, "missing for less than gaps.wait_ms");
+    columns_count(t, "missing", g->missing, g->missing > 0 ? "see sluice gaps" : "");
+    columns_count(t, "accepted as lost", g->counts.accepted, "");
     columns_print(t, stdout, 2);
     printf("\n");
 }

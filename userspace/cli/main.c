@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/distance.h"
+#include "base/output/buffer.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
 #include "cli/files/log_dir.h"
@@ -145,21 +146,17 @@ static int print_program_manual(void)
         { "version", NULL, { 0 }, "the version" },
         { .name = NULL },
     };
-    char *about = NULL;
-    size_t bytes = 0;
-    FILE *f = open_memstream(&about, &bytes);
+    struct buffer about = { 0 };
 
-    if (f == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
-    fputs("sluice COMMAND [OPTIONS]\n\n"
-          "Each command has a page of its own, like sluice-status(1):\n\n",
-          f);
+    buffer_put_text(&about, "sluice COMMAND [OPTIONS]\n\n"
+                            "Each command has a page of its own, like sluice-status(1):\n\n");
     for (size_t i = 0; i < COMMANDS; i++)
-        fprintf(f, "  %-12s %s\n", commands[i].name, commands[i].help);
-    if (fclose(f) == 0)
+        buffer_print(&about, "  %-12s %s\n", commands[i].name, commands[i].help);
+    if (!about.failed)
         manual_print("sluice", "sends and reads events, and administers the daemon, sluiced",
-                     &(struct command_line){ .about = about, .flags = { flags }, .more = more });
-    free(about);
+                     &(struct command_line){
+                         .about = buffer_text(&about), .flags = { flags }, .more = more });
+    buffer_fini(&about);
     return cli_finish(CLI_OK);
 }
 

@@ -126,10 +126,9 @@ static void row_role(struct columns *t, const sluice_v1_StatusResponse *s)
     if (follows && s->leader != 0)
         snprintf(leader, sizeof leader, " of node %" PRIu32 " (heard %.1f s ago)", s->leader,
                  (double)s->leader_heard_ns / 1e9);
-    columns_text(t, "role");
-    columns_text(t, "%s%s, term %" PRIu64 ", epoch %" PRIu64, s->role,
-                 follows && s->leader == 0 ? " of nobody now" : leader, (uint64_t)s->term,
-                 (uint64_t)s->epoch);
+    columns_row(t, "role", "%s%s, term %" PRIu64 ", epoch %" PRIu64, s->role,
+                follows && s->leader == 0 ? " of nobody now" : leader, (uint64_t)s->term,
+                (uint64_t)s->epoch);
 }
 
 static void row_peers(struct columns *t, const sluice_v1_StatusResponse *s)
@@ -153,40 +152,30 @@ static void row_log(struct columns *t, const sluice_v1_StatusResponse *s)
     char digest[65];
     bool sep = t->separators;
 
-    columns_text(t, "log");
-    columns_text(
-        t, "indexes %s to %s, committed to %s", columns_number_text(a, s->first_index, sep),
+    columns_row(
+        t, "log", "indexes %s to %s, committed to %s", columns_number_text(a, s->first_index, sep),
         columns_number_text(b, s->last_index, sep), columns_number_text(c, s->commit_index, sep));
-    columns_text(t, "%s", "");
-    columns_text(t, "on disk to %s, applied to %s, checkpoint at %s",
-                 columns_number_text(a, s->persisted_index, sep),
-                 columns_number_text(b, s->applied_index, sep),
-                 columns_number_text(c, s->checkpoint_index, sep));
-    columns_text(t, "events");
-    columns_text(t, "%s%s", columns_number_text(a, s->events, sep),
-                 s->first_index > 1 ? " (including those that were removed)" : "");
-    columns_text(t, "disk");
-    columns_text(t, "%s of log, %s free%s", cli_bytes(x, s->log_bytes),
-                 cli_bytes(y, s->disk_free_bytes),
-                 s->disk_full ? "; FULL: events are refused" : "");
+    columns_row(t, "", "on disk to %s, applied to %s, checkpoint at %s",
+                columns_number_text(a, s->persisted_index, sep),
+                columns_number_text(b, s->applied_index, sep),
+                columns_number_text(c, s->checkpoint_index, sep));
+    columns_row(t, "events", "%s%s", columns_number_text(a, s->events, sep),
+                s->first_index > 1 ? " (including those that were removed)" : "");
+    columns_row(t, "disk", "%s of log, %s free%s", cli_bytes(x, s->log_bytes),
+                cli_bytes(y, s->disk_free_bytes), s->disk_full ? "; FULL: events are refused" : "");
     hex_put(digest, s->digest.bytes, s->digest.size);
     columns_pair(t, "digest", digest);
-    columns_text(t, "dedupe");
-    columns_text(t, "%s keys, %s in memory; %s runs, %s on disk",
-                 columns_number_text(a, s->dedupe_keys, sep), cli_bytes(x, s->dedupe_memory_bytes),
-                 columns_number_text(b, s->dedupe_runs, sep), cli_bytes(y, s->dedupe_disk_bytes));
-    if (s->dedupe_lookups_per_s + s->dedupe_lookups_waiting > 0) {
-        columns_text(t, "late events");
-        columns_text(t, "%s a second, looked up on disk in %.1f ms; %s batches wait",
-                     columns_number_text(a, s->dedupe_lookups_per_s, sep),
-                     (double)s->dedupe_lookup_ns / 1e6,
-                     columns_number_text(b, s->dedupe_lookups_waiting, sep));
-    }
-    if (s->dedupe_repeated > 0) {
-        columns_text(t, "repeated ids");
-        columns_text(t, "%s, with another timestamp each: see the node's messages",
-                     columns_number_text(a, s->dedupe_repeated, sep));
-    }
+    columns_row(t, "dedupe", "%s keys, %s in memory; %s runs, %s on disk",
+                columns_number_text(a, s->dedupe_keys, sep), cli_bytes(x, s->dedupe_memory_bytes),
+                columns_number_text(b, s->dedupe_runs, sep), cli_bytes(y, s->dedupe_disk_bytes));
+    if (s->dedupe_lookups_per_s + s->dedupe_lookups_waiting > 0)
+        columns_row(t, "late events", "%s a second, looked up on disk in %.1f ms; %s batches wait",
+                    columns_number_text(a, s->dedupe_lookups_per_s, sep),
+                    (double)s->dedupe_lookup_ns / 1e6,
+                    columns_number_text(b, s->dedupe_lookups_waiting, sep));
+    if (s->dedupe_repeated > 0)
+        columns_row(t, "repeated ids", "%s, with another timestamp each: see the node's messages",
+                    columns_number_text(a, s->dedupe_repeated, sep));
 }
 
 /* What is held, and what goes next. */
@@ -196,31 +185,25 @@ static void row_retention(struct columns *t, const sluice_v1_StatusResponse *s)
     char time[CLI_TIME_BYTES], until[CLI_TIME_BYTES], bytes[CLI_BYTES_BYTES];
     char events[COLUMNS_NUMBER_BYTES];
 
-    if (r->held_ns != 0) {
-        columns_text(t, "held");
-        columns_text(t, "since %s", cli_time(time, r->held_ns));
-    }
-    if (r->next_ns != 0) {
-        columns_text(t, "goes next");
-        columns_text(t, "at %s: %s events up to %s, %s", cli_time(time, r->next_ns),
-                     columns_number_text(events, r->next_events, t->separators),
-                     cli_time(until, r->next_until_ns), cli_bytes(bytes, r->next_bytes));
-    }
-    if (r->waits_for[0] != '\0') {
-        columns_text(t, "retention");
-        columns_text(t, "waits since %s for: %s", cli_time(time, r->waits_since_ns), r->waits_for);
-    }
+    if (r->held_ns != 0)
+        columns_row(t, "held", "since %s", cli_time(time, r->held_ns));
+    if (r->next_ns != 0)
+        columns_row(t, "goes next", "at %s: %s events up to %s, %s", cli_time(time, r->next_ns),
+                    columns_number_text(events, r->next_events, t->separators),
+                    cli_time(until, r->next_until_ns), cli_bytes(bytes, r->next_bytes));
+    if (r->waits_for[0] != '\0')
+        columns_row(t, "retention", "waits since %s for: %s", cli_time(time, r->waits_since_ns),
+                    r->waits_for);
     if (r->clock[0] != '\0')
         columns_pair(t, "clock", r->clock);
 }
 
 static void row_rules(struct columns *t, const sluice_v1_RulesStatus *r)
 {
-    columns_text(t, "rules");
-    columns_text(t,
-                 "%" PRIu32 ", and %" PRIu32 " alarms: %" PRIu32 " disabled, %" PRIu32
-                 " failing, %" PRIu32 " raised; %" PRIu64 " dead letters",
-                 r->rules, r->alarms, r->disabled, r->failing, r->raised, r->letters);
+    columns_row(t, "rules",
+                "%" PRIu32 ", and %" PRIu32 " alarms: %" PRIu32 " disabled, %" PRIu32
+                " failing, %" PRIu32 " raised; %" PRIu64 " dead letters",
+                r->rules, r->alarms, r->disabled, r->failing, r->raised, r->letters);
     for (pb_size_t i = 0; i < r->troubles_count; i++)
         columns_pair(t, "", r->troubles[i]);
 }
@@ -229,48 +212,40 @@ static void row_gaps(struct columns *t, const sluice_v1_GapsStatus *g)
 {
     const sluice_v1_GapCounts *c = &g->counts;
 
-    columns_text(t, "gaps");
-    columns_text(t,
-                 "%" PRIu32 " open, with %" PRIu64 " batch%s; %" PRIu32 " producer%s, %" PRIu64
-                 " restart%s, %" PRIu64 " jump%s",
-                 g->gaps, g->missing, g->missing == 1 ? "" : "es", g->producers,
-                 g->producers == 1 ? "" : "s", c->restarts, c->restarts == 1 ? "" : "s", c->jumps,
-                 c->jumps == 1 ? "" : "s");
-    if (c->joined + c->evicted + c->untracked > 0) {
-        columns_text(t, "%s", "");
-        columns_text(t,
-                     "for lack of room: gaps joined %" PRIu64 ", runs forgotten %" PRIu64
-                     ", batches not tracked %" PRIu64,
-                     c->joined, c->evicted, c->untracked);
-    }
-    if (g->unreported > 0) {
-        columns_text(t, "%s", "");
-        columns_text(t,
-                     "batches not tracked by this node: %" PRIu64
-                     " (late and fresh events mixed, a protected name, or a full queue)",
-                     g->unreported);
-    }
+    columns_row(t, "gaps",
+                "%" PRIu32 " open, with %" PRIu64 " batch%s; %" PRIu32 " producer%s, %" PRIu64
+                " restart%s, %" PRIu64 " jump%s",
+                g->gaps, g->missing, g->missing == 1 ? "" : "es", g->producers,
+                g->producers == 1 ? "" : "s", c->restarts, c->restarts == 1 ? "" : "s", c->jumps,
+                c->jumps == 1 ? "" : "s");
+    if (c->joined + c->evicted + c->untracked > 0)
+        columns_row(t, "",
+                    "for lack of room: gaps joined %" PRIu64 ", runs forgotten %" PRIu64
+                    ", batches not tracked %" PRIu64,
+                    c->joined, c->evicted, c->untracked);
+    if (g->unreported > 0)
+        columns_row(t, "",
+                    "batches not tracked by this node: %" PRIu64
+                    " (late and fresh events mixed, a protected name, or a full queue)",
+                    g->unreported);
 }
 
 static void print_text(const sluice_v1_StatusResponse *s)
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("ll", isatty(STDOUT_FILENO), NULL);
     char text[48], id[33], mem[32], problem[CLUSTER_PROBLEM_BYTES];
     pb_size_t i;
 
-    columns_init(t, "ll", isatty(STDOUT_FILENO));
     if (s->environment[0] != '\0')
         columns_pair(t, "environment", s->environment);
-    columns_text(t, "node");
-    columns_text(t, "%" PRIu32 " %s, region %" PRIu32 " %s", s->node, s->node_name, s->region,
-                 s->region_name);
+    columns_row(t, "node", "%" PRIu32 " %s, region %" PRIu32 " %s", s->node, s->node_name,
+                s->region, s->region_name);
     row_role(t, s);
     if (s->error[0] != '\0')
         columns_pair(t, "error", s->error);
     if (problem_of(s, problem)[0] != '\0')
         columns_pair(t, "problem", problem);
-    columns_text(t, "up");
-    columns_text(t, "%s, sluiced %s", duration_text(text, s->uptime_ns), s->version);
+    columns_row(t, "up", "%s, sluiced %s", duration_text(text, s->uptime_ns), s->version);
     columns_pair(t, "started in", duration_text(text, s->start_ns));
     row_log(t, s);
     row_retention(t, s);
@@ -298,17 +273,14 @@ static void print_text(const sluice_v1_StatusResponse *s)
         columns_text(t, "%" PRIu32 " connections, %" PRIu32 " of %" PRIu32 " blocks free",
                      s->workers[i].connections, s->workers[i].blocks_free, s->workers[i].blocks);
     }
-    if (s->has_pause) {
-        columns_text(t, "pauses");
-        columns_text(t,
-                     "the disk may pause for %" PRIu32 " ms and a worker for %" PRIu32
-                     " ms before datagrams are lost",
-                     s->pause.disk_ms, s->pause.worker_ms);
-    }
+    if (s->has_pause)
+        columns_row(t, "pauses",
+                    "the disk may pause for %" PRIu32 " ms and a worker for %" PRIu32
+                    " ms before datagrams are lost",
+                    s->pause.disk_ms, s->pause.worker_ms);
     for (i = 0; i < s->notes_count; i++)
         columns_pair(t, "note", s->notes[i]);
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     feed_lines_print(s, stdout);
 }
 

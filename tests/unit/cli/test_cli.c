@@ -398,8 +398,7 @@ static void columns_are_aligned(void **state)
     size_t bytes;
     FILE *f = open_memstream(&text, &bytes);
 
-    columns_init(&t, "lr", true);
-    columns_text(&t, "a"), columns_number(&t, 1);
+    columns_init(&t, "lr", true, "a|1");
     columns_text(&t, "M\xc3\xbcnchen"), columns_number(&t, 1000);
     columns_print(&t, f, 2);
     fclose(f);

@@ -98,15 +98,13 @@ static json_t *status_json(const void *answer) { return archive_status_json(part
 
 static void status_print(const void *answer)
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("ll", isatty(STDOUT_FILENO), NULL);
 
-    columns_init(t, "ll", isatty(STDOUT_FILENO));
     if (((const sluice_v1_StatusResponse *)answer)->has_archive)
         archive_status_rows(t, part_of(answer), true);
     else
         columns_pair(t, "note", "this node runs a release without packs and an archive");
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
 }
 
 static int status(const struct archive_options *o)
@@ -259,18 +257,15 @@ static json_t *packs_json(const struct packs *all)
 
 static void packs_print(const struct packs *all)
 {
-    static const char *const heads[] = { "first", "last",  "up to",        "events", "size",
-                                         "state", "class", "on this node", NULL };
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("rrlrrlll", isatty(STDOUT_FILENO), NULL);
     char time[CLI_TIME_BYTES], bytes[CLI_BYTES_BYTES];
 
-    columns_init(t, "rrlrrlll", isatty(STDOUT_FILENO));
     for (size_t i = 0; i < all->n; i++) {
         const sluice_v1_ArchivePack *p = &all->at[i].pack;
 
         if (i % (COLUMNS_ROWS_MAX - 1) == 0) {
             columns_print(t, stdout, 0);
-            columns_head(t, heads);
+            columns_head(t, "first|last|up to|events|size|state|class|on this node");
         }
         columns_text(t, "%" PRIu64, p->first);
         columns_text(t, "%" PRIu64, p->last);
@@ -284,8 +279,7 @@ static void packs_print(const struct packs *all)
         else
             columns_text(t, "%s", p->is_local ? "yes" : "no");
     }
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
 }
 
 /* --- commands --------------------------------------------------------------------------------- */

@@ -187,14 +187,11 @@ static void add_cell(struct columns *t, const char *a, const char *between, cons
 
 static void print_table(const json_t *entries)
 {
-    static const char *const head[] = { "time",   "actor",  "from",   "node", "count",
-                                        "result", "action", "detail", NULL };
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t =
+        columns_open("lllrrlll", false, "time|actor|from|node|count|result|action|detail");
     const json_t *e;
     char time[24];
 
-    columns_init(t, "lllrrlll", false);
-    columns_head(t, head);
     for (size_t i = 0; (e = json_array_get(entries, i)) != NULL; i++) {
         snprintf(time, sizeof time, "%.19sZ", lines_text(e, "time"));
         add_cell(t, time, "", "");
@@ -208,9 +205,7 @@ static void print_table(const json_t *entries)
         if ((i + 1) % TRAIL_PAGE_MAX == 0)
             columns_print(t, stdout, 0);
     }
-    columns_print(t, stdout, 0);
-    columns_fini(t);
-    free(t);
+    columns_close(t);
 }
 
 static int print(const struct audit_options *o, json_t *entries, const char *next,

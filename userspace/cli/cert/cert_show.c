@@ -115,17 +115,16 @@ static int shown_init(struct shown *s, X509 *x, bool listed, const char **ret_wh
 
 static int print_text(const struct shown *s, const char *const files[2])
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("ll", false, NULL);
     size_t i;
 
-    columns_init(t, "ll", false);
     if (files != NULL) {
         columns_pair(t, "key", files[0]);
         columns_pair(t, "certificate", files[1]);
     }
     columns_pair(t, "role", certificate_role_name(s->who.role));
     if (s->who.node > 0)
-        columns_text(t, "node"), columns_text(t, "%u", s->who.node);
+        columns_row(t, "node", "%u", s->who.node);
     if (!s->foreign)
         columns_pair(t, "name", s->who.name);
     for (i = 0; i < s->hosts.n; i++)
@@ -135,15 +134,13 @@ static int print_text(const struct shown *s, const char *const files[2])
     columns_pair(t, "CA", s->who.role == CERTIFICATE_CA ? "yes" : "no");
     columns_pair(t, "valid from", s->from);
     columns_pair(t, "valid until", s->until);
-    columns_text(t, "days left");
-    columns_text(t, "%lld%s", (long long)s->days_left,
-                 s->early  ? " (NOT YET VALID)"
-                 : s->late ? " (EXPIRED)"
-                           : "");
+    columns_row(t, "days left", "%lld%s", (long long)s->days_left,
+                s->early  ? " (NOT YET VALID)"
+                : s->late ? " (EXPIRED)"
+                          : "");
     columns_pair(t, "serial", s->serial);
     columns_pair(t, "SHA-256", s->fingerprint);
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     return CLI_OK;
 }
 

@@ -70,9 +70,7 @@ int cluster_manifest_foretell(const struct cluster_options *o)
 
     if (o->manifest == NULL)
         return CLI_OK;
-    s = calloc(1, sizeof *s);
-    if (s == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
+    s = cli_alloc(sizeof *s);
     rc = cli_call(&o->common, &r, ADMIN_BODY_CLUSTER_STATUS, sluice_v1_ClusterStatusResponse_fields,
                   s);
     if (rc == CLI_OK && s->self.certificate_until_s == 0)
@@ -127,9 +125,7 @@ int cluster_manifest(const struct cluster_options *o)
     (void)cli_tls_files(&files);
     if (files.ca == NULL)
         return cli_usage("manifest needs --ca, the CA's certificate, or $SLUICE_CA");
-    pem = malloc(SIGNED_BYTES_MAX + 1);
-    if (pem == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
+    pem = cli_alloc(SIGNED_BYTES_MAX + 1);
     bytes = text_file_bytes(o->common.words.arg[0], pem, SIGNED_BYTES_MAX + 1);
     if (bytes < 0) {
         rc = cli_error(CLI_USAGE, "%s: %s", o->common.words.arg[0], strerror((int)-bytes));

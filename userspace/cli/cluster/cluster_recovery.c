@@ -130,16 +130,16 @@ int cluster_failover(const struct cluster_options *o)
     if (rc != CLI_OK)
         return rc;
     rc = cluster_manifest_foretell(o);
-    done = calloc(1, sizeof *done);
+    done = cli_alloc(sizeof *done);
     if (rc == CLI_OK)
-        rc = done != NULL ? fail_over(o, done) : cli_error(CLI_REFUSED, "no memory");
+        rc = fail_over(o, done);
     if (rc == CLI_OK && o->common.json)
         rc = cli_print_json(json_pack("{s:s, s:b, s:o}", "result", done->sentence, "dryRun",
                                       (int)o->dry_run, "report", report_json(&done->failover)),
                             CLI_OK);
     else if (rc == CLI_OK)
         rc = cli_finish(CLI_OK);
-    rc = cluster_manifest_of_failover(o, fd, rc, done != NULL ? done->manifest : "");
+    rc = cluster_manifest_of_failover(o, fd, rc, done->manifest);
     free(done);
     return rc;
 }
@@ -197,14 +197,12 @@ static bool all_in(const sluice_v1_ClusterStatusResponse *s, uint64_t *wanted, c
 int cluster_rejoin(const struct cluster_options *o)
 {
     const struct timespec pause = { .tv_nsec = REJOIN_LOOK_NS };
-    sluice_v1_ClusterStatusResponse *s = calloc(1, sizeof *s);
+    sluice_v1_ClusterStatusResponse *s = cli_alloc(sizeof *s);
     char why[512] = "", shown[512] = "";
     uint64_t wanted = 0;
     bool in = false;
     int rc = CLI_OK;
 
-    if (s == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
     const time_t begun = time(NULL);
 
     for (unsigned i = 0; rc == CLI_OK && !in && time(NULL) < begun + REJOIN_S_MAX; i++) {
@@ -280,12 +278,10 @@ static void print_orphan(const sluice_v1_Orphan *o)
 /* Lists the members that answer, but may still have to set entries aside. */
 static int find_fenced(const struct cluster_options *o, json_t *ret)
 {
-    sluice_v1_ClusterStatusResponse *s = calloc(1, sizeof *s);
+    sluice_v1_ClusterStatusResponse *s = cli_alloc(sizeof *s);
     uint64_t epoch = 0;
     int rc;
 
-    if (s == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
     rc = cluster_fetch_status(o, s);
     for (pb_size_t i = 0; rc == CLI_OK && i < s->members_count; i++)
         epoch = s->members[i].status.epoch > epoch ? s->members[i].status.epoch : epoch;
@@ -317,10 +313,10 @@ int cluster_orphans(const struct cluster_options *o)
 
     if (rc != CLI_OK)
         return rc;
-    done = calloc(1, sizeof *done);
+    done = cli_alloc(sizeof *done);
     fenced = json_array();
     /* First, because a node that rejoins in between has its file by then. */
-    rc = done != NULL ? find_fenced(o, fenced) : cli_error(CLI_REFUSED, "no memory");
+    rc = find_fenced(o, fenced);
     if (rc == CLI_OK)
         rc = cluster_ask_long(o, &r, done);
     is_partial = rc == CLI_OK && (done->silent_count > 0 || json_array_size(fenced) > 0);
@@ -338,7 +334,7 @@ int cluster_orphans(const struct cluster_options *o)
         rc = cli_finish(is_partial ? CLI_NEGATIVE : CLI_OK);
     }
     json_decref(fenced);
-    rc = cluster_manifest_save(o, fd, rc, done != NULL ? done->manifest : "");
+    rc = cluster_manifest_save(o, fd, rc, done->manifest);
     free(done);
     return rc;
 }
@@ -347,9 +343,9 @@ int cluster_reconcile(const struct cluster_options *o)
 {
     const struct admin_request r = { .which = ADMIN_RECOVERY,
                                      .recovery.kind = sluice_v1_RecoveryRequest_Kind_RECONCILE };
-    sluice_v1_ClusterDone *done = calloc(1, sizeof *done);
+    sluice_v1_ClusterDone *done = cli_alloc(sizeof *done);
     const sluice_v1_ReconcileReport *t = &done->reconcile;
-    int rc = done != NULL ? cluster_ask_long(o, &r, done) : cli_error(CLI_REFUSED, "no memory");
+    int rc = cluster_ask_long(o, &r, done);
 
     if (rc == CLI_OK && o->common.json) {
         rc = cli_print_json(

@@ -101,17 +101,13 @@ static void print_list(const char *name, const json_t *list)
 static int print_status(const sluice_v1_ClusterStatusResponse *s, const json_t *problems,
                         const json_t *notes, int64_t now_s)
 {
-    static const char *const heads[] = { "node", "role",      "zone",    "term",    "epoch",
-                                         "last", "committed", "applied", "behind",  "log",
-                                         "free", "cert ends", "address", "version", NULL };
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("rllrrrrrrrrrll", isatty(STDOUT_FILENO),
+                                     "node|role|zone|term|epoch|last|committed|applied|behind|log|"
+                                     "free|cert ends|address|version");
 
-    columns_init(t, "rllrrrrrrrrrll", isatty(STDOUT_FILENO));
-    columns_head(t, heads);
     for (pb_size_t i = 0; i < s->members_count; i++)
         row(t, &s->members[i], cluster_leader(s), now_s);
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     cluster_print_regions(s);
     print_list("problem", problems);
     print_list("note", notes);
@@ -146,18 +142,16 @@ int cluster_show_status(const struct cluster_options *o)
 
 static int print_members(const sluice_v1_NodeStatus *self)
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("rlll", false, NULL);
     char place[CLUSTER_PLACE_BYTES];
 
-    columns_init(t, "rlll", false);
     for (pb_size_t i = 0; i < self->members_count; i++) {
         columns_text(t, "%" PRIu32, self->members[i].node);
         columns_text(t, "%s", self->members[i].voter ? "voter" : "standby");
         columns_text(t, "%s", cluster_place(place, self->members[i].address));
         columns_text(t, "%s", self->members[i].node == self->leader ? "leads" : "");
     }
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     return cli_finish(CLI_OK);
 }
 

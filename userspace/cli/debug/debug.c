@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/output/buffer.h"
 #include "cli/common/cli.h"
 #include "cli/common/subcommand.h"
 #include "cli/debug/archive.h"
@@ -69,12 +70,10 @@ struct bundle {
     const char *messages;
     struct archive *archive;
     struct redact redact;
-    json_t *config; /* NULL: not known */
-    json_t *parts;  /* for the output */
-    char *errors;   /* for errors.txt */
-    size_t errors_bytes;
-    FILE *say_error;
-    int result; /* of the archive */
+    json_t *config;       /* NULL: not known */
+    json_t *parts;        /* for the output */
+    struct buffer errors; /* for errors.txt */
+    int result;           /* of the archive */
 };
 
 /* --- parts --------------------------------------------------------------------------------------
@@ -99,7 +98,7 @@ static void add_text(struct bundle *b, const char *name, const char *text, size_
     if (good != NULL)
         add(b, name, good, n);
     else
-        fprintf(b->say_error, "%s: no memory\n", name);
+        buffer_print(&b->errors, "%s: no memory\n", name);
     free(good);
 }
 
@@ -119,7 +118,7 @@ static void missing(struct bundle *b, const char *name, const char *why)
     size_t n = 0;
     char *good = redact_text(&b->redact, why, strlen(why), &n);
 
-    fprintf(b->say_error, "%s: %s\n", name, good != NULL ? good : "");
+    buffer_print(&b->errors, "%s: %s\n", name, good != NULL ? good : "");
     json_array_append_new(b->parts, json_pack("{s:s, s:s*}", "name", name, "missing", good));
     free(good);
 }
@@ -206,8 +205,8 @@ static void add_config(struct bundle *b)
         int e = path != NULL && path[0] != '\0' ? redact_learn(&b->redact, path) : 0;
 
         if (e < 0)
-            fprintf(b->say_error, "%s: %s: its tokens are not known, and not looked for\n", path,
-                    strerror(-e));
+            buffer_print(&b->errors, "%s: %s: its tokens are not known, and not looked for\n", path,
+                         strerror(-e));
     }
     hide_command(b, "archive.credentials.command");
     hide_command(b, "encryption.keys_command");
@@ -219,23 +218,19 @@ static void add_versions(struct bundle *b)
 {
     char *uname[] = { "uname", "-a", NULL }, *release[] = { "cat", "/etc/os-release", NULL };
     char *const *const commands[] = { uname, release };
-    char *text = NULL;
-    size_t bytes = 0;
-    FILE *f = open_memstream(&text, &bytes);
+    struct buffer text = { 0 };
 
-    if (f == NULL)
-        return;
-    fprintf(f, "sluice %s\n", SLUICE_VERSION);
+    buffer_print(&text, "sluice %s\n", SLUICE_VERSION);
     for (unsigned i = 0; i < 2; i++) {
         struct program_output out;
 
         program_run(&out, commands[i], PART_MS_MAX);
-        fprintf(f, "%s\n", out.text != NULL ? out.text : out.error);
+        buffer_print(&text, "%s\n", out.text != NULL ? out.text : out.error);
         program_fini(&out);
     }
-    if (fclose(f) == 0)
-        add_text(b, "versions.txt", text, bytes);
-    free(text);
+    if (!text.failed)
+        add_text(b, "versions.txt", text.at, text.bytes);
+    buffer_fini(&text);
 }
 
 static void add_doctor(struct bundle *b)
@@ -261,28 +256,29 @@ static void add_files(struct bundle *b)
 {
     const char *dir = config_text(b, "data.dir");
     char *const paths[] = { (char *)dir, NULL };
-    char *text = NULL, time[CLI_TIME_BYTES];
-    size_t bytes = 0, n = 0;
+    char time[CLI_TIME_BYTES];
+    size_t n = 0;
     FTS *walk = dir != NULL ? fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL) : NULL;
-    FILE *f = open_memstream(&text, &bytes);
+    struct buffer text = { 0 };
 
-    for (FTSENT *e; walk != NULL && f != NULL && n < FILES_MAX && (e = fts_read(walk)) != NULL;) {
+    for (FTSENT *e; walk != NULL && n < FILES_MAX && (e = fts_read(walk)) != NULL;) {
         if (e->fts_info == FTS_DP)
             continue;
         if (e->fts_info == FTS_DNR || e->fts_info == FTS_ERR || e->fts_info == FTS_NS)
-            fprintf(f, "%s: %s\n", e->fts_path, strerror(e->fts_errno));
+            buffer_print(&text, "%s: %s\n", e->fts_path, strerror(e->fts_errno));
         else
-            fprintf(f, "%14jd %s %s\n", (intmax_t)e->fts_statp->st_size,
-                    cli_time(time, (uint64_t)e->fts_statp->st_mtime * 1000000000u), e->fts_path);
+            buffer_print(&text, "%14jd %s %s\n", (intmax_t)e->fts_statp->st_size,
+                         cli_time(time, (uint64_t)e->fts_statp->st_mtime * 1000000000u),
+                         e->fts_path);
         n++;
     }
     if (walk != NULL)
         fts_close(walk);
-    if (f != NULL && fclose(f) == 0 && n > 0)
-        add_text(b, "files.txt", text, bytes);
+    if (!text.failed && n > 0)
+        add_text(b, "files.txt", text.at, text.bytes);
     else
         missing(b, "files.txt", "the data directory is not known");
-    free(text);
+    buffer_fini(&text);
 }
 
 static void add_messages(struct bundle *b)
@@ -338,8 +334,7 @@ static int tell(const struct bundle *b, const char *path)
 
     if (b->o->json)
         return cli_print_json(json_pack("{s:s, s:O}", "file", path, "parts", b->parts), CLI_OK);
-    t = cli_alloc(sizeof *t);
-    columns_init(t, "lrl", isatty(STDOUT_FILENO));
+    t = columns_open("lrl", isatty(STDOUT_FILENO), NULL);
     json_array_foreach(b->parts, i, part)
     {
         const char *why = json_string_value(json_object_get(part, "missing"));
@@ -351,8 +346,7 @@ static int tell(const struct bundle *b, const char *path)
             columns_number(t, (uint64_t)json_integer_value(json_object_get(part, "bytes")));
         columns_text(t, "%.*s", why != NULL ? (int)strcspn(why, "\n") : 0, why != NULL ? why : "");
     }
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     printf("%s is complete. Secrets are replaced by ***; tar xzOf %s | less shows what is in it\n",
            path, path);
     return cli_finish(CLI_OK);
@@ -367,16 +361,13 @@ static int write_bundle(const struct cli_options *o, const char *messages, const
         json_decref(b.parts);
         return cli_error(CLI_REFUSED, "%s: %s", path, strerror(-e));
     }
-    b.say_error = open_memstream(&b.errors, &b.errors_bytes);
-    if (b.say_error != NULL) {
-        add_parts(&b);
-        if (fclose(b.say_error) == 0 && b.errors_bytes > 0)
-            add(&b, "errors.txt", b.errors, b.errors_bytes);
-    }
+    add_parts(&b);
+    if (b.errors.bytes > 0)
+        add(&b, "errors.txt", b.errors.at, b.errors.bytes);
     e = archive_close(b.archive);
-    if (b.say_error == NULL || b.result < 0 || e < 0) {
+    if (b.errors.failed || b.result < 0 || e < 0) {
         rc = cli_error(CLI_REFUSED, "%s: %s", path,
-                       b.say_error == NULL ? "no memory" : strerror(b.result < 0 ? -b.result : -e));
+                       b.errors.failed ? "no memory" : strerror(b.result < 0 ? -b.result : -e));
         (void)unlink(path);
     } else {
         rc = tell(&b, path);
@@ -384,7 +375,7 @@ static int write_bundle(const struct cli_options *o, const char *messages, const
     json_decref(b.config);
     json_decref(b.parts);
     redact_fini(&b.redact);
-    free(b.errors);
+    buffer_fini(&b.errors);
     return rc;
 }
 

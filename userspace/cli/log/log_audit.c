@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "audit/trail/entries.h"
+#include "base/json/json_make.h"
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
 #include "cluster/log/log.h"
@@ -34,12 +35,9 @@ static void print_line(void *arg, const struct audit_entry *l)
                l->result != NULL ? l->result : "");
         return;
     }
-    o = json_pack("{s:I, s:I, s:s, s:s}", "index", (json_int_t)l->index, "timeNs",
-                  (json_int_t)l->time_ns, "actor", l->actor, "what", l->what);
-    if (l->result != NULL && l->result[0] != '\0') {
-        json_object_set_new(o, "result", json_string(l->result));
-        json_object_set_new(o, "error", json_integer(l->error));
-    }
+    o = JSON_MAKE(FIELDS(l, index, time_ns, actor, what));
+    if (l->result != NULL && l->result[0] != '\0')
+        JSON_ADD(o, MEMBER("result", l->result), MEMBER("error", l->error));
     json_times_add(o);
     (void)json_dumpf(o, stdout, JSON_COMPACT);
     json_decref(o);

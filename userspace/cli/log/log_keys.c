@@ -110,15 +110,10 @@ static int print_json(const struct keys *k)
 
 static int print_text(const struct keys *k)
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("lrrl", isatty(STDOUT_FILENO), "KEY|FILES|UP TO RECORD|GIVEN");
     json_t *row;
     const char *id;
 
-    columns_init(t, "lrrl", isatty(STDOUT_FILENO));
-    columns_text(t, "KEY");
-    columns_text(t, "FILES");
-    columns_text(t, "UP TO RECORD");
-    columns_text(t, "GIVEN");
     json_object_foreach(k->by_id, id, row)
     {
         columns_text(t, "%s", id[0] != '\0' ? id : "(not encrypted)");
@@ -129,8 +124,7 @@ static int print_text(const struct keys *k)
                      : json_is_true(json_object_get(row, "given")) ? "yes"
                                                                    : "no");
     }
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     return cli_finish(CLI_OK);
 }
 

@@ -99,8 +99,7 @@ static int confirm_clock(const struct cli_options *common, const struct prune_op
     if (rc != CLI_OK)
         return rc;
     if (common->json)
-        return cli_print_json(json_pack("{s:I}", "clockTimeNs", (json_int_t)answer.clock_ns),
-                              CLI_OK);
+        return cli_print_json(JSON_MAKE(MEMBER("clockTimeNs", answer.clock_ns)), CLI_OK);
     printf("events expire again: the time is right at %s\n", cli_time(time, answer.clock_ns));
     return cli_finish(CLI_OK);
 }

@@ -76,33 +76,28 @@ static void on_edited(void *arg, const char *sentence)
 
 static void print_text(const struct log_verify_report *r)
 {
-    struct columns *t = cli_alloc(sizeof *t);
     char digest[2 * SHA256_BYTES + 1], a[COLUMNS_NUMBER_BYTES], b[COLUMNS_NUMBER_BYTES];
     bool sep = isatty(STDOUT_FILENO);
+    struct columns *t = columns_open("ll", sep, NULL);
 
-    columns_init(t, "ll", sep);
     columns_text(t, "segments");
     columns_number(t, r->segments);
     columns_text(t, "records");
     columns_number(t, r->records);
-    columns_text(t, "indexes");
-    columns_text(t, "%s to %s", columns_number_text(a, r->first_index, sep),
-                 columns_number_text(b, r->last_index, sep));
+    columns_row(t, "indexes", "%s to %s", columns_number_text(a, r->first_index, sep),
+                columns_number_text(b, r->last_index, sep));
     columns_text(t, "events");
     columns_number(t, r->events);
     columns_text(t, "bytes");
     columns_number(t, r->bytes);
     hex_put(digest, r->digest, sizeof r->digest);
-    columns_text(t, "digest");
-    columns_text(t, "%s", digest);
-    columns_text(t, "tail");
-    columns_text(t, "%s",
+    columns_pair(t, "digest", digest);
+    columns_pair(t, "tail",
                  r->torn_tail ? "ends in a write that was never acknowledged; a start cuts it"
                               : "complete");
     columns_text(t, "problems");
     columns_number(t, r->problems);
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
 }
 
 static json_t *report_json(const struct log_verify_report *r, json_t *problems)

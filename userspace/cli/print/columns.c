@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-void columns_init(struct columns *t, const char *align, bool separators)
+#include "cli/common/cli.h"
+
+void columns_init(struct columns *t, const char *align, bool separators, const char *heads)
 {
     unsigned i;
 
@@ -19,6 +21,22 @@ void columns_init(struct columns *t, const char *align, bool separators)
     t->separators = separators;
     for (i = 0; i < t->columns; i++)
         t->right[i] = align[i] == 'r';
+    if (heads != NULL)
+        columns_head(t, heads);
+}
+
+struct columns *columns_open(const char *align, bool separators, const char *heads)
+{
+    struct columns *t = cli_alloc(sizeof *t);
+
+    columns_init(t, align, separators, heads);
+    return t;
+}
+
+void columns_close(struct columns *t)
+{
+    columns_print(t, stdout, 0);
+    free(t);
 }
 
 void columns_fini(struct columns *t)
@@ -30,17 +48,32 @@ void columns_fini(struct columns *t)
     t->cells = 0;
 }
 
+__attribute__((format(printf, 2, 0))) static void add(struct columns *t, const char *format,
+                                                      va_list args)
+{
+    assert(t->cells < t->columns * COLUMNS_ROWS_MAX);
+    if (vasprintf(&t->cell[t->cells], format, args) < 0)
+        t->cell[t->cells] = NULL;
+    t->cells++;
+}
+
 void columns_text(struct columns *t, const char *format, ...)
 {
-    char *text = NULL;
     va_list args;
 
-    assert(t->cells < t->columns * COLUMNS_ROWS_MAX);
     va_start(args, format);
-    if (vasprintf(&text, format, args) < 0)
-        text = NULL;
+    add(t, format, args);
     va_end(args);
-    t->cell[t->cells++] = text;
+}
+
+void columns_row(struct columns *t, const char *key, const char *format, ...)
+{
+    va_list args;
+
+    columns_text(t, "%s", key);
+    va_start(args, format);
+    add(t, format, args);
+    va_end(args);
 }
 
 const char *columns_number_text(char ret[COLUMNS_NUMBER_BYTES], uint64_t n, bool separators)
@@ -57,16 +90,23 @@ const char *columns_number_text(char ret[COLUMNS_NUMBER_BYTES], uint64_t n, bool
     return ret;
 }
 
-void columns_head(struct columns *t, const char *const *names)
+void columns_head(struct columns *t, const char *names)
 {
-    for (; *names != NULL; names++)
-        columns_text(t, "%s", *names);
+    for (const char *end; (end = strchr(names, '|')) != NULL; names = end + 1)
+        columns_text(t, "%.*s", (int)(end - names), names);
+    columns_text(t, "%s", names);
 }
 
 void columns_pair(struct columns *t, const char *key, const char *value)
 {
+    columns_row(t, key, "%s", value);
+}
+
+void columns_count(struct columns *t, const char *key, uint64_t n, const char *note)
+{
     columns_text(t, "%s", key);
-    columns_text(t, "%s", value);
+    columns_number(t, n);
+    columns_text(t, "%s", note);
 }
 
 void columns_number(struct columns *t, uint64_t n)
@@ -125,6 +165,15 @@ void columns_print(struct columns *t, FILE *f, unsigned indent)
         gap += 2;
         if (column + 1 == t->columns)
             fputc('\n', f);
+    }
+    columns_fini(t);
+}
+
+void columns_print_any(struct columns *t, FILE *f, unsigned indent)
+{
+    if (t->cells > t->columns) {
+        putc('\n', f);
+        columns_print(t, f, indent);
     }
     columns_fini(t);
 }

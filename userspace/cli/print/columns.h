@@ -25,21 +25,32 @@ struct columns {
     char *cell[COLUMNS_MAX * COLUMNS_ROWS_MAX];
 };
 
-/* align: one letter a column, 'l' or 'r'. separators: thousands separators in numbers. */
-void columns_init(struct columns *t, const char *align, bool separators);
+/* align: one letter a column, 'l' or 'r'. separators: thousands separators in numbers. heads: the
+ * first row, as for columns_head(); NULL: there is none. */
+void columns_init(struct columns *t, const char *align, bool separators, const char *heads);
+/* The same on the heap, because a table is too large for a stack. */
+struct columns *columns_open(const char *align, bool separators, const char *heads);
+/* Prints the rows that are left on stdout, and frees the table. */
+void columns_close(struct columns *t);
 void columns_fini(struct columns *t);
 
 void columns_text(struct columns *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* A cell for each of the names, which end with NULL. */
-void columns_head(struct columns *t, const char *const *names);
+/* A cell for each of the names, like "type|events|". */
+void columns_head(struct columns *t, const char *names);
 /* Two cells. */
 void columns_pair(struct columns *t, const char *key, const char *value);
+void columns_row(struct columns *t, const char *key, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Three cells. */
+void columns_count(struct columns *t, const char *key, uint64_t n, const char *note);
 void columns_number(struct columns *t, uint64_t n);
 /* Something a second. Small numbers have a decimal. */
 void columns_rate(struct columns *t, double rate);
 
 /* Prints the table and empties it. indent: spaces before every row. */
 void columns_print(struct columns *t, FILE *f, unsigned indent);
+/* The same behind an empty line, but only if the table has more than its heads. */
+void columns_print_any(struct columns *t, FILE *f, unsigned indent);
 
 /* 1234567 as "1,234,567" (or without separators); ret has 27 bytes or more. */
 #define COLUMNS_NUMBER_BYTES 32u

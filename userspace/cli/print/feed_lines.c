@@ -25,15 +25,12 @@ static void add_state(struct columns *t, const sluice_v1_FeedLine *l)
 
 void feed_lines_print(const sluice_v1_StatusResponse *s, FILE *out)
 {
-    static const char *const names[] = { "line",   "group", "datagrams", "first",
-                                         "missed", "lag",   "state",     NULL };
     struct columns *t;
 
     if (s->lines_count == 0)
         return;
-    t = cli_alloc(sizeof *t);
-    columns_init(t, "llrrrrl", isatty(STDOUT_FILENO));
-    columns_head(t, names);
+    t = columns_open("llrrrrl", isatty(STDOUT_FILENO),
+                     "line|group|datagrams|first|missed|lag|state");
     for (const sluice_v1_FeedLine *l = s->lines; l < s->lines + s->lines_count; l++) {
         columns_text(t, "%s/%s", l->feed, l->line);
         columns_text(t, "%s on %s", l->group, l->interface);

@@ -9,11 +9,8 @@
 
 void refusal_table(struct columns *t, const sluice_v1_LedgerResponse *l, unsigned rows_max)
 {
-    static const char *const names[] = { "refused as", "member", "sender",  "over", "source",
-                                         "count",      "last",   "message", NULL };
-
-    columns_init(t, "lllllrll", isatty(STDOUT_FILENO));
-    columns_head(t, names);
+    columns_init(t, "lllllrll", isatty(STDOUT_FILENO),
+                 "refused as|member|sender|over|source|count|last|message");
     for (pb_size_t i = 0; i < l->refusals_count && i < rows_max; i++) {
         const sluice_v1_Refusal *r = &l->refusals[i];
         char last[TEXT_TIME_BYTES_MAX];

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/hex.h"
+#include "base/text.h"
 #include "cli/common/cli.h"
 #include "cli/common/read_point.h"
 #include "cli/common/type_names.h"
@@ -46,28 +46,16 @@ static const struct command_line command = {
 /* Reads the id's bytes from text. Returns false if it is too long or not hexadecimal. */
 static bool id_bytes(sluice_v1_GetRequest *r, const char *text)
 {
-    size_t length = strlen(text), i;
+    ssize_t n = (ssize_t)strlen(text);
 
-    if (strncmp(text, "hex:", 4) != 0) {
-        if (length == 0 || length > sizeof r->id.bytes)
-            return false;
-        memcpy(r->id.bytes, text, length);
-        r->id.size = (pb_size_t)length;
-        return true;
-    }
-    text += 4;
-    length -= 4;
-    if (length == 0 || length % 2 != 0 || length / 2 > sizeof r->id.bytes)
+    if (strncmp(text, "hex:", 4) == 0)
+        n = text_hex(text + 4, (size_t)n - 4, r->id.bytes, sizeof r->id.bytes);
+    else if ((size_t)n <= sizeof r->id.bytes)
+        memcpy(r->id.bytes, text, (size_t)n);
+    else
         return false;
-    for (i = 0; i < length; i += 2) {
-        int high = hex_digit(text[i]), low = hex_digit(text[i + 1]);
-
-        if (high < 0 || low < 0)
-            return false;
-        r->id.bytes[i / 2] = (pb_byte_t)(high << 4 | low);
-    }
-    r->id.size = (pb_size_t)(length / 2);
-    return true;
+    r->id.size = n > 0 ? (pb_size_t)n : 0;
+    return n > 0;
 }
 
 int get_request(sluice_v1_GetRequest *r, const char *id, const char *source)

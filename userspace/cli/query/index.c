@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/json/json_make.h"
 #include "cli/common/cli.h"
 #include "cli/files/log_dir.h"
 #include "cli/common/subcommand.h"
@@ -142,10 +143,8 @@ static int print(struct index_report *r, bool rebuild)
     char size[CLI_BYTES_BYTES];
 
     if (r->problems != NULL)
-        return cli_print_json(json_pack("{s:I, s:I, s:I, s:I, s:o}", "segments",
-                                        (json_int_t)r->segments, "rebuilt", (json_int_t)r->made,
-                                        "events", (json_int_t)r->events, "bytes",
-                                        (json_int_t)r->bytes, "problems", r->problems),
+        return cli_print_json(JSON_MAKE(FIELDS(r, segments), MEMBER("rebuilt", r->made),
+                                        FIELDS(r, events, bytes), MEMBER("problems", r->problems)),
                               code);
     printf("segments    %" PRIu64 "\n", r->segments);
     if (rebuild)

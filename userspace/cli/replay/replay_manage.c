@@ -68,12 +68,8 @@ int replay_list(const char *name, bool json)
     int rc;
 
     (void)name;
-    if (!json) {
-        columns_init(&columns, "llrll", isatty(STDOUT_FILENO));
-        for (unsigned i = 0; i < 5; i++)
-            columns_text(&columns, "%s",
-                         (const char *[]){ "NAME", "STATE", "EVENTS", "UP TO", "TARGET" }[i]);
-    }
+    if (!json)
+        columns_init(&columns, "llrll", isatty(STDOUT_FILENO), "NAME|STATE|EVENTS|UP TO|TARGET");
     rc = replay_state_each(list_one, &l);
     if (json)
         return rc == CLI_OK ? cli_print_json(l.replays, rc) : rc;

@@ -21,6 +21,8 @@
 
 #include "base/file.h"
 #include "base/hex.h"
+#include "base/json/json_make.h"
+#include "base/text.h"
 
 #define STATE     "state.json"
 #define LOCK      "lock"
@@ -233,19 +235,10 @@ static json_t *request_text(const sluice_v1_QueryRequest *request)
 static bool request_take(const char *hex, sluice_v1_QueryRequest *ret)
 {
     static uint8_t bytes[sluice_v1_QueryRequest_size];
-    size_t n = strlen(hex) / 2;
-    pb_istream_t in = pb_istream_from_buffer(bytes, n);
+    const ssize_t n = text_hex(hex, strlen(hex), bytes, sizeof bytes);
+    pb_istream_t in = pb_istream_from_buffer(bytes, n > 0 ? (size_t)n : 0);
 
-    if (n > sizeof bytes)
-        return false;
-    for (size_t i = 0; i < n; i++) {
-        int high = hex_digit(hex[2 * i]), low = hex_digit(hex[2 * i + 1]);
-
-        if (high < 0 || low < 0)
-            return false;
-        bytes[i] = (uint8_t)(high << 4 | low);
-    }
-    return pb_decode(&in, sluice_v1_QueryRequest_fields, ret);
+    return n >= 0 && pb_decode(&in, sluice_v1_QueryRequest_fields, ret);
 }
 
 /* The replay continues in the directory where it began, because of relative file names. */
@@ -270,11 +263,9 @@ static int put_options(json_t *j, const struct replay_options *o)
 int replay_state_save(struct replay_state *s, const struct replay_options *o,
                       const struct replay_place *place, const char *word)
 {
-    json_t *j =
-        json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I}", "name", s->name, "state", word,
-                  "events", (json_int_t)place->events, "lastTimeNs", (json_int_t)place->time_ns,
-                  "epoch", (json_int_t)place->epoch, "index", (json_int_t)place->index, "slot",
-                  (json_int_t)place->slot, "fileBytes", (json_int_t)place->file_bytes);
+    json_t *j = JSON_MAKE(FIELDS(s, name), MEMBER("state", word), FIELDS(place, events),
+                          MEMBER("lastTimeNs", place->time_ns),
+                          FIELDS(place, epoch, index, slot, file_bytes));
     char *text = NULL;
     int e = j != NULL ? -put_options(j, o) : ENOMEM;
 

@@ -48,15 +48,13 @@ static int add_row(void *arg, const sluice_v1_RuleListed *l)
 
 int rule_print_list(const struct rule_options *o)
 {
-    static const char *const heads[] = { "name",         "state",  "delivered", "failed",
-                                         "dead letters", "behind", "target",    NULL };
     const sluice_v1_RuleRequest request = { .kind = sluice_v1_RuleRequest_Kind_LIST };
     struct printing *p = cli_alloc(sizeof *p);
     int rc;
 
     p->list = o->common.json ? json_array() : NULL;
-    columns_init(&p->table, "llrrrrl", isatty(STDOUT_FILENO));
-    columns_head(&p->table, heads);
+    columns_init(&p->table, "llrrrrl", isatty(STDOUT_FILENO),
+                 "name|state|delivered|failed|dead letters|behind|target");
     rc = rule_ask(&o->common, &request, &(struct rule_answers){ .arg = p, .rule = add_row });
     if (rc == CLI_OK && p->list != NULL)
         rc = cli_print_json(json_incref(p->list), rc);

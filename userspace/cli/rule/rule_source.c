@@ -206,9 +206,7 @@ static int read_options(struct rule_source *s, const struct rule_options *o)
                    ? cli_error(CLI_NEGATIVE, "there is no rule '%s'", o->name)
                    : cli_usage("a new rule needs --pattern, --alarm or --file; --pattern "
                                "all takes every event");
-    s->rule = calloc(1, sizeof *s->rule);
-    if (s->rule == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
+    s->rule = cli_alloc(sizeof *s->rule);
     s->n = 1;
     if (rule_definition_read(s->rule, &s->group, &f) == 0) {
         s->rule->name = o->name != NULL ? o->name : "test";
@@ -257,9 +255,7 @@ static int read_rules(struct rule_source *s, const struct yaml_node *root, const
         return spec_fault(f, list, "rules must be a list of at least one rule");
     for (const struct yaml_node *k = list != NULL ? list->first : NULL; k != NULL; k = k->next)
         n++;
-    s->rule = calloc(n, sizeof *s->rule);
-    if (s->rule == NULL)
-        return spec_fault(f, root, "there is no memory for the rules");
+    s->rule = cli_alloc(n * sizeof *s->rule);
     if (list == NULL)
         return read_rule(s, root, name, f);
     for (const struct yaml_node *k = list->first; k != NULL && e == 0; k = k->next)

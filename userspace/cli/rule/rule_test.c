@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/output/buffer.h"
 #include "cli/common/times.h"
 #include "cli/common/type_names.h"
 #include "cli/rule/rule.h"
@@ -23,7 +24,7 @@ struct trial {
     struct admin_request ask;
     uint64_t all, events, busiest_minute;
     uint64_t measured, bytes, json_bytes;
-    FILE *samples; /* as JSON, or NULL: they are printed */
+    struct buffer samples; /* for --json */
 };
 
 static int take_event(struct trial *t, const struct admin_event *e)
@@ -34,9 +35,9 @@ static int take_event(struct trial *t, const struct admin_event *e)
     t->json_bytes += strlen(json);
     if (t->measured++ >= t->o->samples)
         return CLI_OK;
-    if (t->samples == NULL)
+    if (!t->o->common.json)
         return rule_event_print(e->event, e->event_bytes);
-    fprintf(t->samples, "%s%s", t->measured > 1 ? "," : "", json);
+    buffer_print(&t->samples, "%s%s", t->measured > 1 ? "," : "", json);
     return CLI_OK;
 }
 
@@ -127,8 +128,6 @@ static int put_pattern(struct trial *t, const struct rule_definition *d)
 static int try_rule(const struct rule_options *o, const struct rule_definition *d)
 {
     struct trial t = { .o = o, .shape = d->shape, .ask.which = ADMIN_QUERY };
-    char *samples = NULL;
-    size_t bytes;
     int rc = CLI_OK;
 
     if (d->is_alarm)
@@ -147,19 +146,17 @@ static int try_rule(const struct rule_options *o, const struct rule_definition *
         rc = put_pattern(&t, d);
     if (rc == CLI_OK)
         rc = query(&t, WHAT(BY_MINUTE));
-    if (rc == CLI_OK && o->common.json && (t.samples = open_memstream(&samples, &bytes)) == NULL)
-        rc = cli_error(CLI_REFUSED, "no memory");
-    if (t.samples != NULL)
-        fputc('[', t.samples);
+    buffer_put_text(&t.samples, "[");
     if (rc == CLI_OK)
         rc = query(&t, WHAT(EVENTS));
-    if (t.samples != NULL && (fputc(']', t.samples) == EOF) + fclose(t.samples) != 0)
+    buffer_put_text(&t.samples, "]");
+    if (t.samples.failed)
         rc = cli_error(CLI_REFUSED, "no memory");
     if (rc == CLI_OK && o->common.json)
-        rc = print_json(&t, d, samples);
+        rc = print_json(&t, d, buffer_text(&t.samples));
     else if (rc == CLI_OK)
         print_figures(&t, d);
-    free(samples);
+    buffer_fini(&t.samples);
     return rc;
 }
 

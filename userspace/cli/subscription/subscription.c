@@ -104,16 +104,12 @@ static int print_json(const struct cli_options *o, struct admin_request *q)
 
 static int ask_and_print(const struct subscription_options *o, struct admin_request *q)
 {
-    static const char *const heads[] = { "name", "position",   "events behind", "bytes",
-                                         "time", "last moved", "read by",       NULL };
     struct columns *t;
     int rc;
 
     if (o->common.json)
         return print_json(&o->common, q);
-    t = cli_alloc(sizeof *t);
-    columns_init(t, "llrrrll", true);
-    columns_head(t, heads);
+    t = columns_open("llrrrll", true, "name|position|events behind|bytes|time|last moved|read by");
     rc = cli_subscriptions_each(&o->common, q, add_row, t);
     if (rc == CLI_OK)
         columns_print(t, stdout, 0);

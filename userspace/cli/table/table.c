@@ -109,11 +109,9 @@ static int print_status(const struct asking *a, bool is_good)
 
     if (a->options->common.json)
         return cli_print_json(table_status_json(&a->answer.status), rc);
-    t = cli_alloc(sizeof *t);
-    columns_init(t, "ll", isatty(STDOUT_FILENO));
+    t = columns_open("ll", isatty(STDOUT_FILENO), NULL);
     table_status_rows(t, &a->answer.status, true);
-    columns_print(t, stdout, 0);
-    free(t);
+    columns_close(t);
     return cli_finish(rc);
 }
 

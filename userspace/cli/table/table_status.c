@@ -12,18 +12,16 @@ static void detail_rows(struct columns *t, const sluice_v1_TableStatus *s)
     char n[COLUMNS_NUMBER_BYTES], time[CLI_TIME_BYTES];
 
     if (s->is_loaded && s->version > 0) {
-        columns_text(t, "up to");
-        columns_text(t, "record %s of epoch %" PRIu64,
-                     columns_number_text(n, s->index, t->separators), s->epoch);
-        columns_text(t, "committed");
-        columns_text(t, "%s, as version %" PRIu64 " with %" PRIu64 " snapshot%s",
-                     cli_time(time, s->committed_ns), s->version, s->snapshots,
-                     s->snapshots == 1 ? "" : "s");
+        columns_row(t, "up to", "record %s of epoch %" PRIu64,
+                    columns_number_text(n, s->index, t->separators), s->epoch);
+        columns_row(t, "committed", "%s, as version %" PRIu64 " with %" PRIu64 " snapshot%s",
+                    cli_time(time, s->committed_ns), s->version, s->snapshots,
+                    s->snapshots == 1 ? "" : "s");
     }
     if (!s->is_loaded) /* it may be another cluster's table */
         return;
-    columns_text(t, "writer");
-    columns_text(t, s->writer != 0 ? "node %" PRIu32 : "none: there is no leader", s->writer);
+    columns_row(t, "writer", s->writer != 0 ? "node %" PRIu32 : "none: there is no leader",
+                s->writer);
 }
 
 void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool details)
@@ -45,12 +43,10 @@ void table_status_rows(struct columns *t, const sluice_v1_TableStatus *s, bool d
         detail_rows(t, s);
     if (s->rebuilds)
         columns_pair(t, "note", "the table is being rebuilt");
-    if (s->overtaken_entries > 0) {
-        columns_text(t, "note");
-        columns_text(t,
-                     "retention has removed %" PRIu64 " entries before the table had their events",
-                     s->overtaken_entries);
-    }
+    if (s->overtaken_entries > 0)
+        columns_row(t, "note",
+                    "retention has removed %" PRIu64 " entries before the table had their events",
+                    s->overtaken_entries);
     if (s->outdated[0] != '\0')
         columns_pair(t, "note", s->outdated);
     if (s->rounding[0] != '\0')

@@ -24,23 +24,6 @@ struct picture {
     struct columns table;
 };
 
-static void head(struct picture *p, const char *align, const char *const *names)
-{
-    columns_init(&p->table, align, isatty(STDOUT_FILENO));
-    columns_head(&p->table, names);
-}
-
-/* Prints the table if it has more than its heading. */
-static void finish(struct picture *p)
-{
-    if (p->table.cells == p->table.columns) {
-        columns_fini(&p->table);
-        return;
-    }
-    putc('\n', p->out);
-    columns_print(&p->table, p->out, 0);
-}
-
 static void print_head(struct picture *p)
 {
     const sluice_v1_StatusResponse *s = &p->f->now->status;
@@ -132,16 +115,14 @@ static void type_row(struct picture *p, const sluice_v1_LedgerType *now,
 
 static void print_types(struct picture *p)
 {
-    static const char *const names[] = { "events",      "in/s",      "stored/s",
-                                         "duplicate/s", "refused/s", "invalid/s",
-                                         "waiting",     "stored",    NULL };
     const sluice_v1_LedgerResponse *now = &p->f->now->ledger;
 
-    head(p, "lrrrrrrr", names);
+    columns_init(&p->table, "lrrrrrrr", isatty(STDOUT_FILENO),
+                 "events|in/s|stored/s|duplicate/s|refused/s|invalid/s|waiting|stored");
     type_row(p, &now->total, &p->f->before->ledger.total);
     for (pb_size_t i = 0; i < now->types_count; i++)
         type_row(p, &now->types[i], top_type_before(p->f, now->types[i].type));
-    finish(p);
+    columns_print_any(&p->table, p->out, 0);
 }
 
 static void reason_rows(struct picture *p, const char *what, const sluice_v1_LedgerDrop *now,
@@ -160,14 +141,13 @@ static void reason_rows(struct picture *p, const char *what, const sluice_v1_Led
 
 static void print_reasons(struct picture *p)
 {
-    static const char *const names[] = { "not taken", "", "/s", "all", NULL };
     const sluice_v1_LedgerResponse *now = &p->f->now->ledger, *before = &p->f->before->ledger;
 
-    head(p, "llrr", names);
+    columns_init(&p->table, "llrr", isatty(STDOUT_FILENO), "not taken||/s|all");
     reason_rows(p, "events", now->reasons, now->reasons_count, before->reasons,
                 before->reasons_count);
     reason_rows(p, "datagrams", now->drops, now->drops_count, before->drops, before->drops_count);
-    finish(p);
+    columns_print_any(&p->table, p->out, 0);
 }
 
 static void member_row(struct picture *p, const sluice_v1_ClusterMember *m,
@@ -196,15 +176,14 @@ static void member_row(struct picture *p, const sluice_v1_ClusterMember *m,
 
 static void print_members(struct picture *p)
 {
-    static const char *const names[] = { "node", "role", "behind", "", "free", "address", NULL };
     const sluice_v1_ClusterStatusResponse *c = &p->f->now->cluster;
     json_t *regions = cluster_regions_json(c), *r;
     size_t i;
 
-    head(p, "rlrrrl", names);
+    columns_init(&p->table, "rlrrrl", isatty(STDOUT_FILENO), "node|role|behind||free|address");
     for (pb_size_t k = 0; k < c->members_count && c->members_count > 1; k++)
         member_row(p, &c->members[k], cluster_leader(c));
-    finish(p);
+    columns_print_any(&p->table, p->out, 0);
     json_array_foreach(regions, i, r)
     {
         const json_t *lost = json_object_get(r, "lossEntries");
@@ -226,10 +205,8 @@ static void print_members(struct picture *p)
 
 void top_print(const struct top_frame *f, FILE *out)
 {
-    struct picture *p = calloc(1, sizeof *p); /* too large for a stack */
+    struct picture *p = cli_alloc(sizeof *p); /* too large for a stack */
 
-    if (p == NULL)
-        return;
     p->f = f;
     p->out = out;
     print_head(p);
@@ -242,7 +219,7 @@ void top_print(const struct top_frame *f, FILE *out)
     feed_lines_print(&f->now->status, out);
     print_members(p);
     refusal_table(&p->table, &f->now->ledger, REFUSALS_SHOWN);
-    finish(p);
+    columns_print_any(&p->table, p->out, 0);
     print_reasons(p);
     for (pb_size_t i = 0; i < f->now->status.notes_count; i++)
         fprintf(out, "%snote: %s\n", i == 0 ? "\n" : "", f->now->status.notes[i]);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/output/buffer.h"
 #include "cli/xdp/suggest.h"
 
 #define NAMES_SHOWN 3u
@@ -24,48 +25,43 @@ static const struct {
 /* --- commands --------------------------------------------------------------------------------- */
 
 /* As one word of a shell. */
-static void option_put(FILE *out, const char *name, const char *value)
+static void option_put(struct buffer *out, const char *name, const char *value)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:";
 
     if (value == NULL)
         return;
-    fprintf(out, " --%s ", name);
+    buffer_print(out, " --%s ", name);
     if (value[0] != '\0' && value[strspn(value, plain)] == '\0') {
-        fputs(value, out);
+        buffer_put_text(out, value);
         return;
     }
-    fputc('\'', out);
+    buffer_put_text(out, "'");
     for (; *value != '\0'; value++) {
         if (*value == '\'')
-            fputs("'\\''", out);
+            buffer_put_text(out, "'\\''");
         else
-            fputc(*value, out);
+            buffer_put(out, value, 1);
     }
-    fputc('\'', out);
+    buffer_put_text(out, "'");
 }
 
 /* The command goes to the node that was asked. Returns NULL without memory. */
 static json_t *command(const struct suggestion *s, const char *words)
 {
-    json_t *result = NULL;
-    char *text = NULL;
-    size_t bytes;
-    FILE *out = open_memstream(&text, &bytes);
+    struct buffer out = { 0 };
+    json_t *result;
 
-    if (out == NULL)
-        return NULL;
-    fprintf(out, "sluice xdp %s", words);
-    option_put(out, "socket", s->node->socket);
-    option_put(out, "config", s->node->config);
-    option_put(out, "address", s->node->address);
-    option_put(out, "ca", s->node->tls.ca);
-    option_put(out, "cert", s->node->tls.cert);
-    option_put(out, "key", s->node->tls.key);
-    if (fclose(out) == 0)
-        result = json_string_nocheck(text);
-    free(text);
+    buffer_print(&out, "sluice xdp %s", words);
+    option_put(&out, "socket", s->node->socket);
+    option_put(&out, "config", s->node->config);
+    option_put(&out, "address", s->node->address);
+    option_put(&out, "ca", s->node->tls.ca);
+    option_put(&out, "cert", s->node->tls.cert);
+    option_put(&out, "key", s->node->tls.key);
+    result = out.failed ? NULL : json_stringn_nocheck(out.at, out.bytes);
+    buffer_fini(&out);
     return result;
 }
 
@@ -155,16 +151,14 @@ static void names_cell(struct columns *t, const json_t *names)
         columns_text(t, "%s", text);
 }
 
-static void table_print(const struct suggestion *s, struct columns *t)
+static void table_print(const struct suggestion *s)
 {
-    static const char *const heads[] = { "type",          "events", "about", "rules",
-                                         "subscriptions", "advice", NULL };
+    struct columns *t = columns_open("lrrlll", isatty(STDOUT_FILENO),
+                                     "type|events|about|rules|subscriptions|advice");
     char bytes[CLI_BYTES_BYTES], time[CLI_TIME_BYTES];
 
     printf("Events from producers since %s, and who may want them:\n\n",
            cli_time(time, s->from_ns));
-    columns_init(t, "lrrlll", isatty(STDOUT_FILENO));
-    columns_head(t, heads);
     for (unsigned i = 0; i < SETTINGS_TYPES; i++) {
         const struct suggest_type *type = &s->type[i];
 
@@ -177,8 +171,7 @@ static void table_print(const struct suggestion *s, struct columns *t)
         names_cell(t, type->subscriptions);
         columns_text(t, "%s", advices[type->advice].text);
     }
-    columns_print(t, stdout, 0);
-    columns_fini(t);
+    columns_close(t);
 }
 
 static void commands_print(const json_t *commands, const char *key, const char *title)
@@ -219,13 +212,9 @@ static void drop_print(const struct suggestion *s)
 
 int suggest_print(const struct suggestion *s)
 {
-    struct columns *t;
-
     if (s->node->json)
         return cli_print_json(suggestion_json(s), CLI_OK);
-    t = cli_alloc(sizeof *t);
-    table_print(s, t);
-    free(t);
+    table_print(s);
     if (s->saved_events > 0)
         drop_print(s);
     else

@@ -149,14 +149,11 @@ static void type_row(void *arg, const char *type, const struct rule *admit,
 }
 
 static void print_family(struct policy_view *v, struct columns *t, const char *family,
-                         const char *title, const char *second)
+                         const char *heads)
 {
     size_t prefix = strlen(family);
 
-    columns_init(t, "lll", false);
-    columns_text(t, "%s", title);
-    columns_text(t, "%s", second);
-    columns_text(t, "%s", "");
+    columns_init(t, "lll", false, heads);
     for (unsigned i = 0; i < v->rules; i++) {
         const struct rule *r = &v->rule[i];
 
@@ -166,26 +163,17 @@ static void print_family(struct policy_view *v, struct columns *t, const char *f
         columns_text(t, "%s", r->value);
         columns_text(t, "%s", mark(r->shadow));
     }
-    if (t->cells > t->columns) {
-        printf("\n");
-        columns_print(t, stdout, 0);
-    }
-    columns_fini(t);
+    columns_print_any(t, stdout, 0);
 }
 
 static void view_print(struct policy_view *v)
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("llll", false, "type|action|class|");
 
-    columns_init(t, "llll", false);
-    columns_text(t, "type");
-    columns_text(t, "action");
-    columns_text(t, "class");
-    columns_text(t, "%s", "");
     each_type(v, type_row, t);
     columns_print(t, stdout, 0);
-    print_family(v, t, "limit.", "limit", "value");
-    print_family(v, t, "source.", "source", "rule");
+    print_family(v, t, "limit.", "limit|value|");
+    print_family(v, t, "source.", "source|rule|");
     if (v->shadow_found && !v->shadow)
         printf("\nThere is a shadow policy: --shadow shows it.\n");
     free(t);

@@ -41,12 +41,11 @@ static json_t *status_json(const void *answer)
 /* --- for people ---------------------------------------------------------------------------------
  */
 
-static void head(struct columns *t, const char *title, const char *align, const char *const *names,
+static void head(struct columns *t, const char *title, const char *align, const char *names,
                  bool sep)
 {
     printf("\n%s\n", title);
-    columns_init(t, align, sep);
-    columns_head(t, names);
+    columns_init(t, align, sep, names);
 }
 
 /* An older daemon does not report this. */
@@ -59,11 +58,8 @@ static const char *frames_text(const sluice_v1_XdpInterface *i)
 
 static void print_interfaces(struct columns *t, const sluice_v1_XdpStatusResponse *s, bool sep)
 {
-    static const char *const names[] = { "name",       "mode",   "attached", "program",
-                                         "queues",     "frames", "arrived",  "dropped",
-                                         "redirected", "passed", "bytes",    NULL };
-
-    head(t, "interfaces", "lllrrlrrrrr", names, sep);
+    head(t, "interfaces", "lllrrlrrrrr",
+         "name|mode|attached|program|queues|frames|arrived|dropped|redirected|passed|bytes", sep);
     for (pb_size_t k = 0; k < s->interfaces_count; k++) {
         const sluice_v1_XdpInterface *i = &s->interfaces[k];
 
@@ -88,10 +84,8 @@ static void print_interfaces(struct columns *t, const sluice_v1_XdpStatusRespons
 
 static void print_others(struct columns *t, const sluice_v1_XdpStatusResponse *s, bool sep)
 {
-    static const char *const names[] = { "name",       "fragments", "tcp passed",
-                                         "tcp denied", "syn rate",  NULL };
-
-    head(t, "fragments and TCP, beside the account", "lrrrr", names, sep);
+    head(t, "fragments and TCP, beside the account", "lrrrr",
+         "name|fragments|tcp passed|tcp denied|syn rate", sep);
     for (pb_size_t k = 0; k < s->interfaces_count; k++) {
         const sluice_v1_XdpInterface *i = &s->interfaces[k];
 
@@ -106,10 +100,7 @@ static void print_others(struct columns *t, const sluice_v1_XdpStatusResponse *s
 
 static void print_classes(struct columns *t, const sluice_v1_XdpStatusResponse *s, bool sep)
 {
-    static const char *const names[] = { "class", "redirected", "ring full",
-                                         "taken", "waiting",    NULL };
-
-    head(t, "classes", "lrrrr", names, sep);
+    head(t, "classes", "lrrrr", "class|redirected|ring full|taken|waiting", sep);
     for (pb_size_t i = 0; i < s->classes_count; i++) {
         const sluice_v1_XdpClass *c = &s->classes[i];
 
@@ -122,11 +113,9 @@ static void print_classes(struct columns *t, const sluice_v1_XdpStatusResponse *
     columns_print(t, stdout, 2);
 }
 
-static void print_counts(struct columns *t, const char *title, const char *what,
+static void print_counts(struct columns *t, const char *title, const char *names,
                          const sluice_v1_LedgerDrop *list, pb_size_t n, bool sep)
 {
-    const char *const names[] = { "reason", what, NULL };
-
     head(t, title, "lr", names, sep);
     for (pb_size_t i = 0; i < n; i++) {
         columns_text(t, "%s", list[i].reason);
@@ -137,9 +126,7 @@ static void print_counts(struct columns *t, const char *title, const char *what,
 
 static void print_types(struct columns *t, const sluice_v1_XdpStatusResponse *s, bool sep)
 {
-    static const char *const names[] = { "type", "arrived", "dropped", NULL };
-
-    head(t, "datagrams by their first event's type", "lrr", names, sep);
+    head(t, "datagrams by their first event's type", "lrr", "type|arrived|dropped", sep);
     for (pb_size_t i = 0; i < s->types_count; i++) {
         if (s->types[i].name[0] != '\0')
             columns_text(t, "%s", s->types[i].name);
@@ -154,26 +141,18 @@ static void print_types(struct columns *t, const sluice_v1_XdpStatusResponse *s,
 static void print_text(const void *answer)
 {
     const sluice_v1_XdpStatusResponse *s = answer;
-    struct columns *t = cli_alloc(sizeof *t);
     bool sep = isatty(STDOUT_FILENO);
+    struct columns *t = columns_open("ll", sep, NULL);
 
-    columns_init(t, "ll", sep);
-    columns_text(t, "mode");
-    columns_text(t, "%s", s->mode);
-    columns_text(t, "policy");
-    columns_text(t, "version %" PRIu64 "%s", (uint64_t)s->policy_version,
-                 s->shadow_on ? ", and a shadow that is counted" : "");
-    columns_text(t, "account");
-    columns_text(t, "%s", s->balances ? "balances" : "DOES NOT BALANCE");
-    if (s->note[0] != '\0') {
-        columns_text(t, "note");
-        columns_text(t, "%s", s->note);
-    }
-    if (s->fill_empty > 0) {
-        columns_text(t, "no frames");
-        columns_text(t, "%" PRIu64 " times a driver found no frame to receive into",
-                     (uint64_t)s->fill_empty);
-    }
+    columns_pair(t, "mode", s->mode);
+    columns_row(t, "policy", "version %" PRIu64 "%s", (uint64_t)s->policy_version,
+                s->shadow_on ? ", and a shadow that is counted" : "");
+    columns_pair(t, "account", s->balances ? "balances" : "DOES NOT BALANCE");
+    if (s->note[0] != '\0')
+        columns_pair(t, "note", s->note);
+    if (s->fill_empty > 0)
+        columns_row(t, "no frames", "%" PRIu64 " times a driver found no frame to receive into",
+                    (uint64_t)s->fill_empty);
     columns_print(t, stdout, 0);
     if (s->interfaces_count > 0) {
         print_interfaces(t, s, sep);
@@ -182,16 +161,16 @@ static void print_text(const void *answer)
     if (s->classes_count > 0)
         print_classes(t, s, sep);
     if (s->drops_count > 0)
-        print_counts(t, "dropped in the kernel", "datagrams", s->drops, s->drops_count, sep);
+        print_counts(t, "dropped in the kernel", "reason|datagrams", s->drops, s->drops_count, sep);
     if (s->worker_drops_count > 0)
-        print_counts(t, "dropped behind it", "datagrams", s->worker_drops, s->worker_drops_count,
-                     sep);
+        print_counts(t, "dropped behind it", "reason|datagrams", s->worker_drops,
+                     s->worker_drops_count, sep);
     if (s->shadow_on) {
-        print_counts(t, "taken, but the shadow policy would have dropped it", "datagrams",
+        print_counts(t, "taken, but the shadow policy would have dropped it", "reason|datagrams",
                      s->shadow, s->shadow_count, sep);
         printf("  dropped, but the shadow policy would have taken it: %" PRIu64 "\n",
                (uint64_t)s->shadow_taken);
-        print_counts(t, "the same of events that were decided one by one", "events",
+        print_counts(t, "the same of events that were decided one by one", "reason|events",
                      s->shadow_events, s->shadow_events_count, sep);
         printf("  refused, but the shadow policy would have taken it: %" PRIu64 "\n",
                (uint64_t)s->shadow_events_admitted);

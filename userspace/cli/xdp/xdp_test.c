@@ -91,29 +91,19 @@ static json_t *answer_json(const sluice_v1_PolicyTestResponse *p)
 
 static void answer_print(const sluice_v1_PolicyTestResponse *p, bool shadow)
 {
-    struct columns *t = cli_alloc(sizeof *t);
+    struct columns *t = columns_open("ll", false, NULL);
 
-    columns_init(t, "ll", false);
-    columns_text(t, "verdict");
-    columns_text(t, "%s%s%s%s", p->verdict, p->reason[0] ? ": " : "", p->reason,
-                 shadow ? " (by the shadow policy)" : "");
-    columns_text(t, "source");
-    columns_text(t, "%s", p->rule);
-    columns_text(t, "format");
-    columns_text(t, "%s%s", p->format, p->complete ? "" : ", of which not all was seen");
-    columns_text(t, "class");
-    columns_text(t, "%" PRIu32, p->class);
-    if (p->note[0] != '\0') {
-        columns_text(t, "note");
-        columns_text(t, "%s", p->note);
-    }
+    columns_row(t, "verdict", "%s%s%s%s", p->verdict, p->reason[0] ? ": " : "", p->reason,
+                shadow ? " (by the shadow policy)" : "");
+    columns_pair(t, "source", p->rule);
+    columns_row(t, "format", "%s%s", p->format, p->complete ? "" : ", of which not all was seen");
+    columns_row(t, "class", "%" PRIu32, p->class);
+    if (p->note[0] != '\0')
+        columns_pair(t, "note", p->note);
     columns_print(t, stdout, 0);
     if (p->events_count > 0) {
         printf("\n");
-        columns_init(t, "lll", false);
-        columns_text(t, "event");
-        columns_text(t, "action");
-        columns_text(t, "class");
+        columns_init(t, "lll", false, "event|action|class");
         for (pb_size_t i = 0; i < p->events_count; i++) {
             const sluice_v1_PolicyTestEvent *e = &p->events[i];
 

@@ -41,23 +41,6 @@ static void cell(struct block *b, uint64_t now, uint64_t before)
     columns_rate(&b->table, rate(b, now, before));
 }
 
-static void head(struct block *b, const char *align, const char *const *names)
-{
-    columns_init(&b->table, align, b->separators);
-    columns_head(&b->table, names);
-}
-
-/* Prints the table if it has more than its heading. */
-static void finish(struct block *b)
-{
-    if (b->table.cells == b->table.columns) {
-        columns_fini(&b->table);
-        return;
-    }
-    putc('\n', b->out);
-    columns_print(&b->table, b->out, 2);
-}
-
 /* --- what was there at the last look; zeros if it was not --------------------------------------
  */
 
@@ -121,10 +104,8 @@ static const sluice_v1_XdpSource *source_before(const struct block *b, const cha
 
 static void interfaces_text(struct block *b)
 {
-    static const char *const names[] = { "interface", "mode",      "arrived/s", "redirected/s",
-                                         "passed/s",  "dropped/s", "bytes/s",   NULL };
-
-    head(b, "llrrrrr", names);
+    columns_init(&b->table, "llrrrrr", b->separators,
+                 "interface|mode|arrived/s|redirected/s|passed/s|dropped/s|bytes/s");
     for (pb_size_t i = 0; i < b->now->interfaces_count; i++) {
         const sluice_v1_XdpInterface *n = &b->now->interfaces[i], *p = interface_before(b, n);
 
@@ -136,15 +117,13 @@ static void interfaces_text(struct block *b)
         cell(b, n->dropped, p->dropped);
         cell(b, n->bytes, p->bytes);
     }
-    finish(b);
+    columns_print_any(&b->table, b->out, 2);
 }
 
 static void classes_text(struct block *b)
 {
-    static const char *const names[] = { "class",   "redirected/s", "ring full/s",
-                                         "taken/s", "waiting",      NULL };
-
-    head(b, "lrrrr", names);
+    columns_init(&b->table, "lrrrr", b->separators,
+                 "class|redirected/s|ring full/s|taken/s|waiting");
     for (pb_size_t i = 0; i < b->now->classes_count; i++) {
         const sluice_v1_XdpClass *n = &b->now->classes[i], *p = class_before(b, n->class);
 
@@ -154,14 +133,12 @@ static void classes_text(struct block *b)
         cell(b, n->taken, p->taken);
         columns_number(&b->table, n->waiting);
     }
-    finish(b);
+    columns_print_any(&b->table, b->out, 2);
 }
 
 static void drops_text(struct block *b)
 {
-    static const char *const names[] = { "reason", "dropped/s", NULL };
-
-    head(b, "lr", names);
+    columns_init(&b->table, "lr", b->separators, "reason|dropped/s");
     for (pb_size_t i = 0; i < b->now->drops_count; i++) {
         const sluice_v1_LedgerDrop *n = &b->now->drops[i];
 
@@ -170,14 +147,12 @@ static void drops_text(struct block *b)
         columns_text(&b->table, "%s", n->reason);
         cell(b, n->count, drops_before(b, n->reason));
     }
-    finish(b);
+    columns_print_any(&b->table, b->out, 2);
 }
 
 static void types_text(struct block *b)
 {
-    static const char *const names[] = { "type", "arrived/s", "dropped/s", NULL };
-
-    head(b, "lrr", names);
+    columns_init(&b->table, "lrr", b->separators, "type|arrived/s|dropped/s");
     for (pb_size_t i = 0; i < b->now->types_count; i++) {
         const sluice_v1_XdpType *n = &b->now->types[i], *p = type_before(b, n->number);
 
@@ -190,16 +165,12 @@ static void types_text(struct block *b)
         cell(b, n->arrived, p->arrived);
         cell(b, n->dropped, p->dropped);
     }
-    finish(b);
+    columns_print_any(&b->table, b->out, 2);
 }
 
 static void sources_text(struct block *b)
 {
-    static const char *const names[] = {
-        "source", "taken/s", "dropped/s", "taken", "dropped", NULL
-    };
-
-    head(b, "lrrrr", names);
+    columns_init(&b->table, "lrrrr", b->separators, "source|taken/s|dropped/s|taken|dropped");
     for (pb_size_t i = 0; i < b->now->sources_count; i++) {
         const sluice_v1_XdpSource *n = &b->now->sources[i], *p = source_before(b, n->address);
 
@@ -214,7 +185,7 @@ static void sources_text(struct block *b)
         columns_number(&b->table, n->taken);
         columns_number(&b->table, n->dropped);
     }
-    finish(b);
+    columns_print_any(&b->table, b->out, 2);
 }
 
 static void block_text(struct block *b)
@@ -353,11 +324,9 @@ static int look_take(const struct xdp_options *o, struct look *ret)
 
 static int block_show(const struct xdp_options *o, struct look *now, const struct look *before)
 {
-    struct block *b = calloc(1, sizeof *b);
+    struct block *b = cli_alloc(sizeof *b);
     int rc;
 
-    if (b == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
     b->now = &now->s;
     b->before = &before->s;
     b->seconds = (double)(now->at_ns - before->at_ns) / (double)NS_PER_S;
@@ -369,13 +338,11 @@ static int block_show(const struct xdp_options *o, struct look *now, const struc
 
 int xdp_top(const struct xdp_options *o)
 {
-    struct look *look = calloc(2, sizeof *look);
+    struct look *look = cli_alloc(2 * sizeof *look);
     unsigned at = 0;
     uint64_t shown;
     int rc;
 
-    if (look == NULL)
-        return cli_error(CLI_REFUSED, "no memory");
     rc = look_take(o, &look[at]);
     if (rc == CLI_OK && !o->common.json)
         screen_open();

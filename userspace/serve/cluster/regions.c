@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "base/json/json_make.h"
 #include "serve/cluster/state.h"
 
 #define NS_PER_S 1e9
@@ -66,19 +67,17 @@ json_t *cluster_regions_json(const sluice_v1_ClusterStatusResponse *s)
     cluster_regions(s, all);
     for (unsigned i = 0; i < CLUSTER_REGIONS && all[0].members > 0 && all[1].members > 0; i++) {
         const struct cluster_region *r = &all[i];
-        json_t *o = json_pack("{s:i, s:b, s:i, s:i, s:i, s:I}", "region", (int)i + 1, "active",
-                              (int)cluster_region_is_active(r), "members", (int)r->members,
-                              "answer", (int)r->answer, "voters", (int)r->voters, "persistedIndex",
-                              (json_int_t)r->last);
+        json_t *o = JSON_MAKE(
+            MEMBER("region", i + 1), MEMBER("active", json_boolean(cluster_region_is_active(r))),
+            FIELDS(r, members, answer, voters), MEMBER("persistedIndex", r->last));
 
         if (leader != NULL && leader->region_index > 0 &&
             r->answer > r->members / 2) { /* otherwise, it is not known */
             const struct cluster_loss loss = cluster_loss_of(r, leader);
 
-            json_object_set_new(o, "durableIndex", json_integer((json_int_t)leader->region_index));
-            json_object_set_new(o, "lossEntries", json_integer((json_int_t)loss.entries));
-            json_object_set_new(o, "lossBytes", json_integer((json_int_t)loss.bytes));
-            json_object_set_new(o, "lossSeconds", json_real(loss.seconds));
+            JSON_ADD(o, MEMBER("durableIndex", leader->region_index),
+                     MEMBER("lossEntries", loss.entries), MEMBER("lossBytes", loss.bytes),
+                     MEMBER("lossSeconds", loss.seconds));
         }
         json_array_append_new(list, o);
     }
