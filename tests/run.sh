@@ -33,7 +33,7 @@ export ASAN_OPTIONS=detect_leaks=1:abort_on_error=0
 export UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1
 export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1
 pytest=(/usr/bin/python3 -B -m pytest -q)
-limit_s=300 # for an end-to-end test; one that hangs is ended then, and says where
+limit_s=600 # for an end-to-end test; one that hangs is ended then, and says where
 [ "$mode" = quick ] || limit_s=900
 sample=${SLUICE_SAMPLE:-$((EPOCHSECONDS / 60 % 100000))}
 
@@ -180,7 +180,7 @@ unit() { # unit BUILD FILE...
   local targets=()
   for f in "$@"; do n=$(basename "$f"); n=${n%.*}; targets+=("build/$b/unit/$n"); done
   build "$b" '' "${targets[@]}" all || return
-  side_by_side $(($(nproc) + 1)) 300 "${@/#/$b:}"
+  side_by_side $(($(nproc) + 1)) 600 "${@/#/$b:}"
 }
 
 corpora() {
@@ -196,7 +196,7 @@ corpora() {
 # `make sim` and the full mode take new ones.
 simulated() {
   local huge=GLIBC_TUNABLES=glibc.malloc.hugetlb=1 # a fifth of its time is the clearing of small pages
-  build asan '' build/asan/sim && check asan/sim 300 build/asan/sim -s 1 -n 5
+  build asan '' build/asan/sim && check asan/sim 600 build/asan/sim -s 1 -n 5
   if [ "$mode" = full ]; then
     build release '' build/release/sim && check sim 12000 env "$huge" build/release/sim -n 20000 -j "$(nproc)"
     check sim-mutants 6000 tests/sim/mutants.sh

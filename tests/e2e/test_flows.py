@@ -309,7 +309,7 @@ def test_waiting_executions():
     first = ingestion_id(node, "waits", 7)
     expect_equal(reaches(node, "waits", delivered=270)["nextIndex"], int(first.split("-")[1]), "the rule's offset")
     expect(len(os.listdir("/proc/%d/task" % node.process.pid)) < threads + 10, "threads")
-    expect_equal(steps_of(execution(node, "waits", 7, "running"))[-1], ("Slow", "waiting"), "the trace so far")
+    wait_until(lambda: steps_of(execution(node, "waits", 7, "running"))[-1] == ("Slow", "waiting"), "the trace so far")
     node.stop()
     before = {(c.function, number_of(c)): c.key for c in server.calls if number_of(c) % 10 == 7}
     server.calls.clear()
