@@ -51,7 +51,8 @@ void archive_enter(const struct sim_node *n) { tiers_set_access(&tiers[number_of
 
 static bool has_access(void)
 {
-    return sim.archives || sim.signs || sim.has_trail || sim.retains != RETAINS_NOT;
+    return sim.archives || sim.signs || sim.has_trail || sim.has_table ||
+           sim.retains != RETAINS_NOT;
 }
 
 static void write_keys(void)

@@ -70,6 +70,7 @@ static void drop(struct stored *s)
     *at = s->next;
     if (sim.twin_ns != 0)
         return;
+    free(s->rows);
     free(s->data);
     free(s);
 }
@@ -144,7 +145,8 @@ static int missing(struct bucket_call *c, const struct bucket_object *o)
 /* An earlier bucket is only read, and so is the one from which a cluster was restored. */
 static void check_change(const struct bucket *b, const struct bucket_object *o)
 {
-    if (place_of(b) != (sim.current == sim.node ? PLACE_RESTORED : sim.current->place))
+    if (place_of(b) != PLACE_TABLE &&
+        place_of(b) != (sim.current == sim.node ? PLACE_RESTORED : sim.current->place))
         violation("node %u changes %s/%s", number_of(sim.current), b->config.url, o->name);
 }
 

@@ -11,6 +11,7 @@ struct stored {
     struct stored *next;
     struct bucket_object object;
     uint8_t *data;
+    struct row *rows; /* tables.c: of a data file, once they are read */
     enum place_number place;
     uint64_t epoch; /* of its writer */
     unsigned side;  /* twin_side() of its writer */

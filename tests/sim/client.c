@@ -39,9 +39,14 @@ static uint64_t time_of(uint32_t number)
     return odd % 16 == 1 ? now + odd % 5000 * NS_PER_MS : now;
 }
 
+uint64_t client_event_time(struct sim_event e)
+{
+    return time_of(e.number) + (e.version == OTHER_TIME);
+}
+
 void client_event_write(uint8_t *to, struct sim_event e)
 {
-    uint64_t time_ns = time_of(e.number) + (e.version == OTHER_TIME);
+    uint64_t time_ns = client_event_time(e);
 
     memset(to, (int)(e.number & 0xff), EVENT_BYTES);
     memcpy(to, head, sizeof head);

@@ -370,6 +370,16 @@ int __wrap_nanosleep(const struct timespec *t, struct timespec *left)
 WRAP(randombytes_buf);
 void __wrap_randombytes_buf(void *const ret, const size_t bytes) { sim_random(NULL, ret, bytes); }
 
+WRAP(arc4random);
+uint32_t __wrap_arc4random(void) { return (uint32_t)draw_aside(1ull << 32); }
+
+WRAP(arc4random_buf);
+void __wrap_arc4random_buf(void *ret, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        ((uint8_t *)ret)[i] = (uint8_t)draw_aside(256);
+}
+
 WRAP(pthread_create);
 int __wrap_pthread_create(pthread_t *ret, const pthread_attr_t *attributes, void *(*run)(void *arg),
                           void *arg)

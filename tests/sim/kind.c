@@ -4,6 +4,18 @@
  */
 #include "tests/sim/sim.h"
 
+uint64_t draw_aside(uint64_t below)
+{
+    static uint64_t draws;
+    const uint64_t kept = sim.random;
+    uint64_t drawn;
+
+    sim.random = ~sim.seed * 0xd1342543de82ef95ull + ++draws * 0x9e3779b97f4a7c15ull;
+    drawn = draw(below);
+    sim.random = kept;
+    return drawn;
+}
+
 /* What the operator does to the archive. Only one of the first three happens in a run. */
 static void draw_archive(void)
 {
@@ -33,6 +45,10 @@ static bool has(char feature)
         return sim.archives;
     case 'c':
         return sim.cuts_uploads;
+    case 'f':
+        return sim.stalls_requests;
+    case 'i':
+        return sim.has_table;
     case 'k':
         return sim.keys > 0;
     case 'm':
@@ -41,6 +57,8 @@ static bool has(char feature)
         return sim.signs;
     case 'r':
         return sim.retains != RETAINS_NOT;
+    case 's':
+        return sim.loses_stubs;
     case 't':
         return sim.has_trail;
     default:
@@ -71,10 +89,6 @@ static void draw_features(void)
     sim.wan_ns = between(5 * NS_PER_MS, 80 * NS_PER_MS);
     if (sim.archives)
         draw_archive();
-    for (const char *w = sim.wanted; w != NULL && *w != '\0'; w++) {
-        if (!has(*w))
-            exit(0);
-    }
 }
 
 /* In half of the runs, nodes forget old entries so soon, and are down for so long, that others have
@@ -109,16 +123,36 @@ static void draw_faults(void)
     sim.backs_up &= !sim.sizes_differ; /* it would begin anew: see docs/backup.md */
 }
 
+/* A run without these is the same as if they did not exist. The table is most at risk in a
+ * failover. */
+static void draw_additions(void)
+{
+    const unsigned percent = sim.cuts_uploads ? 70 : sim.fails_over ? 45 : 12;
+
+    sim.has_table = draw_aside(100) < percent && sim.twin_ns == 0;
+    sim.table_is_apart = draw_aside(2) == 0 || !sim.archives || sim.move_ns != 0;
+    if (sim.has_table && !sim.archives)
+        sim.bucket_faults = (unsigned)draw_aside(1u << BUCKET_DAMAGES_WRITES);
+    if (sim.has_table && draw_aside(2) == 0)
+        sim.bucket_faults |= 1u << BUCKET_LOSES_ANSWERS;
+}
+
 void kind_draw(void)
 {
     draw_features();
     draw_faults();
-    trace("%u nodes%s%s%s%s%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
+    draw_additions();
+    for (const char *w = sim.wanted; w != NULL && *w != '\0'; w++) {
+        if (!has(*w))
+            exit(0);
+    }
+    trace("%u nodes%s%s%s%s%s%s%s%s%s%s; the bucket's faults are %x", sim.nodes,
           sim.two ? ", two regions" : "", sim.has_rules ? ", rules" : "",
           sim.forgets ? ", retention" : "", sim.packs ? ", packs" : "",
           sim.archives ? ", an archive" : "", sim.signs ? ", proofs" : "",
-          sim.has_trail ? ", a trail" : "", sim.keys > 0 ? ", keys" : "",
-          sim.retains != RETAINS_NOT ? ", the job retain" : "", sim.bucket_faults);
+          sim.has_trail ? ", a trail" : "", sim.has_table ? ", a table" : "",
+          sim.keys > 0 ? ", keys" : "", sim.retains != RETAINS_NOT ? ", the job retain" : "",
+          sim.bucket_faults);
 }
 
 void kind_schedule(void)

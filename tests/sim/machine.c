@@ -165,6 +165,7 @@ void machine_start(struct sim_node *n)
     proofs_start(n);
     archive_start(n);
     trails_start(n);
+    tables_start(n);
     retainer_start(n);
 }
 
@@ -175,6 +176,7 @@ void machine_end(struct sim_node *n)
     machine_enter(n);
     fibers_kill(n);
     retainer_stop(n);
+    tables_stop(n);
     trails_stop(n);
     proofs_stop(n);
     archive_stop(n);

@@ -12,6 +12,8 @@
  *   - it knows each event of that log, at its place
  *   - with the old archive.url, it lists a problem and changes nothing
  *   - with a new one, it catches up, and that bucket alone then gives the log and the trail
+ *   - it refuses the old cluster's table until it is asked to rebuild it. That table, or a new one,
+ *     then has the events of the restored log
  *
  * Or a pack is lost for good, and the cluster goes on:
  *
@@ -35,6 +37,9 @@
 #define LOSS_NS (150 * NS_PER_S) /* an idle node lists the bucket once a minute */
 
 static struct sim_node *const own = &sim.node[0];
+static uint64_t restored_last;
+
+uint64_t restore_last(void) { return restored_last; }
 
 /* --- the chain -------------------------------------------------------------------------------- */
 
@@ -106,6 +111,7 @@ static void restore(struct bucket_dir *b, struct disk *to, const char *dir)
     uint64_t genesis, unread = 0;
     bool has_objects;
 
+    restored_last = copy.last;
     b->told_ns = UINT64_MAX / 2;
     b->last = c->n - 1;
     b->first = pack_chain_first_local(c, b->last);
@@ -190,6 +196,7 @@ static void node_start(enum place_number place)
 static void node_stop(void)
 {
     fibers_kill(own);
+    tables_stop(own);
     archive_stop(own);
     node_calls_end(own->c);
     node_free(own->c);
@@ -197,16 +204,22 @@ static void node_stop(void)
     store_fini(own->store);
 }
 
-/* The other nodes stand still meanwhile. Returns the node's problem, or NULL if it has none. */
+/* The other nodes stand still meanwhile. */
+static void node_step(void)
+{
+    restore_turn();
+    sim.now_ns = MAX(sim.now_ns + 1, MIN(own->fiber_ns, sim.now_ns + 20 * NS_PER_MS));
+    fibers_step(own);
+}
+
+/* Returns the node's problem, or NULL if it has none. */
 static const char *node_run(uint64_t ns, uint64_t safe)
 {
     const uint64_t until_ns = sim.now_ns + ns;
     const sluice_v1_ArchiveStatus *s;
 
     do {
-        restore_turn();
-        sim.now_ns = MAX(sim.now_ns + 1, MIN(own->fiber_ns, sim.now_ns + 20 * NS_PER_MS));
-        fibers_step(own);
+        node_step();
         s = archive_status(own);
     } while (sim.now_ns < until_ns && (s->problem[0] != '\0' || s->safe_index < safe));
     return s->problem[0] != '\0' ? s->problem : s->safe_index < safe ? "" : NULL;
@@ -222,6 +235,30 @@ static void check_same_prefix(void)
         violation("a restored node has the old cluster's archive.url, and lists no problem");
     trace("the restored node says: %s", problem);
     reach(RARE_RESTORED_SAME_PREFIX);
+}
+
+static void check_table(void)
+{
+    static struct consumers consumers;
+    const uint64_t until_ns = sim.now_ns + HEAL_NS;
+    const char *why, *problem = NULL;
+
+    own->consumers = &consumers;
+    tables_start(own);
+    while (sim.table_is_apart && problem == NULL) {
+        node_step();
+        if (tables_lag(own, &problem) == NULL || sim.now_ns > until_ns)
+            violation("a restored node has the old cluster's table.url, and lists no problem");
+    }
+    if (problem != NULL)
+        tables_ask_rebuild(own);
+    while ((why = tables_lag(own, &problem)) != NULL) {
+        if (sim.now_ns > until_ns)
+            violation("a restored node does not write its table: %s", why);
+        node_step();
+    }
+    tables_check_end(own);
+    reach(RARE_TABLE_RESTORED);
 }
 
 /* The log has one more segment of its own after the restore, which need not be due. */
@@ -246,6 +283,8 @@ static void check_new_prefix(const struct pack_chain *old)
     if (sim.newest->entry[old->at[old->n - 1].range.last].time_ns / EXPIRY_DAY_NS >
         sim.bootstrap.time_ns / EXPIRY_DAY_NS)
         trails_check_bucket(own->access);
+    if (sim.has_table)
+        check_table();
 }
 
 /* --- a pack that is lost for good ------------------------------------------------------------- */

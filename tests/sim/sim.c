@@ -191,6 +191,8 @@ static void chaos(void)
         rot_running(n);
     bucket_fault();
     archive_operate();
+    if (sim.has_table && n->c != NULL && chance(2))
+        tables_ask_rebuild(n);
     backup_perhaps(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         rot_remember(&sim.node[i]);
@@ -466,6 +468,7 @@ static void check_end(void)
                       sim.node[m[i].node].c->engine->begins.archived);
         proofs_check_end(&sim.node[m[i].node]);
         trails_check_end(&sim.node[m[i].node]);
+        tables_check_end(&sim.node[m[i].node]);
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
     history_check_end();
@@ -612,7 +615,7 @@ static unsigned lagging(const char **ret_why, const char **ret_problem)
 
         *ret_problem = fibers_problem(n);
         *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem;
-        *ret_why = *ret_why ?: trails_lag(n) ?: retainer_lag(n);
+        *ret_why = *ret_why ?: tables_lag(n, ret_problem) ?: trails_lag(n) ?: retainer_lag(n);
         if (*ret_why == NULL &&
             log_holds_are_behind(n->consumers, sim.newest->committed + 1, holders, sizeof holders))
             *ret_why = holders;

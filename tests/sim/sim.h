@@ -21,6 +21,8 @@
  * restore.c  restores from the bucket, a node on such a log, and packs that are lost for good
  * trails.c   the nodes' audit trails, and checks of them
  * proofs.c   their Merkle trees and signers; checks of checkpoints and proofs
+ * tables.c   their writers of the Iceberg table; checks of its rows
+ * parquet.c  reads columns of its data files
  * calls.c    passes a job's request to another node
  * cheap.c    a faster hash in the place of SHA-256
  * fibers.c   runs the nodes' jobs as coroutines
@@ -118,7 +120,14 @@
     X(RETAINED_BY_SIZE, "the same for the log's size")                                             \
     X(TRAIL, "audit trails are compared with the log")                                             \
     X(TRAIL_EDITED, "a file of the trail is edited")                                               \
-    X(TRAIL_UPLOADED, "a day of the trail is in the bucket")
+    X(TRAIL_UPLOADED, "a day of the trail is in the bucket")                                       \
+    X(TABLE, "the table is compared with the log")                                                 \
+    X(TABLE_TAKEN_BACK, "the table gives up rows that a failover has cut")                         \
+    X(TABLE_IN_DOUBT, "a commit to the table is in doubt")                                         \
+    X(TABLE_COMPACTED, "files of the table are compacted")                                         \
+    X(TABLE_TRIMMED, "a file of the table is trimmed after a prune")                               \
+    X(TABLE_RESTORED, "a restored node writes a table")                                            \
+    X(STALE_REQUEST, "a job's request outlasts a failover")
 
 #define RARE_NAME(name, text) RARE_##name,
 enum rare { RARE_PATHS(RARE_NAME) RARES };
@@ -135,8 +144,8 @@ enum bucket_fault {
     BUCKET_FAULTS
 };
 
-/* The values of archive.url. */
-enum place_number { PLACE_FIRST, PLACE_MOVED, PLACE_RESTORED, PLACE_NUMBERS };
+/* The values of archive.url, and that of a table.url which differs from it. */
+enum place_number { PLACE_FIRST, PLACE_MOVED, PLACE_RESTORED, PLACE_TABLE, PLACE_NUMBERS };
 
 struct message {
     uint64_t due_ns;
@@ -382,6 +391,10 @@ struct sim {
     bool has_versions;         /* the bucket */
     unsigned bucket_faults;    /* a bit for each enum bucket_fault */
     bool signs, has_trail;     /* in this run */
+    bool has_table;            /* in this run */
+    bool table_is_apart;       /* from the archive */
+    bool stalls_requests;      /* of jobs, across a failover */
+    bool loses_stubs;          /* a node, during the move */
     bool backs_up, has_one_wrong_clock; /* in this run */
     uint64_t most_ns;         /* from then on, most of a region is to be lost; 0: only by chance */
     struct sim_node *current; /* whose code runs; node 0 is the operator's machine */
@@ -418,7 +431,8 @@ void reach(enum rare path);
 
 /* kind.c */
 void kind_draw(void);
-void kind_schedule(void); /* the first faults, once the nodes run */
+uint64_t draw_aside(uint64_t below); /* from a second stream, so no later draw() changes */
+void kind_schedule(void);            /* the first faults, once the nodes run */
 
 /* sim.c */
 void sim_run(uint64_t seed);
@@ -450,6 +464,7 @@ void client_lost(struct sim_node *n);
 /* Writes an event's EVENT_BYTES bytes, and reads them back. */
 void client_event_write(uint8_t *to, struct sim_event e);
 struct sim_event client_event_read(const uint8_t *from);
+uint64_t client_event_time(struct sim_event e);
 void split(void);
 
 /* positions.c */
@@ -542,7 +557,8 @@ const sluice_v1_ArchiveStatus *archive_status(struct sim_node *n); /* until the 
 
 /* restore.c */
 void restore_check(const struct member *m, int members);
-void restore_turn(void); /* of the node on a restored log */
+uint64_t restore_last(void); /* of the entries that the restored log has kept */
+void restore_turn(void);     /* of the node on a restored log */
 
 /* twin.c */
 enum twin_fate { TWIN_OWNS, TWIN_IS_FENCED, TWIN_LEAVES };
@@ -568,6 +584,18 @@ int trails_answer(void *node, const sluice_v1_TrailRequest *request, sluice_v1_T
 const char *trails_lag(struct sim_node *n);
 void trails_check_end(struct sim_node *n);
 void trails_check_bucket(struct archive_access *access);
+
+/* tables.c */
+void tables_start(struct sim_node *n);
+void tables_stop(struct sim_node *n);
+void tables_ask_rebuild(struct sim_node *n);
+const char *tables_lag(struct sim_node *n, const char **ret_problem); /* as archive_lag() */
+void tables_check_end(struct sim_node *n);
+
+/* parquet.c. Reads a column without nulls. A text is given as the address of its 4-byte length,
+ * and stays valid until the next call. */
+void parquet_read(const uint8_t *file, size_t bytes, const char *column, uint64_t *ret,
+                  size_t rows);
 
 /* proofs.c */
 void proofs_start(struct sim_node *n);
