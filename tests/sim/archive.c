@@ -13,7 +13,7 @@
  *   - in the end, a member lists and verifies all that the bucket holds, and fetches a pack
  *
  * In some runs the packs are encrypted, and the operator adds keys. In some, archive.url changes:
- * each node gets the new one with its next start.
+ * each node gets the new one with its next start, and one of them may lose its stubs then.
  *
  * The readers of readers.c get their events through the stubs.
  */
@@ -29,6 +29,7 @@
 #include "archiver/archiver.h"
 #include "archiver/holdings/holdings.h"
 #include "cluster/disk/packed.h"
+#include "cluster/disk/stub.h"
 #include "store/dedupe/fingerprints.h"
 #include "tests/sim/bucket.h"
 
@@ -142,8 +143,48 @@ void archive_reopen(enum place_number at)
 
 enum place_number archive_place(void) { return place; }
 
+static struct sim_node *stubless; /* it is to lose its stubs */
+
+/* The first node to verify a copied pack is to be one that does not know its records, as after a
+ * restore into several nodes. It needs some time to start. */
+uint64_t archive_delays_answer(const struct stored *s)
+{
+    static bool has_happened;
+    struct sim_node *n = &sim.node[1];
+    struct catalog_object o;
+
+    if (!sim.loses_stubs || has_happened || sim.healing || s->place != PLACE_MOVED ||
+        catalog_name_read(s->object.name, &o) != CATALOG_PACK)
+        return 0;
+    while (n <= &sim.node[sim.nodes] &&
+           (n == sim.current || operator_role(sim.current->c, number_of(n)) < 0))
+        n++;
+    if (n > &sim.node[sim.nodes] || n->gone || o.last >= n->base)
+        return 0;
+    has_happened = true;
+    stubless = n;
+    sim.chaos_ns = sim.now_ns;
+    return 3 * NS_PER_S;
+}
+
+static int remove_stub(void *disk, const struct pack_name *name) { return stub_remove(disk, name); }
+
+/* No fault follows, since a restart would hide a node that is stuck. */
+static void lose_stubs(struct sim_node *n)
+{
+    if (n->c != NULL)
+        machine_crash(n);
+    trace("node %u loses its stubs", number_of(n));
+    (void)stub_list(n->disk, remove_stub, n->disk);
+    n->up_ns = n->adopted_ns = sim.now_ns;
+    sim.chaos_ns = sim.operator.next_ns = FAULTS_NS;
+}
+
 void archive_operate(void)
 {
+    if (stubless != NULL && !stubless->gone)
+        lose_stubs(stubless);
+    stubless = NULL;
     if (sim.keys > 0 && twin_side() == 0 && chance(5)) {
         trace("the operator adds key %u", ++sim.keys);
         write_keys();
@@ -154,8 +195,10 @@ void archive_operate(void)
     place = PLACE_MOVED;
     if (sim.freed > 0)
         reach(RARE_MOVED);
-    if (chance(50))
+    if (chance(50) || sim.loses_stubs)
         archive_heal();
+    if (sim.loses_stubs) /* the nodes start, and begin to copy */
+        sim.chaos_ns = sim.now_ns + 6 * NS_PER_S;
 }
 
 void archive_heal(void)

@@ -155,6 +155,7 @@ static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_objec
 {
     const int e = travel(c);
     struct stored *old = find(b, o->name, ""), *s;
+    uint64_t delay_ns;
 
     if (e < 0)
         return e;
@@ -175,6 +176,8 @@ static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_objec
     trace("node %u writes %d/%s%s", number_of(sim.current), s->place, o->name,
           s->is_damaged ? ", damaged" : "");
     memcpy(o->version, s->object.version, sizeof o->version);
+    if ((delay_ns = archive_delays_answer(s)) > 0)
+        (void)fiber_pause(delay_ns);
     return answer_change(c);
 }
 

@@ -37,6 +37,8 @@ extern struct store_memory {
 /* archive.c. A node is about to add that object, or to remove that one for good. */
 void archive_on_write(struct stored *s);
 void archive_on_remove(struct stored *s);
+/* The object was just written. Returns for how long the answer is held up. */
+uint64_t archive_delays_answer(const struct stored *s);
 /* Do other packs have all the records of this one? Those that were lost after that time count. */
 bool archive_is_replaced(const struct stored *s, uint64_t known_ns);
 

@@ -11,6 +11,8 @@
 
 #include "cluster/node/node_call.h"
 
+#define STALL_NS (8 * NS_PER_S)
+
 static struct pending {
     uint64_t id;
     struct sim_node *asker;
@@ -70,6 +72,33 @@ static int call(struct sim_node *to, uint64_t epoch, const sluice_v1_NodeRequest
     return w.status <= 0 ? w.status : n->is_dying ? -ESHUTDOWN : -ETIMEDOUT;
 }
 
+static bool failover_is_near(void)
+{
+    for (unsigned i = 1; i <= sim.nodes; i++) {
+        if (sim.node[i].c != NULL && sim.node[i].c->failover->step != FAILOVER_NONE)
+            return true;
+    }
+    return sim.failover_ns < sim.now_ns + NS_PER_S;
+}
+
+static bool knows_later_leader(struct cluster *c, uint64_t epoch)
+{
+    return c->state.term >> CLUSTER_EPOCH_SHIFT > epoch && c->log != NULL && !c->fenced &&
+           consensus_leader(c) != 0;
+}
+
+/* By chance alone, a job would hardly ever wake up just after its node has rejoined. */
+static void outlast_failover(struct cluster *c, uint64_t epoch)
+{
+    const uint64_t until_ns = sim.now_ns + STALL_NS;
+
+    while (!knows_later_leader(c, epoch)) {
+        if (sim.current->is_dying || sim.now_ns > until_ns || !fiber_pause(100 * NS_PER_MS))
+            return;
+    }
+    reach(RARE_STALE_REQUEST);
+}
+
 /* A job may stand still between making a request and sending it. */
 WRAP(cluster_ask_in);
 int __wrap_cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request,
@@ -79,13 +108,18 @@ int __wrap_cluster_ask_in(struct cluster *c, uint64_t epoch, const sluice_v1_Nod
     uint16_t leader;
     int e;
 
-    if (sim.fails_over && !sim.cuts_uploads && !sim.healing && chance(15))
+    if (sim.stalls_requests && !sim.healing && epoch != 0 && failover_is_near())
+        outlast_failover(c, epoch);
+    else if (sim.fails_over && !sim.cuts_uploads && !sim.healing && chance(15))
         (void)fiber_pause(draw(4 * NS_PER_S));
     present = c->state.term >> CLUSTER_EPOCH_SHIFT;
     leader = c->log != NULL ? consensus_leader(c) : 0;
-    if (leader != 0 && leader != c->config.node && epoch == present)
-        return call(&sim.node[leader], epoch, request, timeout_ns, ret);
-    e = __real_cluster_ask_in(c, epoch, request, timeout_ns, ret);
+    /* As the daemon does: the node judges the request's epoch, and its call has its own. */
+    if (leader != 0 && leader != c->config.node && epoch != 0 &&
+        node_shares_epoch(&(struct node_caller){ .c = c, .epoch = epoch }))
+        e = call(&sim.node[leader], present, request, timeout_ns, ret);
+    else
+        e = __real_cluster_ask_in(c, epoch, request, timeout_ns, ret);
     if (e == 0 && epoch != 0 && epoch < present)
         violation("node %u has a request of an earlier epoch carried out", number_of(sim.current));
     return e;

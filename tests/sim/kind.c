@@ -135,6 +135,18 @@ static void draw_additions(void)
         sim.bucket_faults = (unsigned)draw_aside(1u << BUCKET_DAMAGES_WRITES);
     if (sim.has_table && draw_aside(2) == 0)
         sim.bucket_faults |= 1u << BUCKET_LOSES_ANSWERS;
+    sim.stalls_requests = draw_aside(100) < 60 && sim.fails_over && !sim.cuts_uploads;
+    sim.has_trail |= sim.stalls_requests && !sim.signs; /* some job has to make requests */
+    sim.loses_stubs = draw_aside(100) < 50 && sim.move_ns != 0 && !sim.fails_over;
+    if (sim.loses_stubs) { /* the nodes free entries, and the faults begin with the move */
+        sim.archive.local_days = sim.archive.local_bytes_max = 0;
+        sim.archive.delay_s_max = 1;
+        sim.archive.pack_bytes = 4u << 10; /* or one pack has all that is copied */
+        sim.bucket_faults = 0;
+        sim.forgets = false;
+        sim.retains = RETAINS_NOT;
+        sim.move_ns = 6 * NS_PER_S;
+    }
 }
 
 void kind_draw(void)
@@ -157,7 +169,7 @@ void kind_draw(void)
 
 void kind_schedule(void)
 {
-    sim.chaos_ns = 2 * NS_PER_S;
+    sim.chaos_ns = sim.loses_stubs ? sim.move_ns : 2 * NS_PER_S;
     sim.operator.next_ns = sim.grows ? between(NS_PER_S, 5 * NS_PER_S) : NS_PER_S;
     sim.failover_ns = sim.fails_over ? between(2 * NS_PER_S, 8 * NS_PER_S) : UINT64_MAX;
     if (sim.most_ns != 0)

@@ -6,8 +6,8 @@
  *
  *   -1  stops when a seed has failed
  *   -w  leaves out the seeds whose runs lack one of these: 2 (regions), a (archive), c (a cut of
- *       uploads), i (Iceberg table), k (keys), m (move), p (proofs), r (the job retain), t (trail),
- *       w (second writer)
+ *       uploads), f (requests that outlast a failover), i (Iceberg table), k (keys), m (move),
+ *       p (proofs), r (the job retain), s (stubs lost in a move), t (trail), w (second writer)
  *   -r  fails if no run has reached one of the rare paths. So that chance cannot cause that, it
  *       first goes on with up to three times as many seeds again
  *   -v  prints a trace
