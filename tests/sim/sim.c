@@ -168,6 +168,14 @@ void split(void)
     }
 }
 
+static void operate(struct sim_node *n)
+{
+    archive_operate();
+    if (sim.has_table && n->c != NULL && chance(2))
+        tables_ask_rebuild(n);
+    backup_perhaps(n);
+}
+
 static void chaos(void)
 {
     struct sim_node *n;
@@ -190,10 +198,7 @@ static void chaos(void)
     if (chance(10) && sim.now_ns > sim.most_ns)
         rot_running(n);
     bucket_fault();
-    archive_operate();
-    if (sim.has_table && n->c != NULL && chance(2))
-        tables_ask_rebuild(n);
-    backup_perhaps(n);
+    operate(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         rot_remember(&sim.node[i]);
         if (sim.now_ns >= sim.node[i].full_ns)
