@@ -346,6 +346,10 @@ static int take_step(struct archiver_loop *l, const struct archive_action *actio
         o->notes.verify_ns = e != 0 ? retry_ns : 0;
     if (o != NULL && action->step != ARCHIVE_VERIFY)
         o->notes.retry_ns = e != 0 ? retry_ns : 0;
+#ifdef PLANT_STUB_AWAITS_VERIFY
+    if (action->step == ARCHIVE_VERIFY)
+        o->notes.retry_ns = o->notes.verify_ns;
+#endif
     if (action->step == ARCHIVE_STUB)
         o->notes.stub_lacks_room = e == -ENOSPC || e == -EDQUOT;
     if (action->step == ARCHIVE_STUB && e == 0) {

@@ -147,6 +147,10 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
         e = text_fail(c->why, sizeof c->why, -EUCLEAN,
                       "the newest snapshot of %s does not have Sluice's position",
                       iceberg_state(table).location);
+#ifdef PLANT_TABLE_REPEATS_APPEND
+    if (ret->at.index > 0 && ret->at.index < p.at.index)
+        p = *ret;
+#endif
     e = e ?: data_files_read(files, table, c);
     if (e == 0)
         *ret = p;
