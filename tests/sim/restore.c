@@ -336,6 +336,7 @@ void restore_check(const struct member *m, int members)
 {
     static struct bucket_dir b = { .name = "the bucket" };
     struct pack_chain *c = &b.chain;
+    const bool wants_table = sim.has_table && draw_aside(3) > 0; /* few runs have both */
     const struct pack_chain_link *link;
     uint64_t last = 0, archived = 0;
 
@@ -358,11 +359,11 @@ void restore_check(const struct member *m, int members)
     }
     link = &c->at[draw(c->n)];
     check_without(c, (size_t)(link - c->at), last);
-    if (chance(50) && link->range.last <= archived && link->range.last >= archive_beginning() &&
-        !link->object.is_recent) {
+    if (!wants_table && chance(50) && link->range.last <= archived &&
+        link->range.last >= archive_beginning() && !link->object.is_recent) {
         lose_pack(link, link->range.last >= last, last);
     } else {
-        if (chance(30))
+        if (!wants_table && chance(30))
             check_same_prefix();
         else
             check_new_prefix(c);
