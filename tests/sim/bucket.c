@@ -70,6 +70,7 @@ static void drop(struct stored *s)
     *at = s->next;
     if (sim.twin_ns != 0)
         return;
+    free(s->rows);
     free(s->data);
     free(s);
 }
@@ -144,7 +145,8 @@ static int missing(struct bucket_call *c, const struct bucket_object *o)
 /* An earlier bucket is only read, and so is the one from which a cluster was restored. */
 static void check_change(const struct bucket *b, const struct bucket_object *o)
 {
-    if (place_of(b) != (sim.current == sim.node ? PLACE_RESTORED : sim.current->place))
+    if (place_of(b) != PLACE_TABLE &&
+        place_of(b) != (sim.current == sim.node ? PLACE_RESTORED : sim.current->place))
         violation("node %u changes %s/%s", number_of(sim.current), b->config.url, o->name);
 }
 
@@ -153,6 +155,7 @@ static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_objec
 {
     const int e = travel(c);
     struct stored *old = find(b, o->name, ""), *s;
+    uint64_t delay_ns;
 
     if (e < 0)
         return e;
@@ -173,6 +176,8 @@ static int on_write(struct bucket *b, struct bucket_call *c, struct bucket_objec
     trace("node %u writes %d/%s%s", number_of(sim.current), s->place, o->name,
           s->is_damaged ? ", damaged" : "");
     memcpy(o->version, s->object.version, sizeof o->version);
+    if ((delay_ns = archive_delays_answer(s)) > 0)
+        (void)fiber_pause(delay_ns);
     return answer_change(c);
 }
 

@@ -11,6 +11,7 @@ struct stored {
     struct stored *next;
     struct bucket_object object;
     uint8_t *data;
+    struct row *rows; /* tables.c: of a data file, once they are read */
     enum place_number place;
     uint64_t epoch; /* of its writer */
     unsigned side;  /* twin_side() of its writer */
@@ -36,6 +37,8 @@ extern struct store_memory {
 /* archive.c. A node is about to add that object, or to remove that one for good. */
 void archive_on_write(struct stored *s);
 void archive_on_remove(struct stored *s);
+/* The object was just written. Returns for how long the answer is held up. */
+uint64_t archive_delays_answer(const struct stored *s);
 /* Do other packs have all the records of this one? Those that were lost after that time count. */
 bool archive_is_replaced(const struct stored *s, uint64_t known_ns);
 

@@ -168,6 +168,14 @@ void split(void)
     }
 }
 
+static void operate(struct sim_node *n)
+{
+    archive_operate();
+    if (sim.has_table && n->c != NULL && chance(2))
+        tables_ask_rebuild(n);
+    backup_perhaps(n);
+}
+
 static void chaos(void)
 {
     struct sim_node *n;
@@ -190,8 +198,7 @@ static void chaos(void)
     if (chance(10) && sim.now_ns > sim.most_ns)
         rot_running(n);
     bucket_fault();
-    archive_operate();
-    backup_perhaps(n);
+    operate(n);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         rot_remember(&sim.node[i]);
         if (sim.now_ns >= sim.node[i].full_ns)
@@ -466,6 +473,7 @@ static void check_end(void)
                       sim.node[m[i].node].c->engine->begins.archived);
         proofs_check_end(&sim.node[m[i].node]);
         trails_check_end(&sim.node[m[i].node]);
+        tables_check_end(&sim.node[m[i].node]);
         app_check_end(&sim.node[m[i].node], &sim.node[m[0].node]);
     }
     history_check_end();
@@ -612,7 +620,7 @@ static unsigned lagging(const char **ret_why, const char **ret_problem)
 
         *ret_problem = fibers_problem(n);
         *ret_why = archive_lag(n, ret_problem) ?: proofs_lag(n, ret_problem) ?: *ret_problem;
-        *ret_why = *ret_why ?: trails_lag(n) ?: retainer_lag(n);
+        *ret_why = *ret_why ?: tables_lag(n, ret_problem) ?: trails_lag(n) ?: retainer_lag(n);
         if (*ret_why == NULL &&
             log_holds_are_behind(n->consumers, sim.newest->committed + 1, holders, sizeof holders))
             *ret_why = holders;
