@@ -159,19 +159,26 @@ int trail_files_save(struct trail_files *f, uint64_t index)
     return e;
 }
 
-/* The digest goes first, because after a crash it must not cover more than the file has. */
+/* The digest goes first, because after a crash it must not cover more than the file has. No empty
+ * file stays: the copy may go on at a later day, and it would stand for a day without entries. */
 static int cut_day(struct trail_files *f, uint64_t day, const struct byte_buffer *text, size_t kept,
                    uint64_t index)
 {
     struct day_digest *digest = digests_find(&f->digests, day);
+    char name[DAYS_NAME_BYTES];
     int fd, e = 0;
 
+    days_name(day, name);
     if (digest != NULL && !digests_fit(digest, text))
         doubt(f, day);
+    else if (kept == 0 && day < f->doubt)
+        digests_remove(&f->digests, day);
     else if (digest != NULL && kept < digest->bytes)
         digests_extend(digests_reset(&f->digests, day), text->data, kept);
     if (digest != NULL)
         e = save(f, index, true);
+    if (e == 0 && kept == 0 && day < f->doubt)
+        return file_remove(f->days.dir, name) ?: file_sync_dir(f->days.dir);
     if (e < 0 || (e = fd = open_day(f, day)) < 0)
         return e;
     e = file_truncate(fd, kept) ?: file_sync(fd);
