@@ -123,15 +123,17 @@ def test_refusals(s3):
         pack.data, pack.thaw = good, "frozen"
         refuses("is frozen")
         pack.thaw = "thawed"
-        s3.add(name.replace("-n1-c0", "-n2-c0.recent"), pack.data, {})
-        s3.add(name.replace("-n1-c0.pack", "-n2-c0.recent.gone").replace("packs/", "catalog/"), b"{}", {})
+        # It has only a part of the records, or the leader would repair the pack from it.
+        recent = re.sub(r"-\d{20}-", "-%020d-" % index, name.replace("-n1-c0", "-n2-c0.recent"))
+        s3.add(recent, pack.data, {})
+        s3.add(recent.replace(".pack", ".gone").replace("packs/", "catalog/"), b"{}", {})
         node.stop()
         del s3.objects[name]
         node.configure({**node.keys, "archive.remove_after_s": 3600})
         node.start()
         problem(node, "no good pack")
         refuses("a restore would bring back")
-        del s3.objects[name.replace("-n1-c0", "-n2-c0.recent")]
+        del s3.objects[recent]
         said = json.loads(accept(node, index, "--dry-run", "--json").stdout)
         expect_equal((said["accepted"], said["events"]), (False, N), "the dry run")
         expect(b"with %d events, taken from 20" % N in accept(node, index, code=2).stderr, "the question")
