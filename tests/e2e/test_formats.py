@@ -119,6 +119,14 @@ def test_identity():
     expect_equal(post(BODIES[1], "-H", "Idempotency-Key: k1", status=409)["success"], False, "a key for another body")
 
 
+def test_stray_quotes():
+    """two stray quotes do not make one row of two, and the table is refused"""
+    table = ("exchange,symbol,timestamp,local_timestamp,id,side,price,amount\n"
+             'x,A,1704067200000000,1,"1,buy,1.5,2\nx,A,1704067202000000,1,3",buy,1.5,2\n')
+    answer = post(table, "-H", "Content-Type: text/csv", path="/ingest?format=tardis-trades", status=400)
+    expect(answer["line"] == 2 and "a quote without its end" in answer["error"], answer)
+
+
 def test_refusals():
     """a refusal names its member and place, the strict form stays strict, and foreign web pages cannot send"""
     answer = post(BODIES[0] + '\n{"kind":1}', status=400)
