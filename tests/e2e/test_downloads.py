@@ -351,3 +351,92 @@ def test_kraken_has_more_decimals_for_cheap_coins(time, price):
     (trade,), _ = load(write("AUSD.csv", f"{time},{price},150.00000000"))
     assert (trade["symbol"], trade["price"], trade["size"]) == ("AUSD", D(price), 150)
     assert trade["timestamp"].startswith("2024-01-02T00:00:00" + time[10:])
+
+
+# --- stray quotes, and what the printed mapping cannot do -----------------------------------------
+
+TARDIS = "exchange,symbol,timestamp,local_timestamp,id,side,price,amount"
+OWN = "input: csv\nfields: {type: {value: trade}, timestamp: {from: t, unit: ms}, price: p, attributes.n: n}\n"
+
+
+def tardis(*ids):
+    return "\n".join([TARDIS] + [f"x,A,{MS + i}000,{MS}000,{id},buy,1.5,2" for i, id in enumerate(ids)])
+
+
+@pytest.mark.parametrize("ids", [('"1', '3"'), ('"1', "2", '3"'), ('"1', "2", "3")])
+def test_a_stray_quote_costs_a_ready_format_only_its_own_row(ids):
+    events, said = load(write("stray.csv", tardis("0", *ids)), "--skip-bad", code=4)
+    assert "tardis-trades" in said and "line 3, column 5: a quote without its end" in said, said
+    assert pick(events, "tradeId") == ["0", *ids[1:]]
+
+
+@pytest.mark.parametrize("more, header, first", [
+    ("", "t,p,n\n", f'{MS},1,"a'), ("columns: [t, p, n]", "", f'{MS},1,"a'), ("", "t,p,n\n", f'{MS},bad,"a'),
+    ("cases: [{when: {p: 0}, skip: nothing}, {}]", "t,p,n\n", ',0,"a')])
+def test_a_stray_quote_takes_no_row_of_a_mapped_table_with_it(more, header, first):
+    path = write("stray.csv", f'{header}{first}\n{MS},2,b"\n{MS},3,c')
+    events, said = load(path, "--format", write("own.yaml", OWN + more), "--skip-bad", code=4)
+    assert pick(events, "price") == [2, 3] and "a quote without its end" in said, said
+
+
+def test_a_stray_quote_in_a_mapped_header_refuses_the_table():
+    path = write("stray.csv", f't,p,n,"more\n{MS},2,b,x"\n{MS},3,c,x')
+    events, said = load(path, "--format", write("own.yaml", OWN), code=4)
+    assert events == [] and "a quote without its end" in said, said
+
+
+@pytest.mark.parametrize("note", ["a\nb", "a\nb,c,d\ne", "a\nb,2,c", f"a\n{MS},b,c", f"a\n{MS},2,c,d\ne"])
+def test_a_mapped_cell_may_have_lines_that_are_no_rows(note):
+    path = write("lines.csv", f't,p,n\n{MS},1,"{note}"\n{MS},3,c')
+    assert pick(load(path, "--format", write("own.yaml", OWN))[0], "attributes") == [{"n": note}, {"n": "c"}]
+
+
+ACTIONS = [{"time": MS + i, "symbol": "A", "price": i + 1, "size": 1, "Action": a} for i, a in enumerate("TACMRFT")]
+
+
+def table(records):
+    return "\n".join([",".join(records[0])] + [",".join(map(str, r.values())) for r in records])
+
+
+@pytest.mark.parametrize("text, options, prices", [
+    (table(ACTIONS), (), [1, 7]), (table(ACTIONS), ("--other-columns", "skip"), [1, 7]),
+    ("\n".join(map(json.dumps, ACTIONS)), (), [1, 7]), (table(ACTIONS), ("--map", "Action=-"), [1, 2, 3, 4, 5, 6, 7]),
+    (f"type,time,symbol,price,size,bid_price,action\nTrade,{MS},A,1,1,,C\nquote,{MS},A,,,2,C\ntrade,{MS},A,3,1,,T", (),
+     [None, 3])])
+def test_what_happens_to_an_order_is_no_trade_by_the_printed_mapping_either(text, options, prices):
+    path, source, code = write("actions", text), next(sources), 4 if len(prices) == 2 else 0
+    direct = load(path, "--skip-bad", *options, code=code)[0]
+    mapping = write("actions.yaml", run(path, "--dry-run", "--source", source, *options, code=code).stdout)
+    send(path, "--format", mapping, "--skip-bad", code=code)
+    assert pick(direct, "price") == prices
+    assert pick(stored("--order", "log", "--source", source), "id", "price") == pick(direct, "id", "price")
+
+
+@pytest.mark.parametrize("before", [0, 20000])
+def test_no_mapping_is_printed_if_a_volume_has_changed_places_with_its_worth(before):
+    def dry_run(*cells):
+        rows = [f"{MS + 60000 * i},BTCUSD,100,110,90,105,{c}" for i, c in enumerate(cells)]
+        path = write("worth", "\n".join([",".join(RECORD) + ",Volume USD"] + rows))
+        return run(path, "--dry-run", "--bar-length", "1m").stdout
+
+    usual = ["2,200"] * before
+    assert "\nfields:" in dry_run(*usual, "3,300")
+    out = dry_run(*usual, "300,3", "2,200")
+    assert "# No mapping reads this file" in out and not re.search("(?m)^[^#]", out.strip()), out
+
+
+@pytest.mark.parametrize("column, cell, differs", [
+    ("conditions", " F T", True), ("conditions", '" F T"', False), (" conditions", " F T", False),
+    (" conditions", '" F T"', True), ("venue", '" A "', True), ("venue", " A ", False), ("venue", "A\u00a0", True),
+    ("note", '" A "', False), ("note", " A ", False), ("note", "\u00a0A", True), ("note", "hex:4142", False),
+    ("id", "hex:4142", True), ("id", "base64:QUI=", True), ("id", "text:AB", True), ("id", "AB", False)])
+def test_the_printed_mapping_names_the_values_that_it_reads_differently(column, cell, differs):
+    path = write("differs", f"time,symbol,price,size,{column}\n{MS},A,1,1,X\n{MS},A,2,1,{cell}")
+    out = run(path, "--dry-run", "--source", "differs").stdout
+    ids = [pick(shown(path, *o), "id") for o in (("--source", "differs"), ("--format", write("differs.yaml", out)))]
+    assert (ids[0] != ids[1], f"#   {column.strip()} in line 3: " in out) == (differs, differs), out
+
+
+def test_the_printed_mapping_names_an_action_that_blanks_hide_from_it():
+    path = write("hidden", f'time,symbol,price,size,action\n{MS},A,1,1," C"')
+    assert '#   action in line 2: " C"' in run(path, "--dry-run", code=4).stdout

@@ -13,6 +13,7 @@
 #include "cli/common/cli.h"
 #include "event/event_json.h"
 #include "event/event_view.h"
+#include "import/csv/csv_header.h"
 
 #define EVENTS_SHOWN 5u
 
@@ -74,9 +75,16 @@ static void event_print(const struct send_events *e, const struct send_batch *ba
     comment_print(where, text, n > 0 ? (size_t)n : 0);
 }
 
-/* Returns false if one of the first rows is bad. */
+static bool has_swapped(const struct send_events *e)
+{
+    return (e->notices_said & CSV_NOTICE_SWAPPED) != 0;
+}
+
+/* Returns false if one of the first rows is bad. A table with a volume and its worth is read on,
+ * since the rows that have them in each other's places are often the last ones. */
 static bool events_print(struct send_events *e, struct send_batch *batch)
 {
+    const bool may_swap = e->is_planned && !e->is_json && e->plan->options.turnover_column > 0;
     bool is_good = true;
     int rc = 1;
 
@@ -88,8 +96,82 @@ static bool events_print(struct send_events *e, struct send_batch *batch)
         else if (rc < 0 && rc != -ECANCELED)
             is_good = send_error(false, "%s: %s", e->name, e->error);
     }
+    while (may_swap && !has_swapped(e) && (rc > 0 || rc == -EINVAL) && !send_is_interrupted()) {
+        batch->n = batch->bytes = 0;
+        rc = send_events_next(e, batch);
+    }
     return is_good;
 }
+
+/* --- values that a mapping reads differently -------------------------------------------------- */
+
+static bool has_end(const char *text, size_t bytes, const char *end)
+{
+    const size_t n = strlen(end);
+
+    return bytes >= n && (memcmp(text, end, n) == 0 || memcmp(text + bytes - n, end, n) == 0);
+}
+
+/* A mapping takes spaces and tabs from the ends of a cell without quotes, and changes no other
+ * text. csv_value.h has the rules of a direct send. */
+static bool cell_differs(const struct plan *p, const struct csv_row *row, unsigned i,
+                         bool is_padded)
+{
+    const struct form_field *f = csv_name_find(p->field[i]);
+    const bool is_action = csv_name_is(p->survey.column[i].name, "action");
+    const bool is_quoted = row->cell[i].quoted;
+    const char *text = row->text + row->cell[i].at;
+    size_t bytes = row->cell[i].bytes;
+
+    if (f != NULL ? f->kind != FORM_STRING && f->kind != FORM_BYTES
+        : strncasecmp(p->field[i], "attributes.", 11) == 0 ? is_quoted
+                                                           : !is_action)
+        return false;
+    for (; !is_quoted && bytes > 0 && (*text == ' ' || *text == '\t'); bytes--)
+        text++;
+    while (!is_quoted && bytes > 0 && (text[bytes - 1] == ' ' || text[bytes - 1] == '\t'))
+        bytes--;
+    if (f != NULL && strcmp(f->name, "conditions") == 0 && !is_padded)
+        return bytes != row->cell[i].bytes;
+    if (f != NULL && f->kind == FORM_BYTES &&
+        (strncmp(text, "hex:", 4) == 0 || strncmp(text, "base64:", 7) == 0 ||
+         strncmp(text, "text:", 5) == 0))
+        return true;
+    return has_end(text, bytes, " ") || has_end(text, bytes, "\t") || has_end(text, bytes, "\n") ||
+           has_end(text, bytes, "\r") || has_end(text, bytes, "\u00a0");
+}
+
+/* Names the first such value of each column, in the beginning of the table. */
+static void differences_print(struct send_events *e)
+{
+    const struct plan *p = e->plan;
+    struct csv_row *row = e->layout.kind == LAYOUT_TABLE ? layout_rows(&e->layout) : NULL;
+    bool is_padded[CSV_COLUMNS_MAX] = { false }, is_said[CSV_COLUMNS_MAX] = { false }, any = false;
+    int rc;
+
+    if (row == NULL || (p->options.columns == NULL && csv_row_read(row) <= 0))
+        return;
+    for (unsigned i = 0; p->options.columns == NULL && i < row->cells; i++)
+        is_padded[i] = row->cell[i].bytes != strlen(p->survey.column[i].name);
+    while ((rc = csv_row_read(row)) > 0 || rc == -EINVAL) {
+        for (unsigned i = 0; rc > 0 && i < row->cells && i < p->survey.columns; i++) {
+            char line[2 * SURVEY_NAME_BYTES];
+
+            if (is_said[i] || !cell_differs(p, row, i, is_padded[i]))
+                continue;
+            if (!any)
+                printf("#\n# This mapping reads these values differently from a direct send, for "
+                       "their blanks or their prefix.\n# Send the file in one way only, or such "
+                       "rows may be stored twice.\n");
+            any = is_said[i] = true;
+            snprintf(line, sizeof line, "%s in line %ju: \"%.60s\"", p->survey.column[i].name,
+                     (uintmax_t)row->line_number, row->text + row->cell[i].at);
+            comment_print("  ", line, strlen(line));
+        }
+    }
+}
+
+/* --- the mapping ------------------------------------------------------------------------------ */
 
 /* The comments of an earlier dry run are about another file. */
 static const char *old_comments_skip(const char *text)
@@ -129,8 +211,14 @@ int send_dry_run(struct send_events *e)
             comment_print("", e->name, strlen(e->name));
             comment_print("", e->kind, strlen(e->kind));
             columns_print(e);
+            e->notices_said &= ~(unsigned)CSV_NOTICE_SWAPPED;
             is_good &= rc > 0 && events_print(e, batch);
-            if (is_first)
+            if (e->is_planned && !has_swapped(e))
+                differences_print(e);
+            if (has_swapped(e))
+                printf("#\n# No mapping reads this file: the volume and its worth have changed "
+                       "places in some rows, and only\n# a direct send notices that.\n");
+            else if (is_first)
                 mapping_print(e);
             is_first = false;
         }

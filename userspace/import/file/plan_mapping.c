@@ -147,6 +147,41 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, const char 
     fputs(is_size ? ", default: 0 }\n" : " }\n", out);
 }
 
+/* Returns the column that the reader of tables checks for rows that are no trades, or NULL. */
+static const struct survey_column *action_find(const struct plan *p)
+{
+    for (unsigned i = 0; i < p->survey.columns; i++) {
+        bool is_checked = csv_name_is(p->survey.column[i].name, "action") &&
+                          strcmp(p->field[i], PLAN_LEFT_OUT) == 0;
+
+        for (unsigned m = 0; m < p->options.maps; m++)
+            is_checked &= p->options.map[m].field != p->field[i] || !p->options.map[m].column;
+        if (is_checked)
+            return &p->survey.column[i];
+    }
+    return NULL;
+}
+
+/* A record that no case takes is refused. */
+static void action_print(FILE *out, const struct plan *p)
+{
+    const struct survey_column *action = action_find(p), *type = plan_column(p, "type");
+
+    if (action == NULL ||
+        (type == NULL && (p->options.type == NULL || strcasecmp(p->options.type, "trade") != 0)))
+        return;
+    fputs("# These actions happen to orders and are no trades, so such rows are refused.\n"
+          "cases:\n  - when: { ",
+          out);
+    path_print(out, p, action);
+    fputs(": { not: [A, C, M, R, F] } }\n", out);
+    if (type == NULL)
+        return;
+    fputs("  - when: { ", out);
+    path_print(out, p, type);
+    fputs(": { not: { like: trade } } }\n", out);
+}
+
 void plan_mapping_print(const struct plan *p, const struct layout *l, const char *source, FILE *out)
 {
     const struct table_options *o = &p->options;
@@ -179,5 +214,6 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
               out);
     if (o->volume_column > 0)
         field_print(out, p, o->volume_column - 1, "volume", l->kind == LAYOUT_JSON);
+    action_print(out, p);
     fputs("rest: drop\n", out);
 }
