@@ -1,15 +1,19 @@
 """test_lost_tree.py - signing and proofs go on after the loss of a pack was accepted."""
+import base64
+import hashlib
 import os
 import pathlib
 import shutil
+import struct
 
 import pytest
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from archive_rig import EAGER, freed, problem
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
 from test_lost_pack import accept, files_of, lose
-from test_signed import keys_of, signed, written
+from test_signed import crc32c, keys_of, signed, written
 
 N = 100  # so that the events stay in the open tile, whose leaves a restart forgets
 
@@ -245,3 +249,81 @@ def test_recheck_ends():
         node.heard("archive_rechecked")
         expect_equal([n for n in node.status().notes if "checkpoint" in n], [], "notes")
         expect(not os.path.exists(node.data + "/signed/unchecked"), "nothing is left to check")
+
+
+def rewrite_checkpoints(node, change):
+    """Gives change() the entries of the checkpoints in the last segment, and writes back those that it returns."""
+    path = max(pathlib.Path(node.data).glob("log/0*.seg"))
+    segment = bytearray(path.read_bytes())
+    before, at, payloads = bytes(segment[48:80]), 4096, {}
+    while segment[at:at + 4] == b"SLRD":
+        size, = struct.unpack_from("<I", segment, at + 124)
+        payloads[at] = bytes(segment[at + 160:at + 160 + size])
+        at += (160 + size + 4095) // 4096 * 4096
+    places = [at for at, p in payloads.items() if segment[at + 120] == 12 and len(p) > 344]  # LOG_SIGNED, frontier
+    payloads.update(zip(places, change([payloads[at] for at in places])))
+    seed = crc32c(before)
+    for at, payload in payloads.items():
+        head = segment[at:at + 160]
+        head[64:96] = before
+        if at in places:
+            struct.pack_into("<I", head, 12, crc32c(payload))
+            head[124:160] = struct.pack("<I", len(payload)) + hashlib.sha256(payload).digest()
+            segment[at + 160:at + 4096] = payload.ljust(4096 - 160, b"\0")
+        struct.pack_into("<I", head, 4, crc32c(head[8:], crc32c(struct.pack("<Q", at), seed)))
+        before = hashlib.sha256(head[64:]).digest()
+        segment[at:at + 160] = head
+    path.write_bytes(segment)
+
+
+def of_new_tree(node, entry, note, first):
+    """What a node would have signed in place of that entry if it had begun a tree with `first`, without events."""
+    root = hashlib.sha256().digest()
+    origin, _, _, record = note["note"].split("\n")[:4]
+    key = load_pem_private_key(pathlib.Path(node.data, "signing.key").read_bytes(), None)
+    signature = key.sign("\n".join([origin, "0", base64.b64encode(root).decode(), record, ""]).encode())
+    return (entry[:4] + struct.pack("<I", 24) + entry[8:24] + bytes(8) + root + entry[64:96] + signature +
+            entry[160:344] + struct.pack(">3Q", first, note["index"], 0))
+
+
+def test_signed_at_once():
+    """a checkpoint that is overtaken, and a void one at the archive's end, disturb neither a drill nor a restore"""
+    node = Node("once", **settings("once", delay_s=3600))
+    with node:
+        index = send(node, "lost")
+        old = signed(node, index)
+    change(node, archive__delay_s_max=1)
+    with node:
+        freed(node, old["index"] + 1)
+    lose(bucket_of(node), index)
+    change(node, archive__delay_s_max=3600)
+    node.start()
+    give_up(node, index)
+    first = node.status().lost_index + 1
+    winner = signed(node, first)
+    lower, higher, _, last = (signed(node, send(node, source, 3)) for source in "abcd")
+    published = bucket_of(node) / "checkpoints"
+    wait_until(lambda: any(published.glob("%020d-*" % last["index"])), "all are published")
+    node.kill()
+
+    def reorder(entries):
+        won, low, high, _, _ = entries
+        return [won, won, high, low, of_new_tree(node, won, winner, first)]
+    rewrite_checkpoints(node, reorder)
+    shutil.rmtree(os.path.join(node.data, "signed"))
+    for path in published.iterdir():
+        if int(path.name[:20]) > winner["index"]:
+            path.unlink()
+    change(node, archive__delay_s_max=1, audit__sign_interval_s=3600)
+    with node:
+        freed(node, last["index"] + 1)
+        wait_until(lambda: any(published.glob("%020d-*" % higher["index"])), "the higher one is published")
+        expect(not any(published.glob("%020d-*" % lower["index"])), "the lower one is not")
+        node.cli("archive", "drill")
+    restored = Node("once-restored", **settings("once-restored"))
+    node.cli("restore", "--from", str(bucket_of(node)), "--to", restored.data, code=1)
+    with restored:
+        restored.heard("archive_rechecked")
+        expect_equal(signed(restored, send(restored, "restored"))["size"], 2 * N + 12, "the restored size")
+    for each in node, restored:
+        expect("checkpoint_differs" not in pathlib.Path(each.log).read_text(), "the alarm")

@@ -101,7 +101,7 @@ static int take_entry(struct recheck *r, const struct log_record *record, const 
 {
     const char *dir = r->config->config->data.dir;
     struct signed_entry entry;
-    struct frontier own;
+    struct frontier own, stated;
     int e;
 
     if (!signed_entry_read(&entry, record, payload))
@@ -109,10 +109,15 @@ static int take_entry(struct recheck *r, const struct log_record *record, const 
     if ((e = signed_add_keys_of(dir, &entry, record->time_ns)) < 0 ||
         note_signers(&entry.note) == 0)
         return MIN(e, 0);
-    e = ask_edges(r, entry.note.index, &own);
-    if (e == 0 || (e > 0 && signed_fits(&entry.note, &own)))
-        e = signed_add_earlier(dir, &entry.note);
-    else if (e > 0)
+    if ((e = ask_edges(r, entry.note.index, &own)) < 0)
+        return e;
+    if (e == 0 || signed_fits(&entry.note, &own))
+        return MIN(signed_add_earlier(dir, &entry.note), 0);
+    e = frontier_decode(&stated, entry.frontier, entry.frontier_bytes) == 0 &&
+                stated.index == entry.note.index && stated.first <= record->index
+            ? tree_is_void(r->config->tree, &r->log, &stated, record->index)
+            : 0;
+    if (e == 0)
         report_error("checkpoint_differs",
                      "this node's events up to record %" PRIu64 " are not those that node %u had "
                      "signed then: see docs/audit.md",

@@ -47,11 +47,10 @@ struct signer {
     uint64_t sign_ns, key_ns, waits_ns; /* monotonic: when each is due; since when `entry` waits */
     uint64_t quiet_ns; /* until then nothing is due, so an error is no failure yet */
     bool has_two_regions, has_led;
-    bool signs_again;   /* a node may have joined, and cannot read `newest` in its log */
-    uint64_t archived;  /* the last such record, when the list was loaded */
-    uint64_t passed;    /* the records up to this one are left to recheck.c */
-    uint64_t repeated;  /* this node has announced all keys again after that record */
-    uint64_t newest_at; /* the record that has brought `newest`, or 0 */
+    bool signs_again;  /* a node may have joined, and cannot read `newest` in its log */
+    uint64_t archived; /* the last such record, when the list was loaded */
+    uint64_t passed;   /* the records up to this one are left to recheck.c */
+    uint64_t repeated; /* this node has announced all keys again after that record */
     const struct tiers_hole *covered; /* this node has signed past that accepted loss */
     struct note differs;              /* it does not fit the own tree; index 0: all do */
     bool is_forked;                   /* that one is in the list */
@@ -163,17 +162,6 @@ static bool follows_loss(const struct signer *s, uint64_t first, bool signs)
         return true;
     return first > s->newest.index + 1 && cluster_tiers(s->config.cluster, &t) == 0 &&
            first <= t.first && (signs ? first == t.lost + 1 : first <= t.lost + 1);
-}
-
-/* Behind an accepted loss, two nodes may sign the old and the new tree at the same time. The second
- * of these checkpoints is void. */
-static bool came_second(struct signer *s, const struct frontier *stated)
-{
-    struct frontier own;
-
-    return stated->index < MAX(s->newest_at, s->newest.index + 1) &&
-           tree_now(s->config.tree, &own) == 0 && own.first != stated->first &&
-           tiers_hole_at(MAX(own.first, stated->first) - 1) != NULL;
 }
 
 /* A failover during this turn may have put another history under the comparison. */
@@ -288,7 +276,7 @@ static int load(void *arg, struct consumer_place *ret)
         return e;
     close(e);
     if (s->loaded_epoch != s->cluster.epoch) {
-        s->passed = s->newest_at = 0;
+        s->passed = 0;
         s->differs = (struct note){ 0 };
         s->is_checked = false;
     }
@@ -337,10 +325,12 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry, u
                 ? DIFFERS
                 : compare(s, n);
 
-    if (e == DIFFERS && states && came_second(s, &f))
-        return 0;
-    if (e < 0 || e == DIFFERS)
-        return e < 0 ? e : raise_alarm(s, n, false);
+    if (e == DIFFERS) {
+        e = states ? tree_is_void(s->config.tree, &s->log, &f, at) : 0;
+        return e != 0 ? MIN(e, 0) : raise_alarm(s, n, false);
+    }
+    if (e < 0)
+        return e;
     e = (is_new ? check_newest(s) : 0) ?: list(s, n);
     if (e < 0)
         return e;
@@ -349,8 +339,6 @@ static int take_checkpoint(struct signer *s, const struct signed_entry *entry, u
     if (note_signers(n) == 2)
         s->waits_ns = 0;
     s->signs_again &= !is_new;
-    if (is_new || (s->newest_at == 0 && note_is_same(n, &s->newest)))
-        s->newest_at = at;
     if (note_is_same(n, &s->newest))
         s->entry = *entry;
     if (is_new && s->cluster.state != CLUSTER_LEADER)
@@ -667,11 +655,19 @@ static const struct job_kind job_kind = {
     .step = step,
 };
 
+static uint64_t last_lost(void *cluster)
+{
+    struct cluster_tiers t;
+
+    return cluster_tiers(cluster, &t) == 0 ? t.lost : 0;
+}
+
 int signer_start(struct signer **ret, const struct signer_config *config)
 {
     struct signer *s;
     int e;
 
+    tree_watch_losses(config->tree, last_lost, config->cluster);
     if (config->config->audit.sign_interval_s == 0)
         return 0;
     s = calloc(1, sizeof *s);

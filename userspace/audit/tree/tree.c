@@ -286,10 +286,20 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
     if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
         return 0;
     if (stated.first == t->own.now.first) {
+        /* One that a later checkpoint has overtaken is not listed, and would cut off its edge. */
+        if (stated.index < t->stated)
+            return 0;
         t->edge_size = MAX(t->edge_size, stated.size);
         t->has_new_edge = true;
-        t->stated = MAX(t->stated, stated.index);
+        t->stated = stated.index;
         return tiles_set_named(&t->own.tiles) ?: tree_note_edge(t, stated.index, stated.size);
+    }
+    /* The signer reads no further than the tree, so it waits too. */
+    if (tree_awaits_loss(t, stated.first)) {
+        t->has_passed = true;
+        return job_fail(&t->job, -EAGAIN,
+                        "this node has yet to note the loss of the records up to %" PRIu64,
+                        stated.first - 1);
     }
     /* The first checkpoint that covers an accepted loss decides which tree goes on. */
     if (stated.first > t->own.now.first && tree_is_behind_loss(t, stated.first))
@@ -302,9 +312,14 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
     first = t->log.first(t->log.arg);
     if (first == 0)
         return -EAGAIN;
-    if (stated.index + 1 < first || stated.index >= r->index || !gives_way(t, first, &stated))
+    if (stated.index + 1 < first || stated.index >= r->index)
         return 0;
-    return tree_begin_with(t, &stated);
+    if (gives_way(t, first, &stated))
+        return tree_begin_with(t, &stated);
+    /* The tree that goes on may itself have begun behind an earlier loss. */
+    return !t->own.tiles.is_named && tree_is_behind_loss(t, stated.first)
+               ? tree_begin_behind(t, stated.first)
+               : 0;
 }
 
 static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
@@ -419,6 +434,12 @@ int tree_open(struct tree **ret, const struct tree_config *config, const struct 
     t->damaged = TREE_NO_TILE;
     *ret = t;
     return 0;
+}
+
+void tree_watch_losses(struct tree *t, uint64_t (*lost)(void *arg), void *arg)
+{
+    t->lost = lost;
+    t->lost_arg = arg;
 }
 
 int tree_start(struct tree *t) { return job_start(&t->job, &job_kind, t); }

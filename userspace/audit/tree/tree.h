@@ -37,6 +37,9 @@ struct tree_config {
 
 /* log: for the tree's own steps; it is copied. */
 int tree_open(struct tree **ret, const struct tree_config *config, const struct record_source *log);
+/* Before the start. lost() gives the end of the newest accepted loss that the log has recorded, or
+ * 0, on any thread. */
+void tree_watch_losses(struct tree *t, uint64_t (*lost)(void *arg), void *arg);
 int tree_start(struct tree *t);
 /* One step of the job, for a tree that is not started. Returns whether there is more to do. */
 bool tree_do_work(struct tree *t);
@@ -61,6 +64,10 @@ int tree_find(struct tree *t, const struct record_source *log, const struct inge
  * states it, or 0. */
 uint64_t tree_find_stated(const struct tree *t, const struct record_source *log, uint64_t size_max,
                           struct frontier *ret);
+/* Behind an accepted loss, two nodes may sign the old and the new tree at the same time. The second
+ * of these checkpoints is void. Returns 1 if that of record `at` is such a one, 0, or an error. */
+int tree_is_void(struct tree *t, const struct record_source *log, const struct frontier *stated,
+                 uint64_t at);
 /* The name of the span that ends in front of this tile. */
 int tree_span_name(struct tree *t, uint64_t end, char ret[SPAN_NAME_BYTES]);
 /* That span, from tile `first` on, or from the first one that this node has. */

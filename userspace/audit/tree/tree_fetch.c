@@ -239,17 +239,57 @@ static int pass_leaves(struct tree *t, const struct frontier *f)
     return CONSUMER_LOAD;
 }
 
-bool tree_is_behind_loss(struct tree *t, uint64_t first)
+static bool is_behind_hole(const struct record_source *log, uint64_t first)
 {
     const struct tiers_hole *h;
     struct log_record r;
     const void *payload;
 
     /* The process learns of a hole when it opens the stub. */
-    if (first > t->log.first(t->log.arg) && first - 1 <= tree_archived(&t->log))
-        (void)t->log.get(t->log.arg, first - 1, &r, &payload);
+    if (first > log->first(log->arg) && first - 1 <= tree_archived(log))
+        (void)log->get(log->arg, first - 1, &r, &payload);
     h = tiers_hole_at(first - 1);
     return h != NULL && h->last == first - 1;
+}
+
+static bool is_behind_last_loss(const struct tree *t, uint64_t first)
+{
+    return first > 1 && t->lost != NULL && t->lost(t->lost_arg) == first - 1;
+}
+
+bool tree_is_behind_loss(struct tree *t, uint64_t first) { return is_behind_hole(&t->log, first); }
+
+/* No mark will come for records that are pruned, or that this node has on its disk. */
+bool tree_awaits_loss(struct tree *t, uint64_t first)
+{
+    return first > t->log.first(t->log.arg) && first - 1 <= tree_archived(&t->log) &&
+           is_behind_last_loss(t, first) && !tree_is_behind_loss(t, first);
+}
+
+/* The first checkpoint lies among the records that the signer of the second had not seen. If one of
+ * them is pruned or cannot be read, it may have been that one. */
+int tree_is_void(struct tree *t, const struct record_source *log, const struct frontier *stated,
+                 uint64_t at)
+{
+    struct frontier own, f;
+    uint64_t behind;
+    int e = tree_now(t, &own);
+
+    if (e < 0 || own.first == stated->first)
+        return e;
+    behind = MAX(own.first, stated->first);
+    if (!is_behind_hole(log, behind) &&
+        !(behind <= log->first(log->arg) && is_behind_last_loss(t, behind)))
+        return 0;
+    for (uint64_t i = MAX(stated->index + 1, behind); e == 0 && i < at; i++) {
+        struct log_record r;
+        const void *payload;
+
+        e = log->get(log->arg, i, &r, &payload)
+                ?: t->config.frontier_of(&r, payload, &f) && f.first == own.first &&
+                       f.index + 1 >= behind;
+    }
+    return e == -ENOENT || tree_is_hole(e) ? 1 : e;
 }
 
 int tree_begin_behind(struct tree *t, uint64_t first)

@@ -44,6 +44,8 @@ struct tree_state {
 struct tree {
     struct tree_config config;
     struct record_source log;
+    uint64_t (*lost)(void *arg); /* may be NULL */
+    void *lost_arg;
     struct job job;
     _Atomic uint64_t generation; /* grows before a row is dropped */
     _Atomic uint64_t damaged;    /* the first tile that has to be made again, or TREE_NO_TILE */
@@ -55,7 +57,7 @@ struct tree {
     unsigned stub_waits; /* so often it has waited for the last archived record */
     bool has_new_edge;
     bool lacks_spans; /* to wait for the bucket's tiles is of no use */
-    bool has_passed;  /* own.now is after a hole, and the next load goes on from there */
+    bool has_passed;  /* own.now may be after a hole, so the next load goes on from there */
     uint64_t hole;    /* the first record that it has passed because it could not be read, or 0 */
     uint64_t hole_look_ns, hole_wait_ns;
     bool is_past_hole;                /* it has passed one since it was loaded from the files */
@@ -95,7 +97,9 @@ int tree_fetch(struct tree *t, uint64_t next);
 int tree_pass_hole(struct tree *t, int error);
 /* Is the record in front of this one the last of an accepted loss? */
 bool tree_is_behind_loss(struct tree *t, uint64_t first);
-/* Begins an empty tree with such a record. Returns CONSUMER_LOAD or an error. */
+/* Does only the log say so yet, because this node's stub still lacks the mark? */
+bool tree_awaits_loss(struct tree *t, uint64_t first);
+/* Begins an empty tree behind such a loss. Returns CONSUMER_LOAD or an error. */
 int tree_begin_behind(struct tree *t, uint64_t first);
 /* Looks now and then whether that record can be read again, or was removed. */
 bool tree_hole_is_gone(struct tree *t);

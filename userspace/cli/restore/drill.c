@@ -82,18 +82,20 @@ static int check_end(const char *url, const sluice_v1_ArchiveStatus *node, uint6
 
 /* --- objects that the log tells of ------------------------------------------------------------ */
 
-/* Of two trees that were signed at once behind an accepted loss, the second is void (signer.c). */
-static bool is_void(const struct log_record *r, const void *payload)
+/* Behind an accepted loss, several nodes sign at once. A checkpoint is not published if a later one
+ * has overtaken it, or if it is void (tree_is_void()). */
+static bool is_unlisted(const struct log_record *r, const void *payload)
 {
-    static uint64_t at, first; /* of the checkpoint before */
+    static uint64_t at, first, index; /* of the checkpoint before */
     struct frontier f;
 
     if (!signed_entry_frontier(r, payload, &f))
         return false;
-    if (f.index < at && at < r->index && f.first != first)
+    if (at < r->index && f.index < (f.first == first ? index : at))
         return true;
     at = r->index;
     first = f.first;
+    index = f.index;
     return false;
 }
 
@@ -109,7 +111,7 @@ static void expect_object(void *expected, const struct pack_record *p)
         days_name(r->time_ns / TRAIL_DAY_NS, name + strlen(name));
         due_ns += TRAIL_DAY_NS - due_ns % TRAIL_DAY_NS;
     } else if (signed_entry_read(&entry, r, p->payload) && note_signers(&entry.note) > 0 &&
-               !is_void(r, p->payload)) {
+               !is_unlisted(r, p->payload)) {
         snprintf(name, sizeof name, CHECKPOINTS "%020" PRIu64, entry.note.index);
     } else {
         return;
