@@ -166,7 +166,8 @@ static void measure_large(void)
     check(tiles_open(&t, sluiced.dir) == 0 && tiles_begin(&t, &f, 0) == 0, "no files");
     while (t.end < LARGE / TILE_LEAVES) {
         f.size = (t.end + 1) * TILE_LEAVES - 1;
-        check(tiles_add(&t, &f, f.hash[0], &(struct ingestion_id){ 1, t.end + 1, 0 }) == 0, "full");
+        check(tiles_add(&t, &f, 0, f.hash[0], &(struct ingestion_id){ 1, t.end + 1, 0 }) == 0,
+              "full");
     }
     check(file_sync(t.fd) == 0, "no sync");
     for (unsigned i = 0; i < PROOFS; i++)
