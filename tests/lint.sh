@@ -44,5 +44,6 @@ NODE_PATH=/usr/share/nodejs lint eslint --format unix "${javascript[@]}"
 # cppcheck looks only at the one configuration that is built here.
 mkdir -p build/cppcheck
 lint cppcheck -q -j"$(nproc)" --cppcheck-build-dir=build/cppcheck --std=c11 --enable=warning --error-exitcode=1 --inline-suppr \
-  --suppressions-list=tests/cppcheck.txt --library=tests/cppcheck.cfg -D_GNU_SOURCE "-D__$(uname -m)__" -Iuserspace -I. "${c[@]}"
+  --suppressions-list=tests/cppcheck.txt --library=tests/cppcheck.cfg -D__CPPCHECK__ -D_GNU_SOURCE "-D__$(uname -m)__" \
+  -Iuserspace -I. "${c[@]}"
 exit $rc

@@ -32,6 +32,7 @@ TABLE(bar, sluice_v1_Bar);
 TABLE(custom, sluice_v1_Custom);
 TABLE(enrichment, sluice_v1_Enrichment);
 
+#ifndef __CPPCHECK__ /* it does not read the headers that nanopb writes */
 #define BIT_OF_TAG(message, at, rule, type, field, tag) | 1u << tag
 #define HAS_NO_GAP(lower, message)                                                                 \
     ((1 message##_FIELDLIST(BIT_OF_TAG, )) + 1 ==                                                  \
@@ -39,6 +40,7 @@ TABLE(enrichment, sluice_v1_Enrichment);
 _Static_assert(HAS_NO_GAP(trade, sluice_v1_Trade) && HAS_NO_GAP(quote, sluice_v1_Quote) &&
                    HAS_NO_GAP(bar, sluice_v1_Bar),
                "event_encode.c writes entry n as field n + 1");
+#endif
 
 /* By hand: nanopb's list has the oneof and the map in a form of its own. */
 static const struct form_field event_fields[] = {

@@ -215,8 +215,9 @@ static int write_step(void *arg, struct job *j)
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
 /* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
- * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it begins earlier than
- * the node's oldest day, or with a loss, and that day may lack its beginning without saying so. */
+ * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it begins earlier
+ * than the node's oldest day, or with a loss, and that day may lack its beginning without saying
+ * so. */
 static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
 {
     struct byte_buffer text = { 0 }, object = { 0 };

@@ -120,4 +120,12 @@ enum event_kind {
                    #name " has one limit in all messages");
 EVENT_DETAIL_ROWS(EVENT_ROW_CHECK, )
 
+/* Its preprocessor expands nested pastes wrongly, and it would then skip the whole file. */
+#ifdef __CPPCHECK__
+#undef EVENT_DETAILS
+#undef EVENT_DETAILS_OF
+#define EVENT_DETAILS(X)
+#define EVENT_DETAILS_OF(Message, X)
+#endif
+
 #endif
