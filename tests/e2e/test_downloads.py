@@ -440,3 +440,10 @@ def test_the_printed_mapping_names_the_values_that_it_reads_differently(column, 
 def test_the_printed_mapping_names_an_action_that_blanks_hide_from_it():
     path = write("hidden", f'time,symbol,price,size,action\n{MS},A,1,1," C"')
     assert '#   action in line 2: " C"' in run(path, "--dry-run", code=4).stdout
+
+
+@pytest.mark.parametrize("cases", ["[{when: {n: {not: x}, p: 1}}, {skip: other}]", "[{when: {p: 1}}]"])
+def test_a_line_of_numbers_in_a_cell_is_no_row_that_the_cases_leave_out(cases):
+    path = write("lines.csv", f't,p,n\n{MS},1,"lots of\n1st, 200, 300"\n{MS},1,c')
+    events = load(path, "--format", write("own.yaml", f"{OWN}cases: {cases}"))[0]
+    assert pick(events, "attributes") == [{"n": "lots of\n1st, 200, 300"}, {"n": "c"}]

@@ -81,10 +81,12 @@ static bool has_swapped(const struct send_events *e)
 }
 
 /* Returns false if one of the first rows is bad. A table with a volume and its worth is read on,
- * since the rows that have them in each other's places are often the last ones. */
+ * since the rows that have them in each other's places are often the last ones. A pipe may
+ * have no end. */
 static bool events_print(struct send_events *e, struct send_batch *batch)
 {
-    const bool may_swap = e->is_planned && !e->is_json && e->plan->options.turnover_column > 0;
+    const bool may_swap =
+        e->is_planned && !e->is_json && e->unpack.is_file && e->plan->options.turnover_column > 0;
     bool is_good = true;
     int rc = 1;
 

@@ -65,12 +65,12 @@ static unsigned event_signs(struct mapper *x, const struct mapping_case *k)
 }
 
 /* A value that chooses a case counts like a type. A row that gives no event has no fields of its
- * own, so those of all cases are tried. */
+ * own, so those of all cases are tried, and an unreadable time outweighs the prices. */
 static unsigned cells_signs(struct mapper *x, const struct csv_row *row)
 {
     const struct mapping *m = x->mapping;
     const struct mapping_case *k = &m->kase[0];
-    unsigned signs = 0;
+    unsigned signs = 0, times = 0, prices = 0;
 
     if (mapper_cells_take(x, row) < 0)
         return SIGN_AGAINST;
@@ -87,8 +87,8 @@ static unsigned cells_signs(struct mapper *x, const struct csv_row *row)
     if (k != NULL && k->skip == NULL)
         return signs | event_signs(x, k);
     for (const struct mapping_field *f = m->field; f < &m->field[m->fields]; f++)
-        signs |= field_signs(x, f) & SIGN_FOR;
-    return signs;
+        *(f->member == TIMESTAMP ? &times : &prices) |= field_signs(x, f);
+    return signs | (times == SIGN_AGAINST ? 0 : (times | prices) & SIGN_FOR);
 }
 
 static bool is_row(void *context)
