@@ -209,6 +209,9 @@ def test_old_days():
             node.cli("archive", "verify")
     expect_equal([pathlib.Path(node.data, "trail", day.name).exists() for day in (same, other)], [False, False],
                  "the node's files")
+    same.with_stem(same.stem + "_2").write_bytes(same.read_bytes())
+    said = node.json("audit", "list", "--dir", str(bucket), code=None)["warning"]
+    expect(same.name in said and other.name in said, "one warning hides the other:", said)
 
 
 def test_late_copy():

@@ -177,7 +177,7 @@ static int cut_day(struct trail_files *f, uint64_t day, const struct byte_buffer
         digests_extend(digests_reset(&f->digests, day), text->data, kept);
     if (digest != NULL)
         e = save(f, index, true);
-    if (e == 0 && kept == 0 && day < f->doubt)
+    if (e == 0 && kept == 0 && digests_find(&f->digests, day) == NULL)
         return file_remove(f->days.dir, name) ?: file_sync_dir(f->days.dir);
     if (e < 0 || (e = fd = open_day(f, day)) < 0)
         return e;
@@ -201,7 +201,7 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
         if (!set->has[day] || (e = days_read_local(&f->days, day, &text)) < 0)
             continue;
         kept = lines_bytes_before((const char *)text.data, text.bytes, index + 1, 0);
-        if (kept < text.bytes)
+        if (kept < text.bytes || text.bytes == 0)
             e = cut_day(f, day, &text, kept, index);
     }
     /* The digests may be ahead of the position, and would deny a loss that is added next. */

@@ -281,3 +281,14 @@ json_t *lines_settle(const char *text, size_t bytes, size_t *ret_damaged)
     json_decref(all);
     return NULL;
 }
+
+void lines_warn(char *all, size_t room, const char *text)
+{
+    static const char more[] = "and more warnings: list fewer days";
+    const size_t n = strlen(all);
+
+    if (strstr(all, text) != NULL || strstr(all, more) != NULL)
+        return;
+    snprintf(all + n, room - n, "%s%s", n > 0 ? "; " : "",
+             n == 0 || n + strlen(text) + sizeof more + 4 <= room ? text : more);
+}

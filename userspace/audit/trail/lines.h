@@ -52,6 +52,8 @@ json_t *lines_settle(const char *text, size_t bytes, size_t *ret_damaged);
 const char *lines_text(const json_t *entry, const char *name);
 /* The last entry of the array that tells of a loss, or NULL. */
 const json_t *lines_loss(const json_t *entries);
+/* Adds a warning to those of a listing, unless they have it. What does not fit becomes "more". */
+void lines_warn(char *all, size_t room, const char *text);
 bool lines_id(const json_t *entry, struct trail_id *ret);
 
 #endif

@@ -21,7 +21,7 @@ struct page {
     uint64_t day, index, number; /* the cursor */
     json_t *entries;
     size_t bytes;
-    char warning[256];
+    char warning[1024];
 };
 
 const char *trail_day_key(char ret[TRAIL_KEY_BYTES], uint64_t day)
@@ -132,7 +132,7 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
     json_t *all = NULL;
     int e = read_day(d, p, recent, &text);
     const json_t *loss;
-    char name[DAYS_NAME_BYTES];
+    char name[DAYS_NAME_BYTES], warning[256];
     json_t *uploaded;
 
     d->edition = 0;
@@ -148,14 +148,18 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
         all = uploaded;
     }
     loss = lines_loss(all);
-    if (loss != NULL && p->warning[0] == '\0')
-        snprintf(p->warning, sizeof p->warning, "the trail is incomplete before %.19sZ: %s",
+    if (loss != NULL) {
+        snprintf(warning, sizeof warning, "the trail is incomplete before %.19sZ: %s",
                  lines_text(loss, "time"), lines_text(loss, "message"));
+        lines_warn(p->warning, sizeof p->warning, warning);
+    }
     days_name(p->day, name);
-    if (d->edition > 1 && p->warning[0] == '\0') /* Object Lock protects only what was first */
-        snprintf(p->warning, sizeof p->warning,
+    if (d->edition > 1) { /* Object Lock protects only what was first */
+        snprintf(warning, sizeof warning,
                  "this is edition %d of audit/%s: the earlier ones have other entries", d->edition,
                  name);
+        lines_warn(p->warning, sizeof p->warning, warning);
+    }
     if (e == 0 && take_entries(p, all) < 0)
         e = FAIL(-ENOMEM, "there is no memory");
     json_decref(all);

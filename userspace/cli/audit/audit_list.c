@@ -21,7 +21,7 @@ struct listing {
     struct admin_request request;
     struct days days;
     json_t *recent, *page;
-    char warning[512];
+    char warning[2048];
 };
 
 #define TAKE(to, text) ((size_t)snprintf(to, sizeof to, "%s", (text) ?: "") < sizeof to)
@@ -251,8 +251,7 @@ int audit_list(const struct audit_options *o)
         if (rc == CLI_OK && (json_array_extend(entries, json_object_get(l->page, "entries")) != 0 ||
                              !TAKE(q->cursor, lines_text(l->page, "next"))))
             rc = cli_unreadable();
-        if (l->warning[0] == '\0')
-            snprintf(l->warning, sizeof l->warning, "%s", lines_text(l->page, "warning"));
+        lines_warn(l->warning, sizeof l->warning, lines_text(l->page, "warning"));
         utf8_make_plain(l->warning);
         if (q->cursor[0] == '\0' || json_array_size(entries) >= limit)
             break;
