@@ -241,6 +241,27 @@ def test_table_drops_the_rows(case):
         expect_equal(sorted(lake.glob("events/lost/*")), kept, "the copies after a rebuild")
 
 
+@pytest.mark.parametrize("harm", ["garbled", "vanished"])
+def test_rebuild_keeps_the_rows(harm):
+    """a table without its metadata may have the last copy of the events, also if its rebuild has begun before"""
+    bucket, lake = pathlib.Path(WORK, harm + "-bucket"), pathlib.Path(WORK, harm + "-table")
+    with Node("keeps-" + harm, **EAGER, archive__url=str(bucket), table__url=str(lake), table__delay_s_max=1) as node:
+        records = fill(node)
+        expect_rows(node, EVENTS)
+    lose(bucket, records["lost"])
+    for path in lake.glob("events/metadata/*"):
+        if harm == "vanished":
+            path.unlink()
+        elif path.suffix == ".avro":
+            path.write_bytes(b"garbled")
+    with node:
+        expect(b"has not finished" in node.cli("table", "rebuild", code=1).stderr, "the pack stops the rebuild")
+        accept(node, records["lost"], "--yes")
+        expect_rows(node, set(EVENTS) - {"lost"})
+    kept = [r for path in lake.glob("events/lost/*") for r in parquet_reader.read(path.read_bytes()).rows()]
+    expect_equal({int(r["id"]) for r in kept if r["source"] == "lost"}, set(range(N)), "the rows that are kept")
+
+
 def test_restore(holed):
     """it goes past the hole and says so, and the new cluster takes those events again"""
     _, bucket, records = holed

@@ -77,22 +77,18 @@ static struct choice choose(const struct table_facts *t, const struct data_file 
     return (struct choice){ 0 };
 }
 
-/* Files with rows of a lost pack are written again alone, so that no frozen pack of another file
- * stops that. Returns as table_plan(). */
+/* A file with rows of a lost pack is written again alone, and the one that ends first comes first.
+ * So no frozen pack of another file stops that. Returns as table_plan(). */
 static int choose_lost(const struct table_facts *t, struct data_files *ret)
 {
-    uint64_t memory_bytes = 0;
+    const struct data_file *chosen = NULL;
 
     for (const struct data_file *f = t->files->at; f < t->files->at + t->files->n; f++) {
-        if (f->first <= t->unreadable || !holes_meet(t->holes, f->first, f->last) ||
-            (ret->n > 0 && (data_same_partition(&ret->at[ret->n - 1], f) ||
-                            memory_bytes + f->memory_bytes > t->memory_bytes)))
-            continue;
-        memory_bytes += f->memory_bytes;
-        if (data_files_add(ret, f) < 0)
-            return -ENOMEM;
+        if (f->first > t->unreadable && holes_meet(t->holes, f->first, f->last) &&
+            (chosen == NULL || f->last < chosen->last))
+            chosen = f;
     }
-    return ret->n > 0;
+    return chosen == NULL ? 0 : data_files_add(ret, chosen) < 0 ? -ENOMEM : 1;
 }
 
 int table_plan(const struct table_facts *t, struct data_files *ret)

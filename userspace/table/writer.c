@@ -423,6 +423,8 @@ static int load(struct writer *w)
         w->figures.is_loaded = false;
     if ((e == -EUCLEAN || e == -EPERM) && is_requested)
         e = keep_all_files(w) ?: begin_replacing(w);
+    else if (e == 0 && is_requested && iceberg_state(w->table).version == 0)
+        e = take_state(w) ?: keep_all_files(w) ?: begin_replacing(w);
     else if (e == 0)
         e = take_state(w) ?: resume(w, is_requested);
     if (e < 0) {
@@ -637,8 +639,11 @@ static int take_holes(struct writer *w, const struct holes *known)
 
     for (size_t i = 0; e == 0 && known != NULL && i < known->n; i++)
         e = holes_add(&w->context.holes, known->at[i]);
-    if (w->context.holes.n > w->holes_seen) /* a scan may have found one, too */
+    if (w->context.holes.n > w->holes_seen) { /* a scan may have found one, too */
         w->unreadable_until_ns = w->job_due_ns = w->part[PART_PLAN].due_ns = 0;
+        if (w->job == JOB_REPLACE) /* the next load keeps the files of a damaged table */
+            unload(w);
+    }
     w->holes_seen = w->context.holes.n;
     return e;
 }

@@ -77,6 +77,14 @@ static void no_file_is_left_or_made_that_reaches_across_a_lost_pack(void **state
     assert_int_equal(selection.at[0].last, 9);
     at[0].is_misnamed = false;
     selection.n = 0;
+    at[0].last = 500; /* both have lost rows, and this one needs more packs */
+    at[0].day--;
+    assert_int_equal(table_plan(&facts, &selection), 1);
+    assert_int_equal(selection.n, 1);
+    assert_int_equal(selection.at[0].last, 9);
+    at[0].last = 3;
+    at[0].day++;
+    selection.n = 0;
     hole = &(struct tiers_hole){ .first = 10, .last = 12 };
     assert_int_equal(table_plan(&facts, &selection), 0);
     assert_int_equal(selection.n, 2);
