@@ -21,6 +21,8 @@ struct feed {
     void *buf;                   /* SCAN_BYTES */
     uint8_t after[SHA256_BYTES]; /* the next segment begins with it */
     bool knows_after;
+    bool may_overlap;
+    uint64_t overlap_last; /* the pack ends there, within the log's next segment; or 0 */
 };
 
 static int go_on(const struct feed *f, uint64_t bytes)
@@ -43,6 +45,19 @@ static int add_frames(struct feed *f, const struct packed *p, uint64_t next)
         return -EILSEQ;
     e = pack_writer_copy(f->writer, p->pack, &p->source, s);
     return e < 0 ? e : go_on(f, 0);
+}
+
+/* The segment is of a node with another size of segments, and cannot be shortened. Beyond the
+ * stub's name, it may have records that a failover has cut. */
+static int add_overlapping(struct feed *f, const struct packed *p)
+{
+    if (!f->may_overlap || p->segment->range.last > p->file.name.last)
+        return tiers_unavailable("an archived segment ends elsewhere than this node's own one did, "
+                                 "so it cannot copy that: use another node, or let another one "
+                                 "lead");
+    f->overlap_last = p->segment->range.last;
+    f->knows_after = false;
+    return add_frames(f, p, f->overlap_last + 1);
 }
 
 static int add_records(struct feed *f, struct scan *s, const struct segment *next)
@@ -93,8 +108,7 @@ static int add_segment(struct feed *f, const struct segment *s, const struct seg
         return e;
     p = tiers_is_packed(scan.file) ? tiers_packed(f->disk, scan.file) : NULL;
     if (p != NULL && p->file.name.stub && p->segment->range.last >= next->first)
-        e = tiers_unavailable("an archived segment ends elsewhere than this node's own one did, so "
-                              "it cannot copy that: use another node, or let another one lead");
+        e = add_overlapping(f, p);
     else if (p != NULL && origin != PACK_FROM_RECORDS)
         e = add_frames(f, p, next->first);
     else
@@ -162,10 +176,10 @@ int log_digest_before(struct disk *d, uint64_t first, uint8_t ret[SHA256_BYTES])
     return e;
 }
 
-int pack_segments_as(struct pack_writer *w, struct disk *d, const struct pack_request *r,
-                     uint64_t *ret_last)
+static int feed_segments(struct pack_writer *w, struct disk *d, const struct pack_request *r,
+                         bool may_overlap, uint64_t *ret_last)
 {
-    struct feed f = { w, d, r, aligned_alloc(LOG_ALIGN, SCAN_BYTES), { 0 }, false };
+    struct feed f = { w, d, r, aligned_alloc(LOG_ALIGN, SCAN_BYTES), .may_overlap = may_overlap };
     struct segment_list list = { 0 };
     int e = f.buf != NULL ? segment_list_read_brief(&list, d, r->first,
                                                     r->last < UINT64_MAX ? r->last + 1 : r->last)
@@ -177,6 +191,8 @@ int pack_segments_as(struct pack_writer *w, struct disk *d, const struct pack_re
     if (e == 0 && (s == NULL || s->first != r->first))
         e = -ENOENT;
     for (; e == 0 && s + 1 < list.at + list.n && s[1].first - 1 <= r->last; s++) {
+        if (f.overlap_last != 0)
+            break;
         if (r->bytes_max > 0 && s->first > r->first && pack_writer_bytes(w) >= r->bytes_max)
             break;
         e = segment_digest_before(d, s + 1, f.after);
@@ -188,11 +204,17 @@ int pack_segments_as(struct pack_writer *w, struct disk *d, const struct pack_re
         if (e == 0)
             e = add_segment(&f, s, s + 1);
         if (e == 0)
-            *ret_last = s[1].first - 1;
+            *ret_last = f.overlap_last ?: s[1].first - 1;
     }
     segment_list_fini(&list);
     free(f.buf);
     return e == 0 && *ret_last < r->first ? -ENOENT : e;
+}
+
+int pack_segments_as(struct pack_writer *w, struct disk *d, const struct pack_request *r,
+                     uint64_t *ret_last)
+{
+    return feed_segments(w, d, r, false, ret_last);
 }
 
 int pack_segments(struct pack_writer *w, struct disk *d, uint64_t first, uint64_t last,
@@ -201,5 +223,5 @@ int pack_segments(struct pack_writer *w, struct disk *d, uint64_t first, uint64_
 {
     const struct pack_request r = { first, last, bytes_max, PACK_FROM_FRAMES, pace, arg };
 
-    return pack_segments_as(w, d, &r, ret_last);
+    return feed_segments(w, d, &r, true, ret_last);
 }

@@ -30,7 +30,8 @@ struct pack_request {
  * record of the last whole segment, also after an error; first - 1 if there is none. */
 int pack_segments_as(struct pack_writer *w, struct disk *d, const struct pack_request *r,
                      uint64_t *ret_last);
-/* The same with PACK_FROM_FRAMES. */
+/* The same with PACK_FROM_FRAMES, for the bucket, whose packs may overlap. A stub's segment that
+ * reaches into the next one is the pack's last, and may end after `last`. */
 int pack_segments(struct pack_writer *w, struct disk *d, uint64_t first, uint64_t last,
                   uint64_t bytes_max, bool (*pace)(void *arg, uint64_t bytes), void *arg,
                   uint64_t *ret_last);

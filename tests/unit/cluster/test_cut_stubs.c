@@ -198,23 +198,43 @@ static void records_after_a_cut_stub_are_an_error_until_they_have_one(void **sta
     assert_true(is_known(&node.event[KEPT], base) < 0);
 }
 
-static void a_cut_segment_is_not_copied_into_another_pack(void **state)
+/* Packs the segment that the node has freed. */
+static int pack_first(uint64_t *ret_last)
 {
     struct byte_buffer b = { 0 };
     const struct byte_sink sink = byte_sink_memory(&b);
     char error[PACK_ERROR_BYTES];
     struct pack_writer *w;
     struct disk *d;
-    uint64_t last;
+    int e;
 
     assert_int_equal(disk_uring_open_beside(&d, node.dir), 0);
     tiers_set_reach(d, TIERS_ALL);
     assert_int_equal(pack_writer_open(&w, &sink, PACK_RIG_KEY, NULL, error), 0);
-    assert_int_equal(pack_segments(w, d, 1, free_to(0), 0, NULL, NULL, &last), -EREMOTEIO);
-    assert_non_null(strstr(tiers_error(), "use another node"));
+    e = pack_segments(w, d, 1, free_to(0), 0, NULL, NULL, ret_last);
+    assert_true(e == 0 || strstr(tiers_error(), "use another node") != NULL);
     pack_writer_close(w);
     free(b.data);
     d->ops->fini(d);
+    return e;
+}
+
+static void a_cut_segment_is_not_copied_into_another_pack(void **state)
+{
+    uint64_t last;
+
+    assert_int_equal(pack_first(&last), -EREMOTEIO);
+}
+
+static void a_segment_that_reaches_into_the_next_one_is_copied_whole(void **state)
+{
+    uint64_t last;
+
+    write_history(&other, 2 * MIB);
+    take_stub(&other, 0, other.list.n - 1);
+    assert_int_equal(pack_first(&last), 0);
+    assert_int_equal(last, other.list.at[0].next - 1);
+    assert_true(last > free_to(0));
 }
 
 static void what_was_to_be_freed_before_a_cut_is_not_freed_after_it(void **state)
@@ -241,6 +261,7 @@ int main(void)
         CUT_TEST(a_longer_stub_takes_over_from_one_that_was_cut),
         CUT_TEST(records_after_a_cut_stub_are_an_error_until_they_have_one),
         CUT_TEST(a_cut_segment_is_not_copied_into_another_pack),
+        CUT_TEST(a_segment_that_reaches_into_the_next_one_is_copied_whole),
         cmocka_unit_test(what_was_to_be_freed_before_a_cut_is_not_freed_after_it),
     };
 
