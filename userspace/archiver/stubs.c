@@ -22,17 +22,20 @@ struct match {
     uint64_t end;  /* of the stubs that follow the log's beginning without a gap */
 };
 
-/* The object of exactly this range that is known to have the stub, or NULL. */
+/* The object of exactly this range that is known to have the stub, or NULL. If two seem to have
+ * it, the stub of one has replaced the other's. */
 static struct catalog_object *known(const struct catalog *c, const struct pack_name *name)
 {
     const struct catalog_object range = { .first = name->first, .last = name->last };
+    struct catalog_object *o = NULL;
 
     for (size_t i = catalog_position(c, &range);
          i < c->n && c->at[i].first == name->first && c->at[i].last == name->last; i++) {
-        if (c->at[i].notes.has_stub && catalog_is_good(&c->at[i]))
-            return &c->at[i];
+        if (c->at[i].notes.has_stub && o != NULL)
+            return NULL;
+        o = c->at[i].notes.has_stub ? &c->at[i] : o;
     }
-    return NULL;
+    return o != NULL && catalog_is_good(o) ? o : NULL;
 }
 
 /* Do good packs with other stubs have all its records? */
