@@ -27,6 +27,7 @@
 #include "cluster/disk/base.h"
 #include "cluster/snapshot/checkpoint.h"
 #include "cluster/repair/repair.h"
+#include "cluster/write/log_private.h"
 
 #define PIECE_BYTES (512u << 10)
 #define ROOM_NS     (5 * NS_PER_S) /* until a full disk is tried again */
@@ -272,11 +273,15 @@ static int adopt_far(struct cluster *c, uint64_t now_ns)
     return e < 0 ? e : 1;
 }
 
-/* Does the damaged log, which is not open, go on right behind that place, or end before it? */
+/* Does the damaged log, which is not open, go on right behind that place, or end before it? Its
+ * last segment may reach across it, with entries that this node has confirmed. */
 static int goes_on_behind(struct cluster *c, uint64_t index)
 {
     struct segment_list list;
-    bool above = false, there = false;
+    struct mark mark = { 0 };
+    bool there = false;
+    bool above = twoslot_peek(c->disk, SEGMENT_MARK, MARK_MAGIC, &mark, sizeof mark) >= 0 &&
+                 mark.durable > index;
     int e = segment_list_read(&list, c->disk);
 
     for (size_t i = 0; e == 0 && i < list.n; i++) {

@@ -26,6 +26,12 @@ bool retention_may_move(const struct sim_node *n)
     return sim.rotten == 0 || sim.node[sim.rotten].epoch >= n->epoch;
 }
 
+bool retention_may_rot(const struct sim_node *n)
+{
+    return sim.newest == NULL || n->epoch >= sim.newest->epoch ||
+           retention_at(sim.newest, sim.newest->committed) <= 1;
+}
+
 static void retention_propose(struct sim_node *n, const sluice_v1_Begins *b)
 {
     uint8_t bytes[sluice_v1_Begins_size];

@@ -209,7 +209,8 @@ void rot_at_start(struct sim_node *n)
 
     if (chance(sim.rot_percent))
         flip_in_base(n);
-    if (!may_rot() || !chance(sim.rot_percent) || segment_list_read(&list, n->disk) < 0)
+    if (!may_rot() || !retention_may_rot(n) || !chance(sim.rot_percent) ||
+        segment_list_read(&list, n->disk) < 0)
         return;
     if (twoslot_peek(n->disk, SEGMENT_MARK, MARK_MAGIC, &mark, sizeof mark) >= 0 &&
         mark.cut_from == 0 && !flip_in_pack(n, true) &&
