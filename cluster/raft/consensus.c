@@ -112,7 +112,8 @@ static int consensus_send(struct cluster *c, bool stale, struct raft_update *u)
         }
         if (e < 0)
             return e;
-        e = c->environment.send(c->environment.arg, m);
+        e = m->type == RAFT_APPEND_ENTRIES ? standby_send(c, m)
+                                           : c->environment.send(c->environment.arg, m);
         if (m->type == RAFT_INSTALL_SNAPSHOT)
             c->control->offer_end(&m->install_snapshot);
         if (e < 0)
@@ -171,6 +172,8 @@ int consensus_step(struct cluster *c, struct raft_event *event)
         e = consensus_send(c, stale, &update);
     if (e < 0)
         return e;
+    if (raft_commit_index(&c->raft) > c->commit_index && (e = standby_committed(c)) < 0)
+        return cluster_fail(c, e, "a message to a standby: %s", strerror(-e));
     /* While it fetches, the engine speaks of entries that are not here yet. */
     if (!c->fetching && raft_commit_index(&c->raft) > c->commit_index)
         c->commit_index = raft_commit_index(&c->raft);

@@ -130,6 +130,13 @@ struct region {
     uint64_t told_index, told_ns;              /* to the others */
 };
 
+/* Entries that the engine has sent to a standby, and that wait for their commit. */
+struct withheld {
+    uint16_t node;
+    struct raft_append_entries next; /* the message that they go into, still without entries */
+    uint64_t last, sent_ms;
+};
+
 /* What the files of this room keep, beside the engine's own state. */
 struct engine {
     /* consensus.c */
@@ -163,6 +170,7 @@ struct engine {
 
     struct forward forward;
     struct region region;
+    struct withheld withheld[CLUSTER_MEMBERS_MAX];
 
     /* commit.c */
     struct block *answers, **answers_tail; /* in order of admission */
@@ -376,6 +384,8 @@ void region_fenced(struct cluster *c);               /* nothing more is said of 
 void region_changed(struct cluster *c);              /* the members, by what is applied */
 int region_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */
 uint64_t region_deadline_ns(const struct cluster *c, uint64_t now_ns);
+/* Of a leader. */
+bool region_has_two(struct cluster *c);
 /* Does this node know that no failover can take the entry back? */
 bool region_keeps(struct cluster *c, uint64_t index);
 /* For node_receive(). */
@@ -383,7 +393,13 @@ int region_told(struct cluster *c, uint16_t from, const void *body, size_t bytes
 /* May a member of that region come now, or leave? Else says what this leader waits for. */
 bool region_allows(struct cluster *c, uint8_t region, bool leaves, char *ret_why, size_t bytes);
 
+/* standby.c: the leader sends each AppendEntries through the first, and calls the second when its
+ * commit index has grown. Both return what the transport does. */
+int standby_send(struct cluster *c, const struct raft_message *m);
+int standby_committed(struct cluster *c);
+
 /* guard.c */
+bool guard_votes_in(const struct raft_configuration *members, raft_id node);
 int guard_start_term(struct cluster *c, bool sole_voter);
 /* Is the message's term one that this node may enter? */
 bool guard_epoch(const struct cluster *c, const struct raft_message *m);

@@ -339,7 +339,7 @@ bool guard_change(const struct cluster *c, const uint16_t *except, unsigned exce
     return true;
 }
 
-static bool votes_in(const struct raft_configuration *members, raft_id node)
+bool guard_votes_in(const struct raft_configuration *members, raft_id node)
 {
     for (unsigned i = 0; i < members->n; i++) {
         if (members->servers[i].id == node)
@@ -361,8 +361,8 @@ void guard_demotion(const struct cluster *c, struct raft_message *m)
     return;
 #endif
     if (change > raft_commit_index(r) && a->prev_log_index + a->n_entries >= change &&
-        votes_in(&r->configuration_committed, m->server_id) &&
-        !votes_in(&r->configuration, m->server_id))
+        guard_votes_in(&r->configuration_committed, m->server_id) &&
+        !guard_votes_in(&r->configuration, m->server_id))
         a->n_entries = a->prev_log_index < change ? (unsigned)(change - 1 - a->prev_log_index) : 0;
 }
 

@@ -64,12 +64,14 @@ uint64_t lag_ms(const struct cluster *c)
     return at != 0 ? node_now_ns(c) / NS_PER_MS - at : UINT64_MAX;
 }
 
+/* The last message may itself have brought the entries that it calls committed. */
 uint64_t lag_still_ms(const struct cluster *c)
 {
     const uint64_t since_ms = c->engine->following.still_ms;
 
     assert(since_ms <= c->heard_ms);
-    return since_ms != 0 && consensus_leader(c) != 0 && !consensus_leads(c)
+    return since_ms != 0 && consensus_leader(c) != 0 && !consensus_leads(c) &&
+                   log_last_index(c->log) == c->engine->following.last
                ? node_now_ns(c) / NS_PER_MS - since_ms
                : 0;
 }

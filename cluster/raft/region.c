@@ -273,6 +273,8 @@ bool region_allows(struct cluster *c, uint8_t region, bool leaves, char *ret_why
     return false;
 }
 
+bool region_has_two(struct cluster *c) { return region_members(c) == 0 && c->engine->region.two; }
+
 bool region_keeps(struct cluster *c, uint64_t index)
 {
     /* A node that does not lead has not counted the regions. */

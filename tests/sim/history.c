@@ -126,6 +126,7 @@ static struct history *begin(struct sim_node *n, uint64_t epoch)
     if (h == NULL)
         violation("no memory");
     h->epoch = epoch;
+    h->region = region_of(number_of(n));
     sim.history[epoch] = h;
     if (sim.newest == NULL || epoch > sim.newest->epoch)
         sim.newest = h;
@@ -268,6 +269,22 @@ static void check_receipt(const struct history *h, uint64_t shared, uint32_t num
                             : ", nor was it set aside");
 }
 
+/* Readers could not tell two entries of one epoch at one index apart. */
+static void check_standbys(const struct history *h)
+{
+    const struct history *was = h->parent;
+
+    for (uint64_t i = 1; i <= h->last && i <= was->committed; i++) {
+        if (h->term[i] >> CLUSTER_EPOCH_SHIFT != was->epoch || !was->entry[i].known ||
+            was->entry[i].term == h->term[i])
+            continue;
+        if (!sim.has_voted[was->epoch][h->region])
+            violation("epoch %" PRIu64 " keeps entry %" PRIu64 " of a deposed leader, though its "
+                      "region had no vote",
+                      h->epoch, i);
+    }
+}
+
 void history_check_end(void)
 {
     const uint64_t begins = retention_at(sim.newest, sim.newest->committed);
@@ -285,6 +302,8 @@ void history_check_end(void)
         const struct history *h = sim.history[epoch];
         uint64_t shared = h != NULL ? shared_with_newest(h) : 0;
 
+        if (h != NULL && h->parent != NULL)
+            check_standbys(h);
         for (uint32_t i = 1; h != NULL && i <= sim.number; i++)
             check_receipt(h, shared, i, &h->event[i]);
         for (uint32_t i = 0; h != NULL && i < h->formers; i++)

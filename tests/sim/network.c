@@ -130,6 +130,13 @@ int sim_send(void *arg, const struct raft_message *raft)
     ssize_t bytes;
 
     assert(to >= 1 && to <= NODES && to != from);
+    if (raft->type == RAFT_APPEND_ENTRIES) {
+        bool *has_voted = sim.has_voted[n->c->state.term >> CLUSTER_EPOCH_SHIFT];
+
+        has_voted[region_of(from)] = true;
+        has_voted[region_of(to)] |= guard_votes_in(&n->c->raft.configuration, to) ||
+                                    to == n->c->raft.leader_state.promotee_id;
+    }
     if (raft->type == RAFT_APPEND_ENTRIES_RESULT && raft->append_entries_result.rejected == 0 &&
         raft->append_entries_result.last_log_index > log_persisted_index(n->c->log))
         violation("node %u promises entry %llu, but has only %" PRIu64 " durably", from,

@@ -7,7 +7,8 @@
  *   - its lag is 0 exactly when no event follows its position
  *
  * One case is left out, because a position cannot show it: two logs have entries of one epoch, but
- * of different terms, at the same index (docs/subscriptions.md#design).
+ * of different terms, at the same index (docs/subscriptions.md#design). history.c checks that this
+ * happens only if the remaining region had votes.
  */
 #include "tests/sim/readers.h"
 

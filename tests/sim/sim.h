@@ -295,6 +295,7 @@ struct history {
     uint64_t last;            /* of the log that it began with */
     uint64_t term[INDEX_MAX]; /* of that log's entries */
     struct history *parent;
+    uint8_t region; /* that began it */
     uint64_t committed;
     struct committed_entry entry[INDEX_MAX];
     struct accepted event[NUMBERS_MAX + 1];
@@ -408,7 +409,8 @@ struct sim {
     struct operator operator;
     struct sim_plan plan;
     struct declared declared;
-    bool lies; /* a disk may, in this run */
+    bool has_voted[EPOCHS_MAX][3]; /* by region: a leader of the epoch gave a node there a vote */
+    bool lies;                     /* a disk may, in this run */
     struct lie lie;
     uint64_t lied;   /* how often one has */
     unsigned rotten; /* the node with rot; 0: none */
@@ -495,6 +497,7 @@ void rule_checks_delivered(struct applied *a, uint64_t placed, uint32_t slot);
 /* retention.c */
 void retention_send(struct sim_node *leader);
 bool retention_may_move(const struct sim_node *leader);
+bool retention_may_rot(const struct sim_node *n);
 /* Before a turn: the disk may fail while the node writes a new base. */
 void retention_fault(struct sim_node *n);
 /* Where the log begins, as entries up to there say; 0: they say nothing. And once that one more is

@@ -284,11 +284,70 @@ static void who_was_taken_out_meanwhile_is_not_waited_for(void **state)
     while (added == 1)
         regions_turn();
     assert_int_equal(added, 0);
+    regions_pass_ms(5); /* the entry is sent when it is committed, and gets lost */
     regions_cut_off(4, false);
     regions_cut_between(4, 6, true);
     begun_ns = regions_now_ns;
     assert_int_equal(regions_fail_over(4, 2), -EAGAIN);
     assert_true(regions_now_ns < begun_ns + 5 * NS_PER_S);
+}
+
+/* Its successor commits other entries at these indexes, and readers see those. */
+static void a_deposed_leader_leaves_no_entry_in_the_other_region(void **state)
+{
+    unsigned deposed = regions_leader_of(1), a = deposed == 1 ? 2 : 1, b = 6 - deposed - a;
+    const uint64_t last = log_last_index(regions_node[deposed].c->log);
+
+    (void)state;
+    regions_cut_off(a, true);
+    regions_cut_off(b, true);
+    regions_cut_between(a, b, false);
+    node_rig_fill(&regions_node[deposed].block, (uint16_t)deposed, 100000);
+    assert_true(cluster_link_submit(&regions_node[deposed].link, &regions_node[deposed].block));
+    regions_pass_ms(60);
+    assert_int_equal(log_last_index(regions_node[deposed].c->log), last + 1);
+    regions_cut_off(deposed, true);
+    regions_stop(deposed);
+    regions_commit_block(regions_leader_of(1));
+    regions_pass_ms(3000);
+    assert_int_equal(regions_fail_over(4, 2), 0);
+    assert_int_equal(regions_outcome[4].report.index, last);
+}
+
+static void standbys_hear_a_leader_whose_entries_wait_for_their_commit(void **state)
+{
+    const unsigned leader = regions_leader_of(1);
+    const uint64_t last = log_last_index(regions_node[leader].c->log);
+    const uint64_t begun_ms = regions_now_ns / NS_PER_MS;
+
+    (void)state;
+    for (unsigned n = 1; n <= 3; n++)
+        regions_node[n].starved = n != leader;
+    node_rig_fill(&regions_node[leader].block, (uint16_t)leader, 100000);
+    assert_true(cluster_link_submit(&regions_node[leader].link, &regions_node[leader].block));
+    regions_pass_ms(CLUSTER_ELECTION_MS * 2 / 3);
+    for (unsigned n = 4; n <= NODES; n++) {
+        assert_true(regions_node[n].c->heard_ms > begun_ms + CLUSTER_ELECTION_MS / 5);
+        assert_int_equal(log_last_index(regions_node[n].c->log), last);
+    }
+    for (unsigned n = 1; n <= 3; n++)
+        regions_node[n].starved = false;
+    regions_settle(1, NODES);
+    assert_true(log_last_index(regions_node[4].c->log) > last);
+}
+
+/* The last message says that its own entries are committed. */
+static void standbys_of_a_lost_region_have_not_stalled(void **state)
+{
+    const unsigned leader = regions_leader_of(1);
+
+    (void)state;
+    regions_commit_block(leader);
+    while (log_last_index(regions_node[4].c->log) < log_last_index(regions_node[leader].c->log))
+        regions_turn();
+    regions_part(true);
+    regions_pass_ms(1000);
+    assert_int_equal(lag_still_ms(regions_node[4].c), 0);
 }
 
 static void begin_switchover(unsigned leader, uint8_t region, int *ret)
@@ -653,6 +712,9 @@ int main(void)
         TEST(one_that_is_kept_does_not_hold_up_the_next),
         TEST(a_node_that_is_stopping_goes_over_with_its_next_start),
         TEST(who_was_taken_out_meanwhile_is_not_waited_for),
+        TEST(standbys_of_a_lost_region_have_not_stalled),
+        TEST(a_deposed_leader_leaves_no_entry_in_the_other_region),
+        TEST(standbys_hear_a_leader_whose_entries_wait_for_their_commit),
         TEST(a_switchover_that_waits_gives_way_to_one_back),
         TEST(a_region_that_is_alive_is_not_left_unasked),
         TEST(members_come_when_most_of_the_region_knows_of_the_last),

@@ -121,6 +121,7 @@ static void rot_is_mended_by_a_later_epoch_only_on_the_way_into_it(void **state)
     uint64_t last;
 
     (void)state;
+    regions_node[deposed].c->engine->region.two = false; /* it sends at once, as release 0.3 does */
     regions_cut_off(a, true);
     regions_cut_off(b, true);
     regions_cut_between(a, b, false);
@@ -255,6 +256,36 @@ static void a_fenced_node_with_rot_says_when_no_base_fits(void **state)
         assert_non_null(strstr(node_note(regions_node[1].c), "replace this node"));
 }
 
+/* The others have ended that segment earlier, and the base does not cover its last entries. */
+static void a_base_within_the_damaged_last_segment_removes_nothing(void **state)
+{
+    const unsigned leader = regions_leader_of(1);
+    struct segment_list list;
+    uint64_t last, first;
+
+    (void)state;
+    regions_work = true;
+    regions_commit_block(leader);
+    regions_settle(1, NODES);
+    last = log_last_index(regions_node[1].c->log);
+    regions_part(true);
+    for (unsigned i = 0; i < 12; i++)
+        regions_commit_block(leader);
+    regions_pass_ms(3000);
+    regions_stop(1);
+    rot(1, last);
+    others_fail_over();
+    first = segments_add(regions_leader_of(2), 1);
+    assert_true(first < last + 12);
+    others_begin_at(first);
+    regions_cut_off(1, false);
+    regions_start(1);
+    UNTIL(strstr(node_note(regions_node[1].c), "replace this node") != NULL);
+    assert_int_equal(segment_list_read(&list, regions_node[1].disk), 0);
+    assert_int_equal(list.n, 1);
+    segment_list_fini(&list);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, regions_setup, regions_teardown)
 
 int main(void)
@@ -265,6 +296,7 @@ int main(void)
         TEST(rot_is_mended_by_a_later_epoch_only_on_the_way_into_it),
         TEST(a_fenced_node_with_rot_takes_the_base_of_the_others),
         TEST(a_fenced_node_with_rot_says_when_no_base_fits),
+        TEST(a_base_within_the_damaged_last_segment_removes_nothing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
