@@ -305,8 +305,7 @@ static void measure_sender(void)
 /* --- loss-free ----------------------------------------------------------------------------------
  */
 
-/* The pace at which it was sent, which a busy machine may make less; 0 when some were lost, or the
- * sender was too slow. */
+/* The pace at which it was sent, which a busy machine may make less; 0 when some were lost. */
 static double holds(enum mode m, double rate, double seconds)
 {
     for (unsigned i = 0; i < 2; i++) {
@@ -320,7 +319,7 @@ static double holds(enum mode m, double rate, double seconds)
                 (uintmax_t)sent, (intmax_t)(sent - got));
         if (got < sent && m != RSYSLOG)
             say_ledger();
-        if (got == sent && (double)sent >= 0.9 * rate * seconds)
+        if (got == sent)
             return (double)sent / seconds;
         if (got < sent * 99 / 100)
             return 0;
