@@ -309,7 +309,7 @@ bench: ## measure: lines of "bench NAME VALUE UNIT"
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/run.sh build/release
 
-bench-page: ## measure for docs/performance.md and the README, and write them (20 minutes, root; PARTS repeats some)
+bench-page: ## measure for docs/performance.md and the README, and write them (30 minutes, root; PARTS repeats some)
 	@deploy/deps.sh
 	@$(MAKE) -s -j$$(nproc) BUILD=release all benches build/release/wan
 	@tests/bench/report.py --run $(PARTS)

@@ -48,7 +48,7 @@ NS = Unit("ns", 1, "ns")
 BYTES = Unit("bytes", 1, "bytes")
 RATIO = Unit("ratio", 1, "")
 
-# What keeps a part to the figures of the page, and the whole run to about 20 minutes on two cores.
+# What keeps a part to the figures of the page, and the whole run to about 30 minutes on two cores.
 SETTINGS = {
     "cluster": {"SLUICE_BENCH_CLUSTER_ONLY": "rate latency kill", "SLUICE_BENCH_CLUSTER_S": "5"},
     "subscribe": {"SLUICE_BENCH_SUBSCRIBE_ONLY": "readers"},
@@ -61,7 +61,7 @@ BEGINNING = """
 All figures are from one run on {machine}. The producer and all nodes share these cores and one disk. Events are trades
 of 128 bytes, sent in batches over TCP, unless a section says otherwise. Times of queries are medians.
 
-`make bench-page` repeats the run in about 20 minutes, as root, and lets [report.py](../tests/bench/report.py) write
+`make bench-page` repeats the run in about 30 minutes, as root, and lets [report.py](../tests/bench/report.py) write
 this page. `make bench` prints [more figures](#further-measurements), as lines `bench NAME VALUE UNIT`.
 `SLUICE_BENCHES=node make bench` runs one part, and `SLUICE_BENCH_DIR` says where the logs go (default `/tmp`).
 """
@@ -185,6 +185,8 @@ Each file in [tests/bench/](../tests/bench) describes its figures and settings.
 
 ## Known limits
 
+- Each event is hashed with SHA-256 by a worker, and again for the Merkle tree. A processor without SHA instructions
+  takes several times as long for that, and ingest is slower.
 - On a virtual machine, steal time lowers all rates, and `make bench` warns above 5 %. A host that throttles it also
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
   That hits single events much more than batches. The part `steady` shows whether a machine stalls like this.

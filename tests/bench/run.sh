@@ -27,6 +27,7 @@ trap 'rm -rf "$dir"' EXIT
 machine() {
   local cpu disk
   cpu=$(sed -n 's/^model name[^:]*: *//p' /proc/cpuinfo | head -n 1)
+  grep -qwE 'sha_ni|sha2' /proc/cpuinfo || cpu="${cpu:-$(uname -m)} without SHA instructions"
   disk=$(df --output=source,fstype "$SLUICE_BENCH_DIR" | awk 'NR == 2 { print $2 " on " $1 }')
   echo "machine $(nproc) cores, ${cpu:-$(uname -m)}, kernel $(uname -r), $disk"
 }
