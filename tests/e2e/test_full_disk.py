@@ -10,7 +10,7 @@ import pytest
 
 from rule_rig import in_file, put, reaches
 from sluice_cluster import Cluster
-from sluice_node import WORK, Node, Stream, at_end, expect, expect_equal, places, trade, wait_until, wire
+from sluice_node import WORK, Failed, Node, Stream, at_end, expect, expect_equal, places, trade, wait_until, wire
 from target_servers import Webhook
 
 MIB = 1 << 20
@@ -91,8 +91,16 @@ class Load:
     def check(self, node):
         """The node has every event with a receipt that was not removed on purpose."""
         wait_until(lambda: node.status().applied_index >= self.indexes[-1], "the node has all events")
-        first = node.status().first_index
-        expect_equal([i for i, _, _ in node.tail(first)], [i for i in self.indexes if i >= first], "indexes of events")
+        while True:
+            first = node.status().first_index
+            try:
+                held = [i for i, _, _ in node.tail(first)]
+                break
+            except Failed as why:  # retention may overtake a reader, and then says so
+                if "retention has removed the next events" not in str(why):
+                    raise
+                wait_until(lambda: node.status().first_index > first, "the log begins later")
+        expect_equal(held, [i for i in self.indexes if i >= first], "indexes of events")
 
 
 def test_defaults():
@@ -107,7 +115,9 @@ def test_defaults():
     load.prune(node)
     load.goes_on(node)
     load.fill(node)
+    first = node.status().first_index
     node.cli("config", "set", "retention.disk_percent", "50")
+    wait_until(lambda: node.status().first_index > first, "retention moves the beginning")
     load.goes_on(node)
     load.check(node)
     node.stop()

@@ -71,10 +71,16 @@ def how(node, source):
     return {verdict for _, _, verdict in places(stored(node.port, EVENTS[source]), N)}
 
 
-def expect_hole(node, records):
+def the_hole(node):
+    """A step that had failed for the lost pack is a problem until it is repeated."""
     wait_until(lambda: state(node).lost_events == N, "the status has the hole")
     well(node)
     hole, = node.json("archive", "status")["bucket"]["lost"]
+    return hole
+
+
+def expect_hole(node, records):
+    hole = the_hole(node)
     expect(records["before"] < hole["firstIndex"] <= records["lost"] <= hole["lastIndex"] < records["after"], hole)
     return hole
 
@@ -290,7 +296,7 @@ def test_backup_with_the_lost_records():
         accept(node, records["lost"], "--yes")
         expect_equal(how(node, "lost"), {"new"}, "sent again")
         expect(b"twice" in node.cli("backup", backup, code=4).stderr, "the reason")
-        hole, = node.json("archive", "status")["bucket"]["lost"]
+        hole = the_hole(node)
         node.cli("log", "prune", "--before", str(hole["lastIndex"] + 1), "--yes")
         wait_until(lambda: not files_of(bucket, records["lost"]), "the mark goes")
         expect(b"twice" in node.cli("backup", backup, code=4).stderr, "the reason, after retention")
@@ -308,8 +314,7 @@ def test_backup_begins_behind_the_hole():
     with node:
         problem(node, "no good pack")
         accept(node, records["after"], "--yes")
-        wait_until(lambda: state(node).lost_events == N, "the status has the hole")
-        hole, = node.json("archive", "status")["bucket"]["lost"]
+        hole = the_hole(node)
         for _ in range(2):
             expect_equal(node.json("backup", backup, "--skip-archived")["firstIndex"], hole["lastIndex"] + 1, "begins")
 
