@@ -119,6 +119,14 @@ def flip(path, offset):
         f.write(bytes([byte ^ 1]))
 
 
+def content(path):
+    try:
+        with open(path, "rb") as f:
+            return f.read()
+    except FileNotFoundError:
+        return None
+
+
 def test_cluster():
     """a node catches up from packs, and damaged packs are replaced from the others, running or at a start"""
     cluster = Cluster("mended", tls=False, log__scrub_pause_s=1, **SOON)
@@ -140,12 +148,14 @@ def test_cluster():
             late.stop()
         said = late.said()
         flip(path, offset)
+        damaged = content(path)
         if not running:
             done = late.cli("log", "verify", late.data, code=1)
             expect(os.path.basename(path).encode() in done.stdout + done.stderr, "verify names it")
             late.launch()
         late.heard("whole again", said)
         wait_until(lambda: late.cli("query", "--source", "one", code=None).stdout.count(b"\n") == 600, "it is whole")
+        wait_until(lambda: content(path) != damaged, "the pack is replaced")
     packed(late)
     expect_equal(events_of(late), wanted, "the events")
     cluster.stop()

@@ -3,6 +3,7 @@
  * verify or fetch one of them.
  */
 #include <inttypes.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -12,6 +13,9 @@
 #include "cluster/disk/stub.h"
 
 #define VERIFY_NS_MAX (600 * NS_PER_S)
+
+#define START_MS_MAX  10000
+#define START_POLL_MS 20
 
 #define VERIFY_OBJECTS 200 /* in one request */
 
@@ -391,6 +395,22 @@ static bool is_moving(struct archiver *a)
     is = a->facts.is_moving;
     pthread_mutex_unlock(&a->job.thread.lock);
     return is;
+}
+
+static bool is_starting(struct archiver *a)
+{
+    bool is;
+
+    pthread_mutex_lock(&a->job.thread.lock);
+    is = a->problem[0] == '\0' && (!a->is_listed || bucket_gate(a->bucket) == BUCKET_UNDECIDED);
+    pthread_mutex_unlock(&a->job.thread.lock);
+    return is && !job_stops(&a->job);
+}
+
+void archiver_await_start(struct archiver *a)
+{
+    for (int ms = 0; ms < START_MS_MAX && is_starting(a); ms += START_POLL_MS)
+        (void)poll(NULL, 0, START_POLL_MS);
 }
 
 int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,

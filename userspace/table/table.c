@@ -104,6 +104,19 @@ static int find_holes(const struct table *t, const struct cluster_tiers *tiers, 
 
 /* --- the job ---------------------------------------------------------------------------------- */
 
+static bool note_cluster(struct table *t, const struct cluster_status *status)
+{
+    bool has_owner;
+
+    pthread_mutex_lock(&t->job.thread.lock);
+    t->leader = status->leader;
+    if (t->owner[0] == '\0' && status->commit_index > 0)
+        text_hex_put(t->owner, status->cluster_id, sizeof status->cluster_id);
+    has_owner = t->owner[0] != '\0';
+    pthread_mutex_unlock(&t->job.thread.lock);
+    return has_owner;
+}
+
 /* Returns whether the node leads, and has applied all that earlier leaders committed. */
 static bool look_at_cluster(struct table *t, struct writer_moment *moment,
                             struct cluster_tiers *tiers)
@@ -116,12 +129,7 @@ static bool look_at_cluster(struct table *t, struct writer_moment *moment,
     moment->epoch = status.epoch;
     if (status.state == CLUSTER_LEADER)
         (void)cluster_tiers(cluster, tiers);
-    pthread_mutex_lock(&t->job.thread.lock);
-    t->leader = status.leader;
-    if (t->owner[0] == '\0' && status.commit_index > 0)
-        text_hex_put(t->owner, status.cluster_id, sizeof status.cluster_id);
-    pthread_mutex_unlock(&t->job.thread.lock);
-    return tiers->open && tiers->leads && t->owner[0] != '\0';
+    return note_cluster(t, &status) && tiers->open && tiers->leads;
 }
 
 /* A stub gets its mark a little after the log has recorded the loss, so the leader looks again,
@@ -516,10 +524,10 @@ int table_answer(struct table *t, const sluice_v1_TableRequest *request,
     if (node.state == CLUSTER_FENCED)
         return text_fail(why, BUCKET_WHY_BYTES, -EPERM,
                          "this node is fenced, so ask another: %.300s", node.note);
+    if (!note_cluster(t, &node))
+        return text_fail(why, BUCKET_WHY_BYTES, -EAGAIN, "this node has no log yet: ask again");
     pthread_mutex_lock(&t->job.thread.lock);
-    if (t->owner[0] == '\0')
-        e = text_fail(why, BUCKET_WHY_BYTES, -EAGAIN, "this node has no log yet: ask again");
-    else if (request->kind == sluice_v1_TableRequest_Kind_VERIFY)
+    if (request->kind == sluice_v1_TableRequest_Kind_VERIFY)
         e = begin_verification(t, why);
     *ret = (sluice_v1_TableResponse){ .has_status = true, .has_verification = true };
     ret->verification = t->verification;

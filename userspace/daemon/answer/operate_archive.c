@@ -53,6 +53,7 @@ int pipeline_archive(struct pipeline *p, const sluice_v1_ArchiveRequest *request
 
     if (p->archiver == NULL)
         return refuse(error, -ENOTSUP, "this node has no bucket: set archive.url");
+    archiver_await_start(p->archiver);
     e = archiver_answer(p->archiver, request, ret, error);
     /* A check of objects ends with the first bad one. */
     if (e == 0 && ret->packs_count == 1 && last->state == sluice_v1_ArchivePack_State_DAMAGED &&
