@@ -67,6 +67,7 @@ static bool day_is_within(const char *name, const struct holding_point *p)
 
 static int day_check(struct holdings *h, const char *name, const struct byte_buffer *text)
 {
+    const char *mark = strstr(name, DAYS_MARK);
     size_t wrong = 0;
     json_t *entries = text->bytes > 0 ? lines_settle((const char *)text->data, text->bytes, &wrong)
                                       : json_array();
@@ -74,6 +75,12 @@ static int day_check(struct holdings *h, const char *name, const struct byte_buf
     if (entries == NULL)
         return FAIL(h, -ENOMEM, "there is no memory for %s", name);
     json_decref(entries);
+    if (mark != NULL) {
+        struct bucket_object edition = { 0 };
+
+        snprintf(edition.name, sizeof edition.name, "%.*s.jsonl", (int)(mark - name), name);
+        return bucket_stat(h->bucket, h->call, &edition);
+    }
     return wrong > 0 || (text->bytes > 0 && text->data[text->bytes - 1] != '\n')
                ? damaged(h, name, "it has lines that are no entries")
                : 0;

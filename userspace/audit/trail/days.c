@@ -1,18 +1,22 @@
 /*
- * days.c - names, lists, reads and uploads the files of the audit trail's days.
+ * days.c - names, lists, reads, uploads and mends the files of the audit trail's days.
  */
 #include "audit/trail/days.h"
 
 #include <dirent.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
+#include "archive/catalog.h"
 #include "base/crypto/encrypted_file.h"
 #include "base/file.h"
 #include "base/text.h"
 #include "base/text_fault.h"
 
+#define ENDING        ".jsonl"
 #define DAY_BYTES_MAX (1u << 30)
 
 #define FAIL(code, ...) text_fail(d->call.why, sizeof d->call.why, code, __VA_ARGS__)
@@ -22,18 +26,31 @@ void days_name(uint64_t day, char ret[DAYS_NAME_BYTES])
     char time[TEXT_TIME_BYTES_MAX];
 
     text_time_put(time, day * TRAIL_DAY_NS);
-    snprintf(ret, DAYS_NAME_BYTES, "%.10s.jsonl", time);
+    snprintf(ret, DAYS_NAME_BYTES, "%.10s" ENDING, time);
 }
 
-static struct bucket_object object_of(uint64_t day, int edition)
+static struct bucket_object object_of(uint64_t day, int edition, const char *ending)
 {
-    struct bucket_object o = { .name = DAYS_IN_BUCKET };
-    const size_t ending = strlen(DAYS_IN_BUCKET "2026-12-21");
+    struct bucket_object o = { 0 };
+    char name[DAYS_NAME_BYTES];
 
-    days_name(day, o.name + strlen(DAYS_IN_BUCKET));
+    days_name(day, name);
     if (edition > 1)
-        snprintf(o.name + ending, sizeof o.name - ending, "_%d.jsonl", edition);
+        snprintf(o.name, sizeof o.name, DAYS_IN_BUCKET "%.10s_%d%s", name, edition, ending);
+    else
+        snprintf(o.name, sizeof o.name, DAYS_IN_BUCKET "%.10s%s", name, ending);
     return o;
+}
+
+/* Of a name without its folder. 0: it has another form or ending. */
+static int edition_of(const char *name, const char *ending)
+{
+    const char *at = name + strnlen(name, 10);
+    uint64_t n = 1;
+
+    if (*at == '_')
+        at = text_number(at + 1, &n);
+    return at != NULL && strcmp(at, ending) == 0 && n < INT_MAX ? (int)n : 0;
 }
 
 static void add_name(struct days_set *set, const char *name, bool has_editions)
@@ -42,9 +59,7 @@ static void add_name(struct days_set *set, const char *name, bool has_editions)
     uint64_t ns;
 
     snprintf(time, sizeof time, "%.10sT00:00:00Z", name);
-    if (strlen(name) > 10 &&
-        (strcmp(name + 10, ".jsonl") == 0 ||
-         (has_editions && strcmp(name + 10, "_2.jsonl") == 0)) &&
+    if (edition_of(name, ENDING) > 0 && (has_editions || name[10] != '_') &&
         text_time(time, strlen(time), &ns) == 0 && ns / TRAIL_DAY_NS < DAYS_MAX)
         set->has[ns / TRAIL_DAY_NS] = true;
 }
@@ -120,26 +135,34 @@ int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to)
     return e < 0 ? FAIL(e, DAYS_FOLDER "/%s: %s", name, strerror(-e)) : 0;
 }
 
-int days_editions(struct days *d, uint64_t day)
+static int note_edition(void *arg, const struct bucket_object *o)
 {
-    for (int n = 1;; n++) {
-        struct bucket_object o = object_of(day, n + 1);
-        const int e = bucket_stat(d->bucket, &d->call, &o);
+    struct days *d = arg;
 
-        if (e < 0)
-            return e == -ENOENT ? n : e;
-    }
+    d->edition = MAX(d->edition, edition_of(o->name + strlen(DAYS_IN_BUCKET), ENDING));
+    d->marked = MAX(d->marked, edition_of(o->name + strlen(DAYS_IN_BUCKET), DAYS_MARK));
+    return 0;
+}
+
+static int find_last_edition(struct days *d, uint64_t day, struct bucket_object *ret)
+{
+    const struct bucket_object stem = object_of(day, 1, "");
+    const struct bucket_listing l = { .prefix = stem.name, .each = note_edition, .arg = d };
+    int e;
+
+    d->edition = d->marked = 0;
+    e = bucket_list(d->bucket, &d->call, &l);
+    *ret = object_of(day, d->edition, ENDING);
+    return e ?: bucket_stat(d->bucket, &d->call, ret);
 }
 
 int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to)
 {
     const struct byte_sink sink = byte_sink_memory(to);
-    const int edition = days_editions(d, day);
-    struct bucket_object o = object_of(day, edition);
+    struct bucket_object o;
     char why[KEYRING_ERROR_BYTES], *data;
-    int e = edition < 0 ? edition : bucket_stat(d->bucket, &d->call, &o);
+    int e = find_last_edition(d, day, &o);
 
-    d->edition = edition;
     if (e < 0 || o.bytes == 0)
         return e;
     data = o.bytes <= DAY_BYTES_MAX ? malloc(o.bytes) : NULL;
@@ -185,12 +208,37 @@ static int append(const char *text, size_t bytes, void *buffer)
     return sink.write(sink.arg, text, bytes, ((struct byte_buffer *)buffer)->bytes);
 }
 
+static int create(struct days *d, struct bucket_object o, const struct byte_buffer *text)
+{
+    struct byte_buffer encrypted = { 0 };
+    const struct byte_buffer *body = d->ring != NULL ? &encrypted : text;
+    char why[KEYRING_ERROR_BYTES];
+    int e = 0;
+
+    if (d->ring != NULL) {
+        const struct byte_source plain = byte_source_memory(text->data, text->bytes, o.name);
+        const struct byte_sink sink = byte_sink_memory(&encrypted);
+
+        if ((e = encrypted_file_write(d->ring, o.name, &plain, &sink, why)) < 0)
+            e = FAIL(e, "%s", why);
+    }
+    o.bytes = body->bytes;
+    o.is_locked = true;
+    e = e ?: bucket_create(d->bucket, &d->call, &o, o.bytes > 0 ? (void *)body->data : "");
+    free(encrypted.data);
+    return e == -EEXIST ? 0 : e;
+}
+
+static int mark(struct days *d, uint64_t day, int edition)
+{
+    return edition > 1 ? create(d, object_of(day, edition, DAYS_MARK), &(struct byte_buffer){ 0 })
+                       : 0;
+}
+
 int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
 {
-    struct byte_buffer text = { 0 }, encrypted = { 0 };
-    const struct byte_buffer *body = d->ring != NULL ? &encrypted : &text;
-    struct bucket_object o = object_of(day, edition);
-    char why[KEYRING_ERROR_BYTES];
+    struct byte_buffer text = { 0 };
+    const struct bucket_object o = object_of(day, edition, ENDING);
     json_t *all = NULL;
     int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &all);
 
@@ -202,19 +250,55 @@ int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
             append("\n", 1, &text) < 0)
             e = FAIL(-ENOMEM, "there is no memory for %s", o.name);
     }
-    if (e == 0 && d->ring != NULL) {
-        const struct byte_source plain = byte_source_memory(text.data, text.bytes, o.name);
-        const struct byte_sink sink = byte_sink_memory(&encrypted);
-
-        if ((e = encrypted_file_write(d->ring, o.name, &plain, &sink, why)) < 0)
-            e = FAIL(e, "%s", why);
-    }
-    o.bytes = body->bytes;
-    o.is_locked = true;
-    if (e == 0)
-        e = bucket_create(d->bucket, &d->call, &o, o.bytes > 0 ? (void *)body->data : "");
+    e = e ?: create(d, o, &text) ?: mark(d, day, edition);
     json_decref(all);
     free(text.data);
-    free(encrypted.data);
-    return e == -EEXIST ? 0 : e;
+    return e;
+}
+
+/* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
+ * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it begins earlier
+ * than the node's oldest day, or with a loss, and that day may lack its beginning without saying
+ * so. */
+static int has_entries(struct days *d, uint64_t day, bool is_oldest)
+{
+    struct byte_buffer text = { 0 }, object = { 0 };
+    json_t *own = NULL, *uploaded = NULL;
+    struct trail_id first, theirs;
+    int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own);
+    bool has;
+
+    e = e ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
+    has = e == 0 && d->marked <= d->edition;
+    for (size_t i = 0, k = 0; has && i < json_array_size(own); i++) {
+        json_t *entry = json_array_get(own, i);
+
+        if (strcmp(lines_text(entry, "action"), TRAIL_LOSS) == 0)
+            continue;
+        while (k < json_array_size(uploaded) && !json_equal(entry, json_array_get(uploaded, k)))
+            k++;
+        has = k++ < json_array_size(uploaded);
+    }
+    if (e == 0 && !has && is_oldest && lines_id(json_array_get(own, 0), &first) &&
+        lines_id(json_array_get(uploaded, 0), &theirs) &&
+        (theirs.index < first.index || lines_loss(uploaded) != NULL))
+        e = -ENODATA;
+    json_decref(own);
+    json_decref(uploaded);
+    free(text.data);
+    free(object.data);
+    return e ?: has;
+}
+
+int days_mend(struct days *d, uint64_t day, bool is_oldest, bool may_write)
+{
+    int e = has_entries(d, day, is_oldest);
+
+    if (e < 0 || !may_write)
+        return e > 0 ? DAYS_HAS : DAYS_LACKS;
+    if (e > 0) /* the edition's writer may have stopped before the mark */
+        return (d->marked < d->edition ? mark(d, day, d->edition) : 0) ?: DAYS_HAS;
+    e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
+            ?: days_upload(d, day, MAX(d->edition + 1, d->marked), false);
+    return e == -ENODATA ? DAYS_LACKS : e ?: DAYS_ADDED;
 }

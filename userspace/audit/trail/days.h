@@ -8,6 +8,7 @@
  *                                 of base/crypto/encrypted_file.h. It is never overwritten
  *   BUCKET/audit/2026-12-21_2.jsonl   the next edition of a day that lacked entries of the log, as
  *                                 one of another history does. Readers take the last edition
+ *   BUCKET/audit/2026-12-21_2.mark    follows that edition, so that its loss is noticed. Empty
  *
  * A day is a number: the days since 1970, in UTC.
  *
@@ -25,6 +26,7 @@
 
 #define DAYS_FOLDER     "trail"
 #define DAYS_IN_BUCKET  "audit/"
+#define DAYS_MARK       ".mark"
 #define DAYS_POSITION   "position"
 #define DAYS_NAME_BYTES 24u
 #define DAYS_MAX        65536u
@@ -47,7 +49,7 @@ struct days {
     /* For a listing and an upload: reads a local day into an empty buffer, and vouches for it. */
     int (*read)(struct days *d, uint64_t day, struct byte_buffer *to);
     void *arg;
-    int edition; /* that days_read_bucket() has read last */
+    int edition, marked; /* what days_read_bucket() has read last, and that day's highest mark */
 };
 
 void days_name(uint64_t day, char ret[DAYS_NAME_BYTES]);
@@ -61,12 +63,15 @@ int days_list_bucket(struct days *d, struct days_set *set);
 /* These append to the buffer. */
 int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to);
 int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to);
-/* Returns the number of a day's editions in the bucket, which must have the first one. */
-int days_editions(struct days *d, uint64_t day);
 /* As lines_settle(), but damage is an error. */
 int days_settle(struct days *d, uint64_t day, const struct byte_buffer *text, json_t **ret);
 /* Writes a local day to the bucket. An edition that is there already is no error. Without
  * takes_short, a day that tells of a loss is not written, and the result is -ENODATA. */
 int days_upload(struct days *d, uint64_t day, int edition, bool takes_short);
+/* Compares a local day with the bucket's last edition, and adds the next one if that lacks entries
+ * and the local day is whole. An object that cannot be read is DAYS_LACKS, so that it does not hold
+ * the log. is_oldest: the node has no earlier day. */
+enum { DAYS_LACKS, DAYS_HAS, DAYS_ADDED };
+int days_mend(struct days *d, uint64_t day, bool is_oldest, bool may_write);
 
 #endif

@@ -135,7 +135,7 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
     char name[DAYS_NAME_BYTES], warning[256];
     json_t *uploaded;
 
-    d->edition = 0;
+    d->edition = d->marked = 0;
     if (p->uploaded.has[p->day] && (!p->local.has[p->day] || p->day == oldest)) {
         text.bytes = e == 0 && p->local.has[p->day] ? text.bytes : 0;
         e = add_beginning(d, p, &text);
@@ -154,7 +154,12 @@ static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_
         lines_warn(p->warning, sizeof p->warning, warning);
     }
     days_name(p->day, name);
-    if (d->edition > 1) { /* Object Lock protects only what was first */
+    if (d->marked > d->edition) {
+        snprintf(warning, sizeof warning,
+                 "edition %d of audit/%s is missing: an earlier one has other entries", d->marked,
+                 name);
+        lines_warn(p->warning, sizeof p->warning, warning);
+    } else if (d->edition > 1) { /* Object Lock protects only what was first */
         snprintf(warning, sizeof warning,
                  "this is edition %d of audit/%s: the earlier ones have other entries", d->edition,
                  name);

@@ -214,57 +214,15 @@ static int write_step(void *arg, struct job *j)
 
 /* --- to the bucket ---------------------------------------------------------------------------- */
 
-/* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
- * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it begins earlier
- * than the node's oldest day, or with a loss, and that day may lack its beginning without saying
- * so. */
-static int bucket_has_entries(struct days *d, uint64_t day, bool is_oldest)
-{
-    struct byte_buffer text = { 0 }, object = { 0 };
-    json_t *own = NULL, *uploaded = NULL;
-    struct trail_id first, theirs;
-    int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own);
-    bool has;
-
-    e = e ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
-    has = e == 0;
-    for (size_t i = 0, k = 0; has && i < json_array_size(own); i++) {
-        json_t *entry = json_array_get(own, i);
-
-        if (strcmp(lines_text(entry, "action"), TRAIL_LOSS) == 0)
-            continue;
-        while (k < json_array_size(uploaded) && !json_equal(entry, json_array_get(uploaded, k)))
-            k++;
-        has = k++ < json_array_size(uploaded);
-    }
-    if (e == 0 && !has && is_oldest && lines_id(json_array_get(own, 0), &first) &&
-        lines_id(json_array_get(uploaded, 0), &theirs) &&
-        (theirs.index < first.index || lines_loss(uploaded) != NULL))
-        e = -ENODATA;
-    json_decref(own);
-    json_decref(uploaded);
-    free(text.data);
-    free(object.data);
-    return e ?: has;
-}
-
-/* Returns 1 if the bucket has all entries of a day that it has, or else 0 or an error. A node that
- * has the whole day adds the next edition. An object that cannot be read must not hold the log, so
- * then the file stays, and the next day asks again. */
 static int compare_day(struct trail *t, struct days *d, uint64_t day, bool is_oldest)
 {
-    const int editions = days_editions(d, day);
-    int e = editions < 0 ? editions : bucket_has_entries(d, day, is_oldest);
+    const int e = days_mend(d, day, is_oldest, cluster_writes(t->cluster, PEER_VERSION_FINISH));
 
-    if (e != 0 || !cluster_writes(t->cluster, PEER_VERSION_FINISH))
-        return e > 0;
-    e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
-            ?: days_upload(d, day, editions + 1, false);
-    if (e == 0)
+    if (e == DAYS_ADDED)
         report_warn("audit_edition",
                     "a day of the audit trail in the bucket lacked entries of this log, and has a "
                     "new edition: see docs/audit.md");
-    return e == -ENODATA ? 0 : e;
+    return e < 0 ? e : e == DAYS_HAS;
 }
 
 /* A day's lines follow from committed records alone, and an object is only created, never replaced.
