@@ -138,10 +138,27 @@ static void assert_tree_from(uint64_t first)
     assert_true(merkle_same(&root[0], &root[1]));
 }
 
+static void restart(void)
+{
+    const struct tree_config config = { .dir = t.dir, .is_on = is_on, .frontier_of = frontier_of };
+
+    tree_close(t.tree);
+    assert_int_equal(tree_open(&t.tree, &config, &source), 0);
+    tree_watch_losses(t.tree, last_lost, NULL);
+}
+
+/* The tree then goes on behind all records that the log has now. */
+static void restart_behind_a_tile(void)
+{
+    for (unsigned i = 0; i <= TILE_LEAVES / 3; i++)
+        add_pack();
+    assert_tree_from(1);
+    restart();
+}
+
 /* The tree has a signed checkpoint, and then a pack that no checkpoint covers. */
 static int begin(void **state)
 {
-    const struct tree_config config = { .dir = t.dir, .is_on = is_on, .frontier_of = frontier_of };
     const size_t used = t.chain.n;
 
     chain_fini(&t.chain);
@@ -155,8 +172,7 @@ static int begin(void **state)
     sign(tree_from(1));
     chain_add(&t.chain, LOG_SEAL, "", 0);
     add_pack();
-    assert_int_equal(tree_open(&t.tree, &config, &source), 0);
-    tree_watch_losses(t.tree, last_lost, NULL);
+    restart();
     assert_tree_from(1);
     return 0;
 }
@@ -207,11 +223,28 @@ static void an_overtaken_checkpoint_leaves_the_newer_edge(void **state)
 
     add_pack();
     sign(higher = tree_from(1));
+    if (*(bool *)*state)
+        restart_behind_a_tile();
     sign(lower);
     assert_tree_from(1);
     at = tiles_find_edge(&t.tree->own.tiles, higher.size);
     assert_true(tiles_get_edge(&t.tree->own.tiles, &at, &edge));
     assert_int_equal(edge.index, higher.index);
+}
+
+static void a_void_checkpoint_ends_no_tree_after_a_restart(void **state)
+{
+    const uint64_t last = lose_pack();
+    struct frontier second;
+
+    mark_stub(last);
+    add_pack();
+    second = tree_from(last + 1);
+    sign(tree_from(1));
+    restart_behind_a_tile();
+    sign(second);
+    assert_tree_from(1);
+    assert_int_equal(t.tree->hole, 0); /* it has kept its own hashes of the lost records */
 }
 
 static void only_the_second_of_two_trees_behind_a_loss_is_void(void **state)
@@ -266,7 +299,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_node_that_learns_of_the_hole_late_takes_the_new_tree),
         TEST(no_other_tree_is_waited_for),
-        TEST(an_overtaken_checkpoint_leaves_the_newer_edge),
+        WITH(an_overtaken_checkpoint_leaves_the_newer_edge, false),
+        WITH(an_overtaken_checkpoint_leaves_the_newer_edge, true),
+        TEST(a_void_checkpoint_ends_no_tree_after_a_restart),
         WITH(only_the_second_of_two_trees_behind_a_loss_is_void, true),
         WITH(only_the_second_of_two_trees_behind_a_loss_is_void, false),
         TEST(a_node_that_gave_up_at_a_second_loss_returns_to_the_signed_tree),

@@ -165,6 +165,7 @@ static int load(void *arg, struct consumer_place *ret)
     if (e == 0 && (e = tree_fetch(t, t->own.now.index + 1)) > 0)
         e = resume(t, &last);
     (void)tree_is_behind_loss(t, t->own.now.first); /* the signer has to know that hole */
+    t->unread = t->own.now.index;
     ret->at = last;
     return e;
 }
@@ -276,15 +277,40 @@ static int take_events(struct tree *t, const struct log_record *r, const void *p
     return 0;
 }
 
+/* A checkpoint of this record competes with those in the later records, and a load may have gone on
+ * behind some of them. Records that are pruned or whose pack is away cannot count. */
+static int recall_stated(struct tree *t, uint64_t index)
+{
+    for (uint64_t i = MAX(index + 1, t->log.first(t->log.arg)); i <= t->unread; i++) {
+        struct log_record r;
+        const void *payload;
+        struct frontier f;
+        const int e = job_stops(&t->job) ? -EAGAIN : t->log.get(t->log.arg, i, &r, &payload);
+
+        if (tree_is_hole(e))
+            i = MAX(i, tree_archived(&t->log));
+        else if (e < 0)
+            return e;
+        else if (t->config.frontier_of(&r, payload, &f) && f.first == t->own.now.first)
+            t->stated = MAX(t->stated, f.index);
+        job_progress(&t->job);
+    }
+    t->unread = MIN(t->unread, index);
+    return 0;
+}
+
 /* Only a tree with another beginning is replaced, and then this returns CONSUMER_LOAD. Any other
  * difference is for the checkpoints' checks to report. */
 static int take_frontier(struct tree *t, const struct log_record *r, const void *payload)
 {
     struct frontier stated;
     uint64_t first;
+    int e;
 
     if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
         return 0;
+    if ((e = recall_stated(t, stated.index)) < 0)
+        return e;
     if (stated.first == t->own.now.first) {
         /* One that a later checkpoint has overtaken is not listed, and would cut off its edge. */
         if (stated.index < t->stated)

@@ -64,6 +64,7 @@ struct tree {
     const struct tiers_hole *awaited; /* an accepted loss whose hashes it lacks */
     uint64_t anew_ns;                 /* then a new tree begins behind that */
     uint64_t stated;    /* the last record that a checkpoint of this tree has covered */
+    uint64_t unread;    /* `stated` lacks the checkpoints in the records up to this one */
     uint64_t failed_at; /* the record that the last step could not read, or 0 */
     bool is_whole;      /* own.now ends with a record */
     uint64_t looked_for,
