@@ -156,6 +156,30 @@ static void a_node_writes_a_lost_edition_or_mark_again(void **state)
     assert_non_null(strstr(t.warning, "this is edition 3"));
 }
 
+static void the_oldest_day_fills_a_loss_within_it(void **state)
+{
+    upload(1, "a.!d");
+    assert_int_equal(mend(".b.d", true), DAYS_LACKS);
+    assert_int_equal(mend("ab.d", true), DAYS_ADDED);
+    assert_string_equal(listed(), "abd");
+}
+
+static void only_a_later_day_ends_a_loss_at_the_beginning(void **state)
+{
+    upload(1, "...!e");
+    assert_int_equal(mend("..c.e", true), DAYS_ADDED);
+    assert_string_equal(listed(), "!ce");
+    assert_non_null(strstr(t.warning, "incomplete"));
+    assert_int_equal(mend("..c.e", true), DAYS_HAS);
+    assert_int_equal(mend(".bc.e", true), DAYS_ADDED);
+    assert_string_equal(listed(), "!bce");
+    assert_int_equal(mend("...de", true), DAYS_LACKS);
+    assert_int_equal(mend("!bc.e", false), DAYS_HAS);
+    assert_int_equal(mend(".bc.e", false), DAYS_ADDED);
+    assert_string_equal(listed(), "bce");
+    assert_int_equal(mend(".bc.e", true), DAYS_HAS);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -164,6 +188,8 @@ int main(void)
         TEST(the_loss_of_the_last_edition_is_noticed),
         TEST(the_last_edition_counts_without_the_earlier_ones),
         TEST(a_node_writes_a_lost_edition_or_mark_again),
+        TEST(the_oldest_day_fills_a_loss_within_it),
+        TEST(only_a_later_day_ends_a_loss_at_the_beginning),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -235,7 +235,8 @@ static int mark(struct days *d, uint64_t day, int edition)
                        : 0;
 }
 
-int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
+/* loss: NULL, or an entry to begin with. */
+static int upload(struct days *d, uint64_t day, int edition, bool takes_short, json_t *loss)
 {
     struct byte_buffer text = { 0 };
     const struct bucket_object o = object_of(day, edition, ENDING);
@@ -244,6 +245,8 @@ int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
 
     if (e == 0 && !takes_short && lines_loss(all) != NULL)
         e = -ENODATA;
+    if (e == 0 && loss != NULL && json_array_insert(all, 0, loss) != 0)
+        e = FAIL(-ENOMEM, "there is no memory for %s", o.name);
     text.bytes = 0;
     for (size_t i = 0; e == 0 && i < json_array_size(all); i++) {
         if (json_dump_callback(json_array_get(all, i), append, &text, JSON_COMPACT) != 0 ||
@@ -256,20 +259,42 @@ int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
     return e;
 }
 
+int days_upload(struct days *d, uint64_t day, int edition, bool takes_short)
+{
+    return upload(d, day, edition, takes_short, NULL);
+}
+
+/* A node's oldest day may lack its beginning without saying so. -ENODATA: the bucket has an earlier
+ * entry. If it begins with a loss, *ret_loss gets that, with an id before the node's entries. */
+static int keep_beginning(const json_t *own, const json_t *uploaded, json_t **ret_loss)
+{
+    json_t *loss = json_array_get(uploaded, 0), *id;
+    const bool has_loss = strcmp(lines_text(loss, "action"), TRAIL_LOSS) == 0;
+    struct trail_id first, theirs;
+
+    if (!lines_id(json_array_get(own, 0), &first) ||
+        (lines_id(json_array_get(uploaded, has_loss), &theirs) && theirs.index < first.index))
+        return -ENODATA;
+    if (!has_loss)
+        return 0;
+    id = json_sprintf("%" PRIu64 "-%" PRIu64 "-0", first.epoch, first.index);
+    *ret_loss = json_incref(loss);
+    return json_object_set_new(loss, "id", id) == 0 ? 0 : -ENOMEM;
+}
+
 /* The bucket's day may be of another history: a clone was faster, or a failover has cut its end.
- * Returns 1 if it has all entries of this node's day, 0, or an error. -ENODATA: it begins earlier
- * than the node's oldest day, or with a loss, and that day may lack its beginning without saying
- * so. */
-static int has_entries(struct days *d, uint64_t day, bool is_oldest)
+ * Returns 1 if it has all entries of this node's day, and no loss that this day disproves; 0; or an
+ * error. */
+static int has_entries(struct days *d, uint64_t day, bool is_oldest, json_t **ret_loss)
 {
     struct byte_buffer text = { 0 }, object = { 0 };
     json_t *own = NULL, *uploaded = NULL;
-    struct trail_id first, theirs;
     int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own);
     bool has;
 
     e = e ?: days_read_bucket(d, day, &object) ?: days_settle(d, day, &object, &uploaded);
-    has = e == 0 && d->marked <= d->edition;
+    has = e == 0 && d->marked <= d->edition &&
+          (is_oldest || lines_loss(uploaded) == NULL || lines_loss(own) != NULL);
     for (size_t i = 0, k = 0; has && i < json_array_size(own); i++) {
         json_t *entry = json_array_get(own, i);
 
@@ -279,10 +304,8 @@ static int has_entries(struct days *d, uint64_t day, bool is_oldest)
             k++;
         has = k++ < json_array_size(uploaded);
     }
-    if (e == 0 && !has && is_oldest && lines_id(json_array_get(own, 0), &first) &&
-        lines_id(json_array_get(uploaded, 0), &theirs) &&
-        (theirs.index < first.index || lines_loss(uploaded) != NULL))
-        e = -ENODATA;
+    if (e == 0 && !has && is_oldest)
+        e = keep_beginning(own, uploaded, ret_loss);
     json_decref(own);
     json_decref(uploaded);
     free(text.data);
@@ -292,13 +315,16 @@ static int has_entries(struct days *d, uint64_t day, bool is_oldest)
 
 int days_mend(struct days *d, uint64_t day, bool is_oldest, bool may_write)
 {
-    int e = has_entries(d, day, is_oldest);
+    json_t *loss = NULL;
+    int e = has_entries(d, day, is_oldest, &loss);
 
     if (e < 0 || !may_write)
-        return e > 0 ? DAYS_HAS : DAYS_LACKS;
-    if (e > 0) /* the edition's writer may have stopped before the mark */
-        return (d->marked < d->edition ? mark(d, day, d->edition) : 0) ?: DAYS_HAS;
-    e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
-            ?: days_upload(d, day, MAX(d->edition + 1, d->marked), false);
-    return e == -ENODATA ? DAYS_LACKS : e ?: DAYS_ADDED;
+        e = e > 0 ? DAYS_HAS : DAYS_LACKS;
+    else if (e > 0) /* the edition's writer may have stopped before the mark */
+        e = (d->marked < d->edition ? mark(d, day, d->edition) : 0) ?: DAYS_HAS;
+    else
+        e = (d->ring == NULL ? catalog_check_keyless(d->bucket, &d->call) : 0)
+                ?: upload(d, day, MAX(d->edition + 1, d->marked), false, loss) ?: DAYS_ADDED;
+    json_decref(loss);
+    return e == -ENODATA ? DAYS_LACKS : e;
 }
