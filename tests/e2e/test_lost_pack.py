@@ -304,6 +304,47 @@ def test_backup_with_the_lost_records():
     expect_equal(sources(node.cli("query", "--dir", WORK + "/once", "--json")), dict.fromkeys(EVENTS, N), "events")
 
 
+def test_backup_after_a_failed_acceptance(s3):
+    """a command that cannot write the mark gives up nothing, so the backup goes on"""
+    backup = WORK + "/failed-backup"
+    with Node("failed", **in_store(s3.endpoint, REGION, KEY, SECRET, "s3://ticks/log")) as node:
+        index = fill(node)["lost"]
+        node.cli("backup", backup, "--config", node.config)
+    name, = (k for k in s3.newest("log/packs/") if has_record(k, index))
+    versions = s3.objects.pop(name)
+    s3.fail("PUT", ".lost", *[500] * 100)
+    with node:
+        problem(node, "no good pack")
+        expect(b".lost" in accept(node, index, "--yes", code=4).stderr, "the mark fails")
+    s3.objects[name] = versions
+    with node:
+        last = send(node, "later")
+        expect(node.json("backup", backup, "--config", node.config)["lastIndex"] >= last, "it has the new events")
+        expect_events(node, "lost", N)
+
+
+def test_mark_without_the_entry():
+    """a node that has stopped after it wrote the mark records the loss by itself"""
+    bucket, data = pathlib.Path(WORK, "marked-bucket"), WORK + "/marked-before"
+    with Node("marked", **EAGER, archive__url=str(bucket)) as node:
+        records = fill(node)
+    lose(bucket, records["lost"])
+    shutil.copytree(node.data, data)
+    before = shutil.copytree(bucket, WORK + "/marked-bucket-before")
+    with node:
+        problem(node, "no good pack")
+        accept(node, records["lost"], "--yes")
+    for path in files_of(bucket, records["lost"]):
+        shutil.copy(path, before + "/catalog")
+    for path, old in (bucket, before), (node.data, data):
+        shutil.rmtree(path)
+        os.rename(old, path)
+    with node:
+        hole = expect_hole(node, records)
+        wait_until(lambda: b"incomplete" in node.cli("query", "--count", code=None).stderr, "the stub has the mark")
+        expect_equal(node.status().lost_index, hole["lastIndex"], "the log's entry")
+
+
 def test_backup_begins_behind_the_hole():
     """it is continued, although its base is the last of the lost records"""
     bucket, backup = pathlib.Path(WORK, "behind-bucket"), WORK + "/behind-backup"

@@ -263,7 +263,7 @@ static struct archive_action check_changed(const struct archive_facts *f)
 }
 
 /* The newest first. A damaged pack without a replacement still has frames that can be read. A
- * fetched one may be the last good copy. */
+ * fetched one may be the last good copy. A lost one waits for the log's entry (archiver/loss.c). */
 static struct archive_action stub(const struct archive_facts *f)
 {
     struct archive_action a = { 0 };
@@ -277,7 +277,7 @@ static struct archive_action stub(const struct archive_facts *f)
             end = o->last;
         else if (chain_end(f, max(o->first, f->first) - 1, FINAL_GOOD) >= o->last)
             continue;
-        if (!may_try(f, o->notes.retry_ns))
+        if (!may_try(f, o->notes.retry_ns) || (o->has[CATALOG_LOST] && o->last > f->lost))
             continue;
         if (!o->notes.has_stub)
             a = (struct archive_action){ ARCHIVE_STUB, .object = o };

@@ -11,6 +11,7 @@
 
 #include "archiver/archiver_private.h"
 #include "base/report.h"
+#include "cluster/wire/peer_frame.h"
 
 #define LOOK_NS        (100 * NS_PER_MS) /* between two looks at a log that changes */
 #define POLL_NS_MIN    (250 * NS_PER_MS) /* between two lists */
@@ -67,7 +68,6 @@ static int look_at_log(struct archiver *a)
                   t.lacks_room > f->lacks_room || t.losses != a->loop.losses;
     if (t.losses != a->loop.losses) /* a short list would not show that pack */
         atomic_store(&a->is_stale, true);
-    a->loop.lost = t.lost;
     a->loop.losses = t.losses;
     pthread_mutex_lock(&a->job.thread.lock);
     f->freed = a->history == history ? f->freed : 0;
@@ -78,6 +78,7 @@ static int look_at_log(struct archiver *a)
     f->base = t.base;
     f->settled = t.settled;
     f->archived = t.archived;
+    f->lost = cluster_writes(a->cluster, PEER_VERSION_FINISH) ? t.lost : UINT64_MAX;
     f->local_bytes = t.segment_bytes + t.pack_bytes;
     f->leads = t.leads;
     f->runs_short = runs_short;

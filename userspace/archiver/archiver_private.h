@@ -26,12 +26,12 @@ struct archiver_loop {
     uint64_t gap;              /* its first record; 0: none */
     uint64_t turn_ns, poll_ns; /* the end of the last turn, and the pause after it */
     uint64_t whole_ns, sample_ns, owner_ns;
-    uint64_t retry_ns;     /* of the last step that has failed */
-    uint64_t noted_first;  /* in the bucket, by this process */
-    uint64_t noted_epoch;  /* in which it has compared that note with the log */
-    uint64_t pass_ns;      /* no round of facts.heal_from begins before then */
-    uint64_t unreadable;   /* the last record of the pack at which this step has failed; or 0 */
-    uint64_t lost, losses; /* as in struct cluster_tiers */
+    uint64_t retry_ns;    /* of the last step that has failed */
+    uint64_t noted_first; /* in the bucket, by this process */
+    uint64_t noted_epoch; /* in which it has compared that note with the log */
+    uint64_t pass_ns;     /* no round of facts.heal_from begins before then */
+    uint64_t unreadable;  /* the last record of the pack at which this step has failed; or 0 */
+    uint64_t losses;      /* as in struct cluster_tiers */
     size_t sample;
 };
 
@@ -133,7 +133,7 @@ int archiver_write_hole(struct archiver *a, struct bucket_call *call, uint64_t f
                         uint64_t last);
 /* The events of a pack, without those that it shares with the one before it, which may be NULL. */
 uint64_t archiver_events_after(const struct catalog_object *before, const struct catalog_object *o);
-/* For the job: a failover may have cut the entry that tells of a loss. */
+/* For the job: the entry that tells of a loss may have failed, or a failover may have cut it. */
 int archiver_repeat_loss(struct archiver *a);
 
 /* rehearsal.c. For a job that has nothing else to do. */

@@ -1,11 +1,12 @@
 /*
  * loss.c - an operator gives up a pack of which no copy is left.
  *
- *   1. An entry of the log makes all nodes ask the archive about the events up to the pack's end,
- *      so that no node calls one of the pack's events a duplicate from its own memory.
- *   2. The bucket gets the pack's tail from this node's stub, and then the mark. From then on, the
- *      pack counts as a good one that is frozen for ever.
- *   3. Each node's archiver writes a stub that says so, by which its readers know the hole.
+ *   1. The bucket gets the pack's tail from this node's stub, and then the mark. From then on, the
+ *      pack counts as a good one that is frozen for ever. A failure before that gives up nothing.
+ *   2. An entry of the log makes all nodes ask the archive about the events up to the pack's end,
+ *      so that no node calls one of the pack's events a duplicate from its own memory. A leader
+ *      that finds a mark without the entry adds it.
+ *   3. Only then does each node's archiver write a stub by which its readers know the hole.
  *
  * Nodes with different segments upload packs that overlap. A mark makes all packs with its records
  * void, so such packs are checked and given up together.
@@ -288,7 +289,7 @@ int archiver_repeat_loss(struct archiver *a)
     CATALOG_EACH (o, &a->catalog) {
         last = o->has[CATALOG_LOST] && o->last >= a->facts.first ? o->last : last;
     }
-    return a->facts.leads && last > a->loop.lost && cluster_writes(a->cluster, PEER_VERSION_FINISH)
+    return a->facts.leads && last > a->facts.lost
                ? commit_entry(a, &a->call, last, &(uint64_t){ 0 })
                : 0;
 }
@@ -393,19 +394,19 @@ static int check(struct loss *l, uint64_t record)
 static int give_up(struct loss *l, const sluice_v1_ArchivePack *all)
 {
     struct archiver *a = l->a;
-    int e = commit_entry(a, l->call, all->last, &l->entry);
+    int e = 0;
 
     CATALOG_EACH (o, &l->all) {
         e = e ?: archiver_write_hole(a, l->call, o->first, o->last);
     }
-    atomic_store(&a->is_stale, true);
-    job_wake(&a->job);
     if (e == 0)
         report_warn("archive_lost",
                     "the records %" PRIu64 " to %" PRIu64 " are given up, with %" PRIu64 " events",
                     all->first, all->last, all->events);
-    /* The second entry makes the other nodes list the bucket at once. */
+    /* The entry also makes the other nodes list the bucket at once. */
     e = e ?: commit_entry(a, l->call, all->last, &l->entry);
+    atomic_store(&a->is_stale, true);
+    job_wake(&a->job);
     CATALOG_EACH (o, &l->all) {
         l->object = *o;
         e = e ?: await_members(l);

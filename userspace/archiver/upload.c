@@ -310,7 +310,8 @@ static int pack_readable(struct upload *u, struct archive_action action,
 }
 
 /* A node may still read records whose loss was accepted since its last list. The log tells of a
- * loss first. Returns 1 if the pack has such records, and their hole was written in its place. */
+ * loss before a stub does. Returns 1 if the pack has such records, and their hole was written in
+ * its place. */
 static int keep_hole(struct upload *u)
 {
     struct archiver *a = u->a;

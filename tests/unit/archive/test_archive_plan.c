@@ -133,6 +133,17 @@ static void test_a_fetched_pack_stays_until_the_bucket_has_a_good_one(void **sta
     EXPECT(REST, 0, 0);
 }
 
+static void test_a_lost_pack_gets_its_stub_only_after_the_entry(void **state)
+{
+    struct catalog_object *o = add(1, 10, 1, "v");
+
+    o->has[CATALOG_LOST] = o->has[CATALOG_TAIL] = true;
+    f.base = f.archived = f.settled = 10;
+    EXPECT(REST, 0, 0);
+    f.lost = 10;
+    EXPECT(STUB, 1, 10);
+}
+
 static void test_a_cut_pack_gets_no_stub_and_is_removed_only_by_retention(void **state)
 {
     add(1, 20, 1, "vs");
@@ -315,6 +326,7 @@ int main(void)
         TEST(test_each_pack_is_read_again_before_its_records_are_freed),
         TEST(test_a_log_that_is_ahead_is_uploaded_in_time),
         TEST(test_a_fetched_pack_stays_until_the_bucket_has_a_good_one),
+        TEST(test_a_lost_pack_gets_its_stub_only_after_the_entry),
         TEST(test_a_cut_pack_gets_no_stub_and_is_removed_only_by_retention),
         TEST(test_retention_removes_a_pack_only_when_no_failover_can_undo_it),
         TEST(test_a_pack_that_fails_holds_up_no_upload),
