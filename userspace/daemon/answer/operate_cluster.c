@@ -685,8 +685,11 @@ int pipeline_audit(struct pipeline *p, const sluice_v1_AuditRequest *request,
 {
     char why[BUCKET_WHY_BYTES];
     json_t *page;
-    const int e = trail_answer(p->trail, request, &page, why);
+    int e;
 
+    if (p->archiver != NULL)
+        archiver_await_start(p->archiver);
+    e = trail_answer(p->trail, request, &page, why);
     if (e < 0)
         return refuse(error, e, "%s", why);
     ret->bytes = json_dumpb(page, (char *)ret->data, sizeof ret->data, JSON_COMPACT);
