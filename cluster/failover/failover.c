@@ -35,6 +35,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -432,10 +433,27 @@ static int promise_turn(struct cluster *c, uint64_t now_ns)
 /* --- the new epoch's first entries --------------------------------------------------------------
  */
 
+/* The chosen log's first entry that may be a deposed leader's, or 0. Standbys get only committed
+ * entries, but after a start they do not know that of their own. */
+static uint64_t first_uncertain(const struct failover *f)
+{
+    bool can_tell = f->report.silent_ms != UINT64_MAX;
+    uint64_t committed = 0;
+
+    for (unsigned i = 0; i < f->nodes; i++) {
+        const struct failover_node *n = &f->node[i];
+
+        can_tell |= n->voter;
+        if (epoch_of(n->seen.term) == epoch_of(f->log.term))
+            committed = MAX(committed, n->committed);
+    }
+    return can_tell && committed < f->log.index ? committed + 1 : 0;
+}
+
 static void make_audit(struct cluster *c)
 {
     struct failover *f = c->failover;
-    sluice_v1_Audit a = { .time_ns = f->time_ns };
+    sluice_v1_Audit a = { .time_ns = f->time_ns, .uncertain = first_uncertain(f) };
     int n;
 
     snprintf(a.actor, sizeof a.actor, "%s", f->request.actor);
@@ -446,6 +464,12 @@ static void make_audit(struct cluster *c)
     snprintf(a.result, sizeof a.result,
              "epoch %" PRIu64 " begins with the log of node %u, to index %" PRIu64, f->epoch,
              f->best, f->log.index);
+    if (a.uncertain != 0)
+        report_warn("failover_uncertain",
+                    "the entries %" PRIu64 " to %" PRIu64 " are kept, but the lost nodes may have "
+                    "committed others: a reader of theirs whose position is among these has to go "
+                    "back in front of them",
+                    a.uncertain, f->log.index);
     f->audit_bytes =
         (uint32_t)cluster_encode(f->audit, sizeof f->audit, sluice_v1_Audit_fields, &a);
 }
@@ -577,6 +601,7 @@ static void note_promise(struct failover *f, struct failover_node *n, const stru
     if (a->status == 0 && a->promised == f->epoch && (n->marks & FAILOVER_PROMISED) == 0) {
         n->marks |=
             FAILOVER_PROMISED; /* its log does not grow after that, so its first answer holds */
+        n->committed = MAX(a->committed, n->seen.started == a->started ? n->seen.committed : 0);
         n->seen = *a;
     } else if (a->status == -EEXIST || a->status == -ESTALE) {
         n->marks |= FAILOVER_REFUSED;

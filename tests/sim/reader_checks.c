@@ -7,13 +7,14 @@
  *   - its lag is 0 exactly when no event follows its position
  *
  * One case is left out, because a position cannot show it: two logs have entries of one epoch, but
- * of different terms, at the same index (docs/subscriptions.md#design). history.c checks that this
- * happens only if the remaining region had votes.
+ * of different terms, at the same index, and the position lies before that epoch's end
+ * (docs/subscriptions.md#design). history.c checks that the remaining region had votes then.
  */
 #include "tests/sim/readers.h"
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define ID         "%" PRIu64 "-%" PRIu64 "-%" PRIu32
 #define TERMS_KEPT 64u /* by a base */
@@ -218,17 +219,28 @@ static void check_lost(const struct program *p, const char *told)
                   number_of(p->node), p->node->epoch, p->number, ID_OF(&p->after), told);
 }
 
-void reader_checks_taken_back(struct program *p, const struct ingestion_id *resume)
+void reader_checks_taken_back(struct program *p, const struct record_source *log,
+                              const struct ingestion_id *resume)
 {
+    const uint64_t twins = sim.reader_twins;
+    uint64_t end = resume->index, uncertain = 0;
+
     check_lost(p, "is taken back");
-    if (!is_in(p->log, resume) || epoch_at(p->log, resume->index + 1) <= p->after.epoch)
+    while (end < p->log->committed && epoch_at(p->log, end + 1) <= p->after.epoch)
+        end++;
+    if (position_first_uncertain(log, end, &uncertain) < 0) /* the bucket may fail this time */
+        uncertain = resume->index + 1;
+    if (!is_in(p->log, resume) || resume->index != (uncertain > 0 ? MAX(uncertain - 1, 1) : end))
         violation("reader %u is taken back from " ID " to " ID
-                  ", which is not where the epoch ends",
+                  ", which is not where the certain part of the epoch ends",
                   p->number, ID_OF(&p->after), ID_OF(resume));
     undo(p, resume);
     p->after = *resume;
     p->has_undone = true;
     reader_checks_complete(p);
+    if (sim.reader_twins != twins && end + 1 >= log->first(log->arg))
+        violation("reader %u is taken back to " ID ", and keeps an entry of another term",
+                  p->number, ID_OF(resume));
     sim.reader_take_backs++;
 }
 

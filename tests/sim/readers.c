@@ -196,7 +196,7 @@ static void take_error(struct program *p, const struct record_source *log,
     if (error->position[0] != '\0' && ingestion_id_parse(&resume, error->position) < 0)
         violation("reader %u is given the position '%s'", p->number, error->position);
     if (error->code == CODE(TAKEN_BACK)) {
-        reader_checks_taken_back(p, &resume);
+        reader_checks_taken_back(p, log, &resume);
     } else if (error->code == CODE(LOG_BEGINS_LATER)) {
         reader_checks_missed(p, log, &resume);
     } else if (error->code == CODE(SUBSCRIPTION)) {

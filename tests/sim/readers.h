@@ -46,7 +46,8 @@ void reader_checks_complete(struct program *p);
 bool reader_checks_has_all(const struct program *p);
 
 /* These three are the errors that a program is told. */
-void reader_checks_taken_back(struct program *p, const struct ingestion_id *resume);
+void reader_checks_taken_back(struct program *p, const struct record_source *log,
+                              const struct ingestion_id *resume);
 void reader_checks_missed(struct program *p, const struct record_source *log,
                           const struct ingestion_id *resume);
 void reader_checks_refused(struct program *p, const struct record_source *log);

@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 #include <errno.h>
+#include <pb_decode.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -201,6 +202,57 @@ static void what_was_in_both_regions_is_not_of_the_new_log(void **state)
     assert_int_equal(regions_node[7].c->engine->region.index, 0);
 }
 
+static uint64_t uncertain_at(unsigned n)
+{
+    const struct failover *f = regions_node[n].c->failover;
+    pb_istream_t in = pb_istream_from_buffer(f->audit, f->audit_bytes);
+    sluice_v1_Audit audit;
+
+    assert_true(pb_decode_ex(&in, sluice_v1_Audit_fields, &audit, PB_DECODE_NULLTERMINATED));
+    return audit.uncertain;
+}
+
+/* Its successor has committed another entry there, which readers have seen. */
+static void the_entry_of_a_deposed_leader_is_uncertain(void **state)
+{
+    const unsigned left = regions_leader_of(1), a = left == 1 ? 2 : 1, b = 6 - left - a;
+    const uint64_t last = log_last_index(regions_node[left].c->log);
+    struct failover_request r = *two_of_three();
+
+    (void)state;
+    regions_cut_off(left, true);
+    node_rig_fill(&regions_node[left].block, (uint16_t)left, 100000);
+    assert_true(cluster_link_submit(&regions_node[left].link, &regions_node[left].block));
+    regions_pass_ms(5000);
+    regions_commit_block(regions_leader_of(1));
+    for (unsigned i = 1; i <= NODES; i++) {
+        if (i != left)
+            regions_stop(i);
+    }
+    regions_cut_off(left, false);
+    r.region = r.fresh[0].region = r.fresh[1].region = 1;
+    r.dead[0] = (uint16_t)a;
+    r.dead[1] = (uint16_t)b;
+    (void)regions_begin(left, r);
+    for (unsigned ms = 0; regions_epoch_of(left) == 1; ms++) {
+        assert_true(ms < WAIT_MS);
+        regions_turn();
+    }
+    assert_int_equal(uncertain_at(left), last + 1);
+}
+
+static void no_entry_of_a_standby_is_uncertain(void **state)
+{
+    (void)state;
+    regions_settle(1, NODES);
+    for (unsigned i = 1; i <= NODES; i++) {
+        if (i != 4)
+            regions_stop(i);
+    }
+    begin_epoch();
+    assert_int_equal(uncertain_at(4), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, regions_setup, regions_teardown)
 
 int main(void)
@@ -210,6 +262,8 @@ int main(void)
         TEST(a_dead_one_that_answers_is_not_dead),
         TEST(one_of_three_goes_on_with_new_ones),
         TEST(new_ones_with_part_of_the_log_vote),
+        TEST(the_entry_of_a_deposed_leader_is_uncertain),
+        TEST(no_entry_of_a_standby_is_uncertain),
         TEST(what_was_in_both_regions_is_not_of_the_new_log),
     };
 

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cluster/cluster.h"
+#include "cluster/core.h"
 #include "serve/subscribe/subscription.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/test_block.h"
@@ -580,6 +581,33 @@ static void a_position_of_an_epoch_that_the_log_lacks_takes_nothing_back(void **
     cut(1);
 }
 
+/* The lost nodes may have committed other entries from index 8 on. */
+static void a_reader_goes_back_in_front_of_uncertain_entries(void **state)
+{
+    const sluice_v1_Audit audit = { .uncertain = 8 };
+    sluice_v1_Subscribe q = { .after = "1-15-0" };
+    struct subscription *s = NULL;
+    struct sample_random r = { .state = 5 };
+    struct test_record *t;
+    sluice_v1_Error error;
+
+    (void)state;
+    make_log(&r, 10);
+    t = fake.record[++fake.last] = test_record_open(11, 2 << CLUSTER_EPOCH_SHIFT);
+    t->record.type = LOG_AUDIT;
+    t->record.payload_bytes =
+        (uint32_t)cluster_encode(t->payload, sizeof t->payload, sluice_v1_Audit_fields, &audit);
+    fake.committed = fake.last;
+    assert_int_equal(subscription_open(&s, &fake_log, &q, &error),
+                     sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
+    assert_memory_equal(error.position, "1-7-", 4);
+    strcpy(q.after, error.position);
+    subscription_close(subscribe(&q));
+    strcpy(q.after, "1-9-0"); /* a reader of this log gets there, too */
+    subscription_close(subscribe(&q));
+    cut(1);
+}
+
 static void a_prune_does_not_hide_that_events_were_taken_back(void **state)
 {
     const unsigned back = sluice_v1_ErrorCode_ERROR_TAKEN_BACK;
@@ -754,6 +782,7 @@ int main(void)
         cmocka_unit_test(a_reader_is_told_where_the_log_begins),
         cmocka_unit_test(a_cut_after_the_last_event_skips_nothing),
         cmocka_unit_test(a_position_of_an_epoch_that_the_log_lacks_takes_nothing_back),
+        cmocka_unit_test(a_reader_goes_back_in_front_of_uncertain_entries),
         cmocka_unit_test(a_prune_does_not_hide_that_events_were_taken_back),
         cmocka_unit_test(one_error_does_not_cover_events_that_expire_later),
         cmocka_unit_test(a_name_with_an_end_waits_only_for_the_acks_of_its_events),

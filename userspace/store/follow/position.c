@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <pb_decode.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -446,6 +447,18 @@ static enum follow_code check(const struct record_source *log, const struct inge
     return check_lost(log, at, first, last, ret);
 }
 
+/* The position in front of a record that a reader may not keep. */
+static int position_in_front(const struct record_source *log, uint64_t index, uint64_t epoch,
+                             struct ingestion_id *ret)
+{
+    const uint64_t first = log->first(log->arg);
+    const int e = position_of_record(log, index > first ? index - 1 : first, ret);
+
+    if (index <= first) /* no record in front of the first one has a later epoch than that */
+        *ret = (struct ingestion_id){ MIN(ret->epoch, epoch), index - 1, POSITION_RECORD_END };
+    return e;
+}
+
 /* The logs may diverge before the epoch's end. A node that has cut its own log knows where. */
 static enum follow_code go_back_to_cut(const struct record_source *log, struct follow_fault *ret)
 {
@@ -453,14 +466,8 @@ static enum follow_code go_back_to_cut(const struct record_source *log, struct f
     uint64_t cut = UINT64_MAX;
     int e = log->first_cut != NULL ? log->first_cut(log->arg, kept.epoch, NULL, &cut) : 0;
 
-    if (e == 0 && cut <= kept.index) {
-        const uint64_t first = log->first(log->arg);
-
-        e = position_of_record(log, cut > first ? cut - 1 : first, &kept);
-        if (cut <= first) /* no record in front of the first one has a later epoch than that */
-            kept = (struct ingestion_id){ MIN(kept.epoch, ret->resume.epoch), cut - 1,
-                                          POSITION_RECORD_END };
-    }
+    if (e == 0 && cut <= kept.index)
+        e = position_in_front(log, cut, ret->resume.epoch, &kept);
     if (e < 0)
         return fault_unreadable(ret, kept.index, e);
     /* A cut in front of the epoch has removed another one. */
@@ -469,13 +476,62 @@ static enum follow_code go_back_to_cut(const struct record_source *log, struct f
                : ret->code;
 }
 
+int position_first_uncertain(const struct record_source *log, uint64_t epoch_end, uint64_t *ret)
+{
+    sluice_v1_Audit audit = { 0 };
+    struct log_record r;
+    const void *payload;
+    const int e = log->get(log->arg, epoch_end + 1, &r, &payload);
+
+    if (e == 0 && r.type == LOG_AUDIT) {
+        pb_istream_t in = pb_istream_from_buffer(payload, r.payload_bytes);
+
+        if (!pb_decode_ex(&in, sluice_v1_Audit_fields, &audit, PB_DECODE_NULLTERMINATED))
+            return -EBADMSG;
+    }
+    *ret = audit.uncertain;
+    return e == -ENOENT || (e == -EREMOTEIO && tiers_hole_at(epoch_end + 1) != NULL) ? 0 : e;
+}
+
+/* A node that has cut nothing knows only what the failover has recorded. Record 1 has no events. */
+static enum follow_code go_back_to_certain(const struct record_source *log, uint64_t epoch_end,
+                                           struct follow_fault *ret)
+{
+    struct ingestion_id kept = ret->resume;
+    uint64_t uncertain = 0;
+    int e = position_first_uncertain(log, epoch_end, &uncertain);
+
+    if (e == 0 && (uncertain == 0 || uncertain > kept.index))
+        return ret->code;
+    e = e ?: position_in_front(log, MAX(uncertain, 2), ret->resume.epoch, &kept);
+    return e < 0 ? fault_unreadable(ret, kept.index, e) : fault_taken_back(ret, &kept, false);
+}
+
+static enum follow_code check_whole(const struct record_source *log, const struct ingestion_id *at,
+                                    bool has_no_term, struct follow_fault *ret)
+{
+    const uint64_t history = log->history(log->arg);
+    enum follow_code code = check(log, at, ret);
+
+    if (code == FOLLOW_TAKEN_BACK) {
+        const uint64_t epoch_end = ret->resume.index;
+
+        code = go_back_to_cut(log, ret);
+        if (code == FOLLOW_TAKEN_BACK && has_no_term)
+            code = go_back_to_certain(log, epoch_end, ret);
+    }
+    return log->history(log->arg) == history ? code : fault_log_cut(ret);
+}
+
 enum follow_code position_check(const struct record_source *log, const struct ingestion_id *at,
                                 struct follow_fault *ret_fault)
 {
-    const uint64_t history = log->history(log->arg);
-    enum follow_code code = check(log, at, ret_fault);
+    return check_whole(log, at, false, ret_fault);
+}
 
-    if (code == FOLLOW_TAKEN_BACK)
-        code = go_back_to_cut(log, ret_fault);
-    return log->history(log->arg) == history ? code : fault_log_cut(ret_fault);
+enum follow_code position_check_reader(const struct record_source *log,
+                                       const struct ingestion_id *at,
+                                       struct follow_fault *ret_fault)
+{
+    return check_whole(log, at, true, ret_fault);
 }

@@ -68,6 +68,16 @@ void position_guess_epoch(const struct record_source *log, struct ingestion_id *
 enum follow_code position_check(const struct record_source *log, const struct ingestion_id *at,
                                 struct follow_fault *ret_fault);
 
+/* The same for a reader that knows no term of its position. If events were taken back, it also goes
+ * back in front of the entries that the failover has kept without knowing them as committed. */
+enum follow_code position_check_reader(const struct record_source *log,
+                                       const struct ingestion_id *at,
+                                       struct follow_fault *ret_fault);
+
+/* Finds the first of those entries, from an epoch's last index. It is 0 if there are none, or if the
+ * failover's record is gone. Returns 0 or a negative errno. */
+int position_first_uncertain(const struct record_source *log, uint64_t epoch_end, uint64_t *ret);
+
 /* The result of a search for the last event, with which a later search can go on. */
 struct last_event {
     struct ingestion_id at; /* no event follows it up to `searched`; index 0: none is known */
