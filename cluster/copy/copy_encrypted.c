@@ -71,7 +71,7 @@ int copy_pack_replaces(struct disk *d, const struct pack_name *name)
 int copy_encrypted_base(struct disk *d, const struct log_base *b)
 {
     const struct byte_source plain = byte_source_memory(b->state, b->bytes, BASE_NAME);
-    struct byte_buffer state = { 0 };
+    struct buffer state = { 0 };
     const struct byte_sink to = byte_sink_memory(&state);
     struct log_base encrypted = *b;
     int e = encrypted_file_write(packed_access()->ring, BASE_NAME, &plain, &to, packed_error());

@@ -109,7 +109,7 @@ static int read_stored(struct disk *d, struct log_base *ret)
 
 int base_read(struct disk *d, struct log_base *ret)
 {
-    struct byte_buffer plain = { 0 };
+    struct buffer plain = { 0 };
     const struct byte_sink to = byte_sink_memory(&plain);
     struct byte_source from;
     struct log_base b;

@@ -252,7 +252,7 @@ static int write_records(struct cluster *c, struct pack_writer *w)
 }
 
 /* The log is cut next, so the pack is read back first. -EIO: it does not have the records. */
-static int check_pack(const struct byte_buffer *b, const struct orphan_head *h)
+static int check_pack(const struct buffer *b, const struct orphan_head *h)
 {
     const struct byte_source source = byte_source_memory(b->data, b->bytes, NEW);
     char error[PACK_ERROR_BYTES];
@@ -269,7 +269,7 @@ static int check_pack(const struct byte_buffer *b, const struct orphan_head *h)
 static int write_pack(struct cluster *c)
 {
     struct orphan *o = &c->recovery->orphan;
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     const struct byte_sink sink = byte_sink_memory(&b);
     char error[PACK_ERROR_BYTES];
     struct pack_writer *w = NULL;

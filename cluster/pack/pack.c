@@ -15,7 +15,7 @@
 
 struct unpacker {
     ZSTD_DCtx *zstd;
-    struct byte_buffer stored;
+    struct buffer stored;
     struct pack_record record[PACK_FRAME_RECORDS_MAX];
     _Alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
     uint8_t plain[PACK_FRAME_PLAIN_MAX];
@@ -47,7 +47,7 @@ static int altered(const struct byte_source *from, const struct pack_extent *x, 
 }
 
 int pack_read_piece(const struct pack *p, const struct byte_source *from,
-                    const struct pack_extent *x, struct byte_buffer *b, char *error)
+                    const struct pack_extent *x, struct buffer *b, char *error)
 {
     int e = ALLOC_GROW(b->data, b->room, x->bytes) ? 0 : -ENOMEM;
 
@@ -72,7 +72,7 @@ int pack_read_piece(const struct pack *p, const struct byte_source *from,
 static int read_whole(const struct pack *p, const struct byte_source *from,
                       const struct pack_extent *x, void **ret, char *error)
 {
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     void *plain = NULL;
     int e = pack_read_piece(p, from, x, &b, error);
 
@@ -303,7 +303,7 @@ int unpacker_open(struct unpacker **ret)
         free(u);
         return -ENOMEM;
     }
-    u->stored = (struct byte_buffer){ 0 };
+    u->stored = (struct buffer){ 0 };
     *ret = u;
     return 0;
 }

@@ -66,7 +66,7 @@ __attribute__((format(printf, 3, 4))) int pack_error(char *error, int e, const c
 
 /* Reads a piece into b, checks it and decrypts it. It stays compressed. */
 int pack_read_piece(const struct pack *p, const struct byte_source *from,
-                    const struct pack_extent *x, struct byte_buffer *b, char *error);
+                    const struct pack_extent *x, struct buffer *b, char *error);
 
 /* --- the columns of a frame (pack_columns.c) -------------------------------------------------- */
 

@@ -20,13 +20,13 @@ struct pack_writer {
     ZSTD_CCtx *zstd;
     struct cipher cipher;
     struct pack_trailer trailer;
-    struct byte_buffer piece;
+    struct buffer piece;
 
     struct pack_directory directory;
     struct pack_segment *segment;
     struct pack_frame *frame;
     struct pack_section *section;
-    struct byte_buffer held; /* the sections, compressed; their extents point here until the end */
+    struct buffer held; /* the sections, compressed; their extents point here until the end */
     size_t segments_room, frames_room, sections_room;
     struct pack_range range; /* of the frames that were written */
 
@@ -57,7 +57,7 @@ static int fail_chain(struct pack_writer *w, uint64_t index)
 /* Appends to the piece. */
 static int compress(struct pack_writer *w, const void *data, size_t bytes)
 {
-    struct byte_buffer *b = &w->piece;
+    struct buffer *b = &w->piece;
     size_t n = ZSTD_compressBound(bytes);
 
     if (w->failed < 0 || !ALLOC_GROW(b->data, b->room, b->bytes + n))
@@ -71,7 +71,7 @@ static int compress(struct pack_writer *w, const void *data, size_t bytes)
 
 static int write_piece(struct pack_writer *w, size_t plain_bytes, struct pack_extent *ret)
 {
-    struct byte_buffer *b = &w->piece;
+    struct buffer *b = &w->piece;
 
     if (w->failed < 0 || !ALLOC_GROW(b->data, b->room, b->bytes + CIPHER_TAG_BYTES))
         return fail(w, -ENOMEM);

@@ -62,7 +62,7 @@ static void measure(const char *name, const struct ticks *t, const struct pace *
     make_log(&c, t, pace);
     for (unsigned i = 0; i < ROUNDS; i++) {
         uint64_t begun = clock_read(CLOCK_THREAD_CPUTIME_ID);
-        struct byte_buffer b = chain_pack(&c, 1, c.n, ring);
+        struct buffer b = chain_pack(&c, 1, c.n, ring);
         uint64_t packed = clock_read(CLOCK_THREAD_CPUTIME_ID);
         const struct byte_source from = byte_source_memory(b.data, b.bytes, name);
         struct pack *p;

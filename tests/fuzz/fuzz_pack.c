@@ -41,7 +41,7 @@ enum {
 
 static char error[PACK_ERROR_BYTES];
 static struct keyring *ring;
-static struct byte_buffer sound[2];
+static struct buffer sound[2];
 static struct pack *model;
 static uint8_t file[1 << 16], frame[1 << 14], directory[1 << 12];
 
@@ -133,7 +133,7 @@ static size_t forge(unsigned over, const uint8_t *data, size_t size)
 /* A pack that opens can be joined and skimmed, and its segments can be made again. */
 static void use(const struct pack *p, const struct byte_source *from)
 {
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     const struct byte_sink to = byte_sink_memory(&b);
     const struct pack_record *records;
     struct unpacker *u;

@@ -13,10 +13,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 static void check_day(const struct log_record *r, const uint8_t *data, size_t bytes)
 {
-    const struct byte_buffer file = { (uint8_t *)strndup((const char *)data, bytes),
-                                      strnlen((const char *)data, bytes), 0 };
+    const struct buffer file = { .at = strndup((const char *)data, bytes),
+                                 .bytes = strnlen((const char *)data, bytes) };
     struct day_digests digests = { 0 };
-    struct byte_buffer right = { 0 };
+    struct buffer right = { 0 };
     struct trail_pass pass = { 0 };
 
     if (!digests_parse(&digests, (const char *)file.data))

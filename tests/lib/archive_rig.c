@@ -70,7 +70,7 @@ struct entry archive_rig_add(struct event_log *l, const uint8_t *event, size_t b
                            hash_content(PACK_RIG_KEY, event, bytes), d->timestamp_ns };
 }
 
-static uint64_t keep_local(struct disk *d, const struct byte_buffer *b, struct pack_name name)
+static uint64_t keep_local(struct disk *d, const struct buffer *b, struct pack_name name)
 {
     char text[PACK_FILE_NAME_BYTES];
     struct pack_output o;
@@ -86,7 +86,7 @@ static uint64_t keep_local(struct disk *d, const struct byte_buffer *b, struct p
     return b->bytes;
 }
 
-static uint64_t upload(struct disk *d, const struct byte_buffer *b)
+static uint64_t upload(struct disk *d, const struct buffer *b)
 {
     const struct byte_source from = byte_source_memory(b->data, b->bytes, "object");
     char locator[32], error[PACK_ERROR_BYTES];
@@ -107,7 +107,7 @@ static uint64_t upload(struct disk *d, const struct byte_buffer *b)
 uint64_t archive_rig_pack(const char *dir, uint64_t first, uint64_t last, enum sealed_tier to)
 {
     static uint64_t packs;
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     const struct byte_sink sink = byte_sink_memory(&b);
     char error[PACK_ERROR_BYTES], name[SEGMENT_NAME_BYTES];
     int fd = open(dir, O_RDONLY | O_DIRECTORY);

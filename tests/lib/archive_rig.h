@@ -16,7 +16,7 @@ extern struct archive_rig {
     bool is_slow; /* readers that do not wait get -EINPROGRESS */
     bool is_bare; /* new packs get no sections */
     uint64_t downloads;
-    struct byte_buffer *object;
+    struct buffer *object;
     size_t objects, room;
 } archive_rig;
 

@@ -95,10 +95,9 @@ void chain_write(const struct chain *c, uint64_t first, uint64_t last, struct pa
     assert(e == 0);
 }
 
-struct byte_buffer chain_pack(const struct chain *c, uint64_t first, uint64_t last,
-                              struct keyring *ring)
+struct buffer chain_pack(const struct chain *c, uint64_t first, uint64_t last, struct keyring *ring)
 {
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     const struct byte_sink to = byte_sink_memory(&b);
     char error[PACK_ERROR_BYTES];
     struct pack_writer *w;

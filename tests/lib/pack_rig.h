@@ -29,7 +29,7 @@ void chain_flush(struct chain *c);
 /* Gives the records first..last to w. A segment begins with the first one. */
 void chain_write(const struct chain *c, uint64_t first, uint64_t last, struct pack_writer *w);
 /* A whole pack of them, without sections. */
-struct byte_buffer chain_pack(const struct chain *c, uint64_t first, uint64_t last,
-                              struct keyring *ring);
+struct buffer chain_pack(const struct chain *c, uint64_t first, uint64_t last,
+                         struct keyring *ring);
 
 #endif

@@ -10,7 +10,7 @@
 #define TICKS_SYMBOLS 1000u
 
 struct ticks {
-    struct byte_buffer all; /* the encoded events, back to back */
+    struct buffer all; /* the encoded events, back to back */
     size_t *end;
     size_t n, room;
 };

@@ -66,7 +66,7 @@ static bool is_on(void *arg)
     return p->is_on;
 }
 
-static int fetch(void *arg, struct job *j, const char *name, struct byte_buffer *ret)
+static int fetch(void *arg, struct job *j, const char *name, struct buffer *ret)
 {
     return signer_fetch(provers[number_of(arg)].signer, j, name, ret);
 }

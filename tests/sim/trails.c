@@ -287,7 +287,7 @@ void trails_check_end(struct sim_node *n)
 void trails_check_bucket(struct archive_access *access)
 {
     struct days d = { -1, access->bucket, .ring = access->ring };
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     json_t *due, *entries;
     const char *who = "the trail in the bucket";
 

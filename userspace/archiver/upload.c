@@ -21,7 +21,7 @@ struct upload {
     struct sealed_list segments;
     uint64_t first, last; /* that it has packed, also after a failure */
     bool joins;           /* it takes the segments from the bucket's other packs */
-    struct byte_buffer pack;
+    struct buffer pack;
     struct catalog_object object;
 };
 

@@ -17,7 +17,7 @@ static int read_memory(void *arg, void *buf, size_t bytes, uint64_t offset)
 
 static int write_memory(void *arg, const void *buf, size_t bytes, uint64_t offset)
 {
-    struct byte_buffer *b = arg;
+    struct buffer *b = arg;
 
     assert(offset == b->bytes);
     if (!ALLOC_GROW(b->data, b->room, b->bytes + bytes))
@@ -33,7 +33,7 @@ struct byte_source byte_source_memory(const void *data, size_t bytes, const char
     return (struct byte_source){ read_memory, (void *)data, bytes, name };
 }
 
-struct byte_sink byte_sink_memory(struct byte_buffer *b)
+struct byte_sink byte_sink_memory(struct buffer *b)
 {
     return (struct byte_sink){ write_memory, b };
 }

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/output/buffer.h"
+
 struct byte_source {
     int (*read)(void *arg, void *buf, size_t bytes, uint64_t offset);
     void *arg;
@@ -25,14 +27,9 @@ struct byte_sink {
     void *arg;
 };
 
-struct byte_buffer {
-    uint8_t *data; /* the owner frees it */
-    size_t bytes, room;
-};
-
 /* These borrow their arguments. */
 struct byte_source byte_source_memory(const void *data, size_t bytes, const char *name);
-struct byte_sink byte_sink_memory(struct byte_buffer *b); /* grows b */
+struct byte_sink byte_sink_memory(struct buffer *b); /* grows b */
 
 /* Calls s->read, unless the range goes past the end. */
 int byte_source_read(const struct byte_source *s, void *buf, size_t bytes, uint64_t offset);

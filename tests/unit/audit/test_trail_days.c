@@ -26,7 +26,7 @@ static struct {
 
 /* A day is given as a text with a character for each record: a letter is an entry with that action,
  * '!' tells of a loss before that record, and '.' has no entry. */
-static int read_own(struct days *d, uint64_t day, struct byte_buffer *to)
+static int read_own(struct days *d, uint64_t day, struct buffer *to)
 {
     FILE *out = open_memstream((char **)&to->data, &to->bytes);
 

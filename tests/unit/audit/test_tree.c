@@ -30,7 +30,7 @@ static struct {
     uint64_t archived, lost_first, lost_last, archive_reads, trusted_last;
     struct {
         char name[SPAN_NAME_BYTES];
-        struct byte_buffer bytes;
+        struct buffer bytes;
     } span[4];
     struct merkle_hash leaf[LEAVES_MAX];
     struct ingestion_id at[LEAVES_MAX];
@@ -170,7 +170,7 @@ static bool beginning(void *arg, struct frontier *ret)
     return ret->first != 0;
 }
 
-static int fetch(void *arg, struct job *j, const char *name, struct byte_buffer *ret)
+static int fetch(void *arg, struct job *j, const char *name, struct buffer *ret)
 {
     const struct byte_sink to = byte_sink_memory(ret);
 
@@ -620,7 +620,7 @@ static void a_new_node_takes_the_tiles_of_a_checkpoint_from_the_bucket(void **st
 static void no_altered_span_enters_the_tree(void **state)
 {
     uint64_t size[4];
-    struct byte_buffer *b = &t.span[1].bytes;
+    struct buffer *b = &t.span[1].bytes;
 
     fill_bucket(30, size);
     for (size_t i = 8; i < b->bytes; i += 29) {

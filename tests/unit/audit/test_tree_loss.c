@@ -84,7 +84,7 @@ static uint64_t lose_pack(void)
 
 static void mark_stub(uint64_t last)
 {
-    const struct byte_buffer b = chain_pack(&t.chain, last - 1, last, NULL);
+    const struct buffer b = chain_pack(&t.chain, last - 1, last, NULL);
     const struct byte_source from = byte_source_memory(b.data, b.bytes, "object");
     char error[PACK_ERROR_BYTES];
     struct disk *d;

@@ -78,7 +78,7 @@ static void bad_keys_are_refused_and_never_shown(void **state)
 }
 
 static int decrypt(struct keyring *ring, const char *label, const void *data, size_t bytes,
-                   struct byte_buffer *ret)
+                   struct buffer *ret)
 {
     const struct byte_source from = byte_source_memory(data, bytes, "F");
     const struct byte_sink to = byte_sink_memory(ret);
@@ -91,7 +91,7 @@ static void files_come_back_whole_or_not_at_all(void **state)
 {
     static const size_t sizes[] = { 0, 1, CHUNK - 1, CHUNK, 2 * CHUNK, 2 * CHUNK + 1 };
     static uint8_t text[3 * CHUNK];
-    struct byte_buffer stored = { 0 }, back = { 0 };
+    struct buffer stored = { 0 }, back = { 0 };
     const struct byte_sink to = byte_sink_memory(&stored);
     struct keyring *ring;
 

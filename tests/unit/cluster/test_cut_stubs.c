@@ -201,7 +201,7 @@ static void records_after_a_cut_stub_are_an_error_until_they_have_one(void **sta
 /* Packs the segment that the node has freed. */
 static int pack_first(uint64_t *ret_last)
 {
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     const struct byte_sink sink = byte_sink_memory(&b);
     char error[PACK_ERROR_BYTES];
     struct pack_writer *w;

@@ -49,7 +49,7 @@ static void add_events(struct chain *c, unsigned events, unsigned per_block)
 static void seal(struct chain *c) { chain_add(c, LOG_SEAL, "", 0); }
 
 /* Compares each frame with the chain, last first, since frames do not depend on each other. */
-static struct pack *expect_chain(const struct byte_buffer *b, struct keyring *ring,
+static struct pack *expect_chain(const struct buffer *b, struct keyring *ring,
                                  const struct chain *c, uint64_t first, uint64_t last)
 {
     const struct byte_source from = byte_source_memory(b->data, b->bytes, "P");
@@ -115,7 +115,7 @@ static void every_record_comes_back_whatever_it_holds(void **state)
     for (uint32_t i = 0; i < 7; i++)
         chain_add(&c, LOG_EVENTS, noise, sizeof noise - i);
     for (unsigned i = 0; i < 2; i++) {
-        struct byte_buffer b = chain_pack(&c, 1, c.n, rings[i]);
+        struct buffer b = chain_pack(&c, 1, c.n, rings[i]);
         struct pack *p = expect_chain(&b, rings[i], &c, 1, c.n);
 
         assert_true(p->segments == 3 && p->segment[0].frames > 1 && p->segment[2].frames > 2);
@@ -130,10 +130,10 @@ static void every_record_comes_back_whatever_it_holds(void **state)
     chain_fini(&c);
 }
 
-static struct byte_buffer with_sections(const struct chain *c, uint64_t first, uint64_t last,
-                                        struct keyring *ring)
+static struct buffer with_sections(const struct chain *c, uint64_t first, uint64_t last,
+                                   struct keyring *ring)
 {
-    struct byte_buffer b = { 0 };
+    struct buffer b = { 0 };
     const struct byte_sink to = byte_sink_memory(&b);
     struct pack_writer *w;
 
@@ -160,7 +160,7 @@ static struct chain small_segments(unsigned n)
     return c;
 }
 
-static int copy(struct pack_writer *w, const struct byte_buffer *b, struct keyring *ring)
+static int copy(struct pack_writer *w, const struct buffer *b, struct keyring *ring)
 {
     const struct byte_source from = byte_source_memory(b->data, b->bytes, "P");
     struct pack *p;
@@ -176,8 +176,8 @@ static void packs_are_joined_under_the_newest_key(void **state)
 {
     struct keyring *a = ring_of(KEY_A), *b = ring_of(KEY_B), *both = ring_of(KEY_A ";" KEY_B);
     struct chain c = small_segments(3);
-    struct byte_buffer one = with_sections(&c, 1, 3, NULL), three = with_sections(&c, 7, 9, a);
-    struct byte_buffer all = { 0 };
+    struct buffer one = with_sections(&c, 1, 3, NULL), three = with_sections(&c, 7, 9, a);
+    struct buffer all = { 0 };
     const struct byte_sink to = byte_sink_memory(&all);
     struct byte_source from;
     struct pack_writer *w;
@@ -234,7 +234,7 @@ static void any_changed_or_missing_byte_is_found(void **state)
     struct chain c = small_segments(2);
 
     for (unsigned i = 0; i < 2; i++) {
-        struct byte_buffer b = with_sections(&c, 1, 6, rings[i]);
+        struct buffer b = with_sections(&c, 1, 6, rings[i]);
 
         for (size_t at = 0; at < b.bytes; at++) {
             b.data[at] ^= (uint8_t)(1 << at % 8);
@@ -253,7 +253,7 @@ static void any_changed_or_missing_byte_is_found(void **state)
 static void a_payload_that_does_not_fit_the_chain_is_found(void **state)
 {
     struct chain c = small_segments(1);
-    struct byte_buffer b;
+    struct buffer b;
 
     ((struct block_header *)c.at[1].payload)->node++;
     b = chain_pack(&c, 1, 3, NULL);
@@ -268,7 +268,7 @@ static void wrong_keys_and_forged_checksums_have_their_sentences(void **state)
 {
     struct keyring *a = ring_of(KEY_A), *b = ring_of(KEY_B), *x = ring_of("echo a " HEX("9999"));
     struct chain c = small_segments(1);
-    struct byte_buffer p = chain_pack(&c, 1, 3, a), again = chain_pack(&c, 1, 3, a);
+    struct buffer p = chain_pack(&c, 1, 3, a), again = chain_pack(&c, 1, 3, a);
     struct pack_trailer t;
 
     assert_memory_not_equal(p.data, again.data, 16);

@@ -33,7 +33,7 @@ static struct {
     struct log_origin at[RECORDS + 1]; /* the chain after each record */
     struct log_damage damage;
     char error[LOG_ERROR_BYTES];
-    struct byte_buffer object; /* the one pack in the bucket */
+    struct buffer object; /* the one pack in the bucket */
     bool away;
     unsigned fetches;
 } t;

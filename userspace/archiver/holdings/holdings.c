@@ -26,18 +26,19 @@ static int damaged(struct holdings *h, const char *name, const char *why)
     return FAIL(h, -EILSEQ, "%s/%s is damaged: %s", bucket_url(h->bucket), name, why);
 }
 
-static int read_stored(struct holdings *h, const struct bucket_object *o, struct byte_buffer *ret)
+static int read_stored(struct holdings *h, const struct bucket_object *o, struct buffer *ret)
 {
     free(ret->data);
-    *ret = (struct byte_buffer){ o->bytes <= OBJECT_BYTES_MAX ? malloc(o->bytes + 1) : NULL,
-                                 o->bytes, o->bytes + 1 };
+    *ret = (struct buffer){ .data = o->bytes <= OBJECT_BYTES_MAX ? malloc(o->bytes + 1) : NULL,
+                            .bytes = o->bytes,
+                            .room = o->bytes + 1 };
     return ret->data != NULL ? bucket_read(h->bucket, h->call, o, ret->data, o->bytes, 0)
                              : FAIL(h, -ENOMEM, "there is no memory for %s", o->name);
 }
 
-static int convert(struct holdings *h, const char *name, struct byte_buffer *b, bool encrypts)
+static int convert(struct holdings *h, const char *name, struct buffer *b, bool encrypts)
 {
-    struct byte_buffer result = { 0 };
+    struct buffer result = { 0 };
     const struct byte_source from = byte_source_memory(b->data, b->bytes, name);
     const struct byte_sink to = byte_sink_memory(&result);
     const int e = (encrypts ? encrypted_file_write : encrypted_file_read)(h->ring, name, &from, &to,
@@ -48,8 +49,7 @@ static int convert(struct holdings *h, const char *name, struct byte_buffer *b, 
     return e;
 }
 
-static int decrypt(struct holdings *h, const struct holding *k, const char *name,
-                   struct byte_buffer *b)
+static int decrypt(struct holdings *h, const struct holding *k, const char *name, struct buffer *b)
 {
     return k->is_encrypted && encrypted_file_is(b->data, b->bytes) ? convert(h, name, b, false) : 0;
 }
@@ -65,7 +65,7 @@ static bool day_is_within(const char *name, const struct holding_point *p)
     return strcmp(name, day) < 0;
 }
 
-static int day_check(struct holdings *h, const char *name, const struct byte_buffer *text)
+static int day_check(struct holdings *h, const char *name, const struct buffer *text)
 {
     const char *mark = strstr(name, DAYS_MARK);
     size_t wrong = 0;
@@ -86,7 +86,7 @@ static int day_check(struct holdings *h, const char *name, const struct byte_buf
                : 0;
 }
 
-static int key_check(struct holdings *h, const char *name, const struct byte_buffer *text)
+static int key_check(struct holdings *h, const char *name, const struct buffer *text)
 {
     struct note_keys *keys = calloc(1, sizeof *keys);
     const char *why;
@@ -103,7 +103,7 @@ static int key_check(struct holdings *h, const char *name, const struct byte_buf
 static int add_key(void *arg, const struct bucket_object *o)
 {
     struct holdings *h = arg;
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     const int e = read_stored(h, o, &text);
 
     if (e == 0)
@@ -117,7 +117,7 @@ static bool index_is_within(const char *name, const struct holding_point *p)
     return strtoull(name, NULL, 10) <= p->index;
 }
 
-static int note_check(struct holdings *h, const char *name, const struct byte_buffer *text)
+static int note_check(struct holdings *h, const char *name, const struct buffer *text)
 {
     char why[NOTE_WHY_BYTES];
     struct note n;
@@ -139,7 +139,7 @@ static int note_check(struct holdings *h, const char *name, const struct byte_bu
                 name, why);
 }
 
-static int span_check(struct holdings *h, const char *name, const struct byte_buffer *plain)
+static int span_check(struct holdings *h, const char *name, const struct buffer *plain)
 {
     struct span span;
 
@@ -257,7 +257,7 @@ static int name_thaw(struct holdings *h, const struct bucket_object *o, int e)
 /* Bytes may be damaged on their way, so only a second failure counts. */
 int holding_check(struct holdings *h, const struct holding *k, const struct bucket_object *o)
 {
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     int e = -EILSEQ;
 
     assert(k->form == HOLDING_OBJECTS);
@@ -285,7 +285,7 @@ int holding_copy(struct holdings *h, const struct holding *k, const struct bucke
                  struct bucket *to)
 {
     struct bucket_object copy = { .is_locked = true };
-    struct byte_buffer body = { 0 }, again = { 0 };
+    struct buffer body = { 0 }, again = { 0 };
     int e = read_stored(h, o, &body) ?: read_stored(h, o, &again);
 
     assert(k->form != HOLDING_DERIVED && to != h->bucket);

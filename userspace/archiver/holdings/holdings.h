@@ -43,7 +43,7 @@ struct holding {
     bool is_encrypted; /* as an encrypted_file.h with the object's name, if the nodes have keys */
     /* The next two may be NULL. `name` is the part after the folder. */
     bool (*is_within)(const char *name, const struct holding_point *p);
-    int (*check)(struct holdings *h, const char *name, const struct byte_buffer *plain);
+    int (*check)(struct holdings *h, const char *name, const struct buffer *plain);
 };
 
 /* In the order in which they are copied. The last one has no name. */

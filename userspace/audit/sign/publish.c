@@ -94,8 +94,8 @@ static int put_span(const struct signer_config *config, struct bucket_call *call
                     uint64_t end, bool replaces)
 {
     struct archive_access *a = config->access;
-    struct byte_buffer plain = { 0 }, encrypted = { 0 };
-    const struct byte_buffer *body = a->ring != NULL ? &encrypted : &plain;
+    struct buffer plain = { 0 }, encrypted = { 0 };
+    const struct buffer *body = a->ring != NULL ? &encrypted : &plain;
     struct bucket_object o = { .is_locked = true };
     struct span span;
     int e =
@@ -168,7 +168,7 @@ static int put_tiles(struct publisher *p)
 }
 
 static int fetch_from(struct archive_access *a, struct bucket *b, struct bucket_call *call,
-                      const char *name, struct byte_buffer *ret)
+                      const char *name, struct buffer *ret)
 {
     const struct byte_sink to = byte_sink_memory(ret);
     struct bucket_object o = { 0 };
@@ -190,8 +190,7 @@ static int fetch_from(struct archive_access *a, struct bucket *b, struct bucket_
     return e;
 }
 
-int publish_fetch(struct archive_access *a, struct job *j, const char *name,
-                  struct byte_buffer *ret)
+int publish_fetch(struct archive_access *a, struct job *j, const char *name, struct buffer *ret)
 {
     struct bucket_call call = { .stop = &j->thread.stop };
     int e = a->bucket != NULL ? fetch_from(a, a->bucket, &call, name, ret) : -ENOENT;
@@ -213,7 +212,7 @@ int publish_mend_span(const struct signer_config *config, struct bucket_call *ca
 {
     const uint64_t end = strtoull(name + strlen(SPAN_FOLDER), NULL, 10);
     struct archive_access *a = config->access;
-    struct byte_buffer plain = { 0 };
+    struct buffer plain = { 0 };
     char own[SPAN_NAME_BYTES];
     struct span span = { 0 };
     int e = -EILSEQ;

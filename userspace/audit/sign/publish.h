@@ -30,8 +30,7 @@ int publisher_start(struct publisher *p, const struct signer_config *config);
 /* The node leads, and its list may have more than the bucket. Any thread; p need not be started. */
 void publisher_wake(struct publisher *p);
 /* Appends a span from the bucket, or from another one that has packs of this log. */
-int publish_fetch(struct archive_access *a, struct job *j, const char *name,
-                  struct byte_buffer *ret);
+int publish_fetch(struct archive_access *a, struct job *j, const char *name, struct buffer *ret);
 /* Reads a span, and writes it again if it is damaged or missing. *ret_first: the tile with which it
  * begins. -ENOENT: this node's tree does not have that span. Any thread that may wait. */
 int publish_mend_span(const struct signer_config *config, struct bucket_call *call,

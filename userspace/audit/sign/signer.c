@@ -713,7 +713,7 @@ void signer_close(struct signer *s)
     free(s);
 }
 
-int signer_fetch(struct signer *s, struct job *j, const char *name, struct byte_buffer *ret)
+int signer_fetch(struct signer *s, struct job *j, const char *name, struct buffer *ret)
 {
     return s != NULL ? publish_fetch(s->config.access, j, name, ret) : -ENOENT;
 }

@@ -44,7 +44,7 @@ void signer_stop(struct signer *s);
 void signer_close(struct signer *s);
 
 /* As fetch() and trusts() of struct tree_config. Without a signer, there are no spans. */
-int signer_fetch(struct signer *s, struct job *j, const char *name, struct byte_buffer *ret);
+int signer_fetch(struct signer *s, struct job *j, const char *name, struct buffer *ret);
 int signer_trusts(struct signer *s, uint64_t from, uint64_t last);
 /* Writes a damaged span of the bucket again, from this node's tree. Returns 0 if the span is good
  * now. Any thread that may wait. */

@@ -35,8 +35,8 @@ void trail_pass_days(const struct trail_pass *p, const struct day_digests *diges
 }
 
 /* Writes the older lines, or a loss in their place, and then those of the pass. */
-static int put_day(const struct trail_pass *p, uint64_t day, const struct byte_buffer *older,
-                   struct byte_buffer *ret)
+static int put_day(const struct trail_pass *p, uint64_t day, const struct buffer *older,
+                   struct buffer *ret)
 {
     char key[TRAIL_KEY_BYTES], *text = NULL;
     const json_t *lines = json_object_get(p->lines, trail_day_key(key, day));
@@ -56,16 +56,16 @@ static int put_day(const struct trail_pass *p, uint64_t day, const struct byte_b
     const bool is_written = fclose(out) == 0;
 
     free(ret->data);
-    *ret = (struct byte_buffer){ (uint8_t *)text, bytes, bytes };
+    *ret = (struct buffer){ .at = text, .bytes = bytes, .room = bytes };
     return is_written ? 0 : -ENOMEM;
 }
 
-int trail_pass_day(const struct trail_pass *p, uint64_t day, const struct byte_buffer *file,
-                   const struct day_digest *digest, struct byte_buffer *ret)
+int trail_pass_day(const struct trail_pass *p, uint64_t day, const struct buffer *file,
+                   const struct day_digest *digest, struct buffer *ret)
 {
     const uint64_t from = p->first.index;
     const bool has_day = from == 1 || day > p->first.time_ns / TRAIL_DAY_NS;
-    struct byte_buffer older = { .data = file->data };
+    struct buffer older = { .data = file->data };
     int e;
 
     /* Number 0 is a loss in front of that record. */
@@ -125,7 +125,7 @@ static int read_on(struct checker *k)
                : e;
 }
 
-static int read_file(struct checker *k, uint64_t day, struct byte_buffer *ret)
+static int read_file(struct checker *k, uint64_t day, struct buffer *ret)
 {
     const int e = k->days.dir >= 0 ? days_read_local(&k->days, day, ret) : -ENOENT;
 
@@ -141,7 +141,7 @@ static uint64_t find_loss(struct checker *k, uint64_t *ret_day)
     uint64_t index = 0;
 
     for (uint64_t day = 0; day < DAYS_MAX; day++) {
-        struct byte_buffer file = { 0 };
+        struct buffer file = { 0 };
         struct trail_id id;
         json_t *all = NULL;
 
@@ -219,8 +219,7 @@ static int make_pass(struct checker *k)
 }
 
 /* The file has to have the right lines up to the position, and may have later ones. */
-static bool is_right(const struct checker *k, const struct byte_buffer *file,
-                     const struct byte_buffer *right)
+static bool is_right(const struct checker *k, const struct buffer *file, const struct buffer *right)
 {
     return file->bytes <= right->bytes &&
            (file->bytes == 0 || memcmp(file->data, right->data, file->bytes) == 0) &&
@@ -230,7 +229,7 @@ static bool is_right(const struct checker *k, const struct byte_buffer *file,
 
 static int check_day(struct checker *k, uint64_t day)
 {
-    struct byte_buffer file = { 0 }, right = { 0 };
+    struct buffer file = { 0 }, right = { 0 };
     char key[TRAIL_KEY_BYTES];
     int e = read_file(k, day, &file);
     const bool is_missing = e == -ENOENT, is_old = day + DAYS_LOCAL < k->position.day;

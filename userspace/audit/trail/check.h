@@ -28,8 +28,8 @@ void trail_pass_days(const struct trail_pass *p, const struct day_digests *diges
                      struct days_set *set);
 /* Writes what a day's file should have into an empty buffer. If its older lines do not fit the
  * digest, which may be NULL, a loss takes their place. */
-int trail_pass_day(const struct trail_pass *p, uint64_t day, const struct byte_buffer *file,
-                   const struct day_digest *digest, struct byte_buffer *ret);
+int trail_pass_day(const struct trail_pass *p, uint64_t day, const struct buffer *file,
+                   const struct day_digest *digest, struct buffer *ret);
 
 /* A check without a node, of the trail beside a log's directory. */
 struct trail_check {

@@ -118,7 +118,7 @@ int days_list_bucket(struct days *d, struct days_set *set)
     return d->bucket != NULL ? bucket_list(d->bucket, &d->call, &l) : 0;
 }
 
-int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to)
+int days_read_local(struct days *d, uint64_t day, struct buffer *to)
 {
     const struct byte_sink sink = byte_sink_memory(to);
     char name[DAYS_NAME_BYTES], piece[16384];
@@ -156,7 +156,7 @@ static int find_last_edition(struct days *d, uint64_t day, struct bucket_object 
     return e ?: bucket_stat(d->bucket, &d->call, ret);
 }
 
-int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to)
+int days_read_bucket(struct days *d, uint64_t day, struct buffer *to)
 {
     const struct byte_sink sink = byte_sink_memory(to);
     struct bucket_object o;
@@ -183,7 +183,7 @@ int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to)
     return e;
 }
 
-int days_settle(struct days *d, uint64_t day, const struct byte_buffer *text, json_t **ret)
+int days_settle(struct days *d, uint64_t day, const struct buffer *text, json_t **ret)
 {
     char name[DAYS_NAME_BYTES];
     size_t damaged;
@@ -205,13 +205,13 @@ static int append(const char *text, size_t bytes, void *buffer)
 {
     const struct byte_sink sink = byte_sink_memory(buffer);
 
-    return sink.write(sink.arg, text, bytes, ((struct byte_buffer *)buffer)->bytes);
+    return sink.write(sink.arg, text, bytes, ((struct buffer *)buffer)->bytes);
 }
 
-static int create(struct days *d, struct bucket_object o, const struct byte_buffer *text)
+static int create(struct days *d, struct bucket_object o, const struct buffer *text)
 {
-    struct byte_buffer encrypted = { 0 };
-    const struct byte_buffer *body = d->ring != NULL ? &encrypted : text;
+    struct buffer encrypted = { 0 };
+    const struct buffer *body = d->ring != NULL ? &encrypted : text;
     char why[KEYRING_ERROR_BYTES];
     int e = 0;
 
@@ -231,14 +231,13 @@ static int create(struct days *d, struct bucket_object o, const struct byte_buff
 
 static int mark(struct days *d, uint64_t day, int edition)
 {
-    return edition > 1 ? create(d, object_of(day, edition, DAYS_MARK), &(struct byte_buffer){ 0 })
-                       : 0;
+    return edition > 1 ? create(d, object_of(day, edition, DAYS_MARK), &(struct buffer){ 0 }) : 0;
 }
 
 /* loss: NULL, or an entry to begin with. */
 static int upload(struct days *d, uint64_t day, int edition, bool takes_short, json_t *loss)
 {
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     const struct bucket_object o = object_of(day, edition, ENDING);
     json_t *all = NULL;
     int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &all);
@@ -287,7 +286,7 @@ static int keep_beginning(const json_t *own, const json_t *uploaded, json_t **re
  * error. */
 static int has_entries(struct days *d, uint64_t day, bool is_oldest, json_t **ret_loss)
 {
-    struct byte_buffer text = { 0 }, object = { 0 };
+    struct buffer text = { 0 }, object = { 0 };
     json_t *own = NULL, *uploaded = NULL;
     int e = d->read(d, day, &text) ?: days_settle(d, day, &text, &own);
     bool has;

@@ -47,7 +47,7 @@ struct days {
     struct keyring *ring;  /* NULL: no keys */
     struct bucket_call call;
     /* For a listing and an upload: reads a local day into an empty buffer, and vouches for it. */
-    int (*read)(struct days *d, uint64_t day, struct byte_buffer *to);
+    int (*read)(struct days *d, uint64_t day, struct buffer *to);
     void *arg;
     int edition, marked; /* what days_read_bucket() has read last, and that day's highest mark */
 };
@@ -61,10 +61,10 @@ int days_position_write(int dir, const struct days_position *p);
 int days_list_local(struct days *d, struct days_set *set);
 int days_list_bucket(struct days *d, struct days_set *set);
 /* These append to the buffer. */
-int days_read_local(struct days *d, uint64_t day, struct byte_buffer *to);
-int days_read_bucket(struct days *d, uint64_t day, struct byte_buffer *to);
+int days_read_local(struct days *d, uint64_t day, struct buffer *to);
+int days_read_bucket(struct days *d, uint64_t day, struct buffer *to);
 /* As lines_settle(), but damage is an error. */
-int days_settle(struct days *d, uint64_t day, const struct byte_buffer *text, json_t **ret);
+int days_settle(struct days *d, uint64_t day, const struct buffer *text, json_t **ret);
 /* Writes a local day to the bucket. An edition that is there already is no error. Without
  * takes_short, a day that tells of a loss is not written, and the result is -ENODATA. */
 int days_upload(struct days *d, uint64_t day, int edition, bool takes_short);

@@ -56,7 +56,7 @@ void digests_extend(struct day_digest *d, const void *text, size_t bytes)
     d->bytes += bytes;
 }
 
-bool digests_fit(const struct day_digest *d, const struct byte_buffer *text)
+bool digests_fit(const struct day_digest *d, const struct buffer *text)
 {
     struct day_digest own = { 0 };
 

@@ -46,6 +46,6 @@ void digests_remove(struct day_digests *all, uint64_t day);
 /* Adds whole lines. */
 void digests_extend(struct day_digest *d, const void *text, size_t bytes);
 /* Does the text begin with the lines that the digest covers? */
-bool digests_fit(const struct day_digest *d, const struct byte_buffer *text);
+bool digests_fit(const struct day_digest *d, const struct buffer *text);
 
 #endif

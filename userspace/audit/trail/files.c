@@ -52,7 +52,7 @@ void trail_files_look(struct trail_files *f)
     pthread_mutex_unlock(&f->lock);
 }
 
-int trail_files_read(struct days *d, uint64_t day, struct byte_buffer *to)
+int trail_files_read(struct days *d, uint64_t day, struct buffer *to)
 {
     struct trail_files *f = d->arg;
     const struct day_digest *digest;
@@ -76,7 +76,7 @@ int trail_files_read(struct days *d, uint64_t day, struct byte_buffer *to)
     return e;
 }
 
-int trail_files_read_sure(struct days *d, uint64_t day, struct byte_buffer *to)
+int trail_files_read_sure(struct days *d, uint64_t day, struct buffer *to)
 {
     const int e = trail_files_read(d, day, to);
 
@@ -94,7 +94,7 @@ void trail_files_init(struct trail_files *f, int dir)
     if (set != NULL)
         (void)days_list_local(&f->days, set);
     for (uint64_t day = 0; set != NULL && day < DAYS_MAX; day++) {
-        struct byte_buffer text = { 0 };
+        struct buffer text = { 0 };
 
         if (set->has[day])
             (void)trail_files_read(&f->days, day, &text);
@@ -161,7 +161,7 @@ int trail_files_save(struct trail_files *f, uint64_t index)
 
 /* The digest goes first, because after a crash it must not cover more than the file has. No empty
  * file stays: the copy may go on at a later day, and it would stand for a day without entries. */
-static int cut_day(struct trail_files *f, uint64_t day, const struct byte_buffer *text, size_t kept,
+static int cut_day(struct trail_files *f, uint64_t day, const struct buffer *text, size_t kept,
                    uint64_t index)
 {
     struct day_digest *digest = digests_find(&f->digests, day);
@@ -189,7 +189,7 @@ static int cut_day(struct trail_files *f, uint64_t day, const struct byte_buffer
 int trail_files_cut(struct trail_files *f, uint64_t index)
 {
     struct days_set *set = calloc(1, sizeof *set);
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     size_t kept = 0;
     int e = set != NULL ? days_list_local(&f->days, set) : -ENOMEM;
 
@@ -228,8 +228,8 @@ void trail_files_remove(struct trail_files *f, uint64_t day)
 
 /* --- comparing with the log ------------------------------------------------------------------- */
 
-static int replace(struct trail_files *f, uint64_t day, const struct byte_buffer *file,
-                   const struct byte_buffer *right)
+static int replace(struct trail_files *f, uint64_t day, const struct buffer *file,
+                   const struct buffer *right)
 {
     struct audit_note n = { .action = "trail edited",
                             .result = "failed",
@@ -255,7 +255,7 @@ static int replace(struct trail_files *f, uint64_t day, const struct byte_buffer
 
 static int settle_day(struct trail_files *f, const struct trail_pass *p, uint64_t day, bool is_kept)
 {
-    struct byte_buffer file = { 0 }, right = { 0 };
+    struct buffer file = { 0 }, right = { 0 };
     struct day_digest *digest = digests_find(&f->digests, day);
     int e = days_read_local(&f->days, day, &file);
 

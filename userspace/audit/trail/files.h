@@ -34,9 +34,9 @@ void trail_files_fini(struct trail_files *f);
 void trail_files_look(struct trail_files *f);
 /* For struct days. A file whose lines were changed is -EILSEQ. One that is merely in doubt is read,
  * so the caller looks at `doubt` afterwards. */
-int trail_files_read(struct days *d, uint64_t day, struct byte_buffer *to);
+int trail_files_read(struct days *d, uint64_t day, struct buffer *to);
 /* The same, but a day in doubt is -EAGAIN. */
-int trail_files_read_sure(struct days *d, uint64_t day, struct byte_buffer *to);
+int trail_files_read_sure(struct days *d, uint64_t day, struct buffer *to);
 
 int trail_files_append(struct trail_files *f, uint64_t day, const char *text, size_t bytes);
 /* Notes that the files have all lines up to this record. */

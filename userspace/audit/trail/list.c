@@ -87,7 +87,7 @@ static int take_entries(struct page *p, const json_t *all)
     return 0;
 }
 
-static int read_day(struct days *d, struct page *p, const json_t *recent, struct byte_buffer *text)
+static int read_day(struct days *d, struct page *p, const json_t *recent, struct buffer *text)
 {
     const struct byte_sink sink = byte_sink_memory(text);
     int e = 0;
@@ -107,9 +107,9 @@ static int read_day(struct days *d, struct page *p, const json_t *recent, struct
 
 /* A node may lack the beginning of its oldest day, and the bucket gives only that: its day may end
  * with another history's entries. A bucket that is away keeps nobody from reading later days. */
-static int add_beginning(struct days *d, struct page *p, struct byte_buffer *text)
+static int add_beginning(struct days *d, struct page *p, struct buffer *text)
 {
-    struct byte_buffer all = { 0 };
+    struct buffer all = { 0 };
     const struct byte_sink sink = byte_sink_memory(&all);
     json_t *line = json_loadb((const char *)text->data, text->bytes, JSON_DISABLE_EOF_CHECK, NULL);
     struct trail_id first;
@@ -128,7 +128,7 @@ static int add_beginning(struct days *d, struct page *p, struct byte_buffer *tex
 
 static int take_day(struct days *d, struct page *p, uint64_t oldest, const json_t *recent)
 {
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     json_t *all = NULL;
     int e = read_day(d, p, recent, &text);
     const json_t *loss;

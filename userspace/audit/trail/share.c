@@ -20,7 +20,7 @@ _Static_assert(sizeof((sluice_v1_TrailPage *)0)->lines.bytes >= 4096, "a page ha
 static void forget(struct trail_share *s)
 {
     free(s->lines.data);
-    s->lines = (struct byte_buffer){ 0 };
+    s->lines = (struct buffer){ 0 };
     s->state = SHARE_FREE;
 }
 
@@ -80,7 +80,7 @@ int trail_share_answer(void *arg, const sluice_v1_TrailRequest *request, sluice_
 
 /* *ret_from: where the lines that are asked for begin. */
 static int read_day(struct days *d, uint64_t day, const sluice_v1_TrailRequest *q,
-                    struct byte_buffer *text, size_t *ret_from)
+                    struct buffer *text, size_t *ret_from)
 {
     int e;
 
@@ -93,7 +93,7 @@ static int read_day(struct days *d, uint64_t day, const sluice_v1_TrailRequest *
 /* With a bucket, a node may lack its oldest days without a word. So only an older line shows that
  * it has all from there on. An asker without older lines lists the days before from the bucket. */
 static int find_first_day(struct days *d, const struct days_set *set, bool has_bucket,
-                          const sluice_v1_TrailRequest *q, struct byte_buffer *text, uint64_t *ret)
+                          const sluice_v1_TrailRequest *q, struct buffer *text, uint64_t *ret)
 {
     size_t from = 0;
     int e = 0;
@@ -121,7 +121,7 @@ static uint64_t first_whole_day(const struct days_set *set, const struct record_
 /* Finds the next day with such lines. Without one, the text stays empty, and *day is the first one
  * from which this node has all. */
 static int find_lines(struct days *d, bool has_bucket, const struct record_source *log,
-                      const sluice_v1_TrailRequest *q, struct byte_buffer *text, uint64_t *day)
+                      const sluice_v1_TrailRequest *q, struct buffer *text, uint64_t *day)
 {
     struct days_set *set = calloc(1, sizeof *set);
     size_t from, bytes = 0;
@@ -150,7 +150,7 @@ void trail_share_prepare(struct trail_share *s, struct trail_files *f, bool has_
                          const struct record_source *log, uint64_t epoch, uint64_t index)
 {
     struct days d = { .dir = f->days.dir, .arg = f };
-    struct byte_buffer text = { 0 };
+    struct buffer text = { 0 };
     uint64_t day = 0;
     bool is_asked;
     int e;
@@ -179,7 +179,7 @@ struct fetch {
     sluice_v1_NodeRequest request;
     sluice_v1_NodeReply reply;
     /* The files change only when a member has given all lines. */
-    struct byte_buffer lines;
+    struct buffer lines;
     uint32_t bytes_of_day[DAYS_MAX];
 };
 

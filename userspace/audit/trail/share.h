@@ -23,7 +23,7 @@ struct trail_share {
     sluice_v1_TrailRequest asked;
     uint64_t used_ns, day;
     int result;
-    struct byte_buffer lines;
+    struct buffer lines;
 };
 
 void trail_share_open(struct trail_share *s, struct job *job);

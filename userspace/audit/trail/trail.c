@@ -33,9 +33,9 @@ struct trail {
     struct trail_copy copy;
 
     /* The writer's. */
-    struct byte_buffer unsent; /* lines */
-    bool has_pending;          /* the file */
-    uint64_t saved_notes;      /* audit_notes_count() when it was written */
+    struct buffer unsent; /* lines */
+    bool has_pending;     /* the file */
+    uint64_t saved_notes; /* audit_notes_count() when it was written */
     sluice_v1_NodeRequest request;
     sluice_v1_NodeReply reply;
 
@@ -57,7 +57,7 @@ static struct days days_of(struct trail *t, const _Atomic bool *stop)
 
 /* --- to the log ------------------------------------------------------------------------------- */
 
-static void add_notes(struct trail *t, struct byte_buffer *to, enum audit_take how)
+static void add_notes(struct trail *t, struct buffer *to, enum audit_take how)
 {
     const struct byte_sink sink = byte_sink_memory(to);
     char *text = NULL;
@@ -73,7 +73,7 @@ static void add_notes(struct trail *t, struct byte_buffer *to, enum audit_take h
 }
 
 /* The lines are facts about requests, so no failover drops them. They are made fit for its log. */
-static int carry_over(struct byte_buffer *u, uint64_t epoch)
+static int carry_over(struct buffer *u, uint64_t epoch)
 {
     char *text = NULL;
     size_t bytes = 0;
@@ -86,14 +86,14 @@ static int carry_over(struct byte_buffer *u, uint64_t epoch)
         return -ENOMEM;
     }
     free(u->data);
-    *u = (struct byte_buffer){ (uint8_t *)text, bytes, bytes };
+    *u = (struct buffer){ .at = text, .bytes = bytes, .room = bytes };
     return 0;
 }
 
 /* Commits the first unsent lines, or an entry without lines if there are none. */
 static int commit_lines(struct trail *t)
 {
-    struct byte_buffer *u = &t->unsent;
+    struct buffer *u = &t->unsent;
     const size_t room = sizeof t->request.body.trail.bytes - HEAD_BYTES;
     const uint64_t epoch = cluster_epoch(t->cluster, 0);
     int e = carry_over(u, epoch);
@@ -125,7 +125,7 @@ static int commit_lines(struct trail *t)
 static void save_pending(struct trail *t, bool is_last)
 {
     const uint64_t notes = audit_notes_count();
-    struct byte_buffer all = { 0 };
+    struct buffer all = { 0 };
     const struct byte_sink sink = byte_sink_memory(&all);
 
     if (t->has_pending && notes == t->saved_notes && !is_last)
@@ -144,7 +144,7 @@ static void save_pending(struct trail *t, bool is_last)
 
 static int load_pending(struct trail *t)
 {
-    struct byte_buffer *u = &t->unsent;
+    struct buffer *u = &t->unsent;
     struct stat st;
     ssize_t n;
 

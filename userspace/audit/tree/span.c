@@ -41,7 +41,7 @@ void span_name(const struct frontier *f, char ret[SPAN_NAME_BYTES])
 }
 
 int span_encode(const struct tiles *t, const struct frontier *from, uint64_t end,
-                struct byte_buffer *ret)
+                struct buffer *ret)
 {
     const struct byte_sink to = byte_sink_memory(ret);
     const uint64_t first = from->size / TILE_LEAVES;

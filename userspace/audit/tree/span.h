@@ -42,7 +42,7 @@ struct span {
 void span_name(const struct frontier *f, char ret[SPAN_NAME_BYTES]);
 /* Encodes the tiles from that frontier on, up to tile `end`. Returns 0 or a negative errno. */
 int span_encode(const struct tiles *t, const struct frontier *from, uint64_t end,
-                struct byte_buffer *ret);
+                struct buffer *ret);
 /* Returns 0, or -EBADMSG unless it is the span of this name. name may be NULL. */
 int span_parse(struct span *ret, const char *name, const void *data, size_t bytes);
 struct span_row span_row(const struct span *s, uint32_t i);

@@ -30,7 +30,7 @@ struct tree_config {
     bool (*beginning)(void *arg, struct frontier *ret);
     struct consumers *consumers; /* may be NULL */
     /* Appends the bucket's span of this name. -ENOENT: it has none. May be NULL. */
-    int (*fetch)(void *arg, struct job *j, const char *name, struct byte_buffer *ret);
+    int (*fetch)(void *arg, struct job *j, const char *name, struct buffer *ret);
     /* The tree is about to take the hashes of these records from spans. Durable on return. */
     int (*trusts)(void *arg, uint64_t from, uint64_t last);
 };
@@ -71,7 +71,7 @@ int tree_is_void(struct tree *t, const struct record_source *log, const struct f
 /* The name of the span that ends in front of this tile. */
 int tree_span_name(struct tree *t, uint64_t end, char ret[SPAN_NAME_BYTES]);
 /* That span, from tile `first` on, or from the first one that this node has. */
-int tree_span(struct tree *t, uint64_t first, uint64_t end, struct byte_buffer *ret);
+int tree_span(struct tree *t, uint64_t first, uint64_t end, struct buffer *ret);
 int tree_root(struct tree *t, const struct record_source *log, uint64_t size,
               struct merkle_hash *ret, char why[TREE_WHY_BYTES]);
 /* Proofs in the tree of `size` leaves. */

@@ -60,7 +60,7 @@ uint64_t tree_find_stated(const struct tree *t, const struct record_source *log,
 struct stack {
     int fd;
     uint64_t bytes;
-    struct byte_buffer top;
+    struct buffer top;
 };
 
 static int push(struct stack *s)
@@ -78,7 +78,7 @@ static int pop(struct stack *s, struct span *ret)
     const int e = file_read(s->fd, &bytes, sizeof bytes, s->bytes - sizeof bytes);
 
     free(s->top.data);
-    s->top = (struct byte_buffer){ .data = e == 0 ? malloc(bytes) : NULL };
+    s->top = (struct buffer){ .data = e == 0 ? malloc(bytes) : NULL };
     if (s->top.data == NULL)
         return e ?: -ENOMEM;
     s->bytes -= bytes + sizeof bytes;

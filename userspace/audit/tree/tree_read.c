@@ -431,7 +431,7 @@ int tree_span_name(struct tree *t, uint64_t end, char ret[SPAN_NAME_BYTES])
     return e;
 }
 
-int tree_span(struct tree *t, uint64_t first, uint64_t end, struct byte_buffer *ret)
+int tree_span(struct tree *t, uint64_t first, uint64_t end, struct buffer *ret)
 {
     char why[TREE_WHY_BYTES];
     struct frontier f = { 0 };

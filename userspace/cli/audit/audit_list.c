@@ -100,7 +100,7 @@ static void on_edited(void *arg, const char *sentence)
 }
 
 /* trail_check() has read the files, and `recent` has what is right in them. */
-static int read_nothing(struct days *d, uint64_t day, struct byte_buffer *to) { return 0; }
+static int read_nothing(struct days *d, uint64_t day, struct buffer *to) { return 0; }
 
 /* The days that are not uploaded yet come from the packs, if there are any. */
 static int open_bucket(struct listing *l)

@@ -24,7 +24,7 @@ static bool beginning(void *arg, struct frontier *ret)
            frontier_decode(ret, b.frontier.bytes, b.frontier.size) == 0;
 }
 
-static int fetch(void *arg, struct job *j, const char *name, struct byte_buffer *ret)
+static int fetch(void *arg, struct job *j, const char *name, struct buffer *ret)
 {
     return signer_fetch(((struct pipeline *)arg)->signer, j, name, ret);
 }

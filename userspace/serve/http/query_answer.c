@@ -38,10 +38,10 @@ struct query_stream {
     struct live_query query;
     struct export *export;
     FILE *out; /* appends to `rows` */
-    struct byte_buffer rows;
+    struct buffer rows;
     bool has_slice; /* `rows` is for the server, once the task has ended */
     /* While a task runs, the server only uses these two: the slice before, and how much is sent. */
-    struct byte_buffer ready;
+    struct buffer ready;
     size_t ready_at;
     uint64_t sent;                           /* rows */
     const char *(*type_name)(unsigned type); /* on the slice's thread */
@@ -59,7 +59,7 @@ static struct query_stream *of(const struct http_stream *s)
 
 static ssize_t append_rows(void *arg, const char *data, size_t bytes)
 {
-    struct byte_buffer *rows = arg;
+    struct buffer *rows = arg;
     const struct byte_sink sink = byte_sink_memory(rows);
 
     return sink.write(sink.arg, data, bytes, rows->bytes) < 0 ? 0 : (ssize_t)bytes;
@@ -320,7 +320,7 @@ static bool wants_task(const struct query_stream *q)
 /* Takes the rows of the slice that has ended, and gives the next slice the other buffer. */
 static void turn_over(struct query_stream *q)
 {
-    const struct byte_buffer sent = { .data = q->ready.data, .room = q->ready.room };
+    const struct buffer sent = { .data = q->ready.data, .room = q->ready.room };
 
     q->ready = q->rows;
     q->rows = sent;
