@@ -9,7 +9,6 @@ import re
 import shutil
 import signal
 import struct
-import threading
 import time
 
 from archive_rig import freed, send, state
@@ -406,15 +405,14 @@ def test_dead_member():
     cluster.init()
     leader = cluster.leader()
     send_singly(leader, "one", 400)
-    dead = next(m for m in cluster if m is not leader)
+    dead, new = cluster.member(4), cluster.member(5)  # no node can be added while a voter is silent
+    dead.start()
+    leader.insist("cluster", "add", dead.place, "--standby")
     dead.kill()
-    new = cluster.member(4)
     new.start()
-    adding = threading.Thread(target=leader.insist, args=("cluster", "add", new.place), daemon=True)
-    adding.start()
+    leader.insist("cluster", "add", new.place, "--standby")
     packed(new)
-    dead.start()  # the command waits for it
-    adding.join()
+    dead.start()
     cluster.stop()
 
 
