@@ -324,6 +324,18 @@ def test_archived(commit, source):
         node.cli("archive", "verify")
 
 
+@released("editions.tar.xz")
+def test_editions(commit):
+    """the last edition of a day is listed, and its loss is noticed"""
+    home, expected = unpacked(commit, "editions")
+    with kept_node(home, 1, {"node.id": 1, "archive.url": home + "/bucket"}) as node:
+        listed = node.cli("audit", "list", "--action", "config", code=None)
+        expect(b"wait_ms 1234" in listed.stdout and b"wait_ms 4321" not in listed.stdout, listed.stdout)
+        expect(b"this is edition 2" in listed.stderr, listed.stderr)
+        os.unlink(home + "/bucket/audit/" + expected["day"].replace(".", "_2."))
+        expect(b"is missing" in node.cli("audit", "list", code=None).stderr, "the loss")
+
+
 @released("lost.tar.xz")
 @pytest.mark.parametrize("source", ["data", "bucket"])
 def test_lost(commit, source):

@@ -20,6 +20,7 @@ No event in them expires, and they have no certificates, so they do not age.
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
+    editions       a node, and its bucket with two editions of an old day of the trail
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
@@ -57,6 +58,7 @@ import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, gaps_of, kept_node,
                        market_of, send_numbered, with_bucket)
 from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, trade, wait_until
+from wrong_clock import wrong_clock
 
 NOT_KEPT = {"admin.sock", "stderr", "LOCK"}
 
@@ -414,6 +416,27 @@ def audit(target: str) -> None:
     pack("audit", home, expected, target)
 
 
+def editions(target: str) -> None:
+    home = os.path.join(WORK, "editions")
+    node = kept_node(home, 1, {"node.id": 1, "archive.url": home + "/bucket"})
+    other = kept_node(os.path.join(WORK, "other"), 1, {"node.id": 1})
+    for each, value in (other, "4321"), (node, "1234"):
+        each.wrap = wrong_clock(-40 * 86400)
+        with each:
+            keep_events(each)
+            each.cli("config", "set", "region.wait_ms", value)
+            each.cli("audit", "list")
+    os.makedirs(home + "/bucket/audit", exist_ok=True)
+    day = os.path.basename(shutil.copy(glob.glob(other.data + "/trail/*.jsonl")[0], home + "/bucket/audit"))
+    node.wrap = []
+    with node:
+        node.cli("config", "set", "region.wait_ms", "1000")
+        wait_until(lambda: glob.glob(home + "/bucket/audit/*_2.mark"), "the second edition")
+    with node:
+        wait_until(lambda: not os.path.exists(node.data + "/trail/" + day), "the node removes the old day")
+    pack("editions", home, {"day": day}, target)
+
+
 def three(target: str) -> None:
     cluster = KeptCluster("three", 3, write=True)
     cluster.start()
@@ -535,8 +558,8 @@ def make(target: str, *parts: str) -> None:
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
-                  three, regions, packed_regions, secret_regions, commands, cluster_commands, requests, protocol,
-                  configuration):
+                  editions, three, regions, packed_regions, secret_regions, commands, cluster_commands, requests,
+                  protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 
