@@ -151,6 +151,7 @@ static void a_node_writes_a_lost_edition_or_mark_again(void **state)
     lose(STEM "_2.jsonl");
     lose(STEM "_3.jsonl");
     assert_int_equal(mend("!b", false), DAYS_LACKS);
+    assert_int_equal(mend("ab", true), DAYS_LACKS);
     assert_int_equal(mend("ab", false), DAYS_ADDED);
     assert_string_equal(listed(), "ab");
     assert_non_null(strstr(t.warning, "this is edition 3"));

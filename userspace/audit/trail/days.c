@@ -303,8 +303,8 @@ static int has_entries(struct days *d, uint64_t day, bool is_oldest, json_t **re
             k++;
         has = k++ < json_array_size(uploaded);
     }
-    if (e == 0 && !has && is_oldest)
-        e = keep_beginning(own, uploaded, ret_loss);
+    if (e == 0 && !has && is_oldest) /* a lost edition may have begun earlier, too */
+        e = d->marked > d->edition ? -ENODATA : keep_beginning(own, uploaded, ret_loss);
     json_decref(own);
     json_decref(uploaded);
     free(text.data);

@@ -116,7 +116,8 @@ static int add_beginning(struct days *d, struct page *p, struct buffer *text)
     int e = days_read_bucket(d, p->day, &all);
 
     if (e == 0 && lines_id(line, &first)) {
-        all.bytes = lines_bytes_before((const char *)all.data, all.bytes, first.index, 0);
+        all.bytes =
+            lines_bytes_before((const char *)all.data, all.bytes, first.index, first.number);
         if (sink.write(sink.arg, text->data, text->bytes, all.bytes) < 0)
             e = FAIL(-ENOMEM, "there is no memory");
     }
