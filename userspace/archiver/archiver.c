@@ -629,6 +629,7 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
                    .local_days = config->local_days, .delay_s_max = config->delay_s_max },
         .loop = { a, .poll_ns = POLL_NS_MIN },
         .call = { .stop = &a->job.thread.stop },
+        .started_ns = clock_monotonic_ns(),
     };
     cluster_seal_by(cluster, config->delay_s_max * NS_PER_S);
 #ifdef PLANT_DELAY_IGNORED

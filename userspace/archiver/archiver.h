@@ -37,8 +37,8 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
 /* Lists packs, or verifies or fetches one. Returns 0, or a negative errno with a sentence. */
 int archiver_answer(struct archiver *a, const sluice_v1_ArchiveRequest *request,
                     sluice_v1_ArchiveResponse *ret, char why[BUCKET_WHY_BYTES]);
-/* A request right after a start would be refused. This waits a few seconds, until the bucket is
- * listed and compared with the log, or that has failed. */
+/* A request right after a start would be refused. In the first seconds, this waits until the
+ * bucket is listed and compared with the log, or that has failed. */
 void archiver_await_start(struct archiver *a);
 
 #endif

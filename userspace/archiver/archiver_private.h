@@ -97,6 +97,8 @@ struct archiver {
     struct archiver_cold cold;
     uint16_t member[CLUSTER_MEMBERS_MAX];
     struct cluster_checkpoint *state; /* upload.c: after the last record that it has folded */
+
+    uint64_t started_ns; /* for requests, so by the system's clock */
 };
 
 /* With less free space, the disk runs short: uploading and freeing take time, and the log grows. */

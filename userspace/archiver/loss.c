@@ -276,7 +276,8 @@ static int commit_entry(struct archiver *a, struct bucket_call *call, uint64_t l
     snprintf(b.actor, sizeof b.actor, "node %u", a->config->node.id);
     index = cluster_begins(a->cluster, cluster_epoch(a->cluster, 0), &b, sentence);
     if (index < 0)
-        return FAIL(call, (int)index, "the log cannot record the loss: %s",
+        return FAIL(call, (int)index,
+                    "the pack is given up, but the log cannot record that yet: %s",
                     sentence[0] != '\0' ? sentence : strerror((int)-index));
     (void)cluster_wait(a->cluster, *ret = (uint64_t)index, ANSWER_NS);
     return 0;

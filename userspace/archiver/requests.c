@@ -14,7 +14,7 @@
 
 #define VERIFY_NS_MAX (600 * NS_PER_S)
 
-#define START_MS_MAX  10000
+#define START_NS_MAX  (10 * NS_PER_S)
 #define START_POLL_MS 20
 
 #define VERIFY_OBJECTS 200 /* in one request */
@@ -409,7 +409,7 @@ static bool is_starting(struct archiver *a)
 
 void archiver_await_start(struct archiver *a)
 {
-    for (int ms = 0; ms < START_MS_MAX && is_starting(a); ms += START_POLL_MS)
+    while (clock_monotonic_ns() < a->started_ns + START_NS_MAX && is_starting(a))
         (void)poll(NULL, 0, START_POLL_MS);
 }
 
