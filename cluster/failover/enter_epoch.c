@@ -23,6 +23,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -102,7 +103,7 @@ static int describe(struct cluster *c, struct peer_recover *a)
     a->term = log_last_term(c->log);
     a->time_ns = log_last_time_ns(c->log);
     log_digest(c->log, a->digest);
-    a->committed = c->commit_index;
+    a->committed = c->fenced ? c->committed_before : MAX(c->commit_index, c->origin.index);
     a->events = c->engine->events;
     a->leader = c->fenced ? 0 : consensus_leader(c);
     a->silent_ms = consensus_leads(c) ? 0 : c->heard_ms != 0 ? now_ms - c->heard_ms : UINT64_MAX;

@@ -217,6 +217,9 @@ static void the_entry_of_a_deposed_leader_is_uncertain(void **state)
 {
     const unsigned left = regions_leader_of(1), a = left == 1 ? 2 : 1, b = 6 - left - a;
     const uint64_t last = log_last_index(regions_node[left].c->log);
+    const struct peer_recover_view promise = {
+        .head = { .step = RECOVER_PROMISE, .epoch = 3, .attempt = 1 }
+    };
     struct failover_request r = *two_of_three();
 
     (void)state;
@@ -233,6 +236,10 @@ static void the_entry_of_a_deposed_leader_is_uncertain(void **state)
     r.region = r.fresh[0].region = r.fresh[1].region = 1;
     r.dead[0] = (uint16_t)a;
     r.dead[1] = (uint16_t)b;
+    /* An earlier attempt has got no further than its promise, which stops the engine. */
+    assert_int_equal(recovery_asked(regions_node[left].c, (uint16_t)left, &promise), 0);
+    regions_pass_ms(10);
+    assert_true(regions_node[left].c->fenced);
     (void)regions_begin(left, r);
     for (unsigned ms = 0; regions_epoch_of(left) == 1; ms++) {
         assert_true(ms < WAIT_MS);

@@ -115,7 +115,14 @@ static int fake_risk(void *arg, uint64_t index, struct risk **ret)
 static const char *type_name(unsigned type) { return type == SAMPLE_CUSTOM ? "signal" : NULL; }
 static const char *(*fake_type_names(void *arg))(unsigned type) { return (void)arg, type_name; }
 
+static int fake_named(void *arg, const char *name, uint32_t share, uint64_t *ret_index)
+{
+    *ret_index = strcmp(name, "ahead") == 0 ? 8 : 3;
+    return 0;
+}
+
 static const struct record_source fake_log = {
+    .named = fake_named,
     .get = fake_get,
     .since = fake_since,
     .expiry = fake_expiry,
@@ -605,6 +612,13 @@ static void a_reader_goes_back_in_front_of_uncertain_entries(void **state)
     subscription_close(subscribe(&q));
     strcpy(q.after, "1-9-0"); /* a reader of this log gets there, too */
     subscription_close(subscribe(&q));
+    for (int is_ahead = 0; is_ahead < 2; is_ahead++) {
+        q = (sluice_v1_Subscribe){ .after = "1-15-0" };
+        strcpy(q.name, is_ahead ? "ahead" : "behind");
+        assert_int_equal(subscription_open(&s, &fake_log, &q, &error),
+                         sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
+        assert_memory_equal(error.position, is_ahead ? "1-8-" : "1-7-", 4);
+    }
     cut(1);
 }
 

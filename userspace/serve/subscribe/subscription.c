@@ -116,6 +116,8 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
 
     f->last = r->to_now ? log->last(log->arg) : UINT64_MAX;
     f->to_ns = r->to_time_ns;
+    snprintf(f->name.text, sizeof f->name.text, "%s", r->name);
+    f->name.share = r->share;
     if (!s->has_after) {
         (void)follower_start_since(
             f, log, r->from_first || r->from_time_ns != 0 ? r->from_time_ns : UINT64_MAX,

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "cluster/failover/orphan.h"
 #include "store/index/scores.h"
+#include "store/state/positions.h"
 
 #define PLACES         2u
 #define PAUSE_NS       (NS_PER_MS / 2) /* between two looks for a record that is being fetched */
@@ -373,6 +374,33 @@ static int source_first_cut(void *arg, uint64_t epoch, const struct log_record *
     return orphan_first_cut(((const struct committed *)arg)->cluster, epoch, of, ret_index);
 }
 
+struct named {
+    const struct store *store;
+    const char *name;
+    uint32_t share;
+    uint64_t index;
+};
+
+static void find_named(void *arg)
+{
+    struct named *n = arg;
+    const struct positions *p = store_positions(n->store);
+    const sluice_v1_NamedPosition *first = positions_find(p, n->name);
+
+    if (first != NULL)
+        n->index = first[n->share < first->shares ? n->share : 0].index;
+}
+
+static int source_named(void *arg, const char *name, uint32_t share, uint64_t *ret_index)
+{
+    const struct committed *c = arg;
+    struct named n = { c->store, name, share, 0 };
+    const int e = cluster_call(c->cluster, find_named, &n);
+
+    *ret_index = n.index;
+    return e;
+}
+
 static uint64_t source_last(void *arg)
 {
     return cluster_commit_index(((const struct committed *)arg)->cluster);
@@ -434,5 +462,6 @@ struct record_source committed_source(struct committed *c,
                                    .archived = source_archived,
                                    .epoch_end = source_epoch_end,
                                    .first_cut = source_first_cut,
+                                   .named = source_named,
                                    .rest = source_rest };
 }

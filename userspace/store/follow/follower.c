@@ -124,7 +124,7 @@ static enum follow_code go_after(struct follower *f, const struct record_source 
     /* If the beginning moves after this, the first run finds out. */
     const uint64_t history = log->history(log->arg), first = log->first(log->arg);
 
-    if (position_check_reader(log, &at, ret_fault) != FOLLOW_OK)
+    if (position_check_reader(log, &at, &f->name, ret_fault) != FOLLOW_OK)
         return ret_fault->code;
     if (at.index < first)
         follower_seek(f, log, first);

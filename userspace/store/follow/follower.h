@@ -25,6 +25,7 @@ struct follower {
     uint64_t to_ns;      /* it ends in front of the first record from that time on; 0: no end */
     bool wants_risk;     /* events get their risk scores */
     bool counts_expired; /* wanted events that have expired are no fault, and are all counted */
+    struct reader_name name;
 
     /* It may look at these. */
     struct ingestion_id at; /* it has all wanted events up to here; index 0: no position yet */

@@ -495,20 +495,22 @@ int position_first_uncertain(const struct record_source *log, uint64_t epoch_end
 
 /* A node that has cut nothing knows only what the failover has recorded. Record 1 has no events. */
 static enum follow_code go_back_to_certain(const struct record_source *log, uint64_t epoch_end,
-                                           struct follow_fault *ret)
+                                           const struct reader_name *name, struct follow_fault *ret)
 {
     struct ingestion_id kept = ret->resume;
-    uint64_t uncertain = 0;
+    uint64_t uncertain = 0, stored = 0;
     int e = position_first_uncertain(log, epoch_end, &uncertain);
 
-    if (e == 0 && (uncertain == 0 || uncertain > kept.index))
+    if (e == 0 && uncertain > 0 && name->text[0] != '\0' && log->named != NULL)
+        e = log->named(log->arg, name->text, name->share, &stored);
+    if (e == 0 && (uncertain == 0 || MAX(uncertain, stored + 1) > kept.index))
         return ret->code;
-    e = e ?: position_in_front(log, MAX(uncertain, 2), ret->resume.epoch, &kept);
+    e = e ?: position_in_front(log, MAX(uncertain, MAX(stored, 1) + 1), ret->resume.epoch, &kept);
     return e < 0 ? fault_unreadable(ret, kept.index, e) : fault_taken_back(ret, &kept, false);
 }
 
 static enum follow_code check_whole(const struct record_source *log, const struct ingestion_id *at,
-                                    bool has_no_term, struct follow_fault *ret)
+                                    const struct reader_name *reader, struct follow_fault *ret)
 {
     const uint64_t history = log->history(log->arg);
     enum follow_code code = check(log, at, ret);
@@ -517,8 +519,8 @@ static enum follow_code check_whole(const struct record_source *log, const struc
         const uint64_t epoch_end = ret->resume.index;
 
         code = go_back_to_cut(log, ret);
-        if (code == FOLLOW_TAKEN_BACK && has_no_term)
-            code = go_back_to_certain(log, epoch_end, ret);
+        if (code == FOLLOW_TAKEN_BACK && reader != NULL)
+            code = go_back_to_certain(log, epoch_end, reader, ret);
     }
     return log->history(log->arg) == history ? code : fault_log_cut(ret);
 }
@@ -526,12 +528,13 @@ static enum follow_code check_whole(const struct record_source *log, const struc
 enum follow_code position_check(const struct record_source *log, const struct ingestion_id *at,
                                 struct follow_fault *ret_fault)
 {
-    return check_whole(log, at, false, ret_fault);
+    return check_whole(log, at, NULL, ret_fault);
 }
 
 enum follow_code position_check_reader(const struct record_source *log,
                                        const struct ingestion_id *at,
+                                       const struct reader_name *name,
                                        struct follow_fault *ret_fault)
 {
-    return check_whole(log, at, true, ret_fault);
+    return check_whole(log, at, name, ret_fault);
 }

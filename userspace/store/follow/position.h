@@ -68,10 +68,17 @@ void position_guess_epoch(const struct record_source *log, struct ingestion_id *
 enum follow_code position_check(const struct record_source *log, const struct ingestion_id *at,
                                 struct follow_fault *ret_fault);
 
+struct reader_name {
+    char text[sizeof((sluice_v1_NamedPosition *)0)->name]; /* "": it has none */
+    uint32_t share;
+};
+
 /* The same for a reader that knows no term of its position. If events were taken back, it also goes
- * back in front of the entries that the failover has kept without knowing them as committed. */
+ * back in front of the entries that the failover has kept without knowing them as committed,
+ * but not past its name's stored position: the name would not give it those events again. */
 enum follow_code position_check_reader(const struct record_source *log,
                                        const struct ingestion_id *at,
+                                       const struct reader_name *name,
                                        struct follow_fault *ret_fault);
 
 /* Finds the first of those entries, from an epoch's last index. It is 0 if there are none, or if the

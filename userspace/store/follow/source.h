@@ -38,7 +38,7 @@ struct record_source {
     /* Names the users' own types on this thread, for patterns. */
     const char *(*(*type_names)(void *arg))(unsigned type);
 
-    /* The source of a running node has these seven; otherwise they are NULL. */
+    /* The source of a running node has these eight; otherwise they are NULL. */
     /* Retention has given up the records below this one. Never waits; any thread. */
     uint64_t (*kept)(void *arg);
     /* Finds the event (source, id), without its epoch. Returns 0, -ENOENT, or another negative
@@ -54,6 +54,8 @@ struct record_source {
     int (*epoch_end)(void *arg, uint64_t epoch, uint64_t later, struct epoch_end *ret);
     /* As orphan_first_cut(). */
     int (*first_cut)(void *arg, uint64_t epoch, const struct log_record *of, uint64_t *ret_index);
+    /* The index of a named subscription's stored position, or 0. May wait for another thread. */
+    int (*named)(void *arg, const char *name, uint32_t share, uint64_t *ret_index);
     /* Closes the files that retention removes. To be called at least every LOG_READER_REST_MS. */
     void (*rest)(void *arg);
 
