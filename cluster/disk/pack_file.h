@@ -17,7 +17,7 @@
 #ifndef SLUICE_CLUSTER_DISK_PACK_FILE_H
 #define SLUICE_CLUSTER_DISK_PACK_FILE_H
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "cluster/log/disk.h"
 
 #define PACK_FILE_MAGIC      0x4b41504543494c53ull /* "SLICEPAK" */

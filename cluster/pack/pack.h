@@ -18,7 +18,7 @@
 #ifndef SLUICE_CLUSTER_PACK_PACK_H
 #define SLUICE_CLUSTER_PACK_PACK_H
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "base/crypto/keyring.h"
 #include "cluster/log/log.h"
 

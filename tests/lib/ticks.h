@@ -5,7 +5,7 @@
 #ifndef SLUICE_TESTS_LIB_TICKS_H
 #define SLUICE_TESTS_LIB_TICKS_H
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 
 #define TICKS_SYMBOLS 1000u
 

@@ -13,7 +13,7 @@
 #include <errno.h>
 
 #include "archive/bucket/bucket.h"
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "base/crypto/cipher.h"
 
 /* The last record of a restored log. Later objects are of another history. */

@@ -21,7 +21,7 @@
 
 #include "archive/bucket/bucket.h"
 #include "audit/trail/lines.h"
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "base/crypto/keyring.h"
 
 #define DAYS_FOLDER     "trail"

@@ -13,7 +13,7 @@
 #ifndef SLUICE_AUDIT_TRAIL_DIGESTS_H
 #define SLUICE_AUDIT_TRAIL_DIGESTS_H
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "base/hash.h"
 
 #include <stdbool.h>

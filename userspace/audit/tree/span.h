@@ -17,7 +17,7 @@
 #ifndef SLUICE_AUDIT_TREE_SPAN_H
 #define SLUICE_AUDIT_TREE_SPAN_H
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "audit/tree/tiles.h"
 
 #define SPAN_FOLDER     "tree/"

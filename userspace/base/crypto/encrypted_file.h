@@ -18,7 +18,7 @@
 
 #include <stdbool.h>
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "base/crypto/keyring.h"
 
 /* Does a file that begins with these bytes have this format? Eight are enough. */

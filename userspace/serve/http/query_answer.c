@@ -20,7 +20,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 #include "base/clock.h"
 #include "store/market/market.h"
 

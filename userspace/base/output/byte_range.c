@@ -1,7 +1,7 @@
 /*
  * byte_range.c - reads and writes ranges of bytes in memory.
  */
-#include "base/byte_range.h"
+#include "base/output/byte_range.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -6,8 +6,8 @@
  * Errors:  a callback transfers all the bytes and returns 0, or returns a negative errno. -EILSEQ
  *          means that the source is too short.
  */
-#ifndef SLUICE_BASE_BYTE_RANGE_H
-#define SLUICE_BASE_BYTE_RANGE_H
+#ifndef SLUICE_BASE_OUTPUT_BYTE_RANGE_H
+#define SLUICE_BASE_OUTPUT_BYTE_RANGE_H
 
 #include <stddef.h>
 #include <stdint.h>
