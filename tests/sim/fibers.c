@@ -25,6 +25,7 @@
 /* AddressSanitizer has to know the stacks. Without it, these are NULL. */
 void __sanitizer_start_switch_fiber(void **, const void *, size_t) __attribute__((weak));
 void __sanitizer_finish_switch_fiber(void *, const void **, size_t *) __attribute__((weak));
+void __asan_unpoison_memory_region(const volatile void *, size_t) __attribute__((weak));
 
 struct context {
     ucontext_t registers;
@@ -136,6 +137,10 @@ static struct fiber *fiber_new(void)
             violation("no memory");
         f->context.stack = at + GUARD_BYTES;
     }
+    /* The stack's last fiber has never returned from its outermost frames. */
+    if (__asan_unpoison_memory_region != NULL)
+        __asan_unpoison_memory_region((const char *)f->context.stack + STACK_BYTES - GUARD_BYTES,
+                                      GUARD_BYTES);
     make_due(f, sim.now_ns + between(0, NS_PER_MS));
     return f;
 }
