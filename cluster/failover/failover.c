@@ -245,7 +245,7 @@ static void tell_what_is_there(struct failover *f)
             continue;
         }
         r->answering++;
-        if (s->committed > r->committed)
+        if (s->committed > r->committed && epoch_of(s->term) == epoch_of(r->term))
             r->committed = s->committed;
         if (s->events > r->events)
             r->events = s->events;
@@ -601,7 +601,9 @@ static void note_promise(struct failover *f, struct failover_node *n, const stru
     if (a->status == 0 && a->promised == f->epoch && (n->marks & FAILOVER_PROMISED) == 0) {
         n->marks |=
             FAILOVER_PROMISED; /* its log does not grow after that, so its first answer holds */
-        n->committed = MAX(a->committed, n->seen.started == a->started ? n->seen.committed : 0);
+        n->committed = a->committed;
+        if (n->seen.term == a->term && n->seen.index <= a->index) /* it was not cut meanwhile */
+            n->committed = MAX(n->committed, n->seen.committed);
         n->seen = *a;
     } else if (a->status == -EEXIST || a->status == -ESTALE) {
         n->marks |= FAILOVER_REFUSED;

@@ -108,7 +108,7 @@ struct failover_node {
     bool voter; /* of the region that is to go on */
     unsigned marks;
     struct peer_recover seen; /* the last LOOK, then the first PROMISE */
-    uint64_t committed;       /* the highest of the two, in the epoch of the promise's log */
+    uint64_t committed;       /* the highest of the two, if its log is the same */
 };
 
 /* The failover that this node leads; failover.c. */

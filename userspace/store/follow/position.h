@@ -81,8 +81,8 @@ enum follow_code position_check_reader(const struct record_source *log,
                                        const struct reader_name *name,
                                        struct follow_fault *ret_fault);
 
-/* Finds the first of those entries, from an epoch's last index. It is 0 if there are none, or if the
- * failover's record is gone. Returns 0 or a negative errno. */
+/* Finds the first of those entries, from an epoch's last index. It is 0 if there are none, or if
+ * the failover's record is gone. Returns 0 or a negative errno. */
 int position_first_uncertain(const struct record_source *log, uint64_t epoch_end, uint64_t *ret);
 
 /* The result of a search for the last event, with which a later search can go on. */
