@@ -19,7 +19,6 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cluster/cluster.h"
-#include "cluster/core.h"
 #include "serve/subscribe/subscription.h"
 #include "tests/lib/sample.h"
 #include "tests/lib/test_block.h"
@@ -115,14 +114,7 @@ static int fake_risk(void *arg, uint64_t index, struct risk **ret)
 static const char *type_name(unsigned type) { return type == SAMPLE_CUSTOM ? "signal" : NULL; }
 static const char *(*fake_type_names(void *arg))(unsigned type) { return (void)arg, type_name; }
 
-static int fake_named(void *arg, const char *name, uint32_t share, uint64_t *ret_index)
-{
-    *ret_index = strcmp(name, "ahead") == 0 ? 8 : 3;
-    return 0;
-}
-
 static const struct record_source fake_log = {
-    .named = fake_named,
     .get = fake_get,
     .since = fake_since,
     .expiry = fake_expiry,
@@ -588,40 +580,6 @@ static void a_position_of_an_epoch_that_the_log_lacks_takes_nothing_back(void **
     cut(1);
 }
 
-/* The lost nodes may have committed other entries from index 8 on. */
-static void a_reader_goes_back_in_front_of_uncertain_entries(void **state)
-{
-    const sluice_v1_Audit audit = { .uncertain = 8 };
-    sluice_v1_Subscribe q = { .after = "1-15-0" };
-    struct subscription *s = NULL;
-    struct sample_random r = { .state = 5 };
-    struct test_record *t;
-    sluice_v1_Error error;
-
-    (void)state;
-    make_log(&r, 10);
-    t = fake.record[++fake.last] = test_record_open(11, 2 << CLUSTER_EPOCH_SHIFT);
-    t->record.type = LOG_AUDIT;
-    t->record.payload_bytes =
-        (uint32_t)cluster_encode(t->payload, sizeof t->payload, sluice_v1_Audit_fields, &audit);
-    fake.committed = fake.last;
-    assert_int_equal(subscription_open(&s, &fake_log, &q, &error),
-                     sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
-    assert_memory_equal(error.position, "1-7-", 4);
-    strcpy(q.after, error.position);
-    subscription_close(subscribe(&q));
-    strcpy(q.after, "1-9-0"); /* a reader of this log gets there, too */
-    subscription_close(subscribe(&q));
-    for (int is_ahead = 0; is_ahead < 2; is_ahead++) {
-        q = (sluice_v1_Subscribe){ .after = "1-15-0" };
-        strcpy(q.name, is_ahead ? "ahead" : "behind");
-        assert_int_equal(subscription_open(&s, &fake_log, &q, &error),
-                         sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
-        assert_memory_equal(error.position, is_ahead ? "1-8-" : "1-7-", 4);
-    }
-    cut(1);
-}
-
 static void a_prune_does_not_hide_that_events_were_taken_back(void **state)
 {
     const unsigned back = sluice_v1_ErrorCode_ERROR_TAKEN_BACK;
@@ -796,7 +754,6 @@ int main(void)
         cmocka_unit_test(a_reader_is_told_where_the_log_begins),
         cmocka_unit_test(a_cut_after_the_last_event_skips_nothing),
         cmocka_unit_test(a_position_of_an_epoch_that_the_log_lacks_takes_nothing_back),
-        cmocka_unit_test(a_reader_goes_back_in_front_of_uncertain_entries),
         cmocka_unit_test(a_prune_does_not_hide_that_events_were_taken_back),
         cmocka_unit_test(one_error_does_not_cover_events_that_expire_later),
         cmocka_unit_test(a_name_with_an_end_waits_only_for_the_acks_of_its_events),

@@ -1,0 +1,99 @@
+/*
+ * test_uncertain.c - where a failover sends a subscriber back to, if the lost nodes may have
+ * committed other entries before the end of the epoch.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <string.h>
+
+#include "cluster/cluster.h"
+#include "cluster/core.h"
+#include "serve/subscribe/subscription.h"
+
+#define EPOCH_END 10u
+
+static sluice_v1_Audit failover;
+
+static int get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
+{
+    static uint8_t payload[sluice_v1_Audit_size + 8];
+
+    assert_in_range(index, 1, EPOCH_END + 1);
+    *ret = (struct log_record){ .index = index,
+                                .term = 1ull << CLUSTER_EPOCH_SHIFT | 1,
+                                .type = LOG_BARRIER };
+    if (index > EPOCH_END) {
+        ret->term = 2ull << CLUSTER_EPOCH_SHIFT;
+        ret->type = LOG_AUDIT;
+        ret->payload_bytes =
+            (uint32_t)cluster_encode(payload, sizeof payload, sluice_v1_Audit_fields, &failover);
+    }
+    *ret_payload = payload;
+    return 0;
+}
+
+static int named(void *arg, const char *name, uint32_t share, uint64_t *ret_index)
+{
+    *ret_index = strcmp(name, "ahead") == 0 ? 8 : 3;
+    return 0;
+}
+
+static void expiry(void *arg, struct expiry *ret) { *ret = (struct expiry){ .first = 1 }; }
+static uint64_t first(void *arg) { return 1; }
+static uint64_t last(void *arg) { return EPOCH_END + 1; }
+static uint64_t history(void *arg) { return 0; }
+
+/* The position to go back to; "" if the subscription is accepted. */
+static const char *sent_back(const char *after, const char *name)
+{
+    static const struct record_source source = { .get = get,
+                                                 .expiry = expiry,
+                                                 .first = first,
+                                                 .last = last,
+                                                 .history = history,
+                                                 .named = named };
+    static sluice_v1_Error error;
+    sluice_v1_Subscribe q = sluice_v1_Subscribe_init_zero;
+    struct subscription *s = NULL;
+    unsigned code;
+
+    strcpy(q.after, after);
+    strcpy(q.name, name);
+    code = subscription_open(&s, &source, &q, &error);
+    if (code == 0)
+        subscription_close(s);
+    else
+        assert_int_equal(code, sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
+    return error.position;
+}
+
+static void a_reader_goes_back_in_front_of_uncertain_entries(void **state)
+{
+    failover.uncertain = 0;
+    assert_string_equal(sent_back("1-15-0", ""), "1-10-0");
+    failover.uncertain = 8;
+    assert_string_equal(sent_back("1-15-0", ""), "1-7-0");
+    assert_string_equal(sent_back("1-7-0", ""), "");
+    assert_string_equal(sent_back("1-9-0", ""), ""); /* a reader of this log gets there, too */
+}
+
+static void but_not_past_the_position_of_its_name(void **state)
+{
+    failover.uncertain = 8;
+    assert_string_equal(sent_back("1-15-0", "behind"), "1-7-0");
+    assert_string_equal(sent_back("1-15-0", "ahead"), "1-8-0");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_reader_goes_back_in_front_of_uncertain_entries),
+        cmocka_unit_test(but_not_past_the_position_of_its_name),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
