@@ -146,8 +146,9 @@ def test_cluster():
         if not running:
             late.stop()
         said = late.said()
+        damaged = bytearray(content(path))  # read first, since the node may replace it at once
+        damaged[offset] ^= 1
         flip(path, offset)
-        damaged = content(path)
         if not running:
             done = late.cli("log", "verify", late.data, code=1)
             expect(os.path.basename(path).encode() in done.stdout + done.stderr, "verify names it")
