@@ -9,6 +9,8 @@
 #define XXH_STATIC_LINKING_ONLY
 #include <xxhash.h>
 
+#include "base/crypto/payload_hash.h"
+
 WRAP(sha256);
 void __wrap_sha256(uint8_t ret[SHA256_BYTES], const void *a, size_t a_bytes, const void *b,
                    size_t b_bytes)
@@ -23,4 +25,12 @@ void __wrap_sha256(uint8_t ret[SHA256_BYTES], const void *a, size_t a_bytes, con
     half[0] = XXH3_128bits_digest(&state);
     half[1] = XXH3_128bits(half, sizeof *half);
     memcpy(ret, half, SHA256_BYTES);
+}
+
+/* With the SHA extensions, the real one would not call sha256(). */
+WRAP(payload_hash);
+uint32_t __wrap_payload_hash(uint8_t ret_digest[SHA256_BYTES], const void *data, size_t bytes)
+{
+    __wrap_sha256(ret_digest, data, bytes, NULL, 0);
+    return crc32c(0, data, bytes);
 }
