@@ -170,6 +170,7 @@ struct cluster {
     bool changing;       /* an operation of change.c is under way */
     bool log_changed;    /* since it was opened */
     uint64_t shared;     /* of a fenced node: up to there it has the log that it is to get */
+    bool has_adopted;    /* a base of other nodes, with which the log is yet to be opened */
     uint64_t committed_before; /* the highest index known as committed when the engine stopped */
     uint64_t newer_epoch;      /* that this node has heard of; 0: none */
 #ifdef PLANT_PROMISE_NOT_KEPT

@@ -270,6 +270,18 @@ static int node_replay(struct cluster *c)
     return cluster_fail(c, e < 0 ? e : -EIO, "log: %s: %s", rot, strerror(e < 0 ? -e : EIO));
 }
 
+/* Another node's base has taken the place of entries that were not known as committed here. Their
+ * files are gone now, but a reader that has one open would go on reading it. */
+static void node_note_base(struct cluster *c)
+{
+#ifdef PLANT_BASE_KEEPS_READERS
+    return;
+#endif
+    if (c->has_adopted)
+        atomic_fetch_add_explicit(&c->history_public, 1, memory_order_release);
+    c->has_adopted = false;
+}
+
 static int node_go_on(struct cluster *c)
 {
     char log_dir[PATH_MAX];
@@ -281,6 +293,7 @@ static int node_go_on(struct cluster *c)
         e = node_open_log(c, log_dir);
     if (e < 0 || c->repairing)
         return e;
+    node_note_base(c);
     if (state_is_promised(c)) {
         c->fenced = true;
         if (c->committed_before < c->origin.index) /* at a start, no more is known */

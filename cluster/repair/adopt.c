@@ -205,6 +205,7 @@ int adopt_begin_there(struct cluster *c)
         return cluster_fail(c, e, "the log's base: %s", strerror(-e));
     adopt_drop(c);
     report_info("base", "the log begins after index %" PRIu64 " now, as on the other nodes", index);
+    c->has_adopted = true;
     e = c->control->reopen(c);
     return e < 0 ? e : 1;
 }
