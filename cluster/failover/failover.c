@@ -434,20 +434,18 @@ static int promise_turn(struct cluster *c, uint64_t now_ns)
  */
 
 /* The chosen log's first entry that may be a deposed leader's, or 0. Standbys get only committed
- * entries, but after a start they do not know that of their own. */
+ * entries, but one that was about to get a vote cannot know that it was. */
 static uint64_t first_uncertain(const struct failover *f)
 {
-    bool can_tell = f->report.silent_ms != UINT64_MAX;
     uint64_t committed = 0;
 
     for (unsigned i = 0; i < f->nodes; i++) {
         const struct failover_node *n = &f->node[i];
 
-        can_tell |= n->voter;
         if (epoch_of(n->seen.term) == epoch_of(f->log.term))
             committed = MAX(committed, n->committed);
     }
-    return can_tell && committed < f->log.index ? committed + 1 : 0;
+    return committed < f->log.index ? committed + 1 : 0;
 }
 
 static void make_audit(struct cluster *c)

@@ -6,9 +6,9 @@
  *   - it is told of no loss that has not happened, and only by a node that can know of it
  *   - its lag is 0 exactly when no event follows its position
  *
- * One case is left out, because a position cannot show it: two logs have entries of one epoch, but
- * of different terms, at the same index, and the position lies before that epoch's end
- * (docs/subscriptions.md#design). history.c checks that the remaining region had votes then.
+ * Two logs may have entries of one epoch, but of different terms, at the same index
+ * (docs/subscriptions.md#design). A program may keep such an entry if it is pruned, or if its
+ * name's position is past it. history.c checks that the remaining region had votes then.
  */
 #include "tests/sim/readers.h"
 
@@ -115,6 +115,18 @@ static void change_log(struct program *p, const struct ingestion_id *at)
                   p->number, ID_OF(at), number_of(p->node), i);
     sim.reader_twins += epoch_at(was, i) == epoch_at(p->log, i);
     p->floor = *at;
+}
+
+/* A name does not go back past its stored position, and a pruned entry cannot be compared. */
+void reader_checks_same_term(const struct program *p, const struct record_source *log)
+{
+    const uint64_t i = p->after.index;
+
+    if (p->name[0] == '\0' && p->epoch != 0 && p->read_from != NULL && p->log != NULL &&
+        i > p->floor.index && i >= log->first(log->arg) &&
+        p->read_from->entry[i].term != p->log->entry[i].term)
+        violation("reader %u goes on after " ID ", where it has read an entry of another term",
+                  p->number, ID_OF(&p->after));
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
@@ -225,17 +237,23 @@ void reader_checks_taken_back(struct program *p, const struct record_source *log
     const uint64_t twins = sim.reader_twins;
     uint64_t end = resume->index, uncertain = 0;
 
-    check_lost(p, "is taken back");
+    if (p->log == NULL || p->epoch > p->after.epoch || p->after.epoch >= p->log->epoch)
+        check_lost(p, "is taken back");
     while (end < p->log->committed && epoch_at(p->log, end + 1) <= p->after.epoch)
         end++;
     if (position_first_uncertain(log, end, &uncertain) < 0) /* the bucket may fail this time */
         uncertain = resume->index + 1;
-    if (!is_in(p->log, resume) || resume->index != (uncertain > 0 ? MAX(uncertain - 1, 1) : end))
+    /* The epoch of a pruned entry is not known any more. */
+    if (!(is_in(p->log, resume) || resume->index + 1 < log->first(log->arg)) ||
+        resume->index != (uncertain > 0 ? MAX(uncertain - 1, 1) : end))
         violation("reader %u is taken back from " ID " to " ID
                   ", which is not where the certain part of the epoch ends",
                   p->number, ID_OF(&p->after), ID_OF(resume));
+    if (!position_is_after(&p->after, resume))
+        violation("reader %u is taken back from " ID ", which is certain", p->number,
+                  ID_OF(&p->after));
     undo(p, resume);
-    p->after = *resume;
+    p->after = p->taken_back_to = *resume;
     p->has_undone = true;
     reader_checks_complete(p);
     if (sim.reader_twins != twins && end + 1 >= log->first(log->arg))
@@ -274,7 +292,8 @@ static void check_pruned(struct program *p, const struct expiry *x,
 {
     const struct ingestion_id last = last_event(p->log, resume->index);
 
-    if (!is_in(p->log, &p->after) && !has_forgotten(p->log, p->after.epoch, resume->index + 1))
+    if (!is_in(p->log, &p->after) && !has_forgotten(p->log, p->after.epoch, resume->index + 1) &&
+        !position_is_same(&p->after, &p->taken_back_to))
         violation("reader %u is told that the log begins later, but not that " ID " is taken back",
                   p->number, ID_OF(&p->after));
     if (x->first == resume->index + 1 && x->last_pruned.epoch != 0 && is_in(p->log, &p->after) &&

@@ -235,13 +235,18 @@ static void take_frame(struct program *p, const uint8_t *body, size_t size)
 {
     struct wire w = wire_init(body, size);
     char text[POSITION_TEXT_BYTES];
-    const uint8_t *data;
-    uint32_t field, bytes;
+    const uint8_t *data = NULL;
+    uint32_t field, bytes = 0;
     unsigned type;
 
     while (wire_left(&w) > 0) {
-        if (!wire_tag(&w, &field, &type) || type != WIRE_LENGTH || !wire_bytes(&w, &data, &bytes))
+        if (!wire_tag(&w, &field, &type) ||
+            !(field == sluice_v1_Events_epoch_tag
+                  ? wire_varint(&w, &p->epoch)
+                  : type == WIRE_LENGTH && wire_bytes(&w, &data, &bytes)))
             violation("reader %u gets a frame that cannot be read", p->number);
+        if (field == sluice_v1_Events_epoch_tag)
+            continue;
         if (field == sluice_v1_Events_events_tag) {
             take_event(p, data, bytes);
             continue;
@@ -299,11 +304,13 @@ static void subscribe(struct program *p, const struct record_source *log)
     snprintf(p->holder, sizeof p->holder, "connection %" PRIu64, ++connections);
     if (p->after.index != 0)
         position_text(q.after, &p->after);
+    q.after_epoch = p->epoch;
     p->history = log->history(log->arg);
     if (subscription_open(&p->subscription, log, &q, &error) != 0) {
         take_error(p, log, &error);
         return;
     }
+    reader_checks_same_term(p, log);
     reader_checks_opened(p, log);
     p->reads = p->name[0] == '\0';
     if (p->reads)

@@ -14,6 +14,7 @@ struct program {
     bool trades_only;
     uint64_t session, wakes_ns;
     struct ingestion_id after; /* index 0: this run has no position yet */
+    uint64_t epoch;            /* of its last frame */
 
     /* Its connection. */
     struct sim_node *node; /* NULL: it has none */
@@ -23,7 +24,7 @@ struct program {
     char holder[32];
     uint64_t history, asked_ns, clock_ns;
     struct ingestion_id opened; /* where its request would begin */
-    struct ingestion_id acked, given;
+    struct ingestion_id acked, given, taken_back_to;
 
     /* The checks' knowledge. */
     struct history *read_from;  /* the log of its last position */
@@ -34,6 +35,8 @@ struct program {
     uint32_t has[INDEX_MAX]; /* a bit for each event that it has got, or was told to have missed */
 };
 
+/* The node has accepted the program's position. */
+void reader_checks_same_term(const struct program *p, const struct record_source *log);
 void reader_checks_opened(struct program *p, const struct record_source *log);
 /* The subscription has begun. name: NULL if it has none. */
 void reader_checks_begun(struct program *p, const struct record_source *log,

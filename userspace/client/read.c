@@ -18,6 +18,7 @@ struct reading {
     sluice_v1_Subscribe request; /* `after` moves on */
     sluice_events_fn on_events;
     sluice_reading_fn on_reading;
+    uint64_t frame_epoch; /* 0: the frame has none */
     bool is_over;
     bool has_begun, has_ended; /* on this connection; acknowledging may take longer */
     bool by_hand, waits;
@@ -49,6 +50,7 @@ int reading_new(struct reading **ret, const struct sluice_subscription *s)
         return -ENOMEM;
     r->on_events = s->on_events;
     r->on_reading = s->on_reading;
+    r->request.after_epoch = s->after_epoch;
     r->request.from_time_ns = s->from_time_ns;
     r->request.from_first = s->from_first != 0;
     r->request.to_time_ns = s->to_time_ns;
@@ -102,6 +104,11 @@ int sluice_ack(struct sluice_client *c, const char *position)
     pthread_mutex_unlock(&c->mutex);
     client_wake(c);
     return 0;
+}
+
+uint64_t sluice_epoch(const struct sluice_client *c)
+{
+    return c->reading ? c->reading->request.after_epoch : 0;
 }
 
 bool reading_ack(struct sluice_client *c, char ret[sizeof((sluice_v1_Ack *)0)->position])
@@ -166,6 +173,8 @@ static bool field_take(struct reading *r, struct wire *w, size_t *n, char *posit
         return false;
     if (number == sluice_v1_Events_end_tag && type == WIRE_VARINT)
         return wire_varint(w, is_end);
+    if (number == sluice_v1_Events_epoch_tag && type == WIRE_VARINT)
+        return wire_varint(w, &r->frame_epoch);
     if (number > sluice_v1_Events_end_tag)
         return wire_skip(w, type);
     if (type != WIRE_LENGTH || !wire_bytes(w, &data, &bytes))
@@ -188,6 +197,7 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     uint64_t is_end = 0;
     size_t n = 0;
 
+    r->frame_epoch = 0;
     while (wire_left(&w) > 0) {
         if (!field_take(r, &w, &n, position, sizeof(position), &is_end)) {
             client_say(c, 0, "%s: sent events that are not valid", c->connection.peer);
@@ -197,8 +207,10 @@ int reading_take(struct sluice_client *c, const struct frame *f)
     c->connection.useless = 0;
     c->connection.useful = true;
     begin(c);
-    if (position[0] != '\0')
+    if (position[0] != '\0') {
         go_on_after(r, position);
+        r->request.after_epoch = r->frame_epoch;
+    }
     r->on_events(c->options.arg, r->event, n, r->request.after);
     if (has_name(r) && !r->by_hand && r->request.after[0] != '\0')
         (void)sluice_ack(c, r->request.after);

@@ -198,14 +198,19 @@ struct sluice_subscription {
      * behind the last acknowledged event, also in another process. The fields above about the
      * beginning only count the first time then. */
     const char *name;
-    int ack_by_hand;   /* not 0: only sluice_ack() acknowledges, not the return of on_events */
-    int wait_for_name; /* not 0: while another program reads it this one waits, and takes over */
+    int ack_by_hand;      /* not 0: only sluice_ack() acknowledges, not the return of on_events */
+    int wait_for_name;    /* not 0: while another program reads it this one waits, and takes over */
+    uint64_t after_epoch; /* what sluice_epoch() gave with that position */
 };
 
 /* As sluice_open(), for a client that reads. The options about receipts and requests are not used.
  * -EINVAL also: no callback, or a text that is too long. */
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription);
+
+/* Within on_events: the epoch of the log that has given the position. A program that stores it with
+ * the position misses no event after a failover that has given up nodes. */
+uint64_t sluice_epoch(const struct sluice_client *c);
 
 /* For a subscription with a name: reports that all events up to this position of on_events have
  * been dealt with. Any thread; does not wait. The cluster learns of it about once a second.

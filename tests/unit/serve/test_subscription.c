@@ -202,9 +202,9 @@ static void read_frame(struct frame *ret, const uint8_t *body, size_t bytes)
         unsigned type = 0;
 
         assert_true(wire_tag(&w, &number, &type));
-        if (number == sluice_v1_Events_end_tag) {
+        if (number == sluice_v1_Events_end_tag || number == sluice_v1_Events_epoch_tag) {
             assert_true(wire_varint(&w, &value));
-            ret->end = value == 1;
+            ret->end |= number == sluice_v1_Events_end_tag && value == 1;
             continue;
         }
         assert_true(type == WIRE_LENGTH && wire_bytes(&w, &data, &n));

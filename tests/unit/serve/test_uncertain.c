@@ -17,6 +17,7 @@
 #define EPOCH_END 10u
 
 static sluice_v1_Audit failover;
+static uint64_t after_epoch;
 
 static int get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
@@ -63,6 +64,7 @@ static const char *sent_back(const char *after, const char *name)
 
     strcpy(q.after, after);
     strcpy(q.name, name);
+    q.after_epoch = after_epoch;
     code = subscription_open(&s, &source, &q, &error);
     if (code == 0)
         subscription_close(s);
@@ -88,11 +90,28 @@ static void but_not_past_the_position_of_its_name(void **state)
     assert_string_equal(sent_back("1-15-0", "ahead"), "1-8-0");
 }
 
+static void a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it(void **state)
+{
+    failover.uncertain = 8;
+    after_epoch = 1;
+    assert_string_equal(sent_back("1-7-0", ""), "");
+    assert_string_equal(sent_back("1-8-0", ""), "1-7-0");
+    assert_string_equal(sent_back("1-10-0", ""), "1-7-0");
+    assert_string_equal(sent_back("1-8-0", "ahead"), "");
+    assert_string_equal(sent_back("2-11-0", ""), "");
+    after_epoch = 2;
+    assert_string_equal(sent_back("1-9-0", ""), "");
+    after_epoch = 1;
+    failover.uncertain = 0;
+    assert_string_equal(sent_back("1-9-0", ""), "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reader_goes_back_in_front_of_uncertain_entries),
         cmocka_unit_test(but_not_past_the_position_of_its_name),
+        cmocka_unit_test(a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

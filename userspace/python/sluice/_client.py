@@ -116,13 +116,15 @@ class Client:
                     sender.connection.close()
 
     def subscribe(self, name: str | None = None, where: Pattern = None, *, start: Time = None, after: str | None = None,
-                  end: Time = None, time_zone: str | None = None, share: int = 0, shares: int = 0) -> Subscription:
+                  end: Time = None, time_zone: str | None = None, share: int = 0, shares: int = 0,
+                  after_epoch: int = 0) -> Subscription:
         """The events that match a pattern, as they are committed.
 
         name            The cluster keeps the position under this name, so `start` and `after` count only once.
         start, end      "first" or "now", or a time as for `query` at which the log accepted events. By default, the
                         subscription begins when its loop does, and has no end.
         after           A position or an ingestion id to continue after.
+        after_epoch     The subscription's `epoch` at that position. With it, no failover hides an event.
         share, shares   Takes this share of the symbols, counted from 0.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
@@ -139,7 +141,7 @@ class Client:
             raise RequestError("give either start or after" if after and start else "a share cannot be negative")
         request = pb.text(1, pattern(where)) + moment(end, "now", 5) + pb.number(7, share) + pb.number(8, shares)
         return Subscription(self._cluster, name or "", request, moment(None if start == "now" else start, "first", 3),
-                            after or "", end == "now")
+                            (after or "", after_epoch), end == "now")
 
     def query(self, symbol: Names = None, *, type: Names = None, source: Names = None, start: Time = None,
               end: Time = None, where: Pattern = None, columns: Names = None, limit: int | None = None,

@@ -22,11 +22,12 @@ class Subscription:
     """Events in the order of the log, for `for` and `async for`.
 
     The loop has finished with an event when it asks for the next one. `position` is the place after the last such
-    event, and another loop over the same subscription continues there.
+    event, and another loop over the same subscription continues there. `epoch` is that of the log which has given it.
     """
 
-    def __init__(self, cluster: Cluster, name: str, request: bytes, start: bytes, after: str, ends_now: bool) -> None:
-        self.position = after
+    def __init__(self, cluster: Cluster, name: str, request: bytes, start: bytes, after: tuple[str, int],
+                 ends_now: bool) -> None:
+        self.position, self.epoch = after
         self._cluster, self._name, self._start, self._ends_now = cluster, name, start, ends_now
         self._request = request + (pb.text(9, name) + pb.fixed(10, secrets.randbits(64) | 1) if name else b"")
         self._is_closed = False
@@ -68,6 +69,7 @@ class Reader:
         self.has_begun = self.has_ended = False
         self.written = self.cluster.written if subscription._ends_now else (0, 0)
         self.behind_since = 0.0
+        self.epoch = 0  # of the last frame
 
     def goes_on(self) -> bool:
         return not (self.has_ended or self.of._is_closed)
@@ -80,14 +82,15 @@ class Reader:
         try:
             if not self.connection:
                 self.connection = self.cluster.events.first(lambda at: Connection(self.cluster, at, reads=True))
-                self.connection.send(4, self.of._request + (pb.text(2, self.of.position) or self.of._start))
+                after = pb.text(2, self.of.position)
+                self.connection.send(4, self.of._request + (after or self.of._start) + pb.number(11, self.of.epoch))
                 self.heard, self.acked = time.monotonic(), None
             frame = self.connection.receive(5, POLL_S)
             if frame is not None:
                 self.heard, self.has_begun, self.has_ended = time.monotonic(), True, bool(dict(frame).get(3))
                 self.patience, self.in_use_since = Patience(self.cluster.events, math.inf), 0.0
                 types, self.acked = self.connection.types, self.acked or ""
-                position = dict(frame)[2].decode()
+                position, self.epoch = dict(frame)[2].decode(), dict(frame).get(4, 0)
                 self.has_ended = self.has_ended and not self.ends_too_early(position)
                 return [read_event(data, types) for field, data in frame if field == 1], position
             if time.monotonic() - self.heard > self.cluster.timeout:  # a quiet log and a hanging node look the same
@@ -126,6 +129,8 @@ class Reader:
         if not isinstance(position, str):
             self.of.position = position.position
             raise position
+        if position:  # the node has accepted the earlier position, too
+            self.of.epoch = self.epoch
         for event in events:
             yield event
             self.of.position = event.ingestion_id or self.of.position

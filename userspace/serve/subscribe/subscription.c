@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/format_rest.h"
@@ -20,7 +21,7 @@
 #define PROGRESS_NS          NS_PER_S /* between two frames without events */
 #define ACK_NS               NS_PER_S /* an error waits so long for the Ack of the last frame */
 #define EVENT_HEAD_BYTES_MAX 4u       /* tag, and the length of 64 KiB */
-#define END_BYTES_MAX        64u      /* position and end */
+#define END_BYTES_MAX        64u      /* position, end and epoch */
 
 _Static_assert(POSITION_TEXT_BYTES == sizeof((sluice_v1_Error *)0)->position &&
                    sizeof((struct follow_fault *)0)->message ==
@@ -113,8 +114,14 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
                            const sluice_v1_Subscribe *r, sluice_v1_Error *ret_error)
 {
     struct follower *f = &s->follower;
+    const uint64_t last = log->last(log->arg);
+    struct ingestion_id newest = { 0 };
 
-    f->last = r->to_now ? log->last(log->arg) : UINT64_MAX;
+    /* An epoch that is too early only takes a reader back without need. */
+    if (last > 0 && last >= log->first(log->arg))
+        (void)position_of_record(log, last, &newest);
+    f->name.epoch = r->after_epoch;
+    f->last = r->to_now ? last : UINT64_MAX;
     f->to_ns = r->to_time_ns;
     snprintf(f->name.text, sizeof f->name.text, "%s", r->name);
     f->name.share = r->share;
@@ -126,8 +133,10 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
     } else if (ingestion_id_parse(&s->begun, r->after) < 0) {
         return fail(ret_error, CODE(SUBSCRIPTION), "a position is <epoch>-<index>-<slot>");
     } else if (follower_start_after(f, log, &s->begun, &s->fault) == FOLLOW_PRUNED && s->has_name) {
+        f->name.epoch = newest.epoch;
         return 0; /* the name may be further on */
     }
+    f->name.epoch = newest.epoch;
     return tell_fault(s, ret_error);
 }
 
@@ -308,6 +317,8 @@ static void put_end(struct subscription *s)
         put_tag(b, sluice_v1_Events_end_tag, WIRE_VARINT);
         put_varint(b, 1);
     }
+    put_tag(b, sluice_v1_Events_epoch_tag, WIRE_VARINT);
+    put_varint(b, MAX(s->follower.name.epoch, s->follower.at.epoch));
 }
 
 /* Is a frame without events due, which tells the position? */

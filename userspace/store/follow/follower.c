@@ -235,6 +235,7 @@ static enum follow_code recheck(struct follower *f, const struct record_source *
     }
     if (has_missed(f)) /* and is not told yet */
         return fault_log_cut(ret_fault);
+    f->name.epoch = f->name.epoch ?: f->at.epoch;
     code = go_after(f, log, f->at, ret_fault);
     return code == FOLLOW_NOT_READY || code == FOLLOW_AHEAD ? fault_log_cut(ret_fault) : code;
 }

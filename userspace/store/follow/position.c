@@ -509,6 +509,29 @@ static enum follow_code go_back_to_certain(const struct record_source *log, uint
     return e < 0 ? fault_unreadable(ret, kept.index, e) : fault_taken_back(ret, &kept, false);
 }
 
+/* The log has a record of that epoch at the position, but the reader may have read another one. */
+static enum follow_code check_certain(const struct record_source *log,
+                                      const struct ingestion_id *at, const struct reader_name *name,
+                                      struct follow_fault *ret)
+{
+    const uint64_t last = log->last(log->arg);
+    struct follow_fault back = { .resume = *at };
+    struct ingestion_id end = { 0 };
+    int e;
+
+#ifdef PLANT_UNCERTAIN_IS_KEPT
+    return FOLLOW_OK;
+#endif
+    if (name->epoch == 0 || name->epoch > at->epoch || at->index < log->first(log->arg))
+        return FOLLOW_OK;
+    if ((e = find_epoch_end(log, at->epoch, at->index, last + 1, &end)) < 0)
+        return fault_unreadable(ret, at->index, e);
+    if (end.index >= last || go_back_to_certain(log, end.index, name, &back) == FOLLOW_OK)
+        return FOLLOW_OK;
+    *ret = back;
+    return ret->code;
+}
+
 static enum follow_code check_whole(const struct record_source *log, const struct ingestion_id *at,
                                     const struct reader_name *reader, struct follow_fault *ret)
 {
@@ -521,6 +544,8 @@ static enum follow_code check_whole(const struct record_source *log, const struc
         code = go_back_to_cut(log, ret);
         if (code == FOLLOW_TAKEN_BACK && reader != NULL)
             code = go_back_to_certain(log, epoch_end, reader, ret);
+    } else if (code == FOLLOW_OK && reader != NULL) {
+        code = check_certain(log, at, reader, ret);
     }
     return log->history(log->arg) == history ? code : fault_log_cut(ret);
 }

@@ -71,11 +71,13 @@ enum follow_code position_check(const struct record_source *log, const struct in
 struct reader_name {
     char text[sizeof((sluice_v1_NamedPosition *)0)->name]; /* "": it has none */
     uint32_t share;
+    uint64_t epoch; /* of the log that has given it its position; 0: that is not known */
 };
 
 /* The same for a reader that knows no term of its position. If events were taken back, it also goes
  * back in front of the entries that the failover has kept without knowing them as committed,
- * but not past its name's stored position: the name would not give it those events again. */
+ * but not past its name's stored position: the name would not give it those events again. A position
+ * among those entries is taken back if the reader has it from a log before that failover. */
 enum follow_code position_check_reader(const struct record_source *log,
                                        const struct ingestion_id *at,
                                        const struct reader_name *name,
