@@ -215,10 +215,14 @@ static bool is_my_turn(const struct archive_facts *f, const struct catalog_objec
            f->now_ns >= o->notes.seen_ns + before_me * (TURN_NS + o->bytes * VERIFY_BYTE_NS);
 }
 
+/* The uploader's segments may end inside the one that this node still writes. */
 static struct archive_action verify(const struct archive_facts *f)
 {
+    struct archive_facts known = *f;
+
+    known.settled = f->kept > f->settled ? f->kept - 1 : f->settled;
     CATALOG_EACH (o, f->catalog) {
-        if (counts(f, o, WITH_UNVERIFIED | WITH_RECENT) && !o->has[CATALOG_ENTRY] &&
+        if (counts(&known, o, WITH_UNVERIFIED | WITH_RECENT) && !o->has[CATALOG_ENTRY] &&
             o->last >= f->first && !(o->is_recent && o->last <= f->archived) &&
             may_try(f, o->notes.verify_ns) && is_my_turn(f, o))
             return (struct archive_action){ ARCHIVE_VERIFY, .object = o };

@@ -24,6 +24,7 @@ struct archive_facts {
     uint64_t first, base, settled, archived; /* as in struct cluster_tiers */
     uint64_t first_kept;                     /* the same */
     uint64_t lost;                           /* the same; UINT64_MAX if the log cannot record it */
+    uint64_t kept;                           /* it is applied here, and all regions have it */
     uint64_t freed;                          /* the last ARCHIVE_FREE of this run */
     uint64_t local_bytes;                    /* of segments and packs */
     bool leads;

@@ -71,7 +71,7 @@ static int look_at_log(struct archiver *a)
     a->loop.losses = t.losses;
     pthread_mutex_lock(&a->job.thread.lock);
     f->freed = a->history == history ? f->freed : 0;
-    a->kept = a->history == history ? a->kept : 0;
+    f->kept = a->history == history ? f->kept : 0;
     a->history = history;
     f->first = t.first;
     f->first_kept = t.first_kept;
@@ -105,7 +105,7 @@ static void look_at_members(struct archiver *a)
     }
     pthread_mutex_lock(&a->job.thread.lock);
     a->facts.members = n;
-    a->kept = kept;
+    a->facts.kept = kept;
     pthread_mutex_unlock(&a->job.thread.lock);
     free(s);
 }
@@ -255,6 +255,16 @@ static int check(struct archiver *a, const struct catalog_object *o)
     return e == -ENOMEDIUM && (o->notes.good_bytes ?: o->bytes) == o->bytes ? 0 : e;
 }
 
+/* A step may have moved the bucket's beginning before all regions knew the log's. */
+static bool begins_after_note(const struct archiver_loop *l)
+{
+    CATALOG_EACH (o, &l->a->catalog) {
+        if (!o->has[CATALOG_GONE] && !o->has[CATALOG_CUT])
+            return l->a->facts.leads && o->first > 1 && o->first > l->noted_first;
+    }
+    return false;
+}
+
 /* Tells readers of the bucket that its beginning is the log's, before a step that moves it. Without
  * the note, they wait for the log's own entry, so a store that refuses it stops nothing. */
 static void note_first(struct archiver_loop *l, const struct archive_action *action)
@@ -262,11 +272,13 @@ static void note_first(struct archiver_loop *l, const struct archive_action *act
     struct archiver *a = l->a;
     const struct archive_facts *f = &a->facts;
     struct bucket_call call = { .stop = a->call.stop };
-    const bool moves = action->step == ARCHIVE_REMOVE
+    const bool moves = action->step == ARCHIVE_REST ? begins_after_note(l)
+                       : action->step == ARCHIVE_REMOVE
                            ? action->object->last < f->first
                            : action->step == ARCHIVE_UPLOAD && action->first <= f->first;
 
     if (moves && f->first_kept > 1 && f->first_kept > l->noted_first &&
+        (action->step != ARCHIVE_REST || archiver_advance_head(a) == 0) &&
         catalog_write_first(a->bucket, &call, f->first_kept) == 0)
         l->noted_first = f->first_kept;
 }
@@ -488,6 +500,7 @@ static int turn(struct archiver_loop *l)
         note_gap(l);
         action = archive_plan(&a->facts);
         if (action.step == ARCHIVE_REST) {
+            note_first(l, &action);
             work |= archiver_borrow_stub(a);
             e = archiver_repeat_loss(a) ?: sample(l) ?: check_keys(l);
             l->is_partial = e < 0;
@@ -567,6 +580,8 @@ static int step(void *arg, struct job *j)
     }
     if (changed < 0) { /* a node may wait for its cluster for any time, and says so itself */
         job_due(j, job_now_ns(j) + BACKOFF_NS_MAX);
+        if (a->access->suspect != 0)
+            archiver_renew_stub(a, atomic_exchange(&a->access->suspect, 0));
         return 0;
     }
     if (changed > 0)

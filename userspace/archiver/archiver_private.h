@@ -73,7 +73,6 @@ struct archiver {
     struct bucket_features features;
     bool is_listed, has_classes;
     uint64_t listed_archived; /* facts.archived when the list was begun */
-    uint64_t kept;            /* this record is applied here, and all regions have it */
     uint64_t stubs_end;       /* up to there, the stubs had no gap when they were last listed */
     char problem[BUCKET_WHY_BYTES], note[BUCKET_WHY_BYTES];
 
@@ -180,6 +179,9 @@ bool archiver_may_replace_key(struct archiver *a, const struct catalog_object *o
 int archiver_open_stub(struct archiver *a, struct bucket_call *call, uint64_t index,
                        struct object_reader *ret, struct catalog_object *ret_object,
                        struct locator *ret_place);
+/* For a node whose log is not open, and which cannot read the pack of its stub with that record.
+ * Other packs may have replaced that one. The reader says what fails, and asks again. */
+void archiver_renew_stub(struct archiver *a, uint64_t index);
 /* Asks the other members for the first stub that the bucket cannot give. Returns 1 if it came. */
 int archiver_borrow_stub(struct archiver *a);
 /* With a time, the stub keeps the whole pack until then. */

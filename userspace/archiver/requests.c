@@ -83,7 +83,7 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     pthread_mutex_lock(&a->job.thread.lock);
     ret->is_listed = a->is_listed;
     f = listed_facts(a);
-    f.settled = MAX(f.settled, a->kept); /* the pack may end inside a segment of this node */
+    f.settled = MAX(f.settled, f.kept); /* the pack may end inside a segment of this node */
     if (a->is_listed && !bucket_is_fenced(a->bucket))
         c = archive_plan_coverage(&f);
     add_holes(a, ret);

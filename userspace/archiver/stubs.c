@@ -232,6 +232,7 @@ struct stub_source {
     const struct archiver *a;
     struct object_reader *r;
     uint64_t history; /* in which the pack was chosen */
+    bool is_open;     /* the log was then */
 };
 
 /* Fails once a failover may have cut the pack's records. A later cut stops the stub (stub.h). */
@@ -241,22 +242,24 @@ static int read_unless_cut(void *arg, void *buf, size_t bytes, uint64_t offset)
     struct object_reader *r = s->r;
     struct cluster_tiers t;
 
-    if (cluster_tiers(s->a->cluster, &t) < 0 || r->pack->range.last > MAX(t.archived, t.base) ||
+    if (cluster_tiers(s->a->cluster, &t) < 0 ||
+        ((s->is_open || t.open) && r->pack->range.last > MAX(t.archived, t.base)) ||
         cluster_history(s->a->cluster) != s->history)
         return r->error = FAIL(r->call, -EAGAIN, "the log no longer says that %s is archived",
                                r->object.name);
     return byte_source_read(&r->source, buf, bytes, offset);
 }
 
-int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
-                        const struct catalog_object *o, uint64_t fetched_until_s)
+static int write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
+                      const struct catalog_object *o, uint64_t fetched_until_s,
+                      struct stub_source source)
 {
     char locator[STUB_LOCATOR_BYTES];
     struct object_reader r;
-    struct stub_source source = { a, &r, a->history };
     struct disk *d;
     int e = object_open(&r, b, call, a->access->ring, o);
 
+    source.r = &r;
     if (e == 0 && fetched_until_s != 0)
         e = object_load(&r) ?: object_verify(&r, UINT64_MAX);
     e = e ?: locator_write(locator, sizeof locator, b, call, &r.object, fetched_until_s);
@@ -279,4 +282,57 @@ int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call
     }
     object_close(&r);
     return e;
+}
+
+int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
+                        const struct catalog_object *o, uint64_t fetched_until_s)
+{
+    return write_stub(a, b, call, o, fetched_until_s,
+                      (struct stub_source){ a, NULL, a->history, true });
+}
+
+/* A pack with that record, which ends as this node's log does there. A failover may have cut it. */
+static const struct catalog_object *find_replacement(struct archiver *a, const struct catalog *c,
+                                                     uint64_t index, const char *failed)
+{
+    CATALOG_EACH (o, c) {
+        char name[BUCKET_NAME_BYTES];
+
+        catalog_name(o, CATALOG_PACK, name);
+        if (o->first <= index && index <= o->last && o->has[CATALOG_PACK] &&
+            o->has[CATALOG_ENTRY] && !o->has[CATALOG_BAD] && !o->has[CATALOG_LOST] &&
+            !o->is_given_up && !o->is_recent && strcmp(name, failed) != 0 &&
+            archiver_compare(a, &a->call, o) == 0)
+            return o;
+    }
+    return NULL;
+}
+
+/* It goes backwards, because a stub gives the digest that the pack before it has to end with. */
+void archiver_renew_stub(struct archiver *a, uint64_t index)
+{
+    const struct stub_source source = { a, .history = cluster_history(a->cluster) };
+    struct pack_name name[2] = { { .first = index } };
+    char text[STUB_LOCATOR_BYTES];
+    struct catalog c = { 0 };
+    struct locator stale;
+    struct disk *d;
+    int e = archiver_open_log(a, &a->call, &d);
+
+    if (e < 0)
+        return;
+    e = stub_list(d, find_stub, name) ?: name[1].stub ? stub_locator(d, &name[1], text) : -ENOENT;
+    e = e ?: locator_read(text, &stale) ?: catalog_list_all(&c, a->bucket, &a->call, 0);
+    for (uint64_t end = name[1].last;
+         e == 0 && end >= MAX(name[1].first, MIN(cluster_first_index(a->cluster), name[1].last));) {
+        const struct catalog_object *o = find_replacement(
+            a, &c, end, strcmp(stale.url, bucket_url(a->bucket)) == 0 ? stale.object.name : "");
+
+        e = o != NULL ? write_stub(a, a->bucket, &a->call, o, 0, source) : -ENOENT;
+        end = e == 0 ? o->first - 1 : end;
+    }
+    if (e == 0)
+        (void)stub_remove(d, &name[1]);
+    catalog_fini(&c);
+    d->ops->fini(d);
 }

@@ -25,6 +25,11 @@ struct upload {
     struct catalog_object object;
 };
 
+static bool has_record(const struct sealed_segment *s, uint64_t index)
+{
+    return s->first <= index && index < s->next;
+}
+
 /* --- the state -------------------------------------------------------------------------------- */
 
 /* After a failure, the state is that of an empty log. */
@@ -91,9 +96,11 @@ static void state_from_stubs(struct upload *u)
     }
 }
 
+/* The state may be from a pack that another node has begun inside this segment. */
 static int state_fold(struct upload *u, const struct sealed_segment *s)
 {
     struct cluster_checkpoint *k = u->a->state;
+    const uint64_t folded = k->message.index;
     struct log_record record = { 0 };
     struct sealed_walk w;
     const void *payload;
@@ -101,7 +108,9 @@ static int state_fold(struct upload *u, const struct sealed_segment *s)
     int e = sealed_walk_open(&w, disk_uring_dir(u->disk), s, false);
 
     while (e == 0 && (e = sealed_walk_next(&w, &record, &payload, &offset)) == 1)
-        e = job_stops(&u->a->job) ? -ECANCELED : checkpoint_fold(&u->a->app, k, &record, payload);
+        e = job_stops(&u->a->job)    ? -ECANCELED
+            : record.index <= folded ? 0
+                                     : checkpoint_fold(&u->a->app, k, &record, payload);
     k->message.index = record.index;
     k->message.term = record.term;
     k->message.record_time_ns = record.time_ns;
@@ -119,9 +128,10 @@ static int state_advance(struct upload *u, uint64_t end)
     int e = 0;
 
     for (size_t i = 0; e == 0 && i < u->segments.n && m->index + 1 < end; i++) {
-        if (u->segments.at[i].first == m->index + 1)
-            e = sealed_list_expand(&u->segments, disk_uring_dir(u->disk), i)
-                    ?: state_fold(u, &u->segments.at[i]);
+        if (has_record(&u->segments.at[i], m->index + 1))
+            e = sealed_list_expand(&u->segments, disk_uring_dir(u->disk), i);
+        if (e == 0 && has_record(&u->segments.at[i], m->index + 1))
+            e = state_fold(u, &u->segments.at[i]);
     }
     return e < 0 ? e : m->index + 1 == end ? 0 : -ENODATA;
 }
@@ -336,6 +346,7 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
 {
     struct upload u = { a, .first = action->first,
                         .object = { .node = a->facts.node, .copy = action->copy } };
+    struct archive_action whole = *action;
     char error[PACK_ERROR_BYTES] = "";
     const struct tiers_hole *hole;
     /* The other nodes may have got their keys since this one started. */
@@ -347,12 +358,16 @@ int archiver_upload(struct archiver *a, const struct archive_action *action)
     a->state = a->state != NULL ? a->state : calloc(1, sizeof *a->state);
     e = a->state != NULL ? sealed_list_read_brief(&u.segments, disk_uring_dir(u.disk)) : -ENOMEM;
     e = e ?: sealed_list_expand_at(&u.segments, disk_uring_dir(u.disk), action->first);
-    /* Retention may have moved the log's beginning into a segment. */
-    for (size_t i = 0; i < u.segments.n; i++) {
-        if (u.segments.at[i].first <= action->first && action->first < u.segments.at[i].next)
-            u.first = u.segments.at[i].first;
+    /* Retention may have moved the log's beginning into a segment, and a gap between the packs of
+     * other nodes may begin and end inside one. */
+    for (const struct sealed_segment *s = u.segments.at; s < u.segments.at + u.segments.n; s++) {
+        if (!has_record(s, action->first))
+            continue;
+        u.first = s->first;
+        if (action->heals && s->tier != SEALED_COLD && s->next - 1 <= a->facts.settled)
+            whole.last = MAX(whole.last, s->next - 1);
     }
-    e = e ?: pack_readable(&u, *action, error);
+    e = e ?: pack_readable(&u, whole, error);
     if (a->loop.unreadable != 0 && (hole = tiers_hole_at(action->first)) != NULL)
         e = archiver_write_hole(a, &a->call, hole->first, hole->last) ?: 1;
     else if (e < 0)

@@ -157,7 +157,7 @@ static int plan_segments(struct pipeline *p, const struct cluster_status *c, uin
     int e;
 
     f.hold = log_holds_allow(&p->consumers, UINT64_MAX, names, sizeof names) ?: 1;
-    if (clock_ns == 0 && f.begun_ns == 0)
+    if (clock_ns == 0 && f.begun_ns == 0 && f.first > store_base_index(p->store))
         find_time(p, f.first, &f.begun_ns);
     if (asks_disks && f.settings->retention_disk_percent > 0)
         (void)retention_ask_disks(p, &f);
