@@ -183,11 +183,15 @@ static int raise_alarm(struct signer *s, const struct note *n, bool is_forked)
 }
 
 /* Does the own tree still extend the newest listed checkpoint? After retention, or without
- * its pack, it may be unable to tell. */
+ * its pack, it may be unable to tell. After a start, a tree that has begun anew may have yet to
+ * come to that checkpoint's record, which makes it give way. */
 static int check_newest(struct signer *s)
 {
+    const bool was_named = tree_is_named(s->config.tree);
     const int r = s->newest.index != 0 ? compare(s, &s->newest) : FITS;
 
+    if (r == DIFFERS && !(was_named && tree_is_named(s->config.tree)))
+        return job_fail(&s->job, -EAGAIN, "the tree has begun anew, and awaits a checkpoint");
     if (r == DIFFERS)
         return raise_alarm(s, &s->newest, true);
     return r < 0 ? r : 0;

@@ -50,6 +50,9 @@ void tree_close(struct tree *t);
 /* The tree up to the last record that it has taken. Sign it only if ret->index is past all records
  * of earlier leaders: until then, one of them may still state another frontier. */
 int tree_now(struct tree *t, struct frontier *ret);
+/* Does it begin with record 1, or has a checkpoint named its beginning? Until then, it may be only
+ * this node's part of the cluster's tree. */
+bool tree_is_named(struct tree *t);
 /* The tree up to this record. */
 int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
             char why[TREE_WHY_BYTES]);

@@ -368,6 +368,16 @@ static int frontier_at(struct tree *t, const struct record_source *log, uint64_t
     return e;
 }
 
+bool tree_is_named(struct tree *t)
+{
+    bool is;
+
+    pthread_mutex_lock(&t->lock);
+    is = t->shown.now.first == 1 || (t->shown.now.first != 0 && t->shown.tiles.is_named);
+    pthread_mutex_unlock(&t->lock);
+    return is;
+}
+
 int tree_at(struct tree *t, const struct record_source *log, uint64_t index, struct frontier *ret,
             char why[TREE_WHY_BYTES])
 {
