@@ -190,17 +190,21 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
 {
     struct days_set *set = calloc(1, sizeof *set);
     struct buffer text = { 0 };
-    size_t kept = 0;
+    bool is_done = false;
     int e = set != NULL ? days_list_local(&f->days, set) : -ENOMEM;
 
     pthread_mutex_lock(&f->lock);
-    for (uint64_t left = DAYS_MAX; e == 0 && kept == 0 && left > 0; left--) {
+    for (uint64_t left = DAYS_MAX; e == 0 && !is_done && left > 0; left--) {
         const uint64_t day = left - 1;
+        const struct day_digest *digest = digests_find(&f->digests, day);
+        size_t kept;
 
         text.bytes = 0;
         if (!set->has[day] || (e = days_read_local(&f->days, day, &text)) < 0)
             continue;
         kept = lines_bytes_before((const char *)text.data, text.bytes, index + 1, 0);
+        /* What is left of an edited file says nothing about the days before it. */
+        is_done = kept > 0 && day < f->doubt && (digest == NULL || digests_fit(digest, &text));
         if (kept < text.bytes || text.bytes == 0)
             e = cut_day(f, day, &text, kept, index);
     }
@@ -211,6 +215,26 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
     free(text.data);
     free(set);
     return e;
+}
+
+int trail_files_before_loss(struct trail_files *f, uint64_t *index)
+{
+    struct days_set *set = calloc(1, sizeof *set);
+    struct buffer text = { 0 };
+    bool has_loss = false;
+    uint64_t kept = 0;
+    int e = set != NULL ? days_list_local(&f->days, set) : -ENOMEM;
+
+    for (uint64_t left = DAYS_MAX; e == 0 && kept == 0 && left > 0; left--) {
+        text.bytes = 0;
+        if (set->has[left - 1] && (e = days_read_local(&f->days, left - 1, &text)) == 0)
+            has_loss |= lines_lose_after((const char *)text.data, text.bytes, *index, &kept);
+    }
+    if (e == 0 && has_loss)
+        *index = kept;
+    free(text.data);
+    free(set);
+    return e ?: has_loss;
 }
 
 void trail_files_remove(struct trail_files *f, uint64_t day)

@@ -166,6 +166,24 @@ size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64
     return at;
 }
 
+bool lines_lose_after(const char *text, size_t bytes, uint64_t index, uint64_t *last)
+{
+    bool loses = false;
+
+    for (const char *end; bytes > 0 && (end = memchr(text, '\n', bytes)) != NULL; text = end + 1) {
+        json_t *line = json_loadb(text, (size_t)(end - text), 0, NULL);
+        struct trail_id id;
+
+        if (lines_id(line, &id) && id.index <= index)
+            *last = id.index;
+        else
+            loses |= strcmp(lines_text(line, "action"), TRAIL_LOSS) == 0;
+        json_decref(line);
+        bytes -= (size_t)(end + 1 - text);
+    }
+    return loses;
+}
+
 bool lines_are_whole(const char *text, size_t bytes, uint64_t from, uint64_t before)
 {
     bool is_whole = true;

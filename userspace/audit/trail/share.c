@@ -250,7 +250,7 @@ int trail_share_fetch(struct cluster *cluster, struct job *j, struct trail_files
     assert(request->from > 0 && request->from < request->before);
     if (x == NULL)
         return -ENOMEM;
-    if (cluster_self(cluster, &x->self, NULL) < 0)
+    if (cluster_self(cluster, &x->self, NULL) < 0 || x->self.members_count == 0)
         result = -EAGAIN;
     for (pb_size_t i = 0; i < x->self.members_count; i++) {
         int e;
