@@ -20,7 +20,7 @@
 #define RETRY_NS_MIN     (NS_PER_S / 4)
 #define RETRY_NS_MAX     (10 * NS_PER_S)
 #define TRIAL_NS         (60 * NS_PER_S)
-#define UNREADABLE_NS    (3600 * NS_PER_S) /* until such a file is tried again */
+#define UNREADABLE_NS    (3600 * NS_PER_S) /* at most until such a file is tried again */
 
 #define FAIL(w, e, ...) text_fail((w)->call.why, sizeof(w)->call.why, e, __VA_ARGS__)
 
@@ -67,7 +67,7 @@ struct writer {
     struct ingestion_id job_at;
     bool is_requested;
     uint64_t job_begun_ns, job_due_ns, trim_ns;
-    uint64_t unreadable, unreadable_until_ns;
+    uint64_t unreadable, unreadable_ns, unreadable_until_ns;
     size_t holes_seen;
 };
 
@@ -314,10 +314,12 @@ static int step_job(struct writer *w)
     /* A pack may be frozen or damaged, and that must not hold up the files of other days. */
     if (e < 0 && e != -EAGAIN && e != -ESTALE && w->job == JOB_REWRITE &&
         !sorter_is_sealed(&s->sorter)) {
-        report_warn("table_not_compacted", "some files stay as they are for an hour: %s",
-                    w->call.why);
+        report_warn("table_not_compacted", "some files stay as they are for now: %s", w->call.why);
         w->unreadable = s->follower.next;
-        w->unreadable_until_ns = w->moment.now_ns + UNREADABLE_NS;
+        if (w->moment.now_ns > w->unreadable_until_ns + UNREADABLE_NS)
+            w->unreadable_ns = 0;
+        w->unreadable_ns = min(4 * w->unreadable_ns ?: RETRY_NS_MAX, UNREADABLE_NS);
+        w->unreadable_until_ns = w->moment.now_ns + w->unreadable_ns;
         end_job(w);
         return 0;
     }
