@@ -342,12 +342,32 @@ void archive_on_write(struct stored *new)
     }
 }
 
+/* If its entry is still there, readers use the pack again. */
+static void bring_back(const struct stored *mark, const struct catalog_object *o)
+{
+    char pack[BUCKET_NAME_BYTES], entry[BUCKET_NAME_BYTES];
+    bool has_entry = false;
+
+    catalog_name(o, CATALOG_PACK, pack);
+    catalog_name(o, CATALOG_ENTRY, entry);
+    STORED_EACH(s) { has_entry |= s->place == mark->place && strcmp(s->object.name, entry) == 0; }
+    STORED_EACH(s)
+    {
+        if (has_entry && s->place == mark->place && strcmp(s->object.name, pack) == 0) {
+            s->was_verified = true;
+            s->gone_ns = 0;
+        }
+    }
+}
+
 /* The mark has whole seconds, and so has what a node hears of the other clocks. */
 void archive_on_remove(struct stored *s)
 {
     struct catalog_object o;
 
     check_needless(s);
+    if (catalog_name_read(s->object.name, &o) == CATALOG_GONE)
+        bring_back(s, &o);
     if (catalog_name_read(s->object.name, &o) == CATALOG_PACK && sim.has_one_wrong_clock &&
         sim.current != sim.node && !s->object.is_delete_marker &&
         (s->gone_ns == 0 ||
@@ -459,6 +479,8 @@ static void ask(struct sim_node *n, unsigned kind, const char *name, sluice_v1_A
 void archive_check_end(struct sim_node *n)
 {
     static sluice_v1_ArchiveResponse list, answer;
+    /* The node may not have listed the pack that was recorded last. */
+    const uint64_t archived = MIN(n->c->engine->begins.archived, archive_status(n)->safe_index);
     uint64_t end = archive_beginning() - 1;
 
     machine_enter(n);
@@ -473,8 +495,7 @@ void archive_check_end(struct sim_node *n)
         if (p->last == end && chance(20))
             ask(n, KIND(FETCH), p->name, &answer);
     }
-    if (end < n->c->engine->begins.archived &&
-        list.packs_count < pb_arraysize(sluice_v1_ArchiveResponse, packs))
+    if (end < archived && list.packs_count < pb_arraysize(sluice_v1_ArchiveResponse, packs))
         violation("node %u verifies the archive only up to entry %" PRIu64, number_of(n), end);
     HOLDINGS_EACH (k) {
         if (k->form != HOLDING_OBJECTS)

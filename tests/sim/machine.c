@@ -76,6 +76,7 @@ static void check_opened(struct sim_node *n)
     if (n->opened || n->c->repairing)
         return;
     n->opened = true;
+    n->adopted_ns = sim.now_ns; /* it has refused blocks during a repair */
     if (log_last_index(n->c->log) < n->durable)
         violation("node %u has its log to %" PRIu64 " only; to %" PRIu64 " it was durable",
                   number_of(n), log_last_index(n->c->log), n->durable);
@@ -191,6 +192,16 @@ void machine_end(struct sim_node *n)
     archive_close(n);
     n->is_dying = false;
     machine_enter(before);
+}
+
+/* The node may close its log in the same turn. history.c checks what may be cut. */
+WRAP(propose_withdraw);
+int __wrap_propose_withdraw(struct cluster *c, uint64_t first)
+{
+    struct sim_node *n = c->environment.arg;
+
+    n->persisted = n->persisted < first ? n->persisted : first - 1;
+    return __real_propose_withdraw(c, first);
 }
 
 void machine_crash(struct sim_node *n)

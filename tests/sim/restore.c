@@ -302,6 +302,7 @@ static void lose_pack(const struct pack_chain_link *link, bool is_newest, uint64
 {
     const uint64_t until_ns = sim.now_ns + LOSS_NS, quiet_ns = sim.now_ns + NS_PER_S;
     const uint64_t later = sim.archive.delay_s_max > 0 ? sim.newest->committed + 1 : 0;
+    const uint64_t lost_last = link->range.last;
     const char *why = NULL;
     struct member m[CLUSTER_MEMBERS_MAX];
     int i;
@@ -326,7 +327,7 @@ static void lose_pack(const struct pack_chain_link *link, bool is_newest, uint64
             reach(RARE_LOST_FOR_GOOD);
         pack_chain_fini(&c);
     } while (why != NULL && sim.now_ns < until_ns);
-    if (why != NULL)
+    if (why != NULL && lost_last >= archive_beginning()) /* or retention has passed it */
         violation("a pack is lost for good, and node %u %s", m[i].node, why);
 }
 

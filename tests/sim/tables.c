@@ -203,7 +203,11 @@ static uint64_t last_of(const struct sim_node *n)
     return n == sim.node ? restore_last() : sim.newest->committed;
 }
 
-static uint64_t first_of(const struct sim_node *n) { return retention_at(sim.newest, last_of(n)); }
+/* A restore lacks the packs that later entries have pruned. restore.c checks where it begins. */
+static uint64_t first_of(const struct sim_node *n)
+{
+    return MAX(retention_at(sim.newest, last_of(n)), n == sim.node ? cluster_first_index(n->c) : 0);
+}
 
 /* While a commit's answer is under way, another writer may replace and remove its files. */
 static bool is_newest(const struct iceberg_state *table)

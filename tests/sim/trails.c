@@ -279,7 +279,7 @@ void trails_check_end(struct sim_node *n)
     c.right = chance(50) ? json_object() : NULL;
     e = trail_check(&c);
     if (e < 0)
-        violation("%s cannot be checked: %s", who, strerror(-e));
+        violation("%s cannot be checked: %s", who, tiers_strerror(e));
     json_decref(c.right);
     reach(RARE_TRAIL);
 }
