@@ -65,7 +65,7 @@ static int read_base(struct disk *d, const struct packed *stub, struct log_base 
     return e;
 }
 
-/* A fenced node does not fetch its stubs again, so the operator has to mend one. */
+/* The archiver writes a stub that is missing, if the bucket has its pack. */
 static int open_stub(struct disk *d, uint64_t last, struct segment *ret)
 {
     const uint64_t archived = d->tiers->archived_first;
@@ -74,8 +74,8 @@ static int open_stub(struct disk *d, uint64_t last, struct segment *ret)
     assert(file < 0 || ret->first <= last);
     if (file != -EILSEQ && (file != -ENOENT || archived == 0 || archived > last))
         return file;
-    return tiers_unavailable("its stub is missing or damaged: stop this node, and copy the stubs "
-                             "of another fenced node into its folder log");
+    return tiers_unavailable("its stub is missing or damaged: if that lasts, stop this node, and "
+                             "remove the files *.stub from its folder log");
 }
 
 /* A segment that is divided anew. */
@@ -179,7 +179,8 @@ static int write_round(void *arg, struct disk *d, struct pack_writer *w)
                                                   r->between < r->own ? r->between : previous });
 }
 
-/* The first local segment says where the one before it began, unless it does not know. */
+/* The first local segment says where the one before it began, unless it does not know. A node that
+ * has just taken a base has none. */
 static int find_own(struct disk *d, struct round *r)
 {
     struct segment_header *h = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
@@ -187,9 +188,10 @@ static int find_own(struct disk *d, struct round *r)
     int e = h != NULL ? segment_list_read(&list, d) : -ENOMEM;
     const struct segment *next = segment_list_find(&list, r->last + 1);
 
-    e = e ?: next != NULL ? segment_header_of(d, next, h) : -ENOENT;
+    if (e == 0 && next != NULL)
+        e = segment_header_of(d, next, h);
     if (e == 0)
-        r->own = h->previous_first ?: r->last + 1;
+        r->own = (next != NULL ? h->previous_first : 0) ?: r->last + 1;
     segment_list_fini(&list);
     free(h);
     return e;

@@ -71,26 +71,39 @@ def test_fenced():
 
 
 def test_unusable_stub():
-    """a node that cannot get its records back blames its stub, and rejoins with another node's"""
-    cluster, _ = failed_over("stubs")
-    stubs = {n: sorted(pathlib.Path(cluster[n].data).glob("log/*.stub")) for n in (1, 2, 3)}
-    for stub in stubs[1]:
-        stub.write_bytes(bytes(stub.stat().st_size))
-    for stub in stubs[2]:
-        stub.unlink()
-    for n in 1, 2:
-        cluster[n].launch()
-        cluster[n].heard("its stub is missing or damaged")
-        expect("has removed the place" not in cluster[n].stderr(1000), "it blames retention")
-        cluster[n].stop()
-        for stub in stubs[n]:
-            stub.unlink(missing_ok=True)
-        for stub in stubs[3]:
-            shutil.copy(stub, cluster[n].data + "/log")
+    """nodes rejoin although their packs were replaced, they lack stubs, or they have no more than a base"""
+    cluster, bucket = failed_over("stubs")
+    logs = {n: pathlib.Path(cluster[n].data, "log") for n in (1, 2, 3)}
+    wait_until(lambda: glob.glob(bucket + "/catalog/*.cut"), "the cut packs are marked")
+    cluster[6].stop()
+    for path in glob.glob(bucket + "/packs/*") + glob.glob(bucket + "/catalog/*"):
+        os.rename(path, re.sub(r"-c\d+\.", "-c9.", path))
+    cluster[6].start()
+    for path in *logs[2].glob("*.stub"), *logs[3].glob("*.seg"), *logs[3].glob("*.pack"), logs[3] / "mark":
+        path.unlink()
+    shutil.rmtree(cluster[3].data + "/checkpoint")
     for n in 1, 2, 3:
         cluster[n].launch()
     for n in 1, 2, 3:
         cluster[n].heard("are back from the archive")
+        cluster[n].heard("is in epoch 2 now")
+    cluster.stop()
+
+
+def test_damaged_stub():
+    """a node that cannot get its records back blames its stub, and rejoins when that is removed"""
+    cluster, _ = failed_over("damaged")
+    stubs = sorted(pathlib.Path(cluster[1].data).glob("log/*.stub"))
+    for stub in stubs:
+        stub.write_bytes(bytes(stub.stat().st_size))
+    cluster[1].launch()
+    cluster[1].heard("its stub is missing or damaged")
+    expect("has removed the place" not in cluster[1].stderr(1000), "it blames retention")
+    cluster[1].stop()
+    for stub in stubs:
+        stub.unlink()
+    cluster[1].launch()
+    cluster[1].heard("are back from the archive")
     cluster.stop()
 
 

@@ -235,6 +235,15 @@ static bool is_of_another_history(void)
     return false;
 }
 
+static bool has_first_day(const struct sim_node *n)
+{
+    char name[DAYS_NAME_BYTES], path[160];
+
+    days_name(first_day(), name);
+    snprintf(path, sizeof path, "%s/" DAYS_FOLDER "/%s", n->dir, name);
+    return access(path, F_OK) == 0;
+}
+
 static void check_list(struct sim_node *n, const char *who)
 {
     sluice_v1_AuditRequest request = { .limit = (uint32_t)between(20, 200) };
@@ -244,8 +253,8 @@ static void check_list(struct sim_node *n, const char *who)
     const bool may_lack = may_be_lost() || (nodes[number_of(n)].was_edited && sim.beginnings > 0);
     bool warns = false;
 
-    if (may_lack && is_of_another_history()) /* the node takes what it lacks from that day */
-        return;
+    if ((may_lack || !has_first_day(n)) && is_of_another_history())
+        return; /* the node takes what it lacks from that day */
     due = json_object();
     add_committed(due, first_day());
     add_committed(due, first_day() + 1);

@@ -579,9 +579,12 @@ static int step(void *arg, struct job *j)
         l->sample = job_random(j);
     }
     if (changed < 0) { /* a node may wait for its cluster for any time, and says so itself */
+        struct cluster_status status;
+
         job_due(j, job_now_ns(j) + BACKOFF_NS_MAX);
-        if (a->access->suspect != 0)
-            archiver_renew_stub(a, atomic_exchange(&a->access->suspect, 0));
+        cluster_status(a->cluster, &status);
+        if (status.state == CLUSTER_FENCED)
+            archiver_renew_stubs(a, atomic_exchange(&a->access->suspect, 0));
         return 0;
     }
     if (changed > 0)

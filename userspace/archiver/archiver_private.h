@@ -179,9 +179,10 @@ bool archiver_may_replace_key(struct archiver *a, const struct catalog_object *o
 int archiver_open_stub(struct archiver *a, struct bucket_call *call, uint64_t index,
                        struct object_reader *ret, struct catalog_object *ret_object,
                        struct locator *ret_place);
-/* For a node whose log is not open, and which cannot read the pack of its stub with that record.
- * Other packs may have replaced that one. The reader says what fails, and asks again. */
-void archiver_renew_stub(struct archiver *a, uint64_t index);
+/* For a fenced node, which may need its freed records back. It writes the newest stubs that it
+ * lacks, and those of the packs that have replaced the one with the record `suspect`, which may be
+ * 0. It is the reader who says what fails. */
+void archiver_renew_stubs(struct archiver *a, uint64_t suspect);
 /* Asks the other members for the first stub that the bucket cannot give. Returns 1 if it came. */
 int archiver_borrow_stub(struct archiver *a);
 /* With a time, the stub keeps the whole pack until then. */

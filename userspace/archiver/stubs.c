@@ -9,6 +9,7 @@
 #include "archive/locator.h"
 #include "base/crypto/cipher.h"
 #include "cluster/copy/log_keys.h"
+#include "cluster/disk/base.h"
 #include "cluster/disk/stub.h"
 #include "cluster/node/stub_loan.h"
 
@@ -291,9 +292,21 @@ int archiver_write_stub(struct archiver *a, struct bucket *b, struct bucket_call
                       (struct stub_source){ a, NULL, a->history, true });
 }
 
+/* A node that has just taken a base has no segment that would tell this digest. */
+static bool ends_at_base(struct disk *d, const struct catalog_object *o)
+{
+    struct log_base base;
+
+    if (base_read(d, &base) < 0)
+        return false;
+    free(base.state);
+    return base.at.index == o->last && memcmp(base.at.digest, o->digest, sizeof o->digest) == 0;
+}
+
 /* A pack with that record, which ends as this node's log does there. A failover may have cut it. */
-static const struct catalog_object *find_replacement(struct archiver *a, const struct catalog *c,
-                                                     uint64_t index, const char *failed)
+static const struct catalog_object *find_replacement(struct archiver *a, struct disk *d,
+                                                     const struct catalog *c, uint64_t index,
+                                                     const char *failed)
 {
     CATALOG_EACH (o, c) {
         char name[BUCKET_NAME_BYTES];
@@ -302,37 +315,63 @@ static const struct catalog_object *find_replacement(struct archiver *a, const s
         if (o->first <= index && index <= o->last && o->has[CATALOG_PACK] &&
             o->has[CATALOG_ENTRY] && !o->has[CATALOG_BAD] && !o->has[CATALOG_LOST] &&
             !o->is_given_up && !o->is_recent && strcmp(name, failed) != 0 &&
-            archiver_compare(a, &a->call, o) == 0)
+            (ends_at_base(d, o) || archiver_compare(a, &a->call, o) == 0))
             return o;
     }
     return NULL;
 }
 
 /* It goes backwards, because a stub gives the digest that the pack before it has to end with. */
-void archiver_renew_stub(struct archiver *a, uint64_t index)
+static int write_stubs(struct archiver *a, struct disk *d, uint64_t first, uint64_t last,
+                       const char *failed)
 {
     const struct stub_source source = { a, .history = cluster_history(a->cluster) };
-    struct pack_name name[2] = { { .first = index } };
-    char text[STUB_LOCATOR_BYTES];
     struct catalog c = { 0 };
-    struct locator stale;
-    struct disk *d;
-    int e = archiver_open_log(a, &a->call, &d);
+    int e = catalog_list_all(&c, a->bucket, &a->call, 0);
 
-    if (e < 0)
-        return;
-    e = stub_list(d, find_stub, name) ?: name[1].stub ? stub_locator(d, &name[1], text) : -ENOENT;
-    e = e ?: locator_read(text, &stale) ?: catalog_list_all(&c, a->bucket, &a->call, 0);
-    for (uint64_t end = name[1].last;
-         e == 0 && end >= MAX(name[1].first, MIN(cluster_first_index(a->cluster), name[1].last));) {
-        const struct catalog_object *o = find_replacement(
-            a, &c, end, strcmp(stale.url, bucket_url(a->bucket)) == 0 ? stale.object.name : "");
+    while (e == 0 && last >= first) {
+        const struct catalog_object *o = find_replacement(a, d, &c, last, failed);
 
         e = o != NULL ? write_stub(a, a->bucket, &a->call, o, 0, source) : -ENOENT;
-        end = e == 0 ? o->first - 1 : end;
+        last = e == 0 ? o->first - 1 : last;
+        job_progress(&a->job);
     }
-    if (e == 0)
-        (void)stub_remove(d, &name[1]);
     catalog_fini(&c);
+    return e;
+}
+
+/* gap[1] has the records after the stubs so far, and gap[0] the last gap between them. */
+static int find_gap(void *arg, const struct pack_name *name)
+{
+    struct pack_name *gap = arg;
+
+    if (name->first > gap[1].first && name->first <= gap[1].last + 1)
+        gap[0] = (struct pack_name){ .first = gap[1].first, .last = name->first - 1 };
+    if (name->first <= gap[1].last + 1)
+        gap[1].first = MAX(gap[1].first, name->last + 1);
+    return 0;
+}
+
+void archiver_renew_stubs(struct archiver *a, uint64_t suspect)
+{
+    const uint64_t first = cluster_first_index(a->cluster);
+    struct pack_name name[2] = { { .first = suspect } }, gap[2] = { { 0 }, { .first = first } };
+    char text[STUB_LOCATOR_BYTES];
+    struct locator stale;
+    struct disk *d;
+
+    if (archiver_open_log(a, &a->call, &d) < 0)
+        return;
+    if (stub_list(d, find_stub, name) == 0 && name[1].stub &&
+        (stub_locator(d, &name[1], text) ?: locator_read(text, &stale)) == 0 &&
+        write_stubs(a, d, MAX(name[1].first, MIN(first, name[1].last)), name[1].last,
+                    strcmp(stale.url, bucket_url(a->bucket)) == 0 ? stale.object.name : "") == 0)
+        (void)stub_remove(d, &name[1]);
+    if (base_read_index(d, &gap[1].last) == 0 && stub_list(d, find_gap, gap) == 0) {
+        const struct pack_name *newest = gap[1].first <= gap[1].last ? &gap[1] : &gap[0];
+
+        if (newest->first != 0)
+            (void)write_stubs(a, d, newest->first, newest->last, "");
+    }
     d->ops->fini(d);
 }
