@@ -62,6 +62,8 @@ struct peer_link *link_new(struct peers *p, int fd, bool server,
         free(l);
         return NULL;
     }
+    if (l->tls != NULL)
+        tls_collect(l->tls);
     l->poll.data = l;
     link_options(fd, peering->user_timeout_ms);
     return l;

@@ -441,6 +441,40 @@ static void large_transfers_arrive_as_they_were_both_ways(void **state)
     }
 }
 
+static void collected_records_arrive_through_a_narrow_socket(void **state)
+{
+    for (int bytes = 4096; bytes <= 65536; bytes *= 4) {
+        struct pair p;
+
+        pair_ready(&p, false);
+        tls_collect(p.client);
+        assert_int_equal(setsockopt(p.fd[1], SOL_SOCKET, SO_SNDBUF, &bytes, sizeof bytes), 0);
+        transfer(&p, p.client, p.server);
+        assert_int_equal(tls_close_notify(p.client), 0);
+        assert_int_equal(tls_read(p.server, &bytes, 1), 0);
+        pair_close(&p);
+    }
+}
+
+/* The socket is replaced by one that keeps the bounds of each send(). */
+static void collected_records_take_one_system_call(void **state)
+{
+    static uint8_t data[6 * TLS_RECORD_BYTES], got[2 * sizeof data];
+    struct pair p;
+    int packets[2];
+
+    pair_ready(&p, false);
+    tls_collect(p.client);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, packets), 0);
+    assert_int_equal(dup2(packets[0], p.fd[1]), p.fd[1]);
+    assert_int_equal(put(p.client, data, sizeof data), sizeof data);
+    assert_true(read(packets[1], got, sizeof got) > (ssize_t)sizeof data);
+    close(packets[0]);
+    close(packets[1]);
+    assert_int_equal(put(p.client, data, sizeof data), -ECONNRESET);
+    pair_close(&p);
+}
+
 static void one_byte_at_a_time_is_enough(void **state)
 {
     char got[6] = "";
@@ -698,6 +732,8 @@ int main(void)
         cmocka_unit_test(a_client_is_no_server),
         cmocka_unit_test(nothing_is_resumed),
         cmocka_unit_test(large_transfers_arrive_as_they_were_both_ways),
+        cmocka_unit_test(collected_records_arrive_through_a_narrow_socket),
+        cmocka_unit_test(collected_records_take_one_system_call),
         cmocka_unit_test(one_byte_at_a_time_is_enough),
         cmocka_unit_test(small_pieces_share_a_record),
         cmocka_unit_test(what_is_there_already_is_pending),

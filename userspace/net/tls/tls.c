@@ -35,7 +35,10 @@ struct tls {
     bool ready, ended /* no more bytes will come */, shut /* close_notify is on its way */;
     short wants;
     int failed, io_error; /* 0 or a negative errno */
-    uint32_t writing;     /* bytes of a write that returned -EAGAIN */
+    uint32_t writing;     /* bytes that are encrypted, but not reported as taken */
+    bool collects, collecting;
+    uint8_t *collected; /* TLS_COLLECTED_BYTES: records, of which those from sent_at on wait */
+    uint32_t collected_n, sent_at;
     uint32_t silent;
     uint32_t handshake_bytes;
     struct certificate peer;
@@ -51,6 +54,9 @@ struct tls {
 };
 
 _Static_assert(TLS_HELD_BYTES >= 5 + TLS_RECORD_BYTES + 256, "a record fits (RFC 8446, 5.2)");
+
+/* A record, and what OpenSSL may send in front of it. */
+#define COLLECTED_ROOM (TLS_RECORD_BYTES + 2048u)
 
 /* --- what is held --------------------------------------------------------------------------- */
 
@@ -159,6 +165,13 @@ static int on_write(BIO *b, const char *buf, int n)
     if (t->fd < 0) {
         put = (ssize_t)held_put(&t->out, buf, (size_t)n);
         errno = t->out.at == NULL ? ENOMEM : EAGAIN;
+    } else if (t->collecting || t->collected_n > 0) { /* nothing overtakes what waits */
+        put = (size_t)n <= TLS_COLLECTED_BYTES - t->collected_n ? n : -1;
+        errno = ENOBUFS;
+        if (put > 0) {
+            memcpy(t->collected + t->collected_n, buf, (size_t)n);
+            t->collected_n += (uint32_t)n;
+        }
     } else {
         do
             put = send(t->fd, buf, (size_t)n, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -304,12 +317,11 @@ static int judge(struct tls *t, int rc)
 }
 
 /* A write that failed: has the peer said why, before it closed? */
-static int judge_write(struct tls *t, int rc)
+static int ask_why(struct tls *t, int rc)
 {
     size_t n;
     char c;
 
-    rc = judge(t, rc);
     if (rc != -ECONNRESET || t->fd < 0)
         return rc;
     t->failed = t->io_error = 0;
@@ -402,6 +414,12 @@ int tls_new_memory(struct tls **ret, struct tls_context *x, bool server)
     return new (ret, x, server, -1);
 }
 
+void tls_collect(struct tls *t)
+{
+    assert(t->fd >= 0 && t->writing == 0);
+    t->collects = true;
+}
+
 void tls_take_strangers(struct tls *t)
 {
     assert(SSL_is_server(t->ssl) && !t->ready);
@@ -467,6 +485,7 @@ void tls_free(struct tls *t)
     tls_context_free(t->context);
     free(t->in.at);
     free(t->out.at);
+    free(t->collected);
     free(t);
 }
 
@@ -624,10 +643,74 @@ static int write_record(struct tls *t, const struct iovec *iov, size_t skip, siz
         t->writing = 0;
         return 0;
     }
-    rc = judge_write(t, 0);
+    rc = ask_why(t, judge(t, 0));
     if (rc == -EAGAIN)
         t->writing = (uint32_t)want;
     return rc == 0 ? fail(t, -EPIPE, "the connection is shut") : rc;
+}
+
+/* Encrypts the front of the bytes, as far as the buffer has room. t->writing counts them. */
+static int collect_records(struct tls *t, const struct iovec *iov, size_t skip, size_t rest)
+{
+    size_t total = 0, done;
+    int rc = 0;
+
+    assert(t->collected_n == 0 && t->writing == 0);
+    t->collecting = true;
+    while (total < rest && TLS_COLLECTED_BYTES - t->collected_n >= COLLECTED_ROOM) {
+        rc = write_record(t, iov, skip, rest - total, &done);
+        if (rc < 0)
+            break;
+        total += done;
+        for (skip += done; total < rest && skip >= iov->iov_len; iov++)
+            skip -= iov->iov_len;
+    }
+    t->collecting = false;
+    t->writing = (uint32_t)total;
+    return rc == -EAGAIN ? fail(t, -EPROTO, "TLS has failed: a write waits for the peer") : rc;
+}
+
+/* Bytes count as taken only when the socket has about as many. So the caller comes again while
+ * some records wait, as it does for a single one, and sees the progress of a slow line. */
+static int send_collected(struct tls *t, size_t *ret)
+{
+    ssize_t n;
+
+    assert(t->sent_at < t->collected_n && t->writing > 0);
+    do
+        n = send(t->fd, t->collected + t->sent_at, t->collected_n - t->sent_at,
+                 MSG_DONTWAIT | MSG_NOSIGNAL);
+    while (n < 0 && errno == EINTR);
+    if (n < 0 && errno != EAGAIN && errno != EWOULDBLOCK) {
+        t->io_error = -errno;
+        return ask_why(t, fail_io(t));
+    }
+    if (n < 0) {
+        t->wants = POLLOUT;
+        return -EAGAIN;
+    }
+    t->sent_at += (uint32_t)n;
+    *ret =
+        t->writing > t->collected_n - t->sent_at ? t->writing - (t->collected_n - t->sent_at) : 0;
+    t->writing -= (uint32_t)*ret;
+    if (t->sent_at == t->collected_n)
+        t->sent_at = t->collected_n = 0;
+    return 0;
+}
+
+static int write_records(struct tls *t, const struct iovec *iov, size_t skip, size_t rest,
+                         size_t *ret)
+{
+    const bool is_long = t->collects && t->writing == 0 && rest > TLS_RECORD_BYTES;
+    int rc;
+
+    if (is_long && t->collected == NULL)
+        t->collected = malloc(TLS_COLLECTED_BYTES);
+    if (t->collected_n == 0 && (!is_long || t->collected == NULL))
+        return write_record(t, iov, skip, rest, ret);
+    assert(rest >= t->writing); /* the same bytes again */
+    rc = t->collected_n == 0 ? collect_records(t, iov, skip, rest) : 0;
+    return rc < 0 ? rc : send_collected(t, ret);
 }
 
 ssize_t tls_writev(struct tls *t, const struct iovec *iov, int n)
@@ -641,7 +724,7 @@ ssize_t tls_writev(struct tls *t, const struct iovec *iov, int n)
     for (int i = 0; i < n; i++)
         rest += iov[i].iov_len;
     while (rc == 0 && rest > 0) {
-        rc = write_record(t, iov, skip, rest, &done);
+        rc = write_records(t, iov, skip, rest, &done);
         if (rc < 0)
             break;
         total += done;

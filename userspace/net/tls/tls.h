@@ -20,7 +20,7 @@
  *
  * Thread:  a context any, at once; a connection belongs to one thread at a time.
  * Memory:  a context may be freed before its connections. A quiet connection has no buffers; a busy
- *          one has two of TLS_HELD_BYTES and OpenSSL's own two of a record.
+ *          one has two of TLS_HELD_BYTES and OpenSSL's own two of a record. See tls_collect().
  * Limits:  below. What a peer sends before its handshake is done is bounded by
  *          TLS_HANDSHAKE_BYTES_MAX; how long it takes is for the caller to bound.
  * Errors:  -EAGAIN; -ECONNRESET when the bytes end without a close_notify, so that nobody takes a
@@ -43,6 +43,7 @@
 #define TLS_ERROR_BYTES         512u
 #define TLS_RECORD_BYTES        16384u      /* RFC 8446, section 5.1: of plaintext */
 #define TLS_HELD_BYTES          (32u << 10) /* encrypted, of one direction */
+#define TLS_COLLECTED_BYTES     (288u << 10)
 #define TLS_HANDSHAKE_BYTES_MAX (32u << 10) /* from a peer that nobody knows yet */
 
 /* PEM. ca: the CAs that are trusted. cert: our certificate, and behind it the intermediate CAs that
@@ -79,6 +80,9 @@ struct in6_addr;
 /* Borrows fd, which need not be non-blocking; closing it is the caller's. 0 or -ENOMEM. */
 int tls_new_fd(struct tls **ret, struct tls_context *x, bool server, int fd);
 int tls_new_memory(struct tls **ret, struct tls_context *x, bool server);
+/* Of the kind on a descriptor: the records of a long write go out together, in one system call.
+ * From the first such write on, the connection keeps a buffer of TLS_COLLECTED_BYTES. */
+void tls_collect(struct tls *t);
 /* Of a server, before the handshake: clients may also come without a certificate. */
 void tls_take_strangers(struct tls *t);
 /* The same: a client may speak HTTP/2, if it asks for that by ALPN. */
