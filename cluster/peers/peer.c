@@ -463,6 +463,7 @@ void peers_free(struct peers *p)
         return;
     close(p->fd);
     peer_compressor_fini(&p->compressor);
+    far_free(p->far);
     free(p);
 }
 
@@ -630,6 +631,7 @@ int peers_turn(struct peers *p, uint64_t now_ns)
             return e;
         done += e;
     }
+    far_turn(p);
     for (unsigned i = 0; i < PEER_OUT_MAX; i++) {
         e = p->out[i] != NULL ? out_turn(p->out[i], now_ns) : 0;
         if (e < 0)

@@ -88,8 +88,9 @@ struct peer_out {
     uint32_t item_head, items;
     /* The entries up to sent_to were queued in that term, and the node has rejected none since. */
     uint64_t sent_term, sent_to;
-    size_t bytes;  /* of frames that have memory of their own */
-    uint8_t *rest; /* of a frame that was written in part */
+    uint64_t written_to; /* the last entry that has left the queue; 0: none on this connection */
+    size_t bytes;        /* of frames that have memory of their own */
+    uint8_t *rest;       /* of a frame that was written in part */
     size_t rest_at, rest_n, rest_cap;
     char said[HANDSHAKE_SENTENCE_MAX + 1]; /* the last complaint */
     struct report_limit report;
@@ -110,6 +111,20 @@ int out_frame(struct peer_out *o, const void *frame, size_t n);
 int out_entries(struct peer_out *o, const struct raft_append_entries *a);
 /* A frame whose memory, of malloc(), it takes over if it returns 0. */
 int out_frame_owned(struct peer_out *o, uint8_t *frame, size_t n);
+
+/* --- peer_far.c --- */
+
+struct far;
+
+/* Is it a node of the other region, which takes compressed entries? */
+bool far_is(const struct peer_out *o);
+/* Keeps the entries that are new. */
+void far_turn(struct peers *p);
+/* For a leader, and a node that knows the cluster's key. The entry is borrowed until the next turn.
+ * Returns 0, -ENOENT, or -EINPROGRESS: it is being compressed, and the loop wakes after that. */
+int far_get(const struct peers *p, uint64_t index, struct peer_entry *ret);
+/* After the loop has ended. */
+void far_free(struct far *f);
 
 /* --- peer_in.c --- */
 
@@ -182,6 +197,7 @@ struct peers {
     struct peer_call call[PEER_CALLS_MAX];
     uint64_t call_id;
     struct peer_compressor compressor;         /* for the other region */
+    struct far *far;                           /* NULL until this node leads one */
     uint64_t seen_committed, seen_uncommitted; /* of the configuration that out[] is of */
     bool seen_closed;
     uint16_t upgraded; /* the version in the file UPGRADED_NAME; 0: there is none */

@@ -65,7 +65,7 @@ static void out_forget(struct peer_out *o)
     while (o->items > 0)
         out_pop(o);
     o->rest_at = o->rest_n = 0;
-    o->sent_to = 0;
+    o->sent_to = o->written_to = 0;
 }
 
 void out_free(struct peer_out *o)
@@ -591,7 +591,8 @@ static bool is_of_another_term(const struct cluster *c, const struct log_record 
 
 /* Collects the entries of the first item that go into one frame: as many as fit if they are in
  * memory, but only one from the log's files, because the next reading overwrites it. Returns how
- * many, -EILSEQ if an entry is damaged, or another error, which is final. */
+ * many, 0 while the first is being compressed, -EILSEQ if an entry is damaged, or another error,
+ * which is final. */
 static int out_gather(struct peer_out *o, struct peer_entry entry[PEER_ENTRIES_MAX])
 {
     struct cluster *c = o->p->c;
@@ -606,8 +607,14 @@ static int out_gather(struct peer_out *o, struct peer_entry entry[PEER_ENTRIES_M
     o->p->compressor.hash_key = c->have_genesis && knows_key ? c->genesis_hash_key : NULL;
     while (kept && n < a->n_entries && n < PEER_ENTRIES_MAX && bytes < PEER_FRAME_BYTES) {
         uint64_t index = a->prev_log_index + 1 + n;
-        int e;
+        int e = far_is(o) && knows_key ? far_get(o->p, index, &entry[n]) : -ENOENT;
 
+        if (e == -EINPROGRESS)
+            break;
+        if (e == 0) {
+            bytes += entry[n++].record->payload_bytes;
+            continue;
+        }
         kept = entry_in_memory(c, index);
         if (!kept && n > 0)
             break;
@@ -621,7 +628,7 @@ static int out_gather(struct peer_out *o, struct peer_entry entry[PEER_ENTRIES_M
                                 index, o->known.node, strerror(-e));
         /* A compressed payload overwrites an older one, so a frame has no more than are kept at
          * once. */
-        if (o->known.region != c->config.region && o->version >= PEER_VERSION_REGION)
+        if (far_is(o))
             peer_compress(&o->p->compressor, &entry[n], knows_key);
         bytes += entry[n++].record->payload_bytes;
     }
@@ -654,8 +661,8 @@ static ssize_t out_write_entries(struct peer_out *o)
         out_failed(o, "entry %llu is damaged here, and cannot be sent", a.prev_log_index + 1);
         return -EAGAIN;
     }
-    if (n < 0)
-        return o->p->final = n;
+    if (n <= 0)
+        return n < 0 ? o->p->final = n : -EINPROGRESS;
     a.n_entries = peer_entries_fit(entry, (unsigned)n);
     assert(a.n_entries > 0 && a.n_entries <= item->a.n_entries);
     last_term = entry[a.n_entries - 1].record->term;
@@ -668,6 +675,7 @@ static ssize_t out_write_entries(struct peer_out *o)
     if (o->state != OUT_UP)
         return written;
     item->a.prev_log_index += a.n_entries;
+    o->written_to = item->a.prev_log_index;
     item->a.prev_log_term = last_term;
     item->a.n_entries -= a.n_entries;
     if (item->a.n_entries == 0)
@@ -678,12 +686,13 @@ static ssize_t out_write_entries(struct peer_out *o)
 static int out_flush(struct peer_out *o, uint64_t now_ns)
 {
     size_t done = 0;
+    ssize_t n = 0;
     int work = 0;
 
     while (o->state == OUT_UP && done < TURN_BYTES && (o->rest_n > 0 || o->items > 0)) {
-        ssize_t n = o->rest_n > 0          ? out_write_rest(o)
-                    : out_first(o)->n == 0 ? out_write_entries(o)
-                                           : out_write_frames(o);
+        n = o->rest_n > 0          ? out_write_rest(o)
+            : out_first(o)->n == 0 ? out_write_entries(o)
+                                   : out_write_frames(o);
 
         if (o->p->final < 0)
             return o->p->final;
@@ -694,7 +703,7 @@ static int out_flush(struct peer_out *o, uint64_t now_ns)
     }
     if (o->state != OUT_UP)
         return work;
-    if (o->rest_n == 0 && o->items == 0) {
+    if (o->rest_n == 0 && (o->items == 0 || n == -EINPROGRESS)) {
         o->stuck_ns = 0;
         link_poll(o->link, UV_READABLE);
     } else {

@@ -88,6 +88,19 @@ void peer_compress(struct peer_compressor *p, struct peer_entry *entry, bool kno
     entry->zstd_bytes = k->bytes;
 }
 
+uint32_t peer_compress_over(struct peer_compressor *p, const struct log_record *r, void *payload)
+{
+    struct compressed *k = &p->kept[0];
+
+    if (p->level == 0 || r->payload_bytes < COMPRESS_BYTES_MIN)
+        return 0;
+    compress(p, k, &(struct peer_entry){ .record = r, .payload = payload });
+    k->index = 0; /* its CRC is not known */
+    if (k->bytes > 0)
+        memcpy(payload, k->data, k->bytes);
+    return k->bytes;
+}
+
 void peer_decompressor_fini(struct peer_decompressor *u)
 {
     (void)ZSTD_freeDCtx(u->context);

@@ -42,6 +42,10 @@ void peer_compressor_fini(struct peer_compressor *p);
  * COMPRESS_KEPT others were). Otherwise leaves it. knows: the receiver has the cluster's key. */
 void peer_compress(struct peer_compressor *p, struct peer_entry *entry, bool knows);
 
+/* Compresses a payload that nobody else needs over itself. Returns its new bytes, or 0 if it has
+ * stayed as it was. Ends the borrowing of all others. */
+uint32_t peer_compress_over(struct peer_compressor *p, const struct log_record *r, void *payload);
+
 struct peer_decompressor {
     const uint8_t *hash_key; /* the cluster's; NULL: not known */
     void *context;

@@ -1,6 +1,8 @@
 """test_regions.py - three nodes in each of two regions, real daemons over mutual TLS: what a receipt for both
 regions waits for, what becomes of it when the other region is out of reach, and a planned switchover.
 """
+import contextlib
+import glob
 import json
 import signal
 
@@ -78,6 +80,30 @@ def test_both_regions():
     done = json.loads(cluster[1].cli("send", "--generate", "500", "--durability", "region", "--json-summary",
                                      "--address", "127.0.0.1:%d" % cluster[1].port).stdout)
     expect_equal((done["accepted"], done["degraded"]), (500, 0), "of sluice send")
+
+
+def pool_sleeps(node):
+    """How often the threads of libuv's pool have slept. They have the cluster thread's name, and are younger."""
+    found = []
+    for task in glob.glob("/proc/%d/task/*" % node.process.pid):
+        with contextlib.suppress(OSError), open(task + "/status", encoding="ascii") as f, \
+                open(task + "/stat", encoding="ascii") as stat:
+            status = dict(line.split(":", 1) for line in f)
+            if status["Name"].strip() == "sluice-cluster":
+                found.append((int(stat.read().split()[21]), int(status["Pid"]), int(status["voluntary_ctxt_switches"])))
+    return sum(sleeps for _, _, sleeps in sorted(found)[1:])
+
+
+def test_the_pool_compresses():
+    """each block for the other region is handed to another thread than the cluster's"""
+    leader, blocks = cluster.leader(), 60
+    before = pool_sleeps(leader)
+    with Stream(leader.port, durability=wire.REGION) as s:
+        for i in range(blocks):
+            r = s.batch(events_of(b"pool-%d" % i, 80))
+            expect_equal((r.accepted, r.durability), (80, wire.REGION), "accepted, durability")
+    cluster.together()
+    expect(pool_sleeps(leader) - before > blocks * 3 // 4, "the pool has worked for most blocks")
 
 
 def test_one_standby_is_enough_to_lose():
