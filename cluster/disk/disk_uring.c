@@ -47,6 +47,7 @@ struct disk_uring {
     int dir, lock;
     bool read_only, ring_made, borrows_dir;
     bool shrinks;      /* a directory gets smaller when names are removed */
+    bool allocates;    /* a write into allocated space succeeds on a full disk, too */
     unsigned reserved; /* long names that keep the directory large */
     unsigned writes_max, in_flight;
     struct disk_write *first, *last; /* not yet handed over */
@@ -162,7 +163,8 @@ static void uring_write(struct disk *d, struct disk_write *w)
 {
     struct disk_uring *u = uring_of(d);
 
-    assert(w->bytes > 0 && w->bytes % 4096 == 0 && w->offset % 4096 == 0);
+    assert((w->bytes > 0) == (w->file != DISK_NAMES) && w->bytes % 4096 == 0 &&
+           w->offset % 4096 == 0);
     assert(((uintptr_t)w->buf & 4095) == 0 && u->ring_made);
     w->next = NULL;
     if (u->last != NULL)
@@ -184,7 +186,10 @@ static void fill_ring(struct disk_uring *u)
         u->first = w->next;
         if (u->first == NULL)
             u->last = NULL;
-        io_uring_prep_write(sqe, w->file, w->buf, (unsigned)w->bytes, w->offset);
+        if (w->file == DISK_NAMES)
+            io_uring_prep_fsync(sqe, u->dir, 0);
+        else
+            io_uring_prep_write(sqe, w->file, w->buf, (unsigned)w->bytes, w->offset);
         io_uring_sqe_set_data(sqe, w);
         u->in_flight++;
     }
@@ -244,6 +249,14 @@ static int uring_truncate(struct disk *d, int file, uint64_t bytes)
     if (ftruncate(file, (off_t)bytes) < 0)
         return -errno;
     return bytes > (uint64_t)before && fsync(file) < 0 ? -errno : 0;
+}
+
+static int uring_allocate(struct disk *d, int file, uint64_t bytes)
+{
+    assert(bytes > 0 && bytes % 4096 == 0);
+    if (!uring_of(d)->allocates)
+        return -EOPNOTSUPP;
+    return fallocate(file, 0, 0, (off_t)bytes) < 0 ? -errno : 0;
 }
 
 static int uring_write_now(struct disk *d, int file, const void *buf, size_t bytes, uint64_t offset)
@@ -416,6 +429,7 @@ static const struct disk_ops uring_ops = {
     .write = uring_write,
     .poll = uring_poll,
     .truncate = uring_truncate,
+    .allocate = uring_allocate,
     .write_now = uring_write_now,
     .rename = uring_rename,
     .remove = uring_remove,
@@ -465,6 +479,7 @@ static int probe_direct(struct disk_uring *u)
         return -errno;
     u->disk.buffered = fs.f_type == TMPFS_MAGIC;
     u->shrinks = fs.f_type != EXT4_SUPER_MAGIC && !u->disk.buffered;
+    u->allocates = fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC;
     if (u->disk.buffered || u->lock < 0)
         return 0;
     fd = openat(u->dir, LOCK_NAME, O_RDONLY | O_DIRECT | O_CLOEXEC);
@@ -571,8 +586,15 @@ bool disk_uring_is_named(struct disk *d, int file, const char *name)
 uint64_t disk_uring_hole(const struct disk *d, int file, uint64_t offset, uint64_t bytes)
 {
     off_t hole = is_real(d) ? lseek(file, (off_t)offset, SEEK_HOLE) : -1;
+    struct stat st;
 
     assert(offset % 4096 == 0 && offset <= bytes);
+    /* Space that is allocated but not written looks like a hole. The count of blocks includes the
+     * file's own tables, so it does not prove that none is missing. */
+    if (hole >= 0 && (uint64_t)hole < bytes && ((const struct disk_uring *)d)->allocates &&
+        fstat(file, &st) == 0 && (uint64_t)st.st_blocks * 512 >= bytes &&
+        fallocate(file, FALLOC_FL_KEEP_SIZE, 0, (off_t)bytes) == 0)
+        return bytes;
     return hole < 0 || (uint64_t)hole > bytes ? bytes : (uint64_t)hole / 4096 * 4096;
 }
 

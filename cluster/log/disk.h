@@ -21,6 +21,9 @@
 struct disk;
 struct tiers;
 
+/* As the file of a write without bytes: when that has completed, the names are durable. */
+#define DISK_NAMES (-1)
+
 /* One asynchronous write; the caller's memory until done() ran (from disk_poll() only). */
 struct disk_write {
     int file;
@@ -64,6 +67,9 @@ struct disk_ops {
     /* Sets the file's length. Growing (by zeros that need not have space yet) is durable when it
      * returns. Shrinking need not be: a power cut may bring the old length and content back. */
     int (*truncate)(struct disk *d, int file, uint64_t bytes);
+    /* Gives an empty file this length, of zeros that have disk space but are not written. The next
+     * write makes the length durable. After an error, such as -EOPNOTSUPP, it may have a part. */
+    int (*allocate)(struct disk *d, int file, uint64_t bytes);
     /* Durable when it returns. */
     int (*write_now)(struct disk *d, int file, const void *buf, size_t bytes, uint64_t offset);
     int (*rename)(struct disk *d, const char *from, const char *to);

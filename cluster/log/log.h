@@ -1,7 +1,7 @@
 /*
  * log.h - the durable log: segment files of hash-chained records on one disk.
  *
- * A segment file `<epoch>-<first index>.seg` (16 hex digits each) is preallocated with zeros and
+ * A segment file `<epoch>-<first index>.seg` (16 hex digits each) has its space and zeros, and is
  * only ever appended to; a segment that ends with a LOG_SEAL is cut to its content once the next
  * one has begun. Its first 4 KiB are the segment header; every record starts on a 4 KiB boundary:
  *
@@ -242,14 +242,13 @@ void log_write_seal(struct log_write *w);
  * this append; term and time not below the last record's; log_write_seal() was done. Writes the
  * record's header in front of the payload and zeros behind it. Borrows w and w->buf until w->done;
  * after an error done never runs, and log_close() ends the borrowing. If the last segment has
- * ended, this begins the next one. That takes two synchronous writes (header and name), and the
- * time to cut the old file if it was sealed. Returns 0 or the final error. */
+ * ended, this begins the next one, which blocks for the disk after a LOG_SEAL, a start or a cut.
+ * Returns 0 or the final error. */
 int log_append(struct log *l, struct log_write *w);
 
 /* Hands queued writes to the disk in one submission, collects completions, prepares segments,
  * writes the mark when idle. now_ns is monotonic. Returns the number of things done, or the final
- * error. The mark is written on this thread (two synchronous writes), but only if no write has been
- * in flight for mark_idle_ms, so it can only delay an event that comes at that very moment. */
+ * error. The mark is written if no record has been in flight for mark_idle_ms. */
 int log_do_work(struct log *l, uint64_t now_ns);
 
 /* The same, but blocks until one thing in flight has completed, if anything is. */

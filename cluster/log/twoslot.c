@@ -142,14 +142,42 @@ int twoslot_open(struct twoslot *t, struct disk *d, const char *name, uint32_t m
     return e;
 }
 
-int twoslot_write(struct twoslot *t, const void *payload, size_t bytes)
+static void fill_next(struct twoslot *t, const void *payload, size_t bytes)
 {
     struct slot *s = t->page;
 
     assert(t->file >= 0 && s->bytes <= bytes && bytes <= TWOSLOT_PAYLOAD_MAX && s->magic != 0);
+    assert(!t->writing);
     t->sequence++;
     slot_fill(s, s->magic, t->sequence, payload, bytes);
+}
+
+int twoslot_write(struct twoslot *t, const void *payload, size_t bytes)
+{
+    fill_next(t, payload, bytes);
     return write_both(t);
+}
+
+static void on_slot_written(struct disk_write *w, int result)
+{
+    struct twoslot *t = w->owner;
+
+    t->error = result;
+    t->writing = result == 0 && w->offset == 0;
+    w->offset = SLOT_BYTES;
+    if (t->writing)
+        t->disk->ops->write(t->disk, w);
+}
+
+void twoslot_begin(struct twoslot *t, const void *payload, size_t bytes)
+{
+    assert(t->error == 0);
+    fill_next(t, payload, bytes);
+    t->io = (struct disk_write){
+        .file = t->file, .buf = t->page, .bytes = SLOT_BYTES, .done = on_slot_written, .owner = t
+    };
+    t->writing = true;
+    t->disk->ops->write(t->disk, &t->io);
 }
 
 void twoslot_close(struct twoslot *t)

@@ -22,6 +22,9 @@ struct twoslot {
     int file; /* -1 when closed */
     uint64_t sequence;
     void *page; /* 4 KiB, aligned */
+    struct disk_write io;
+    bool writing; /* twoslot_begin() has not ended */
+    int error;    /* of that write; final */
 };
 
 /* Opens name on d, creating it with the given payload when it does not exist (written under a
@@ -35,6 +38,8 @@ int twoslot_open(struct twoslot *t, struct disk *d, const char *name, uint32_t m
  * be more than when the file was opened. From then on it has to be opened with the new size, also
  * after a crash between the two slots. */
 int twoslot_write(struct twoslot *t, const void *payload, size_t bytes);
+/* The same through the disk's queue. Until t->writing is false, no other call may follow. */
+void twoslot_begin(struct twoslot *t, const void *payload, size_t bytes);
 void twoslot_close(struct twoslot *t);
 
 /* Reads the value without repairing or creating anything. Returns 0, 1 when one slot is bad,

@@ -22,6 +22,10 @@ int log_mark_write(struct log *l, uint64_t durable, uint64_t cut_from)
     int e;
 
     assert(cut_from == 0 || cut_from == durable + 1);
+    while (l->mark_file.writing)
+        (void)l->disk->ops->poll(l->disk, true);
+    if (l->error < 0 || l->mark_file.error < 0)
+        return log_fail(l, l->error ?: l->mark_file.error);
     l->mark = (struct mark){ .durable = durable, .cut_from = cut_from };
     e = twoslot_write(&l->mark_file, &l->mark, sizeof l->mark);
     return e < 0 ? log_fail(l, e) : 0;
@@ -50,7 +54,7 @@ int log_reserve_own(struct log *l, uint32_t payload_bytes)
     e = prepare_record(l);
     if (e < 0 || !l->tail.ended)
         return e; /* any record fits, because otherwise the segment would have ended */
-    return l->prepare != PREPARE_READY || l->in_flight > 0 ? -EAGAIN : 0;
+    return prepare_may_take(l) ? 0 : -EAGAIN;
 }
 
 int log_reserve(struct log *l, uint32_t payload_bytes)
@@ -95,12 +99,11 @@ bool log_has_room(const struct log *l)
            (!t->ended && t->filled == t->bytes && log_tail_is_below(l, LOG_EVENTS_PERCENT));
 }
 
-/* Reports durable records in index order, each when all before it are durable, too. */
-static void report_done(struct log *l)
+void log_report(struct log *l)
 {
     struct log_write *w;
 
-    while (l->error == 0 && (w = l->first) != NULL && w->complete) {
+    while (l->error == 0 && !l->naming && (w = l->first) != NULL && w->complete) {
         l->first = w->next;
         if (l->first == NULL)
             l->last = NULL;
@@ -149,7 +152,7 @@ static void on_written(struct disk_write *io, int result)
     report_hole(l, w);
     return;
 #endif
-    report_done(l);
+    log_report(l);
 }
 
 static void enlist(struct log *l, struct log_write *w)
@@ -201,7 +204,7 @@ int log_append(struct log *l, struct log_write *w)
 
 static bool mark_is_due(const struct log *l)
 {
-    return l->in_flight == 0 && l->mark.durable != l->persisted;
+    return l->in_flight == 0 && l->mark.durable != l->persisted && !l->mark_file.writing;
 }
 
 static uint64_t mark_due_ns(const struct log *l)
@@ -222,10 +225,12 @@ static int turn(struct log *l, bool wait)
         n = l->disk->ops->poll(l->disk, wait);
         total += n;
         wait = false;
+        if (l->mark_file.error < 0)
+            log_fail(l, l->mark_file.error);
 #ifdef PLANT_LOG_NO_FLUSH
         for (struct log_write *w = l->first; w != NULL; w = w->next)
             w->complete = true;
-        report_done(l);
+        log_report(l);
 #endif
     } while (n > 0 && l->error == 0 && total < 1024);
     return l->error < 0 ? l->error : total;
@@ -241,9 +246,10 @@ static int do_work(struct log *l, uint64_t now_ns, bool wait)
     l->now_ns = now_ns;
     n = turn(l, wait);
     if (n >= 0 && mark_is_due(l) && now_ns >= mark_due_ns(l)) {
-        if (log_mark_write(l, l->persisted, 0) < 0)
-            return l->error;
-        n++;
+        assert(l->mark.cut_from == 0);
+        l->mark.durable = l->persisted;
+        twoslot_begin(&l->mark_file, &l->mark, sizeof l->mark);
+        return turn(l, false) < 0 ? l->error : n + 1;
     }
     return n;
 }
@@ -257,10 +263,12 @@ uint64_t log_deadline_ns(const struct log *l)
 
     if (l->error < 0)
         return UINT64_MAX;
-    if (l->prepare == PREPARE_NONE)
+    if (l->prepare == PREPARE_NONE && !l->naming)
         return l->now_ns; /* without writes in flight, nothing would wake the owner */
     if (mark_is_due(l))
         due = mark_due_ns(l);
+    else if (l->mark_file.writing) /* for a disk without a descriptor to wait on */
+        due = l->now_ns + l->config.mark_idle_ms * 1000000ull;
     if (l->cramped || l->free_bytes < l->config.disk_free_bytes_min)
         due = due < again ? due : again;
     return due;
@@ -283,6 +291,7 @@ void log_close(struct log *l)
     segment_list_fini(&l->segments);
     free(l->zeros);
     free(l->page);
+    free(l->header);
     free(l);
 }
 

@@ -71,20 +71,27 @@ struct log {
     bool cramped; /* there was no space for the next segment, and it has not been filled since */
     int next_file;
     uint64_t next_offset; /* filled so far */
-    struct disk_write next_io;
-    bool next_writing;
+    bool next_allocated;  /* it has all its space, so it is ready however far it is filled */
+    struct disk_write next_io, header_io, name_io;
+    bool next_writing, header_writing;
+    bool header_written; /* next_file has what `header` has */
+    bool has_taken;      /* a segment has begun since the start */
+    bool naming;         /* the tail's name is not durable yet, and so none of its records is */
     uint64_t free_bytes, free_checked_ns;
     unsigned names_left; /* segments whose names have room in the directory */
 
-    void *zeros; /* PREPARE_BYTES */
-    void *page;  /* LOG_ALIGN */
+    void *zeros;         /* PREPARE_BYTES */
+    void *page, *header; /* LOG_ALIGN each */
 };
 
 /* log.c. Makes e the final error, unless there is one. Returns the final error. */
 int log_fail(struct log *l, int e);
 int log_mark_write(struct log *l, uint64_t durable, uint64_t cut_from);
+/* Reports durable records in index order, each when all before it are durable, too. */
+void log_report(struct log *l);
 
 /* prepare.c */
+bool prepare_may_take(const struct log *l);
 int prepare_do_work(struct log *l);
 int prepare_take(struct log *l, uint64_t term); /* makes the prepared file the tail */
 /* Gets disk space for one record from whatever is free, if the log has none ready. Returns 0,

@@ -614,7 +614,8 @@ static int make_log(struct log **ret, struct disk *d, const struct log_config *c
     l->free_bytes = FREE_UNCHECKED;
     l->zeros = aligned_alloc(LOG_ALIGN, PREPARE_BYTES);
     l->page = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
-    if (l->zeros == NULL || l->page == NULL) {
+    l->header = aligned_alloc(LOG_ALIGN, LOG_ALIGN);
+    if (l->zeros == NULL || l->page == NULL || l->header == NULL) {
         log_close(l);
         return -ENOMEM;
     }

@@ -2,10 +2,14 @@
  * prepare.c - prepares the next segment: writes a file of zeros ahead, so that an append needs no
  * metadata and never meets a full disk. It also reserves room for the name in the directory.
  *
- * `next.tmp` is filled by one asynchronous write at a time, in pieces of PREPARE_BYTES. When the
- * tail has ended and all of it is durable, the file gets its header, its name, and becomes the
- * tail. If there is no space, the file is removed again, and the next try comes when the disk has
- * room.
+ * `next.tmp` is filled by one asynchronous write at a time. When the tail has ended, the file gets
+ * its header. When all of the tail is durable, it gets its name, and becomes the tail. Its first
+ * records are written while the name is synced, and reported after that. If there is no space, the
+ * file is removed again, and the next try comes when the disk has room.
+ *
+ * Where the disk can, the file gets all its space at once, and zeros only for as much as the tail
+ * has used, and some more. An append behind them is as safe, but slower. No zeros are ever in
+ * flight to a file that takes records.
  *
  * A full disk must still take the entries that free it. So if the tail has ended and there is no
  * room for a whole segment, the next one begins as a sparse file, and gets its zeros piece by piece
@@ -14,10 +18,15 @@
 #include "cluster/write/log_private.h"
 
 #include <errno.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "cluster/write/place.h"
 
-#define NAMES_RESERVED 256u
+#define NAMES_RESERVED  256u
+#define PACED_BYTES     (256u << 10) /* zeros in one write, which a record may wait behind */
+#define AHEAD_BYTES_MAX (2u << 20)
+#define AHEAD_PARTS     32u /* of a small segment */
 
 static bool has_room(const struct log *l)
 {
@@ -45,6 +54,7 @@ static int give_up(struct log *l)
         l->next_file = -1;
         e = l->disk->ops->remove(l->disk, SEGMENT_NEXT);
     }
+    l->next_allocated = l->header_written = false;
     prepare_check_free(l);
     l->prepare = PREPARE_NO_SPACE;
     l->cramped = true;
@@ -55,7 +65,7 @@ static void on_filled(struct disk_write *w, int result)
 {
     struct log *l = w->owner;
 
-    assert(l->next_writing && l->prepare == PREPARE_FILLING);
+    assert(l->next_writing && (l->prepare == PREPARE_FILLING || l->next_allocated));
     l->next_writing = false;
     /* On a full disk, a large write ends early, which counts as a disk error. */
     if (result == -ENOSPC || result == -EDQUOT ||
@@ -74,15 +84,25 @@ static void on_filled(struct disk_write *w, int result)
     }
 }
 
+/* Under a steady load, the zeros are complete when the tail is four fifths full. */
+static bool wants_zeros(const struct log *l)
+{
+    const uint64_t all = l->config.segment_bytes, ahead = MIN(all / AHEAD_PARTS, AHEAD_BYTES_MAX);
+
+    if (l->next_writing || !l->next_allocated)
+        return !l->next_writing && l->prepare == PREPARE_FILLING;
+    return !l->tail.ended && l->next_offset < MIN(all, l->tail.offset / 4 * 5 + ahead);
+}
+
 static void fill(struct log *l)
 {
     uint64_t left = l->config.segment_bytes - l->next_offset;
 
-    assert(left > 0 && !l->next_writing);
+    assert(left > 0 && !l->next_writing && (l->next_offset > 0 || !l->header_written));
     l->next_io = (struct disk_write){
         .file = l->next_file,
         .buf = l->zeros,
-        .bytes = left < PREPARE_BYTES ? left : PREPARE_BYTES,
+        .bytes = MIN(left, l->next_allocated ? PACED_BYTES : PREPARE_BYTES),
         .offset = l->next_offset,
         .done = on_filled,
         .owner = l,
@@ -115,7 +135,15 @@ static int begin(struct log *l)
         return log_fail(l, e);
     l->next_file = e;
     l->next_offset = 0;
-    l->prepare = PREPARE_FILLING;
+    /* A start knows nothing of the load, and expects the highest. */
+    e = l->has_taken && !l->cramped ? l->disk->ops->allocate(l->disk, e, l->config.segment_bytes)
+                                    : -EOPNOTSUPP;
+    if (e == -ENOSPC || e == -EDQUOT)
+        return give_up(l);
+    if (e < 0 && e != -EOPNOTSUPP)
+        return log_fail(l, e);
+    l->next_allocated = e == 0;
+    l->prepare = l->next_allocated ? PREPARE_READY : PREPARE_FILLING;
     return 1;
 }
 
@@ -197,18 +225,57 @@ int prepare_record(struct log *l)
     return e < 0 ? log_fail(l, e) : 0;
 }
 
+/* The segment that a record of this term would begin. */
+static struct segment next_header(const struct log *l, uint64_t term, struct segment_header *ret)
+{
+    const struct segment s = { .epoch = segment_epoch(term),
+                               .first = l->last_index + 1,
+                               .bytes = l->config.segment_bytes };
+    const uint64_t previous = l->segments.n ? l->segments.at[l->segments.n - 1].first : 0;
+
+    segment_encode(ret, &s, previous, s.bytes, l->digest);
+    return s;
+}
+
+static void on_header(struct disk_write *w, int result)
+{
+    struct log *l = w->owner;
+
+    l->header_writing = false;
+    l->header_written = result == 0;
+    if (result < 0)
+        log_fail(l, result);
+}
+
+/* Beside the tail's last records, for a next one of the same epoch. No zeros may come over it, and
+ * none are in flight whose failure would close the file. */
+static void write_header(struct log *l)
+{
+    if (!l->tail.ended || l->in_flight == 0 || l->prepare != PREPARE_READY || l->cramped ||
+        l->next_offset == 0 || l->next_writing || l->header_writing || l->header_written)
+        return;
+    (void)next_header(l, l->last_term, l->header);
+    l->header_io = (struct disk_write){
+        .file = l->next_file, .buf = l->header, .bytes = LOG_ALIGN, .done = on_header, .owner = l
+    };
+    l->header_writing = true;
+    l->disk->ops->write(l->disk, &l->header_io);
+}
+
 int prepare_do_work(struct log *l)
 {
     int e = 0;
 
     if (l->now_ns - l->free_checked_ns >= FREE_CHECK_NS || l->free_bytes == FREE_UNCHECKED)
         prepare_check_free(l);
-    if (l->prepare == PREPARE_NONE)
+    if (l->prepare == PREPARE_NONE && !l->naming)
         e = begin(l);
     if (l->prepare == PREPARE_READY && l->cramped && has_room(l))
         l->prepare = PREPARE_FILLING; /* it need not stay sparse */
-    if (e >= 0 && l->prepare == PREPARE_FILLING && !l->next_writing)
+    if (e >= 0 && !l->header_writing && wants_zeros(l))
         fill(l);
+    if (e >= 0)
+        write_header(l);
     return e;
 }
 
@@ -227,26 +294,55 @@ static int trim(struct log *l, struct segment *s)
     return e;
 }
 
+bool prepare_may_take(const struct log *l)
+{
+#ifdef PLANT_ZEROS_OVER_RECORDS
+    return l->prepare == PREPARE_READY && l->in_flight == 0 && !l->header_writing;
+#endif
+    return l->prepare == PREPARE_READY && l->in_flight == 0 && !l->next_writing &&
+           !l->header_writing;
+}
+
+static void on_named(struct disk_write *w, int result)
+{
+    struct log *l = w->owner;
+
+    l->naming = false;
+    if (result < 0)
+        log_fail(l, result);
+    log_report(l);
+}
+
+/* A sealed segment is cut only when its successor is durable, and before others measure it. */
+static int sync_name(struct log *l)
+{
+    if (l->tail.file < 0 || l->tail.sealed)
+        return l->disk->ops->sync_dir(l->disk);
+    l->name_io = (struct disk_write){ .file = DISK_NAMES, .done = on_named, .owner = l };
+#ifndef PLANT_NAME_NOT_AWAITED
+    l->naming = true;
+#endif
+    l->disk->ops->write(l->disk, &l->name_io);
+    return 0;
+}
+
 int prepare_take(struct log *l, uint64_t term)
 {
     struct disk *d = l->disk;
-    struct segment s = { .epoch = segment_epoch(term),
-                         .first = l->last_index + 1,
-                         .bytes = l->config.segment_bytes };
-    uint64_t previous = l->segments.n ? l->segments.at[l->segments.n - 1].first : 0;
+    const struct segment s = next_header(l, term, l->page);
     char name[SEGMENT_NAME_BYTES];
-    int e;
+    int e = 0;
 
     /* So the existence of a segment proves that the one before it is complete and durable. */
     assert(l->in_flight == 0 && l->persisted == l->last_index);
-    assert(l->prepare == PREPARE_READY && l->tail.ended);
+    assert(prepare_may_take(l) && l->tail.ended && !l->naming);
     segment_name(&s, name);
-    segment_encode(l->page, &s, previous, s.bytes, l->digest);
-    e = d->ops->write_now(d, l->next_file, l->page, LOG_ALIGN, 0);
+    if (!l->header_written || memcmp(l->page, l->header, LOG_ALIGN) != 0)
+        e = d->ops->write_now(d, l->next_file, l->page, LOG_ALIGN, 0);
     if (e == 0)
         e = d->ops->rename(d, SEGMENT_NEXT, name);
     if (e == 0)
-        e = d->ops->sync_dir(d);
+        e = sync_name(l);
     if (e == 0)
         e = segment_list_add(&l->segments, s);
     if (e == 0 && l->tail.file >= 0)
@@ -259,7 +355,9 @@ int prepare_take(struct log *l, uint64_t term)
                              .seed = record_seed(l->digest),
                              .offset = LOG_ALIGN,
                              .bytes = s.bytes,
-                             .filled = l->next_offset };
+                             .filled = l->next_allocated ? s.bytes : l->next_offset };
+    l->next_allocated = l->header_written = false;
+    l->has_taken = true;
     l->next_file = -1;
     l->prepare = PREPARE_NONE;
     l->names_left--;
@@ -280,7 +378,7 @@ void prepare_tail(struct log *l, struct scan *s)
 
 void prepare_fini(struct log *l)
 {
-    assert(!l->next_writing);
+    assert(!l->next_writing && !l->header_writing && !l->naming);
     if (l->next_file >= 0)
         l->disk->ops->close(l->disk, l->next_file);
     l->next_file = -1;

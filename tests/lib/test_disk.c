@@ -161,7 +161,7 @@ static void store_in_part(struct test_disk *t, int file, const void *buf, size_t
 {
     uint64_t fate = draw(t, 4);
 
-    if (fate == 0)
+    if (fate == 0 || file == DISK_NAMES)
         return;
     for (size_t at = 0; at < bytes; at += PIECE)
         if (fate == 1 || draw(t, 2) == 0)
@@ -292,6 +292,12 @@ static void td_write(struct disk *d, struct disk_write *w)
     t->queued[t->queues++] = w;
 }
 
+static void keep_names(struct test_disk *t)
+{
+    t->durable = t->now;
+    t->pendings = 0;
+}
+
 /* Completes a random one of the writes in flight. */
 static void complete_one(struct test_disk *t)
 {
@@ -300,7 +306,9 @@ static void complete_one(struct test_disk *t)
     int r = operation(t, name_of(t, w->file));
 
     t->flight[i] = t->flight[--t->flights];
-    if (r > 0)
+    if (r >= 0 && w->file == DISK_NAMES)
+        keep_names(t);
+    else if (r > 0)
         store(&t->inode[w->file], w->buf, w->bytes,
               w->offset + (r == 2 ? (uint64_t)t->fault_shift : 0));
     w->done(w, r < 0 ? r : 0);
@@ -390,8 +398,7 @@ static int td_sync_dir(struct disk *d)
 
     if (r < 0)
         return r;
-    t->durable = t->now;
-    t->pendings = 0;
+    keep_names(t);
     return 0;
 }
 
@@ -430,6 +437,7 @@ static const struct disk_ops td_ops = {
     .write = td_write,
     .poll = td_poll,
     .truncate = td_truncate,
+    .allocate = td_truncate,
     .write_now = td_write_now,
     .rename = td_rename,
     .remove = td_remove,

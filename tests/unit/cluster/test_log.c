@@ -23,6 +23,7 @@
 #include "cluster/log/segment.h"
 #include "cluster/log/state.h"
 #include "cluster/log/twoslot.h"
+#include "cluster/write/log_private.h"
 #include "tests/lib/log_fixture.h"
 
 struct ctx {
@@ -317,6 +318,20 @@ static void a_segment_that_was_sealed_has_all_its_space_after_a_cut(void **state
         assert_true((uint64_t)s.st_blocks * 512 >= (uint64_t)s.st_size);
         assert_int_equal(log_truncate(c->log, 1), 0);
     }
+}
+
+/* On a full disk, a tail that counts as sparse takes no entry. */
+static void a_start_knows_that_a_tail_with_few_zeros_has_all_its_space(void **state)
+{
+    struct ctx *c = *state;
+
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(fixture_append(c->log, FIXTURE_TERM, LOG_SEAL, 0, 0), 0);
+        append_n(c, 1, 1000);
+    }
+    close_log(c);
+    assert_int_equal(open_log(c), 0);
+    assert_int_equal(c->log->tail.filled, fixture_config().segment_bytes);
 }
 
 static void a_start_from_a_checkpoint_reads_only_what_is_above_it(void **state)
@@ -745,6 +760,7 @@ int main(void)
         UNIT(the_mark_is_written_when_the_log_falls_idle),
         UNIT(truncated_records_never_come_back),
         UNIT(a_segment_that_was_sealed_has_all_its_space_after_a_cut),
+        UNIT(a_start_knows_that_a_tail_with_few_zeros_has_all_its_space),
         UNIT(a_start_from_a_checkpoint_reads_only_what_is_above_it),
         UNIT(a_killed_process_leaves_all_that_was_durable),
         UNIT(a_log_may_begin_behind_a_checkpoint),
