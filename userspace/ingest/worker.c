@@ -134,10 +134,11 @@ static void complete(struct worker *w, const struct io_uring_cqe *cqe)
     uint32_t index = (uint32_t)cqe->user_data;
 
     switch ((enum op)(cqe->user_data >> 32)) {
-    case OP_WAKE:
+    case OP_WAKE: /* the poll tells of each write, so only a new one needs an empty counter */
+        if (cqe->flags & IORING_CQE_F_MORE)
+            break;
         wake_drain(&w->link->wake);
-        if (!(cqe->flags & IORING_CQE_F_MORE))
-            w->loop->wake_armed = false;
+        w->loop->wake_armed = false;
         break;
     case OP_UDP:
         udp_on_receive(w, index, cqe);
@@ -289,7 +290,8 @@ static uint64_t deadline_ns(const struct worker *w)
         at = arbiter_deadline_ns(w);
     if (listen_due_ns(w) < at)
         at = listen_due_ns(w);
-    if (((w->draining && !w->udp->stopped) || w->udp->holds) && w->now_ns + NS_PER_MS < at)
+    if (((w->draining && !w->udp->stopped) || w->udp->holds || receive_delays(w)) &&
+        w->now_ns + NS_PER_MS < at)
         at = w->now_ns + NS_PER_MS;
     return at;
 }

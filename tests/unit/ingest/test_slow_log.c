@@ -304,6 +304,58 @@ static void a_flood_is_held_back_for_the_receipts_of_class_0(void **state)
     run_close(&u);
 }
 
+#define LARGE 100u /* events of a datagram */
+
+/* While the log stalls, sends so many bytes of class 3 and then a datagram of class 0. Returns the
+ * bytes of class 3 that the worker has taken by the time that it takes that one. */
+static uint64_t bytes_ahead(struct run *u, uint64_t flood_bytes)
+{
+    const struct ledger *seen = &u->rig.snap.ledger;
+    const uint64_t flood = seen->decoded[type_of[3]], urgent = seen->decoded[type_of[0]];
+    uint8_t batch[16384];
+    const size_t bytes = rig_batch(batch, sizeof batch, type_of[3], LARGE, u->id + 1, 0, false);
+    const uint64_t datagrams = flood_bytes / bytes;
+
+    for (unsigned i = 0; i <= datagrams; i++, u->sent++, u->id += LARGE) {
+        const size_t n = rig_batch(batch, sizeof batch, type_of[i < datagrams ? 3 : 0], LARGE,
+                                   u->id + 1, 0, i == datagrams);
+
+        rig_send(u->fd, batch, n);
+        if (i % 8 == 0)
+            settle(u);
+    }
+    RIG_WAIT(&u->rig, l->decoded[type_of[0]] > urgent);
+    return (seen->decoded[type_of[3]] - flood) / LARGE * bytes;
+}
+
+/* The worker finds out who waits, and the rate of the flood, by the real clock. So the test tries
+ * until both hold for a whole stall. */
+static void class_0_overtakes_a_backlog_which_loses_nothing(void **state)
+{
+    static struct run u;
+    struct rig *r = &u.rig;
+    const uint64_t bound = FLOOD_AHEAD_BYTES / 4 * 5; /* with the last portion */
+    uint64_t deadline = 0, ahead;
+
+    (void)state;
+    run_open(&u);
+    do {
+        assert_true(rig_wait_more(&deadline));
+        fake_cluster_answer_first(&r->cluster, UINT64_MAX);
+        for (unsigned i = 0; i < 8; i++)
+            (void)bytes_ahead(&u, bound);
+        RIG_WAIT(r, l->committed[type_of[0]] + l->committed[type_of[3]] == u.sent * LARGE);
+        fake_cluster_answer_first(&r->cluster, atomic_load(&r->cluster.taken));
+        ahead = bytes_ahead(&u, 2 * bound);
+    } while (ahead > bound);
+    /* Beyond the limits of the delay, the flood gets the blocks, although the log still stalls. */
+    assert_true(bytes_ahead(&u, 16 * bound) > 4 * bound);
+    fake_cluster_answer_first(&r->cluster, UINT64_MAX);
+    RIG_WAIT(r, l->committed[type_of[0]] + l->committed[type_of[3]] == u.sent * LARGE);
+    close(u.fd);
+    rig_close(r);
+}
+
 /* One step of flood.c, with thousands of datagrams. Returns whether class 3 is held back. */
 static bool step(struct flood *f, uint64_t taken, uint64_t dropped, bool urgent, uint32_t percent)
 {
@@ -350,6 +402,7 @@ int main(void)
         cmocka_unit_test(a_stall_waits_in_the_kernel_and_an_overload_still_loses_by_class),
         cmocka_unit_test(small_blocks_that_overlap_are_200_us_apart),
         cmocka_unit_test(a_flood_is_held_back_for_the_receipts_of_class_0),
+        cmocka_unit_test(class_0_overtakes_a_backlog_which_loses_nothing),
         cmocka_unit_test(only_what_the_node_cannot_store_is_a_flood),
     };
 

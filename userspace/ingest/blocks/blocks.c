@@ -87,7 +87,8 @@ int blocks_open(struct worker *w, char error[256])
     s->handed = calloc(fifo, sizeof *s->handed);
     s->answered = calloc(s->n, sizeof *s->answered);
     s->streamed = calloc(s->n, sizeof *s->streamed);
-    if (!s->handed || !s->answered || !s->streamed)
+    s->classes = calloc(s->n, sizeof *s->classes);
+    if (!s->handed || !s->answered || !s->streamed || !s->classes)
         goto fail;
     s->handed_mask = fifo - 1;
     w->block_bytes_max = (uint32_t)w->config->pipeline.block_bytes_max - LOG_HEADER_BYTES;
@@ -112,6 +113,7 @@ void blocks_close(struct worker *w)
     free(s->handed);
     free(s->answered);
     free(s->streamed);
+    free(s->classes);
 }
 
 bool blocks_ready(const struct worker *w) { return w->stages.open || w->blocks->free_head; }
@@ -184,8 +186,10 @@ static void hand_over(struct worker *w)
 {
     struct blocks *s = w->blocks;
     struct block *b = w->stages.open;
+    const struct class_bytes classes = s->open_classes;
 
     admit_flush(w);
+    s->open_classes = (struct class_bytes){ { 0 } };
     if (!b || (b->events == 0 && b->requests == 0 && b->ranges == 0))
         return;
     w->stages.open = NULL;
@@ -200,6 +204,9 @@ static void hand_over(struct worker *w)
     s->filled.count += room_taken(w, b);
     s->streamed[block_number(w, b)] = s->open_streamed > b->events / 2;
     s->streamed_at_cluster += s->streamed[block_number(w, b)];
+    s->classes[block_number(w, b)] = classes;
+    for (unsigned c = 0; c < WORKER_CLASSES; c++)
+        s->classes_at_cluster.of[c] += classes.of[c];
     fill_submit(w, b);
 }
 
@@ -422,6 +429,8 @@ uint32_t blocks_collect(struct worker *w)
         s->at_cluster--;
         s->streamed_at_cluster -= s->streamed[block_number(w, b)];
         assert(s->streamed_at_cluster <= s->at_cluster);
+        for (unsigned c = 0; c < WORKER_CLASSES; c++)
+            s->classes_at_cluster.of[c] -= s->classes[block_number(w, b)].of[c];
     }
     while (blocks_answerable(w)) {
         b = s->handed[s->handed_head & s->handed_mask];

@@ -8,6 +8,11 @@
 #include "ingest/core/core.h"
 #include "ingest/udp/meter.h"
 
+/* Bytes of datagrams, by their class. */
+struct class_bytes {
+    uint32_t of[WORKER_CLASSES];
+};
+
 struct blocks {
     struct block *all;
     size_t bytes;
@@ -21,6 +26,8 @@ struct blocks {
     bool open_overlaps;     /* it was opened while another one was with the cluster */
     uint64_t handed_ns;     /* when the last block went there */
     uint32_t at_cluster, streamed_at_cluster;
+    struct class_bytes *classes; /* by block number */
+    struct class_bytes open_classes, classes_at_cluster;
     struct meter filled;              /* bytes of the blocks that were handed over */
     uint64_t datagram_ns;             /* when a datagram was last taken, or waited */
     struct block *others;             /* admit_late_begin(): the open block for other events */

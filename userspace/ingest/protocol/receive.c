@@ -4,7 +4,8 @@
  *
  * Classes are served in their order, the highest first, while blocks.c has blocks for them. Other
  * datagrams wait in the queue of their class. So that none starves completely, a class that was not
- * served for STARVED_NS goes first for STARVED_EVENTS events.
+ * served for STARVED_NS goes first for STARVED_EVENTS events. A backlog of a lower class stays in
+ * its queue, within the limits of flood.h, because class 0 can overtake it only there.
  *
  * Thread:  the worker's.
  * Memory:  none; datagrams stay where they came in until admit_flush() has run.
@@ -25,6 +26,7 @@
 #include "ingest/stages/stages.h"
 #include "ingest/udp/afxdp.h"
 #include "ingest/udp/datagram.h"
+#include "ingest/udp/flood.h"
 #include "ingest/transport/endpoint.h"
 #include "ingest/transport/sender.h"
 #include "ingest/udp/socket.h"
@@ -262,12 +264,14 @@ static bool serve_class(struct worker *w, unsigned class, uint32_t until)
         if (ring) {
             if (serve(w, &d) == ADMIT_WAIT)
                 return false;
+            w->blocks->open_classes.of[class] += d.bytes.bytes;
             afxdp_done(w, class);
         }
         socket = socket && udp_next(w, class, &d);
         if (socket) {
             if (serve(w, &d) == ADMIT_WAIT)
                 return false;
+            w->blocks->open_classes.of[class] += d.bytes.bytes;
             udp_done(w, class);
         }
     }
@@ -276,6 +280,23 @@ static bool serve_class(struct worker *w, unsigned class, uint32_t until)
 }
 
 static uint32_t at_most(uint32_t a, uint32_t b) { return a < b ? a : b; }
+
+static bool is_ahead(const struct worker *w, unsigned class)
+{
+    const struct blocks *s = w->blocks;
+
+    return w->flood->urgent && class > 0 && s->at_cluster > 0 && !w->draining &&
+           (uint64_t)s->classes_at_cluster.of[class] + s->open_classes.of[class] >=
+               FLOOD_AHEAD_BYTES;
+}
+
+static bool is_delayed(const struct worker *w, unsigned class)
+{
+#ifdef PLANT_CLASS_NOT_DELAYED
+    return false;
+#endif
+    return is_ahead(w, class) && afxdp_may_delay(w, class) && udp_may_delay(w, class);
+}
 
 /* Serves the highest class that has datagrams. Lower ones are only served for a short time, because
  * higher ones may have new datagrams then. Returns false if there is no block left. */
@@ -288,7 +309,7 @@ static bool serve_all(struct worker *w)
         uint32_t before = w->turn_events;
         uint32_t until = at_most(before + QUANTUM_EVENTS, TURN_EVENTS_MAX);
 
-        if (!serve_class(w, class, until))
+        if (!is_delayed(w, class) && !serve_class(w, class, until))
             return false;
         class = w->turn_events > before && class > 0 ? 0 : class + (w->turn_events < until);
     }
@@ -340,7 +361,16 @@ void receive_serve(struct worker *w)
 bool receive_waiting(const struct worker *w)
 {
     for (unsigned class = 0; class < WORKER_CLASSES; class ++) {
-        if (blocks_allow_class(w, class) && waits(w, class))
+        if (blocks_allow_class(w, class) && waits(w, class) && !is_delayed(w, class))
+            return true;
+    }
+    return false;
+}
+
+bool receive_delays(const struct worker *w)
+{
+    for (unsigned class = 1; class < WORKER_CLASSES; class ++) {
+        if (is_ahead(w, class))
             return true;
     }
     return false;

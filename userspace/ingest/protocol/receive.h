@@ -14,6 +14,8 @@ struct receive {
 void receive_serve(struct worker *w);
 /* Are there datagrams that may be taken now? */
 bool receive_waiting(const struct worker *w);
+/* May a class be waiting for class 0? Then its queue has to be looked at from time to time. */
+bool receive_delays(const struct worker *w);
 /* For the end of the worker: stops taking datagrams when there are none, or when the time is
  * over. */
 void receive_drain_step(struct worker *w);

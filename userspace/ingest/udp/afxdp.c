@@ -593,6 +593,19 @@ uint32_t afxdp_lasts_ms(const struct worker *w)
     return least;
 }
 
+bool afxdp_may_delay(const struct worker *w, unsigned class)
+{
+    for (uint32_t i = 0; i < w->rings->n; i++) {
+        const struct class_ring *r = &w->rings->at[i].ring[class];
+        const uint32_t n = descriptors_waiting(r);
+
+        if (n > 0 && (n >= r->rx.size / FLOOD_QUEUE_PARTS ||
+                      meter_lasts_ms(&r->taken, w->now_ns, n) >= FLOOD_DELAY_MS))
+            return false;
+    }
+    return true;
+}
+
 /* Drops the datagrams that are left when the worker stops taking them. No new ones arrive:
  * prefilter_stop(). */
 void afxdp_stop(struct worker *w)

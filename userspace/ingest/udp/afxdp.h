@@ -32,6 +32,8 @@ void afxdp_count_drops(struct worker *w);
 uint64_t afxdp_count_waiting(const struct worker *w, unsigned class);
 /* How long the fullest ring lasts at its present rate, or METER_FOREVER. */
 uint32_t afxdp_lasts_ms(const struct worker *w);
+/* May the datagrams of a class stay in the rings for now? flood.h has the limits. */
+bool afxdp_may_delay(const struct worker *w, unsigned class);
 void afxdp_stop(struct worker *w);
 
 #endif

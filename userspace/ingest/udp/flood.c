@@ -26,9 +26,9 @@ void flood_step(struct flood *f, const struct flood_counts *now, uint32_t percen
     const struct flood_counts was = f->before;
     double ns = (double)(now->ns - was.ns), taken = (double)(now->taken - was.taken) / ns;
     double lost = (double)(now->lost - was.lost) / ns;
-    bool held = f->interval_ns != 0,
-         urgent = now->urgent > was.urgent && now->receipts > was.receipts;
+    bool held = f->interval_ns != 0;
 
+    f->urgent = now->urgent > was.urgent && now->receipts > was.receipts && percent < 100;
     f->before = *now;
     f->best_per_ns = taken > f->best_per_ns ? taken : f->best_per_ns;
     if (lost == 0 || taken + lost <= f->best_per_ns * MARGIN) {
@@ -42,9 +42,8 @@ void flood_step(struct flood *f, const struct flood_counts *now, uint32_t percen
 
         f->until_ns = now->ns + (lasts_ns < VERDICT_NS_MAX ? lasts_ns : VERDICT_NS_MAX);
     }
-    f->interval_ns = now->ns < f->until_ns && urgent && percent < 100
-                         ? (uint64_t)(100 / (f->best_per_ns * percent)) + 1
-                         : 0;
+    f->interval_ns =
+        now->ns < f->until_ns && f->urgent ? (uint64_t)(100 / (f->best_per_ns * percent)) + 1 : 0;
 }
 
 /* Small portions, which do not add up: a receipt waits for one at most. */

@@ -12,6 +12,12 @@
 #define FLOOD_STEP_NS (500 * NS_PER_MS)
 #define FLOOD_CLASS   3u
 
+/* While the highest class waits for receipts, each other one has so many bytes in blocks. The rest
+ * waits in its queue, but no longer than so, and in only one such part of it. */
+#define FLOOD_AHEAD_BYTES (128u << 10)
+#define FLOOD_DELAY_MS    50u
+#define FLOOD_QUEUE_PARTS 8u
+
 /* Totals of a worker. */
 struct flood_counts {
     uint64_t ns;
@@ -22,6 +28,7 @@ struct flood_counts {
 struct flood {
     uint64_t taken; /* so far */
     struct flood_counts before;
+    bool urgent;                 /* the highest class waited for receipts in the last step */
     double best_per_ns;          /* the highest rate at which the class was ever taken */
     uint64_t began_ns, until_ns; /* of the losses, and of the verdict that they are a flood */
     uint64_t interval_ns;        /* for each datagram; 0: the class is not held back */

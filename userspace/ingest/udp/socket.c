@@ -559,6 +559,16 @@ bool udp_waiting(const struct worker *w, unsigned class)
     return w->udp->n > 0 && w->udp->queue[class].head != NONE32 && flood_allows(w->flood, class);
 }
 
+bool udp_may_delay(const struct worker *w, unsigned class)
+{
+    const struct udp *u = w->udp;
+    const uint32_t used = u->buffers - u->free_n - u->published;
+
+    return u->n == 0 || u->queue[class].head == NONE32 ||
+           (used < u->buffers / FLOOD_QUEUE_PARTS && !is_short(u) &&
+            meter_lasts_ms(&u->received, w->now_ns, used) < FLOOD_DELAY_MS);
+}
+
 void udp_turn_end(struct worker *w)
 {
     if (w->udp->n == 0)

@@ -68,6 +68,8 @@ bool udp_next(struct worker *w, unsigned class, struct datagram *ret);
 void udp_done(struct worker *w, unsigned class);
 void udp_shed(struct worker *w);
 bool udp_waiting(const struct worker *w, unsigned class);
+/* May the datagrams of a class stay in their buffers for now? flood.h has the limits. */
+bool udp_may_delay(const struct worker *w, unsigned class);
 void udp_turn_end(struct worker *w);
 void udp_count_kernel_drops(struct worker *w);
 /* How long no datagram is lost at the present rate while none is served, or METER_FOREVER.
