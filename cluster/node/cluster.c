@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -97,12 +98,18 @@ static void on_timer(uv_timer_t *t) { (void)t; /* the turn before the next sleep
 static void on_idle(uv_idle_t *i) { (void)i; }
 static void on_disk(uv_poll_t *p, int status, int events) { (void)p, (void)status, (void)events; }
 
+/* libuv polls for levels, which costs a read for each wake-up. So the descriptor is set to edges,
+ * whenever it is readable although nobody has woken the thread. */
 static void on_wake(uv_poll_t *p, int status, int events)
 {
     struct cluster *c = p->data;
+    struct epoll_event edges = { .events = EPOLLIN | EPOLLET, .data.fd = c->wake.fd };
 
     (void)status, (void)events;
+    if (!atomic_load_explicit(&c->wake.asleep, memory_order_relaxed))
+        return;
     wake_drain(&c->wake);
+    (void)epoll_ctl(uv_backend_fd(p->loop), EPOLL_CTL_MOD, c->wake.fd, &edges);
 }
 
 /* Or does it wait to be of a cluster? */

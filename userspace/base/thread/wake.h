@@ -51,7 +51,7 @@ static inline void wake_drain(struct wake *w)
 {
     uint64_t n;
 
-    while (read(w->fd, &n, sizeof n) == (ssize_t)sizeof n) {
+    if (read(w->fd, &n, sizeof n) < 0) { /* one read takes all */
     }
 }
 
