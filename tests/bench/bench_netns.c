@@ -21,7 +21,8 @@
  *              sender can send: the part of what was sent that was committed, over the same without
  *   class      UDP batches of 10 trades (class 0) that want receipts, LATENCY_RATE a second, under
  *              as many events of class 3 as can be sent: from when due to the receipt. First in
- *              batches, which is more than a node can store; then singly, which may not be.
+ *              batches, which is more than a node can store; then singly, which may not be. Before
+ *              both, singly at NEAR_PART of the highest pace that loses none (_near).
  *
  * The same for peers that are installed (tests/lib/peer.h): lines `peer NAME FIGURE VALUE UNIT` and
  * `ratio FIGURE OURS/THEIRS`. rsyslogd has taken a datagram when its line is in the file.
@@ -71,6 +72,7 @@
 #define LATENCY_RATE 1000u
 #define LATENCY_S    3u
 #define LATENCY_WARM 2500u /* the node needs up to two seconds to be sure of a flood */
+#define NEAR_PART    0.8
 #define GIVE_UP_MS   2000
 
 enum mode { AFXDP, SOCKET, RSYSLOG, XDP_FILTER };
@@ -622,11 +624,11 @@ static double latency_p99_us(struct prober *p)
     return p->us[LATENCY_WARM + (all - LATENCY_WARM) * 99 / 100];
 }
 
-/* k: the flood, or NULL. */
-static double class_p99_us(const struct load_kind *k)
+/* k: the flood, or NULL. ret_lost: events of all classes that were not stored; may be NULL. */
+static double class_p99_us(const struct load_kind *k, uint64_t *ret_lost)
 {
     struct sched_param first = { .sched_priority = 1 }, normal = { 0 };
-    uint64_t before = taken(AFXDP, UINT64_MAX);
+    uint64_t before = taken(AFXDP, UINT64_MAX), sent, stored;
     double us;
 
     if (k) /* before this thread goes first, which the sender's would inherit */
@@ -637,18 +639,22 @@ static double class_p99_us(const struct load_kind *k)
     if (!k)
         return us;
     load_stop(&load);
-    fprintf(stderr, "# a flood of %ju events; %ju of all classes are stored\n",
-            (uintmax_t)(load_sent(&load, 0) * k->ids),
-            (uintmax_t)(taken(AFXDP, UINT64_MAX) - before));
+    sent = load_sent(&load, 0) * k->ids;
+    stored = taken(AFXDP, UINT64_MAX) - before;
+    fprintf(stderr, "# a flood of %ju events; %ju of all classes are stored\n", (uintmax_t)sent,
+            (uintmax_t)stored);
+    if (ret_lost != NULL)
+        *ret_lost = sent + (LATENCY_WARM + LATENCY_RATE * LATENCY_S) * prober.kind.ids - stored;
     return us;
 }
 
 static void measure_class(void)
 {
     static uint8_t bytes[1500];
-    struct load_kind batches;
+    struct load_kind batches, paced = dropped;
+    uint64_t lost = 0;
     cpu_set_t senders, all, others;
-    double quiet, overload, flood;
+    double quiet, near, overload, flood;
 
     (void)taker_open(AFXDP);
     setting("admit.noise", "accept");
@@ -665,15 +671,20 @@ static void measure_class(void)
     CPU_XOR(&others, &all, &senders);
     if (CPU_COUNT(&others) > 0)
         daemon_run_on(&sluiced, &others);
-    quiet = class_p99_us(NULL);
-    overload = class_p99_us(&batches);
-    flood = class_p99_us(&dropped);
+    quiet = class_p99_us(NULL, NULL);
+    paced.per_s = (uint64_t)(NEAR_PART * loss_free(AFXDP));
+    near = class_p99_us(&paced, &lost);
+    overload = class_p99_us(&batches, NULL);
+    flood = class_p99_us(&dropped, NULL);
     (void)sched_setaffinity(0, sizeof all, &all);
     say_ledger();
     close(prober.fd);
     taker_close(AFXDP);
     printf("bench class_latency_us_p99_quiet %.0f us\n", quiet);
     printf("bench class_latency_us_p99_flood %.0f us\n", flood);
+    printf("bench class_near_pps %ju pps\n", (uintmax_t)paced.per_s);
+    printf("bench class_near_lost %ju events\n", (uintmax_t)lost);
+    printf("bench class_latency_ratio_near %.2f ratio\n", near / quiet);
     printf("bench class_latency_ratio %.2f ratio\n", flood / quiet);
     printf("bench class_latency_ratio_overload %.2f ratio\n", overload / quiet);
 }

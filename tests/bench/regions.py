@@ -4,6 +4,8 @@ how late a receipt for both regions is, what goes over the line, and how long a 
 
     bench replicated_events_per_s_6 N events/s       128 bytes an event, batches of 200, receipts for quorum
     ratio six_nodes_to_three N                       the same load, in the same run, in pairs
+    ratio cluster_thread_tls N                       the processor time of the leader's cluster thread with TLS,
+    ratio cluster_thread_two_regions N               and with six nodes, over that with three plain ones
     bench region_latency_us_p50 N us                 at 20,000 events/s, receipts for both regions; p99, p99.9
     bench end_to_end_ms_p99.9 N ms            the same, from when a batch was due
     bench wan_bytes_per_payload_byte N ratio         for one standby: what crosses the line, of market data
@@ -15,8 +17,10 @@ how late a receipt for both regions is, what goes over the line, and how long a 
                                                      RATE Mbit/s: events for each of its nodes, with their starts
     ratio catch_up_HOW_RATE_of_line N                how much of the line's capacity was used in that time
 
-`regions.py catch-up [RATE...]` measures only the last two (default 100 and 1000).
+`regions.py catch-up [RATE...]` measures only the last two (default 100 and 1000), and `regions.py thread`
+only the cluster thread.
 """
+import glob
 import json
 import os
 import statistics
@@ -35,6 +39,7 @@ from region_lab import RegionCluster, RegionProducer
 from sluice_node import wire
 
 PAIRS, SWITCHOVERS, FAILOVERS = 3, 5, 3
+THREAD_EVENTS = 500000
 CATCH_UP_EVENTS, CATCH_UP_RATES = 1000000, (100, 1000)
 LOAD = ("--types", "trade:1", "--size", "128", "--batch", "200")
 SETTINGS = {"log__segment_bytes": "64MiB", "dedupe__memory_bytes_max": "256MiB"}
@@ -54,6 +59,42 @@ def rate(cluster: RegionCluster) -> float:
         sys.exit("bench_regions: not all were accepted: %s" % r)
     cluster.together()
     return r["events_per_s"]
+
+
+def cluster_thread_ns(node: Any) -> int:
+    """libuv's pool has the same name, but is younger."""
+    tasks = [t for t in glob.glob("/proc/%d/task/*" % node.process.pid) if read(t + "/comm") == "sluice-cluster\n"]
+    first = min(tasks, key=lambda t: (int(read(t + "/stat").split()[21]), int(os.path.basename(t))))
+    return int(read(first + "/schedstat").split()[0])
+
+
+def read(path: str) -> str:
+    try:
+        with open(path, encoding="ascii") as f:
+            return f.read()
+    except FileNotFoundError:  # the thread has ended
+        return ""
+
+
+def thread_cost(cluster: RegionCluster) -> float:
+    """The time of the leader's cluster thread for an event, until all nodes have it."""
+    leader = cluster.leader()
+    before = cluster_thread_ns(leader)
+    r = done(cluster.send(leader, "--generate", str(THREAD_EVENTS), "--in-flight", "256", *LOAD))
+    cluster.together()
+    return (cluster_thread_ns(leader) - before) / r["accepted"]
+
+
+def threads(six: RegionCluster, three: RegionCluster) -> None:
+    secure = begin(RegionCluster("secure", 3, tls=True, **SETTINGS))
+    assert secure.pki is not None
+    secure.pki.client("producer", "feed")
+    found = [[thread_cost(c) for c in (three, secure, six)] for _ in range(PAIRS)]
+    secure.stop()
+    print("# the cluster thread's ns an event, plain / TLS / two regions: "
+          + ", ".join("%.0f / %.0f / %.0f" % tuple(f) for f in found), flush=True)
+    for i, name in (1, "tls"), (2, "two_regions"):
+        print("ratio cluster_thread_%s %.3f" % (name, statistics.median(f[i] / f[0] for f in found)), flush=True)
 
 
 def put(name: str, value: float, unit: str) -> None:
@@ -193,6 +234,11 @@ def main() -> None:
         six.stop()
         return
     three = begin(RegionCluster("three", 3, tls=False, **SETTINGS))
+    threads(six, three)
+    if sys.argv[1:2] == ["thread"]:
+        three.stop()
+        six.stop()
+        return
     found = []
     for _ in range(PAIRS):
         found.append((rate(six), rate(three)))

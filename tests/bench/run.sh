@@ -40,6 +40,7 @@ benches() {
     n=${b##*/bench_}
     [[ -x $b && $n != *.* && " ${order[*]} " != *" $n "* ]] && echo "$n"
   done
+  echo calls
   echo archive
   echo table
   echo files
@@ -155,6 +156,7 @@ target http_requests_per_s at-least 50000
 target watched_tcp_ratio at-least 0.95
 target watched_udp_ratio at-least 0.95
 target bad_http_p99_ratio at-most 2
+target lone_event_system_calls at-most 8
 target log_bytes_per_payload_byte at-most 1.35
 target restore_events_per_s at-least 1000000
 target send_csv_events_per_s at-least 1000000
@@ -162,6 +164,8 @@ target send_json_events_per_s at-least 1000000
 target replicated_events_per_s_3 at-least 500000
 target replicated_mb_per_s_3 at-least 200
 target ratio_six_nodes_to_three at-least 0.45
+target ratio_cluster_thread_tls at-most 1.35
+target ratio_cluster_thread_two_regions at-most 1.9
 target wan_bytes_per_payload_byte at-most 0.5
 target switchover_pause_ms at-most 300
 target end_to_end_ms_p99.9 at-most 1000
@@ -189,6 +193,8 @@ for of in worker disk; do for by in afxdp socket; do target pause_ms_${of}_$by a
 target ratio_loss_free_pps at-least 1
 target ratio_cpu_us_per_datagram at-most 0.5
 target flood_goodput_ratio_xdp at-least 0.9
+target class_latency_ratio_near at-most 3
+target class_near_lost at-most 0
 target class_latency_ratio at-most 1.5
 target class_latency_ratio_overload at-most 1.5
 exit $rc
