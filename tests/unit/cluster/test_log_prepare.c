@@ -1,6 +1,6 @@
 /*
- * test_log_prepare.c - the next segment: how many zeros it gets, what its owner has to wait for, and
- * what waits for it.
+ * test_log_prepare.c - the next segment: how many zeros it gets, what its owner has to wait for,
+ * and what waits for it.
  */
 #include <stdarg.h>
 #include <stddef.h>
