@@ -58,15 +58,17 @@ static int on_newest(void *arg, const struct event_out *event)
 /* Sources that the query names feed one book together. */
 static bool belongs(struct rebuilding *r, const struct event_out *event, struct book_event *ret)
 {
+    bool has_venue;
+
     if (!book_event_read(ret, event))
         return false;
-    if (!is_equal(ret->venue, r->chosen.venue)) {
-        r->state.facts.has_others |= r->market->request->book_venue[0] == '\0';
-        return false;
-    }
-    if (r->query.sources > 0 || is_equal(ret->source, r->chosen.source))
+    has_venue = is_equal(ret->venue, r->chosen.venue);
+    if (has_venue && (r->query.sources > 0 || is_equal(ret->source, r->chosen.source)))
         return true;
-    r->state.facts.has_others = true;
+    if (!r->state.facts.has_others && (has_venue || r->market->request->book_venue[0] == '\0')) {
+        r->state.facts.has_others = true;
+        book_facts_note(&r->state.facts, event);
+    }
     return false;
 }
 
@@ -252,12 +254,19 @@ static int on_change(void *arg, const struct event_out *event)
 static int rebuild(struct rebuilding *r)
 {
     struct market *m = r->market;
+    struct book_facts facts;
     int e;
 
     name_book(r);
+    if (r->query.expiry != NULL) {
+        r->mark.first = r->query.expiry->first;
+        r->mark.since_ns = r->query.expiry->since_ns[sluice_v1_EventType_ORDERBOOK];
+    }
     e = recall(r);
+    facts = r->state.facts;
     if (e == 0)
         e = market_read(m, &r->query, true, 0, from_the_start, on_earlier, r);
+    r->state.facts = facts; /* the states on the way must not know of later events */
     if (e == 0 && r->snapshot_ns != 0)
         e = start_at_snapshot(r);
     if (e == 0)

@@ -69,7 +69,8 @@ static size_t search(const struct book_memo *m, const struct book_mark *mark)
         const struct kept_book *k = m->at[i];
 
         if (k->mark.history == mark->history && k->mark.to_ns <= mark->to_ns &&
-            k->facts.index_max <= mark->last &&
+            k->facts.index_max <= mark->last && k->mark.first <= mark->first &&
+            k->mark.since_ns <= mark->since_ns &&
             memcmp(k->mark.book, mark->book, sizeof mark->book) == 0 &&
             (best == m->n || k->mark.to_ns > m->at[best]->mark.to_ns))
             best = i;

@@ -16,12 +16,14 @@ struct book_mark {
     uint64_t history;           /* as of struct query */
     uint64_t to_ns;             /* it has all events before this time, */
     uint64_t last;              /* as far as the log had them up to this index */
+    uint64_t first, since_ns;   /* and as far as retention showed them */
 };
 
 void book_memo_add(struct parts *p, const struct book_mark *mark, const struct book_state *state);
 
 /* Finds the latest state of that book and history that ends at mark->to_ns or before, and has no
- * event after mark->last. Returns 1, and sets these two to the state's; 0 or -ENOMEM. */
+ * event after mark->last, and was made with no shorter retention. Returns 1, and sets the mark to
+ * the state's; 0 or -ENOMEM. */
 int book_memo_find(struct parts *p, struct book_mark *mark, struct book_state *ret);
 
 /* The state that was found also holds up to the index `last`. With 0, it is forgotten. */

@@ -81,7 +81,7 @@ static bool follow_sequence(struct book_facts *f, const struct book_event *e, ui
     return true;
 }
 
-static void note_event(struct book_facts *f, const struct event_out *event)
+void book_facts_note(struct book_facts *f, const struct event_out *event)
 {
     const bool is_first = f->index_min == 0;
 
@@ -134,14 +134,17 @@ int book_state_apply(struct book_state *b, const struct event_out *event)
     if (!book_event_read(&e, event))
         return 0;
     if (e.is_snapshot) {
-        const bool has_others = f->has_others;
+        const struct book_facts kept = { .has_others = f->has_others,
+                                         .index_min = f->index_min,
+                                         .index_max = f->index_max,
+                                         .record_ns_min = f->record_ns_min };
 
         book_state_fini(b);
-        f->has_others = has_others;
+        *f = kept;
         f->snapshot = (struct ingestion_id){ event->epoch, event->index, event->slot };
         f->from_ns = event->time_ns;
     }
-    note_event(f, event);
+    book_facts_note(f, event);
     if (!follow_sequence(f, &e, event->time_ns))
         return 0;
     f->changes += !e.is_snapshot;

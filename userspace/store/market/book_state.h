@@ -38,7 +38,7 @@ struct book_facts {
     uint64_t gap_after, gap_before, gap_ns; /* the first of them */
     uint64_t outdated; /* the last change that the snapshot has already; 0: a newer one followed */
     bool has_others;   /* there were books of other sources or venues */
-    /* The extremes of its events. */
+    /* The extremes of the events that it depends on. */
     uint64_t index_min, index_max, record_ns_min;
 };
 
@@ -47,6 +47,7 @@ struct book_state {
     struct levels side[BOOK_SIDES];
 };
 
+void book_facts_note(struct book_facts *f, const struct event_out *event);
 void book_state_fini(struct book_state *b);
 
 /* Applies a snapshot or a change. Returns the number of its levels, or a negative errno. */
