@@ -4,12 +4,14 @@
   latest_first_ms, latest_ms_p50     /latest of 10,000 symbols among 2 million events, as Arrow; new events come between
   latest_json_ms_p50                 the same as JSON
   latest_as_of_ms_p50                the same as Arrow, at random moments
+  latest_first_ten_times_ratio       processor time of the first /latest after a start with ten times the history, over
+  latest_as_of_ten_times_ratio       that with one; the same as of the history's middle. Both of 1,000 symbols, in packs
   book_first_ms, book_ms_p50, _max   /book at the end of a day of 864,000 changes of ten levels, then at random moments
   with_quote_ms_p50                  a symbol's day of 200,000 trades and 2 million quotes, as Arrow
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time
 
-Each figure comes twice: of segments with indexes, and with _packed of local packs. DuckDB is the one that
-`make test-ecosystem` has installed. The arguments choose among the parts latest, book and with_quote.
+Each other figure comes twice: of segments with indexes, and with _packed of local packs. DuckDB is the one that
+`make test-ecosystem` has installed. The arguments choose among the parts latest, book, with_quote and history.
 """
 import glob
 import os
@@ -154,8 +156,47 @@ def with_quote(node: Node, tier: str) -> None:
     print("bench with_quote_duckdb_by_sluice%s %.2f ratio" % (tier, theirs / ms))
 
 
+def first_costs(events: int) -> list[float]:
+    node = Node("history%d" % events, http__listen="127.0.0.1:%d" % free_port(), log__segment_bytes="1MiB",
+                log__pack_after_s=0, log__pack_padded_after_s=0, log__scrub_bytes_per_s=0)
+    middle = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime((START_NS + events * 15_000_000) // 10**9))
+
+    def is_saved() -> bool:
+        names = sorted(glob.glob(node.data + "/log/0*.seg"))
+        if len(names) != 1 or not os.path.exists(node.data + "/log/latest"):
+            return False
+        with open(node.data + "/log/latest", "rb") as file:
+            return bool(struct.unpack_from("<Q", file.read(24), 16)[0] + 1 == int(names[0][-20:-4], 16))
+
+    def cost(path: str) -> float:
+        with node:
+            wait_until(lambda: all(j["state"] == "resting" and int(j.get("steps", 0)) > 0
+                                   for j in node.json("status")["jobs"]), "the jobs rest")
+            clock = ~node.process.pid << 3 | 2
+            before = time.clock_gettime(clock)
+            get(node, path)
+            return time.clock_gettime(clock) - before
+
+    with node:
+        node.set("audit.tree", "off")
+        send(node, ticks(events, 1000))
+        wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed", 300)
+    with node:  # a start saves the table however little it lacks
+        wait_until(is_saved, "the table is saved", 300)
+    return [statistics.median(cost("latest?format=arrow" + more) for _ in range(5)) for more in ("", "&as-of=" + middle)]
+
+
+def history() -> None:
+    for name, short, long in zip(("first", "as_of"), first_costs(200_000), first_costs(2_000_000)):
+        print("# latest_%s: %.1f and %.1f ms" % (name, 1000 * short, 1000 * long), file=sys.stderr)
+        print("bench latest_%s_ten_times_ratio %.2f ratio" % (name, long / short), flush=True)
+
+
 PARTS = {"latest": (lambda: ticks(2_000_000, 10000), latest), "book": (lambda: changes(864_000), book),
          "with_quote": (lambda: ticks(2_200_000, 1), with_quote)}
 
-for part in sys.argv[1:] or PARTS:
-    in_both_tiers(part, PARTS[part][0](), PARTS[part][1])
+for part in sys.argv[1:] or [*PARTS, "history"]:
+    if part == "history":
+        history()
+    else:
+        in_both_tiers(part, PARTS[part][0](), PARTS[part][1])

@@ -2,12 +2,13 @@
 import csv
 import io
 import json
+import os
 import urllib.error
 import urllib.request
 
 import pytest
 
-from sluice_node import Node, expect, expect_equal, free_port
+from sluice_node import Node, expect, expect_equal, free_port, wait_until
 
 port = free_port()
 SYMBOLS = 3000  # so that the answers have several slices
@@ -148,3 +149,19 @@ def test_options_that_do_not_go_together_are_refused():
         with pytest.raises(urllib.error.HTTPError) as refusal:
             get(path)
         expect_equal(refusal.value.code, status, path)
+
+
+def test_after_a_start_latest_begins_with_the_saved_table():
+    def answers(*more):
+        return [own.cli("query", "--latest", "--json", *args, *more).stdout
+                for args in ([], ["--as-of", at(2)], ["--symbol", "S0000"])]
+
+    own = Node("saved", log__segment_bytes="1MiB")
+    with own:
+        lines = [json.dumps(dict(event, source="f", id=str(i))) for i, event in enumerate(events())]
+        own.cli("send", "--history", "--json", "-", "--address", "127.0.0.1:%d" % own.port,
+                text="\n".join(lines).encode())
+        own.cli("send", "--generate", "20000", "--quiet", "--address", "127.0.0.1:%d" % own.port)
+        wait_until(lambda: os.path.exists(own.data + "/log/latest"), "the table is saved")
+    with own:
+        expect_equal(answers(), answers("--dir", own.data), "the answers with and without the file")

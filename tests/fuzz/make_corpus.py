@@ -310,6 +310,10 @@ def varints(*numbers: int) -> bytes:
     )
 
 
+# The body of the saved table of last events (store/market/latest_file.h): a quote and its rival.
+entry = varints(1, 5, 0, 9 << 16, 7, 1, 9, 8, 0, 0) + b"\4AAPL" + b"\5\x08\2\x12\1a" + b"\2\x7a\0"
+write("latest", "rivals", varints(0, 3, 2, 1, 10) + 2 * entry)
+
 # The saved state of the risk score (store/index/risk/risk.c): settings, events so far, and two symbols.
 saved = varints(0, 128, 100, 60, 80, 50, 900, 2)
 saved += b"\4AAPL" + varints(3, 2 * 187 * 10**18, 10**16, 300 * 10**18, 2 * 10**16, 128, 128, 128, 128, 700)

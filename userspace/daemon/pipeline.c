@@ -215,7 +215,7 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
     e = e ?: start_trail(p);
     audit_notes_follow(&p->link[0].common.region_epoch);
     if (e == 0)
-        e = indexer_start(&p->indexer, p->log_dir);
+        e = indexer_start(&p->indexer, p->log_dir) ?: pipeline_latest_start(p);
     if (e == 0 && f->table.url[0] != '\0')
         e = table_start(&p->table,
                         &(struct table_config){ f, p->cluster, p->store, p->log_dir,
@@ -614,6 +614,7 @@ static void end_askers(struct pipeline *p)
     admin_close(p->admin);
     keeper_end(p);
     job_stop(&p->retain);
+    pipeline_latest_stop(p);
     indexer_stop(p->indexer);
 }
 

@@ -2,283 +2,7 @@
  * test_market.c - last events, trades with quotes and order books of random histories, against a
  * plain model. The log grows, gets packed and expires between the questions.
  */
-#include <fcntl.h>
-#include <pb_decode.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <unistd.h>
-
-#include <cmocka.h>
-
-#include "base/protobuf/wire.h"
-#include "proto/event.pb.h"
-#include "store/index/make.h"
-#include "store/market/market.h"
-#include "store/answer/answer.h"
-#include "tests/lib/archive_rig.h"
-#include "tests/lib/event_history.h"
-#include "tests/lib/sample.h"
-
-#define START      EVENT_HISTORY_START_NS
-#define STEP_NS    50000000ull
-#define EVENTS_MAX 40000u
-#define SYMBOLS    48u
-#define PRICES     60u
-#define LEVELS     24u
-
-enum { TRADE = 1, QUOTE, BOOK };
-enum { BOTH, BID, ASK };
-
-struct known {
-    unsigned type, symbol, source;
-    uint64_t time_ns, sequence, index;
-    uint32_t slot;
-    unsigned trade_id, cancels, corrects; /* 0: none */
-    bool is_snapshot, has_no_prices;
-    unsigned sides;
-    unsigned levels;
-    struct {
-        uint8_t side, price, size;
-    } level[LEVELS];
-};
-
-struct given {
-    const struct known *event, *quote;
-    const struct known *bid, *ask; /* from which the quote has its prices */
-};
-
-static struct {
-    struct event_history *h;
-    struct event_log log;
-    struct parts *parts;
-    struct expiry expiry;
-    struct sample_random random;
-    struct known at[EVENTS_MAX];
-    size_t n;
-    struct given given[EVENTS_MAX];
-    size_t given_n;
-    uint64_t scanned, sequence;
-    sluice_v1_Event book;
-} m;
-
-static unsigned below(uint64_t limit) { return (unsigned)sample_below(&m.random, limit); }
-
-static int begin(void **state)
-{
-    memset(&m, 0, sizeof m);
-    archive_rig_begin();
-    m.h = event_history_open();
-    m.h->fd = open(m.h->dir, O_RDONLY | O_DIRECTORY);
-    m.random.state = 7;
-    event_log_open(&m.log, m.h->dir, 8u << 20);
-    return parts_open(&m.parts, m.h->dir, true);
-}
-
-static int end(void **state)
-{
-    parts_close(m.parts);
-    event_log_close(&m.log);
-    event_history_close(m.h);
-    archive_rig_end();
-    return 0;
-}
-
-/* --- the log ---------------------------------------------------------------------------------- */
-
-static uint8_t *put_bytes(uint8_t *to, unsigned field, const void *data, size_t bytes)
-{
-    *to++ = (uint8_t)(field << 3 | WIRE_LENGTH);
-    return mempcpy(wire_put_varint(to, bytes), data, bytes);
-}
-
-static uint8_t *put_name(uint8_t *to, unsigned field, char letter, unsigned number)
-{
-    char text[16];
-
-    return number > 0 ? put_bytes(to, field, text, (size_t)sprintf(text, "%c%02u", letter, number))
-                      : to;
-}
-
-/* Prices are tenths and sizes whole, but odd sequences write them with one more decimal. */
-static uint8_t *put_book(uint8_t *to, const struct known *k)
-{
-    const unsigned scale = k->sequence % 2, times = scale ? 10 : 1;
-
-    for (unsigned i = 0; i < k->levels; i++) {
-        uint8_t level[32], *at = wire_put_number(level, 1, 2 * k->level[i].price * times);
-
-        at = wire_put_number(at, 2, k->level[i].size * times);
-        to = put_bytes(to, 1u + k->level[i].side, level, (size_t)(at - level));
-    }
-    to = wire_put_number(wire_put_number(to, 3, 1 + scale), 4, scale);
-    return wire_put_number(wire_put_number(to, 6, k->sequence), 7, k->is_snapshot);
-}
-
-static void add(struct known k)
-{
-    uint8_t event[512], detail[400], *to = detail;
-    char symbol[8];
-
-    if (k.type == BOOK) {
-        to = put_book(to, &k);
-    } else if (k.type == QUOTE) { /* its prices are its number, negative and with 0 to 2 zeros */
-        const uint64_t price = 2 * (m.n + 1) * decimal_power(m.n % 3) - 1;
-
-        to = wire_put_number(to, 1, k.sides != ASK ? price : 0);
-        to = wire_put_number(to, 3, k.sides != BID ? price : 0);
-        to = wire_put_number(wire_put_number(to, 5, m.n % 3), 10, k.sequence);
-    } else {
-        to = wire_put_number(wire_put_number(to, 1, 200), 7, k.sequence);
-        to = put_name(put_name(put_name(to, 8, 't', k.trade_id), 12, 't', k.cancels), 13, 't',
-                      k.corrects);
-    }
-    const size_t detail_bytes = (size_t)(to - detail);
-
-    to = put_name(wire_put_number(event, 1, k.type), 2, 'f', k.source);
-    to = wire_put_fixed64(put_name(to, 3, 'i', (unsigned)m.n + 1), 4, k.time_ns);
-    to = put_name(to, 5, 'S', k.symbol);
-    if (!k.has_no_prices)
-        to = put_bytes(to, 5 + k.type, detail, detail_bytes);
-    sprintf(symbol, "S%02u", k.symbol);
-    if (below(60) == 0)
-        event_log_flush(&m.log);
-    event_log_add_bytes(&m.log, event, (size_t)(to - event), k.type, k.time_ns, symbol);
-    k.index = event_log_index(&m.log);
-    k.slot = m.log.events - 1;
-    assert_true(m.n < EVENTS_MAX);
-    m.at[m.n++] = k;
-}
-
-/* Symbols go quiet one after the other. Even ones have one source and sequences, odd ones two
- * sources and none. Each seventh has no quotes, and most quotes of each fifth have one side. */
-static void add_ticks(unsigned n)
-{
-    for (unsigned i = 0; i < n; i++) {
-        const unsigned active = SYMBOLS - (unsigned)m.n / 300,
-                       symbol = 1 + below(1 + below(active));
-        const uint64_t late = below(10) == 0 ? below(below(8) == 0 ? m.n / 8 + 1 : 3) : 0;
-        struct known k = { .type = symbol % 7 == 0 || below(3) == 0 ? TRADE : QUOTE,
-                           .symbol = symbol,
-                           .source = 1 + symbol % 2 * below(2),
-                           .time_ns = START + (m.n / 8 - (late < m.n / 8 ? late : 0)) * 8 * STEP_NS,
-                           .sequence = symbol % 2 == 0 ? 1 + below(5) : 0 };
-
-        k.sides = symbol % 5 == 0 && below(8) > 0 ? BID + below(2) : BOTH;
-        k.trade_id = k.type == TRADE ? (unsigned)m.n + 1 : 0;
-        add(k);
-        if (k.type != TRADE || below(3) > 0)
-            continue;
-        *(below(2) ? &k.cancels : &k.corrects) = k.trade_id;
-        k.trade_id = 0;
-        k.time_ns += below(2) * below(100) * STEP_NS;
-        add(k);
-    }
-}
-
-static void pack_all(enum sealed_tier tier)
-{
-    struct sealed_list list;
-
-    event_log_flush(&m.log);
-    event_log_seal(&m.log);
-    assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
-    for (size_t i = 0; i < list.n; i++) {
-        char name[SEALED_NAME_BYTES];
-
-        if (list.at[i].tier != SEALED_PLAIN)
-            continue;
-        assert_int_equal(index_save(m.h->fd, &list.at[i], NULL), 0);
-        if (tier == SEALED_PLAIN)
-            continue;
-        archive_rig_pack(m.h->dir, list.at[i].first, list.at[i].next - 1, tier);
-        sealed_index_name(list.at[i].epoch, list.at[i].first, name);
-        (void)unlinkat(m.h->fd, name, 0);
-    }
-    sealed_list_fini(&list);
-    parts_look_again(m.parts);
-}
-
-/* --- asking ----------------------------------------------------------------------------------- */
-
-static const struct known *known_of(const struct event_out *e)
-{
-    size_t low = 0, high = m.n;
-
-    while (high - low > 1) {
-        const struct known *k = &m.at[(low + high) / 2];
-
-        *(k->index < e->index || (k->index == e->index && k->slot <= e->slot) ? &low : &high) =
-            (low + high) / 2;
-    }
-    assert_true(m.at[low].index == e->index && m.at[low].slot == e->slot);
-    assert_int_equal(m.at[low].time_ns, e->time_ns);
-    return &m.at[low];
-}
-
-static const struct known *known_by_price(int64_t price, unsigned scale)
-{
-    return price != 0 ? &m.at[-price / (int64_t)decimal_power(scale) - 1] : NULL;
-}
-
-static int on_event(void *arg, const struct event_out *e)
-{
-    pb_istream_t in = pb_istream_from_buffer(e->event, e->event_bytes);
-
-    m.given[m.given_n++] =
-        (struct given){ known_of(e), .quote = e->quote ? known_of(e->quote) : NULL };
-    if (e->quote != NULL || known_of(e)->type == QUOTE) {
-        const struct event_out *quote = e->quote ?: e;
-        const sluice_v1_Quote *q = &m.book.detail.quote;
-
-        in = pb_istream_from_buffer(quote->event, quote->event_bytes);
-        assert_true(pb_decode(&in, sluice_v1_Event_fields, &m.book));
-        m.given[m.given_n - 1].bid = known_by_price(q->bid_price, q->price_scale);
-        m.given[m.given_n - 1].ask = known_by_price(q->ask_price, q->price_scale);
-    }
-    if (known_of(e)->type == BOOK)
-        assert_true(pb_decode(&in, sluice_v1_Event_fields, &m.book));
-    return below(300) == 0; /* the slice is full */
-}
-
-static void ask(const sluice_v1_QueryRequest *request)
-{
-    static sluice_v1_QueryRequest r;
-    struct market *market = NULL;
-    struct answer_from from = { .parts = m.parts, .expiry = &m.expiry, .market = &market };
-    const struct answer_sink sink = { .event = on_event };
-    char error[ANSWER_ERROR_BYTES];
-    struct query_result result;
-
-    event_log_flush(&m.log);
-    from.last = event_log_index(&m.log) - 1;
-    m.given_n = m.scanned = 0;
-    r = *request;
-    do {
-        if (query_answer(&from, &r, &sink, &result, error) != 0)
-            fail_msg("%s", error);
-        m.scanned += result.events_read;
-        r.limit -= r.limit > 0 ? result.events : 0;
-    } while (result.cut && (request->limit == 0 || r.limit > 0));
-    market_free(market);
-}
-
-static uint64_t some_time(void) { return m.at[below(m.n)].time_ns + below(3) - 1; }
-
-static void choose(sluice_v1_QueryRequest *r, sluice_v1_QueryRequest_Market market)
-{
-    *r = (sluice_v1_QueryRequest){ .market = market };
-    for (unsigned i = below(2) ? 0 : 1 + below(6); i > 0; i--)
-        sprintf(r->symbols[r->symbols_count++], "S%02u", 1 + below(SYMBOLS));
-    if (below(4) == 0)
-        sprintf(r->sources[r->sources_count++], "f%02u", 1 + below(2));
-    r->from_ns = below(3) == 0 ? some_time() : 0;
-    r->to_ns = below(2) == 0 ? some_time() : 0;
-    r->to_ns = r->to_ns > r->from_ns ? r->to_ns : 0;
-    r->as_of_index = below(4) == 0 ? m.at[below(m.n)].index : 0;
-}
+#include "tests/unit/store/market_rig.h"
 
 /* --- the model -------------------------------------------------------------------------------- */
 
@@ -290,7 +14,8 @@ static bool is_chosen(const struct known *k, const sluice_v1_QueryRequest *r, ui
         has_symbol |= strtoul(r->symbols[i] + 1, NULL, 10) == k->symbol;
     return has_symbol && k->time_ns >= from_ns && (r->to_ns == 0 || k->time_ns < r->to_ns) &&
            (r->sources_count == 0 || (unsigned)(r->sources[0][2] - '0') == k->source) &&
-           (r->as_of_index == 0 || k->index <= r->as_of_index) && k->index >= m.expiry.first;
+           (r->as_of_index == 0 || k->index <= r->as_of_index) &&
+           expiry_sees(&m.expiry, k->index, k->record_ns, (uint8_t)k->type);
 }
 
 static bool is_later(const struct known *a, const struct known *b)
@@ -487,6 +212,259 @@ static void a_quote_without_prices_does_not_replace_the_one_before(void **state)
     assert_ptr_equal(m.given[1].quote, &m.at[7]);
 }
 
+/* --- the saved table -------------------------------------------------------------------------- */
+
+static const sluice_v1_QueryRequest all_latest = { .market = sluice_v1_QueryRequest_Market_LATEST };
+
+static void restart(void)
+{
+    parts_close(m.parts);
+    assert_int_equal(parts_open(&m.parts, m.h->dir, true), 0);
+}
+
+static int save(bool is_new)
+{
+    struct sealed_list list;
+
+    event_log_flush(&m.log);
+    assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
+    for (size_t i = 0; i < list.n; i++)
+        if (list.at[i].tier == SEALED_PLAIN && !list.at[i].has_index)
+            assert_int_equal(index_save(m.h->fd, &list.at[i], NULL), 0);
+    sealed_list_fini(&list);
+    if (is_new || m.saver.parts == NULL) {
+        parts_close(m.saver.parts);
+        m.saver = (struct latest_saver){ 0 };
+        assert_int_equal(parts_open(&m.saver.parts, m.h->dir, false), 0);
+    }
+    return latest_file_save(&m.saver, &(struct query){ .to_ns = UINT64_MAX,
+                                                       .last = event_log_index(&m.log) - 1,
+                                                       .expiry = &m.expiry });
+}
+
+/* Parts that are not the owner's do not read the file, and new ones remember nothing. Returns how
+ * many events those have looked at. */
+static uint64_t expect_as_without(const sluice_v1_QueryRequest *r)
+{
+    struct parts *own = m.parts;
+    uint64_t scanned;
+    uint32_t crc;
+
+    assert_int_equal(parts_open(&m.parts, m.h->dir, false), 0);
+    ask(r);
+    parts_close(m.parts);
+    m.parts = own;
+    crc = m.crc;
+    scanned = m.scanned;
+    ask(r);
+    assert_int_equal(m.crc, crc);
+    return scanned;
+}
+
+static void keep_since(unsigned type, uint64_t record_ns)
+{
+    m.expiry.since_ns[type] = record_ns;
+    m.expiry.since_ns_max = record_ns > m.expiry.since_ns_max ? record_ns : m.expiry.since_ns_max;
+}
+
+static void change_something(unsigned round, uint64_t *packed)
+{
+    static sluice_v1_QueryRequest r;
+
+    switch (below(8)) {
+    case 0:
+        keep_since(TRADE + below(2), below(3) == 0 ? 0 : m.at[below(m.n)].record_ns);
+        break;
+    case 1:
+        m.expiry.first = below(3) == 0 ? 0 : m.at[below(m.n)].index;
+        break;
+    case 2:
+        r = all_latest;
+        r.scan_max = 1 + below(1500);
+        ask(&r);
+        break;
+    case 3:
+        restart();
+        break;
+    case 4:
+        add((struct known){ QUOTE, 1 + below(SYMBOLS), 1, .time_ns = some_time() });
+        break;
+    default:
+        add_ticks(100 + below(300));
+        pack_all(SEALED_PLAIN);
+        if (round < 40 && below(3) == 0) { /* several segments in one pack */
+            struct sealed_list list;
+
+            assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
+            if (list.tail.first > *packed)
+                archive_rig_pack(m.h->dir, *packed, list.tail.first - 1,
+                                 round < 20 ? SEALED_COLD : SEALED_PACKED);
+            *packed = list.tail.first;
+            sealed_list_fini(&list);
+            parts_look_again(m.parts);
+        }
+        if (below(3) > 0)
+            assert_int_equal(save(below(2)), 0);
+    }
+}
+
+static void answers_are_the_same_with_and_without_the_file(void **state)
+{
+    static sluice_v1_QueryRequest r;
+    const char *text = getenv("SLUICE_SEED");
+    const uint64_t first = text != NULL ? strtoull(text, NULL, 10) : 1;
+
+    for (uint64_t seed = first, packed = 1; seed < first + 4; seed++, packed = 1) {
+        end(state);
+        assert_int_equal(begin(state), 0);
+        m.random.state = seed;
+        add_ticks(300);
+        for (unsigned round = 0; round < 60; round++) {
+            change_something(round, &packed);
+            choose(&r, sluice_v1_QueryRequest_Market_LATEST);
+            r.types[0] = TRADE + below(2);
+            r.types_count = below(4) == 0;
+            expect_as_without(&r);
+            if (below(2) == 0)
+                expect_as_without(&all_latest);
+        }
+    }
+}
+
+/* Each segment has a symbol that no later one has, so a search has to read them all. */
+static void add_segments(unsigned from, unsigned to, enum sealed_tier tier)
+{
+    for (unsigned symbol = from; symbol < to; symbol++) {
+        for (unsigned i = 0; i < 100; i++)
+            add((struct known){ i < 50 ? TRADE : QUOTE, i % 2 ? symbol : SYMBOLS, 1,
+                                .time_ns = START + m.n * STEP_NS,
+                                .trade_id = i < 50 ? (unsigned)m.n + 1 : 0 });
+        pack_all(tier);
+    }
+    add((struct known){ QUOTE, SYMBOLS, 1, .time_ns = START + m.n * STEP_NS });
+}
+
+static void a_search_that_was_cut_short_goes_on(void **state)
+{
+    static sluice_v1_QueryRequest r = { .market = sluice_v1_QueryRequest_Market_LATEST,
+                                        .scan_max = 250 };
+    unsigned turns = 0;
+
+    add_segments(1, 21, SEALED_PACKED);
+    do
+        ask(&r);
+    while (m.is_cut_short && ++turns < 30);
+    assert_in_range(turns, 3, 20);
+    expect_latest(&r);
+}
+
+static void a_longer_retention_shows_last_events_again(void **state)
+{
+    add_segments(1, 4, SEALED_PLAIN);
+    keep_since(QUOTE, m.at[250].record_ns);
+    expect_latest(&all_latest);
+    keep_since(QUOTE, 0);
+    expect_latest(&all_latest);
+}
+
+static void after_a_start_old_segments_are_not_read(void **state)
+{
+    static sluice_v1_QueryRequest r = { .market = sluice_v1_QueryRequest_Market_LATEST };
+
+    add_segments(1, 21, SEALED_COLD);
+    assert_int_equal(save(true), 0);
+    restart();
+    assert_true(expect_as_without(&all_latest) > 1000);
+    assert_in_range(m.scanned, 1, 10);
+    restart();
+    r.to_ns = m.at[1870].time_ns;
+    assert_true(expect_as_without(&r) > 500);
+    assert_in_range(m.scanned, 1, 200);
+}
+
+static unsigned writes;
+static int count_writes(enum file_op op, int fd) { return ++writes > 0 ? 0 : -1; }
+static int find_no_room(enum file_op op, int fd) { return op == FILE_WRITE ? -ENOSPC : 0; }
+
+static bool file_has(const char *text)
+{
+    static char file[1 << 16];
+    const ssize_t bytes = file_load(m.h->fd, LATEST_NAME, file, sizeof file);
+
+    assert_true(bytes > 0);
+    return memmem(file, (size_t)bytes, text, strlen(text)) != NULL;
+}
+
+static void the_file_is_written_only_for_a_reason(void **state)
+{
+    add_segments(1, 4, SEALED_PLAIN);
+    assert_int_equal(save(true), 0);
+    file_fault = count_writes;
+    assert_int_equal(save(false) | save(true), 0);
+    assert_int_equal(writes, 0);
+
+    file_fault = NULL;
+    add_segments(4, 6, SEALED_PLAIN);
+    event_log_flush(&m.log);
+    pack_all(SEALED_PLAIN);
+    file_fault = find_no_room;
+    assert_int_equal(save(false), -ENOSPC);
+    file_fault = NULL;
+    assert_int_equal(faccessat(m.h->fd, LATEST_NAME ".tmp", F_OK, 0), -1);
+    expect_as_without(&all_latest);
+    assert_int_equal(save(false), 0);
+    assert_true(file_has("S01") && file_has("S05"));
+
+    m.expiry.first = m.at[100].index;
+    assert_int_equal(save(false), 0);
+    assert_false(file_has("S01"));
+}
+
+static void a_damaged_or_foreign_file_is_not_used(void **state)
+{
+    static uint8_t file[1 << 16];
+    ssize_t bytes;
+
+    add_segments(1, 3, SEALED_PLAIN);
+    assert_int_equal(save(true), 0);
+    bytes = file_load(m.h->fd, LATEST_NAME, file, sizeof file);
+    for (ssize_t at = 0; at < bytes; at += 29) {
+        file[at] ^= 1;
+        assert_int_equal(file_replace(m.h->fd, "t", LATEST_NAME, file, (size_t)bytes, false), 0);
+        file[at] ^= 1;
+        restart();
+        assert_int_equal(expect_as_without(&all_latest) - m.scanned, 0);
+    }
+    end(state); /* the same records with other events, as after a failover or a restore */
+    assert_int_equal(begin(state), 0);
+    add_segments(3, 5, SEALED_PLAIN);
+    assert_int_equal(file_replace(m.h->fd, "t", LATEST_NAME, file, (size_t)bytes, false), 0);
+    expect_as_without(&all_latest);
+    assert_int_equal(save(true), 0);
+    assert_false(file_has("S01"));
+}
+
+static void with_keys_the_file_is_encrypted(void **state)
+{
+    struct tiers_access access = *packed_access();
+    char error[KEYRING_ERROR_BYTES];
+
+    add_segments(1, 4, SEALED_PLAIN);
+    assert_int_equal(save(true), 0);
+    assert_int_equal(keyring_open(&access.ring, NULL, "printf 'key %064d' 7", error), 0);
+    tiers_set_access(&access);
+    assert_int_equal(save(true), 0);
+    assert_false(file_has("S01"));
+    expect_as_without(&all_latest);
+    assert_in_range(m.scanned, 1, 10);
+    keyring_close(access.ring);
+    access.ring = NULL;
+    tiers_set_access(&access);
+    restart();
+    expect_as_without(&all_latest);
+    assert_true(m.scanned > 100);
+}
+
 /* --- books ------------------------------------------------------------------------------------ */
 
 static struct known book_event(uint64_t sequence, bool is_snapshot)
@@ -617,6 +595,17 @@ static void books_are_the_models_after_late_changes_and_retention(void **state)
     expect_books(5);
 }
 
+static void a_longer_retention_gives_a_book_its_snapshot_again(void **state)
+{
+    add(book_event(++m.sequence, true));
+    event_log_flush(&m.log);
+    add_changes(3000, 0);
+    keep_since(BOOK, m.at[1].record_ns);
+    assert_true(expect_book(0, 0));
+    keep_since(BOOK, 0);
+    assert_false(expect_book(0, 0));
+}
+
 static void add_at(uint64_t step, uint64_t sequence, bool is_snapshot, unsigned source)
 {
     struct known k = book_event(sequence, is_snapshot);
@@ -652,6 +641,17 @@ static void old_changes_and_other_sources_stay_out_of_a_book(void **state)
     strcpy(r.sources[r.sources_count++], "f02");
     ask(&r);
     assert_int_equal(m.book.detail.orderbook.sequence, 7);
+    assert_string_equal(attribute("note"), "");
+}
+
+static void a_books_note_is_of_its_own_time(void **state)
+{
+    add_changes(3000, 0);
+    add_at(1990, 1, false, 2);
+    ask(&(sluice_v1_QueryRequest){
+        .market = sluice_v1_QueryRequest_Market_BOOK, .symbols = { "S01" }, .symbols_count = 1 });
+    assert_string_not_equal(attribute("note"), "");
+    expect_book(START + 1900 * STEP_NS, 0);
     assert_string_equal(attribute("note"), "");
 }
 
@@ -693,6 +693,16 @@ int main(void)
                                         end),
         cmocka_unit_test_setup_teardown(a_book_takes_newer_changes_from_before_its_snapshot, begin,
                                         end),
+        cmocka_unit_test_setup_teardown(answers_are_the_same_with_and_without_the_file, begin, end),
+        cmocka_unit_test_setup_teardown(a_search_that_was_cut_short_goes_on, begin, end),
+        cmocka_unit_test_setup_teardown(a_longer_retention_shows_last_events_again, begin, end),
+        cmocka_unit_test_setup_teardown(after_a_start_old_segments_are_not_read, begin, end),
+        cmocka_unit_test_setup_teardown(the_file_is_written_only_for_a_reason, begin, end),
+        cmocka_unit_test_setup_teardown(a_damaged_or_foreign_file_is_not_used, begin, end),
+        cmocka_unit_test_setup_teardown(with_keys_the_file_is_encrypted, begin, end),
+        cmocka_unit_test_setup_teardown(a_longer_retention_gives_a_book_its_snapshot_again, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_books_note_is_of_its_own_time, begin, end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

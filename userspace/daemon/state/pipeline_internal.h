@@ -63,6 +63,8 @@ struct pipeline {
     struct store *store;
     struct cluster *cluster;
     struct indexer *indexer;
+    struct job latest; /* pipeline_latest.c */
+    struct saving *saving;
     struct archive_access *access;
     struct archiver *archiver; /* NULL: there is no bucket */
     struct table *table;       /* NULL: there is no table.url */
@@ -157,6 +159,10 @@ void keeper_end(struct pipeline *p);
 void keeper_open_ledger(struct pipeline *p);
 /* After it has ended. */
 void keeper_close_ledger(struct pipeline *p);
+
+/* pipeline_latest.c */
+int pipeline_latest_start(struct pipeline *p);
+void pipeline_latest_stop(struct pipeline *p);
 
 /* pipeline_retention.c */
 int pipeline_retention_start(struct pipeline *p);

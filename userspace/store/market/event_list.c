@@ -96,6 +96,16 @@ void newest_fini(struct newest *l)
     event_copy_fini(&l->copy);
 }
 
+int newest_append(struct newest *l, const struct event_out *event, uint64_t place)
+{
+    while (l->rival != NULL)
+        l = l->rival;
+    if (l->copy.out.index != 0 && (l = l->rival = calloc(1, sizeof *l)) == NULL)
+        return -ENOMEM;
+    l->place = place;
+    return event_copy_set(&l->copy, event);
+}
+
 /* Keeps the event if it is the last of its source, and gives that source's entry. */
 static int offer_to_source(struct newest *l, const struct event_out *event, struct newest **ret)
 {

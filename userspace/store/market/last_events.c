@@ -5,6 +5,7 @@
 #include "store/market/last_events.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "proto/event.pb.h"
@@ -19,6 +20,7 @@ void last_events_fini(struct last_events *t)
     names_fini(&t->names);
     free(t->symbol);
     free(t->wanted);
+    free(t->edge);
     *t = (struct last_events){ 0 };
 }
 
@@ -42,8 +44,8 @@ int64_t last_events_number(struct last_events *t, const void *symbol, size_t byt
         return -ENOMEM;
     number = names_get(&t->names, 0, symbol, bytes);
     if (number == n)
-        t->symbol[n] = (struct last_symbol){ 0 };
-    return number >= QUERY_GROUPS_MAX ? -E2BIG : number;
+        t->symbol[n] = (struct last_symbol){ .first_ns = UINT64_MAX };
+    return number >= (t->symbols_max ?: QUERY_GROUPS_MAX) ? -E2BIG : number;
 }
 
 int last_events_want(struct last_events *t, uint32_t number)
@@ -55,6 +57,192 @@ int last_events_want(struct last_events *t, uint32_t number)
     t->symbol[number].is_wanted = t->symbol[number].was_wanted = true;
     t->wanted[t->wanted_n++] = number;
     return 0;
+}
+
+/* --- the covered records ---------------------------------------------------------------------- */
+
+static const uint8_t type_of[LAST_KINDS] = { sluice_v1_EventType_TRADE, sluice_v1_EventType_QUOTE };
+
+static bool is_asked(const struct query *q, enum last_kind kind)
+{
+    return q->types == 0 || memchr(q->type, type_of[kind], q->types) != NULL;
+}
+
+static size_t edges_up_to(const struct last_events *t, uint64_t index)
+{
+    size_t low = 0, high = t->edges;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (t->edge[middle] <= index)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static int cover(struct last_events *t, uint64_t first, uint64_t next, bool is_covered)
+{
+    const size_t from = first > 0 ? edges_up_to(t, first - 1) : 0, to = edges_up_to(t, next);
+    const bool begins = from % 2 != is_covered, ends = to % 2 != is_covered;
+
+    if (first >= next)
+        return 0;
+    if (!ALLOC_GROW(t->edge, t->edges_room, t->edges + 2))
+        return -ENOMEM;
+    memmove(t->edge + from + begins + ends, t->edge + to, (t->edges - to) * sizeof *t->edge);
+    t->edges = t->edges - (to - from) + begins + ends;
+    if (begins)
+        t->edge[from] = first;
+    if (ends)
+        t->edge[from + begins] = next;
+    return 0;
+}
+
+static uint64_t first_of(const struct query *q, const struct part *part)
+{
+    return MAX(part->first, q->expiry != NULL ? q->expiry->first : 0);
+}
+
+static uint64_t next_of(const struct query *q, const struct part *part)
+{
+    return MIN(part->next - 1, q->last) + 1;
+}
+
+static uint64_t first_uncovered(const struct last_events *t, uint64_t index)
+{
+    const size_t n = edges_up_to(t, index);
+
+    return n % 2 == 1 ? t->edge[n] : index;
+}
+
+struct expiring {
+    struct last_events *table;
+    struct frame_reader frames;
+    uint64_t since_ns[LAST_KINDS];
+    uint64_t to_ns[LAST_KINDS]; /* the dropped events are before this time */
+};
+
+/* Only a late event can replace one that has expired, so few parts have to be searched again. */
+static int uncover(struct expiring *x, const struct part_list *list, uint64_t before_ns)
+{
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < list->n; i++) {
+        const struct part *part = list->at[i];
+        struct part_list segments = { 0 };
+        bool matters = false;
+
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            matters |= (part->form == PART_UNKNOWN || part->record_time_ns >= x->since_ns[k]) &&
+                       (part->time_min < x->to_ns[k] ||
+                        MAX(before_ns, x->since_ns[k]) < x->table->since_ns[k]);
+        if (matters && part->form == PART_SEGMENTS &&
+            frames_list(&x->frames, &part->segment, part->first, part->next, &segments) == 0)
+            e = uncover(x, &segments, before_ns);
+        else if (matters)
+            e = cover(x->table, part->first, part->next, false);
+        parts_put(&segments);
+        before_ns = part->is_cut ? before_ns : part->record_time_ns;
+    }
+    return e;
+}
+
+static bool has_expired(const struct newest *l, uint64_t first, uint64_t since_ns)
+{
+    for (; l != NULL && l->copy.out.index != 0; l = l->rival)
+        if (l->copy.out.index < first || l->copy.out.record_ns < since_ns ||
+            tiers_hole_at(l->copy.out.index) != NULL)
+            return true;
+    return false;
+}
+
+int last_events_expire(struct last_events *t, struct parts *p, const struct query *q)
+{
+    struct expiring x = { .table = t, .frames.dir = parts_dir(p) };
+    struct part_list list;
+    bool has_changed = false;
+    uint64_t first;
+    int e = parts_get(p, q->last, &list);
+
+    if (e < 0)
+        return e;
+    first = list.n > 0 ? first_of(q, list.at[0]) : UINT64_MAX;
+    for (unsigned k = 0; k < LAST_KINDS; k++) {
+        x.since_ns[k] = q->expiry != NULL ? q->expiry->since_ns[type_of[k]] : 0;
+        for (struct last_symbol *s = t->symbol; s != NULL && s < t->symbol + t->names.n; s++) {
+            if (!has_expired(&s->last[k], first, x.since_ns[k]))
+                continue;
+            x.to_ns[k] = MAX(x.to_ns[k], s->last[k].copy.out.time_ns + 1);
+            newest_fini(&s->last[k]);
+            s->amended_ns = k == LAST_TRADE ? 0 : s->amended_ns;
+        }
+        has_changed |= x.to_ns[k] > 0 || x.since_ns[k] < t->since_ns[k];
+    }
+    e = cover(t, 0, first, false);
+    if (e == 0 && has_changed && list.n > 0)
+        e = uncover(&x, &list, 0) ?: cover(t, list.at[list.n - 1]->next, UINT64_MAX, false);
+    memcpy(t->since_ns, x.since_ns, sizeof t->since_ns);
+    parts_put(&list);
+    if (e < 0)
+        last_events_fini(t);
+    return e;
+}
+
+static bool is_named(const struct query *q, const struct name *name)
+{
+    for (unsigned i = 0; i < q->symbols; i++)
+        if (strncmp(q->symbol[i].text, name->text, sizeof q->symbol[i].text) == 0 &&
+            strlen(q->symbol[i].text) == name->bytes)
+            return true;
+    return q->symbols == 0;
+}
+
+/* The last of all events is also the last of those that a query selects, if it is one of them. */
+static bool is_selected(const struct query *q, const struct newest *l)
+{
+    for (; l != NULL; l = l->rival)
+        if (l->copy.out.time_ns >= q->to_ns || MAX(l->copy.out.index, l->place >> 16) > q->last)
+            return false;
+    return q->sources == 0 && q->match == NULL;
+}
+
+int last_events_follow(struct last_events *t, const struct last_events *guide,
+                       const struct query *q)
+{
+    int e = 0;
+
+    for (size_t i = 0; e == 0 && i < guide->edges; i += 2)
+        e = cover(t, guide->edge[i], guide->edge[i + 1], true);
+    for (uint32_t i = 0; e == 0 && i < guide->names.n; i++) {
+        const struct last_symbol *known = &guide->symbol[i];
+        const struct name *name = &guide->names.at[i];
+        struct last_symbol *s;
+        int64_t number;
+
+        if (known->first_ns >= q->to_ns || !is_named(q, name))
+            continue;
+        number = last_events_number(t, name->text, name->bytes);
+        if (number < 0)
+            return (int)number;
+        s = &t->symbol[number];
+        s->first_ns = known->first_ns;
+        for (unsigned k = 0; k < LAST_KINDS; k++) {
+            const struct newest *l = &known->last[k];
+
+            if (!is_asked(q, k) || l->copy.out.index == 0 || l->copy.out.time_ns < q->from_ns)
+                continue;
+            s->is_open[k] = !is_selected(q, l);
+            t->has_open |= s->is_open[k];
+            if (k == LAST_TRADE && !s->is_open[k])
+                s->amended_ns = known->amended_ns;
+            for (; e == 0 && !s->is_open[k] && l != NULL; l = l->rival)
+                e = newest_append(&s->last[k], &l->copy.out, l->place);
+        }
+    }
+    return e;
 }
 
 /* --- the goals in a part ---------------------------------------------------------------------- */
@@ -75,10 +263,13 @@ struct goals {
 
 struct search {
     struct run run;
+    struct query query; /* the run's */
     struct last_events *table;
     struct selection selection;
     struct index_cache symbols;
     struct index_list counts;
+    uint32_t open;          /* the number of the last symbol that had an open goal */
+    uint64_t met_before_ns; /* covered parts that end earlier have nothing for any */
 };
 
 static uint64_t time_of(const struct search *s, const struct goal *g)
@@ -86,13 +277,29 @@ static uint64_t time_of(const struct search *s, const struct goal *g)
     return s->table->symbol[g->number].last[g->kind].copy.out.time_ns;
 }
 
+static bool is_covered(const struct search *s, const struct part *part)
+{
+    return first_uncovered(s->table, first_of(&s->query, part)) >= next_of(&s->query, part);
+}
+
+static bool is_open_in(const struct last_symbol *s, enum last_kind k, const struct part *part)
+{
+    return s->is_open[k] && MAX(s->first_ns, s->last[k].copy.out.time_ns) <= part->time_max;
+}
+
 static int add_goals(struct search *s, const struct opened *o, uint32_t row, uint32_t number,
                      struct goals *goals)
 {
+    struct last_symbol *symbol = &s->table->symbol[number];
+    const bool only_open = s->table->has_open && is_covered(s, o->part);
+
+    if (s->table->remembers)
+        symbol->first_ns = MIN(symbol->first_ns, o->part->time_min);
     for (unsigned k = 0; k < LAST_KINDS; k++) {
         const struct goal g = { row, number, k, UINT64_MAX, 0, false };
 
-        if (!goals->has[k] || time_of(s, &g) > o->part->time_max)
+        if (!goals->has[k] || time_of(s, &g) > o->part->time_max ||
+            (only_open && !is_open_in(symbol, k, o->part)))
             continue;
         if (!ALLOC_GROW(goals->at, goals->room, goals->n + 1))
             return -ENOMEM;
@@ -218,18 +425,22 @@ static int walk_list(struct search *s, struct opened *o, const struct goals *goa
 static int walk_part(struct search *s, struct opened *o, const struct goals *goals)
 {
     uint32_t *goal_of = calloc((o->index->header.symbols + 2ull) * LAST_KINDS, sizeof *goal_of);
+    const uint64_t first = s->query.first;
     int e = 0;
 
     if (goal_of == NULL)
         return -ENOMEM;
     for (size_t i = 0; i < goals->n; i++)
         goal_of[goals->at[i].row * LAST_KINDS + goals->at[i].kind] = (uint32_t)i + 1;
+    if (!s->table->has_open)
+        s->query.first = MAX(first, first_uncovered(s->table, first_of(&s->query, o->part)));
     if (!goes_by_symbol(s->table))
         e = walk_list(s, o, goals, 0, goals->n, goal_of, INDEX_ALL);
     for (size_t i = 0, n; goes_by_symbol(s->table) && e == 0 && i < goals->n; i += n) {
         n = i + 1 < goals->n && goals->at[i + 1].row == goals->at[i].row ? 2 : 1;
         e = walk_list(s, o, goals, i, n, goal_of, goals->at[i].row);
     }
+    s->query.first = first;
     free(goal_of);
     return e;
 }
@@ -308,29 +519,49 @@ static int search_part(struct search *s, struct part *part)
     return e;
 }
 
+/* Going back in time, most goals stay met, so this begins with the one that was open last. */
+static bool has_open_in(struct search *s, const struct part *part)
+{
+    const struct last_events *t = s->table;
+
+    if (part->time_max < s->met_before_ns)
+        return false;
+    for (uint32_t i = 0; i < t->names.n; i++, s->open = (s->open + 1) % t->names.n)
+        for (unsigned k = 0; k < LAST_KINDS; k++)
+            if (is_open_in(&t->symbol[s->open], k, part))
+                return true;
+    s->met_before_ns = part->time_max;
+    return false;
+}
+
 /* within: the goals of the segment that the part is a frame of, or NULL. */
-static bool may_help(const struct search *s, const struct part *part, const struct goals *within)
+static bool may_help(struct search *s, const struct part *part, const struct goals *within)
 {
     const struct last_events *t = s->table;
     const struct query *q = s->run.query;
-    bool is_asked[LAST_KINDS] = { q->types == 0, q->types == 0 };
 
-    if (!run_wants(&s->run, part))
-        return false;
     for (size_t i = 0; within != NULL && i < within->n; i++)
         if (may_meet(s, &within->at[i], part))
             return true;
-    if (within != NULL || t->wanted_n == 0)
-        return within == NULL;
-    for (unsigned i = 0; i < q->types; i++) {
-        is_asked[LAST_TRADE] |= q->type[i] == sluice_v1_EventType_TRADE;
-        is_asked[LAST_QUOTE] |= q->type[i] == sluice_v1_EventType_QUOTE;
-    }
+    if (within != NULL)
+        return false;
+    if (is_covered(s, part))
+        return has_open_in(s, part);
+    if (t->wanted_n == 0)
+        return true;
     for (size_t i = 0; i < t->wanted_n; i++)
         for (unsigned k = 0; k < LAST_KINDS; k++)
-            if (is_asked[k] && t->symbol[t->wanted[i]].last[k].copy.out.time_ns <= part->time_max)
+            if (is_asked(q, k) &&
+                t->symbol[t->wanted[i]].last[k].copy.out.time_ns <= part->time_max)
                 return true;
     return false;
+}
+
+static int note_covered(struct search *s, const struct part *part)
+{
+    const struct query *q = &s->query;
+
+    return s->table->remembers ? cover(s->table, first_of(q, part), next_of(q, part), true) : 0;
 }
 
 static int newest_first(const void *a, const void *b)
@@ -348,13 +579,17 @@ static int search_list(struct search *s, const struct part_list *list, const str
 
     if (order == NULL)
         return -ENOMEM;
-    for (size_t i = 0; i < list->n; i++)
-        if (run_wants(&s->run, list->at[i]))
+    for (size_t i = 0; e == 0 && i < list->n; i++) {
+        if (!run_wants(&s->run, list->at[i]))
+            e = note_covered(s, list->at[i]);
+        else if (s->table->has_open || !is_covered(s, list->at[i]))
             order[n++] = list->at[i];
+    }
     qsort(order, n, sizeof(struct part *), newest_first);
-    for (size_t i = 0; e == 0 && i < n; i++)
-        if (may_help(s, order[i], within))
-            e = search_part(s, order[i]);
+    for (size_t i = 0; e == 0 && i < n; i++) {
+        e = may_help(s, order[i], within) ? search_part(s, order[i]) : 0;
+        e = e ?: note_covered(s, order[i]);
+    }
     free(order);
     return e;
 }
@@ -369,8 +604,9 @@ int last_events_search(struct last_events *t, struct parts *p, const struct quer
         return -ENOMEM;
     assert(q->symbols == 0 || goes_by_symbol(t));
     s->table = t;
+    s->query = *q;
     do {
-        e = run_begin(&s->run, p, q, ret);
+        e = run_begin(&s->run, p, &s->query, ret);
         if (e == 0)
             e = search_list(s, &s->run.list, NULL);
         run_end(&s->run);

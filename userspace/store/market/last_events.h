@@ -5,6 +5,10 @@
  * The search goes from the newest part of the log to the oldest, and reads a part's events only if
  * they could replace one in the table. For a packed segment, its summary tells that.
  *
+ * A table that `remembers` notes the records that it has covered, and the next search goes on with
+ * the others. Such a table can guide one for a narrower question, which then looks in the covered
+ * records only for the events that it could not take over.
+ *
  * Thread:  one owner.
  * Memory:  some 700 bytes for each symbol, of which there are at most QUERY_GROUPS_MAX.
  * Errors:  as query.h.
@@ -21,6 +25,8 @@ enum last_kind { LAST_TRADE, LAST_QUOTE, LAST_KINDS };
 struct last_symbol {
     struct newest last[LAST_KINDS];
     uint64_t amended_ns; /* the time of its last cancel or correction, which counts as a trade */
+    uint64_t first_ns;   /* none of its trades and quotes in the covered records is earlier */
+    bool is_open[LAST_KINDS]; /* the covered records have to be searched for it, too */
     bool is_wanted;
     bool was_wanted; /* by this search or an earlier one */
 };
@@ -32,6 +38,12 @@ struct last_events {
     size_t room;
     uint32_t *wanted; /* numbers */
     size_t wanted_n, wanted_room;
+    uint32_t symbols_max; /* 0: QUERY_GROUPS_MAX */
+    bool remembers;       /* only for queries of all symbols, sources, types and times */
+    bool has_open;
+    uint64_t *edge; /* rising; the records from edge[2i] to before edge[2i + 1] are covered */
+    size_t edges, edges_room;
+    uint64_t since_ns[LAST_KINDS]; /* of the expiry with which they were */
 };
 
 void last_events_fini(struct last_events *t);
@@ -44,6 +56,15 @@ int64_t last_events_number(struct last_events *t, const void *symbol, size_t byt
 /* Limits the next search to the symbols for which this is called. They must be among those of its
  * query, if that names any. */
 int last_events_want(struct last_events *t, uint32_t number);
+
+/* Before each use of a table that remembers: drops the events that the query may not see, and
+ * uncovers the records that may replace them, or that a longer retention shows again. After an
+ * error, the table may be empty. */
+int last_events_expire(struct last_events *t, struct parts *p, const struct query *q);
+
+/* Gives a new table all that the guide knows about the query's answer. */
+int last_events_follow(struct last_events *t, const struct last_events *guide,
+                       const struct query *q);
 
 /* Offers the table the last trades and quotes that the query selects. Events without prices do not
  * count. If it ends late or full, the table is incomplete. */

@@ -1,6 +1,7 @@
 /*
  * latest.c - the last trade and quote of each symbol. For the plain question, about all symbols and
- * now, the table stays with the log's parts, and the next query only adds the records since then.
+ * now, the table stays with the log's parts, and the next query only adds the records that it
+ * lacks. It begins as the saved one (latest_file.h), and guides the search for other questions.
  */
 #include "store/market/market_private.h"
 
@@ -11,15 +12,18 @@
 #include "base/clock.h"
 #include "proto/event.pb.h"
 #include "store/index/format/fields.h"
+#include "store/market/latest_file.h"
 #include "store/market/standing_trade.h"
 
 #define LOCK_WAIT_NS (10 * NS_PER_MS) /* between two looks at the query's deadline */
+#define GUIDE_WAITS  20u /* after so many, a narrower question does without the table */
 
 struct latest_memo {
     struct last_events table;
     uint64_t history;
-    uint64_t last; /* the table is complete up to this record; 0: it is not */
-    uint64_t seen; /* it has no event after this one */
+    uint64_t committed; /* the highest `last` of a query */
+    uint64_t seen;      /* the table has no event after this record */
+    uint32_t file_crc;  /* of the file that was tried last */
 };
 
 static uint8_t type_of(enum last_kind kind)
@@ -73,7 +77,60 @@ static int list_table(struct market *m, const struct query *q, const struct last
     return e;
 }
 
-/* --- any question ----------------------------------------------------------------------------- */
+/* --- the memo --------------------------------------------------------------------------------- */
+
+static void free_memo(void *data)
+{
+    last_events_fini(&((struct latest_memo *)data)->table);
+    free(data);
+}
+
+/* Waits for the query that has the memo, which does the work that this one needs, too. -EBUSY: it
+ * has waited so many times. */
+static int lock_memo(struct market *m, struct parts_memo *memo, uint64_t waits)
+{
+    for (; waits > 0; waits--) {
+        const struct timespec until = clock_timespec(clock_unix_ns() + LOCK_WAIT_NS);
+
+        if (pthread_mutex_timedlock(&memo->lock, &until) == 0)
+            return 0;
+        if (m->query->stop != NULL && *m->query->stop)
+            return -ECANCELED;
+        m->result->late = m->query->deadline_ns > 0 && clock_monotonic_ns() > m->query->deadline_ns;
+        if (m->result->late)
+            return 1;
+    }
+    return -EBUSY;
+}
+
+static int update_memo(struct market *m, struct parts_memo *kept)
+{
+    struct latest_memo *memo = kept->data = kept->data ?: calloc(1, sizeof *memo);
+    const struct query *q = m->query;
+    struct last_events saved = { 0 };
+    struct latest_head head;
+
+    if (memo == NULL)
+        return -ENOMEM;
+    kept->free = free_memo;
+    if (memo->history != q->history) {
+        last_events_fini(&memo->table);
+        *memo = (struct latest_memo){ .history = q->history };
+    }
+    memo->committed = MAX(memo->committed, q->last);
+    if (parts_is_owner(m->parts) && latest_file_peek(m->parts, &head) == 0 &&
+        head.crc != memo->file_crc && head.records > latest_file_records(&memo->table)) {
+        memo->file_crc = head.crc;
+        if (latest_file_load(m->parts, q->last, &saved, &head) == 0) {
+            last_events_fini(&memo->table);
+            memo->table = saved;
+            memo->seen = head.last;
+        }
+    }
+    return last_events_expire(&memo->table, m->parts, q);
+}
+
+/* --- the questions ---------------------------------------------------------------------------- */
 
 /* A cancel counts even if the pattern does not match it. */
 static int matches_or_amends(void *query, const struct event_out *event)
@@ -85,10 +142,9 @@ static int matches_or_amends(void *query, const struct event_out *event)
     return f.amends ? 1 : q->match(q->match_arg, event);
 }
 
-static int search_anew(struct market *m)
+static int search_anew(struct market *m, struct last_events *table)
 {
     struct query asked = *m->query, q = asked;
-    struct last_events table = { 0 };
     int e = 0;
 
     if (q.match != NULL) {
@@ -96,104 +152,51 @@ static int search_anew(struct market *m)
         q.match_arg = &asked;
     }
     for (unsigned i = 0; e == 0 && i < q.symbols; i++) {
-        const int64_t n = last_events_number(&table, q.symbol[i].text, strlen(q.symbol[i].text));
+        const int64_t n = last_events_number(table, q.symbol[i].text, strlen(q.symbol[i].text));
 
-        e = n < 0 ? (int)n : last_events_want(&table, (uint32_t)n);
+        e = n < 0 ? (int)n : last_events_want(table, (uint32_t)n);
     }
-    if (e == 0)
-        e = market_search(m, &table, &q) ?: list_table(m, &asked, &table);
-    last_events_fini(&table);
-    return e;
-}
-
-/* --- the plain question ----------------------------------------------------------------------- */
-
-static void free_memo(void *data)
-{
-    last_events_fini(&((struct latest_memo *)data)->table);
-    free(data);
-}
-
-static bool has_expired(const struct newest *l, const struct expiry *x, unsigned type)
-{
-    for (; l != NULL && l->copy.out.index != 0; l = l->rival)
-        if (!expiry_sees(x, l->copy.out.index, l->copy.out.record_ns, type))
-            return true;
-    return false;
-}
-
-/* The event that replaces an expired one may be anywhere in the log. */
-static void forget_expired(struct latest_memo *memo, const struct expiry *x)
-{
-    for (uint32_t i = 0; x != NULL && i < memo->table.names.n; i++) {
-        for (unsigned k = 0; k < LAST_KINDS; k++) {
-            if (has_expired(&memo->table.symbol[i].last[k], x, type_of(k))) {
-                newest_fini(&memo->table.symbol[i].last[k]);
-                memo->last = 0;
-            }
-        }
-    }
+    return e ?: market_search(m, table, &q) ?: list_table(m, &asked, table);
 }
 
 static int answer_from_memo(struct market *m, struct latest_memo *memo)
 {
     struct query asked = *m->query, q = asked;
-    int e = 0;
 
-    if (memo->history != q.history) {
-        last_events_fini(&memo->table);
-        *memo = (struct latest_memo){ .history = q.history };
-    }
-    forget_expired(memo, q.expiry);
     memo->seen = q.last = asked.last = MAX(q.last, memo->seen); /* another query was quicker */
-    q.first = memo->last + 1;
     q.types = 0;
-    if (q.first <= q.last)
-        e = market_search(m, &memo->table, &q);
-    if (e != 0)
-        return e;
-    memo->last = q.last;
-    return list_table(m, &asked, &memo->table);
-}
-
-/* Waits for the query that has the memo, which does the work that this one needs, too. */
-static int lock_memo(struct market *m, struct parts_memo *memo)
-{
-    for (;;) {
-        const struct timespec until = clock_timespec(clock_unix_ns() + LOCK_WAIT_NS);
-
-        if (pthread_mutex_timedlock(&memo->lock, &until) == 0)
-            return 0;
-        if (m->query->stop != NULL && *m->query->stop)
-            return -ECANCELED;
-        m->result->late = m->query->deadline_ns > 0 && clock_monotonic_ns() > m->query->deadline_ns;
-        if (m->result->late)
-            return 1;
-    }
+    memo->table.remembers = true;
+    return market_search(m, &memo->table, &q) ?: list_table(m, &asked, &memo->table);
 }
 
 int latest_prepare(struct market *m)
 {
     const struct query *q = m->query;
-    struct parts_memo *memo = parts_memo(m->parts, PARTS_MEMO_LATEST);
-    int e;
+    struct parts_memo *kept = parts_memo(m->parts, PARTS_MEMO_LATEST);
+    bool is_plain = q->symbols == 0 && q->sources == 0 && q->match == NULL && q->from_ns == 0 &&
+                    q->to_ns == UINT64_MAX && m->request->as_of_index == 0;
+    struct last_events table = { 0 };
+    int e = lock_memo(m, kept, is_plain ? UINT64_MAX : GUIDE_WAITS);
 
-    if (q->symbols > 0 || q->sources > 0 || q->match != NULL || q->from_ns > 0 ||
-        q->to_ns != UINT64_MAX || m->request->as_of_index != 0)
-        return search_anew(m);
-    e = lock_memo(m, memo);
-    if (e != 0)
-        return e;
-    if (memo->data == NULL) {
-        memo->data = calloc(1, sizeof(struct latest_memo));
-        memo->free = free_memo;
+    if (e == 0) {
+        struct latest_memo *memo;
+
+        e = update_memo(m, kept);
+        memo = kept->data;
+        /* After a start, the file may be ahead of what the node knows to be committed. */
+        is_plain = is_plain && e == 0 && memo->seen <= memo->committed;
+        if (e == 0)
+            e = is_plain ? answer_from_memo(m, memo) : last_events_follow(&table, &memo->table, q);
+        if (memo != NULL && last_events_bytes(&memo->table) > MARKET_MEMO_BYTES) {
+            free_memo(memo);
+            kept->data = NULL;
+        }
+        pthread_mutex_unlock(&kept->lock);
+    } else if (e == -EBUSY) {
+        e = 0;
     }
-    e = memo->data != NULL ? answer_from_memo(m, memo->data) : -ENOMEM;
-    if (memo->data != NULL &&
-        last_events_bytes(&((struct latest_memo *)memo->data)->table) > MARKET_MEMO_BYTES) {
-        free_memo(memo->data);
-        memo->data = NULL;
-    }
-    pthread_mutex_unlock(&memo->lock);
+    if (e == 0 && !is_plain)
+        e = search_anew(m, &table);
+    last_events_fini(&table);
     return e;
 }

@@ -34,6 +34,7 @@ struct parts {
     struct risk *risk;     /* the state of the risk score at tail's place; NULL: not known */
     uint64_t origin_tried; /* the origin of indexes for whose sake that state was dropped last */
     bool torn;
+    uint64_t sealed_max; /* of parts_only_sealed(); 0: it was not called */
     struct parts_memo memo[PARTS_MEMOS];
 };
 
@@ -61,6 +62,14 @@ int parts_open(struct parts **ret, const char *dir, bool owner)
 }
 
 int parts_dir(const struct parts *p) { return p->dir; }
+
+bool parts_is_owner(const struct parts *p) { return p->owner; }
+
+void parts_only_sealed(struct parts *p, uint64_t committed)
+{
+    p->sealed_max = committed;
+    p->stale = true;
+}
 
 struct parts_memo *parts_memo(struct parts *p, enum parts_memo_kind kind) { return &p->memo[kind]; }
 
@@ -198,7 +207,7 @@ static int read_segment(struct parts *p, const struct sealed_segment *s, struct 
     }
     if (e != -ENOENT && e != -EILSEQ)
         return e;
-    e = sealed_open(&file, p->dir, s);
+    e = p->sealed_max == 0 ? sealed_open(&file, p->dir, s) : -EAGAIN;
     if (e < 0)
         return e;
     *without += file.bytes;
@@ -283,7 +292,8 @@ static int read_segments(struct parts *p)
         if (list.at[i].next <= p->first)
             continue;
         s = join_packed(&list, &i);
-        e = take_former(p, &former, &s, false);
+        e = p->sealed_max == 0 || s.next - 1 <= p->sealed_max ? take_former(p, &former, &s, false)
+                                                              : -EAGAIN;
         if (e == 0)
             e = s.tier == SEALED_PLAIN ? read_segment(p, &s, &maker, &without) : read_packed(p, &s);
     }
@@ -296,7 +306,7 @@ static int read_segments(struct parts *p)
     index_maker_rest(&maker);
     if (e >= 0 && p->tail.file >= 0 && p->tail.segment.first == list.tail.first)
         e = take_former(p, &former, &list.tail, true);
-    if (e >= 0)
+    if (e >= 0 && p->sealed_max == 0)
         e = open_tail(p, &list.tail);
     for (size_t i = 0; i < former.n; i++)
         if (former.at[i] != NULL)
@@ -507,6 +517,8 @@ static int bring_up(struct parts *p, uint64_t last)
 {
     int e = 0;
 
+    if (p->sealed_max != 0)
+        return p->stale ? read_segments(p) : 0;
     check_tail(p);
     check_packed(p);
     check_origin(p);

@@ -83,6 +83,10 @@ struct parts;
 int parts_open(struct parts **ret, const char *dir, bool owner);
 void parts_close(struct parts *p); /* safe on NULL */
 int parts_dir(const struct parts *p);
+bool parts_is_owner(const struct parts *p);
+/* For a job, which must not make indexes: from now on, parts_get() leaves out the open end. It
+ * returns -EAGAIN while a sealed segment has no index, or has records after this one. */
+void parts_only_sealed(struct parts *p, uint64_t committed);
 /* Is there no segment in the directory? */
 bool parts_is_empty(const struct parts *p);
 
