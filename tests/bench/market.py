@@ -6,6 +6,7 @@
   latest_as_of_ms_p50                the same as Arrow, at random moments
   latest_first_ten_times_ratio       processor time of the first /latest after a start with ten times the history, over
   latest_as_of_ten_times_ratio       that with one; the same as of the history's middle. Both of 1,000 symbols, in packs
+  book_first_ten_times_ratio         the same for /book, with ten times the changes since its snapshot
   book_first_ms, book_ms_p50, _max   /book at the end of a day of 864,000 changes of ten levels, then at random moments
   with_quote_ms_p50                  a symbol's day of 200,000 trades and 2 million quotes, as Arrow
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time
@@ -163,7 +164,7 @@ def first_costs(events: int) -> list[float]:
 
     def is_saved() -> bool:
         names = sorted(glob.glob(node.data + "/log/0*.seg"))
-        if len(names) != 1 or not os.path.exists(node.data + "/log/latest"):
+        if len(names) != 1 or not all(os.path.exists(node.data + "/log/" + name) for name in ("latest", "books")):
             return False
         with open(node.data + "/log/latest", "rb") as file:
             return bool(struct.unpack_from("<Q", file.read(24), 16)[0] + 1 == int(names[0][-20:-4], 16))
@@ -179,17 +180,19 @@ def first_costs(events: int) -> list[float]:
 
     with node:
         node.set("audit.tree", "off")
+        send(node, (e.replace(b"feed", b"book", 1) for e in changes(events // 4)))
         send(node, ticks(events, 1000))
         wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed", 300)
     with node:  # a start saves the table however little it lacks
         wait_until(is_saved, "the table is saved", 300)
-    return [statistics.median(cost("latest?format=arrow" + more) for _ in range(5)) for more in ("", "&as-of=" + middle)]
+    return [statistics.median(cost(path) for _ in range(3))
+            for path in ("latest?format=arrow", "latest?format=arrow&as-of=" + middle, "book?symbol=BTC")]
 
 
 def history() -> None:
-    for name, short, long in zip(("first", "as_of"), first_costs(200_000), first_costs(2_000_000)):
-        print("# latest_%s: %.1f and %.1f ms" % (name, 1000 * short, 1000 * long), file=sys.stderr)
-        print("bench latest_%s_ten_times_ratio %.2f ratio" % (name, long / short), flush=True)
+    for name, short, long in zip(("latest_first", "latest_as_of", "book_first"), first_costs(200_000), first_costs(2_000_000)):
+        print("# %s: %.1f and %.1f ms" % (name, 1000 * short, 1000 * long), file=sys.stderr)
+        print("bench %s_ten_times_ratio %.2f ratio" % (name, long / short), flush=True)
 
 
 PARTS = {"latest": (lambda: ticks(2_000_000, 10000), latest), "book": (lambda: changes(864_000), book),

@@ -115,7 +115,7 @@ for ticks in real busy quiet; do target archived_node_bytes_$ticks at-most 4; do
 for ticks in real busy; do target packed_symbol_1000_first_ms_p50_$ticks at-most 50; done
 for when in first again; do target packed_bars_${when}_ms_p50_quiet at-most 10; done
 for kind in new duplicate; do target archived_dedupe_${kind}_ten_times_ratio at-most 1.2; done
-for kind in first as_of; do target latest_${kind}_ten_times_ratio at-most 1.3; done
+for kind in latest_first latest_as_of book_first; do target ${kind}_ten_times_ratio at-most 1.3; done
 for tier in "" _packed; do
   target latest_ms_p50$tier at-most 20
   target book_ms_max$tier at-most 50

@@ -1,13 +1,34 @@
 /*
  * fuzz_latest.c - any bytes as the body of the saved table of last events. They are refused, or the
- * table can guide another one, which then takes further events.
+ * table can guide another one, which then takes further events. They are also tried as books.
  */
 #include <assert.h>
 #include <errno.h>
 
+#include "store/market/book_memo.h"
 #include "store/market/latest_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void parse_as_books(const uint8_t *data, size_t size)
+{
+    struct book_mark mark = { .to_ns = UINT64_MAX, .last = UINT64_MAX };
+    struct book_state state = { 0 };
+    struct buffer body = { 0 };
+    struct parts *p;
+    int e = parts_open(&p, "/", false);
+
+    assert(e == 0);
+    e = book_memo_parse(p, 0, data, size);
+    assert(e == 0 || e == -EILSEQ);
+    (void)book_memo_find(p, &mark, &state);
+    (void)book_memo_write(p, 0, NULL, &body);
+    e = book_memo_parse(p, 0, body.data, body.bytes);
+    assert(e == 0);
+    book_state_fini(&state);
+    buffer_fini(&body);
+    parts_close(p);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -28,5 +49,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     last_events_fini(&guide);
     last_events_fini(&t);
+    parse_as_books(data, size);
     return 0;
 }

@@ -21,6 +21,7 @@
 #include "cluster/disk/packed.h"
 #include "proto/event.pb.h"
 #include "store/index/make.h"
+#include "store/market/book_saver.h"
 #include "store/market/latest_file.h"
 #include "store/market/market.h"
 #include "store/answer/answer.h"
@@ -70,6 +71,7 @@ static struct {
     uint32_t crc; /* of all bytes of the answer */
     bool is_cut_short;
     struct latest_saver saver;
+    struct book_saver books;
     sluice_v1_Event book;
 } m;
 
@@ -90,6 +92,7 @@ static int end(void **state)
 {
     parts_close(m.parts);
     parts_close(m.saver.parts);
+    names_fini(&m.books.symbols);
     event_log_close(&m.log);
     event_history_close(m.h);
     archive_rig_end();

@@ -224,9 +224,11 @@ static void restart(void)
 
 static int save(bool is_new)
 {
+    struct query q = { .to_ns = UINT64_MAX, .expiry = &m.expiry };
     struct sealed_list list;
 
     event_log_flush(&m.log);
+    q.last = event_log_index(&m.log) - 1;
     assert_int_equal(sealed_list_read(&list, m.h->fd), 0);
     for (size_t i = 0; i < list.n; i++)
         if (list.at[i].tier == SEALED_PLAIN && !list.at[i].has_index)
@@ -236,10 +238,10 @@ static int save(bool is_new)
         parts_close(m.saver.parts);
         m.saver = (struct latest_saver){ 0 };
         assert_int_equal(parts_open(&m.saver.parts, m.h->dir, false), 0);
+        names_fini(&m.books.symbols);
+        m.books = (struct book_saver){ .parts = m.saver.parts };
     }
-    return latest_file_save(&m.saver, &(struct query){ .to_ns = UINT64_MAX,
-                                                       .last = event_log_index(&m.log) - 1,
-                                                       .expiry = &m.expiry });
+    return latest_file_save(&m.saver, &q) ?: book_saver_run(&m.books, &q);
 }
 
 /* Parts that are not the owner's do not read the file, and new ones remember nothing. Returns how
@@ -410,7 +412,7 @@ static void the_file_is_written_only_for_a_reason(void **state)
     file_fault = find_no_room;
     assert_int_equal(save(false), -ENOSPC);
     file_fault = NULL;
-    assert_int_equal(faccessat(m.h->fd, LATEST_NAME ".tmp", F_OK, 0), -1);
+    assert_int_equal(faccessat(m.h->fd, "saved.tmp", F_OK, 0), -1);
     expect_as_without(&all_latest);
     assert_int_equal(save(false), 0);
     assert_true(file_has("S01") && file_has("S05"));
@@ -606,6 +608,42 @@ static void a_longer_retention_gives_a_book_its_snapshot_again(void **state)
     assert_false(expect_book(0, 0));
 }
 
+static void books_are_the_same_with_and_without_the_file(void **state)
+{
+    static sluice_v1_QueryRequest r = { .market = sluice_v1_QueryRequest_Market_BOOK,
+                                        .symbols = { "S01" },
+                                        .symbols_count = 1 };
+
+    add(book_event(++m.sequence, true));
+    for (unsigned i = 0; i < 3; i++) {
+        add_changes(4500, 4000);
+        pack_all(SEALED_PLAIN);
+        add_changes(5, 0);
+        assert_int_equal(save(i == 1), 0);
+        restart();
+        assert_true(expect_as_without(&r) > 18000 * (i + 1));
+        assert_in_range(m.scanned, 1, 6000);
+    }
+    writes = 0;
+    file_fault = count_writes;
+    assert_int_equal(save(false) | save(true), 0);
+    file_fault = NULL;
+    assert_int_equal(writes, 0);
+    for (unsigned i = 0; i < 12; i++) {
+        if (i == 3)
+            add(book_event(4000, false));
+        keep_since(BOOK, i % 4 == 2 ? m.at[below(m.n)].record_ns : 0);
+        r.to_ns = i % 3 == 0 ? 0 : some_time();
+        r.as_of_index = i % 5 == 4 ? m.at[below(m.n)].index : 0;
+        restart();
+        expect_as_without(&r);
+    }
+    m.expiry.first = m.at[1000].index;
+    assert_int_equal(faccessat(m.h->fd, BOOKS_NAME, F_OK, 0), 0);
+    assert_int_equal(save(true), 0);
+    assert_int_equal(faccessat(m.h->fd, BOOKS_NAME, F_OK, 0), -1);
+}
+
 static void add_at(uint64_t step, uint64_t sequence, bool is_snapshot, unsigned source)
 {
     struct known k = book_event(sequence, is_snapshot);
@@ -703,6 +741,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_longer_retention_gives_a_book_its_snapshot_again, begin,
                                         end),
         cmocka_unit_test_setup_teardown(a_books_note_is_of_its_own_time, begin, end),
+        cmocka_unit_test_setup_teardown(books_are_the_same_with_and_without_the_file, begin, end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

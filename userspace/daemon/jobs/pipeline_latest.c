@@ -1,6 +1,6 @@
 /*
- * pipeline_latest.c - the job that saves the last trade and quote of each symbol
- * (store/market/latest_file.h). It has parts of its own, so that no query waits for it.
+ * pipeline_latest.c - the job that saves the last trade and quote of each symbol, and the states of
+ * books (store/market/saved.h). It has parts of its own, so that no query waits for it.
  *
  * Errors:  only a failed write is the job's. Other jobs report why the log cannot be read.
  */
@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "daemon/state/operate.h"
+#include "store/market/book_saver.h"
 #include "store/market/latest_file.h"
 
 #define LOOK_NS      (3 * NS_PER_S)
@@ -17,8 +18,15 @@
 
 struct saving {
     struct latest_saver saver;
+    struct book_saver books;
     uint64_t again_ns; /* the next pause, while the log cannot be read */
 };
+
+static int note_progress(void *job, const struct event_out *event)
+{
+    job_progress(job);
+    return 1;
+}
 
 static int step(void *arg, struct job *j)
 {
@@ -37,6 +45,8 @@ static int step(void *arg, struct job *j)
     store_expiry(p->store, &expiry);
     cluster_status(p->cluster, &status);
     e = q.last == 0 || status.disk_full ? -EAGAIN : latest_file_save(&s->saver, &q);
+    if (q.last > 0 && !status.disk_full && (e == 0 || e == -EAGAIN))
+        e = book_saver_run(&s->books, &q) ?: e;
     s->again_ns = e == -EAGAIN ? MIN(MAX(s->again_ns * 3 / 2, LOOK_NS), AGAIN_NS_MAX) : 0;
     if (e == -EAGAIN)
         job_due(j, job_now_ns(j) + s->again_ns);
@@ -50,7 +60,7 @@ int pipeline_latest_start(struct pipeline *p)
     static const struct job_kind kind = {
         .name = "latest",
         .report = "latest_not_saved",
-        .failure = "the last trades and quotes cannot be saved",
+        .failure = "the state of the market cannot be saved",
         .priority = JOB_IDLE,
         .events = JOB_ON_LOG,
         .pace_ns = LOOK_NS,
@@ -58,19 +68,24 @@ int pipeline_latest_start(struct pipeline *p)
         .retry_ns_max = 60 * NS_PER_S,
         .step = step,
     };
+    int e;
 
     p->saving = calloc(1, sizeof *p->saving);
     if (p->saving == NULL)
         return -ENOMEM;
-    return parts_open(&p->saving->saver.parts, p->log_dir, false)
-               ?: job_start(&p->latest, &kind, p);
+    e = parts_open(&p->saving->saver.parts, p->log_dir, false);
+    p->saving->books =
+        (struct book_saver){ p->saving->saver.parts, note_progress, .arg = &p->latest };
+    return e ?: job_start(&p->latest, &kind, p);
 }
 
 void pipeline_latest_stop(struct pipeline *p)
 {
     job_stop(&p->latest);
-    if (p->saving != NULL)
-        parts_close(p->saving->saver.parts);
+    if (p->saving == NULL)
+        return;
+    parts_close(p->saving->saver.parts);
+    names_fini(&p->saving->books.symbols);
     free(p->saving);
     p->saving = NULL;
 }

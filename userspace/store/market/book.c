@@ -262,6 +262,8 @@ static int rebuild(struct rebuilding *r)
         r->mark.first = r->query.expiry->first;
         r->mark.since_ns = r->query.expiry->since_ns[sluice_v1_EventType_ORDERBOOK];
     }
+    if (parts_is_owner(m->parts))
+        (void)book_memo_load(m->parts, &r->query);
     e = recall(r);
     facts = r->state.facts;
     if (e == 0)

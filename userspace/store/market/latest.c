@@ -108,7 +108,7 @@ static int update_memo(struct market *m, struct parts_memo *kept)
     struct latest_memo *memo = kept->data = kept->data ?: calloc(1, sizeof *memo);
     const struct query *q = m->query;
     struct last_events saved = { 0 };
-    struct latest_head head;
+    struct saved_head head;
 
     if (memo == NULL)
         return -ENOMEM;
@@ -118,7 +118,7 @@ static int update_memo(struct market *m, struct parts_memo *kept)
         *memo = (struct latest_memo){ .history = q->history };
     }
     memo->committed = MAX(memo->committed, q->last);
-    if (parts_is_owner(m->parts) && latest_file_peek(m->parts, &head) == 0 &&
+    if (parts_is_owner(m->parts) && saved_peek(m->parts, LATEST_NAME, &head) == 0 &&
         head.crc != memo->file_crc && head.records > latest_file_records(&memo->table)) {
         memo->file_crc = head.crc;
         if (latest_file_load(m->parts, q->last, &saved, &head) == 0) {

@@ -1,8 +1,6 @@
 /*
- * latest_file.h - the file `latest` in the log's directory: the table of last_events.h, as far as
- * it covers sealed segments. Like an index, it is derived and may be deleted.
- *
- *   | struct latest_head | body, which is an encrypted_file.h if the node has keys |
+ * latest_file.h - the saved.h file `latest`: the table of last_events.h, as far as it covers sealed
+ * segments.
  *
  *   body    | since_ns of trades, of quotes | number of edges | the edges | entry | entry | ...
  *   entry   | kind | first_ns | amended_ns | place | time_ns | epoch | index | record_ns | slot |
@@ -10,39 +8,20 @@
  *
  * Numbers are varints, and the last three have their lengths before them. Rivals follow each other.
  *
- * The anchor is a hash of the chain's digest and the time at the record `last`, the origin of the
- * risk scores there, and the lost packs. So a file of another log, or from before a cut, is not
- * used. Its reader applies retention with last_events_expire().
- *
- * Thread:  any may read; one saver writes.
- * Memory:  the table, and twice the file.
- * Errors:  -EILSEQ: the file is damaged, or not of this log; those of query.h and of the disk.
+ * Thread, memory and errors: as saved.h, and the table.
  */
 #ifndef SLUICE_STORE_MARKET_LATEST_FILE_H
 #define SLUICE_STORE_MARKET_LATEST_FILE_H
 
 #include "store/market/last_events.h"
+#include "store/market/saved.h"
 
-#define LATEST_NAME    "latest"
-#define LATEST_MAGIC   0x54414c4543554c53ull /* "SLUCELAT" */
-#define LATEST_VERSION 1u
-
-struct latest_head {
-    uint64_t magic;
-    uint32_t version;
-    uint32_t crc;     /* of all after it */
-    uint64_t last;    /* ends a segment; no later record is covered */
-    uint64_t records; /* that are covered */
-    uint8_t anchor[SHA256_BYTES];
-};
-_Static_assert(sizeof(struct latest_head) == 64, "stored");
+#define LATEST_NAME "latest"
 
 uint64_t latest_file_records(const struct last_events *t);
-/* Reads the head, and does not check it. */
-int latest_file_peek(struct parts *p, struct latest_head *ret);
 /* These two fill an empty table, which stays empty after an error. committed: as of parts_get(). */
 int latest_file_load(struct parts *p, uint64_t committed, struct last_events *t,
-                     struct latest_head *ret);
+                     struct saved_head *ret);
 int latest_file_parse(struct last_events *t, const void *body, size_t bytes);
 
 /* It begins as zeros and parts, which no other thread uses. */
