@@ -12,7 +12,8 @@
   with_quote_duckdb_by_sluice        DuckDB's ASOF JOIN of the same events in Parquet, by that time
 
 Each other figure comes twice: of segments with indexes, and with _packed of local packs. DuckDB is the one that
-`make test-ecosystem` has installed. The arguments choose among the parts latest, book, with_quote and history.
+`make test-ecosystem` has installed. The arguments choose among the parts latest, book, with_quote, latest_history
+and book_history.
 """
 import glob
 import os
@@ -157,14 +158,13 @@ def with_quote(node: Node, tier: str) -> None:
     print("bench with_quote_duckdb_by_sluice%s %.2f ratio" % (tier, theirs / ms))
 
 
-def first_costs(events: int) -> list[float]:
-    node = Node("history%d" % events, http__listen="127.0.0.1:%d" % free_port(), log__segment_bytes="1MiB",
+def first_costs(name: str, saved: str, events: Iterable[bytes], paths: list[str]) -> list[float]:
+    node = Node(name, http__listen="127.0.0.1:%d" % free_port(), log__segment_bytes="1MiB",
                 log__pack_after_s=0, log__pack_padded_after_s=0, log__scrub_bytes_per_s=0)
-    middle = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime((START_NS + events * 15_000_000) // 10**9))
 
     def is_saved() -> bool:
         names = sorted(glob.glob(node.data + "/log/0*.seg"))
-        if len(names) != 1 or not all(os.path.exists(node.data + "/log/" + name) for name in ("latest", "books")):
+        if len(names) != 1 or not all(os.path.exists(node.data + "/log/" + file) for file in ("latest", saved)):
             return False
         with open(node.data + "/log/latest", "rb") as file:
             return bool(struct.unpack_from("<Q", file.read(24), 16)[0] + 1 == int(names[0][-20:-4], 16))
@@ -180,17 +180,25 @@ def first_costs(events: int) -> list[float]:
 
     with node:
         node.set("audit.tree", "off")
-        send(node, (e.replace(b"feed", b"book", 1) for e in changes(events // 4)))
-        send(node, ticks(events, 1000))
+        send(node, events)
         wait_until(lambda: len(glob.glob(node.data + "/log/0*.seg")) == 1, "the segments are packed", 300)
     with node:  # a start saves the table however little it lacks
         wait_until(is_saved, "the table is saved", 300)
-    return [statistics.median(cost(path) for _ in range(3))
-            for path in ("latest?format=arrow", "latest?format=arrow&as-of=" + middle, "book?symbol=BTC")]
+    return [statistics.median(cost(path) for _ in range(3)) for path in paths]
 
 
-def history() -> None:
-    for name, short, long in zip(("latest_first", "latest_as_of", "book_first"), first_costs(200_000), first_costs(2_000_000)):
+def latest_costs(n: int) -> list[float]:
+    middle = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime((START_NS + n * 15_000_000) // 10**9))
+    return first_costs("latest%d" % n, "latest", ticks(n, 1000),
+                       ["latest?format=arrow", "latest?format=arrow&as-of=" + middle])
+
+
+def book_costs(n: int) -> list[float]:
+    return first_costs("book%d" % n, "books", changes(n), ["book?symbol=BTC"])
+
+
+def history(names: list[str], costs: Callable[[int], list[float]], n: int) -> None:
+    for name, short, long in zip(names, costs(n), costs(10 * n)):
         print("# %s: %.1f and %.1f ms" % (name, 1000 * short, 1000 * long), file=sys.stderr)
         print("bench %s_ten_times_ratio %.2f ratio" % (name, long / short), flush=True)
 
@@ -198,8 +206,10 @@ def history() -> None:
 PARTS = {"latest": (lambda: ticks(2_000_000, 10000), latest), "book": (lambda: changes(864_000), book),
          "with_quote": (lambda: ticks(2_200_000, 1), with_quote)}
 
-for part in sys.argv[1:] or [*PARTS, "history"]:
-    if part == "history":
-        history()
+for part in sys.argv[1:] or [*PARTS, "latest_history", "book_history"]:
+    if part == "latest_history":
+        history(["latest_first", "latest_as_of"], latest_costs, 200_000)
+    elif part == "book_history":
+        history(["book_first"], book_costs, 30_000)
     else:
         in_both_tiers(part, PARTS[part][0](), PARTS[part][1])
