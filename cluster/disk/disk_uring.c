@@ -31,7 +31,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cluster/disk/tiers.h"
+#include "cluster/disk/tiers_private.h"
 
 #define LOCK_NAME      "LOCK"
 #define RESERVED_NAMES "names.tmp."
@@ -581,6 +581,16 @@ bool disk_uring_is_named(struct disk *d, int file, const char *name)
     assert(is_real(d));
     return fstat(file, &open) == 0 && fstatat(uring_of(d)->dir, name, &named, 0) == 0 &&
            open.st_dev == named.st_dev && open.st_ino == named.st_ino;
+}
+
+void disk_uring_cache(struct disk *d, int file, bool is_cached)
+{
+    if (!is_real(d) || d->buffered)
+        return;
+    assert(uring_of(d)->read_only);
+    /* RANDOM: the kernel reads nothing ahead. */
+    if (!is_cached || posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM) == 0)
+        (void)fcntl(file, F_SETFL, is_cached ? 0 : O_DIRECT);
 }
 
 uint64_t disk_uring_hole(const struct disk *d, int file, uint64_t offset, uint64_t bytes)

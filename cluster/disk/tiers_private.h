@@ -48,4 +48,8 @@ int tiers_hash_key(struct disk *d, const struct segment *s, uint8_t ret[HASH_KEY
 int tiers_archived_section(struct disk *d, const struct segment *s, const char *name, void **ret,
                            size_t *ret_bytes);
 
+/* Lets the reads of a plain file go through the page cache, or past it again. Only the real disk
+ * has one. */
+void disk_uring_cache(struct disk *d, int file, bool is_cached);
+
 #endif

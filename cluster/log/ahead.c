@@ -92,7 +92,7 @@ static int load(struct ahead *a, uint64_t offset, uint64_t bytes)
     int64_t n;
 
     assert(keep < bytes && keep % LOG_ALIGN == 0);
-    if (a->reading && a->read.offset != offset + keep)
+    if (a->reading && (a->read.offset != offset + keep || keep + a->read.bytes < bytes))
         finish(a);
     if (!a->reading)
         begin(a, offset + keep, want);

@@ -1,10 +1,9 @@
 /*
  * log_reader.c - finds and reads single records while the log's owner goes on.
  *
- * A segment is found by its name, a record in it by walking the headers before it, in large reads;
- * all offsets are kept, for the WAYS segments used last, because another walk would read the
- * records in between. These offsets are only hints: if a header does not fit, the search begins
- * anew, and a file that was removed since is closed.
+ * A segment is found by its name, a record in it by walking the headers before it. All offsets are
+ * kept, for the WAYS segments used last, which saves another walk. These offsets are only hints: if
+ * a header does not fit, the search begins anew, and a file that was removed since is closed.
  *
  * Records that are wanted in order come from pieces of the file that are read ahead. Such a piece
  * may be older than the file. So if a record is missing or incomplete in memory, it is read from
@@ -12,8 +11,10 @@
  * unless it was committed when the piece was read. So the piece is dropped before a record above
  * that index is looked for.
  *
- * It reads directly (on tmpfs: buffered), so that a stale page cache never hides the owner's direct
- * writes.
+ * A reader with a disk of its own takes the records up to its bound through the page cache, so that
+ * the disk is read once for all readers. It then reads no byte that the owner may still write
+ * (reach()). If another program has cached such bytes, the kernel drops them with the owner's
+ * direct write. All other records are read directly, and so is one that the cache does not give.
  *
  * Thread:  one owner, any thread.  Memory:  allocated on opening, ways grow with the segments.
  */
@@ -24,14 +25,17 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define WAYS        8
 #define SINCE_TRIES 3u
+#define SKIP_BYTES  (16u << 10) /* a walk among records of this size reads only their headers */
 
 struct way {
     int file; /* -1: free */
     struct segment segment;
     uint32_t seed;
+    bool is_cached;
     uint64_t used;   /* the reader's count of gets at its last use */
     uint32_t *block; /* where each record begins, in units of LOG_ALIGN */
     size_t n, room;
@@ -40,7 +44,7 @@ struct way {
 
 struct log_reader {
     struct disk *disk;
-    bool disk_is_ours;
+    bool disk_is_ours, avoids_cache;
     struct segment_list list;
     struct way way[WAYS];
     uint64_t gets;
@@ -259,9 +263,29 @@ static int way_extend(struct way *w, uint64_t index, uint32_t bytes)
     return 0;
 }
 
-/* Returns the checked header of record index at offset, borrowed. */
-static int get_header(struct log_reader *r, const struct way *w, uint64_t offset, uint64_t index,
-                      const struct record_header **ret)
+/* Prepares a read of record index up to the offset `end`. Each later record takes at least a page,
+ * so a page for each one up to `last` may be read ahead without leaving them. */
+static void reach(struct log_reader *r, struct way *w, uint64_t index, uint64_t end, uint64_t last)
+{
+    const bool is_cached =
+        r->disk_is_ours && !r->avoids_cache && index <= r->bound && !tiers_is_packed(w->file);
+
+    assert(end <= w->segment.bytes);
+    if (is_cached != w->is_cached) {
+        ahead_drop(&r->ahead);
+        disk_uring_cache(r->disk, w->file, is_cached);
+        w->is_cached = is_cached;
+    }
+    r->ahead.file_bytes = w->segment.bytes;
+#ifndef PLANT_READER_CACHES_TAIL
+    if (is_cached && last - index < (w->segment.bytes - end) / LOG_ALIGN)
+        r->ahead.file_bytes = end + (last - index) * LOG_ALIGN;
+#endif
+}
+
+/* Returns the checked header of record index at offset, borrowed. last: as for reach(). */
+static int get_header(struct log_reader *r, struct way *w, uint64_t offset, uint64_t index,
+                      uint64_t last, const struct record_header **ret)
 {
     const void *p;
     int e;
@@ -269,6 +293,7 @@ static int get_header(struct log_reader *r, const struct way *w, uint64_t offset
     assert(w->file >= 0 && w->file == r->ahead.file && offset >= LOG_ALIGN);
     if (offset + LOG_ALIGN > w->segment.bytes)
         return -ENOENT;
+    reach(r, w, index, offset + LOG_ALIGN, last);
     e = ahead_get(&r->ahead, offset, LOG_ALIGN, &p);
     if (e < 0)
         return e == -ENODATA ? -ENOENT : e; /* the file was cut behind its seal */
@@ -294,7 +319,11 @@ static int find_offset(struct log_reader *r, struct way *w, uint64_t index, uint
         return 0;
     }
     while (e == 0 && w->end_index < index) {
-        e = get_header(r, w, w->end_offset, w->end_index, &h);
+        const bool skips =
+            w->n == 0 || w->end_offset - (uint64_t)w->block[w->n - 1] * LOG_ALIGN >= SKIP_BYTES;
+
+        e = get_header(r, w, w->end_offset, w->end_index,
+                       skips ? w->end_index : MIN(index, r->bound), &h);
         if (e == 0)
             e = way_extend(w, w->end_index, record_bytes(h->agreed.payload_bytes));
     }
@@ -309,7 +338,7 @@ static int read_at(struct log_reader *r, struct way *w, uint64_t offset, uint64_
     const struct record_header *h;
     const void *p;
     uint32_t bytes;
-    int e = get_header(r, w, offset, index, &h);
+    int e = get_header(r, w, offset, index, r->bound, &h);
 
     if (e < 0)
         return e;
@@ -318,6 +347,7 @@ static int read_at(struct log_reader *r, struct way *w, uint64_t offset, uint64_
         return -ENOBUFS;
     if (offset + bytes > w->segment.bytes)
         return -EILSEQ;
+    reach(r, w, index, offset + bytes, r->bound);
     e = ahead_get(&r->ahead, offset, bytes, &p);
     if (e < 0)
         return e == -ENODATA ? -ENOENT : e;
@@ -401,6 +431,13 @@ static bool is_archived(const struct log_reader *r, uint64_t index)
            (l->n == 0 || index < l->at[l->n - 1].first);
 }
 
+static bool may_be_cached(const struct log_reader *r, uint64_t index)
+{
+    const struct segment *s = segment_list_find(&r->list, index);
+
+    return r->disk_is_ours && index <= r->bound && s != NULL && s->tier == SEGMENT_PLAIN;
+}
+
 int log_reader_get(struct log_reader *r, uint64_t index, void *buf, size_t cap,
                    struct log_record *ret, const void **ret_payload)
 {
@@ -431,6 +468,11 @@ int log_reader_get(struct log_reader *r, uint64_t index, void *buf, size_t cap,
         e = read_list(r, index);
         if (e == 0)
             e = try_get(r, index, next, buf, cap, &p);
+    }
+    if ((e == -ENOENT || e == -EILSEQ) && may_be_cached(r, index)) {
+        r->avoids_cache = true;
+        e = try_get(r, index, next, buf, cap, &p);
+        r->avoids_cache = false;
     }
     /* The segment may have left the disk between the reading of the list and its own. */
     if (e == -ENOENT && is_archived(r, index) && (e = read_list_with(r, TIERS_ALL)) == 0)

@@ -147,3 +147,21 @@ def test_bucket_and_retention():
         expect_equal(expect_proved(node, "kept", 0)["leaf"], 300, "the leaf")
         node.cli("audit", "prove", "5", "--source", "old", code=1)
     cluster.stop()
+
+
+def test_the_disk_is_read_once():
+    """the tree, the signer, the audit trail and the index together read the log's bytes from the disk once"""
+    def read_bytes():
+        return int(pathlib.Path("/proc/%d/io" % node.process.pid).read_text().split("read_bytes:")[1].split()[0])
+
+    with Node("once", **SIGNING, log__scrub_bytes_per_s=0) as node:
+        send(node, "a", 1)
+        checkpoint(node, 1)
+        before = read_bytes()
+        node.cli("send", "--generate", "100000", "--quiet", "--address", "127.0.0.1:%d" % node.port)
+        checkpoint(node, 100001)
+        read = read_bytes() - before
+    if read == 0:
+        pytest.skip("this file system does not count its reads")
+    log = sum(len(segment.read_bytes().rstrip(b"\0")) for segment in pathlib.Path(node.data).glob("log/*.seg"))
+    expect(read <= 1.2 * log, "read from the disk:", read, "in the log:", log)

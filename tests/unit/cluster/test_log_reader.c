@@ -9,8 +9,12 @@
 #include <cmocka.h>
 
 #include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/hash.h"
 #include "tests/lib/log_fixture.h"
@@ -212,6 +216,81 @@ static void a_sector_that_cannot_be_read_is_rot(void **state)
     test_disk_free(d);
 }
 
+#define PAGES 200u /* of the first segment, at which the following tests look */
+
+static int open_first_segment(void)
+{
+    glob_t found;
+    int fd;
+
+    assert_int_equal(glob(fixture_path(dir, "*.seg"), 0, NULL, &found), 0);
+    assert_true((fd = open(found.gl_pathv[0], O_RDONLY | O_CLOEXEC)) >= 0);
+    globfree(&found);
+    return fd;
+}
+
+/* How many of its pages from `first` on are in the page cache? */
+static unsigned cached_pages(unsigned first)
+{
+    const int fd = open_first_segment();
+    void *map = mmap(NULL, PAGES * LOG_ALIGN, PROT_READ, MAP_SHARED, fd, 0);
+    unsigned char is_in[PAGES];
+    unsigned n = 0;
+
+    if (disk->buffered || sysconf(_SC_PAGESIZE) != LOG_ALIGN)
+        skip();
+    assert_int_equal(mincore(map, PAGES * LOG_ALIGN, is_in), 0);
+    for (unsigned i = first; i < PAGES; i++)
+        n += is_in[i] & 1;
+    munmap(map, PAGES * LOG_ALIGN);
+    close(fd);
+    return n;
+}
+
+static void the_cache_gets_the_committed_records_and_nothing_behind_them(void **state)
+{
+    (void)state;
+    append(40, 9000); /* three pages each */
+    for (unsigned bound = 1; bound <= 29; bound += 7) {
+        log_reader_bound(reader, bound);
+        for (unsigned i = 1; i <= bound + 2; i++)
+            get(i);
+        assert_int_equal(cached_pages(1), 3 * bound);
+        assert_int_equal(cached_pages(1 + 3 * bound), 0);
+    }
+}
+
+static void the_way_to_a_record_reads_only_the_headers_of_large_ones(void **state)
+{
+    (void)state;
+    append(10, 60000);
+    append(1, 100);
+    log_reader_bound(reader, 11);
+    get(11);
+    assert_int_equal(cached_pages(1), 11);
+}
+
+/* The first cut is that of a new leader, and the second that of a forced failover. */
+static void what_was_cached_and_cut_is_not_given(void **state)
+{
+    int fd;
+
+    (void)state;
+    append(10, 1000);
+    fd = open_first_segment();
+    assert_int_equal(pread(fd, buf, 20 * LOG_ALIGN, 0), 20 * LOG_ALIGN); /* as a backup may */
+    close(fd);
+    for (uint64_t from = 6; from >= 3; from -= 3) {
+        assert_int_equal(log_truncate(owner, from), 0);
+        append(16 - from, 1000);
+        log_reader_close(reader);
+        assert_int_equal(log_reader_open(&reader, dir), 0);
+        log_reader_bound(reader, 15);
+        for (uint64_t i = 1; i <= 15; i++)
+            get(i);
+    }
+}
+
 #define UNIT(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -223,6 +302,9 @@ int main(void)
         UNIT(through_many_cuts_only_what_is_committed_is_given),
         UNIT(a_record_without_a_copy_stays_until_the_next_one),
         UNIT(a_sector_that_cannot_be_read_is_rot),
+        UNIT(the_cache_gets_the_committed_records_and_nothing_behind_them),
+        UNIT(the_way_to_a_record_reads_only_the_headers_of_large_ones),
+        UNIT(what_was_cached_and_cut_is_not_given),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
