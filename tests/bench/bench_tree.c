@@ -5,6 +5,7 @@
  *   tree_ingest_ratio       durable events a second, with the tree over without; median of pairs
  *   tree_ingest_p99_ratio   the same for the time until a receipt
  *   tree_ns_per_event       the processor time of the tree's thread, until it has all events
+ *   tree_lanes_ratio        the time for a tile's leaves and nodes in lanes, over one by one
  *   tree_bytes_per_event    on disk
  *   tree_proof_ms           a whole run of `sluice audit prove` among those 2 million events
  *   tree_large_proof_ms     the part that grows with the tree: finding a leaf and reading its path,
@@ -179,11 +180,47 @@ static void measure_large(void)
     daemon_close(&sluiced);
 }
 
+/* --- the hashes alone ------------------------------------------------------------------------- */
+
+static double lanes_ratio(void)
+{
+    static uint8_t events[TILE_LEAVES][EVENT_BYTES];
+    static struct block_desc desc[TILE_LEAVES];
+    const struct block_view v = { .header = &(struct block_header){ .events = TILE_LEAVES },
+                                  .desc = desc,
+                                  .payload = events[0] };
+    struct merkle_hash leaf[TILE_LEAVES], root[2];
+    struct frontier f[2];
+    double ratio[1001];
+
+    for (unsigned i = 0; i < TILE_LEAVES; i++)
+        desc[i] = (struct block_desc){ .offset = i * EVENT_BYTES, .bytes = EVENT_BYTES };
+    frontier_init(&f[0], 1);
+    frontier_init(&f[1], 1);
+    for (unsigned i = 0; i < 1001; i++) {
+        struct ingestion_id at = { 1, i + 1, 0 };
+        const uint64_t begun_ns = clock_monotonic_ns();
+        uint64_t middle_ns;
+
+        merkle_leaves(&at, &v, TILE_LEAVES, leaf);
+        frontier_append_leaves(&f[0], leaf, TILE_LEAVES);
+        middle_ns = clock_monotonic_ns();
+        for (; at.slot < TILE_LEAVES; at.slot++)
+            frontier_append(&f[1], 0, merkle_leaf(&at, events[at.slot], EVENT_BYTES));
+        ratio[i] = (double)(middle_ns - begun_ns) / (double)(clock_monotonic_ns() - middle_ns);
+    }
+    root[0] = frontier_root(&f[0]);
+    root[1] = frontier_root(&f[1]);
+    check(merkle_same(&root[0], &root[1]), "the lanes give another root");
+    return median(ratio, 1001);
+}
+
 int main(void)
 {
     double ratio[PAIRS], p99[PAIRS], ns[PAIRS], proof_ms[PAIRS], per_s[PAIRS];
     struct result r[2];
 
+    printf("bench tree_lanes_ratio %.2f ratio\n", lanes_ratio());
     daemon_close_at_exit(&sluiced);
     for (unsigned i = 0; i < PAIRS; i++) {
         r[i % 2] = run(i % 2); /* neither always follows the other */

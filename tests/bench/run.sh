@@ -136,6 +136,7 @@ for ticks in real real_20000; do target table_bytes_$ticks at-most 22; done
 for ticks in real generated; do target table_events_per_s_$ticks at-least 500000; done
 target table_ingest_ratio at-least 0.95
 target tree_ingest_ratio at-least 0.95
+target tree_lanes_ratio at-most 0.75
 target tree_bytes_per_event at-most 1
 target tree_large_proof_bytes at-most 2048
 target tree_proof_ms at-most 45 # these two add up

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <valgrind/callgrind.h>
 
+#include "audit/tree/merkle.h"
 #include "base/clock.h"
 #include "base/crypto/event_keys.h"
 #include "net/frame.h"
@@ -33,7 +34,7 @@
 #define CONNECTIONS  16u
 #define TURN_NS      (100 * NS_PER_US)
 
-enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER };
+enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE };
 
 static enum part counted;
 static _Thread_local bool counting;
@@ -314,6 +315,27 @@ static void count_index(const char *dir)
     report("index", index->header.events);
 }
 
+/* The lanes use AVX2 here, so they are counted as instructions. */
+static void count_tree(const char *dir)
+{
+    struct log_reader *reader;
+    struct log_record r;
+    const void *payload;
+    struct frontier f;
+
+    check(log_reader_open(&reader, dir) == 0, "no log");
+    frontier_init(&f, 1);
+    while (f.size < 10000) {
+        check(log_reader_get(reader, f.index + 1, NULL, LOG_RECORD_BYTES_MAX, &r, &payload) == 0,
+              "no record");
+        work(counted = TREE, true);
+        check(frontier_advance(&f, &r, payload) == 0, "no block");
+        work(TREE, false);
+    }
+    report("tree_hashes", f.size);
+    log_reader_close(reader);
+}
+
 int main(int argc, char **argv)
 {
     char log[300];
@@ -339,5 +361,6 @@ int main(int argc, char **argv)
     next_id -= (4 + 1) * ROUND_FRAMES * BATCH_EVENTS;
     count_rounds("admit_duplicate", ADMISSION, round_of_frames, 4, true);
     count_index(log);
+    count_tree(log);
     return 0;
 }

@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "base/crypto/payload_hash.h"
+#include "base/crypto/sha256_many.h"
 
 WRAP(sha256);
 void __wrap_sha256(uint8_t ret[SHA256_BYTES], const void *a, size_t a_bytes, const void *b,
@@ -33,4 +34,12 @@ uint32_t __wrap_payload_hash(uint8_t ret_digest[SHA256_BYTES], const void *data,
 {
     __wrap_sha256(ret_digest, data, bytes, NULL, 0);
     return crc32c(0, data, bytes);
+}
+
+WRAP(sha256_many);
+void __wrap_sha256_many(enum sha256_code code, const struct sha256_text *text, size_t n, void *ret)
+{
+    for (const struct sha256_text *t = text; t < text + n; t++)
+        __wrap_sha256((uint8_t *)ret + (t - text) * SHA256_BYTES, t->a, t->a_bytes, t->b,
+                      t->b_bytes);
 }

@@ -10,6 +10,7 @@
 
 #include "base/crypto/event_keys.h"
 #include "base/crypto/payload_hash.h"
+#include "base/crypto/sha256_many.h"
 #include "base/hash.h"
 #include "tests/lib/sample.h"
 
@@ -161,6 +162,39 @@ static void one_pass_gives_the_crc_and_the_digest_of_payloads_of_any_length(void
     }
 }
 
+/* The first text of a round has each length in turn, up to some that are too long for a lane. */
+static void digests_of_many_texts_are_those_of_each_with_every_code(void **state)
+{
+    const uint8_t *text = noise(), zero[SHA256_BYTES] = { 0 };
+    uint8_t got[21][SHA256_BYTES], digest[SHA256_BYTES];
+    struct sample_random r = { 3 };
+    struct sha256_text t[20];
+
+    (void)state;
+    assert_true(sha256_has(sha256_best()));
+    for (unsigned round = 0; round < 4 * 2 * 2200; round++) {
+        const enum sha256_code code = round % 4;
+        const size_t n = round / 4 % 2 ? sample_below(&r, 21) : 3 + sample_below(&r, 18);
+
+        if (!sha256_has(code))
+            continue;
+        memset(got, 0, sizeof got);
+        for (size_t i = 0; i < n; i++) {
+            const uint32_t bytes = i == 0 ? round / 8 : sample_below(&r, i % 7 ? 200 : 2200);
+            const uint32_t a_bytes = sample_below(&r, bytes + 1);
+
+            t[i] = (struct sha256_text){ text + sample_below(&r, 1000),
+                                         text + sample_below(&r, 1000), a_bytes, bytes - a_bytes };
+        }
+        sha256_many(code, t, n, got);
+        for (size_t i = 0; i < n; i++) {
+            sha256(digest, t[i].a, t[i].a_bytes, t[i].b, t[i].b_bytes);
+            assert_memory_equal(got[i], digest, sizeof digest);
+        }
+        assert_memory_equal(got[n], zero, sizeof zero);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +206,7 @@ int main(void)
         cmocka_unit_test(content_depends_on_every_byte_and_on_the_secret),
         cmocka_unit_test(keys_of_many_events_are_those_of_each_with_every_code),
         cmocka_unit_test(one_pass_gives_the_crc_and_the_digest_of_payloads_of_any_length),
+        cmocka_unit_test(digests_of_many_texts_are_those_of_each_with_every_code),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,7 +6,9 @@
 #include <endian.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/crypto/sha256_many.h"
 #include "cluster/cluster.h"
 
 #define BIT(level) (UINT64_C(1) << (level))
@@ -34,6 +36,24 @@ struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event,
     merkle_leaf_head(head + 1, at);
     sha256(h.bytes, head, sizeof head, event, bytes);
     return h;
+}
+
+void merkle_leaves(const struct ingestion_id *first, const struct block_view *v, unsigned n,
+                   struct merkle_hash *ret)
+{
+    uint8_t head[MERKLE_RUN_MAX][1 + MERKLE_LEAF_HEAD];
+    struct sha256_text text[MERKLE_RUN_MAX];
+    struct ingestion_id at = *first;
+
+    assert(n > 0 && n <= MERKLE_RUN_MAX && at.slot + n <= v->header->events);
+    for (unsigned i = 0; i < n; i++, at.slot++) {
+        const struct block_desc *d = &v->desc[at.slot];
+
+        head[i][0] = 0;
+        merkle_leaf_head(head[i] + 1, &at);
+        text[i] = (struct sha256_text){ head[i], v->payload + d->offset, sizeof head[i], d->bytes };
+    }
+    sha256_many(sha256_best(), text, n, ret);
 }
 
 struct merkle_hash merkle_node(const struct merkle_hash *left, const struct merkle_hash *right)
@@ -74,6 +94,33 @@ void frontier_append(struct frontier *f, unsigned level, struct merkle_hash hash
     f->size += leaves;
 }
 
+/* Goes up level by level, because the nodes of one level do not depend on each other. */
+void frontier_append_leaves(struct frontier *f, const struct merkle_hash *leaf, unsigned n)
+{
+    struct merkle_hash rows[2][1 + MERKLE_RUN_MAX];
+    struct sha256_text text[MERKLE_RUN_MAX / 2];
+    const uint64_t size = f->size;
+
+    assert(n <= MERKLE_RUN_MAX && size + n < BIT(MERKLE_LEVELS));
+    memcpy(rows[0] + 1, leaf, n * sizeof *leaf);
+    f->size += n;
+    for (unsigned level = 0; n > 0; level++) {
+        struct merkle_hash *row = rows[level % 2] + 1;
+
+        if (size & BIT(level)) {
+            *--row = f->hash[level];
+            n++;
+        }
+        if (n % 2 == 1)
+            f->hash[level] = row[n - 1];
+        n /= 2;
+        for (unsigned i = 0; i < n; i++)
+            text[i] = (struct sha256_text){ "\1", &row[2 * i], 1, 2 * sizeof *row };
+        if (n > 0)
+            sha256_many(sha256_best(), text, n, rows[(level + 1) % 2] + 1);
+    }
+}
+
 int frontier_advance(struct frontier *f, const struct log_record *record, const void *payload)
 {
     struct ingestion_id at = { record->term >> CLUSTER_EPOCH_SHIFT, record->index, 0 };
@@ -84,9 +131,13 @@ int frontier_advance(struct frontier *f, const struct log_record *record, const 
     if (record->type == LOG_EVENTS) {
         if (block_view(&v, payload, record->payload_bytes) < 0)
             return -EBADMSG;
-        for (; at.slot < v.header->events; at.slot++)
-            frontier_append(
-                f, 0, merkle_leaf(&at, v.payload + v.desc[at.slot].offset, v.desc[at.slot].bytes));
+        for (; at.slot < v.header->events; at.slot += MERKLE_RUN_MAX) {
+            const unsigned n = MIN(v.header->events - at.slot, MERKLE_RUN_MAX);
+            struct merkle_hash leaf[MERKLE_RUN_MAX];
+
+            merkle_leaves(&at, &v, n, leaf);
+            frontier_append_leaves(f, leaf, n);
+        }
     }
     f->index++;
     return 0;

@@ -24,6 +24,7 @@
 #define MERKLE_LEAF_HEAD    21u
 #define MERKLE_LEVELS       56u /* a tree has fewer than 2^56 leaves */
 #define MERKLE_PATH_MAX     (MERKLE_LEVELS + 1)
+#define MERKLE_RUN_MAX      256u /* leaves that are hashed together */
 #define FRONTIER_BYTES_MAX  (24u + MERKLE_LEVELS * SHA256_BYTES)
 
 struct merkle_hash {
@@ -33,6 +34,9 @@ struct merkle_hash {
 bool merkle_same(const struct merkle_hash *a, const struct merkle_hash *b);
 void merkle_leaf_head(uint8_t ret[MERKLE_LEAF_HEAD], const struct ingestion_id *at);
 struct merkle_hash merkle_leaf(const struct ingestion_id *at, const void *event, size_t bytes);
+/* The leaves of n events of a block, from `first` on. */
+void merkle_leaves(const struct ingestion_id *first, const struct block_view *v, unsigned n,
+                   struct merkle_hash *ret);
 struct merkle_hash merkle_node(const struct merkle_hash *left, const struct merkle_hash *right);
 
 /* The tree of the events in the records from `first` to `index`. */
@@ -46,6 +50,7 @@ struct frontier {
 void frontier_init(struct frontier *ret, uint64_t first);
 /* Appends a full subtree of 2^level leaves; size must be a multiple of that. */
 void frontier_append(struct frontier *f, unsigned level, struct merkle_hash hash);
+void frontier_append_leaves(struct frontier *f, const struct merkle_hash *leaf, unsigned n);
 /* Takes the record after f->index, of any type. Returns 0, -EINVAL for another record, or -EBADMSG
  * if it is no whole block. */
 int frontier_advance(struct frontier *f, const struct log_record *record, const void *payload);

@@ -10,6 +10,8 @@
 
 #include "cluster/cluster.h"
 
+_Static_assert(TILE_LEAVES <= MERKLE_RUN_MAX, "a tile is hashed at once");
+
 static void hide(struct tree *t)
 {
     pthread_mutex_lock(&t->lock);
@@ -252,20 +254,25 @@ static int take_events(struct tree *t, const struct log_record *r, const void *p
 
     if (block_view(&view, payload, r->payload_bytes) < 0)
         return -EBADMSG;
-    for (; at.slot < view.header->events; at.slot++) {
-        const struct block_desc *d = &view.desc[at.slot];
-        const struct merkle_hash leaf = merkle_leaf(&at, view.payload + d->offset, d->bytes);
-        const unsigned i = s->now.size % TILE_LEAVES;
-        int e = i == TILE_LEAVES - 1 ? tiles_add(&s->tiles, &s->now, 0, leaf, &at) : 0;
+    while (at.slot < view.header->events) {
+        const unsigned from = s->now.size % TILE_LEAVES;
+        const unsigned n = MIN(view.header->events - at.slot, TILE_LEAVES - from);
+        const bool ends_tile = from + n == TILE_LEAVES;
+        struct merkle_hash *leaf = &s->open.hash[from];
+        struct ingestion_id last = at;
+        int e;
 
-        if (e < 0)
+        last.slot += n - 1;
+        merkle_leaves(&at, &view, n, leaf);
+        frontier_append_leaves(&s->now, leaf, n - ends_tile);
+        if (ends_tile && (e = tiles_add(&s->tiles, &s->now, 0, leaf[n - 1], &last)) < 0)
             return e;
-        s->open.hash[i] = leaf;
-        s->open.place[i] = tree_place(&at);
-        s->open.state[i] = LEAF_KNOWN;
-        frontier_append(&s->now, 0, leaf);
-        if (i < TILE_LEAVES - 1)
-            continue;
+        for (unsigned i = from; i < from + n; i++, at.slot++)
+            s->open.place[i] = tree_place(&at);
+        memset(&s->open.state[from], LEAF_KNOWN, n);
+        if (!ends_tile)
+            break;
+        frontier_append(&s->now, 0, leaf[n - 1]);
         if (t->edge_size > s->now.size - TILE_LEAVES &&
             (e = tree_fill_edges(t, s->tiles.end - 1)) < 0)
             return e;

@@ -1,0 +1,30 @@
+/*
+ * sha256_many.h - SHA-256 of many short texts at once.
+ *
+ * Thread:  any.  Memory:  17 KiB of the stack.
+ */
+#ifndef SLUICE_BASE_CRYPTO_SHA256_MANY_H
+#define SLUICE_BASE_CRYPTO_SHA256_MANY_H
+
+#include <stdbool.h>
+
+#include "base/hash.h"
+
+/* The later ones are preferred. The last stands for the SHA instructions of x86 or of arm64. */
+enum sha256_code { SHA256_PLAIN, SHA256_AVX2, SHA256_AVX512, SHA256_INSTRUCTIONS };
+
+/* Two pieces, as for sha256(), but neither is NULL. */
+struct sha256_text {
+    const void *a, *b;
+    uint32_t a_bytes, b_bytes;
+};
+
+extern const uint32_t sha256_round_constant[64];
+
+/* Can this processor run it? */
+bool sha256_has(enum sha256_code code);
+enum sha256_code sha256_best(void);
+/* Writes n digests, one behind the other, which must not overlap the texts. */
+void sha256_many(enum sha256_code code, const struct sha256_text *text, size_t n, void *ret);
+
+#endif
