@@ -10,7 +10,7 @@
 #include "base/alloc.h"
 #include "cluster/pack/pack_format.h"
 
-#define LEVEL 3 /* zstd's */
+#define LEVEL 1 /* zstd's; level 3 saves only 2 % of the bytes */
 
 struct pack_writer {
     struct byte_sink to;
