@@ -48,6 +48,11 @@ def market_of(node):
         ["query", "--source", "released", "--latest", "--columns", "symbol,time,price"])]
 
 
+def saved_answers_of(node):
+    return [node.cli(*args, "--json").stdout.decode()
+            for args in (["query", "--latest", "--columns", "symbol,time,price"], ["book", "BOOK"])]
+
+
 def gaps_of(node):
     """The first and last numbers of the open and of the closed gaps."""
     def ranges(*options):

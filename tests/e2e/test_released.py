@@ -19,7 +19,7 @@ import released_commands
 import released_requests
 from flow_rig import execution
 from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, gaps_of, kept_node, market_of,
-                       read_to_end, send_numbered, subscribed, with_bucket)
+                       read_to_end, saved_answers_of, send_numbered, subscribed, with_bucket)
 from rule_rig import ids, in_file, lines, reaches
 from sluice_node import (BIN, ROOT, WORK, Stream, client_frame, ev, expect, expect_equal, frames, nodes, places, stored,
                          trade, varint, wait_until, wire)
@@ -334,6 +334,25 @@ def test_editions(commit):
         expect(b"this is edition 2" in listed.stderr, listed.stderr)
         os.unlink(home + "/bucket/audit/" + expected["day"].replace(".", "_2."))
         expect(b"is missing" in node.cli("audit", "list", code=None).stderr, "the loss")
+
+
+@released("saved.tar.xz")
+def test_saved(commit):
+    """the saved state of the market gives the same answers, and the job would replace files that it cannot read"""
+    home, expected = unpacked(commit, "saved")
+    node = kept_node(home, 1)
+    files = [open(node.data + "/log/" + name, "rb") for name in ("latest", "books")]
+
+    def steps():
+        return sum(int(j.get("steps", 0)) for j in node.json("status")["jobs"]
+                   if j["name"] == "latest" and j["state"] == "resting")
+
+    with node, files[0], files[1]:
+        before = wait_until(steps, "the job has begun")
+        node.set("region.wait_ms", "1000")
+        wait_until(lambda: steps() > before, "it has seen the committed log")
+        expect_equal(saved_answers_of(node), expected["answers"], "the answers")
+        expect_equal([os.fstat(f.fileno()).st_nlink for f in files], [1, 1], "the files that were kept")
 
 
 @released("lost.tar.xz")

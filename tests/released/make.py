@@ -21,6 +21,7 @@ No event in them expires, and they have no certificates, so they do not age.
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
     editions       a node, and its bucket with two editions of an old day of the trail
+    saved          a node with the saved table of last events, and saved states of a book
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
@@ -56,7 +57,7 @@ import released_commands
 import released_requests
 import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, gaps_of, kept_node,
-                       market_of, send_numbered, with_bucket)
+                       market_of, saved_answers_of, send_numbered, with_bucket)
 from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, trade, wait_until
 from wrong_clock import wrong_clock
 
@@ -437,6 +438,29 @@ def editions(target: str) -> None:
     pack("editions", home, {"day": day}, target)
 
 
+def saved(target: str) -> None:
+    home = os.path.join(WORK, "saved")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        node.set("audit.tree", "off")
+        with node.stream() as s:
+            s.batch([event(n) for n in range(28)])
+            for begin in range(0, 14000, 200):
+                s.batch([book_change(n) for n in range(begin, begin + 200)])
+        wait_until(lambda: all(os.path.exists(node.data + "/log/" + name) for name in ("latest", "books")), "the files")
+    with node:
+        expected = saved_answers_of(node)
+    shutil.rmtree(node.data + "/dedupe")  # it is large, and is made again
+    pack("saved", home, {"answers": expected}, target)
+
+
+def book_change(n: int) -> bytes:
+    e = ev.Event(type=ev.ORDERBOOK, source="released", id=b"b%d" % n, symbol="BOOK", timestamp_ns=time.time_ns())
+    e.orderbook.is_snapshot = n == 0
+    e.orderbook.bids.add(price=1000 - n % 9, size=n % 7 + 1)
+    e.attributes["note"] = "-" * 60
+    return e.SerializeToString()
+
+
 def three(target: str) -> None:
     cluster = KeptCluster("three", 3, write=True)
     cluster.start()
@@ -558,8 +582,8 @@ def make(target: str, *parts: str) -> None:
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
-                  editions, three, regions, packed_regions, secret_regions, commands, cluster_commands, requests,
-                  protocol, configuration):
+                  editions, saved, three, regions, packed_regions, secret_regions, commands, cluster_commands,
+                  requests, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 

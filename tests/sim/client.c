@@ -251,6 +251,8 @@ static void check_refused(struct sim_node *n, const struct block *b, const struc
         violation("node %u refuses a block for reason %u with %u exceptions", number_of(n),
                   b->refuse_reason, b->exceptions);
     /* If a leader leaves events out and then loses its place, it cannot hand the block on. */
+    /* A block that was sent twice, or would overtake a refused one, gets that reason, too. */
+    excused |= archive_may_refuse(sent->ns);
     if (sim.settled && !excused && sent->ns > FAULTS_NS && n->led_ns < sent->ns &&
         n->epoch_ns < sent->ns && n->adopted_ns < sent->ns && !n->c->fenced &&
         !has_waited_for_lookups(n, sent) &&

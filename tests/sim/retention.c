@@ -191,9 +191,9 @@ static void look_at_base(struct sim_node *n, uint64_t applied)
         return;
     trace("node %u: the log begins behind entry %" PRIu64 "%s", number_of(n), base,
           base > applied ? ", as on another node" : "");
-    /* It has them back, to cut them. */
-    if (base < n->base && n->c->fenced && sim.declared.behind != 0 &&
-        n->epoch < sim.newest->epoch) {
+    /* It has them back, to cut them. Its own failover may have come between. */
+    if (base < n->base && sim.declared.behind != 0 &&
+        (n->c->fenced ? n->epoch < sim.newest->epoch : n->epoch_ns == sim.now_ns)) {
         n->base = base;
         reach(RARE_FREED_CUT);
         return;
