@@ -6,8 +6,10 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "cluster/disk/base.h"
 #include "cluster/write/log_private.h"
 #include "cluster/disk/tiers_private.h"
 
@@ -219,6 +221,18 @@ int pack_job_fetch(struct disk *d, uint64_t first, uint64_t last)
     return pack_job_fetch_by(d, last, copy_stubs, &(struct pack_request){ .first = first, last });
 }
 
+/* A node that has just taken a base has no segment to lead into. */
+static bool is_whole_log(const struct pack_job *j, const struct segment_list *list, struct disk *d)
+{
+    struct log_base base;
+
+    if (list->n > 0 || base_read(d, &base) < 0)
+        return false;
+    free(base.state);
+    return base.at.index == j->name.last &&
+           memcmp(base.at.digest, j->range.after, SHA256_BYTES) == 0;
+}
+
 /* It has a temporary name of its own, because the packer may be at work. */
 int pack_job_fetch_by(struct disk *d, uint64_t last, pack_job_fill fill, void *arg)
 {
@@ -246,7 +260,8 @@ int pack_job_fetch_by(struct disk *d, uint64_t last, pack_job_fill fill, void *a
     }
     assert(e < 0 || j.name.last == last);
     if (e == 0)
-        e = leads_into(&j, &list, d) ? read_back(&j, d, TIERS_UNPACK) : -ENOENT;
+        e = leads_into(&j, &list, d) || is_whole_log(&j, &list, d) ? read_back(&j, d, TIERS_UNPACK)
+                                                                   : -ENOENT;
     segment_list_fini(&list);
     pack_name_format(&j.name, name);
     if (e == 0)

@@ -101,7 +101,7 @@ def test_damaged_stub():
     expect("has removed the place" not in cluster[1].stderr(1000), "it blames retention")
     cluster[1].stop()
     for stub in stubs:
-        stub.unlink()
+        stub.unlink(missing_ok=True)
     cluster[1].launch()
     cluster[1].heard("are back from the archive")
     cluster.stop()
