@@ -38,14 +38,16 @@ int tiers_unavailable(const char *why)
     return text_fail(sentence, sizeof sentence, -EREMOTEIO, "%s", why);
 }
 
-const struct tiers_hole *tiers_hole_at(uint64_t index)
+const struct tiers_hole *packed_hole_in(uint64_t first, uint64_t last)
 {
     const struct tiers_hole *h = holes;
 
-    while (h != NULL && (index < h->first || index > h->last))
+    while (h != NULL && (last < h->first || first > h->last))
         h = h->next;
     return h;
 }
+
+const struct tiers_hole *tiers_hole_at(uint64_t index) { return packed_hole_in(index, index); }
 
 int tiers_refuse_hole(const struct tiers_hole *h)
 {

@@ -53,4 +53,7 @@ const struct tiers_access *packed_access(void);
 /* The memory of tiers_error(), with PACK_ERROR_BYTES. */
 char *packed_error(void);
 
+/* A hole that has any of these records, or NULL. Any thread. */
+const struct tiers_hole *packed_hole_in(uint64_t first, uint64_t last);
+
 #endif

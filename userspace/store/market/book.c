@@ -158,6 +158,7 @@ static int on_overtaken(void *arg, const struct event_out *event)
 
     if (!belongs(r, event, &e))
         return 0;
+    book_facts_note(&r->state.facts, event);
     if (e.is_snapshot && e.sequence >= r->snapshot_sequence)
         r->begin_ns = r->snapshot_ns;
     else if (e.sequence == r->snapshot_sequence + 1)
@@ -172,9 +173,10 @@ static int start_at_snapshot(struct rebuilding *r)
 
     before.from_ns = r->snapshot_ns - MIN(r->snapshot_ns, SNAPSHOT_LAG_NS);
     before.to_ns = r->snapshot_ns;
-    if (r->snapshot_sequence != 0)
-        e = market_read(r->market, &before, true, 0, from_the_start, on_overtaken, r);
     book_state_fini(&r->state);
+    if (r->snapshot_sequence != 0) /* the state depends on the events that this looks at */
+        e = market_read(r->market, &before, true, 0, from_the_start, on_overtaken, r);
+    r->state.facts.has_others = false;
     r->query.from_ns = r->begin_ns;
     return e;
 }
@@ -236,8 +238,7 @@ static int on_change(void *arg, const struct event_out *event)
     struct rebuilding *r = arg;
     struct book_event book;
 
-    if (!belongs(r, event, &book))
-        return 0;
+    /* First, because the state before this time must not know of another source's event. */
     if (r->moment.n > 0 && r->moment.event[0].out.time_ns != event->time_ns &&
         event->time_ns > r->snapshot_ns) {
         const int e = apply_moment(r);
@@ -246,6 +247,8 @@ static int on_change(void *arg, const struct event_out *event)
             return e;
         remember(r, event->time_ns);
     }
+    if (!belongs(r, event, &book))
+        return 0;
     if (r->moment.used + r->moment.n * sizeof *r->moment.event > MOMENT_BYTES_MAX)
         return -EOVERFLOW;
     return event_list_add(&r->moment, event);

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "base/decimal.h"
+#include "cluster/disk/packed.h"
 #include "proto/event.pb.h"
 #include "store/market/market.h"
 
@@ -26,6 +27,12 @@ struct book_memo {
     uint32_t file_crc; /* of the file that was tried last */
     uint64_t file_history;
 };
+
+/* A node without the state could not make it any more. */
+static bool is_lost(const struct kept_book *k)
+{
+    return packed_hole_in(k->facts.index_min, k->facts.index_max) != NULL;
+}
 
 static size_t bytes_of(const struct kept_book *k)
 {
@@ -75,7 +82,7 @@ static size_t search(const struct book_memo *m, const struct book_mark *mark)
 
         if (k->mark.history == mark->history && k->mark.to_ns <= mark->to_ns &&
             k->facts.index_max <= mark->last && k->mark.first <= mark->first &&
-            k->mark.since_ns <= mark->since_ns &&
+            k->mark.since_ns <= mark->since_ns && !is_lost(k) &&
             memcmp(k->mark.book, mark->book, sizeof mark->book) == 0 &&
             (best == m->n || k->mark.to_ns > m->at[best]->mark.to_ns))
             best = i;
@@ -300,7 +307,7 @@ uint64_t book_memo_write(struct parts *p, uint64_t history, const struct expiry 
     for (size_t i = 0; m != NULL && i < m->n;) {
         const struct kept_book *k = m->at[i];
 
-        if (k->mark.history != history ||
+        if (k->mark.history != history || is_lost(k) ||
             (x != NULL && (k->mark.since_ns > x->since_ns[type] ||
                            !expiry_sees(x, k->facts.index_min, k->facts.record_ns_min, type)))) {
             free_kept(take_out(m, i));

@@ -82,6 +82,8 @@ static int ask(struct book_saver *s, struct query q, struct name *symbol)
     work = result.events_read / 4;
     s->events += symbol->uses;
     symbol->uses = -(uint32_t)MIN(work - MIN(work, symbol->uses), COUNT_MAX);
+    if (e == -ECANCELED) /* it needs too much of the archive, or the job ends */
+        symbol->uses = -(uint32_t)COUNT_MAX;
     return e == -ECANCELED ? e : 0;
 }
 

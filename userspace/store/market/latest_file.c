@@ -171,7 +171,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
     s->has_given_up = searched == -E2BIG || last_events_bytes(t) > MARKET_MEMO_BYTES;
     if (s->has_given_up)
         return saved_remove(dir, LATEST_NAME);
-    if (searched == -ENOMEM || searched == -ECANCELED)
+    if (searched == -ENOMEM)
         return searched;
     buffer_reset(body);
     s->index_min = put_table(body, t);
@@ -182,7 +182,7 @@ static int renew(struct latest_saver *s, const struct part_list *list, struct qu
         (e = saved_write(dir, LATEST_NAME, &head, body)) < 0)
         return e;
     s->last = searched == 0 && !result.late ? q->last : 0;
-    return searched < 0 ? -EAGAIN : result.late;
+    return searched < 0 ? -EREMOTEIO : result.late;
 }
 
 int latest_file_save(struct latest_saver *s, const struct query *all)

@@ -12,8 +12,6 @@
 #include "store/market/market.h"
 #include "store/query/frames.h"
 
-#define TEMPORARY_NAME "saved.tmp"
-
 int saved_anchor(int dir, const char *name, const struct part_list *list, uint64_t last,
                  uint8_t ret[SHA256_BYTES])
 {
@@ -132,10 +130,10 @@ int saved_write(int dir, const char *name, struct saved_head *head, const struct
     if (e == 0) {
         head->crc = crc_of(&file);
         memcpy(file.data, head, sizeof *head);
-        e = file_replace(dir, TEMPORARY_NAME, name, file.data, file.bytes, false);
+        e = file_replace(dir, SAVED_TEMPORARY, name, file.data, file.bytes, false);
     }
     if (e < 0)
-        (void)file_remove(dir, TEMPORARY_NAME);
+        (void)file_remove(dir, SAVED_TEMPORARY);
     buffer_fini(&encrypted);
     buffer_fini(&file);
     return e;

@@ -21,8 +21,9 @@
 #include "base/protobuf/wire.h"
 #include "store/query/query.h"
 
-#define SAVED_MAGIC   0x5641534543554c53ull /* "SLUCESAV" */
-#define SAVED_VERSION 1u
+#define SAVED_MAGIC     0x5641534543554c53ull /* "SLUCESAV" */
+#define SAVED_VERSION   1u
+#define SAVED_TEMPORARY "saved.tmp"
 #define SAVED_BYTES_FOR_EVENT                                                                      \
     32u /* a file is written again when it takes so few for each new one */
 
