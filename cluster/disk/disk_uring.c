@@ -19,12 +19,15 @@
 #include <fcntl.h>
 #include <liburing.h>
 #include <limits.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -593,17 +596,40 @@ void disk_uring_cache(struct disk *d, int file, bool is_cached)
         (void)fcntl(file, F_SETFL, is_cached ? 0 : O_DIRECT);
 }
 
+/* Do extents without a gap reach from one offset to the other? */
+static bool is_allocated(int file, uint64_t from, uint64_t to)
+{
+    union {
+        struct fiemap head;
+        uint8_t room[sizeof(struct fiemap) + sizeof(struct fiemap_extent)];
+    } m;
+
+    while (from < to) {
+        memset(&m, 0, sizeof m);
+        m.head.fm_start = from;
+        m.head.fm_length = to - from;
+        m.head.fm_extent_count = 1;
+        if (ioctl(file, FS_IOC_FIEMAP, &m) < 0 || m.head.fm_mapped_extents == 0)
+            return false;
+
+        struct fiemap_extent x;
+
+        memcpy(&x, m.room + sizeof m.head, sizeof x);
+        if (x.fe_logical > from || x.fe_logical + x.fe_length <= from)
+            return false;
+        from = x.fe_logical + x.fe_length;
+    }
+    return true;
+}
+
 uint64_t disk_uring_hole(const struct disk *d, int file, uint64_t offset, uint64_t bytes)
 {
     off_t hole = is_real(d) ? lseek(file, (off_t)offset, SEEK_HOLE) : -1;
-    struct stat st;
 
     assert(offset % 4096 == 0 && offset <= bytes);
-    /* Space that is allocated but not written looks like a hole. The count of blocks includes the
-     * file's own tables, so it does not prove that none is missing. */
-    if (hole >= 0 && (uint64_t)hole < bytes && ((const struct disk_uring *)d)->allocates &&
-        fstat(file, &st) == 0 && (uint64_t)st.st_blocks * 512 >= bytes &&
-        fallocate(file, FALLOC_FL_KEEP_SIZE, 0, (off_t)bytes) == 0)
+    /* Space that is allocated but not written looks like a hole. */
+    if (hole >= 0 && ((const struct disk_uring *)d)->allocates &&
+        is_allocated(file, (uint64_t)hole, bytes))
         return bytes;
     return hole < 0 || (uint64_t)hole > bytes ? bytes : (uint64_t)hole / 4096 * 4096;
 }
