@@ -237,10 +237,10 @@ void reader_checks_taken_back(struct program *p, const struct record_source *log
     const uint64_t twins = sim.reader_twins;
     uint64_t end = resume->index, uncertain = 0;
 
-    if (p->log == NULL || p->epoch > p->after.epoch || p->after.epoch >= p->log->epoch)
-        check_lost(p, "is taken back");
-    while (end < p->log->committed && epoch_at(p->log, end + 1) <= p->after.epoch)
+    while (p->log != NULL && end < p->log->committed && epoch_at(p->log, end + 1) <= p->after.epoch)
         end++;
+    if (p->log == NULL || p->epoch >= epoch_at(p->log, end + 1))
+        check_lost(p, "is taken back");
     if (position_first_uncertain(log, end, &uncertain) < 0) /* the bucket may fail this time */
         uncertain = resume->index + 1;
     /* The epoch of a pruned entry is not known any more. */

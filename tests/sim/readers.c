@@ -78,6 +78,8 @@ static int source_epoch_end(void *arg, uint64_t epoch, uint64_t later, struct ep
     return epoch_end_find(((struct sim_node *)arg)->disk, epoch, later, ret);
 }
 
+static uint64_t source_epoch(void *arg) { return ((struct sim_node *)arg)->epoch; }
+
 static const char *(*source_type_names(void *arg))(unsigned type) { return NULL; }
 
 static struct record_source source_of(struct sim_node *n)
@@ -88,6 +90,7 @@ static struct record_source source_of(struct sim_node *n)
                                    .first = source_first,
                                    .last = source_last,
                                    .history = source_history,
+                                   .epoch = source_epoch,
                                    .epoch_end = source_epoch_end,
                                    .type_names = source_type_names };
 }

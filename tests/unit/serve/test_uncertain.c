@@ -17,7 +17,7 @@
 #define EPOCH_END 10u
 
 static sluice_v1_Audit failover;
-static uint64_t after_epoch;
+static uint64_t after_epoch, applied = EPOCH_END + 1;
 
 static int get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
@@ -28,7 +28,7 @@ static int get(void *arg, uint64_t index, struct log_record *ret, const void **r
                                 .term = 1ull << CLUSTER_EPOCH_SHIFT | 1,
                                 .type = LOG_BARRIER };
     if (index > EPOCH_END) {
-        ret->term = 2ull << CLUSTER_EPOCH_SHIFT;
+        ret->term = 3ull << CLUSTER_EPOCH_SHIFT;
         ret->type = LOG_AUDIT;
         ret->payload_bytes =
             (uint32_t)cluster_encode(payload, sizeof payload, sluice_v1_Audit_fields, &failover);
@@ -45,7 +45,8 @@ static int named(void *arg, const char *name, uint32_t share, uint64_t *ret_inde
 
 static void expiry(void *arg, struct expiry *ret) { *ret = (struct expiry){ .first = 1 }; }
 static uint64_t first(void *arg) { return 1; }
-static uint64_t last(void *arg) { return EPOCH_END + 1; }
+static uint64_t last(void *arg) { return applied; }
+static uint64_t epoch(void *arg) { return 3; }
 static uint64_t history(void *arg) { return 0; }
 
 /* The position to go back to; "" if the subscription is accepted. */
@@ -56,6 +57,7 @@ static const char *sent_back(const char *after, const char *name)
                                                  .first = first,
                                                  .last = last,
                                                  .history = history,
+                                                 .epoch = epoch,
                                                  .named = named };
     static sluice_v1_Error error;
     sluice_v1_Subscribe q = sluice_v1_Subscribe_init_zero;
@@ -68,6 +70,8 @@ static const char *sent_back(const char *after, const char *name)
     code = subscription_open(&s, &source, &q, &error);
     if (code == 0)
         subscription_close(s);
+    else if (code == sluice_v1_ErrorCode_ERROR_NOT_READY)
+        return "later";
     else
         assert_int_equal(code, sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
     return error.position;
@@ -98,10 +102,19 @@ static void a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it(void *
     assert_string_equal(sent_back("1-8-0", ""), "1-7-0");
     assert_string_equal(sent_back("1-10-0", ""), "1-7-0");
     assert_string_equal(sent_back("1-8-0", "ahead"), "");
-    assert_string_equal(sent_back("2-11-0", ""), "");
-    after_epoch = 2;
+    assert_string_equal(sent_back("3-11-0", ""), "");
+    after_epoch = 3;
     assert_string_equal(sent_back("1-9-0", ""), "");
+    assert_string_equal(sent_back("3-11-0", ""), "");
+    after_epoch = 2; /* which was abandoned */
+    assert_string_equal(sent_back("1-9-0", ""), "1-7-0");
     after_epoch = 1;
+    applied = EPOCH_END;
+    assert_string_equal(sent_back("1-9-0", ""), "later");
+    applied = EPOCH_END + 1;
+    failover.uncertain = 1;
+    assert_string_equal(sent_back("1-9-0", ""), "1-1-0");
+    assert_string_equal(sent_back("1-1-0", ""), "");
     failover.uncertain = 0;
     assert_string_equal(sent_back("1-9-0", ""), "");
 }

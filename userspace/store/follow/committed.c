@@ -439,6 +439,11 @@ static const char *(*source_type_names(void *arg))(unsigned type)
     return c->type_names(c->type_names_arg);
 }
 
+static uint64_t source_epoch(void *arg)
+{
+    return cluster_epoch(((const struct committed *)arg)->cluster, 0);
+}
+
 struct record_source committed_source(struct committed *c,
                                       const char *(*(*type_names)(void *arg))(unsigned type),
                                       void *type_names_arg)
@@ -456,6 +461,7 @@ struct record_source committed_source(struct committed *c,
                                    .history = source_history,
                                    .risk = source_risk,
                                    .type_names = source_type_names,
+                                   .epoch = source_epoch,
                                    .kept = source_kept,
                                    .find = source_find,
                                    .find_archived = source_find_archived,

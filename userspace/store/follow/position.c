@@ -503,9 +503,11 @@ static enum follow_code go_back_to_certain(const struct record_source *log, uint
 
     if (e == 0 && uncertain > 0 && name->text[0] != '\0' && log->named != NULL)
         e = log->named(log->arg, name->text, name->share, &stored);
-    if (e == 0 && (uncertain == 0 || MAX(uncertain, stored + 1) > kept.index))
+    const uint64_t from = MAX(uncertain, MAX(stored, 1) + 1);
+
+    if (e == 0 && (uncertain == 0 || from > kept.index))
         return ret->code;
-    e = e ?: position_in_front(log, MAX(uncertain, MAX(stored, 1) + 1), ret->resume.epoch, &kept);
+    e = e ?: position_in_front(log, from, ret->resume.epoch, &kept);
     return e < 0 ? fault_unreadable(ret, kept.index, e) : fault_taken_back(ret, &kept, false);
 }
 
@@ -516,17 +518,24 @@ static enum follow_code check_certain(const struct record_source *log,
 {
     const uint64_t last = log->last(log->arg);
     struct follow_fault back = { .resume = *at };
-    struct ingestion_id end = { 0 };
+    struct ingestion_id end = { 0 }, next = { 0 };
     int e;
 
 #ifdef PLANT_UNCERTAIN_IS_KEPT
     return FOLLOW_OK;
 #endif
-    if (name->epoch == 0 || name->epoch > at->epoch || at->index < log->first(log->arg))
+    if (name->epoch == 0 || at->index < log->first(log->arg))
         return FOLLOW_OK;
-    if ((e = find_epoch_end(log, at->epoch, at->index, last + 1, &end)) < 0)
+    e = find_epoch_end(log, at->epoch, at->index, last + 1, &end);
+    if (e == 0 && end.index < last)
+        e = position_of_record(log, end.index + 1, &next);
+    if (e < 0)
         return fault_unreadable(ret, at->index, e);
-    if (end.index >= last || go_back_to_certain(log, end.index, name, &back) == FOLLOW_OK)
+    if (end.index >= last && log->epoch != NULL &&
+        log->epoch(log->arg) > MAX(name->epoch, at->epoch))
+        return fault(ret, FOLLOW_AHEAD, -ENOENT,
+                     "this node has not applied the entry of its last failover yet");
+    if (name->epoch >= next.epoch || go_back_to_certain(log, end.index, name, &back) == FOLLOW_OK)
         return FOLLOW_OK;
     *ret = back;
     return ret->code;

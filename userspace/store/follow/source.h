@@ -38,7 +38,9 @@ struct record_source {
     /* Names the users' own types on this thread, for patterns. */
     const char *(*(*type_names)(void *arg))(unsigned type);
 
-    /* The source of a running node has these eight; otherwise they are NULL. */
+    /* The source of a running node has these nine; otherwise they are NULL. */
+    /* The node's epoch, which its committed records may not show yet. May wait for a thread. */
+    uint64_t (*epoch)(void *arg);
     /* Retention has given up the records below this one. Never waits; any thread. */
     uint64_t (*kept)(void *arg);
     /* Finds the event (source, id), without its epoch. Returns 0, -ENOENT, or another negative
