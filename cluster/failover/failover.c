@@ -434,24 +434,29 @@ static int promise_turn(struct cluster *c, uint64_t now_ns)
  */
 
 /* The chosen log's first entry that may be a deposed leader's, or 0. Standbys get only committed
- * entries, but one that was about to get a vote cannot know that it was. */
-static uint64_t first_uncertain(const struct failover *f)
+ * entries, unless they are about to get a vote. After a start they do not know that of their own. */
+static uint64_t first_uncertain(struct cluster *c)
 {
+    const struct failover *f = c->failover;
+    bool can_tell = f->report.silent_ms != UINT64_MAX;
     uint64_t committed = 0;
 
     for (unsigned i = 0; i < f->nodes; i++) {
         const struct failover_node *n = &f->node[i];
 
+        can_tell |= n->voter;
         if (epoch_of(n->seen.term) == epoch_of(f->log.term))
             committed = MAX(committed, n->committed);
     }
-    return committed < f->log.index ? committed + 1 : 0;
+    return committed < f->log.index && (can_tell || failover_meets_change(c, committed))
+               ? committed + 1
+               : 0;
 }
 
 static void make_audit(struct cluster *c)
 {
     struct failover *f = c->failover;
-    sluice_v1_Audit a = { .time_ns = f->time_ns, .uncertain = first_uncertain(f) };
+    sluice_v1_Audit a = { .time_ns = f->time_ns, .uncertain = first_uncertain(c) };
     int n;
 
     snprintf(a.actor, sizeof a.actor, "%s", f->request.actor);

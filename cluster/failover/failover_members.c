@@ -4,10 +4,38 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <pb_decode.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
+
+#define CHANGE_ENTRIES_MAX 1024u /* so far back a change is looked for */
+
+bool failover_meets_change(struct cluster *c, uint64_t committed)
+{
+    sluice_v1_Audit begun = { .command = "" }, a;
+    const void *payload;
+
+    assert(c->fenced && committed < log_last_index(c->log));
+    for (uint64_t i = MAX(log_first_index(c->log), committed - MIN(committed, CHANGE_ENTRIES_MAX));
+         i <= log_last_index(c->log); i++) {
+        if (entry_read(c, i, &payload) < 0)
+            return true;
+
+        pb_istream_t in = pb_istream_from_buffer(payload, c->read_record.payload_bytes);
+
+        if (c->read_record.type != LOG_AUDIT ||
+            !pb_decode_ex(&in, sluice_v1_Audit_fields, &a, PB_DECODE_NULLTERMINATED))
+            continue;
+        if (a.result[0] == '\0')
+            begun = a;
+        else if (strcmp(a.command, begun.command) == 0)
+            begun.command[0] = '\0';
+    }
+    return begun.command[0] != '\0';
+}
 
 bool failover_is_dead(const struct failover_request *r, uint16_t node)
 {
