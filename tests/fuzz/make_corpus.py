@@ -311,8 +311,8 @@ def varints(*numbers: int) -> bytes:
 
 
 # The body of the saved table of last events (store/market/latest_file.h): a quote and its rival.
-entry = varints(1, 5, 0, 9 << 16, 7, 1, 9, 8, 0, 0) + b"\4AAPL" + b"\5\x08\2\x12\1a" + b"\2\x7a\0"
-write("latest", "rivals", varints(0, 3, 2, 1, 10) + 2 * entry)
+quote_entry = varints(1, 5, 0, 9 << 16, 7, 1, 9, 8, 0, 0) + b"\4AAPL" + b"\5\x08\2\x12\1a" + b"\2\x7a\0"
+write("latest", "rivals", varints(0, 3, 2, 1, 10) + 2 * quote_entry)
 write("latest", "book", bytes(24) + varints(1, 1) + 2 * varints(7, 0, 3, 1, 2))  # store/market/book_memo.h
 
 # The saved state of the risk score (store/index/risk/risk.c): settings, events so far, and two symbols.

@@ -76,8 +76,8 @@ struct reader_name {
 
 /* The same for a reader that knows no term of its position. If events were taken back, it also goes
  * back in front of the entries that the failover has kept without knowing them as committed,
- * but not past its name's stored position: the name would not give it those events again. A position
- * among those entries is taken back if the reader has it from a log before that failover. */
+ * but not past its name's stored position: the name would not give it those events again. A
+ * position among those entries is taken back if it is from a log before that failover. */
 enum follow_code position_check_reader(const struct record_source *log,
                                        const struct ingestion_id *at,
                                        const struct reader_name *name,
