@@ -524,8 +524,8 @@ uint64_t cluster_commit_index(const struct cluster *c);
 /* The lowest index that they may see; what is below is forgotten. At least 1. Cheap; any thread. */
 uint64_t cluster_first_index(const struct cluster *c);
 /* Another number once a forced failover may have cut what readers could see as committed, or a base
- * of other nodes has replaced the log's files. What readers have open, have read ahead or have
- * told may not be in the log any more. Any thread. */
+ * of other nodes has replaced the log's files. The log may then lack records that a reader has
+ * open, has read ahead or has already passed on. Any thread. */
 uint64_t cluster_history(const struct cluster *c);
 /* Until this node has applied that index. 0, -ETIMEDOUT or -ESHUTDOWN. Not the cluster thread. */
 int cluster_wait(struct cluster *c, uint64_t index, uint64_t timeout_ns);

@@ -2,8 +2,8 @@
  * peer_far.c - keeps the leader's newest entries for the other region, compressed.
  *
  * Standbys get only committed entries (standby.c), which soon leave the leader's memory. So each
- * entry is copied when it is appended, and libuv's pool compresses the copy. What is not found
- * here, peer_out.c takes from the log and compresses itself.
+ * entry is copied when it is appended, and libuv's pool compresses the copy. If an entry has no
+ * copy here, peer_out.c reads it from the log and compresses it.
  *
  * Thread:  the cluster thread. A busy job and its entry belong to the pool.
  * Memory:  up to FAR_KEPT payloads, and a compressor for each job. All when it is first needed.

@@ -203,7 +203,7 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
         if (!set->has[day] || (e = days_read_local(&f->days, day, &text)) < 0)
             continue;
         kept = lines_bytes_before((const char *)text.data, text.bytes, index + 1, 0);
-        /* What is left of an edited file says nothing about the days before it. */
+        /* Only a file that nobody has edited proves that the earlier days need no cut. */
         is_done = kept > 0 && day < f->doubt && (digest == NULL || digests_fit(digest, &text));
         if (kept < text.bytes || text.bytes == 0)
             e = cut_day(f, day, &text, kept, index);

@@ -147,7 +147,7 @@ static bool is_due(const struct latest_saver *s, const struct part_list *list,
            events * SAVED_BYTES_FOR_EVENT >= s->bytes || list->n - from >= PARTS_BEHIND;
 }
 
-/* What a search has found is saved even if it could not end, because the bucket is away. */
+/* Saves the events that the search has found, even if the bucket was away and cut it short. */
 static int renew(struct latest_saver *s, const struct part_list *list, struct query *q,
                  struct last_events *t, struct buffer *body)
 {
