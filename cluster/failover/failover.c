@@ -434,7 +434,7 @@ static int promise_turn(struct cluster *c, uint64_t now_ns)
  */
 
 /* The chosen log's first entry that may be a deposed leader's, or 0. Standbys get only committed
- * entries, unless they are about to get a vote. After a start they know neither. */
+ * entries, unless they are about to get a vote. A restarted node cannot tell which it got. */
 static uint64_t first_uncertain(struct cluster *c)
 {
     const struct failover *f = c->failover;

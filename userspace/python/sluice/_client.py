@@ -124,7 +124,7 @@ class Client:
         start, end      "first" or "now", or a time as for `query` at which the log accepted events. By default, the
                         subscription begins when its loop does, and has no end.
         after           A position or an ingestion id to continue after.
-        after_epoch     The subscription's `epoch` at that position. With it, no failover hides an event.
+        after_epoch     The subscription's `epoch` at that position. The node checks it against failovers.
         share, shares   Takes this share of the symbols, counted from 0.
         """
         def moment(given: Time, word: str, field: int) -> bytes:
