@@ -33,6 +33,8 @@ def test_late_node():
     first = send(c.leader(), "a", 1)
     wait_until(lambda: all(page(m, "--action", "config")["entries"] for m in c), "the change at all nodes")
     c.leader().insist("log", "prune", "--before", str(first), "--yes")
+    for m in c:  # a follower that the prune has overtaken needs the others
+        wait_until(lambda: "log prune" in str(seen := page(m)) and "warning" not in seen, "the whole trail")
     new = c.member(4)
     new.start(clock)
     c.leader().insist("cluster", "replace", "3", new.place, "--yes")
@@ -45,7 +47,7 @@ def test_late_node():
     new.start(clock)
     wait_until(lambda: "incomplete" in page(new, "--action", "config").get("warning", ""), "the warning")
     expect(b"incomplete" in new.cli("audit", "list", "--csv", "--limit", "1", code=1).stderr, "beside a short page")
-    expect("warning" not in page(c[1]), "the first node has all")
+    wait_until(lambda: "warning" not in page(c[1]), "the first node has all")
     c.healthy()
     c.leader().insist("cluster", "transfer", "4")
     midnight.touch()
