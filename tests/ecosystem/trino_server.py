@@ -30,9 +30,10 @@ def trino(catalog, env, probe):
     home.joinpath("config.properties").write_text(
         "node.environment=test\nnode.bind-ip=127.0.0.1\nnode.internal-address=127.0.0.1\nhttp-server.http.port=%d\n"
         "discovery.uri=%s\nplugin.dir=plugin\ncatalog.config-dir=catalog\n" % (port, url))
+    # TieredStopAtLevel=1 shrinks the code cache to 48 MB, which the code that Trino generates can fill.
     command = [installed / "bin" / "java", "-Xmx2G", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8",
-               "-Djdk.attach.allowAttachSelf=true", "-Dconfig=config.properties", "-cp", server / "lib" / "*",
-               "io.trino.server.TrinoServer"]
+               "-XX:ReservedCodeCacheSize=512M", "-Djdk.attach.allowAttachSelf=true", "-Dconfig=config.properties",
+               "-cp", server / "lib" / "*", "io.trino.server.TrinoServer"]
 
     def ask(query):
         page, rows = fetch(url + "/v1/statement", query.encode()), []
