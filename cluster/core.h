@@ -168,6 +168,7 @@ struct cluster {
     bool fetching;       /* committed entries come in bulk, not through the engine (fetch.c) */
     bool quiet;          /* nothing enters the log, since the lead is handed over */
     bool changing;       /* an operation of change.c is under way */
+    bool promotes;       /* it lets standbys catch up for votes, and has no result yet */
     bool log_changed;    /* since it was opened */
     uint64_t shared;     /* of a fenced node: up to there it has the log that it is to get */
     bool has_adopted;    /* a base of other nodes, with which the log is yet to be opened */

@@ -448,9 +448,7 @@ static uint64_t first_uncertain(struct cluster *c)
         if (epoch_of(n->seen.term) == epoch_of(f->log.term))
             committed = MAX(committed, n->committed);
     }
-    return committed < f->log.index && (can_tell || failover_meets_change(c, committed))
-               ? committed + 1
-               : 0;
+    return committed < f->log.index && (can_tell || failover_meets_change(c)) ? committed + 1 : 0;
 }
 
 static void make_audit(struct cluster *c)

@@ -169,9 +169,8 @@ int failover_members(const struct failover_request *r, struct member *m, unsigne
  * what only the others have is lost with them; or somebody has said that it may be. */
 unsigned failover_voters_needed(const struct failover_request *r, const struct member *m,
                                 unsigned n);
-/* Does the log end during a change that an operator has begun, or can that not be told? It reads
- * from a little before this entry on. */
-bool failover_meets_change(struct cluster *c, uint64_t committed);
+/* Does the log end during a change that an operator has begun, or do its last entries not tell? */
+bool failover_meets_change(struct cluster *c);
 /* Who is declared dead, and who is new: does it fit this node's configuration? Returns NULL, or
  * what is wrong. */
 const char *failover_check(const struct cluster *c, const struct failover_request *r,

@@ -13,14 +13,16 @@
 
 #define CHANGE_ENTRIES_MAX 1024u /* so far back a change is looked for */
 
-bool failover_meets_change(struct cluster *c, uint64_t committed)
+bool failover_meets_change(struct cluster *c)
 {
+    const uint64_t last = log_last_index(c->log);
+    const uint64_t from = MAX(log_first_index(c->log), last - MIN(last, CHANGE_ENTRIES_MAX));
     sluice_v1_Audit begun = { .command = "" }, a;
     const void *payload;
+    bool may_meet = from > 1; /* one may have begun earlier */
 
-    assert(c->fenced && committed < log_last_index(c->log));
-    for (uint64_t i = MAX(log_first_index(c->log), committed - MIN(committed, CHANGE_ENTRIES_MAX));
-         i <= log_last_index(c->log); i++) {
+    assert(c->fenced);
+    for (uint64_t i = from; i <= last; i++) {
         if (entry_read(c, i, &payload) < 0)
             return true;
 
@@ -31,10 +33,10 @@ bool failover_meets_change(struct cluster *c, uint64_t committed)
             continue;
         if (a.result[0] == '\0')
             begun = a;
-        else if (strcmp(a.command, begun.command) == 0)
-            begun.command[0] = '\0';
+        if (strcmp(a.command, begun.command) == 0)
+            may_meet = a.result[0] == '\0';
     }
-    return begun.command[0] != '\0';
+    return may_meet;
 }
 
 bool failover_is_dead(const struct failover_request *r, uint16_t node)

@@ -74,7 +74,7 @@ int change_end(struct cluster *c, int result, const char *format, ...)
     vsnprintf(h->sentence, sizeof h->sentence, format, a);
     va_end(a);
     h->result = result;
-    c->quiet = false;
+    c->quiet = c->promotes = false;
     h->step = CHANGE_ENDS;
     h->deadline_ms = change_now_ms(c) + TRANSFER_ELECTIONS * c->raft.election_timeout;
     return CHANGE_ENDED;
@@ -86,7 +86,7 @@ static int change_tell(struct cluster *c)
     const struct change h = *c->change;
 
     memset(c->change, 0, sizeof *c->change);
-    c->changing = c->quiet = false;
+    c->changing = c->quiet = c->promotes = false;
     assert(h.step != CHANGE_NONE);
     h.done(h.arg, h.result, h.sentence);
     if (h.next_done != NULL)

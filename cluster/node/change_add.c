@@ -67,6 +67,7 @@ static int catch_up(struct cluster *c, uint16_t node)
 #ifdef PLANT_CATCH_UP_SKIPPED
     return CHANGE_DONE;
 #endif
+    c->promotes = true;
     (void)raft_catch_up(&c->raft, node, &status);
     if (h->catching_up != node || status == RAFT_CATCH_UP_ABORTED) {
         h->catching_up = node;

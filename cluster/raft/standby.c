@@ -44,14 +44,15 @@ static struct withheld *withheld_new(struct cluster *c, raft_id node)
     return w;
 }
 
-/* A node that catches up for its vote has little time for that. */
+/* A node that catches up for its vote has little time for that. The engine may go on with it after
+ * the operation's end, but failover_meets_change() takes that end for committed. */
 static bool waits_for_commit(struct cluster *c, raft_id node)
 {
 #ifdef PLANT_STANDBY_UNCOMMITTED
     return false;
 #endif
     return !guard_votes_in(&c->raft.configuration, node) &&
-           node != c->raft.leader_state.promotee_id && region_has_two(c);
+           !(c->promotes && node == c->raft.leader_state.promotee_id) && region_has_two(c);
 }
 
 /* is_due: the node is to hear of its leader, also without entries. */

@@ -260,6 +260,49 @@ static void no_entry_of_a_standby_is_uncertain(void **state)
     assert_int_equal(uncertain_at(4), 0);
 }
 
+static bool meets_change(unsigned n)
+{
+    struct cluster *c = regions_node[n].c;
+    bool meets;
+
+    regions_settle(1, NODES);
+    c->fenced = true;
+    meets = failover_meets_change(c);
+    c->fenced = false;
+    return meets;
+}
+
+static void append_audit(const char *command, const char *result)
+{
+    sluice_v1_Audit a = { 0 };
+    uint8_t bytes[sluice_v1_Audit_size];
+    struct proposal *p;
+
+    strcpy(a.command, command);
+    strcpy(a.result, result);
+    p = proposal_new(LOG_AUDIT, bytes,
+                     cluster_encode(bytes, sizeof bytes, sluice_v1_Audit_fields, &a));
+    assert_int_equal(propose_entry(regions_node[regions_leader_of(1)].c, p), 0);
+    regions_commit_block(regions_leader_of(1));
+}
+
+/* Standbys that have restarted cannot tell otherwise whether they got uncommitted entries. */
+static void a_change_counts_as_under_way_unless_the_last_entries_deny_it(void **state)
+{
+    (void)state;
+    assert_false(meets_change(4));
+    append_audit("switch over", "");
+    assert_true(meets_change(4));
+    append_audit("something else", "done");
+    assert_true(meets_change(4));
+    append_audit("switch over", "done");
+    assert_false(meets_change(4));
+    append_audit("switch back", "");
+    for (unsigned i = 0; i < 1030; i++)
+        regions_commit_block(regions_leader_of(1));
+    assert_true(meets_change(4));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, regions_setup, regions_teardown)
 
 int main(void)
@@ -271,6 +314,7 @@ int main(void)
         TEST(new_ones_with_part_of_the_log_vote),
         TEST(the_entry_of_a_deposed_leader_is_uncertain),
         TEST(no_entry_of_a_standby_is_uncertain),
+        TEST(a_change_counts_as_under_way_unless_the_last_entries_deny_it),
         TEST(what_was_in_both_regions_is_not_of_the_new_log),
     };
 
