@@ -7,8 +7,8 @@
  *   - its lag is 0 exactly when no event follows its position
  *
  * Two logs may have entries of one epoch, but of different terms, at the same index
- * (docs/subscriptions.md#design). A program may keep such an entry if it is pruned, or if its
- * name's position is past it. history.c checks that the remaining region had votes then.
+ * (docs/subscriptions.md#design). A program may keep such an entry only if its name's position is
+ * past it. history.c checks that the remaining region had votes then.
  */
 #include "tests/sim/readers.h"
 
@@ -117,14 +117,13 @@ static void change_log(struct program *p, const struct ingestion_id *at)
     p->floor = *at;
 }
 
-/* A name does not go back past its stored position, and a pruned entry cannot be compared. */
-void reader_checks_same_term(const struct program *p, const struct record_source *log)
+/* A name does not go back past its stored position. */
+void reader_checks_same_term(const struct program *p)
 {
     const uint64_t i = p->after.index;
 
     if (p->name[0] == '\0' && p->epoch != 0 && p->read_from != NULL && p->log != NULL &&
-        i > p->floor.index && i >= log->first(log->arg) &&
-        p->read_from->entry[i].term != p->log->entry[i].term)
+        i > p->floor.index && p->read_from->entry[i].term != p->log->entry[i].term)
         violation("reader %u goes on after " ID ", where it has read an entry of another term",
                   p->number, ID_OF(&p->after));
 }
@@ -296,7 +295,9 @@ static void check_pruned(struct program *p, const struct expiry *x,
         !position_is_same(&p->after, &p->taken_back_to))
         violation("reader %u is told that the log begins later, but not that " ID " is taken back",
                   p->number, ID_OF(&p->after));
+    /* Only the record of a failover tells whether a position from before it is certain. */
     if (x->first == resume->index + 1 && x->last_pruned.epoch != 0 && is_in(p->log, &p->after) &&
+        (p->epoch == 0 || MAX(p->epoch, p->after.epoch) >= resume->epoch) &&
         p->after.index == last.index && p->after.slot >= last.slot && reader_checks_gap(p) == 0)
         violation("reader %u has all events up to " ID ", but is told that the log begins later",
                   p->number, ID_OF(&p->after));

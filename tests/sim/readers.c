@@ -313,7 +313,7 @@ static void subscribe(struct program *p, const struct record_source *log)
         take_error(p, log, &error);
         return;
     }
-    reader_checks_same_term(p, log);
+    reader_checks_same_term(p);
     reader_checks_opened(p, log);
     p->reads = p->name[0] == '\0';
     if (p->reads)

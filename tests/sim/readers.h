@@ -36,7 +36,7 @@ struct program {
 };
 
 /* The node has accepted the program's position. */
-void reader_checks_same_term(const struct program *p, const struct record_source *log);
+void reader_checks_same_term(const struct program *p);
 void reader_checks_opened(struct program *p, const struct record_source *log);
 /* The subscription has begun. name: NULL if it has none. */
 void reader_checks_begun(struct program *p, const struct record_source *log,

@@ -17,13 +17,13 @@
 #define EPOCH_END 10u
 
 static sluice_v1_Audit failover;
-static uint64_t after_epoch, applied = EPOCH_END + 1;
+static uint64_t after_epoch, applied = EPOCH_END + 1, begins = 1;
 
 static int get(void *arg, uint64_t index, struct log_record *ret, const void **ret_payload)
 {
     static uint8_t payload[sluice_v1_Audit_size + 8];
 
-    assert_in_range(index, 1, EPOCH_END + 1);
+    assert_in_range(index, begins, applied);
     *ret = (struct log_record){ .index = index,
                                 .term = 1ull << CLUSTER_EPOCH_SHIFT | 1,
                                 .type = LOG_BARRIER };
@@ -43,8 +43,13 @@ static int named(void *arg, const char *name, uint32_t share, uint64_t *ret_inde
     return 0;
 }
 
-static void expiry(void *arg, struct expiry *ret) { *ret = (struct expiry){ .first = 1 }; }
-static uint64_t first(void *arg) { return 1; }
+/* The last event before the log's beginning is 1-8-0. */
+static void expiry(void *arg, struct expiry *ret)
+{
+    *ret = (struct expiry){ .first = begins, .last_pruned = { 1, begins > 8 ? 8 : 0, 0 } };
+}
+
+static uint64_t first(void *arg) { return begins; }
 static uint64_t last(void *arg) { return applied; }
 static uint64_t epoch(void *arg) { return 3; }
 static uint64_t history(void *arg) { return 0; }
@@ -72,6 +77,8 @@ static const char *sent_back(const char *after, const char *name)
         subscription_close(s);
     else if (code == sluice_v1_ErrorCode_ERROR_NOT_READY)
         return "later";
+    else if (strstr(error.message, "failover may have removed your last ones") != NULL)
+        return "in doubt";
     else
         assert_int_equal(code, sluice_v1_ErrorCode_ERROR_TAKEN_BACK);
     return error.position;
@@ -119,12 +126,27 @@ static void a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it(void *
     assert_string_equal(sent_back("1-9-0", ""), "");
 }
 
+static void a_prune_does_not_hide_that(void **state)
+{
+    failover.uncertain = 8;
+    applied = EPOCH_END + 2;
+    after_epoch = 1;
+    begins = 9;
+    assert_string_equal(sent_back("1-8-0", ""), "1-7-2047");
+    begins = EPOCH_END + 2; /* the failover's record is gone, too */
+    assert_string_equal(sent_back("1-8-0", ""), "in doubt");
+    assert_string_equal(sent_back("3-11-2047", ""), "");
+    after_epoch = 3;
+    assert_string_equal(sent_back("1-8-0", ""), "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reader_goes_back_in_front_of_uncertain_entries),
         cmocka_unit_test(but_not_past_the_position_of_its_name),
         cmocka_unit_test(a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it),
+        cmocka_unit_test(a_prune_does_not_hide_that),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -38,6 +38,7 @@ struct subscription {
     struct matcher matcher;
     uint32_t share, shares;
     bool has_name, has_after;
+    uint64_t after_epoch;
     struct follower follower;
     struct follow_fault fault; /* it is told after the events in front of it */
     struct ingestion_id begun; /* the position after which it began */
@@ -120,7 +121,7 @@ static unsigned open_place(struct subscription *s, const struct record_source *l
     /* An epoch that is too early only takes a reader back without need. */
     if (last > 0 && last >= log->first(log->arg))
         (void)position_of_record(log, last, &newest);
-    f->name.epoch = r->after_epoch;
+    f->name.epoch = s->after_epoch = r->after_epoch;
     f->last = r->to_now ? last : UINT64_MAX;
     f->to_ns = r->to_time_ns;
     snprintf(f->name.text, sizeof f->name.text, "%s", r->name);
@@ -189,6 +190,7 @@ static void say_forgotten(struct follow_fault *fault, const struct ingestion_id 
 unsigned subscription_resume(struct subscription *s, const struct record_source *log,
                              const struct subscription_name *name, sluice_v1_Error *ret_error)
 {
+    const uint64_t epoch = s->follower.name.epoch;
     struct ingestion_id at = name->at, last;
     bool stays = name->continued ? s->has_after : name->is_new && position_is_same(&at, &s->begun);
 
@@ -207,9 +209,11 @@ unsigned subscription_resume(struct subscription *s, const struct record_source 
         at.slot = last.slot;
     s->begun = at;
     s->fault.code = FOLLOW_OK;
+    s->follower.name.epoch = stays ? s->after_epoch : epoch;
     if (follower_start_after(&s->follower, log, &at, &s->fault) == FOLLOW_PRUNED &&
         s->fault.cause == NULL)
         say_forgotten(&s->fault, &at);
+    s->follower.name.epoch = epoch;
     return tell_fault(s, ret_error);
 }
 

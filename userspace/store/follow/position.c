@@ -314,6 +314,22 @@ static enum follow_code fault_other_history(struct follow_fault *ret, uint64_t e
     return ret->code;
 }
 
+static enum follow_code fault_pruned_doubt(struct follow_fault *ret,
+                                           const struct record_source *log, uint64_t first,
+                                           bool is_restored)
+{
+    char text[POSITION_TEXT_BYTES];
+
+    if (fault_pruned(ret, log, first) != FOLLOW_PRUNED)
+        return ret->code;
+    ret->cause = cause_of(is_restored);
+    snprintf(ret->message, sizeof ret->message,
+             "retention has removed the next events, and %s may have removed your last ones: to "
+             "go on, continue after %s",
+             ret->cause, position_text(text, &ret->resume));
+    return ret->code;
+}
+
 /* --- the check -------------------------------------------------------------------------------- */
 
 /* The position's epoch has ended in front of the log's first record. Returns FOLLOW_OK if the log
@@ -327,7 +343,6 @@ static enum follow_code check_pruned_epoch(const struct record_source *log,
     int e = log->epoch_end != NULL ? log->epoch_end(log->arg, at->epoch, end.next, &end) : 0;
     const struct ingestion_id kept = { at->epoch, end.next - 1, POSITION_RECORD_END };
     const bool is_restored = epoch_restore_between(at->epoch, end.epoch_next);
-    char text[POSITION_TEXT_BYTES];
 
 #ifdef PLANT_PRUNE_HIDES_TAKE_BACK
     return fault_pruned(ret, log, before->index + 1);
@@ -347,14 +362,7 @@ static enum follow_code check_pruned_epoch(const struct record_source *log,
         ret->cause = cause_of(is_restored);
         return ret->code;
     }
-    if (fault_pruned(ret, log, before->index + 1) != FOLLOW_PRUNED)
-        return ret->code;
-    ret->cause = cause_of(is_restored);
-    snprintf(ret->message, sizeof ret->message,
-             "retention has removed the next events, and %s may have removed your last ones: to "
-             "go on, continue after %s",
-             ret->cause, position_text(text, &ret->resume));
-    return ret->code;
+    return fault_pruned_doubt(ret, log, before->index + 1, is_restored);
 }
 
 /* The position, or the end of its epoch, is in front of the log's first record. */
@@ -516,7 +524,7 @@ static enum follow_code check_certain(const struct record_source *log,
                                       const struct ingestion_id *at, const struct reader_name *name,
                                       struct follow_fault *ret)
 {
-    const uint64_t last = log->last(log->arg);
+    const uint64_t first = log->first(log->arg), last = log->last(log->arg);
     struct follow_fault back = { .resume = *at };
     struct ingestion_id end = { 0 }, next = { 0 };
     int e;
@@ -524,9 +532,11 @@ static enum follow_code check_certain(const struct record_source *log,
 #ifdef PLANT_UNCERTAIN_IS_KEPT
     return FOLLOW_OK;
 #endif
-    if (name->epoch == 0 || at->index < log->first(log->arg))
+    if (name->epoch == 0 || at->index == 0)
         return FOLLOW_OK;
-    e = find_epoch_end(log, at->epoch, at->index, last + 1, &end);
+    e = find_epoch_end(log, at->epoch, MAX(at->index, first), last + 1, &end);
+    if (e == 0 && at->index < first && end.epoch > at->epoch) /* the failover's record is gone */
+        return name->epoch >= end.epoch ? FOLLOW_OK : fault_pruned_doubt(ret, log, first, false);
     if (e == 0 && end.index < last)
         e = position_of_record(log, end.index + 1, &next);
     if (e < 0)
