@@ -101,11 +101,21 @@ static int read_header(struct disk *d, const struct segment *s, void *page)
     return n == LOG_ALIGN ? 0 : n < 0 ? (int)n : -EILSEQ;
 }
 
-/* Do both logs have this segment, and the same records before it? Its header has the chain's digest
- * there. Returns 1, 0 or an error. */
+/* Can the source's segment take the place of the copy's? A header has the chain's digest before its
+ * records. A node that began with another's base does not know its previous segment. */
+static bool fits_in_place(const struct segment_header *from, const struct segment_header *to,
+                          uint64_t previous_first)
+{
+    return from->magic == to->magic && from->segment_bytes == to->segment_bytes &&
+           memcmp(from->before, to->before, SHA256_BYTES) == 0 &&
+           (from->previous_first == to->previous_first || from->previous_first == 0 ||
+            from->previous_first == previous_first || previous_first == 0);
+}
+
+/* Do both logs have this segment, and the same records before it? Returns 1, 0 or an error. */
 static int is_shared(struct copying *k, const struct segment *s, size_t *ret_at)
 {
-    uint8_t *a = k->buf, *b = a + LOG_ALIGN;
+    struct segment_header *a = k->buf, *b = a + 1;
     int e;
 
     for (size_t i = k->from.n; i > 0; i--) {
@@ -117,7 +127,9 @@ static int is_shared(struct copying *k, const struct segment *s, size_t *ret_at)
         e = read_header(k->c->from, f, a);
         if (e == 0)
             e = read_header(k->c->to, s, b);
-        return e == -EILSEQ ? 0 : e < 0 ? e : memcmp(a, b, LOG_ALIGN) == 0;
+        if (e < 0)
+            return e == -EILSEQ ? 0 : e;
+        return fits_in_place(a, b, s > k->to.at ? s[-1].first : 0);
     }
     return 0;
 }

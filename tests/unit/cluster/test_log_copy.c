@@ -362,6 +362,31 @@ static void a_copy_keeps_the_segment_that_its_source_has_lost(void **state)
     test_disk_free(d);
 }
 
+/* So it is on a node that began with another's base. Nothing is removed before it is replaced. */
+static void a_segment_that_names_none_before_it_continues_a_copy(void **state)
+{
+    struct disk *d = test_disk_make(1);
+    char name[SEGMENT_NAME_BYTES];
+    struct segment_header *header, was;
+    struct segment_list list;
+    struct log_copied copied;
+
+    (void)state;
+    close_log();
+    assert_int_equal(segment_list_read(&list, h.disk), 0);
+    assert_int_equal(copy(d, list.at[2].first, &copied), 0);
+    segment_name(&list.at[2], name);
+    header = (void *)test_disk_bytes(h.disk, name, NULL);
+    was = *header;
+    segment_encode(header, &list.at[2], 0, was.segment_bytes, was.before);
+    assert_int_equal(copy(d, UINT64_MAX, &copied), 0);
+    assert_int_equal(copied.other, 0);
+    assert_int_equal(copied.from, list.at[2].first);
+    assert_int_equal(check_copy(d), h.records);
+    segment_list_fini(&list);
+    test_disk_free(d);
+}
+
 /* Its log has events of a cluster of its own since, with receipts. */
 static void nothing_is_copied_over_the_log_of_a_node_that_was_started(void **state)
 {
@@ -442,6 +467,8 @@ int main(void)
                                         begin, end),
         cmocka_unit_test_setup_teardown(a_damaged_log_is_refused, begin, end),
         cmocka_unit_test_setup_teardown(a_copy_keeps_the_segment_that_its_source_has_lost, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_segment_that_names_none_before_it_continues_a_copy, begin,
                                         end),
         cmocka_unit_test_setup_teardown(nothing_is_copied_over_the_log_of_a_node_that_was_started,
                                         begin, end),
