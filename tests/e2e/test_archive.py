@@ -117,6 +117,28 @@ def test_damage_before_freeing():
         wait_until(lambda: state(node).missing_index == 1, "a cold pack of another size is found without a reader")
 
 
+def test_stub_of_a_replaced_copy():
+    """a stub that a crash has left beside the one of its pack's new copy is removed before a reader meets it"""
+    bucket = pathlib.Path(WORK, "twice")
+    node = Node("twice", **EAGER, archive__url=str(bucket))
+    with node:
+        freed(node, send(node, "one"))
+    pattern = "log/%016x-*.stub" % 1
+    stale, = pathlib.Path(node.data).glob(pattern)
+    data = stale.read_bytes()
+    for path in list(bucket.glob("*/%020d-*-c0.*" % 1)):
+        if ".recent" not in path.name:
+            path.with_name(path.name.replace("-c0.", "-c1.")).write_bytes(
+                path.read_bytes().replace(b"-c0.", b"-c1.") if path.suffix == ".json" else path.read_bytes())
+            path.unlink()
+    with node:
+        wait_until(lambda: not stale.exists(), "the stub of the new copy replaces it")
+    stale.write_bytes(data)
+    with node:
+        wait_until(lambda: not stale.exists(), "it is removed again")
+        expect_events(node, "one")
+
+
 def test_packs_vanish():
     """records whose objects are all gone are listed as missing, and a pack that is put back serves at once"""
     bucket = pathlib.Path(WORK, "vanishing")

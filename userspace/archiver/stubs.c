@@ -17,11 +17,16 @@ struct match {
     struct archiver *a;
     struct disk *disk;
     bool all;
-    enum { STUB_FOUND = 1, STUB_HIDES_LOSS = 2 } * found; /* for each object of the catalog */
+    enum { STUB_FOUND = 1, STUB_IS_STALE = 2 } * found; /* for each object of the catalog */
     int ours, stubs;
     uint64_t from; /* the lowest first record of a stub */
     uint64_t end;  /* of the stubs that follow the log's beginning without a gap */
 };
+
+static bool has_range(const struct catalog *c, size_t i, const struct pack_name *name)
+{
+    return i < c->n && c->at[i].first == name->first && c->at[i].last == name->last;
+}
 
 /* The object of exactly this range that is known to have the stub, or NULL. If two seem to have
  * it, the stub of one has replaced the other's. */
@@ -30,8 +35,7 @@ static struct catalog_object *known(const struct catalog *c, const struct pack_n
     const struct catalog_object range = { .first = name->first, .last = name->last };
     struct catalog_object *o = NULL;
 
-    for (size_t i = catalog_position(c, &range);
-         i < c->n && c->at[i].first == name->first && c->at[i].last == name->last; i++) {
+    for (size_t i = catalog_position(c, &range); has_range(c, i, name); i++) {
         if (c->at[i].notes.has_stub && o != NULL)
             return NULL;
         o = c->at[i].notes.has_stub ? &c->at[i] : o;
@@ -57,6 +61,7 @@ static int match_stub(void *arg, const struct pack_name *name)
 {
     struct match *m = arg;
     struct archiver *a = m->a;
+    const struct catalog_object range = { .first = name->first, .last = name->last };
     struct catalog_object named, *o = m->all ? NULL : known(&a->catalog, name);
     char text[STUB_LOCATOR_BYTES];
     struct locator l;
@@ -73,7 +78,7 @@ static int match_stub(void *arg, const struct pack_name *name)
         o = named.last == name->last ? catalog_find(&a->catalog, &named) : NULL;
         /* It is written again even beside one that has the mark, since readers take either. */
         if (o != NULL && o->has[CATALOG_LOST] && l.object.thaw != BUCKET_LOST) {
-            m->found[o - a->catalog.at] |= STUB_HIDES_LOSS;
+            m->found[o - a->catalog.at] |= STUB_IS_STALE;
             o = NULL;
         }
         pthread_mutex_lock(&a->job.thread.lock);
@@ -87,6 +92,10 @@ static int match_stub(void *arg, const struct pack_name *name)
         (void)stub_remove(m->disk, name);
         return 0;
     }
+    /* A crash may leave the stub of a replaced copy beside the new one, which is written again. */
+    for (size_t i = catalog_position(&a->catalog, &range);
+         (o == NULL || !catalog_is_good(o)) && has_range(&a->catalog, i, name); i++)
+        m->found[i] |= &a->catalog.at[i] != o ? STUB_IS_STALE : 0;
     if (o != NULL)
         m->found[o - a->catalog.at] |= STUB_FOUND;
     if (name->first <= m->end + 1)
