@@ -304,6 +304,17 @@ def test_pruned_beginning():
     incomplete("beginning", "query", "--dir", str(bucket))
 
 
+def test_lost_before_its_removal():
+    """a pack that is lost in front of the log's beginning keeps nobody from the later ones"""
+    bucket, packs = as_directory("overtaken")
+    packs[1].unlink()
+    incomplete("gap", "query", "--dir", bucket)
+    pathlib.Path(bucket, "first.json").write_text('{"first": %d}' % (int(packs[1].name.split("-")[1]) + 1))
+    expect_equal(sluice("query", "--dir", bucket, "--count"), "200\n", "the events of the log")
+    restore(bucket, "overtaken-restored", "--verify")
+    expect_equal(sluice("query", "--dir", path("overtaken-restored"), "--count"), "200\n", "the restored events")
+
+
 def test_stale_note():
     """the note of a prune that the log does not have, as after a failover that took it back, hides no loss"""
     bucket = pathlib.Path(path("stale-bucket"))

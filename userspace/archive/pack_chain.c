@@ -10,6 +10,7 @@
 
 #include "base/alloc.h"
 #include "base/text_fault.h"
+#include "cluster/disk/stub.h"
 
 #define FAIL(c, code, ...) text_fail((c)->call.why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
@@ -238,18 +239,47 @@ static int follow(struct walk *w)
     return 0;
 }
 
+static int walk_from(struct walk *w, uint64_t since)
+{
+    pack_chain_fini(w->chain);
+    w->end = since > 0 ? since - 1 : 0;
+    while (w->from < w->catalog.n && !counts(w, &w->catalog.at[w->from]))
+        w->from++;
+    if (w->from == w->catalog.n)
+        return 0;
+    w->end = w->catalog.at[w->from].first - 1;
+    return follow(w) ?: note_lost(w, since);
+}
+
+static int remove_stub(void *disk, const struct pack_name *name) { return stub_remove(disk, name); }
+
+/* A pack in front of the log's first record may be lost before the leader has given it up. */
+static int pass_pruned(struct walk *w, uint64_t since)
+{
+    struct pack_chain *c = w->chain;
+    bool has_kept = false;
+    uint64_t first;
+    int e = pack_chain_find_first(c, &w->catalog, UINT64_MAX, &first);
+
+    if (e < 0 || first <= MAX(since, w->end + 1))
+        return 0; /* the break is told */
+    CATALOG_EACH (o, &w->catalog)
+        has_kept |= o->last >= first && counts(w, o);
+    if (!has_kept)
+        return 0;
+    e = w->stubs != NULL ? stub_list(w->stubs, remove_stub, w->stubs) : 0;
+    return e < 0 ? FAIL(c, e, "cannot remove a stub: %s", strerror(-e)) : walk_from(w, first);
+}
+
 int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs)
 {
-    struct walk w = { c, .stubs = stubs, .end = since > 0 ? since - 1 : 0 };
-    int e = catalog_list(&w.catalog, c->bucket, &c->call, 0);
+    struct walk w = { c, .stubs = stubs };
+    int e;
 
     pack_chain_fini(c);
-    while (w.from < w.catalog.n && !counts(&w, &w.catalog.at[w.from]))
-        w.from++;
-    if (e == 0 && w.from < w.catalog.n) {
-        w.end = w.catalog.at[w.from].first - 1;
-        e = follow(&w) ?: note_lost(&w, since);
-    }
+    e = catalog_list(&w.catalog, c->bucket, &c->call, 0) ?: walk_from(&w, since);
+    if (e == 0 && c->is_broken && !c->is_selection && c->links_max == 0)
+        e = pass_pruned(&w, since);
     if (e == 0)
         note_cut(&w);
     catalog_fini(&w.catalog);

@@ -54,8 +54,9 @@ struct pack_chain {
 };
 
 /* Begins with the oldest pack that has the record `since`, or a later one. A gap, a damaged pack or
- * a cut one ends the chain, and is no error. `stubs` gets a stub of each pack that is not recent,
- * whose sections stay in the bucket. It may be NULL. */
+ * a cut one ends the chain, and is no error. If that is in front of the log's first record, the
+ * chain begins there instead. `stubs` gets a stub of each pack that is not recent, whose sections
+ * stay in the bucket. It may be NULL. */
 int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs);
 void pack_chain_fini(struct pack_chain *c);
 
