@@ -44,7 +44,7 @@ int log_prune(struct log *l, const struct log_origin *base)
     if (list->n < 2 || list->at[0].first > base->index)
         return 0;
     assert(list->at[1].first <= base->index + 1);
-    if (segment_is_in_pack(&list->at[0]) && l->packs_pruned < base->index) {
+    if (l->packs_pruned < base->index) { /* the list does not tell of a damaged pack */
         l->packs_pruned = base->index;
         e = tiers_prune(l->disk, base->index);
     }

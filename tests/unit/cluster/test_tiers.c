@@ -529,6 +529,19 @@ static void a_new_pack_is_read_while_the_damaged_one_is_still_there(void **state
         assert_int_equal(read_record(i), 0);
 }
 
+/* Readers would take it for the first local file, and look for no archived record after it. */
+static void a_damaged_pack_goes_with_the_segments_that_stand_in_for_it(void **state)
+{
+    char name[PACK_FILE_NAME_BYTES];
+
+    pack_name_format(&(struct pack_name){ .first = 1, .last = 10, .id = 1 }, name);
+    t.disk->ops->close(t.disk, t.disk->ops->open(t.disk, name, true));
+    assert_int_equal(reopen(), RECORDS);
+    assert_int_equal(files(".pack", NULL), 1);
+    write_base(25);
+    assert_int_equal(files(".pack", NULL), 0);
+}
+
 static void only_readers_see_archived_records_and_never_a_shorter_log(void **state)
 {
     const char *stub;
@@ -735,6 +748,7 @@ int main(void)
         TEST(a_missing_pack_is_damage_to_readers_wherever_it_was),
         TEST(the_first_pack_is_missed_also_after_a_base_and_as_the_only_one),
         TEST(a_new_pack_is_read_while_the_damaged_one_is_still_there),
+        TEST(a_damaged_pack_goes_with_the_segments_that_stand_in_for_it),
         TEST(only_readers_see_archived_records_and_never_a_shorter_log),
         TEST(the_owner_frees_and_reads_packs_without_reading_the_directory),
         TEST(a_brief_list_has_one_entry_for_a_stub_and_does_not_open_it),
