@@ -26,7 +26,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "archiver/archiver.h"
+#include "archiver/archiver_private.h"
 #include "archiver/holdings/holdings.h"
 #include "cluster/disk/packed.h"
 #include "cluster/disk/stub.h"
@@ -479,11 +479,14 @@ static void ask(struct sim_node *n, unsigned kind, const char *name, sluice_v1_A
 void archive_check_end(struct sim_node *n)
 {
     static sluice_v1_ArchiveResponse list, answer;
-    /* The node may not have listed the pack that was recorded last. */
-    const uint64_t archived = MIN(n->c->engine->begins.archived, archive_status(n)->safe_index);
-    uint64_t end = archive_beginning() - 1;
+    uint64_t archived, end;
 
-    machine_enter(n);
+    while (pthread_mutex_trylock(&n->archiver->stub_lock) != 0) /* the operator is no fiber */
+        sim_step();
+    pthread_mutex_unlock(&n->archiver->stub_lock);
+    /* The node may not have listed the pack that was recorded last. */
+    archived = MIN(n->c->engine->begins.archived, archive_status(n)->safe_index);
+    end = archive_beginning() - 1;
     ask(n, KIND(LIST), "", &list);
     for (const sluice_v1_ArchivePack *p = list.packs; p < list.packs + list.packs_count; p++) {
         if (p->state != STATE(VERIFIED) || p->is_recent || p->last <= end)
