@@ -31,9 +31,10 @@ def write(name, text, encoding="utf-8"):
     return path
 
 
-def run(*args, code=0):
+def run(*args, code=0, stdin=None):
     done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, *args],
-                          capture_output=True, text=True, timeout=WAIT_S, env=dict(os.environ, XDG_STATE_HOME=WORK))
+                          input=stdin, capture_output=True, text=True, timeout=WAIT_S,
+                          env=dict(os.environ, XDG_STATE_HOME=WORK))
     assert done.returncode == code, done.stderr
     return done
 
@@ -412,17 +413,38 @@ def test_what_happens_to_an_order_is_no_trade_by_the_printed_mapping_either(text
     assert pick(stored("--order", "log", "--source", source), "id", "price") == pick(direct, "id", "price")
 
 
-@pytest.mark.parametrize("before", [0, 20000])
-def test_no_mapping_is_printed_if_a_volume_has_changed_places_with_its_worth(before):
-    def dry_run(*cells):
-        rows = [f"{MS + 60000 * i},BTCUSD,100,110,90,105,{c}" for i, c in enumerate(cells)]
-        path = write("worth", "\n".join([",".join(RECORD) + ",Volume USD"] + rows))
-        return run(path, "--dry-run", "--bar-length", "1m").stdout
+WORTHS = [(2, 200), (300, 3), (7, 0), (None, 5), (0.4, 1e-5), (4, 400), (6, None)]
+VOLUMES = [2, 3, 0, 5, D("0.00001"), 4, 6]
 
-    usual = ["2,200"] * before
-    assert "\nfields:" in dry_run(*usual, "3,300")
-    out = dry_run(*usual, "300,3", "2,200")
-    assert "# No mapping reads this file" in out and not re.search("(?m)^[^#]", out.strip()), out
+
+def worths(pairs, is_json):
+    records = [{**RECORD, "unix": MS + 60000 * i, "Volume BTC": a, "Volume USD": b} for i, (a, b) in enumerate(pairs)]
+    return "\n".join(map(json.dumps, records)) if is_json else table(records).replace("None", "")
+
+
+@pytest.mark.parametrize("is_json", [False, True])
+def test_the_mapping_for_a_pipe_finds_a_volume_that_changes_places_with_its_worth_later(is_json):
+    options = "--bar-length", "1m", "--source", next(sources)
+    mapping = write("pipe.yaml", run("-", "--dry-run", *options, stdin=worths(WORTHS[:1], is_json) + "\n").stdout)
+    path = write("worth", worths(WORTHS, is_json))
+    said = send(path, "--format", mapping)[1]
+    assert pick(stored(*options[2:]), "volume") == VOLUMES
+    assert f"line {3 - is_json}: warning: the volume and its worth" in said, said
+    assert send(path, *options)[0]["duplicates"] == len(WORTHS)
+
+
+@pytest.mark.parametrize("before", [0, 3000])
+def test_flat_json_has_its_volume_where_it_has_changed_places_with_its_worth(before):
+    events, said = load(write("worth", worths(WORTHS[:1] * before + WORTHS, True)), "--bar-length", "1m")
+    assert pick(events, "volume") == [2] * before + VOLUMES
+    assert f"line {before + 2}: warning: the volume and its worth" in said, said
+
+
+def test_a_mapping_without_the_worth_is_obeyed():
+    path = write("worth", worths(WORTHS[:2], True))
+    text = run(path, "--dry-run", "--bar-length", "1m").stdout
+    mapping = write("own.yaml", re.sub(', worth: "[^"]*"', "", text))
+    assert pick(shown(path, "--format", mapping), "volume") == [2, 300]
 
 
 @pytest.mark.parametrize("column, cell, differs", [

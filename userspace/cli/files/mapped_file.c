@@ -52,7 +52,7 @@ static int result_take(void *arg, const struct mapped *r)
         f->skipped = r->why;
         return 0;
     }
-    f->lacks_volume |= r->lacks_volume;
+    f->notices |= r->notices;
     if (f->bytes == 0 && f->queue_end == 0 && r->why == NULL && r->bytes <= f->cap) {
         memcpy(f->to, r->event, r->bytes);
         f->bytes = r->bytes;

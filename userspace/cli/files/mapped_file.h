@@ -27,7 +27,7 @@ struct mapped_file {
     const char *bare;    /* why `invalid: store` took that event without its detail, or NULL */
     char *queue;         /* further results of the record that was read last */
     size_t queue_at, queue_end, queue_room;
-    bool lacks_volume; /* a bar so far had none */
+    unsigned notices; /* of all events so far */
     bool has_ended;
     int failure; /* of the reader, after the queue */
     char id[96]; /* the first one of the context, and room for a number */

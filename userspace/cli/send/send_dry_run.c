@@ -75,18 +75,9 @@ static void event_print(const struct send_events *e, const struct send_batch *ba
     comment_print(where, text, n > 0 ? (size_t)n : 0);
 }
 
-static bool has_swapped(const struct send_events *e)
-{
-    return (e->notices_said & CSV_NOTICE_SWAPPED) != 0;
-}
-
-/* Returns false if one of the first rows is bad. A table with a volume and its worth is read on,
- * since the rows that have them in each other's places are often the last ones. A pipe may
- * have no end. */
+/* Returns false if one of the first rows is bad. */
 static bool events_print(struct send_events *e, struct send_batch *batch)
 {
-    const bool may_swap =
-        e->is_planned && !e->is_json && e->unpack.is_file && e->plan->options.turnover_column > 0;
     bool is_good = true;
     int rc = 1;
 
@@ -97,10 +88,6 @@ static bool events_print(struct send_events *e, struct send_batch *batch)
             event_print(e, batch);
         else if (rc < 0 && rc != -ECANCELED)
             is_good = send_error(false, "%s: %s", e->name, e->error);
-    }
-    while (may_swap && !has_swapped(e) && (rc > 0 || rc == -EINVAL) && !send_is_interrupted()) {
-        batch->n = batch->bytes = 0;
-        rc = send_events_next(e, batch);
     }
     return is_good;
 }
@@ -213,14 +200,10 @@ int send_dry_run(struct send_events *e)
             comment_print("", e->name, strlen(e->name));
             comment_print("", e->kind, strlen(e->kind));
             columns_print(e);
-            e->notices_said &= ~(unsigned)CSV_NOTICE_SWAPPED;
             is_good &= rc > 0 && events_print(e, batch);
-            if (e->is_planned && !has_swapped(e))
+            if (e->is_planned)
                 differences_print(e);
-            if (has_swapped(e))
-                printf("#\n# No mapping reads this file: the volume and its worth have changed "
-                       "places in some rows, and only\n# a direct send notices that.\n");
-            else if (is_first)
+            if (is_first)
                 mapping_print(e);
             is_first = false;
         }

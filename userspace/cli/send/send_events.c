@@ -200,11 +200,11 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
 
         send_source_say(e, event.source, event.source_bytes);
         send_left_out_say(e);
-        if (e->mapped->lacks_volume)
+        if (e->mapped->notices != 0)
             send_notices_say(e, e->is_planned && plan_column(e->plan, "volume") == NULL &&
                                         e->plan->options.volume_column == 0
                                     ? CSV_NOTICE_NO_VOLUME
-                                    : CSV_NOTICE_EMPTY_VOLUME);
+                                    : e->mapped->notices);
         if (*send_market_suffix(e->market) != '\0')
             e->mapped_bytes = send_market_rename(
                 e->market, batch->data + batch->bytes, e->mapped_bytes,

@@ -85,11 +85,6 @@ int send_format_find(struct send_events *e)
     return rc;
 }
 
-static int number_take(void *style, const char *text, size_t bytes, bool is_size, char *to)
-{
-    return (is_size ? number_respell_size : number_respell)(style, text, bytes, to);
-}
-
 struct mapping_context send_format_context(struct send_events *e)
 {
     const struct send_options *o = e->options;
@@ -109,8 +104,7 @@ struct mapping_context send_format_context(struct send_events *e)
         .bar_length = e->plan != NULL ? e->plan->options.bar_length : o->table.bar_length,
         .date_order = o->table.date_order,
         .may_change_unit = e->is_planned && !o->table.has_time_unit,
-        .number = e->numbers.on ? number_take : NULL,
-        .number_arg = &e->numbers,
+        .numbers = e->numbers.on ? &e->numbers : NULL,
     };
 }
 
@@ -134,7 +128,7 @@ static struct mapping_fault first_try(struct send_events *e, struct mapping_cont
     int rc;
 
     c.is_recording = false;
-    c.number = NULL; /* it would remember what it has seen */
+    c.numbers = NULL; /* it would remember what it has seen */
     c.type_of = NULL;
     c.take = first_take;
     c.take_arg = &fault;

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct reading {
@@ -157,4 +158,32 @@ int number_respell_size(struct number_style *s, const char *text, size_t bytes, 
 
     memcpy(to + n, power, strlen(power));
     return n + (int)strlen(power);
+}
+
+double number_roughly(struct number_style s, const char *text, size_t bytes)
+{
+    char number[NUMBER_BYTES_MAX + 3];
+
+    for (; bytes > 0 && (*text == ' ' || *text == '\t'); bytes--)
+        text++;
+    const int n = bytes <= NUMBER_BYTES_MAX ? number_respell_size(&s, text, bytes, number) : 0;
+
+    number[n > 0 ? n : 0] = '\0';
+    return strtod(number, NULL);
+}
+
+/* What was paid for a volume is that volume times a price of the bar. Both may be rounded. */
+static bool is_worth(double worth, double volume, double low, double high)
+{
+    const double rounding = 0.01;
+
+    return worth + rounding >= 0.98 * low * (volume - rounding) &&
+           worth - rounding <= 1.02 * high * (volume + rounding);
+}
+
+bool number_is_swapped(double volume, double worth, double low, double high, bool was_swapped)
+{
+    const bool is = is_worth(volume, worth, low, high);
+
+    return volume > 0 && worth > 0 && is != is_worth(worth, volume, low, high) ? is : was_swapped;
 }

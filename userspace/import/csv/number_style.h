@@ -44,6 +44,11 @@ int number_respell(struct number_style *s, const char *text, size_t bytes, char 
 size_t number_size_bytes(const char *text, size_t bytes);
 /* As number_respell(), but the letter becomes an exponent, for which `to` needs two more bytes. */
 int number_respell_size(struct number_style *s, const char *text, size_t bytes, char *to);
+/* Returns 0 for a text that is no number. */
+double number_roughly(struct number_style s, const char *text, size_t bytes);
+/* CryptoDataDownload has a bar's volume and its worth in each other's places in its older rows. A
+ * row that does not show their order has that of the row before. */
+bool number_is_swapped(double volume, double worth, double low, double high, bool was_swapped);
 
 /* pandas writes whole numbers as 7002.0 if their column has a gap. Returns the bytes without that
  * ending, or all. More than 15 digits keep it, because a double may have changed them. */

@@ -164,41 +164,20 @@ static void notices_add(struct read_csv *r)
 
 /* --- bars ----------------------------------------------------------------------------------- */
 
-/* Returns the cell's number roughly, or 0. */
 static double cell_number(const struct read_csv *r, unsigned i)
 {
-    struct number_style style = r->values.numbers;
-    const char *text = i < r->row.cells ? r->row.text + r->row.cell[i].at : "";
-    char number[NUMBER_BYTES_MAX + 3];
+    const struct csv_cell *c = &r->row.cell[i];
 
-    text += strspn(text, " \t");
-    const int n = strlen(text) <= NUMBER_BYTES_MAX
-                      ? number_respell_size(&style, text, strlen(text), number)
-                      : 0;
-
-    number[n > 0 ? n : 0] = '\0';
-    return strtod(number, NULL);
+    return i < r->row.cells ? number_roughly(r->values.numbers, r->row.text + c->at, c->bytes) : 0;
 }
 
-/* What was paid for a volume is that volume times a price of the bar. Both may be rounded. */
-static bool is_worth(double worth, double volume, double low, double high)
-{
-    const double rounding = 0.01;
-
-    return worth + rounding >= 0.98 * low * (volume - rounding) &&
-           worth - rounding <= 1.02 * high * (volume + rounding);
-}
-
-/* CryptoDataDownload has the two in each other's columns in its older rows. A row that does not
- * show their order has that of the row before. */
 static void volume_cell_choose(struct read_csv *r)
 {
     const unsigned own = r->options.volume_column - 1, other = r->options.turnover_column - 1;
     const double low = cell_number(r, r->low_cell), high = cell_number(r, r->high_cell);
-    const double a = cell_number(r, own), b = cell_number(r, other);
 
-    if (a > 0 && b > 0 && is_worth(a, b, low, high) != is_worth(b, a, low, high))
-        r->is_swapped = is_worth(a, b, low, high);
+    r->is_swapped =
+        number_is_swapped(cell_number(r, own), cell_number(r, other), low, high, r->is_swapped);
     r->volume->cell = r->is_swapped ? other : own;
     r->values.notices |= r->is_swapped ? CSV_NOTICE_SWAPPED : 0;
 }

@@ -132,6 +132,10 @@ static void field_print(FILE *out, const struct plan *p, unsigned i, const char 
         paths_print(out, p, i, field);
     else
         path_print(out, p, c);
+    if (p->options.turnover_column > 0 && strcmp(field, "volume") == 0) {
+        fputs(", worth: ", out);
+        path_print(out, p, &p->survey.column[p->options.turnover_column - 1]);
+    }
     if (is_time)
         clock_print(out, p, c);
     if (strcmp(field, "aggressor") == 0)
@@ -208,10 +212,6 @@ void plan_mapping_print(const struct plan *p, const struct layout *l, const char
     time_print(out, p);
     for (unsigned i = 0; i < p->survey.columns; i++)
         field_print(out, p, i, p->field[i], l->kind == LAYOUT_JSON);
-    if (o->turnover_column > 0)
-        fputs("  # A mapping does not notice rows in which the volume and its worth have changed "
-              "places.\n",
-              out);
     if (o->volume_column > 0)
         field_print(out, p, o->volume_column - 1, "volume", l->kind == LAYOUT_JSON);
     action_print(out, p);

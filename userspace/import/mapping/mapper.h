@@ -16,6 +16,7 @@
 
 #include "base/json/json_scan.h"
 #include "import/csv/local_time.h"
+#include "import/csv/number_style.h"
 #include "import/json/quick_json.h"
 #include "import/mapping/mapping.h"
 
@@ -41,7 +42,7 @@ struct mapped {
      * NULL. */
     const char *why;
     const char *member; /* of a refusal, as in struct mapping_fault */
-    bool lacks_volume;  /* a bar whose record has none */
+    unsigned notices;   /* of a bar: CSV_NOTICE_EMPTY_VOLUME and CSV_NOTICE_SWAPPED */
 };
 
 /* The facts that the records do not have. The mapper borrows it, and the caller may change now_ns
@@ -66,10 +67,7 @@ struct mapping_context {
     const char *bar_length; /* such as 5m, if neither a record nor the file's name has one */
     enum date_order date_order;
     bool may_change_unit; /* a time that does not fit the mapping's unit is read as with `auto` */
-    /* Respells a price or size, such as 1.234,5, in at most two bytes more. Returns how many, or a
-     * negative number if it does not fit. */
-    int (*number)(void *arg, const char *text, size_t bytes, bool is_size, char *to);
-    void *number_arg;
+    struct number_style *numbers; /* of prices and sizes such as 1.234,5; reading settles it */
     uint32_t levels_max; /* a side of one event, if the cluster takes fewer than an event holds */
 
     /* Gets each result in the order of the input. Returns 0, or a negative number to stop. */

@@ -8,6 +8,7 @@
 
 #include "base/decimal.h"
 #include "base/json/json_check.h"
+#include "import/csv/csv_value.h"
 #include "import/csv/row_id.h"
 #include "import/mapping/mapper_private.h"
 
@@ -329,16 +330,20 @@ ssize_t mapper_event_write(struct mapper *x, struct draft *d)
 
 void mapper_event_give(struct mapper *x, struct draft *d, size_t bytes)
 {
-    const bool lacks_volume = d->event.detail == sluice_v1_Event_bar_tag &&
-                              ((d->event.seen & BIT(VOLUME)) == 0 ||
-                               (d->has_default_volume && d->event.decimal[VOLUME].digits == 0));
+    unsigned notices = 0;
 
+    if (d->event.detail == sluice_v1_Event_bar_tag) {
+        notices = x->swapped_input == x->input ? CSV_NOTICE_SWAPPED : 0;
+        if ((d->event.seen & BIT(VOLUME)) == 0 ||
+            (d->has_default_volume && d->event.decimal[VOLUME].digits == 0))
+            notices |= CSV_NOTICE_EMPTY_VOLUME;
+    }
     if (has_content_id(x, d))
         content_id_put(x, &d->event);
     x->events++;
     mapper_give(x, &(struct mapped){ MAPPED_EVENT, d->line, x->written, bytes, d->has_arrival_time,
                                      .why = d->is_bare ? x->left_out.sentence : NULL,
-                                     .lacks_volume = lacks_volume });
+                                     .notices = notices });
 }
 
 static void context_take(struct mapper *x, struct draft *d)

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <xxhash.h>
 
+#include "base/decimal.h"
 #include "import/event_form_private.h"
 #include "import/mapping/mapper_private.h"
 
@@ -51,6 +52,38 @@ static int digest_add(struct mapper *x, const struct json_node *const *part, siz
     XXH128_canonicalFromHash(&all, XXH3_128bits(each, parts * sizeof each[0]));
     text_hex_put(hex, all.digest, sizeof all);
     return made_add(x, "", hex, 2 * sizeof all);
+}
+
+static double price_roughly(const struct decimal *d)
+{
+    return (d->negative ? -1.0 : 1.0) * (double)d->digits / (double)decimal_power(d->scale);
+}
+
+/* Takes the volume from the place of its worth if the bar's prices say so. */
+static int volume_get(struct mapper *x, const struct json_node *root, const struct mapping_field *f,
+                      const char **ret_member, struct text *ret)
+{
+    const struct decimal *d = x->draft->event.decimal;
+    struct number_style style = { .mark = x->mapping->has_decimal_comma ? ',' : '.' };
+    const struct json_node *n[2] = { NULL };
+    double v[2] = { 0 };
+
+    _Static_assert(VOLUME > LOW && VOLUME > HIGH, "fields are read in this order");
+    style = style.mark == '.' && x->context->numbers != NULL ? *x->context->numbers : style;
+    for (unsigned i = 0; i < 2; i++) {
+        if (mapper_try(x, root, i == 0 ? f->parts : f->worth, &n[i]) != NULL &&
+            !mapper_is_nested(n[i]))
+            v[i] = number_roughly(style, mapper_scalar(n[i]).at, mapper_scalar(n[i]).bytes);
+    }
+    const bool is_swapped = number_is_swapped(
+        v[0], v[1], price_roughly(&d[LOW]), price_roughly(&d[HIGH]), x->swapped_input == x->input);
+
+    x->swapped_input = is_swapped ? x->input : 0;
+    *ret_member = (is_swapped ? f->worth : f->parts).at->text;
+    if (!mapper_has_value(n[is_swapped]))
+        return 0;
+    mapper_use(x, n[is_swapped]);
+    return scalar_get(x, n[is_swapped], *ret_member, ret);
 }
 
 /* Makes one value of several. Returns 1, 0 if one of them is missing, or -EINVAL. */
@@ -198,7 +231,7 @@ value_get(struct mapper *x, const struct json_node *root, const struct mapping_f
     if (p != NULL)
         rc = scalar_get(x, n, p->text, ret);
     else if (f->parts.at != NULL)
-        rc = parts_get(x, root, f, ret_member, ret);
+        rc = (f->worth.at != NULL ? volume_get : parts_get)(x, root, f, ret_member, ret);
     if (rc <= 0 || !f->is_changed)
         return rc;
     if (f->keeps_blanks && x->is_table && p != NULL && p->base != BASE_FILE)

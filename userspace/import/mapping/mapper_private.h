@@ -69,7 +69,8 @@ struct mapper {
     int stopped;        /* by `take` */
     bool has_one_event; /* a book cannot be split */
     bool is_table;
-    bool pointed_seen; /* in a field with whole_unit */
+    bool pointed_seen;      /* in a field with whole_unit */
+    uint64_t swapped_input; /* `input`, while its bars have the volume in the place of its worth */
     /* In a recording, an event without a time takes the newest one so far. The objects before the
      * first time are only searched for one, and wait. */
     bool is_recording, is_searching, lacks_time;

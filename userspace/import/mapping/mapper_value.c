@@ -134,7 +134,7 @@ static int number_read(const struct field_value *r, struct decimal *ret)
     struct field_value respelled = { r->x, r->f, r->member, { text, r->v.bytes } };
     int bytes;
 
-    if (c == NULL || (c->number == NULL && !r->x->mapping->has_decimal_comma) ||
+    if (c == NULL || (c->numbers == NULL && !r->x->mapping->has_decimal_comma) ||
         r->v.at == r->f->fallback.at || r->f->values.at != NULL || r->v.bytes + 2 > sizeof text)
         return decimal_read(r, ret);
     if (r->x->mapping->has_decimal_comma) {
@@ -143,8 +143,8 @@ static int number_read(const struct field_value *r, struct decimal *ret)
                                  "has a point, and the mapping says that decimals follow a comma");
         if ((comma = memchr(memcpy(text, r->v.at, r->v.bytes), ',', r->v.bytes)) != NULL)
             *comma = '.';
-    } else if ((bytes = c->number(c->number_arg, r->v.at, r->v.bytes,
-                                  (BIT(r->f->member) & PRICES) == 0, text)) >= 0) {
+    } else if ((bytes = ((BIT(r->f->member) & PRICES) == 0 ? number_respell_size : number_respell)(
+                    c->numbers, r->v.at, r->v.bytes, text)) >= 0) {
         respelled.v.bytes = (uint32_t)bytes;
     } else {
         return mapper_misfit(r, "is ambiguous, or not spelled like the other numbers of the file; "

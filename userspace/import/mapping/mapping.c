@@ -333,7 +333,7 @@ bool mapping_is_extended(const struct mapping *m) { return m->is_extended; }
 
 bool mapping_needs_finish(const struct mapping *m)
 {
-    return m->has_in_id || m->has_other_switch || m->input == MAPPING_EVENTBRIDGE;
+    return m->has_volume_key || m->has_other_switch || m->input == MAPPING_EVENTBRIDGE;
 }
 
 bool mapping_walks_lists(const struct mapping *m) { return m->walks_lists; }

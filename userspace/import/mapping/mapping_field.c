@@ -64,12 +64,13 @@ enum key {
     KEY_BITS,
     KEY_OTHERWISE,
     KEY_IN_ID,
+    KEY_WORTH,
 };
 static const char *const keys[] = {
     "from",    "value", "default", "join",       "separator",  "digest", "values", "optional",
     "unit",    "round", "zone",    "fixed_zone", "date_order", "price",  "size",   "orders",
     "side",    "same",  "date",    "until",      "whole_unit", "empty",  "none",   "trim",
-    "extract", "upper", "split",   "bits",       "otherwise",  "in_id"
+    "extract", "upper", "split",   "bits",       "otherwise",  "in_id",  "worth"
 };
 
 static bool is_time(const struct mapping_field *f)
@@ -115,6 +116,7 @@ static bool key_fits(const struct mapping_field *f, enum key key)
     case KEY_UNTIL:
         return f->member == LENGTH;
     case KEY_IN_ID:
+    case KEY_WORTH:
         return f->member == VOLUME;
     case KEY_EMPTY:
         return unchanged_place(f) != 0;
@@ -243,10 +245,11 @@ static int key_read(struct compiler *c, struct mapping_field *f, enum key key,
     case KEY_DATE:
     case KEY_SAME:
         return compiler_paths_read(c, n, within, key == KEY_DATE ? &f->date : &f->same);
+    case KEY_WORTH:
+        return compiler_paths_read(c, n, within, &f->worth);
     case KEY_IN_ID:
         i = compiler_bool_read(c, n, &c->m->id_lacks_volume);
         c->m->id_lacks_volume = !c->m->id_lacks_volume;
-        c->m->has_in_id = true;
         return i;
     case KEY_EMPTY:
         f->unchanged = unchanged_place(f);
@@ -319,6 +322,12 @@ static int field_check(struct compiler *c, struct mapping_field *f, const struct
         return REFUSE_KEY(c, value, "value is a constant; beside a path, write default");
     if (value == NULL && !has_path && f->member != ORDERS)
         return REFUSE(c, n, "%s needs one of from, value, join and digest", f->name);
+    if (f->worth.at != NULL) { /* read like a join, which costs other fields nothing */
+        if (f->from.at == NULL || f->parts.at != NULL)
+            return REFUSE(c, n, "worth needs from, without join");
+        f->parts = f->from;
+        f->from = (struct mapping_paths){ 0 };
+    }
     if (f->round != TEXT_EXACT && f->unit != 0) {
         f->round -= f->unit; /* a number is rounded as it is written */
         c->m->is_extended = true;
@@ -362,6 +371,7 @@ static int field_read(struct compiler *c, struct mapping_field *f, const struct 
         if (!key_fits(f, (enum key)key))
             return REFUSE_KEY(c, k, "the field %s does not take %s", f->name, k->name);
         c->m->is_extended |= key >= KEY_SIDE;
+        c->m->has_volume_key |= key >= KEY_IN_ID;
         if (key_read(c, f, (enum key)key, k, within) < 0)
             return -EINVAL;
         c->in_level = f->in_level;

@@ -97,6 +97,7 @@ struct mapping_field {
     bool may_lack;               /* a level's price: without it there is no level */
     struct local_time local;     /* times */
     struct mapping_paths date;   /* times of day */
+    struct mapping_paths worth;  /* a volume; its own paths are in `parts` then */
     struct mapping_field *level; /* levels: LEVEL_FIELDS of them */
     bool is_numbered, has_sides; /* levels */
     struct mapping_paths same;   /* levels: rows are one book while these stay the same */
@@ -147,7 +148,7 @@ struct mapping {
     bool is_extended;    /* see mapping.h for these three */
     bool walks_lists;
     bool has_bars, has_content_ids, has_row_ids, has_decimal_comma;
-    bool has_in_id, id_lacks_volume;
+    bool has_volume_key, id_lacks_volume;
     bool has_other_switch; /* a switch is not spelled true or false, but like on or 1 */
     bool reads_whole_row;  /* as a JSON object */
     bool needs_symbol, needs_date, needs_zone;
