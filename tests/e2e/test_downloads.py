@@ -392,6 +392,12 @@ def test_a_mapped_cell_may_have_lines_that_are_no_rows(note):
     assert pick(load(path, "--format", write("own.yaml", OWN))[0], "attributes") == [{"n": note}, {"n": "c"}]
 
 
+def test_no_row_of_texts_is_taken_for_the_header():
+    mapping = "input: csv\nfields: {type: {value: trade}, symbol: a, price: {value: 1}, attributes.b: b}\n"
+    events, _ = load(write("texts.csv", "a,b\nK,x\nL,y\nM,z"), "--format", write("texts.yaml", mapping))
+    assert pick(events, "symbol") == ["K", "L", "M"]
+
+
 ACTIONS = [{"time": MS + i, "symbol": "A", "price": i + 1, "size": 1, "Action": a} for i, a in enumerate("TACMRFT")]
 
 

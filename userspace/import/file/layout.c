@@ -121,6 +121,9 @@ static void trial_judge(struct trial *t)
         if (s->filled < 2 || s->has_stamp ||
             (s->names < 2 && (s->values > 0 || 2 * s->filled < t->cells)))
             continue;
+        /* In a table of texts alone, every row looks like a header, and a ticker like a name. */
+        if (t->cells == 0 && t->first != NULL && s->names < 2 && s->filled <= t->first->filled)
+            continue;
         if (t->first == NULL || s->names > t->first->names ||
             (s->names == t->first->names && s->names < 2 && s->filled >= t->first->filled))
             t->first = s;
