@@ -1,5 +1,8 @@
 """archive_rig.py - what the tests of the archive share: nodes with a bucket, and waiting for their uploads."""
+import ctypes
+import functools
 import os
+import struct
 
 from sluice_node import WORK, ev, expect_equal, stored, trade, wait_until
 
@@ -28,6 +31,36 @@ def send_large(node, source, records):
     for _ in range(records):
         index = stored(node.port, [trade(source, os.urandom(60), i) for i in range(LARGE)]).index
     return index
+
+
+def packs_of(bucket):
+    return sorted((*map(int, p.name.split("-")[:2]), p) for p in bucket.glob("packs/*.pack"))
+
+
+@functools.cache
+def crc_of_byte(n):
+    for _ in range(8):
+        n = n >> 1 ^ (0x82F63B78 if n & 1 else 0)
+    return n
+
+
+def crc32c(data, crc=0):
+    crc ^= 0xFFFFFFFF
+    for byte in data:
+        crc = crc_of_byte((crc ^ byte) & 0xFF) ^ crc >> 8
+    return crc ^ 0xFFFFFFFF
+
+
+def drop_state(path):
+    """Makes a plain pack one without the section "base", as earlier releases could upload it (pack_format.h)."""
+    zstd, data, size = ctypes.CDLL("libzstd.so.1"), path.read_bytes(), ctypes.c_size_t
+    offset, packed, plain = struct.unpack_from("<QII", data, len(data) - 136)
+    directory, out = ctypes.create_string_buffer(plain), ctypes.create_string_buffer(plain + 1024)
+    expect_equal(zstd.ZSTD_decompress(directory, size(plain), data[offset:], size(packed)), plain, "the directory")
+    renamed = directory.raw.replace(b"base".ljust(16, b"\0"), b"none".ljust(16, b"\0"))
+    packed = zstd.ZSTD_compress(out, size(len(out)), renamed, size(plain), 1)
+    trailer = struct.pack("<QIII", offset, packed, plain, crc32c(out[:packed])) + data[-116:-12]
+    path.write_bytes(data[:offset] + out[:packed] + trailer + struct.pack("<I", crc32c(trailer)) + data[-8:])
 
 
 def state(node):

@@ -1,6 +1,5 @@
 """test_packs.py - real nodes turn their sealed segments into packs, and all readers, repairs and copies go on as
 before."""
-import functools
 import glob
 import hashlib
 import json
@@ -11,7 +10,7 @@ import signal
 import struct
 import time
 
-from archive_rig import freed, send, state
+from archive_rig import crc32c, freed, send, state
 from kept_node import answers_of, events_of, read_to_end, subscribed
 from rule_rig import put, reaches
 from sluice_cluster import Cluster
@@ -440,20 +439,6 @@ def test_new_node():
     new.insist("cluster", "transfer", "4")
     expect_equal(stored(new.port, batches[3]).duplicates, 150, "duplicates")
     cluster.stop()
-
-
-@functools.cache
-def crc_of_byte(n):
-    for _ in range(8):
-        n = n >> 1 ^ (0x82F63B78 if n & 1 else 0)
-    return n
-
-
-def crc32c(data, crc=0):
-    crc ^= 0xFFFFFFFF
-    for byte in data:
-        crc = crc_of_byte((crc ^ byte) & 0xFF) ^ crc >> 8
-    return crc ^ 0xFFFFFFFF
 
 
 def forge(data, old, new):

@@ -12,7 +12,8 @@ import threading
 
 import pytest
 
-from archive_rig import EAGER, archived, expect_events, freed, in_store, send, state
+from archive_rig import (EAGER, LARGE, archived, drop_state, expect_events, freed, in_store, packs_of, problem, send,
+                         send_large, state)
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, expect, expect_equal, stored, trade, wait_until
@@ -313,6 +314,75 @@ def test_lost_before_its_removal():
     expect_equal(sluice("query", "--dir", bucket, "--count"), "200\n", "the events of the log")
     restore(bucket, "overtaken-restored", "--verify")
     expect_equal(sluice("query", "--dir", path("overtaken-restored"), "--count"), "200\n", "the restored events")
+
+
+def lead(cluster, n):
+    cluster[n].insist("cluster", "transfer", str(n))
+    wait_until(lambda: cluster.leader() is cluster[n], "it leads")
+    return cluster[n]
+
+
+def test_newest_pack_without_state():
+    """its state is folded from earlier packs, although it begins inside one of their segments"""
+    bucket = pathlib.Path(path("stateless-bucket"))
+    cluster = Cluster("stateless", tls=False, archive__url=str(bucket), archive__pack_bytes="64KiB",
+                      **{**EAGER, "archive__delay_s_max": 3600})
+    cluster[2].configure({**cluster[2].keys, "log.segment_bytes": "1500KiB"})
+    cluster.start()
+    cluster.init()
+    send_large(lead(cluster, 1), "large", 18)
+    cluster[1].cli("config", "set", "region.wait_ms", "1234")
+    freed(cluster[1], send_large(cluster[1], "large", 12) - 15)
+    freed(cluster[2], send_large(lead(cluster, 2), "large", 70) - 50)
+    cluster.stop()
+    packs = packs_of(bucket)
+    newest = next(b for a, b in zip(packs, packs[1:]) if a[0] < b[0] <= a[1] < b[1])
+    for file in bucket.glob("*/*-*"):
+        if int(file.name.split("-")[1]) > newest[1]:
+            file.unlink()
+
+    def result(name):
+        said = restore(str(bucket), name, "--verify", keys=None)
+        sluice("archive", "drill", str(bucket), keys=None)
+        base = pathlib.Path(path(name), "log/base").read_bytes()
+        return said, base, sluice("query", "--dir", str(bucket), "--count", keys=None)
+    whole = result("folded-0")
+    for i, pack in enumerate(reversed([p for p in packs if 1 < p[0] <= newest[0]])):  # at last, from record 1 on
+        drop_state(pack[2])
+        expect(result("folded-%d" % (i + 1)) == whole, "another restore without the state of", pack)
+
+
+def test_recent_packs_of_two_leaders():
+    """they meet at a seal, but the second leader's segment before it began elsewhere"""
+    bucket = path("seal-bucket")
+    cluster = Cluster("seal", tls=False, archive__url=bucket, **{**EAGER, "archive__local_days": 30})
+    cluster[1].configure({**cluster[1].keys, "log.segment_bytes": "4MiB"})
+    cluster.start()
+    cluster.init()
+    archived(cluster[1], send_large(lead(cluster, 1), "large", 25))
+    archived(cluster[2], send(lead(cluster, 2), "later"))
+    cluster.stop()
+    restore(bucket, "seal-restored", "--verify", keys=None)
+    expect_equal(int(sluice("query", "--dir", path("seal-restored"), "--count", keys=None)), 25 * LARGE + 200, "events")
+
+
+def test_no_state_left():
+    """the leader says so if retention has removed the last pack with a state"""
+    bucket = pathlib.Path(path("no-state-bucket"))
+    node = Node("no-state", **EAGER, archive__url=str(bucket))
+    with node:
+        freed(node, send(node, "first"))
+        freed(node, second := send(node, "second"))
+    node.configure({**node.keys, "archive.delay_s_max": 3600, "log.segment_age_s_max": 3600, "log.scrub_pause_s": 1})
+    with node:
+        node.insist("log", "prune", "--before", str(second), "--yes")
+        wait_until(lambda: all(p[1] >= second for p in packs_of(bucket)), "the first packs are removed")
+        archived(node, state(node).first_local_index - 1)
+    for pack in packs_of(bucket):
+        drop_state(pack[2])
+    refused(str(bucket), "lacks the state", keys=None)
+    with node:
+        problem(node, "lack a state")
 
 
 def test_stale_note():

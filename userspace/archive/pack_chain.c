@@ -18,8 +18,9 @@ struct walk {
     struct pack_chain *chain;
     struct catalog catalog;
     struct disk *stubs;
-    uint64_t end; /* the chain's last record so far */
-    size_t from;  /* no object before this one has a later record */
+    uint64_t end;     /* the chain's last record so far */
+    uint64_t segment; /* the first record of its last segment */
+    size_t from;      /* no object before this one has a later record */
 };
 
 #define EACH_UP_TO(o, w, index)                                                                    \
@@ -117,6 +118,7 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
                     uint64_t time_ns)
 {
     const struct pack *p = r->pack;
+    const struct pack_segment *s = pack_segment_of(p, w->end + 1);
     struct pack_chain *c = w->chain;
 
     if (!ALLOC_GROW(c->at, c->room, c->n + 1))
@@ -126,11 +128,12 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
         p->range,
         w->end + 1,
         time_ns,
-        .cuts_segment = pack_segment_of(p, w->end + 1)->range.first <= w->end,
+        .cuts_segment = s->range.first <= w->end || s->previous_first > w->segment,
         .has_base = o->first == 1 || pack_section_of(p, o->first, CATALOG_BASE_SECTION) != NULL,
         .is_frozen = r->object.thaw != BUCKET_READABLE && !o->has[CATALOG_LOST],
     };
     w->end = o->last;
+    w->segment = p->segment[p->segments - 1].range.first;
     return w->stubs != NULL && !o->is_recent
                ? pack_chain_write_file(c, w->stubs, r, p->directory_offset)
                : 0;

@@ -28,8 +28,8 @@ struct pack_chain_link {
     struct catalog_object object;
     struct pack_range range;
     uint64_t new_first, new_time_ns; /* of its first record that the link before it lacks */
-    bool has_base;                   /* a log can begin with it */
-    bool cuts_segment;               /* the link before it ends inside one of its segments */
+    bool has_base;                   /* it has the state before it, or needs none */
+    bool cuts_segment;               /* its segments do not continue those of the link before it */
     bool is_frozen;
 };
 
@@ -62,6 +62,8 @@ void pack_chain_fini(struct pack_chain *c);
 
 /* The first link that a log which ends in the link `last` has to hold itself. */
 size_t pack_chain_first_local(const struct pack_chain *c, size_t last);
+/* The state before `link` is folded from that of the link returned, if that has one. */
+size_t pack_chain_state_link(const struct pack_chain *c, size_t link);
 /* Makes a log of the links first..last, as local packs after a base. The base says that the links
  * before them are archived. */
 int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, size_t last);

@@ -13,6 +13,7 @@
 #include "cluster/copy/copy.h"
 #include "cluster/disk/stub.h"
 #include "cluster/snapshot/checkpoint.h"
+#include "store/state/saved.h"
 
 #define FAIL(c, code, ...) text_fail((c)->call.why, BUCKET_WHY_BYTES, code, __VA_ARGS__)
 
@@ -79,36 +80,88 @@ size_t pack_chain_first_local(const struct pack_chain *c, size_t last)
     while (lowest > 0 && !c->at[lowest - 1].object.has[CATALOG_LOST] &&
            !c->at[lowest - 1].is_frozen)
         lowest--;
-    while (lowest > 0 && lowest < last && !c->at[lowest].has_base)
+    while (lowest < last && !c->at[lowest].has_base)
         lowest++;
     first = lowest;
     while (first < last && !c->at[first].object.is_recent)
         first++;
     for (size_t i = first + 1; i <= last; i++)
         first = c->at[i].cuts_segment ? i : first;
-    while (first > 0 && !c->at[first].has_base)
-        first--;
     return first;
 }
 
-static int write_base(struct pack_chain *c, struct disk *d, struct object_reader *r)
+size_t pack_chain_state_link(const struct pack_chain *c, size_t link)
+{
+    size_t i = link;
+
+    while (i > 0 && !c->at[i - 1].object.has[CATALOG_LOST] &&
+           (!c->at[i].has_base || c->at[i].range.first > c->at[link].range.first))
+        i--;
+    return i;
+}
+
+struct folding {
+    struct cluster_checkpoint *state;
+    uint64_t end; /* the first record that it leaves out */
+};
+
+/* A record that fails leaves the state short. */
+static void fold_record(void *arg, const struct pack_record *r)
+{
+    static const struct cluster_app app = { .fold = saved_fold };
+    const struct folding *f = arg;
+    sluice_v1_Checkpoint *m = &f->state->message;
+
+    if (r->record.index != m->index + 1 || r->record.index >= f->end ||
+        checkpoint_fold(&app, f->state, &r->record, r->payload) < 0)
+        return;
+    m->index = r->record.index;
+    m->term = r->record.term;
+    m->record_time_ns = r->record.time_ns;
+}
+
+static int read_state(struct pack_chain *c, struct object_reader *r, struct cluster_checkpoint *k)
 {
     const struct pack_range *range = &r->pack->range;
-    struct cluster_checkpoint *k = calloc(1, sizeof *k);
-    struct log_base base = { .state = NULL };
     void *state = NULL;
     size_t bytes = 0;
-    int e = k != NULL ? object_read_base(r, &state, &bytes) : written(c, r, -ENOMEM);
+    int e = object_read_base(r, &state, &bytes);
 
     if (e == 0 && (checkpoint_decode(state, bytes, k) < 0 || k->message.index + 1 != range->first ||
                    memcmp(k->message.digest, range->before, SHA256_BYTES) != 0))
         e = FAIL(c, -EILSEQ, "%s has a state that does not fit its records", r->object.name);
+    free(state);
+    return e;
+}
+
+/* Earlier releases have uploaded packs without a state, if the nodes had different segments. */
+static int write_base(struct pack_chain *c, struct disk *d, struct object_reader *r, size_t link)
+{
+    const struct pack_range *range = &r->pack->range;
+    const size_t from = pack_chain_state_link(c, link);
+    struct cluster_checkpoint *k = calloc(1, sizeof *k);
+    const struct pack_visitor folder = { fold_record, &(struct folding){ k, range->first } };
+    struct log_base base = { .state = NULL };
+    int e = k == NULL ? written(c, r, -ENOMEM) : from == link ? read_state(c, r, k) : 0;
+
+    for (size_t i = from; e == 0 && i < link; i++) {
+        struct object_reader earlier;
+
+        e = open_link(c, &earlier, &c->at[i]);
+        if (e == 0 && i == from && c->at[i].range.first > 1)
+            e = read_state(c, &earlier, k);
+        earlier.visitor = &folder;
+        e = e ?: object_verify(&earlier, UINT64_MAX);
+        object_close(&earlier);
+    }
+    if (e == 0 && k->message.index + 1 != range->first)
+        e = FAIL(c, -ENODATA, "%s lacks the state before its first record", r->object.name);
     if (e == 0) {
+        memcpy(k->message.digest, range->before, SHA256_BYTES);
         k->message.archived_first = c->at[0].range.first < range->first ? c->at[0].range.first : 0;
         e = written(c, r, checkpoint_make_base(k, &base) ?: base_write(d, &base));
     }
     free(base.state);
-    free(state);
     free(k);
     return e;
 }
@@ -122,7 +175,7 @@ int pack_chain_write_log(struct pack_chain *c, struct disk *d, size_t first, siz
 
         e = open_link(c, &r, &c->at[i]) ?: object_load(&r) ?: object_verify(&r, UINT64_MAX);
         if (e == 0 && i == first && r.pack->range.first > 1)
-            e = write_base(c, d, &r);
+            e = write_base(c, d, &r, i);
         e = e ?: pack_chain_write_file(c, d, &r, 0);
         if (e == 0 && i == last)
             e = written(c, &r, log_copy_mark(d, r.pack->range.last));

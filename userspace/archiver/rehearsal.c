@@ -17,6 +17,15 @@
 
 static void on_progress(void *job, uint64_t done, uint64_t all) { job_progress(job); }
 
+/* The links of an earlier round may have the state. */
+static bool lacks_state(const struct archiver *a, const struct pack_chain *c)
+{
+    const size_t i = pack_chain_state_link(c, c->n - 1);
+
+    return !c->at[i].has_base && !c->at[c->n - 1].object.has[CATALOG_LOST] &&
+           (i > 0 || a->rehearsal.since == 0);
+}
+
 /* Returns 0, or an error with a sentence. */
 static int read_chain(struct archiver *a, struct pack_chain *c)
 {
@@ -26,6 +35,8 @@ static int read_chain(struct archiver *a, struct pack_chain *c)
     if (e == 0 && c->lost != 0)
         return FAIL(&c->call, -ENOENT,
                     "it does not say that retention has removed its first packs");
+    if (e == 0 && c->n > 0 && c->n < LINKS_MAX && !c->is_broken && lacks_state(a, c))
+        return FAIL(&c->call, -ENODATA, "its newest packs lack a state, until the next upload");
     return e == 0 && c->n < LINKS_MAX && c->is_broken ? FAIL(&c->call, -EILSEQ, "%s", c->problem)
                                                       : e;
 }
