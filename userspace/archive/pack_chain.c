@@ -244,13 +244,16 @@ static int follow(struct walk *w)
 
 static int walk_from(struct walk *w, uint64_t since)
 {
+    const struct catalog_object *o;
+
     pack_chain_fini(w->chain);
     w->end = since > 0 ? since - 1 : 0;
     while (w->from < w->catalog.n && !counts(w, &w->catalog.at[w->from]))
         w->from++;
     if (w->from == w->catalog.n)
         return 0;
-    w->end = w->catalog.at[w->from].first - 1;
+    o = since > 0 ? choose(w) : NULL; /* a damaged pack may begin before the one that replaces it */
+    w->end = (o ?: &w->catalog.at[w->from])->first - 1;
     return follow(w) ?: note_lost(w, since);
 }
 
@@ -281,7 +284,7 @@ int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs)
 
     pack_chain_fini(c);
     e = catalog_list(&w.catalog, c->bucket, &c->call, 0) ?: walk_from(&w, since);
-    if (e == 0 && c->is_broken && !c->is_selection && c->links_max == 0)
+    if (e == 0 && c->is_broken && !c->is_selection && (c->links_max == 0 || c->n < c->links_max))
         e = pass_pruned(&w, since);
     if (e == 0)
         note_cut(&w);

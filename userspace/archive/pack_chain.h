@@ -53,7 +53,7 @@ struct pack_chain {
     uint64_t lost;    /* the log has records from this one on before the chain; 0: it has none */
 };
 
-/* Begins with the oldest pack that has the record `since`, or a later one. A gap, a damaged pack or
+/* Begins with the best pack that has the record `since`, or a later one. A gap, a damaged pack or
  * a cut one ends the chain, and is no error. If that is in front of the log's first record, the
  * chain begins there instead. `stubs` gets a stub of each pack that is not recent, whose sections
  * stay in the bucket. It may be NULL. */
