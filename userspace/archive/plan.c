@@ -349,7 +349,10 @@ bool archive_plan_is_needless(const struct archive_facts *f, const struct catalo
     if (o->node != f->node && o->last > f->archived)
         return true;
 #endif
-    return archive_plan_is_replaced(f, o);
+    /* A failover may take back a prune that one region lacks. */
+    return archive_plan_is_replaced(f, o) &&
+           (max(o->first, f->first_kept) >= f->first ||
+            chain_end(f, max(o->first, f->first_kept) - 1, FINAL_GOOD) >= o->last);
 }
 
 /* Marks are set in the order in which the packs end, so what readers still see has no gap. */
