@@ -276,10 +276,14 @@ static void note_first(struct archiver_loop *l, const struct archive_action *act
                        : action->step == ARCHIVE_REMOVE
                            ? action->object->last < f->first
                            : action->step == ARCHIVE_UPLOAD && action->first <= f->first;
+    uint64_t noted = 0;
 
-    if (moves && f->first_kept > 1 && f->first_kept > l->noted_first &&
-        (action->step != ARCHIVE_REST || archiver_advance_head(a) == 0) &&
-        catalog_write_first(a->bucket, &call, f->first_kept) == 0)
+    if (!moves || f->first_kept <= 1 || f->first_kept <= l->noted_first)
+        return;
+    (void)catalog_read_first(a->bucket, &call, &noted); /* this node may be behind its writer */
+    if (noted >= f->first_kept ||
+        ((action->step != ARCHIVE_REST || archiver_advance_head(a) == 0) &&
+         catalog_write_first(a->bucket, &call, f->first_kept) == 0))
         l->noted_first = f->first_kept;
 }
 

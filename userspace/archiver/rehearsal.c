@@ -32,9 +32,11 @@ static int read_chain(struct archiver *a, struct pack_chain *c)
     const int e = pack_chain_read(c, a->rehearsal.since, NULL);
 
     assert(c->n <= LINKS_MAX);
-    if (e == 0 && c->lost != 0)
+    if (e == 0 && c->lost != 0) {
+        a->loop.noted_first = 0; /* a late write of another node may have set the note back */
         return FAIL(&c->call, -ENOENT,
                     "it does not say that retention has removed its first packs");
+    }
     if (e == 0 && c->n > 0 && c->n < LINKS_MAX && !c->is_broken && lacks_state(a, c))
         return FAIL(&c->call, -ENODATA, "its newest packs lack a state, until the next upload");
     return e == 0 && c->n < LINKS_MAX && c->is_broken ? FAIL(&c->call, -EILSEQ, "%s", c->problem)
