@@ -328,3 +328,12 @@ int packed_verify(const struct packed *p, bool frames, bool (*pace)(void *arg, u
     pack_close(pack);
     return e;
 }
+
+int packed_copy(struct pack_writer *w, const struct packed *p, const struct pack_segment *s)
+{
+    const int e = pack_writer_copy(w, p->pack, &p->source, s);
+
+    if (e == -EILSEQ && p->file.name.stub && given.refused != NULL)
+        given.refused(given.arg, p->file.locator, 0);
+    return e;
+}

@@ -13,6 +13,7 @@
 
 #include "cluster/disk/pack_cache.h"
 #include "cluster/disk/tiers.h"
+#include "cluster/pack/pack_writer.h"
 
 struct packed {
     struct pack_file file;
@@ -47,6 +48,8 @@ int packed_find(struct packed *p, uint64_t index, uint64_t *ret_offset);
  * that were read, and ends the check with -ECANCELED if it returns false. */
 int packed_verify(const struct packed *p, bool frames, bool (*pace)(void *arg, uint64_t bytes),
                   void *arg);
+/* Copies a segment's frames. Bytes of a stub's pack that fail their check are not used again. */
+int packed_copy(struct pack_writer *w, const struct packed *p, const struct pack_segment *s);
 
 /* The argument of tiers_set_access(). */
 const struct tiers_access *packed_access(void);

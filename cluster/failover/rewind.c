@@ -168,7 +168,7 @@ static int write_round(void *arg, struct disk *d, struct pack_writer *w)
     assert(r->first <= r->between && r->between <= r->own && r->own <= r->last + 1);
     for (const struct pack_segment *s = stub->pack->segment;
          e == 0 && s <= stub->segment && s->range.first < r->between; s++)
-        e = pack_job_copy(w, stub, s);
+        e = packed_copy(w, stub, s);
     e = e
             ?: write_piece(d, w,
                            (struct piece){ r->between, r->own - 1, .previous_first = previous });

@@ -43,7 +43,7 @@ static int add_frames(struct feed *f, const struct packed *p, uint64_t next)
     assert(s != NULL);
     if (s->range.last + 1 != next || !leads_on(f, s->range.after))
         return -EILSEQ;
-    e = pack_writer_copy(f->writer, p->pack, &p->source, s);
+    e = packed_copy(f->writer, p, s);
     return e < 0 ? e : go_on(f, 0);
 }
 

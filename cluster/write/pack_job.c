@@ -185,15 +185,6 @@ void pack_job_end(struct pack_job *j, struct disk *d)
         (void)d->ops->sync_dir(d);
 }
 
-int pack_job_copy(struct pack_writer *w, const struct packed *stub, const struct pack_segment *s)
-{
-    const int e = pack_writer_copy(w, stub->pack, &stub->source, s);
-
-    if (e == -EILSEQ && packed_access()->refused != NULL)
-        packed_access()->refused(packed_access()->arg, stub->file.locator, 0);
-    return e;
-}
-
 /* Copies the frames of the bucket's segments, which must begin and end where the request does. */
 static int copy_stubs(void *arg, struct disk *d, struct pack_writer *w)
 {
@@ -207,7 +198,7 @@ static int copy_stubs(void *arg, struct disk *d, struct pack_writer *w)
 
         if (p == NULL)
             return file;
-        e = s.first == next && p->segment->range.last <= r->last ? pack_job_copy(w, p, p->segment)
+        e = s.first == next && p->segment->range.last <= r->last ? packed_copy(w, p, p->segment)
                                                                  : -ENOENT;
         next = p->segment->range.last + 1;
         d->ops->close(d, file);

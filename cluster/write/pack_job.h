@@ -66,9 +66,6 @@ int pack_job_fetch(struct disk *d, uint64_t first, uint64_t last);
 /* The same, but fill() gives the writer the segments. */
 typedef int (*pack_job_fill)(void *arg, struct disk *d, struct pack_writer *w);
 int pack_job_fetch_by(struct disk *d, uint64_t last, pack_job_fill fill, void *arg);
-/* For such a function: copies a segment of an open stub. */
-struct packed;
-int pack_job_copy(struct pack_writer *w, const struct packed *stub, const struct pack_segment *s);
 
 /* Removes local packs that others contain, and stubs that retention has passed. */
 int pack_job_tidy(struct disk *d);
