@@ -42,6 +42,8 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
         since_s = MAX(since_s, read_s);
     }
     if (e == 0 && since_s == 0) {
+        if (status.is_time_disputed && delay_s > 0) /* a slow clock would shorten the delay */
+            return 1;
         since_s = MAX(own_s, cluster_s);
         e = catalog_write_gone(a->bucket, &a->call, o, since_s);
     }
