@@ -52,6 +52,7 @@ def test_copy_is_fenced():
         wait_until(lambda: state(copy).is_listed, "it lists the bucket")
         expect_equal(state(copy).unsafe_events, 200, "events at risk")
         expect_events(copy, "one")
+        expect(b"another history than" in copy.cli("archive", "drill", code=1).stderr, "the drill")
         for n in range(40):
             last = send(copy, "own-%d" % n, 1)
         copy.insist("log", "prune", "--before", str(last), "--yes")
@@ -62,6 +63,20 @@ def test_copy_is_fenced():
     with copy:
         archived(copy, send(copy, "more"))
         well(copy)
+
+
+def test_drill_after_the_prune_of_a_copy():
+    """the drill fails if the bucket begins later than the node's log"""
+    node, bucket = in_directory("shortened", archive__remove_after_s=0)
+    with node:
+        freed(node, send(node, "one"))
+        freed(node, second := send(node, "two"))
+    with copy_of(node) as copy:
+        copy.insist("log", "prune", "--before", str(second), "--yes")
+        wait_until(lambda: not list(bucket.glob("packs/%020d-*" % 1)), "the first pack is removed")
+    with node:
+        wait_until(lambda: node.status().first_index == 1, "the log is open")
+        expect(b"but the node's log with record 1" in node.cli("archive", "drill", code=1).stderr, "the drill")
 
 
 def test_table_of_a_copy():
@@ -289,11 +304,12 @@ def test_restart_without_traffic():
 
 def test_rehearsal():
     """without a reader or a sample, the leader finds a cold pack at which a restore would stop"""
-    node, bucket = in_directory("rehearsed", log__scrub_bytes_per_s=0)
+    node, bucket = in_directory("rehearsed", log__scrub_bytes_per_s=0, archive__remove_after_s=0)
     with node:
         for source in "one", "two":
             freed(node, send(node, source))
-        path = max(p for p in bucket.glob("packs/%020d-*" % 1) if ".recent" not in p.name)
+        wait_until(lambda: not list(bucket.glob("packs/%020d-*.recent*" % 1)), "no other pack could replace it")
+        [path] = bucket.glob("packs/%020d-*" % 1)
         good = path.read_bytes()
         path.write_bytes(bytes(len(good)))
         wait_until(lambda: state(node).missing_index == 1, "the pack is found")

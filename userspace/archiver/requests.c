@@ -84,7 +84,8 @@ void archiver_status(struct archiver *a, uint64_t events, sluice_v1_ArchiveStatu
     ret->is_listed = a->is_listed;
     f = listed_facts(a);
     f.settled = MAX(f.settled, f.kept); /* the pack may end inside a segment of this node */
-    if (a->is_listed && !bucket_is_fenced(a->bucket))
+    ret->is_fenced = bucket_is_fenced(a->bucket);
+    if (a->is_listed && !ret->is_fenced)
         c = archive_plan_coverage(&f);
     add_holes(a, ret);
     CATALOG_EACH (o, &a->catalog) {

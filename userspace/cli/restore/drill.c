@@ -72,12 +72,33 @@ static int check_end(const char *url, const sluice_v1_ArchiveStatus *node, uint6
     const uint64_t known =
         node->safe_index > node->archived_index ? node->safe_index : node->archived_index;
 
-    if (strcmp(node->url, url) != 0 || last >= known)
+    if (strcmp(node->url, url) != 0 || (last >= known && !node->is_fenced))
         return CLI_OK;
-    cli_error(CLI_NEGATIVE,
-              "%s ends with record %" PRIu64 ", but the node knows of packs up to record %" PRIu64,
-              url, last, known);
+    if (node->is_fenced)
+        cli_error(CLI_NEGATIVE, "%s has another history than this node", url);
+    else
+        cli_error(CLI_NEGATIVE,
+                  "%s ends with record %" PRIu64
+                  ", but the node knows of packs up to record %" PRIu64,
+                  url, last, known);
     return incomplete_note("end");
+}
+
+/* A copy of the node may have pruned the bucket. The node is asked again, since it may have, too. */
+static int check_beginning(const struct cli_options *o, const char *url,
+                           sluice_v1_StatusResponse *node, uint64_t first)
+{
+    int rc;
+
+    if (strcmp(node->archive.url, url) != 0 || first <= node->first_index)
+        return CLI_OK;
+    rc = cli_answer(o, &(struct admin_request){ .which = ADMIN_STATUS }, take_status, node);
+    if (rc != CLI_OK || first <= node->first_index || node->first_index == 0)
+        return rc;
+    cli_error(CLI_NEGATIVE,
+              "%s begins with record %" PRIu64 ", but the node's log with record %" PRIu64, url,
+              first, node->first_index);
+    return incomplete_note("beginning");
 }
 
 /* --- objects that the log tells of ------------------------------------------------------------ */
@@ -262,7 +283,8 @@ int drill_run(const struct cli_options *o)
         const char *url = bucket_url(access->bucket);
 
         rc = restore_rehearse(url, o->config, &(struct pack_visitor){ expect_object, expected }, &r)
-                 ?: check_end(url, &status->archive, r.end);
+                 ?: check_beginning(o, url, status, r.copied.first);
+        rc = rc ?: check_end(url, &status->archive, r.end);
         rc = rc ?: check_expected(access->bucket, DAYS_IN_BUCKET, expected, r.copied.time_ns);
         rc = rc ?: check_expected(access->bucket, CHECKPOINTS, expected, r.copied.time_ns);
         r.is_restorable = rc == CLI_OK; /* a restored cluster makes its table again */
