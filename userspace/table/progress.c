@@ -184,6 +184,11 @@ void progress_move(struct progress *p, const struct record_source *log, struct i
     p->term[p->terms++] = (struct progress_term){ r.term, at.index };
 }
 
+bool progress_is_of_copy(const struct progress *p, const struct progress *moved)
+{
+    return p->record_ns != 0 && moved->record_ns != 0 && p->record_ns != moved->record_ns;
+}
+
 /* One leader writes all records of a term. So if the table had a position in a term, and the log
  * has a record of that term there or earlier, both are equal up to that record. */
 static enum follow_code find_common(const struct progress *p, const struct record_source *log,

@@ -77,6 +77,9 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
 
 /* Moves the position, forwards or back, in a log that has all of the table's rows up to there. */
 void progress_move(struct progress *p, const struct record_source *log, struct ingestion_id at);
+/* A data directory that was put back from a copy writes other records at the same place. `moved` is
+ * p after a move to its own position. */
+bool progress_is_of_copy(const struct progress *p, const struct progress *moved);
 /* As position_check(), but it also finds logs that diverge before the end of an epoch. After
  * FOLLOW_TAKEN_BACK, the rows up to `resume` are surely right, and its index may be 0. */
 enum follow_code progress_check(const struct progress *p, const struct record_source *log,

@@ -196,6 +196,7 @@ static void compare_counts(struct verification *v)
 static int check_position(struct verification *v)
 {
     const struct record_source *log = v->site->log;
+    struct progress moved = v->progress;
     struct follow_fault fault;
     enum follow_code code;
 
@@ -203,6 +204,12 @@ static int check_position(struct verification *v)
     code = progress_check(&v->progress, log, &fault);
     if (code == FOLLOW_TAKEN_BACK || code == FOLLOW_INVALID) {
         differs(v, NULL, "the table has rows that a failover has cut from the log");
+        return 0;
+    }
+    if (code == FOLLOW_OK)
+        progress_move(&moved, log, moved.at);
+    if (progress_is_of_copy(&v->progress, &moved)) {
+        differs(v, NULL, "the table was made from another copy of this log");
         return 0;
     }
     if (code == FOLLOW_AHEAD)

@@ -355,8 +355,7 @@ static int resume(struct writer *w, bool is_requested)
     switch (progress_check(&p, w->site.log, &fault)) {
     case FOLLOW_OK:
         progress_move(&p, w->site.log, p.at); /* a table of an earlier release gets its term */
-        /* A data directory that was put back from a copy writes other records at the same place. */
-        if (p.record_ns != 0 && (w->progress.record_ns ?: p.record_ns) != p.record_ns)
+        if (progress_is_of_copy(&w->progress, &p))
             return is_requested ? begin_replacing(w)
                                 : FAIL(w, -EUCLEAN,
                                        "the table was made from another copy of this log, which "

@@ -373,6 +373,7 @@ static void a_log_that_was_put_back_from_a_copy_does_not_continue_the_table(void
     restart();
     run(2);
     assert_has(figures()->problem, "another copy of this log");
+    assert_has(verified()->difference[0], "another copy of this log");
     request_rebuild();
     run(12);
     assert_table(4);
