@@ -224,6 +224,14 @@ static void unknown_fields_count_in_any_order(void **state)
     a_trade(&b, 1, 0);
     edit_number(&b, 99, 8);
     assert_other(&a, &b);
+    /* One of a producer's own fields under the number of `extra` looks like an Extra. */
+    a_trade(&a, 1, 0);
+    edit_text(&a, TAG(Event, extra), "\x90");
+    edit_text(&a, TAG(Event, extra), "@1");
+    a_trade(&b, 1, 0);
+    edit_text(&b, TAG(Event, extra), "@1");
+    edit_text(&b, TAG(Event, extra), "\x90");
+    assert_same(&a, &b);
 }
 
 static void what_sluice_adds_is_not_the_senders(void **state)

@@ -385,6 +385,17 @@ static bool event_field_read(struct event_meaning *m, uint32_t number, unsigned 
     return true;
 }
 
+/* An Extra cannot be repeated, but a producer's own field of that number can. */
+static bool repeats_extra(struct wire w)
+{
+    const uint8_t *data;
+    uint32_t number, bytes, n = 0;
+
+    while (wire_next_bytes(&w, &number, &data, &bytes))
+        n += number == TAG(Event, extra);
+    return n > 1;
+}
+
 int event_meaning_read(struct event_meaning *ret, const void *event, size_t bytes)
 {
     struct wire w = wire_init(event, bytes);
@@ -396,6 +407,10 @@ int event_meaning_read(struct event_meaning *ret, const void *event, size_t byte
     ret->source = ret->id = (struct meaning_text){ 0 };
     ret->extra = (struct event_extra){ 0 };
     ret->has_extra = event_extra_of(&ret->extra, event, bytes);
+    if (ret->has_extra && repeats_extra(w)) {
+        ret->has_extra = false;
+        ret->extra = (struct event_extra){ 0 };
+    }
     ret->is_bar = event_is_bar(event, bytes);
     ret->n = 0;
     while (wire_left(&w) > 0) {
