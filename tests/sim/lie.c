@@ -7,7 +7,7 @@
  * until one of those is back.
  *
  * Only the leader can tell the node. So until then, there are no other faults. If the leader gives
- * up its place all the same, no node knows of the loss any more, and the run ends there.
+ * up its place all the same, or removes the node, nobody can tell it, and the run ends there.
  */
 #include "tests/sim/sim.h"
 
@@ -154,7 +154,8 @@ bool lie_goes_on(void)
     } else if (n->c != NULL && (n->c->repairing || n->c->engine->lacks != 0 ||
                                 log_last_index(n->c->log) >= l->confirmed)) {
         told(l);
-    } else if (l->leader->c == NULL || !l->leader->led || l->leader->c->state.term != l->term) {
+    } else if (l->leader->c == NULL || !l->leader->led || l->leader->c->state.term != l->term ||
+               operator_role(l->leader->c, number_of(n)) < 0) {
         trace("nobody can tell node %u any more what it had", number_of(n));
         fflush(NULL);
         _exit(0);
