@@ -104,14 +104,17 @@ static void inherit(struct history *h, const struct history *parent)
 static void follow_cut(const struct sim_node *n, const struct history *h)
 {
     static uint64_t region, term;
+    uint64_t kept = h->fork;
 
     if (!loss_cuts(sim.region_term >> CLUSTER_EPOCH_SHIFT))
         return;
-    if (sim.region > h->fork && number_of(n) == sim.declared.survivor) {
+    for (const struct history *p = h; !loss_cuts(p->epoch); p = p->parent)
+        kept = p->fork < kept ? p->fork : kept; /* it may have failed over before */
+    if (sim.region > kept && number_of(n) == sim.declared.survivor) {
         region = sim.region;
         term = sim.region_term;
-        sim.region = sim.declared.kept = h->fork;
-        sim.region_term = h->term[h->fork];
+        sim.region = sim.declared.kept = kept;
+        sim.region_term = h->term[kept];
     } else if (h == sim.newest && region > sim.region && h->term[region] == term) {
         sim.region = region;
         sim.region_term = term;
