@@ -206,6 +206,8 @@ int __wrap_propose_withdraw(struct cluster *c, uint64_t first)
 
 void machine_crash(struct sim_node *n)
 {
+    const uint64_t applied = n->c->applied_index;
+
     if (n->reconciles == RECONCILES)
         n->reconciles = RECONCILE_NOT;
     if (n->opened && n->c->log == NULL) { /* its disk has failed while it opened it again */
@@ -220,7 +222,6 @@ void machine_crash(struct sim_node *n)
     } else {
         trace("node %u: power cut while it repairs its log", number_of(n));
     }
-    region_remember(n);
     readers_lost(n);
     test_disk_power_cut(n->disk);
     for (unsigned i = 1; i <= sim.nodes; i++) {
@@ -234,6 +235,7 @@ void machine_crash(struct sim_node *n)
     client_lost(n);
     test_disk_power_on(n->disk, draw(UINT64_MAX));
     n->fails_at = 0;
+    region_remember(n, applied);
     n->up_ns = sim.now_ns + (chance(sim.long_percent) ? between(5 * NS_PER_S, 10 * NS_PER_S)
                                                       : between(NS_PER_MS, 3 * NS_PER_S));
     sim.crashes++;

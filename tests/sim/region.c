@@ -73,7 +73,7 @@ static uint64_t term_of(const struct sim_node *n, uint64_t index)
     return term;
 }
 
-void region_remember(struct sim_node *n)
+void region_remember(struct sim_node *n, uint64_t applied)
 {
     static _Alignas(4096) uint8_t buf[LOG_RECORD_BYTES_MAX];
     struct log_record record;
@@ -82,17 +82,13 @@ void region_remember(struct sim_node *n)
 
     if (!n->opened || log_reader_open_on(&r, n->disk) < 0)
         return;
-    n->durable_from = n->c->applied_index;
-    if (n->durable_from < n->base)
-        n->durable_from = n->base;
+    n->durable_from = applied > n->base ? applied : n->base;
     for (uint64_t i = 0; i < DURABLE_MAX && n->durable_from + 1 + i <= n->durable; i++) {
         int e = log_reader_get(r, n->durable_from + 1 + i, buf, sizeof buf, &record, &payload);
 
-        /* If its power has failed, only the engine can still say. */
         n->durable_term[i] = e == 0                                       ? record.term
                              : e == -EILSEQ && sim.rotten == number_of(n) ? ROTTEN
-                             : n->c->raft_open ? consensus_term(n->c, n->durable_from + 1 + i)
-                                               : 0;
+                                                                          : 0;
     }
     log_reader_close(r);
 }

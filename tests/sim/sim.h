@@ -687,8 +687,8 @@ bool lie_goes_on(void);             /* then there must be no other faults now */
 /* region.c */
 uint8_t region_of(unsigned node);
 void region_fault(void);
-/* Checks a node's disk when it crashes. */
-void region_remember(struct sim_node *n);
+/* Notes what a crashed node's disk has, once that can be read again. */
+void region_remember(struct sim_node *n, uint64_t applied);
 void region_check(struct sim_node *n);
 void region_check_members(void);
 
