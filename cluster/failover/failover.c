@@ -421,6 +421,7 @@ static int promise_turn(struct cluster *c, uint64_t now_ns)
     best = best_of(f, FAILOVER_PROMISED);
     assert(best != NULL && best->seen.promised == f->epoch);
     f->best = best->node;
+    f->report.epoch = f->epoch; /* a refusal may have named another one */
     f->report.node = best->node;
     f->report.index = best->seen.index;
     f->report.term = best->seen.term;

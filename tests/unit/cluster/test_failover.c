@@ -672,6 +672,26 @@ static void of_two_attempts_at_once_at_most_one_begins_an_epoch(void **state)
     }
 }
 
+/* The report's epoch names the manifest. */
+static void a_refusal_of_one_node_leaves_the_reported_epoch(void **state)
+{
+    (void)state;
+    regions_part(true);
+    (void)regions_begin(4, (struct failover_request){ .region = 2 });
+    while (regions_node[4].c->failover->step == FAILOVER_LOOK)
+        regions_turn();
+    assert_int_equal(
+        failover_answered(regions_node[4].c, 6,
+                          &(struct peer_recover){ .step = RECOVER_PROMISE,
+                                                  .epoch = 2,
+                                                  .attempt = regions_node[4].c->failover->attempt,
+                                                  .status = -ESTALE,
+                                                  .promised = 3 }),
+        0);
+    assert_int_equal(regions_finish(4), 0);
+    assert_int_equal(regions_outcome[4].report.epoch, 2);
+}
+
 /* And back: the first region takes the next of its own. */
 static void a_region_may_fail_over_again_and_back(void **state)
 {
@@ -721,6 +741,7 @@ int main(void)
         TEST(an_attempt_that_ends_in_the_middle_is_followed_by_another),
         TEST(one_that_is_left_of_the_other_region_stops_nobody),
         TEST(of_two_attempts_at_once_at_most_one_begins_an_epoch),
+        TEST(a_refusal_of_one_node_leaves_the_reported_epoch),
         TEST(a_region_may_fail_over_again_and_back),
     };
 
