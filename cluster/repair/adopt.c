@@ -9,7 +9,8 @@
  *
  * Three kinds of nodes get one:
  * - one that is far behind, or new: all that it has lies below the base, and is removed;
- * - one with rot below the base: its log must have a segment that begins right behind it;
+ * - one with rot below the base: its log must have a segment that begins right behind it, or
+ *   lack that one anyway, and then repair.c fetches it;
  * - a fenced one, see failover/copy_log.c.
  *
  * A base is written before anything is removed, so a crash leaves a log with or without it.
@@ -298,7 +299,9 @@ static int goes_on_behind(struct cluster *c, uint64_t index)
 static int adopt_damaged(struct cluster *c, uint64_t now_ns)
 {
     const sluice_v1_Checkpoint *m = &c->fetch->adopt.state->message;
-    int e = goes_on_behind(c, m->index);
+    const struct log_damage *d = &c->repair->damage;
+    const bool is_in_gap = d->missing && d->anchored && d->from <= m->index && m->index < d->to;
+    int e = is_in_gap ? 1 : goes_on_behind(c, m->index);
 
     if (e < 0)
         return cluster_fail(c, e, "log: %s", strerror(-e));

@@ -10,8 +10,10 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cluster/disk/base.h"
 #include "cluster/write/log_private.h"
@@ -256,6 +258,19 @@ static void check_mended(struct sim_node *n)
     }
 }
 
+/* A whole segment that reaches across the others' base is not divided. The node stays out and asks
+ * to be replaced, which the operator here cannot do. */
+static void end_if_given_up(const struct sim_node *n)
+{
+    if (!sim.sizes_differ || sim.rotten != number_of(n) || sim.now_ns < FAULTS_NS + HEAL_NS / 2 ||
+        !n->c->repairing || strstr(n->c->repair->note, "does not go on after index") == NULL)
+        return;
+    trace("node %u has to be replaced", number_of(n));
+    twin_end();
+    fflush(NULL);
+    _exit(0);
+}
+
 void rot_scrub(struct sim_node *n)
 {
     const struct segment_list *list = n->c->log != NULL ? &n->c->log->segments : NULL;
@@ -264,6 +279,7 @@ void rot_scrub(struct sim_node *n)
     int e;
 
     n->scrub_ns = sim.now_ns + between(50 * NS_PER_MS, 400 * NS_PER_MS);
+    end_if_given_up(n);
     if (list == NULL || n->c->repairing)
         return;
     check_mended(n);

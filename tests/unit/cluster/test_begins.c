@@ -12,7 +12,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/log/segment.h"
 #include "tests/lib/regions_rig.h"
+#include "tests/lib/test_disk.h"
 
 #define FOUNDERS 3u
 
@@ -292,6 +294,35 @@ static void a_node_that_was_away_gets_the_new_beginning(void **state)
     assert_begins(fourth + 1, 0);
 }
 
+/* As if their pack could not be read. The others have only the last of the lost segments. */
+static void a_node_whose_lost_segments_reach_across_the_base_is_mended(void **state)
+{
+    const unsigned l = regions_leader_of(ANYWHERE), away = l == 2 ? 3 : 2;
+    const uint64_t fourth = fill(l);
+    struct disk *d = regions_node[away].disk;
+    char name[SEGMENT_NAME_BYTES];
+    struct segment_list list;
+
+    (void)state;
+    regions_stop(away);
+    assert_int_equal(segment_list_read(&list, d), 0);
+    for (size_t i = 0; list.at[i].first <= fourth; i++) {
+        segment_name(&list.at[i], name);
+        test_disk_drop(d, name);
+    }
+    segment_list_fini(&list);
+    propose(l, (sluice_v1_Begins){ .index = fourth + 1 });
+    regions_pass_ms(10000);
+    assert_int_equal(log_first_index(regions_node[l].c->log), fourth);
+    regions_start(away);
+    assert_true(regions_node[away].c->repairing);
+    regions_pass_ms(5000);
+    assert_false(regions_node[away].c->repairing);
+    regions_commit_block(away);
+    settle();
+    assert_int_equal(log_first_index(regions_node[away].c->log), fourth);
+}
+
 /* Lets the last node fall behind the beginning of the others, while it runs. Returns their first
  * index. */
 static uint64_t leave_behind(void)
@@ -444,6 +475,8 @@ int main(void)
                                         regions_teardown),
         cmocka_unit_test_setup_teardown(a_node_that_was_away_gets_the_new_beginning, setup,
                                         regions_teardown),
+        cmocka_unit_test_setup_teardown(a_node_whose_lost_segments_reach_across_the_base_is_mended,
+                                        setup, regions_teardown),
         cmocka_unit_test_setup_teardown(readers_hear_of_an_adopted_base_at_once, setup,
                                         regions_teardown),
         cmocka_unit_test_setup_teardown(a_node_without_room_for_the_base_waits, setup,
