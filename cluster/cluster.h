@@ -433,6 +433,7 @@ int64_t cluster_propose_setting(struct cluster *c, uint64_t epoch, const sluice_
 int cluster_beginning(struct cluster *c, sluice_v1_Begins *ret);
 /* Where the entries of this node's log are. */
 struct cluster_tiers {
+    uint64_t epoch;        /* the node's, which may not have heard of a failover */
     uint64_t first;        /* of readers */
     uint64_t base;         /* the local entries begin after it */
     uint64_t settled;      /* the end of the last segment that no failover can cut, and so may be

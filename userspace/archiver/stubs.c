@@ -253,6 +253,7 @@ static int read_unless_cut(void *arg, void *buf, size_t bytes, uint64_t offset)
     struct cluster_tiers t;
 
     if (cluster_tiers(s->a->cluster, &t) < 0 ||
+        (t.open && r->pack->range.last_term >> CLUSTER_EPOCH_SHIFT > t.epoch) ||
         ((s->is_open || t.open) && r->pack->range.last > MAX(t.archived, t.base)) ||
         cluster_history(s->a->cluster) != s->history)
         return r->error = FAIL(r->call, -EAGAIN, "the log no longer says that %s is archived",
