@@ -282,7 +282,7 @@ static void check_upload(struct stored *s, const struct catalog_object *o)
     char error[PACK_ERROR_BYTES];
     struct pack *p;
 
-    if (sim.current->c->engine->region.two && o->last > sim.region &&
+    if (sim.current->c->engine->region.two && !history_both_had(sim.current, o->last) &&
         !loss_cuts(sim.current->epoch))
         violation("node %u uploads entry %" PRIu64 ", and both regions have the log to %" PRIu64,
                   number_of(sim.current), o->last, sim.region);

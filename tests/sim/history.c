@@ -103,22 +103,30 @@ static void inherit(struct history *h, const struct history *parent)
  * region goes on with its own log after all, in a later epoch than the survivor. */
 static void follow_cut(const struct sim_node *n, const struct history *h)
 {
-    static uint64_t region, term;
+    struct declared *d = &sim.declared;
     uint64_t kept = h->fork;
 
     if (!loss_cuts(sim.region_term >> CLUSTER_EPOCH_SHIFT))
         return;
     for (const struct history *p = h; !loss_cuts(p->epoch); p = p->parent)
         kept = p->fork < kept ? p->fork : kept; /* it may have failed over before */
-    if (sim.region > kept && number_of(n) == sim.declared.survivor) {
-        region = sim.region;
-        term = sim.region_term;
-        sim.region = sim.declared.kept = kept;
+    if (sim.region > kept && number_of(n) == d->survivor) {
+        d->had = sim.region;
+        d->had_term = sim.region_term;
+        sim.region = d->kept = kept;
         sim.region_term = h->term[kept];
-    } else if (h == sim.newest && region > sim.region && h->term[region] == term) {
-        sim.region = region;
-        sim.region_term = term;
+    } else if (h == sim.newest && d->had > sim.region && h->term[d->had] == d->had_term) {
+        sim.region = d->had;
+        sim.region_term = d->had_term;
     }
+}
+
+bool history_both_had(const struct sim_node *n, uint64_t index)
+{
+    const struct declared *d = &sim.declared;
+    const struct history *h = sim.history[n->epoch];
+
+    return index <= sim.region || (index <= d->had && h != NULL && h->term[d->had] == d->had_term);
 }
 
 static struct history *begin(struct sim_node *n, uint64_t epoch)

@@ -333,6 +333,7 @@ struct declared {
     uint64_t epoch;  /* in which it was */
     uint64_t left, committed; /* when the two were lost: what any other disk had, and their log */
     uint64_t kept; /* its failover has cut the later entries, which both regions had; or 0 */
+    uint64_t had, had_term; /* the last of those */
 };
 
 /* A disk that lies about flushing; lie.c. */
@@ -710,6 +711,8 @@ struct history *history_of(struct sim_node *n, uint64_t term);
 void history_follow(struct sim_node *n); /* its epoch may be new */
 /* The leader reports that both regions have an entry. Has the newest epoch begun with it? */
 void history_check_region(uint64_t index, uint64_t term);
+/* Have both regions had the node's entry there, if only before a survivor's cut? */
+bool history_both_had(const struct sim_node *n, uint64_t index);
 /* The epoch of the configuration that a node knows to be committed. */
 uint64_t history_configured(const struct cluster *c);
 void history_check_end(void); /* events with a receipt are in the log, or set aside */
