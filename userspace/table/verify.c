@@ -196,7 +196,6 @@ static void compare_counts(struct verification *v)
 static int check_position(struct verification *v)
 {
     const struct record_source *log = v->site->log;
-    struct progress moved = v->progress;
     struct follow_fault fault;
     enum follow_code code;
 
@@ -206,18 +205,23 @@ static int check_position(struct verification *v)
         differs(v, NULL, "the table has rows that a failover has cut from the log");
         return 0;
     }
-    if (code == FOLLOW_OK)
-        progress_move(&moved, log, moved.at);
-    if (progress_is_of_copy(&v->progress, &moved)) {
-        differs(v, NULL, "the table was made from another copy of this log");
-        return 0;
-    }
     if (code == FOLLOW_AHEAD)
         return FAIL(v, -EAGAIN,
                     "the table goes up to record %" PRIu64 " of epoch %" PRIu64
                     ", which this node does not have yet: try again, or ask the leader",
                     v->progress.at.index, v->progress.at.epoch);
     return code == FOLLOW_OK || code == FOLLOW_PRUNED ? 1 : FAIL(v, -EAGAIN, "%s", fault.message);
+}
+
+/* The counts of two copies may be equal. */
+static void check_copy(struct verification *v)
+{
+    struct progress moved = v->progress;
+
+    if (progress_check(&moved, v->site->log, &(struct follow_fault){ 0 }) == FOLLOW_OK)
+        progress_move(&moved, v->site->log, moved.at);
+    if (progress_is_of_copy(&v->progress, &moved))
+        differs(v, NULL, "the table was made from another copy of this log");
 }
 
 static int verify(struct verification *v)
@@ -246,8 +250,10 @@ static int verify(struct verification *v)
     if (v->events == NULL)
         return FAIL(v, -ENOMEM, "there is no memory for the table's files");
     e = check_files(v) ?: check_position(v);
-    if (e > 0 && (e = count_events(v)) == 0)
+    if (e > 0 && (e = count_events(v)) == 0) {
         compare_counts(v);
+        check_copy(v);
+    }
     return e;
 }
 

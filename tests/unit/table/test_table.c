@@ -369,14 +369,14 @@ static void a_log_that_was_put_back_from_a_copy_does_not_continue_the_table(void
     add(TRADE, 10, 0, 1);
     run(32);
     free((void *)t.chain.at[--t.chain.n].payload);
-    add(TRADE, 4, 0, 1);
+    add(TRADE, 10, 0, 1);
     restart();
     run(2);
     assert_has(figures()->problem, "another copy of this log");
     assert_has(verified()->difference[0], "another copy of this log");
     request_rebuild();
     run(12);
-    assert_table(4);
+    assert_table(10);
 }
 
 static void a_table_that_has_vanished_is_made_again_only_on_request(void **state)
@@ -518,7 +518,8 @@ static void verify_names_days_whose_counts_differ(void **state)
     free((void *)t.chain.at[--t.chain.n].payload);
     add(TRADE, 4, 0, 2);
     v = verified();
-    assert_int_equal(v->differences, 2);
+    assert_int_equal(v->differences, 3);
+    assert_has(v->difference[2], "another copy of this log");
     assert_has(v->difference[0], "has 10 rows, but the log has 4 events");
     assert_string_equal(v->difference[1],
                         "2024-10-03 trade: 4 events from index 2 on are in no file");
