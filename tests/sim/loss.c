@@ -279,6 +279,8 @@ bool loss_holds_beginning(void)
     bool holds =
         sim.cuts_uploads && sim.now_ns >= sim.most_ns && sim.now_ns < sim.most_ns + MOST_WAIT_NS;
 
+    if (sim.healing && sim.declared.survivor == 0) /* the others were not lost after all */
+        return holds;
     for (unsigned i = 1; i <= 2 * FOUNDERS; i++)
         holds |= !sim.node[i].gone && loss_cuts(sim.node[i].epoch);
     return holds;
