@@ -84,7 +84,7 @@ static int check_end(const char *url, const sluice_v1_ArchiveStatus *node, uint6
     return incomplete_note("end");
 }
 
-/* A copy of the node may have pruned the bucket. The node is asked again, since it may have, too. */
+/* A copy of the node may have pruned the bucket. So may the node, which is asked again. */
 static int check_beginning(const struct cli_options *o, const char *url,
                            sluice_v1_StatusResponse *node, uint64_t first)
 {
