@@ -228,7 +228,7 @@ $(OUT)/instructions/%: $(OUT)/tests/instructions/%.o $(TESTLIB) $(CORE)
 
 # The load for programs of others, each by a client of its own.
 # PEERS is the user's, for tests/bench/peers.sh: a name of its own.
-PEER_LOADS := $(addprefix $(OUT)/peers/,sluice nats etcd http)
+PEER_LOADS := $(addprefix $(OUT)/peers/,sluice nats etcd valkey http)
 $(OUT)/peers/%: $(OUT)/tests/bench/peers/%.o $(OUT)/tests/bench/peers/drive.o $(TESTLIB) $(CORE)
 	@mkdir -p $(@D)
 	@$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lcmocka
@@ -324,8 +324,10 @@ bench-release: build/commit-$(RELEASE)/build/release/sluiced ## measure this bui
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/bench/bench_release
 	@build/release/bench/bench_release $(<D) build/release
 
-bench-peers: ## install databases, NATS and etcd, and measure them beside Sluice
+bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and measure them beside Sluice
 	@deploy/deps.sh peers
+	@[ -d build/valkey ] || ! command -v micromamba >/dev/null || \
+	  micromamba create -y -q -p $(CURDIR)/build/valkey --override-channels -c conda-forge valkey-server=9.1
 	@$(MAKE) -s -j$$(nproc) BUILD=release all peers databases build/release/bench/bench_query
 	@tests/bench/databases.sh build/release
 	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/files.py peers

@@ -23,10 +23,14 @@
 #              disk: what Sluice promises. As root, where an image can be mounted.
 #   etcd       a put is in the log of two of three members, and synced. Puts of new keys, over gRPC; the key
 #              space it keeps besides is what it is for, and part of its cost.
+#   valkey     XADD to a stream, and WAITAOF: the entry is in the synced files (appendfsync always) of the
+#              primary and of one of two replicas. Not deduplicated. Its files are never rewritten, and
+#              its messages in flight are spread over 64 connections, which it takes faster.
 #
 # A run counts only if all that was acknowledged is there: of ours in the logs of all three, verified on
 # disk, with one chain; of a stream, the number of its messages and all replicas current; of etcd, the
-# number of keys and one hash at all members. Otherwise this ends with 1.
+# number of keys and one hash at all members; of Valkey, the number of entries that each has added. Otherwise
+# this ends with 1.
 #
 # stdout: `peer PROGRAM NAME VALUE UNIT`, ours as PROGRAM sluice-beside-OTHER, and `ratio NAME OURS/THEIRS`.
 # PEERS: which (default: all that are installed). PEERS_PAIRS (5), PEERS_S (10: seconds of each run),
@@ -36,7 +40,7 @@ cd "$(dirname "$0")/../.." || exit 1
 build=${1:-build/release}
 pairs=${PEERS_PAIRS:-5} seconds=${PEERS_S:-10} parts=${PEERS_PARTS:-single batch latency}
 connections=4 window=1024 batch=200 batch_window=64 latency_window=8192
-PATH=$PATH:/usr/sbin:/sbin
+PATH=$PATH:/usr/sbin:/sbin:$PWD/build/valkey/bin
 export SLUICE_BIN=$build
 dir=$(mktemp -d "${SLUICE_BENCH_DIR:-/tmp}/sluice-peers-XXXXXX") || exit 1
 export SLUICE_BENCH_DIR=$dir
@@ -89,6 +93,18 @@ etcd_start() {
       --initial-cluster "m0=http://127.0.0.1:${p[3]},m1=http://127.0.0.1:${p[4]},m2=http://127.0.0.1:${p[5]}" \
       >"$dir/log$i" 2>&1 &
     servers+=($!)
+  done
+}
+
+valkey_start() {
+  local i follows=()
+  for i in 0 1 2; do
+    mkdir "$dir/data/$i"
+    valkey-server --bind 127.0.0.1 --port "${p[i]}" --dir "$dir/data/$i" --save "" --appendonly yes \
+      --appendfsync always --auto-aof-rewrite-percentage 0 --repl-diskless-sync-delay 0 \
+      --client-output-buffer-limit "replica 0 0 0" "${follows[@]}" >"$dir/log$i" 2>&1 &
+    servers+=($!)
+    follows=(--replicaof 127.0.0.1 "${p[0]}")
   done
 }
 
@@ -176,6 +192,7 @@ if [ -z "${PEERS-}" ]; then
   command -v nats-server >/dev/null && PEERS+=" nats"
   command -v nats-server >/dev/null && can_mount_sync && PEERS+=" nats-sync"
   command -v etcd >/dev/null && PEERS+=" etcd"
+  command -v valkey-server >/dev/null && PEERS+=" valkey"
 fi
 [ -n "$PEERS" ] || { echo "peers: none is installed: deploy/deps.sh peers" >&2; exit 1; }
 echo "machine $(nproc) cores, kernel $(uname -r), $(df --output=source,fstype "$dir" | awk 'NR == 2 { print $2 " on " $1 }')"

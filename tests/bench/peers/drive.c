@@ -176,6 +176,8 @@ static void drive_turn(const struct drive_options *o, const struct drive_program
     struct timespec t;
 
     for (unsigned i = 0; i < o->connections; i++) {
+        if (p->flush != NULL)
+            p->flush(&c[i]);
         connection_send(&c[i]);
         poll_fd[i] = (struct pollfd){ .fd = c[i].fd, .events = POLLIN };
         if (c[i].out_n > 0)

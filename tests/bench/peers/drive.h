@@ -43,6 +43,8 @@ struct drive_connection {
 struct drive_program {
     /* Appends message number n of this connection to what is to be sent, by drive_put(). */
     void (*put)(struct drive_connection *c, uint64_t n);
+    /* May append more, each time before the connection is written. NULL: not needed. */
+    void (*flush)(struct drive_connection *c);
     /* Takes whole answers from the front of data, calls drive_answered() for each, returns the
      * bytes taken. */
     size_t (*take)(struct drive_connection *c, const uint8_t *data, size_t bytes);
