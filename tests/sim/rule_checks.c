@@ -17,6 +17,7 @@
 #include <pb_encode.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/rules/rules.h"
 
@@ -40,7 +41,7 @@ struct rule_model {
     struct model_rule {
         uint64_t id, placed, place; /* id 0: there is none of this name */
         const struct letter *last;  /* of all that it ever had */
-        uint64_t letters, open[ROWS], redrive[ROWS];
+        uint64_t letters, day, open[ROWS], redrive[ROWS];
     } rule[RULE_NAMES];
 };
 
@@ -125,9 +126,13 @@ static struct model_rule *rule_of(struct rule_model *m, uint64_t id)
     return NULL;
 }
 
-/* No day ends in a run, so the numbers have no gaps. */
-static void add_letters(struct model_rule *rule, const sluice_v1_RuleStep *s, uint64_t index)
+/* The numbers have no gaps, except that a new day, which a wrong clock may bring, has a new row. */
+static void add_letters(struct model_rule *rule, const sluice_v1_RuleStep *s, uint64_t index,
+                        uint64_t day)
 {
+    if (day != rule->day && s->number == roundup(rule->letters, RULES_ROW_LETTERS))
+        rule->letters = s->number;
+    rule->day = day;
     if (s->number != rule->letters || s->number + s->places_count > RULE_LETTERS_MAX)
         violation("entry %" PRIu64 " has the letter %" PRIu64 " of a rule with %" PRIu64, index,
                   s->number, rule->letters);
@@ -142,7 +147,8 @@ static void add_letters(struct model_rule *rule, const sluice_v1_RuleStep *s, ui
 }
 
 /* Follows an entry that has taken effect. */
-static void follow_letters(struct rule_model *m, struct wire *w, bool redrives, uint64_t index)
+static void follow_letters(struct rule_model *m, struct wire *w, bool redrives, uint64_t index,
+                           uint64_t day)
 {
     static struct rule_part part;
     struct model_rule *rule;
@@ -151,7 +157,7 @@ static void follow_letters(struct rule_model *m, struct wire *w, bool redrives, 
         const sluice_v1_RuleLetters *l = &part.letters;
 
         if (part.kind == PART_STEP && (rule = rule_of(m, part.step.rule)) != NULL) {
-            add_letters(rule, &part.step, index);
+            add_letters(rule, &part.step, index, day);
         } else if (part.kind == PART_LETTERS && (rule = rule_of(m, l->rule)) != NULL) {
             const uint64_t row = l->first / RULES_ROW_LETTERS;
 
@@ -297,7 +303,7 @@ static const struct rule_model *follow(const struct cluster_rules *t, const stru
                              : head.head.epoch == now->term >> CLUSTER_EPOCH_SHIFT)
         follow_letters(
             m, &w, head.head.token == 0 && change.change.kind == sluice_v1_RuleChange_Kind_REDRIVE,
-            now->index);
+            now->index, t->table.clock_ns / RULES_DAY_NS);
     check_rules(m, t, head.head.token == 0 ? &change.change : NULL, now);
     digest_of(t, m->digest);
     return m;
