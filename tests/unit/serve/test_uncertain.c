@@ -28,7 +28,7 @@ static int get(void *arg, uint64_t index, struct log_record *ret, const void **r
                                 .term = 1ull << CLUSTER_EPOCH_SHIFT | 1,
                                 .type = LOG_BARRIER };
     if (index > EPOCH_END) {
-        ret->term = 3ull << CLUSTER_EPOCH_SHIFT;
+        ret->term = (index > EPOCH_END + 2 ? 5ull : 3ull) << CLUSTER_EPOCH_SHIFT;
         ret->type = LOG_AUDIT;
         ret->payload_bytes =
             (uint32_t)cluster_encode(payload, sizeof payload, sluice_v1_Audit_fields, &failover);
@@ -49,6 +49,12 @@ static void expiry(void *arg, struct expiry *ret)
     *ret = (struct expiry){ .first = begins, .last_pruned = { 1, begins > 8 ? 8 : 0, 0 } };
 }
 
+static int epoch_end(void *arg, uint64_t epoch, uint64_t later, struct epoch_end *ret)
+{
+    *ret = (struct epoch_end){ EPOCH_END + 1, 3, 1 };
+    return 0;
+}
+
 static uint64_t first(void *arg) { return begins; }
 static uint64_t last(void *arg) { return applied; }
 static uint64_t epoch(void *arg) { return 3; }
@@ -63,6 +69,7 @@ static const char *sent_back(const char *after, const char *name)
                                                  .last = last,
                                                  .history = history,
                                                  .epoch = epoch,
+                                                 .epoch_end = epoch_end,
                                                  .named = named };
     static sluice_v1_Error error;
     sluice_v1_Subscribe q = sluice_v1_Subscribe_init_zero;
@@ -113,6 +120,8 @@ static void a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it(void *
     after_epoch = 3;
     assert_string_equal(sent_back("1-9-0", ""), "");
     assert_string_equal(sent_back("3-11-0", ""), "");
+    after_epoch = 4; /* which may have other entries there */
+    assert_string_equal(sent_back("1-9-0", ""), "later");
     after_epoch = 2; /* which was abandoned */
     assert_string_equal(sent_back("1-9-0", ""), "1-7-0");
     after_epoch = 1;
@@ -133,11 +142,22 @@ static void a_prune_does_not_hide_that(void **state)
     after_epoch = 1;
     begins = 9;
     assert_string_equal(sent_back("1-8-0", ""), "1-7-2047");
+    failover.uncertain = 5; /* nor does the loss of its next events */
+    assert_string_equal(sent_back("1-6-0", ""), "1-4-2047");
     begins = EPOCH_END + 2; /* the failover's record is gone, too */
     assert_string_equal(sent_back("1-8-0", ""), "in doubt");
     assert_string_equal(sent_back("3-11-2047", ""), "");
     after_epoch = 3;
     assert_string_equal(sent_back("1-8-0", ""), "");
+}
+
+/* A node that has pruned less would refuse the position 3-7-2047. */
+static void a_pruned_position_has_its_own_epoch(void **state)
+{
+    failover.uncertain = 8;
+    applied = EPOCH_END + 3;
+    begins = EPOCH_END + 2;
+    assert_string_equal(sent_back("3-20-0", ""), "1-7-2047");
 }
 
 int main(void)
@@ -147,6 +167,7 @@ int main(void)
         cmocka_unit_test(but_not_past_the_position_of_its_name),
         cmocka_unit_test(a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it),
         cmocka_unit_test(a_prune_does_not_hide_that),
+        cmocka_unit_test(a_pruned_position_has_its_own_epoch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -460,10 +460,17 @@ static int position_in_front(const struct record_source *log, uint64_t index, ui
                              struct ingestion_id *ret)
 {
     const uint64_t first = log->first(log->arg);
-    const int e = position_of_record(log, index > first ? index - 1 : first, ret);
+    int e = position_of_record(log, index > first ? index - 1 : first, ret);
+    struct epoch_end end;
 
-    if (index <= first) /* no record in front of the first one has a later epoch than that */
-        *ret = (struct ingestion_id){ MIN(ret->epoch, epoch), index - 1, POSITION_RECORD_END };
+    if (index > first)
+        return e;
+    /* A node that has pruned less compares the epoch. None is later than the first record's. */
+    *ret = (struct ingestion_id){ MIN(ret->epoch, epoch), index - 1, POSITION_RECORD_END };
+    while (e == 0 && log->epoch_end != NULL && ret->epoch > 1 &&
+           (e = log->epoch_end(log->arg, ret->epoch - 1, first, &end)) == 0 && end.next >= index &&
+           end.epoch_last != 0)
+        ret->epoch = end.epoch_last;
     return e;
 }
 
@@ -534,6 +541,11 @@ static enum follow_code check_certain(const struct record_source *log,
 #endif
     if (name->epoch == 0 || at->index == 0)
         return FOLLOW_OK;
+    if (position_of_record(log, last, &end) == 0 && end.epoch < name->epoch &&
+        !epoch_restore_between(end.epoch, name->epoch) && log->epoch != NULL &&
+        log->epoch(log->arg) < name->epoch)
+        return fault(ret, FOLLOW_AHEAD, -ENOENT,
+                     "the position is from after a failover that this node has not heard of yet");
     e = find_epoch_end(log, at->epoch, MAX(at->index, first), last + 1, &end);
     if (e == 0 && at->index < first && end.epoch > at->epoch) /* the failover's record is gone */
         return name->epoch >= end.epoch ? FOLLOW_OK : fault_pruned_doubt(ret, log, first, false);
@@ -563,8 +575,9 @@ static enum follow_code check_whole(const struct record_source *log, const struc
         code = go_back_to_cut(log, ret);
         if (code == FOLLOW_TAKEN_BACK && reader != NULL)
             code = go_back_to_certain(log, epoch_end, reader, ret);
-    } else if (code == FOLLOW_OK && reader != NULL) {
-        code = check_certain(log, at, reader, ret);
+    } else if (reader != NULL &&
+               (code == FOLLOW_OK || (code == FOLLOW_PRUNED && ret->cause == NULL))) {
+        code = check_certain(log, at, reader, ret) ?: code;
     }
     return log->history(log->arg) == history ? code : fault_log_cut(ret);
 }
