@@ -60,17 +60,18 @@ static uint64_t last(void *arg) { return applied; }
 static uint64_t epoch(void *arg) { return 3; }
 static uint64_t history(void *arg) { return 0; }
 
+static const struct record_source source = { .get = get,
+                                             .expiry = expiry,
+                                             .first = first,
+                                             .last = last,
+                                             .history = history,
+                                             .epoch = epoch,
+                                             .epoch_end = epoch_end,
+                                             .named = named };
+
 /* The position to go back to; "" if the subscription is accepted. */
 static const char *sent_back(const char *after, const char *name)
 {
-    static const struct record_source source = { .get = get,
-                                                 .expiry = expiry,
-                                                 .first = first,
-                                                 .last = last,
-                                                 .history = history,
-                                                 .epoch = epoch,
-                                                 .epoch_end = epoch_end,
-                                                 .named = named };
     static sluice_v1_Error error;
     sluice_v1_Subscribe q = sluice_v1_Subscribe_init_zero;
     struct subscription *s = NULL;
@@ -160,6 +161,39 @@ static void a_pruned_position_has_its_own_epoch(void **state)
     assert_string_equal(sent_back("3-20-0", ""), "1-7-2047");
 }
 
+/* It was sent to this position, and would be sent there again from 1-4-2047. */
+static void a_reader_with_its_old_epoch_may_begin_with_the_log(void **state)
+{
+    failover.uncertain = 5;
+    applied = EPOCH_END + 1;
+    after_epoch = 1;
+    begins = 9;
+    assert_string_equal(sent_back("1-8-2047", ""), "");
+    assert_string_equal(sent_back("1-9-2047", ""), "1-4-2047");
+}
+
+static void a_frame_gives_the_new_epoch_before_events_are_missed(void **state)
+{
+    static const sluice_v1_Subscribe q = { .after = "1-4-0", .after_epoch = 1 };
+    static const uint8_t frame[] = { 2 << 3 | 2, 5, '1', '-', '4', '-', '0', 4 << 3, 3 };
+    static uint8_t body[SUBSCRIPTION_ROOM_MIN];
+    struct subscription *s;
+    sluice_v1_Error error;
+    size_t bytes;
+
+    failover.uncertain = 5;
+    applied = EPOCH_END + 1;
+    begins = 1;
+    assert_int_equal(subscription_open(&s, &source, &q, &error), 0);
+    begins = 9;
+    assert_int_equal(subscription_fill(s, &source, 1, body, sizeof body, &bytes, &error), 0);
+    assert_int_equal(bytes, sizeof frame);
+    assert_memory_equal(body, frame, sizeof frame);
+    assert_int_equal(subscription_fill(s, &source, 1, body, sizeof body, &bytes, &error),
+                     sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER);
+    subscription_close(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -168,6 +202,8 @@ int main(void)
         cmocka_unit_test(a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it),
         cmocka_unit_test(a_prune_does_not_hide_that),
         cmocka_unit_test(a_pruned_position_has_its_own_epoch),
+        cmocka_unit_test(a_reader_with_its_old_epoch_may_begin_with_the_log),
+        cmocka_unit_test(a_frame_gives_the_new_epoch_before_events_are_missed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

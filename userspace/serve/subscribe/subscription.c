@@ -337,6 +337,14 @@ static bool is_fault_due(const struct subscription *s, uint64_t now_ns)
     return !waits_for_ack(s) || now_ns - s->told_ns >= ACK_NS;
 }
 
+/* An error has no epoch. With its old one, the program would be taken back from the position that
+ * the error gives, and get the same error again. So a frame goes first. */
+static bool owes_epoch(const struct subscription *s)
+{
+    return (s->fault.code == FOLLOW_PRUNED || s->fault.code == FOLLOW_EXPIRED) && s->told_ns == 0 &&
+           s->after_epoch != 0 && s->after_epoch < s->follower.name.epoch;
+}
+
 bool subscription_is_due(const struct subscription *s, const struct record_source *log,
                          uint64_t now_ns)
 {
@@ -358,7 +366,7 @@ unsigned subscription_fill(struct subscription *s, const struct record_source *l
         s->matcher.type_name = log->type_names(log->arg);
     if (s->fault.code == FOLLOW_OK)
         (void)follower_run(&s->follower, log, &receiver, RECORDS_PER_FILL, &s->fault);
-    if (s->body.events == 0 && s->fault.code != FOLLOW_OK)
+    if (s->body.events == 0 && s->fault.code != FOLLOW_OK && !owes_epoch(s))
         return is_fault_due(s, now_ns) ? tell_fault(s, ret_error) : 0;
     if (s->body.events == 0 && !s->follower.ended && !is_progress_due(s, now_ns))
         return 0;
