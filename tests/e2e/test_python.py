@@ -494,6 +494,10 @@ def test_restart_and_retention():
     for first in 3, 4:
         client.send(trades(1, first), source="kept")
     node.cli("log", "prune", "--before", stored("kept")[-1].ingestion_id.split("-")[1], "--yes")
+    without_epoch = client.subscribe(after=subscription.position)
+    with pytest.raises(sluice.RetentionError) as raised:
+        ids(without_epoch, 1)
+    assert (without_epoch.position, without_epoch.epoch) == (raised.value.position, 1)  # the node's epoch
     with pytest.raises(sluice.RetentionError) as raised:
         ids(subscription, 1)
     assert subscription.position == raised.value.position and ids(subscription, 1) == [4]

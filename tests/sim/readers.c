@@ -202,6 +202,8 @@ static void take_error(struct program *p, const struct record_source *log,
         reader_checks_taken_back(p, log, &resume);
     } else if (error->code == CODE(LOG_BEGINS_LATER)) {
         reader_checks_missed(p, log, &resume);
+        if (p->number < PROGRAMS / 2) /* the others take an epoch only from a frame */
+            p->epoch = p->welcome_epoch;
     } else if (error->code == CODE(SUBSCRIPTION)) {
         reader_checks_refused(p, log);
         restart(p);
@@ -308,6 +310,7 @@ static void subscribe(struct program *p, const struct record_source *log)
     if (p->after.index != 0)
         position_text(q.after, &p->after);
     q.after_epoch = p->epoch;
+    p->welcome_epoch = log->epoch(log->arg);
     p->history = log->history(log->arg);
     if (subscription_open(&p->subscription, log, &q, &error) != 0) {
         take_error(p, log, &error);

@@ -14,7 +14,7 @@ struct program {
     bool trades_only;
     uint64_t session, wakes_ns;
     struct ingestion_id after; /* index 0: this run has no position yet */
-    uint64_t epoch;            /* of its last frame */
+    uint64_t epoch;            /* of its last frame, or of the node that told it of missed events */
 
     /* Its connection. */
     struct sim_node *node; /* NULL: it has none */
@@ -22,7 +22,7 @@ struct program {
     struct subscription *subscription;
     bool reads; /* it does not wait for its name */
     char holder[32];
-    uint64_t history, asked_ns, clock_ns;
+    uint64_t welcome_epoch, history, asked_ns, clock_ns;
     struct ingestion_id opened; /* where its request would begin */
     struct ingestion_id acked, given, taken_back_to;
 

@@ -236,7 +236,8 @@ int reading_refused(struct sluice_client *c, const sluice_v1_Error *error, int s
             return status;
         end(c, -EBUSY, "");
         return -ECANCELED;
-    case sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER:
+    case sluice_v1_ErrorCode_ERROR_LOG_BEGINS_LATER: /* the position is of this node's log */
+        c->reading->request.after_epoch = c->epoch ?: c->reading->request.after_epoch;
         if (has_name(c->reading)) {
             go_on_after(c->reading, error->position);
             c->reading->on_reading(c->options.arg, -ENOENT, error->position);

@@ -208,7 +208,7 @@ struct sluice_subscription {
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription);
 
-/* Within on_events: the epoch of the log that has given the position. Store it with the position,
+/* Within a callback: the epoch of the log that has given the position. Store it with the position,
  * so that the node can check whether a failover has given up the events before that position. */
 uint64_t sluice_epoch(const struct sluice_client *c);
 

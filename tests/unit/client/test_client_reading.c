@@ -77,7 +77,9 @@ static struct sluice_client *subscribe(const char *after)
 static const sluice_v1_Subscribe *asked(void)
 {
     static sluice_v1_Subscribe q;
+    const sluice_v1_Welcome welcome = { .protocol = 1, .epoch = 2 };
     sluice_v1_Hello hello;
+    uint8_t frame[128];
     pb_istream_t in;
     struct frame f;
 
@@ -85,7 +87,7 @@ static const sluice_v1_Subscribe *asked(void)
     assert_true(server_read(&server, &f));
     assert_int_equal(frame_get_hello(&hello, &f), 0);
     assert_true(hello.reads);
-    server_welcome(&server);
+    server_write(&server, frame, frame_put_welcome(frame, sizeof frame, &welcome));
     assert_true(server_read(&server, &f));
     assert_int_equal(f.kind, CLIENT_SUBSCRIBE);
     in = pb_istream_from_buffer(f.body, f.body_bytes);
@@ -160,6 +162,7 @@ static void events_go_on_behind_the_last_position(void **state)
 
 static void a_failover_that_took_events_back_is_told(void **state)
 {
+    const sluice_v1_Subscribe *q;
     struct sluice_client *c;
 
     (void)state;
@@ -170,7 +173,9 @@ static void a_failover_that_took_events_back_is_told(void **state)
     assert_int_equal(got.status, -ESTALE);
     assert_string_equal(got.told, "1-12-5");
     server_drop(&server);
-    assert_string_equal(asked()->after, "1-12-5");
+    q = asked();
+    assert_string_equal(q->after, "1-12-5");
+    assert_int_equal(q->after_epoch, 0); /* what it has kept may still be in doubt */
     send_events(1, 'c', "2-13-0", false);
     wait_for(1, 1);
     sluice_close(c);
@@ -197,6 +202,7 @@ static void what_is_refused_ends_the_reading(void **state)
         send_error(cases[i].code, cases[i].position);
         wait_for(0, 1);
         assert_int_equal(got.status, cases[i].status);
+        assert_int_equal(sluice_epoch(c), cases[i].status == -ENOENT ? 2 : 0);
         assert_string_equal(got.told, cases[i].position);
         sluice_close(c);
         server_drop(&server);

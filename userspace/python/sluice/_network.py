@@ -206,6 +206,7 @@ class Connection:
         self.frame_bytes_max: int = dict(welcome)[4]
         self.batch_events_max: int = dict(welcome)[5]
         self.knows_cancels = bool(dict(welcome).get(9))
+        self.epoch: int = dict(welcome).get(10, 0)
         names = [dict(pb.fields(value)) for field, value in welcome if field == 7]
         self.types: dict[int, str] = {name[1]: name[2].decode() for name in names}
 

@@ -69,7 +69,7 @@ class Reader:
         self.has_begun = self.has_ended = False
         self.written = self.cluster.written if subscription._ends_now else (0, 0)
         self.behind_since = 0.0
-        self.epoch = 0  # of the last frame
+        self.epoch = 0  # of the last frame; after a RetentionError, of its node
 
     def goes_on(self) -> bool:
         return not (self.has_ended or self.of._is_closed)
@@ -98,6 +98,9 @@ class Reader:
                     raise TimeoutError("the node does not answer")
                 self.leave()
         except (RollbackError, RetentionError) as e:
+            self.epoch = self.of.epoch  # after a rollback, the events that the program keeps may still be in doubt
+            if isinstance(e, RetentionError) and self.connection and self.connection.epoch:
+                self.epoch = self.connection.epoch
             self.leave()
             return [], e
         except InUseError:  # the name of a program that has ended becomes free after a moment
@@ -127,7 +130,7 @@ class Reader:
 
     def deliver(self, events: list[Event], position: str | RollbackError | RetentionError) -> Iterator[Event]:
         if not isinstance(position, str):
-            self.of.position = position.position
+            self.of.position, self.of.epoch = position.position, self.epoch
             raise position
         if position:  # the node has accepted the earlier position, too
             self.of.epoch = self.epoch
