@@ -352,18 +352,20 @@ def test_newest_pack_without_state():
         expect(result("folded-%d" % (i + 1)) == whole, "another restore without the state of", pack)
 
 
-def test_recent_packs_of_two_leaders():
+@pytest.mark.parametrize("larger", [1, 2])
+def test_recent_packs_of_two_leaders(larger):
     """they meet at a seal, but the second leader's segment before it began elsewhere"""
-    bucket = path("seal-bucket")
-    cluster = Cluster("seal", tls=False, archive__url=bucket, **{**EAGER, "archive__local_days": 30})
-    cluster[1].configure({**cluster[1].keys, "log.segment_bytes": "4MiB"})
+    name = "seal%d" % larger
+    bucket, restored = path(name + "-bucket"), name + "-restored"
+    cluster = Cluster(name, tls=False, archive__url=bucket, **{**EAGER, "archive__local_days": 30})
+    cluster[larger].configure({**cluster[larger].keys, "log.segment_bytes": "4MiB"})
     cluster.start()
     cluster.init()
     archived(cluster[1], send_large(lead(cluster, 1), "large", 25))
     archived(cluster[2], send(lead(cluster, 2), "later"))
     cluster.stop()
-    restore(bucket, "seal-restored", "--verify", keys=None)
-    expect_equal(int(sluice("query", "--dir", path("seal-restored"), "--count", keys=None)), 25 * LARGE + 200, "events")
+    restore(bucket, restored, "--verify", keys=None)
+    expect_equal(int(sluice("query", "--dir", path(restored), "--count", keys=None)), 25 * LARGE + 200, "events")
 
 
 def test_no_state_left():

@@ -128,7 +128,7 @@ static int add_link(struct walk *w, const struct catalog_object *o, struct objec
         p->range,
         w->end + 1,
         time_ns,
-        .cuts_segment = s->range.first <= w->end || s->previous_first > w->segment,
+        .cuts_segment = s->range.first <= w->end || (s->previous_first ?: w->segment) != w->segment,
         .has_base = o->first == 1 || pack_section_of(p, o->first, CATALOG_BASE_SECTION) != NULL,
         .is_frozen = r->object.thaw != BUCKET_READABLE && !o->has[CATALOG_LOST],
     };
