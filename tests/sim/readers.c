@@ -202,8 +202,7 @@ static void take_error(struct program *p, const struct record_source *log,
         reader_checks_taken_back(p, log, &resume);
     } else if (error->code == CODE(LOG_BEGINS_LATER)) {
         reader_checks_missed(p, log, &resume);
-        if (p->number < PROGRAMS / 2) /* the others take an epoch only from a frame */
-            p->epoch = p->welcome_epoch;
+        p->epoch = p->welcome_epoch;
     } else if (error->code == CODE(SUBSCRIPTION)) {
         reader_checks_refused(p, log);
         restart(p);

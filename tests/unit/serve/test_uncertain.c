@@ -161,15 +161,16 @@ static void a_pruned_position_has_its_own_epoch(void **state)
     assert_string_equal(sent_back("3-20-0", ""), "1-7-2047");
 }
 
-/* It was sent to this position, and would be sent there again from 1-4-2047. */
-static void a_reader_with_its_old_epoch_may_begin_with_the_log(void **state)
+/* The lost nodes may have given this position, too. Only the epoch tells which log it is of. */
+static void a_reader_begins_with_the_log_only_in_the_new_epoch(void **state)
 {
     failover.uncertain = 5;
     applied = EPOCH_END + 1;
     after_epoch = 1;
     begins = 9;
+    assert_string_equal(sent_back("1-8-2047", ""), "1-4-2047");
+    after_epoch = 3;
     assert_string_equal(sent_back("1-8-2047", ""), "");
-    assert_string_equal(sent_back("1-9-2047", ""), "1-4-2047");
 }
 
 static void a_frame_gives_the_new_epoch_before_events_are_missed(void **state)
@@ -202,7 +203,7 @@ int main(void)
         cmocka_unit_test(a_position_among_them_is_taken_back_if_the_lost_nodes_gave_it),
         cmocka_unit_test(a_prune_does_not_hide_that),
         cmocka_unit_test(a_pruned_position_has_its_own_epoch),
-        cmocka_unit_test(a_reader_with_its_old_epoch_may_begin_with_the_log),
+        cmocka_unit_test(a_reader_begins_with_the_log_only_in_the_new_epoch),
         cmocka_unit_test(a_frame_gives_the_new_epoch_before_events_are_missed),
     };
 

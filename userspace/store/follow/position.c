@@ -557,9 +557,6 @@ static enum follow_code check_certain(const struct record_source *log,
         log->epoch(log->arg) > MAX(name->epoch, at->epoch))
         return fault(ret, FOLLOW_AHEAD, -ENOENT,
                      "this node has not applied the entry of its last failover yet");
-    /* fault_pruned() gives this position, and would give it again after a take-back. */
-    if (at->index + 1 == first && at->slot >= POSITION_RECORD_END)
-        return FOLLOW_OK;
     if (name->epoch >= next.epoch || go_back_to_certain(log, end.index, name, &back) == FOLLOW_OK)
         return FOLLOW_OK;
     *ret = back;
