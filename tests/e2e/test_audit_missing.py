@@ -150,3 +150,26 @@ def test_lost_pack_of_absent_node():
     expect_equal([e["detail"] for e in page(away, "--action", "config")["entries"]],
                  ["gaps.wait_ms 502", "gaps.wait_ms 501"], "the changes")
     c.stop()
+
+
+def test_first_step_was_cut_short():
+    """a copy that has a part of an archived day, and no position yet, makes the rest of that day"""
+    bucket = pathlib.Path(WORK, "short-bucket")
+    node = Node("short", **EAGER, archive__url=str(bucket))
+    node.wrap = wrong_clock(-2 * 86400)
+    with node:
+        for value in "501", "502":
+            node.set("gaps.wait_ms", value)
+        wait_until(lambda: len(page(node)["entries"]) == 2, "both entries")
+    trail = pathlib.Path(node.data, "trail")
+    day = min(trail.glob("*.jsonl"))
+    node.wrap = []
+    with node:
+        freed(node, send(node, "a", 1))
+        entries = page(node)["entries"]
+    first = day.read_bytes().splitlines(True)[0]
+    for path in trail.iterdir():
+        path.unlink()
+    day.write_bytes(first)
+    with node:
+        wait_until(lambda: page(node)["entries"] == entries, "all entries")

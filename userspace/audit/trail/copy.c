@@ -83,6 +83,20 @@ static int begin_with_others(struct trail_copy *c, const struct log_record *loca
     return 1;
 }
 
+/* A first step that has failed leaves files without a position, and the last may lack its end.
+ * Lowers *day to that one's, and returns 1 if it has. */
+static int find_unfinished_day(struct trail_copy *c, uint64_t *day)
+{
+    struct days_set *set = calloc(1, sizeof *set);
+    const int e = set != NULL ? days_list_local(&c->files.days, set) : -ENOMEM;
+    const uint8_t *last = e == 0 ? memrchr(set->has, true, DAYS_MAX) : NULL;
+    const bool lowers = last != NULL && last < set->has + *day;
+
+    *day = lowers ? (uint64_t)(last - set->has) : *day;
+    free(set);
+    return e ?: lowers;
+}
+
 /* Otherwise a new copy begins with the day of the first local record. It would take long to fetch
  * the older ones, and the bucket has their days. If the log has lost a part of that day, it begins
  * with the lost records. */
@@ -90,13 +104,21 @@ static int begin(struct trail_copy *c)
 {
     struct log_record r = { 0 };
     const void *payload;
-    uint64_t index;
+    uint64_t index, day;
+    int goes_back;
     int e =
         has_archived(c) ? c->log.get(c->log.arg, c->log.archived(c->log.arg) + 1, &r, &payload) : 0;
 
     if ((e = e ?: begin_with_others(c, &r)) != 0)
         return MIN(e, 0);
-    e = find_day(c, r.time_ns / TRAIL_DAY_NS, &index) ?: trail_files_cut(&c->files, index - 1);
+    day = r.time_ns / TRAIL_DAY_NS;
+    goes_back = find_unfinished_day(c, &day);
+    e = MIN(goes_back, 0) ?: find_day(c, day, &index);
+    if (e == 0 && goes_back && index > c->log.first(c->log.arg)) { /* the cut removes that file */
+        c->at = (struct days_position){ .index = index - 1, .day = day };
+        e = days_position_write(c->files.days.dir, &c->at);
+    }
+    e = e ?: trail_files_cut(&c->files, index - 1);
     if (e == 0 && index > c->log.first(c->log.arg))
         c->at.index = index - 1;
     else if (e == 0 && index > 1)

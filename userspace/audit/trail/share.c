@@ -263,7 +263,7 @@ int trail_share_fetch(struct cluster *cluster, struct job *j, struct trail_files
         if (e == 0 && x->reply.trail_lines.day > whole_day)
             e = -ENODATA;
         if (e == 0 && x->lines.bytes > 0)
-            e = write_lines(f, x, request->from);
+            e = write_lines(f, x, request->from) ?: trail_files_save(f, request->before - 1);
         result = e != -ENODATA ? e : result;
         if (e != -ENODATA && e != -EAGAIN)
             break;
