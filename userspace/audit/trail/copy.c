@@ -183,11 +183,20 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
     return e ?: trail_files_cut(&c->files, to.index) ?: days_position_write(c->files.days.dir, &to);
 }
 
+/* Without older lines, the bucket stands in for the days that the other member lacks. It cannot for
+ * the day of `first`, of which this node is about to make a file. */
 static int missed(void *arg, uint64_t from, uint64_t first)
 {
     struct trail_copy *c = arg;
-    const int e = fetch(c, from, first, from > 1 && c->files.digests.n > 0, DAYS_MAX, LACKS_NS);
+    const bool has_older = from > 1 && c->files.digests.n > 0;
+    struct log_record r = { .time_ns = DAYS_MAX * TRAIL_DAY_NS };
+    const void *payload;
+    int e = c->has_bucket && !has_older ? c->log.get(c->log.arg, first, &r, &payload) : 0;
 
+    if (e < 0 && tiers_hole_at(first) == NULL)
+        return job_fail(c->job, e == -ENOENT ? -EAGAIN : e, "index %" PRIu64 " cannot be read: %s",
+                        first, tiers_strerror(e));
+    e = fetch(c, from, first, has_older, r.time_ns / TRAIL_DAY_NS, LACKS_NS);
     if (e < 0 && e != -ENODATA)
         return e;
     c->lost_from = c->lost_from ?: e < 0 ? from : 0;
