@@ -287,6 +287,10 @@ void trails_check_end(struct sim_node *n)
     check_list(n, who);
     c.right = chance(50) ? json_object() : NULL;
     e = trail_check(&c);
+    /* A command has a cache of its own. This is the node's, which keeps what it has fetched of a
+     * garbled pack until a reader refuses that. */
+    if (e == -EREMOTEIO && bucket_has_garbled() && tiers_error_is_of_pack())
+        e = trail_check(&c);
     if (e < 0)
         violation("%s cannot be checked: %s", who, tiers_strerror(e));
     json_decref(c.right);
