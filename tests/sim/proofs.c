@@ -174,6 +174,19 @@ bool proofs_note_beginning(struct sim_node *n, sluice_v1_Begins *b)
     return true;
 }
 
+/* The last record that retention was to remove, and whose pack kept the tree from reaching it. */
+static uint64_t unreached;
+
+WRAP(tree_reach);
+int __wrap_tree_reach(struct tree *t, const struct record_source *log, uint64_t index,
+                      struct frontier *ret)
+{
+    const int e = __real_tree_reach(t, log, index, ret);
+
+    unreached = e == -EREMOTEIO && tiers_error_is_of_pack() ? index : unreached;
+    return e;
+}
+
 /* --- the end ---------------------------------------------------------------------------------- */
 
 static bool is_forked(unsigned node)
@@ -214,6 +227,18 @@ static void model_advance(struct frontier *f, uint64_t index)
     }
 }
 
+/* The leaves of that pack are gone with it, and the rest of their tile may need them. */
+static bool is_beside_lost_leaves(const struct ingestion_id *at, uint64_t first)
+{
+    uint64_t lost = 0, leaf = at->slot;
+
+    for (uint64_t i = 1; i < at->index; i++) {
+        leaf += sim.newest->entry[i].events;
+        lost += i <= unreached ? sim.newest->entry[i].events : 0;
+    }
+    return unreached < first && leaf - leaf % TILE_LEAVES < lost;
+}
+
 static void check_proof(struct sim_node *n, const struct record_source *log,
                         const struct note *note, const struct note_keys *keys)
 {
@@ -239,6 +264,8 @@ static void check_proof(struct sim_node *n, const struct record_source *log,
             ?: event_out_find(&event, &record, payload, made.at.slot)
             ?: tree_find(tree, log, &made.at, &made.leaf, why)
             ?: tree_prove_inclusion(tree, log, made.leaf, note->size, &made.path, why);
+    if (r == -ENOENT && is_beside_lost_leaves(&made.at, first))
+        return;
     if (r < 0)
         violation("node %u cannot prove an event of entry %" PRIu64 ": %s (%s)", number_of(n),
                   index, why, strerror(-r));
