@@ -249,6 +249,7 @@ static bool look(struct recheck *r)
 static int step(void *arg, struct job *j)
 {
     struct recheck *r = arg;
+    struct cluster_status c;
     struct frontier now;
     int e;
 
@@ -274,6 +275,10 @@ static int step(void *arg, struct job *j)
     }
     if (e < 0 || r->left.next <= r->left.last)
         return e ?: (r->unsaved_bytes >= SAVE_BYTES ? note_progress(r) : 0) ?: 1;
+    /* The signer looks only at the newest checkpoint, so these would hide those that were cut. */
+    cluster_status(r->config->cluster, &c);
+    if (r->epoch != c.epoch)
+        return job_fail(j, -EAGAIN, "the signer has yet to compare its list with the log");
     e = signed_merge_earlier(r->config->config->data.dir) ?: note_progress(r);
     if (e < 0)
         return e;

@@ -23,6 +23,7 @@ struct recheck {
     struct record_source log;
     _Atomic bool differs;       /* the tree has hashes that are not those of the events */
     _Atomic uint64_t hole_last; /* the last record that could not be read, or 0 */
+    _Atomic uint64_t epoch;     /* in which the signer has found that the list fits the log */
 
     pthread_mutex_t lock;
     struct unchecked wanted; /* with the lock, as in the file */

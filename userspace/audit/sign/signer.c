@@ -395,6 +395,7 @@ static int follow(struct signer *s, uint64_t last)
             return e;
         s->both_index = both_index;
         s->is_checked = true;
+        s->recheck.epoch = s->cluster.epoch;
         s->consumer.is_loaded = false; /* it may pass the archive now */
     }
     e = consumer_step(&s->consumer, &s->job, last);
