@@ -88,6 +88,28 @@ def test_last_checkpoint_is_lost(n):
         consistent(node, old, new, 0)
 
 
+@pytest.mark.parametrize("n", [N, 300])
+def test_newest_pack_is_only_missing(n):
+    """if all its events are signed, signing and the other proofs do not wait for the operator"""
+    node = Node("missing%d" % n, **settings("missing%d" % n))
+    with node:
+        freed(node, signed(node, send(node, "before"))["index"] + 1)
+    change(node, archive__delay_s_max=3600)
+    with node:
+        index = send(node, "lost", n)
+        old = signed(node, index)
+    change(node, archive__delay_s_max=1)
+    with node:
+        freed(node, old["index"] + 1)
+    files_of(bucket_of(node), index)[0].unlink()
+    with node:
+        new = signed(node, send(node, "after"))
+        expect_equal(new["size"], n + 2 * N, "the size")
+        for source in "before", "after":
+            proves(node, source)
+        consistent(node, old, new, 0)
+
+
 def test_two_holes():
     """a tree that has passed an accepted loss waits at a pack that is only missing, and does not go in circles"""
     node = Node("circle", **settings("circle"))

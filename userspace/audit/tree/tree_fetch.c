@@ -13,6 +13,8 @@
 #include "base/file.h"
 #include "base/report.h"
 #include "audit/tree/signed_list.h"
+#include "cluster/disk/packed.h"
+#include "cluster/disk/stub.h"
 
 #define SEARCH_RECORDS_MAX (1u << 22)
 #define SEARCH_BYTES_MAX   (256u << 20) /* of the archive */
@@ -395,6 +397,42 @@ static int find_behind(struct tree *t, const struct tiers_hole *h, struct fronti
            (find_listed(t, h, ret) && ret->size == size);
 }
 
+static int find_stub(void *arg, const struct pack_name *name)
+{
+    struct pack_name *wanted = arg;
+    const bool has = name->first <= wanted->first && wanted->first <= name->last;
+
+    *wanted = has ? *name : *wanted;
+    return has;
+}
+
+/* The pack of this record as a hole, although nobody has given it up. Its stub is beside the tree,
+ * and counts too many events if a failover has cut it. */
+static bool find_pack(struct tree *t, uint64_t index, struct tiers_hole *ret)
+{
+    struct pack_name name = { .first = index };
+    struct packed *p = NULL;
+    struct pack_cache cache = { .lock = PTHREAD_MUTEX_INITIALIZER };
+    char dir[PATH_MAX];
+    struct disk *d;
+
+    *ret = (struct tiers_hole){ 0 };
+    snprintf(dir, sizeof dir, "%.*s/log", (int)(strrchr(t->config.dir, '/') - t->config.dir),
+             t->config.dir);
+    if (disk_uring_open_beside(&d, dir) < 0)
+        return false;
+    if (stub_list(d, find_stub, &name) > 0 && packed_open(&p, d, &cache, &name, NULL) == 0) {
+        const struct pack_range *r = &p->pack->range;
+
+        *ret =
+            (struct tiers_hole){ r->first, r->last, r->events, segment_epoch(r->last_term), NULL };
+    }
+    packed_close(p);
+    pack_cache_clear(&cache, true);
+    d->ops->fini(d);
+    return ret->last != 0 && ret->last == name.last;
+}
+
 /* Another node may still have the hashes. Its checkpoint ends the wait. */
 static int give_up(struct tree *t, const struct tiers_hole *h)
 {
@@ -428,10 +466,15 @@ int tree_pass_hole(struct tree *t, int error)
 {
     const uint64_t hole = t->own.now.index + 1;
     const struct tiers_hole *lost = tiers_hole_at(hole);
-    const uint64_t last = lost != NULL ? lost->last : hole;
+    uint64_t last = lost != NULL ? lost->last : hole;
+    struct tiers_hole pack;
     struct frontier f;
     int e = lost != NULL ? find_behind(t, lost, &f) : find_after(t, hole, &f);
 
+    if (e == 0 && lost == NULL && find_pack(t, hole, &pack)) { /* it may have that checkpoint */
+        e = find_behind(t, &pack, &f);
+        last = pack.last;
+    }
     if (t->log.history(t->log.arg) != t->own.history || job_stops(&t->job))
         return error;
     if (e <= 0) {
