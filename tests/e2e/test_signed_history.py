@@ -149,6 +149,41 @@ def test_damaged_span(encrypts):
     expect("tiles_not_fetched" not in pathlib.Path(node.log).read_text(), "the spans cannot be used")
 
 
+def test_damaged_checkpoint():
+    """the leader writes a missing checkpoint again at its start, and a damaged one or key in its regular check"""
+    bucket = pathlib.Path(WORK, "notes-bucket")
+    node = Node("notes", **{**EAGER, **SIGNING}, archive__url=str(bucket))
+    with node:
+        for source in "abcd":
+            index = signed(node, send(node, source))["index"]
+        wait_until(lambda: list(bucket.glob("checkpoints/%020d-*" % index)), "the last one is published")
+    paths = sorted(bucket.glob("checkpoints/*.note")) + list(bucket.glob("signers/*.pub"))
+    good = [path.read_bytes() for path in paths]
+
+    def is_mended():
+        return [path.exists() and path.read_bytes() for path in paths] == good
+
+    for path in paths[0], paths[2]:
+        path.unlink()
+    with node:
+        wait_until(is_mended, "the gaps are filled")
+    node.configure({**node.keys, "log.scrub_pause_s": 1})
+    paths[0].write_bytes(b"")
+    paths[1].write_bytes(good[1].replace(b"\n%d\n" % (2 * EVENTS), b"\n1\n"))
+    paths[-1].write_bytes(good[-1][:-9])
+    with node:
+        wait_until(is_mended, "the damage is mended")
+        paths[-1].unlink()
+        wait_until(is_mended, "the key is back")
+        # A checkpoint of another text with a good signature may show a fork.
+        for path, text in (paths[2], good[3]), (paths[1], b"damaged"):
+            pathlib.Path(WORK, "new.note").write_bytes(text)
+            os.replace(os.path.join(WORK, "new.note"), path)
+        wait_until(lambda: paths[1].read_bytes() == good[1], "the check has come by")
+        wait_until(lambda: paths[2].name + " is not what" in pathlib.Path(node.log).read_text(), "it is reported")
+    expect_equal(paths[2].read_bytes(), good[3], "the evidence")
+
+
 def test_tiles_of_other_events():
     """tiles that fit the checkpoint do not hide that the archived events were altered"""
     bucket = os.path.join(WORK, "altered-bucket")

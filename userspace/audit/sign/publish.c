@@ -13,14 +13,27 @@
 #include "base/text.h"
 #include "audit/tree/signed_list.h"
 
-#define CHECKED_SPANS 256u
+#define CHECKPOINTS "checkpoints/"
+#define CHECKED     256u /* spans, and as many checkpoints, after each pause */
 
 static struct bucket_object object_of(const struct note *n)
 {
     struct bucket_object o = { .is_locked = true };
 
-    snprintf(o.name, sizeof o.name, "checkpoints/%020" PRIu64 "-e%" PRIu64 "-s%u.note", n->index,
+    snprintf(o.name, sizeof o.name, CHECKPOINTS "%020" PRIu64 "-e%" PRIu64 "-s%u.note", n->index,
              n->epoch, note_signers(n));
+    return o;
+}
+
+static struct bucket_object key_object(const struct note_key *k, char ret_text[NOTE_BYTES_MAX])
+{
+    struct bucket_object o = { .is_locked = true };
+    char hex[17] = "";
+
+    text_hex_put(hex, k->bytes, 8);
+    snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k->node, hex);
+    note_key_put(ret_text, k);
+    memcpy(ret_text + strlen(ret_text), "\n", 2);
     return o;
 }
 
@@ -63,6 +76,41 @@ static int put_checkpoints(struct publisher *p)
     return e == -ENOENT ? 0 : e;
 }
 
+/* Ends the listing with 1 once that has passed the wanted checkpoint, or with -ENOENT if the list
+ * has no more. */
+static int find_gap(void *arg, const struct bucket_object *o)
+{
+    struct publisher *p = arg;
+    const int order = strcmp(o->name, object_of(&p->wanted).name);
+
+    job_progress(&p->job);
+    if (order != 0)
+        return order > 0;
+    return signed_covering(p->config->config->data.dir, p->wanted.index + 1, &p->wanted);
+}
+
+/* An older one may have been lost, also from the bucket before a move. */
+static int fill_gaps(struct publisher *p)
+{
+    struct bucket_object o = { 0 };
+    struct bucket_listing l = { .prefix = CHECKPOINTS, .each = find_gap, .arg = p };
+    char text[NOTE_BYTES_MAX];
+    int e = 0;
+
+    for (uint64_t from = 0; !p->has_no_gaps; from = p->wanted.index + 1, l.after = o.name) {
+        e = signed_covering(p->config->config->data.dir, from, &p->wanted)
+                ?: bucket_list(p->config->access->bucket, &p->call, &l);
+        p->has_no_gaps = e == -ENOENT;
+        if (e < 0)
+            break;
+        o = object_of(&p->wanted);
+        note_put(text, &p->wanted);
+        if ((e = create(p, &o, text)) < 0)
+            break;
+    }
+    return p->has_no_gaps ? 0 : e;
+}
+
 /* *done: the number of keys that the bucket has. A new one may be anywhere in the list. */
 static int put_keys(struct publisher *p, ssize_t *done)
 {
@@ -72,13 +120,9 @@ static int put_keys(struct publisher *p, ssize_t *done)
     int e = n < 0 ? (int)n : 0;
 
     for (ssize_t i = 0; e == 0 && *done < n && i < n; i++) {
-        struct bucket_object o = { .is_locked = true };
-        char text[NOTE_KEY_TEXT_BYTES + 1], hex[17] = "";
+        char text[NOTE_BYTES_MAX];
+        struct bucket_object o = key_object(&k[i].key, text);
 
-        text_hex_put(hex, k[i].key.bytes, 8);
-        snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k[i].key.node, hex);
-        note_key_put(text, &k[i].key);
-        memcpy(text + strlen(text), "\n", 2);
         e = create(p, &o, text);
     }
     if (e == 0)
@@ -235,20 +279,131 @@ int publish_mend_span(const struct signer_config *config, struct bucket_call *ca
     return e;
 }
 
-/* Follows the spans as a new node does, some after each pause of the scrub. `sluice archive verify`
- * names those that cannot be mended here, and the archiver tells of a bucket that is away. */
+/* --- the regular check ------------------------------------------------------------------------ */
+
+enum finding { WHOLE, DAMAGED, DIFFERS };
+
+struct checker {
+    struct signed_key listed[NOTE_KEYS_MAX];
+    struct note_keys keys, read;
+    char text[NOTE_BYTES_MAX]; /* what the object should have */
+    struct note note;          /* the same; index 0: it is a key */
+};
+
+/* Another text is evidence of a fork, unless each of its signatures is known to be wrong. The same
+ * text may have another second signer. */
+static enum finding judge(struct checker *c, const char *text, size_t bytes)
+{
+    char why[NOTE_WHY_BYTES];
+    struct note n;
+
+    if (bytes == strlen(c->text) && memcmp(text, c->text, bytes) == 0)
+        return WHOLE;
+    c->read.n = 0;
+    if (c->note.index == 0)
+        return note_keys_parse(&c->read, text, bytes) != NULL || c->read.n == 0 ? DAMAGED : DIFFERS;
+    if (note_parse_for(&n, text, bytes, &c->keys) != NULL)
+        return DAMAGED;
+    if (note_is_same(&n, &c->note)) {
+        const int e = note_verify(&n, c->keys.at, c->keys.n, why);
+
+        return e > 0 ? WHOLE : e == -EBADMSG ? DAMAGED : DIFFERS;
+    }
+    for (unsigned i = 0; i < note_signers(&n); i++) {
+        struct note one = n;
+
+        one.by[0] = n.by[i];
+        one.by[1].node = 0;
+        if (note_verify(&one, c->keys.at, c->keys.n, why) != -EBADMSG)
+            return DIFFERS;
+    }
+    return DAMAGED;
+}
+
+/* One garbled read proves nothing. -ENOENT: the object is missing. One that is frozen or refused is
+ * no error, so that it does not keep the others from their check. */
+static int check_object(struct publisher *p, struct checker *c, struct bucket_object *o)
+{
+    struct archive_access *a = p->config->access;
+    struct buffer read = { 0 };
+    enum finding v = DAMAGED;
+    int e = 0;
+
+    for (unsigned i = 0; i < 2 && e == 0 && v != WHOLE; i++) {
+        read.bytes = 0;
+        e = fetch_from(a, a->bucket, &p->call, o->name, &read);
+        v = e == 0 ? judge(c, (const char *)read.data, read.bytes) : DAMAGED;
+        e = e == -EBADMSG || e == -EILSEQ ? 0 : e;
+    }
+    free(read.data);
+    job_progress(&p->job);
+    if (e < 0 || v == WHOLE)
+        return e == -ENOMEDIUM || e == -EACCES ? 0 : e;
+    o->bytes = strlen(c->text);
+    if (v == DIFFERS)
+        report_error("archive_damaged", "%s is not what this node has, and is kept as evidence",
+                     o->name);
+    else if (bucket_replace(a->bucket, &p->call, o, c->text) < 0)
+        report_error("archive_damaged", "%s is damaged, and cannot be written again: %s", o->name,
+                     p->call.why);
+    else
+        report_warn("archive_damaged", "%s was damaged, and is written again", o->name);
+    return 0;
+}
+
+static int check_keys(struct publisher *p, struct checker *c)
+{
+    const ssize_t n = signed_keys(p->config->config->data.dir, c->listed, NOTE_KEYS_MAX);
+    int e = n < 0 ? (int)n : 0;
+
+    for (ssize_t i = 0; e == 0 && i < n; i++) {
+        struct bucket_object o = key_object(&c->listed[i].key, c->text);
+
+        c->keys.at[c->keys.n++] = c->listed[i].key;
+        e = check_object(p, c, &o);
+        e = e == -ENOENT ? create(p, &o, c->text) : e;
+    }
+    return e;
+}
+
+/* Goes backwards. A checkpoint of both regions may also be there with its first signature alone. */
+static void check_checkpoints(struct publisher *p, struct checker *c)
+{
+    struct note *n = &c->note;
+    int e = 0;
+
+    for (unsigned i = 0; e == 0 && i < CHECKED; i++) {
+        e = signed_before(p->config->config->data.dir, p->check_index ?: UINT64_MAX, n);
+        p->check_index = e == 0 ? n->index : 0;
+        for (; e == 0 && note_signers(n) > 0; n->by[note_signers(n) - 1].node = 0) {
+            struct bucket_object o = object_of(n);
+
+            note_put(c->text, n);
+            e = check_object(p, c, &o);
+            e = e == -ENOENT ? 0 : e;
+        }
+    }
+}
+
+static void check_list(struct publisher *p)
+{
+    struct bucket *b = p->config->access->bucket;
+    struct checker *c = calloc(1, sizeof *c);
+
+    if (c != NULL && bucket_gate(b) == BUCKET_OPEN &&
+        catalog_check_owner(b, &p->call, cluster_id(p->config->cluster)) == 0 &&
+        check_keys(p, c) == 0) {
+        check_checkpoints(p, c);
+        p->has_no_gaps = false;
+        (void)fill_gaps(p); /* a failure is repeated, and reported, with the next checkpoint */
+    }
+    free(c);
+}
+
+/* Follows the spans as a new node does. */
 static void check_spans(struct publisher *p)
 {
-    const struct config *config = p->config->config;
-    const uint64_t now_ns = job_now_ns(&p->job);
-    struct cluster_status c;
-
-    if (p->tiles == 0 || config->log.scrub_bytes_per_s == 0)
-        return;
-    cluster_status(p->config->cluster, &c);
-    if (c.state != CLUSTER_LEADER)
-        return;
-    for (unsigned i = 0; p->check_ns != 0 && now_ns >= p->check_ns && i < CHECKED_SPANS; i++) {
+    for (unsigned i = 0; p->tiles != 0 && i < CHECKED; i++) {
         const uint64_t end = p->check_end ?: p->tiles;
         char name[SPAN_NAME_BYTES];
 
@@ -258,12 +413,40 @@ static void check_spans(struct publisher *p)
             break;
         job_progress(&p->job);
     }
+}
+
+/* Checks a part after each pause of the scrub, and never fails the job: `sluice archive verify`
+ * names what cannot be mended here, and the archiver tells of a bucket that is away. */
+static void check(struct publisher *p)
+{
+    const struct config *config = p->config->config;
+    const uint64_t now_ns = job_now_ns(&p->job);
+    struct cluster_status c;
+
+    if (p->keys == 0 || config->log.scrub_bytes_per_s == 0)
+        return;
+    cluster_status(p->config->cluster, &c);
+    if (c.state != CLUSTER_LEADER)
+        return;
+    if (p->check_ns != 0 && now_ns >= p->check_ns) {
+        check_spans(p);
+        check_list(p);
+    }
     if (now_ns >= p->check_ns)
         p->check_ns = job_now_ns(&p->job) + config->log.scrub_pause_s * NS_PER_S;
     job_due(&p->job, p->check_ns);
 }
 
 /* --- the job ---------------------------------------------------------------------------------- */
+
+static int put_all(struct publisher *p)
+{
+    int e =
+        catalog_check_owner(p->config->access->bucket, &p->call, cluster_id(p->config->cluster));
+
+    e = e ?: put_keys(p, &p->keys) ?: put_checkpoints(p);
+    return e ?: put_tiles(p) ?: fill_gaps(p);
+}
 
 static int step(void *arg, struct job *j)
 {
@@ -272,10 +455,9 @@ static int step(void *arg, struct job *j)
 
     p->call = (struct bucket_call){ .stop = &j->thread.stop };
     if (atomic_exchange(&p->is_due, false))
-        e = catalog_check_owner(p->config->access->bucket, &p->call, cluster_id(p->config->cluster))
-                ?: put_keys(p, &p->keys) ?: put_checkpoints(p) ?: put_tiles(p);
+        e = put_all(p);
     if (e == 0) {
-        check_spans(p);
+        check(p);
         return 0;
     }
     p->is_due = true;

@@ -6,7 +6,7 @@
  *   tree/TILES-HASH.tiles                       a span (audit/tree/span.h). With keys, it is an
  *                                               encrypted_file.h whose label is this name
  *
- * Nothing there is removed, and only a damaged span is overwritten.
+ * Nothing there is removed, and only a damaged object is overwritten.
  *
  * Thread:  a job of its own, so that a silent bucket delays no signature.
  */
@@ -14,6 +14,7 @@
 #define SLUICE_AUDIT_SIGN_PUBLISH_H
 
 #include "audit/sign/signer.h"
+#include "audit/tree/note.h"
 
 struct publisher {
     const struct signer_config *config;
@@ -23,6 +24,9 @@ struct publisher {
     uint64_t tiles;               /* a span that ends there was put last */
     uint64_t check_ns, check_end; /* of the next check of spans; 0: it begins with the newest */
     ssize_t keys;                 /* so many are in the bucket */
+    uint64_t check_index;         /* the next check reads the checkpoints before it; 0: as above */
+    bool has_no_gaps;             /* the last listing of the bucket has found all checkpoints */
+    struct note wanted;           /* the next one that a listing must have */
 };
 
 /* p is zeroed. job_stop() ends it. */
