@@ -170,9 +170,11 @@ void machine_start(struct sim_node *n)
     retainer_start(n);
 }
 
-void machine_end(struct sim_node *n)
+/* After a crash, the disk is read while the node still has its keys. */
+static void end(struct sim_node *n, bool has_crashed)
 {
     struct sim_node *before = sim.current;
+    const uint64_t applied = n->c->applied_index;
 
     machine_enter(n);
     fibers_kill(n);
@@ -189,10 +191,16 @@ void machine_end(struct sim_node *n)
     n->c = NULL;
     app_stop(n);
     retainer_close(n);
+    if (has_crashed) {
+        test_disk_power_on(n->disk, draw(UINT64_MAX));
+        region_remember(n, applied);
+    }
     archive_close(n);
     n->is_dying = false;
     machine_enter(before);
 }
+
+void machine_end(struct sim_node *n) { end(n, false); }
 
 /* The node may close its log in the same turn. history.c checks what may be cut. */
 WRAP(propose_withdraw);
@@ -206,8 +214,6 @@ int __wrap_propose_withdraw(struct cluster *c, uint64_t first)
 
 void machine_crash(struct sim_node *n)
 {
-    const uint64_t applied = n->c->applied_index;
-
     if (n->reconciles == RECONCILES)
         n->reconciles = RECONCILE_NOT;
     if (n->opened && n->c->log == NULL) { /* its disk has failed while it opened it again */
@@ -228,14 +234,12 @@ void machine_crash(struct sim_node *n)
         link_break(number_of(n), i);
         link_break(i, number_of(n));
     }
-    machine_end(n);
+    end(n, true);
     operator_crashed(n);
     while (ring_pop(&n->link.submit) != NULL || ring_pop(&n->link.answer) != NULL) {
     }
     client_lost(n);
-    test_disk_power_on(n->disk, draw(UINT64_MAX));
     n->fails_at = 0;
-    region_remember(n, applied);
     n->up_ns = sim.now_ns + (chance(sim.long_percent) ? between(5 * NS_PER_S, 10 * NS_PER_S)
                                                       : between(NS_PER_MS, 3 * NS_PER_S));
     sim.crashes++;

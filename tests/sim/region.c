@@ -86,6 +86,9 @@ void region_remember(struct sim_node *n, uint64_t applied)
     for (uint64_t i = 0; i < DURABLE_MAX && n->durable_from + 1 + i <= n->durable; i++) {
         int e = log_reader_get(r, n->durable_from + 1 + i, buf, sizeof buf, &record, &payload);
 
+        if (e < 0)
+            trace("node %u: entry %" PRIu64 " cannot be read from its disk: %s", number_of(n),
+                  n->durable_from + 1 + i, tiers_strerror(e));
         n->durable_term[i] = e == 0                                       ? record.term
                              : e == -EILSEQ && sim.rotten == number_of(n) ? ROTTEN
                                                                           : 0;
