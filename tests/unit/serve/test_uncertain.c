@@ -145,6 +145,10 @@ static void a_prune_does_not_hide_that(void **state)
     assert_string_equal(sent_back("1-8-0", ""), "1-7-2047");
     failover.uncertain = 5; /* nor does the loss of its next events */
     assert_string_equal(sent_back("1-6-0", ""), "1-4-2047");
+    begins = EPOCH_END + 1; /* with the failover's record */
+    assert_string_equal(sent_back("1-8-0", ""), "1-4-2047");
+    failover.uncertain = 0;
+    assert_string_equal(sent_back("1-8-0", ""), "");
     begins = EPOCH_END + 2; /* the failover's record is gone, too */
     assert_string_equal(sent_back("1-8-0", ""), "in doubt");
     assert_string_equal(sent_back("3-11-2047", ""), "");

@@ -547,8 +547,17 @@ static enum follow_code check_certain(const struct record_source *log,
         return fault(ret, FOLLOW_AHEAD, -ENOENT,
                      "the position is from after a failover that this node has not heard of yet");
     e = find_epoch_end(log, at->epoch, MAX(at->index, first), last + 1, &end);
-    if (e == 0 && at->index < first && end.epoch > at->epoch) /* the failover's record is gone */
-        return name->epoch >= end.epoch ? FOLLOW_OK : fault_pruned_doubt(ret, log, first, false);
+    if (e == 0 && at->index < first && end.epoch > at->epoch) {
+        struct epoch_end pruned = { 0 };
+
+        if (name->epoch >= end.epoch)
+            return FOLLOW_OK;
+        e = log->epoch_end != NULL ? log->epoch_end(log->arg, at->epoch, first, &pruned) : 0;
+        /* The failover's record is gone, unless the log begins with it. */
+        if (e == 0 && (pruned.epoch_last != at->epoch || pruned.next != first))
+            return fault_pruned_doubt(ret, log, first, epoch_restore_between(at->epoch, end.epoch));
+        end.index = first - 1;
+    }
     if (e == 0 && end.index < last)
         e = position_of_record(log, end.index + 1, &next);
     if (e < 0)
