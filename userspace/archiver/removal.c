@@ -11,6 +11,7 @@
 #include "base/report.h"
 
 #define LOCKED_RETRY_S 3600u
+#define DISPUTE_NS     (60 * NS_PER_S) /* two clocks may differ a little for ever */
 
 static void note_file(struct archiver *a, struct catalog_object *o, enum catalog_file file,
                       bool has)
@@ -34,6 +35,7 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
     cluster_status(a->cluster, &status);
     cluster_s = status.time_ns / NS_PER_S ?: own_s;
     now_s = MIN(own_s, cluster_s);
+    a->disputed_ns = status.is_time_disputed ? a->disputed_ns ?: a->facts.now_ns : 0;
     /* One garbled read must not shorten the delay. */
     for (int i = 0; e == 0 && i < 2 && o->has[CATALOG_GONE] && since_s + delay_s <= now_s; i++) {
         uint64_t read_s = 0;
@@ -42,7 +44,8 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
         since_s = MAX(since_s, read_s);
     }
     if (e == 0 && since_s == 0) {
-        if (status.is_time_disputed && delay_s > 0) /* a slow clock would shorten the delay */
+        /* A slow clock would shorten the delay. */
+        if (a->disputed_ns != 0 && a->facts.now_ns < a->disputed_ns + DISPUTE_NS && delay_s > 0)
             return 1;
         since_s = MAX(own_s, cluster_s);
         e = catalog_write_gone(a->bucket, &a->call, o, since_s);
