@@ -314,6 +314,8 @@ def test_lost_before_its_removal():
     expect_equal(sluice("query", "--dir", bucket, "--count"), "200\n", "the events of the log")
     restore(bucket, "overtaken-restored", "--verify")
     expect_equal(sluice("query", "--dir", path("overtaken-restored"), "--count"), "200\n", "the restored events")
+    restore(bucket, "overtaken-early", "--at", str(int(packs[0].name.split("-")[1])))
+    expect_equal(sluice("query", "--dir", path("overtaken-early"), "--count"), "200\n", "the events before the gap")
 
 
 def lead(cluster, n):

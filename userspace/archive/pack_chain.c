@@ -277,6 +277,14 @@ static int pass_pruned(struct walk *w, uint64_t since)
     return e < 0 ? FAIL(c, e, "cannot remove a stub: %s", strerror(-e)) : walk_from(w, first);
 }
 
+bool pack_chain_has_point(const struct pack_chain *c)
+{
+    const struct pack_range *end = c->n > 0 ? &c->at[c->n - 1].range : NULL;
+
+    return end != NULL && (c->point_index > 0 ? c->point_index <= end->last
+                                              : c->point_ns > 0 && c->point_ns < end->last_time_ns);
+}
+
 int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs)
 {
     struct walk w = { c, .stubs = stubs };
@@ -284,7 +292,8 @@ int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs)
 
     pack_chain_fini(c);
     e = catalog_list(&w.catalog, c->bucket, &c->call, 0) ?: walk_from(&w, since);
-    if (e == 0 && c->is_broken && !c->is_selection && (c->links_max == 0 || c->n < c->links_max))
+    if (e == 0 && c->is_broken && !c->is_selection && !pack_chain_has_point(c) &&
+        (c->links_max == 0 || c->n < c->links_max))
         e = pass_pruned(&w, since);
     if (e == 0)
         note_cut(&w);

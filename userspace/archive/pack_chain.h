@@ -41,6 +41,7 @@ struct pack_chain {
     void *arg;
     size_t links_max;  /* it stops after so many, as if the next were damaged; 0: no limit */
     bool is_selection; /* the packs were picked by hand, so they may begin anywhere */
+    uint64_t point_index, point_ns;     /* no later record is needed; both 0: all are */
     const struct pack_visitor *visitor; /* sees the packs that are checked whole; may be NULL */
 
     struct pack_chain_link *at;
@@ -55,9 +56,11 @@ struct pack_chain {
 
 /* Begins with the best pack that has the record `since`, or a later one. A gap, a damaged pack or
  * a cut one ends the chain, and is no error. If that is in front of the log's first record, the
- * chain begins there instead. `stubs` gets a stub of each pack that is not recent, whose sections
- * stay in the bucket. It may be NULL. */
+ * chain begins there instead, unless it has the point. `stubs` gets a stub of each pack that is not
+ * recent, whose sections stay in the bucket. It may be NULL. */
 int pack_chain_read(struct pack_chain *c, uint64_t since, struct disk *stubs);
+/* Does it certainly have all records up to the point? */
+bool pack_chain_has_point(const struct pack_chain *c);
 void pack_chain_fini(struct pack_chain *c);
 
 /* The first link that a log which ends in the link `last` has to hold itself. */

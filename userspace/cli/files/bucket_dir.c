@@ -176,8 +176,7 @@ static bool find_last(struct bucket_dir *b)
     while (b->last > 0 && (p->index > 0 ? c->at[b->last].new_first > p->index
                                         : c->at[b->last].new_time_ns > p->ns))
         b->last--;
-    return !c->is_broken || (p->index > 0 ? p->index <= c->at[c->n - 1].range.last
-                                          : p->ns < c->at[c->n - 1].range.last_time_ns);
+    return !c->is_broken || pack_chain_has_point(c);
 }
 
 /* Returns 0, 1 if the chain is too short, or an error. */
@@ -187,6 +186,8 @@ static int fill(struct bucket_dir *b, struct disk *d)
     int e;
 
     b->work = "following the chain";
+    c->point_index = b->point != NULL ? b->point->index : 0;
+    c->point_ns = b->point != NULL ? b->point->ns ?: 1 : 0;
     e = pack_chain_read(c, b->since, b->for_queries ? d : NULL);
     if (e < 0 || c->n == 0 || c->lost > 0 || !find_last(b))
         return e < 0 ? e : 1;
