@@ -267,6 +267,23 @@ def test_bucket_and_retention():
     expect(r["firstIndex"] in (second, third, last), "what is checked begins with an event", r)
 
 
+def test_restored_node_with_the_same_key():
+    """the bucket gets that key once for each cluster, so the checkpoints of both can be verified"""
+    key = os.path.join(WORK, "kept.key")
+    subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
+    buckets = [os.path.join(WORK, "same-key-bucket-%d" % n) for n in (0, 1)]
+    for n, bucket in enumerate(buckets):
+        node = Node("same-key-%d" % n, **{**EAGER, **SIGNING}, archive__url=bucket, audit__key_file=key)
+        if n > 0:
+            subprocess.run([BIN + "/sluice", "restore", "--from", buckets[0], "--to", node.data], check=True)
+        with node:
+            index = signed(node, send(node, "source-%d" % n))["index"]
+            archived(node, index + 1)
+            wait_until(lambda: glob.glob(bucket + "/checkpoints/%020d-*" % index), "the checkpoint is published")
+            wait_until(lambda: len(glob.glob(bucket + "/checkpoints/*.note")) > n, "the earlier one is copied")
+            node.cli("archive", "drill", bucket)
+
+
 @pytest.mark.parametrize("lost", ("oldest", "unsigned"))
 def test_missing_packs(lost):
     """packs that retention has not removed are missed, also if the checkpoints that are given do not need them"""

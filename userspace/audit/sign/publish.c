@@ -25,13 +25,24 @@ static struct bucket_object object_of(const struct note *n)
     return o;
 }
 
-static struct bucket_object key_object(const struct note_key *k, char ret_text[NOTE_BYTES_MAX])
+/* With audit.key_file, a restored node has the same key in another cluster. Then each of the two
+ * gets a longer name. */
+static struct bucket_object key_object(const struct signed_key *all, ssize_t n,
+                                       const struct note_key *k, char ret_text[NOTE_BYTES_MAX])
 {
     struct bucket_object o = { .is_locked = true };
-    char hex[17] = "";
+    char hex[17] = "", cluster[17] = "", more[24] = "";
 
     text_hex_put(hex, k->bytes, 8);
-    snprintf(o.name, sizeof o.name, "signers/node-%u-%s.pub", k->node, hex);
+    text_hex_put(cluster, k->cluster_id, 8);
+    for (ssize_t i = 0; i < n; i++) {
+        const struct note_key *other = &all[i].key;
+
+        if (other->node == k->node && memcmp(other->bytes, k->bytes, sizeof k->bytes) == 0 &&
+            memcmp(other, k, sizeof *k) != 0)
+            snprintf(more, sizeof more, "-%s-r%u", cluster, k->region);
+    }
+    snprintf(o.name, sizeof o.name, "signers/node-%u-%s%s.pub", k->node, hex, more);
     note_key_put(ret_text, k);
     memcpy(ret_text + strlen(ret_text), "\n", 2);
     return o;
@@ -121,7 +132,7 @@ static int put_keys(struct publisher *p, ssize_t *done)
 
     for (ssize_t i = 0; e == 0 && *done < n && i < n; i++) {
         char text[NOTE_BYTES_MAX];
-        struct bucket_object o = key_object(&k[i].key, text);
+        struct bucket_object o = key_object(k, n, &k[i].key, text);
 
         e = create(p, &o, text);
     }
@@ -304,11 +315,8 @@ static enum finding judge(struct checker *c, const char *text, size_t bytes)
         return note_keys_parse(&c->read, text, bytes) != NULL || c->read.n == 0 ? DAMAGED : DIFFERS;
     if (note_parse_for(&n, text, bytes, &c->keys) != NULL)
         return DAMAGED;
-    if (note_is_same(&n, &c->note)) {
-        const int e = note_verify(&n, c->keys.at, c->keys.n, why);
-
-        return e > 0 ? WHOLE : e == -EBADMSG ? DAMAGED : DIFFERS;
-    }
+    if (note_is_same(&n, &c->note))
+        return note_verify(&n, c->keys.at, c->keys.n, why) > 0 ? WHOLE : DAMAGED;
     for (unsigned i = 0; i < note_signers(&n); i++) {
         struct note one = n;
 
@@ -357,7 +365,7 @@ static int check_keys(struct publisher *p, struct checker *c)
     int e = n < 0 ? (int)n : 0;
 
     for (ssize_t i = 0; e == 0 && i < n; i++) {
-        struct bucket_object o = key_object(&c->listed[i].key, c->text);
+        struct bucket_object o = key_object(c->listed, n, &c->listed[i].key, c->text);
 
         c->keys.at[c->keys.n++] = c->listed[i].key;
         e = check_object(p, c, &o);
@@ -444,22 +452,24 @@ static int put_all(struct publisher *p)
     int e =
         catalog_check_owner(p->config->access->bucket, &p->call, cluster_id(p->config->cluster));
 
-    e = e ?: put_keys(p, &p->keys) ?: put_checkpoints(p);
-    return e ?: put_tiles(p) ?: fill_gaps(p);
+    return e ?: put_keys(p, &p->keys) ?: put_checkpoints(p) ?: put_tiles(p);
 }
 
 static int step(void *arg, struct job *j)
 {
     struct publisher *p = arg;
-    int e = 0;
+    const bool is_due = atomic_exchange(&p->is_due, false);
+    int e;
 
     p->call = (struct bucket_call){ .stop = &j->thread.stop };
-    if (atomic_exchange(&p->is_due, false))
-        e = put_all(p);
+    e = is_due ? put_all(p) : 0;
     if (e == 0) {
-        check(p);
-        return 0;
+        check(p); /* also if a gap cannot be filled */
+        p->call.why[0] = '\0';
+        e = is_due ? fill_gaps(p) : 0;
     }
+    if (e == 0)
+        return 0;
     p->is_due = true;
     /* The archiver has yet to claim a new bucket. */
     return job_fail(j, e == -ENOENT ? -EAGAIN : e, "%s",
