@@ -375,6 +375,7 @@ struct cluster_status {
     uint16_t lost_node;    /* of a leader: it lacks what it had confirmed for long; 0: none */
     uint64_t last_time_ns; /* Unix, of the last record that is applied; 0: none in this run */
     uint64_t time_ns;      /* the cluster's time (raft/log_time.h) */
+    uint64_t latest_ns;    /* the highest clock of those members that answer */
     bool is_time_disputed; /* the members' clocks may yet move it ahead */
     uint64_t unix_ns;      /* this node's clock at that moment */
     bool alone;            /* no other member's clock counts */

@@ -580,6 +580,7 @@ static void status_fill(void *arg)
     memcpy(r->cluster_id, c->state.cluster_id, sizeof r->cluster_id);
     r->term = c->state.term;
     r->time_ns = log_time_now(c);
+    r->latest_ns = log_time_latest(c);
     r->is_time_disputed = !c->time.alone && (!c->time.settled || c->time.ahead_ns != 0);
     r->unix_ns = node_unix_ns(c);
     r->alone = c->time.alone;

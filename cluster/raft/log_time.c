@@ -59,6 +59,18 @@ uint64_t log_time_next(struct cluster *c)
     return now_ns > last_ns ? now_ns : last_ns;
 }
 
+uint64_t log_time_latest(const struct cluster *c)
+{
+    int64_t offset_ns = own_offset_ns(c);
+
+    for (const struct log_time_peer *p = c->time.peer; p < c->time.peer + CLUSTER_MEMBERS_MAX;
+         p++) {
+        if (p->node != 0 && node_now_ns(c) < p->heard_ns + FRESH_NS && p->offset_ns > offset_ns)
+            offset_ns = p->offset_ns;
+    }
+    return up_ns(c) + (uint64_t)offset_ns;
+}
+
 static void publish(struct cluster *c)
 {
     if (c->app.time_ns != NULL)

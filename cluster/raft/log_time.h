@@ -32,6 +32,8 @@
 uint64_t log_time_now(struct cluster *c);
 /* The time of a record that is appended now. */
 uint64_t log_time_next(struct cluster *c);
+/* The highest clock among this node's and those of the members that answer. */
+uint64_t log_time_latest(const struct cluster *c);
 
 /* Another member has just said what its clock shows. */
 void log_time_heard(struct cluster *c, uint16_t node, uint64_t unix_ns);

@@ -13,7 +13,7 @@ import subprocess
 import pytest
 import requests
 
-from archive_rig import EAGER, archived, freed
+from archive_rig import EAGER, archived, freed, well
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, stored, trade, wait_until
 
@@ -281,6 +281,7 @@ def test_restored_node_with_the_same_key():
             archived(node, index + 1)
             wait_until(lambda: glob.glob(bucket + "/checkpoints/%020d-*" % index), "the checkpoint is published")
             wait_until(lambda: len(glob.glob(bucket + "/checkpoints/*.note")) > n, "the earlier one is copied")
+            well(node)
             node.cli("archive", "drill", bucket)
 
 

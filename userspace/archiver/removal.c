@@ -47,7 +47,8 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
         /* A slow clock would shorten the delay. */
         if (a->disputed_ns != 0 && a->facts.now_ns < a->disputed_ns + DISPUTE_NS && delay_s > 0)
             return 1;
-        since_s = MAX(own_s, cluster_s);
+        since_s = MAX(own_s, a->disputed_ns != 0 ? status.latest_ns / NS_PER_S : 0);
+        since_s = MAX(since_s, cluster_s);
         e = catalog_write_gone(a->bucket, &a->call, o, since_s);
     }
     if (e < 0)

@@ -25,27 +25,43 @@ static struct bucket_object object_of(const struct note *n)
     return o;
 }
 
-/* With audit.key_file, a restored node has the same key in another cluster. Then each of the two
- * gets a longer name. */
-static struct bucket_object key_object(const struct signed_key *all, ssize_t n,
-                                       const struct note_key *k, char ret_text[NOTE_BYTES_MAX])
+static struct bucket_object key_object(const struct note_key *k, bool is_shared,
+                                       char ret_text[NOTE_BYTES_MAX])
 {
     struct bucket_object o = { .is_locked = true };
     char hex[17] = "", cluster[17] = "", more[24] = "";
 
     text_hex_put(hex, k->bytes, 8);
     text_hex_put(cluster, k->cluster_id, 8);
-    for (ssize_t i = 0; i < n; i++) {
-        const struct note_key *other = &all[i].key;
-
-        if (other->node == k->node && memcmp(other->bytes, k->bytes, sizeof k->bytes) == 0 &&
-            memcmp(other, k, sizeof *k) != 0)
-            snprintf(more, sizeof more, "-%s-r%u", cluster, k->region);
-    }
+    if (is_shared)
+        snprintf(more, sizeof more, "-%s-r%u", cluster, k->region);
     snprintf(o.name, sizeof o.name, "signers/node-%u-%s%s.pub", k->node, hex, more);
     note_key_put(ret_text, k);
     memcpy(ret_text + strlen(ret_text), "\n", 2);
     return o;
+}
+
+static int fetch_from(struct archive_access *a, struct bucket *b, struct bucket_call *call,
+                      const char *name, struct buffer *ret)
+{
+    const struct byte_sink to = byte_sink_memory(ret);
+    struct bucket_object o = { 0 };
+    struct byte_source from;
+    void *data;
+    int e;
+
+    snprintf(o.name, sizeof o.name, "%s", name);
+    if ((e = bucket_stat(b, call, &o)) < 0 || o.bytes == 0 || o.bytes > SPAN_BYTES_MAX)
+        return e ?: -EBADMSG;
+    data = malloc(o.bytes);
+    from = byte_source_memory(data, o.bytes, name);
+    e = data != NULL ? bucket_read(b, call, &o, data, o.bytes, 0) : -ENOMEM;
+    if (e == 0)
+        e = encrypted_file_is(data, o.bytes)
+                ? encrypted_file_read(a->ring, name, &from, &to, call->why)
+                : to.write(to.arg, data, o.bytes, 0);
+    free(data);
+    return e;
 }
 
 static int create(struct publisher *p, struct bucket_object *o, const char *text)
@@ -122,6 +138,25 @@ static int fill_gaps(struct publisher *p)
     return p->has_no_gaps ? 0 : e;
 }
 
+/* With audit.key_file, a restored node has the same key in another cluster, and the object of that
+ * one may have the short name. */
+static bool is_shared(struct publisher *p, const struct note_key *k)
+{
+    struct archive_access *a = p->config->access;
+    struct note_keys *there = calloc(1, sizeof *there);
+    char text[NOTE_BYTES_MAX];
+    const struct bucket_object o = key_object(k, false, text);
+    struct buffer read = { 0 };
+    const bool is = there != NULL && fetch_from(a, a->bucket, &p->call, o.name, &read) == 0 &&
+                    note_keys_parse(there, (const char *)read.data, read.bytes) == NULL &&
+                    memcmp(there->at[0].bytes, k->bytes, sizeof k->bytes) == 0 &&
+                    memcmp(&there->at[0], k, sizeof *k) != 0;
+
+    free(read.data);
+    free(there);
+    return is;
+}
+
 /* *done: the number of keys that the bucket has. A new one may be anywhere in the list. */
 static int put_keys(struct publisher *p, ssize_t *done)
 {
@@ -132,9 +167,13 @@ static int put_keys(struct publisher *p, ssize_t *done)
 
     for (ssize_t i = 0; e == 0 && *done < n && i < n; i++) {
         char text[NOTE_BYTES_MAX];
-        struct bucket_object o = key_object(k, n, &k[i].key, text);
+        struct bucket_object o = key_object(&k[i].key, false, text);
 
         e = create(p, &o, text);
+        if (e == 0 && is_shared(p, &k[i].key)) {
+            o = key_object(&k[i].key, true, text);
+            e = create(p, &o, text);
+        }
     }
     if (e == 0)
         *done = n;
@@ -219,29 +258,6 @@ static int put_tiles(struct publisher *p)
         return e == -ENOENT ? 0 : e;
     e = put_spans(p, n.size / TILE_LEAVES);
     p->tiles = e == 0 ? n.size / TILE_LEAVES : p->tiles;
-    return e;
-}
-
-static int fetch_from(struct archive_access *a, struct bucket *b, struct bucket_call *call,
-                      const char *name, struct buffer *ret)
-{
-    const struct byte_sink to = byte_sink_memory(ret);
-    struct bucket_object o = { 0 };
-    struct byte_source from;
-    void *data;
-    int e;
-
-    snprintf(o.name, sizeof o.name, "%s", name);
-    if ((e = bucket_stat(b, call, &o)) < 0 || o.bytes == 0 || o.bytes > SPAN_BYTES_MAX)
-        return e ?: -EBADMSG;
-    data = malloc(o.bytes);
-    from = byte_source_memory(data, o.bytes, name);
-    e = data != NULL ? bucket_read(b, call, &o, data, o.bytes, 0) : -ENOMEM;
-    if (e == 0)
-        e = encrypted_file_is(data, o.bytes)
-                ? encrypted_file_read(a->ring, name, &from, &to, call->why)
-                : to.write(to.arg, data, o.bytes, 0);
-    free(data);
     return e;
 }
 
@@ -335,12 +351,14 @@ static int check_object(struct publisher *p, struct checker *c, struct bucket_ob
     struct archive_access *a = p->config->access;
     struct buffer read = { 0 };
     enum finding v = DAMAGED;
+    bool differs = false;
     int e = 0;
 
     for (unsigned i = 0; i < 2 && e == 0 && v != WHOLE; i++) {
         read.bytes = 0;
         e = fetch_from(a, a->bucket, &p->call, o->name, &read);
         v = e == 0 ? judge(c, (const char *)read.data, read.bytes) : DAMAGED;
+        differs |= v == DIFFERS;
         e = e == -EBADMSG || e == -EILSEQ ? 0 : e;
     }
     free(read.data);
@@ -348,7 +366,7 @@ static int check_object(struct publisher *p, struct checker *c, struct bucket_ob
     if (e < 0 || v == WHOLE)
         return e == -ENOMEDIUM || e == -EACCES ? 0 : e;
     o->bytes = strlen(c->text);
-    if (v == DIFFERS)
+    if (differs)
         report_error("archive_damaged", "%s is not what this node has, and is kept as evidence",
                      o->name);
     else if (bucket_replace(a->bucket, &p->call, o, c->text) < 0)
@@ -365,9 +383,10 @@ static int check_keys(struct publisher *p, struct checker *c)
     int e = n < 0 ? (int)n : 0;
 
     for (ssize_t i = 0; e == 0 && i < n; i++) {
-        struct bucket_object o = key_object(c->listed, n, &c->listed[i].key, c->text);
+        const struct note_key *k = &c->listed[i].key;
+        struct bucket_object o = key_object(k, is_shared(p, k), c->text);
 
-        c->keys.at[c->keys.n++] = c->listed[i].key;
+        c->keys.at[c->keys.n++] = *k;
         e = check_object(p, c, &o);
         e = e == -ENOENT ? create(p, &o, c->text) : e;
     }

@@ -2,8 +2,8 @@
  * publish.h - the leader copies the signed checkpoints, the keys and the tiles to the bucket:
  *
  *   checkpoints/INDEX-eEPOCH-sSIGNATURES.note   INDEX has 20 digits
- *   signers/node-NODE-KEY.pub                   KEY is the beginning of the key. If two clusters
- *                                               share the key, -CLUSTER-rREGION follows
+ *   signers/node-NODE-KEY.pub                   KEY is the beginning of the key. If another
+ *                                               cluster has the name, -CLUSTER-rREGION follows
  *   tree/TILES-HASH.tiles                       a span (audit/tree/span.h). With keys, it is an
  *                                               encrypted_file.h whose label is this name
  *
