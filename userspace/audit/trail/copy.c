@@ -175,9 +175,11 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
     }
     c->on_day(c, 0);
     c->saved_ns = 0;
-    /* A loss that is cut has to be met again, also after a crash. */
-    if ((e = e ?: trail_files_before_loss(&c->files, &to.index)) > 0) {
-        to = (struct days_position){ .index = to.index };
+    /* A loss that is cut has to be met again, also after a crash. So does one of records that the
+     * log has again, because the failover has taken back their prune. */
+    kept = MIN(to.index, c->log.first(c->log.arg) ?: UINT64_MAX);
+    if ((e = e ?: trail_files_before_loss(&c->files, &kept)) > 0) {
+        to = (struct days_position){ .index = kept };
         e = days_position_write(c->files.days.dir, &to);
     }
     return e ?: trail_files_cut(&c->files, to.index) ?: days_position_write(c->files.days.dir, &to);
