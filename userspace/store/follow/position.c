@@ -586,7 +586,10 @@ static enum follow_code check_whole(const struct record_source *log, const struc
             code = go_back_to_certain(log, epoch_end, reader, ret);
     } else if (reader != NULL &&
                (code == FOLLOW_OK || (code == FOLLOW_PRUNED && ret->cause == NULL))) {
-        code = check_certain(log, at, reader, ret) ?: code;
+        const enum follow_code doubt = check_certain(log, at, reader, ret);
+
+        if (doubt != FOLLOW_OK)
+            code = doubt;
     }
     return log->history(log->arg) == history ? code : fault_log_cut(ret);
 }
