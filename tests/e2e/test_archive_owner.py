@@ -304,14 +304,15 @@ def test_restart_without_traffic():
 
 def test_rehearsal():
     """without a reader or a sample, the leader finds a cold pack at which a restore would stop"""
-    node, bucket = in_directory("rehearsed", log__scrub_bytes_per_s=0, archive__remove_after_s=0)
+    node, bucket = in_directory("rehearsed", log__scrub_bytes_per_s=0, archive__remove_after_s=0, **SIGNING)
     with node:
         for source in "one", "two":
-            freed(node, send(node, source))
+            freed(node, signed(node, send(node, source))["index"])  # or the signer reads the pack at the next start
         wait_until(lambda: not list(bucket.glob("packs/%020d-*.recent*" % 1)), "no other pack could replace it")
-        [path] = bucket.glob("packs/%020d-*" % 1)
-        good = path.read_bytes()
-        path.write_bytes(bytes(len(good)))
+    [path] = bucket.glob("packs/%020d-*" % 1)
+    good = path.read_bytes()
+    path.write_bytes(bytes(len(good)))
+    with node:  # nor has it a copy in its cache now
         wait_until(lambda: state(node).missing_index == 1, "the pack is found")
         path.write_bytes(good)
         node.cli("archive", "verify")

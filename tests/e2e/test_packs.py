@@ -330,8 +330,8 @@ def test_freed_and_cut():
         wait_until(lambda: "is in epoch 2 now" in cluster[n].stderr(), "node %d rejoins" % n)
     rejoin(1)
     rejoin(2)
-    for _ in range(4):  # the others free the place where the logs part, and more than node 3 has
-        last = send(cluster[6], "new-%d" % last)
+    for n in range(4):  # the others free the place where the logs part, and more than node 3 has
+        last = send(cluster[6], "new-%d" % n)
         freed(cluster[6], last)
     for node in cluster[1], cluster[2], *new:
         freed(node, last)
