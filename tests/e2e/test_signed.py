@@ -278,7 +278,7 @@ def test_restored_node_with_the_same_key():
             subprocess.run([BIN + "/sluice", "restore", "--from", buckets[0], "--to", node.data], check=True)
         with node:
             index = signed(node, send(node, "source-%d" % n))["index"]
-            archived(node, index + 1)
+            archived(node, send(node, "after-%d" % n))  # a checkpoint alone does not end a segment
             wait_until(lambda: glob.glob(bucket + "/checkpoints/%020d-*" % index), "the checkpoint is published")
             wait_until(lambda: len(glob.glob(bucket + "/checkpoints/*.note")) > n, "the earlier one is copied")
             well(node)
