@@ -152,6 +152,23 @@ def test_lost_pack_of_absent_node():
     c.stop()
 
 
+def test_failure_after_a_prune():
+    """a copy that has passed records without entries does not go back to them after a failure, and so misses none"""
+    with Node("passed", **EAGER, archive__url=os.path.join(WORK, "passed-bucket")) as node:
+        trail = pathlib.Path(node.data, "trail")
+        wait_until((trail / "position").exists, "the first position")
+        for source in "ab":
+            freed(node, send(node, source, 1))
+        last = send(node, "c", 1)
+        expect_equal(page(node)["entries"], [], "the entries")
+        (trail / "position.new").mkdir()
+        node.insist("log", "prune", "--before", str(last), "--yes")
+        node.heard("audit_behind")
+        (trail / "position.new").rmdir()
+        wait_until(lambda: "log prune" in str(node.json("audit", "list", code=None)), "the entry")
+        expect("incomplete" not in str(page(node)), page(node))
+
+
 def test_first_step_was_cut_short():
     """a copy that has a part of an archived day, and no position yet, makes the rest of that day"""
     bucket = pathlib.Path(WORK, "short-bucket")

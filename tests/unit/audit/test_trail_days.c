@@ -14,6 +14,7 @@
 
 #include "archiver/holdings/holdings.h"
 #include "audit/trail/list.h"
+#include "audit/trail/share.h"
 
 #define DAY  20808u
 #define STEM DAYS_IN_BUCKET "2026-12-21"
@@ -181,6 +182,18 @@ static void only_a_later_day_ends_a_loss_at_the_beginning(void **state)
     assert_int_equal(mend(".bc.e", true), DAYS_HAS);
 }
 
+/* An asker takes -ENODATA from all members as a loss for good. */
+static void a_member_that_lacks_new_lines_gives_old_ones(void **state)
+{
+    struct trail_share s = { .lock = PTHREAD_MUTEX_INITIALIZER, .lacks = 20 };
+    sluice_v1_TrailRequest request = { .from = 13, .before = 20 };
+    static sluice_v1_TrailPage page;
+
+    assert_int_equal(trail_share_answer(&s, &request, &page), -EAGAIN);
+    request.before = 21;
+    assert_int_equal(trail_share_answer(&s, &request, &page), -ENODATA);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -191,6 +204,7 @@ int main(void)
         TEST(a_node_writes_a_lost_edition_or_mark_again),
         TEST(the_oldest_day_fills_a_loss_within_it),
         TEST(only_a_later_day_ends_a_loss_at_the_beginning),
+        cmocka_unit_test(a_member_that_lacks_new_lines_gives_old_ones),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

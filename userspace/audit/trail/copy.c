@@ -29,6 +29,22 @@ static void end_pass(struct trail_copy *c)
     c->pass = (struct trail_pass){ 0 };
 }
 
+static int write_position(struct trail_copy *c, const struct days_position *p)
+{
+    const int e = days_position_write(c->files.days.dir, p);
+
+    if (e == 0) {
+        c->saved_index = p->index;
+        c->unsaved.index = 0;
+    }
+    return e;
+}
+
+static int save_position(struct trail_copy *c, const struct days_position *p)
+{
+    return trail_files_save(&c->files, p->index) ?: write_position(c, p);
+}
+
 static bool has_archived(const struct trail_copy *c)
 {
     return c->log.archived(c->log.arg) >= c->log.kept(c->log.arg);
@@ -57,8 +73,8 @@ static int fetch(struct trail_copy *c, uint64_t from, uint64_t before, bool has_
     if (e < 0)
         return e;
     request.epoch = at.epoch;
-    c->lacks_ns = c->share->lacks ? c->lacks_ns : now_ns;
-    c->share->lacks = true;
+    c->lacks_ns = c->share->lacks != 0 ? c->lacks_ns : now_ns;
+    c->share->lacks = from;
     e = trail_share_fetch(c->cluster, c->job, &c->files, &request, whole_day);
     if (e == -EAGAIN && (now_ns < c->lacks_ns + patience_ns || job_stops(c->job)))
         return job_fail(c->job, e, "it asks the other nodes for the entries before index %" PRIu64,
@@ -116,9 +132,9 @@ static int begin(struct trail_copy *c)
     e = MIN(goes_back, 0) ?: find_day(c, day, &index);
     if (e == 0 && goes_back && index > c->log.first(c->log.arg)) { /* the cut removes that file */
         c->at = (struct days_position){ .index = index - 1, .day = day };
-        e = days_position_write(c->files.days.dir, &c->at);
+        e = write_position(c, &c->at);
     }
-    e = e ?: trail_files_cut(&c->files, index - 1);
+    e = e ?: index == 1 ? trail_files_clear(&c->files) : trail_files_cut(&c->files, index - 1);
     if (e == 0 && index > c->log.first(c->log.arg))
         c->at.index = index - 1;
     else if (e == 0 && index > 1)
@@ -126,18 +142,22 @@ static int begin(struct trail_copy *c)
     return e;
 }
 
+/* The hold has let a prune pass the position in the file, so going back there would be a loss. */
 static int load(void *arg, struct consumer_place *ret)
 {
     struct trail_copy *c = arg;
     const uint64_t term_mask = (1ull << CLUSTER_EPOCH_SHIFT) - 1;
+    int e = c->unsaved.index != 0 ? write_position(c, &c->unsaved) : 0;
 
+    if (e < 0)
+        return e;
     drop_lines(c);
     end_pass(c);
     c->lost_from = 0;
     c->at = days_position_read(c->files.days.dir);
+    c->saved_index = c->at.index;
     c->saved_day = c->at.day;
-    const int e = c->at.index == 0 ? begin(c) : trail_files_cut(&c->files, c->at.index);
-
+    e = c->at.index == 0 ? begin(c) : trail_files_cut(&c->files, c->at.index);
     *ret = (struct consumer_place){
         { c->at.term >> CLUSTER_EPOCH_SHIFT, c->at.index, POSITION_RECORD_END },
         .term = c->at.term & term_mask ? c->at.term : 0,
@@ -180,9 +200,9 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
     kept = MIN(to.index, c->log.first(c->log.arg) ?: UINT64_MAX);
     if ((e = e ?: trail_files_before_loss(&c->files, &kept)) > 0) {
         to = (struct days_position){ .index = kept };
-        e = days_position_write(c->files.days.dir, &to);
+        e = write_position(c, &to);
     }
-    return e ?: trail_files_cut(&c->files, to.index) ?: days_position_write(c->files.days.dir, &to);
+    return e ?: trail_files_cut(&c->files, to.index) ?: write_position(c, &to);
 }
 
 /* Without older lines, the bucket stands in for the days that the other member lacks. It cannot for
@@ -232,12 +252,14 @@ static int save(void *arg, const struct consumer_place *place)
     assert(e < 0 || (place->at.index == c->at.index && c->lost_from == 0));
     if (e == 0 && c->bytes > 0)
         e = trail_files_append(&c->files, c->at.day, c->text, c->bytes);
-    if (e == 0 && (c->bytes > 0 || c->at.day != c->saved_day || c->saved_ns == 0 ||
-                   now_ns > c->saved_ns + SAVE_NS)) {
-        e = trail_files_save(&c->files, c->at.index)
-                ?: days_position_write(c->files.days.dir, &c->at);
+    if (e == 0 &&
+        (c->bytes > 0 || c->at.day != c->saved_day || c->saved_ns == 0 ||
+         now_ns > c->saved_ns + SAVE_NS || c->saved_index + 1 < c->log.first(c->log.arg))) {
+        e = save_position(c, &c->at);
         c->saved_day = c->at.day;
         c->saved_ns = now_ns;
+    } else if (e == 0) {
+        c->unsaved = c->at;
     }
     drop_lines(c);
     if (e == 0)
@@ -313,8 +335,7 @@ static int pass_archive(struct trail_copy *c)
         return c->reads_archive ? 0 : e;
     c->at = (struct days_position){ .index = archived, .day = c->at.day };
     c->saved_ns = 0;
-    return trail_files_save(&c->files, archived)
-               ?: days_position_write(c->files.days.dir, &c->at) ?: 1;
+    return save_position(c, &c->at) ?: 1;
 }
 
 int trail_copy_step(struct trail_copy *c)
@@ -324,7 +345,7 @@ int trail_copy_step(struct trail_copy *c)
 
     c->reads_archive &= e > 0;
     if (k->is_loaded) {
-        c->share->lacks = false;
+        c->share->lacks = 0;
         c->on_day(c, c->at.day);
     }
     if (e == 0 && c->files.doubt != TRAIL_NO_DOUBT)
@@ -345,8 +366,8 @@ void trail_copy_init(struct trail_copy *c, struct consumers *all)
 void trail_copy_fini(struct trail_copy *c)
 {
     /* The records after the saved position may be archived at the next start. */
-    if (c->consumer.is_loaded && c->at.index != 0 && trail_files_save(&c->files, c->at.index) == 0)
-        (void)days_position_write(c->files.days.dir, &c->at);
+    if (c->consumer.is_loaded && c->unsaved.index != 0)
+        (void)save_position(c, &c->unsaved);
     drop_lines(c);
     end_pass(c);
 }

@@ -22,8 +22,9 @@ struct trail_copy {
     void (*on_day)(struct trail_copy *c, uint64_t day); /* all days before this one are finished */
 
     struct consumer consumer;
-    struct days_position at; /* of the last record that is taken */
-    uint64_t saved_day, saved_ns;
+    struct days_position at;      /* of the last record that is taken */
+    struct days_position unsaved; /* the files have all up to there, but name an older record */
+    uint64_t saved_index, saved_day, saved_ns;
     FILE *out; /* the lines that are taken, and not yet saved; NULL: there are none */
     char *text;
     size_t bytes;

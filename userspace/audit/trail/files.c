@@ -186,7 +186,7 @@ static int cut_day(struct trail_files *f, uint64_t day, const struct buffer *tex
     return e;
 }
 
-int trail_files_cut(struct trail_files *f, uint64_t index)
+static int cut(struct trail_files *f, uint64_t index, bool keeps_empty)
 {
     struct days_set *set = calloc(1, sizeof *set);
     struct buffer text = { 0 };
@@ -205,7 +205,7 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
         kept = lines_bytes_before((const char *)text.data, text.bytes, index + 1, 0);
         /* Only a file that nobody has edited proves that the earlier days need no cut. */
         is_done = kept > 0 && day < f->doubt && (digest == NULL || digests_fit(digest, &text));
-        if (kept < text.bytes || text.bytes == 0)
+        if (kept < text.bytes || (text.bytes == 0 && !keeps_empty))
             e = cut_day(f, day, &text, kept, index);
     }
     /* The digests may be ahead of the position, and would deny a loss that is added next. */
@@ -216,6 +216,10 @@ int trail_files_cut(struct trail_files *f, uint64_t index)
     free(set);
     return e;
 }
+
+int trail_files_cut(struct trail_files *f, uint64_t index) { return cut(f, index, false); }
+
+int trail_files_clear(struct trail_files *f) { return cut(f, 0, true); }
 
 int trail_files_before_loss(struct trail_files *f, uint64_t *index)
 {

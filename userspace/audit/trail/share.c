@@ -58,11 +58,13 @@ int trail_share_answer(void *arg, const sluice_v1_TrailRequest *request, sluice_
 {
     struct trail_share *s = arg;
     const uint64_t now_ns = clock_monotonic_ns();
+    const uint64_t lacks_from = s->lacks;
+    const bool lacks = lacks_from != 0 && lacks_from < request->before;
     int e = -EINPROGRESS;
 
     pthread_mutex_lock(&s->lock);
-    if (s->job == NULL || s->lacks) {
-        e = s->lacks ? -ENODATA : -EAGAIN;
+    if (s->job == NULL || lacks) {
+        e = lacks ? -ENODATA : -EAGAIN;
     } else if (s->state == SHARE_READY && is_same(&s->asked, request)) {
         s->used_ns = now_ns;
         e = put_page(s, request->offset, ret);

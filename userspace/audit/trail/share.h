@@ -17,8 +17,9 @@
 /* It begins as zeros, before the cluster starts. */
 struct trail_share {
     pthread_mutex_t lock;
-    struct job *job;    /* is woken to prepare an answer; NULL: there is none now */
-    _Atomic bool lacks; /* this node is looking for lines itself */
+    struct job *job; /* is woken to prepare an answer; NULL: there is none now */
+    /* This node is looking for the lines from that record on itself, or 0. It has the older ones. */
+    _Atomic uint64_t lacks;
     enum { SHARE_FREE, SHARE_ASKED, SHARE_READY } state;
     sluice_v1_TrailRequest asked;
     uint64_t used_ns, day;

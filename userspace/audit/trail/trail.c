@@ -394,7 +394,7 @@ int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request, json_t 
     if (atomic_load(&t->copy_fails))
         add_warning(page, "this node cannot write its copy of the trail, so it lacks the newest "
                           "entries: check its disk, or ask another node");
-    else if (t->copy.share->lacks)
+    else if (t->copy.share->lacks != 0)
         add_warning(page, "the trail is incomplete until this node has fetched the entries that a "
                           "prune has removed from its log: try again later, or ask another node");
     *ret = page;
