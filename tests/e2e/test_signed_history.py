@@ -181,7 +181,10 @@ def test_damaged_checkpoint():
             os.replace(os.path.join(WORK, "new.note"), path)
         wait_until(lambda: paths[1].read_bytes() == good[1], "the check has come by")
         wait_until(lambda: paths[2].name + " is not what" in pathlib.Path(node.log).read_text(), "it is reported")
-    expect_equal(paths[2].read_bytes(), good[3], "the evidence")
+        wait_until(lambda: paths[2].name in str(node.json("status")["problems"]), "it is a problem")
+        expect_equal(paths[2].read_bytes(), good[3], "the evidence")
+        paths[2].unlink()
+        wait_until(lambda: is_mended() and paths[2].name not in str(node.json("status")["problems"]), "all is well")
 
 
 def test_tiles_of_other_events():

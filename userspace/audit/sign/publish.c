@@ -344,6 +344,26 @@ static enum finding judge(struct checker *c, const char *text, size_t bytes)
     return DAMAGED;
 }
 
+static void note_soundness(struct publisher *p, const char *name, bool is_sound)
+{
+    pthread_mutex_lock(&p->job.thread.lock);
+    if (!is_sound || strcmp(p->unsound, name) == 0)
+        snprintf(p->unsound, sizeof p->unsound, "%s", is_sound ? "" : name);
+    pthread_mutex_unlock(&p->job.thread.lock);
+}
+
+void publisher_problem(struct publisher *p, char *ret, size_t bytes)
+{
+    if (p->config == NULL)
+        return;
+    pthread_mutex_lock(&p->job.thread.lock);
+    if (p->unsound[0] != '\0')
+        snprintf(ret, bytes,
+                 "the bucket's %.120s is not what this node has: run sluice archive verify",
+                 p->unsound);
+    pthread_mutex_unlock(&p->job.thread.lock);
+}
+
 /* One garbled read proves nothing. -ENOENT: the object is missing. One that is frozen or refused is
  * no error, so that it does not keep the others from their check. */
 static int check_object(struct publisher *p, struct checker *c, struct bucket_object *o)
@@ -363,17 +383,20 @@ static int check_object(struct publisher *p, struct checker *c, struct bucket_ob
     }
     free(read.data);
     job_progress(&p->job);
+    if (e == -ENOENT || v == WHOLE)
+        note_soundness(p, o->name, true);
     if (e < 0 || v == WHOLE)
         return e == -ENOMEDIUM || e == -EACCES ? 0 : e;
     o->bytes = strlen(c->text);
     if (differs)
         report_error("archive_damaged", "%s is not what this node has, and is kept as evidence",
                      o->name);
-    else if (bucket_replace(a->bucket, &p->call, o, c->text) < 0)
+    else if ((e = bucket_replace(a->bucket, &p->call, o, c->text)) < 0)
         report_error("archive_damaged", "%s is damaged, and cannot be written again: %s", o->name,
                      p->call.why);
     else
         report_warn("archive_damaged", "%s was damaged, and is written again", o->name);
+    note_soundness(p, o->name, !differs && e == 0);
     return 0;
 }
 
@@ -453,8 +476,10 @@ static void check(struct publisher *p)
     if (p->keys == 0 || config->log.scrub_bytes_per_s == 0)
         return;
     cluster_status(p->config->cluster, &c);
-    if (c.state != CLUSTER_LEADER)
+    if (c.state != CLUSTER_LEADER) {
+        note_soundness(p, "", false); /* the new leader checks */
         return;
+    }
     if (p->check_ns != 0 && now_ns >= p->check_ns) {
         check_spans(p);
         check_list(p);

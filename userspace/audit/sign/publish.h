@@ -28,12 +28,16 @@ struct publisher {
     uint64_t check_index;         /* the next check reads the checkpoints before it; 0: as above */
     bool has_no_gaps;             /* the last listing of the bucket has found all checkpoints */
     struct note wanted;           /* the next one that a listing must have */
+    char
+        unsound[BUCKET_NAME_BYTES]; /* with the job's lock: an object that a check could not mend */
 };
 
 /* p is zeroed. job_stop() ends it. */
 int publisher_start(struct publisher *p, const struct signer_config *config);
 /* The node leads, and its list may have more than the bucket. Any thread; p need not be started. */
 void publisher_wake(struct publisher *p);
+/* Writes a sentence if the check has left a wrong checkpoint or key in the bucket. Any thread. */
+void publisher_problem(struct publisher *p, char *ret, size_t bytes);
 /* Appends a span from the bucket, or from another one that has packs of this log. */
 int publish_fetch(struct archive_access *a, struct job *j, const char *name, struct buffer *ret);
 /* Reads a span, and writes it again if it is damaged or missing. *ret_first: the tile with which it

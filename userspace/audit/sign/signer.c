@@ -756,6 +756,8 @@ bool signer_status(struct signer *s, sluice_v1_SignedStatus *ret)
         if (j.state == JOB_FAILS)
             snprintf(ret->problem, sizeof ret->problem, "%.199s", j.text);
     }
+    if (ret->problem[0] == '\0')
+        publisher_problem(&s->publisher, ret->problem, sizeof ret->problem);
     if (ret->problem[0] == '\0' && unread != 0)
         snprintf(ret->problem, sizeof ret->problem,
                  "checkpoints and keys up to record %" PRIu64
