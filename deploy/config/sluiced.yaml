@@ -323,6 +323,11 @@ log:
   # to 1024GiB.
   unpacked_bytes_max: 64MiB
 
+jobs:
+  # Threads that share a heavy step of a job or query. 0: one, and another for each core
+  # without a worker, as far as there is memory to spare. Allowed: 0 to 32.
+  threads: 0
+
 archive:
   # The bucket for old events: s3://BUCKET/PREFIX, or a directory that all nodes share. Use
   # the same one on all nodes, and for one cluster only. Empty: no bucket.

@@ -15,6 +15,7 @@
 #include <sys/param.h>
 #include <ucontext.h>
 
+#include "base/job/pool.h"
 #include "tests/lib/test_disk.h"
 
 #define FIBERS_MAX  20u /* of a node */
@@ -313,6 +314,14 @@ void __wrap_jobs_tell(unsigned events)
     wake(sim.current, &bell, events);
 }
 
+/* A task takes no time, so this has its own numbers, and leaves the schedule as it is. */
+static bool drive_runs_at_once(void)
+{
+    static uint64_t tasks;
+
+    return (sim.seed + ++tasks) * 0x9e3779b97f4a7c15u >> 63;
+}
+
 void fibers_open(void)
 {
     static const struct job_driver driver = { drive_now_ns, drive_unix_ns, drive_random,
@@ -320,6 +329,7 @@ void fibers_open(void)
                                               drive_ring };
 
     jobs_drive(&driver);
+    pool_drive(2, drive_runs_at_once);
 }
 
 /* --- the cluster thread ----------------------------------------------------------------------- */

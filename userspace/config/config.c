@@ -569,15 +569,18 @@ void config_fini(struct config *c)
     c->rules.functions = (struct config_functions){ 0 };
 }
 
-uint32_t config_workers(const struct config *c)
+uint32_t config_cores(void)
 {
     cpu_set_t cores;
-    int n;
 
-    if (c->ingest.workers > 0)
-        return c->ingest.workers;
-    n = sched_getaffinity(0, sizeof cores, &cores) == 0 ? CPU_COUNT(&cores) : 2;
-    return n < 4 ? 1 : n / 2 > (int)CONFIG_WORKERS_MAX ? CONFIG_WORKERS_MAX : (uint32_t)n / 2;
+    return sched_getaffinity(0, sizeof cores, &cores) == 0 ? (uint32_t)CPU_COUNT(&cores) : 2;
+}
+
+uint32_t config_workers(const struct config *c)
+{
+    const uint32_t n = c->ingest.workers ?: config_cores() / 2;
+
+    return n < 1 ? 1 : n > CONFIG_WORKERS_MAX ? CONFIG_WORKERS_MAX : n;
 }
 
 void config_admin_socket(const struct config *c, char ret_path[CONFIG_PATH_BYTES])

@@ -323,6 +323,9 @@ struct config {
     struct config_rules rules;
     struct config_pipeline pipeline;
     struct config_log log;
+    struct {
+        uint32_t threads; /* 0: see memory_job_threads() */
+    } jobs;
     struct config_archive archive;
     struct config_table table;
     struct {
@@ -372,6 +375,7 @@ void config_fini(struct config *c);
 /* Writes the effective values. Returns 0, -EIO or -ENOMEM. */
 int config_print(const struct config *c, enum config_format format, FILE *f);
 
+uint32_t config_cores(void); /* that this process may use */
 /* Workers to start: ingest.workers, or half of the cores that this process may use, at least 1. */
 uint32_t config_workers(const struct config *c);
 

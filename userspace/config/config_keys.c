@@ -2,6 +2,7 @@
  * config_keys.c - the table of keys: each one's place in struct config, range, default and help.
  */
 
+#include "base/job/pool.h"
 #include "base/report.h"
 #include "config/config.h"
 #include "config/config_table.h"
@@ -319,6 +320,10 @@ const struct config_key config_keys[] = {
       "Any other is packed after this time, or when the disk fills." },
     { "log.unpacked_bytes_max", TYPE_SIZE, AT(log.unpacked_bytes_max), 4 * MiB, 1024 * GiB, "64MiB",
       "Memory for the summaries, filters and frames that were last read from packs." },
+
+    { "jobs.threads", TYPE_NUMBER, AT(jobs.threads), 0, POOL_THREADS_MAX, "0",
+      "Threads that share a heavy step of a job or query. 0: one, and another for each core "
+      "without a worker, as far as there is memory to spare." },
 
     { "archive.url", TYPE_PATH, AT(archive.bucket.url), NONE, "",
       "The bucket for old events: s3://BUCKET/PREFIX, or a directory that all nodes share. Use the "

@@ -68,6 +68,7 @@
 #include "base/audit/notes.h"
 #include "base/clock.h"
 #include "base/job/job.h"
+#include "base/job/pool.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "client/sluice.h"
@@ -223,6 +224,14 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
                                                 p->access->bucket },
                         error);
     return e;
+}
+
+static void start_pool(const struct config *f)
+{
+    struct memory_limit memory;
+
+    memory_limit("", &memory);
+    pool_start(memory_job_threads(f, config_cores(), memory.bytes));
 }
 
 static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
@@ -551,6 +560,8 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
     if (e == 0)
         e = drop_privileges(p);
     if (e == 0)
+        start_pool(config);
+    if (e == 0)
         e = archive_access_open(&p->access, config, error);
     if (e == 0)
         e = start_store_and_cluster(p, error);
@@ -680,6 +691,7 @@ void pipeline_stop(struct pipeline *p)
     policy_free(p);
     committed_close(p->committed);
     archive_access_close(p->access);
+    pool_stop();
     pthread_mutex_destroy(&p->policy_lock);
     pthread_mutex_destroy(&p->snapshot_lock);
     refusal_sample_fini(&p->refused);

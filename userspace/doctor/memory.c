@@ -16,6 +16,7 @@
 #include <sys/sysinfo.h>
 
 #include "base/file.h"
+#include "base/job/pool.h"
 #include "cluster/log/block.h"
 #include "ingest/core/worker.h"
 
@@ -29,6 +30,7 @@
 #define XDP_FRAME_BYTES    ((uint64_t)8192)
 #define FEED_ENTRY_BYTES   16u /* ingest/feed/window.h */
 #define DEDUPE_STEP_BYTES  (16 * MIB)
+#define POOL_THREAD_BYTES  (32 * MIB) /* two slots of each job that uses the pool */
 #define BLOCKS_FEW         8u
 /* Of a segment's bytes, while its index is made (store/index/build.h): events of 100 bytes take 2.3
  * to 2.9 times as much. */
@@ -82,6 +84,13 @@ static uint64_t table_bytes(const struct config *c)
     return c->table.url[0] != '\0' ? c->table.memory_bytes_max : 0;
 }
 
+/* With a pool, two indexes are made at a time, and several row groups of the table. */
+static uint64_t pool_bytes(const struct config *c, uint32_t threads, uint64_t segment_bytes)
+{
+    return threads > 1 ? INDEX_TIMES * segment_bytes + table_bytes(c) + threads * POOL_THREAD_BYTES
+                       : 0;
+}
+
 /* All that does not belong to dedupe. */
 static uint64_t rest_bytes(const struct config *c, uint64_t limit, uint32_t blocks,
                            uint64_t segment_bytes)
@@ -89,7 +98,7 @@ static uint64_t rest_bytes(const struct config *c, uint64_t limit, uint32_t bloc
     return BASE_FULL_BYTES + INDEX_TIMES * segment_bytes +
            (c->peer.listen.port != 0 ? BASE_CLUSTER_BYTES : 0) + xdp_bytes(c, limit) +
            feeds_bytes(c) + blocks_bytes(c, blocks) + config_workers(c) * WORKER_FULL_BYTES +
-           archive_bytes(c) + table_bytes(c);
+           archive_bytes(c) + table_bytes(c) + pool_bytes(c, c->jobs.threads, segment_bytes);
 }
 
 void memory_need(const struct config *c, uint64_t limit, struct memory_need *ret)
@@ -101,6 +110,17 @@ void memory_need(const struct config *c, uint64_t limit, struct memory_need *ret
     ret->full =
         c->dedupe.memory_bytes_max + rest_bytes(c, limit, c->pipeline.blocks, c->log.segment_bytes);
     assert(ret->start < ret->full);
+}
+
+uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t limit)
+{
+    uint32_t n = MIN(1 + cores - MIN(config_workers(c), cores), POOL_THREADS_MAX);
+    struct memory_need need;
+
+    memory_need(c, limit, &need);
+    while (n > 1 && need.full + pool_bytes(c, n, c->log.segment_bytes) > limit / 2)
+        n--;
+    return c->jobs.threads ?: n;
 }
 
 /* --- what there is ------------------------------------------------------------------------------

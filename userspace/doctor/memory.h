@@ -28,6 +28,8 @@ struct memory_limit {
 
 /* `limit`: the bytes of memory that the node has. */
 void memory_need(const struct config *config, uint64_t limit, struct memory_need *ret);
+/* jobs.threads, or as many as the cores allow, while the node needs at most half of its memory. */
+uint32_t memory_job_threads(const struct config *c, uint32_t cores, uint64_t limit);
 /* Of one receive queue with frames that are copied, as docs/xdp.md has it. */
 uint64_t memory_of_xdp_queue(const struct config *c);
 

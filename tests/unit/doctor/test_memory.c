@@ -191,6 +191,26 @@ static void a_feed_counts_with_its_window_and_its_held_copies(void **state)
                      least_mib("ingest: {workers: 2}") + 4 + 64);
 }
 
+static void the_pool_takes_only_spare_cores_and_memory(void **state)
+{
+    struct memory_need before, after;
+    struct config c;
+
+    assert_int_equal(config_init_defaults(&c), 0);
+    assert_int_equal(memory_job_threads(&c, 64, 640 * MIB), 1);
+    assert_int_equal(memory_job_threads(&c, 1, 65536 * MIB), 1);
+    assert_int_equal(memory_job_threads(&c, 64, 65536 * MIB), 32);
+    c.ingest.workers = 6;
+    assert_int_equal(memory_job_threads(&c, 8, 65536 * MIB), 3);
+    assert_int_equal(memory_job_threads(&c, 4, 65536 * MIB), 1);
+    memory_need(&c, 640 * MIB, &before);
+    c.jobs.threads = 5;
+    memory_need(&c, 640 * MIB, &after);
+    assert_int_equal(memory_job_threads(&c, 1, 640 * MIB), 5);
+    assert_int_equal(after.full - before.full, (3 * 64 + 5 * 32) * MIB);
+    config_fini(&c);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -203,6 +223,7 @@ int main(void)
         TEST(what_does_not_fit_is_refused_with_settings_that_do),
         TEST(rings_that_give_way_count_as_small_ones),
         TEST(a_feed_counts_with_its_window_and_its_held_copies),
+        TEST(the_pool_takes_only_spare_cores_and_memory),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,6 @@
 #include <linux/futex.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/resource.h>
 #include <sys/syscall.h>
 
 #include "base/format_rest.h"
@@ -20,7 +19,6 @@
 #define STACK_BYTES (4u << 20)
 
 #define EVENTS       4u
-#define NICE_LOW     10
 #define RELAPSES     5u               /* so many failures with little between them are a circle */
 #define CIRCLE_STEPS 8u               /* so many good steps in a row are more than little */
 #define REPORT_NS    (600 * NS_PER_S) /* between two warnings about one failure */
@@ -50,7 +48,7 @@ static void system_main(void *arg)
     struct job *j = arg;
 
     if (j->kind->priority == JOB_LOW)
-        (void)setpriority(PRIO_PROCESS, (id_t)gettid(), NICE_LOW);
+        step_back_a_little();
     else if (j->kind->priority == JOB_IDLE)
         step_back();
     run(j);

@@ -19,4 +19,7 @@ static inline void step_back(void)
     (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, gettid(), IOPRIO_IDLE);
 }
 
+/* For work that a busy machine must still get done. */
+static inline void step_back_a_little(void) { (void)setpriority(PRIO_PROCESS, (id_t)gettid(), 10); }
+
 #endif
