@@ -10,6 +10,7 @@
 #include <zstd.h>
 
 #include "base/alloc.h"
+#include "base/job/pool.h"
 #include "cluster/log/segment.h"
 #include "cluster/pack/pack_format.h"
 
@@ -317,26 +318,34 @@ void unpacker_close(struct unpacker *u)
     free(u);
 }
 
+/* From u->stored. Returns what is wrong, or NULL. */
+static const char *unpack(const struct pack *p, const struct pack_frame *f, const uint8_t *hash_key,
+                          struct unpacker *u)
+{
+    const struct pack_segment *s = pack_segment_of(p, f->range.first);
+    const struct pack_record *last = &u->record[f->range.last - f->range.first];
+
+    assert(s != NULL && f >= p->frame && f < p->frame + p->frames);
+    if (ZSTD_decompressDCtx(u->zstd, u->plain, sizeof u->plain, u->stored.data, u->stored.bytes) !=
+        f->extent.plain_bytes)
+        return "the bytes cannot be decompressed";
+    if (!pack_columns_get(f, hash_key, u->plain, u->payloads, u->record) ||
+        last->segment_offset + record_bytes(last->record.payload_bytes) !=
+            (f->range.last == s->range.last ? s->end_offset : f[1].segment_offset))
+        return "the records do not fit the hash chain";
+    return NULL;
+}
+
 static int read_frame(const struct pack *p, const struct byte_source *from,
                       const struct pack_frame *f, const uint8_t *hash_key, struct unpacker *u,
                       const struct pack_record **ret, char *error)
 {
-    const struct pack_segment *s = pack_segment_of(p, f->range.first);
-    const struct pack_record *last = &u->record[f->range.last - f->range.first];
-    int e = pack_read_piece(p, from, &f->extent, &u->stored, error);
+    const int e = pack_read_piece(p, from, &f->extent, &u->stored, error);
+    const char *wrong = e == 0 ? unpack(p, f, hash_key, u) : NULL;
 
-    assert(s != NULL && f >= p->frame && f < p->frame + p->frames);
-    if (e < 0)
-        return e;
-    if (ZSTD_decompressDCtx(u->zstd, u->plain, sizeof u->plain, u->stored.data, u->stored.bytes) !=
-        f->extent.plain_bytes)
-        return altered(from, &f->extent, "the bytes cannot be decompressed", error);
-    if (!pack_columns_get(f, hash_key, u->plain, u->payloads, u->record) ||
-        last->segment_offset + record_bytes(last->record.payload_bytes) !=
-            (f->range.last == s->range.last ? s->end_offset : f[1].segment_offset))
-        return altered(from, &f->extent, "the records do not fit the hash chain", error);
-    *ret = u->record;
-    return 0;
+    if (e == 0 && wrong == NULL)
+        *ret = u->record;
+    return wrong != NULL ? altered(from, &f->extent, wrong, error) : e;
 }
 
 int pack_read_frame(const struct pack *p, const struct byte_source *from,
@@ -358,26 +367,83 @@ int pack_verify(const struct pack *p, const struct byte_source *from, char error
     return pack_verify_with(p, from, NULL, error);
 }
 
+struct checking {
+    const struct pack *pack;
+    struct pool_queue queue;
+    struct check {
+        struct unpacker *unpacker;
+        const struct pack_frame *frame;
+        const char *wrong;
+    } slot[POOL_SLOTS_MAX];
+};
+
+static void check_frame(void *arg, unsigned slot)
+{
+    struct checking *c = arg;
+    struct check *k = &c->slot[slot];
+
+    k->wrong = unpack(c->pack, k->frame, c->pack->hash_key, k->unpacker);
+}
+
+static int give_frame(struct checking *c, const struct byte_source *from,
+                      const struct pack_frame *f, char *error)
+{
+    struct check *k = &c->slot[pool_slot(&c->queue)];
+    int e;
+
+    if (k->unpacker == NULL && unpacker_open(&k->unpacker) < 0)
+        return unreadable(from, -ENOMEM, error);
+    k->frame = f;
+    e = pack_read_piece(c->pack, from, &f->extent, &k->unpacker->stored, error);
+    if (e == 0)
+        pool_give(&c->queue);
+    return e;
+}
+
+static int take_frame(struct checking *c, const struct byte_source *from,
+                      const struct pack_visitor *v, char *error)
+{
+    const struct check *k = &c->slot[pool_take(&c->queue)];
+
+    if (k->wrong != NULL)
+        return altered(from, &k->frame->extent, k->wrong, error);
+    for (uint64_t i = 0; v != NULL && i <= k->frame->range.last - k->frame->range.first; i++)
+        v->each(v->arg, &k->unpacker->record[i]);
+    return 0;
+}
+
 int pack_verify_with(const struct pack *p, const struct byte_source *from,
                      const struct pack_visitor *v, char error[PACK_ERROR_BYTES])
 {
-    const struct pack_record *records;
-    struct unpacker *u;
-    int e = unpacker_open(&u);
+    struct checking c = { .pack = p };
+    int e = 0;
 
-    if (e < 0)
-        return unreadable(from, e, error);
-    for (const struct pack_frame *f = p->frame; e == 0 && f < p->frame + p->frames; f++) {
-        e = pack_read_frame(p, from, f, u, &records, error);
-        for (uint64_t k = 0; e == 0 && v != NULL && k <= f->range.last - f->range.first; k++)
-            v->each(v->arg, &records[k]);
-    }
+    pool_queue_init(&c.queue, p->frames > 1 ? POOL_SLOTS_MAX : 1, check_frame, &c);
+    for (uint32_t i = 0; e == 0 && (i < p->frames || c.queue.tasks > 0);)
+        e = i < p->frames && !pool_is_full(&c.queue) ? give_frame(&c, from, &p->frame[i++], error)
+                                                     : take_frame(&c, from, v, error);
+    pool_cancel(&c.queue);
+    for (unsigned i = 0; i < c.queue.slots; i++)
+        unpacker_close(c.slot[i].unpacker);
     for (uint32_t i = 0; e == 0 && i < p->sections; i++) {
         void *section = NULL;
 
         e = pack_read_section(p, from, &p->section[i], &section, error);
         free(section);
     }
-    unpacker_close(u);
+    return e;
+}
+
+int pack_check_sums(const struct pack *p, const struct byte_source *from,
+                    char error[PACK_ERROR_BYTES])
+{
+    struct buffer b = { 0 };
+    int e = 0;
+
+    for (uint32_t i = 0; e == 0 && i < p->frames; i++)
+        e = pack_read_piece(p, from, &p->frame[i].extent, &b, error);
+    for (uint32_t i = 0; e == 0 && i < p->sections; i++)
+        e = pack_read_piece(p, from, &p->section[i].extent, &b, error);
+    free(b.data);
     return e;
 }

@@ -10,7 +10,8 @@
  * contains the cluster's hash key, as the log does, so it can be read with nothing else.
  *
  * Thread:  any that may block. An open pack never changes, so threads may share it.
- * Memory:  a pack: its directory, 160 bytes for each frame. An unpacker: about 3 MiB.
+ * Memory:  a pack: its directory, 160 bytes for each frame. An unpacker: about 3 MiB, and
+ *          pack_verify() has one for each slot of the pool.
  * Errors:  -EILSEQ (truncated, altered, or no pack), -ENOKEY (the key is missing or wrong),
  *          -EPROTONOSUPPORT (a later version), -ENOMEM, or the source's error; always with one
  *          sentence that names the source.
@@ -143,5 +144,8 @@ struct pack_visitor {
 };
 int pack_verify_with(const struct pack *p, const struct byte_source *from,
                      const struct pack_visitor *v, char error[PACK_ERROR_BYTES]);
+/* Reads the same bytes, but unpacks none: for a verified pack, which can only have rotted since. */
+int pack_check_sums(const struct pack *p, const struct byte_source *from,
+                    char error[PACK_ERROR_BYTES]);
 
 #endif

@@ -20,7 +20,7 @@ static struct pack_range empty_range(uint64_t first, const uint8_t before[SHA256
     return r;
 }
 
-static void extend_chain(uint8_t digest[SHA256_BYTES], const struct log_record *r)
+void pack_extend_chain(uint8_t digest[SHA256_BYTES], const struct log_record *r)
 {
     struct record_agreed a = { .index = r->index,
                                .term = r->term,
@@ -108,17 +108,15 @@ static void put_block(struct pack_columns *c, const struct block_view *v, uint64
 void pack_columns_reset(struct pack_columns *c, uint64_t first, const uint8_t before[SHA256_BYTES])
 {
     c->range = empty_range(first, before);
-    c->payload_bytes = 0;
     memcpy(c->end, c->begin, sizeof c->end);
 }
 
-bool pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const struct log_record *r,
+void pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const struct log_record *r,
                       const void *payload)
 {
     struct block_view view;
     const struct block_view *v = view_of(r, payload, &view);
 
-    assert(c->payload_bytes < PACK_FRAME_PAYLOAD_BYTES);
     assert(r->payload_bytes <= BLOCK_PAYLOAD_MAX);
     put(c, PACK_SHAPES, r->term - c->range.last_term);
     put(c, PACK_SHAPES, r->type);
@@ -130,11 +128,7 @@ bool pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const str
         put(c, PACK_SHAPES, r->payload_bytes);
         put_content(c, payload, r->payload_bytes);
     }
-    extend_chain(c->range.after, r);
     add_to_range(&c->range, r, v);
-    c->payload_bytes += roundup(r->payload_bytes, 8);
-    return c->payload_bytes >= PACK_FRAME_PAYLOAD_BYTES ||
-           r->index - c->range.first + 1 == PACK_FRAME_RECORDS_MAX;
 }
 
 /* --- together --------------------------------------------------------------------------------- */
@@ -265,7 +259,7 @@ bool pack_columns_get(const struct pack_frame *f, const uint8_t *hash_key, const
         memcpy(ret->before, range.after, SHA256_BYTES);
         if (hash_key != NULL) {
             sha256(r->payload_sha256, ret->payload, r->payload_bytes, NULL, 0);
-            extend_chain(range.after, r);
+            pack_extend_chain(range.after, r);
         }
         add_to_range(&range, r, view_of(r, ret->payload, &view));
         used += roundup(r->payload_bytes, 8);

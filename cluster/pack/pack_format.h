@@ -74,14 +74,15 @@ enum { PACK_SHAPES, PACK_TIMES, PACK_CONTENT, PACK_COLUMNS };
 
 struct pack_columns {
     uint8_t *begin[PACK_COLUMNS], *end[PACK_COLUMNS]; /* room for PACK_FRAME_PLAIN_MAX in each */
-    size_t payload_bytes;                             /* as they will be unpacked */
     struct pack_range range;
 };
 
 /* Empties the columns for a frame that begins at `first`. */
 void pack_columns_reset(struct pack_columns *c, uint64_t first, const uint8_t before[SHA256_BYTES]);
-/* Adds the record after c->range.last, and returns whether the frame is full. */
-bool pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const struct log_record *r,
+/* Takes the digest in front of a record to the one behind it. */
+void pack_extend_chain(uint8_t digest[SHA256_BYTES], const struct log_record *r);
+/* Adds the record after c->range.last, but leaves c->range.after to the caller. */
+void pack_columns_put(struct pack_columns *c, const uint8_t *hash_key, const struct log_record *r,
                       const void *payload);
 /* Rebuilds the records of f from its decompressed bytes. payloads has PACK_FRAME_PAYLOAD_MAX bytes.
  * Returns false unless they are exactly those that f->range describes. With hash_key NULL, nothing

@@ -1,16 +1,34 @@
 /*
  * pack_writer.c - compresses, encrypts and writes the pieces of a pack, and collects its directory.
+ * The pool makes the frames of one segment side by side.
  */
 #include "cluster/pack/pack_writer.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 #include <zstd.h>
 
 #include "base/alloc.h"
+#include "base/job/pool.h"
 #include "cluster/pack/pack_format.h"
 
 #define LEVEL 1 /* zstd's; level 3 saves only 2 % of the bytes */
+
+/* A task: copies of a frame's records, and what is made of them. */
+struct draft {
+    uint64_t segment_offset;
+    size_t records, payload_bytes;
+    ZSTD_CCtx *zstd;
+    struct buffer piece;
+    size_t plain_bytes;
+    int failed;
+    struct pack_columns columns;
+    struct log_record record[PACK_FRAME_RECORDS_MAX];
+    _Alignas(8) uint8_t payloads[PACK_FRAME_PAYLOAD_MAX];
+    uint32_t column_bytes[2]; /* they begin a frame, so the shapes follow them at once */
+    uint8_t column[PACK_COLUMNS][PACK_FRAME_PLAIN_MAX];
+};
 
 struct pack_writer {
     struct byte_sink to;
@@ -30,11 +48,11 @@ struct pack_writer {
     size_t segments_room, frames_room, sections_room;
     struct pack_range range; /* of the frames that were written */
 
-    bool takes_records;    /* into the last segment */
-    uint64_t frame_offset; /* of the first record in the columns, in its segment */
-    struct pack_columns columns;
-    uint32_t column_bytes[2]; /* they begin a frame, so the shapes follow them at once */
-    uint8_t column[PACK_COLUMNS][PACK_FRAME_PLAIN_MAX];
+    bool takes_records; /* into the last segment, which all drafts belong to */
+    uint64_t next;      /* its next record, and the digest before that */
+    uint8_t digest[SHA256_BYTES];
+    struct pool_queue queue;
+    struct draft *draft[POOL_SLOTS_MAX], *open; /* the one that is being filled, or NULL */
 };
 
 /* Keeps the first error. */
@@ -54,25 +72,27 @@ static int fail_chain(struct pack_writer *w, uint64_t index)
     return w->failed;
 }
 
-/* Appends to the piece. */
-static int compress(struct pack_writer *w, const void *data, size_t bytes)
+static int append_compressed(struct buffer *b, ZSTD_CCtx *zstd, const void *data, size_t bytes)
 {
-    struct buffer *b = &w->piece;
     size_t n = ZSTD_compressBound(bytes);
 
-    if (w->failed < 0 || !ALLOC_GROW(b->data, b->room, b->bytes + n))
-        return fail(w, -ENOMEM);
-    n = ZSTD_compressCCtx(w->zstd, b->data + b->bytes, n, data, bytes, LEVEL);
+    if (!ALLOC_GROW(b->data, b->room, b->bytes + n))
+        return -ENOMEM;
+    n = ZSTD_compressCCtx(zstd, b->data + b->bytes, n, data, bytes, LEVEL);
     if (ZSTD_isError(n))
-        return fail(w, -ENOMEM);
+        return -ENOMEM;
     b->bytes += n;
     return 0;
 }
 
-static int write_piece(struct pack_writer *w, size_t plain_bytes, struct pack_extent *ret)
+static int compress(struct pack_writer *w, const void *data, size_t bytes)
 {
-    struct buffer *b = &w->piece;
+    return w->failed ?: fail(w, append_compressed(&w->piece, w->zstd, data, bytes));
+}
 
+static int write_piece(struct pack_writer *w, struct buffer *b, size_t plain_bytes,
+                       struct pack_extent *ret)
+{
     if (w->failed < 0 || !ALLOC_GROW(b->data, b->room, b->bytes + CIPHER_TAG_BYTES))
         return fail(w, -ENOMEM);
     assert(b->bytes > 0 && plain_bytes <= PACK_SECTION_BYTES_MAX);
@@ -92,7 +112,8 @@ static int write_piece(struct pack_writer *w, size_t plain_bytes, struct pack_ex
 }
 
 /* These two take the piece, and enter it in the directory. */
-static int add_frame(struct pack_writer *w, struct pack_frame f, size_t plain_bytes)
+static int add_frame(struct pack_writer *w, struct buffer *piece, struct pack_frame f,
+                     size_t plain_bytes)
 {
     struct pack_segment *s = &w->segment[w->directory.segments - 1];
 
@@ -101,7 +122,7 @@ static int add_frame(struct pack_writer *w, struct pack_frame f, size_t plain_by
         return fail_chain(w, f.range.first);
     if (!ALLOC_GROW(w->frame, w->frames_room, w->directory.frames + 1))
         return fail(w, -ENOMEM);
-    write_piece(w, plain_bytes, &f.extent);
+    write_piece(w, piece, plain_bytes, &f.extent);
     w->frame[w->directory.frames++] = f;
     s->frames++;
     return w->failed;
@@ -135,43 +156,82 @@ static int write_sections(struct pack_writer *w)
         assert(x->bytes <= w->piece.room); /* it has been there */
         memcpy(w->piece.data, w->held.data + x->offset, x->bytes);
         w->piece.bytes = x->bytes;
-        write_piece(w, x->plain_bytes, x);
+        write_piece(w, &w->piece, x->plain_bytes, x);
     }
     w->held.bytes = 0;
     return w->failed;
 }
 
-static int write_columns(struct pack_writer *w)
+static void make_frame(void *arg, unsigned slot)
 {
-    struct pack_columns *c = &w->columns;
-    const struct pack_frame f = { .range = c->range, .segment_offset = w->frame_offset };
-    size_t plain_bytes = 0;
+    const struct pack_writer *w = arg;
+    struct draft *d = w->draft[slot];
+    struct pack_columns *c = &d->columns;
 
-    _Static_assert(offsetof(struct pack_writer, column) ==
-                       offsetof(struct pack_writer, column_bytes) + sizeof w->column_bytes,
+    _Static_assert(offsetof(struct draft, column) ==
+                       offsetof(struct draft, column_bytes) + sizeof d->column_bytes,
                    "compressed together");
+    for (size_t i = 0, at = 0; i < d->records; at += roundup(d->record[i].payload_bytes, 8), i++)
+        pack_columns_put(c, w->directory.hash_key, &d->record[i], d->payloads + at);
     for (unsigned i = 0; i < PACK_CONTENT; i++)
-        w->column_bytes[i] = (uint32_t)(c->end[i] - c->begin[i]);
-    for (unsigned i = 0; i < PACK_COLUMNS; i++) {
-        const uint8_t *from = c->begin[i] - (i == PACK_SHAPES ? sizeof w->column_bytes : 0);
+        d->column_bytes[i] = (uint32_t)(c->end[i] - c->begin[i]);
+    for (unsigned i = 0; d->failed == 0 && i < PACK_COLUMNS; i++) {
+        const uint8_t *from = c->begin[i] - (i == PACK_SHAPES ? sizeof d->column_bytes : 0);
 
-        compress(w, from, (size_t)(c->end[i] - from));
-        plain_bytes += (size_t)(c->end[i] - from);
+        d->failed = append_compressed(&d->piece, d->zstd, from, (size_t)(c->end[i] - from));
+        d->plain_bytes += (size_t)(c->end[i] - from);
     }
-    assert(plain_bytes <= PACK_FRAME_PLAIN_MAX);
-    pack_columns_reset(c, f.range.last + 1, f.range.after);
-    w->frame_offset = w->segment[w->directory.segments - 1].end_offset;
-    return add_frame(w, f, plain_bytes);
+    assert(d->plain_bytes <= PACK_FRAME_PLAIN_MAX);
 }
 
+static int write_draft(struct pack_writer *w, struct draft *d)
+{
+    const struct pack_frame f = { .range = d->columns.range, .segment_offset = d->segment_offset };
+
+    return fail(w, d->failed) ?: add_frame(w, &d->piece, f, d->plain_bytes);
+}
+
+static int write_drafts(struct pack_writer *w, unsigned left)
+{
+    while (w->failed == 0 && w->queue.tasks > left)
+        write_draft(w, w->draft[pool_take(&w->queue)]);
+    return w->failed;
+}
+
+static int open_draft(struct pack_writer *w)
+{
+    struct draft *d = w->draft[pool_slot(&w->queue)];
+
+    if (d == NULL && (d = w->draft[pool_slot(&w->queue)] = malloc(sizeof *d)) != NULL) {
+        memset(d, 0, offsetof(struct draft, record));
+        d->zstd = ZSTD_createCCtx();
+        for (unsigned i = 0; i < PACK_COLUMNS; i++)
+            d->columns.begin[i] = d->column[i];
+    }
+    if (d == NULL || d->zstd == NULL)
+        return fail(w, -ENOMEM);
+    assert(d->piece.bytes == 0);
+    d->records = d->payload_bytes = d->plain_bytes = 0;
+    d->segment_offset = w->segment[w->directory.segments - 1].end_offset;
+    pack_columns_reset(&d->columns, w->next, w->digest);
+    w->open = d;
+    return 0;
+}
+
+/* It makes the last frame itself, so a small segment wakes no thread. */
 static int end_segment(struct pack_writer *w)
 {
+    struct draft *last = w->open;
+
     if (w->failed < 0 || !w->takes_records)
         return w->failed;
     w->takes_records = false;
-    if (w->columns.range.last >= w->columns.range.first)
-        return write_columns(w);
-    return w->segment[w->directory.segments - 1].frames > 0 ? 0 : fail(w, -ENODATA);
+    w->open = NULL;
+    if (last != NULL)
+        make_frame(w, pool_slot(&w->queue));
+    if (write_drafts(w, 0) == 0 && last != NULL)
+        write_draft(w, last);
+    return fail(w, w->segment[w->directory.segments - 1].frames > 0 ? 0 : -ENODATA);
 }
 
 static int add_segment(struct pack_writer *w, struct pack_segment s)
@@ -189,17 +249,15 @@ int pack_writer_open(struct pack_writer **ret, const struct byte_sink *to,
                      const uint8_t hash_key[HASH_KEY_BYTES], struct keyring *ring,
                      char error[PACK_ERROR_BYTES])
 {
-    struct pack_writer *w = malloc(sizeof *w);
+    struct pack_writer *w = calloc(1, sizeof *w);
     int e;
 
     if (w == NULL)
         return pack_error(error, -ENOMEM, "there is no memory to write a pack");
-    memset(w, 0, offsetof(struct pack_writer, column));
     w->to = *to;
     w->error = error;
     memcpy(w->directory.hash_key, hash_key, HASH_KEY_BYTES);
-    for (unsigned i = 0; i < PACK_COLUMNS; i++)
-        w->columns.begin[i] = w->column[i];
+    pool_queue_init(&w->queue, POOL_SLOTS_MAX, make_frame, w);
     w->zstd = ZSTD_createCCtx();
     e = fail(w, w->zstd != NULL ? 0 : -ENOMEM);
     if (e == 0 && ring != NULL)
@@ -215,6 +273,12 @@ void pack_writer_close(struct pack_writer *w)
 {
     if (w == NULL)
         return;
+    pool_cancel(&w->queue);
+    for (unsigned i = 0; i < w->queue.slots && w->draft[i] != NULL; i++) {
+        ZSTD_freeCCtx(w->draft[i]->zstd);
+        free(w->draft[i]->piece.data);
+        free(w->draft[i]);
+    }
     cipher_fini(&w->cipher);
     ZSTD_freeCCtx(w->zstd);
     free(w->piece.data);
@@ -233,19 +297,35 @@ int pack_writer_segment(struct pack_writer *w, const struct segment_header *h)
                                               .segment_bytes = h->segment_bytes,
                                               .end_offset = LOG_ALIGN }) < 0)
         return w->failed;
-    pack_columns_reset(&w->columns, h->first, h->before);
-    w->frame_offset = LOG_ALIGN;
+    w->next = h->first;
+    memcpy(w->digest, h->before, SHA256_BYTES);
     w->takes_records = true;
     return 0;
 }
 
 int pack_writer_record(struct pack_writer *w, const struct log_record *r, const void *payload)
 {
-    if (w->failed < 0 || r->index != w->columns.range.last + 1)
+    struct draft *d;
+
+    if (w->failed < 0 || r->index != w->next)
         return fail_chain(w, r->index);
-    assert(w->takes_records);
+    assert(w->takes_records && r->payload_bytes <= LOG_RECORD_BYTES_MAX);
+    if (w->open == NULL && open_draft(w) < 0)
+        return w->failed;
+    d = w->open;
+    d->record[d->records++] = *r;
+    if (r->payload_bytes > 0)
+        memcpy(d->payloads + d->payload_bytes, payload, r->payload_bytes);
+    d->payload_bytes += roundup(r->payload_bytes, 8);
     w->segment[w->directory.segments - 1].end_offset += record_bytes(r->payload_bytes);
-    return pack_columns_put(&w->columns, w->directory.hash_key, r, payload) ? write_columns(w) : 0;
+    w->next++;
+    pack_extend_chain(w->digest, r);
+    memcpy(d->columns.range.after, w->digest, SHA256_BYTES);
+    if (d->payload_bytes < PACK_FRAME_PAYLOAD_BYTES && d->records < PACK_FRAME_RECORDS_MAX)
+        return 0;
+    w->open = NULL;
+    pool_give(&w->queue);
+    return write_drafts(w, w->queue.slots - 1);
 }
 
 int pack_writer_section(struct pack_writer *w, uint64_t first, const char *name, const void *data,
@@ -279,14 +359,18 @@ int pack_writer_copy(struct pack_writer *w, const struct pack *p, const struct b
     add_segment(w, *s);
     for (const struct pack_frame *f = &p->frame[s->frame]; f < &p->frame[s->frame + s->frames]; f++)
         if (copy_piece(w, p, from, &f->extent) == 0)
-            add_frame(w, *f, f->extent.plain_bytes);
+            add_frame(w, &w->piece, *f, f->extent.plain_bytes);
     for (const struct pack_section *x = p->section; x < p->section + p->sections; x++)
         if (x->first == s->range.first && copy_piece(w, p, from, &x->extent) == 0)
             add_section(w, *x, x->extent.plain_bytes);
     return w->failed;
 }
 
-uint64_t pack_writer_bytes(const struct pack_writer *w) { return w->bytes + w->held.bytes; }
+uint64_t pack_writer_bytes(struct pack_writer *w)
+{
+    write_drafts(w, 0);
+    return w->bytes + w->held.bytes;
+}
 
 static int write_directory(struct pack_writer *w)
 {
@@ -308,7 +392,7 @@ static int write_directory(struct pack_writer *w)
         memcpy(at, w->section, sections);
     compress(w, plain, bytes);
     free(plain);
-    return write_piece(w, bytes, &w->trailer.directory);
+    return write_piece(w, &w->piece, bytes, &w->trailer.directory);
 }
 
 int pack_writer_finish(struct pack_writer *w, struct pack_range *ret)

@@ -8,7 +8,8 @@
  * Without encryption, the same calls give the same bytes.
  *
  * Thread:  one, which may block.
- * Memory:  about 5 MiB, the directory, and the compressed sections, which follow the last frame.
+ * Memory:  up to 6 MiB for each slot of the pool, the directory, and the compressed sections, which
+ *          follow the last frame.
  * Errors:  -EILSEQ (the input does not continue the chain), -EFBIG (the directory is full), those
  *          of pack.h, or the sink's. The first one is final: each later call returns it again.
  */
@@ -43,7 +44,7 @@ int pack_writer_copy(struct pack_writer *w, const struct pack *p, const struct b
                      const struct pack_segment *s);
 
 /* The bytes of the frames and sections so far; after pack_writer_finish(), the pack's. */
-uint64_t pack_writer_bytes(const struct pack_writer *w);
+uint64_t pack_writer_bytes(struct pack_writer *w);
 
 /* Writes the directory. ret may be NULL. */
 int pack_writer_finish(struct pack_writer *w, struct pack_range *ret);

@@ -167,6 +167,8 @@ int object_verify(struct object_reader *r, uint64_t bytes_max)
 #ifdef PLANT_VERIFY_READS_NOTHING
     bytes_max = 0;
 #endif
+    if (bytes_max == OBJECT_ALL_SUMS)
+        return result(r, pack_check_sums(p, &r->source, error), error);
     if (p->bytes <= bytes_max)
         return result(r, pack_verify_with(p, &r->source, r->visitor, error), error);
     e = unpacker_open(&u);

@@ -44,6 +44,7 @@ int object_read_key(struct bucket *b, struct bucket_call *call, const struct cat
 /* Checks every byte if the pack has at most bytes_max, and otherwise random frames of about that
  * size. */
 int object_verify(struct object_reader *r, uint64_t bytes_max);
+#define OBJECT_ALL_SUMS (UINT64_MAX - 1) /* as bytes_max: pack_check_sums() */
 /* The encoded checkpoint before its first record, for free(). -ENODATA: the pack has none. */
 int object_read_base(struct object_reader *r, void **ret, size_t *ret_bytes);
 /* Copies all that follows the last frame into the catalog. replaces: even if that has a copy. */

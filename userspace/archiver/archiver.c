@@ -248,7 +248,9 @@ static int record(struct archiver *a, const struct catalog_object *o)
 /* Of a frozen pack, only the directory and the size can be checked. */
 static int check(struct archiver *a, const struct catalog_object *o)
 {
-    const int e = archiver_check(a, &a->call, o, UINT64_MAX);
+    const bool is_as_verified =
+        o->has[CATALOG_ENTRY] && (o->notes.good_bytes ?: o->bytes) == o->bytes;
+    const int e = archiver_check(a, &a->call, o, is_as_verified ? OBJECT_ALL_SUMS : UINT64_MAX);
 
     if (e == -EILSEQ || e == -ENOENT)
         atomic_store(&a->is_stale, true);

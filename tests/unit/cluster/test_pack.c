@@ -1,5 +1,6 @@
 /*
  * test_pack.c - packs give every record back as it was, and refuse any other bytes with a sentence.
+ * The threads of the pool change none of that.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/job/pool.h"
 #include "cluster/pack/pack_format.h"
 #include "tests/lib/pack_rig.h"
 #include "tests/lib/sample.h"
@@ -315,6 +317,66 @@ static void one_failed_write_fails_the_pack(void **state)
     chain_fini(&c);
 }
 
+static void count_record(void *arg, const struct pack_record *r)
+{
+    assert_int_equal(r->record.index, ++*(uint64_t *)arg);
+}
+
+static void the_pool_makes_the_same_bytes_and_checks_every_frame(void **state)
+{
+    struct chain c = { .term = 1 << 20, .time_ns = SAMPLE_TIME_NS };
+    struct buffer alone, b;
+    struct byte_source from;
+    uint64_t seen = 0;
+    struct pack *p;
+
+    add_events(&c, 18000, 500);
+    seal(&c);
+    add_events(&c, 4000, 500);
+    alone = chain_pack(&c, 1, c.n, NULL);
+    pool_start(2);
+    b = chain_pack(&c, 1, c.n, NULL);
+    assert_true(b.bytes == alone.bytes && memcmp(b.data, alone.data, b.bytes) == 0);
+    p = expect_chain(&b, NULL, &c, 1, c.n);
+    assert_true(p->segment[0].frames > 4);
+    from = byte_source_memory(b.data, b.bytes, "P");
+    assert_int_equal(
+        pack_verify_with(p, &from, &(struct pack_visitor){ count_record, &seen }, error), 0);
+    assert_int_equal(seen, c.n);
+    for (const struct pack_frame *f = p->frame; f < p->frame + p->frames; f++) {
+        struct buffer forged;
+
+        c.at[f->range.last - 1].record.payload_sha256[0] ^= 1;
+        forged = chain_pack(&c, 1, pack_segment_of(p, f->range.last)->range.last, NULL);
+        c.at[f->range.last - 1].record.payload_sha256[0] ^= 1;
+        assert_int_equal(verify(forged.data, forged.bytes, NULL), -EILSEQ);
+        assert_non_null(strstr(error, "hash chain"));
+        free(forged.data);
+    }
+    pool_stop();
+    pack_close(p);
+    free(alone.data), free(b.data);
+    chain_fini(&c);
+}
+
+static void the_checksums_alone_find_any_rotten_byte(void **state)
+{
+    struct chain c = small_segments(2);
+    struct buffer b = with_sections(&c, 1, 6, NULL);
+    const struct byte_source from = byte_source_memory(b.data, b.bytes, "P");
+    struct pack *p = expect_chain(&b, NULL, &c, 1, 6);
+
+    for (size_t at = 0; at < p->directory_offset; at++) {
+        b.data[at] ^= 1;
+        assert_int_equal(pack_check_sums(p, &from, error), -EILSEQ);
+        b.data[at] ^= 1;
+    }
+    assert_int_equal(pack_check_sums(p, &from, error), 0);
+    pack_close(p);
+    free(b.data);
+    chain_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,6 +386,8 @@ int main(void)
         cmocka_unit_test(a_payload_that_does_not_fit_the_chain_is_found),
         cmocka_unit_test(wrong_keys_and_forged_checksums_have_their_sentences),
         cmocka_unit_test(one_failed_write_fails_the_pack),
+        cmocka_unit_test(the_pool_makes_the_same_bytes_and_checks_every_frame),
+        cmocka_unit_test(the_checksums_alone_find_any_rotten_byte),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
