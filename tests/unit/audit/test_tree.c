@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/file.h"
+#include "base/job/pool.h"
 #include "cluster/cluster.h"
 #include "audit/tree/proof.h"
 #include "audit/tree/tree.h"
@@ -794,5 +795,6 @@ int main(void)
         TEST(only_signatures_of_witnesses_may_follow_a_note),
     };
 
+    pool_start(2);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,10 +8,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/cluster.h"
-
-_Static_assert(TILE_LEAVES <= MERKLE_RUN_MAX, "a tile is hashed at once");
-
 static void hide(struct tree *t)
 {
     pthread_mutex_lock(&t->lock);
@@ -202,8 +198,10 @@ static int missed(void *arg, uint64_t from, uint64_t first)
     struct tree *t = arg;
     struct frontier base;
     uint64_t witness = 0;
-    int e;
+    int e = tree_finish_events(t);
 
+    if (e < 0)
+        return e;
     if (!tree_find_beginning(t, first, &base) || base.first != t->own.now.first ||
         base.size < t->own.now.size || base.size / TILE_LEAVES != t->own.tiles.end ||
         tree_fits_tiles(t, &base) != 1)
@@ -244,45 +242,6 @@ static int move_base(struct tree *t, uint64_t first)
 }
 
 /* --- records ---------------------------------------------------------------------------------- */
-
-static int take_events(struct tree *t, const struct log_record *r, const void *payload,
-                       uint32_t slot)
-{
-    struct ingestion_id at = { r->term >> CLUSTER_EPOCH_SHIFT, r->index, slot };
-    struct tree_state *s = &t->own;
-    struct block_view view;
-
-    if (block_view(&view, payload, r->payload_bytes) < 0)
-        return -EBADMSG;
-    while (at.slot < view.header->events) {
-        const unsigned from = s->now.size % TILE_LEAVES;
-        const unsigned n = MIN(view.header->events - at.slot, TILE_LEAVES - from);
-        const bool ends_tile = from + n == TILE_LEAVES;
-        struct merkle_hash *leaf = &s->open.hash[from];
-        struct ingestion_id last = at;
-        int e;
-
-        last.slot += n - 1;
-        merkle_leaves(&at, &view, n, leaf);
-        frontier_append_leaves(&s->now, leaf, n - ends_tile);
-        if (ends_tile && (e = tiles_add(&s->tiles, &s->now, 0, leaf[n - 1], &last)) < 0)
-            return e;
-        for (unsigned i = from; i < from + n; i++, at.slot++)
-            s->open.place[i] = tree_place(&at);
-        memset(&s->open.state[from], LEAF_KNOWN, n);
-        if (!ends_tile)
-            break;
-        frontier_append(&s->now, 0, leaf[n - 1]);
-        if (t->edge_size > s->now.size - TILE_LEAVES &&
-            (e = tree_fill_edges(t, s->tiles.end - 1)) < 0)
-            return e;
-        if (t->edge_size == UINT64_MAX)
-            t->edge_size = s->now.size;
-        s->open.error = 0;
-        memset(s->open.state, LEAF_UNKNOWN, sizeof s->open.state);
-    }
-    return 0;
-}
 
 /* A checkpoint of this record competes with those in the later records, and a load may have gone on
  * behind some of them. Records that are pruned or whose pack is away cannot count. */
@@ -358,9 +317,11 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
 static int take(void *arg, const struct log_record *r, const void *payload, uint32_t slot)
 {
     struct tree *t = arg;
-    const int e =
-        r->type == LOG_EVENTS ? take_events(t, r, payload, slot) : take_frontier(t, r, payload);
+    int e = r->type == LOG_EVENTS ? tree_add_events(t, r, payload, slot) : tree_finish_events(t);
 
+    if (e < 0 || r->type == LOG_EVENTS)
+        return e;
+    e = take_frontier(t, r, payload);
     assert(r->index == t->own.now.index + 1);
     if (r->type == LOG_BEGINS)
         t->looked_for = 0;
@@ -373,7 +334,9 @@ static int take(void *arg, const struct log_record *r, const void *payload, uint
 static int save(void *arg, const struct consumer_place *place)
 {
     struct tree *t = arg;
-    const int e = t->has_new_edge ? tree_fill_edges(t, t->own.tiles.end) : 0;
+    const int e = tree_finish_events(t)
+                      ?: t->has_new_edge ? tree_fill_edges(t, t->own.tiles.end)
+                                         : 0;
 
     t->has_new_edge = false;
     show(t);
@@ -410,6 +373,8 @@ static int step(void *arg, struct job *j)
     if (tree_hole_is_gone(t) || t->damaged != TREE_NO_TILE)
         c->is_loaded = t->has_passed = false;
     e = consumer_step(c, j, UINT64_MAX);
+    assert(t->queue.tasks == 0 || !c->is_loaded);
+    e = tree_finish_events(t) ?: e;
     /* One failure may be chance. */
     if (tree_is_hole(e) && (t->hole != 0 || t->failed_at == t->own.now.index + 1 ||
                             tiers_hole_at(t->own.now.index + 1) != NULL))
@@ -490,5 +455,7 @@ void tree_close(struct tree *t)
     tree_stop(t);
     pthread_mutex_destroy(&t->lock);
     tiles_close(&t->own.tiles);
+    for (unsigned i = 0; i < TREE_SLOTS_MAX; i++)
+        free(t->hashing[i]);
     free(t);
 }

@@ -1,13 +1,15 @@
 /*
- * tree_private.h - what tree.c, which builds the tree, shares with tree_read.c and tree_fetch.c.
+ * tree_private.h - what tree.c, which builds the tree, shares with the files tree_*.c.
  */
 #ifndef SLUICE_AUDIT_TREE_TREE_PRIVATE_H
 #define SLUICE_AUDIT_TREE_TREE_PRIVATE_H
 
 #include "audit/tree/tiles.h"
 #include "audit/tree/tree.h"
+#include "base/job/pool.h"
 
-#define TREE_NO_TILE UINT64_MAX
+#define TREE_NO_TILE   UINT64_MAX
+#define TREE_SLOTS_MAX 16u
 
 /* The bottom of a tile. A leaf is unknown if its record is gone or cannot be read. */
 enum { LEAF_UNKNOWN, LEAF_KNOWN, LEAF_ENDS_EDGE /* its place is only the end of a checkpoint */ };
@@ -70,6 +72,11 @@ struct tree {
     uint64_t looked_for,
         based_on; /* beginnings of the log: its frontier was asked for, and found */
 
+    /* The records that are taken, but not in `own` yet. There are none between two steps. */
+    struct pool_queue queue;
+    struct hashing *hashing[TREE_SLOTS_MAX];
+    uint64_t size_given; /* of the tree with them */
+
     /* With lock. */
     pthread_mutex_t lock;
     struct tree_state shown; /* now.first 0: nothing */
@@ -87,6 +94,10 @@ static inline uint64_t tree_archived(const struct record_source *log)
 {
     return log->archived != NULL ? log->archived(log->arg) : 0;
 }
+
+/* Takes a record's events from this slot on. `own` may lack them until tree_finish_events(). */
+int tree_add_events(struct tree *t, const struct log_record *r, const void *payload, uint32_t slot);
+int tree_finish_events(struct tree *t);
 
 /* Drops all that the tree has. Returns CONSUMER_LOAD or an error. */
 int tree_begin_with(struct tree *t, const struct frontier *base);
