@@ -8,36 +8,11 @@
 #include <errno.h>
 
 #include "base/alloc.h"
-#include "table/columns/event_batch.h"
-#include "table/columns/event_columns.h"
-#include "table/parquet/parquet.h"
-
-struct row {
-    uint64_t time_ns;
-    uint32_t series;
-    uint16_t event_bytes, enrichment_bytes;
-    uint8_t bytes[];
-};
-
-struct sorted_row {
-    uint64_t time_ns;
-    const struct row *row;
-};
-
-struct series {
-    const uint8_t *symbol; /* in its first row */
-    uint32_t symbol_bytes, hash;
-    int32_t day;
-    uint32_t type;
-    uint32_t rows, end; /* in `order` */
-    uint64_t first, last, first_ns, last_ns, row_bytes;
-};
+#include "table/groups.h"
 
 #define SERIES_BYTES (2 * sizeof(struct series) + 4 * sizeof(uint32_t)) /* both arrays double */
 #define RECORD_BYTES_MAX                                                                           \
     (BLOCK_BYTES_MAX + BLOCK_EVENTS_MAX * (sizeof(struct row) + EVENT_OUT_ENRICHMENT_MAX + 8))
-#define PREFETCH_ROWS 8u
-#define MEASURE_ROWS  256u /* between two looks at the size of a row group */
 
 static size_t row_bytes(const struct row *r)
 {
@@ -46,6 +21,7 @@ static size_t row_bytes(const struct row *r)
 
 void sorter_clear(struct sorter *s)
 {
+    groups_close(s->groups);
     alloc_unmap(s->arena, s->bytes_max + RECORD_BYTES_MAX);
     free(s->series);
     free(s->slot);
@@ -223,30 +199,6 @@ static void count_series(struct sorter_file *f, const struct series *series,
     f->described.time_ns_max = higher(f->described.time_ns_max, row[series->rows - 1].time_ns);
 }
 
-static int write_rows(struct parquet *p, struct event_batch *b, const struct sorted_row *row,
-                      size_t rows, type_name_fn names)
-{
-    struct column_batch *group = event_batch_rows(b);
-    struct event_out event = { 0 };
-    int e = 0;
-
-    for (size_t i = 0; e >= 0 && i < rows; i++) {
-        const struct row *r = row[i].row;
-
-        for (size_t at = 0; at < 192 && i + PREFETCH_ROWS < rows; at += 64)
-            __builtin_prefetch((const uint8_t *)row[i + PREFETCH_ROWS].row + at);
-        event.event = r->bytes;
-        event.event_bytes = r->event_bytes;
-        event.enrichment_bytes = r->enrichment_bytes;
-        memcpy(event.enrichment, r->bytes + r->event_bytes, r->enrichment_bytes);
-        e = event_batch_add(b, &event, NULL, names);
-        if (e >= 0 && group->rows % MEASURE_ROWS == 0 &&
-            (group->rows >= PARQUET_GROUP_ROWS || column_batch_bytes(group) >= PARQUET_GROUP_BYTES))
-            e = parquet_write(p, group);
-    }
-    return e < 0 ? e : 0;
-}
-
 static bool copy_bound(char ret[ICEBERG_SYMBOL_BYTES], const struct parquet_bound *b)
 {
     if (b->bytes >= ICEBERG_SYMBOL_BYTES || memchr(b->data, 0, b->bytes) != NULL)
@@ -289,21 +241,16 @@ static void describe_columns(struct iceberg_file *f, const struct parquet_summar
     }
 }
 
-static bool share_file(const struct series *a, const struct series *b)
-{
-    return a->day == b->day && a->type == b->type;
-}
-
 size_t sorter_files(const struct sorter *s)
 {
     size_t files = 1;
 
     for (size_t i = 1; i < s->series_n; i++)
-        files += !share_file(&s->series[i - 1], &s->series[i]);
+        files += !series_share_file(&s->series[i - 1], &s->series[i]);
     return files;
 }
 
-int sorter_make_file(const struct sorter *s, struct table_shape shape, type_name_fn names,
+int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,
                      struct sorter_file *ret)
 {
     const struct series *series = &s->series[s->next], *end = s->series + s->series_n;
@@ -313,33 +260,26 @@ int sorter_make_file(const struct sorter *s, struct table_shape shape, type_name
         .described = { .time_ns_min = UINT64_MAX },
     };
     struct column_schema schema;
-    struct event_batch *b = NULL;
     struct parquet *p = NULL;
     int e;
 
     assert(sorter_is_sealed(s));
     event_columns_of_table(&schema, shape);
-    e = event_batch_open(&b, &schema, true)
-            ?: parquet_open(&p, &schema, (struct column_sink){ collect, &f });
-    for (; e == 0 && series < end && share_file(series, &s->series[s->next]); series++) {
-        const struct sorted_row *row = s->order + series->end - series->rows;
-
-        count_series(&f, series, row);
-        e = write_rows(p, b, row, series->rows, names);
-    }
-    e = e ?: parquet_write(p, event_batch_rows(b)) ?: parquet_finish(p);
+    for (; series < end && series_share_file(series, &s->series[s->next]); series++)
+        count_series(&f, series, s->order + series->end - series->rows);
+    e = parquet_open(&p, &schema, (struct column_sink){ collect, &f });
+    e = e ?: groups_write_file(s, shape, names, p, &f.decimals_needed) ?: parquet_finish(p);
     if (e == 0) {
+        assert(parquet_summary(p)->rows == f.facts.rows);
         describe_columns(&f.described, parquet_summary(p));
         data_type_name(f.described.type, f.facts.type, names);
         f.facts.checksum = crc32c(0, f.data, f.described.bytes);
         f.series_end = (size_t)(series - s->series);
-        f.decimals_needed = event_batch_decimals_needed(b);
         *ret = f;
     } else {
         free(f.data);
     }
     parquet_close(p);
-    event_batch_close(b);
     return e;
 }
 

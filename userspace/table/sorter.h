@@ -6,7 +6,8 @@
  * memory: all of them share one arena.
  *
  * Thread:  one owner.
- * Memory:  bytes_max and one more record, and one file while that is made. None while it is empty.
+ * Memory:  bytes_max and one more record, and one file while that is made, with up to four row
+ *          groups. None while it is empty.
  * Errors:  -ENOMEM, or those of table/columns/event_batch.h.
  */
 #ifndef SLUICE_TABLE_SORTER_H
@@ -29,6 +30,7 @@ struct sorter {
 
     struct sorted_row *order; /* NULL: not sealed */
     size_t next;              /* the first series of the next file */
+    struct groups *groups;    /* the row groups that the pool is making */
 };
 
 struct sorter_file {
@@ -54,7 +56,7 @@ size_t sorter_files(const struct sorter *s);
 
 /* Makes the next file of a sealed sorter. It is the same one until sorter_pass(), which clears the
  * sorter after the last one. */
-int sorter_make_file(const struct sorter *s, struct table_shape shape, type_name_fn names,
+int sorter_make_file(struct sorter *s, struct table_shape shape, type_name_fn names,
                      struct sorter_file *ret);
 void sorter_pass(struct sorter *s, const struct sorter_file *made);
 

@@ -48,6 +48,12 @@ struct parquet {
     struct kept lower[LEAVES_MAX], upper[LEAVES_MAX];
 };
 
+struct parquet_group {
+    struct parquet_encoder *encoder;
+    struct buffer pages;
+    struct parquet_chunk chunk[LEAVES_MAX];
+};
+
 static unsigned leaves_of(const struct column *c) { return c->children > 0 ? c->children : 1; }
 
 static int write_counted(void *arg, const void *data, size_t bytes)
@@ -63,11 +69,8 @@ int parquet_open(struct parquet **ret, const struct column_schema *schema, struc
     struct parquet *p = calloc(1, sizeof *p);
 
     assert(!schema->nanoseconds);
-    if (p == NULL ||
-        parquet_encoder_open(&p->encoder, (struct column_sink){ write_counted, p }) < 0) {
-        free(p);
+    if (p == NULL)
         return -ENOMEM;
-    }
     p->schema = *schema;
     p->sink = sink;
     p->summary.column = p->leaf;
@@ -229,12 +232,57 @@ static void put_chunk(struct thrift *t, const struct column *parent, const struc
     thrift_end(t);
 }
 
-static int write_group(struct parquet *p, const struct column_batch *b)
+static int keep_page(void *arg, const void *data, size_t bytes)
 {
-    const uint64_t begin = p->summary.bytes;
-    struct thrift *t = &p->groups;
-    uint64_t plain_bytes = 0;
+    struct buffer *pages = arg;
 
+    buffer_put(pages, data, bytes);
+    return pages->failed ? -ENOMEM : 0;
+}
+
+static int encode(struct parquet_encoder **encoder, struct column_sink sink, struct column_batch *b,
+                  struct parquet_chunk *ret)
+{
+    int e = column_batch_end(b) ?: *encoder == NULL ? parquet_encoder_open(encoder, sink) : 0;
+
+    for (const struct column_vector *v = b->vector; v < b->vector + b->schema.columns; v++) {
+        for (unsigned k = 0; e == 0 && k < leaves_of(v->column); k++)
+            e = v->child != NULL ? parquet_chunk_write(*encoder, v, &v->child[k], ret++)
+                                 : parquet_chunk_write(*encoder, NULL, v, ret++);
+    }
+    return e;
+}
+
+int parquet_encode(struct parquet_group **group, struct column_batch *b)
+{
+    struct parquet_group *g = *group = *group ?: calloc(1, sizeof *g);
+
+    if (g == NULL)
+        return -ENOMEM;
+    g->pages.bytes = 0;
+    return encode(&g->encoder, (struct column_sink){ keep_page, &g->pages }, b, g->chunk);
+}
+
+void parquet_group_close(struct parquet_group *g)
+{
+    if (g == NULL)
+        return;
+    parquet_encoder_close(g->encoder);
+    free(g->pages.data);
+    free(g);
+}
+
+/* Its pages have been written, from `begin` on. */
+static int note_group(struct parquet *p, const struct column_batch *b, uint64_t begin,
+                      const struct parquet_chunk *chunk)
+{
+    struct thrift *t = &p->groups;
+    uint64_t plain_bytes = 0, offset = begin;
+
+    assert(b->schema.columns == p->schema.columns && b->rows > 0);
+    if (!ALLOC_GROW(p->group_offset, p->group_room, p->summary.groups + 1))
+        return -ENOMEM;
+    p->summary.group_offset = p->group_offset;
     thrift_struct(t, 0); /* RowGroup */
     thrift_list(t, 1, THRIFT_STRUCT, p->summary.columns);
     for (unsigned i = 0, leaf = 0; i < b->schema.columns; i++) {
@@ -242,17 +290,14 @@ static int write_group(struct parquet *p, const struct column_batch *b)
 
         for (unsigned k = 0; k < leaves_of(b->vector[i].column); k++, leaf++) {
             const struct column_vector *v = parent != NULL ? &parent->child[k] : &b->vector[i];
-            const uint64_t offset = p->summary.bytes;
-            struct parquet_chunk c;
-            const int e = parquet_chunk_write(p->encoder, parent, v, &c);
 
-            if (e < 0)
-                return e;
-            put_chunk(t, parent != NULL ? parent->column : NULL, v->column, offset, &c);
-            sum_up(p, leaf, v->column->type, &c);
-            plain_bytes += c.plain_bytes;
+            put_chunk(t, parent != NULL ? parent->column : NULL, v->column, offset, &chunk[leaf]);
+            sum_up(p, leaf, v->column->type, &chunk[leaf]);
+            plain_bytes += chunk[leaf].plain_bytes;
+            offset += chunk[leaf].bytes;
         }
     }
+    assert(offset == p->summary.bytes);
     thrift_i64(t, 2, plain_bytes);
     thrift_i64(t, 3, b->rows);
     thrift_i64(t, 5, begin);
@@ -270,18 +315,23 @@ static int begin_file(struct parquet *p)
 
 int parquet_write(struct parquet *p, struct column_batch *b)
 {
+    struct parquet_chunk chunk[LEAVES_MAX];
+    const uint64_t begin = p->summary.bytes ?: strlen(MAGIC);
     int e;
 
-    assert(b->schema.columns == p->schema.columns);
     if (b->rows == 0)
         return 0;
-    if (column_batch_end(b) < 0 ||
-        !ALLOC_GROW(p->group_offset, p->group_room, p->summary.groups + 1))
-        return -ENOMEM;
-    p->summary.group_offset = p->group_offset;
-    e = begin_file(p);
-    if (e == 0)
-        e = write_group(p, b);
+    e = begin_file(p) ?: encode(&p->encoder, (struct column_sink){ write_counted, p }, b, chunk);
+    e = e ?: note_group(p, b, begin, chunk);
+    column_batch_clear(b);
+    return e;
+}
+
+int parquet_write_encoded(struct parquet *p, struct column_batch *b, const struct parquet_group *g)
+{
+    int e = begin_file(p) ?: write_counted(p, g->pages.data, g->pages.bytes);
+
+    e = e ?: note_group(p, b, p->summary.bytes - g->pages.bytes, g->chunk);
     column_batch_clear(b);
     return e;
 }

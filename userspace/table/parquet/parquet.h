@@ -54,6 +54,12 @@ void parquet_close(struct parquet *p);
 
 /* Writes the batch, which has the same schema, and clears it. An empty one writes nothing. */
 int parquet_write(struct parquet *p, struct column_batch *b);
+/* The same in two steps, of which any thread may take the first. *g is NULL at first, and can be
+ * used again. The batch has rows, and must not change in between. */
+struct parquet_group;
+int parquet_encode(struct parquet_group **g, struct column_batch *b);
+int parquet_write_encoded(struct parquet *p, struct column_batch *b, const struct parquet_group *g);
+void parquet_group_close(struct parquet_group *g); /* safe on NULL */
 /* Writes the footer. */
 int parquet_finish(struct parquet *p);
 

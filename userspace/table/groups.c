@@ -1,0 +1,196 @@
+/*
+ * groups.c - see groups.h. A group is planned by the bytes of its events. If their columns fill it
+ * earlier, the groups behind it are dropped, and made one at a time until one ends as planned.
+ */
+#include "table/groups.h"
+
+#include <sys/param.h>
+
+#include "base/job/pool.h"
+#include "table/columns/event_batch.h"
+
+#define GROUPS_MAX    4u
+#define PLANNED_ROWS  (64u << 10)               /* one page of each column */
+#define PLANNED_BYTES (PARQUET_GROUP_BYTES / 4) /* the levels of a book grow that much */
+#define PREFETCH_ROWS 8u
+#define MEASURE_ROWS  256u /* between two looks at the size of a row group */
+
+struct row_place {
+    const struct series *series;
+    uint32_t row; /* below series->rows */
+};
+
+struct group {
+    struct row_place at;       /* its first row, and when it is made, the one after its last */
+    uint32_t rows;             /* as planned */
+    const struct series *file; /* the batch has had only rows of this one's file */
+    struct event_batch *batch;
+    struct parquet_group *encoded;
+    int failed;
+};
+
+struct type_names {
+    char name[SETTINGS_TYPES][SETTINGS_NAME_BYTES];
+};
+
+struct groups {
+    const struct sorted_row *order;
+    const struct series *end;
+    struct table_shape shape;
+    struct type_names names;
+    struct row_place written, given;
+    struct pool_queue queue;
+    struct group slot[GROUPS_MAX];
+};
+
+/* The owner's type_name_fn answers only in the owner's thread. */
+static _Thread_local const struct type_names *names_of_task;
+
+static const char *type_name(unsigned type)
+{
+    const char *name = type < SETTINGS_TYPES ? names_of_task->name[type] : "";
+
+    return name[0] != '\0' ? name : NULL;
+}
+
+static void advance(struct row_place *at, uint32_t rows)
+{
+    if ((at->row += rows) == at->series->rows)
+        *at = (struct row_place){ at->series + 1, 0 };
+}
+
+static int add_rows(const struct groups *all, struct group *g)
+{
+    struct column_batch *b = event_batch_rows(g->batch);
+    struct event_out event = { 0 };
+    int e;
+
+    column_batch_clear(b);
+    do {
+        const uint32_t left = g->at.series->rows - g->at.row;
+        const struct sorted_row *row = all->order + g->at.series->end - left;
+        const struct row *r = row->row;
+
+        for (size_t at = 0; at < 192 && PREFETCH_ROWS < left; at += 64)
+            __builtin_prefetch((const uint8_t *)row[PREFETCH_ROWS].row + at);
+        event.event = r->bytes;
+        event.event_bytes = r->event_bytes;
+        event.enrichment_bytes = r->enrichment_bytes;
+        memcpy(event.enrichment, r->bytes + r->event_bytes, r->enrichment_bytes);
+        e = event_batch_add(g->batch, &event, NULL, type_name);
+        advance(&g->at, 1);
+    } while (e >= 0 && b->rows < g->rows &&
+             (b->rows % MEASURE_ROWS != 0 || column_batch_bytes(b) < PARQUET_GROUP_BYTES));
+    return e < 0 ? e : parquet_encode(&g->encoded, b);
+}
+
+static void make_group(void *arg, unsigned slot)
+{
+    struct groups *all = arg;
+    struct group *g = &all->slot[slot];
+    struct column_schema schema;
+
+    names_of_task = &all->names;
+    if (g->batch == NULL || g->failed < 0 || !series_share_file(g->file, g->at.series)) {
+        event_batch_close(g->batch);
+        g->batch = NULL;
+        g->file = g->at.series;
+        event_columns_of_table(&schema, all->shape);
+        g->failed = event_batch_open(&g->batch, &schema, true);
+    }
+    g->failed = g->failed ?: add_rows(all, g);
+}
+
+static bool is_in_file(const struct groups *all, struct row_place at, const struct series *file)
+{
+    return at.series < all->end && series_share_file(at.series, file);
+}
+
+static void give_group(struct groups *all)
+{
+    struct group *g = &all->slot[pool_slot(&all->queue)];
+
+    g->at = all->given;
+    g->rows = 0;
+    for (uint64_t bytes = 0; g->rows < PLANNED_ROWS && bytes < PLANNED_BYTES &&
+                             is_in_file(all, all->given, g->at.series);) {
+        const struct series *s = all->given.series;
+        const uint64_t each = s->row_bytes / s->rows;
+        const uint32_t room =
+            (uint32_t)MIN(PLANNED_ROWS - g->rows, (PLANNED_BYTES - bytes) / each + 1);
+        const uint32_t n = MIN(s->rows - all->given.row, room);
+
+        bytes += n * each;
+        g->rows += n;
+        advance(&all->given, n);
+    }
+    pool_give(&all->queue);
+}
+
+void groups_close(struct groups *all)
+{
+    if (all == NULL)
+        return;
+    pool_cancel(&all->queue);
+    for (unsigned i = 0; i < GROUPS_MAX; i++) {
+        event_batch_close(all->slot[i].batch);
+        parquet_group_close(all->slot[i].encoded);
+    }
+    free(all);
+}
+
+/* Keeps the groups that are under way if they are the ones that would be made now. */
+static struct groups *groups_of(struct sorter *s, struct table_shape shape, type_name_fn name_of)
+{
+    const struct row_place first = { &s->series[s->next], 0 };
+    struct groups *all = s->groups;
+    struct type_names names = { 0 };
+
+    for (unsigned type = 0; name_of != NULL && type < SETTINGS_TYPES; type++)
+        snprintf(names.name[type], sizeof *names.name, "%s", name_of(type) ?: "");
+    if (all != NULL && all->written.series == first.series &&
+        all->shape.decimals == shape.decimals &&
+        all->shape.has_log_position == shape.has_log_position &&
+        memcmp(&all->names, &names, sizeof names) == 0)
+        return all;
+    groups_close(all);
+    if ((all = s->groups = malloc(sizeof *all)) == NULL)
+        return NULL;
+    *all =
+        (struct groups){ s->order, s->series + s->series_n, shape, names, first, .given = first };
+    pool_queue_init(&all->queue, GROUPS_MAX, make_group, all);
+    return all;
+}
+
+int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn names,
+                      struct parquet *p, unsigned *decimals_needed)
+{
+    struct groups *all = groups_of(s, shape, names);
+    bool was_short = false;
+    int e = all != NULL ? 0 : -ENOMEM;
+
+    while (e == 0 && is_in_file(all, all->written, &s->series[s->next])) {
+        const struct group *g;
+
+        while (all->given.series < all->end &&
+               all->queue.tasks < (was_short ? 1 : all->queue.slots))
+            give_group(all);
+        g = &all->slot[pool_take(&all->queue)];
+        if ((e = g->failed) < 0)
+            break;
+        assert(series_share_file(g->file, &s->series[s->next]));
+        all->written = g->at;
+        was_short = event_batch_rows(g->batch)->rows < g->rows;
+        if (was_short) {
+            pool_cancel(&all->queue);
+            all->given = g->at;
+        }
+        *decimals_needed = MAX(*decimals_needed, event_batch_decimals_needed(g->batch));
+        e = parquet_write_encoded(p, event_batch_rows(g->batch), g->encoded);
+    }
+    if (e < 0 || all->queue.tasks == 0) {
+        groups_close(all);
+        s->groups = NULL;
+    }
+    return e;
+}

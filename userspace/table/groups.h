@@ -1,0 +1,45 @@
+/*
+ * groups.h - the rows of a sealed sorter, and how they become the row groups of its files. The pool
+ * makes several groups at a time, also those of the next files. The bytes do not depend on that.
+ *
+ * Thread:  the sorter's owner.
+ */
+#ifndef SLUICE_TABLE_GROUPS_H
+#define SLUICE_TABLE_GROUPS_H
+
+#include "table/columns/event_columns.h"
+#include "table/parquet/parquet.h"
+#include "table/sorter.h"
+
+struct row {
+    uint64_t time_ns;
+    uint32_t series;
+    uint16_t event_bytes, enrichment_bytes;
+    uint8_t bytes[];
+};
+
+struct sorted_row {
+    uint64_t time_ns;
+    const struct row *row;
+};
+
+struct series {
+    const uint8_t *symbol; /* in its first row */
+    uint32_t symbol_bytes, hash;
+    int32_t day;
+    uint32_t type;
+    uint32_t rows, end; /* in `order` */
+    uint64_t first, last, first_ns, last_ns, row_bytes;
+};
+
+static inline bool series_share_file(const struct series *a, const struct series *b)
+{
+    return a->day == b->day && a->type == b->type;
+}
+
+/* Writes the groups of the sorter's next file, and raises *decimals_needed if a value is rounded. */
+int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn names,
+                      struct parquet *p, unsigned *decimals_needed);
+void groups_close(struct groups *all); /* safe on NULL */
+
+#endif
