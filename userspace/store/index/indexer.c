@@ -12,6 +12,7 @@
 
 #include "base/file.h"
 #include "base/job/job.h"
+#include "base/job/pool.h"
 #include "base/report.h"
 #include "store/index/journal.h"
 #include "store/index/make.h"
@@ -30,6 +31,21 @@ struct seen {
     bool is_good;    /* its index */
     uint64_t origin; /* of the scores in that index (format.h) */
     uint64_t tried;  /* the origin with which it was to be renewed last */
+};
+
+/* Risk scores need the order of the log, so the job reads one segment after the other. Meanwhile
+ * the pool sorts the events of the one before, and makes its lists. */
+struct backlog {
+    struct pool_queue queue;
+    struct draft {
+        struct index_build **build;
+        struct seen *of;
+        uint64_t origin;
+        uint8_t digest[SHA256_BYTES];
+        void *image;
+        size_t bytes;
+        int failed;
+    } slot[2];
 };
 
 struct indexer {
@@ -105,18 +121,9 @@ static const char *explain(int e)
     return e == -EILSEQ ? "the log is damaged there, or is being changed" : strerror(-e);
 }
 
-static int look_at(struct indexer *x, struct seen *s)
+static int note_index(struct indexer *x, struct seen *s, uint64_t origin, int e)
 {
-    struct index *index;
-    int e = s->segment.has_index ? index_open_valid(&index, x->dir, &s->segment) : -ENOENT;
-
-    if (e == 0) {
-        s->origin = index->header.risk_origin;
-        index_close(index);
-    } else {
-        e = index_save(x->dir, &s->segment, &x->maker);
-        s->origin = e == 0 ? risk_origin(x->maker.risk) : 0;
-    }
+    s->origin = e == 0 ? origin : 0;
     s->is_good = s->segment.has_index = e == 0;
     if (e == 0)
         return 0;
@@ -124,6 +131,53 @@ static int look_at(struct indexer *x, struct seen *s)
                     "the segment that begins with index %llu has no index yet, so queries have to "
                     "read all of it: %s",
                     (unsigned long long)s->segment.first, explain(e));
+}
+
+static void end_draft(void *arg, unsigned slot)
+{
+    struct draft *d = &((struct backlog *)arg)->slot[slot];
+
+    d->failed = d->failed ?: index_build_end(*d->build, d->digest, &d->image, &d->bytes);
+}
+
+static int write_draft(struct indexer *x, struct draft *d)
+{
+    const int e = d->failed ?: index_write(x->dir, &d->of->segment, d->image, d->bytes);
+
+    free(d->image);
+    d->image = NULL;
+    return note_index(x, d->of, d->origin, e);
+}
+
+static bool lacks_index(const struct indexer *x, const struct seen *s)
+{
+    return s < x->seen + x->seen_n && s->segment.tier == SEALED_PLAIN && !s->segment.has_index;
+}
+
+/* Leaves a draft in the queue only if the next segment needs one, too. */
+static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
+{
+    const unsigned slot = pool_slot(&b->queue), earlier = b->queue.tasks;
+    struct draft *d = &b->slot[slot];
+    struct index *index;
+    bool overlaps;
+    int e;
+
+    if (s->segment.has_index && index_open_valid(&index, x->dir, &s->segment) == 0) {
+        e = note_index(x, s, index->header.risk_origin, 0);
+        index_close(index);
+        return e;
+    }
+    d->of = s;
+    d->failed = index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
+    d->origin = d->failed == 0 ? risk_origin(x->maker.risk) : 0;
+    overlaps = d->failed == 0 && b->queue.slots > 1 && lacks_index(x, s + 1);
+    if (overlaps)
+        pool_give(&b->queue);
+    else
+        end_draft(b, slot);
+    e = earlier > 0 ? write_draft(x, &b->slot[pool_take(&b->queue)]) : 0;
+    return e < 0 || overlaps ? e : write_draft(x, d);
 }
 
 /* Brings the journal to the end of the last sealed segment. Returns whether there was work. */
@@ -243,20 +297,28 @@ static int list_segments(struct indexer *x)
 /* Each index needs the state at the end of the one before it. Returns 1 if there was work. */
 static int make_missing(struct indexer *x)
 {
+    struct index_build *second = NULL;
+    struct backlog b = { .slot = { { .build = &x->maker.build }, { .build = &second } } };
     int e = 0, worked = 0;
 
+    pool_queue_init(&b.queue, 2, end_draft, &b);
     for (struct seen *s = x->seen; e == 0 && s < x->seen + x->seen_n; s++) {
         if (s->is_good)
             continue;
         if (job_stops(&x->job))
-            return -ECANCELED;
-        if (s->segment.tier == SEALED_PLAIN)
-            e = look_at(x, s);
+            e = -ECANCELED;
+        else if (s->segment.tier == SEALED_PLAIN)
+            e = look_at(x, &b, s);
         else
             look_at_packed(x, s);
         job_progress(&x->job);
         worked = 1;
     }
+    assert(e < 0 || b.queue.tasks == 0);
+    pool_cancel(&b.queue);
+    free(b.slot[0].image);
+    free(b.slot[1].image);
+    index_build_close(second);
     return e ?: worked;
 }
 

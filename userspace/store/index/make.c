@@ -45,29 +45,30 @@ static int add_state(struct index_build *b, struct risk *risk, const uint8_t dig
     return e;
 }
 
-static int make(int dir, const struct sealed_segment *s, struct index_maker *m, void **ret_image,
-                size_t *ret_bytes)
+int index_gather(int dir, const struct sealed_segment *s, struct index_maker *m,
+                 struct index_build **build, uint8_t digest[SHA256_BYTES])
 {
-    uint8_t digest[SHA256_BYTES];
     struct sealed_walk w;
     int e = sealed_walk_open(&w, dir, s, false);
 
+    if (*build != NULL)
+        index_build_again(*build, s->epoch, s->first);
+    else if (e == 0)
+        e = index_build_open(build, s->epoch, s->first);
     if (e == 0)
         e = state_reach(&m->risk, dir, s->first, w.digest, m->stop);
     if (e == 0) {
-        index_build_expect(m->build, w.segment_bytes);
-        e = add_records(m->build, &w, m->risk, m->stop);
+        index_build_expect(*build, w.segment_bytes);
+        e = add_records(*build, &w, m->risk, m->stop);
     }
     if (e == 0)
         e = sealed_digest(dir, s, digest);
     /* The segment behind it has another digest at its beginning if one of the two is being
      * replaced. */
-    if (e == 0 && memcmp(digest, w.digest, sizeof digest) != 0)
+    if (e == 0 && memcmp(digest, w.digest, SHA256_BYTES) != 0)
         e = -EILSEQ;
     if (e == 0)
-        e = add_state(m->build, m->risk, digest);
-    if (e == 0)
-        e = index_build_end(m->build, digest, ret_image, ret_bytes);
+        e = add_state(*build, m->risk, digest);
     if (e < 0) {
         risk_close(m->risk);
         m->risk = NULL;
@@ -88,16 +89,14 @@ int index_make(int dir, const struct sealed_segment *s, struct index_maker *m, v
                size_t *ret_bytes)
 {
     struct index_maker once = { 0 };
-    int e = 0;
+    uint8_t digest[SHA256_BYTES];
+    int e;
 
     if (m == NULL)
         m = &once;
-    if (m->build != NULL)
-        index_build_again(m->build, s->epoch, s->first);
-    else
-        e = index_build_open(&m->build, s->epoch, s->first);
+    e = index_gather(dir, s, m, &m->build, digest);
     if (e == 0)
-        e = make(dir, s, m, ret_image, ret_bytes);
+        e = index_build_end(m->build, digest, ret_image, ret_bytes);
     index_maker_rest(&once);
     return e;
 }
@@ -138,15 +137,11 @@ static bool leaves_room(int dir, const struct sealed_segment *s, size_t bytes)
     return leaves;
 }
 
-int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
+int index_write(int dir, const struct sealed_segment *s, const void *image, size_t bytes)
 {
     char name[SEALED_NAME_BYTES], temporary[SEALED_NAME_BYTES + 8];
-    size_t bytes;
-    void *image;
-    int e = index_make(dir, s, m, &image, &bytes), file;
+    int e, file;
 
-    if (e < 0)
-        return e;
     sealed_index_name(s->epoch, s->first, name);
     snprintf(temporary, sizeof temporary, "%s.tmp", name);
     file = leaves_room(dir, s, bytes) ? file_create(dir, temporary) : -ENOSPC;
@@ -165,6 +160,15 @@ int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
         (void)file_remove(dir, temporary);
     if (e == 0 && is_removed(dir, s)) /* meanwhile, so nobody else would remove the index */
         (void)file_remove(dir, name);
+    return e;
+}
+
+int index_save(int dir, const struct sealed_segment *s, struct index_maker *m)
+{
+    void *image = NULL;
+    size_t bytes = 0;
+    const int e = index_make(dir, s, m, &image, &bytes) ?: index_write(dir, s, image, bytes);
+
     free(image);
     return e;
 }

@@ -8,13 +8,39 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/job/pool.h"
 #include "cluster/disk/packed.h"
 #include "store/index/build.h"
 #include "store/index/summary.h"
 #include "store/index/risk/risk.h"
 
+#define AHEAD_AFTER 3u /* frames in a row */
+#define AHEAD_MAX   8u
+
+/* The tasks only fill the cache, so no answer depends on them. */
+struct frames_ahead {
+    struct pool_queue queue;
+    struct part_list frames;
+    size_t given;
+    struct frame_task {
+        struct frame_reader reader;
+        const struct part *part;
+        struct unpacked *frame; /* keeps it in the cache */
+    } slot[AHEAD_MAX];
+};
+
 void frame_reader_fini(struct frame_reader *r)
 {
+    if (r->ahead != NULL) {
+        pool_cancel(&r->ahead->queue);
+        for (unsigned i = 0; i < AHEAD_MAX; i++) {
+            unpacked_put(r->ahead->slot[i].frame);
+            frame_reader_fini(&r->ahead->slot[i].reader);
+        }
+        parts_put(&r->ahead->frames);
+        free(r->ahead);
+        r->ahead = NULL;
+    }
     index_build_close(r->build);
     unpacker_close(r->unpacker);
     r->build = NULL;
@@ -279,25 +305,80 @@ static int read_frame(struct unpacked **ret, struct frame_reader *r, const struc
     return e;
 }
 
-static int frame_open(struct unpacked **ret, struct frame_reader *r, const struct part *part)
+static int frame_make(struct unpacked **ret, struct frame_reader *r, const struct part *part,
+                      bool may_download)
 {
     struct unpacked *scores = NULL;
     struct sealed_pack p;
-    int e;
+    int e = open_pack(&p, r, &part->segment);
 
-    if (part_hole(part) != NULL)
-        return tiers_refuse_hole(part_hole(part));
-    if ((*ret = unpacked_get(key_of(r, part))) != NULL)
-        return 0;
-    e = open_pack(&p, r, &part->segment);
     if (e < 0)
         return e;
-    e = summary_open_scores(&scores, r->dir, &part->segment, p.segment->range.after);
+    e = may_download || !sealed_pack_is_cold(&p)
+            ? summary_open_scores(&scores, r->dir, &part->segment, p.segment->range.after)
+            : -EREMOTEIO;
     if (e == 0 || e == -ENODATA)
         e = read_frame(ret, r, &p, part, scores != NULL ? scores->data : NULL);
     unpacked_put(scores);
     sealed_pack_close(&p);
     return e;
+}
+
+/* The query meets an error by itself, if it comes to that frame. */
+static void prepare_frame(void *arg, unsigned slot)
+{
+    struct frame_task *t = &((struct frames_ahead *)arg)->slot[slot];
+
+    unpacked_put(t->frame);
+    if ((t->frame = unpacked_get(key_of(&t->reader, t->part))) == NULL)
+        (void)frame_make(&t->frame, &t->reader, t->part, false);
+}
+
+/* The longer the row, the further it reads ahead. */
+static void read_ahead(struct frame_reader *r, const struct part *part)
+{
+    struct frames_ahead *a = r->ahead;
+
+    r->in_row = part->first == r->next ? r->in_row + 1 : 1;
+    r->next = part->next;
+    if (a != NULL && r->in_row == 1)
+        pool_cancel(&a->queue);
+    if (r->in_row < AHEAD_AFTER || part->segment.tier != SEALED_PACKED ||
+        part->next == part->segment.next)
+        return;
+    if (a == NULL && (a = r->ahead = calloc(1, sizeof *a)) != NULL)
+        pool_queue_init(&a->queue, AHEAD_MAX, prepare_frame, a);
+    if (a == NULL || a->queue.slots == 1)
+        return;
+    if (a->queue.tasks == 0) {
+        parts_put(&a->frames);
+        a->given = 0;
+        (void)frames_list(r, &part->segment, part->next, UINT64_MAX, &a->frames);
+    }
+    while (a->given < a->frames.n && a->frames.at[a->given]->form == PART_FRAME &&
+           a->queue.tasks < MIN(a->queue.slots, r->in_row - 1)) {
+        struct frame_task *t = &a->slot[pool_slot(&a->queue)];
+
+        t->part = a->frames.at[a->given++];
+        t->reader.dir = r->dir;
+        t->reader.symbols = r->symbols;
+        memcpy(t->reader.symbol_hash, r->symbol_hash, sizeof r->symbol_hash);
+        pool_give(&a->queue);
+    }
+}
+
+static int frame_open(struct unpacked **ret, struct frame_reader *r, const struct part *part)
+{
+    const bool is_awaited = r->ahead != NULL && r->ahead->queue.tasks > 0 && part->first == r->next;
+
+    if (part_hole(part) != NULL)
+        return tiers_refuse_hole(part_hole(part));
+    if (is_awaited)
+        (void)pool_take(&r->ahead->queue);
+    *ret = unpacked_get(key_of(r, part));
+    if (*ret == NULL || is_awaited)
+        read_ahead(r, part);
+    return *ret != NULL ? 0 : frame_make(ret, r, part, true);
 }
 
 int part_index_open(struct part_index *ret, struct frame_reader *r, const struct part *part)

@@ -1,9 +1,11 @@
 /*
  * frames.h - the segments and frames of a pack as parts (parts.h). A frame is unpacked and indexed
- * when a query needs its events, and is then kept in store/unpacked.h.
+ * when a query needs its events, and is then kept in store/unpacked.h. While a query goes from one
+ * frame of a local pack to the next, the pool prepares those that follow.
  *
  * Thread:  any that may wait for the bucket; a reader has one owner.
- * Memory:  about 3 MiB for a reader that has indexed a frame, and 1 MiB for a frame.
+ * Memory:  about 3 MiB for a reader that has indexed a frame, as much for each slot of the pool,
+ *          and 1 MiB for a frame.
  * Errors:  -EILSEQ; -ENOENT if the segment is in no pack any more; -EREMOTEIO and -ENOKEY, whose
  *          sentence is in tiers_error().
  */
@@ -28,6 +30,9 @@ struct frame_reader {
     bool moved; /* a segment has a file of its own again, after a repair */
     struct unpacker *unpacker;
     struct index_build *build;
+    uint64_t next;   /* the record after the frame that was unpacked last */
+    unsigned in_row; /* so many have followed each other */
+    struct frames_ahead *ahead;
 };
 
 void frame_reader_fini(struct frame_reader *r);

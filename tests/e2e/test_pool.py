@@ -1,0 +1,53 @@
+"""test_pool.py - what a node makes of its log does not depend on jobs.threads."""
+import hashlib
+import pathlib
+import shutil
+
+from sluice_node import Node, expect, expect_equal, wait_until
+
+EVENTS = 75000
+SMALL = {"log__segment_bytes": "4MiB", "dedupe__memory_bytes_max": "16MiB", "log__unpacked_bytes_max": "4MiB",
+         "audit__sign_interval_s": 0, "log__pack_padded_after_s": 86400}
+
+
+def found(node, pattern):
+    return sorted(pathlib.Path(node.data).glob(pattern))
+
+
+def digest(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def derived(node, segments):
+    """The first indexes and the tiles, once they are there."""
+    tiles = EVENTS // 256
+    wait_until(lambda: len(found(node, "log/*.idx")) >= segments, "the indexes are made")
+    wait_until(lambda: [p.stat().st_size for p in found(node, "tree/tiles")] == [48 * (2 * tiles - tiles.bit_count())],
+               "the tree is made")
+    return {p.name: digest(p.read_bytes()) for p in found(node, "log/*.idx")[:segments] + found(node, "tree/tiles")}
+
+
+def answers(node):
+    texts = [node.cli(*words).stdout for words in (
+        ("query", "--format", "csv", "--type", "trade"), ("query", "--format", "csv", "--symbol", "ABC"),
+        ("replay", "--format", "protobuf", "--target", "stdout"))]
+    expect(all(len(text) > 2000 for text in texts), "each answer has events")
+    return list(map(digest, texts))
+
+
+def test_same_results():
+    """a backlog gives the indexes and tiles of one thread, and packs give the answers of their segments"""
+    with Node("alone", jobs__threads=1, **SMALL) as alone:
+        alone.cli("send", "--generate", str(EVENTS), "--address", "127.0.0.1:%d" % alone.port)
+        segments = len(found(alone, "log/0*.seg")) - 1
+        expect(segments >= 2, "several segments are sealed")
+        files, answered = derived(alone, segments), answers(alone)
+    node = Node("shared", jobs__threads=4, **SMALL)
+    shutil.copytree(alone.data, node.data, ignore=shutil.ignore_patterns("*.idx", "tiles"))
+    with node:
+        expect_equal(derived(node, segments), files, "the files")
+    node.configure({**node.keys, "log.pack_after_s": 0, "log.pack_padded_after_s": 0})
+    with node:
+        wait_until(lambda: len(found(node, "log/0*.seg")) == 1, "the sealed segments are packed")
+        expect_equal(answers(node), answered, "the answers")
+    node.verify()
