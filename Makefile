@@ -323,6 +323,7 @@ build/commit-%/build/release/sluiced:
 bench-release: build/commit-$(RELEASE)/build/release/sluiced ## measure this build and the commit RELEASE (default: the last release) in pairs
 	@$(MAKE) -s -j$$(nproc) BUILD=release all build/release/bench/bench_release
 	@build/release/bench/bench_release $(<D) build/release
+	@SLUICE_BIN=build/release /usr/bin/python3 -B tests/bench/background.py $(<D)
 
 bench-peers: ## install databases, NATS, etcd and Valkey (needs micromamba), and measure them beside Sluice
 	@deploy/deps.sh peers

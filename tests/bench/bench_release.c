@@ -6,6 +6,7 @@
  * take turns at going first, and each figure is the median of the pairs' ratios, NEW over OLD.
  *
  *   rate   durable events a second, from the first send to the last receipt.
+ *   sustained  the same until the daemon is idle, with index and tree caught up.
  *   cpu    the time of all threads of the daemon, in the kernel too, from the first send until it
  *          is idle and every sealed segment has its index. So it includes the index, the risk score
  *          and the files of the dedupe index, also where they are made after the last receipt. The
@@ -39,7 +40,7 @@ enum build { OLD, NEW, BUILDS };
 
 /* The runs of one build in one place. Times are nanoseconds for an event. */
 struct runs {
-    double rate[PAIRS_MAX], cpu[PAIRS_MAX];
+    double rate[PAIRS_MAX], sustained[PAIRS_MAX], cpu[PAIRS_MAX];
     char name[NAMES_MAX][24]; /* of threads; those of one name count together */
     double thread[NAMES_MAX][PAIRS_MAX];
 };
@@ -89,9 +90,10 @@ static void threads_hurry(void)
     }
 }
 
-static void wait_until_idle(void)
+/* Returns when it was busy last. */
+static uint64_t wait_until_idle(void)
 {
-    uint64_t before = daemon_cpu_ns(&sluiced), now;
+    uint64_t before = daemon_cpu_ns(&sluiced), now, busy_ns = clock_monotonic_ns();
     const uint64_t until = clock_monotonic_ns() + IDLE_S_MAX * NS_PER_S;
     sluice_v1_StatusResponse status;
 
@@ -102,10 +104,12 @@ static void wait_until_idle(void)
             poll(NULL, 0, LOOK_MS);
             now = daemon_cpu_ns(&sluiced);
             idle = now - before < LOOK_MS * NS_PER_MS / 10 ? idle + 1 : 0;
+            busy_ns = idle == 0 ? clock_monotonic_ns() : busy_ns;
         }
         daemon_status(&sluiced, &status);
     } while (status.segments_without_index > 0);
     check(status.events == events, "the log does not have the events that were receipted");
+    return busy_ns;
 }
 
 static void run(struct runs *r, unsigned pair)
@@ -124,7 +128,7 @@ static void run(struct runs *r, unsigned pair)
     while (lanes_turn(lane, LANES, 1000)) {
     }
     r->rate[pair] = (double)events * 1e9 / (double)(clock_monotonic_ns() - start);
-    wait_until_idle();
+    r->sustained[pair] = (double)events * 1e9 / (double)(wait_until_idle() - start);
     r->cpu[pair] = (double)(daemon_cpu_ns(&sluiced) - cpu) / (double)events;
     threads_add(r, pair, 1);
     for (unsigned i = 0; i < LANES; i++)
@@ -157,7 +161,7 @@ static void print_build(const char *place, const char *build, struct runs *r)
 
 static void compare(const char *place, const char *dir, char *const bin[BUILDS], bool with_pack)
 {
-    double rate[PAIRS_MAX], cpu[PAIRS_MAX], pack_ns = 0;
+    double rate[PAIRS_MAX], sustained[PAIRS_MAX], cpu[PAIRS_MAX], pack_ns = 0;
     struct runs r[BUILDS] = { 0 };
 
     if (dir[0] == '\0')
@@ -175,12 +179,14 @@ static void compare(const char *place, const char *dir, char *const bin[BUILDS],
             daemon_close(&sluiced);
         }
         rate[pair] = r[NEW].rate[pair] / r[OLD].rate[pair];
+        sustained[pair] = r[NEW].sustained[pair] / r[OLD].sustained[pair];
         cpu[pair] = r[NEW].cpu[pair] / r[OLD].cpu[pair];
         printf("# %s, pair %u: rate %.2f, cpu %.2f\n", place, pair + 1, rate[pair], cpu[pair]);
     }
     print_build(place, "old", &r[OLD]);
     print_build(place, "new", &r[NEW]);
     printf("bench release_rate_ratio_%s %.2f ratio\n", place, median(rate, pairs));
+    printf("bench release_sustained_ratio_%s %.2f ratio\n", place, median(sustained, pairs));
     printf("bench release_cpu_ratio_%s %.2f ratio\n", place, median(cpu, pairs));
     if (with_pack)
         printf("bench release_pack_cpu_ns %.0f ns\n", pack_ns);

@@ -106,7 +106,7 @@ static struct result run(bool has_tree)
     uint64_t begun_ns;
 
     daemon_make(&sluiced);
-    daemon_configure(&sluiced, "audit: {sign_interval_s: 1}\n");
+    daemon_configure(&sluiced, "audit: {sign_interval_s: 1}\njobs: {threads: 1}\n");
     daemon_start(&sluiced);
     daemon_call((const char *[]){ "sluice", "config", "set", "audit.tree", has_tree ? "on" : "off",
                                   "--socket", in_data(socket, "admin.sock"), NULL });

@@ -42,6 +42,7 @@ benches() {
   done
   echo calls
   echo archive
+  echo background
   echo table
   echo files
   echo export
@@ -134,6 +135,7 @@ for cost in start memory dedupe; do target archive_ten_times_${cost}_ratio at-mo
 target archive_receipt_p99_ratio at-most 1.2
 for ticks in real real_20000; do target table_bytes_$ticks at-most 22; done
 for ticks in real generated; do target table_events_per_s_$ticks at-least 500000; done
+for job in index tree pack table; do target backlog_${job}_two_threads_ratio at-most 0.6; done
 target table_ingest_ratio at-least 0.95
 target tree_ingest_ratio at-least 0.95
 target tree_lanes_ratio at-most 0.75

@@ -29,7 +29,7 @@ def writer_ns(node: Node) -> int:
 def writer(name: str, *args: str, text: bytes | None = None) -> None:
     with Node(name) as node:
         node.cli("send", "--address", "127.0.0.1:%d" % node.port, *args, text=text)
-    node.configure({**node.keys, "table.url": node.home + "/lake", "table.delay_s_max": 4})
+    node.configure({**node.keys, "table.url": node.home + "/lake", "table.delay_s_max": 4, "jobs.threads": 1})
     with node:
         wait_until(lambda: node.status().table.rows == node.status().events, "the table is made", 600)
         table = node.status().table
