@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -18,6 +19,7 @@
 #include "cluster/log/segment.h"
 #include "cluster/snapshot/checkpoint.h"
 #include "store/index/format/fields.h"
+#include "store/index/indexer.h"
 #include "store/index/make.h"
 #include "store/query/backlog.h"
 #include "store/query/fetch.h"
@@ -556,6 +558,30 @@ static void a_time_is_found_after_a_segment_that_overlaps_the_next(void **state)
     }
 }
 
+/* The indexer watches an empty folder, so it makes no index itself. */
+static void only_a_node_keeps_the_index_that_a_pack_has_needed(void **state)
+{
+    char empty[] = "/tmp/sluice-empty-XXXXXX";
+    struct rig *r = *state;
+    struct indexer *x = NULL;
+    struct statvfs v;
+
+    model_write_history(r, 1);
+    assert_int_equal(fstatvfs(r->h->fd, &v), 0);
+    if ((uint64_t)v.f_bavail * v.f_frsize < 2ull << 30)
+        skip();
+    for (unsigned is_node = 0; is_node < 2; is_node++) {
+        const struct sealed_segment *s = &r->h->list.at[is_node];
+
+        if (is_node)
+            assert_int_equal(indexer_start(&x, mkdtemp(empty)), 0);
+        archive_rig_pack(r->h->dir, s->first, s->next - 1, SEALED_PACKED);
+        assert_int_equal(index_verify(r->h->fd, s, NULL), is_node ? 0 : -ENOENT);
+    }
+    indexer_stop(x);
+    assert_int_equal(rmdir(empty), 0);
+}
+
 int main(void)
 {
 #define QUERY_TEST(f) cmocka_unit_test_setup_teardown(f, model_begin, model_end)
@@ -576,6 +602,7 @@ int main(void)
         QUERY_TEST(a_query_tells_of_a_download_of_what_was_indexed_in_memory),
         QUERY_TEST(segments_that_end_alike_have_their_own_summaries),
         QUERY_TEST(a_time_is_found_after_a_segment_that_overlaps_the_next),
+        QUERY_TEST(only_a_node_keeps_the_index_that_a_pack_has_needed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

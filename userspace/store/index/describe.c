@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "store/dedupe/fingerprints.h"
+#include "store/index/indexer.h"
 #include "store/index/make.h"
 #include "store/index/summary.h"
 
@@ -30,8 +31,10 @@ static int from_segment(struct pack_writer *w, int dir, const struct sealed_segm
     void *image;
     int e = index_make(dir, s, NULL, &image, &bytes);
 
-    if (e == 0)
-        e = index_take(&x, image, bytes);
+    if (e < 0)
+        return e;
+    indexer_offer(dir, s, image, bytes);
+    e = index_take(&x, image, bytes);
     if (e < 0)
         return e;
     e = summary_write(w, x);

@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -18,12 +19,16 @@
 #include "store/index/make.h"
 #include "store/index/state.h"
 
-#define LOOK_NS    NS_PER_S
-#define IDLE_NS    (5 * NS_PER_S) /* others may remove an index, without a change of the log */
-#define AGAIN_NS   (60 * NS_PER_S)
-#define JOURNAL_NS (10 * NS_PER_S) /* after it could not be written */
-#define RENEW_NS   (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
-#define LOOK_SHARE 50u             /* a look takes at most this part of the time */
+#define LOOK_NS     NS_PER_S
+#define IDLE_NS     (5 * NS_PER_S) /* others may remove an index, without a change of the log */
+#define AGAIN_NS    (60 * NS_PER_S)
+#define JOURNAL_NS  (10 * NS_PER_S) /* after it could not be written */
+#define RENEW_NS    (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
+#define LOOK_SHARE  50u             /* a look takes at most this part of the time */
+#define SPARE_BYTES (1u << 30)      /* with less on the disk, a pack needs the room more */
+
+static _Atomic unsigned indexers;
+static pthread_mutex_t writing = PTHREAD_MUTEX_INITIALIZER; /* an index has one temporary name */
 
 /* A segment that was looked at. */
 struct seen {
@@ -140,10 +145,28 @@ static void end_draft(void *arg, unsigned slot)
     d->failed = d->failed ?: index_build_end(*d->build, d->digest, &d->image, &d->bytes);
 }
 
+void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes)
+{
+    char name[SEALED_NAME_BYTES];
+    struct pack_range range;
+    struct statvfs v;
+
+    if (indexers == 0 || sealed_range(dir, s, &range) != -ENODATA || fstatvfs(dir, &v) < 0 ||
+        (uint64_t)v.f_bavail * v.f_frsize < SPARE_BYTES || pthread_mutex_trylock(&writing) != 0)
+        return;
+    sealed_index_name(s->epoch, s->first, name);
+    if (faccessat(dir, name, F_OK, 0) < 0)
+        (void)index_write(dir, s, image, bytes);
+    pthread_mutex_unlock(&writing);
+}
+
 static int write_draft(struct indexer *x, struct draft *d)
 {
-    const int e = d->failed ?: index_write(x->dir, &d->of->segment, d->image, d->bytes);
+    int e;
 
+    pthread_mutex_lock(&writing);
+    e = d->failed ?: index_write(x->dir, &d->of->segment, d->image, d->bytes);
+    pthread_mutex_unlock(&writing);
     free(d->image);
     d->image = NULL;
     return note_index(x, d->of, d->origin, e);
@@ -163,10 +186,10 @@ static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
     bool overlaps;
     int e;
 
-    if (s->segment.has_index && index_open_valid(&index, x->dir, &s->segment) == 0) {
-        e = note_index(x, s, index->header.risk_origin, 0);
+    if (index_open_valid(&index, x->dir, &s->segment) == 0) { /* perhaps offered since the list */
+        (void)note_index(x, s, index->header.risk_origin, 0);
         index_close(index);
-        return e;
+        return earlier > 0 ? write_draft(x, &b->slot[pool_take(&b->queue)]) : 0;
     }
     d->of = s;
     d->failed = index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
@@ -392,6 +415,7 @@ int indexer_start(struct indexer **ret, const char *dir)
         free(x);
         return e;
     }
+    indexers++;
     *ret = x;
     return 0;
 }
@@ -400,6 +424,7 @@ void indexer_stop(struct indexer *x)
 {
     if (x == NULL)
         return;
+    indexers--;
     job_stop(&x->job);
     close(x->dir);
     index_maker_rest(&x->maker);

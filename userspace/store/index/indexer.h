@@ -26,4 +26,9 @@ void indexer_count(const struct indexer *x, uint64_t *ret_segments, uint64_t *re
 /* Safe on NULL. */
 void indexer_stop(struct indexer *x);
 
+/* Saves an index that another job had to make, if this process has an indexer. That spares the
+ * indexer its work, and the job's next segment the replay of all scores since the last index. */
+struct sealed_segment;
+void indexer_offer(int dir, const struct sealed_segment *s, const void *image, uint64_t bytes);
+
 #endif
