@@ -198,7 +198,9 @@ static int take_back(void *arg, enum follow_code why, uint64_t kept)
     /* A loss that is cut has to be met again, also after a crash. So does one of records that the
      * log has again, because the failover has taken back their prune. */
     kept = MIN(to.index, c->log.first(c->log.arg) ?: UINT64_MAX);
-    if ((e = e ?: trail_files_before_loss(&c->files, &kept)) > 0) {
+    if ((e = e ?: trail_files_before_loss(&c->files, false, &kept)) == 0)
+        kept = to.index;
+    if ((e = e ?: trail_files_before_loss(&c->files, true, &kept)) > 0) {
         to = (struct days_position){ .index = kept };
         e = write_position(c, &to);
     }

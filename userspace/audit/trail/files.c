@@ -221,7 +221,7 @@ int trail_files_cut(struct trail_files *f, uint64_t index) { return cut(f, index
 
 int trail_files_clear(struct trail_files *f) { return cut(f, 0, true); }
 
-int trail_files_before_loss(struct trail_files *f, uint64_t *index)
+int trail_files_before_loss(struct trail_files *f, bool with_holes, uint64_t *index)
 {
     struct days_set *set = calloc(1, sizeof *set);
     struct buffer text = { 0 };
@@ -232,7 +232,8 @@ int trail_files_before_loss(struct trail_files *f, uint64_t *index)
     for (uint64_t left = DAYS_MAX; e == 0 && kept == 0 && left > 0; left--) {
         text.bytes = 0;
         if (set->has[left - 1] && (e = days_read_local(&f->days, left - 1, &text)) == 0)
-            has_loss |= lines_lose_after((const char *)text.data, text.bytes, *index, &kept);
+            has_loss |=
+                lines_lose_after((const char *)text.data, text.bytes, *index, with_holes, &kept);
     }
     if (e == 0 && has_loss)
         *index = kept;

@@ -45,8 +45,8 @@ int trail_files_save(struct trail_files *f, uint64_t index);
 int trail_files_cut(struct trail_files *f, uint64_t index);
 /* Removes all lines, for a copy that reads every record. To it, an empty file is an empty day. */
 int trail_files_clear(struct trail_files *f);
-/* If those tell of a loss, it lowers *index to the last line that stays, and returns 1. */
-int trail_files_before_loss(struct trail_files *f, uint64_t *index);
+/* If lines_lose_after(*index), it lowers that to the last line that stays, and returns 1. */
+int trail_files_before_loss(struct trail_files *f, bool with_holes, uint64_t *index);
 void trail_files_remove(struct trail_files *f, uint64_t day);
 
 /* Ends the doubt from that day on, by a pass up to the last record that was copied. Does nothing if

@@ -9,6 +9,7 @@
 
 #include "audit/trail/entries.h"
 #include "base/text.h"
+#include "cluster/disk/tiers.h"
 
 struct printer {
     FILE *out;
@@ -166,17 +167,19 @@ size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64
     return at;
 }
 
-bool lines_lose_after(const char *text, size_t bytes, uint64_t index, uint64_t *last)
+bool lines_lose_after(const char *text, size_t bytes, uint64_t index, bool with_holes,
+                      uint64_t *last)
 {
     bool loses = false;
 
     for (const char *end; bytes > 0 && (end = memchr(text, '\n', bytes)) != NULL; text = end + 1) {
         json_t *line = json_loadb(text, (size_t)(end - text), 0, NULL);
         struct trail_id id;
+        const bool has_id = lines_id(line, &id);
 
-        if (lines_id(line, &id) && id.index <= index)
+        if (has_id && id.index <= index)
             *last = id.index;
-        else
+        else if (with_holes || !has_id || tiers_hole_at(id.index - 1) == NULL)
             loses |= strcmp(lines_text(line, "action"), TRAIL_LOSS) == 0;
         json_decref(line);
         bytes -= (size_t)(end + 1 - text);

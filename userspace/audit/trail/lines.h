@@ -40,8 +40,10 @@ void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first);
 void lines_print_edit(FILE *out, const struct log_record *r);
 /* The bytes of the whole lines in front of the first one with this index and number, or later. */
 size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64_t number);
-/* Does a line after that record tell of a loss? *last gets the record of the last other line. */
-bool lines_lose_after(const char *text, size_t bytes, uint64_t index, uint64_t *last);
+/* Does a line after that record tell of a loss? *last gets the record of the last other line.
+ * Without with_holes, the accepted loss of a pack does not count. */
+bool lines_lose_after(const char *text, size_t bytes, uint64_t index, bool with_holes,
+                      uint64_t *last);
 /* Are these whole entries of the records in [from, before), of which none tells of a loss? */
 bool lines_are_whole(const char *text, size_t bytes, uint64_t from, uint64_t before);
 /* Copies whole lines that wait for the log of this epoch. A change that was answered in an earlier

@@ -18,7 +18,7 @@
 struct trail_share {
     pthread_mutex_t lock;
     struct job *job; /* is woken to prepare an answer; NULL: there is none now */
-    /* This node is looking for the lines from that record on itself, or 0. It has the older ones. */
+    /* This node itself looks for the lines from that record on, or 0. It has the older ones. */
     _Atomic uint64_t lacks;
     enum { SHARE_FREE, SHARE_ASKED, SHARE_READY } state;
     sluice_v1_TrailRequest asked;
