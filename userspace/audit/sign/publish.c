@@ -139,22 +139,24 @@ static int fill_gaps(struct publisher *p)
 }
 
 /* With audit.key_file, a restored node has the same key in another cluster, and the object of that
- * one may have the short name. */
-static bool is_shared(struct publisher *p, const struct note_key *k)
+ * one may have the short name. Returns 1, 0, or why the bucket does not tell. */
+static int is_shared(struct publisher *p, const struct note_key *k)
 {
     struct archive_access *a = p->config->access;
     struct note_keys *there = calloc(1, sizeof *there);
     char text[NOTE_BYTES_MAX];
     const struct bucket_object o = key_object(k, false, text);
     struct buffer read = { 0 };
-    const bool is = there != NULL && fetch_from(a, a->bucket, &p->call, o.name, &read) == 0 &&
-                    note_keys_parse(there, (const char *)read.data, read.bytes) == NULL &&
+    const int e = there != NULL ? fetch_from(a, a->bucket, &p->call, o.name, &read) : -ENOMEM;
+    const bool is = e == 0 && note_keys_parse(there, (const char *)read.data, read.bytes) == NULL &&
                     memcmp(there->at[0].bytes, k->bytes, sizeof k->bytes) == 0 &&
                     memcmp(&there->at[0], k, sizeof *k) != 0;
 
     free(read.data);
     free(there);
-    return is;
+    if (e == -ENOENT || e == -EBADMSG || e == -EILSEQ || e == -ENOMEDIUM || e == -EACCES)
+        return 0; /* check_object() deals with these */
+    return e ?: is;
 }
 
 /* *done: the number of keys that the bucket has. A new one may be anywhere in the list. */
@@ -169,8 +171,8 @@ static int put_keys(struct publisher *p, ssize_t *done)
         char text[NOTE_BYTES_MAX];
         struct bucket_object o = key_object(&k[i].key, false, text);
 
-        e = create(p, &o, text);
-        if (e == 0 && is_shared(p, &k[i].key)) {
+        e = create(p, &o, text) ?: is_shared(p, &k[i].key);
+        if (e == 1) {
             o = key_object(&k[i].key, true, text);
             e = create(p, &o, text);
         }
@@ -344,11 +346,16 @@ static enum finding judge(struct checker *c, const char *text, size_t bytes)
     return DAMAGED;
 }
 
+/* name NULL: all objects. */
 static void note_soundness(struct publisher *p, const char *name, bool is_sound)
 {
     pthread_mutex_lock(&p->job.thread.lock);
-    if (!is_sound || strcmp(p->unsound, name) == 0)
-        snprintf(p->unsound, sizeof p->unsound, "%s", is_sound ? "" : name);
+    for (unsigned i = p->unsound_n; i-- > 0;) {
+        if (name == NULL || strcmp(p->unsound[i], name) == 0)
+            memmove(p->unsound[i], p->unsound[--p->unsound_n], sizeof *p->unsound);
+    }
+    if (name != NULL && !is_sound && p->unsound_n < sizeof p->unsound / sizeof *p->unsound)
+        snprintf(p->unsound[p->unsound_n++], sizeof *p->unsound, "%s", name);
     pthread_mutex_unlock(&p->job.thread.lock);
 }
 
@@ -357,10 +364,10 @@ void publisher_problem(struct publisher *p, char *ret, size_t bytes)
     if (p->config == NULL)
         return;
     pthread_mutex_lock(&p->job.thread.lock);
-    if (p->unsound[0] != '\0')
+    if (p->unsound_n > 0)
         snprintf(ret, bytes,
                  "the bucket's %.120s is not what this node has: run sluice archive verify",
-                 p->unsound);
+                 p->unsound[p->unsound_n - 1]);
     pthread_mutex_unlock(&p->job.thread.lock);
 }
 
@@ -407,8 +414,11 @@ static int check_keys(struct publisher *p, struct checker *c)
 
     for (ssize_t i = 0; e == 0 && i < n; i++) {
         const struct note_key *k = &c->listed[i].key;
-        struct bucket_object o = key_object(k, is_shared(p, k), c->text);
+        const int shared = is_shared(p, k);
+        struct bucket_object o = key_object(k, shared == 1, c->text);
 
+        if (shared < 0)
+            return shared;
         c->keys.at[c->keys.n++] = *k;
         e = check_object(p, c, &o);
         e = e == -ENOENT ? create(p, &o, c->text) : e;
@@ -477,7 +487,7 @@ static void check(struct publisher *p)
         return;
     cluster_status(p->config->cluster, &c);
     if (c.state != CLUSTER_LEADER) {
-        note_soundness(p, "", false); /* the new leader checks */
+        note_soundness(p, NULL, true); /* the new leader checks */
         return;
     }
     if (p->check_ns != 0 && now_ns >= p->check_ns) {

@@ -28,8 +28,9 @@ struct publisher {
     uint64_t check_index;         /* the next check reads the checkpoints before it; 0: as above */
     bool has_no_gaps;             /* the last listing of the bucket has found all checkpoints */
     struct note wanted;           /* the next one that a listing must have */
-    char
-        unsound[BUCKET_NAME_BYTES]; /* with the job's lock: an object that a check could not mend */
+    /* With the job's lock: some of the objects that a check could not mend. */
+    char unsound[8][BUCKET_NAME_BYTES];
+    unsigned unsound_n;
 };
 
 /* p is zeroed. job_stop() ends it. */
