@@ -248,9 +248,8 @@ static int record(struct archiver *a, const struct catalog_object *o)
 /* Of a frozen pack, only the directory and the size can be checked. */
 static int check(struct archiver *a, const struct catalog_object *o)
 {
-    const bool is_as_verified =
-        o->has[CATALOG_ENTRY] && (o->notes.good_bytes ?: o->bytes) == o->bytes;
-    const int e = archiver_check(a, &a->call, o, is_as_verified ? OBJECT_ALL_SUMS : UINT64_MAX);
+    const bool sums_suffice = !a->facts.leads && o->notes.good_bytes == o->bytes;
+    const int e = archiver_check(a, &a->call, o, sums_suffice ? OBJECT_ALL_SUMS : UINT64_MAX);
 
     if (e == -EILSEQ || e == -ENOENT)
         atomic_store(&a->is_stale, true);
