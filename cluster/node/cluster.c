@@ -15,6 +15,7 @@
 #include <sys/epoll.h>
 
 #include "base/clock.h"
+#include "base/job/pool.h"
 #include "base/report.h"
 #include "base/text_fault.h"
 #include "base/thread/thread.h"
@@ -434,6 +435,7 @@ static void cluster_main(void *arg)
     struct cluster *c = arg;
     int e;
 
+    pool_work_alone();
     c->loop->begun_ns = clock_monotonic_ns();
     c->begun_unix_ns = clock_unix_ns();
     c->time.slept_ns = clock_slept_ns();

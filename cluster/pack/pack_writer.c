@@ -188,6 +188,7 @@ static int write_draft(struct pack_writer *w, struct draft *d)
 {
     const struct pack_frame f = { .range = d->columns.range, .segment_offset = d->segment_offset };
 
+    assert(d->records > 0 && f.range.last - f.range.first + 1 == d->records);
     return fail(w, d->failed) ?: add_frame(w, &d->piece, f, d->plain_bytes);
 }
 
@@ -238,6 +239,7 @@ static int add_segment(struct pack_writer *w, struct pack_segment s)
 {
     if (end_segment(w) < 0 || !ALLOC_GROW(w->segment, w->segments_room, w->directory.segments + 1))
         return fail(w, -ENOMEM);
+    assert(w->queue.tasks == 0 && w->open == NULL);
     s.range = (struct pack_range){ 0 };
     s.frame = w->directory.frames;
     s.frames = 0;
@@ -313,6 +315,7 @@ int pack_writer_record(struct pack_writer *w, const struct log_record *r, const 
     if (w->open == NULL && open_draft(w) < 0)
         return w->failed;
     d = w->open;
+    assert(d->payload_bytes < PACK_FRAME_PAYLOAD_BYTES && d->records < PACK_FRAME_RECORDS_MAX);
     d->record[d->records++] = *r;
     if (r->payload_bytes > 0)
         memcpy(d->payloads + d->payload_bytes, payload, r->payload_bytes);

@@ -190,8 +190,8 @@ Each file in [tests/bench/](../tests/bench) describes its figures and settings.
 - On a virtual machine, steal time lowers all rates, and `make bench` warns above 5 %. A host that throttles it also
   causes latency spikes at multiples of 100 ms, because disk requests count against its quota for each such period.
   That hits single events much more than batches. The part `steady` shows whether a machine stalls like this.
-- One thread makes an answer, and unpacks the packs for it, so packed events come more slowly. A rare symbol takes
-  longest, because all events between its own are unpacked.
+- One thread makes an answer. Packed events come more slowly, although the [pool](jobs.md#the-pool) helps to unpack
+  them. A rare symbol takes longest, because all events between its own are unpacked.
 - Late events cost more processor time as the archive grows: `tests/bench/archive.py growth` shows how much.
 - An event that comes again in another encoding is compared with the stored one, for which a whole block is read. That
   is far slower in random order than in that of the log. When the queue is full, events are refused as OVERLOADED.

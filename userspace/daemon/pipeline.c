@@ -59,6 +59,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -226,11 +228,15 @@ static int start_jobs(struct pipeline *p, const struct cluster_app *app,
     return e;
 }
 
+/* The stacks of its threads also count against the limits of the process. */
 static void start_pool(const struct config *f)
 {
+    struct rlimit data, all;
     struct memory_limit memory;
 
     memory_limit("", &memory);
+    if (getrlimit(RLIMIT_DATA, &data) == 0 && getrlimit(RLIMIT_AS, &all) == 0)
+        memory.bytes = MIN(memory.bytes, MIN(data.rlim_cur, all.rlim_cur));
     pool_start(memory_job_threads(f, config_cores(), memory.bytes));
 }
 
@@ -283,6 +289,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = e ?: exporter_start(p->exporter) ?: store_init(&p->store, &store);
     if (e < 0)
         return e;
+    start_pool(f);
     store_app(p->store, &app);
     app.failed = pipeline_fail;
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
@@ -559,8 +566,6 @@ int pipeline_start(struct pipeline **ret, const struct config *config,
         e = open_workers(p, error);
     if (e == 0)
         e = drop_privileges(p);
-    if (e == 0)
-        start_pool(config);
     if (e == 0)
         e = archive_access_open(&p->access, config, error);
     if (e == 0)

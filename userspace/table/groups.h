@@ -37,7 +37,7 @@ static inline bool series_share_file(const struct series *a, const struct series
     return a->day == b->day && a->type == b->type;
 }
 
-/* Writes the groups of the sorter's next file, and raises *decimals_needed if a value is rounded. */
+/* Writes the groups of the sorter's next file. Raises *decimals_needed if a value is rounded. */
 int groups_write_file(struct sorter *s, struct table_shape shape, type_name_fn names,
                       struct parquet *p, unsigned *decimals_needed);
 void groups_close(struct groups *all); /* safe on NULL */

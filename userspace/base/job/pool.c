@@ -15,6 +15,7 @@ static struct pool_queue *list;
 static struct thread helper[POOL_THREADS_MAX - 1];
 static unsigned helpers;
 static bool stops;
+static _Thread_local bool works_alone;
 static bool (*simulated)(void);
 
 /* With the lock. The queue goes to the end of the list, or leaves it. */
@@ -91,12 +92,16 @@ void pool_drive(unsigned threads, bool (*runs_at_once)(void))
     simulated = runs_at_once;
 }
 
+void pool_work_alone(void) { works_alone = true; }
+
 /* With two slots for each thread, none has to wait while the owner fills one. */
 void pool_queue_init(struct pool_queue *q, unsigned slots_max, void (*run)(void *, unsigned),
                      void *arg)
 {
     assert(slots_max > 0 && slots_max <= POOL_SLOTS_MAX);
-    *q = (struct pool_queue){ run, arg, .slots = helpers > 0 ? MIN(2 * helpers + 2, slots_max) : 1,
+    *q = (struct pool_queue){ run, arg,
+                              .slots =
+                                  helpers > 0 && !works_alone ? MIN(2 * helpers + 2, slots_max) : 1,
                               .done = PTHREAD_COND_INITIALIZER };
 }
 
@@ -138,11 +143,11 @@ unsigned pool_take(struct pool_queue *q)
 
 void pool_cancel(struct pool_queue *q)
 {
-    if (q->tasks == 0)
-        return;
-    pthread_mutex_lock(&lock);
-    set_waiting(q, 0);
-    pthread_mutex_unlock(&lock);
+    if (q->tasks > 0 && q->slots > 1) {
+        pthread_mutex_lock(&lock);
+        set_waiting(q, 0);
+        pthread_mutex_unlock(&lock);
+    }
     while (q->tasks > 0)
         (void)pool_take(q);
 }

@@ -38,7 +38,10 @@ void pool_stop(void);
 /* For the simulator, in place of threads: a task runs when it is given, or else when it is due. */
 void pool_drive(unsigned threads, bool (*runs_at_once)(void));
 
-/* It gets one slot if the pool has no threads. */
+/* For good, in a thread whose work must keep its own priority. */
+void pool_work_alone(void);
+
+/* It gets one slot, and takes no lock, if its owner works alone or the pool has no threads. */
 void pool_queue_init(struct pool_queue *q, unsigned slots_max, void (*run)(void *, unsigned),
                      void *arg);
 static inline bool pool_is_full(const struct pool_queue *q) { return q->tasks == q->slots; }

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/job/pool.h"
 #include "base/output/buffer.h"
 #include "base/thread/step_back.h"
 
@@ -93,8 +94,10 @@ static void slice_run(struct task *t)
     struct admin_query *q = (struct admin_query *)t;
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
 
-    if (q->query.request.log_order) /* a replay may read the whole log */
+    if (q->query.request.log_order) { /* a replay may read the whole log */
         step_back();
+        pool_work_alone();
+    }
     live_query_slice(&q->query, &q->source->log, q->source->parts, &t->stop, &sink);
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);

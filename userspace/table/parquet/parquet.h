@@ -14,8 +14,7 @@
 
 #include "table/columns/column_batch.h"
 
-/* A good size for a row group: end the batch at the first of these. */
-#define PARQUET_GROUP_ROWS  (128u << 10)
+/* A batch of so many bytes should end its row group. */
 #define PARQUET_GROUP_BYTES (48u << 20)
 
 #define PARQUET_BOUND_BYTES 128u
