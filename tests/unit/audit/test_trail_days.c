@@ -15,6 +15,7 @@
 #include "archiver/holdings/holdings.h"
 #include "audit/trail/list.h"
 #include "audit/trail/share.h"
+#include "cluster/disk/tiers.h"
 
 #define DAY  20808u
 #define STEM DAYS_IN_BUCKET "2026-12-21"
@@ -196,6 +197,32 @@ static void a_member_that_lacks_new_lines_gives_old_ones(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
+const struct tiers_hole *__wrap_tiers_hole_at(uint64_t index);
+const struct tiers_hole *__wrap_tiers_hole_at(uint64_t index)
+{
+    static const struct tiers_hole hole = { .first = 200, .last = 299 };
+
+    return index >= hole.first && index <= hole.last ? &hole : NULL;
+}
+
+static bool loses(uint64_t from, uint64_t after, bool with_holes)
+{
+    char text[1024] = "";
+    FILE *out = fmemopen(text, sizeof text, "w");
+
+    lines_print_loss(out, &(struct log_record){ .index = 300 }, from);
+    assert_int_equal(fclose(out), 0);
+    return lines_lose_after(text, strlen(text), after, with_holes, &(uint64_t){ 0 });
+}
+
+static void a_lost_pack_is_not_taken_for_a_prune_nor_hides_one(void **state)
+{
+    assert_false(loses(200, 1, false));
+    assert_true(loses(200, 299, true));
+    assert_true(loses(101, 199, false));
+    assert_false(loses(101, 200, false));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -205,6 +232,7 @@ int main(void)
         TEST(the_oldest_day_fills_a_loss_within_it),
         TEST(only_a_later_day_ends_a_loss_at_the_beginning),
         cmocka_unit_test(a_member_that_lacks_new_lines_gives_old_ones),
+        cmocka_unit_test(a_lost_pack_is_not_taken_for_a_prune_nor_hides_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

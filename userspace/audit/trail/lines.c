@@ -11,6 +11,8 @@
 #include "base/text.h"
 #include "cluster/disk/tiers.h"
 
+#define LOSS_WORDS "the log's entries "
+
 struct printer {
     FILE *out;
     const struct log_record *record;
@@ -133,8 +135,7 @@ void lines_print_loss(FILE *out, const struct log_record *r, uint64_t first)
     char message[160];
 
     snprintf(message, sizeof message,
-             "the log's entries %" PRIu64 " to %" PRIu64
-             " were removed before this node had read them",
+             LOSS_WORDS "%" PRIu64 " to %" PRIu64 " were removed before this node had read them",
              first, r->index - 1);
     print(&p, members_of(&p, "", 0, TRAIL_LOSS, "", "failed", message));
 }
@@ -167,6 +168,20 @@ size_t lines_bytes_before(const char *text, size_t bytes, uint64_t index, uint64
     return at;
 }
 
+/* Are all records that this line misses, from `first` on, in packs whose loss was accepted? */
+static bool misses_only_holes(const json_t *line, uint64_t first, uint64_t end)
+{
+    const char *message = lines_text(line, "message");
+    uint64_t at;
+
+    if (strncmp(message, LOSS_WORDS, strlen(LOSS_WORDS)) != 0 ||
+        text_number(message + strlen(LOSS_WORDS), &at) == NULL)
+        return false;
+    for (at = at > first ? at : first; at < end && tiers_hole_at(at) != NULL;)
+        at = tiers_hole_at(at)->last + 1;
+    return at >= end;
+}
+
 bool lines_lose_after(const char *text, size_t bytes, uint64_t index, bool with_holes,
                       uint64_t *last)
 {
@@ -179,7 +194,7 @@ bool lines_lose_after(const char *text, size_t bytes, uint64_t index, bool with_
 
         if (has_id && id.index <= index)
             *last = id.index;
-        else if (with_holes || !has_id || tiers_hole_at(id.index - 1) == NULL)
+        else if (with_holes || !has_id || !misses_only_holes(line, index, id.index))
             loses |= strcmp(lines_text(line, "action"), TRAIL_LOSS) == 0;
         json_decref(line);
         bytes -= (size_t)(end + 1 - text);
