@@ -44,8 +44,11 @@ def test_same_results():
         files, answered = derived(alone, segments), answers(alone)
     node = Node("shared", jobs__threads=4, **SMALL)
     shutil.copytree(alone.data, node.data, ignore=shutil.ignore_patterns("*.idx", "tiles"))
+    unfinished = pathlib.Path(node.data, "log", "%016x-%016x.idx.tmp" % (1, 2))
+    unfinished.touch()
     with node:
         expect_equal(derived(node, segments), files, "the files")
+        expect(not unfinished.exists(), "an index that a crash has left is removed")
     node.configure({**node.keys, "log.pack_after_s": 0, "log.pack_padded_after_s": 0})
     with node:
         wait_until(lambda: len(found(node, "log/0*.seg")) == 1, "the sealed segments are packed")

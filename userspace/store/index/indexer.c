@@ -3,6 +3,7 @@
  */
 #include "store/index/indexer.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -177,20 +178,31 @@ static bool lacks_index(const struct indexer *x, const struct seen *s)
     return s < x->seen + x->seen_n && s->segment.tier == SEALED_PLAIN && !s->segment.has_index;
 }
 
+/* One that was offered since the list may have begun its scores later than this job has. */
+static bool has_good_index(struct indexer *x, struct seen *s)
+{
+    const struct risk *own = x->maker.risk;
+    struct index *index;
+
+    if (index_open_valid(&index, x->dir, &s->segment) < 0)
+        return false;
+    if (s->segment.has_index || own == NULL || risk_next(own) != s->segment.first ||
+        risk_origin(own) >= index->header.risk_origin)
+        (void)note_index(x, s, index->header.risk_origin, 0);
+    index_close(index);
+    return s->is_good;
+}
+
 /* Leaves a draft in the queue only if the next segment needs one, too. */
 static int look_at(struct indexer *x, struct backlog *b, struct seen *s)
 {
     const unsigned slot = pool_slot(&b->queue), earlier = b->queue.tasks;
     struct draft *d = &b->slot[slot];
-    struct index *index;
     bool overlaps;
     int e;
 
-    if (index_open_valid(&index, x->dir, &s->segment) == 0) { /* perhaps offered since the list */
-        (void)note_index(x, s, index->header.risk_origin, 0);
-        index_close(index);
+    if (has_good_index(x, s))
         return earlier > 0 ? write_draft(x, &b->slot[pool_take(&b->queue)]) : 0;
-    }
     d->of = s;
     d->failed = index_gather(x->dir, &s->segment, &x->maker, d->build, d->digest);
     d->origin = d->failed == 0 ? risk_origin(x->maker.risk) : 0;
@@ -251,8 +263,9 @@ static void renew(struct indexer *x, struct seen *s)
         e = state_reach(&x->maker.risk, x->dir, s->segment.first, digest, &x->job.thread.stop);
     if (e == 0 && s->origin != 0 && risk_origin(x->maker.risk) >= s->origin)
         return;
-    if (e == 0)
-        e = index_save(x->dir, &s->segment, &x->maker);
+    pthread_mutex_lock(&writing);
+    e = e ?: index_save(x->dir, &s->segment, &x->maker);
+    pthread_mutex_unlock(&writing);
     if (e == 0)
         s->origin = risk_origin(x->maker.risk);
     else if (e != -ECANCELED && e != -ENOENT)
@@ -395,6 +408,19 @@ static const struct job_kind index_job = {
     .step = step,
 };
 
+/* After a crash, such a file would outlive its segment, with copies of its events. */
+static void remove_unfinished(const char *path)
+{
+    DIR *d = opendir(path);
+
+    for (const struct dirent *f; d != NULL && (f = readdir(d)) != NULL;) {
+        if (strcmp(strchrnul(f->d_name, '.'), ".idx.tmp") == 0)
+            (void)file_remove(dirfd(d), f->d_name);
+    }
+    if (d != NULL)
+        closedir(d);
+}
+
 int indexer_start(struct indexer **ret, const char *dir)
 {
     struct indexer *x = calloc(1, sizeof *x);
@@ -409,6 +435,7 @@ int indexer_start(struct indexer **ret, const char *dir)
         free(x);
         return e;
     }
+    remove_unfinished(dir);
     e = job_start(&x->job, &index_job, x);
     if (e < 0) {
         close(x->dir);
