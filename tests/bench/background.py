@@ -7,7 +7,7 @@ Without an argument:
 
 With the directory of another build's sluiced, which `make bench-release` passes; this build over that one:
   release_tree_cpu_ratio          a node's processor time to make its tree again
-  release_all_on_cpu_ratio        three nodes with a bucket and a table: their processor time, until the events are freed
+  release_all_on_cpu_ratio        three nodes with a bucket and a table: processor time until the events are freed
   disk_read_by_log_ratio          bytes that this build's single node has read from the disk, over its log's bytes
 
 SLUICE_BENCH_EVENTS: the events of a run (default 3 million).

@@ -357,7 +357,7 @@ static int step(void *arg, struct job *j)
     struct tree *t = arg;
     struct consumer *c = &t->consumer;
     const uint64_t first = t->log.first(t->log.arg);
-    int e, moved;
+    int e, finished, moved;
 
     if (first == 0 || t->log.last(t->log.arg) < first) {
         hide(t);
@@ -374,7 +374,8 @@ static int step(void *arg, struct job *j)
         c->is_loaded = t->has_passed = false;
     e = consumer_step(c, j, UINT64_MAX);
     assert(t->queue.tasks == 0 || !c->is_loaded);
-    e = tree_finish_events(t) ?: e;
+    if ((finished = tree_finish_events(t)) < 0)
+        e = finished;
     /* One failure may be chance. */
     if (tree_is_hole(e) && (t->hole != 0 || t->failed_at == t->own.now.index + 1 ||
                             tiers_hole_at(t->own.now.index + 1) != NULL))
