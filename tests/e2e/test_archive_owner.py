@@ -1,4 +1,5 @@
 """test_archive_owner.py - one history owns a bucket, removals can be undone, and a bad object stops no other."""
+import json
 import os
 import pathlib
 import shutil
@@ -63,6 +64,41 @@ def test_copy_is_fenced():
     with copy:
         archived(copy, send(copy, "more"))
         well(copy)
+
+
+def prune_without_bucket(node, bucket):
+    """The node gets further than the newest head, and prunes past it, while its directory is not mounted."""
+    away = bucket.rename(str(bucket) + "-away")
+    bucket.mkdir()
+    with node:
+        problem(node, "had this cluster's archive")
+        head = json.loads(max(away.glob("heads/*")).read_text())
+        last = wait_until(lambda: (at := send(node, os.urandom(8).hex(), 1)) > head["index"] + 5 and at, "it is ahead")
+        node.insist("log", "prune", "--before", str(last), "--yes")
+    bucket.rmdir()  # fails if the node has filled it
+    away.rename(bucket)
+
+
+def test_prune_before_the_first_look():
+    """a copy is fenced even if it can no longer compare the head, and the original is not"""
+    node, bucket = in_directory("blind", archive__local_days=30)
+    with node:
+        last = send(node, "one")
+        wait_until(lambda: state(node).safe_index >= last, "a recent pack has the events")
+    copy = copy_of(node)
+    with node:
+        for source in ("two", "three"):
+            last = send(node, source)
+            wait_until(lambda: state(node).safe_index >= last, "a recent pack has the events")
+    prune_without_bucket(copy, bucket)
+    before = files(bucket)
+    with copy:
+        problem(copy, FENCED)
+    expect_equal(files(bucket), before, "the bucket")
+    prune_without_bucket(node, bucket)
+    with node:
+        last = send(node, "four")
+        wait_until(lambda: state(node).safe_index >= last, "the original uploads")
 
 
 def test_drill_after_the_prune_of_a_copy():

@@ -133,7 +133,8 @@ static int check_owner(struct archiver_loop *l)
 
     if (e == -ENOENT) {
         e = archiver_recognise_bucket(a);
-        if (e == 0 && (l->was_ours || archiver_match_stubs(a, true) != 0))
+        if (e == 0 &&
+            (l->was_ours || archiver_last_head(a).was_seen || archiver_match_stubs(a, true) != 0))
             return FAIL(&a->call, -ENODEV,
                         "%s had this cluster's archive, and has none now: mount it or put it back, "
                         "or begin a new one with another archive.url",

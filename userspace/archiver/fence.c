@@ -52,6 +52,24 @@ static bool is_ahead(const struct own_log *log, const struct catalog_head *h)
             (h->index >= MIN(s->commit_index, s->persisted_index) || h->first > log->tiers.first));
 }
 
+static bool is_alone(const struct archiver *a)
+{
+    return a->facts.members == 1 && a->facts.member[0] == a->facts.node;
+}
+
+/* Only a node that is alone knows of all heads that its history writes. A create whose answer was
+ * lost may still arrive, so its number stays. */
+static void remember(struct archiver *a, uint64_t number, bool was_seen)
+{
+    const uint64_t before = archiver_last_head(a).number_max;
+
+    archiver_keep_head(a,
+                       !is_alone(a)           ? UINT64_MAX
+                       : before == number + 1 ? before
+                                              : number,
+                       was_seen);
+}
+
 /* A node that is only behind gets there. */
 static bool stays_behind(struct archiver *a, const struct own_log *log,
                          const struct catalog_head *h)
@@ -65,8 +83,7 @@ static bool stays_behind(struct archiver *a, const struct own_log *log,
         f->awaited = *h;
         f->awaited_ns = now_ns;
     }
-    return (a->facts.members == 1 && a->facts.member[0] == a->facts.node) ||
-           now_ns >= f->awaited_ns + GRACE_NS;
+    return is_alone(a) || now_ns >= f->awaited_ns + GRACE_NS;
 }
 
 /* Returns a verdict, or an error. */
@@ -157,8 +174,11 @@ int archiver_check_head(struct archiver *a)
 
     if (verdict < 0)
         return verdict;
-    if (verdict == UNKNOWN && fenced_file(a, -1))
+    if (verdict == UNKNOWN && (fenced_file(a, -1) || (is_alone(a) && h.epoch != 0 &&
+                                                      h.number > archiver_last_head(a).number_max)))
         verdict = OTHER;
+    if (verdict == OURS || (verdict == UNKNOWN && h.epoch != 0))
+        remember(a, h.number, h.number > 0);
     if (verdict == OURS && (!f->is_ours || h.number != f->head.number))
         (void)fenced_file(a, 0);
     f->head = h;
@@ -244,6 +264,7 @@ static int create_head(struct archiver *a)
     }
     if (cluster_history(a->cluster) != a->history)
         return FAIL(&a->call, -EAGAIN, "a failover has cut the log meanwhile");
+    remember(a, h.number, false);
     return catalog_create_head(a->bucket, &a->call, &h);
 }
 
