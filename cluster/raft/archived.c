@@ -11,6 +11,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
@@ -55,11 +56,14 @@ uint64_t archived_freeable(struct cluster *c)
     return wanted < c->engine->begins.archived ? wanted : c->engine->begins.archived;
 }
 
-uint64_t archived_first_of_base(const struct cluster *c, uint64_t index)
+uint64_t archived_first_of_base(struct cluster *c, uint64_t index)
 {
     const struct forget *f = &c->engine->forget;
     uint64_t first = cluster_first_index(c);
 
+    /* A failover may take back a prune that one region lacks, but the disk's note only rises. */
+    if (!region_keeps(c, c->engine->begins_entry))
+        first = MAX(f->archived_told, f->archived_first ?: c->config.log.base.index + 1);
     /* Another member has removed these entries, and this node lacks the entry that allows it. */
     if (index > c->engine->begins.archived) {
         if (f->archived_elsewhere == 0)

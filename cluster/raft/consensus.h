@@ -272,7 +272,7 @@ uint64_t archived_freeable(struct cluster *c);
 /* The first entry that readers find only in the bucket; 0: there is none. */
 uint64_t archived_first(const struct cluster *c);
 /* The same for a new base at this index. */
-uint64_t archived_first_of_base(const struct cluster *c, uint64_t index);
+uint64_t archived_first_of_base(struct cluster *c, uint64_t index);
 int archived_turn(struct cluster *c); /* 0 or a final error */
 
 /* entry.c */

@@ -453,6 +453,8 @@ const char *archive_lag(struct sim_node *n, const char **ret_problem)
     last = sim.archive.delay_s_max > 0 ? last : MIN(last, t.settled);
     if (s->problem[0] != '\0')
         return *ret_problem = s->problem;
+    if (n != sim.node && cluster_first_index(n->c) > archive_beginning())
+        return "it hides entries that retention keeps";
     if (bucket_lacks_owner())
         return "the bucket lacks " CATALOG_OWNER;
     if (!s->is_listed)

@@ -252,6 +252,20 @@ static void what_was_to_be_freed_before_a_cut_is_not_freed_after_it(void **state
     assert_int_equal(archived_freeable(&c), KEPT);
 }
 
+static void a_base_does_not_note_a_prune_that_one_region_lacks(void **state)
+{
+    static struct engine engine = { .begins.archived = RECORDS, .begins_entry = RECORDS + 1 };
+    static struct cluster c = { .engine = &engine, .first_public = KEPT };
+
+    engine.region = (struct region){ .members = 6, .two = true };
+    assert_int_equal(archived_first_of_base(&c, RECORDS), 1);
+    engine.forget.archived_told = 7;
+    assert_int_equal(archived_first_of_base(&c, RECORDS), 7);
+    assert_int_equal(archived_first_of_base(&c, KEPT - 1), 7);
+    engine.region.index = engine.begins_entry;
+    assert_int_equal(archived_first_of_base(&c, RECORDS), KEPT);
+}
+
 int main(void)
 {
 #define CUT_TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
@@ -263,6 +277,7 @@ int main(void)
         CUT_TEST(a_cut_segment_is_not_copied_into_another_pack),
         CUT_TEST(a_segment_that_reaches_into_the_next_one_is_copied_whole),
         cmocka_unit_test(what_was_to_be_freed_before_a_cut_is_not_freed_after_it),
+        cmocka_unit_test(a_base_does_not_note_a_prune_that_one_region_lacks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
