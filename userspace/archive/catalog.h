@@ -149,7 +149,7 @@ int catalog_remove(struct bucket *b, struct bucket_call *call, const struct cata
 
 int catalog_write_lost(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                        uint64_t bytes);
-/* The reader gives 0 for a mark that is missing or damaged. */
+/* Only a mark that was listed is replaced. The reader gives 0 for a missing or damaged one. */
 int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
                        uint64_t since_s);
 int catalog_read_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,

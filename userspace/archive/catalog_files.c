@@ -68,12 +68,12 @@ static int json_get(struct bucket *b, struct bucket_call *call, struct bucket_ob
 
 /* A note is an object with one number, which is positive. */
 static int write_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
-                      const char *key, uint64_t value)
+                      const char *key, uint64_t value, bool replaces)
 {
     char text[48];
 
     o->bytes = (uint64_t)snprintf(text, sizeof text, "{\"%s\": %" PRIu64 "}\n", key, value);
-    return bucket_replace(b, call, o, text);
+    return (replaces ? bucket_replace : create)(b, call, o, text);
 }
 
 static int read_note(struct bucket *b, struct bucket_call *call, struct bucket_object *o,
@@ -164,7 +164,7 @@ int catalog_write_lost(struct bucket *b, struct bucket_call *call, const struct 
     struct bucket_object object = { 0 };
 
     catalog_name(o, CATALOG_LOST, object.name);
-    return write_note(b, call, &object, "bytes", bytes);
+    return write_note(b, call, &object, "bytes", bytes, true);
 }
 
 int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
@@ -173,7 +173,7 @@ int catalog_write_gone(struct bucket *b, struct bucket_call *call, const struct 
     struct bucket_object object = { 0 };
 
     catalog_name(o, CATALOG_GONE, object.name);
-    return write_note(b, call, &object, "since", since_s);
+    return write_note(b, call, &object, "since", since_s, o->has[CATALOG_GONE]);
 }
 
 int catalog_read_gone(struct bucket *b, struct bucket_call *call, const struct catalog_object *o,
@@ -319,7 +319,7 @@ int catalog_claim(struct bucket *b, struct bucket_call *call, const uint8_t clus
 
 int catalog_write_first(struct bucket *b, struct bucket_call *call, uint64_t first)
 {
-    return write_note(b, call, &(struct bucket_object){ .name = FIRST_NAME }, "first", first);
+    return write_note(b, call, &(struct bucket_object){ .name = FIRST_NAME }, "first", first, true);
 }
 
 int catalog_read_first(struct bucket *b, struct bucket_call *call, uint64_t *ret)
