@@ -7,6 +7,7 @@ from archive_rig import EAGER, freed, send
 from proof_rig import SIGNING, checkpoint, prove
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, wait_until
+from test_lost_pack import files_of
 from wrong_clock import wrong_clock
 
 
@@ -69,6 +70,36 @@ def test_copy_fails():
         wait_until(lambda: "cannot be copied" in str(node.json("status", code=None)["problems"]), "the problem")
         os.rmdir(blocker)
         wait_until(lambda: "warning" not in page(node) and len(page(node)["entries"]) == 2, "both entries")
+
+
+def test_pack_lost_after_crash():
+    """a crash does not make the trail need a pack that it had read; if it needs one, the warning names the archive"""
+    bucket = pathlib.Path(WORK, "crash-bucket")
+    node = Node("crash", archive__url=str(bucket), **EAGER)
+    position = pathlib.Path(node.data, "trail", "position")
+
+    def lists(value):
+        wait_until(lambda: "gaps.wait_ms " + value in str(seen := page(node)) and "warning" not in seen, "the entry")
+    node.start()
+    node.set("gaps.wait_ms", "501")
+    lists("501")
+    wait_until(position.exists, "the first position")
+    early = position.read_text()
+    index = send(node, "lost", 1)
+    freed(node, index)
+    pack = files_of(bucket, index)[0]
+    last, content = int(pack.name.split("-")[1]), pack.read_bytes()
+    wait_until(lambda: int(position.read_text().split()[1]) > last, "the position is saved behind the pack")
+    node.kill()
+    pack.unlink()
+    with node:
+        node.set("gaps.wait_ms", "502")
+        lists("502")
+    position.write_text(early)
+    with node:
+        wait_until(lambda: "part of the archive" in page(node).get("warning", ""), "the warning")
+        pack.write_bytes(content)
+        lists("502")
 
 
 def test_prove_at_follower():

@@ -241,6 +241,9 @@ static int take(void *arg, const struct log_record *r, const void *payload, uint
         lines_print_loss(c->out, r, c->lost_from);
     c->lost_from = 0;
     lines_print(c->out, r, payload);
+    /* It lets records leave the node, and a start after a crash must not need their pack. */
+    if (r->type == LOG_BEGINS)
+        c->saved_ns = 0;
     c->at = (struct days_position){ r->index, r->term, r->time_ns / TRAIL_DAY_NS };
     return 0;
 }

@@ -39,7 +39,7 @@ struct trail {
     sluice_v1_NodeRequest request;
     sluice_v1_NodeReply reply;
 
-    _Atomic bool copy_fails;
+    _Atomic int copy_error;
 
     /* With uploader.thread.lock. It holds the whole log while these two days differ. */
     uint64_t copied_day, uploaded_day; /* the files, and the bucket, have all days before it */
@@ -204,7 +204,7 @@ static int write_step(void *arg, struct job *j)
 
     write_notes(t, AUDIT_TAKE_DUE);
     e = trail_copy_step(&t->copy);
-    t->copy_fails = e < 0 && e != -EAGAIN;
+    t->copy_error = e < 0 && e != -EAGAIN ? e : 0;
     if (e == 0 && finish_day(t) < 0)
         job_due(j, job_now_ns(j) + TURN_NS);
     if (audit_turn_end(turn) || t->unsent.bytes > 0 || t->has_pending)
@@ -364,7 +364,7 @@ static int list(struct trail *t, struct days *d, const sluice_v1_AuditRequest *r
         e = trail_list(d, NULL, request, ret);
         if (was_sure && doubts == f->doubts)
             return e;
-        if (ms >= DOUBT_MS || t->copy_fails || job_stops(&t->writer))
+        if (ms >= DOUBT_MS || t->copy_error < 0 || job_stops(&t->writer))
             break;
         do {
             job_wake(&t->writer);
@@ -391,7 +391,11 @@ int trail_answer(struct trail *t, const sluice_v1_AuditRequest *request, json_t 
     e = list(t, &d, request, &page);
     if (e < 0)
         return text_fail(why, BUCKET_WHY_BYTES, e, "%s", d.call.why);
-    if (atomic_load(&t->copy_fails))
+    e = atomic_load(&t->copy_error);
+    if (e == -EREMOTEIO || e == -ENOKEY)
+        add_warning(page, "this node cannot read a part of the archive, so it lacks the newest "
+                          "entries: see sluice status, or ask another node");
+    else if (e < 0)
         add_warning(page, "this node cannot write its copy of the trail, so it lacks the newest "
                           "entries: check its disk, or ask another node");
     else if (t->copy.share->lacks != 0)
