@@ -3,12 +3,14 @@ tests/ecosystem/ has regions, S3 and the engines."""
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 import time
 from decimal import Decimal
 
 import pytest
 
+import archive_rig
 import parquet_reader
 from releases import earlier, has_history
 from sluice_cluster import Cluster
@@ -202,6 +204,75 @@ def test_others():
             restored.cli("table", "rebuild")
             problem(node, "give this cluster another table.name")
             expect_table(restored, 10)
+
+
+@pytest.mark.parametrize("case", ["refused", "unseen"])
+def test_copy_that_prunes(case):
+    """a copy of a data directory does not get the table by pruning the record at its position"""
+    url, bucket = os.path.join(WORK, case + "-lake"), os.path.join(WORK, case + "-bucket")
+    node = Node(case, table__url=url, **EAGER)
+    copy = Node(case + "-copy", **archive_rig.EAGER | EAGER, archive__url=bucket)
+    with_table = copy.keys | {"table.url": url}
+    with node:
+        stored(node.port, trades("both", 10))
+        expect_table(node, 10)
+    shutil.copytree(node.data, copy.data)
+    with node:
+        stored(node.port, trades("original", 10))
+        expect_table(node, 20)
+        position = node.status().last_index
+    if case == "refused":
+        copy.configure(with_table)
+    with copy:
+        for n in range(position):
+            last = stored(copy.port, trades("copy-%d" % n, 1)).index
+        if case == "refused":
+            problem(copy, "another copy of this log")
+        archive_rig.freed(copy, last)
+        copy.insist("log", "prune", "--before", str(stored(copy.port, trades("kept", 1)).index), "--yes")
+        wait_until(lambda: not list(pathlib.Path(copy.data).glob("log/%016x-*.stub" % 1)), "the records are gone")
+    copy.configure(with_table)
+    with copy:
+        problem(copy, "another copy of this log")
+    with node:
+        expect_table(node, 20)
+
+
+@pytest.mark.parametrize("harm", ["missing", "garbled", "lacked"])
+def test_bad_pack_at_the_position(harm):
+    """the table passes bad packs whose events it has, and waits for one whose events it lacks"""
+    url, bucket = os.path.join(WORK, harm + "-lake"), pathlib.Path(WORK, harm + "-bucket")
+    node = Node(harm, **archive_rig.EAGER | EAGER)
+    with_archive = node.keys | {"archive.url": str(bucket)}
+    node.configure(node.keys | {"table.url": url})
+    with node:
+        last = stored(node.port, trades("old", 10)).index
+        expect_table(node, 10)
+        node.set("skew.past_ms", "3600000")  # a record after the table's position
+    node.configure(with_archive)
+    with node:
+        if harm == "lacked":
+            last = stored(node.port, trades("lacked", 1)).index
+        archive_rig.freed(node, last)
+    packs = {path: path.read_bytes() for path in bucket.glob("packs/0*")}
+    for path, data in packs.items():
+        path.unlink()
+        if harm == "garbled":
+            path.write_bytes(bytes(len(data)))
+    node.configure(with_archive | {"table.url": url})
+    with node:
+        if harm != "lacked":
+            node.insist("table", "status", "--wait")
+        stored(node.port, trades("new", 5))
+        if harm == "lacked":
+            problem(node, "cannot be read")
+        else:
+            expect_equal(node.json("table", "status", "--wait")["rows"], 15, "rows")
+    for path, data in packs.items():
+        path.unlink(missing_ok=True)
+        path.write_bytes(data)
+    with node:
+        expect_table(node, 15 + (harm == "lacked"))
 
 
 def test_refusals():

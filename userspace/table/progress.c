@@ -13,10 +13,11 @@
 #define LOAD_ATTEMPTS   4u    /* a writer may remove files while they are read */
 #define LAG_RECORDS_MAX 4096u /* that are read to find the next event */
 
-enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS };
+enum { POSITION, EPOCH, PRUNED, EXPIRED, ROUNDED, TERMS, NODE };
 static const char *const key[PROGRESS_PROPERTIES] = { "sluice.position", "sluice.writer-epoch",
                                                       "sluice.pruned",   "sluice.expired",
-                                                      "sluice.rounded",  "sluice.terms" };
+                                                      "sluice.rounded",  "sluice.terms",
+                                                      "sluice.node" };
 
 static void raise_to(uint64_t *at, uint64_t value) { *at = value > *at ? value : *at; }
 
@@ -87,13 +88,14 @@ static char *put_entry(char *to, unsigned type, uint64_t index, uint64_t number)
 
 void progress_write(const struct progress *p, struct progress_text *ret)
 {
-    const char *const value[] = { ret->position, ret->epoch,   ret->pruned,
-                                  ret->expired,  ret->rounded, ret->terms };
+    const char *const value[] = { ret->position, ret->epoch, ret->pruned, ret->expired,
+                                  ret->rounded,  ret->terms, ret->node };
     char *expired = ret->expired, *rounded = ret->rounded, *terms = ret->terms;
 
     snprintf(ret->position, sizeof ret->position, "%" PRIu64 "-%" PRIu64 "-%" PRIu64, p->at.epoch,
              p->at.index, p->record_ns);
     snprintf(ret->epoch, sizeof ret->epoch, "%" PRIu64, p->writer_epoch);
+    snprintf(ret->node, sizeof ret->node, "%" PRIu64, p->node);
     snprintf(ret->pruned, sizeof ret->pruned, "%" PRIu64, p->removed.pruned);
     for (unsigned type = 0; type < SETTINGS_TYPES; type++) {
         expired = put_entry(expired, type, p->removed.expired[type].index,
@@ -139,6 +141,7 @@ static bool read_summary(const struct iceberg *table, struct progress *p)
     for (; list != NULL && *list != '\0' && p->terms < PROGRESS_TERMS; p->terms++)
         list = take(take(list, &p->term[p->terms].term, ':'), &p->term[p->terms].index, ',');
     return list != NULL && take(take(place, &p->at.index, '-'), &p->record_ns, 0) &&
+           take(iceberg_summary(table, key[NODE]) ?: "0", &p->node, 0) &&
            take(iceberg_summary(table, key[EPOCH]), &p->writer_epoch, 0) &&
            take(iceberg_summary(table, key[PRUNED]), &p->removed.pruned, 0);
 }
@@ -184,9 +187,28 @@ void progress_move(struct progress *p, const struct record_source *log, struct i
     p->term[p->terms++] = (struct progress_term){ r.term, at.index };
 }
 
-bool progress_is_of_copy(const struct progress *p, const struct progress *moved)
+bool progress_is_of_copy(const struct progress *p, const struct progress *moved,
+                         const struct record_source *log)
 {
-    return p->record_ns != 0 && moved->record_ns != 0 && p->record_ns != moved->record_ns;
+    const uint64_t first = log->first(log->arg);
+    struct record_outline o;
+    struct log_record r;
+    const void *payload;
+
+    if (p->record_ns == 0 || p->record_ns == moved->record_ns)
+        return false;
+    if (moved->record_ns != 0 && p->at.index >= first)
+        return true;
+    /* progress_check() has not seen the record, so a failover may have replaced it. */
+    if (log->get(log->arg, log->last(log->arg), &r, &payload) < 0 ||
+        r.term >> CLUSTER_EPOCH_SHIFT != p->at.epoch)
+        return false;
+    if (moved->record_ns != 0)
+        return true;
+    if (p->at.index < first) /* the times of one log never fall */
+        return log->get(log->arg, first, &r, &payload) == 0 && r.time_ns < p->record_ns;
+    return log->outline != NULL && log->outline(log->arg, p->at.index, &o) == 0 &&
+           (p->record_ns < o.time_ns_min || p->record_ns > o.time_ns_max);
 }
 
 /* One leader writes all records of a term. So if the table had a position in a term, and the log
@@ -221,6 +243,9 @@ enum follow_code progress_check(const struct progress *p, const struct record_so
     const enum follow_code code = index > 0 ? position_check(log, &p->at, ret_fault) : FOLLOW_OK;
     const struct progress_term *newest = p->terms > 0 ? &p->term[p->terms - 1] : NULL;
     const struct tiers_hole *hole = tiers_hole_at(index);
+    struct record_outline o = { 0 };
+    const bool is_in_bad_pack =
+        code == FOLLOW_NOT_READY && position_is_in_bad_pack(log, index, ret_fault->error, &o);
     struct ingestion_id end;
     struct log_record r;
     const void *payload;
@@ -230,12 +255,15 @@ enum follow_code progress_check(const struct progress *p, const struct record_so
     if (code == FOLLOW_TAKEN_BACK && ret_fault->resume.index >= first)
         return find_common(p, log, ret_fault->resume.index, ret_fault);
     if (index == 0 || index < first ||
-        (code != FOLLOW_OK && (hole == NULL || ret_fault->error != -EREMOTEIO)))
+        (code != FOLLOW_OK && !is_in_bad_pack && (hole == NULL || ret_fault->error != -EREMOTEIO)))
         return code;
     if ((e = position_of_record(log, last, &end)) < 0)
         return fault_unreadable(ret_fault, last, e);
     if (end.epoch == p->at.epoch)
         return FOLLOW_OK;
+    if (is_in_bad_pack) /* see find_common() */
+        return newest != NULL && newest->index == index && newest->term == o.later_term ? FOLLOW_OK
+                                                                                        : code;
     if (hole != NULL)
         return hole->first > first ? find_common(p, log, hole->first - 1, ret_fault) : FOLLOW_OK;
     if ((e = log->get(log->arg, index, &r, &payload)) < 0)
@@ -265,6 +293,8 @@ int progress_lag(const struct ingestion_id *at, const struct record_source *log,
             i = tiers_hole_at(i)->last;
             e = 0;
         }
+        if (position_may_pass(log, i, e))
+            e = 0;
         if (record.type == LOG_EVENTS)
             break;
     }

@@ -10,6 +10,7 @@
  *                        values, and the decimals that all need. Release 0.3 drops this property
  *   sluice.terms         TERM:INDEX, for the latest terms the last position that the table had in
  *                        each, oldest first. Earlier releases drop this property
+ *   sluice.node          the node that has moved the position (claim.h), or 0. They drop this, too
  *
  * Thread:  any; nothing is shared.
  */
@@ -19,7 +20,7 @@
 #include "store/follow/position.h"
 #include "table/data_file.h"
 
-#define PROGRESS_PROPERTIES  6u
+#define PROGRESS_PROPERTIES  7u
 #define PROGRESS_TERMS       16u
 #define PROGRESS_ENTRY_BYTES 46u /* of one type or term in a list */
 
@@ -41,7 +42,7 @@ struct rounded {
 struct progress {
     struct ingestion_id at; /* index 0: in front of the log */
     uint64_t record_ns;     /* of that record; 0: not known */
-    uint64_t writer_epoch;
+    uint64_t writer_epoch, node;
     struct removed removed;
     struct rounded rounded;
     unsigned terms;
@@ -54,7 +55,7 @@ struct progress_text {
     struct iceberg_property property[PROGRESS_PROPERTIES];
     char position[64], epoch[24], pruned[24], expired[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
     char rounded[SETTINGS_TYPES * PROGRESS_ENTRY_BYTES + 1];
-    char terms[PROGRESS_TERMS * PROGRESS_ENTRY_BYTES + 1];
+    char node[24], terms[PROGRESS_TERMS * PROGRESS_ENTRY_BYTES + 1];
 };
 
 /* Notes rows up to this one, which x does not see. */
@@ -79,7 +80,8 @@ int progress_load(struct iceberg *table, struct bucket_call *c, struct progress 
 void progress_move(struct progress *p, const struct record_source *log, struct ingestion_id at);
 /* A data directory that was put back from a copy writes other records at the same place. `moved` is
  * p after a move to its own position. */
-bool progress_is_of_copy(const struct progress *p, const struct progress *moved);
+bool progress_is_of_copy(const struct progress *p, const struct progress *moved,
+                         const struct record_source *log);
 /* As position_check(), but it also finds logs that diverge before the end of an epoch. After
  * FOLLOW_TAKEN_BACK, the rows up to `resume` are surely right, and its index may be 0. */
 enum follow_code progress_check(const struct progress *p, const struct record_source *log,

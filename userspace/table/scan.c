@@ -174,6 +174,10 @@ static int read_record(struct scan *s, struct scan_context *c)
     e = follower_read(f, c->log);
     if (e == -EREMOTEIO && tiers_hole_at(f->next) != NULL)
         return pass_hole(s, c, tiers_hole_at(f->next));
+    if (position_may_pass(c->log, f->next, e)) {
+        follower_pass(f);
+        return 1;
+    }
     if (e < 0) {
         fault_unreadable(&fault, f->next, e);
         return fail_to_read(s, c, e, &fault);

@@ -30,6 +30,8 @@ struct site {
     const char *owner; /* the cluster's id, as text */
     const struct record_source *log;
     const _Atomic bool *stop; /* ends the wait for the bucket; may be NULL */
+    const char *data_dir;     /* only a writer needs these two */
+    uint16_t node;
 };
 
 int site_open_table(struct iceberg **ret, const struct site *site, char why[BUCKET_WHY_BYTES]);

@@ -61,8 +61,9 @@ static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BY
     const struct table_config *c = &t->config;
     int e;
 
-    *a = (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
-                                    &t->job.thread.stop } };
+    *a =
+        (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
+                                   &t->job.thread.stop, c->config->data.dir, c->config->node.id } };
     e = committed_open(&a->committed, c->cluster, c->store, c->log_dir);
     if (e < 0)
         return text_fail(why, BUCKET_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));

@@ -217,10 +217,11 @@ static int check_position(struct verification *v)
 static void check_copy(struct verification *v)
 {
     struct progress moved = v->progress;
+    const enum follow_code code = progress_check(&moved, v->site->log, &(struct follow_fault){ 0 });
 
-    if (progress_check(&moved, v->site->log, &(struct follow_fault){ 0 }) == FOLLOW_OK)
+    if (code == FOLLOW_OK || code == FOLLOW_PRUNED)
         progress_move(&moved, v->site->log, moved.at);
-    if (progress_is_of_copy(&v->progress, &moved))
+    if (progress_is_of_copy(&v->progress, &moved, v->site->log))
         differs(v, NULL, "the table was made from another copy of this log");
 }
 

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text_fault.h"
+#include "table/claim.h"
 #include "table/iceberg/warehouse.h"
 #include "table/plan.h"
 #include "table/scan.h"
@@ -47,6 +48,7 @@ struct writer {
         char problem[SITE_PROBLEM_BYTES];
     } part[PARTS];
 
+    struct claim claim;
     bool is_probed, had_table;
     bool is_loaded;    /* the rest is valid */
     bool has_answered; /* the request for a rebuild, which is still to be removed */
@@ -283,8 +285,10 @@ static int finish_job(struct writer *w)
     }
     removed_add(&p.removed, &w->rewrite.removed);
     rounded_add(&p.rounded, &w->rewrite.rounded);
-    if (moves)
+    if (moves) {
         progress_move(&p, w->site.log, w->job_at);
+        claim_position(&w->claim, &w->site, &p);
+    }
     p.writer_epoch = w->epoch;
     e = keep_lost_rows(w) ?: commit(w, &w->rewrite, &p, is_replaced);
     if (e < 0)
@@ -354,16 +358,15 @@ static int resume(struct writer *w, bool is_requested)
         return begin_replacing(w);
     switch (progress_check(&p, w->site.log, &fault)) {
     case FOLLOW_OK:
+    case FOLLOW_PRUNED:                       /* the scan counts what it misses */
         progress_move(&p, w->site.log, p.at); /* a table of an earlier release gets its term */
-        if (progress_is_of_copy(&w->progress, &p))
+        if (claim_refuses(&w->claim, &w->site, w->figures.state.uuid, &w->progress, &p))
             return is_requested ? begin_replacing(w)
                                 : FAIL(w, -EUCLEAN,
                                        "the table was made from another copy of this log, which "
                                        "has other events");
         if (p.record_ns != 0)
             w->progress = p;
-        /* fall through */
-    case FOLLOW_PRUNED: /* the scan counts what it misses */
         begin_append(w);
         return is_requested ? begin_job(w, JOB_REBUILD, p.at, NULL) : 0;
     case FOLLOW_TAKEN_BACK:
@@ -409,6 +412,7 @@ static int load(struct writer *w)
         return 0;
     w->history = w->moment.history;
     w->epoch = w->moment.epoch;
+    claim_load(&w->claim, &w->site);
     e = w->is_probed ? 0 : bucket_probe(w->site.bucket, &w->call, &features);
     w->is_probed = e == 0;
     is_requested = e ?: find_request(w);
@@ -550,6 +554,7 @@ static int finish_append(struct writer *w)
     note_removed(w, &p, &w->append.removed);
     rounded_add(&p.rounded, &w->append.rounded);
     progress_move(&p, w->site.log, w->append.at);
+    claim_position(&w->claim, &w->site, &p);
     e = commit(w, &w->append, &p, NULL);
     if (e < 0)
         return e;

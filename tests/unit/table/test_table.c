@@ -305,7 +305,7 @@ static void drop_the_terms(void)
 {
     struct progress_text text;
     struct iceberg_change change = { .property = text.property,
-                                     .properties = PROGRESS_PROPERTIES - 1,
+                                     .properties = PROGRESS_PROPERTIES - 2,
                                      .keep_ms = 3600000 };
     struct data_files files = { 0 };
     struct bucket_call c = { 0 };
@@ -377,6 +377,83 @@ static void a_log_that_was_put_back_from_a_copy_does_not_continue_the_table(void
     request_rebuild();
     run(12);
     assert_table(10);
+}
+
+static void prune_past_the_table(void)
+{
+    for (unsigned i = 0; i < 3; i++)
+        add(TRADE, 5, 0, 1);
+    t.expiry.first = t.removed_before = t.chain.n;
+    restart();
+    run(32);
+}
+
+/* Node 1 writes the table. Then this node leads, whose data directory has no note of that. */
+static void write_and_become(uint16_t node)
+{
+    const int dir = open(t.dir, O_RDONLY | O_DIRECTORY);
+
+    run(2);
+    assert_int_equal(linkat(dir, "table-claim", dir, "copied", 0), 0);
+    add(TRADE, 10, 0, 1);
+    run(32);
+    assert_int_equal(renameat(dir, "copied", dir, "table-claim"), 0);
+    close(dir);
+    t.site.node = node;
+}
+
+static void become_a_copy(uint16_t node)
+{
+    write_and_become(node);
+    cut_after(1);
+}
+
+static void assert_refused_until_a_rebuild(void)
+{
+    assert_has(figures()->problem, "another copy of this log");
+    assert_int_equal(figures()->commits, 0);
+    request_rebuild();
+    run(12);
+    assert_table(5);
+    prune_past_the_table();
+    assert_table(5);
+}
+
+static void a_copy_stays_refused_after_a_prune_and_a_restart(void **state)
+{
+    become_a_copy(2);
+    add(TRADE, 10, 0, 1);
+    restart();
+    run(2);
+    prune_past_the_table();
+    assert_refused_until_a_rebuild();
+}
+
+static void a_copy_that_prunes_before_it_sees_the_table_is_refused(void **state)
+{
+    become_a_copy(1);
+    prune_past_the_table();
+    assert_refused_until_a_rebuild();
+}
+
+static void a_pruned_position_that_is_later_than_the_first_record_is_refused(void **state)
+{
+    become_a_copy(2);
+    t.now_ns = BEGIN_NS;
+    prune_past_the_table();
+    assert_refused_until_a_rebuild();
+}
+
+static void an_overtaken_writer_goes_on_also_as_a_new_leader_or_with_a_new_disk(void **state)
+{
+    write_and_become(2);
+    prune_past_the_table();
+    assert_table(5);
+    prune_past_the_table();
+    assert_table(5);
+    assert_int_equal(unlink(path_of("table-claim")), 0);
+    prune_past_the_table();
+    assert_table(5);
 }
 
 static void a_table_that_has_vanished_is_made_again_only_on_request(void **state)
@@ -610,6 +687,10 @@ int main(void)
         TEST(a_table_without_terms_goes_on_if_the_log_has_its_record),
         TEST(another_cluster_gets_the_table_only_by_a_rebuild),
         TEST(a_log_that_was_put_back_from_a_copy_does_not_continue_the_table),
+        TEST(a_copy_stays_refused_after_a_prune_and_a_restart),
+        TEST(a_copy_that_prunes_before_it_sees_the_table_is_refused),
+        TEST(a_pruned_position_that_is_later_than_the_first_record_is_refused),
+        TEST(an_overtaken_writer_goes_on_also_as_a_new_leader_or_with_a_new_disk),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
         TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
         TEST(rounding_is_known_for_as_long_as_the_table_has_its_files),

@@ -36,7 +36,7 @@ static struct {
     struct chain chain;
     uint64_t history, epoch, term; /* the term within the epoch */
     uint64_t reads, unreadable;
-    uint64_t pruned_when_read;
+    uint64_t pruned_when_read, removed_before;
     struct expiry expiry;
     const char *own_type;
     struct config_table table;
@@ -59,6 +59,8 @@ static int log_get(void *arg, uint64_t index, struct log_record *ret, const void
         t.expiry.first = index + 1;
         return -ENOENT;
     }
+    if (index < t.removed_before)
+        return -ENOENT;
     if (index > t.chain.n || index == t.unreadable)
         return index > t.chain.n ? -EAGAIN : -EILSEQ;
     t.reads++;
@@ -214,7 +216,7 @@ static int begin(void **state)
                                 .compact_after_s = 3600,
                                 .snapshot_age_s_max = 3600,
                                 .memory_bytes_max = 1 << 20 },
-                     .site = { &t.table, NULL, "ours", &source, NULL } };
+                     .site = { &t.table, NULL, "ours", &source, NULL, t.dir, 1 } };
     strcpy(t.dir, access("/dev/shm", W_OK) == 0 ? "/dev/shm/sluice-XXXXXX" : "/tmp/sluice-XXXXXX");
     assert_non_null(mkdtemp(t.dir));
     strcpy(bucket.url, t.dir);

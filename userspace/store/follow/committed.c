@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "cluster/failover/orphan.h"
 #include "store/index/scores.h"
+#include "store/index/summary.h"
 #include "store/state/positions.h"
 
 #define PLACES         2u
@@ -368,6 +369,68 @@ static int source_epoch_end(void *arg, uint64_t epoch, uint64_t later, struct ep
     return e;
 }
 
+/* The summary has a risk score for each event. */
+static bool may_have_events(int dir, const struct sealed_segment *s, const uint8_t *digest,
+                            uint64_t index)
+{
+    const struct summary_scores *of;
+    struct unpacked *scores;
+    bool has_any;
+
+    if (summary_open_scores(&scores, dir, s, digest) < 0)
+        return true;
+    of = scores->data;
+    has_any = of->first_event[index - s->first + 1] > of->first_event[index - s->first];
+    unpacked_put(scores);
+    return has_any;
+}
+
+static int outline_in(int dir, const struct sealed_segment *s, uint64_t index,
+                      struct record_outline *ret)
+{
+    const struct pack_frame *f;
+    struct sealed_pack p;
+    const int e = sealed_pack_open(dir, s, false, &p);
+
+    if (e < 0)
+        return e;
+    f = &p.pack->frame[p.segment->frame];
+    for (uint32_t i = 1; i < p.segment->frames && f->range.last < index; i++)
+        f++;
+    *ret = (struct record_outline){
+        .time_ns_min = f->range.first_time_ns,
+        .time_ns_max = f->range.last_time_ns,
+        .later_term = f->range.last_term,
+        .may_have_events =
+            f->range.events > 0 && may_have_events(dir, s, p.segment->range.after, index),
+    };
+    sealed_pack_close(&p);
+    return 0;
+}
+
+static int source_outline(void *arg, uint64_t index, struct record_outline *ret)
+{
+    const struct committed *c = arg;
+    const int dir = open(c->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct sealed_list list = { 0 };
+    size_t i = 0;
+    int e;
+
+    if (dir < 0)
+        return -errno;
+    e = sealed_list_read_brief(&list, dir);
+    if (e == 0)
+        e = sealed_list_expand_at(&list, dir, index);
+    while (e == 0 && i < list.n && list.at[i].next <= index)
+        i++;
+    if (e == 0)
+        e = i < list.n && list.at[i].first <= index ? outline_in(dir, &list.at[i], index, ret)
+                                                    : -ENODATA;
+    sealed_list_fini(&list);
+    close(dir);
+    return e;
+}
+
 static int source_first_cut(void *arg, uint64_t epoch, const struct log_record *of,
                             uint64_t *ret_index)
 {
@@ -467,6 +530,7 @@ struct record_source committed_source(struct committed *c,
                                    .find_archived = source_find_archived,
                                    .archived = source_archived,
                                    .epoch_end = source_epoch_end,
+                                   .outline = source_outline,
                                    .first_cut = source_first_cut,
                                    .named = source_named,
                                    .rest = source_rest };

@@ -60,6 +60,21 @@ int position_of_record(const struct record_source *log, uint64_t index, struct i
     return e < 0 && epoch == 0 ? e : 0;
 }
 
+bool position_is_in_bad_pack(const struct record_source *log, uint64_t index, int error,
+                             struct record_outline *ret)
+{
+    return (error == -EILSEQ || (error == -EREMOTEIO && tiers_error_is_of_pack())) &&
+           tiers_hole_at(index) == NULL && log->outline != NULL &&
+           log->outline(log->arg, index, ret) == 0;
+}
+
+bool position_may_pass(const struct record_source *log, uint64_t index, int error)
+{
+    struct record_outline o;
+
+    return position_is_in_bad_pack(log, index, error, &o) && !o.may_have_events;
+}
+
 /* The record in front of the first one is gone, so that position has the first one's epoch. */
 static int before_first(const struct record_source *log, uint64_t first, struct ingestion_id *ret)
 {
@@ -146,10 +161,15 @@ int position_find_last_event(const struct record_source *log, uint64_t last,
             found = (struct ingestion_id){ 0, end - 1, POSITION_RECORD_END };
         for (uint64_t i = from; i < end && step <= SEARCH_RECORDS_MAX / 2; i++) {
             int events = read_place(log, i, &at);
+            struct record_outline o;
 
             if (events == -EREMOTEIO && tiers_hole_at(i) != NULL) { /* it may have had any */
                 found = (struct ingestion_id){ 0, i, POSITION_RECORD_END };
                 continue;
+            }
+            if (position_is_in_bad_pack(log, i, events, &o)) {
+                at = (struct ingestion_id){ 0, i, POSITION_RECORD_END };
+                events = o.may_have_events;
             }
             if (events < 0)
                 return events;

@@ -120,4 +120,11 @@ enum follow_code fault_not_read(struct follow_fault *ret, uint64_t index, int er
 enum follow_code fault_expired(struct follow_fault *ret, const struct ingestion_id *record_end,
                                uint64_t events);
 
+/* After this error of get(): is the record in a pack that is missing, frozen or damaged, but not
+ * given up, and does the node know its outline? */
+bool position_is_in_bad_pack(const struct record_source *log, uint64_t index, int error,
+                             struct record_outline *ret);
+/* The same, and the record surely has no events. */
+bool position_may_pass(const struct record_source *log, uint64_t index, int error);
+
 #endif

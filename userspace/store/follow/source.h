@@ -18,6 +18,13 @@
 #include "store/expiry.h"
 #include "store/index/risk/risk.h"
 
+/* What the stub of its pack tells about a record. */
+struct record_outline {
+    uint64_t time_ns_min, time_ns_max;
+    uint64_t later_term; /* of this record, or of one soon after it */
+    bool may_have_events;
+};
+
 struct record_source {
     void *arg;
     /* The payload is valid until the next call. Returns 0, -EAGAIN if the record is not committed
@@ -38,7 +45,7 @@ struct record_source {
     /* Names the users' own types on this thread, for patterns. */
     const char *(*(*type_names)(void *arg))(unsigned type);
 
-    /* The source of a running node has these nine; otherwise they are NULL. */
+    /* The source of a running node has these ten; otherwise they are NULL. */
     /* The node's epoch, which its committed records may not show yet. May wait for a thread. */
     uint64_t (*epoch)(void *arg);
     /* Retention has given up the records below this one. Never waits; any thread. */
@@ -54,6 +61,8 @@ struct record_source {
     uint64_t (*archived)(void *arg);
     /* As epoch_end_find(), which also knows the records in front of the first one. */
     int (*epoch_end)(void *arg, uint64_t epoch, uint64_t later, struct epoch_end *ret);
+    /* Never needs the bucket. Returns 0, or a negative errno if the record is in no pack. */
+    int (*outline)(void *arg, uint64_t index, struct record_outline *ret);
     /* As orphan_first_cut(). */
     int (*first_cut)(void *arg, uint64_t epoch, const struct log_record *of, uint64_t *ret_index);
     /* The index of a named subscription's stored position, or 0. May wait for another thread. */

@@ -182,6 +182,7 @@ struct iceberg_state iceberg_state(const struct iceberg *t)
     return (struct iceberg_state){
         .version = t->version,
         .location = iceberg_text(t->empty, "location"),
+        .uuid = iceberg_text(t->metadata, "table-uuid"),
         .file = t->file,
         .files = t->files,
         .manifests = t->manifests,

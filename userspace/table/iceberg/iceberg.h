@@ -98,6 +98,7 @@ struct iceberg_change {
 struct iceberg_state {
     uint64_t version;                /* 0: there is no table yet; the first commit makes it */
     const char *location;            /* s3://BUCKET/PREFIX/NAME or file:///PATH/NAME */
+    const char *uuid;                /* "": there is no table yet */
     const struct iceberg_file *file; /* the live ones, in no order */
     size_t files, manifests, snapshots;
     uint64_t rows, bytes;
