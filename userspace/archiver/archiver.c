@@ -305,6 +305,17 @@ static void take_back_first(struct archiver_loop *l, uint64_t epoch)
         l->noted_epoch = epoch;
 }
 
+/* A pack of cut records may appear only after archiver_compare_all() has left its range behind. */
+static int verify(struct archiver *a, const struct catalog_object *o)
+{
+    int e = o->last <= a->facts.base ? archiver_compare(a, &a->call, o) : 0;
+
+    if (e == -EAGAIN && o->last < a->facts.base)
+        return LATER_S; /* that is for a node with a stub of these records */
+    e = e == -EXDEV ? archiver_mark_if_cut(a, o, a->fence.epoch) : archiver_verify(a, &a->call, o);
+    return e < 0 ? e : 0;
+}
+
 /* Returns the seconds after which a step that cannot be taken now is repeated, 0, or an error. */
 static int64_t run_step(struct archiver *a, const struct archive_action *action)
 {
@@ -312,11 +323,8 @@ static int64_t run_step(struct archiver *a, const struct archive_action *action)
 
     if (action->step == ARCHIVE_UPLOAD)
         return archiver_upload(a, action);
-    if (action->step == ARCHIVE_VERIFY && o->last < a->facts.base &&
-        archiver_compare(a, &a->call, o) == -EAGAIN)
-        return LATER_S; /* that is for a node with a stub of these records */
     if (action->step == ARCHIVE_VERIFY)
-        return archiver_verify(a, &a->call, o);
+        return verify(a, o);
     if (action->step == ARCHIVE_CHECK)
         return check(a, o);
     if (action->step == ARCHIVE_RECORD)

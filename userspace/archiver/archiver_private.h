@@ -165,6 +165,8 @@ int archiver_compare(const struct archiver *a, struct bucket_call *call,
 /* Does that for all packs that the plan might record or free. Returns 1 if it has marked one, and 2
  * if it has to wait for a verdict. */
 int archiver_compare_all(struct archiver *a, uint64_t epoch);
+/* For a pack that differs from the log. Returns 1, or -EEXIST if it is another writer's. */
+int archiver_mark_if_cut(struct archiver *a, const struct catalog_object *o, uint64_t epoch);
 /* Marks a pack as damaged, for the reason in the call. Returns -EILSEQ. */
 int archiver_mark_bad(const struct archiver *a, struct bucket_call *call,
                       const struct catalog_object *o);

@@ -80,7 +80,7 @@ static int open_twice(struct object_reader *r, struct archiver *a, const struct 
 /* The pack is not of this log. A failover that gives up nodes can cut records that both regions
  * had, and until their packs are marked, a restore gives the abandoned history. A pack of this
  * epoch or a later one is another writer's. One that cannot be opened is kept like a cut one. */
-static int mark_if_cut(struct archiver *a, const struct catalog_object *o, uint64_t epoch)
+int archiver_mark_if_cut(struct archiver *a, const struct catalog_object *o, uint64_t epoch)
 {
     static const char sentence[] = "A failover has cut these records from the log.";
     char name[BUCKET_NAME_BYTES];
@@ -92,7 +92,7 @@ static int mark_if_cut(struct archiver *a, const struct catalog_object *o, uint6
 
     object_close(&r);
     if (!is_cut)
-        return e < 0 && !is_shut ? e : o->has[CATALOG_BAD] ? 0 : archiver_note_other_pack(a, o);
+        return e < 0 && !is_shut ? e : -EEXIST;
     e = archiver_note_other_pack(a, NULL) ?: archiver_advance_head(a);
     if (e < 0)
         return e;
@@ -154,7 +154,9 @@ int archiver_compare_all(struct archiver *a, uint64_t epoch)
         if (e == -EAGAIN && o->has[CATALOG_BAD])
             e = 0;
         if (e == -EXDEV)
-            e = mark_if_cut(a, o, epoch);
+            e = archiver_mark_if_cut(a, o, epoch);
+        if (e == -EEXIST)
+            e = o->has[CATALOG_BAD] ? 0 : archiver_note_other_pack(a, o);
         if (e != 0)
             return e;
         pthread_mutex_lock(&a->job.thread.lock);
