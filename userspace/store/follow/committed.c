@@ -394,18 +394,17 @@ static int outline_in(int dir, const struct sealed_segment *s, uint64_t index,
 
     if (e < 0)
         return e;
-    f = &p.pack->frame[p.segment->frame];
-    for (uint32_t i = 1; i < p.segment->frames && f->range.last < index; i++)
-        f++;
-    *ret = (struct record_outline){
-        .time_ns_min = f->range.first_time_ns,
-        .time_ns_max = f->range.last_time_ns,
-        .later_term = f->range.last_term,
-        .may_have_events =
-            f->range.events > 0 && may_have_events(dir, s, p.segment->range.after, index),
-    };
+    f = pack_frame_of(p.pack, index);
+    if (f != NULL)
+        *ret = (struct record_outline){
+            .time_ns_min = f->range.first_time_ns,
+            .time_ns_max = f->range.last_time_ns,
+            .later_term = f->range.last_term,
+            .may_have_events =
+                f->range.events > 0 && may_have_events(dir, s, p.segment->range.after, index),
+        };
     sealed_pack_close(&p);
-    return 0;
+    return f != NULL ? 0 : -ENODATA;
 }
 
 static int source_outline(void *arg, uint64_t index, struct record_outline *ret)
