@@ -319,6 +319,7 @@ int parquet_write(struct parquet *p, struct column_batch *b)
     const uint64_t begin = p->summary.bytes ?: strlen(MAGIC);
     int e;
 
+    assert(b->schema.columns == p->schema.columns);
     if (b->rows == 0)
         return 0;
     e = begin_file(p) ?: encode(&p->encoder, (struct column_sink){ write_counted, p }, b, chunk);
