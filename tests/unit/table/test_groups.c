@@ -56,13 +56,14 @@ static struct sorter_file make(struct sorter *s, unsigned decimals, unsigned row
 }
 
 /* Each change comes when the pool may have made the next file's groups already. */
-static void make_all(unsigned threads, struct sorter_file ret[3])
+static void make_all(unsigned threads, struct sorter_file ret[4])
 {
     struct sorter s = { .bytes_max = 64u << 20 };
 
     pool_start(threads);
     add(&s, sluice_v1_EventType_TRADE, TRADES);
     add(&s, sluice_v1_EventType_ORDERBOOK, BOOKS);
+    add(&s, sluice_v1_EventType_BAR, 10); /* after a short group, none is made ahead */
     add(&s, OWN, 10);
     assert_int_equal(sorter_seal(&s), 0);
     own_name = "earlier";
@@ -71,20 +72,23 @@ static void make_all(unsigned threads, struct sorter_file ret[3])
     sorter_pass(&s, &ret[0]);
     ret[1] = make(&s, 12, BOOKS, "orderbook");
     sorter_pass(&s, &ret[1]);
-    own_name = "renamed";
-    ret[2] = make(&s, 12, 10, "renamed");
+    ret[2] = make(&s, 12, 10, "bar");
     sorter_pass(&s, &ret[2]);
+    assert_true(threads == 1 || s.groups != NULL);
+    own_name = "renamed";
+    ret[3] = make(&s, 12, 10, "renamed");
+    sorter_pass(&s, &ret[3]);
     assert_false(sorter_is_sealed(&s));
     pool_stop();
 }
 
 static void groups_made_ahead_follow_a_retry_a_shape_and_a_name(void **state)
 {
-    struct sorter_file alone[3], shared[3];
+    struct sorter_file alone[4], shared[4];
 
     make_all(1, alone);
     make_all(3, shared);
-    for (unsigned i = 0; i < 3; i++)
+    for (unsigned i = 0; i < 4; i++)
         assert_int_equal(shared[i].facts.checksum, alone[i].facts.checksum);
 }
 
