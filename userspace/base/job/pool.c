@@ -82,7 +82,6 @@ void pool_stop(void)
     pthread_mutex_unlock(&lock);
     while (helpers > 0)
         thread_join(&helper[--helpers]);
-    simulated = NULL;
 }
 
 void pool_drive(unsigned threads, bool (*runs_at_once)(void))
