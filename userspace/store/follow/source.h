@@ -18,7 +18,7 @@
 #include "store/expiry.h"
 #include "store/index/risk/risk.h"
 
-/* What the stub of its pack tells about a record. */
+/* A pack's stub gives these facts about each of its records. */
 struct record_outline {
     uint64_t time_ns_min, time_ns_max;
     uint64_t later_term; /* of this record, or of one soon after it */
