@@ -458,6 +458,11 @@ void cluster_free_archived(struct cluster *c, uint64_t history, uint64_t last);
 void cluster_seal_by(struct cluster *c, uint64_t age_ns);
 /* For the status that other members ask for. Any thread may call it. */
 void cluster_note_archive(struct cluster *c, bool has_problem);
+/* The same for userspace/archive/claims.h. */
+#define CLUSTER_CLAIMS 4u
+enum cluster_claim { CLUSTER_CLAIM_ARCHIVE, CLUSTER_CLAIM_TABLE, CLUSTER_CLAIM_KINDS };
+void cluster_note_claims(struct cluster *c, enum cluster_claim kind,
+                         const uint64_t claim[CLUSTER_CLAIMS]);
 /* For a node whose disk has no room for a LOG_BEGINS: asks the other members where their logs
  * begin, and has the same segments removed here. Returns 0 or a negative errno. */
 int cluster_follow_removals(struct cluster *c, uint64_t timeout_ns);

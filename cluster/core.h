@@ -230,6 +230,7 @@ struct cluster {
     bool ended;       /* the thread takes no more calls */
     bool interrupted; /* nobody waits for answers any more */
     struct call *calls;
+    sluice_v1_Claims claims[CLUSTER_CLAIM_KINDS];
     atomic_bool stop_wanted, drain_wanted;
     atomic_bool ends; /* a stop is near, with other nodes or without */
 };

@@ -147,6 +147,18 @@ void cluster_free_archived(struct cluster *c, uint64_t history, uint64_t last)
 
 void cluster_seal_by(struct cluster *c, uint64_t age_ns) { atomic_store(&c->seal_by_ns, age_ns); }
 
+void cluster_note_claims(struct cluster *c, enum cluster_claim kind,
+                         const uint64_t claim[CLUSTER_CLAIMS])
+{
+    _Static_assert(sizeof c->claims->claim == CLUSTER_CLAIMS * sizeof *claim, "node.options");
+
+    assert(kind < CLUSTER_CLAIM_KINDS);
+    pthread_mutex_lock(&c->lock);
+    c->claims[kind].claim_count = CLUSTER_CLAIMS;
+    memcpy(c->claims[kind].claim, claim, sizeof c->claims->claim);
+    pthread_mutex_unlock(&c->lock);
+}
+
 void cluster_note_archive(struct cluster *c, bool has_problem)
 {
     atomic_store(&c->archive_problem, has_problem);

@@ -15,6 +15,7 @@ import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 import proof_rig
+import archive_rig
 import released_commands
 import released_requests
 from flow_rig import execution
@@ -353,6 +354,17 @@ def test_saved(commit):
         wait_until(lambda: steps() > before, "it has seen the committed log")
         expect_equal(saved_answers_of(node), expected["answers"], "the answers")
         expect_equal([os.fstat(f.fileno()).st_nlink for f in files], [1, 1], "the files that were kept")
+
+
+@released("claims.tar.xz")
+def test_claims(commit):
+    """only its claims tell the node that the bucket and the table are its own"""
+    home, expected = unpacked(commit, "claims")
+    with kept_node(home, 1) as node:
+        last = stored(node.port, [trade("later", b"1")], host=node.host).index
+        wait_until(lambda: archive_rig.state(node).safe_index >= last, "the bucket has the event")
+        wait_until(lambda: node.status().table.rows == expected["events"] + 1, "the table has it")
+        node.cli("table", "verify")
 
 
 @released("lost.tar.xz")

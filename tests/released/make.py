@@ -22,6 +22,7 @@ No event in them expires, and they have no certificates, so they do not age.
     audit          the tree, signed checkpoints and the trail after a prune, with an auditor's keys and proofs
     editions       a node, and its bucket with two editions of an old day of the trail
     saved          a node with the saved table of last events, and saved states of a book
+    claims         a node that has pruned the records of its bucket's head and of its table's position
     three          three nodes; one of them was killed under load
     regions        two regions of three nodes, after a failover: what the lost region had alone is in orphans/
     packed_regions in place of `regions`: the nodes have packs, so their orphans are packed, too
@@ -58,7 +59,7 @@ import released_requests
 import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, gaps_of, kept_node,
                        market_of, saved_answers_of, send_numbered, with_bucket)
-from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, trade, wait_until
+from sluice_node import BIN, ROOT, WORK, Node, ev, expect, expect_equal, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
 NOT_KEPT = {"admin.sock", "stderr", "LOCK"}
@@ -453,6 +454,26 @@ def saved(target: str) -> None:
     pack("saved", home, {"answers": expected}, target)
 
 
+def claims(target: str) -> None:
+    home = os.path.join(WORK, "claims")
+    os.makedirs(home + "/warehouse")
+    keys = {"node.id": 1, "archive.url": "/proc/self/cwd/bucket", "archive.delay_s_max": 1,
+            "table.url": "/proc/self/cwd/warehouse", "table.delay_s_max": 1}
+    with kept_node(home, 1, keys) as node:
+        keep_events(node)
+        last = stored(node.port, [trade("old", b"1")], host=node.host).index
+        node.cli("table", "status", "--wait")
+        wait_until(lambda: archive_rig.state(node).safe_index >= last, "the bucket has the event")
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        with node.stream() as s:
+            for n in range(600):  # more than a segment
+                last = s.batch([trade("new", b"%d" % n)]).index
+        node.insist("log", "prune", "--before", str(last), "--yes")
+        wait_until(lambda: os.path.exists(node.data + "/log/base"), "the first segment is removed")
+    kept_node(home, 1, keys)
+    pack("claims", home, {"events": 1}, target)
+
+
 def book_change(n: int) -> bytes:
     e = ev.Event(type=ev.ORDERBOOK, source="released", id=b"b%d" % n, symbol="BOOK", timestamp_ns=time.time_ns())
     e.orderbook.is_snapshot = n == 0
@@ -582,7 +603,7 @@ def make(target: str, *parts: str) -> None:
     target = os.path.abspath(target)
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
-                  editions, saved, three, regions, packed_regions, secret_regions, commands, cluster_commands,
+                  editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
                   requests, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)

@@ -123,7 +123,7 @@ static int travel(struct bucket_call *c)
         reach(RARE_CRASH_IN_REQUEST);
         return BUCKET_FAIL(c, -ECANCELED, "the node stops");
     }
-    if (sim.healing || sim.now_ns >= away_ns)
+    if (sim.healing || (sim.now_ns >= away_ns && !twin_is_blind()))
         return 0;
     reach(RARE_BUCKET_AWAY);
     return BUCKET_FAIL(c, -ETIMEDOUT, "the bucket does not answer");

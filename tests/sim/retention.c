@@ -66,7 +66,8 @@ void retention_send(struct sim_node *n)
         return;
     b.index = between(first + 1, chance(80) ? first + 1 + (end - first - 1) / 2 : end);
     machine_enter(n);
-    b.index = log_holds_allow(n->consumers, MIN(b.index, twin_allows()), holders, sizeof holders);
+    b.index =
+        log_holds_allow(n->consumers, twin_is_blind() ? end : b.index, holders, sizeof holders);
     if (b.index <= first || !proofs_note_beginning(n, &b))
         return;
     if (begins_check(n->c, &b) != NULL)

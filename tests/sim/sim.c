@@ -707,7 +707,8 @@ static bool all_are_fenced(void)
         struct sim_node *n = &sim.node[unaware = m[i].node];
 
         if (n->c == NULL || archive_status(n)->problem[0] == '\0' ||
-            !bucket_is_fenced(n->access->bucket))
+            bucket_gate(n->access->bucket) == BUCKET_OPEN ||
+            (n->c->lead == LEAD_READY && !bucket_is_fenced(n->access->bucket)))
             return false;
     }
     return members > 0;

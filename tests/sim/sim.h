@@ -577,7 +577,7 @@ void twin_note(const struct history *h, uint64_t index); /* it is committed */
 bool twin_has(unsigned side, uint64_t index); /* is that side's log this one's, up to there? */
 bool twin_is_behind(void);                    /* the other side owns the bucket, */
 uint64_t twin_beginning(void);                /* and keeps it from there on; or 0 */
-uint64_t twin_allows(void);                   /* so far the log's beginning may move */
+bool twin_is_blind(void);                     /* the bucket is away for this side */
 
 /* trails.c */
 void trails_start(struct sim_node *n);

@@ -12,7 +12,7 @@
  *   - after the faults, each of its members lists a problem. Then it ends, and the owner has to
  *     pass all checks of a run
  *
- * Neither side prunes past the other one's head, which is a known limit (docs/design/archive.md).
+ * With an odd seed, the copy sees the bucket only when it has pruned past the original's head.
  */
 #include "tests/sim/sim.h"
 
@@ -41,6 +41,7 @@ static struct {
     unsigned owner;  /* the rest is of its head */
     uint64_t number, index, first;
     bool is_decided, is_final; /* when the faults end; the other side cannot continue that head */
+    bool was_passed;           /* twin_is_blind() */
 } * shared;
 
 static unsigned side;     /* 0: there is no copy yet */
@@ -78,11 +79,13 @@ bool twin_is_behind(void) { return side != 0 && shared->owner != side; }
 
 uint64_t twin_beginning(void) { return twin_is_behind() ? shared->first : 0; }
 
-uint64_t twin_allows(void)
+/* The original pauses too, so that the copy can overtake its head. */
+bool twin_is_blind(void)
 {
-    if (side == 0 || (!twin_is_behind() && (differs(shared->index) || to < 0)))
-        return UINT64_MAX;
-    return shared->index + 1;
+    if (side == 0 || sim.seed % 2 == 0 || shared->was_passed)
+        return false;
+    shared->was_passed = differs(shared->index) && shared->beginning[COPY] > shared->index + 1;
+    return side == COPY || differs(shared->index);
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -180,9 +183,8 @@ bool twin_begins(void)
 {
     int down[2], up[2];
 
-    /* A prune that no head covers yet might be past the first head of the other side. */
     if (sim.twin_ns == 0 || sim.now_ns < sim.twin_ns || side != 0 || plan_runs() ||
-        shared->index == 0 || sim.asked_beginning > shared->index + 1)
+        shared->index == 0)
         return false;
     for (struct sim_node *n = &sim.node[0]; n <= &sim.node[NODES]; n++) {
         if (n->c != NULL)

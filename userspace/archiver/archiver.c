@@ -133,8 +133,7 @@ static int check_owner(struct archiver_loop *l)
 
     if (e == -ENOENT) {
         e = archiver_recognise_bucket(a);
-        if (e == 0 &&
-            (l->was_ours || archiver_last_head(a).was_seen || archiver_match_stubs(a, true) != 0))
+        if (e == 0 && (l->was_ours || archiver_had_head(a) || archiver_match_stubs(a, true) != 0))
             return FAIL(&a->call, -ENODEV,
                         "%s had this cluster's archive, and has none now: mount it or put it back, "
                         "or begin a new one with another archive.url",
@@ -668,6 +667,7 @@ int archiver_start(struct archiver **ret, struct archive_access *access, struct 
     cluster_seal_by(cluster, 0);
 #endif
     *ret = a;
+    claims_open(&a->fence.claims, CLUSTER_CLAIM_ARCHIVE, a->config->data.dir, cluster);
     bucket_set_gate(a->bucket, BUCKET_UNDECIDED);
     tell_access(a, &a->job);
     return job_start(&a->job, &archive_job, a);

@@ -7,6 +7,7 @@
 #define SLUICE_ARCHIVER_ARCHIVER_PRIVATE_H
 
 #include "archiver/archiver.h"
+#include "archive/claims.h"
 #include "archive/object.h"
 #include "archive/plan.h"
 #include "base/job/job.h"
@@ -43,14 +44,8 @@ struct archiver_cold {
     char problem[BUCKET_WHY_BYTES]; /* changes under the lock */
 };
 
-struct last_head {
-    uint64_t number_max; /* this history has written no later head; UINT64_MAX: not known */
-    uint32_t was_seen;   /* 1: the bucket has had one of its heads */
-    uint32_t crc;        /* of the bucket's URL, the cluster's id, and these two */
-};
-
 struct archiver_fence {
-    struct last_head last;
+    struct claims claims;
     struct catalog_head head; /* the newest one, as it was judged in this epoch */
     uint64_t epoch, oldest;
     bool is_accepted; /* this log may continue that head */
@@ -133,8 +128,8 @@ bool archiver_head_covers(const struct archiver *a);
 int archiver_advance_head(struct archiver *a);
 /* For a bucket without cluster.json. Returns 1 if its other objects are this cluster's, or 0. */
 int archiver_recognise_bucket(struct archiver *a);
-struct last_head archiver_last_head(struct archiver *a);
-void archiver_keep_head(struct archiver *a, uint64_t number_max, bool was_seen);
+/* Has this node ever seen a head of its own in this bucket? */
+bool archiver_had_head(const struct archiver *a);
 
 /* loss.c. Answers ACCEPT_LOSS, on the thread of the request. */
 int archiver_accept_loss(struct archiver *a, struct bucket_call *call,

@@ -25,6 +25,7 @@ enum head_verdict {
     OURS,
     UNKNOWN,   /* the head is damaged, or this node no longer has its record */
     OVERTAKEN, /* it is not ours, but a failover has ended its epoch */
+    UNCLAIMED, /* it is unknown, and no member that answers has written it */
     AHEAD,
     OTHER,
 };
@@ -57,17 +58,23 @@ static bool is_alone(const struct archiver *a)
     return a->facts.members == 1 && a->facts.member[0] == a->facts.node;
 }
 
-/* Only a node that is alone knows of all heads that its history writes. A create whose answer was
- * lost may still arrive, so its number stays. */
-static void remember(struct archiver *a, uint64_t number, bool was_seen)
+static uint64_t claim_of(const struct catalog_head *h)
 {
-    const uint64_t before = archiver_last_head(a).number_max;
+    _Static_assert(sizeof *h == 48 + CATALOG_DIGEST_BYTES, "its hash is stored");
 
-    archiver_keep_head(a,
-                       !is_alone(a)           ? UINT64_MAX
-                       : before == number + 1 ? before
-                                              : number,
-                       was_seen);
+    return claims_hash(h, sizeof *h);
+}
+
+static uint64_t place_of(const struct archiver *a)
+{
+    const char *url = bucket_url(a->bucket);
+
+    return claims_hash(url, strlen(url)) ^ claims_hash(cluster_id(a->cluster), 16);
+}
+
+bool archiver_had_head(const struct archiver *a)
+{
+    return a->fence.claims.file.place == place_of(a);
 }
 
 /* A node that is only behind gets there. */
@@ -164,6 +171,35 @@ static int read_and_judge(struct archiver *a, struct own_log *log, struct catalo
     return verdict;
 }
 
+/* For a head that the log cannot judge. One whose record is in a bad pack waits for no member. A
+ * follower may have read a head that its leader has long replaced, so it is not fenced for that. */
+static int judge_by_claims(struct archiver *a, const struct own_log *log,
+                           const struct catalog_head *h)
+{
+    const int found = h->epoch != 0 ? claims_find(&a->fence.claims, claim_of(h)) : -ENOENT;
+
+#ifdef PLANT_PRUNED_HEAD_IS_OURS
+    return OURS;
+#endif
+    if (found > 0)
+        return OURS;
+    if (fenced_file(a, -1) || (found == 0 && log->tiers.leads))
+        return OTHER;
+    return found == 0 || (h->epoch != 0 && h->index + 1 < log->tiers.first) ? UNCLAIMED : UNKNOWN;
+}
+
+static int await_claim(struct archiver *a)
+{
+    if (!bucket_is_fenced(a->bucket))
+        bucket_set_gate(a->bucket, BUCKET_UNDECIDED);
+    return FAIL(
+        &a->call, -EXDEV,
+        "this log no longer has the record of the newest head in %.120s, and no member that "
+        "answers has written that head: start all members, or remove the folder heads if no "
+        "copy of this cluster has used that bucket",
+        bucket_url(a->bucket));
+}
+
 int archiver_check_head(struct archiver *a)
 {
     struct archiver_fence *f = &a->fence;
@@ -174,18 +210,21 @@ int archiver_check_head(struct archiver *a)
 
     if (verdict < 0)
         return verdict;
-    if (verdict == UNKNOWN && (fenced_file(a, -1) || (is_alone(a) && h.epoch != 0 &&
-                                                      h.number > archiver_last_head(a).number_max)))
-        verdict = OTHER;
-    if (verdict == OURS || (verdict == UNKNOWN && h.epoch != 0))
-        remember(a, h.number, h.number > 0);
+    if (verdict == UNKNOWN)
+        verdict = judge_by_claims(a, &log, &h);
+    if (verdict == OURS && h.number > 0) {
+        claims_confirm(&f->claims, claim_of(&h));
+        claims_set_place(&f->claims, place_of(a));
+    }
     if (verdict == OURS && (!f->is_ours || h.number != f->head.number))
         (void)fenced_file(a, 0);
     f->head = h;
     f->epoch = log.status.epoch;
     f->is_ours = verdict == OURS;
     f->is_overtaken = verdict == OVERTAKEN;
-    f->is_accepted = verdict != AHEAD && verdict != OTHER;
+    f->is_accepted = verdict == OURS || verdict == UNKNOWN || verdict == OVERTAKEN;
+    if (verdict == UNCLAIMED)
+        return await_claim(a);
     if (verdict == OTHER || (verdict == AHEAD && stays_behind(a, &log, &h))) {
         if (h.epoch == log.status.epoch)
             (void)fenced_file(a, 1);
@@ -264,7 +303,7 @@ static int create_head(struct archiver *a)
     }
     if (cluster_history(a->cluster) != a->history)
         return FAIL(&a->call, -EAGAIN, "a failover has cut the log meanwhile");
-    remember(a, h.number, false);
+    (void)claims_add(&a->fence.claims, claim_of(&f->head), claim_of(&h));
     return catalog_create_head(a->bucket, &a->call, &h);
 }
 

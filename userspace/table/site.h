@@ -30,7 +30,7 @@ struct site {
     const char *owner; /* the cluster's id, as text */
     const struct record_source *log;
     const _Atomic bool *stop; /* ends the wait for the bucket; may be NULL */
-    const char *data_dir;     /* only a writer needs these two */
+    struct claims *claims;    /* only a writer needs these two */
     uint16_t node;
 };
 

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <sys/resource.h>
 
+#include "archive/claims.h"
 #include "base/job/job.h"
 #include "base/text.h"
 #include "base/text_fault.h"
@@ -41,6 +42,7 @@ struct table {
     /* The job's. */
     struct access access;
     struct writer *writer; /* NULL: the node has not led yet */
+    struct claims claims;
     struct log_hold *hold;
     uint64_t needs, needs_history; /* the first record that the table may lack; 0: not known */
     uint64_t peek_ns;
@@ -61,9 +63,8 @@ static int access_open(struct access *a, struct table *t, char why[BUCKET_WHY_BY
     const struct table_config *c = &t->config;
     int e;
 
-    *a =
-        (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
-                                   &t->job.thread.stop, c->config->data.dir, c->config->node.id } };
+    *a = (struct access){ .site = { &c->config->table, t->bucket, t->owner, &a->log,
+                                    &t->job.thread.stop, &t->claims, c->config->node.id } };
     e = committed_open(&a->committed, c->cluster, c->store, c->log_dir);
     if (e < 0)
         return text_fail(why, BUCKET_WHY_BYTES, e, "the log cannot be read: %s", strerror(-e));
@@ -575,6 +576,7 @@ int table_start(struct table **ret, const struct table_config *config, char why[
         site_is_remembered(&(struct site){ .table = &config->config->table, .bucket = t->bucket },
                            config->config->data.dir);
     t->had_table = t->is_remembered;
+    claims_open(&t->claims, CLUSTER_CLAIM_TABLE, config->config->data.dir, config->cluster);
     t->hold = log_hold_get(config->consumers, "table");
     return job_start(&t->job, &table_job, t);
 }

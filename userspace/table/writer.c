@@ -48,7 +48,6 @@ struct writer {
         char problem[SITE_PROBLEM_BYTES];
     } part[PARTS];
 
-    struct claim claim;
     bool is_probed, had_table;
     bool is_loaded;    /* the rest is valid */
     bool has_answered; /* the request for a rebuild, which is still to be removed */
@@ -287,7 +286,7 @@ static int finish_job(struct writer *w)
     rounded_add(&p.rounded, &w->rewrite.rounded);
     if (moves) {
         progress_move(&p, w->site.log, w->job_at);
-        claim_position(&w->claim, &w->site, &p);
+        claim_position(&w->site, &w->progress, &p);
     }
     p.writer_epoch = w->epoch;
     e = keep_lost_rows(w) ?: commit(w, &w->rewrite, &p, is_replaced);
@@ -360,11 +359,10 @@ static int resume(struct writer *w, bool is_requested)
     case FOLLOW_OK:
     case FOLLOW_PRUNED:                       /* the scan counts what it misses */
         progress_move(&p, w->site.log, p.at); /* a table of an earlier release gets its term */
-        if (claim_refuses(&w->claim, &w->site, w->figures.state.uuid, &w->progress, &p))
-            return is_requested ? begin_replacing(w)
-                                : FAIL(w, -EUCLEAN,
-                                       "the table was made from another copy of this log, which "
-                                       "has other events");
+        e = claim_check(&w->site, &w->call, w->figures.state.uuid, w->files.n == 0, &w->progress,
+                        &p);
+        if (e < 0)
+            return is_requested ? begin_replacing(w) : e;
         if (p.record_ns != 0)
             w->progress = p;
         begin_append(w);
@@ -412,7 +410,6 @@ static int load(struct writer *w)
         return 0;
     w->history = w->moment.history;
     w->epoch = w->moment.epoch;
-    claim_load(&w->claim, &w->site);
     e = w->is_probed ? 0 : bucket_probe(w->site.bucket, &w->call, &features);
     w->is_probed = e == 0;
     is_requested = e ?: find_request(w);
@@ -554,7 +551,7 @@ static int finish_append(struct writer *w)
     note_removed(w, &p, &w->append.removed);
     rounded_add(&p.rounded, &w->append.rounded);
     progress_move(&p, w->site.log, w->append.at);
-    claim_position(&w->claim, &w->site, &p);
+    claim_position(&w->site, &w->progress, &p);
     e = commit(w, &w->append, &p, NULL);
     if (e < 0)
         return e;

@@ -388,23 +388,14 @@ static void prune_past_the_table(void)
     run(32);
 }
 
-/* Node 1 writes the table. Then this node leads, whose data directory has no note of that. */
-static void write_and_become(uint16_t node)
+/* Node 1 writes the table. Then node 2 of a copy leads. */
+static void become_a_copy(void)
 {
-    const int dir = open(t.dir, O_RDONLY | O_DIRECTORY);
-
     run(2);
-    assert_int_equal(linkat(dir, "table-claim", dir, "copied", 0), 0);
     add(TRADE, 10, 0, 1);
     run(32);
-    assert_int_equal(renameat(dir, "copied", dir, "table-claim"), 0);
-    close(dir);
-    t.site.node = node;
-}
-
-static void become_a_copy(uint16_t node)
-{
-    write_and_become(node);
+    assert_int_equal(unlink(path_of("table-claims")), 0);
+    t.site.node = 2;
     cut_after(1);
 }
 
@@ -421,7 +412,8 @@ static void assert_refused_until_a_rebuild(void)
 
 static void a_copy_stays_refused_after_a_prune_and_a_restart(void **state)
 {
-    become_a_copy(2);
+    become_a_copy();
+    drop_the_terms(); /* and the node, so that no claim is asked for */
     add(TRADE, 10, 0, 1);
     restart();
     run(2);
@@ -431,27 +423,29 @@ static void a_copy_stays_refused_after_a_prune_and_a_restart(void **state)
 
 static void a_copy_that_prunes_before_it_sees_the_table_is_refused(void **state)
 {
-    become_a_copy(1);
+    become_a_copy();
     prune_past_the_table();
     assert_refused_until_a_rebuild();
 }
 
 static void a_pruned_position_that_is_later_than_the_first_record_is_refused(void **state)
 {
-    become_a_copy(2);
+    become_a_copy();
+    drop_the_terms();
     t.now_ns = BEGIN_NS;
     prune_past_the_table();
     assert_refused_until_a_rebuild();
 }
 
-static void an_overtaken_writer_goes_on_also_as_a_new_leader_or_with_a_new_disk(void **state)
+static void an_overtaken_writer_goes_on_if_it_has_written_or_compared_the_table(void **state)
 {
-    write_and_become(2);
+    add(TRADE, 10, 0, 1);
+    run(32);
     prune_past_the_table();
     assert_table(5);
-    prune_past_the_table();
-    assert_table(5);
-    assert_int_equal(unlink(path_of("table-claim")), 0);
+    assert_int_equal(unlink(path_of("table-claims")), 0);
+    restart();
+    run(2);
     prune_past_the_table();
     assert_table(5);
 }
@@ -690,7 +684,7 @@ int main(void)
         TEST(a_copy_stays_refused_after_a_prune_and_a_restart),
         TEST(a_copy_that_prunes_before_it_sees_the_table_is_refused),
         TEST(a_pruned_position_that_is_later_than_the_first_record_is_refused),
-        TEST(an_overtaken_writer_goes_on_also_as_a_new_leader_or_with_a_new_disk),
+        TEST(an_overtaken_writer_goes_on_if_it_has_written_or_compared_the_table),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
         TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
         TEST(rounding_is_known_for_as_long_as_the_table_has_its_files),

@@ -15,6 +15,7 @@
 #include <ftw.h>
 #include <unistd.h>
 
+#include "archive/claims.h"
 #include "archive/bucket/bucket_kind.h"
 #include "base/clock.h"
 #include "base/report.h"
@@ -42,6 +43,7 @@ static struct {
     struct config_table table;
     struct table_shape shape;
     struct site site;
+    struct claims claims;
     struct writer *writer;
     uint64_t now_ns; /* for both clocks */
 
@@ -198,6 +200,7 @@ static struct writer *open_writer(void)
 static void restart(void)
 {
     writer_close(t.writer);
+    claims_open(&t.claims, CLUSTER_CLAIM_TABLE, t.dir, NULL);
     t.writer = open_writer();
 }
 
@@ -216,9 +219,10 @@ static int begin(void **state)
                                 .compact_after_s = 3600,
                                 .snapshot_age_s_max = 3600,
                                 .memory_bytes_max = 1 << 20 },
-                     .site = { &t.table, NULL, "ours", &source, NULL, t.dir, 1 } };
+                     .site = { &t.table, NULL, "ours", &source, NULL, &t.claims, 1 } };
     strcpy(t.dir, access("/dev/shm", W_OK) == 0 ? "/dev/shm/sluice-XXXXXX" : "/tmp/sluice-XXXXXX");
     assert_non_null(mkdtemp(t.dir));
+    claims_open(&t.claims, CLUSTER_CLAIM_TABLE, t.dir, NULL);
     strcpy(bucket.url, t.dir);
     assert_int_equal(bucket_open(&t.site.bucket, &bucket, why), 0);
     faulty = bucket_directory;
