@@ -194,6 +194,8 @@ static uint64_t blocks_deadline_ns(const struct cluster *c, uint64_t now_ns)
 
     if (c->lead != LEAD_READY)
         return UINT64_MAX;
+    if (at <= now_ns) /* the seal waits for the end of a handover */
+        return now_ns + RETRY_NS;
     if ((c->engine->arrived != NULL || c->engine->forward.waiting > 0) && now_ns + RETRY_NS < at)
         at = now_ns + RETRY_NS;
     return at;

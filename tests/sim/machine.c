@@ -439,6 +439,9 @@ void machine_run(struct sim_node *n)
     }
     machine_tell_jobs(n);
     n->turn_ns = machine_true_ns(n, node_deadline_ns(n->c, machine_monotonic_ns(n)));
+    n->spins = n->turn_ns <= sim.now_ns ? n->spins + 1 : 0;
+    if (n->spins > 10000)
+        violation("node %u has nothing to do, and has not slept for 10 ms", number_of(n));
     if (n->turn_ns <= sim.now_ns)
         n->turn_ns = sim.now_ns + 1000;
     if (n->disk_ns == UINT64_MAX && test_disk_in_flight(n->disk) > 0)

@@ -222,6 +222,7 @@ struct sim_node {
     uint64_t receipts;                    /* since all has healed */
     char dir[64], dedupe_dir[80], log_dir[80];
     uint64_t turn_ns, disk_ns, up_ns, stopped_ns, slow_ns;
+    unsigned spins;      /* turns in a row whose deadline had passed */
     int64_t clock_ns;    /* off the true time */
     uint64_t greeted;    /* by these nodes since its start, a bit each */
     int64_t drift;       /* of its monotonic clock, in 1/1024 */
