@@ -259,6 +259,8 @@ def test_bad_pack_at_the_position(harm):
         path.unlink()
         if harm == "garbled":
             path.write_bytes(bytes(len(data)))
+    if harm == "missing":  # as on a node with a new disk
+        os.remove(node.data + "/table-claims")
     node.configure(with_archive | {"table.url": url})
     with node:
         if harm != "lacked":

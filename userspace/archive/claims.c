@@ -51,12 +51,14 @@ static void save(struct claims *c)
         close(dir);
 }
 
-static bool has(const uint64_t *claim, size_t claims, uint64_t wanted)
+static bool has(const uint64_t claim[CLUSTER_CLAIMS], uint64_t wanted)
 {
-    assert(wanted != 0 && claims <= CLUSTER_CLAIMS);
-    while (claims > 0 && claim[claims - 1] != wanted)
-        claims--;
-    return claims > 0;
+    assert(wanted != 0);
+    for (unsigned i = 0; i < CLUSTER_CLAIMS; i++) {
+        if (claim[i] == wanted)
+            return true;
+    }
+    return false;
 }
 
 void claims_open(struct claims *ret, enum cluster_claim kind, const char *data_dir,
@@ -84,7 +86,7 @@ bool claims_add(struct claims *c, uint64_t stored, uint64_t next)
 
     if (claim[1] == next && !c->is_unsaved)
         return true;
-    if (has(claim, CLUSTER_CLAIMS, stored))
+    if (has(claim, stored))
         claim[0] = stored;
     if (claim[1] != next)
         memmove(claim + 2, claim + 1, (CLUSTER_CLAIMS - 2) * sizeof *claim);
@@ -95,7 +97,7 @@ bool claims_add(struct claims *c, uint64_t stored, uint64_t next)
 
 void claims_confirm(struct claims *c, uint64_t stored)
 {
-    if (has(c->file.claim, CLUSTER_CLAIMS, stored) && !c->is_unsaved)
+    if (has(c->file.claim, stored) && !c->is_unsaved)
         return;
     c->file.claim[0] = stored;
     save(c);
@@ -109,38 +111,51 @@ void claims_set_place(struct claims *c, uint64_t place)
     save(c);
 }
 
-static int ask(const struct claims *c, uint16_t node, uint64_t stored, sluice_v1_NodeReply *reply)
+/* Returns false if the member is silent, or does not tell its claims. */
+static bool ask(const struct claims *c, uint16_t node, uint64_t ret[CLUSTER_CLAIMS])
 {
     static const sluice_v1_NodeRequest status = { .which_body = sluice_v1_NodeRequest_status_tag };
-    const sluice_v1_Claims *said = &reply->claims[c->kind];
+    sluice_v1_NodeReply *reply = c->cluster != NULL ? calloc(1, sizeof *reply) : NULL;
+    const bool tells =
+        reply != NULL && cluster_ask_node(c->cluster, node, &status, ASK_NS, reply) == 0 &&
+        reply->claims_count > c->kind && reply->claims[c->kind].claim_count == CLUSTER_CLAIMS;
 
-    if (cluster_ask_node(c->cluster, node, &status, ASK_NS, reply) < 0 ||
-        reply->claims_count <= c->kind || said->claim_count == 0)
-        return -EHOSTUNREACH;
-    return has(said->claim, said->claim_count, stored);
+    if (tells)
+        memcpy(ret, reply->claims[c->kind].claim, CLUSTER_CLAIMS * sizeof *ret);
+    free(reply);
+    return tells;
 }
 
-int claims_find(struct claims *c, uint64_t stored)
+int claims_find(const struct claims *c, uint64_t stored)
 {
-    struct {
-        sluice_v1_NodeStatus own;
-        sluice_v1_NodeReply reply;
-    } * m;
-    int e = has(c->file.claim, CLUSTER_CLAIMS, stored);
+    uint64_t said[CLUSTER_CLAIMS];
+    sluice_v1_NodeStatus *own;
+    int e = has(c->file.claim, stored);
 
     if (e == 1 || c->cluster == NULL)
         return e;
-    m = calloc(1, sizeof *m);
-    if (m == NULL || cluster_self(c->cluster, &m->own, NULL) < 0 || m->own.members_count == 0) {
-        free(m);
+    own = calloc(1, sizeof *own);
+    if (own == NULL || cluster_self(c->cluster, own, NULL) < 0 || own->members_count == 0) {
+        free(own);
         return -EHOSTUNREACH;
     }
-    for (pb_size_t i = 0; e != 1 && i < m->own.members_count; i++) {
-        const uint16_t node = (uint16_t)m->own.members[i].node;
-        const int found = node != m->own.node ? ask(c, node, stored, &m->reply) : 0;
-
-        e = found != 0 ? found : e;
+    for (pb_size_t i = 0; e != 1 && i < own->members_count; i++) {
+        if (own->members[i].node == own->node)
+            continue;
+        if (!ask(c, (uint16_t)own->members[i].node, said))
+            e = -EHOSTUNREACH;
+        else if (has(said, stored))
+            e = 1;
     }
-    free(m);
+    free(own);
     return e;
+}
+
+bool claims_is_denied(const struct claims *c, uint16_t node, uint64_t stored)
+{
+    struct claims_file f = c->file;
+
+    if (has(f.claim, stored) || (node != 0 && !ask(c, node, f.claim)))
+        return false;
+    return (f.claim[0] != 0 || f.claim[1] != 0) && !has(f.claim, stored);
 }

@@ -40,6 +40,8 @@ bool claims_add(struct claims *c, uint64_t stored, uint64_t next);
 void claims_confirm(struct claims *c, uint64_t stored);
 void claims_set_place(struct claims *c, uint64_t place);
 /* Returns 1 if a member has the claim, 0 if none has, and -EHOSTUNREACH if one does not say. */
-int claims_find(struct claims *c, uint64_t stored);
+int claims_find(const struct claims *c, uint64_t stored);
+/* Does that member answer, and have claims, but not this one? 0 is this node. */
+bool claims_is_denied(const struct claims *c, uint16_t node, uint64_t stored);
 
 #endif

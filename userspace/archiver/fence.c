@@ -192,12 +192,11 @@ static int await_claim(struct archiver *a)
 {
     if (!bucket_is_fenced(a->bucket))
         bucket_set_gate(a->bucket, BUCKET_UNDECIDED);
-    return FAIL(
-        &a->call, -EXDEV,
-        "this log no longer has the record of the newest head in %.120s, and no member that "
-        "answers has written that head: start all members, or remove the folder heads if no "
-        "copy of this cluster has used that bucket",
-        bucket_url(a->bucket));
+    return FAIL(&a->call, -EXDEV,
+                "this log no longer has the record of the newest head in %.120s, and no member "
+                "that answers has written that head: start or upgrade all members, or remove the "
+                "folder heads if no copy of this cluster has used that bucket",
+                bucket_url(a->bucket));
 }
 
 int archiver_check_head(struct archiver *a)

@@ -21,37 +21,45 @@ void claim_position(const struct site *site, const struct progress *stored, stru
     next->node = claims_add(site->claims, claim_of(stored), claim_of(next)) ? site->node : 0;
 }
 
-/* The writer may be gone for good after a failover, or when all rows have expired. A record in a
- * bad pack must not make the table wait for another node. */
-static bool needs_claim(const struct site *site, bool is_empty, const struct progress *p,
-                        uint64_t epoch)
+static int refuse(const struct site *site, struct bucket_call *call, uint64_t table,
+                  const char *more)
 {
-    return p->node != 0 && p->at.epoch == epoch && !is_empty &&
-           (p->at.index < site->log->first(site->log->arg) || p->node == site->node);
+    claims_set_place(site->claims, table);
+    return text_fail(call->why, sizeof call->why, -EUCLEAN,
+                     "the table was made from another copy of this log, %s", more);
 }
 
+/* The node that wrote the position may be gone for good. That must not stop the table after a
+ * failover, when all rows have expired, or beside a bad pack, where a rebuild would fail. */
 int claim_check(const struct site *site, struct bucket_call *call, const char *uuid, bool is_empty,
                 const struct progress *p, const struct progress *moved)
 {
-    const uint64_t table = claims_hash(uuid, strlen(uuid));
-    const bool is_proved = p->record_ns != 0 && p->record_ns == moved->record_ns;
-    const bool asks = !is_proved && needs_claim(site, is_empty, p, moved->writer_epoch);
-    const int is_ours = progress_is_of_copy(p, moved, site->log) ? 0
-                        : asks ? claims_find(site->claims, claim_of(p))
-                               : is_proved || site->claims->file.place != table;
+    static const char differs[] = "which has other events";
+    const uint64_t table = claims_hash(uuid, strlen(uuid)), claim = claim_of(p);
+    const bool is_claimed = p->node != 0 && p->at.epoch == moved->writer_epoch;
+    int found = p->record_ns != 0 && p->record_ns == moved->record_ns;
 
-    if (is_ours < 0)
+    if (progress_is_of_copy(p, moved, site->log))
+        return refuse(site, call, table, differs);
+    if (!found && is_claimed)
+        found = claims_find(site->claims, claim);
+    if (found > 0) {
+        claims_set_place(site->claims, 0);
+        claims_confirm(site->claims, claim);
+        return 0;
+    }
+    if (is_claimed && !is_empty && p->at.index < site->log->first(site->log->arg)) {
+        if (found == 0)
+            return refuse(site, call, table, "or its last writer was replaced");
         return text_fail(call->why, sizeof call->why, -EAGAIN,
                          "the record at the table's position is gone, and no member that answers "
                          "has written that position: start node %" PRIu64
                          ", or run `sluice table rebuild`",
                          p->node);
-    claims_set_place(site->claims, is_ours ? 0 : table);
-    if (!is_ours)
-        return text_fail(
-            call->why, sizeof call->why, -EUCLEAN,
-            "the table was made from another copy of this log, which has other events");
-    if (is_proved || asks)
-        claims_confirm(site->claims, claim_of(p));
+    }
+    if (site->claims->file.place == table ||
+        (is_claimed &&
+         claims_is_denied(site->claims, p->node == site->node ? 0 : (uint16_t)p->node, claim)))
+        return refuse(site, call, table, differs);
     return 0;
 }

@@ -450,6 +450,23 @@ static void an_overtaken_writer_goes_on_if_it_has_written_or_compared_the_table(
     assert_table(5);
 }
 
+static void an_empty_table_is_refused_only_if_its_writer_denies_it(void **state)
+{
+    add(TRADE, 10, 0, 1);
+    run(32);
+    add_other_record();
+    t.expiry.first = t.removed_before = t.chain.n;
+    run(32);
+    assert_table(0);
+    assert_int_equal(unlink(path_of("table-claims")), 0);
+    restart();
+    run(2);
+    assert_string_equal(figures()->problem, "");
+    claims_confirm(&t.claims, claims_hash("another", 7));
+    prune_past_the_table();
+    assert_refused_until_a_rebuild();
+}
+
 static void a_table_that_has_vanished_is_made_again_only_on_request(void **state)
 {
     add(TRADE, 10, 0, 1);
@@ -685,6 +702,7 @@ int main(void)
         TEST(a_copy_that_prunes_before_it_sees_the_table_is_refused),
         TEST(a_pruned_position_that_is_later_than_the_first_record_is_refused),
         TEST(an_overtaken_writer_goes_on_if_it_has_written_or_compared_the_table),
+        TEST(an_empty_table_is_refused_only_if_its_writer_denies_it),
         TEST(a_table_that_has_vanished_is_made_again_only_on_request),
         TEST(appends_go_on_during_a_rebuild_and_readers_see_a_whole_table),
         TEST(rounding_is_known_for_as_long_as_the_table_has_its_files),
