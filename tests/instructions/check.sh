@@ -34,7 +34,7 @@ for f in "$dir"/out.*; do cp "$f" "$build/instructions/$(awk '/^desc: Trigger/ {
 awk '/^desc: Trigger/ { path = $5; events = $6; hashed = $7 }
      $1 == "totals:" { printf "%-32s %9.1f\n", path, $2 / events
                        if (hashed >= events) printf "%-32s %9.1f\n", path "_sha256_bytes", hashed / events }' \
-  "$dir"/out.* >"$dir/now"
+  "$dir"/out.? "$dir"/out.?? >"$dir/now"
 if [ "${1-}" = --write ]; then
   printf '%s\n' "# Instructions for each event, and the bytes that go through SHA-256. Written by make instructions-update." \
     "$compiler" | cat - "$dir/now" | tee "$counts"

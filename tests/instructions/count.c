@@ -18,12 +18,14 @@
 #include "audit/tree/merkle.h"
 #include "base/clock.h"
 #include "base/crypto/event_keys.h"
+#include "cluster/read/pack_segments.h"
 #include "net/frame.h"
 #include "store/state/apply.h"
 #include "store/index/make.h"
 #include "tests/instructions/fake_ring.h"
 #include "tests/instructions/wrap.h"
 #include "tests/lib/http_rig.h"
+#include "tests/lib/pack_rig.h"
 #include "tests/lib/sample.h"
 
 #define EVENT_BYTES  128u
@@ -34,7 +36,7 @@
 #define CONNECTIONS  16u
 #define TURN_NS      (100 * NS_PER_US)
 
-enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE };
+enum part { NOTHING, WORKER, ADMISSION, STORE, INDEXER, TREE, PACKER };
 
 static enum part counted;
 static _Thread_local bool counting;
@@ -336,6 +338,34 @@ static void count_tree(const char *dir)
     log_reader_close(reader);
 }
 
+static void count_pack(const char *dir)
+{
+    struct buffer bytes = { 0 };
+    const struct byte_sink sink = byte_sink_memory(&bytes);
+    char error[PACK_ERROR_BYTES];
+    struct byte_source source;
+    struct pack_range range;
+    struct pack_writer *w;
+    struct pack *pack;
+    struct disk *d;
+    uint64_t last;
+
+    check(disk_uring_open_beside(&d, dir) == 0, "no log");
+    work(counted = PACKER, true);
+    check(pack_writer_open(&w, &sink, PACK_RIG_KEY, NULL, error) == 0 &&
+              pack_segments(w, d, 1, UINT64_MAX, 0, NULL, NULL, &last) == 0 &&
+              pack_writer_finish(w, &range) == 0,
+          "no pack was made");
+    work(PACKER, false);
+    report("pack_frames", range.events);
+    source = byte_source_memory(bytes.data, bytes.bytes, "the pack");
+    work(PACKER, true);
+    check(pack_open(&pack, &source, NULL, error) == 0 && pack_verify(pack, &source, error) == 0,
+          error);
+    work(PACKER, false);
+    report("pack_check", range.events);
+}
+
 int main(int argc, char **argv)
 {
     char log[300];
@@ -362,5 +392,6 @@ int main(int argc, char **argv)
     count_rounds("admit_duplicate", ADMISSION, round_of_frames, 4, true);
     count_index(log);
     count_tree(log);
+    count_pack(log);
     return 0;
 }
