@@ -544,8 +544,10 @@ int recovery_turn(struct cluster *c, uint64_t now_ns)
     struct recovery *r = c->recovery;
     int e = look_turn(c, now_ns), done;
 
-    if (e < 0 || c->repairing || !state_is_promised(c))
+    if (e < 0 || c->repairing)
         return e;
+    if (!state_is_promised(c))
+        return rewind_prune(c, now_ns);
     assert(c->state.promised > started(c) || c->fenced);
     if (r->rewind.last > 0)
         return rewind_turn(c, now_ns);

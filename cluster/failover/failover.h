@@ -203,5 +203,7 @@ void orphan_forget_new(const char *dir);
  * rewind_turn() may take turns. They return the work done, or a final error. */
 int rewind_begin(struct cluster *c, uint64_t now_ns);
 int rewind_turn(struct cluster *c, uint64_t now_ns);
+/* For a node that runs: undoes a prune that a failover has cut. Returns 0, or a final error. */
+int rewind_prune(struct cluster *c, uint64_t now_ns);
 
 #endif

@@ -12,6 +12,8 @@
  *   this node    | copied | copied | between     | own   | local
  *                first             between       own    last
  *
+ * The cut may also take back a prune that this node has carried out: see rewind_prune().
+ *
  * Thread: the node's, and c->background(), while nothing else changes the log.
  * Errors: a negative errno is final for the node. It waits for the bucket, a key, and room.
  */
@@ -324,4 +326,57 @@ int rewind_turn(struct cluster *c, uint64_t now_ns)
     else if (r->copy == COPY_SEARCH || r->copy == COPY_FETCH)
         recovery_copy_begin(c, r->source, r->target, digest);
     return 1;
+}
+
+/* The directory's note goes first, and forget_write_base() makes one if there is none. */
+static int lower_first(struct cluster *c, uint64_t first)
+{
+    struct cluster_checkpoint *k = calloc(1, sizeof *k);
+    struct forget *f = &c->engine->forget;
+    int e = k != NULL ? tiers_lower_first(c->disk, first) : -ENOMEM;
+
+    assert(!c->engine->checkpoint_writing && first <= cluster_first_index(c));
+    f->archived_told = MIN(f->archived_told, first);
+    if (e == 0 && first < cluster_first_index(c) && (e = forget_read_state(c, k)) == 0) {
+        assert(first <= k->message.index);
+        k->message.archived_first = first;
+        if ((e = forget_write_base(c, k)) == 0)
+            f->archived_first = first;
+    }
+    free(k);
+    begins_set(c, &c->engine->begins, c->engine->begins_entry);
+    atomic_fetch_add_explicit(&c->history_public, 1, memory_order_release);
+    return e;
+}
+
+/* The disk may also be ahead of the log's beginning because it has followed another node's. So
+ * only a node that has caught up since then can tell. The archiver writes the stubs again. */
+int rewind_prune(struct cluster *c, uint64_t now_ns)
+{
+    const struct engine *g = c->engine;
+    const uint64_t first = g->begins.index ?: 1, own = cluster_first_index(c);
+    struct recovery *r = c->recovery;
+    int e;
+
+    assert(!c->repairing);
+    if (own <= first)
+        r->note[0] = '\0';
+    if (!c->raft_open || MAX(own, c->disk->tiers->archived_first) <= first ||
+        lag_ms(c) == UINT64_MAX || g->forget.removed_elsewhere != 0 || g->checkpoint_writing ||
+        now_ns < r->rewind.again_ns)
+        return 0;
+    r->rewind.again_ns = now_ns + AGAIN_NS;
+    if (own > MAX(first, g->begins.archived + 1)) {
+        cluster_note(r->note, "recovery",
+                     "a failover has taken back a prune, and this node lacks those events: replace "
+                     "it, or run `sluice log prune --before %" PRIu64 "` at a node that has them",
+                     own);
+        return 0;
+    }
+    e = lower_first(c, first);
+    if (e == 0)
+        report_warn("base", "a prune was cut, so the log begins at index %" PRIu64 " again", first);
+    return e == 0 || e == -ENOSPC || e == -EDQUOT
+               ? 0
+               : cluster_fail(c, e, "the log's base: %s", strerror(-e));
 }

@@ -203,11 +203,12 @@ static int find_first(struct disk *d)
     return e;
 }
 
-static int set_first(struct disk *d, uint64_t first, bool create)
+static int set_first(struct disk *d, uint64_t first, bool create, bool lowers)
 {
     char from[SEGMENT_NAME_BYTES], to[SEGMENT_NAME_BYTES];
     int e = find_first(d);
     const uint64_t before = d->tiers->archived_first;
+    const bool moves = lowers ? first < before : first > before;
 
     assert(first > 0);
     if (before == 0 && !create)
@@ -218,13 +219,14 @@ static int set_first(struct disk *d, uint64_t first, bool create)
         e = pack_marker_make(d);
         if (e == 0 && (e = d->ops->open(d, to, true)) >= 0)
             d->ops->close(d, e);
-    } else if (e == 0 && before < first) {
+    } else if (e == 0 && moves) {
         e = d->ops->rename(d, from, to);
     }
-    if (e >= 0 && before < first)
+    if (e >= 0 && moves)
         d->tiers->archived_first = first;
     return e < 0 ? e : d->ops->sync_dir(d);
 }
 
-int tiers_set_first(struct disk *d, uint64_t first) { return set_first(d, first, true); }
-int tiers_raise_first(struct disk *d, uint64_t first) { return set_first(d, first, false); }
+int tiers_set_first(struct disk *d, uint64_t first) { return set_first(d, first, true, false); }
+int tiers_raise_first(struct disk *d, uint64_t first) { return set_first(d, first, false, false); }
+int tiers_lower_first(struct disk *d, uint64_t first) { return set_first(d, first, false, true); }

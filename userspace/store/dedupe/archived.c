@@ -401,8 +401,11 @@ static int find(struct archived *a, bool lists, const struct dedupe_question *q,
 
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret)
 {
-    const bool lists = q->last > a->listed_to || (archived_latest_ns(a) == UINT64_MAX &&
-                                                  clock_monotonic_ns() >= a->listed_ns + RELIST_NS);
+    /* A failover may take back a prune. */
+    const bool is_partial = archived_latest_ns(a) == UINT64_MAX || a->spans->n == 0 ||
+                            MAX(q->first, 1) < a->spans->at[0].segment.first;
+    const bool lists =
+        q->last > a->listed_to || (is_partial && clock_monotonic_ns() >= a->listed_ns + RELIST_NS);
     int e = find(a, lists, q, ret);
 
     if (e == -ENOENT) /* a stub was removed, or replaced by one with other segments */

@@ -1,0 +1,90 @@
+"""test_given_up.py - `failover --dead` cuts what both regions had, and some of it comes back later."""
+import pathlib
+
+import pytest
+
+from archive_rig import EAGER, expect_events, freed, send, send_large, well
+from sluice_cluster import Cluster
+from sluice_node import WORK, expect_equal, stored, trade, wait_until
+
+
+def two_regions(name, **settings):
+    c = Cluster(name, 6, tls=False, second_region=4, **settings)
+    c.start()
+    c.init()
+    return c
+
+
+def with_archive(name):
+    bucket = pathlib.Path(WORK, name + "-bucket")
+    return two_regions(name, **{**EAGER, "archive__remove_after_s": 3600}, archive__url=str(bucket)), bucket
+
+
+def kill(c):
+    for node in c.running():
+        node.kill()
+
+
+def launch(*nodes):
+    for node in nodes:
+        node.launch()
+    for node in nodes:
+        wait_until(node.answers, "it answers")
+
+
+def fail_over(c):
+    """To node 6. Region 1 then rejoins."""
+    launch(c[6], c.member(7), c.member(8))
+    c[6].insist("cluster", "failover", "--to", "2", "--yes", "--dead", "4", "5", c[7].place, c[8].place)
+    launch(c[1], c[2], c[3])
+
+
+def count(node):
+    return node.cli("query", "--count", "--barrier", code=None).stdout
+
+
+def files(node, pattern):
+    return list(pathlib.Path(node.data, "log").glob(pattern))
+
+
+@pytest.mark.parametrize("frees_more", [False, True])
+def test_prune_of_archived_events(frees_more):
+    """a node has the archived events again whose prune was cut, also if its base has noted that prune"""
+    c, _ = with_archive("unpruned-%d" % frees_more)
+    old = [trade("old", b"%d" % i) for i in range(200)]
+    freed(c[6], stored(c.leader().port, old).index)
+    freed(c[6], first := send(c.leader(), "kept"))
+    freed(c[6], send(c.leader(), "last"))
+    c[6].stop()
+    c.leader().insist("log", "prune", "--before", str(first), "--yes")
+    wait_until(lambda: files(c[1], "%016x.archived" % first), "node 1 has noted the prune")
+    if frees_more:
+        freed(c[1], send(c.leader(), "cut"))
+    kill(c)
+    fail_over(c)
+    for node in c[6], c[1]:
+        wait_until(lambda: count(node) == b"600\n", "node %d has all events" % node.number)
+    expect_events(c[1], "old")
+    c[6].insist("cluster", "switchover", "--to", "1")
+    c[1].insist("cluster", "transfer", "1")
+    expect_equal(stored(c[1].port, old).duplicates, 200, "duplicates")
+    c.stop()
+
+
+def test_prune_without_archive():
+    """a node that has removed the events of a prune that was cut says so, until the cluster prunes them again"""
+    def lacks():
+        return any("taken back a prune" in note for note in c[1].status().notes)
+    c = two_regions("removed", log__segment_age_s_max=1)
+    first = send_large(c.leader(), "old", 20)
+    c.together()
+    c[6].stop()
+    c.leader().insist("log", "prune", "--before", str(first), "--yes")
+    wait_until(lambda: files(c[1], "base"), "node 1 has removed a segment")
+    kill(c)
+    fail_over(c)
+    wait_until(lacks, "node 1 says what it lacks")
+    wait_until(lambda: "taken back a prune" in str(c[6].cluster_status().get("problems")), "it is a problem")
+    c[6].insist("log", "prune", "--before", str(first), "--yes")
+    wait_until(lambda: not lacks(), "node 1 lacks nothing")
+    c.stop()
