@@ -12,6 +12,7 @@
 #include "cluster/disk/base.h"
 #include "cluster/disk/stub.h"
 #include "cluster/node/stub_loan.h"
+#include "cluster/snapshot/epoch_end.h"
 
 struct match {
     struct archiver *a;
@@ -261,20 +262,40 @@ static int read_unless_cut(void *arg, void *buf, size_t bytes, uint64_t offset)
     return byte_source_read(&r->source, buf, bytes, offset);
 }
 
+/* A pack of cut records may return when no node has the records to compare it with. But it reaches
+ * beyond the end of its epoch in this log, which even a base knows. Returns -EXDEV for it. */
+static int check_epoch(struct archiver *a, struct disk *d, struct object_reader *r)
+{
+    const uint64_t epoch = r->pack->range.last_term >> CLUSTER_EPOCH_SHIFT;
+    const uint64_t commit = cluster_commit_index(a->cluster);
+    struct cluster_tiers t;
+    struct epoch_end end;
+    int e;
+
+    if (commit == 0 || cluster_tiers(a->cluster, &t) < 0 || epoch >= t.epoch)
+        return 0;
+    e = epoch_end_find(d, epoch, commit, &end);
+    if (e == 0 && (end.next <= r->pack->range.last || (end.epoch_last ?: epoch) != epoch))
+        return FAIL(r->call, -EXDEV, "a failover has cut the records of %s", r->object.name);
+    return e == 0 || e == -EAGAIN /* the epoch has not ended here */
+               ? 0
+               : FAIL(r->call, -EAGAIN, "the log cannot be read now: %s", tiers_strerror(e));
+}
+
 static int write_stub(struct archiver *a, struct bucket *b, struct bucket_call *call,
                       const struct catalog_object *o, uint64_t fetched_until_s,
                       struct stub_source source)
 {
     char locator[STUB_LOCATOR_BYTES];
     struct object_reader r;
-    struct disk *d;
+    struct disk *d = NULL;
     int e = object_open(&r, b, call, a->access->ring, o);
 
     source.r = &r;
     if (e == 0 && fetched_until_s != 0)
         e = object_load(&r) ?: object_verify(&r, UINT64_MAX);
     e = e ?: locator_write(locator, sizeof locator, b, call, &r.object, fetched_until_s);
-    e = e ?: archiver_open_log(a, call, &d);
+    e = e ?: archiver_open_log(a, call, &d) ?: check_epoch(a, d, &r);
     if (e == 0) {
         const struct byte_source from = { read_unless_cut, &source, r.source.bytes, r.source.name };
 
@@ -287,10 +308,11 @@ static int write_stub(struct archiver *a, struct bucket *b, struct bucket_call *
             e = stub_write(d, r.pack, &from, locator);
         a->stubs_from = MIN(a->stubs_from, r.pack->range.first);
         pthread_mutex_unlock(&a->stub_lock);
-        d->ops->fini(d);
         if (e < 0 && r.error == 0)
             FAIL(call, e, "cannot write the stub of %s: %s", r.object.name, strerror(-e));
     }
+    if (d != NULL)
+        d->ops->fini(d);
     object_close(&r);
     return e;
 }
