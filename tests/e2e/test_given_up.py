@@ -88,3 +88,40 @@ def test_prune_without_archive():
     c[6].insist("log", "prune", "--before", str(first), "--yes")
     wait_until(lambda: not lacks(), "node 1 lacks nothing")
     c.stop()
+
+
+def test_cut_pack_returns():
+    """a verified pack of cut records that was away during the failover gets a mark, and no stub"""
+    c, bucket = with_archive("returned")
+    freed(c[6], send(c.leader(), "kept"))
+    c[6].stop()
+    for n in 1, 2, 3:  # they keep their records, so that they rejoin without the pack
+        pathlib.Path(c[n].data, "log/stub.tmp").mkdir()
+    freed(c[4], cut := send_large(c.leader(), "cut", 12))
+    kill(c)
+    for n in 1, 2, 3:
+        pathlib.Path(c[n].data, "log/stub.tmp").rmdir()
+    away = {p: p.read_bytes() for p in [*bucket.glob("packs/0*"), *bucket.glob("catalog/0*")]
+            if int(p.name.split("-")[4][1:]) > 200}  # the events since record 1
+    for p in away:
+        p.unlink()
+    fail_over(c)
+    freed(c[6], send(c[6], "new"))
+    last = max(cut, *(int(p.name.split("-")[1]) for p in away))
+    for n in range(last):
+        index = send(c[6], "later-%d" % n, 1)
+    for node in c.running():
+        freed(node, index)
+    kill(c)
+    for p, data in away.items():
+        p.write_bytes(data)
+    launch(c[6], c[7], c[8], c[1], c[2], c[3])
+    freed(c[6], send(c.leader(), "last"))
+    wait_until(lambda: count(c[6]), "node 6 answers")
+    expect_equal(c[6].cli("query", "--source", "cut", "--count").stdout, b"0\n", "cut events")
+    wait_until(lambda: list(bucket.glob("catalog/*.cut")), "the pack is marked")
+    well(c[6])
+    expect_events(c[6], "new")
+    for where in [], ["--dir", str(bucket)]:
+        expect_equal(int(c[6].cli("query", *where, "--count").stdout), 600 + last, "the events")
+    c.stop()

@@ -315,6 +315,17 @@ static int verify(struct archiver *a, const struct catalog_object *o)
     return e < 0 ? e : 0;
 }
 
+/* So may one that was verified before the cut. */
+static int stub(struct archiver *a, const struct catalog_object *o)
+{
+    const int e = archiver_write_stub(a, a->bucket, &a->call, o, 0);
+
+    if (e != -EXDEV)
+        return e;
+    atomic_store(&a->is_stale, true);
+    return archiver_mark_if_cut(a, o, a->fence.epoch);
+}
+
 /* Returns the seconds after which a step that cannot be taken now is repeated, 0, or an error. */
 static int64_t run_step(struct archiver *a, const struct archive_action *action)
 {
@@ -329,7 +340,7 @@ static int64_t run_step(struct archiver *a, const struct archive_action *action)
     if (action->step == ARCHIVE_RECORD)
         return record(a, o);
     if (action->step == ARCHIVE_STUB)
-        return archiver_write_stub(a, a->bucket, &a->call, o, 0);
+        return stub(a, o);
     if (action->step == ARCHIVE_REMOVE) /* a short list may not show that it is gone */
         return archiver_remove(a, o) ?: LATER_S;
     if (action->step == ARCHIVE_BRING_BACK)
