@@ -10,16 +10,18 @@
 #include <errno.h>
 #include <string.h>
 
+/* The index goes last: who writes one later sees that its segment is gone, and removes it. */
 static int remove_segment(struct disk *d, const struct segment *s)
 {
     char name[SEGMENT_NAME_BYTES];
-    int e = segment_index_remove(s, d);
+    int e;
 
     assert(s->first > 0);
     segment_name(s, name);
-    if (e >= 0)
-        e = d->ops->remove(d, name);
-    return e == -ENOENT ? 0 : e;
+    e = d->ops->remove(d, name);
+    if (e == 0 || e == -ENOENT)
+        e = segment_index_remove(s, d);
+    return e < 0 ? e : 0;
 }
 
 uint64_t log_segment_end(const struct log *l, uint64_t index)

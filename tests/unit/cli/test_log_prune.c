@@ -140,6 +140,33 @@ static void whole_segments_go_and_the_log_continues(void **state)
     assert_int_equal(log_truncate(t.log, 10), -EINVAL);
 }
 
+static const struct disk_ops *real_ops;
+static char late_index[SEGMENT_NAME_BYTES];
+
+static int remove_after_indexer(struct disk *d, const char *name)
+{
+    struct segment s;
+
+    if (segment_parse_name(name, &s) == 1) {
+        segment_index_name(&s, late_index);
+        test_disk_put(d, late_index, "index", 5);
+    }
+    return real_ops->remove(d, name);
+}
+
+static void an_index_of_the_last_moment_goes_with_its_segment(void **state)
+{
+    static struct disk_ops ops;
+
+    assert_int_equal(write_base(5), 0);
+    ops = *(real_ops = t.disk->ops);
+    ops.remove = remove_after_indexer;
+    t.disk->ops = &ops;
+    assert_int_equal(log_prune(t.log, &t.at[5]), 1);
+    t.disk->ops = real_ops;
+    assert_true(late_index[0] != '\0' && test_disk_bytes(t.disk, late_index, NULL) == NULL);
+}
+
 /* Returns false when the power was not cut any more. */
 static bool cut_at(uint64_t at, uint64_t seed)
 {
@@ -355,6 +382,7 @@ int main(void)
 #define test(name) cmocka_unit_test_setup_teardown(name, begin, end)
     const struct CMUnitTest tests[] = {
         test(whole_segments_go_and_the_log_continues),
+        test(an_index_of_the_last_moment_goes_with_its_segment),
         test(no_power_cut_loses_a_record_that_is_kept),
         test(a_full_disk_at_any_operation_keeps_a_base),
         test(one_rotten_copy_of_the_base_is_enough),

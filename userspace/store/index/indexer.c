@@ -408,13 +408,18 @@ static const struct job_kind index_job = {
     .step = step,
 };
 
-/* After a crash, such a file would outlive its segment, with copies of its events. */
-static void remove_unfinished(const char *path)
+/* After a crash, an index or its draft would outlive its segment, with copies of its events. */
+static void remove_left_over(const char *path)
 {
     DIR *d = opendir(path);
 
     for (const struct dirent *f; d != NULL && (f = readdir(d)) != NULL;) {
-        if (strcmp(strchrnul(f->d_name, '.'), ".idx.tmp") == 0)
+        const char *end = strchrnul(f->d_name, '.');
+        char segment[sizeof f->d_name + 4];
+
+        snprintf(segment, sizeof segment, "%.*s.seg", (int)(end - f->d_name), f->d_name);
+        if (strcmp(end, ".idx.tmp") == 0 ||
+            (strcmp(end, ".idx") == 0 && faccessat(dirfd(d), segment, F_OK, 0) < 0))
             (void)file_remove(dirfd(d), f->d_name);
     }
     if (d != NULL)
@@ -435,7 +440,7 @@ int indexer_start(struct indexer **ret, const char *dir)
         free(x);
         return e;
     }
-    remove_unfinished(dir);
+    remove_left_over(dir);
     e = job_start(&x->job, &index_job, x);
     if (e < 0) {
         close(x->dir);
