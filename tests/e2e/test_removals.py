@@ -32,3 +32,52 @@ def test_index_without_segment():
     index.write_bytes(data)
     with node:
         expect(not index.exists(), "the index outlives its segment")
+
+
+def tree_waits(name):
+    """Returns a running node whose tree needs events from a bucket that is away, and its last checkpoint."""
+    node, bucket = with_archive(name, **SIGNING)
+    with node:
+        send(node, "signed", 20)
+        old = checkpoint(node, 20)
+    node.configure({**node.keys, "audit.sign_interval_s": 0})
+    with node:
+        freed(node, send(node, "unsigned", 20))
+    bucket.rename(bucket.with_suffix(".away"))
+    node.configure({**node.keys, "audit.sign_interval_s": 1})
+    node.start()
+    return node, bucket, old
+
+
+def test_tree_waits():
+    """a prune that would end the signed tree is refused until the bucket is back"""
+    node, bucket, old = tree_waits("waiting")
+    first = send(node, "kept", 20)
+    said = node.cli("log", "prune", "--before", str(first), "--yes", code=4).stderr
+    expect(b"would end signing" in said, said)
+    bucket.with_suffix(".away").rename(bucket)
+    checkpoint(node, 60)
+    prune(node, first)
+    send(node, "new", 20)
+    node.cli("audit", "consistent", old, checkpoint(node, 80), "--key", keys(node))
+    node.stop()
+
+
+def test_tree_is_given_up():
+    """that prune is carried out if the tree is switched off"""
+    node, _, _ = tree_waits("unwanted")
+    node.set("audit.tree", "off")
+    prune(node, send(node, "kept", 20))
+    node.stop()
+
+
+def test_tree_and_full_disk():
+    """on a full disk, it is carried out with a warning"""
+    node, _, _ = tree_waits("full")
+    first = send(node, "kept", 20)
+    node.stop()
+    node.configure({**node.keys, "log.disk_free_bytes_min": "1024GiB"})
+    with node, node.stream() as s:
+        wait_until(lambda: s.batch([trade("more", os.urandom(60)) for _ in range(400)]).refused, "the disk is full")
+        prune(node, first)
+        node.heard("tree_overtaken")

@@ -25,17 +25,22 @@ struct making {
     char text[PROOF_BYTES_MAX];
 };
 
-void pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
+bool pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
                             sluice_v1_Begins *b)
 {
     uint8_t bytes[FRONTIER_BYTES_MAX];
     struct frontier f;
-    const bool has = pipeline_wants_tree(p) != SETTINGS_PACKS_OFF &&
-                     tree_reach(p->tree, log, b->index - 1, &f) == 0;
+    struct note newest;
+    const bool is_on = pipeline_wants_tree(p) != SETTINGS_PACKS_OFF;
+    const bool has = is_on && tree_reach(p->tree, log, b->index - 1, &f) == 0;
     const size_t n = has ? frontier_encode(&f, bytes) : 0;
 
     b->frontier.size = n <= sizeof b->frontier.bytes ? (pb_size_t)n : 0;
     memcpy(b->frontier.bytes, bytes, b->frontier.size);
+    /* The tree also goes on if it is past these records, or from a checkpoint that is. */
+    return has || !is_on || (tree_now(p->tree, &f) == 0 && f.index + 1 >= b->index) ||
+           signed_newest(p->config->data.dir, &newest) == -ENOENT ||
+           (tree_find_stated(p->tree, log, UINT64_MAX, &f) != 0 && f.index + 1 >= b->index);
 }
 
 static int read_event(const struct record_source *log, const sluice_v1_GetRequest *r,

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text.h"
+#include "base/text_fault.h"
 #include "cluster/node/packer_limits.h"
 #include "config/settings/settings_spelling.h"
 #include "daemon/state/operate.h"
@@ -230,18 +231,27 @@ int retention_plan(struct pipeline *p, struct retention_turn *t)
     return e;
 }
 
-int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
+int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b, bool wants_room,
                           char sentence[LOG_ERROR_BYTES])
 {
     struct committed *committed;
+    bool ends_tree = false;
 
     if (b->index != 0 && committed_open_shared(&committed, p->cluster, p->store, p->log_dir) == 0) {
         const struct record_source log = committed_source(committed, pipeline_type_names, p);
 
         position_note_last_event(&log, b);
-        pipeline_note_frontier(p, &log, b);
+        ends_tree = !pipeline_note_frontier(p, &log, b);
         committed_close(committed);
     }
+    if (ends_tree && !wants_room && !retention_ask_disks(p, &(struct plan_facts){ 0 }))
+        return text_fail(
+            sentence, LOG_ERROR_BYTES, -EPERM,
+            "this would end signing, because the job `tree` has not read these events: "
+            "let it catch up (see `sluice status`), or first set audit.tree to off");
+    if (ends_tree)
+        report_error("tree_overtaken", "for want of room, events are removed that the tree has not "
+                                       "read, so signing may end: see docs/audit.md");
     return cluster_begins(p->cluster, epoch, b, sentence);
 }
 
@@ -403,7 +413,7 @@ static int begin(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
     int64_t index;
 
     pipeline_actor(p, asker, b->actor, sizeof b->actor);
-    index = retention_propose(p, epoch, b, sentence);
+    index = retention_propose(p, epoch, b, false, sentence);
     if (index < 0)
         return refuse(error, (int)index, "%.*s", (int)ADMIN_ERROR_BYTES - 1,
                       sentence[0] != '\0' ? sentence : strerror((int)-index));

@@ -50,7 +50,7 @@ static int carry_out(struct pipeline *p, const struct retention_turn *t, uint64_
     snprintf(b.actor, sizeof b.actor, "node %" PRIu32, p->config->node.id);
     snprintf(b.reason, sizeof b.reason, "%s", reason);
     (void)log_holds_allow(&p->consumers, b.index, names, sizeof names);
-    result = retention_propose(p, t->cluster.epoch, &b, sentence);
+    result = retention_propose(p, t->cluster.epoch, &b, names[0] != '\0', sentence);
     if (result < 0)
         return job_fail(j, result == -EAGAIN ? -EBUSY : (int)result, "%s",
                         sentence[0] != '\0' ? sentence : strerror((int)-result));

@@ -82,8 +82,9 @@ struct retention_turn {
 int retention_plan(struct pipeline *p, struct retention_turn *ret);
 /* Adds the members' disks to the facts, and returns whether one is full. */
 bool retention_ask_disks(struct pipeline *p, struct plan_facts *f);
-/* Completes the entry, and returns as cluster_begins(). */
-int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b,
+/* Completes the entry, and returns as cluster_begins(). Unless it is for want of room, it refuses a
+ * beginning that would end signing. */
+int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b, bool wants_room,
                           char sentence[LOG_ERROR_BYTES]);
 void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 
@@ -92,8 +93,9 @@ void retention_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 uint64_t pipeline_disk_full_s(struct pipeline *p, uint64_t free_bytes);
 void pipeline_archive_status(struct pipeline *p, sluice_v1_StatusResponse *r);
 
-/* operate_proof.c: adds the tree's frontier to a new beginning, if known. */
-void pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
+/* operate_proof.c: adds the tree's frontier to a new beginning, if known. Returns false if the
+ * signed tree would end there. */
+bool pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
                             sluice_v1_Begins *b);
 
 /* operate_gaps.c: its parts of status, of the ledger and of admin_source. The first one returns
