@@ -34,7 +34,13 @@ static int on_read(void *arg, const char *locator, void *buf, size_t bytes, uint
         return archive_rig.is_away ? -EREMOTEIO : -EINPROGRESS;
     archive_rig.downloads++;
     memcpy(buf, archive_rig.object[strtoul(locator, NULL, 10)].data + offset, bytes);
+    *(uint8_t *)buf ^= archive_rig.is_garbled;
     return 0;
+}
+
+static void on_refused(void *arg, const char *locator, uint64_t offset)
+{
+    archive_rig.is_garbled = false;
 }
 
 static int on_describe(void *arg, int dir, const struct sealed_segment *s, struct pack_writer *w)
@@ -56,7 +62,8 @@ void archive_rig_end(void)
 void archive_rig_begin(void)
 {
     archive_rig_end();
-    tiers_set_access(&(struct tiers_access){ .read = on_read, .describe = on_describe });
+    tiers_set_access(
+        &(struct tiers_access){ .read = on_read, .refused = on_refused, .describe = on_describe });
 }
 
 struct entry archive_rig_add(struct event_log *l, const uint8_t *event, size_t bytes)

@@ -13,8 +13,9 @@
 
 extern struct archive_rig {
     bool is_away;
-    bool is_slow; /* readers that do not wait get -EINPROGRESS */
-    bool is_bare; /* new packs get no sections */
+    bool is_slow;    /* readers that do not wait get -EINPROGRESS */
+    bool is_bare;    /* new packs get no sections */
+    bool is_garbled; /* in a cache, until a reader refuses it */
     uint64_t downloads;
     struct buffer *object;
     size_t objects, room;

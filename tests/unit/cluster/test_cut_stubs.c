@@ -198,6 +198,16 @@ static void records_after_a_cut_stub_are_an_error_until_they_have_one(void **sta
     assert_true(is_known(&node.event[KEPT], base) < 0);
 }
 
+static void a_frame_that_is_garbled_only_in_the_cache_fails_no_reader(void **state)
+{
+    struct log_record r;
+    const void *payload;
+
+    archive_rig.is_garbled = true;
+    assert_int_equal(log_reader_get(reader, 1, NULL, LOG_RECORD_BYTES_MAX, &r, &payload), 0);
+    assert_false(archive_rig.is_garbled);
+}
+
 /* Packs the segment that the node has freed. */
 static int pack_first(uint64_t *ret_last)
 {
@@ -274,6 +284,7 @@ int main(void)
         CUT_TEST(the_next_stub_has_the_records_that_took_the_place_of_the_cut_ones),
         CUT_TEST(a_longer_stub_takes_over_from_one_that_was_cut),
         CUT_TEST(records_after_a_cut_stub_are_an_error_until_they_have_one),
+        CUT_TEST(a_frame_that_is_garbled_only_in_the_cache_fails_no_reader),
         CUT_TEST(a_cut_segment_is_not_copied_into_another_pack),
         CUT_TEST(a_segment_that_reaches_into_the_next_one_is_copied_whole),
         cmocka_unit_test(what_was_to_be_freed_before_a_cut_is_not_freed_after_it),
