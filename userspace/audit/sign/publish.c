@@ -426,15 +426,20 @@ static int check_keys(struct publisher *p, struct checker *c)
     return e;
 }
 
-/* Goes backwards. A checkpoint of both regions may also be there with its first signature alone. */
+/* Goes backwards. A checkpoint of both regions may also be there with its first signature alone.
+ * Its span may lie beside the way of a new node, but a drill reads that one, too. */
 static void check_checkpoints(struct publisher *p, struct checker *c)
 {
+    char span[SPAN_NAME_BYTES];
     struct note *n = &c->note;
     int e = 0;
 
     for (unsigned i = 0; e == 0 && i < CHECKED; i++) {
         e = signed_before(p->config->config->data.dir, p->check_index ?: UINT64_MAX, n);
         p->check_index = e == 0 ? n->index : 0;
+        if (e == 0 && has_span(p, n->size / TILE_LEAVES) > 0 &&
+            tree_span_name(p->config->tree, n->size / TILE_LEAVES, span) == 0)
+            (void)publish_mend_span(p->config, &p->call, span, &(uint64_t){ 0 });
         for (; e == 0 && note_signers(n) > 0; n->by[note_signers(n) - 1].node = 0) {
             struct bucket_object o = object_of(n);
 
