@@ -81,3 +81,39 @@ def test_tree_and_full_disk():
         wait_until(lambda: s.batch([trade("more", os.urandom(60)) for _ in range(400)]).refused, "the disk is full")
         prune(node, first)
         node.heard("tree_overtaken")
+
+
+def two_packs(name):
+    """Returns a stopped node, its bucket, and a record of the second pack."""
+    node, bucket = with_archive(name, archive__remove_after_s=DAY_S)
+    with node:
+        freed(node, send(node, "one"))
+        freed(node, second := send(node, "two"))
+    return node, bucket, second
+
+
+def mark_of(bucket):
+    return wait_until(lambda: list(bucket.glob("catalog/%020d-*-c0.gone" % 1)), "the first pack is marked")[0]
+
+
+def test_slow_clock():
+    """a mark is not older than the log's last record"""
+    begun_s = int(time.time())
+    node, bucket, second = two_packs("slow")
+    node.start(wrong_clock(-2 * DAY_S))
+    prune(node, second)
+    expect(int(json.loads(mark_of(bucket).read_text())["since"]) >= begun_s, "the mark has the slow clock's date")
+    node.stop()
+
+
+def test_fast_clock():
+    """a node that starts with a fast clock removes nothing at once"""
+    node, bucket, second = two_packs("fast")
+    with node:
+        prune(node, second)
+        mark = mark_of(bucket)
+    node.start(wrong_clock(2 * DAY_S))
+    for source in "three", "four":
+        freed(node, send(node, source))
+    expect(mark.exists(), "the pack is removed")
+    node.stop()

@@ -12,6 +12,7 @@
 
 #define LOCKED_RETRY_S 3600u
 #define DISPUTE_NS     (60 * NS_PER_S) /* two clocks may differ a little for ever */
+#define START_S        3600u /* a machine may start with a wrong clock, which is set later */
 
 static void note_file(struct archiver *a, struct catalog_object *o, enum catalog_file file,
                       bool has)
@@ -28,6 +29,7 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
 {
     const uint64_t delay_s = a->config->archive.remove_after_s;
     const uint64_t own_s = job_unix_ns(&a->job) / NS_PER_S;
+    const uint64_t up_s = (job_now_ns(&a->job) - a->started_ns) / NS_PER_S;
     struct cluster_status status;
     uint64_t cluster_s, now_s, since_s = 0;
     int e = 0;
@@ -48,7 +50,7 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
         if (a->disputed_ns != 0 && a->facts.now_ns < a->disputed_ns + DISPUTE_NS && delay_s > 0)
             return 1;
         since_s = MAX(own_s, a->disputed_ns != 0 ? status.latest_ns / NS_PER_S : 0);
-        since_s = MAX(since_s, cluster_s);
+        since_s = MAX(since_s, MAX(cluster_s, status.last_time_ns / NS_PER_S));
         e = catalog_write_gone(a->bucket, &a->call, o, since_s);
     }
     if (e < 0)
@@ -57,9 +59,9 @@ static int64_t mark(struct archiver *a, struct catalog_object *o)
 #ifdef PLANT_REMOVED_AT_ONCE
     return 0;
 #endif
-    return delay_s == 0 || since_s + delay_s <= now_s
-               ? 0
-               : (int64_t)MIN(since_s + delay_s - now_s, delay_s);
+    if (since_s + delay_s > now_s)
+        return (int64_t)MIN(since_s + delay_s - now_s, delay_s);
+    return MAX((int64_t)MIN(delay_s, START_S) - (int64_t)up_s, 0);
 }
 
 /* The pack goes first: a lock may refuse that, and then its entry is still needed. */
