@@ -419,6 +419,7 @@ void machine_run(struct sim_node *n)
             n->durable = 0;
         }
     } while (e > 0);
+    retention_check_reader(n);
     if (!machine_check(n, e))
         return;
     check_opened(n);

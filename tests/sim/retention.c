@@ -16,6 +16,8 @@
 #include <sys/param.h>
 
 #include "cluster/disk/base.h"
+#include "cluster/disk/packed.h"
+#include "store/follow/committed.h"
 
 /* --- the leader is told ----------------------------------------------------------------------- */
 
@@ -235,4 +237,54 @@ void retention_check(struct sim_node *n, uint64_t applied)
         violation("node %u lets the log begin at %" PRIu64 " after entry %" PRIu64
                   "; the log says at %" PRIu64,
                   number_of(n), (uint64_t)n->c->engine->begins.index, at, retention_at(h, at));
+}
+
+/* --- a reader while its node takes another's base --------------------------------------------- */
+
+/* A reader closes removed files once a second, so jobs seldom have one open at the right moment.
+ * This one reads right before, and goes on right after. It need not come to an entry that was
+ * never committed, which the removed files seldom have. */
+static struct committed *reader;
+static uint64_t reader_index;
+
+static struct committed *open_reader(struct sim_node *n)
+{
+    struct committed *c;
+
+    if (committed_open(&c, n->c, n->store, n->log_dir) < 0)
+        violation("no memory");
+    return c;
+}
+
+static bool reads(struct committed *c, uint64_t index)
+{
+    return committed_get(c, index, &(struct log_record){ 0 }, &(const void *){ NULL }) == 0;
+}
+
+WRAP(forget_write_base);
+int __wrap_forget_write_base(struct cluster *c, struct cluster_checkpoint *k)
+{
+    if (reader == NULL && cluster_commit_index(c) > c->config.log.base.index) {
+        reader = open_reader(c->environment.arg);
+        (void)reads(reader, reader_index = c->config.log.base.index + 1);
+    }
+    return __real_forget_write_base(c, k);
+}
+
+/* It must get no more than a new one. Both lack the bucket, whose requests would change the run. */
+void retention_check_reader(struct sim_node *n)
+{
+    struct committed *fresh;
+
+    if (reader == NULL)
+        return;
+    tiers_set_access(&(struct tiers_access){ .ring = packed_access()->ring });
+    fresh = open_reader(n);
+    if (!loss_has_failed(n) && reads(reader, reader_index + 1) && !reads(fresh, reader_index + 1))
+        violation("node %u reads entry %" PRIu64 " from a file that a base has replaced",
+                  number_of(n), reader_index + 1);
+    committed_close(fresh);
+    committed_close(reader);
+    reader = NULL;
+    archive_enter(n);
 }

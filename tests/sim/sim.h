@@ -499,6 +499,7 @@ void rule_checks_delivered(struct applied *a, uint64_t placed, uint32_t slot);
 /* retention.c */
 void retention_send(struct sim_node *leader);
 bool retention_may_move(const struct sim_node *leader);
+void retention_check_reader(struct sim_node *n); /* after its turns */
 bool retention_may_rot(const struct sim_node *n);
 /* Before a turn: the disk may fail while the node writes a new base. */
 void retention_fault(struct sim_node *n);
