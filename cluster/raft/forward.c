@@ -519,13 +519,13 @@ uint64_t forward_deadline_ns(const struct cluster *c, uint64_t now_ns)
     for (const struct block *b = c->engine->answers; b != NULL; b = b->next) {
         if (b->wait_index <= c->applied_index || (leads && !forward_waits(b)))
             continue;
+        if (!forward_waits(b))
+            leader = 0; /* see send_waiting() */
         if (!forward_waits(b) && b->index > log_persisted_index(c->log))
             continue; /* it cannot be given up before its write has ended, and that wakes */
         due = give_up_ns(c, b);
         if (due < at)
             at = due;
-        if (!forward_waits(b))
-            leader = 0; /* see send_waiting() */
         alone = forward_waits(b) && goes_alone(c, b);
         if (alone ? to == 0 : leader == 0 || place++ >= CLUSTER_FORWARD_WINDOW)
             continue;
