@@ -356,6 +356,9 @@ enum cluster_state {
     CLUSTER_STOPPED
 };
 
+/* The note of a node that has removed events which its log has again. */
+#define CLUSTER_NOTE_UNPRUNED "a failover has taken back a prune"
+
 struct cluster_status {
     enum cluster_state state;
     uint64_t term, epoch, first_index, last_index, persisted_index, commit_index, applied_index;

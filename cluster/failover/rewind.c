@@ -368,8 +368,9 @@ int rewind_prune(struct cluster *c, uint64_t now_ns)
     r->rewind.again_ns = now_ns + AGAIN_NS;
     if (own > MAX(first, g->begins.archived + 1)) {
         cluster_note(r->note, "recovery",
-                     "a failover has taken back a prune, and this node lacks those events: replace "
-                     "it, or run `sluice log prune --before %" PRIu64 "` at a node that has them",
+                     CLUSTER_NOTE_UNPRUNED ", and this node has removed those events, so it "
+                                           "asks the leader to prune before index %" PRIu64
+                                           " again",
                      own);
         return 0;
     }

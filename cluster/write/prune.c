@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
-/* The index goes last: who writes one later sees that its segment is gone, and removes it. */
+/* The index goes last: a later writer of it sees that the segment is gone, and removes it. */
 static int remove_segment(struct disk *d, const struct segment *s)
 {
     char name[SEGMENT_NAME_BYTES];

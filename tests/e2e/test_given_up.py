@@ -3,9 +3,9 @@ import pathlib
 
 import pytest
 
-from archive_rig import EAGER, expect_events, freed, send, send_large, well
+from archive_rig import EAGER, LARGE, expect_events, freed, send, send_large, well
 from sluice_cluster import Cluster
-from sluice_node import WORK, expect_equal, stored, trade, wait_until
+from sluice_node import WORK, expect, expect_equal, stored, trade, wait_until
 
 
 def two_regions(name, **settings):
@@ -72,9 +72,7 @@ def test_prune_of_archived_events(frees_more):
 
 
 def test_prune_without_archive():
-    """a node that has removed the events of a prune that was cut says so, until the cluster prunes them again"""
-    def lacks():
-        return any("taken back a prune" in note for note in c[1].status().notes)
+    """a node that has removed the events of a prune that was cut has the cluster repeat it"""
     c = two_regions("removed", log__segment_age_s_max=1)
     first = send_large(c.leader(), "old", 20)
     c.together()
@@ -83,10 +81,10 @@ def test_prune_without_archive():
     wait_until(lambda: files(c[1], "base"), "node 1 has removed a segment")
     kill(c)
     fail_over(c)
-    wait_until(lacks, "node 1 says what it lacks")
-    wait_until(lambda: "taken back a prune" in str(c[6].cluster_status().get("problems")), "it is a problem")
-    c[6].insist("log", "prune", "--before", str(first), "--yes")
-    wait_until(lambda: not lacks(), "node 1 lacks nothing")
+    c[1].heard("taken back a prune")
+    wait_until(lambda: count(c[1]) == count(c[6]) != b"", "both nodes have the same events")
+    expect(LARGE <= int(count(c[6])) < 20 * LARGE, "the cluster has pruned, and no further than before")
+    wait_until(lambda: "taken back a prune" not in str(c[1].status().notes), "node 1 lacks nothing")
     c.stop()
 
 

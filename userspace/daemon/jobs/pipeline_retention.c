@@ -102,6 +102,21 @@ static int take_turn(struct pipeline *p, struct job *j)
     return first > t.first ? 1 : job_fail(j, -EAGAIN, "retention waits for: %s", names);
 }
 
+/* Both regions had agreed to that prune. Without it, this node would hide events that others show,
+ * and as the leader store them twice. */
+static int repeat_prune(struct pipeline *p, uint64_t epoch, struct job *j)
+{
+    sluice_v1_Begins b = { .index = cluster_first_index(p->cluster),
+                           .reason = "a failover had taken it back" };
+    char sentence[LOG_ERROR_BYTES] = "";
+    int64_t result;
+
+    snprintf(b.actor, sizeof b.actor, "node %" PRIu32, p->config->node.id);
+    result = retention_propose(p, epoch, &b, false, sentence);
+    job_due(j, job_now_ns(j) + FULL_DISK_S * NS_PER_S);
+    return result < 0 ? job_fail(j, -EAGAIN, "%s", sentence) : 0;
+}
+
 static int retention_step(void *arg, struct job *j)
 {
     struct pipeline *p = arg;
@@ -123,6 +138,8 @@ static int retention_step(void *arg, struct job *j)
         job_due(j, job_now_ns(j) + NS_PER_S);
         return 0;
     }
+    if (strstr(c.note, CLUSTER_NOTE_UNPRUNED) != NULL)
+        return repeat_prune(p, c.epoch, j);
     if (job_now_ns(j) >= p->retain_ns || settings != p->retained_settings) {
         p->retain_ns = 0;
         if ((e = take_turn(p, j)) != 0)

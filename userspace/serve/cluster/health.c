@@ -11,6 +11,7 @@
 
 #include "base/output/bytes_text.h"
 #include "base/date.h"
+#include "cluster/cluster.h"
 #include "serve/cluster/state.h"
 
 #define CERTIFICATE_DAYS_NOTE 30
@@ -61,7 +62,7 @@ static void judge_epochs(const sluice_v1_ClusterStatusResponse *s, const struct 
             problem_of_node(to, PROBLEM_EPOCH, n->node,
                             "node %" PRIu32 " is in epoch %" PRIu64 ", and the leader in %" PRIu64,
                             n->node, (uint64_t)n->epoch, (uint64_t)leader->epoch);
-        else if (strstr(n->note, "taken back a prune") != NULL)
+        else if (strstr(n->note, CLUSTER_NOTE_UNPRUNED) != NULL)
             problem_of_node(to, PROBLEM_LOGS_DIFFER, n->node, "node %" PRIu32 ": %.400s", n->node,
                             n->note);
     }
