@@ -69,7 +69,8 @@ static const struct flag flags[] = {
       "the zone of times without one (default: " TIMES_ZONE ")" },
     { "days", "N", FLAG_NUMBER(days, 1, 3650), "with fetch: how long the packs stay (default: 7)" },
     { "wait", NULL, FLAG_BOOL(wait), "with fetch: wait until the store has thawed them" },
-    { "dry-run", NULL, FLAG_BOOL(dry_run), "with accept-loss: only show what would be given up" },
+    { "dry-run", NULL, FLAG_BOOL(dry_run),
+      "with accept-loss: give nothing up; a cached copy is still uploaded" },
     { "yes", NULL, FLAG_BOOL(yes), "with accept-loss: do not ask" },
     { .name = NULL },
 };
