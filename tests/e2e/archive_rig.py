@@ -1,4 +1,5 @@
 """archive_rig.py - what the tests of the archive share: nodes with a bucket, and waiting for their uploads."""
+import contextlib
 import ctypes
 import functools
 import os
@@ -73,6 +74,26 @@ def archived(node, index):
 
 def freed(node, index):
     wait_until(lambda: state(node).first_local_index > index, "record %d has left node %d" % (index, node.number))
+
+
+def consumed(node, index):
+    wait_until(lambda: "overtakes" not in node.json("log", "prune", "--before", str(index + 1), "--dry-run"),
+               "the tree, the signer and the trail of node %d have read record %d" % (node.number, index))
+
+
+@contextlib.contextmanager
+def in_one_pack(node):
+    """Runs a stopped node, and archives what it has written only afterwards. Otherwise a checkpoint may come after the
+    end of its events' segment, and then it stays on the disk until more events come."""
+    keys = node.keys
+    node.configure({**keys, "archive.delay_s_max": 3600})
+    with node:
+        yield
+        last = node.status().last_index
+    node.configure({**keys, "archive.delay_s_max": 1})
+    with node:
+        freed(node, last)
+    node.configure(keys)
 
 
 def problem(node, words):

@@ -8,6 +8,9 @@ import subprocess
 
 from sluice_node import BIN, WORK, Node, expect, free_port, wait_until
 
+# For tests that depend on who leads: on a busy machine, a leader may be silent for longer than the default allows.
+PATIENT = {"peer__election_ms": 1500}
+
 
 class Pki:
     """A CA, and what it signs."""
@@ -92,6 +95,12 @@ class Cluster:
                     continue
             return None
         return wait_until(leads, "a node leads")
+
+    def lead(self, node):
+        """Makes that node the leader, and returns it."""
+        node.insist("cluster", "transfer", str(node.number))
+        wait_until(lambda: self.leader() is node, "node %d leads" % node.number)
+        return node
 
     def healthy(self):
         """Until a node that runs says so; returns its status."""

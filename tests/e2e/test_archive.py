@@ -16,8 +16,8 @@ import pytest
 
 from archive_rig import EAGER, archived, expect_events, freed, in_store, problem, send, state, well
 from s3_server import KEY, REGION, SECRET, S3Server
-from sluice_cluster import Cluster
-from sluice_node import WORK, Node, expect, expect_equal, free_port, stored, trade, wait_until
+from sluice_cluster import PATIENT, Cluster
+from sluice_node import WORK, Node, ev, expect, expect_equal, free_port, stored, trade, wait_until
 from wrong_clock import wrong_clock
 
 DAY_S = 86400
@@ -63,11 +63,13 @@ def stubs_name(node, url):
 def test_cluster(s3):
     """another node verifies, all free and read, a new node gets only stubs, and retention empties the bucket"""
     s3.lifecycle = "<LifecycleConfiguration><Rule><ID>of others</ID></Rule></LifecycleConfiguration>"
-    cluster = Cluster("three", tls=False, **settings(s3))
+    cluster = Cluster("three", tls=False, **settings(s3), **PATIENT)
     cluster.start()
     cluster.init()
     cluster.leader().insist("config", "set", "audit.tree", "off")  # for its tree, a new node reads all packs
-    first = send(cluster.leader(), "one")
+    bars = [ev.Event(type=ev.BAR, source="one", id=b"%d" % i, symbol="A", timestamp_ns=time.time_ns(),
+                     bar={"length_ns": 1}).SerializeToString() for i in range(200)]  # and it downloads the last trades
+    first = stored(cluster.leader().port, bars).index
     for node in cluster:
         freed(node, first)
         expect_events(node, "one")
@@ -112,9 +114,11 @@ def test_damage_before_freeing():
         freed(node, last)
         expect_equal(node.cli("query").stdout.count(b"\n"), 1600, "events")
         well(node)
+        said = node.said()
         min(bucket.glob("packs/%020d-*-c1.pack" % 1)).write_bytes(b"")
         send(node, "more")
-        wait_until(lambda: state(node).missing_index == 1, "a cold pack of another size is found without a reader")
+        node.heard("archive_damaged", said)  # a cold pack of another size is found without a reader
+        wait_until(lambda: any(bucket.glob("packs/%020d-*-c2.pack" % 1)), "it is replaced from the query's cache")
 
 
 def test_stub_of_a_replaced_copy():
@@ -263,10 +267,12 @@ def test_store_that_fails(s3):
         expect_equal(s3.faults, [], "faults that were not met")
         expect("archive_damaged" not in node.stderr(1000), "a good pack was marked for the store's nonsense")
         node.heard("has confirmed a write, but does not list the object")
-        s3.fail("GET", "/packs/", *[503] * 50)
+    s3.fail("GET", "/packs/", *[503] * 10000)
+    with node:  # with an empty cache
         expect(b"SlowDown" in node.cli("query", "--source", "cold", code=4).stderr, "the store's error is shown")
         s3.faults.clear()
         wait_until(lambda: node.cli("query", "--source", "cold", code=None).stdout.count(b"\n") == 200, "it is back")
+        well(node)
         s3.awake.clear()
         asked = len(s3.requests)
         hot = send(node, "hot")
@@ -429,8 +435,9 @@ def test_damage(s3):
         name, version = next(iter(final_packs(s3).items()))
         s3.add(name, b"Somebody has overwritten this.", {})
         expect_events(node, "one")
-        good = version.data
-        damage(version)
+    good = version.data
+    damage(version)
+    with node:  # with an empty cache
         expect_equal(node.json("archive", "verify", "1", code=1)[0]["state"], "damaged", "the verdict")
         wait_until(lambda: state(node).missing_index == 1, "the status has the gap")
         version.data = good

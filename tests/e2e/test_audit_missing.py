@@ -1,13 +1,14 @@
 """test_audit_missing.py - a node that lacks entries of the trail, or an event, says so or catches up."""
+import contextlib
 import json
 import os
 import pathlib
 
-from archive_rig import EAGER, freed, send
+from archive_rig import EAGER, freed, send, state
 from proof_rig import SIGNING, checkpoint, prove
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, wait_until
-from test_lost_pack import files_of
+from test_lost_pack import last_copy
 from wrong_clock import wrong_clock
 
 
@@ -17,6 +18,15 @@ def page(node, *args):
     answer = json.loads(done.stdout)
     expect_equal(done.returncode, 1 if "warning" in answer else 0, "the exit code")
     return answer
+
+
+def block(path):
+    """Puts a directory in the place of a temporary file, once the node is not writing that."""
+    def is_made():
+        with contextlib.suppress(FileExistsError):
+            os.mkdir(path)
+        return os.path.isdir(path)
+    wait_until(is_made, "the name is free")
 
 
 def test_late_node():
@@ -64,7 +74,7 @@ def test_copy_fails():
         blocker = os.path.join(node.data, "trail", "position.new")
         node.set("gaps.wait_ms", "501")
         wait_until(lambda: page(node)["entries"], "the entry")
-        os.mkdir(blocker)
+        block(blocker)
         node.set("gaps.wait_ms", "502")
         wait_until(lambda: "cannot write" in page(node).get("warning", ""), "the warning")
         wait_until(lambda: "cannot be copied" in str(node.json("status", code=None)["problems"]), "the problem")
@@ -87,10 +97,11 @@ def test_pack_lost_after_crash():
     early = position.read_text()
     index = send(node, "lost", 1)
     freed(node, index)
-    pack = files_of(bucket, index)[0]
-    last, content = int(pack.name.split("-")[1]), pack.read_bytes()
+    last = state(node).first_local_index - 1
     wait_until(lambda: int(position.read_text().split()[1]) > last, "the position is saved behind the pack")
     node.kill()
+    pack = last_copy(bucket, index)
+    content = pack.read_bytes()
     pack.unlink()
     with node:
         node.set("gaps.wait_ms", "502")
@@ -173,7 +184,7 @@ def test_lost_pack_of_absent_node():
         freed(m, last)
         m.stop()
     for pack in lost:
-        pack.unlink()
+        pack.unlink(missing_ok=".recent" in pack.name)
     c.start()
     c.leader().set("gaps.wait_ms", "502")
     for m in c:
@@ -192,7 +203,7 @@ def test_failure_after_a_prune():
             freed(node, send(node, source, 1))
         last = send(node, "c", 1)
         expect_equal(page(node)["entries"], [], "the entries")
-        (trail / "position.new").mkdir()
+        block(trail / "position.new")
         node.insist("log", "prune", "--before", str(last), "--yes")
         node.heard("audit_behind")
         (trail / "position.new").rmdir()

@@ -11,11 +11,12 @@ import pytest
 
 import parquet_reader
 import table_rig
-from archive_rig import EAGER, LARGE, archived, expect_events, freed, in_store, problem, send, send_large, state, well
+from archive_rig import (EAGER, LARGE, archived, consumed, expect_events, freed, in_store, packs_of, problem, send,
+                         send_large, state, well)
 from kept_node import read_to_end, subscribed
 from rule_rig import put, reaches
 from s3_server import KEY, REGION, SECRET, S3Server
-from sluice_cluster import Cluster
+from sluice_cluster import PATIENT, Cluster
 from sluice_node import WORK, Node, expect, expect_equal, places, stored, trade, wait_until, wire
 from target_servers import Webhook
 
@@ -32,14 +33,13 @@ def s3():
         yield server
 
 
-def fill(leader, *nodes):
+def fill(node, wait=freed):
     """Each source gets a pack of its own. Returns their records."""
-    leader.set("skew.past_ms", "3600000")
+    node.set("skew.past_ms", "3600000")
     records = {}
     for source, events in EVENTS.items():
-        records[source] = stored(leader.port, events).index
-        for node in nodes or [leader]:
-            freed(node, records[source])
+        records[source] = stored(node.port, events).index
+        wait(node, records[source])
     return records
 
 
@@ -53,9 +53,26 @@ def files_of(bucket, index):
     return [p for folder in ("packs", "catalog") for p in bucket.glob(folder + "/0*") if has_record(p.name, index)]
 
 
+def last_copy(bucket, index):
+    """Returns the pack with that record. A stop may have come before the removal of the recent packs that it has
+    replaced, so they are removed here."""
+    pack, = (path for first, last, path in packs_of(bucket) if first <= index <= last and ".recent" not in path.name)
+    for path in bucket.glob("*/0*.recent.*"):
+        if has_record(pack.name, int(path.name[:20])):
+            path.unlink()
+    return pack
+
+
 def lose(bucket, index):
+    """The leader must be stopped: a job may have read the pack into its cache, from which it would be replaced."""
+    last_copy(bucket, index)
     for path in files_of(bucket, index):
         path.unlink()
+
+
+def damage(pack):
+    with pack.open("r+b") as f:
+        f.write(b"x" * 100)
 
 
 def accept(node, index, *more, code=0):
@@ -94,7 +111,7 @@ def holed():
     with node:
         records = fill(node)
         node.cli("table", "status", "--wait")
-        lose(bucket, records["lost"])
+    lose(bucket, records["lost"])
     with node:
         problem(node, "no good pack")
         accept(node, records["lost"], "--yes")
@@ -129,11 +146,11 @@ def test_refusals(s3):
         pack.data, pack.thaw = good, "frozen"
         refuses("is frozen")
         pack.thaw = "thawed"
+        node.stop()
         # It has only a part of the records, or the leader would repair the pack from it.
         recent = re.sub(r"-\d{20}-", "-%020d-" % index, name.replace("-n1-c0", "-n2-c0.recent"))
         s3.add(recent, pack.data, {})
         s3.add(recent.replace(".pack", ".gone").replace("packs/", "catalog/"), b"{}", {})
-        node.stop()
         del s3.objects[name]
         node.configure({**node.keys, "archive.remove_after_s": 3600})
         node.start()
@@ -290,7 +307,7 @@ def test_backup_with_the_lost_records():
     with Node("kept", **EAGER, archive__url=str(bucket)) as node:
         records = fill(node)
         node.cli("backup", backup)
-        lose(bucket, records["lost"])
+    lose(bucket, records["lost"])
     with node:
         problem(node, "no good pack")
         accept(node, records["lost"], "--yes")
@@ -365,7 +382,7 @@ def test_stub_without_the_mark():
     bucket = pathlib.Path(WORK, "crash-bucket")
     with Node("crash", **EAGER, archive__url=str(bucket)) as node:
         records = fill(node)
-        lose(bucket, records["lost"])
+    lose(bucket, records["lost"])
     old, = (p for p in pathlib.Path(node.data).glob("log/*.stub") if int(p.name.split("-")[0], 16) <= records["lost"]
             <= int(p.name.split("-")[1], 16))
     content = old.read_bytes()
@@ -402,7 +419,8 @@ def test_pack_in_the_cache():
         pack, entry = files_of(bucket, index)
         pack.unlink()
         said = accept(node, index, "--yes", code=4).stderr
-        expect(b"in its cache" in said or b"has records of that pack" in said, said)
+        # The archiver may be faster, and upload it from the same cache.
+        expect(re.search(rb"in its cache|-c1.pack (has records of that pack|can be read)", said), said)
         wait_until(lambda: not entry.exists(), "the pack is replaced")
     with node:
         expect_events(node, "lost", N)
@@ -550,18 +568,44 @@ def test_damaged_tail_of_a_frozen_pack(s3):
         expect_equal(s3.newest(".bad"), {}, "marks")
 
 
+def fill_unread(cluster):
+    """For nodes that must keep their memory, and have no pack in their cache. They can write no stub, and so free no
+    record, until their jobs have read the log."""
+    def steps(node):
+        return sum(int(j["steps"]) for j in node.json("status", code=None)["jobs"]
+                   if j["name"] == "latest" and j["state"] == "resting")
+
+    def recorded(_, index):
+        wait_until(lambda: all(state(node).archived_index >= index for node in cluster), "the pack is recorded")
+    cluster.healthy()
+    blockers = [pathlib.Path(node.data, "log/stub.tmp") for node in cluster]
+    for path in blockers:
+        path.mkdir()
+    records = fill(cluster.leader(), recorded)
+    before = [wait_until(lambda: steps(node), "the job rests") for node in cluster]
+    cluster.leader().set("gaps.wait_ms", "501")  # wakes it
+    for node, n, path in zip(cluster, before, blockers):
+        wait_until(lambda: steps(node) > n, "the last trades are saved")
+        consumed(node, state(node).archived_index)
+        path.rmdir()
+    for node in cluster:
+        freed(node, records["after"])
+        well(node)
+    return records
+
+
 def test_sent_again():
     """no node's memory makes a lost event a duplicate, and no later leader stores it a second time"""
     bucket = pathlib.Path(WORK, "again-bucket")
-    cluster = Cluster("again", tls=False, archive__url=str(bucket), **EAGER)
+    cluster = Cluster("again", tls=False, archive__url=str(bucket), **EAGER, **PATIENT)
     cluster.start()
     cluster.init()
-    records = fill(cluster.leader(), *cluster)
+    records = fill_unread(cluster)
     first = cluster.leader()
     second, third = (node for node in cluster if node is not first)
+    wait_until(lambda: not third.json("archive", "list", str(records["lost"]))[0]["onNode"], "its archiver knows")
     third.cli("archive", "fetch", str(records["lost"]))
-    pack = files_of(bucket, records["lost"])[0]
-    pack.write_bytes(b"x" * 100 + pack.read_bytes()[100:])
+    damage(last_copy(bucket, records["lost"]))
     expect(b"node %d still has" % third.number in accept(second, records["lost"], "--yes", code=4).stderr, "fetched")
     third.stop()
     expect(b"does not say" in accept(second, records["lost"], "--yes", code=4).stderr, "a member is down")
@@ -579,28 +623,22 @@ def test_sent_again():
     third.start()
     for node in second, third, new, first:
         expect_hole(node, records)
-        node.insist("cluster", "transfer", str(node.number))
-        wait_until(lambda: cluster.leader() is node, "it leads")
+        cluster.lead(node)
         expect_equal([how(node, s) for s in EVENTS], [{"duplicate"}] * 3, "sent a third time")
         expect_equal(sources(node.cli("query", "--json", "--barrier", code=4)), dict.fromkeys(EVENTS, N), "events")
     cluster.stop()
-
-
-def packs_of(bucket):
-    return sorted((*map(int, p.name.split("-")[:2]), p) for p in bucket.glob("packs/*.pack"))
 
 
 def test_overlapping_packs():
     """two bad packs that share records are given up together, and each lost event is counted once"""
     bucket = pathlib.Path(WORK, "overlap-bucket")
     cluster = Cluster("overlap", tls=False, archive__url=str(bucket), archive__pack_bytes="64KiB",
-                      **{**EAGER, "archive__delay_s_max": 3600})
+                      **{**EAGER, "archive__delay_s_max": 3600}, **PATIENT)
     cluster[2].configure({**cluster[2].keys, "log.segment_bytes": "1500KiB"})
     cluster.start()
     cluster.init()
     for node, records, local in (cluster[1], 30, 15), (cluster[2], 70, 50):
-        node.insist("cluster", "transfer", str(node.number))
-        wait_until(lambda: cluster.leader() is node, "it leads")
+        cluster.lead(node)
         freed(node, send_large(node, "large", records) - local)
     packs = packs_of(bucket)
     pairs = [(a, b) for a, b in zip(packs, packs[1:])
@@ -609,17 +647,27 @@ def test_overlapping_packs():
     one, other = pairs[0]
     for node in cluster:
         freed(node, other[1])
+    cluster.stop()
     lost = LARGE * len({json.loads(line)["ingestionId"].split("-")[1]
                         for line in node.cli("query", "--dir", str(bucket), "--json").stdout.splitlines()}
                        & set(map(str, range(one[0], other[1] + 1))))
+
+    def start_without(*bad):
+        """The damage comes first, since a node would replace a pack that a job has read into its cache."""
+        for _, _, path in bad:
+            damage(path)
+        cluster.start()
+        cluster.leader()
+        cluster.together()
     for bad, good in (one, other), (other, one):
         content = bad[2].read_bytes()
-        bad[2].write_bytes(b"x" * 100 + content[100:])
+        start_without(bad)
         said = accept(node, one[0] if bad is one else other[1], "--dry-run", code=4).stderr
         expect(good[2].name.encode() in said, said)
+        cluster.stop()
         bad[2].write_bytes(content)
-    for _, _, path in one, other:
-        path.write_bytes(b"x" * 100 + path.read_bytes()[100:])
+        (bucket / "catalog" / bad[2].with_suffix(".bad").name).unlink(missing_ok=True)
+    start_without(one, other)
     hole = {"firstIndex": one[0], "lastIndex": other[1], "events": lost}
     for record, how in (one[0], "--dry-run"), (other[1], "--dry-run"), (one[1], "--yes"):
         said = json.loads(accept(node, record, how, "--json").stdout)

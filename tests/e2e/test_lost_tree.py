@@ -9,10 +9,10 @@ import struct
 import pytest
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from archive_rig import EAGER, freed, problem
-from sluice_cluster import Cluster
+from archive_rig import EAGER, consumed, freed, in_one_pack, problem
+from sluice_cluster import PATIENT, Cluster
 from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
-from test_lost_pack import accept, files_of, lose
+from test_lost_pack import accept, files_of, last_copy, lose
 from test_signed import crc32c, keys_of, signed, written
 
 N = 100  # so that the events stay in the open tile, whose leaves a restart forgets
@@ -57,28 +57,28 @@ def consistent(node, old, new, code):
 
 
 def stop_signing(leader, *nodes):
-    """Archives a checkpoint and returns it. The nodes then sign no more, so none covers the next pack."""
+    """Archives a checkpoint and returns it. The nodes then sign no more, so none covers the next pack. They must have
+    been started with a long delay, as in in_one_pack()."""
     note = signed(leader, send(leader, "before", 20))
     for node in nodes:
         signed(node, note["index"])
-        freed(node, note["index"] + 1)
+    for node in nodes:
         node.stop()
-        change(node, audit__sign_interval_s=3600)
+        change(node, audit__sign_interval_s=3600, archive__delay_s_max=1)
     for node in nodes:
         node.start()
+    for node in nodes:
+        freed(node, note["index"] + 1)
     return note
 
 
 @pytest.mark.parametrize("n", [N, 300])
 def test_last_checkpoint_is_lost(n):
     """the node's own files have the tree of a checkpoint whose record is lost, so that tree goes on"""
-    node = Node("own%d" % n, **settings("own%d" % n, delay_s=3600))
-    with node:
+    node = Node("own%d" % n, **settings("own%d" % n))
+    with in_one_pack(node):
         index = send(node, "lost", n)
         old = signed(node, index)
-    change(node, archive__delay_s_max=1)
-    with node:
-        freed(node, old["index"] + 1)
     lose(bucket_of(node), index)
     with node:
         give_up(node, index)
@@ -92,16 +92,12 @@ def test_last_checkpoint_is_lost(n):
 def test_newest_pack_is_only_missing(n):
     """if all its events are signed, signing and the other proofs do not wait for the operator"""
     node = Node("missing%d" % n, **settings("missing%d" % n))
-    with node:
-        freed(node, signed(node, send(node, "before"))["index"] + 1)
-    change(node, archive__delay_s_max=3600)
-    with node:
+    with in_one_pack(node):
+        signed(node, send(node, "before"))
+    with in_one_pack(node):
         index = send(node, "lost", n)
         old = signed(node, index)
-    change(node, archive__delay_s_max=1)
-    with node:
-        freed(node, old["index"] + 1)
-    files_of(bucket_of(node), index)[0].unlink()
+    last_copy(bucket_of(node), index).unlink()
     with node:
         new = signed(node, send(node, "after"))
         expect_equal(new["size"], n + 2 * N, "the size")
@@ -112,10 +108,10 @@ def test_newest_pack_is_only_missing(n):
 
 def test_two_holes():
     """a tree that has passed an accepted loss waits at a pack that is only missing, and does not go in circles"""
-    node = Node("circle", **settings("circle"))
+    node = Node("circle", **settings("circle", delay_s=3600))
+    with in_one_pack(node):
+        signed(node, first := send(node, "first", 10))
     node.start()
-    first = send(node, "first", 10)
-    freed(node, signed(node, first)["index"] + 1)
     stop_signing(node, node)
     second = send(node, "second")
     freed(node, second)
@@ -123,7 +119,7 @@ def test_two_holes():
     lose(bucket_of(node), first)
     with node:
         give_up(node, first)
-    pack = files_of(bucket_of(node), second)[0]
+    pack = last_copy(bucket_of(node), second)
     content = pack.read_bytes()
     pack.unlink()
     change(node, audit__sign_interval_s=1)
@@ -140,7 +136,7 @@ def test_two_holes():
 
 def test_new_tree():
     """nobody has the hashes: a new tree begins, but only once the loss is accepted, and the auditor learns why"""
-    node = Node("anew", **settings("anew"))
+    node = Node("anew", **settings("anew", delay_s=3600))
     node.start()
     old = stop_signing(node, node)
     index = send(node, "lost")
@@ -159,9 +155,9 @@ def test_new_tree():
         proves(node, "after")
         said = node.cli("audit", "prove", "0", "--source", "before", code=None).stderr
         expect(b"a new tree has begun" in said, said)
+    with in_one_pack(node):
         large = signed(node, send(node, "more"))
         consistent(node, small, large, 0)
-        freed(node, large["index"] + 1)
     restored = Node("anew-restored", **settings("anew-restored"))
     node.cli("restore", "--from", str(bucket_of(node)), "--to", restored.data, code=1)
     with restored:
@@ -181,7 +177,7 @@ def test_new_tree():
 def test_cluster(follower_remembers):
     """the tree goes on if only a follower has it, and else all nodes begin the same new one"""
     name = "kept" if follower_remembers else "forgotten"
-    c = Cluster(name, tls=False, **settings(name))
+    c = Cluster(name, tls=False, **settings(name, delay_s=3600), **PATIENT)
     c.start()
     c.init()
     old = stop_signing(c.leader(), *c)
@@ -191,14 +187,17 @@ def test_cluster(follower_remembers):
         freed(node, index)
     keeper = next(node for node in c if node is not c.leader())
     others = [node for node in c if node is not keeper or not follower_remembers]
+    consumed(keeper, index)
+    if follower_remembers:  # if it became the leader, it might replace the pack from its cache
+        keeper.pause()
     for node in others:
         node.stop()
     lose(bucket_of(keeper), index)
     for node in others:
         change(node, audit__sign_interval_s=1)
         node.start()
-    others[0].insist("cluster", "transfer", str(others[0].number))
-    wait_until(lambda: c.leader() is others[0], "a node without the hashes leads")
+    c.lead(others[0])
+    keeper.resume()
     others[0].insist("archive", "accept-loss", str(index), "--yes")
     after = send(others[0], "after")
     for node in c:
@@ -214,7 +213,7 @@ def test_cluster(follower_remembers):
 
 def test_away_for_new_tree_and_prune():
     """a node that has missed the beginning of the new tree, and finds the hole pruned, raises no alarm"""
-    c = Cluster("missed", tls=False, **settings("missed"))
+    c = Cluster("missed", tls=False, **settings("missed", delay_s=3600), **PATIENT)
     c.start()
     c.init()
     stop_signing(c.leader(), *c)
@@ -258,11 +257,11 @@ def test_away_for_new_tree_and_prune():
 def test_recheck_ends():
     """a node that reads the archive for older checkpoints gives up the lost pack with the operator"""
     node = Node("recheck", **settings("recheck"))
-    with node:
-        records = []
-        for source in "abc":
+    records = []
+    for source in "abc":
+        with in_one_pack(node):
             records.append(send(node, source, 300))
-            freed(node, signed(node, records[-1])["index"] + 1)
+            signed(node, records[-1])
     lose(bucket_of(node), records[1])
     shutil.rmtree(os.path.join(node.data, "signed"))
     with node:
@@ -311,14 +310,9 @@ def of_new_tree(node, entry, note, first):
 def test_signed_at_once():
     """a checkpoint that is overtaken, and a void one at the archive's end, disturb neither a drill nor a restore"""
     node = Node("once", **settings("once", delay_s=3600))
-    with node:
-        index = send(node, "lost")
-        old = signed(node, index)
-    change(node, archive__delay_s_max=1)
-    with node:
-        freed(node, old["index"] + 1)
+    with in_one_pack(node):
+        signed(node, index := send(node, "lost"))
     lose(bucket_of(node), index)
-    change(node, archive__delay_s_max=3600)
     node.start()
     give_up(node, index)
     first = node.status().lost_index + 1
@@ -329,17 +323,21 @@ def test_signed_at_once():
     node.kill()
 
     def reorder(entries):
-        won, low, high, _, _ = entries
-        return [won, won, high, low, of_new_tree(node, won, winner, first)]
+        """The leader repeats a checkpoint until its tree has reached it, so a size may have several entries."""
+        stated = [struct.unpack_from("<24xQ40xQ", entry) for entry in entries]
+        won, low, high = (entries[stated.index((note["size"], note["index"]))] for note in (winner, lower, higher))
+        by_size = {N: won, N + 3: won, N + 6: high, N + 9: low, N + 12: of_new_tree(node, won, winner, first)}
+        return [by_size[size] for size, _ in stated]
     rewrite_checkpoints(node, reorder)
     shutil.rmtree(os.path.join(node.data, "signed"))
     for path in published.iterdir():
         if int(path.name[:20]) > winner["index"]:
             path.unlink()
     change(node, archive__delay_s_max=1, audit__sign_interval_s=3600)
-    with node:
-        freed(node, last["index"] + 1)
+    with in_one_pack(node):
         wait_until(lambda: any(published.glob("%020d-*" % higher["index"])), "the higher one is published")
+        consumed(node, node.status().applied_index - 1)
+    with node:
         expect(not any(published.glob("%020d-*" % lower["index"])), "the lower one is not")
         node.cli("archive", "drill")
     restored = Node("once-restored", **settings("once-restored"))

@@ -355,10 +355,12 @@ def test_start_from_the_archive():
         before = events_of(node)
     path = files(node.data, ".pack")[0]
     os.truncate(path, os.path.getsize(path) - BLOCK)
+    damaged = content(path)
     node.configure({**node.keys, "log.pack_padded_after_s": 3600})
     with node:
         expect_equal(events_of(node), before, "the events")
         expect_equal(len(files(node.data, ".seg")), 1, "segments that are not packed")
+        wait_until(lambda: content(path) != damaged, "the pack is replaced, or removed if the bucket has it in parts")
     node.verify()
 
 

@@ -15,7 +15,7 @@ import pytest
 from archive_rig import (EAGER, LARGE, archived, drop_state, expect_events, freed, in_store, packs_of, problem, send,
                          send_large, state)
 from s3_server import KEY, REGION, SECRET, S3Server
-from sluice_cluster import Cluster
+from sluice_cluster import PATIENT, Cluster
 from sluice_node import BIN, WORK, Node, expect, expect_equal, stored, trade, wait_until
 
 SOURCES = ["first-source", "second-source", "third-source"]
@@ -318,24 +318,18 @@ def test_lost_before_its_removal():
     expect_equal(sluice("query", "--dir", path("overtaken-early"), "--count"), "200\n", "the events before the gap")
 
 
-def lead(cluster, n):
-    cluster[n].insist("cluster", "transfer", str(n))
-    wait_until(lambda: cluster.leader() is cluster[n], "it leads")
-    return cluster[n]
-
-
 def test_newest_pack_without_state():
     """its state is folded from earlier packs, although it begins inside one of their segments"""
     bucket = pathlib.Path(path("stateless-bucket"))
     cluster = Cluster("stateless", tls=False, archive__url=str(bucket), archive__pack_bytes="64KiB",
-                      **{**EAGER, "archive__delay_s_max": 3600})
+                      audit__sign_interval_s=3600, **{**EAGER, "archive__delay_s_max": 3600}, **PATIENT)
     cluster[2].configure({**cluster[2].keys, "log.segment_bytes": "1500KiB"})
     cluster.start()
     cluster.init()
-    send_large(lead(cluster, 1), "large", 18)
+    send_large(cluster.lead(cluster[1]), "large", 18)
     cluster[1].cli("config", "set", "region.wait_ms", "1234")
     freed(cluster[1], send_large(cluster[1], "large", 12) - 15)
-    freed(cluster[2], send_large(lead(cluster, 2), "large", 70) - 50)
+    freed(cluster[2], send_large(cluster.lead(cluster[2]), "large", 70) - 50)
     cluster.stop()
     packs = packs_of(bucket)
     newest = next(b for a, b in zip(packs, packs[1:]) if a[0] < b[0] <= a[1] < b[1])
@@ -359,12 +353,12 @@ def test_recent_packs_of_two_leaders(larger):
     """they meet at a seal, but the second leader's segment before it began elsewhere"""
     name = "seal%d" % larger
     bucket, restored = path(name + "-bucket"), name + "-restored"
-    cluster = Cluster(name, tls=False, archive__url=bucket, **{**EAGER, "archive__local_days": 30})
+    cluster = Cluster(name, tls=False, archive__url=bucket, **{**EAGER, "archive__local_days": 30}, **PATIENT)
     cluster[larger].configure({**cluster[larger].keys, "log.segment_bytes": "4MiB"})
     cluster.start()
     cluster.init()
-    archived(cluster[1], send_large(lead(cluster, 1), "large", 25))
-    archived(cluster[2], send(lead(cluster, 2), "later"))
+    archived(cluster[1], send_large(cluster.lead(cluster[1]), "large", 25))
+    archived(cluster[2], send(cluster.lead(cluster[2]), "later"))
     cluster.stop()
     restore(bucket, restored, "--verify", keys=None)
     expect_equal(int(sluice("query", "--dir", path(restored), "--count", keys=None)), 25 * LARGE + 200, "events")

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from archive_rig import EAGER, archived, freed
+from archive_rig import EAGER, archived, consumed, freed, in_one_pack
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, stored, trade, wait_until
 from test_archive import keys_file
@@ -87,13 +87,13 @@ def test_tiles_from_bucket():
     """a restored node proves and signs without the old packs, and reads them when they are back"""
     bucket, away = os.path.join(WORK, "tiles-bucket"), os.path.join(WORK, "tiles-away")
     settings = {**EAGER, **SIGNING, "encryption__keys_file": keys_file("tiles-key")}
-    with Node("tiles", **settings, archive__url=bucket) as old:
-        notes, records = [], []
-        for source in "abcd":
+    old = Node("tiles", **settings, archive__url=bucket)
+    notes, records = [], []
+    for source in "abcd":
+        with in_one_pack(old):
             records.append(send_tile(old, source))
             notes.append(signed(old, records[-1]))
-            freed(old, records[-1])
-        published(bucket, 4)
+            published(bucket, len(records))
     first_hash = pathlib.Path(old.data, "tree", "tiles").read_bytes()[:32]
     expect(not any(first_hash in p.read_bytes() for p in pathlib.Path(bucket, "tree").iterdir()), "a clear hash")
     new = Node("tiles-restored", **settings, archive__url=bucket + "-new")
@@ -127,11 +127,13 @@ def test_damaged_span(encrypts):
     bucket = os.path.join(WORK, name + "-bucket")
     node = Node(name, **{**EAGER, **SIGNING}, archive__url=bucket,
                 **({"encryption__keys_file": keys_file("span-key")} if encrypts else {}))
-    with node:
-        spans = []
-        for source in "abc":
-            freed(node, signed(node, send_tile(node, source))["index"] + 1)
+    spans = []
+    for source in "abc":
+        with in_one_pack(node):
+            signed(node, last := send_tile(node, source))
             spans += map(pathlib.Path, published(bucket, len(spans) + 1))
+    with node:
+        consumed(node, last)
         good = spans[0].read_bytes()
         for bad in good[:-1] + bytes([good[-1] ^ 1]), good[:-1], b"":
             for span in spans:
@@ -221,8 +223,8 @@ def test_overtaken_follower():
     first = send_tile(leader, "kept")
     freed(leader, first)
     leader.insist("log", "prune", "--before", str(first), "--yes")
-    late = signed(leader, send(leader, "later"))
-    freed(leader, late["index"])
+    late = signed(leader, last := send(leader, "later"))
+    freed(leader, last)
     published(bucket, 4)
     away.start()
     signed(away, late["index"])
