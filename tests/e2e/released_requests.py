@@ -64,6 +64,10 @@ def run(node, script):
         request = method, target, body, dict(header.split(": ", 1) for header in headers)
         if line.startswith("until "):
             wait_until(lambda: ask(node, *request)[0].status == int(wanted), line)
+        if target == "/archive" and "archive.url" in node.keys:
+            wait_until(lambda: node.status().archive.safe_ns, "the bucket has a newest time")
+        if target == "/archive" and "table.url" in node.keys:
+            node.insist("table", "status", "--wait")
         answer, text = ask(node, *request)
         kind = answer.getheader("Content-Type", "").partition(";")[0]
         form = {"type": kind, "headers": {name: "header" for name in HEADERS if answer.getheader(name)},
