@@ -214,7 +214,12 @@ done_with "state and mark: one slot is repaired, two are refused"
 
 # --- what can be made again ------------------------------------------------------------------------
 
-mapfile -t derived < <(grep -E '^(dedupe|checkpoint)/|^ledger$' "$work/files")
+# A start takes the newest checkpoint. The older ones are all alike, so the quick mode damages one of them.
+mapfile -t derived < <(
+  grep -E '^dedupe/|^ledger$' "$work/files"
+  grep '^checkpoint/' "$work/files" | tail -n 1
+  grep '^checkpoint/' "$work/files" | head -n -1 | if [ "$mode" = full ]; then cat; else shuf -n 1; fi
+)
 [ ${#derived[@]} -ge 3 ] || fail "what is derived from the log: ${derived[*]}"
 for file in "${derived[@]}"; do
   size=$(stat -c %s "$work/good/$file")
