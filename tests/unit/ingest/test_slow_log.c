@@ -13,6 +13,7 @@
 
 #include <sched.h>
 #include <stdatomic.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -40,6 +41,33 @@ struct run {
 
 /* The class of a datagram is that of its first event's type. */
 static const unsigned type_of[LEDGER_CLASSES] = { 64, 65, 66, 67 };
+
+/* The worker judges a flood by its rate, which a slow machine would not reach. So those tests move
+ * its clock themselves, and each reading adds a tick. Their own deadlines keep the real time. */
+static _Atomic uint64_t worker_ns, tick_ns; /* without a tick, the clock is real */
+static _Thread_local bool moves_clock;
+
+int clock_gettime(clockid_t id, struct timespec *ret)
+{
+    if (id != CLOCK_MONOTONIC || tick_ns == 0 || moves_clock)
+        return (int)syscall(SYS_clock_gettime, id, ret);
+    *ret = clock_timespec(worker_ns += tick_ns);
+    return 0;
+}
+
+static int take_clock(void **state)
+{
+    moves_clock = true;
+    worker_ns = clock_monotonic_ns();
+    tick_ns = NS_PER_US;
+    return 0;
+}
+
+static int give_clock(void **state)
+{
+    tick_ns = 0;
+    return 0;
+}
 
 static void run_open(struct run *u)
 {
@@ -292,15 +320,16 @@ static void a_flood_is_held_back_for_the_receipts_of_class_0(void **state)
                             .per_ms = { [0] = 1, [3] = 100 },
                             .block_bytes_max = 16 * 1024,
                             .receipts = true };
-    uint64_t deadline = 0;
 
     (void)state;
     run_open(&u);
     do {
-        assert_true(rig_wait_more(&deadline));
+        assert_true(u.now_ms < 1000);
+        worker_ns += FLOOD_STEP_NS / 50;
         run_for(&u, 1);
     } while (!u.rig.snap.flood || u.rig.snap.blocks_free < BLOCKS / 2 - 4); /* else it leaves 12 */
     assert_int_equal(lost(&u, 0), 0);
+    tick_ns = NS_PER_MS; /* for what is held back */
     run_close(&u);
 }
 
@@ -320,6 +349,7 @@ static uint64_t bytes_ahead(struct run *u, uint64_t flood_bytes)
         const size_t n = rig_batch(batch, sizeof batch, type_of[i < datagrams ? 3 : 0], LARGE,
                                    u->id + 1, 0, i == datagrams);
 
+        worker_ns += NS_PER_MS / 2;
         rig_send(u->fd, batch, n);
         if (i % 8 == 0)
             settle(u);
@@ -328,19 +358,18 @@ static uint64_t bytes_ahead(struct run *u, uint64_t flood_bytes)
     return (seen->decoded[type_of[3]] - flood) / LARGE * bytes;
 }
 
-/* The worker finds out who waits, and the rate of the flood, by the real clock. So the test tries
- * until both hold for a whole stall. */
+/* The worker takes some rounds to find out who waits, and the rate of the flood. */
 static void class_0_overtakes_a_backlog_which_loses_nothing(void **state)
 {
     static struct run u;
     struct rig *r = &u.rig;
     const uint64_t bound = FLOOD_AHEAD_BYTES / 4 * 5; /* with the last portion */
-    uint64_t deadline = 0, ahead;
+    uint64_t rounds = 0, ahead;
 
     (void)state;
     run_open(&u);
     do {
-        assert_true(rig_wait_more(&deadline));
+        assert_true(rounds++ < 10);
         fake_cluster_answer_first(&r->cluster, UINT64_MAX);
         for (unsigned i = 0; i < 8; i++)
             (void)bytes_ahead(&u, bound);
@@ -401,8 +430,10 @@ int main(void)
         cmocka_unit_test(connections_leave_blocks_to_datagrams_while_the_log_stalls),
         cmocka_unit_test(a_stall_waits_in_the_kernel_and_an_overload_still_loses_by_class),
         cmocka_unit_test(small_blocks_that_overlap_are_200_us_apart),
-        cmocka_unit_test(a_flood_is_held_back_for_the_receipts_of_class_0),
-        cmocka_unit_test(class_0_overtakes_a_backlog_which_loses_nothing),
+        cmocka_unit_test_setup_teardown(a_flood_is_held_back_for_the_receipts_of_class_0,
+                                        take_clock, give_clock),
+        cmocka_unit_test_setup_teardown(class_0_overtakes_a_backlog_which_loses_nothing, take_clock,
+                                        give_clock),
         cmocka_unit_test(only_what_the_node_cannot_store_is_a_flood),
     };
 
