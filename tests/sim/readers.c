@@ -265,8 +265,12 @@ static void acknowledge(struct program *p, const struct record_source *log)
 {
     if (p->name[0] == '\0' || p->after.index == 0 || !chance(70))
         return;
-    if (!subscription_ack(p->subscription, log, &p->after))
+    if (!subscription_ack(p->subscription, log, &p->after)) {
+        /* After a failover, a position that is pruned cannot be checked again. */
+        if (p->history != log->history(log->arg) && p->after.index < log->first(log->arg))
+            return;
         violation("reader %u cannot acknowledge the position that it was just given", p->number);
+    }
     p->acked = p->after;
     if (chance(20))
         move_name(p, &p->after);
