@@ -147,6 +147,8 @@ def run(node, script, cluster=None):
         args, codes = shlex.split(rest), [int(code) for code in wanted.split("|")]
         if line.startswith("until "):
             wait_until(lambda: node.cli(*args, code=None).returncode in codes, line)
+            if args[:2] == ["archive", "list"]:  # it also lists a pack that is not verified yet
+                wait_until(lambda: node.status().archive.safe_index >= int(args[2]), "that pack is verified")
             continue
         saved = args.pop() if args[-2:-1] == [">"] and args.pop(-2) else None
         out = node.cli(*args, code=None)

@@ -5,7 +5,7 @@ import pathlib
 import shutil
 import threading
 
-from archive_rig import EAGER, archived, expect_events, freed, in_store, problem, send, state, well
+from archive_rig import EAGER, archived, expect_events, freed, in_one_pack, in_store, problem, send, state, well
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
 from sluice_node import WORK, Node, expect, expect_equal, trade, wait_until
@@ -135,9 +135,8 @@ def test_table_of_a_copy():
 def test_move_of_a_copy():
     """a copy takes the checkpoints of its own history to its new prefix, and no others"""
     node, bucket = in_directory("forked", **SIGNING)
-    with node:
+    with in_one_pack(node):
         common = signed(node, send(node, "one"))["index"]
-        freed(node, common + 1)
     copy = copy_of(node)
     with node:
         for source in ("two", "three", "four"):
@@ -341,9 +340,10 @@ def test_restart_without_traffic():
 def test_rehearsal():
     """without a reader or a sample, the leader finds a cold pack at which a restore would stop"""
     node, bucket = in_directory("rehearsed", log__scrub_bytes_per_s=0, archive__remove_after_s=0, **SIGNING)
+    for source in "one", "two":
+        with in_one_pack(node):
+            signed(node, send(node, source))  # or the signer reads the pack at the next start
     with node:
-        for source in "one", "two":
-            freed(node, signed(node, send(node, source))["index"])  # or the signer reads the pack at the next start
         wait_until(lambda: not list(bucket.glob("packs/%020d-*.recent*" % 1)), "no other pack could replace it")
     [path] = bucket.glob("packs/%020d-*" % 1)
     good = path.read_bytes()

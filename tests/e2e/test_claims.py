@@ -8,7 +8,7 @@ import pytest
 import archive_rig
 import table_rig
 from archive_rig import send, state
-from sluice_cluster import Cluster
+from sluice_cluster import PATIENT, Cluster
 from sluice_node import WORK, expect_equal, trade, wait_until
 
 SILENT = "no member that answers"
@@ -20,7 +20,7 @@ class Writers(Cluster):
 
     def __init__(self, name, kind):
         self.kind, self.home, self.bucket = kind, pathlib.Path(WORK, name), pathlib.Path(WORK, name + "-bucket")
-        keys = archive_rig.EAGER | table_rig.EAGER | {"archive__local_days": 30}
+        keys = archive_rig.EAGER | table_rig.EAGER | PATIENT | {"archive__local_days": 30}
         super().__init__(name + "/node", tls=False, **keys, **{kind + "__url": str(self.bucket)})
         self.start()
         self.init()

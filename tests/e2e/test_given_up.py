@@ -4,12 +4,13 @@ import pathlib
 import pytest
 
 from archive_rig import EAGER, LARGE, expect_events, freed, send, send_large, well
-from sluice_cluster import Cluster
+from sluice_cluster import PATIENT, Cluster
 from sluice_node import WORK, expect, expect_equal, stored, trade, wait_until
+from test_audit_missing import block
 
 
 def two_regions(name, **settings):
-    c = Cluster(name, 6, tls=False, second_region=4, **settings)
+    c = Cluster(name, 6, tls=False, second_region=4, **settings, **PATIENT)
     c.start()
     c.init()
     return c
@@ -94,7 +95,7 @@ def test_cut_pack_returns():
     freed(c[6], send(c.leader(), "kept"))
     c[6].stop()
     for n in 1, 2, 3:  # they keep their records, so that they rejoin without the pack
-        pathlib.Path(c[n].data, "log/stub.tmp").mkdir()
+        block(pathlib.Path(c[n].data, "log/stub.tmp"))
     freed(c[4], cut := send_large(c.leader(), "cut", 12))
     kill(c)
     for n in 1, 2, 3:
