@@ -165,7 +165,8 @@ static double dedupe_ns(struct rig *r, size_t events, bool is_new)
                                                e->timestamp_ns,
                                                e->timestamp_ns,
                                                1,
-                                               entry_index(&r->entry[events - 1]) };
+                                               entry_index(&r->entry[events - 1]),
+                                               1 };
 
             must(archived_find(a, &q, &found) == !is_new ? 0 : -EILSEQ);
         }

@@ -98,7 +98,7 @@ static uint64_t free_to(size_t last)
 
 static int is_known(const struct entry *e, uint64_t base)
 {
-    const struct dedupe_question q = { e->key, e->timestamp_ns, e->timestamp_ns, 1, base };
+    const struct dedupe_question q = { e->key, e->timestamp_ns, e->timestamp_ns, 1, base, 1 };
     struct entry found;
 
     return archived_find(archived, &q, &found);

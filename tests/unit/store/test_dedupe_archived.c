@@ -304,6 +304,24 @@ static void without_a_stub_no_event_is_taken_for_new(void **state)
     close(dir);
 }
 
+static void behind_a_cut_prune_no_event_is_taken_for_new(void **state)
+{
+    const int dir = open(log_dir, O_RDONLY | O_DIRECTORY);
+    const char *const whole = "0000000000000001.archived";
+    char pruned[32];
+
+    archive();
+    snprintf(pruned, sizeof pruned, "%016jx.archived", (uintmax_t)base + 1);
+    assert_int_equal(renameat(dir, whole, dir, pruned), 0);
+    start();
+    assert_int_equal(decide(event, 1), -EREMOTEIO);
+    assert_int_equal(renameat(dir, pruned, dir, whole), 0);
+    while (decide(event, 1) == -EREMOTEIO) { /* until the directory is read again */
+    }
+    expect_duplicates(0, COLD);
+    close(dir);
+}
+
 static void a_download_holds_up_no_other_event(void **state)
 {
     const struct entry e = late_event(0);
@@ -435,7 +453,7 @@ static void events_are_known_after_their_segments_were_divided_anew(void **state
         archived_find(archived, &(struct dedupe_question){ .first = 1, .last = base }, &found), 0);
     archive_in_segments(1u << 20);
     for (const struct entry *e = event + 399; e >= event; e--) {
-        const struct dedupe_question q = { e->key, e->timestamp_ns, e->timestamp_ns, 1, base };
+        const struct dedupe_question q = { e->key, e->timestamp_ns, e->timestamp_ns, 1, base, 1 };
 
         assert_int_equal(archived_find(archived, &q, &found), 1);
     }
@@ -451,6 +469,7 @@ int main(void)
         ARCHIVED_TEST(new_late_events_seldom_need_the_bucket),
         ARCHIVED_TEST(without_the_bucket_a_duplicate_is_refused),
         ARCHIVED_TEST(without_a_stub_no_event_is_taken_for_new),
+        ARCHIVED_TEST(behind_a_cut_prune_no_event_is_taken_for_new),
         ARCHIVED_TEST(a_download_holds_up_no_other_event),
         ARCHIVED_TEST(after_a_vain_wait_none_waits_until_a_download_has_come),
         ARCHIVED_TEST(packs_without_filters_are_searched),

@@ -40,6 +40,8 @@ struct archived {
     bool waits;
     struct spans *spans; /* NULL until they are listed */
     uint64_t listed_to, listed_ns;
+    uint64_t listed_from;
+    bool is_short; /* the log begins before that, because a failover has taken back a prune */
     struct sealed_pack open; /* the last segment with a hit */
     uint64_t open_next;      /* from this record on, it may differ from the log */
     uint64_t found_at;       /* an event that is sent again is often followed by its neighbour */
@@ -86,7 +88,9 @@ void archived_close(struct archived *a)
 
 uint64_t archived_latest_ns(const struct archived *a)
 {
-    return a->listed_to == 0 ? UINT64_MAX : a->spans->n > 0 ? a->spans->tree[1].max_ns : 0;
+    return a->listed_to == 0 || a->is_short ? UINT64_MAX
+           : a->spans->n > 0                ? a->spans->tree[1].max_ns
+                                            : 0;
 }
 
 /* --- the segments ----------------------------------------------------------------------------- */
@@ -171,6 +175,7 @@ static int list_segments(struct archived *a, uint64_t last)
         free(spans);
     } else {
         a->listed_to = MAX(last, a->listed_to);
+        a->listed_from = list.n > 0 ? list.at[0].first : list.tail.first;
         read_spans(spans, a, &list);
         free(a->spans);
         a->spans = spans;
@@ -401,14 +406,12 @@ static int find(struct archived *a, bool lists, const struct dedupe_question *q,
 
 int archived_find(struct archived *a, const struct dedupe_question *q, struct entry *ret)
 {
-    /* A failover may take back a prune. */
-    const bool is_partial = archived_latest_ns(a) == UINT64_MAX || a->spans->n == 0 ||
-                            MAX(q->first, 1) < a->spans->at[0].segment.first;
-    const bool lists =
-        q->last > a->listed_to || (is_partial && clock_monotonic_ns() >= a->listed_ns + RELIST_NS);
+    const bool lists = q->last > a->listed_to || (archived_latest_ns(a) == UINT64_MAX &&
+                                                  clock_monotonic_ns() >= a->listed_ns + RELIST_NS);
     int e = find(a, lists, q, ret);
 
     if (e == -ENOENT) /* a stub was removed, or replaced by one with other segments */
         e = find(a, true, q, ret);
-    return e == -ENOENT ? -EAGAIN : e;
+    a->is_short = q->begins != 0 && q->begins < a->listed_from;
+    return e == -ENOENT || (e == 0 && a->is_short) ? -EAGAIN : e;
 }

@@ -78,6 +78,7 @@ struct dedupe_question {
     struct key128 key;
     uint64_t min_ns, max_ns; /* of its timestamp */
     uint64_t first, last;
+    uint64_t begins; /* the log's first entry, or 0 */
 };
 
 struct dedupe_config {

@@ -265,7 +265,8 @@ static int ask_archive(struct dedupe *d, struct group *g, uint64_t last)
                                            .min_ns = e->timestamp_ns,
                                            .max_ns = is_retry(e) ? UINT64_MAX : e->timestamp_ns,
                                            .first = g->since[i] < kept ? kept : g->since[i] + 1,
-                                           .last = last };
+                                           .last = last,
+                                           .begins = kept ?: 1 };
         struct entry first;
         int r = !g->sure[i] && q.first <= last ? d->find_archived(d->arg, &q, &first) : 0;
 
