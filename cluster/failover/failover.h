@@ -44,6 +44,7 @@ struct orphan {
 struct rewind {
     uint64_t last; /* the base that is being lowered; 0: no round is under way */
     uint64_t again_ns;
+    uint64_t unpruned; /* see NodeReply */
     int result;
     bool has_changed; /* the base, perhaps */
     char error[LOG_ERROR_BYTES];

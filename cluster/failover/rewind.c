@@ -345,7 +345,8 @@ static int lower_first(struct cluster *c, uint64_t first)
     }
     free(k);
     begins_set(c, &c->engine->begins, c->engine->begins_entry);
-    atomic_fetch_add_explicit(&c->history_public, 1, memory_order_release);
+    if (e == 0)
+        atomic_fetch_add_explicit(&c->history_public, 1, memory_order_release);
     return e;
 }
 
@@ -359,18 +360,21 @@ int rewind_prune(struct cluster *c, uint64_t now_ns)
     int e;
 
     assert(!c->repairing);
-    if (own <= first)
+    if (own <= first) {
         r->note[0] = '\0';
+        r->rewind.unpruned = 0;
+    }
     if (!c->raft_open || MAX(own, c->disk->tiers->archived_first) <= first ||
-        lag_ms(c) == UINT64_MAX || g->forget.removed_elsewhere != 0 || g->checkpoint_writing ||
+        lag_ms(c) == UINT64_MAX ||
+        g->forget.removed_elsewhere > MAX(first - 1, g->begins.archived) || g->checkpoint_writing ||
         now_ns < r->rewind.again_ns)
         return 0;
     r->rewind.again_ns = now_ns + AGAIN_NS;
     if (own > MAX(first, g->begins.archived + 1)) {
+        r->rewind.unpruned = own;
         cluster_note(r->note, "recovery",
-                     CLUSTER_NOTE_UNPRUNED ", and this node has removed those events, so it "
-                                           "asks the leader to prune before index %" PRIu64
-                                           " again",
+                     CLUSTER_NOTE_UNPRUNED ", and this node has removed those events, so the "
+                                           "leader will prune before index %" PRIu64 " again",
                      own);
         return 0;
     }

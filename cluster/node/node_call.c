@@ -185,6 +185,7 @@ static void do_status(const struct node_caller *to, const sluice_v1_NodeStatusRe
     reply.has_status = true;
     reply.has_figures = to->c->figures.run != 0;
     reply.figures = to->c->figures;
+    reply.unpruned = to->c->raft_open ? to->c->recovery->rewind.unpruned : 0;
     reply.claims_count = CLUSTER_CLAIM_KINDS;
     pthread_mutex_lock(&to->c->lock);
     memcpy(reply.claims, to->c->claims, sizeof reply.claims);

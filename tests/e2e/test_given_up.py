@@ -4,6 +4,7 @@ import pathlib
 import pytest
 
 from archive_rig import EAGER, LARGE, expect_events, freed, send, send_large, well
+from proof_rig import SIGNING, checkpoint, keys
 from sluice_cluster import PATIENT, Cluster
 from sluice_node import WORK, expect, expect_equal, stored, trade, wait_until
 from test_audit_missing import block
@@ -74,8 +75,9 @@ def test_prune_of_archived_events(frees_more):
 
 def test_prune_without_archive():
     """a node that has removed the events of a prune that was cut has the cluster repeat it"""
-    c = two_regions("removed", log__segment_age_s_max=1)
+    c = two_regions("removed", log__segment_age_s_max=1, **SIGNING)
     first = send_large(c.leader(), "old", 20)
+    signed = checkpoint(c[6], 20 * LARGE)
     c.together()
     c[6].stop()
     c.leader().insist("log", "prune", "--before", str(first), "--yes")
@@ -83,9 +85,11 @@ def test_prune_without_archive():
     kill(c)
     fail_over(c)
     c[1].heard("taken back a prune")
+    c[6].set("gaps.wait_ms", "501")  # retention makes a plan after each change of the settings
     wait_until(lambda: count(c[1]) == count(c[6]) != b"", "both nodes have the same events")
     expect(LARGE <= int(count(c[6])) < 20 * LARGE, "the cluster has pruned, and no further than before")
     wait_until(lambda: "taken back a prune" not in str(c[1].status().notes), "node 1 lacks nothing")
+    c[6].cli("audit", "verify", c[6].data, "--checkpoint", signed, "--key", keys(c[6]))
     c.stop()
 
 

@@ -80,6 +80,22 @@ bool retention_ask_disks(struct pipeline *p, struct plan_facts *f)
     return is_full;
 }
 
+uint64_t retention_ask_unpruned(struct pipeline *p, uint64_t epoch)
+{
+    sluice_v1_Member member[CLUSTER_MEMBERS_MAX];
+    sluice_v1_NodeReply *reply = calloc(CLUSTER_MEMBERS_MAX, sizeof *reply);
+    const int n =
+        reply != NULL ? cluster_members(p->cluster, RETENTION_MEMBERS_NS, member, reply) : 0;
+    uint64_t first = 0;
+
+    for (int i = 0; i < n; i++) {
+        if (reply[i].status.epoch == epoch && reply[i].unpruned > first)
+            first = reply[i].unpruned;
+    }
+    free(reply);
+    return first;
+}
+
 /* Leaves *ret_ns as it is if the record cannot be read at once. */
 static void find_time(const struct pipeline *p, uint64_t index, uint64_t *ret_ns)
 {

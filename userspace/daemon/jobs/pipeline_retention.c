@@ -75,6 +75,21 @@ static void show_wait(struct pipeline *p, const char *names, struct job *j)
     pthread_mutex_unlock(&p->retention_lock);
 }
 
+/* Both regions had agreed to that prune. Without it, a member would hide events that others show.
+ * It waits for the jobs, like the age of events. */
+static void add_cut_prune(struct pipeline *p, struct retention_turn *t)
+{
+    const uint64_t first = t->cluster.epoch > 1 ? retention_ask_unpruned(p, t->cluster.epoch) : 0;
+    char names[RETENTION_NAMES_BYTES];
+
+    if (first <= t->plan.first)
+        return;
+    t->plan.first = first;
+    t->plan.reason = PLAN_REPEATED;
+    if (log_holds_allow(&p->consumers, first, names, sizeof names) == first)
+        t->plan.unheld_first = first;
+}
+
 static int take_turn(struct pipeline *p, struct job *j)
 {
     static struct report_limit leaps;
@@ -94,27 +109,13 @@ static int take_turn(struct pipeline *p, struct job *j)
         report_every(&leaps, REPORT_NS, REPORT_WARN, "clock_leaps",
                      "the time of the log has leapt by more than a day, so events do not expire: "
                      "see `sluice status`");
+    add_cut_prune(p, &t);
     first = find_first(p, &t, job_now_ns(j), names);
     e = carry_out(p, &t, first, j);
     show_wait(p, first < t.plan.first ? names : "", j);
     if (e < 0 || first == t.plan.first)
         return e;
     return first > t.first ? 1 : job_fail(j, -EAGAIN, "retention waits for: %s", names);
-}
-
-/* Both regions had agreed to that prune. Without it, this node would hide events that others show,
- * and as the leader store them twice. */
-static int repeat_prune(struct pipeline *p, uint64_t epoch, struct job *j)
-{
-    sluice_v1_Begins b = { .index = cluster_first_index(p->cluster),
-                           .reason = "a failover had taken it back" };
-    char sentence[LOG_ERROR_BYTES] = "";
-    int64_t result;
-
-    snprintf(b.actor, sizeof b.actor, "node %" PRIu32, p->config->node.id);
-    result = retention_propose(p, epoch, &b, false, sentence);
-    job_due(j, job_now_ns(j) + FULL_DISK_S * NS_PER_S);
-    return result < 0 ? job_fail(j, -EAGAIN, "%s", sentence) : 0;
 }
 
 static int retention_step(void *arg, struct job *j)
@@ -138,8 +139,6 @@ static int retention_step(void *arg, struct job *j)
         job_due(j, job_now_ns(j) + NS_PER_S);
         return 0;
     }
-    if (strstr(c.note, CLUSTER_NOTE_UNPRUNED) != NULL)
-        return repeat_prune(p, c.epoch, j);
     if (job_now_ns(j) >= p->retain_ns || settings != p->retained_settings) {
         p->retain_ns = 0;
         if ((e = take_turn(p, j)) != 0)

@@ -82,6 +82,8 @@ struct retention_turn {
 int retention_plan(struct pipeline *p, struct retention_turn *ret);
 /* Adds the members' disks to the facts, and returns whether one is full. */
 bool retention_ask_disks(struct pipeline *p, struct plan_facts *f);
+/* The highest beginning that a member has from a prune which a failover has cut, or 0. */
+uint64_t retention_ask_unpruned(struct pipeline *p, uint64_t epoch);
 /* Completes the entry, and returns as cluster_begins(). Unless it is for want of room, it refuses a
  * beginning that would end signing. */
 int64_t retention_propose(struct pipeline *p, uint64_t epoch, sluice_v1_Begins *b, bool wants_room,

@@ -12,6 +12,7 @@ const char *plan_reason_name(enum plan_reason reason)
         [PLAN_DAYS] = "retention.days",
         [PLAN_BYTES] = "retention.bytes",
         [PLAN_DISK] = "retention.disk_percent",
+        [PLAN_REPEATED] = "a failover had taken this prune back",
     };
 
     assert(reason < sizeof names / sizeof *names);

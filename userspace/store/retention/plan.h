@@ -57,7 +57,7 @@ struct plan_facts {
     void *arg;
 };
 
-enum plan_reason { PLAN_NOTHING, PLAN_DAYS, PLAN_BYTES, PLAN_DISK };
+enum plan_reason { PLAN_NOTHING, PLAN_DAYS, PLAN_BYTES, PLAN_DISK, PLAN_REPEATED };
 
 struct plan {
     uint64_t first;          /* the log is to begin here; not moved: facts.first */
