@@ -7,9 +7,11 @@ import pytest
 
 import archive_rig
 import table_rig
-from archive_rig import send, state
+from archive_rig import freed, problem, send, state
+from releases import earlier, has_history
 from sluice_cluster import PATIENT, Cluster
-from sluice_node import WORK, expect_equal, trade, wait_until
+from sluice_node import BIN, WORK, expect_equal, trade, wait_until
+from test_archive_owner import copy_of, files, in_directory
 
 SILENT = "no member that answers"
 REFUSED = {"archive": "has another history of this cluster", "table": "another copy of this log"}
@@ -34,9 +36,9 @@ class Writers(Cluster):
         return last
 
     def says(self, words):
-        def problem(node):
+        def said(node):
             return (node.status().table if self.kind == "table" else state(node)).problem
-        wait_until(lambda: words in problem(self.leader()), "the leader says %r" % words)
+        wait_until(lambda: words in said(self.leader()), "the leader says %r" % words)
 
     def launch(self, nodes):
         for node in nodes:
@@ -105,3 +107,31 @@ def test_claim_of_another_member():
     cluster.launch([writer])
     cluster.write("later")
     cluster.stop()
+
+
+@pytest.mark.skipif(not has_history(), reason="needs the history of git")
+def test_copy_of_release_without_heads():
+    """a prune does not end the fence in a bucket of 0.3, and the original may prune all of it"""
+    def prune(node):
+        while (last := send(node, os.urandom(8).hex(), 1)) < end + 10:
+            pass
+        node.insist("log", "prune", "--before", str(last), "--yes")
+    node, bucket = in_directory("headless")
+    node.configure({key: value for key, value in node.keys.items() if key != "archive.remove_after_s"})
+    node.binaries = earlier("c889112c")
+    with node:
+        freed(node, send(node, "both"))
+    copy = copy_of(node)
+    with node:
+        freed(node, end := send(node, "original"))
+    before = files(bucket / "catalog")
+    with copy:
+        problem(copy, REFUSED["archive"])
+        prune(copy)
+    with copy:
+        problem(copy, "its records are pruned")
+    expect_equal(files(bucket / "catalog"), before, "the catalog")
+    node.binaries = BIN
+    with node:
+        prune(node)
+        freed(node, send(node, "later"))

@@ -240,6 +240,22 @@ int archiver_check_head(struct archiver *a)
     return verdict == AHEAD && log.tiers.leads;
 }
 
+/* Release 0.3 writes no heads. If the operator has removed them, that is a decision for this node. */
+bool archiver_lacks_proof(struct archiver *a, const struct catalog_object *o)
+{
+    const struct catalog_head *h = &a->fence.head;
+
+    if (!catalog_is_good(o) || o->last >= a->facts.first || o->notes.compared_epoch != 0 ||
+        o->last <= MAX(a->facts.archived, h->index) ||
+        (h->epoch == 0 && (h->number > 0 || archiver_had_head(a))))
+        return false;
+    CATALOG_EACH (later, &a->catalog) {
+        if (later->last > o->last && catalog_is_good(later))
+            return false;
+    }
+    return archiver_compare(a, &a->call, o) != 0; /* the disk may still have the records */
+}
+
 int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o)
 {
     char name[BUCKET_NAME_BYTES];
@@ -263,7 +279,9 @@ int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o)
     catalog_name(o, CATALOG_PACK, name);
     return close_gate(a, name,
                       is_ahead(&log, &h) ? "is ahead of this log"
-                                         : "has records that differ from this node's");
+                      : o->last < a->facts.first
+                          ? "cannot be compared, because its records are pruned"
+                          : "has records that differ from this node's");
 }
 
 bool archiver_head_covers(const struct archiver *a)

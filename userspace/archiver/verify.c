@@ -138,6 +138,10 @@ int archiver_compare_all(struct archiver *a, uint64_t epoch)
         const bool is_settled = o->last <= f->settled;
         int e = 0;
 
+        if (archiver_lacks_proof(a, o)) {
+            e = archiver_mark_if_cut(a, o, epoch);
+            return e == -EEXIST ? archiver_note_other_pack(a, o) : e;
+        }
         if (!o->has[CATALOG_PACK] || o->has[CATALOG_CUT] || o->last < f->first ||
             (o->last <= f->archived && (o->last <= f->base || !is_settled)) ||
             (!is_settled && !f->leads))
