@@ -11,7 +11,7 @@ from archive_rig import freed, problem, send, state
 from releases import earlier, has_history
 from sluice_cluster import PATIENT, Cluster
 from sluice_node import BIN, WORK, expect_equal, trade, wait_until
-from test_archive_owner import copy_of, files, in_directory
+from test_archive_owner import change, copy_of, files, in_directory
 
 SILENT = "no member that answers"
 REFUSED = {"archive": "has another history of this cluster", "table": "another copy of this log"}
@@ -110,24 +110,33 @@ def test_claim_of_another_member():
 
 
 @pytest.mark.skipif(not has_history(), reason="needs the history of git")
-def test_copy_of_release_without_heads():
+@pytest.mark.parametrize("case", ["plain", "unverified", "moved"])
+def test_copy_of_release_without_heads(case):
     """a prune does not end the fence in a bucket of 0.3, and the original may prune all of it"""
     def prune(node):
         while (last := send(node, os.urandom(8).hex(), 1)) < end + 10:
             pass
         node.insist("log", "prune", "--before", str(last), "--yes")
-    node, bucket = in_directory("headless")
+    node, bucket = in_directory("headless-" + case)
     node.configure({key: value for key, value in node.keys.items() if key != "archive.remove_after_s"})
     node.binaries = earlier("c889112c")
     with node:
         freed(node, send(node, "both"))
-    copy = copy_of(node)
+    copy, common = copy_of(node), files(bucket / "catalog")
     with node:
         freed(node, end := send(node, "original"))
+    if case == "unverified":
+        for path in files(bucket / "catalog").keys() - common.keys():
+            path.unlink()
     before = files(bucket / "catalog")
     with copy:
         problem(copy, REFUSED["archive"])
         prune(copy)
+    if case == "moved":
+        change(copy, archive__url=str(bucket) + "-own")
+        with copy:
+            freed(copy, send(copy, "own"))
+        change(copy, archive__url=str(bucket))
     with copy:
         problem(copy, "its records are pruned")
     expect_equal(files(bucket / "catalog"), before, "the catalog")

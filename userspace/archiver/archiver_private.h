@@ -130,7 +130,7 @@ int archiver_advance_head(struct archiver *a);
 int archiver_recognise_bucket(struct archiver *a);
 /* Has this node ever seen a head of its own in this bucket? */
 bool archiver_had_head(const struct archiver *a);
-/* Is this the newest pack, which this log has pruned, and for which no head vouches? */
+/* Is this the newest pack, for which neither a head nor this log vouches? */
 bool archiver_lacks_proof(struct archiver *a, const struct catalog_object *o);
 
 /* loss.c. Answers ACCEPT_LOSS, on the thread of the request. */

@@ -240,20 +240,25 @@ int archiver_check_head(struct archiver *a)
     return verdict == AHEAD && log.tiers.leads;
 }
 
-/* Release 0.3 writes no heads. If the operator has removed them, that is a decision for this node. */
+/* Release 0.3 writes no heads. An operator who has removed them has decided for this node. After a
+ * move, the log's word that records are archived is about another bucket. */
 bool archiver_lacks_proof(struct archiver *a, const struct catalog_object *o)
 {
     const struct catalog_head *h = &a->fence.head;
+    const bool has_moved = h->number == 0 && a->fence.claims.file.place != 0;
+    const bool is_pruned = o->last < a->facts.first;
+    int e;
 
-    if (!catalog_is_good(o) || o->last >= a->facts.first || o->notes.compared_epoch != 0 ||
-        o->last <= MAX(a->facts.archived, h->index) ||
+    if (!catalog_is_usable(o) || o->notes.compared_epoch != 0 || o->last <= h->index ||
+        (o->last <= a->facts.archived ? !has_moved : !is_pruned) ||
         (h->epoch == 0 && (h->number > 0 || archiver_had_head(a))))
         return false;
-    CATALOG_EACH (later, &a->catalog) {
-        if (later->last > o->last && catalog_is_good(later))
+    for (size_t i = a->catalog.n; i-- > 0;) {
+        if (a->catalog.at[i].last > o->last && catalog_is_usable(&a->catalog.at[i]))
             return false;
     }
-    return archiver_compare(a, &a->call, o) != 0; /* the disk may still have the records */
+    e = archiver_compare(a, &a->call, o); /* the disk may still have pruned records */
+    return e == -EXDEV || (e < 0 && is_pruned);
 }
 
 int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o)
