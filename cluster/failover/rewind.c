@@ -365,9 +365,8 @@ int rewind_prune(struct cluster *c, uint64_t now_ns)
         r->rewind.unpruned = 0;
     }
     if (!c->raft_open || MAX(own, c->disk->tiers->archived_first) <= first ||
-        lag_ms(c) == UINT64_MAX ||
-        g->forget.removed_elsewhere > MAX(first - 1, g->begins.archived) || g->checkpoint_writing ||
-        now_ns < r->rewind.again_ns)
+        lag_ms(c) == UINT64_MAX || g->forget.heard_ns + lag_ms(c) * NS_PER_MS >= now_ns ||
+        g->checkpoint_writing || now_ns < r->rewind.again_ns)
         return 0;
     r->rewind.again_ns = now_ns + AGAIN_NS;
     if (own > MAX(first, g->begins.archived + 1)) {

@@ -106,6 +106,7 @@ struct forget {
     int result;
     uint64_t begun_ns, retry_ns;
     uint64_t removed_elsewhere;  /* another member has removed the entries up to here */
+    uint64_t heard_ns;           /* when it said so */
     uint64_t archived_elsewhere; /* and its readers find them in the bucket from here on; or 0 */
     uint64_t archived_first;     /* of the base */
     uint64_t archived_told;      /* to the directory, as the first entry of readers */

@@ -289,6 +289,7 @@ void forget_heard(struct cluster *c, const sluice_v1_NodeStatus *s)
         s->epoch == c->state.term >> CLUSTER_EPOCH_SHIFT &&
         s->first_index > f->removed_elsewhere + 1) {
         f->removed_elsewhere = s->first_index - 1;
+        f->heard_ns = node_now_ns(c);
         f->archived_elsewhere = s->archived_first;
     }
 }

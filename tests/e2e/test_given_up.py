@@ -73,9 +73,10 @@ def test_prune_of_archived_events(frees_more):
     c.stop()
 
 
-def test_prune_without_archive():
+@pytest.mark.parametrize("leader", [6, 1])
+def test_prune_without_archive(leader):
     """a node that has removed the events of a prune that was cut has the cluster repeat it"""
-    c = two_regions("removed", log__segment_age_s_max=1, **SIGNING)
+    c = two_regions("removed-%d" % leader, log__segment_age_s_max=1, **SIGNING)
     first = send_large(c.leader(), "old", 20)
     signed = checkpoint(c[6], 20 * LARGE)
     c.together()
@@ -85,11 +86,15 @@ def test_prune_without_archive():
     kill(c)
     fail_over(c)
     c[1].heard("taken back a prune")
-    c[6].set("gaps.wait_ms", "501")  # retention makes a plan after each change of the settings
+    if leader == 1:
+        c[6].insist("cluster", "switchover", "--to", "1")
+        c.lead(c[1])
+    c[leader].set("gaps.wait_ms", "501")  # retention makes a plan after each change of the settings
     wait_until(lambda: count(c[1]) == count(c[6]) != b"", "both nodes have the same events")
     expect(LARGE <= int(count(c[6])) < 20 * LARGE, "the cluster has pruned, and no further than before")
     wait_until(lambda: "taken back a prune" not in str(c[1].status().notes), "node 1 lacks nothing")
-    c[6].cli("audit", "verify", c[6].data, "--checkpoint", signed, "--key", keys(c[6]))
+    if leader == 6:
+        c[6].cli("audit", "verify", c[6].data, "--checkpoint", signed, "--key", keys(c[6]))
     c.stop()
 
 

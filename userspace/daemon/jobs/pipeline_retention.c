@@ -81,7 +81,13 @@ static void add_cut_prune(struct pipeline *p, struct retention_turn *t)
 {
     const uint64_t first = t->cluster.epoch > 1 ? retention_ask_unpruned(p, t->cluster.epoch) : 0;
     char names[RETENTION_NAMES_BYTES];
+    sluice_v1_Begins agreed;
 
+    /* This node may be such a member itself. */
+    if (first != 0 && cluster_beginning(p->cluster, &agreed) == 0 && agreed.index < t->first) {
+        t->first = agreed.index ?: 1;
+        t->plan.reason = PLAN_REPEATED;
+    }
     if (first <= t->plan.first)
         return;
     t->plan.first = first;
