@@ -171,8 +171,8 @@ int packed_take_frame(struct packed *p, const struct pack_frame *f, struct cache
     p->fetch_error[0] = '\0';
     if (c->record == NULL)
         e = pack_read_frame(p->pack, &p->source, f, c->unpacker, &c->record, sentence);
-    /* The cache may have kept what the bucket garbled only once. A reader that does not wait would never get
-     * the verdict of a second download. */
+    /* The cache may have kept what the bucket garbled only once. A reader that does not wait
+     * would never get the verdict of a second download. */
     if (e == -EILSEQ && p->waits && f->extent.offset < p->file.trailer.held_from) {
         (void)fetch_failed(p, f, e);
         e = pack_read_frame(p->pack, &p->source, f, c->unpacker, &c->record, sentence);
