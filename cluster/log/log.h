@@ -176,6 +176,10 @@ int log_damage_whole(struct disk *d, uint64_t segment_bytes, struct log_damage *
  * or the disk's error. */
 int log_damage_widen(struct disk *d, const struct log_origin *origin, struct log_damage *damage);
 
+/* The highest index that may have been acknowledged from a log that is not open. The mark alone
+ * does not tell, since it lags. Returns 0, -ENOMEM or the disk's error. */
+int log_damage_claimed(struct disk *d, uint64_t *ret);
+
 /* Makes a segment anew, beside the old file: from its good records, and from records of other
  * nodes, which have to fit the chain at both ends, as far as those are known. A crash at any moment
  * leaves either the old file or the new one.

@@ -29,6 +29,7 @@
 #include "cluster/snapshot/checkpoint.h"
 #include "cluster/repair/repair.h"
 #include "cluster/write/log_private.h"
+#include "cluster/write/walk.h"
 
 #define PIECE_BYTES (512u << 10)
 #define ROOM_NS     (5 * NS_PER_S) /* until a full disk is tried again */
@@ -280,11 +281,9 @@ static int adopt_far(struct cluster *c, uint64_t now_ns)
 static int goes_on_behind(struct cluster *c, uint64_t index)
 {
     struct segment_list list;
-    struct mark mark = { 0 };
-    bool there = false;
-    bool above = twoslot_peek(c->disk, SEGMENT_MARK, MARK_MAGIC, &mark, sizeof mark) >= 0 &&
-                 mark.durable > index;
-    int e = segment_list_read(&list, c->disk);
+    uint64_t claimed;
+    int e = log_damage_claimed(c->disk, &claimed) ?: segment_list_read(&list, c->disk);
+    bool there = false, above = claimed > index;
 
     for (size_t i = 0; e == 0 && i < list.n; i++) {
         above = above || list.at[i].first > index;
@@ -293,6 +292,28 @@ static int goes_on_behind(struct cluster *c, uint64_t index)
     if (e == 0)
         segment_list_fini(&list);
     return e < 0 ? e : there || !above;
+}
+
+static void ask_to_be_replaced(struct cluster *c, uint64_t now_ns)
+{
+    const sluice_v1_Checkpoint *m = &c->fetch->adopt.state->message;
+
+    assert(c->repair->active || c->repairing);
+    c->repair->heard_ns = now_ns; /* so that this note stays */
+    cluster_note(c->repair->note, "repair",
+                 "damaged, and the other nodes have removed these entries, but the log here does "
+                 "not go on after index %" PRIu64
+                 ": replace this node by a new one, and keep its directory",
+                 (uint64_t)m->index);
+}
+
+/* Nodes with different segment sizes may never have a base in the same place. */
+static bool is_inside_segment(const struct cluster *c, uint64_t index)
+{
+    struct segment next;
+
+    return index >= c->repair->damage.from && index < c->applied_index &&
+           !log_segment_from(c->log, index + 1, &next);
 }
 
 /* The node does not open because of rot, or is fenced and has found rot in its log. */
@@ -306,13 +327,7 @@ static int adopt_damaged(struct cluster *c, uint64_t now_ns)
     if (e < 0)
         return cluster_fail(c, e, "log: %s", strerror(-e));
     if (e == 0 || segment_epoch(m->term) > segment_epoch(c->state.term)) {
-        c->repair->heard_ns = now_ns; /* so that this note stays */
-        cluster_note(
-            c->repair->note, "repair",
-            "damaged, and the other nodes have removed these entries, but the log here does "
-            "not go on after index %" PRIu64
-            ": replace this node by a new one, and keep its directory",
-            (uint64_t)m->index);
+        ask_to_be_replaced(c, now_ns);
         adopt_drop(c);
         return 0;
     }
@@ -345,6 +360,9 @@ int adopt_turn(struct cluster *c, uint64_t now_ns)
     e = c->repair->active ? forget_take(c, a->state) : 0;
     if (e > 0)
         repair_log_cut(c);
+    else if (c->repair->active && c->repair->damage.first < c->engine->begins.index &&
+             is_inside_segment(c, a->index))
+        ask_to_be_replaced(c, now_ns);
     adopt_drop(c);
     return e;
 }

@@ -578,3 +578,21 @@ int log_damage_widen(struct disk *d, const struct log_origin *origin, struct log
     free(w.buf);
     return e;
 }
+
+int log_damage_claimed(struct disk *d, uint64_t *ret)
+{
+    struct widen w = { .disk = d, .buf = aligned_alloc(LOG_ALIGN, SCAN_BYTES) };
+    int e = w.buf != NULL ? segment_list_read(&w.list, d) : -ENOMEM;
+
+    if (twoslot_peek(d, SEGMENT_MARK, MARK_MAGIC, &w.mark, sizeof w.mark) < 0)
+        w.mark = (struct mark){ 0 };
+    if (e == 0) {
+        w.keep = w.mark.cut_from == 0 ? w.list.n : 0;
+        e = claim_last(&w);
+        segment_list_fini(&w.list);
+    }
+    assert(e < 0 || w.claimed >= w.mark.durable);
+    free(w.buf);
+    *ret = w.claimed;
+    return e;
+}

@@ -493,6 +493,22 @@ static void records_of_another_log_do_not_get_in(void **state)
     }
 }
 
+/* A power cut may come between an acknowledgement and the mark. */
+static void records_beyond_the_mark_may_have_been_acknowledged(void **state)
+{
+    const uint64_t marked = records;
+    uint64_t bytes, claimed;
+    const uint8_t *mark = test_disk_bytes(other, SEGMENT_MARK, &bytes);
+
+    (void)state;
+    make_log(disk, UINT64_MAX, 0, 0, 1);
+    test_disk_put(disk, SEGMENT_MARK, mark, bytes);
+    assert_int_equal(log_damage_claimed(other, &claimed), 0);
+    assert_int_equal(claimed, marked);
+    assert_int_equal(log_damage_claimed(disk, &claimed), 0);
+    assert_int_equal(claimed, marked + 1);
+}
+
 /* Until what the others have fits: what is here was never committed. */
 static void mend_widening(unsigned *ret_widened)
 {
@@ -758,6 +774,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_a_mending_left_behind_goes_with_the_next_start, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(records_of_another_log_do_not_get_in, setup, teardown),
+        cmocka_unit_test_setup_teardown(records_beyond_the_mark_may_have_been_acknowledged, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(what_was_never_committed_makes_room, setup, teardown),
         cmocka_unit_test_setup_teardown(a_look_at_one_segment_finds_its_rot, setup, teardown),
         cmocka_unit_test_setup_teardown(an_old_copy_of_a_segment_gives_way, setup, teardown),
