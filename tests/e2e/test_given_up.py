@@ -105,7 +105,8 @@ def test_cut_pack_returns():
     c[6].stop()
     for n in 1, 2, 3:  # they keep their records, so that they rejoin without the pack
         block(pathlib.Path(c[n].data, "log/stub.tmp"))
-    freed(c[4], cut := send_large(c.leader(), "cut", 12))
+    freed(c[4], send_large(c.leader(), "cut", 12))
+    freed(c[4], cut := send(c.leader(), "cut-too"))  # a later pack covers this one's range
     kill(c)
     for n in 1, 2, 3:
         pathlib.Path(c[n].data, "log/stub.tmp").rmdir()
@@ -127,7 +128,9 @@ def test_cut_pack_returns():
     freed(c[6], send(c.leader(), "last"))
     wait_until(lambda: count(c[6]), "node 6 answers")
     expect_equal(c[6].cli("query", "--source", "cut", "--count").stdout, b"0\n", "cut events")
-    wait_until(lambda: list(bucket.glob("catalog/*.cut")), "the pack is marked")
+    marks = [p.with_suffix(".cut") for p in away if p.suffix == ".json"]
+    expect(len(marks) >= 2, "several packs have returned")
+    wait_until(lambda: all(p.exists() for p in marks), "the packs are marked")
     well(c[6])
     expect_events(c[6], "new")
     for where in [], ["--dir", str(bucket)]:

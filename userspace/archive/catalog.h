@@ -77,7 +77,7 @@ struct catalog_object {
         uint64_t seen_ns;         /* first listed; monotonic */
         uint64_t checked_ns;      /* it was read whole then or later; 0: that is not known */
         uint64_t good_bytes;      /* its size when it was last found good; 0: not known */
-        uint64_t opened_ns;       /* by a leader that waits for its verification */
+        uint64_t opened_ns;       /* by a leader, for a check that it may repeat */
         uint64_t retry_ns;        /* after a failure */
         uint64_t verify_ns;       /* the same for its verification, which another node may do */
     } notes;

@@ -128,6 +128,45 @@ static int mark_if_unverifiable(struct archiver *a, struct catalog_object *o)
     return 1;
 }
 
+/* `reach` is the last record of the usable packs in front of this one. */
+static bool overlaps(const struct catalog *c, const struct catalog_object *o, uint64_t reach)
+{
+    for (const struct catalog_object *n = o + 1; n < c->at + c->n && n->first <= o->last; n++) {
+        if (catalog_is_usable(n))
+            return true;
+    }
+    return o->first <= reach;
+}
+
+/* A pack of cut records may return when the log has freed their range. No node needs it then, but
+ * a restore would find two histories. Returns 1 if it has marked one. */
+static int mark_returned(struct archiver *a, uint64_t epoch)
+{
+    const struct archive_facts *f = &a->facts;
+    uint64_t reach = 0;
+
+    CATALOG_EACH (o, &a->catalog) {
+        int e;
+
+        if (!catalog_is_usable(o) || o->last < f->first || job_stops(&a->job))
+            continue;
+        if (o->last <= f->base && o->notes.compared_epoch != epoch &&
+            (o->notes.opened_ns == 0 || f->now_ns >= o->notes.opened_ns + UNVERIFIED_NS) &&
+            overlaps(&a->catalog, o, reach)) {
+            e = archiver_compare(a, &a->call, o);
+            pthread_mutex_lock(&a->job.thread.lock);
+            o->notes.opened_ns = f->now_ns;
+            if (e == 0)
+                o->notes.compared_epoch = epoch;
+            pthread_mutex_unlock(&a->job.thread.lock);
+            if (e == -EXDEV && archiver_mark_if_cut(a, o, epoch) > 0)
+                return 1;
+        }
+        reach = o->last > reach ? o->last : reach;
+    }
+    return 0;
+}
+
 /* The uploader's segments may end elsewhere, so a leader also compares beyond its settled records.
  * Each pack of its log is followed by a committed record. */
 int archiver_compare_all(struct archiver *a, uint64_t epoch)
@@ -169,7 +208,8 @@ int archiver_compare_all(struct archiver *a, uint64_t epoch)
         if (!bucket_is_fenced(a->bucket) && mark_if_unverifiable(a, o) > 0)
             return 1;
     }
-    return archiver_note_other_pack(a, NULL);
+    (void)archiver_note_other_pack(a, NULL);
+    return f->leads && epoch > 1 ? mark_returned(a, epoch) : 0;
 }
 
 /* Bytes may be damaged on their way, so a pack is marked only if it fails twice. */
