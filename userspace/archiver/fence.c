@@ -113,7 +113,9 @@ static int judge(struct archiver *a, const struct own_log *log, const struct cat
                           a->fence.epoch == log->status.epoch))
         return OURS;
     memcpy(end.digest, h->digest, sizeof end.digest);
-    e = h->index + 1 < log->tiers.first ? -ENOENT : archiver_compare(a, &a->call, &end);
+    e = h->index + 1 < log->tiers.first && h->index < log->tiers.base
+            ? -ENOENT
+            : archiver_compare(a, &a->call, &end); /* the disk may still have a pruned record */
     if (e == 0 || is_older)
         return e == 0 ? OURS : OVERTAKEN;
     return e == -EXDEV ? OTHER : e == -ENOENT || h->index < log->tiers.base ? UNKNOWN : e;
