@@ -141,9 +141,9 @@ def test_cluster():
     wanted = events_of(cluster.leader())
     for offset, running in (100, True), (-1, True), (-1, False):  # a frame, and the end of the file
         packed(late)
-        path = files(late.data, ".pack")[0]
         if not running:
             late.stop()
+        path = files(late.data, ".pack")[0]
         said = late.said()
         damaged = bytearray(content(path))  # read first, since the node may replace it at once
         damaged[offset] ^= 1
