@@ -39,18 +39,31 @@ static void draw_archive(void)
 static bool has(char feature)
 {
     switch (feature) {
+    case '0':
+        return !sim.packs && !sim.signs && !sim.has_trail && !sim.has_table &&
+               sim.retains == RETAINS_NOT;
     case '2':
         return sim.two;
     case 'a':
         return sim.archives;
+    case 'b':
+        return sim.backs_up;
     case 'c':
         return sim.cuts_uploads;
+    case 'd':
+        return sim.rot_percent > 0;
+    case 'e':
+        return sim.fails_over;
     case 'f':
         return sim.stalls_requests;
+    case 'g':
+        return sim.grows;
     case 'i':
         return sim.has_table;
     case 'k':
         return sim.keys > 0;
+    case 'l':
+        return sim.lies;
     case 'm':
         return sim.move_ns != 0;
     case 'p':
@@ -61,6 +74,10 @@ static bool has(char feature)
         return sim.loses_stubs;
     case 't':
         return sim.has_trail;
+    case 'u':
+        return sim.has_rules;
+    case 'x':
+        return sim.forgets;
     default:
         return feature == 'w' && sim.twin_ns != 0;
     }

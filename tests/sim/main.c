@@ -5,9 +5,11 @@
  *   sim [-s FIRST] [-n SEEDS] [-j JOBS] [-1] [-w FEATURES] [-r] [-v]
  *
  *   -1  stops when a seed has failed
- *   -w  leaves out the seeds whose runs lack one of these: 2 (regions), a (archive), c (a cut of
- *       uploads), f (requests that outlast a failover), i (Iceberg table), k (keys), m (move),
- *       p (proofs), r (the job retain), s (stubs lost in a move), t (trail), w (second writer)
+ *   -w  leaves out the seeds whose runs lack one of these: 0 (no jobs, which is quick),
+ *       2 (regions), a (archive), b (backups), c (a cut of uploads), d (damage), e (failovers),
+ *       f (requests that outlast a failover), g (one founder), i (Iceberg table), k (keys),
+ *       l (a disk that lies), m (move), p (proofs), r (the job retain), s (stubs lost in a move),
+ *       t (trail), u (rules), w (second writer), x (prunes)
  *   -r  fails if no run has reached one of the rare paths. So that chance cannot cause that, it
  *       first goes on with up to three times as many seeds again
  *   -v  prints a trace
