@@ -4,17 +4,21 @@
 #include "store/unpacked.h"
 
 #include <assert.h>
+#include <malloc.h>
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define CHAINS 16384u
+#define CHAINS     16384u
+#define TRIM_BYTES (32u << 20)
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct unpacked *chain[CHAINS];
 static struct unpacked unused = { .older = &unused, .newer = &unused };
 static uint64_t limit = UNPACKED_BYTES_DEFAULT;
 static _Atomic uint64_t used;
+static uint64_t freed; /* since the last malloc_trim() */
 
 struct unpacked_key unpacked_key(uint64_t first, const uint8_t digest[SHA256_BYTES],
                                  enum unpacked_kind kind, uint32_t number)
@@ -44,9 +48,12 @@ static struct unpacked *use(struct unpacked *c)
     return c;
 }
 
+/* Many threads fill the cache. Left alone, the arena of each would keep as much memory as the whole
+ * cache has. */
 static void shrink_and_unlock(void)
 {
     struct unpacked *gone = NULL;
+    bool trims;
 
     while (used > limit && unused.newer != &unused) {
         struct unpacked *c = use(unused.newer);
@@ -55,7 +62,11 @@ static void shrink_and_unlock(void)
         used -= sizeof *c + c->bytes;
         c->next = gone;
         gone = c;
+        freed += c->bytes;
     }
+    trims = freed >= TRIM_BYTES;
+    if (trims)
+        freed = 0;
     pthread_mutex_unlock(&lock);
     while (gone != NULL) {
         struct unpacked *c = gone;
@@ -64,6 +75,8 @@ static void shrink_and_unlock(void)
         c->free(c->data);
         free(c);
     }
+    if (trims)
+        (void)malloc_trim(0);
 }
 
 void unpacked_set_limit(uint64_t bytes_max)
