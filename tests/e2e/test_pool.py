@@ -1,5 +1,6 @@
 """test_pool.py - what a node makes of its log does not depend on jobs.threads."""
 import hashlib
+import json
 import pathlib
 import shutil
 
@@ -54,3 +55,23 @@ def test_same_results():
         wait_until(lambda: len(found(node, "log/0*.seg")) == 1, "the sealed segments are packed")
         expect_equal(answers(node), answered, "the answers")
     node.verify()
+
+
+def test_long_scan():
+    """a scan that wants most events keeps a pack's records, and gives the same trades and quotes"""
+    def scans():
+        texts = [node.cli("query", "--format", "csv", "--symbol", symbol, *words).stdout
+                 for words in (["--with-quote"], ["--type", "trade"])]
+        expect(all(text.count(b"\n") > 10000 for text in texts), "the answers are long")
+        return list(map(digest, texts))
+
+    with Node("scan", jobs__threads=3, **SMALL) as node:
+        for n in range(5):  # some frames also have other symbols
+            node.cli("send", "--generate", "1000" if n % 2 else "50000", "--symbols", "50" if n % 2 else "1",
+                     "--types", "trade:1,quote:7", "--address", "127.0.0.1:%d" % node.port)
+        symbol = json.loads(node.cli("query", "--limit", "1", "--format", "json").stdout)["symbol"]
+        answered = scans()
+    node.configure({**node.keys, "log.pack_after_s": 0, "log.pack_padded_after_s": 0})
+    with node:
+        wait_until(lambda: len(found(node, "log/0*.seg")) == 1, "the sealed segments are packed")
+        expect_equal(scans(), answered, "the answers")

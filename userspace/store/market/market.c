@@ -133,6 +133,7 @@ int market_give(struct market **market, struct parts *p, const struct query *q,
         ret->events++;
         e = each(arg, &event);
     }
+    frame_reader_fini(&m->frames); /* the client may pause for long */
     return e < 0 ? e : 0;
 }
 

@@ -8,6 +8,7 @@
 
 #include "store/market/last_events.h"
 #include "store/market/market.h"
+#include "store/query/frames.h"
 #include "store/market/quote_sides.h"
 
 #define MARKET_TRADES_MAX 4096u /* that get their quotes together */
@@ -25,6 +26,7 @@ struct market {
     bool is_last; /* no others follow them */
 
     /* Only for trades with quotes. */
+    struct frame_reader frames; /* of the trades */
     struct event_list quotes;
     uint32_t quote_of[MARKET_TRADES_MAX]; /* its number in `quotes`, for each event */
     struct query_place after;             /* the last trade that was prepared */

@@ -168,11 +168,12 @@ void with_quote_forget(struct market *m)
 static int prepare(struct market *m, bool is_anew)
 {
     const struct query_place after = m->after;
-    const struct query trades = market_query(m, sluice_v1_EventType_TRADE);
+    struct query trades = market_query(m, sluice_v1_EventType_TRADE);
     const uint64_t left = m->request->limit - m->result->events;
     struct joining j = { .market = m };
     int e;
 
+    trades.frames = &m->frames;
     event_list_clear(&m->quotes);
     if (is_anew) /* the table cannot go back in time */
         with_quote_forget(m);

@@ -15,6 +15,7 @@
 #include "store/index/risk/risk.h"
 
 #define AHEAD_AFTER 3u /* frames in a row */
+#define SCAN_AFTER  16u
 #define AHEAD_MAX   8u
 
 /* The tasks only fill the cache, so no answer depends on them. */
@@ -277,6 +278,26 @@ static int skim(struct frame_reader *r, const struct sealed_pack *p, const struc
     return e < 0 ? e : pack_skim_frame(p->pack, &p->source, f, r->unpacker, ret, error);
 }
 
+/* Copies of the wanted events take less of the cache than the records, but more time. That does
+ * not pay for a scan that wants most events. */
+static bool is_dense_scan(const struct frame_reader *r, const struct part *part,
+                          const struct pack_record *record)
+{
+    uint64_t wanted = 0;
+    struct block_view v;
+
+    for (uint64_t n = part->next - part->first; r->in_row >= SCAN_AFTER && n > 0; n--, record++) {
+        if (record->record.type != LOG_EVENTS ||
+            block_view(&v, record->payload, record->record.payload_bytes) < 0)
+            continue;
+        for (unsigned i = 0; i < r->symbols; i++) {
+            for (uint32_t slot = 0; slot < v.header->events; slot++)
+                wanted += v.desc[slot].symbol_hash == r->symbol_hash[i];
+        }
+    }
+    return wanted > part->events / 2;
+}
+
 static int read_frame(struct unpacked **ret, struct frame_reader *r, const struct sealed_pack *p,
                       const struct part *part, const struct summary_scores *scores)
 {
@@ -295,7 +316,8 @@ static int read_frame(struct unpacked **ret, struct frame_reader *r, const struc
     if (e < 0)
         return e;
     index_build_again(r->build, part->segment.epoch, part->first);
-    index_build_for_frame(r->build, r->symbol_hash, r->symbols);
+    index_build_for_frame(r->build, r->symbol_hash,
+                          is_dense_scan(r, part, records) ? 0 : r->symbols);
     e = index_frame(&x, r->build, part, records, scores);
     if (e == 0 && (*ret = add_frame(key_of(r, part), x,
                                     index_build_needs_records(r->build) ? records : NULL)) == NULL)
@@ -361,6 +383,7 @@ static void read_ahead(struct frame_reader *r, const struct part *part)
 
         t->part = a->frames.at[a->given++];
         t->reader.dir = r->dir;
+        t->reader.in_row = r->in_row;
         t->reader.symbols = r->symbols;
         memcpy(t->reader.symbol_hash, r->symbol_hash, sizeof r->symbol_hash);
         pool_give(&a->queue);
@@ -376,9 +399,16 @@ static int frame_open(struct unpacked **ret, struct frame_reader *r, const struc
     if (is_awaited)
         (void)pool_take(&r->ahead->queue);
     *ret = unpacked_get(key_of(r, part));
-    if (*ret == NULL || is_awaited)
+    if (*ret == NULL ? part->next != r->next : part->first == r->next && r->in_row >= AHEAD_AFTER)
         read_ahead(r, part);
     return *ret != NULL ? 0 : frame_make(ret, r, part, true);
+}
+
+bool frames_has_records(const struct frame_reader *r, const struct part *part,
+                        struct unpacked **ret)
+{
+    *ret = part->form == PART_FRAME ? unpacked_get(key_of(r, part)) : NULL;
+    return *ret != NULL && ((const struct indexed_frame *)(*ret)->data)->has_records;
 }
 
 int part_index_open(struct part_index *ret, struct frame_reader *r, const struct part *part)

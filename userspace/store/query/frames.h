@@ -35,6 +35,7 @@ struct frame_reader {
     struct frames_ahead *ahead;
 };
 
+/* Frees its memory. It can still be used, and goes on with its row of frames. */
 void frame_reader_fini(struct frame_reader *r);
 
 /* In these two, s is a segment that is not plain, or stands for several of one pack. */
@@ -46,6 +47,11 @@ struct part *frames_segment(int dir, const struct sealed_segment *s);
  * records first..last. */
 int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t first,
                 uint64_t last, struct part_list *ret);
+
+/* Is this frame cached for r's symbols, with all its records? *ret keeps it there, and needs an
+ * unpacked_put() in any case. */
+bool frames_has_records(const struct frame_reader *r, const struct part *part,
+                        struct unpacked **ret);
 
 struct indexed_frame {
     struct index *index;

@@ -52,6 +52,8 @@ struct query {
      * their last events are needed. Those that others replace until then may be left out. */
     uint64_t (*needed_at)(void *arg, uint64_t time_ns);
     void *needed_arg;
+    /* Lets one query go on with the frames that the one before has unpacked ahead. Or NULL. */
+    struct frame_reader *frames;
     /* Cancels and corrections of trades; this needs a type, and an order by time. */
     enum { AMENDMENTS_TOO, AMENDMENTS_NONE, AMENDMENTS_ONLY } amendments;
     uint64_t deadline_ns;     /* monotonic; 0: none */

@@ -31,8 +31,16 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
     r->result = result;
     r->rotten = NULL;
     r->list = (struct part_list){ 0 };
-    r->frames =
-        (struct frame_reader){ .dir = parts_dir(p), .on_cold = q->on_cold, .arg = q->on_cold_arg };
+    r->frames = (struct frame_reader){ 0 };
+    if (q->frames != NULL) {
+        r->frames = *q->frames;
+        *q->frames = (struct frame_reader){ 0 };
+    }
+    r->frames.dir = parts_dir(p);
+    r->frames.on_cold = q->on_cold;
+    r->frames.arg = q->on_cold_arg;
+    r->frames.moved = false;
+    r->frames.symbols = 0;
     for (unsigned i = 0; q->symbols <= FRAMES_SYMBOLS_MAX && i < q->symbols; i++)
         r->frames.symbol_hash[r->frames.symbols++] =
             hash_symbol(q->symbol[i].text, strlen(q->symbol[i].text));
@@ -46,7 +54,9 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
 void run_end(struct run *r)
 {
     fetch_buffer_fini(&r->buffer);
-    frame_reader_fini(&r->frames);
+    frame_reader_fini(r->query->frames ?: &r->frames);
+    if (r->query->frames != NULL)
+        *r->query->frames = r->frames;
     if (r->rotten == NULL)
         parts_put(&r->list);
 }
@@ -335,6 +345,7 @@ int run_event_at(struct run *r, struct query_place place,
                  int (*each)(void *arg, const struct event_out *event), void *arg)
 {
     const unsigned symbols = r->frames.symbols;
+    struct unpacked *cached;
     struct event_out event;
     struct part *part;
     struct opened o;
@@ -343,8 +354,10 @@ int run_event_at(struct run *r, struct query_place place,
 
     if (e < 0)
         return e;
-    r->frames.symbols = 0; /* the event may have any */
+    if (!frames_has_records(&r->frames, part, &cached))
+        r->frames.symbols = 0; /* the event may have any */
     e = opened_init(&o, r, part);
+    unpacked_put(cached);
     r->frames.symbols = symbols;
     fetch_init(&f, part, &o.of, &r->buffer);
     if (e == 0) {
