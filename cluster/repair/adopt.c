@@ -281,9 +281,9 @@ static int adopt_far(struct cluster *c, uint64_t now_ns)
 static int goes_on_behind(struct cluster *c, uint64_t index)
 {
     struct segment_list list;
-    uint64_t claimed;
-    int e = log_damage_claimed(c->disk, &claimed) ?: segment_list_read(&list, c->disk);
-    bool there = false, above = claimed > index;
+    uint64_t claimed = 0;
+    bool there = false, above = false;
+    int e = segment_list_read(&list, c->disk);
 
     for (size_t i = 0; e == 0 && i < list.n; i++) {
         above = above || list.at[i].first > index;
@@ -291,7 +291,9 @@ static int goes_on_behind(struct cluster *c, uint64_t index)
     }
     if (e == 0)
         segment_list_fini(&list);
-    return e < 0 ? e : there || !above;
+    if (e == 0 && !above)
+        e = log_damage_claimed(c->disk, &claimed);
+    return e < 0 ? e : there || (!above && claimed <= index);
 }
 
 static void ask_to_be_replaced(struct cluster *c, uint64_t now_ns)
@@ -360,8 +362,8 @@ int adopt_turn(struct cluster *c, uint64_t now_ns)
     e = c->repair->active ? forget_take(c, a->state) : 0;
     if (e > 0)
         repair_log_cut(c);
-    else if (c->repair->active && c->repair->damage.first < c->engine->begins.index &&
-             is_inside_segment(c, a->index))
+    else if (e == 0 && c->repair->active && c->repair->damage.first < c->engine->begins.index &&
+             is_inside_segment(c, a->index) && ++c->repair->useless_bases > c->repair->peers)
         ask_to_be_replaced(c, now_ns);
     adopt_drop(c);
     return e;

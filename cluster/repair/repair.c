@@ -135,6 +135,7 @@ static void begin(struct cluster *c, const struct log_damage *d)
     r->open = false;
     r->source = 0;
     r->granted = 0;
+    r->useless_bases = 0;
     r->retry_ns = 0;
     r->heard_ns = node_now_ns(c);
 }

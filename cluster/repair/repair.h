@@ -85,6 +85,7 @@ struct repair {
     uint64_t last_first, last_from, segments; /* where it was begun last; those that are mended */
     uint64_t whole_to; /* the segments up to there are committed, and need no repair */
     unsigned tries;
+    unsigned useless_bases;                                 /* that have come for this damage */
     uint8_t configuration[CLUSTER_CONFIGURATION_BYTES_MAX]; /* whom to connect to */
     size_t configuration_bytes;
     char rot[LOG_ERROR_BYTES], note[LOG_ERROR_BYTES]; /* what log_open() said; for status */

@@ -437,6 +437,7 @@ struct widen {
     struct twoslot mark_file;
     struct mark mark;
     uint64_t claimed; /* the highest index that may have been acknowledged */
+    bool is_unsure;   /* the last segment has records, and none can be checked */
     void *buf;
 };
 
@@ -451,6 +452,7 @@ static int claim_last(struct widen *w)
 {
     struct scan_rest rest;
     struct scan scan;
+    uint8_t before[SHA256_BYTES];
     int e;
 
     claim(w, w->mark.durable);
@@ -458,8 +460,13 @@ static int claim_last(struct widen *w)
         return 0;
     claim(w, w->list.at[w->keep - 1].first - 1);
     e = scan_open(&scan, w->disk, &w->list.at[w->keep - 1], false, w->buf);
-    if (e == -EILSEQ)
-        return 0;
+    if (e == -EILSEQ) { /* its first record can stand in for its header */
+        e = link_by_record(w->disk, &w->list.at[w->keep - 1], w->buf, before);
+        w->is_unsure = e == 0 && !record_is_zero(w->buf, LOG_ALIGN);
+        if (e <= 0)
+            return e;
+        e = scan_open_headless(&scan, w->disk, &w->list.at[w->keep - 1], before, w->buf);
+    }
     if (e < 0)
         return e;
     scan_rest(&scan, &rest);
@@ -593,6 +600,6 @@ int log_damage_claimed(struct disk *d, uint64_t *ret)
     }
     assert(e < 0 || w.claimed >= w.mark.durable);
     free(w.buf);
-    *ret = w.claimed;
+    *ret = w.is_unsure ? UINT64_MAX : w.claimed;
     return e;
 }

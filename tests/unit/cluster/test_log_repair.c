@@ -507,6 +507,12 @@ static void records_beyond_the_mark_may_have_been_acknowledged(void **state)
     assert_int_equal(claimed, marked);
     assert_int_equal(log_damage_claimed(disk, &claimed), 0);
     assert_int_equal(claimed, marked + 1);
+    test_disk_bytes(disk, segment(segments() - 1), NULL)[0] ^= 1;
+    assert_int_equal(log_damage_claimed(disk, &claimed), 0);
+    assert_int_equal(claimed, marked + 1);
+    test_disk_bytes(disk, segment(segments() - 1), NULL)[LOG_ALIGN] ^= 1;
+    assert_int_equal(log_damage_claimed(disk, &claimed), 0);
+    assert_true(claimed > marked);
 }
 
 /* Until what the others have fits: what is here was never committed. */
