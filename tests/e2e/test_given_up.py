@@ -128,7 +128,7 @@ def test_cut_pack_returns():
     freed(c[6], send(c.leader(), "last"))
     wait_until(lambda: count(c[6]), "node 6 answers")
     expect_equal(c[6].cli("query", "--source", "cut", "--count").stdout, b"0\n", "cut events")
-    marks = [p.with_suffix(".cut") for p in away if p.suffix == ".json"]
+    marks = [p.with_suffix(".cut") for p in away if p.suffix == ".json" and p.with_suffix(".gone") not in away]
     expect(len(marks) >= 2, "several packs have returned")
     wait_until(lambda: all(p.exists() for p in marks), "the packs are marked")
     well(c[6])

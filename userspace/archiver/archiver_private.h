@@ -130,8 +130,9 @@ int archiver_advance_head(struct archiver *a);
 int archiver_recognise_bucket(struct archiver *a);
 /* Has this node ever seen a head of its own in this bucket? */
 bool archiver_had_head(const struct archiver *a);
-/* Is this the newest pack, for which neither a head nor this log vouches? */
-bool archiver_lacks_proof(struct archiver *a, const struct catalog_object *o);
+/* Is this the newest pack, for which neither a head nor this log vouches? Returns 1, 0, or an
+ * error if a leader cannot tell yet. */
+int archiver_lacks_proof(struct archiver *a, const struct catalog_object *o);
 
 /* loss.c. Answers ACCEPT_LOSS, on the thread of the request. */
 int archiver_accept_loss(struct archiver *a, struct bucket_call *call,
@@ -159,6 +160,9 @@ int archiver_open_log(const struct archiver *a, struct bucket_call *call, struct
 /* Compares the digest in the name with this node's log. */
 int archiver_compare(const struct archiver *a, struct bucket_call *call,
                      const struct catalog_object *o);
+/* The same for records that may have left the disk: only another digest gives -EXDEV. */
+int archiver_compare_old(const struct archiver *a, struct bucket_call *call,
+                         const struct catalog_object *o);
 /* Does that for all packs that the plan might record or free. Returns 1 if it has marked one, and 2
  * if it has to wait for a verdict. */
 int archiver_compare_all(struct archiver *a, uint64_t epoch);

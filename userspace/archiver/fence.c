@@ -97,6 +97,7 @@ static bool stays_behind(struct archiver *a, const struct own_log *log,
 static int judge(struct archiver *a, const struct own_log *log, const struct catalog_head *h)
 {
     const bool is_older = h->epoch < log->status.epoch;
+    const bool is_pruned = h->index + 1 < log->tiers.first;
     struct catalog_object end = { .first = h->index, .last = h->index };
     int e;
 
@@ -113,12 +114,15 @@ static int judge(struct archiver *a, const struct own_log *log, const struct cat
                           a->fence.epoch == log->status.epoch))
         return OURS;
     memcpy(end.digest, h->digest, sizeof end.digest);
-    e = h->index + 1 < log->tiers.first && h->index < log->tiers.base
-            ? -ENOENT
-            : archiver_compare(a, &a->call, &end); /* the disk may still have a pruned record */
+    if (!is_pruned)
+        e = archiver_compare(a, &a->call, &end);
+    else /* the disk may still have the record */
+        e = h->index < log->tiers.base ? -ENOENT : archiver_compare_old(a, &a->call, &end);
     if (e == 0 || is_older)
         return e == 0 ? OURS : OVERTAKEN;
-    return e == -EXDEV ? OTHER : e == -ENOENT || h->index < log->tiers.base ? UNKNOWN : e;
+    return e == -EXDEV                                               ? OTHER
+           : e == -ENOENT || is_pruned || h->index < log->tiers.base ? UNKNOWN
+                                                                     : e;
 }
 
 /* wanted: 1 makes the file, 0 removes it, and -1 leaves it. Returns whether it was there. A full
@@ -244,7 +248,7 @@ int archiver_check_head(struct archiver *a)
 
 /* Release 0.3 writes no heads. An operator who has removed them has decided for this node. After a
  * move, the log's word that records are archived is about another bucket. */
-bool archiver_lacks_proof(struct archiver *a, const struct catalog_object *o)
+int archiver_lacks_proof(struct archiver *a, const struct catalog_object *o)
 {
     const struct catalog_head *h = &a->fence.head;
     const bool has_moved = h->number == 0 && a->fence.claims.file.place != 0;
@@ -254,13 +258,15 @@ bool archiver_lacks_proof(struct archiver *a, const struct catalog_object *o)
     if (!catalog_is_usable(o) || o->notes.compared_epoch != 0 || o->last <= h->index ||
         (o->last <= a->facts.archived ? !has_moved : !is_pruned) ||
         (h->epoch == 0 && (h->number > 0 || archiver_had_head(a))))
-        return false;
+        return 0;
     for (size_t i = a->catalog.n; i-- > 0;) {
         if (a->catalog.at[i].last > o->last && catalog_is_usable(&a->catalog.at[i]))
-            return false;
+            return 0;
     }
     e = archiver_compare(a, &a->call, o); /* the disk may still have pruned records */
-    return e == -EXDEV || (e < 0 && is_pruned);
+    if (e == -EXDEV || (e < 0 && is_pruned))
+        return 1;
+    return a->facts.leads ? e : 0;
 }
 
 int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o)

@@ -23,7 +23,7 @@ int archiver_open_log(const struct archiver *a, struct bucket_call *call, struct
 }
 
 static int compare(const struct archiver *a, struct bucket_call *call,
-                   const struct catalog_object *o, const uint8_t *digest, size_t bytes)
+                   const struct catalog_object *o, const uint8_t *digest, size_t bytes, bool is_old)
 {
     uint8_t own[SHA256_BYTES];
     struct cluster_tiers t;
@@ -37,7 +37,7 @@ static int compare(const struct archiver *a, struct bucket_call *call,
     d->ops->fini(d);
     is_local = cluster_tiers(a->cluster, &t) == 0 && t.base <= o->last && o->last <= t.settled;
     /* Without a segment that begins there, the pack is of another log. */
-    if (e < 0 && (e != -ENOENT || !is_local))
+    if (e < 0 && (e != -ENOENT || !is_local || is_old))
         return FAIL(call, -EAGAIN, "this node's log has no digest for record %" PRIu64 ": %s",
                     o->last, tiers_strerror(e));
     if (e < 0 || memcmp(own, digest, bytes) != 0)
@@ -51,7 +51,13 @@ static int compare(const struct archiver *a, struct bucket_call *call,
 int archiver_compare(const struct archiver *a, struct bucket_call *call,
                      const struct catalog_object *o)
 {
-    return compare(a, call, o, o->digest, sizeof o->digest);
+    return compare(a, call, o, o->digest, sizeof o->digest, false);
+}
+
+int archiver_compare_old(const struct archiver *a, struct bucket_call *call,
+                         const struct catalog_object *o)
+{
+    return compare(a, call, o, o->digest, sizeof o->digest, true);
 }
 
 int archiver_mark_bad(const struct archiver *a, struct bucket_call *call,
@@ -139,7 +145,7 @@ static bool overlaps(const struct catalog *c, const struct catalog_object *o, ui
 }
 
 /* A pack of cut records may return when the log has freed their range. No node needs it then, but
- * a restore would find two histories. Returns 1 if it has marked one. */
+ * a restore would find two histories. Returns 1 if it has marked one, 0, or an error. */
 static int mark_returned(struct archiver *a, uint64_t epoch)
 {
     const struct archive_facts *f = &a->facts;
@@ -153,14 +159,14 @@ static int mark_returned(struct archiver *a, uint64_t epoch)
         if (o->last <= f->base && o->notes.compared_epoch != epoch &&
             (o->notes.opened_ns == 0 || f->now_ns >= o->notes.opened_ns + UNVERIFIED_NS) &&
             overlaps(&a->catalog, o, reach)) {
-            e = archiver_compare(a, &a->call, o);
+            e = archiver_compare_old(a, &a->call, o);
             pthread_mutex_lock(&a->job.thread.lock);
             o->notes.opened_ns = f->now_ns;
             if (e == 0)
                 o->notes.compared_epoch = epoch;
             pthread_mutex_unlock(&a->job.thread.lock);
-            if (e == -EXDEV && archiver_mark_if_cut(a, o, epoch) > 0)
-                return 1;
+            if (e == -EXDEV)
+                return archiver_mark_if_cut(a, o, epoch);
         }
         reach = o->last > reach ? o->last : reach;
     }
@@ -175,9 +181,11 @@ int archiver_compare_all(struct archiver *a, uint64_t epoch)
 
     CATALOG_EACH (o, &a->catalog) {
         const bool is_settled = o->last <= f->settled;
-        int e = 0;
+        int e = archiver_lacks_proof(a, o);
 
-        if (archiver_lacks_proof(a, o)) {
+        if (e < 0)
+            return e;
+        if (e > 0) {
             e = archiver_mark_if_cut(a, o, epoch);
             return e == -EEXIST ? archiver_note_other_pack(a, o) : e;
         }
@@ -237,7 +245,7 @@ int archiver_verify(const struct archiver *a, struct bucket_call *call,
     int e = open_checked(&r, a, call, o, UINT64_MAX);
 
     if (e == 0)
-        e = compare(a, call, o, r.pack->range.after, SHA256_BYTES);
+        e = compare(a, call, o, r.pack->range.after, SHA256_BYTES, false);
     if (e == 0 && a->access->ring != NULL && r.pack->key_id[0] == '\0') {
         FAIL(call, e, "node %u has uploaded %s without encryption, so it is replaced", o->node,
              r.object.name);
