@@ -84,9 +84,11 @@ static void add_cut_prune(struct pipeline *p, struct retention_turn *t)
     sluice_v1_Begins agreed;
 
     /* This node may be such a member itself. */
-    if (first != 0 && cluster_beginning(p->cluster, &agreed) == 0 && agreed.index < t->first) {
+    if (first != 0 && cluster_beginning(p->cluster, &agreed) == 0 &&
+        (agreed.index ?: 1) < t->first) {
+        if (t->plan.first <= t->first)
+            t->plan.reason = PLAN_REPEATED;
         t->first = agreed.index ?: 1;
-        t->plan.reason = PLAN_REPEATED;
     }
     if (first <= t->plan.first)
         return;
