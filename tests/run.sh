@@ -198,8 +198,8 @@ simulated() {
   local huge=GLIBC_TUNABLES=glibc.malloc.hugetlb=1 # a fifth of its time is the clearing of small pages
   build asan '' build/asan/sim && check asan/sim 600 build/asan/sim -s 1 -n 5
   if [ "$mode" = full ]; then
-    build release '' build/release/sim && check sim 12000 env "$huge" build/release/sim -n 20000 -j "$(nproc)"
-    check sim-mutants 6000 tests/sim/mutants.sh
+    build release '' build/release/sim && check sim $((80000 / $(nproc))) env "$huge" build/release/sim -n 20000 -j "$(nproc)"
+    check sim-mutants 40000 tests/sim/mutants.sh
   else
     build release '' build/release/sim && check sim 400 env "$huge" build/release/sim -s "$((sample % 3 * 45 + 1))" -n 60 -r -j "$(nproc)"
   fi
