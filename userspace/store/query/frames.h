@@ -23,7 +23,7 @@ struct frame_reader {
     /* Called before a frame is read that may have to be downloaded. May be NULL. */
     void (*on_cold)(void *arg);
     void *arg;
-    /* If there are any, the indexes of frames leave out the events of most other symbols, and
+    /* If there are any, the indexes of frames may leave out the events of most other symbols, and
      * only the lists of these symbols can be read. */
     unsigned symbols;
     uint32_t symbol_hash[FRAMES_SYMBOLS_MAX];
