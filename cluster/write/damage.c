@@ -437,7 +437,6 @@ struct widen {
     struct twoslot mark_file;
     struct mark mark;
     uint64_t claimed; /* the highest index that may have been acknowledged */
-    bool is_unsure;   /* the last segment has records, and none can be checked */
     void *buf;
 };
 
@@ -447,12 +446,30 @@ static void claim(struct widen *w, uint64_t index)
         w->claimed = index;
 }
 
+/* The first record can stand in for a segment's bad header. Without both, no record can be checked,
+ * so each used page may be one. */
+static int claim_headless(struct widen *w, const struct segment *s)
+{
+    uint8_t before[SHA256_BYTES] = { 0 };
+    const int linked = link_by_record(w->disk, s, w->buf, before);
+    struct scan_rest rest;
+    struct scan scan;
+    const int e = linked < 0 ? linked : scan_open_headless(&scan, w->disk, s, before, w->buf);
+
+    if (e < 0)
+        return e;
+    scan_rest(&scan, &rest);
+    assert(rest.dirty_end >= LOG_ALIGN);
+    claim(w, linked ? rest.highest : s->first - 1 + (rest.dirty_end - LOG_ALIGN) / LOG_ALIGN);
+    scan_close(&scan);
+    return 0;
+}
+
 /* Uses the records of the last segment, because there is no other information about them. */
 static int claim_last(struct widen *w)
 {
     struct scan_rest rest;
     struct scan scan;
-    uint8_t before[SHA256_BYTES];
     int e;
 
     claim(w, w->mark.durable);
@@ -460,13 +477,8 @@ static int claim_last(struct widen *w)
         return 0;
     claim(w, w->list.at[w->keep - 1].first - 1);
     e = scan_open(&scan, w->disk, &w->list.at[w->keep - 1], false, w->buf);
-    if (e == -EILSEQ) { /* its first record can stand in for its header */
-        e = link_by_record(w->disk, &w->list.at[w->keep - 1], w->buf, before);
-        w->is_unsure = e == 0 && !record_is_zero(w->buf, LOG_ALIGN);
-        if (e <= 0)
-            return e;
-        e = scan_open_headless(&scan, w->disk, &w->list.at[w->keep - 1], before, w->buf);
-    }
+    if (e == -EILSEQ)
+        return claim_headless(w, &w->list.at[w->keep - 1]);
     if (e < 0)
         return e;
     scan_rest(&scan, &rest);
@@ -600,6 +612,6 @@ int log_damage_claimed(struct disk *d, uint64_t *ret)
     }
     assert(e < 0 || w.claimed >= w.mark.durable);
     free(w.buf);
-    *ret = w.is_unsure ? UINT64_MAX : w.claimed;
+    *ret = w.claimed;
     return e;
 }

@@ -510,7 +510,7 @@ static void records_beyond_the_mark_may_have_been_acknowledged(void **state)
     test_disk_bytes(disk, segment(segments() - 1), NULL)[0] ^= 1;
     assert_int_equal(log_damage_claimed(disk, &claimed), 0);
     assert_int_equal(claimed, marked + 1);
-    test_disk_bytes(disk, segment(segments() - 1), NULL)[LOG_ALIGN] ^= 1;
+    memset(test_disk_bytes(disk, segment(segments() - 1), NULL), 0, 2 * LOG_ALIGN);
     assert_int_equal(log_damage_claimed(disk, &claimed), 0);
     assert_true(claimed > marked);
 }
