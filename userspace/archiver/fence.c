@@ -266,7 +266,13 @@ int archiver_lacks_proof(struct archiver *a, const struct catalog_object *o)
     e = archiver_compare(a, &a->call, o); /* the disk may still have pruned records */
     if (e == -EXDEV || (e < 0 && is_pruned))
         return 1;
-    return a->facts.leads ? e : 0;
+    if (e == 0 || !a->facts.leads)
+        return 0;
+    (void)archiver_borrow_stub(a);
+    return FAIL(&a->call, e,
+                "%.120s has packs and no head, and this node cannot read its own record %" PRIu64
+                " to compare them: if this lasts, set archive.url to an empty prefix",
+                bucket_url(a->bucket), o->last + 1);
 }
 
 int archiver_note_other_pack(struct archiver *a, const struct catalog_object *o)

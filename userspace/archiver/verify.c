@@ -149,6 +149,7 @@ static bool overlaps(const struct catalog *c, const struct catalog_object *o, ui
 static int mark_returned(struct archiver *a, uint64_t epoch)
 {
     const struct archive_facts *f = &a->facts;
+    static struct report_limit limit;
     uint64_t reach = 0;
 
     CATALOG_EACH (o, &a->catalog) {
@@ -165,8 +166,12 @@ static int mark_returned(struct archiver *a, uint64_t epoch)
             if (e == 0)
                 o->notes.compared_epoch = epoch;
             pthread_mutex_unlock(&a->job.thread.lock);
-            if (e == -EXDEV)
-                return archiver_mark_if_cut(a, o, epoch);
+            e = e == -EXDEV ? archiver_mark_if_cut(a, o, epoch) : 0;
+            if (e > 0 || (e < 0 && bucket_is_fenced(a->bucket)))
+                return e;
+            if (e < 0) /* one pack must not stop the uploads */
+                report_every(&limit, 3600 * NS_PER_S, REPORT_WARN, "archive_damaged", "%s",
+                             a->call.why);
         }
         reach = o->last > reach ? o->last : reach;
     }
