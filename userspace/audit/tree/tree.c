@@ -156,12 +156,14 @@ static int load(void *arg, struct consumer_place *ret)
         return 0;
     hide(t);
     t->own.history = t->consumer.history;
-    t->based_on = t->looked_for = t->stated = 0;
+    t->based_on = t->looked_for = t->stated = t->fetched_size = 0;
     t->is_past_hole = false;
     t->edge_size = UINT64_MAX;
     e = e ?: check_base(t) ?: resume(t, &last);
-    if (e == 0 && (e = tree_fetch(t, t->own.now.index + 1)) > 0)
+    if (e == 0 && (e = tree_fetch(t, t->own.now.index + 1)) > 0) {
         e = resume(t, &last);
+        t->fetched_size = t->own.now.size;
+    }
     (void)tree_is_behind_loss(t, t->own.now.first); /* the signer has to know that hole */
     t->unread = t->own.now.index;
     ret->at = last;
@@ -275,6 +277,11 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
 
     if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
         return 0;
+    /* Its edge came with the tiles, so the archive need not be read for a signer that lagged. */
+    if (stated.first == t->own.now.first && stated.size < t->fetched_size) {
+        t->stated = MAX(t->stated, stated.index);
+        return tiles_set_named(&t->own.tiles);
+    }
     if ((e = recall_stated(t, stated.index)) < 0)
         return e;
     if (stated.first == t->own.now.first) {

@@ -58,9 +58,10 @@ struct tree {
     uint64_t edge_size;  /* no larger edge waits for its tile; UINT64_MAX: not known */
     unsigned stub_waits; /* so often it has waited for the last archived record */
     bool has_new_edge;
-    bool lacks_spans; /* to wait for the bucket's tiles is of no use */
-    bool has_passed;  /* own.now may be after a hole, so the next load goes on from there */
-    uint64_t hole;    /* the first record that it has passed because it could not be read, or 0 */
+    uint64_t fetched_size; /* up to there, the last load has taken rows and edges from the bucket */
+    bool lacks_spans;      /* to wait for the bucket's tiles is of no use */
+    bool has_passed;       /* own.now may be after a hole, so the next load goes on from there */
+    uint64_t hole; /* the first record that it has passed because it could not be read, or 0 */
     uint64_t hole_look_ns, hole_wait_ns;
     bool is_past_hole;                /* it has passed one since it was loaded from the files */
     const struct tiers_hole *awaited; /* an accepted loss whose hashes it lacks */
