@@ -267,6 +267,18 @@ static int recall_stated(struct tree *t, uint64_t index)
     return 0;
 }
 
+static bool has_fetched_edge(struct tree *t, uint64_t size)
+{
+    struct edge edge;
+    uint64_t at;
+
+    if (size >= t->fetched_size)
+        return false;
+    at = tiles_find_edge(&t->own.tiles, size);
+    return size % TILE_LEAVES == 0 ||
+           (tiles_get_edge(&t->own.tiles, &at, &edge) && edge.size == size);
+}
+
 /* Only a tree with another beginning is replaced, and then this returns CONSUMER_LOAD. Any other
  * difference is for the checkpoints' checks to report. */
 static int take_frontier(struct tree *t, const struct log_record *r, const void *payload)
@@ -278,7 +290,7 @@ static int take_frontier(struct tree *t, const struct log_record *r, const void 
     if (t->config.frontier_of == NULL || !t->config.frontier_of(r, payload, &stated))
         return 0;
     /* Its edge came with the tiles, so the archive need not be read for a signer that lagged. */
-    if (stated.first == t->own.now.first && stated.size < t->fetched_size) {
+    if (stated.first == t->own.now.first && has_fetched_edge(t, stated.size)) {
         t->stated = MAX(t->stated, stated.index);
         return tiles_set_named(&t->own.tiles);
     }
