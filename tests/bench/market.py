@@ -35,6 +35,7 @@ START_NS = time.time_ns() // DAY_NS * DAY_NS - DAY_NS
 COLUMNS = "time,price,size,bid_price,bid_size,ask_price,ask_size"
 DUCKDB = """import duckdb, sys, time
 db = duckdb.connect(config={"autoinstall_known_extensions": False})
+db.execute("set enable_progress_bar = false")
 for _ in range(5):
     begun = time.monotonic()
     rows = db.execute("select t.time, t.price, t.size, q.bid_price, q.bid_size, q.ask_price, q.ask_size from "
