@@ -106,6 +106,7 @@ def test_age():
     expect("--confirm-clock" in said, said)
     expect({"first", "second", "trades", "quotes"} <= set(seen(node)), seen(node))
     node.cli("log", "prune", "--confirm-clock")
+    wait_until(lambda: node.status().first_index > 1, "retention has moved the beginning, which would end a tail")
     left = seen(node)
     expect("first" not in left and "second" not in left and {"trades", "quotes"} <= set(left), left)
     expect_equal(node.json("status")["retention"]["clock"], "", "the clock")
