@@ -155,8 +155,10 @@ static int mark_returned(struct archiver *a, uint64_t epoch)
     CATALOG_EACH (o, &a->catalog) {
         int e;
 
-        if (!catalog_is_usable(o) || o->last < f->first || job_stops(&a->job))
+        if (!catalog_is_usable(o) || o->last < f->first)
             continue;
+        if (job_stops(&a->job))
+            return -ECANCELED;
         if (o->last <= f->base && o->notes.compared_epoch != epoch &&
             (o->notes.opened_ns == 0 || f->now_ns >= o->notes.opened_ns + UNVERIFIED_NS) &&
             overlaps(&a->catalog, o, reach)) {
@@ -165,6 +167,8 @@ static int mark_returned(struct archiver *a, uint64_t epoch)
             o->notes.opened_ns = f->now_ns;
             if (e == 0)
                 o->notes.compared_epoch = epoch;
+            else if (o->is_recent) /* or the plan would remove it as replaced */
+                o->notes.retry_ns = f->now_ns + UNVERIFIED_NS;
             pthread_mutex_unlock(&a->job.thread.lock);
             e = e == -EXDEV ? archiver_mark_if_cut(a, o, epoch) : 0;
             if (e > 0 || (e < 0 && bucket_is_fenced(a->bucket)))
