@@ -31,11 +31,7 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
     r->result = result;
     r->rotten = NULL;
     r->list = (struct part_list){ 0 };
-    r->frames = (struct frame_reader){ 0 };
-    if (q->frames != NULL) {
-        r->frames = *q->frames;
-        *q->frames = (struct frame_reader){ 0 };
-    }
+    r->frames = q->frames != NULL ? *q->frames : (struct frame_reader){ 0 };
     r->frames.dir = parts_dir(p);
     r->frames.on_cold = q->on_cold;
     r->frames.arg = q->on_cold_arg;
@@ -54,9 +50,10 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
 void run_end(struct run *r)
 {
     fetch_buffer_fini(&r->buffer);
-    frame_reader_fini(r->query->frames ?: &r->frames);
     if (r->query->frames != NULL)
         *r->query->frames = r->frames;
+    else
+        frame_reader_fini(&r->frames);
     if (r->rotten == NULL)
         parts_put(&r->list);
 }
