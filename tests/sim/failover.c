@@ -91,6 +91,8 @@ static struct sim_node *one_of(uint8_t region)
     return &sim.node[i];
 }
 
+void failover_to(uint8_t region) { ask(one_of(region), region); }
+
 /* Has a node promised an epoch, or begun one, that no running attempt will complete, while there is
  * no leader? */
 static bool stands_still(void)
@@ -135,14 +137,14 @@ static void go_on_without(void)
         /* This node is asked to take them out (operator.c). The survivor may have stopped by
          * then. */
         if (stands_still())
-            ask(one_of(other), other);
+            failover_to(other);
         return;
     }
     /* In the middle of a switchover, a node leads with the votes of both regions. Then two of six
      * voters are dead, and no other change is allowed. New nodes that once had a place, in an epoch
      * that was given up since, do not count as new. */
     if (!dead_vote && (leads(d->survivor) || loss_is_offered()))
-        ask(one_of(other), other);
+        failover_to(other);
     else
         ask_survivor();
 }
@@ -177,7 +179,7 @@ void failover_ask(void)
         if (loss_is_declared())
             go_on_without();
         else if (stands_still())
-            ask(one_of(region), region);
+            failover_to(region);
         return;
     }
     sim.failover_ns = sim.now_ns + between(100 * NS_PER_MS, 8 * NS_PER_S);
@@ -185,11 +187,11 @@ void failover_ask(void)
         ask_survivor();
         return;
     }
-    ask(one_of(region), region);
+    failover_to(region);
     if (chance(20))
-        ask(one_of(region), region);
+        failover_to(region);
     if (chance(10))
-        ask(one_of(3 - region), 3 - region);
+        failover_to(3 - region);
 }
 
 /* --- what was set aside, offered again ----------------------------------------------------------

@@ -66,6 +66,10 @@ static bool has(char feature)
         return sim.lies;
     case 'm':
         return sim.move_ns != 0;
+    case 'n':
+        return sim.has_plan;
+    case 'o':
+        return sim.deposes;
     case 'p':
         return sim.signs;
     case 'r':
@@ -162,6 +166,8 @@ static void draw_additions(void)
         sim.retains = RETAINS_NOT;
         sim.move_ns = 6 * NS_PER_S;
     }
+    sim.has_plan = draw_aside(100) < 5 && !sim.two && !sim.grows && sim.nodes > FOUNDERS;
+    sim.deposes = draw_aside(100) < 25 && sim.fails_over && sim.most_ns == 0;
 }
 
 void kind_draw(void)
@@ -190,6 +196,8 @@ void kind_schedule(void)
     if (sim.most_ns != 0)
         sim.operator.next_ns = sim.failover_ns = sim.cuts_uploads ? FAULTS_NS
                                                                   : sim.most_ns + MOST_WAIT_NS;
-    if (!sim.two && !sim.grows && sim.nodes > FOUNDERS && chance(5))
+    if (sim.has_plan)
         plan_begin();
+    if (sim.deposes)
+        deposed_begin();
 }

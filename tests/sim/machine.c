@@ -320,8 +320,8 @@ static void check_configuration(struct sim_node *n)
         n->changing = r->configuration_uncommitted_index;
         if (n->changing != 0 && plan_runs() && n->led)
             plan_changes(n);
-        else if (n->changing != 0 && !plan_runs() && !sim.healing && sim.lie.step == LIE_NONE &&
-                 chance(15))
+        else if (n->changing != 0 && !deposed_at_change(n) && !plan_runs() && !sim.healing &&
+                 sim.lie.step == LIE_NONE && chance(15))
             split();
         if (n->changing != 0 && n->led)
             check_promoted(n);

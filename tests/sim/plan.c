@@ -10,6 +10,9 @@
  *
  * Both would commit their change, if a leader did not have to commit an entry of its own before
  * (E4). No faults and no clients meanwhile.
+ *
+ * In half of these runs, the standby instead misses one change, and gets it together with the next,
+ * which is then rolled back (E2).
  */
 #include "tests/sim/sim.h"
 
@@ -26,13 +29,14 @@ bool plan_runs(void) { return sim.plan.step != PLAN_NONE; }
 void plan_begin(void)
 {
     sim.plan.step = PLAN_GROW;
+    sim.plan.hides = draw_aside(2) == 0;
     sim.plan.until_ns = PLAN_NS;
     sim.chaos_ns = PLAN_NS;
 }
 
 /* Connects the nodes of the set with each other, and the other nodes with each other, but not the
  * two groups. */
-static void part(unsigned set)
+void plan_part(unsigned set)
 {
     trace("plan: nodes %x hear each other, and the others do", set);
     for (unsigned i = 1; i <= sim.nodes; i++) {
@@ -50,6 +54,22 @@ static bool caught_up(struct sim_node *l)
            match == raft_last_index(&l->c->raft);
 }
 
+static void hide_change(struct sim_node *l, struct change_request *r)
+{
+    if (operator_role(l->c, STANDBY) != MEMBER_STANDBY) {
+        r->member = operator_member(STANDBY);
+        r->member.role = MEMBER_STANDBY;
+    } else if (operator_role(l->c, 4) != MEMBER_VOTER) {
+        plan_part(1u << STANDBY);
+        r->member = operator_member(4);
+    } else {
+        sim.plan.step = PLAN_FIRST;
+        sim.plan.first = number_of(l);
+        r->kind = CHANGE_REMOVE;
+        r->node = 4;
+    }
+}
+
 /* Chooses the next request to node l, the leader. Returns false if there is none now. */
 bool plan_request(struct sim_node *l, struct change_request *r)
 {
@@ -60,6 +80,10 @@ bool plan_request(struct sim_node *l, struct change_request *r)
         return false;
     }
     r->kind = CHANGE_ADD;
+    if (p->hides) {
+        hide_change(l, r);
+        return true;
+    }
     if (p->step == PLAN_GROW && operator_role(l->c, 4) != MEMBER_VOTER) {
         r->member = operator_member(4);
         return true;
@@ -89,12 +113,12 @@ void plan_changes(const struct sim_node *l)
     unsigned with = 0;
 
     if (p->step == PLAN_FIRST && number_of(l) == p->first) {
-        part(1u << p->first | 1u << STANDBY);
-        p->step = PLAN_SECOND;
+        plan_part(1u << p->first | 1u << STANDBY);
+        p->step = p->hides ? PLAN_NONE : PLAN_SECOND;
     } else if (p->step == PLAN_SECOND && number_of(l) != p->first) {
         while (with == 0 || with == p->first || with == number_of(l))
             with = (unsigned)between(1, STANDBY - 1);
-        part(1u << with | 1u << number_of(l));
+        plan_part(1u << with | 1u << number_of(l));
         p->step = PLAN_NONE;
     }
 }

@@ -360,8 +360,7 @@ void sim_step(void)
         at = sim.chaos_ns;
     if (sim.operator.next_ns<at)
         at = sim.operator.next_ns;
-    if (sim.failover_ns < at)
-        at = sim.failover_ns;
+    at = earlier(at, sim.failover_ns);
     for (unsigned i = 1; i <= sim.nodes; i++) {
         if (node_next(&sim.node[i]) < at) {
             next = &sim.node[i];
@@ -380,6 +379,7 @@ void sim_step(void)
     else
         chaos();
     twin_step();
+    deposed_step();
 }
 
 /* --- a run --------------------------------------------------------------------------------------

@@ -322,6 +322,7 @@ enum plan_step { PLAN_NONE, PLAN_GROW, PLAN_FIRST, PLAN_SECOND };
 struct sim_plan {
     enum plan_step step;
     unsigned first; /* the leader of that step */
+    bool hides;     /* a change from the standby */
     uint64_t quiet_ns, until_ns;
 };
 
@@ -410,6 +411,7 @@ struct sim {
     uint64_t fetch_bytes_per_s, segment_age_ns;
     struct operator operator;
     struct sim_plan plan;
+    bool has_plan, deposes;
     struct declared declared;
     bool has_voted[EPOCHS_MAX][3]; /* by region: a leader of the epoch gave a node there a vote */
     bool lies;                     /* a disk may, in this run */
@@ -663,6 +665,12 @@ void plan_begin(void);
 bool plan_runs(void);
 bool plan_request(struct sim_node *l, struct change_request *r);
 void plan_changes(const struct sim_node *l);
+void plan_part(unsigned set);
+
+/* deposed.c */
+void deposed_begin(void);
+void deposed_step(void);
+bool deposed_at_change(const struct sim_node *n); /* true: no other fault may happen now */
 
 /* loss.c */
 void loss_fill(struct sim_node *n);
@@ -721,6 +729,7 @@ void history_check_end(void); /* events with a receipt are in the log, or set as
 
 /* failover.c */
 void failover_ask(void);
+void failover_to(uint8_t region);
 /* Has every node offered the events again that it has set aside? Asks the nodes that have not. */
 bool failover_reconciled(void);
 
