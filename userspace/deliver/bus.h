@@ -7,6 +7,7 @@
  *   scanner.c   sluice-match     committed records           events, to the runners that want them
  *   runner.c    any of these     events                      queues by symbol: lanes
  *   lane.c      sluice-deliver   a lane's events             attempts at targets; steps
+ *   overtake.c  sluice-deliver   events behind a bad one     early attempts
  *   executor.c  sluice-flow      the events of a flow        calls; ended executions, to the lanes
  *   redrive.c   sluice-deliver   dead letters                the same
  *   digest.c    sluice-deliver   events that are given up    one mail of on_failure for many

@@ -8,7 +8,7 @@
  * Each target is tried as its retry and its breaker allow. While a breaker is open, the events wait
  * and use up no attempts, and the same holds while the target's library is missing. The events that
  * a target has confirmed go on at once, even if the attempt has failed. Only the others are sent
- * again, and their attempts are counted anew.
+ * again, and their attempts are counted anew. Meanwhile, later events may pass them (overtake.c).
  *
  * If the target is a flow, the lane gets events whose executions have ended, and does the rest.
  *
@@ -114,16 +114,39 @@ static bool wait_for_turn(struct lane *l, enum target_role role, size_t n, uint6
     return goes_on;
 }
 
-static void tell_attempt(struct lane *l, enum target_role role, bool probe, bool progress,
-                         const struct target_outcome *o)
+/* Returns whether the attempt's failure says nothing against the target. With the lock. */
+static bool weigh_attempt(struct runner *r, const struct ending *end, struct item *const *item,
+                          size_t n, bool progress, const struct target_outcome *o)
+{
+    struct evidence *v = &r->evidence[end->role];
+    const bool failed = o->result == TARGET_FAILED, is_extra = end->turn != TURN_REGULAR;
+    /* A failure_rate asks to spare a target that fails only now and then. */
+    const bool is_selective =
+        failed && o->is_selective && r->definition.target[end->role].breaker.share == 0;
+
+    for (size_t i = 0; i < n && is_selective && end->role == ROLE_TARGET; i++) {
+        item[i]->successes = item[i]->is_suspect ? item[i]->successes : v->successes;
+        item[i]->is_suspect = true;
+    }
+    v->successes += progress;
+    v->misses = progress ? 0 : v->misses + (failed && is_extra);
+    v->is_down = failed && !is_selective;
+    return is_selective && !progress &&
+           (is_extra || (end->role == ROLE_TARGET && overtake_blames(r, item[0])));
+}
+
+static void tell_attempt(struct lane *l, const struct ending *end, struct item *const *item,
+                         size_t n, bool probe, bool progress, const struct target_outcome *o)
 {
     struct runner *r = l->runner;
+    const enum target_role role = end->role;
     const bool failed = o->result == TARGET_FAILED;
     const uint64_t now_ns = clock_monotonic_ns();
 
     pthread_mutex_lock(&r->lock);
-    breaker_tell(&r->breaker[role], &r->definition.target[role].breaker, now_ns, probe,
-                 failed && !progress, o->retry_after_ms);
+    if (!weigh_attempt(r, end, item, n, progress, o) || probe)
+        breaker_tell(&r->breaker[role], &r->definition.target[role].breaker, now_ns, probe,
+                     failed && !progress, o->retry_after_ms);
     if (failed && r->breaker[role].until_ns > now_ns)
         r->resumes_ns = clock_unix_ns() + (r->breaker[role].until_ns - now_ns);
     r->failing[role] = o->result != TARGET_DONE;
@@ -165,20 +188,24 @@ static bool may_be_under_way(const struct runner *r, enum target_role role, cons
 }
 
 /* Makes one attempt, no sooner than from_ns, and copies its marks to the items. Returns the number
- * of events that it has delivered, or -ECANCELED. */
+ * of events that it has delivered, or a negative errno. */
 static int try_target(struct lane *l, struct delivery *d, struct item *const *item,
                       uint64_t from_ns, struct ending *end, struct target_outcome *ret)
 {
     struct runner *r = l->runner;
     const struct bus_config *config = r->host->config;
-    int delivered = 0;
+    int delivered = 0, e;
     bool probe;
 
+    if (item[0]->is_suspect && end->role == ROLE_TARGET && end->turn == TURN_REGULAR &&
+        !l->redrives && (e = overtake(l, item[0], from_ns)) < 0)
+        return e;
     if (!wait_for_library(l, end->role) || !wait_for_turn(l, end->role, d->n, from_ns, &probe))
         return -ECANCELED;
-    end->begun_ns = end->attempts == 0 ? clock_unix_ns() : end->begun_ns;
+    end->begun_ns = end->begun_ns == 0 ? clock_unix_ns() : end->begun_ns;
     describe(l, end->role, item, d->n);
-    d->attempt = ++end->attempts;
+    end->attempts += end->turn != TURN_LAST; /* a part keeps the number of its batch */
+    d->attempt = end->attempts;
     d->type_name = r->definition.is_alarm ? alarm_type_name : config->type_names(config->arg);
     target_send(l->target[end->role], d, ret);
     if (ret->result == TARGET_FAILED && atomic_load(&r->stop))
@@ -188,7 +215,7 @@ static int try_target(struct lane *l, struct delivery *d, struct item *const *it
         item[i]->delivered = d->event[i].delivered;
         delivered += item[i]->delivered;
     }
-    tell_attempt(l, end->role, probe, delivered > 0, ret);
+    tell_attempt(l, end, item, d->n, probe, delivered > 0, ret);
     if (ret->result != TARGET_DONE)
         memcpy(end->error, ret->error, sizeof end->error);
     end->ended_ns = clock_unix_ns();
@@ -297,6 +324,13 @@ static int succeed(struct lane *l, enum target_role role, struct item **item, si
     return 0;
 }
 
+static void finish(struct lane *l, struct item *const *item, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        item[i]->is_finished = true;
+    l->finished += n;
+}
+
 static int go_on(struct lane *l, const struct ending *end, struct item **item, size_t n)
 {
     int e = add_steps(l, end, end->failed ? OUTCOME(FAILED) : OUTCOME(DELIVERED), item, n);
@@ -309,6 +343,8 @@ static int go_on(struct lane *l, const struct ending *end, struct item **item, s
         e = give_up(l, end, item, n);
     else
         e = succeed(l, end->role, item, n);
+    if (end->role == ROLE_TARGET)
+        finish(l, item, n);
     return e;
 }
 
@@ -361,10 +397,42 @@ static int pass_on_marked(struct lane *l, const struct ending *end, struct item 
     return (int)passed;
 }
 
-static int send_batch(struct lane *l, enum target_role role, struct item **item, size_t n,
+static bool may_try_parts(struct runner *r, enum target_role role)
+{
+    bool may;
+
+    pthread_mutex_lock(&r->lock);
+    may = overtake_is_worth_trying(r, role) && r->definition.target[role].retry.attempts > 1 &&
+          r->breaker[role].state == sluice_v1_RuleHealth_Breaker_CLOSED;
+    pthread_mutex_unlock(&r->lock);
+    return may;
+}
+
+static int send_batch(struct lane *l, struct ending end, struct item **item, size_t n,
+                      uint64_t more, const struct cause *cause);
+
+/* One bad event must not take the others of its batch with it. */
+static int send_halves(struct lane *l, struct ending end, struct item **item, size_t n,
+                       const struct cause *cause)
+{
+    int e;
+
+    if (end.turn != TURN_LAST)
+        end = (struct ending){ .role = end.role, .turn = end.turn };
+    e = send_batch(l, end, item, n / 2, 0, cause);
+    if (e != 0)
+        return e;
+    end.failed = end.turn == TURN_LAST && !may_try_parts(l->runner, end.role);
+    return end.failed ? go_on(l, &end, item + n / 2, n - n / 2)
+                      : send_batch(l, end, item + n / 2, n - n / 2, 0, cause);
+}
+
+/* Returns 0, a negative errno, or 1 if an early attempt has left events for their turn. */
+static int send_batch(struct lane *l, struct ending end, struct item **item, size_t n,
                       uint64_t more, const struct cause *cause)
 {
     struct runner *r = l->runner;
+    const enum target_role role = end.role;
     const struct rule_target *target = &r->definition.target[role];
     struct delivery d = { .event = l->event,
                           .n = n,
@@ -376,11 +444,14 @@ static int send_batch(struct lane *l, enum target_role role, struct item **item,
                           .placed = r->rule.placed,
                           .hash_key = cluster_hash_key(r->host->config->cluster),
                           .stop = &r->stop };
-    struct ending end = { .role = role };
     struct target_outcome o;
     uint64_t from_ns = 0;
     uint32_t used = 0; /* attempts since the last one that has delivered an event */
 
+    if (role == ROLE_TARGET && end.turn == TURN_REGULAR) {
+        end.attempts = item[0]->was_early;
+        d.unanswered |= item[0]->unanswered;
+    }
     do {
         const int delivered = try_target(l, &d, item, from_ns, &end, &o);
         const int passed = delivered < 0 ? delivered : pass_on_marked(l, &end, item, d.n);
@@ -395,13 +466,20 @@ static int send_batch(struct lane *l, enum target_role role, struct item **item,
         l->random = l->random * 1664525u + 1013904223u;
         from_ns = clock_monotonic_ns() +
                   retry_delay_ms(&target->retry, used > 0 ? used : 1, l->random) * NS_PER_MS;
-    } while (o.result == TARGET_FAILED && used < target->retry.attempts);
-    /* One bad event must not take the others of its batch with it. */
-    if (o.result == TARGET_REFUSED && d.n > 1 && !target->spec.digest) {
-        const int e = send_batch(l, role, item, d.n / 2, 0, cause);
-
-        return e < 0 ? e : send_batch(l, role, item + d.n / 2, d.n - d.n / 2, 0, cause);
+    } while (o.result == TARGET_FAILED && used < target->retry.attempts &&
+             end.turn == TURN_REGULAR);
+    if (o.result == TARGET_REFUSED && d.n > 1 && !target->spec.digest)
+        return send_halves(l, end, item, d.n, cause);
+    if (o.result == TARGET_FAILED && end.turn == TURN_EARLY) {
+        for (size_t i = 0; i < d.n; i++) {
+            item[i]->was_early = true;
+            item[i]->unanswered = d.unanswered;
+        }
+        return 1;
     }
+    end.turn = TURN_LAST;
+    if (o.is_selective && d.n > 1 && may_try_parts(r, role))
+        return send_halves(l, end, item, d.n, cause);
     end.failed = true;
     return go_on(l, &end, item, d.n);
 }
@@ -413,15 +491,22 @@ static int send_all(struct lane *l, enum target_role role, struct item **item, s
     int e = 0;
 
     for (size_t at = 0; at < n && e == 0; at += batch)
-        e = send_batch(l, role, item + at, n - at < batch ? n - at : batch, more, cause);
+        e = send_batch(l, (struct ending){ .role = role }, item + at,
+                       n - at < batch ? n - at : batch, more, cause);
     return e;
+}
+
+int lane_deliver_early(struct lane *l, struct item **item, size_t n)
+{
+    return send_batch(l, (struct ending){ .role = ROLE_TARGET, .turn = TURN_EARLY }, item, n, 0,
+                      NULL);
 }
 
 int lane_mail(struct lane *l, struct item **item, size_t n, uint64_t more,
               const struct cause *cause)
 {
     const uint64_t before = l->counts.compensated;
-    int e = send_batch(l, ROLE_ON_FAILURE, item, n, more, cause);
+    int e = send_batch(l, (struct ending){ .role = ROLE_ON_FAILURE }, item, n, more, cause);
 
     l->counts.compensated += l->counts.compensated > before ? more : 0;
     return e;
@@ -466,6 +551,7 @@ static int end_executions(struct lane *l, struct item **item, size_t n)
             item[succeeded++] = it;
         }
     }
+    finish(l, item, n);
     return e == 0 ? succeed(l, ROLE_TARGET, item, succeeded) : e;
 }
 
@@ -551,16 +637,24 @@ static bool wait_for_batch(struct lane *l)
     return false;
 }
 
-/* Takes the first n events out of the queue. With the lock. */
-static void remove_done(struct lane *l, size_t n)
+void lane_remove_finished(struct lane *l)
 {
     struct runner *r = l->runner;
+    struct item **link = &l->first, *before = NULL;
     size_t bytes = 0;
 
-    for (; n > 0; n--) {
-        struct item *it = l->first;
+    lane_settle(l);
+    while (l->finished > 0) {
+        struct item *it = *link;
 
-        l->first = it->next;
+        if (!it->is_finished) {
+            before = it;
+            link = &it->next;
+            continue;
+        }
+        *link = it->next;
+        l->last = it->next != NULL ? l->last : before;
+        l->finished--;
         bytes += sizeof *it + it->bytes;
         if (r->executions != NULL)
             executions_finish(r, it->execution);
@@ -581,8 +675,10 @@ static int deliver_next(struct lane *l, struct item **item)
     size_t n = 0;
     int e;
 
-    for (struct item *it = l->first; it != NULL && n < lane_batch(l); it = it->next)
+    for (struct item *it = l->first; it != NULL && n < lane_batch(l); it = it->next) {
+        it->is_taken = true;
         item[n++] = it;
+    }
     l->waiting -= (uint32_t)n;
     l->more = 0;
     pthread_mutex_unlock(&r->lock);
@@ -593,10 +689,10 @@ static int deliver_next(struct lane *l, struct item **item)
     if (more > 0 && item[0]->failed) { /* those that were only counted are matched again */
         r->back_to = more_place;
         atomic_store(&r->stop, true);
+    } else {
+        l->counts.delivered += more;
     }
-    l->counts.delivered += item[0]->failed ? 0 : more;
-    lane_settle(l);
-    remove_done(l, n);
+    lane_remove_finished(l);
     return 0;
 }
 

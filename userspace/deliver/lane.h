@@ -1,6 +1,6 @@
 /*
- * lane.h - the inside of a runner, for runner.c, lane.c, redrive.c, digest.c, executions.c and
- * executor.c.
+ * lane.h - the inside of a runner, for runner.c, lane.c, overtake.c, redrive.c, digest.c,
+ * executions.c and executor.c.
  */
 #ifndef SLUICE_DELIVER_LANE_H
 #define SLUICE_DELIVER_LANE_H
@@ -22,6 +22,10 @@ struct item {
     const char *refused;         /* by the last attempt: see struct delivery_event */
     bool delivered;              /* the same */
     bool failed;                 /* the rule has given it up */
+    bool is_taken, is_finished;  /* its lane has begun with it; has no more to do for it */
+    bool was_early, unanswered;  /* an early attempt has failed; see struct delivery */
+    bool is_suspect;             /* ROLE_TARGET has failed it selectively, */
+    uint32_t successes;          /* first when its evidence had so many */
     struct execution *execution; /* owned; NULL unless the target is a flow */
     uint8_t data[];
 };
@@ -29,6 +33,11 @@ struct item {
 /* How a target has dealt with some events. */
 struct ending {
     enum target_role role;
+    enum turn {
+        TURN_REGULAR,
+        TURN_EARLY, /* one attempt while earlier events wait */
+        TURN_LAST,  /* one attempt for a part of a batch that has used up its own */
+    } turn;
     bool failed;
     uint32_t attempts;
     uint64_t begun_ns, ended_ns; /* Unix */
@@ -91,7 +100,15 @@ struct lane {
     struct delivery_event *event;    /* room for the largest batch of the rule's targets */
     struct step *steps, **steps_end; /* of the delivery under way */
     sluice_v1_RuleCounts counts;
+    size_t finished; /* events that are still in the queue */
     uint32_t random;
+};
+
+/* Tells bad events from a broken target. */
+struct evidence {
+    uint32_t successes; /* attempts that have delivered an event */
+    uint32_t misses;    /* since the last of them: failed attempts beyond those of `retry` */
+    bool is_down;       /* the last attempt has failed, and not selectively */
 };
 
 struct runner {
@@ -109,6 +126,8 @@ struct runner {
     pthread_mutex_t lock;   /* of all below */
     pthread_cond_t changed; /* a breaker, the room for steps, or stop */
     struct breaker breaker[TARGET_ROLES];
+    struct evidence evidence[TARGET_ROLES];
+    uint64_t passed;                /* no event behind this place has passed another of its lane */
     bool failing[TARGET_ROLES + 1]; /* the last one: runner_complain() */
     sluice_v1_RuleHealth health;    /* its error and the time of that */
     uint64_t resumes_ns;            /* as in RuleHealth */
@@ -165,6 +184,9 @@ size_t lane_batch(const struct lane *l);
 /* Delivers the events, and marks those that it gives up. Without the lock. Returns 0, or a negative
  * errno if it was stopped or had no memory: then the delivery has left no steps and no counts. */
 int lane_deliver(struct lane *l, struct item **item, size_t n, uint64_t more);
+/* Makes one attempt ahead of the events' turn. Without the lock. Returns a negative errno as
+ * lane_deliver() does. */
+int lane_deliver_early(struct lane *l, struct item **item, size_t n);
 /* Sends one mail of on_failure, which lists n events and counts more. Without the lock. */
 int lane_mail(struct lane *l, struct item **item, size_t n, uint64_t more,
               const struct cause *cause);
@@ -180,6 +202,18 @@ struct step *step_make(const struct runner *r, const struct ending *end,
                        sluice_v1_RuleStep_Outcome outcome, bool redriven);
 /* Hands the steps and counts of a delivery to the runner. With the lock. */
 void lane_settle(struct lane *l);
+/* The same, and frees the finished events of the queue. */
+void lane_remove_finished(struct lane *l);
+
+/* overtake.c. Delivers other events while this one waits until that time for its next attempt. May
+ * return earlier. Frees the finished events. Without the lock. Returns 0 or a negative errno. */
+int overtake(struct lane *l, const struct item *suspect, uint64_t until_ns);
+/* A symbol's group is its hash modulo this number. All of a group take the same lane. */
+uint32_t overtake_groups(const struct runner *r);
+/* With the lock: may the target get an attempt beyond those of `retry`? */
+bool overtake_is_worth_trying(const struct runner *r, enum target_role role);
+/* With the lock: has the target taken other events since it first failed this one? */
+bool overtake_blames(const struct runner *r, const struct item *it);
 
 /* redrive.c. The thread of runner.redrive.lane. */
 void redrive_main(void *lane);

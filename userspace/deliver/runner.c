@@ -421,15 +421,23 @@ void runner_skipped(struct runner *r)
  * runner from repeating all that they have delivered since. */
 static void tell_lanes(const struct runner *r, uint64_t scanned, sluice_v1_RuleProgress *ret)
 {
-    const uint32_t n = r->definition.concurrency;
+    const uint32_t lanes = r->definition.concurrency;
+    const uint32_t had = r->rule.lists_unfinished ? 0 : r->rule.lanes_count;
+    bool by_groups = r->passed > ret->place;
+    uint32_t n;
 
+    for (uint32_t i = 0; i < had && had == overtake_groups(r); i++)
+        by_groups |= r->rule.lanes[i] > ret->place;
+    /* A digest's queue lacks the events that it has only counted. */
+    n = by_groups && !r->definition.target[ROLE_TARGET].spec.digest ? overtake_groups(r) : lanes;
     for (uint32_t i = 0; i < n && n > 1; i++) {
-        const struct item *first = r->lane[i].first;
+        const struct item *first = r->lane[i % lanes].first;
 
+        while (first != NULL && first->symbol_hash % n != i)
+            first = first->next;
         ret->lanes[i] = first != NULL && first->place < scanned ? first->place : scanned;
-        if (!r->rule.lists_unfinished && r->rule.lanes_count == n &&
-            r->rule.lanes[i] > ret->lanes[i])
-            ret->lanes[i] = r->rule.lanes[i];
+        if (had > 0 && n % had == 0 && r->rule.lanes[i % had] > ret->lanes[i])
+            ret->lanes[i] = r->rule.lanes[i % had];
         if (ret->lanes[i] > ret->place)
             ret->lanes_count = (pb_size_t)n;
     }

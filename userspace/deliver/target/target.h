@@ -119,7 +119,8 @@ enum target_result {
 
 struct target_outcome {
     enum target_result result;
-    uint32_t retry_after_ms;        /* TARGET_FAILED: the target asks for this pause; 0: for none */
+    bool is_selective;       /* TARGET_FAILED: it has answered, and may well take other events */
+    uint32_t retry_after_ms; /* TARGET_FAILED: the target asks for this pause; 0: for none */
     char error[TARGET_ERROR_BYTES]; /* unless TARGET_DONE: UTF-8 without control characters */
 };
 

@@ -168,6 +168,8 @@ static void status_judge(const struct transfer *x, const struct delivery *d, lon
                  : refuses && *said != '\0' ? ": "
                                             : "",
                  refuses ? said : "");
+    ret->is_selective = !refuses && pause_s == 0 && status > 401 && status <= 500 &&
+                        status != 408 && status != 409 && status != 429;
     if (refuses)
         ret->result = TARGET_REFUSED;
     else
