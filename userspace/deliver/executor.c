@@ -166,6 +166,7 @@ static void on_step(void *context, const struct asl_step *step)
     struct execution *x = context;
 
     history_add(&x->history, step, x->end.begun_ns);
+    x->executor->counts.caught += step->is_caught;
     x->has_errors |= step->kind == ASL_STEP_FAILED;
     if (step->kind == ASL_STEP_FAILED && strcmp(step->type, "Task") == 0) {
         x->executor->counts.failures++;

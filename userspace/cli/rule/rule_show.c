@@ -140,6 +140,8 @@ static int show(void *arg, const sluice_v1_RuleListed *l)
                " failed; %.3f s on average\n",
                r->counts.executions_started, r->counts.executions_succeeded,
                r->counts.executions_failed, rule_mean_execution_s(&r->counts));
+    if (r->counts.caught > 0)
+        printf("caught        %" PRIu64 " failures were handled by a Catch\n", r->counts.caught);
     if (r->counts.skips > 0)
         printf("lost events   %" PRIu64
                " times, retention removed events before the rule had delivered them\n",

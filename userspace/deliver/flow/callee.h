@@ -11,6 +11,7 @@
 
 #include "deliver/flow/calls.h"
 #include "deliver/flow/function_answer.h"
+#include "telemetry/function_counts.h"
 
 struct call {
     TAILQ_ENTRY(call) link; /* while it waits */
@@ -44,6 +45,7 @@ struct callee {
 
     /* For calls.c. */
     struct calls *calls;
+    struct function_counts *counts;
     TAILQ_ENTRY(callee) link;
     TAILQ_HEAD(, call) queue;
     uint32_t sent; /* and not ended yet */

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "deliver/flow/function.h"
+#include "store/rules/rules.h"
 
 #define CALLEES_MAX 256u              /* then idle ones make room, as names may come from events */
 #define SWEEP_NS    (100 * NS_PER_MS) /* between two looks at calls that cannot be sent */
@@ -79,6 +80,17 @@ static bool is_own_fault(const struct call *call, const struct function_answer *
            strcmp(a->error, FUNCTION_CLIENT_ERROR) != 0;
 }
 
+static void count(const struct call *call, const struct function_answer *a, uint64_t now_ns)
+{
+    struct function_counts *c = call->callee->counts;
+
+    _Static_assert(FUNCTION_DURATIONS == RULE_DURATIONS, "they have the same bounds");
+    c->count[FUNCTION_CALLS]++;
+    c->count[FUNCTION_ERRORS] += a->result != FUNCTION_RETURNED;
+    c->sum_us += (now_ns - call->since_ns) / NS_PER_US;
+    c->durations[rule_duration_bucket(now_ns - call->since_ns)]++;
+}
+
 void call_end(struct call *call, const struct function_answer *a)
 {
     struct callee *to = call->callee;
@@ -86,6 +98,7 @@ void call_end(struct call *call, const struct function_answer *a)
     const bool failed = a->result == FUNCTION_FAILED;
 
     assert(call->is_sent && to->sent > 0);
+    count(call, a, now_ns);
     to->sent--;
     to->silent_ns = now_ns;
     if (a->result == FUNCTION_RETURNED &&
@@ -204,6 +217,7 @@ void calls_wait(struct calls *c, uint64_t until_ns)
 void calls_add(struct calls *c, struct callee *callee)
 {
     callee->calls = c;
+    callee->counts = function_counts_of(callee->name);
     TAILQ_INIT(&callee->queue);
     TAILQ_INSERT_TAIL(&c->all, callee, link);
     c->callees++;

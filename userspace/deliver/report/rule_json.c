@@ -64,7 +64,7 @@ json_t *rule_json(const sluice_v1_RuleListed *l)
         MEMBER_IF(strcmp(target, "flow") == 0, "executions",
                   JSON_MAKE(MEMBER("started", c->executions_started),
                             MEMBER("succeeded", c->executions_succeeded),
-                            MEMBER("failed", c->executions_failed),
+                            MEMBER("failed", c->executions_failed), FIELDS(c, caught),
                             MEMBER("meanSeconds", rule_mean_execution_s(c)))),
         MEMBER_IF(r->health.error_ns != 0, "error", r->health.error),
         MEMBER_IF(r->health.error_ns != 0, "errorTimeNs", r->health.error_ns),

@@ -12,102 +12,11 @@
 #include "base/clock.h"
 #include "base/hex.h"
 #include "cluster/log/log.h"
+#include "serve/health/metrics_writer.h"
 #include "store/rules/rules.h"
+#include "telemetry/function_counts.h"
 #include "telemetry/latency.h"
 #include "telemetry/ledger.h"
-
-enum kind { COUNTER, GAUGE, HISTOGRAM };
-
-struct writer {
-    FILE *out;
-    bool open_metrics;
-    const char *name; /* of the family */
-    enum kind kind;
-};
-
-/* --- the format ------------------------------------------------------------------------------- */
-
-/* In OpenMetrics, a counter's family is named without the suffix that its samples have. */
-static void family(struct writer *w, enum kind kind, const char *name, const char *help)
-{
-    static const char *const type[] = { "counter", "gauge", "histogram" };
-    const char *suffix = kind == COUNTER && !w->open_metrics ? "_total" : "";
-
-    w->name = name;
-    w->kind = kind;
-    fprintf(w->out, "# HELP sluice_%s%s %s\n# TYPE sluice_%s%s %s\n", name, suffix, help, name,
-            suffix, type[kind]);
-}
-
-static void put_label(FILE *out, const char *name, const char *value)
-{
-    fprintf(out, "%s=\"", name);
-    for (; *value != '\0'; value++) {
-        if (*value == '\n')
-            fputs("\\n", out);
-        else if (*value == '"' || *value == '\\')
-            fprintf(out, "\\%c", *value);
-        else
-            fputc(*value, out);
-    }
-    fputc('"', out);
-}
-
-static void begin(struct writer *w, const char *label, const char *value)
-{
-    fprintf(w->out, "sluice_%s%s", w->name, w->kind == COUNTER ? "_total" : "");
-    if (label != NULL) {
-        fputc('{', w->out);
-        put_label(w->out, label, value);
-        fputc('}', w->out);
-    }
-    fputc(' ', w->out);
-}
-
-static void sample(struct writer *w, const char *label, const char *value, uint64_t n)
-{
-    begin(w, label, value);
-    fprintf(w->out, "%" PRIu64 "\n", n);
-}
-
-static void sample_numbered(struct writer *w, const char *label, uint32_t number, uint64_t n)
-{
-    char value[16];
-
-    snprintf(value, sizeof value, "%" PRIu32, number);
-    sample(w, label, value, n);
-}
-
-static void put_seconds(FILE *out, uint64_t ns)
-{
-    fprintf(out,
-            "%llu.%09llu"
-            "\n",
-            ns / NS_PER_S, ns % NS_PER_S);
-}
-
-/* All ones stand for a time that is not known, and may have any length. */
-static void sample_seconds(struct writer *w, const char *label, const char *value, uint64_t ns)
-{
-    begin(w, label, value);
-    if (ns == UINT64_MAX)
-        fputs("+Inf\n", w->out);
-    else
-        put_seconds(w->out, ns);
-}
-
-static void one(struct writer *w, enum kind kind, const char *name, const char *help, uint64_t n)
-{
-    family(w, kind, name, help);
-    sample(w, NULL, "", n);
-}
-
-static void one_seconds(struct writer *w, enum kind kind, const char *name, const char *help,
-                        uint64_t ns)
-{
-    family(w, kind, name, help);
-    sample_seconds(w, NULL, "", ns);
-}
 
 /* --- the node --------------------------------------------------------------------------------- */
 
@@ -560,35 +469,6 @@ static void put_stages(struct writer *w, const sluice_v1_LedgerResponse *l)
         sample_seconds(w, "stage", l->stages[i].name, l->stages[i].ns);
 }
 
-/* A bound in seconds as OpenMetrics wants it: "0.00025", "1.0". */
-static void put_bound(FILE *out, uint64_t ns)
-{
-    char text[32];
-    int n = snprintf(text, sizeof text, "%llu.%09llu", ns / NS_PER_S, ns % NS_PER_S);
-
-    while (text[n - 1] == '0' && text[n - 2] != '.')
-        n--;
-    fprintf(out, "%.*s", n, text);
-}
-
-/* bound_ns 0: the last bucket, which has no bound. */
-static void put_bucket(struct writer *w, const char *name, uint64_t bound_ns, uint64_t n)
-{
-    fprintf(w->out, "sluice_%s_bucket{le=\"", name);
-    if (bound_ns != 0)
-        put_bound(w->out, bound_ns);
-    else
-        fputs("+Inf", w->out);
-    fprintf(w->out, "\"} %" PRIu64 "\n", n);
-}
-
-static void put_histogram_end(struct writer *w, const char *name, uint64_t sum_ns, uint64_t n)
-{
-    fprintf(w->out, "sluice_%s_sum ", name);
-    put_seconds(w->out, sum_ns);
-    fprintf(w->out, "sluice_%s_count %" PRIu64 "\n", name, n);
-}
-
 static void put_latency(struct writer *w, const sluice_v1_Latency *l)
 {
     uint64_t sum = 0;
@@ -597,10 +477,10 @@ static void put_latency(struct writer *w, const sluice_v1_Latency *l)
            "Time from the arrival of an event's block to its answer.");
     for (pb_size_t i = 0; i < l->events_count; i++) {
         sum += l->events[i];
-        put_bucket(w, "event_latency_seconds", i < LATENCY_BOUNDS ? latency_bound_ns[i] : 0, sum);
+        put_bucket(w, NULL, "", i < LATENCY_BOUNDS ? latency_bound_ns[i] : 0, sum);
     }
     if (l->events_count > 0)
-        put_histogram_end(w, "event_latency_seconds", l->sum_ns, sum);
+        put_histogram_end(w, NULL, "", l->sum_ns, sum);
 }
 
 /* --- feeds ------------------------------------------------------------------------------------ */
@@ -723,14 +603,45 @@ static void put_executions(struct writer *w, const sluice_v1_RuleCounts *c)
         c->executions_succeeded);
     one(w, COUNTER, "executions_failed", "Executions that have failed or timed out.",
         c->executions_failed);
+    one(w, COUNTER, "execution_failures_caught", "Failures of states that a Catch has handled.",
+        c->caught);
     family(w, HISTOGRAM, "execution_duration_seconds",
            "Time from the start of an execution to its end.");
     for (unsigned i = 0; i <= RULE_DURATIONS; i++) {
         sum += i < c->execution_durations_count ? c->execution_durations[i] : 0;
-        put_bucket(w, "execution_duration_seconds",
-                   i < RULE_DURATIONS ? rule_duration_ms[i] * NS_PER_MS : 0, sum);
+        put_bucket(w, NULL, "", i < RULE_DURATIONS ? rule_duration_ms[i] * NS_PER_MS : 0, sum);
     }
-    put_histogram_end(w, "execution_duration_seconds", c->execution_sum_us * NS_PER_US, sum);
+    put_histogram_end(w, NULL, "", c->execution_sum_us * NS_PER_US, sum);
+}
+
+static void put_functions(struct writer *w)
+{
+    static const char *const counters[FUNCTION_COUNTS][2] = {
+        [FUNCTION_CALLS] = { "function_calls", "Calls that have ended. Each attempt is one." },
+        [FUNCTION_ERRORS] = { "function_errors",
+                              "Of those, the ones that got an error or no answer." },
+        [FUNCTION_FAILOVERS] = { "function_failovers",
+                                 "Times that a call went on to another address." },
+    };
+    const struct function_counts *all;
+    const uint32_t n = function_counts_all(&all);
+
+    for (unsigned i = 0; i < FUNCTION_COUNTS; i++) {
+        family(w, COUNTER, counters[i][0], counters[i][1]);
+        for (const struct function_counts *f = all; f < all + n; f++)
+            sample(w, "function", f->name, f->count[i]);
+    }
+    family(w, HISTOGRAM, "function_duration_seconds", "Time from sending a call to its end.");
+    for (const struct function_counts *f = all; f < all + n; f++) {
+        uint64_t sum = 0;
+
+        for (unsigned i = 0; i <= RULE_DURATIONS; i++) {
+            sum += f->durations[i];
+            put_bucket(w, "function", f->name,
+                       i < RULE_DURATIONS ? rule_duration_ms[i] * NS_PER_MS : 0, sum);
+        }
+        put_histogram_end(w, "function", f->name, f->sum_us * NS_PER_US, sum);
+    }
 }
 
 void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
@@ -750,6 +661,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_gaps(&w, &m->status.gaps, &m->gaps);
     put_rules(&w, &m->status.rules);
     put_executions(&w, &m->status.rules.counts);
+    put_functions(&w);
     put_answers(&w, m->http_answers);
     put_datagrams(&w, &m->ledger);
     put_events(&w, &m->ledger);

@@ -7,7 +7,8 @@
  * Thread:  any; no state.
  * Memory:  the caller's stream, some 40 KiB.
  * Limits:  labels are names of types, reasons, stages, workers, interfaces and members, which all
- *          have a highest number. Producers can make new ones only by gaps, and only 128.
+ *          have a highest number. Producers can make new ones only by gaps, and only 128; or by
+ *          a flow that takes the name of a function from events (telemetry/function_counts.h).
  */
 #ifndef SLUICE_SERVE_HEALTH_METRICS_H
 #define SLUICE_SERVE_HEALTH_METRICS_H

@@ -141,18 +141,23 @@ bool rule_has_finished(const sluice_v1_RuleState *rule, uint64_t place)
 const uint32_t rule_duration_ms[RULE_DURATIONS] = { 5,   10,   25,   50,    100,
                                                     250, 1000, 5000, 30000, 120000 };
 
-void rule_counts_add_execution(sluice_v1_RuleCounts *to, bool succeeded, uint64_t ns)
+unsigned rule_duration_bucket(uint64_t ns)
 {
     unsigned at = 0;
 
-    _Static_assert(sizeof to->execution_durations == (RULE_DURATIONS + 1) * sizeof ns,
-                   "rule.options");
     while (at < RULE_DURATIONS && ns > rule_duration_ms[at] * NS_PER_MS)
         at++;
+    return at;
+}
+
+void rule_counts_add_execution(sluice_v1_RuleCounts *to, bool succeeded, uint64_t ns)
+{
+    _Static_assert(sizeof to->execution_durations == (RULE_DURATIONS + 1) * sizeof ns,
+                   "rule.options");
     to->executions_succeeded += succeeded;
     to->executions_failed += !succeeded;
     to->execution_sum_us += ns / NS_PER_US;
-    to->execution_durations[at]++;
+    to->execution_durations[rule_duration_bucket(ns)]++;
     to->execution_durations_count = RULE_DURATIONS + 1;
 }
 
@@ -164,6 +169,7 @@ void rule_counts_add(sluice_v1_RuleCounts *to, const sluice_v1_RuleCounts *from)
     to->compensated += from->compensated;
     to->redriven += from->redriven;
     to->skips += from->skips;
+    to->caught += from->caught;
     to->executions_started += from->executions_started;
     to->executions_succeeded += from->executions_succeeded;
     to->executions_failed += from->executions_failed;

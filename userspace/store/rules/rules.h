@@ -62,6 +62,7 @@ bool rule_has_finished(const sluice_v1_RuleState *rule, uint64_t place);
 /* The bounds of RuleCounts.execution_durations. */
 #define RULE_DURATIONS 10u
 extern const uint32_t rule_duration_ms[RULE_DURATIONS];
+unsigned rule_duration_bucket(uint64_t ns);
 
 void rule_counts_add(sluice_v1_RuleCounts *to, const sluice_v1_RuleCounts *from);
 /* Counts an execution that has ended. */

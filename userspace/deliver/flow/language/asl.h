@@ -113,6 +113,7 @@ struct asl_step {
     uint64_t key;             /* as a call has it: the same in all steps of one visit */
     uint32_t depth, index;    /* within how many Parallel and Map states; which branch or item */
     uint32_t attempt;         /* from 1 */
+    bool is_caught;           /* ASL_STEP_EXITED: by a Catch */
     uint64_t now_ns, wait_ns;
     struct asl_text data;         /* JSON */
     struct asl_text error, cause; /* plain text */

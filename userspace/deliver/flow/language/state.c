@@ -69,14 +69,16 @@ static void wait_for(struct asl_turn *t, enum asl_phase phase, uint64_t wait_ns)
 /* --- leaving a state -------------------------------------------------------------------------- */
 
 /* Goes on to the next state, or ends the branch if there is none. */
-static void leave(struct asl_turn *t, struct asl_text output, const struct asl_state *next)
+static void leave(struct asl_turn *t, struct asl_text output, const struct asl_state *next,
+                  bool is_caught)
 {
     struct asl_branch *b = t->b, *parent = b->parent;
     struct asl_value *v;
 
     if (!size_check(t, output.bytes, "output") || !(v = asl_value_new(t->x, output, b->input)))
         return;
-    asl_trace(t, b, (struct asl_step){ .kind = ASL_STEP_EXITED, .data = output });
+    asl_trace(t, b,
+              (struct asl_step){ .kind = ASL_STEP_EXITED, .is_caught = is_caught, .data = output });
     if (next != NULL) {
         asl_value_drop(t->x, &b->input);
         b->input = v;
@@ -106,7 +108,7 @@ static void finish(struct asl_turn *t, struct asl_text result)
     const struct asl_state *s = t->b->state;
 
     result = merged(t, s->result_path, evaluate(t, s->selector, result, FOR_SELECTOR));
-    leave(t, evaluate(t, s->output, result, FOR_OUTPUT), s->next);
+    leave(t, evaluate(t, s->output, result, FOR_OUTPUT), s->next, false);
 }
 
 /* --- Task ------------------------------------------------------------------------------------- */
@@ -254,7 +256,7 @@ static void choose(struct asl_turn *t, struct asl_text input)
     if (rule == NULL && s->next == NULL)
         asl_fail(&t->e, "States.NoChoiceMatched",
                  "no rule of the state \"%s\" matches, and it has no Default", s->name);
-    leave(t, evaluate(t, s->output, input, FOR_OUTPUT), rule != NULL ? rule->to : s->next);
+    leave(t, evaluate(t, s->output, input, FOR_OUTPUT), rule != NULL ? rule->to : s->next, false);
 }
 
 static void wait_begin(struct asl_turn *t, struct asl_text input)
@@ -395,7 +397,7 @@ static void handle(struct asl_turn *t)
     buffer_put(info, "}", 1);
     t->e.failed = false;
     if (asl_fits(&t->e, quoted) && asl_fits(&t->e, info))
-        leave(t, merged(t, catcher->result_path, asl_text_in(info)), catcher->to);
+        leave(t, merged(t, catcher->result_path, asl_text_in(info)), catcher->to, true);
 }
 
 static void seed(struct asl_turn *t)

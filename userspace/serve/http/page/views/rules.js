@@ -1,6 +1,7 @@
 // rules.js - all rules and flows, or one of them with its recent executions.
 import { bad, badge, code, commands, facts, link, make, note, show, table, tiles, why } from '../elements.js'
 import { moment, number, quoted, seconds, unix } from '../format.js'
+import { follow } from '../metrics.js'
 import { Refusal, reason } from '../requests.js'
 
 /** @param {Rule} r */
@@ -38,7 +39,8 @@ function one(view, name) {
     const r = await (isReader ? listed(view, name) : whole())
     return [tiles([['State', badge(r.state)], ['Lag', seconds(r.lagSeconds)], ['Delivered', number(r.delivered)],
       ['Failed attempts', number(r.failedAttempts)], ['Dead letters', letters(r)], ['Redriven', number(r.redriven)],
-      r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false]),
+      r.executions ? ['Mean execution', seconds(r.executions.meanSeconds)] : false,
+      r.executions ? ['Caught failures', number(r.executions.caught)] : false]),
     facts([['Target', r.target], ['Alarm', r.alarm?.summary], ['Last error', bad(r.error)], ['Failed at (UTC)', r.error && moment(r.errorTime)],
       ['Resumes at (UTC)', moment(r.resumesTime)]])]
   })
@@ -54,6 +56,22 @@ function one(view, name) {
     ['Send its dead letters again', 'sluice deadletter redrive --rule ' + quoted(name)]]))
 }
 
+/** The calls that this node has made. @param {import('../metrics.js').Metrics} now */
+function functions(now) {
+  /** @param {string} metric @param {string} name */
+  const of = (metric, name) => now.of('function_' + metric).find(s => s.labels.function === name)?.value ?? 0
+  /** @param {number} n */
+  const trouble = n => (n > 0 ? bad(number(n)) : '0')
+  const names = now.of('function_calls_total').filter(s => s.value > 0).map(s => s.labels.function).sort()
+  if (names.length === 0 && now.sum('executions_started_total') === 0) return []
+  const leader = now.sum('cluster_leader_node')
+  return [table(names, 'This node has called no function since it started.', [
+    ['Function', f => make('b', {}, f), 'text'], ['Calls', f => number(of('calls_total', f)), 'number'],
+    ['Errors', f => trouble(of('errors_total', f)), 'number'], ['Sent to another address', f => trouble(of('failovers_total', f)), 'number'],
+    ['Mean duration', f => seconds(of('duration_seconds_sum', f) / of('calls_total', f)), 'number']]),
+  note('Each node counts its own calls since its start.', leader > 0 && ` Node ${leader} leads, and makes them now.`)]
+}
+
 /** @param {import('../view.js').View} view */
 export function rules(view) {
   if (view.query.name) return one(view, view.query.name)
@@ -63,6 +81,9 @@ export function rules(view) {
     return [answer.note && note(answer.note), table(answer.rules, 'There are no rules. "sluice rule set" makes one.', [
       ['Name', r => link(make('b', {}, r.name), 'rules', { name: r.name })], ['State', r => badge(r.state)], ['Target', r => r.target],
       ['Lag', r => seconds(r.lagSeconds), 'number'], ['Delivered', r => number(r.delivered), 'number'],
-      ['Failed attempts', r => number(r.failedAttempts), 'number'], ['Dead letters', letters, 'number'], ['Last error', r => r.error, 'text']])]
+      ['Failed attempts', r => number(r.failedAttempts), 'number'], ['Caught', r => r.executions && number(r.executions.caught), 'number'],
+      ['Dead letters', letters, 'number'], ['Last error', r => r.error, 'text']])]
   })
+  const calls = view.card('Functions', 'optional')
+  follow(view.signal, now => show(calls, ...functions(now)))
 }
