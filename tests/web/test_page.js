@@ -56,7 +56,8 @@ const crosshair = () => texts('.u-legend .u-value')
 
 const tests = {
   async 'every view of a node without events has its address, and says so'() {
-    node = await Node.make('one', () => ({ audit: { sign_interval_s: 1 } }))
+    const functions = { pricing: { http: `http://127.0.0.1:${await freePort()}/` } }
+    node = await Node.make('one', () => ({ audit: { sign_interval_s: 1 }, rules: { functions } }))
     await page.goto(node.url)
     await sees('#health', 'No problems')
     await sees('#view', 'No event has come')
@@ -250,6 +251,21 @@ const tests = {
     await open('rules')
     await row(/^market.*flow/)
     await fits('rules')
+  },
+  async 'a function that is down shows its errors, their Catch, and a red breaker'() {
+    const Price = { Type: 'Task', Resource: 'arn:aws:lambda:eu-west-1:123456789012:function:pricing', End: true, Catch: [{ ErrorEquals: ['States.ALL'], Next: 'Skip' }] }
+    fs.writeFileSync(path.join(node.home, 'priced.json'), JSON.stringify({
+      pattern: { symbol: ['MSFT'] },
+      breaker: { failures: 1, pause: '1h' },
+      target: { flow: JSON.stringify({ StartAt: 'Price', States: { Price, Skip: { Type: 'Succeed' } } }) }
+    }))
+    await node.cli('rule', 'set', 'priced', '--file', 'priced.json')
+    await node.post([trade('for-the-function', { symbol: 'MSFT' })])
+    await sees('.badge.bad', 'breaker open')
+    await sees('[data-name=Caught]', /^1$/)
+    await row(/^pricing110/)
+    await fits('functions')
+    await node.cli('rule', 'delete', 'priced')
   },
   async 'a raised alarm is shown, and the header is green again without it'() {
     await node.cli('rule', 'set', 'quiet', '--alarm', 'nodes_down < 1 in 1s', '--target', `http://127.0.0.1:${await freePort()}/`, '--retry', '{attempts: 1}')

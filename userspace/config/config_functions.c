@@ -1,6 +1,7 @@
 /*
  * config_functions.c - reads `rules.functions`, which says where the functions of flows are.
  *
+ * A list of addresses becomes one text with spaces between them, as no address has a space.
  * Hosts and secrets are checked where they are used, in deliver/flow/.
  */
 #include <assert.h>
@@ -44,18 +45,55 @@ const char *config_function_name(const char *arn)
     return strncmp(arn, "arn:", 4) == 0 && name != NULL ? name + strlen(":function:") : arn;
 }
 
+/* Returns NULL, or the fault of one address. */
+static const char *fault_of(const char *url, bool is_http)
+{
+    if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
+        return "its address must begin with http:// or https://";
+    if (strpbrk(url, is_http ? " #" : " #?") != NULL)
+        return "its address has a space or a #, or a query that Lambda does not take";
+    return NULL;
+}
+
+static int set_addresses(struct config_function *f, char to[CONFIG_PATH_BYTES],
+                         const struct yaml_node *n, const char *file, char *error)
+{
+    const bool is_list = n->type == YAML_SEQUENCE;
+    size_t bytes = 0, count = 0;
+
+    if (n->type == YAML_SCALAR && n->text[0] == '\0')
+        return 0;
+    for (const struct yaml_node *a = is_list ? n->first : n; a != NULL;
+         a = is_list ? a->next : NULL) {
+        const char *fault = fault_of(a->text, to == f->http);
+
+        if (fault != NULL)
+            return yaml_refuse(error, file, a->line, a->column, "the function %s: %s", f->name,
+                               fault);
+        bytes += (size_t)snprintf(to + bytes, CONFIG_PATH_BYTES - bytes, "%s%s",
+                                  bytes > 0 ? " " : "", a->text);
+        if (++count > CONFIG_ADDRESSES_MAX || bytes >= CONFIG_PATH_BYTES)
+            return REFUSE(n, "the function %s may have %u addresses, with %u bytes in all", f->name,
+                          CONFIG_ADDRESSES_MAX, CONFIG_PATH_BYTES - 1);
+    }
+    return 0;
+}
+
 static int set_keys(struct config_function *f, const struct yaml_node *group, const char *file,
                     char *error)
 {
     for (const struct yaml_node *n = group->first; n != NULL; n = n->next) {
         const struct config_key *key = keys;
+        char *to;
 
         for (const struct config_key *k = keys; k < keys + sizeof keys / sizeof *keys; k++)
             key = name_distance(n->name, k->path) < name_distance(n->name, key->path) ? k : key;
         if (strcmp(key->path, n->name) != 0)
             return REFUSE(n, "unknown key \"%.60s\" in a function; the nearest one is \"%s\"",
                           n->name, key->path);
-        if (config_value_set(f, key, n, file, error) < 0)
+        to = (char *)f + key->offset;
+        if ((to == f->http || to == f->lambda ? set_addresses(f, to, n, file, error)
+                                              : config_value_set(f, key, n, file, error)) < 0)
             return -EINVAL;
     }
     return 0;
@@ -81,10 +119,6 @@ static const char *conflict_of(const struct config_function *f)
 
     if ((f->http[0] != '\0') == (f->lambda[0] != '\0'))
         return "it needs one address, like {lambda: URL} or {http: URL}";
-    if (strncmp(url, "http://", 7) != 0 && strncmp(url, "https://", 8) != 0)
-        return "its address must begin with http:// or https://";
-    if (strpbrk(url, f->http[0] != '\0' ? " #" : " #?") != NULL)
-        return "its address has a space or a #, or a query that Lambda does not take";
     if (f->http[0] != '\0' && (f->function[0] != '\0' || f->region[0] != '\0'))
         return "function and region are for lambda";
     if ((f->credentials[0] != '\0' || f->profile[0] != '\0') && f->region[0] == '\0')
@@ -93,7 +127,7 @@ static const char *conflict_of(const struct config_function *f)
         return "token_header needs a token, and a signed call has no token";
     if ((f->cert[0] != '\0') != (f->key[0] != '\0'))
         return "cert and key need each other";
-    if ((f->ca[0] != '\0' || f->cert[0] != '\0') && url[4] != 's')
+    if ((f->ca[0] != '\0' || f->cert[0] != '\0') && url[4] != 's' && strstr(url, " https:") == NULL)
         return "ca, cert and key need https://";
     return NULL;
 }

@@ -4,6 +4,9 @@
  * Lambda passes no headers on to a handler, so the key and the trace context are in the client
  * context, too.
  *
+ * A call goes to the least busy of the function's addresses. If that cannot serve it, it goes to
+ * the next, within the same attempt. The breaker and the task see only the last answer.
+ *
  * Memory:  a connection for each call under way. Those that are not needed for SPARE_NS are freed.
  */
 #include "deliver/flow/function.h"
@@ -27,14 +30,28 @@
 #define FIRSTS_MAX      32u /* functions of a rule that get a connection beyond the budget */
 #define PIECE_BYTES_MIN 8u  /* of a secret that is hidden */
 
+/* With several addresses. */
+#define CONNECT_SOON_MS 2000u
+#define REST_NS         (5 * NS_PER_S)
+#define REST_LONG_NS    (60 * NS_PER_S) /* after a timeout, which costs a call its attempt */
+
+struct address {
+    struct buffer url;
+    struct buffer parts; /* the same for the signature: host, path and query, each with a NUL */
+    uint32_t busy;
+    uint64_t rest_ns; /* monotonic: it is avoided until then; 0: its last call has not failed */
+};
+
 struct connection {
     struct transfer transfer; /* first, for function_take() */
     LIST_ENTRY(connection) link;
     TAILQ_ENTRY(connection) idle; /* while it has no call */
     struct function *function;
     struct call *call;
-    uint64_t used_ns;     /* monotonic */
-    struct buffer tokens; /* that the call has sent, each with a NUL */
+    struct address *address; /* for which the transfer is open */
+    uint32_t tried;          /* a bit for each address that the call has gone to */
+    uint64_t used_ns;        /* monotonic */
+    struct buffer tokens;    /* that the call has sent, each with a NUL */
     struct transfer_request request;
     char answer[ASL_DATA_BYTES_MAX]; /* only the used pages are ever touched */
 };
@@ -53,8 +70,8 @@ struct function {
     const struct config_function *is;
     struct functions *all;
     struct versions *versions;
-    struct buffer url;
-    struct buffer parts; /* the same for the signature: host, path and query, each with a NUL */
+    struct address address[CONFIG_ADDRESSES_MAX];
+    uint32_t addresses;
     struct buffer token, lines;
     uint64_t check_ns; /* monotonic: the secrets are read again then */
     LIST_HEAD(, connection) busy, spare;
@@ -100,11 +117,19 @@ static const char *url_of(const struct config_function *f)
     return f->http[0] != '\0' ? f->http : f->lambda;
 }
 
-static bool has_tls(const struct config_function *f) { return url_of(f)[4] == 's'; }
+/* The addresses have spaces between them. Returns NULL after the last. */
+static const char *next_url(const char *url)
+{
+    const char *space = strchr(url, ' ');
 
-static const char *host_of(const struct config_function *f) { return strstr(url_of(f), "//") + 2; }
+    return space != NULL ? space + 1 : NULL;
+}
 
-/* Checks the host and the secrets, and reads the token. */
+static bool has_tls(const char *url) { return url[4] == 's'; }
+
+static const char *host_of(const char *url) { return strstr(url, "//") + 2; }
+
+/* Checks the hosts and the secrets, and reads the token. */
 static int check(const struct config_function *f, const struct config_rules *rules,
                  struct buffer *token, char error[TARGET_ERROR_BYTES])
 {
@@ -117,14 +142,16 @@ static int check(const struct config_function *f, const struct config_rules *rul
                    { f->key, SECRET_KEY },
                    { f->token, SECRET_TOKEN } };
     struct host host;
-    int e;
+    int e = 0;
 
-    if (host_read(&host, host_of(f), strcspn(host_of(f), "/?")) < 0)
-        return text_fail(error, TARGET_ERROR_BYTES, -EACCES,
-                         "the address of %.100s needs a host like example.org, without a user",
-                         f->name);
-    host.port = host.port != 0 ? host.port : has_tls(f) ? 443 : 80;
-    e = host_check(&host, has_tls(f), rules, error);
+    for (const char *url = url_of(f); url != NULL && e == 0; url = next_url(url)) {
+        if (host_read(&host, host_of(url), strcspn(host_of(url), "/? ")) < 0)
+            return text_fail(error, TARGET_ERROR_BYTES, -EACCES,
+                             "the address of %.100s needs a host like example.org, without a user",
+                             f->name);
+        host.port = host.port != 0 ? host.port : has_tls(url) ? 443 : 80;
+        e = host_check(&host, has_tls(url), rules, error);
+    }
     for (size_t i = 0; i < sizeof secret / sizeof *secret && e == 0; i++) {
         secret_fini(token);
         if (secret[i].name[0] != '\0')
@@ -164,15 +191,15 @@ int calls_check_task(const struct config_rules *rules, const struct asl_task *ta
     return calls_check(rules, name, error);
 }
 
-static void make_url(struct function *f)
+static void make_url(const struct function *f, struct address *a, const char *url)
 {
-    const char *name = f->callee.name, *url = url_of(f->is), *host = host_of(f->is), *path;
+    const char *name = f->callee.name, *host = host_of(url), *path;
     const char *colon = strchr(f->is->name, ':') == NULL ? strchr(name, ':') : NULL;
     char bare[CONFIG_TEXT_BYTES], function[3 * sizeof bare], qualifier[3 * sizeof bare];
-    const size_t host_bytes = strcspn(host, "/");
+    const size_t host_bytes = strcspn(host, "/ "), bytes = strcspn(url, " ");
 
     if (f->is->http[0] != '\0') {
-        buffer_put_text(&f->url, url);
+        buffer_put(&a->url, url, bytes);
         return;
     }
     snprintf(bare, sizeof bare, "%.*s",
@@ -180,12 +207,12 @@ static void make_url(struct function *f)
     (void)sigv4_escape(f->is->function[0] != '\0' ? f->is->function : bare, false, function,
                        sizeof function);
     (void)sigv4_escape(colon != NULL ? colon + 1 : "", false, qualifier, sizeof qualifier);
-    buffer_put(&f->url, url, strlen(url) - (url[strlen(url) - 1] == '/'));
-    buffer_print(&f->url, INVOKE_PATH, function, colon != NULL ? "?Qualifier=" : "", qualifier);
-    if (f->url.failed)
+    buffer_put(&a->url, url, bytes - (url[bytes - 1] == '/'));
+    buffer_print(&a->url, INVOKE_PATH, function, colon != NULL ? "?Qualifier=" : "", qualifier);
+    if (a->url.failed)
         return;
-    path = buffer_text(&f->url) + (host - url) + host_bytes;
-    buffer_print(&f->parts, "%.*s%c%.*s%c%s%s%c", (int)host_bytes, host, 0, (int)strcspn(path, "?"),
+    path = buffer_text(&a->url) + (host - url) + host_bytes;
+    buffer_print(&a->parts, "%.*s%c%.*s%c%s%s%c", (int)host_bytes, host, 0, (int)strcspn(path, "?"),
                  path, 0, colon != NULL ? "Qualifier=" : "", qualifier, 0);
 }
 
@@ -269,20 +296,53 @@ static const char *path_of(const struct function *f, const char *secret,
     return secret[0] != '\0' ? secret_path(ret, f->config->rules, secret) : NULL;
 }
 
+/* The lowest is the best. After its rest, an address gets one call at a time until it answers. */
+static uint64_t rank_of(const struct address *a, uint64_t now_ns)
+{
+    const bool is_avoided = a->rest_ns > now_ns || (a->rest_ns != 0 && a->busy > 0);
+
+    return is_avoided ? a->rest_ns : a->busy;
+}
+
+static bool is_last(const struct connection *c)
+{
+    return c->tried + 1 == 1u << c->function->addresses;
+}
+
+/* The pool keeps the sockets, so a transfer that is closed loses none. */
+static void choose_address(struct function *f, struct connection *c, uint64_t now_ns)
+{
+    unsigned best = (unsigned)__builtin_ctz(~c->tried);
+
+    for (unsigned i = best + 1; i < f->addresses; i++) {
+        if ((c->tried >> i & 1) == 0 &&
+            rank_of(&f->address[i], now_ns) < rank_of(&f->address[best], now_ns))
+            best = i;
+    }
+    if (c->address != &f->address[best])
+        transfer_close(&c->transfer);
+    c->address = &f->address[best];
+    c->tried |= 1u << best;
+}
+
 static int connection_open(struct function *f, struct connection *c)
 {
+    /* A silent host must leave time for the others. */
+    const uint64_t share_ms = c->call->timeout_ns / NS_PER_MS / f->addresses + 1;
+    const long connect_ms =
+        is_last(c) ? CONNECT_MS : (long)(share_ms < CONNECT_SOON_MS ? share_ms : CONNECT_SOON_MS);
     char path[3][SECRET_PATH_BYTES];
     const struct transfer_options options = {
-        .url = buffer_text(&f->url),
-        .scheme = has_tls(f->is) ? "https" : "http",
-        .connect_ms = CONNECT_MS,
+        .url = buffer_text(&c->address->url),
+        .scheme = has_tls(buffer_text(&c->address->url)) ? "https" : "http",
         .ca = f->is->ca[0] != '\0' ? path_of(f, f->is->ca, path[0]) : f->config->rules->ca,
         .cert = path_of(f, f->is->cert, path[1]),
         .key = path_of(f, f->is->key, path[2]),
         .in_pool = true,
     };
+    const int e = transfer_open(&c->transfer, &options);
 
-    return transfer_open(&c->transfer, &options);
+    return e < 0 || TRANSFER_SET(&c->transfer, CONNECTTIMEOUT_MS, connect_ms) ? e : -EINVAL;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -336,7 +396,7 @@ static int add_signed_lines(struct function *f, struct connection *c, struct sig
     r->service = "lambda";
     r->region = f->is->region;
     r->method = "POST";
-    r->host = f->parts.at;
+    r->host = c->address->parts.at;
     r->path = r->host + strlen(r->host) + 1;
     r->query = r->path + strlen(r->path) + 1;
     r->body = c->call->payload;
@@ -393,18 +453,13 @@ static void end(struct connection *c, const struct function_answer *answer)
     call_end(call, answer);
 }
 
-static void function_send(struct callee *callee, struct call *call)
+static void send_to_next(struct function *f, struct connection *c, uint64_t now_ns)
 {
-    struct function *f = (struct function *)callee;
-    struct connection *c = LIST_FIRST(&f->spare);
+    const struct call *call = c->call;
     int e = 0;
 
     _Static_assert(sizeof c->transfer.why >= TARGET_ERROR_BYTES, "it takes a sentence");
-    LIST_REMOVE(c, link);
-    LIST_INSERT_HEAD(&f->busy, c, link);
-    TAILQ_REMOVE(&f->all->spare, c, idle);
-    f->versions->busy++;
-    c->call = call;
+    choose_address(f, c, now_ns);
     c->request = (struct transfer_request){ .wait.deadline_ns = call->since_ns + call->timeout_ns,
                                             .method = "POST",
                                             .body = call->payload,
@@ -423,7 +478,23 @@ static void function_send(struct callee *callee, struct call *call)
             function_answer_lost(FUNCTION_CLIENT_ERROR, c->transfer.why);
 
         end(c, &lost);
+        return;
     }
+    c->address->busy++;
+}
+
+static void function_send(struct callee *callee, struct call *call)
+{
+    struct function *f = (struct function *)callee;
+    struct connection *c = LIST_FIRST(&f->spare);
+
+    LIST_REMOVE(c, link);
+    LIST_INSERT_HEAD(&f->busy, c, link);
+    TAILQ_REMOVE(&f->all->spare, c, idle);
+    f->versions->busy++;
+    c->call = call;
+    c->tried = 0;
+    send_to_next(f, c, call->since_ns);
 }
 
 /* --- answers ---------------------------------------------------------------------------------- */
@@ -480,9 +551,21 @@ static struct function_answer answer_of(struct function *f, struct connection *c
     return a;
 }
 
+/* Is the failure one of the server, rather than of the function? After a cut connection, a 502 or a
+ * 503, the call may have run, as it may before any crash: its key stays the same. After a 504 it
+ * probably still runs, so the task's Retry decides. */
+static bool may_go_elsewhere(long status)
+{
+    return status == 0 || status == 401 || status == 403 || status == 404 || status == 429 ||
+           status == 502 || status == 503;
+}
+
 void function_take(struct transfer *x, int result)
 {
     struct connection *c = (struct connection *)x;
+    const uint64_t now_ns = clock_monotonic_ns();
+    const bool is_late = result == -ETIMEDOUT && c->request.sent > 0;
+    uint64_t rest_ns = result == -ETIMEDOUT || c->request.status == 504 ? REST_LONG_NS : REST_NS;
     struct function_answer a;
 
     if (result == 0) {
@@ -491,14 +574,24 @@ void function_take(struct transfer *x, int result)
         a = function_answer_lost("States.DataLimitExceeded",
                                  "the function's answer has more than 256 KiB");
         a.result = FUNCTION_REFUSED;
-    } else if (result == -ETIMEDOUT && c->request.sent > 0) {
+    } else if (is_late) {
         snprintf(x->why, sizeof x->why, "the function did not answer within %g s",
                  (double)c->call->timeout_ns / 1e9);
         a = function_answer_lost("States.Timeout", x->why);
     } else {
         a = function_answer_lost(FUNCTION_CLIENT_ERROR, x->why);
     }
-    end(c, &a);
+    if (a.retry_after_ms * NS_PER_MS > rest_ns)
+        rest_ns = a.retry_after_ms * NS_PER_MS;
+    c->address->busy--;
+    c->address->rest_ns = a.result == FUNCTION_FAILED ? now_ns + rest_ns : 0;
+    if (a.result != FUNCTION_FAILED || is_late || !may_go_elsewhere(c->request.status) ||
+        is_last(c) || c->call->asl == NULL || now_ns >= c->request.wait.deadline_ns) {
+        end(c, &a);
+        return;
+    }
+    c->function->callee.counts->count[FUNCTION_FAILOVERS]++;
+    send_to_next(c->function, c, now_ns);
 }
 
 /* --- opening and closing ---------------------------------------------------------------------- */
@@ -540,8 +633,10 @@ static void function_close(struct callee *callee)
         LIST_REMOVE(f->versions, link);
         free(f->versions);
     }
-    buffer_fini(&f->url);
-    buffer_fini(&f->parts);
+    for (uint32_t i = 0; i < f->addresses; i++) {
+        buffer_fini(&f->address[i].url);
+        buffer_fini(&f->address[i].parts);
+    }
     secret_fini(&f->token);
     secret_fini(&f->lines);
     explicit_bzero(&f->provider, sizeof f->provider);
@@ -554,6 +649,7 @@ int function_open(struct callee **ret, const struct calls_config *config, struct
     static const struct callee_driver driver = { has_room, function_send, function_close };
     const struct config_function *is;
     struct function *f;
+    bool failed = false;
 
     if (find(&is, config->rules, name, error) < 0)
         return -ENOENT;
@@ -570,8 +666,13 @@ int function_open(struct callee **ret, const struct calls_config *config, struct
     f->versions = versions_of(f);
     f->provider.file = path_of(f, is->credentials, f->credentials_file);
     f->provider.profile = is->profile;
-    make_url(f);
-    if (f->versions == NULL || f->url.failed || f->parts.failed) {
+    for (const char *url = url_of(is); url != NULL; url = next_url(url)) {
+        struct address *a = &f->address[f->addresses++];
+
+        make_url(f, a, url);
+        failed |= a->url.failed || a->parts.failed;
+    }
+    if (f->versions == NULL || failed) {
         function_close(&f->callee);
         return text_fail(error, TARGET_ERROR_BYTES, -ENOMEM, "the node has no memory for a call");
     }

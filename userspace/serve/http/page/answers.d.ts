@@ -22,7 +22,7 @@ interface Cluster { leader: number, members: Member[], regions: Region[] }
 interface Rule {
   name: string, enabled: boolean, state: string, target: string, delivered: number, failedAttempts: number, failed: number
   deadLetters: number, redriven: number, lagSeconds?: number, error?: string, errorTime?: string, resumesTime?: string
-  executions?: { started: number, succeeded: number, failed: number, meanSeconds: number }
+  executions?: { started: number, succeeded: number, failed: number, caught: number, meanSeconds: number }
   alarm?: { state: string, summary: string, time?: string }
   pattern?: object | null, condition?: object | null, flow?: object | null
 }
