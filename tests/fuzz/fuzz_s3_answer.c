@@ -26,6 +26,8 @@ static void read_credentials(const char *text, size_t bytes)
 
     keys.key_id[0] = keys.token[0] = '\0';
     if (aws_process_output_read(text, bytes, &keys, why, sizeof why) == 0 ||
+        aws_role_answer_read(text, CONFIG_AWS_WEB_IDENTITY, &keys, why, sizeof why) == 0 ||
+        aws_role_answer_read(text, CONFIG_AWS_CONTAINER, &keys, why, sizeof why) == 0 ||
         aws_profile_read(text, "default", &keys, command, sizeof command, why, sizeof why) == 0)
         assert(strpbrk(keys.key_id, " \r\n") == NULL && strpbrk(keys.token, " \r\n") == NULL);
 }

@@ -1,19 +1,22 @@
 /*
- * aws_credentials.c - reads AWS's files of profiles and the output of `credential_process`, and
- * keeps the keys until they are due.
+ * aws_credentials.c - reads AWS's files of profiles, the output of `credential_process` and the
+ * answers for roles, and keeps the keys until they are due.
  */
 #include "net/aws_credentials.h"
 
 #include <assert.h>
 #include <limits.h>
+#include <openssl/ssl.h>
 #include <string.h>
 #include <strings.h>
 
 #include "base/file.h"
 #include "base/json/json_tree.h"
 #include "base/program.h"
+#include "base/report.h"
 #include "base/text.h"
 #include "base/thread/thread.h"
+#include "net/aws_role.h"
 
 #define FILE_BYTES_MAX   (1u << 20)
 #define COMMAND_MS_MAX   30000
@@ -21,6 +24,7 @@
 #define COMMAND_AGE_NS   (900 * NS_PER_S)
 #define BEFORE_EXPIRY_NS (300 * NS_PER_S)
 #define AFTER_FAILURE_NS NS_PER_S
+#define ROLE_MARGIN_NS   (30 * NS_PER_S) /* for a request to arrive, and for a clock that is off */
 #define STEP_NS          (100 * NS_PER_MS)
 
 struct span {
@@ -115,7 +119,7 @@ int aws_profile_read(const char *text, const char *profile, struct aws_credentia
         if (value[i].bytes > 0)
             return text_refuse(why, why_bytes,
                                "has %s, which Sluice does not support: use credential_process, "
-                               "for example with `aws configure export-credentials`",
+                               "or name a role in the configuration",
                                names[i]);
     }
     if (value[KEY_ID].bytes > 0 || value[SECRET].bytes > 0)
@@ -166,11 +170,46 @@ int aws_process_output_read(const char *text, size_t bytes, struct aws_credentia
     return e;
 }
 
+/* The elements that matter in an answer of STS have unique names, and no attributes or entities. */
+static struct span element(const char *text, const char *tag)
+{
+    const char *at = strstr(text, tag), *end = at != NULL ? strpbrk(at + 1, "<&") : NULL;
+
+    return end != NULL && *end == '<' ? trimmed(at + strlen(tag), end) : span_of(NULL);
+}
+
+int aws_role_answer_read(const char *text, enum config_aws_role role, struct aws_credentials *ret,
+                         char *why, size_t why_bytes)
+{
+    enum { TOKEN = 2, EXPIRES, PARTS };
+    static const char *const tags[PARTS] = { "<AccessKeyId>", "<SecretAccessKey>", "<SessionToken>",
+                                             "<Expiration>" };
+    static const char *const names[PARTS] = { "AccessKeyId", "SecretAccessKey", "Token",
+                                              "Expiration" };
+    struct span part[PARTS];
+    struct text_fault fault;
+    struct json_tree t;
+    const bool is_object =
+        json_tree_read(&t, text, strlen(text), &fault) == 0 && t.node[1].value.kind == VALUE_OBJECT;
+    int e;
+
+    for (size_t i = 0; i < PARTS; i++)
+        part[i] = role == CONFIG_AWS_WEB_IDENTITY ? element(text, tags[i])
+                  : is_object                     ? member(&t, names[i])
+                                                  : span_of(NULL);
+    e = keys_take(ret, part, why, why_bytes);
+    if (e == 0 && (part[TOKEN].bytes == 0 ||
+                   text_time(part[EXPIRES].text, part[EXPIRES].bytes, &ret->expires_ns) < 0))
+        e = text_refuse(why, why_bytes, "lacks a session token or a valid Expiration");
+    json_tree_fini(&t);
+    return e;
+}
+
 /* One attempt to get keys. */
 struct search {
     const _Atomic bool *stop;
     struct aws_credentials found;
-    uint64_t age_ns_max;
+    uint64_t age_ns_max, margin_ns;
     char why[AWS_WHY_BYTES];
 };
 
@@ -193,6 +232,27 @@ static int from_command(struct search *s, const char *command)
                         "this machine's clock",
                         (now_ns - s->found.expires_ns) / NS_PER_S);
     program_fini(&output);
+    return e;
+}
+
+/* Of a refusal, only STS's code is shown, because a message may repeat the token. */
+static int from_role(struct search *s, const struct aws_provider *p)
+{
+    struct aws_role_request r = { .role = p->role, .region = p->region, .stop = s->stop };
+    char rest[AWS_WHY_BYTES / 2], code[40];
+    int e = aws_role_ask(&r);
+
+    s->age_ns_max = COMMAND_AGE_NS;
+    s->margin_ns = ROLE_MARGIN_NS;
+    if (!copy_visible(code, sizeof code, element(r.answer, "<Code>")))
+        code[0] = '\0';
+    if (e == 0 && aws_role_answer_read(r.answer, p->role, &s->found, rest, sizeof rest) < 0)
+        e = text_refuse(r.why, sizeof r.why, "the answer %s", rest);
+    if (e == 0 && s->found.expires_ns <= clock_unix_ns() + ROLE_MARGIN_NS)
+        e = text_refuse(r.why, sizeof r.why, "its keys are at their end by this machine's clock");
+    snprintf(s->why, sizeof s->why, "the %s role gives no credentials: %s%s%s",
+             config_aws_roles[p->role], r.why, code[0] != '\0' ? " " : "", code);
+    explicit_bzero(&r, sizeof r);
     return e;
 }
 
@@ -242,6 +302,8 @@ static int search(struct search *s, const struct aws_provider *p)
     char rest[AWS_WHY_BYTES / 2];
     int e;
 
+    if (p->role != CONFIG_AWS_NONE)
+        return from_role(s, p);
     if (is_set(p->command))
         return from_command(s, p->command);
     if (is_set(p->file))
@@ -263,27 +325,34 @@ static int search(struct search *s, const struct aws_provider *p)
 
 static uint64_t renew_after_ns(const struct search *s)
 {
-    const uint64_t now_ns = clock_unix_ns(), expires_ns = s->found.expires_ns;
+    const uint64_t now_ns = clock_unix_ns() + s->margin_ns, expires_ns = s->found.expires_ns;
     const uint64_t left_ns = expires_ns > now_ns ? expires_ns - now_ns : 0;
     const uint64_t ns = left_ns > 2 * BEFORE_EXPIRY_NS ? left_ns - BEFORE_EXPIRY_NS : left_ns / 2;
 
     return expires_ns != 0 && ns < s->age_ns_max ? ns : s->age_ns_max;
 }
 
-/* Gives up the lock meanwhile. */
+static bool lasts(const struct aws_credentials *c, uint64_t ns)
+{
+    return c->key_id[0] != '\0' && (c->expires_ns == 0 || c->expires_ns > clock_unix_ns() + ns);
+}
+
+/* For the one who has set is_renewing. Gives up the lock meanwhile. */
 static void renew(struct aws_provider *p, const _Atomic bool *stop)
 {
     struct search s = { .stop = stop, .age_ns_max = FILE_AGE_NS };
     int e;
 
-    assert(!p->is_renewing);
-    p->is_renewing = true;
+    assert(p->is_renewing);
     pthread_mutex_unlock(&p->lock);
     e = search(&s, p);
     pthread_mutex_lock(&p->lock);
     if (e == 0)
         p->current = s.found;
-    snprintf(p->why, sizeof p->why, "%s", e == 0 ? "the credentials have expired" : s.why);
+    else if (p->role != CONFIG_AWS_NONE && p->why[0] == '\0' && lasts(&p->current, 0) &&
+             !atomic_load(stop))
+        report_warn("credentials", "%s; the old ones serve until they expire", s.why);
+    snprintf(p->why, sizeof p->why, "%s", e == 0 ? "" : s.why);
     p->tried_ns = clock_monotonic_ns();
     p->renew_ns = p->tried_ns + (e == 0 ? renew_after_ns(&s) : AFTER_FAILURE_NS);
     p->is_renewing = false;
@@ -291,34 +360,116 @@ static void renew(struct aws_provider *p, const _Atomic bool *stop)
     explicit_bzero(&s.found, sizeof s.found);
 }
 
-static bool is_valid(const struct aws_credentials *c)
+static bool is_due(const struct aws_provider *p)
 {
-    return c->key_id[0] != '\0' && (c->expires_ns == 0 || c->expires_ns > clock_unix_ns());
+    return !p->is_renewing && clock_monotonic_ns() >= p->renew_ns;
+}
+
+static struct role {
+    struct aws_provider shared; /* its lock guards the rest, too */
+    struct thread thread;
+    char region[CONFIG_BUCKET_WORD_BYTES];
+} roles[CONFIG_AWS_ROLES];
+
+static void role_main(void *arg)
+{
+    struct role *r = arg;
+
+    pthread_mutex_lock(&r->shared.lock);
+    renew(&r->shared, &r->thread.stop);
+    pthread_mutex_unlock(&r->shared.lock);
+}
+
+static void roles_stop(void)
+{
+    for (struct role *r = roles; r < roles + CONFIG_AWS_ROLES; r++) {
+        pthread_mutex_lock(&r->shared.lock);
+        atomic_store(&r->thread.stop, true);
+        pthread_mutex_unlock(&r->shared.lock);
+        thread_join(&r->thread);
+    }
+}
+
+/* In this order, exit() ends the threads before OpenSSL frees what they use. */
+static void roles_init(void)
+{
+    (void)OPENSSL_init_ssl(0, NULL);
+    (void)atexit(roles_stop);
+}
+
+/* Returns the provider that has the keys of p's role, and starts to renew them if they are due. */
+static struct aws_provider *role_tend(const struct aws_provider *p)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    struct role *r = &roles[p->role];
+    struct aws_provider *shared = &r->shared;
+
+    pthread_once(&once, roles_init);
+    pthread_mutex_lock(&shared->lock);
+    /* The monotonic clock stands still while a machine is suspended. */
+    if (shared->why[0] == '\0' && !lasts(&shared->current, ROLE_MARGIN_NS))
+        shared->renew_ns = 0;
+    if (is_due(shared) && !thread_stops(&r->thread)) {
+        thread_join(&r->thread);
+        snprintf(r->region, sizeof r->region, "%s", p->region);
+        shared->role = p->role;
+        shared->region = r->region;
+        shared->is_renewing = thread_start(&r->thread, "sluice-role", role_main, r) == 0;
+        if (!shared->is_renewing)
+            strcpy(shared->why, "no thread can be started to get the role's credentials");
+    }
+    pthread_mutex_unlock(&shared->lock);
+    return shared;
+}
+
+bool aws_credentials_ready(const struct aws_provider *p, char *why, size_t why_bytes)
+{
+    struct aws_provider *shared;
+    bool is_ready;
+
+    if (p->role == CONFIG_AWS_NONE)
+        return true;
+    shared = role_tend(p);
+    pthread_mutex_lock(&shared->lock);
+    is_ready = lasts(&shared->current, ROLE_MARGIN_NS);
+    if (!is_ready)
+        snprintf(why, why_bytes, "%s", shared->why);
+    pthread_mutex_unlock(&shared->lock);
+    return is_ready;
 }
 
 int aws_credentials_get(struct aws_provider *p, const _Atomic bool *stop,
                         struct aws_credentials *ret, char *why, size_t why_bytes)
 {
+    const bool is_role = p->role != CONFIG_AWS_NONE;
     int e = 0;
 
+    p = is_role ? role_tend(p) : p;
     pthread_mutex_lock(&p->lock);
-    while (p->is_renewing && !is_valid(&p->current) && (stop == NULL || !atomic_load(stop)))
+    while (p->is_renewing && !lasts(&p->current, 0) && (stop == NULL || !atomic_load(stop)))
         thread_wait(&p->renewed, &p->lock, clock_monotonic_ns() + STEP_NS);
-    if (!p->is_renewing && clock_monotonic_ns() >= p->renew_ns)
+    if (!is_role && is_due(p)) {
+        p->is_renewing = true;
         renew(p, stop);
-    if (is_valid(&p->current))
+    }
+    if (lasts(&p->current, 0))
         *ret = p->current;
     else
         e = text_fail(why, why_bytes, -ENOKEY, "%s",
-                      p->why[0] != '\0' ? p->why : "there are no credentials yet");
+                      p->why[0] != '\0'  ? p->why
+                      : p->tried_ns != 0 ? "the credentials have expired"
+                                         : "there are no credentials yet");
     pthread_mutex_unlock(&p->lock);
     return e;
 }
 
 void aws_credentials_refused(struct aws_provider *p)
 {
+    const uint64_t pause_ns = p->role != CONFIG_AWS_NONE ? AFTER_FAILURE_NS : STEP_NS;
+
+    p = p->role != CONFIG_AWS_NONE ? &roles[p->role].shared : p;
     pthread_mutex_lock(&p->lock);
-    if (p->renew_ns > p->tried_ns + STEP_NS)
-        p->renew_ns = p->tried_ns + STEP_NS;
+    if (p->renew_ns > p->tried_ns + pause_ns)
+        p->renew_ns = p->tried_ns + pause_ns;
     pthread_mutex_unlock(&p->lock);
 }

@@ -96,7 +96,9 @@ int s3_open(struct bucket *b, struct bucket_call *c)
     if (config->endpoint[0] == '\0' && endpoint != NULL)
         snprintf(config->endpoint, sizeof config->endpoint, "%s", endpoint);
     s->sse = config->sse;
-    s->provider = (struct aws_provider){ .command = config->credentials.command,
+    s->provider = (struct aws_provider){ .role = config->credentials.role,
+                                         .region = config->region,
+                                         .command = config->credentials.command,
                                          .file = config->credentials.file,
                                          .profile = config->credentials.profile };
     return prefix_read(s, c, config->url, name + name_bytes)
