@@ -345,6 +345,10 @@ archive:
   # Use a store on another machine without TLS.
   insecure: false
   credentials:
+    # Use a role on AWS in place of keys: web_identity (a service account on EKS), container
+    # (ECS, or EKS Pod Identity) or instance (EC2). Allowed: none, web_identity, container or
+    # instance.
+    role: none
     # File in the format of ~/.aws/credentials, which is read again while the node runs.
     # Empty: AWS's environment variables, or its usual files.
     file: ""

@@ -343,6 +343,11 @@ static int check_archive(struct walk *w)
         return broken(w, "archive.endpoint",
                       "archive.endpoint is on another machine: use https://, or set "
                       "archive.insecure: true");
+    if (b->credentials.role != CONFIG_AWS_NONE &&
+        (b->credentials.file[0] != '\0' || b->credentials.profile[0] != '\0' ||
+         b->credentials.command[0] != '\0'))
+        return broken(w, "archive.credentials.role",
+                      "archive.credentials.role excludes a file, a profile and a command");
     if (b->kms_key[0] != '\0' && b->sse != CONFIG_SSE_KMS)
         return broken(w, "archive.sse.kms_key", "archive.sse.kms_key needs archive.sse.mode: kms");
     if ((b->lock != CONFIG_LOCK_OFF || b->sse >= CONFIG_SSE_S3) && b->url[0] != '\0' &&

@@ -245,6 +245,7 @@ struct config_function {
     char function[CONFIG_TEXT_BYTES];                        /* its name or ARN for Lambda */
     char region[CONFIG_NAME_BYTES];                          /* with one, calls are signed */
     char profile[CONFIG_NAME_BYTES], token_header[CONFIG_NAME_BYTES];
+    uint32_t role; /* enum config_aws_role */
     /* Names of files in rules.secrets_dir. */
     char credentials[CONFIG_NAME_BYTES], token[CONFIG_NAME_BYTES];
     char ca[CONFIG_NAME_BYTES], cert[CONFIG_NAME_BYTES], key[CONFIG_NAME_BYTES];

@@ -29,6 +29,7 @@ static const struct config_key keys[] = {
     KEY(region, TYPE_NAME),
     KEY(profile, TYPE_NAME),
     KEY(credentials, TYPE_NAME),
+    KEY(role, TYPE_CHOICE, .choices = config_aws_roles),
     KEY(token, TYPE_NAME),
     KEY(token_header, TYPE_NAME),
     KEY(ca, TYPE_NAME),
@@ -123,6 +124,9 @@ static const char *conflict_of(const struct config_function *f)
         return "function and region are for lambda";
     if ((f->credentials[0] != '\0' || f->profile[0] != '\0') && f->region[0] == '\0')
         return "credentials and profile need lambda, and the region to sign for";
+    if (f->role != CONFIG_AWS_NONE &&
+        (f->region[0] == '\0' || f->credentials[0] != '\0' || f->profile[0] != '\0'))
+        return "role needs lambda and a region, and excludes credentials and profile";
     if (f->token[0] == '\0' ? f->token_header[0] != '\0' : f->region[0] != '\0')
         return "token_header needs a token, and a signed call has no token";
     if ((f->cert[0] != '\0') != (f->key[0] != '\0'))

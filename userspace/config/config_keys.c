@@ -341,6 +341,11 @@ const struct config_key config_keys[] = {
       "trusts." },
     { "archive.insecure", TYPE_BOOL, AT(archive.bucket.insecure), NONE, "false",
       "Use a store on another machine without TLS." },
+    { "archive.credentials.role", TYPE_CHOICE,
+      AT_CHOICE(archive.bucket.credentials.role, config_aws_roles), NONE, "none",
+      "Use a role on AWS in place of keys: web_identity (a service account on EKS), container "
+      "(ECS, "
+      "or EKS Pod Identity) or instance (EC2)." },
     { "archive.credentials.file", TYPE_PATH, AT(archive.bucket.credentials.file), NONE, "",
       "File in the format of ~/.aws/credentials, which is read again while the node runs. Empty: "
       "AWS's environment variables, or its usual files." },

@@ -48,6 +48,9 @@ struct executor {
     bool has_yielded;                       /* the last one that has run has more to compute */
     int error;
 
+    struct role_wait role_wait;
+    uint64_t limit_ns; /* of each execution; known from the first call on */
+
     /* For the runner, at the next exchange(). */
     sluice_v1_RuleCounts counts;
     ssize_t grown_bytes;
@@ -153,6 +156,7 @@ static void on_call(void *context, struct asl_call *call)
 {
     struct execution *x = context;
 
+    x->executor->limit_ns = call->last_ns - x->end.begun_ns;
     calls_begin(x->executor->calls, call, &x->origin);
 }
 
@@ -286,6 +290,20 @@ static void end(struct executor *e, struct execution *x, uint64_t now_ns)
         STAILQ_INSERT_TAIL(&e->ended, x, link);
 }
 
+/* If its time has run out after a wait for a role's keys, that is not the event's fault. */
+static bool begins_again(struct executor *e, struct execution *x, uint64_t now_ns)
+{
+    if (e->role_wait.held_ns < x->started_ns || now_ns - x->started_ns < e->limit_ns)
+        return false;
+    heap_remove(e, x);
+    asl_free(x->asl);
+    x->asl = NULL;
+    history_fini(&x->history);
+    weigh(e, x);
+    STAILQ_INSERT_TAIL(&e->ready, x, link);
+    return true;
+}
+
 /* An execution's clock begins at the Unix time, and does not jump when that is set. */
 static void run(struct executor *e, struct execution *x)
 {
@@ -302,7 +320,8 @@ static void run(struct executor *e, struct execution *x)
     }
     e->has_yielded = due_ns == x->end.ended_ns;
     if (due_ns == ASL_ENDED) {
-        end(e, x, now_ns);
+        if (asl_outcome(x->asl)->succeeded || !begins_again(e, x, now_ns))
+            end(e, x, now_ns);
         return;
     }
     weigh(e, x);
@@ -425,6 +444,10 @@ static void report(struct executor *e, uint64_t now_ns)
         runner_note(r, e->failure);
     e->failure[0] = '\0';
     r->failing[ROLE_TARGET] = health.failing || e->hangs || e->last_has_failed;
+    if (e->role_wait.why[0] != '\0') {
+        runner_note(r, e->role_wait.why);
+        r->failing[ROLE_TARGET] = true;
+    }
     if (health.resumes_ns > now_ns && health.resumes_ns != r->breaker[ROLE_TARGET].until_ns)
         r->resumes_ns = clock_unix_ns() + (health.resumes_ns - now_ns);
     r->breaker[ROLE_TARGET] =
@@ -484,6 +507,8 @@ static uint64_t start_ready(struct executor *e, uint64_t now_ns)
 {
     struct execution *x;
 
+    if (role_wait_holds(&e->role_wait))
+        return UINT64_MAX;
     for (unsigned n = 0; e->error == 0 && (x = STAILQ_FIRST(&e->ready)) != NULL &&
                          calls_waiting(e->calls) < WAITING_MAX && held_bytes(e) < WEIGHT_MAX;
          n++) {
@@ -542,6 +567,7 @@ static int open_calls(struct executor *e)
                                          .budget = r->host->connections,
                                          .wake = &r->executions->wake,
                                          .stop = &r->stop,
+                                         .role_wait = &e->role_wait,
                                          .on_answer = on_answer };
     int result = calls_open(&e->calls, &config);
 

@@ -15,6 +15,7 @@
 
 #include "base/thread/wake.h"
 #include "deliver/flow/language/asl.h"
+#include "deliver/flow/role_wait.h"
 #include "deliver/target/retry.h"
 #include "deliver/target/target.h"
 #include "telemetry/trace/trace.h"
@@ -32,6 +33,7 @@ struct calls_config {
     struct connection_budget *budget; /* NULL: no limit */
     struct wake *wake;                /* ends calls_wait(); may be NULL */
     const _Atomic bool *stop;         /* ends a wait for AWS credentials; may be NULL */
+    struct role_wait *role_wait;      /* NULL: the thread waits for the keys of a role */
     /* A call of this execution has been answered, so asl_run() is due. failure: a sentence, or
      * NULL. It must not use the calls. May be NULL. */
     void (*on_answer)(void *context, const char *failure);

@@ -263,6 +263,8 @@ static bool has_room(struct callee *callee)
 
     if (f->versions->busy == f->is->concurrency)
         return false;
+    if (!role_wait_admits(f->config->role_wait, &f->provider))
+        return false;
     if (!LIST_EMPTY(&f->spare))
         return true;
     if (!may_connect(f))
@@ -664,6 +666,8 @@ int function_open(struct callee **ret, const struct calls_config *config, struct
     f->is = is;
     f->all = all;
     f->versions = versions_of(f);
+    f->provider.role = is->role;
+    f->provider.region = is->region;
     f->provider.file = path_of(f, is->credentials, f->credentials_file);
     f->provider.profile = is->profile;
     for (const char *url = url_of(is); url != NULL; url = next_url(url)) {
