@@ -12,6 +12,10 @@
  * If the command is interrupted, it may be given again, to any of the nodes. A node that has a
  * beginning already reports it, and the others get the same one. An incomplete cluster loses
  * nothing, because a cluster takes no events without a majority of its nodes.
+ *
+ * Without a command (founders.h), only the node with the lowest id begins, and only if all answer
+ * and are empty. It begins before it tells the others, so it never makes two beginnings. If it dies
+ * then, they get the beginning when it offers them their places.
  */
 #include <assert.h>
 #include <errno.h>
@@ -25,11 +29,13 @@
 #include "base/text_fault.h"
 #include "cluster/wire/handshake.h"
 #include "cluster/raft/consensus.h"
+#include "cluster/node/founders.h"
 #include "cluster/node/node.h"
 #include "cluster/node/node_call.h"
 #include "cluster/peers/peer.h"
 
-#define FOUND_NS_MAX (10 * NS_PER_S) /* for each of the two rounds */
+#define FOUND_NS_MAX  (10 * NS_PER_S) /* for each of the two rounds */
+#define FIRST_LOOK_NS NS_PER_S        /* so that the status soon says who is missing */
 
 static const uint8_t no_id[16];
 
@@ -39,6 +45,28 @@ static const uint8_t no_id[16];
 static bool waits(const struct cluster *c) { return c->log == NULL && node_waits(c); }
 
 static bool begins_with(const struct cluster *c, const sluice_v1_Bootstrap *b);
+
+/* Does that node know this one's id with another directory? Then this one has forgotten its votes,
+ * and says so. */
+static bool notice_wiped(struct cluster *c, const sluice_v1_NodeStatus *s)
+{
+    for (unsigned i = 0; i < s->members_count; i++) {
+        struct member m = { 0 };
+
+        if (s->members[i].node != c->config.node ||
+            member_parse(s->members[i].address, &m) != NULL || m.port == 0 ||
+            memcmp(m.directory_id, c->state.directory_id, sizeof m.directory_id) == 0)
+            continue;
+        c->beginning->is_wiped = true;
+        cluster_note(
+            c->beginning->note, "wiped",
+            "node %u is a member, but has lost its data: start it with a new node.id and an "
+            "empty directory, and run `sluice cluster replace %u NEW=HOST:PORT` at a member",
+            c->config.node, c->config.node);
+        return true;
+    }
+    return false;
+}
 
 static void offer_answered(void *arg, const struct peer_answer *a)
 {
@@ -53,6 +81,10 @@ static void offer_answered(void *arg, const struct peer_answer *a)
     if (node_reply_decode(&reply, a) == 0 && reply.has_status && reply.status.has_bootstrap &&
         begins_with(c, &reply.status.bootstrap) &&
         found_take(c, &reply.status.bootstrap, sentence) == 0)
+        return;
+    /* A node that repairs its log cannot tell who the members are. Offers are repeated. */
+    if (reply.has_status ? reply.status.members_count == 0 || notice_wiped(c, &reply.status)
+                         : c->beginning->is_wiped)
         return;
     memcpy(c->beginning->join_id, c->beginning->offer_id, sizeof c->beginning->join_id);
     c->beginning->is_offered = true;
@@ -71,7 +103,8 @@ void node_offered(struct cluster *c, const struct hello *h)
     if (!waits(c) || c->state.copied || memcmp(h->cluster_id, no_id, sizeof no_id) == 0 ||
         c->beginning->is_given || c->beginning->asks || c->beginning->is_offered)
         return;
-    report_info("join", "node %u is offered a place by node %u", c->config.node, h->node);
+    if (memcmp(c->beginning->offer_id, h->cluster_id, sizeof no_id) != 0)
+        report_info("join", "node %u is offered a place by node %u", c->config.node, h->node);
     memcpy(c->beginning->offer_id, h->cluster_id, sizeof c->beginning->offer_id);
     memcpy(c->beginning->offer_log_id,
            memcmp(h->log_id, no_id, sizeof no_id) == 0 ? h->cluster_id : h->log_id,
@@ -172,6 +205,7 @@ int found_take(struct cluster *c, const sluice_v1_Bootstrap *b, char sentence[LO
 
 struct found {
     struct cluster *c;
+    enum found_mode mode;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX]; /* as the operator has named them */
     unsigned members, open;                       /* answers that are outstanding */
     bool telling;                                 /* the second round */
@@ -192,8 +226,10 @@ static void found_end(struct found *f, int result)
     struct cluster *c = f->c;
     bool left;
 
-    assert(c->beginning->found == f && f->open == 0 && result <= 0);
-    c->beginning->found = NULL;
+    assert((c->beginning->found == f) == (f->mode == FOUND_ORDERED));
+    assert(f->open == 0 && result <= 0);
+    if (f->mode == FOUND_ORDERED)
+        c->beginning->found = NULL;
     pthread_mutex_lock(&c->lock);
     f->result = result;
     f->done = true;
@@ -399,12 +435,79 @@ static bool found_is_late(struct found *f)
     return false;
 }
 
+/* Have all answered, and are all empty? A cluster matters more than a node that is silent. */
+static int check_empty(struct found *f)
+{
+    struct cluster *c = f->c;
+    char why[LOG_ERROR_BYTES];
+
+    assert(f->mode != FOUND_ORDERED && !f->telling);
+    if (!waits(c) || c->beginning->found != NULL)
+        return REFUSE(f->sentence, -EBUSY, "it is being given a cluster");
+    for (unsigned i = 0; i < f->members; i++) {
+        const sluice_v1_NodeStatus *s = &f->status[i];
+
+        if (s->copies == sluice_v1_NodeStatus_Copies_HAS_ONE)
+            return REFUSE(
+                f->sentence, -EEXIST,
+                "node %u has a restored directory: run `sluice cluster init --from` there",
+                s->node);
+        if (memcmp(s->cluster_id, no_id, sizeof no_id) == 0)
+            continue;
+        (void)notice_wiped(c, s);
+        return REFUSE(f->sentence, -EEXIST,
+                      "node %u has a cluster already: this node waits for `sluice cluster add` or "
+                      "`replace` there",
+                      s->node);
+    }
+    if (memcmp(c->beginning->offer_id, no_id, sizeof no_id) != 0 || c->beginning->is_wiped)
+        return REFUSE(f->sentence, -EEXIST, "a cluster knows this node, so it begins no other");
+    if (f->result == 0)
+        return 0;
+    memcpy(why, f->sentence, sizeof why);
+    return REFUSE(f->sentence, f->result, "it waits for all of peer.founders: %s", why);
+}
+
+static int begin_if_lowest(struct found *f)
+{
+    uint32_t lowest = f->c->config.node;
+
+    assert(f->mode == FOUND_BEGIN && f->result == 0);
+    for (unsigned i = 0; i < f->members; i++)
+        lowest = f->member[i].node < lowest ? f->member[i].node : lowest;
+    if (lowest != f->c->config.node)
+        return REFUSE(f->sentence, -EAGAIN,
+                      "all of peer.founders are up: it waits for node %u to begin the cluster",
+                      lowest);
+    return found_decide(f) ?: found_take(f->c, &f->begin, f->sentence);
+}
+
 static void found_round(struct found *f);
+
+/* The next turn makes this node's beginning durable, before any connection of the second round is
+ * up. */
+static void found_next_unasked(struct found *f)
+{
+    int e = f->telling ? 0 : check_empty(f);
+
+    if (e == 0 && !f->telling && f->mode == FOUND_BEGIN && (e = begin_if_lowest(f)) == 0) {
+        report_info("founded", "node %u begins the cluster of peer.founders", f->c->config.node);
+        f->telling = true;
+        cluster_wake(f->c);
+        found_round(f);
+        return;
+    }
+    found_end(f, e);
+}
 
 static void found_next(struct found *f)
 {
     if (f->open > 0)
         return;
+    if (f->mode != FOUND_ORDERED) {
+        found_next_unasked(f);
+        return;
+    }
     if (f->result == 0 && !f->telling && found_is_late(f)) {
         found_end(f, f->result);
         return;
@@ -452,6 +555,7 @@ static void found_round(struct found *f)
 {
     uint8_t bytes[sluice_v1_NodeRequest_size];
     sluice_v1_NodeRequest request = sluice_v1_NodeRequest_init_zero;
+    const bool is_first = f->mode == FOUND_LOOK && f->c->beginning->note[0] == '\0';
     size_t n;
 
     request.which_body =
@@ -479,7 +583,7 @@ static void found_round(struct found *f)
         *a = (struct answer){ f, i };
         f->open++;
         e = peers_call(f->c->peers, (uint16_t)f->member[i].node, f->member[i].address, bytes, n,
-                       FOUND_NS_MAX, found_answered, a);
+                       is_first ? FIRST_LOOK_NS : FOUND_NS_MAX, found_answered, a);
         if (e < 0)
             found_answered(a, &(struct peer_answer){ .status = e, .body = "" });
     }
@@ -492,6 +596,11 @@ static void found_run(void *arg)
     struct member member[CLUSTER_MEMBERS_MAX];
     struct found *f = arg;
 
+    if (f->mode != FOUND_ORDERED) {
+        assert(f->c->peers != NULL);
+        found_round(f);
+        return;
+    }
     if (f->c->beginning->found != NULL || f->c->peers == NULL) {
         REFUSE(
             f->sentence, -EBUSY, "%s",
@@ -524,8 +633,8 @@ static void found_run(void *arg)
     found_round(f);
 }
 
-int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned members,
-                  char sentence[LOG_ERROR_BYTES])
+int found_try(struct cluster *c, enum found_mode mode, const sluice_v1_Member *member,
+              unsigned members, char sentence[LOG_ERROR_BYTES])
 {
     struct found *f = calloc(1, sizeof *f);
     bool self = false, left;
@@ -535,12 +644,17 @@ int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned me
         return REFUSE(sentence, -ENOMEM, "out of memory");
     assert(members <= CLUSTER_MEMBERS_MAX);
     f->c = c;
+    f->mode = mode;
     f->members = members;
     memcpy(f->member, member, members * sizeof *member);
     for (unsigned i = 0; i < members; i++)
         self = self || member[i].node == c->config.node;
     if (!self || members < CLUSTER_VOTERS_MIN) {
         free(f);
+        if (mode != FOUND_ORDERED)
+            return REFUSE(sentence, -EINVAL,
+                          "peer.founders does not list node %u: it waits to be added to a cluster",
+                          c->config.node);
         return REFUSE(sentence, -EINVAL,
                       !self ? "the node that you ask, node %u, is not among them"
                             : "a cluster of fewer than three nodes does not survive the loss of "
@@ -561,4 +675,31 @@ int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned me
     snprintf(sentence, LOG_ERROR_BYTES, "%s", f->sentence);
     free(f);
     return e;
+}
+
+int cluster_found(struct cluster *c, const sluice_v1_Member *member, unsigned members,
+                  char sentence[LOG_ERROR_BYTES])
+{
+    return found_try(c, FOUND_ORDERED, member, members, sentence);
+}
+
+struct note_call {
+    struct cluster *c;
+    const char *sentence;
+};
+
+static void note_set(void *arg)
+{
+    const struct note_call *n = arg;
+    struct beginning *b = n->c->beginning;
+
+    if (!waits(n->c) || b->is_wiped || strcmp(b->note, n->sentence) == 0)
+        return;
+    snprintf(b->note, sizeof b->note, "%s", n->sentence);
+    report_info("waiting", "%s", b->note);
+}
+
+void found_note(struct cluster *c, const char *sentence)
+{
+    (void)cluster_call(c, note_set, &(struct note_call){ c, sentence });
 }

@@ -73,8 +73,10 @@ struct beginning {
     uint64_t offer_epoch;           /* of that one */
     uint32_t version;               /* that all nodes of `given` speak; 0: not known */
     bool is_given, is_offered, asks;
-    bool has_place;  /* its membership says where it listens; grow.c */
-    uint64_t sealed; /* the entry that ended a copied log; grow.c */
+    bool is_wiped;              /* a cluster knows its id with another directory */
+    char note[LOG_ERROR_BYTES]; /* why it waits */
+    bool has_place;             /* its membership says where it listens; grow.c */
+    uint64_t sealed;            /* the entry that ended a copied log; grow.c */
 };
 
 /* node.c */

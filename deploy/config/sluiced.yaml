@@ -26,6 +26,10 @@ peer:
   listen: ""
   # HOST:PORT where the other nodes reach this one, if it differs from peer.listen.
   advertise: ""
+  # All nodes of the cluster, each as "NODE=HOST:PORT", and the same on all of them. They form
+  # the cluster without `sluice cluster init`, once all are up and none belongs to one. The
+  # region of the lowest NODE becomes the active one. Members ignore this list.
+  founders: []
   # Listen beyond loopback without TLS. Anybody who reaches the port can then act as a node.
   insecure: false
   # The level at which zstd compresses the traffic to the other region. 0: no compression.

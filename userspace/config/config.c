@@ -289,6 +289,17 @@ static int check_auth(struct walk *w)
     return 0;
 }
 
+static int check_founders(struct walk *w)
+{
+    const struct config_peer *p = &w->c->peer;
+
+    if (p->founders.n > 0 && p->listen.port == 0)
+        return broken(w, "peer.founders", "peer.founders needs peer.listen");
+    if (p->founders.n > 0 && p->founders.n < 3)
+        return broken(w, "peer.founders", "peer.founders needs at least three nodes");
+    return 0;
+}
+
 static int check_origins(struct walk *w)
 {
     const struct config_texts *o = &w->c->http.cors.origins;
@@ -470,6 +481,8 @@ static int check_relations(struct walk *w)
         error = check_tls(w);
     if (error == 0)
         error = check_auth(w);
+    if (error == 0)
+        error = check_founders(w);
     if (error == 0)
         error = check_origins(w);
     if (error == 0)

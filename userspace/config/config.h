@@ -39,7 +39,10 @@
 #define CONFIG_VALUE_BYTES     4096u
 #define CONFIG_TEXTS_MAX       16u
 #define CONFIG_TEXT_BYTES      200u
-#define CONFIG_ITEM_BYTES      CONFIG_TEXT_BYTES /* the longest item of a list, as text */
+#define CONFIG_MEMBERS_MAX     8u
+#define CONFIG_HOST_MAX        253u
+#define CONFIG_PLACE_BYTES     (CONFIG_HOST_MAX + sizeof ":65535")
+#define CONFIG_ITEM_BYTES      (CONFIG_PLACE_BYTES + 12u) /* the longest item of a list, as text */
 #define CONFIG_ENDPOINT_BYTES  56u
 #define CONFIG_BLOCK_BYTES_MAX (256u * 1024u) /* = BLOCK_BYTES_MAX of cluster/log/block.h */
 /* The room that a block needs beside the bytes of one request: for the headers of record and block,
@@ -83,6 +86,14 @@ struct config_texts {
     char at[CONFIG_TEXTS_MAX][CONFIG_TEXT_BYTES]; /* without quotes and backslashes */
 };
 
+struct config_members {
+    uint32_t n;
+    struct config_member {
+        uint32_t node;
+        char place[CONFIG_PLACE_BYTES]; /* HOST:PORT */
+    } at[CONFIG_MEMBERS_MAX];
+};
+
 struct config_node {
     uint32_t id;
     char name[CONFIG_NAME_BYTES];
@@ -123,6 +134,7 @@ struct config_auth {
 struct config_peer {
     struct config_endpoint listen;     /* none: a cluster of one */
     char advertise[CONFIG_PATH_BYTES]; /* "": as listen */
+    struct config_members founders;
     bool insecure;
     uint32_t user_timeout_ms;
     uint32_t pack_level;

@@ -55,6 +55,11 @@ const struct config_key config_keys[] = {
       "added to a cluster." },
     { "peer.advertise", TYPE_PATH, AT(peer.advertise), NONE, "",
       "HOST:PORT where the other nodes reach this one, if it differs from peer.listen." },
+    { "peer.founders", TYPE_MEMBERS, AT(peer.founders), NONE, "[]",
+      "All nodes of the cluster, each as \"NODE=HOST:PORT\", and the same on all of them. They "
+      "form "
+      "the cluster without `sluice cluster init`, once all are up and none belongs to one. The "
+      "region of the lowest NODE becomes the active one. Members ignore this list." },
     { "peer.insecure", TYPE_BOOL, AT(peer.insecure), NONE, "false",
       "Listen beyond loopback without TLS. Anybody who reaches the port can then act as a node." },
     { "peer.pack_level", TYPE_NUMBER, AT(peer.pack_level), 0, 9, "1",

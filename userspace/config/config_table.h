@@ -23,6 +23,7 @@ enum config_type {
     TYPE_NETWORKS,   /* struct config_networks */
     TYPE_UIDS,       /* struct config_uids */
     TYPE_INTERFACES, /* struct config_interfaces */
+    TYPE_MEMBERS,    /* struct config_members */
     TYPE_TEXTS,      /* struct config_texts */
     TYPE_SOME_TEXTS, /* the same, but one text needs no list, and is printed without one */
     TYPE_CALENDARS,  /* struct calendar_set *, built by config_calendar.c */

@@ -11,6 +11,8 @@
 #include "config/config_table.h"
 #include "config/quantity.h"
 
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+
 /* Where a value stands and whom to tell: what every setter needs. */
 struct value {
     const struct config_key *key;
@@ -116,9 +118,7 @@ static int set_text(const struct value *v, char *to)
         return REFUSE(v, "%s has %zu bytes; at most %u are allowed", v->key->path, bytes,
                       v->key->bytes - 1);
     if (v->key->type == TYPE_NAME &&
-        ((bytes == 0 && v->key->value_default[0] != '\0') ||
-         strspn(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-                   "._-") != bytes))
+        ((bytes == 0 && v->key->value_default[0] != '\0') || strspn(s, NAME_CHARACTERS) != bytes))
         return REFUSE(v,
                       "%s must be made of letters, digits, \".\", \"_\" and \"-\", not \"%.60s\"",
                       v->key->path, s);
@@ -273,6 +273,42 @@ static int add_text(const struct value *v, struct config_texts *to)
     return 0;
 }
 
+/* HOST:PORT. A name is not looked up, because it may not exist yet. */
+static bool is_place(const struct value *v, const char *text)
+{
+    const struct yaml_node node = { .text = text };
+    const size_t host = strspn(text, NAME_CHARACTERS);
+    struct config_endpoint endpoint;
+    uint64_t port = 0;
+    const char *rest = text[host] == ':' ? text_number(text + host + 1, &port) : NULL;
+
+    if (text[0] == '[')
+        return set_endpoint(&(struct value){ v->key, &node, v->file, v->error }, &endpoint) == 0;
+    return host > 0 && host <= CONFIG_HOST_MAX && rest != NULL && *rest == '\0' && port > 0 &&
+           port <= UINT16_MAX;
+}
+
+static int add_member(const struct value *v, struct config_members *to)
+{
+    uint64_t node = 0;
+    const char *equals = text_number(v->node->text, &node);
+
+    assert(to->n < CONFIG_MEMBERS_MAX);
+    if (equals == NULL || *equals != '=' || node == 0 || node > UINT16_MAX ||
+        strlen(equals + 1) >= CONFIG_PLACE_BYTES || !is_place(v, equals + 1))
+        return REFUSE(v, "%s: \"%.60s\" is not NODE=HOST:PORT, like 1=node1.example.org:7401",
+                      v->key->path, v->node->text);
+    for (uint32_t i = 0; i < to->n; i++) {
+        if (to->at[i].node == node)
+            return REFUSE(v, "%s: node %u is given twice", v->key->path, to->at[i].node);
+        if (strcmp(to->at[i].place, equals + 1) == 0)
+            return REFUSE(v, "%s: %.60s is given twice", v->key->path, equals + 1);
+    }
+    to->at[to->n].node = (uint32_t)node;
+    snprintf(to->at[to->n++].place, CONFIG_PLACE_BYTES, "%s", equals + 1);
+    return 0;
+}
+
 static int add_item(const struct value *v, void *to)
 {
     uint64_t uid;
@@ -285,6 +321,8 @@ static int add_item(const struct value *v, void *to)
         return add_address(v, to);
     if (v->key->type == TYPE_INTERFACES)
         return add_interface(v, to);
+    if (v->key->type == TYPE_MEMBERS)
+        return add_member(v, to);
     if (v->key->type == TYPE_TEXTS || v->key->type == TYPE_SOME_TEXTS)
         return add_text(v, to);
     if (v->key->type == TYPE_NETWORKS) {
@@ -318,6 +356,8 @@ static uint32_t list_max(enum config_type type)
         return CONFIG_UIDS_MAX;
     case TYPE_INTERFACES:
         return CONFIG_INTERFACES_MAX;
+    case TYPE_MEMBERS:
+        return CONFIG_MEMBERS_MAX;
     case TYPE_TEXTS:
     case TYPE_SOME_TEXTS:
         return CONFIG_TEXTS_MAX;
@@ -421,6 +461,7 @@ void config_item_text(const struct config *c, const struct config_key *key, uint
     const void *from = (const char *)c + key->offset;
     const struct config_networks *w = from;
     const struct config_interfaces *x = from;
+    const struct config_members *m = from;
     char ip[INET6_ADDRSTRLEN];
 
     _Static_assert(INET6_ADDRSTRLEN + sizeof "/128" <= CONFIG_ITEM_BYTES, "a network fits");
@@ -437,6 +478,9 @@ void config_item_text(const struct config *c, const struct config_key *key, uint
         return;
     case TYPE_INTERFACES:
         snprintf(ret_text, CONFIG_ITEM_BYTES, "%s", x->at[i]);
+        return;
+    case TYPE_MEMBERS:
+        snprintf(ret_text, CONFIG_ITEM_BYTES, "%u=%s", m->at[i].node, m->at[i].place);
         return;
     case TYPE_TEXTS:
     case TYPE_SOME_TEXTS:
@@ -455,6 +499,7 @@ uint32_t config_count_items(const struct config *c, const struct config_key *key
     _Static_assert(offsetof(struct config_uids, n) == 0, "every list begins with n");
     _Static_assert(offsetof(struct config_interfaces, n) == 0, "every list begins with n");
     _Static_assert(offsetof(struct config_texts, n) == 0, "every list begins with n");
+    _Static_assert(offsetof(struct config_members, n) == 0, "every list begins with n");
     assert(list_max(key->type) > 0);
     return *(const uint32_t *)((const char *)c + key->offset);
 }
@@ -501,6 +546,7 @@ void config_value_text(const struct config *c, const struct config_key *key,
 
     _Static_assert(CONFIG_NETWORKS_MAX * (INET6_ADDRSTRLEN + 8) < CONFIG_VALUE_BYTES, "fits");
     _Static_assert(CONFIG_TEXTS_MAX * (CONFIG_TEXT_BYTES + 4) < CONFIG_VALUE_BYTES, "fits");
+    _Static_assert(CONFIG_MEMBERS_MAX * (CONFIG_ITEM_BYTES + 4) < CONFIG_VALUE_BYTES, "fits");
     _Static_assert(CONFIG_PATH_BYTES * 2 + 8 < CONFIG_VALUE_BYTES, "fits");
     ret_text[0] = '\0';
     switch (key->type) {

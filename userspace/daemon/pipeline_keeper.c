@@ -156,6 +156,7 @@ static const struct job_kind chores[KEEPER_JOBS] = {
                         .step = ledger_step },
     [KEEPER_FILES] = { "files", "files_not_read", CHORE, .step = files_step },
     [KEEPER_TIMELINE] = { "timeline", "timeline_not_kept", CHORE, .step = timeline_step },
+    [KEEPER_FOUNDERS] = { "founders", "not_founded", CHORE, .step = pipeline_founders_step },
 };
 
 int keeper_start(struct pipeline *p)
@@ -163,7 +164,8 @@ int keeper_start(struct pipeline *p)
     int e = 0;
 
     for (unsigned i = 0; e == 0 && i < KEEPER_JOBS; i++) {
-        if (i != KEEPER_FILES || files_any(p))
+        if ((i != KEEPER_FILES || files_any(p)) &&
+            (i != KEEPER_FOUNDERS || p->config->peer.founders.n > 0))
             e = job_start(&p->keeper[i], &chores[i], p);
     }
     return e;

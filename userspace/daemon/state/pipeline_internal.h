@@ -55,7 +55,7 @@ struct policy_version {
 
 #define RETENTION_NAMES_BYTES 96u
 
-enum { KEEPER_MAIN, KEEPER_LEDGER, KEEPER_FILES, KEEPER_TIMELINE, KEEPER_JOBS };
+enum { KEEPER_MAIN, KEEPER_LEDGER, KEEPER_FILES, KEEPER_TIMELINE, KEEPER_FOUNDERS, KEEPER_JOBS };
 
 struct pipeline {
     const struct config *config;
@@ -159,6 +159,9 @@ void keeper_end(struct pipeline *p);
 void keeper_open_ledger(struct pipeline *p);
 /* After it has ended. */
 void keeper_close_ledger(struct pipeline *p);
+
+/* pipeline_founders.c. The step of a job; arg is the pipeline. */
+int pipeline_founders_step(void *arg, struct job *j);
 
 /* pipeline_latest.c */
 int pipeline_latest_start(struct pipeline *p);
