@@ -115,7 +115,7 @@ const char *failover_check(const struct cluster *c, const struct failover_reques
     if (r->dead_n > 0 && voters < CLUSTER_VOTERS_MIN)
         return "without the dead the region has fewer than three nodes: name a waiting node for "
                "each, as NODE=HOST:PORT";
-    for (int i = 0; i < members; i++) {
+    for (int i = members - (int)r->fresh_n; i < members; i++) {
         for (int k = 0; k < i; k++) {
             if (m[i].port == m[k].port && strcmp(m[i].host, m[k].host) == 0)
                 return "a new node has the address of another";

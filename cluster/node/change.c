@@ -7,7 +7,7 @@
  * again, and one that is already done succeeds at once. guard.c decides when a step is safe.
  *
  *   add       standby -> the engine's catch-up -> voter; all at once in a cluster of one
- *             (change_add.c)
+ *             (change_add.c); a node that is a member already gets the new address
  *   remove    out of the configuration; the leader itself hands over first
  *   replace   add the new one, then remove the old one, which may be dead
  *   transfer  quiet -> the next leader has all of the log -> it is told to take over
@@ -376,7 +376,11 @@ static int change_replace(struct cluster *c, const struct change_request *r)
     if (members_find(now.m, now.n, r->node) == NULL &&
         members_find(now.m, now.n, r->member.node) == NULL)
         return change_end(c, -ENOENT, "there is no node %u", r->node);
-    e = c->change->transfer_to == 0 ? change_add(c, &r->member, r->node) : CHANGE_DONE;
+    if (c->change->transfer_to != 0)
+        return change_remove(c, r->node);
+    e = change_move(c, r);
+    if (e == CHANGE_DONE)
+        e = change_add(c, &r->member, r->node);
     return e == CHANGE_DONE ? change_remove(c, r->node) : e;
 }
 

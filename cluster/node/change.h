@@ -34,6 +34,8 @@ bool change_allowed(struct cluster *c, uint16_t except);
 bool change_region_settled(struct cluster *c, uint8_t region, bool leaves);
 
 /* change_add.c: steps, which return enum progress or an error. */
+/* Gives the request's nodes their addresses, if they are members. Comes before the next two. */
+int change_move(struct cluster *c, const struct change_request *r);
 /* Adds a member. Node `except` may be dead. */
 int change_add(struct cluster *c, const struct member *new, uint16_t except);
 /* Adds all members of the request. */

@@ -27,6 +27,11 @@ static const char two_at_once[] =
     "a single node grows by two voters or more at once, of its own region, since a cluster of two "
     "would stop when either is lost: sluice cluster add 2=HOST:PORT 3=HOST:PORT";
 
+static bool same_place(const struct member *a, const struct member *b)
+{
+    return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
 /* Checks whether this node may be added. Ends the operation if not. */
 static bool check_new(struct cluster *c, const struct members *now, const struct member *new)
 {
@@ -36,9 +41,7 @@ static bool check_new(struct cluster *c, const struct members *now, const struct
             memcmp(m->directory_id, new->directory_id, sizeof m->directory_id) == 0;
         char address[MEMBER_ADDRESS_BYTES] = "";
 
-        if (m->node == new->node
-                ? member_same(m, new)
-                : !same_directory && (m->port != new->port || strcmp(m->host, new->host) != 0))
+        if (m->node == new->node ? member_same(m, new) : !same_directory && !same_place(m, new))
             continue;
         (void)member_format(m, address);
         if (m->node == new->node)
@@ -50,6 +53,52 @@ static bool check_new(struct cluster *c, const struct members *now, const struct
         return false;
     }
     return true;
+}
+
+bool change_moves(const struct member *was, const struct member *new)
+{
+    assert(was == NULL || was->node == new->node);
+    return was != NULL && was->region == new->region && !same_place(was, new) &&
+           memcmp(was->directory_id, new->directory_id, sizeof was->directory_id) == 0;
+}
+
+/* The voters stay the same, so one entry can move any number of members. A node that is replaced at
+ * its own address stays without a host until it is removed: if two members had one address, earlier
+ * releases would refuse a failover. */
+int change_move(struct cluster *c, const struct change_request *r)
+{
+    const uint16_t replaced = r->kind == CHANGE_REPLACE ? r->node : 0;
+    uint16_t silent[CLUSTER_MEMBERS_MAX + 1] = { replaced };
+    struct members now;
+    struct member *m;
+    unsigned n = 1;
+    const int e = change_members(c, &now);
+
+    if (e < 0)
+        return e;
+    assert(r->others_n < CLUSTER_MEMBERS_MAX);
+    for (unsigned i = 0; i <= r->others_n; i++) {
+        const struct member *new = change_added(r, i);
+
+        m = members_find(now.m, now.n, new->node);
+        if (!change_moves(m, new))
+            continue;
+        memcpy(m->host, new->host, sizeof m->host);
+        m->port = new->port;
+        silent[n++] = m->node;
+    }
+    m = members_find(now.m, now.n, replaced);
+    if (m != NULL && replaced != c->config.node && same_place(m, &r->member))
+        m->host[0] = '\0';
+    else if (n == 1)
+        return CHANGE_DONE;
+    for (unsigned i = 0; i <= r->others_n; i++) {
+        if (!check_new(c, &now, change_added(r, i)))
+            return CHANGE_ENDED;
+    }
+    return guard_change(c, silent, n, c->change->waits, sizeof c->change->waits)
+               ? change_submit(c, &now)
+               : CHANGE_WAITS;
 }
 
 /* The engine checks whether a standby keeps up with the log. */
@@ -278,7 +327,7 @@ int change_add_all(struct cluster *c, const struct change_request *r)
     assert(r->others_n < CLUSTER_MEMBERS_MAX);
     if (members_voters(now.m, now.n) == 1)
         return grow(c, &now, r);
-    e = CHANGE_DONE;
+    e = change_move(c, r);
     for (unsigned i = 0; e == CHANGE_DONE && i <= r->others_n; i++)
         e = change_add(c, change_added(r, i), 0);
     if (e != CHANGE_DONE || r->others_n == 0)

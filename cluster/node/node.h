@@ -123,6 +123,10 @@ void change_stop(struct cluster *c);                 /* the engine stops, and th
 /* Writes the name of the change that is under way, and its reason to wait; "": there is none. */
 void change_tell_status(const struct cluster *c, char *ret, size_t bytes);
 
+/* change_add.c */
+/* Is `new` that member, with its directory, at another address? `was` may be NULL. */
+bool change_moves(const struct member *was, const struct member *new);
+
 /* bootstrap.c */
 /* A node has connected to this one, and one of the two belongs to no cluster. */
 void node_offered(struct cluster *c, const struct hello *h);

@@ -114,6 +114,8 @@ void node_tell_members(const struct member *m, int n, sluice_v1_Member ret[CLUST
 
 const char *node_note(const struct cluster *c)
 {
+    if (c->log == NULL && node_waits(c))
+        return c->beginning->note;
     return c->repairing || c->recovery->note[0] == '\0' ? c->repair->note : c->recovery->note;
 }
 

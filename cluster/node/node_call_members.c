@@ -74,6 +74,27 @@ static bool crosses_over(struct cluster *c, const sluice_v1_MembershipRequest *m
     return old != NULL && old->region != region;
 }
 
+/* Says what is wrong if a member is named with a new address, from which s has come. */
+static const char *move_check(struct cluster *c, const struct member *new,
+                              const sluice_v1_NodeStatus *s)
+{
+    struct member now[CLUSTER_MEMBERS_MAX];
+    const int n = consensus_leads(c) ? consensus_members(c, now) : 0;
+
+    assert(s->node == new->node && c->peers != NULL);
+    if (n <= 1 || !change_moves(members_find(now, (unsigned)n, new->node), new))
+        return NULL;
+    if (new->node == c->config.node)
+        return "it leads, so nobody can try its new address: run `sluice cluster transfer` first";
+    /* An earlier release that lags behind would not find the member (peer_moved.c). */
+    if (peers_lacking(c->peers, PEER_VERSION_FINISH) != 0)
+        return "a member gets a new address only when all members have this release";
+    /* A node with two addresses hears this leader by the old one. A copy hears nobody. */
+    if (peers_connected_ns(c->peers, new->node) != 0 && s->leader != c->config.node)
+        return "it still runs at its old address, so this is a copy: stop the copy";
+    return NULL;
+}
+
 static const char *newcomer_check(struct cluster *c, const sluice_v1_MembershipRequest *m,
                                   const sluice_v1_Member *new, const sluice_v1_NodeStatus *s,
                                   struct member *ret)
@@ -86,7 +107,7 @@ static const char *newcomer_check(struct cluster *c, const sluice_v1_MembershipR
     /* Only the active region votes, and this node, the leader, is in that region. */
     if (wrong == NULL)
         ret->role = m->standby || ret->region != c->config.region ? MEMBER_STANDBY : MEMBER_VOTER;
-    return wrong;
+    return wrong ?: move_check(c, ret, s);
 }
 
 /* --- changes ------------------------------------------------------------------------------------

@@ -181,29 +181,20 @@ static struct peer_out *peers_add(struct peers *p, uint16_t node)
     return NULL;
 }
 
-static void out_readdress(struct peer_out *o, const char *host, uint16_t port)
-{
-    if (strcmp(o->host, host) == 0 && o->port == port)
-        return;
-    snprintf(o->host, sizeof o->host, "%s", host);
-    o->port = port;
-    o->backoff_ms = PEER_BACKOFF_MS_MIN;
-    if (o->state != OUT_IDLE)
-        out_lost(o, NULL);
-    o->dial_ns = 0;
-}
-
 void peers_introduced(struct peers *p, const struct hello *h)
 {
     struct peer_out *o = peers_out(p, h->node);
     char host[PEER_HOST_BYTES];
     uint16_t port;
 
-    if ((o != NULL && o->member) || link_split(h->address, host, &port) < 0)
+    if (link_split(h->address, host, &port) < 0)
         return;
     if (o == NULL)
         o = peers_add(p, h->node);
     if (o == NULL)
+        return;
+    memcpy(o->claimed, h->address, sizeof o->claimed);
+    if (o->member)
         return;
     o->introduced = true;
     o->known.region = (uint8_t)h->region;
@@ -633,7 +624,13 @@ int peers_turn(struct peers *p, uint64_t now_ns)
     }
     far_turn(p);
     for (unsigned i = 0; i < PEER_OUT_MAX; i++) {
-        e = p->out[i] != NULL ? out_turn(p->out[i], now_ns) : 0;
+        struct peer_out *o = p->out[i];
+
+        if (o == NULL)
+            continue;
+        if (o->state != OUT_UP && o->member && peers_listened_to(p, o->known.node))
+            out_seek(o, now_ns);
+        e = out_turn(o, now_ns);
         if (e < 0)
             return e;
         done += e;

@@ -52,6 +52,13 @@ int link_address(const char *host, uint16_t port, struct sockaddr_storage *ret, 
 /* HOST:PORT, [IPv6]:PORT. Returns 0 or -EINVAL. */
 int link_split(const char *address, char ret_host[PEER_HOST_BYTES], uint16_t *ret_port);
 
+/* --- peer_moved.c --- */
+
+struct peer_out;
+void out_readdress(struct peer_out *o, const char *host, uint16_t port);
+/* For a member that reaches this node, but is not reached by it. */
+void out_seek(struct peer_out *o, uint64_t now_ns);
+
 /* --- peer_out.c --- */
 
 /* Something that waits for the connection. */
@@ -70,6 +77,8 @@ struct peer_out {
     struct handshake_known known;
     char host[PEER_HOST_BYTES];
     uint16_t port;
+    char claimed[HANDSHAKE_ADDRESS_MAX + 1]; /* the address in its last HELLO */
+    uint64_t seek_ns;                        /* when it may be asked there again; peer_moved.c */
     unsigned failures;   /* to connect: each takes the next of the host's addresses */
     uint16_t version;    /* of the protocol, once it is up */
     uint64_t epoch;      /* that it is of, by what it has said last; 0: nothing yet */

@@ -100,7 +100,7 @@ def test_longest_list():
 @pytest.mark.parametrize("more, words", [
     ([], "at least three"), (["2=c:1"], "node 2 is given twice"), (["3=a:1"], "a:1 is given twice"),
     (["%d=c:%d" % (n, n) for n in range(3, 10)], "more than 8"),
-    *(([item], "is not NODE=HOST:PORT") for item in ("c:1", "0=c:1", "3=c", "3=:1", "3=c:65536", "3=[c]:1", "3=c/d:1"))])
+    *(([bad], "is not NODE=HOST:PORT") for bad in ("c:1", "0=c:1", "3=c", "3=:1", "3=c:65536", "3=[c]:1", "3=c/d:1"))])
 def test_bad_list(more, words):
     node = new_member(9, "bad", None, peer__founders=json.dumps(["1=a:1", "2=b:1", *more]))
     node.launch()

@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define MOVED_PORT 8000u
+
 struct member operator_member(unsigned node)
 {
     struct member m = {
@@ -138,6 +140,23 @@ static void draw_request(struct change_request *r)
         r->node = 0;
     if (r->node == r->member.node)
         r->node = (uint16_t)(r->node % sim.nodes + 1);
+}
+
+/* Some nodes come with a new address, or with that of the node that they replace. No port is used
+ * twice, so a node's first address is always free for it. */
+static void choose_address(const struct cluster *c, struct change_request *r)
+{
+    struct member m[CLUSTER_MEMBERS_MAX];
+    const int n = operator_members(c, m);
+    const struct member *old = members_find(m, (unsigned)n, r->node);
+
+    if (r->kind == CHANGE_REPLACE && old != NULL && old->port >= MOVED_PORT &&
+        old->host[0] != '\0') {
+        memcpy(r->member.host, old->host, sizeof old->host);
+        r->member.port = old->port;
+    } else if (sim.operator.asked % 3 == 0) {
+        r->member.port = (uint16_t)(MOVED_PORT + sim.operator.asked);
+    }
 }
 
 /* Finds a member whose machine is lost, a voter if there is one; 0: none. */
@@ -280,7 +299,8 @@ static void answered(void *arg, int result, const char *sentence)
     sim.operator.done += result == 0;
     sim.operator.wants =
         result == - EAGAIN || result == - EBUSY || result == - ETIMEDOUT || result == - ECANCELED;
-    if (result != 0 && !sim.operator.wants && result != - EPERM && result != - ENOENT)
+    if (result != 0 && !sim.operator.wants && result != - EPERM &&
+                        result != - ENOENT &&(result != -EEXIST || r->member.port < MOVED_PORT))
         violation("the operator is told: %s", sentence);
     if (sim.operator.final)
         sim.operator.wants = false; /* missing changes are asked for again */
@@ -294,6 +314,13 @@ static void answered(void *arg, int result, const char *sentence)
         sim.node[m->node].removed = false;
         if (r->kind == CHANGE_ADD && operator_role(at->c, m->node) < (int)m->role)
             violation("node %u is not added", m->node);
+    }
+    if (result == 0 && r->kind == CHANGE_ADD && r->member.port >= MOVED_PORT) {
+        struct member m[CLUSTER_MEMBERS_MAX];
+        const int n = operator_members(at->c, m);
+
+        if (!member_same(members_find(m, (unsigned)n, r->member.node), &r->member))
+            violation("node %u has not moved", r->member.node);
     }
     sim.grown += result == 0 && r->others_n > 0;
     if (result == 0 && r->kind == CHANGE_SWITCHOVER && !is_active(at->c, r->region))
@@ -347,8 +374,10 @@ void operator_ask(void)
         o->wants = false;
         if (plan_runs() && !plan_request(n, &o->request))
             return;
-        if (!plan_runs() && !o->final && !draw_growth(n->c, &o->request))
+        if (!plan_runs() && !o->final && !draw_growth(n->c, &o->request)) {
             draw_request(&o->request);
+            choose_address(n->c, &o->request);
+        }
         if (o->final && !next_request(n->c, &o->request))
             return;
     }

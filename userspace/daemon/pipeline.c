@@ -516,7 +516,7 @@ static void report_state(const struct config *config, const struct cluster_statu
                     "%s was a backup, and is the directory of another cluster now: make further "
                     "backups into a new directory, and remove %s",
                     config->data.dir, note);
-    if (status->state == CLUSTER_WAITING)
+    if (status->state == CLUSTER_WAITING && config->peer.founders.n == 0)
         report_info("waiting",
                     "node %u is of no cluster yet: it waits for `sluice cluster init`, or "
                     "to be added to one",

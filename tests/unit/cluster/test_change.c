@@ -225,8 +225,9 @@ static void an_identity_that_is_taken_is_refused(void **state)
     assert_int_equal(ask(l, r), -EEXIST);
     assert_said("node 4 is another: node4:7400/1/0404");
     r = add(4);
-    r.member.port++;
+    memcpy(r.member.host, regions_member(1).host, sizeof r.member.host);
     assert_int_equal(ask(l, r), -EEXIST);
+    assert_said("node 1 listens at that address");
     r = add(4);
     r.member.node = 5;
     r.member.port++;
@@ -237,6 +238,28 @@ static void an_identity_that_is_taken_is_refused(void **state)
     assert_int_equal(ask(l, r), -EEXIST);
     assert_said("node 4 listens at that address");
     assert_int_equal(role_at(l, 5), -1);
+}
+
+static void a_node_that_is_replaced_at_its_address_keeps_its_vote_and_can_come_back(void **state)
+{
+    const unsigned l = wait_leader(), old = follower();
+    struct change_request r = replace(old, 4);
+    struct member m[CLUSTER_MEMBERS_MAX];
+
+    (void)state;
+    silence(old, true);
+    silence(4, true);
+    memcpy(r.member.host, regions_member(old).host, sizeof r.member.host);
+    assert_int_equal(ask(l, r), -ETIMEDOUT);
+    assert_int_equal(consensus_members(regions_node[l].c, m), 4);
+    assert_string_equal(m[old - 1].host, "");
+    assert_int_equal(role_at(l, old), MEMBER_VOTER);
+    silence(4, false);
+    r = add(old);
+    r.member.port++;
+    assert_int_equal(ask(l, r), 0);
+    assert_int_equal(consensus_members(regions_node[l].c, m), 4);
+    assert_true(member_same(&m[old - 1], &r.member));
 }
 
 static void a_request_that_cannot_be_is_refused_at_once(void **state)
@@ -640,6 +663,7 @@ int main(void)
         test(a_node_is_added_as_a_voter_and_asking_again_is_a_success),
         test(a_standby_is_promoted_later_on_an_idle_log),
         test(an_identity_that_is_taken_is_refused),
+        test(a_node_that_is_replaced_at_its_address_keeps_its_vote_and_can_come_back),
         test(a_request_that_cannot_be_is_refused_at_once),
         test(three_voters_stay_and_strangers_are_not_removed),
         test(one_operation_at_a_time_and_only_the_leader_s),

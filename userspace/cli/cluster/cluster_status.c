@@ -31,6 +31,10 @@ static int show_waiting(const struct cluster_options *o, const sluice_v1_NodeSta
                                         (json_int_t)self->node, "role", self->role, "address",
                                         self->address, "healthy", 0, "members"),
                               CLI_NEGATIVE);
+    if (self->note[0] != '\0') {
+        printf("node %" PRIu32 " is waiting: %s\n", self->node, self->note);
+        return cli_finish(CLI_NEGATIVE);
+    }
     printf("node %" PRIu32 " belongs to no cluster yet. It waits at %s, for one of these:\n"
            "  sluice cluster init %" PRIu32
            "=%s NODE=HOST:PORT NODE=HOST:PORT   here: a new cluster\n"

@@ -293,7 +293,7 @@ static void add_cluster_notes(const struct cluster_status *c, sluice_v1_StatusRe
         add_note(r,
                  "removed events stay on the disk until the other region knows of it: bring that "
                  "region back, or remove each of its nodes with sluice cluster remove N --dead");
-    if (c->state == CLUSTER_WAITING)
+    if (c->state == CLUSTER_WAITING && c->note[0] == '\0')
         add_note(r, "of no cluster yet: it waits for sluice cluster init, or to be added to one");
 }
 

@@ -1,0 +1,81 @@
+"""test_addresses.py - members get new addresses, and a new node takes that of a dead one."""
+import shutil
+
+import pytest
+
+from releases import earlier, has_history
+from sluice_cluster import PATIENT, Cluster, new_member
+from sluice_node import expect, expect_equal, free_port, stored, trade
+
+
+def start_at(node, peer=None):
+    node.peer = peer or "127.0.0.1:%d" % free_port()
+    node.configure({**node.keys, "peer.listen": node.peer})
+    node.start()
+
+
+def refused(at, place, words):
+    text = at.cli("cluster", "add", place, code=None).stderr.decode()
+    expect(words in text, text)
+
+
+def replace_in_place(cluster, old, new):
+    dead = cluster.members.pop(old)
+    dead.kill()
+    start_at(cluster.member(new), dead.peer)
+    cluster[1].insist("cluster", "replace", str(old), cluster[new].place, "--yes")
+    expect_equal({m["node"] for m in cluster.healthy()["members"]}, set(cluster.members), "the members")
+    cluster.together()
+
+
+def test_all_voters_move():
+    """a standby that was down meanwhile finds them, and so does a new node, whose log begins with the old addresses"""
+    cluster = Cluster("moving", 4, second_region=4)
+    cluster.start()
+    cluster.init()
+    cluster.together()
+    cluster[4].stop()
+    for n in (1, 2, 3):
+        cluster[n].stop()
+        start_at(cluster[n])
+        cluster[n % 3 + 1].insist("cluster", "add", cluster[n].place)
+        stored(cluster[n].port, [trade("moving", b"%d" % n)])
+    cluster[4].start()
+    cluster.together()
+    cluster.second_region = 6
+    replace_in_place(cluster, 3, 5)
+    expect_equal(len(list(cluster[5].tail())), 3, "events")
+    cluster.stop()
+
+
+def test_copy_and_second_name():
+    cluster = Cluster("named", tls=False, **PATIENT)
+    cluster.start()
+    cluster.init()
+    leader = cluster.lead(cluster[1])
+    refused(leader, "1=127.0.0.1:%d" % free_port(), "transfer` first")
+    cluster[3].stop()
+    copy = new_member(3, "named-copy", None)
+    shutil.copytree(cluster[3].data, copy.data)
+    cluster[3].start()
+    cluster.healthy()
+    copy.start()
+    refused(leader, copy.place, "this is a copy")
+    copy.kill()
+    leader.insist("cluster", "add", cluster[2].place.replace("127.0.0.1", "localhost"))
+    expect(b"localhost" in leader.cli("cluster", "members").stdout, "node 2 has its name")
+    cluster.healthy()
+    cluster.stop()
+
+
+@pytest.mark.skipif(not has_history(), reason="the repository has no history")
+def test_beside_an_earlier_release():
+    cluster = Cluster("beside", tls=False)
+    cluster[2].binaries = earlier("c889112c")
+    cluster[2].configure({**cluster[2].keys, "peer.election_ms": 10000})  # it does not lead
+    cluster.start()
+    cluster.init()
+    cluster.lead(cluster[1])
+    refused(cluster[1], cluster[2].place.replace("127.0.0.1", "localhost"), "all members have this release")
+    replace_in_place(cluster, 3, 4)
+    cluster.stop()
