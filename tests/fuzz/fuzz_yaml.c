@@ -1,11 +1,12 @@
 /*
  * fuzz_yaml.c - any bytes as a YAML file: a tree within its limits or a refusal with a place, and
- * always an end.
+ * always an end. The tree is then read as a profile.
  */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
 
+#include "cli/common/profile.h"
 #include "config/yaml.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
@@ -27,6 +28,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         assert(n->type == YAML_SCALAR ? n->first == NULL : n->text[0] == '\0');
         for (const struct yaml_node *c = n->first; c != NULL; c = c->next)
             assert((c->name != NULL) == (n->type == YAML_MAPPING));
+    }
+    if (result == 0 && doc.nodes > 0) {
+        struct profile p = { 0 };
+        struct text_fault f = { 0 };
+
+        result = profile_read(&p, doc.node, &f);
+        assert(result == 0 ? p.tls.key != NULL && p.nodes <= PROFILE_NODES_MAX : f.line > 0);
     }
     yaml_fini(&doc);
     return 0;

@@ -20,6 +20,7 @@
 
 #include "base/clock.h"
 #include "cli/common/cli.h"
+#include "cli/common/reach.h"
 #include "cli/print/histogram.h"
 #include "cli/print/columns.h"
 #include "client/sluice.h"
@@ -86,7 +87,7 @@ static const struct flag more_flags[] = {
 static const struct command_line command = {
     .name = "bench",
     .about = about,
-    .flags = { flags, cli_tls_flags, more_flags, CLI_LOCAL_FLAGS },
+    .flags = { flags, cli_profile_flags, cli_tls_flags, more_flags, CLI_LOCAL_FLAGS },
     .more = examples,
 };
 
@@ -324,6 +325,8 @@ int bench_main(int argc, char **argv)
     b->batch = 10;
     b->connections = 1;
     rc = cli_parse(&command, argc, argv, b, &b->common);
+    if (rc < 0 && reach_ingest(&b->common, "to", &b->address, &b->common.tls) != CLI_OK)
+        rc = CLI_USAGE;
     if (rc < 0 && cli_tls_files(&b->common.tls) % 3 != 0)
         rc = cli_usage("TLS needs all of --ca, --cert and --key");
     if (rc < 0 && getrandom(&b->run, sizeof b->run, 0) != (ssize_t)sizeof b->run)

@@ -33,8 +33,8 @@ struct doctor_options {
 static const struct flag flags[] = {
     { .help = "Options:" },
     { "config", "FILE", FLAG_TEXT(common.config),
-      "the configuration file of the node (default: none, as of\n"
-      "`sluiced` without --config)" },
+      "the configuration file of the node (default: the installed one,\n"
+      "unless --data, ./sluice-data or the environment points elsewhere)" },
     { "data", "DIR", FLAG_TEXT(data_dir), "the data directory, as of `sluiced --data`" },
     { .name = NULL },
 };
@@ -144,5 +144,7 @@ int doctor_main(int argc, char **argv)
         return rc;
     if (o.data_dir != NULL && strlen(o.data_dir) >= CONFIG_PATH_BYTES)
         return cli_usage("--data: name too long");
+    if (o.data_dir == NULL)
+        o.common.config = cli_config_file(&o.common);
     return run(&o.common, o.data_dir);
 }

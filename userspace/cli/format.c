@@ -146,7 +146,7 @@ static bool may_be_stored(const struct format_options *o, const char *name)
     char path[CONFIG_PATH_BYTES];
 
     return strcmp(name, "open") != 0 && strcmp(name, "dynamodb") != 0 &&
-           (o->common.address != NULL ||
+           (o->common.address != NULL || o->common.profile != NULL ||
             (cli_socket_path(&o->common, path) == CLI_OK && access(path, W_OK) == 0));
 }
 

@@ -62,7 +62,8 @@ static const struct command {
 
 static const char more[] =
     "Commands find the daemon by its admin socket: --socket PATH, $SLUICE_SOCKET,\n"
-    "--config FILE, or ./sluice-data/admin.sock.\n" CLI_EXIT_HELP "\nExamples:\n"
+    "--config FILE, ./sluice-data/admin.sock, or else the installed node's. They reach a\n"
+    "remote cluster with --profile NAME or $SLUICE_PROFILE.\n" CLI_EXIT_HELP "\nExamples:\n"
     "  sluice send --generate 1000\n"
     "  sluice tail --no-follow --count 10\n"
     "  sluice ledger --json\n"

@@ -124,6 +124,15 @@ static void list_flags(const struct command_line *c, struct command_words *w, st
     }
 }
 
+static bool is_spelled_out(const char *name, int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++) {
+        if (strncmp(argv[i], "--", 2) == 0 && strncmp(argv[i] + 2, name, strlen(name)) == 0)
+            return true;
+    }
+    return false;
+}
+
 int command_line_parse(const struct command_line *c, int argc, char **argv, void *own, void *shared,
                        struct command_words *ret)
 {
@@ -133,6 +142,10 @@ int command_line_parse(const struct command_line *c, int argc, char **argv, void
 
     *ret = (struct command_words){ 0 };
     list_flags(c, ret, names, letters);
+    for (unsigned i = 0; i < ret->flags; i++) {
+        if (ret->flag[i]->to.in_full && !is_spelled_out(names[i].name, argc, argv))
+            names[i].name = "="; /* matches nothing */
+    }
     optind = 0; /* forgets an earlier command line */
     while ((code = getopt_long(argc, argv, letters, names, NULL)) != -1) {
         const struct flag *f;
@@ -182,17 +195,20 @@ static void print_lines(const char *text, int end, int column)
     }
 }
 
-static void print_flags(const struct flag *f, int column)
+static void print_flags(const struct flag *f, int column, const char *only)
 {
     const char *between = "  ";
     int end = 0;
 
     for (; f->name != NULL || f->help != NULL; f++) {
         if (f->name == NULL) {
-            printf("%s\n", f->help);
+            if (only == NULL)
+                printf("%s\n", f->help);
             continue;
         }
         if (f->help != NULL && f->help[0] == '\0')
+            continue;
+        if (only != NULL && !f->to.shared && end == 0 && command_line_choice(only, f->name) < 0)
             continue;
         end += printf("%s--%s", between, f->name);
         if (f->value != NULL)
@@ -206,10 +222,17 @@ static void print_flags(const struct flag *f, int column)
     }
 }
 
+void command_line_print_flags(const struct command_line *c, const char *only)
+{
+    if (only != NULL)
+        puts("Options:");
+    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++)
+        print_flags(c->flags[i], c->column != 0 ? c->column : HELP_COLUMN, only);
+}
+
 void command_line_print_help(const struct command_line *c)
 {
     printf("%s\n", c->about);
-    for (unsigned i = 0; i < FLAG_TABLES_MAX && c->flags[i] != NULL; i++)
-        print_flags(c->flags[i], c->column != 0 ? c->column : HELP_COLUMN);
+    command_line_print_flags(c, NULL);
     printf("\n%s", c->more);
 }

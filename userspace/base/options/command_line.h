@@ -43,6 +43,7 @@ struct flag_target {
     char letter;       /* the option's short form; 0: none */
     bool shared;       /* the member is in the struct that several commands share */
     bool last;         /* the rest of the line is not read, as after --help */
+    bool in_full;      /* it has no abbreviation, so that those of older options stay unambiguous */
 };
 
 #define FLAG_MEMBER(member) (((FLAG_STRUCT *)0)->member)
@@ -116,5 +117,7 @@ unsigned command_line_given(const struct command_words *w, const char *name);
 int command_line_choice(const char *list, const char *word);
 /* Prints --help to stdout. */
 void command_line_print_help(const struct command_line *c);
+/* Prints its options: the shared ones, and those in a list like "from|to", or with NULL all. */
+void command_line_print_flags(const struct command_line *c, const char *only);
 
 #endif

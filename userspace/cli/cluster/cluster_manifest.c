@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/cluster/cluster.h"
+#include "cli/common/reach.h"
 #include "cli/common/text_file.h"
 #include "net/tls/signed.h"
 
@@ -122,6 +123,8 @@ int cluster_manifest(const struct cluster_options *o)
     ssize_t bytes;
     int rc;
 
+    if (files.ca == NULL && reach_tls(&o->common, &files) != CLI_OK)
+        return CLI_USAGE;
     (void)cli_tls_files(&files);
     if (files.ca == NULL)
         return cli_usage("manifest needs --ca, the CA's certificate, or $SLUICE_CA");

@@ -11,6 +11,7 @@
 #include "base/json/json_make.h"
 #include "cli/cluster/cluster.h"
 #include "cli/common/confirm.h"
+#include "cli/common/reach.h"
 
 #define REJOIN_LOOK_NS (500 * 1000000l)
 #define REJOIN_S_MAX   600
@@ -126,6 +127,7 @@ int cluster_failover(const struct cluster_options *o)
         return cli_usage("failover takes --to REGION, which is 1 or 2");
     if (o->manifest != NULL && o->dry_run)
         return cli_usage("a dry run loses nothing: there is no manifest of it");
+    reach_only_region(o->to);
     rc = cluster_manifest_create(o, &fd);
     if (rc != CLI_OK)
         return rc;

@@ -9,11 +9,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/protobuf/field_walk.h"
 #include "cli/common/cli.h"
+#include "cli/common/reach.h"
 #include "config/config.h"
+
+#define INSTALLED_CONFIG "/etc/sluice/sluiced.yaml"
+#define INSTALLED_DATA   "/var/lib/sluice"
 
 unsigned cli_tls_files(struct tls_files *f)
 {
@@ -49,6 +54,17 @@ void cli_config_free(struct config *c)
     free(c);
 }
 
+/* A data directory here counts even while its node is stopped. */
+static bool means_installed(const struct cli_options *o)
+{
+    return cli_names_no_node(o) && o->profile == NULL && access(ASK_DATA_HERE, F_OK) < 0;
+}
+
+const char *cli_config_file(const struct cli_options *o)
+{
+    return means_installed(o) && access(INSTALLED_CONFIG, R_OK) == 0 ? INSTALLED_CONFIG : o->config;
+}
+
 int cli_socket_path(const struct cli_options *o, char *ret)
 {
     const char *given = o->socket ? o->socket : o->config ? NULL : getenv("SLUICE_SOCKET");
@@ -60,10 +76,15 @@ int cli_socket_path(const struct cli_options *o, char *ret)
         snprintf(ret, CONFIG_PATH_BYTES, "%s", given);
         return CLI_OK;
     }
-    good = cli_config_load(o->config, &config, error);
+    good = cli_config_load(cli_config_file(o), &config, error);
     if (good)
         config_admin_socket(config, ret);
     cli_config_free(config);
+    /* The installed file may be closed to this user, or broken by an edit since the start. */
+    if (means_installed(o) && (!good || ret[0] != '/') && access(INSTALLED_DATA, F_OK) == 0) {
+        strcpy(ret, INSTALLED_DATA "/admin.sock");
+        return CLI_OK;
+    }
     return good ? CLI_OK : cli_error(CLI_USAGE, "%s", error);
 }
 
@@ -72,7 +93,7 @@ bool cli_names_no_node(const struct cli_options *o)
     const char *given = getenv("SLUICE_SOCKET");
 
     return o->socket == NULL && o->config == NULL && o->address == NULL &&
-           (given == NULL || given[0] == '\0');
+           (o->profile == NULL || o->profile_is_inherited) && (given == NULL || given[0] == '\0');
 }
 
 static int cannot_reach(const char *path, int rc)
@@ -82,7 +103,7 @@ static int cannot_reach(const char *path, int rc)
         return cli_error(
             CLI_UNREACHABLE,
             "no daemon: %s does not exist. Is sluiced running, and from this directory?"
-            " --socket PATH names another place",
+            " --socket PATH names another place, and --profile NAME a remote cluster",
             path);
     case ECONNREFUSED:
         return cli_error(CLI_UNREACHABLE, "no daemon answers on %s: sluiced is not running", path);
@@ -131,10 +152,12 @@ static int open_address(struct admin_client *c, const struct cli_options *o)
 
 int cli_ask(struct admin_client *c, const struct cli_options *o, const struct admin_request *r)
 {
-    int rc;
+    struct cli_options at = *o;
+    int rc = reach_admin(&at);
 
     *c = (struct admin_client){ .fd = -1 };
-    rc = o->address != NULL ? open_address(c, o) : open_socket(c, o);
+    if (rc == CLI_OK)
+        rc = at.address != NULL ? open_address(c, &at) : open_socket(c, &at);
     if (rc != CLI_OK)
         return rc;
     rc = admin_client_send(c, r);

@@ -11,7 +11,8 @@
 #include "cli/common/options.h"
 #include "net/admin_frame.h"
 
-#define ASK_MS_MAX 20000 /* a daemon that is silent for so long does not answer */
+#define ASK_MS_MAX    20000           /* a daemon that is silent for so long does not answer */
+#define ASK_DATA_HERE "./sluice-data" /* the default of data.dir */
 
 struct config;
 /* Loads a configuration file, or with NULL the defaults. Prints nothing: error, which has
@@ -19,6 +20,8 @@ struct config;
 bool cli_config_load(const char *file, struct config **ret, char *error);
 void cli_config_free(struct config *c);
 
+/* Returns --config; or the installed node's file, if nothing points to another node; or NULL. */
+const char *cli_config_file(const struct cli_options *o);
 /* Finds the socket's path in the options, the environment or a configuration, or takes the default.
  * ret has CONFIG_PATH_BYTES. */
 int cli_socket_path(const struct cli_options *o, char *ret);

@@ -5,6 +5,7 @@
 
 #include <getopt.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "cli/common/cli.h"
 #include "cli/common/incomplete.h"
@@ -19,11 +20,20 @@ const struct flag cli_json_flags[] = {
 const struct flag cli_daemon_flags[] = {
     { "socket", "PATH", FLAG_TEXT(socket, .shared = true),
       "the daemon's admin socket (default: $SLUICE_SOCKET, or the\n"
-      "configuration's, or ./sluice-data/admin.sock)" },
+      "configuration's, or that in ./sluice-data, or the installed node's)" },
     { "config", "FILE", FLAG_TEXT(config, .shared = true),
       "the daemon's configuration file: its socket is used" },
     { "address", "HOST:PORT", FLAG_TEXT(address, .shared = true),
       "a node's admin.listen, over TLS, instead of a socket" },
+    { .name = NULL },
+};
+
+const struct flag cli_profile_flags[] = {
+    { "profile", "NAME", FLAG_TEXT(profile, .shared = true, .in_full = true),
+      "a remote cluster: ~/.config/sluice/NAME/profile.yaml, or a path\n"
+      "with a slash (default: $SLUICE_PROFILE)" },
+    { "node", "NODE", FLAG_TEXT(node, .shared = true, .in_full = true),
+      "the profile's node with this name or id (default: one that answers)" },
     { .name = NULL },
 };
 
@@ -43,6 +53,22 @@ const struct flag cli_help_flags[] = {
 
 void (*cli_take_help)(const struct command_line *c);
 
+/* Any option that names a node wins over the environment. Returns as cli_parse() does. */
+static int take_profile(struct cli_options *o)
+{
+    const char *name = getenv("SLUICE_PROFILE") ?: "";
+
+    o->profile_is_inherited =
+        name[0] != '\0' && !o->profile && !o->socket && !o->config && !o->address;
+    if (o->profile_is_inherited)
+        o->profile = name;
+    if (o->profile != NULL && o->socket != NULL)
+        return cli_usage("--profile is instead of --socket");
+    if (o->node != NULL && (o->profile == NULL || o->address != NULL))
+        return cli_usage("--node needs a profile, and is instead of --address");
+    return -1;
+}
+
 int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
               struct cli_options *common)
 {
@@ -57,7 +83,7 @@ int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
         return cli_finish(CLI_OK);
     }
     if (rc >= 0)
-        return rc > 0 ? rc : -1;
+        return rc > 0 ? rc : take_profile(common);
     if (common->words.error[0] != '\0')
         return cli_usage("%s", common->words.error);
     fputs(optopt >= '0' && optopt <= '9'

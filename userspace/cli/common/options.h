@@ -9,18 +9,22 @@
 #include "net/tls/tls.h"
 
 struct cli_options {
-    const char *socket;   /* NULL: see cli_ask() */
-    const char *config;   /* a sluiced.yaml, for its socket */
-    const char *address;  /* HOST:PORT: over TLS, not by a socket */
-    struct tls_files tls; /* NULL: from the environment */
-    uint32_t lag_s_max;   /* see read_point.h; 0: no limit */
+    const char *socket;         /* NULL: see cli_ask() */
+    const char *config;         /* a sluiced.yaml, for its socket */
+    const char *address;        /* HOST:PORT: over TLS, not by a socket */
+    const char *profile, *node; /* see reach.h; NULL: none, and any */
+    bool profile_is_inherited;  /* it is $SLUICE_PROFILE, and no option */
+    struct tls_files tls;       /* NULL: from the environment */
+    uint32_t lag_s_max;         /* see read_point.h; 0: no limit */
     bool barrier, json, help;
     struct command_words words;
 };
 
-extern const struct flag cli_json_flags[], cli_daemon_flags[], cli_tls_flags[], cli_help_flags[];
+extern const struct flag cli_json_flags[], cli_daemon_flags[], cli_profile_flags[], cli_tls_flags[],
+    cli_help_flags[];
 /* The tables of a command that asks a daemon, and of one that does not. */
-#define CLI_FLAGS       cli_json_flags, cli_daemon_flags, cli_tls_flags, cli_help_flags
+#define CLI_FLAGS cli_json_flags, cli_daemon_flags, cli_profile_flags, cli_tls_flags, cli_help_flags
+
 #define CLI_LOCAL_FLAGS cli_json_flags, cli_help_flags
 
 /* Reads the command line into `own`, the command's FLAG_STRUCT, and into `common`. Returns -1 to

@@ -13,6 +13,7 @@
 
 #include "base/output/buffer.h"
 #include "cli/common/cli.h"
+#include "cli/common/reach.h"
 #include "cli/common/subcommand.h"
 #include "cli/debug/archive.h"
 #include "base/program.h"
@@ -391,5 +392,6 @@ int debug_main(int argc, char **argv)
         return rc;
     if (SUBCOMMAND_TAKE(&o.common.words, "", commands) == NULL)
         return CLI_USAGE;
-    return write_bundle(&o.common, o.messages, o.common.words.arg[0]);
+    /* All parts come from one node. */
+    return reach_admin(&o.common) ?: write_bundle(&o.common, o.messages, o.common.words.arg[0]);
 }

@@ -47,6 +47,8 @@ static const struct {
     TEXT("socket", query.common.socket),
     TEXT("config", query.common.config),
     TEXT("address", query.common.address),
+    TEXT("profile", query.common.profile),
+    TEXT("node", query.common.node),
     TEXT("ca", query.common.tls.ca),
     TEXT("cert", query.common.tls.cert),
     TEXT("key", query.common.tls.key),

@@ -410,7 +410,8 @@ int backup_main(int argc, char **argv)
     b.target.mb_per_s = b.mb_per_s;
     b.target.link = b.link;
     if (rc == CLI_OK)
-        rc = log_dir_access(b.common.config, NULL, &b.access) ?: node_log_open(&b.node, &b.common);
+        rc = log_dir_access(cli_config_file(&b.common), NULL, &b.access)
+                 ?: node_log_open(&b.node, &b.common);
     if (rc == CLI_OK)
         rc = check_target(&b);
     if (rc == CLI_OK && !(b.dry_run && b.target.was == COPY_TARGET_NEW))

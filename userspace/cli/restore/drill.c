@@ -60,7 +60,7 @@ static int find_bucket(const struct cli_options *o, sluice_v1_StatusResponse *st
     rc = rc ?: log_dir_access(o->config, url, &access);
     if (rc == CLI_OK && access->bucket == NULL)
         return cli_error(CLI_REFUSED, "this node has no bucket: set archive.url, or name one");
-    if (rc == CLI_OK && url == NULL && node_runs(o))
+    if (rc == CLI_OK && url == NULL && (o->profile != NULL || node_runs(o)))
         rc = cli_answer(o, &q, take_status, status);
     if (rc == CLI_OK)
         *ret = access;

@@ -96,7 +96,7 @@ static bool open_beside_socket(struct node_log *n, const struct cli_options *o)
     char socket[CONFIG_PATH_BYTES];
     struct mismatch ignored;
 
-    return o->address == NULL && cli_socket_path(o, socket) == CLI_OK &&
+    return o->address == NULL && o->profile == NULL && cli_socket_path(o, socket) == CLI_OK &&
            open_in(n, dirname(socket), &ignored);
 }
 

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "cli/common/cli.h"
 #include "base/text.h"
+#include "cli/common/reach.h"
 #include "client/sluice.h"
 
 static const char about[] =
@@ -265,6 +266,10 @@ static const struct flag flags[] = {
       "over UDP: how long to wait for receipts at the end (default 2)" },
     { "datagram-bytes", "N", FLAG_NUMBER(datagram_bytes, 256, 65507),
       "the largest datagram of more than one event (default 1432)" },
+    { .name = NULL },
+};
+
+static const struct flag print_flags[] = {
     { .help = "\n"
               "What to print:" },
     { "receipts-file", "FILE", FLAG_TEXT(receipts_file),
@@ -281,7 +286,7 @@ static const struct flag flags[] = {
 static const struct command_line command = {
     .name = "send",
     .about = about,
-    .flags = { flags, cli_help_flags, send_table_flags },
+    .flags = { flags, cli_profile_flags, print_flags, cli_help_flags, send_table_flags },
     .more = examples,
     .column = 23,
     .arguments = true,
@@ -311,7 +316,7 @@ static int files_take(struct send_options *o, const struct command_words *words)
     return 0;
 }
 
-static int options_check(struct send_options *o)
+static int options_check(struct send_options *o, const struct cli_options *common)
 {
     if (o->from_line && o->from == SEND_FROM_GENERATOR)
         return cli_usage("--from-line is for files; of the generator it is --start-id");
@@ -335,6 +340,11 @@ static int options_check(struct send_options *o)
         return cli_usage("--receipts-file is for TCP");
     if (o->udp && (o->tls.ca || o->tls.cert || o->tls.key))
         return cli_usage("--ca, --cert and --key are for TCP");
+    if (o->udp && common->profile &&
+        !(common->profile_is_inherited && command_line_given(&common->words, "address")))
+        return cli_usage("a profile is for TCP: UDP takes --address instead");
+    if (!o->dry_run && reach_ingest(common, "address", &o->address, &o->tls) != CLI_OK)
+        return SEND_USAGE;
     if (!o->udp && cli_tls_files(&o->tls) % 3 != 0)
         return cli_usage("TLS needs all of --ca, --cert and --key (or $SLUICE_CA, $SLUICE_CERT, "
                          "$SLUICE_KEY)");
@@ -459,7 +469,7 @@ int send_main(int argc, char **argv)
     if (rc >= 0)
         return rc;
     rc = files_take(&options, &common.words);
-    rc = rc ? rc : options_check(&options);
+    rc = rc ? rc : options_check(&options, &common);
     if (rc == 0 && (rc = send_stop_begin()) < 0)
         rc = cli_usage("%s", strerror(-rc));
     if (rc != 0) {

@@ -1,0 +1,111 @@
+"""test_profiles.py - how `sluice` finds its node: by a profile of two regions, and as the installed one."""
+import json
+import os
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from sluice_cluster import PATIENT, Cluster
+from sluice_node import BIN, WORK, Node, free_port
+
+HOME = Path(WORK, "laptop")
+PROD = HOME / ".config/sluice/prod"
+
+
+def sluice(line: str, code: int = 0, wrap: tuple = (), cwd: Path = HOME, **env: str) -> str:
+    """Returns stdout, or stderr of a failure."""
+    plain = {k: v for k, v in os.environ.items() if not k.startswith(("SLUICE_", "XDG_"))}
+    done = subprocess.run([*wrap, os.path.join(BIN, "sluice"), *line.split()], capture_output=True, text=True, cwd=cwd,
+                          env={**plain, "HOME": str(HOME), **env}, timeout=120, check=False)
+    assert done.returncode == code, (line, done.stdout, done.stderr)
+    return done.stderr if code else done.stdout
+
+
+def reached(options: str = "", **more) -> int:
+    return json.loads(sluice("status --json " + options, **more))["node"]
+
+
+def write_profile(path: Path, files: dict, nodes: list) -> None:
+    path.write_text(json.dumps({**{k: os.path.relpath(v, path.parent) for k, v in files.items()}, "nodes": nodes}))
+
+
+@pytest.fixture(scope="module", name="six")
+def two_regions():
+    six, nodes = Cluster("profiles", 6, second_region=4, ingest__tcp__tls="true", **PATIENT), []
+    for m in six:
+        admin = "127.0.0.1:%d" % free_port()
+        m.configure({**m.keys, "admin.listen": admin})
+        nodes.append({"id": m.number, "name": "n%d" % m.number, "region": m.keys["node.region"], "admin": admin,
+                      "ingest": "127.0.0.1:%d" % m.port})
+    PROD.mkdir(parents=True)
+    write_profile(PROD / "profile.yaml", six.pki.client("admin", "ann"), nodes)
+    write_profile(HOME / "feed.yaml", six.pki.client("producer", "feed"),
+                  [{k: v for k, v in n.items() if k != "admin"} for n in nodes])
+    six.start()
+    sluice("cluster init --profile prod " + " ".join(m.place for m in six))
+    six.healthy()
+    yield six
+    for m in six:
+        m.kill()
+
+
+def test_a_profile_has_a_name_or_a_path_and_leads_to_the_chosen_node(six):
+    assert reached("--profile prod --node n5") == 5
+    assert reached("--node 2", SLUICE_PROFILE=str(PROD), SLUICE_CA="another.crt") == 2
+    assert reached("--profile prod --node 3", HOME="/nowhere", XDG_CONFIG_HOME=str(HOME / ".config")) == 3
+    assert reached("--profile prod --address " + six[4].keys["admin.listen"]) == 4
+    sluice("send --generate 3", SLUICE_PROFILE="./feed.yaml")
+    sluice("debug bundle b.tar.gz --profile prod")
+    assert len(sluice("tail --profile prod --from first --barrier --no").splitlines()) == 3  # still --no-follow
+
+
+def test_options_win_and_an_unclear_environment_is_refused(six, tmp_path):
+    assert reached("--socket " + six[6].socket, SLUICE_PROFILE="none") == 6
+    assert reached("--config " + six[6].config, SLUICE_PROFILE="none") == 6
+    assert reached("--profile prod --node 1", SLUICE_PROFILE="none", SLUICE_SOCKET=six[6].socket) == 1
+    sluice("send --generate 1 --connect-timeout 0.1 --address 127.0.0.1:%d" % free_port(), 3, SLUICE_PROFILE="prod")
+    (tmp_path / "sluice-data").mkdir()
+    for line in "status", "send --generate 1", "bench":
+        assert "may be meant" in sluice(line, 2, SLUICE_PROFILE="prod", SLUICE_SOCKET=six[6].socket)
+        assert "may be meant" in sluice(line, 2, cwd=tmp_path, SLUICE_PROFILE="prod")
+
+
+@pytest.mark.usefixtures("six")
+def test_mistakes_get_a_sentence():
+    (HOME / "bad.yaml").write_text("ca: a\ncert: b\nkey: c\nnodes:\n  - {id: 1, admn: x}\n")
+    for line, said in (("status --profile none", "sluice/none/profile.yaml"), ("status --node 1", "needs a profile"),
+                       ("status --profile ./bad.yaml", "bad.yaml:5:13"), ("status --profile ./feed.yaml", "`admin`"),
+                       ("status --profile prod --node 9", "no node 9"), ("status --profile prod --socket s", "instead"),
+                       ("status --profile prod --key lost.key", "lost.key"),
+                       ("send --profile prod --udp --generate 1", "for TCP")):
+        assert said in sluice(line, 2)
+
+
+def test_a_failover_reaches_its_region_while_the_other_one_is_silent(six):
+    assert "STILL HAS A LEADER" in sluice("cluster failover --to 2 --dry-run --force --profile prod")
+    for n in 1, 2, 3:
+        six[n].kill()
+    assert "n3: no daemon answers" in sluice("cluster failover --to 1 --dry-run --profile prod", 3)
+    silent = [socket.create_server(("127.0.0.1", port), backlog=0) for n in (1, 2, 3)
+              for port in (six[n].port, int(six[n].keys["admin.listen"].split(":")[1]))]
+    sluice("cluster failover --to 2 --yes --profile prod")
+    assert reached("--profile prod") in (4, 5, 6)
+    sluice("send --generate 3 --profile ./feed.yaml")
+    for s in silent:
+        s.close()
+
+
+def test_the_installed_node_comes_last(tmp_path):
+    if subprocess.run(["unshare", "-m", "true"], check=False).returncode != 0:
+        pytest.skip("needs a mount namespace")
+    with Node("installed", node__id=7) as node:
+        def host(step: str) -> dict:
+            return {"cwd": tmp_path, "wrap": ("unshare", "-m", "sh", "-ec", "mount -nt tmpfs none /var/lib; "
+                                              'mount -nt tmpfs none /etc; ln -s %s %s; exec "$@"' % (node.home, step), "sh")}
+        assert reached(**host("/etc/sluice")) == reached(**host("/var/lib/sluice")) == 7
+        sluice("backup copy", **host("/etc/sluice"))
+        assert "gone.sock" in sluice("status", 3, **host("/etc/sluice"), SLUICE_SOCKET="gone.sock")
+        (tmp_path / "sluice-data").mkdir()
+        assert "sluice-data" in sluice("status", 3, **host("/etc/sluice"))

@@ -1,0 +1,103 @@
+/*
+ * profile.c - see profile.h.
+ */
+#include "cli/common/profile.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cli/common/cli.h"
+#include "cli/common/text_file.h"
+
+static int read_node(struct profile *p, const struct yaml_node *y, struct text_fault *f)
+{
+    static const char *const keys[] = { "id", "name", "region", "admin", "ingest", NULL };
+    struct profile_node n = { .region = 1, .name = "", .admin = "", .ingest = "" };
+
+    if (spec_keys(y, "a node", keys, f) < 0 || spec_number(y, "id", 1, UINT16_MAX, &n.id, f) < 0 ||
+        spec_text(y, "name", 255, &n.name, f) < 0 ||
+        spec_number(y, "region", 1, 2, &n.region, f) < 0 ||
+        spec_text(y, "admin", PROFILE_ADDRESS_MAX, &n.admin, f) < 0 ||
+        spec_text(y, "ingest", PROFILE_ADDRESS_MAX, &n.ingest, f) < 0)
+        return -EINVAL;
+    if (n.id == 0 || n.name[0] == '\0')
+        return spec_fault(f, y, "a node needs an id and a name");
+    for (unsigned i = 0; i < p->nodes; i++) {
+        if (p->node[i].id == n.id || strcmp(p->node[i].name, n.name) == 0)
+            return spec_fault(f, y, "an earlier node has the same id or name");
+    }
+    if (p->nodes == PROFILE_NODES_MAX)
+        return spec_fault(f, y, "a profile has at most %u nodes", PROFILE_NODES_MAX);
+    p->node[p->nodes++] = n;
+    return 0;
+}
+
+int profile_read(struct profile *ret, const struct yaml_node *root, struct text_fault *f)
+{
+    static const char *const keys[] = { "ca", "cert", "key", "nodes", NULL };
+    const struct yaml_node *nodes = yaml_child(root, "nodes");
+    struct tls_files *t = &ret->tls;
+
+    if (spec_keys(root, "a profile", keys, f) < 0 ||
+        spec_text(root, "ca", PATH_MAX, &t->ca, f) < 0 ||
+        spec_text(root, "cert", PATH_MAX, &t->cert, f) < 0 ||
+        spec_text(root, "key", PATH_MAX, &t->key, f) < 0)
+        return -EINVAL;
+    if (!t->ca || !t->cert || !t->key || !nodes || nodes->type != YAML_SEQUENCE)
+        return spec_fault(f, root, "a profile needs ca, cert, key and a list of nodes");
+    for (const struct yaml_node *y = nodes->first; y != NULL; y = y->next) {
+        if (read_node(ret, y, f) < 0)
+            return -EINVAL;
+    }
+    return 0;
+}
+
+/* The path always has a slash. Returns false if it is too long. */
+static bool find(const char *name, char ret[PATH_MAX])
+{
+    const char *config = getenv("XDG_CONFIG_HOME") ?: "", *home = getenv("HOME") ?: "";
+    struct stat st;
+
+    if (strchr(name, '/') != NULL)
+        return snprintf(ret, PATH_MAX, "%s%s", name,
+                        stat(name, &st) == 0 && S_ISDIR(st.st_mode) ? "/profile.yaml" : "") <
+               PATH_MAX;
+    return snprintf(ret, PATH_MAX, "%s%s/sluice/%s/profile.yaml", config[0] ? config : home,
+                    config[0] ? "" : "/.config", name) < PATH_MAX;
+}
+
+static const char *beside(const char *path, const char *file)
+{
+    const size_t folder = file[0] == '/' ? 0 : (size_t)(strrchr(path, '/') + 1 - path);
+    char *ret = cli_alloc(folder + strlen(file) + 1);
+
+    strcpy(mempcpy(ret, path, folder), file);
+    return ret;
+}
+
+const struct profile *profile_load(const char *name)
+{
+    static struct yaml_doc doc;
+    static struct profile p;
+    char path[PATH_MAX], error[YAML_ERROR_BYTES];
+    struct text_file file = { 0 };
+    struct text_fault f;
+    int rc = find(name, path) ? text_file_read(&file, path, YAML_BYTES_MAX, CLI_USAGE)
+                              : cli_error(CLI_USAGE, "the name of the profile is too long");
+
+    if (rc == CLI_OK && yaml_parse(&doc, path, file.data, file.bytes, error) < 0)
+        rc = cli_error(CLI_USAGE, "%s", error);
+    if (rc == CLI_OK && doc.nodes == 0)
+        rc = cli_error(CLI_USAGE, "%s is empty", path);
+    if (rc == CLI_OK && profile_read(&p, doc.node, &f) < 0)
+        rc = cli_error(CLI_USAGE, "%s:%u:%u: %s", path, f.line, f.column, f.sentence);
+    free(file.data);
+    if (rc != CLI_OK)
+        return NULL;
+    p.tls.ca = beside(path, p.tls.ca);
+    p.tls.cert = beside(path, p.tls.cert);
+    p.tls.key = beside(path, p.tls.key);
+    return &p;
+}

@@ -1,0 +1,30 @@
+/*
+ * profile.h - reads a profile: the nodes of a remote cluster, and the certificates for them.
+ *
+ * docs/profiles.md has the format, and reach.h chooses among the nodes.
+ */
+#ifndef SLUICE_CLI_COMMON_PROFILE_H
+#define SLUICE_CLI_COMMON_PROFILE_H
+
+#include "config/spec.h"
+#include "net/tls/tls.h"
+
+#define PROFILE_NODES_MAX   16u /* as many as libsluice takes */
+#define PROFILE_ADDRESS_MAX 261u
+
+struct profile {
+    struct tls_files tls;
+    unsigned nodes;
+    struct profile_node {
+        uint32_t id, region;
+        const char *name, *admin, *ingest; /* "": none */
+    } node[PROFILE_NODES_MAX];
+};
+
+/* Fills in a zeroed profile, which borrows the document's texts. Returns 0 or -EINVAL. */
+int profile_read(struct profile *ret, const struct yaml_node *root, struct text_fault *f);
+/* Finds and reads the profile of a name or a path. A process has one profile, which lives until its
+ * end. Returns NULL after an error message. */
+const struct profile *profile_load(const char *name);
+
+#endif

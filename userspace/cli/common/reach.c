@@ -1,0 +1,217 @@
+/*
+ * reach.c - see reach.h.
+ */
+#include "cli/common/reach.h"
+
+#include <openssl/ssl.h>
+#include <pb_decode.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "cli/common/cli.h"
+#include "cli/common/profile.h"
+
+#define ADMIN_MS_MAX  10000
+#define INGEST_MS_MAX 2000 /* after that, the producer tries the nodes in turn */
+#define OTHERS_MS_MAX 500  /* after the first answer of a member */
+
+/* The higher, the better. A member's rank rises with its epoch, because a region that was cut off
+ * during a failover may still have a leader. */
+enum { SILENT, REFUSES, NO_MEMBER, MEMBER, LED, LEADS, PER_EPOCH };
+
+static struct probe {
+    const struct profile_node *node;
+    const char *address;
+    struct tls_files tls;
+    bool of_admin;
+    uint64_t rank; /* with error and `pending`: under the lock */
+    char error[ADMIN_CLIENT_ERROR_BYTES];
+} probe[PROFILE_NODES_MAX];
+static unsigned probes, pending;
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
+static const struct profile *profile;
+static uint32_t only_region;
+
+void reach_only_region(uint32_t region) { only_region = region; }
+
+static uint64_t rank_of(struct admin_client *c)
+{
+    const struct admin_request q = { .which = ADMIN_STATUS };
+    struct admin_response r = { 0 };
+    const int rc = admin_client_send(c, &q) ?: admin_client_next(c, ADMIN_MS_MAX, &r);
+    pb_istream_t in = pb_istream_from_buffer(r.body, r.body_bytes);
+    sluice_v1_StatusResponse *s = cli_alloc(sizeof *s);
+    uint64_t rank = NO_MEMBER;
+
+    if (rc < 0 || r.which != ADMIN_BODY_STATUS ||
+        !pb_decode(&in, sluice_v1_StatusResponse_fields, s))
+        rank = rc == -ETIMEDOUT ? SILENT : REFUSES;
+    else if (command_line_choice("waiting|starting|repairing|failed", s->role) < 0)
+        rank = s->epoch * PER_EPOCH + (s->leader == s->node ? LEADS : s->leader ? LED : MEMBER);
+    free(s);
+    return rank;
+}
+
+static void *probe_run(void *arg)
+{
+    char error[ADMIN_CLIENT_ERROR_BYTES];
+    struct probe *p = arg;
+    struct admin_client c;
+    const int rc = admin_client_open_tls(&c, p->address, &p->tls, error);
+    uint64_t rank = rc == -EINVAL || rc == -EACCES || rc == -EPROTO ? REFUSES : SILENT;
+
+    if (rc == 0)
+        rank = p->of_admin ? rank_of(&c) : MEMBER;
+    admin_client_close(&c);
+    pthread_mutex_lock(&lock);
+    p->rank = rank;
+    strcpy(p->error, rc < 0 ? error : "");
+    pending--;
+    pthread_cond_signal(&ended);
+    pthread_mutex_unlock(&lock);
+    return NULL;
+}
+
+/* Returns the best probe, and of equal ones the first. The caller has the lock. */
+static const struct probe *probe_all(uint64_t ms)
+{
+    uint64_t until_ns = clock_monotonic_ns() + ms * NS_PER_MS;
+    const struct probe *best = probe;
+    bool had_member = false;
+    sigset_t all, before;
+    pthread_t thread;
+
+    (void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL); /* probes may run during exit() */
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    for (unsigned i = 0; i < probes && probes > 1; i++)
+        pending +=
+            pthread_create(&thread, NULL, probe_run, &probe[i]) == 0 && pthread_detach(thread) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    while (pending > 0 && clock_monotonic_ns() < until_ns) {
+        const struct timespec at = { (time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S) };
+
+        pthread_cond_clockwait(&ended, &lock, CLOCK_MONOTONIC, &at);
+        for (unsigned i = probes; i-- > 0;)
+            best = probe[i].rank >= best->rank ? &probe[i] : best;
+        if (!had_member && best->rank >= MEMBER)
+            until_ns = clock_monotonic_ns() + OTHERS_MS_MAX * NS_PER_MS;
+        had_member = best->rank >= MEMBER;
+    }
+    return best;
+}
+
+static int list_probes(const struct cli_options *o, bool of_admin, const struct tls_files *tls)
+{
+    uint64_t id = 0;
+
+    if (o->node != NULL)
+        (void)cli_number(o->node, UINT32_MAX, &id);
+    for (unsigned i = 0; i < profile->nodes; i++) {
+        const struct profile_node *n = &profile->node[i];
+        const char *address = of_admin ? n->admin : n->ingest;
+        const bool suits = id != 0           ? n->id == id
+                           : o->node != NULL ? strcmp(n->name, o->node) == 0
+                                             : only_region == 0 || n->region == only_region;
+
+        if (suits && address[0] != '\0')
+            probe[probes++] = (struct probe){ n, address, *tls, of_admin, SILENT, "" };
+    }
+    if (probes > 0)
+        return CLI_OK;
+    return cli_error(CLI_USAGE, "the profile %s has no node %s%swith an `%s` address", o->profile,
+                     o->node ?: "",
+                     o->node       ? " "
+                     : only_region ? "in that region "
+                                   : "",
+                     of_admin ? "admin" : "ingest");
+}
+
+int reach_tls(const struct cli_options *o, struct tls_files *tls)
+{
+    const char *local = getenv("SLUICE_SOCKET") ?: "";
+
+    if (o->profile == NULL)
+        return CLI_OK;
+    if (local[0] == '\0' && access(ASK_DATA_HERE, F_OK) == 0)
+        local = ASK_DATA_HERE;
+    if (o->profile_is_inherited && local[0] != '\0')
+        return cli_error(CLI_USAGE,
+                         "both the profile %s and the node at %s may be meant: give "
+                         "--profile, or unset $SLUICE_PROFILE",
+                         o->profile, local);
+    if (profile == NULL && (profile = profile_load(o->profile)) == NULL)
+        return CLI_USAGE;
+    tls->ca = tls->ca ?: profile->tls.ca;
+    tls->cert = tls->cert ?: profile->tls.cert;
+    tls->key = tls->key ?: profile->tls.key;
+    return CLI_OK;
+}
+
+/* If the best node refuses, it is chosen too: the command's own request then reports the reason. */
+static int choose(const struct cli_options *o, const char **ret)
+{
+    const struct probe *best;
+    int rc = CLI_OK;
+
+    pthread_mutex_lock(&lock);
+    best = probe_all(ADMIN_MS_MAX);
+    if (probes > 1 && best->rank == SILENT)
+        rc = cli_error(CLI_UNREACHABLE, "no node of the profile %s answers%s", o->profile,
+                       only_region ? " in that region" : "");
+    else if (probes > 1 && isatty(STDERR_FILENO))
+        fprintf(stderr, "sluice: asking %s of the profile %s\n", best->node->name, o->profile);
+    for (unsigned i = 0; i < probes && rc != CLI_OK; i++)
+        fprintf(stderr, "  %s: %s\n", probe[i].node->name,
+                probe[i].error[0] ? probe[i].error : "no answer in time");
+    pthread_mutex_unlock(&lock);
+    *ret = best->address;
+    return rc;
+}
+
+int reach_admin(struct cli_options *o)
+{
+    static const char *chosen;
+    static int rc = -1; /* of the first call, which decides for the process */
+
+    if (o->profile == NULL || o->socket != NULL)
+        return CLI_OK;
+    if (rc <= 0 && reach_tls(o, &o->tls) != CLI_OK)
+        rc = CLI_USAGE;
+    if (rc < 0)
+        rc = o->address != NULL ? CLI_OK : list_probes(o, true, &o->tls) ?: choose(o, &chosen);
+    o->address = o->address ?: chosen;
+    o->profile = o->config = NULL; /* beside a profile, --config only gives keys and buckets */
+    return rc;
+}
+
+int reach_ingest(const struct cli_options *o, const char *option, const char **addresses,
+                 struct tls_files *tls)
+{
+    static char list[PROFILE_NODES_MAX * (PROFILE_ADDRESS_MAX + 1) + 1];
+    const bool is_given = command_line_given(&o->words, option) > 0;
+    char *end = list;
+
+    if (is_given && o->node != NULL)
+        return cli_usage("--node is instead of --%s", option);
+    if (is_given || o->profile == NULL)
+        return o->profile_is_inherited ? CLI_OK : reach_tls(o, tls);
+    if (reach_tls(o, tls) != CLI_OK || list_probes(o, false, tls) != CLI_OK)
+        return CLI_USAGE;
+    pthread_mutex_lock(&lock);
+    (void)probe_all(INGEST_MS_MAX);
+    for (int rank = MEMBER; rank >= SILENT; rank--) {
+        for (unsigned i = 0; i < probes; i++) {
+            if (probe[i].rank == (uint64_t)rank)
+                end = stpcpy(stpcpy(end, ","), probe[i].address);
+        }
+    }
+    pthread_mutex_unlock(&lock);
+    *addresses = list + 1;
+    return CLI_OK;
+}
