@@ -59,6 +59,7 @@ def test_a_profile_has_a_name_or_a_path_and_leads_to_the_chosen_node(six):
     sluice("send --generate 3", SLUICE_PROFILE="./feed.yaml")
     sluice("debug bundle b.tar.gz --profile prod")
     assert len(sluice("tail --profile prod --from first --barrier --no").splitlines()) == 3  # still --no-follow
+    assert "login" not in sluice("audit list --profile prod")  # a probe is no refused client
 
 
 def test_options_win_and_an_unclear_environment_is_refused(six, tmp_path):
@@ -101,9 +102,9 @@ def test_the_installed_node_comes_last(tmp_path):
     if subprocess.run(["unshare", "-m", "true"], check=False).returncode != 0:
         pytest.skip("needs a mount namespace")
     with Node("installed", node__id=7) as node:
-        def host(step: str) -> dict:
-            return {"cwd": tmp_path, "wrap": ("unshare", "-m", "sh", "-ec", "mount -nt tmpfs none /var/lib; "
-                                              'mount -nt tmpfs none /etc; ln -s %s %s; exec "$@"' % (node.home, step), "sh")}
+        def host(place: str) -> dict:
+            script = 'for d in /var/lib /etc; do mount -nt tmpfs none $d; done; ln -s %s %s; exec "$@"'
+            return {"cwd": tmp_path, "wrap": ("unshare", "-m", "sh", "-ec", script % (node.home, place), "sh")}
         assert reached(**host("/etc/sluice")) == reached(**host("/var/lib/sluice")) == 7
         sluice("backup copy", **host("/etc/sluice"))
         assert "gone.sock" in sluice("status", 3, **host("/etc/sluice"), SLUICE_SOCKET="gone.sock")

@@ -5,13 +5,11 @@
 
 #include <openssl/ssl.h>
 #include <pb_decode.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
+#include "base/thread/thread.h"
 #include "cli/common/cli.h"
 #include "cli/common/profile.h"
 
@@ -57,7 +55,7 @@ static uint64_t rank_of(struct admin_client *c)
     return rank;
 }
 
-static void *probe_run(void *arg)
+static void probe_run(void *arg)
 {
     char error[ADMIN_CLIENT_ERROR_BYTES];
     struct probe *p = arg;
@@ -74,7 +72,6 @@ static void *probe_run(void *arg)
     pending--;
     pthread_cond_signal(&ended);
     pthread_mutex_unlock(&lock);
-    return NULL;
 }
 
 /* Returns the best probe, and of equal ones the first. The caller has the lock. */
@@ -83,20 +80,12 @@ static const struct probe *probe_all(uint64_t ms)
     uint64_t until_ns = clock_monotonic_ns() + ms * NS_PER_MS;
     const struct probe *best = probe;
     bool had_member = false;
-    sigset_t all, before;
-    pthread_t thread;
 
     (void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL); /* probes may run during exit() */
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
     for (unsigned i = 0; i < probes && probes > 1; i++)
-        pending +=
-            pthread_create(&thread, NULL, probe_run, &probe[i]) == 0 && pthread_detach(thread) == 0;
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    while (pending > 0 && clock_monotonic_ns() < until_ns) {
-        const struct timespec at = { (time_t)(until_ns / NS_PER_S), (long)(until_ns % NS_PER_S) };
-
-        pthread_cond_clockwait(&ended, &lock, CLOCK_MONOTONIC, &at);
+        pending += thread_start_detached("sluice-probe", 0, probe_run, &probe[i]) == 0;
+    for (bool in_time = true; pending > 0 && in_time;) {
+        in_time = thread_wait(&ended, &lock, until_ns);
         for (unsigned i = probes; i-- > 0;)
             best = probe[i].rank >= best->rank ? &probe[i] : best;
         if (!had_member && best->rank >= MEMBER)
