@@ -18,7 +18,7 @@ sluiced() { timeout 20 "$bin/sluiced" "$@"; }
 # --- without a daemon ------------------------------------------------------------------------------
 
 exits 0 sluice --help
-mapfile -t commands < <(awk '/^Commands:/ { on = 1; next } on && NF == 0 { exit } on { print $1 }' "$work/out" | grep -v '^help$')
+mapfile -t commands < <(awk '/^Options:/ { exit } /^  / { print $1 }' "$work/out")
 for must in status ledger tail get config log send bench xdp tap cert; do
   [[ " ${commands[*]} " == *" $must "* ]] || not_so 0 "--help does not list $must: ${commands[*]}"
 done

@@ -37,6 +37,25 @@ for option in "${options[@]}"; do
 done
 done_with "man pages of ${#commands[@]} commands"
 
+# --- subcommands -----------------------------------------------------------------------------------
+
+exits 0 sluice --help
+says '^Set up:'
+for c in $(sluice --complete '' | grep -v '^help$'); do
+  for word in $(sluice --complete "$c" '' | grep '^[a-z]'); do
+    exits 0 sluice "$c" "$word" --help
+    expect "$(sed '/^$/q' "$work/out" | grep '^sluice' | grep -cvw -e "$word")" 0 "others in the help of $c $word"
+    says '^All subcommands'
+  done
+done
+exits 0 sluice help xdp policy suggest
+expect "$(grep -oE '^  --(from|hex|json)' "$work/out" | xargs)" '--from --json' 'the options of a subcommand'
+for words in 'cluster failover' 'cluster resume' 'replay resume' 'gaps list' 'xdp policy promote'; do
+  exits 2 sluice "${words##* }"
+  says "'sluice $words'"
+done
+done_with 'each subcommand has its help, and is found without its command'
+
 # --- completion ------------------------------------------------------------------------------------
 
 # completes "WORD ..." "CANDIDATE ...": the last word may be incomplete.

@@ -311,8 +311,10 @@ int format_main(int argc, char **argv)
 {
     struct format_options o = { 0 };
     const struct format_command *c;
-    const int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

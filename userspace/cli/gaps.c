@@ -270,8 +270,10 @@ int gaps_main(int argc, char **argv)
 {
     struct gaps_options o = { .producer = NULL };
     const struct gaps_command *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     if (o.common.words.args == 0)

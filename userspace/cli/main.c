@@ -9,6 +9,7 @@
 #include "base/distance.h"
 #include "base/output/buffer.h"
 #include "cli/common/cli.h"
+#include "cli/common/help.h"
 #include "cli/common/incomplete.h"
 #include "cli/files/log_dir.h"
 #include "cli/complete.h"
@@ -16,46 +17,74 @@
 #include "cli/send/send.h"
 #include "client/sluice.h"
 
+enum task { FOR_SET_UP, FOR_SEND, FOR_READ, FOR_DELIVER, FOR_RUN, FOR_EXPLAIN, FOR_KEEP };
+
+static const char *const tasks[] = {
+    [FOR_SET_UP] = "Set up",           [FOR_SEND] = "Send events",
+    [FOR_READ] = "Read events",        [FOR_DELIVER] = "Deliver by rules",
+    [FOR_RUN] = "Run a cluster",       [FOR_EXPLAIN] = "Find out what happened",
+    [FOR_KEEP] = "Keep the data safe",
+};
+
+/* Those of one task stand together. */
 static const struct command {
+    enum task task;
     const char *name;
     int (*run)(int argc, char **argv);
     const char *help;
 } commands[] = {
-    { "status", status_main, "shows the state of a node" },
-    { "top", top_main, "shows each second what a node does, and how its cluster is" },
-    { "ledger", ledger_main, "shows what became of every datagram and event" },
-    { "gaps", gaps_main, "lists the batches that are missing from producers' numbers" },
-    { "endpoints", endpoints_main, "shows the addresses where this node and the others listen" },
-    { "doctor", doctor_main, "finds what on this host will hurt a node, and how to mend it" },
-    { "debug", debug_main, "writes all that a colleague needs to understand a node into a file" },
-    { "send", send_main, "sends events from JSON or CSV files, or made-up ones" },
-    { "format", format_main, "sets and tries the mappings that read others' JSON and tables" },
-    { "tail", tail_main, "prints committed events, old ones and new ones" },
-    { "query", query_main, "finds and counts events by time, symbol, type, source or pattern" },
-    { "book", book_main, "rebuilds the order book of a symbol at a moment" },
-    { "replay", replay_main, "sends old events again, at their original pace or faster" },
-    { "subscription", subscription_main, "shows and moves the positions of named subscriptions" },
-    { "rule", rule_main, "sets and shows the rules that deliver events, and alarms" },
-    { "flow", flow_main, "checks a state machine, or runs it on one event" },
-    { "deadletter", deadletter_main,
+    { FOR_SET_UP, "cert", cert_main, "makes and shows certificates for TLS" },
+    { FOR_SET_UP, "config", config_main,
+      "checks the configuration file; reads and changes settings" },
+    { FOR_SET_UP, "doctor", doctor_main,
+      "finds what on this host will hurt a node, and how to mend it" },
+    { FOR_SEND, "send", send_main, "sends events from JSON or CSV files, or made-up ones" },
+    { FOR_SEND, "format", format_main,
+      "sets and tries the mappings that read others' JSON and tables" },
+    { FOR_SEND, "bench", bench_main,
+      "sends a quick load to a running daemon, and measures latencies" },
+    { FOR_READ, "tail", tail_main, "prints committed events, old ones and new ones" },
+    { FOR_READ, "query", query_main,
+      "finds and counts events by time, symbol, type, source or pattern" },
+    { FOR_READ, "get", get_main, "prints one event by its id" },
+    { FOR_READ, "book", book_main, "rebuilds the order book of a symbol at a moment" },
+    { FOR_READ, "replay", replay_main, "sends old events again, at their original pace or faster" },
+    { FOR_READ, "subscription", subscription_main,
+      "shows and moves the positions of named subscriptions" },
+    { FOR_READ, "table", table_main,
+      "shows, verifies and rebuilds the Iceberg table of all events" },
+    { FOR_DELIVER, "rule", rule_main, "sets and shows the rules that deliver events, and alarms" },
+    { FOR_DELIVER, "flow", flow_main, "checks a state machine, or runs it on one event" },
+    { FOR_DELIVER, "pattern", pattern_main,
+      "tests event patterns, and explains why an event does not match" },
+    { FOR_DELIVER, "deadletter", deadletter_main,
       "lists, redrives or drops the events that rules have given up" },
-    { "get", get_main, "prints one event by its id" },
-    { "why", why_main, "tells what has happened to an event, also to one that is not stored" },
-    { "refused", refused_main, "lists recent refusals, with their senders and first bytes" },
-    { "pattern", pattern_main, "tests event patterns, and explains why an event does not match" },
-    { "index", index_main, "checks or rebuilds the files by which queries find events" },
-    { "log", log_main, "checks a log on disk; lists operators' commands and removed events" },
-    { "archive", archive_main, "shows, verifies and fetches the bucket's packs; tries a restore" },
-    { "table", table_main, "shows, verifies and rebuilds the Iceberg table of all events" },
-    { "audit", audit_main, "shows who did what, and proves that nobody has changed the events" },
-    { "backup", backup_main, "copies the log of a running node, and later only new events" },
-    { "restore", restore_main, "makes a data directory as it was at any earlier moment" },
-    { "bench", bench_main, "sends a quick load to a running daemon, and measures latencies" },
-    { "config", config_main, "checks the configuration file; reads and changes settings" },
-    { "xdp", xdp_main, "administers the filter in the network driver" },
-    { "tap", tap_main, "prints samples of dropped datagrams" },
-    { "cluster", cluster_main, "administers a cluster of nodes" },
-    { "cert", cert_main, "makes and shows certificates for TLS" },
+    { FOR_RUN, "status", status_main, "shows the state of a node" },
+    { FOR_RUN, "top", top_main, "shows each second what a node does, and how its cluster is" },
+    { FOR_RUN, "cluster", cluster_main, "administers a cluster of nodes" },
+    { FOR_RUN, "endpoints", endpoints_main,
+      "shows the addresses where this node and the others listen" },
+    { FOR_RUN, "xdp", xdp_main, "administers the filter in the network driver" },
+    { FOR_EXPLAIN, "ledger", ledger_main, "shows what became of every datagram and event" },
+    { FOR_EXPLAIN, "why", why_main,
+      "tells what has happened to an event, also to one that is not stored" },
+    { FOR_EXPLAIN, "refused", refused_main,
+      "lists recent refusals, with their senders and first bytes" },
+    { FOR_EXPLAIN, "gaps", gaps_main,
+      "lists the batches that are missing from producers' numbers" },
+    { FOR_EXPLAIN, "tap", tap_main, "prints samples of dropped datagrams" },
+    { FOR_EXPLAIN, "audit", audit_main,
+      "shows who did what, and proves that nobody has changed the events" },
+    { FOR_EXPLAIN, "debug", debug_main,
+      "writes all that a colleague needs to understand a node into a file" },
+    { FOR_KEEP, "backup", backup_main,
+      "copies the log of a running node, and later only new events" },
+    { FOR_KEEP, "restore", restore_main, "makes a data directory as it was at any earlier moment" },
+    { FOR_KEEP, "archive", archive_main,
+      "shows, verifies and fetches the bucket's packs; tries a restore" },
+    { FOR_KEEP, "log", log_main,
+      "checks a log on disk; lists operators' commands and removed events" },
+    { FOR_KEEP, "index", index_main, "checks or rebuilds the files by which queries find events" },
 };
 
 #define COMMANDS (sizeof commands / sizeof *commands)
@@ -67,19 +96,27 @@ static const char more[] =
     "  sluice send --generate 1000\n"
     "  sluice tail --no-follow --count 10\n"
     "  sluice ledger --json\n"
-    "  sluice help status\n";
+    "  sluice help cluster failover\n";
+
+static void list_commands(struct buffer *to)
+{
+    for (size_t i = 0; i < COMMANDS; i++) {
+        if (i == 0 || commands[i].task != commands[i - 1].task)
+            buffer_print(to, "\n%s:\n", tasks[commands[i].task]);
+        buffer_print(to, "  %-12s %s\n", commands[i].name, commands[i].help);
+    }
+}
 
 static int print_help(FILE *f)
 {
-    size_t i;
+    struct buffer list = { 0 };
 
-    fputs("sluice - sends and reads events, and administers the daemon, sluiced\n\nCommands:\n", f);
-    for (i = 0; i < COMMANDS; i++)
-        fprintf(f, "  %-12s %s\n", commands[i].name, commands[i].help);
+    list_commands(&list);
     fprintf(f,
-            "  help         prints this text, or the help of a command\n"
-            "\nOptions: --help (also of every command, with examples), --version\n\n%s",
-            more);
+            "sluice - sends and reads events, and administers the daemon, sluiced\n%s"
+            "\nOptions: --help (also of every command and subcommand), --version\n\n%s",
+            buffer_text(&list), more);
+    buffer_fini(&list);
     return f == stdout ? cli_finish(CLI_OK) : CLI_USAGE;
 }
 
@@ -94,12 +131,35 @@ static const struct command *command_find(const char *name)
     return NULL;
 }
 
+static const struct command_line *taken;
+
+static void take(const struct command_line *c) { taken = c; }
+
+/* The tables of a command's help. */
+static const struct command_line *tables_of(const struct command *c)
+{
+    char *argv[] = { (char *)c->name, "--help", NULL };
+
+    cli_take_help = take;
+    (void)c->run(2, argv);
+    return taken;
+}
+
 static int unknown(const char *name)
 {
     uint32_t best = 3; /* more distant names are not typing errors */
+    struct buffer owners = { 0 };
     const char *near = NULL;
     size_t i;
 
+    for (i = 0; i < COMMANDS; i++)
+        help_find(tables_of(&commands[i]), name, &owners);
+    if (owners.bytes > 0) {
+        cli_error(CLI_USAGE, "there is no command '%s'; did you mean %s?", name,
+                  buffer_text(&owners));
+        buffer_fini(&owners);
+        return CLI_USAGE;
+    }
     for (i = 0; i < COMMANDS; i++) {
         uint32_t d = name_distance(name, commands[i].name);
 
@@ -113,31 +173,17 @@ static int unknown(const char *name)
     return cli_error(CLI_USAGE, "there is no command '%s'; sluice help lists them", name);
 }
 
-static int help_of(const char *name)
+/* word: a command, perhaps its subcommand of one or two words, and NULL */
+static int help_of(char *const word[])
 {
-    const struct command *c = command_find(name);
-    char help_option[] = "--help";
-    char *argv[] = { NULL, help_option, NULL };
+    const struct command *c = command_find(word[0]);
+    char *argv[5] = { word[0], "--help", word[1], word[1] != NULL ? word[2] : NULL };
 
-    if (c == NULL)
-        return unknown(name);
-    argv[0] = (char *)c->name;
-    return c->run(2, argv);
+    return c != NULL ? c->run(2 + (argv[2] != NULL) + (argv[3] != NULL), argv) : unknown(word[0]);
 }
 
 /* --- for man and shells -------------------------------------------------------------------------
  */
-
-static const struct command_line *taken;
-
-static void take(const struct command_line *c) { taken = c; }
-
-/* The tables of a command's help. */
-static const struct command_line *tables_of(const char *name)
-{
-    cli_take_help = take;
-    return help_of(name) == CLI_OK ? taken : NULL;
-}
 
 /* The page of the program lists the commands. */
 static int print_program_manual(void)
@@ -150,9 +196,8 @@ static int print_program_manual(void)
     struct buffer about = { 0 };
 
     buffer_put_text(&about, "sluice COMMAND [OPTIONS]\n\n"
-                            "Each command has a page of its own, like sluice-status(1):\n\n");
-    for (size_t i = 0; i < COMMANDS; i++)
-        buffer_print(&about, "  %-12s %s\n", commands[i].name, commands[i].help);
+                            "Each command has a page of its own, like sluice-status(1).\n");
+    list_commands(&about);
     if (!about.failed)
         manual_print("sluice", "sends and reads events, and administers the daemon, sluiced",
                      &(struct command_line){
@@ -163,25 +208,25 @@ static int print_program_manual(void)
 
 static int print_manual(const char *name)
 {
-    const struct command_line *c = tables_of(name);
+    const struct command *c = command_find(name);
     char page[64];
 
     if (c == NULL)
-        return CLI_USAGE;
+        return unknown(name);
     snprintf(page, sizeof page, "sluice-%s", name);
-    manual_print(page, command_find(name)->help, c);
+    manual_print(page, c->help, tables_of(c));
     return cli_finish(CLI_OK);
 }
 
 /* word: those behind the program's name, the last one incomplete */
 static int complete(char *const word[], int n)
 {
-    const struct command_line *c;
+    const struct command *c;
 
     if (n > 1 && strcmp(word[0], "help") != 0) {
-        c = command_find(word[0]) != NULL ? tables_of(word[0]) : NULL;
+        c = command_find(word[0]);
         if (c != NULL)
-            complete_command(c, word[0], word + 1, n - 1);
+            complete_command(tables_of(c), word[0], word + 1, n - 1);
         return cli_finish(CLI_OK);
     }
     for (size_t i = 0; i < COMMANDS && n > 0; i++)
@@ -207,7 +252,7 @@ int main(int argc, char **argv)
         return cli_finish(CLI_OK);
     }
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "help") == 0)
-        return argc > 2 ? help_of(argv[2]) : print_help(stdout);
+        return argc > 2 ? help_of(argv + 2) : print_help(stdout);
     if (strcmp(argv[1], "--man") == 0)
         return argc > 2 ? print_manual(argv[2]) : print_program_manual();
     if (strcmp(argv[1], "--complete") == 0)

@@ -476,8 +476,10 @@ int archive_main(int argc, char **argv)
 {
     struct archive_options o = { .days = 7 };
     const struct archive_command *c;
-    const int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -107,8 +107,10 @@ int audit_main(int argc, char **argv)
 {
     struct audit_options o = { .wait_s = 70 };
     const struct audit_command *c;
-    const int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -318,8 +318,10 @@ int cert_main(int argc, char **argv)
 {
     struct cert_options o = { .who.role = CERTIFICATE_CA };
     const struct cert_command *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "cli/common/cli.h"
+#include "cli/common/help.h"
 #include "cli/common/incomplete.h"
 
 #define FLAG_STRUCT struct cli_options
@@ -79,7 +80,10 @@ int cli_parse(const struct command_line *c, int argc, char **argv, void *own,
     if (common->json)
         incomplete_wants_json();
     if (rc == 0 && common->help) {
-        (cli_take_help != NULL ? cli_take_help : command_line_print_help)(c);
+        if (cli_take_help != NULL)
+            cli_take_help(c);
+        else
+            help_print(c, argc, argv);
         return cli_finish(CLI_OK);
     }
     if (rc >= 0)

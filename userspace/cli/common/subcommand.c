@@ -8,6 +8,32 @@
 
 #include "cli/common/cli.h"
 
+static struct declared {
+    const char *before, *rows;
+    size_t n, row_bytes;
+} declared[2]; /* for the first word, and for the second */
+
+void subcommand_declare(const char *before, const void *rows, size_t n, size_t row_bytes)
+{
+    declared[before[0] != '\0'] = (struct declared){ before, rows, n, row_bytes };
+}
+
+const char *subcommand_options(const char *words)
+{
+    const char *ret = NULL;
+    char own[64];
+
+    for (const struct declared *d = declared; d < declared + 2; d++) {
+        for (size_t i = 0; i < d->n; i++) {
+            const struct subcommand *s = (const void *)(d->rows + i * d->row_bytes);
+
+            snprintf(own, sizeof own, "%s%s ", d->before, s->word);
+            ret = strncmp(words, own, strlen(own)) == 0 ? s->options : ret;
+        }
+    }
+    return ret;
+}
+
 static int check(const struct command_words *w, const char *before, const struct subcommand *s)
 {
     if (w->args > s->args_max && s->takes == NULL)

@@ -26,4 +26,11 @@ const void *subcommand_take(struct command_words *w, const char *before, const v
 #define SUBCOMMAND_TAKE(w, before, table)                                                          \
     subcommand_take(w, before, table, sizeof(table) / sizeof *(table), sizeof *(table))
 
+/* Before cli_parse(): lets the help of these subcommands leave out the options of the others. */
+void subcommand_declare(const char *before, const void *rows, size_t n, size_t row_bytes);
+#define SUBCOMMAND_DECLARE(before, table)                                                          \
+    subcommand_declare(before, table, sizeof(table) / sizeof *(table), sizeof *(table))
+/* The options of the declared subcommand that words like "policy set " begin with; NULL: all. */
+const char *subcommand_options(const char *words);
+
 #endif

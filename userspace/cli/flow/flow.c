@@ -292,8 +292,10 @@ int flow_main(int argc, char **argv)
     struct text_fault fault = { .sentence = "there is not enough memory" };
     struct flow_options o = { 0 };
     struct trial t = { .o = &o };
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

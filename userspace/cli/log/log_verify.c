@@ -178,8 +178,10 @@ int log_main(int argc, char **argv)
     const struct subcommand *c;
     char dir[PATH_MAX];
     bool of_node;
-    int rc = cli_parse(&command, argc, argv, &prune, &o);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &prune, &o);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.words, "", commands);

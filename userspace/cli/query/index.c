@@ -197,8 +197,10 @@ int index_main(int argc, char **argv)
 {
     struct index_options o = { 0 };
     const struct subcommand *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -219,8 +219,10 @@ int deadletter_main(int argc, char **argv)
     const struct letters_command *c;
     struct ingestion_id id;
     const char *event;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -126,8 +126,10 @@ int rule_main(int argc, char **argv)
     struct rule_options o = { .samples = 5 };
     const struct rule_command *c;
     struct ingestion_id id;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -194,8 +194,10 @@ int subscription_main(int argc, char **argv)
 {
     struct subscription_options o = { .name = NULL };
     const struct subscription_command *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

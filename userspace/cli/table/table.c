@@ -204,8 +204,10 @@ int table_main(int argc, char **argv)
     struct table_options o = { 0 };
     const struct table_command *c;
     struct asking *a;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

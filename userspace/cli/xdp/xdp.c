@@ -90,8 +90,11 @@ int xdp_main(int argc, char **argv)
 {
     struct xdp_options o = { .interval_ms = 1000 };
     const struct xdp_command *c;
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    SUBCOMMAND_DECLARE("policy ", policy_commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);
