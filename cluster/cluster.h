@@ -261,6 +261,8 @@ struct cluster_config {
     uint64_t fetch_bytes_per_s;                   /* this node's, when it fetches; 0: no limit */
     const struct cluster_peering *peering;        /* NULL: a cluster of one */
     const char *version;                          /* of the program, for status */
+    const char *environment, *archive_url;        /* for status; may be NULL */
+    struct tls_context *tls;                      /* the same, also in a cluster of one */
     /* Once, on the cluster thread: the cluster's id and key are known, so events can be taken in.
      * May be NULL. */
     void (*begun)(void *arg);

@@ -119,10 +119,23 @@ const char *node_note(const struct cluster *c)
     return c->repairing || c->recovery->note[0] == '\0' ? c->repair->note : c->recovery->note;
 }
 
+static void tell_shared(const struct cluster_config *config, sluice_v1_NodeStatus *ret)
+{
+    char *url = ret->shared.archive_url;
+
+    ret->has_shared = true;
+    snprintf(ret->shared.environment, sizeof ret->shared.environment, "%s",
+             config->environment ?: "");
+    snprintf(url, sizeof ret->shared.archive_url, "%s", config->archive_url ?: "");
+    for (size_t n = strlen(url); n > 1 && url[n - 1] == '/'; n--)
+        url[n - 1] = '\0';
+}
+
 void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
 {
     const struct cluster_peering *peering = c->config.peering;
     struct member member[CLUSTER_MEMBERS_MAX];
+    struct tls_context *tls = peering != NULL ? peering->tls : c->config.tls;
     int64_t free_bytes = c->disk->ops->free_bytes(c->disk);
     struct statvfs disk;
 
@@ -145,9 +158,11 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
         snprintf(ret->zone, sizeof ret->zone, "%s", peering->zone);
         snprintf(ret->address, sizeof ret->address, "%s",
                  peering->advertise[0] != '\0' ? peering->advertise : peering->listen);
-        if (peering->tls != NULL)
-            peers_tell_tls(peering->tls, ret);
     }
+    if (tls != NULL)
+        peers_tell_tls(tls, ret);
+    tell_shared(&c->config, ret);
+    peers_tell_clones(c->peers, ret);
     snprintf(ret->note, sizeof ret->note, "%s", node_note(c));
     if (c->log != NULL || c->repairing)
         memcpy(ret->cluster_id, c->state.cluster_id, sizeof ret->cluster_id);

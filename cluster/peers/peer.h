@@ -103,6 +103,8 @@ void peers_reopened(struct peers *p);
 
 /* Fills in what the status of a node says about its certificate. */
 void peers_tell_tls(struct tls_context *tls, sluice_v1_NodeStatus *ret);
+/* The same about members that run twice. p may be NULL. */
+void peers_tell_clones(const struct peers *p, sluice_v1_NodeStatus *ret);
 
 /* --- calls --- */
 

@@ -14,9 +14,10 @@
 #include "net/port.h"
 #include "base/audit/notes.h"
 
-#define TWICE_NS     (10 * NS_PER_S) /* between two sentences about it */
-#define DIRECT_BYTES (16u << 10)     /* from here on a payload is read to its place, not staged */
-#define ANSWER_MAX   (4u << 20)      /* answers that the caller does not read */
+#define TWICE_NS     (10 * NS_PER_S)                       /* between two sentences about it */
+#define CLONE_NS     (3 * PEER_BACKOFF_MS_MAX * NS_PER_MS) /* a clone has dialled again by then */
+#define DIRECT_BYTES (16u << 10) /* from here on a payload is read to its place, not staged */
+#define ANSWER_MAX   (4u << 20)  /* answers that the caller does not read */
 
 static void in_ready(struct peer_link *l, int events);
 
@@ -137,19 +138,36 @@ static const struct handshake_known *in_known(const struct peer_in *in, const st
 
 /* If a process was superseded by another one and connects again, it has not ended, so two processes
  * run. */
-static void in_note_process(struct peer_in *in, const struct hello *h, uint64_t superseded)
+static void in_note_process(struct peer_in *in, const struct hello *h, const struct peer_in *old)
 {
     static struct report_limit limit;
     struct peer_out *o = peers_out(in->p, h->node);
 
-    if (o == NULL || superseded == h->process)
+    if (o == NULL || old->process == h->process)
         return;
-    if (o->superseded == h->process)
+    if (o->superseded == h->process) {
+        o->clone.node = h->node;
+        snprintf(o->clone.addresses, sizeof o->clone.addresses, "%s and %s", old->link->address,
+                 in->link->address);
+        o->clone_until_ns = node_now_ns(in->p->c) + CLONE_NS;
         report_every(&limit, TWICE_NS, REPORT_WARN, "peer_twice",
                      "node %u runs twice, at %s and elsewhere, with one data directory: was it "
                      "copied? Stop one of them",
                      h->node, h->address);
-    o->superseded = superseded;
+    }
+    o->superseded = old->process;
+}
+
+void peers_tell_clones(const struct peers *p, sluice_v1_NodeStatus *ret)
+{
+    assert(ret->clones_count == 0);
+    for (unsigned i = 0; p != NULL && i < PEER_OUT_MAX; i++) {
+        const struct peer_out *o = p->out[i];
+
+        if (o != NULL && node_now_ns(p->c) < o->clone_until_ns &&
+            ret->clones_count < sizeof ret->clones / sizeof *ret->clones)
+            ret->clones[ret->clones_count++] = o->clone;
+    }
 }
 
 /* Closes older connections of that node, so that their messages are not mixed with those of this
@@ -164,7 +182,7 @@ static bool in_supersede(struct peer_in *in, const struct hello *h)
             continue;
         if (old->process == h->process && old->connection >= h->connection)
             return false;
-        in_note_process(in, h, old->process);
+        in_note_process(in, h, old);
         in_close(old, NULL);
     }
     return true;

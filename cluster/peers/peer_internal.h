@@ -103,6 +103,8 @@ struct peer_out {
     size_t rest_at, rest_n, rest_cap;
     char said[HANDSHAKE_SENTENCE_MAX + 1]; /* the last complaint */
     struct report_limit report;
+    sluice_v1_Clone clone;
+    uint64_t clone_until_ns; /* until then it counts as running twice */
 };
 
 struct peer_out *out_new(struct peers *p);

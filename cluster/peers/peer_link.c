@@ -170,7 +170,18 @@ void peers_tell_tls(struct tls_context *tls, sluice_v1_NodeStatus *ret)
     struct tls_identity who;
 
     tls_context_identity(tls, &who);
-    ret->certificate_until_s = who.certificate.until_s;
+    ret->certificate_until_s = who.end.until_s;
+    ret->has_cas = true;
+    ret->cas = (sluice_v1_Authorities){ .other_until_s = who.other_end.until_s,
+                                        .trusted_count = (pb_size_t)who.cas,
+                                        .chain_count = (pb_size_t)who.chain_cas };
+    _Static_assert(sizeof ret->cas.trusted == sizeof who.trusted &&
+                       sizeof ret->cas.chain == sizeof who.chain,
+                   "node.options has the same limits");
+    memcpy(ret->cas.trusted, who.trusted, sizeof who.trusted);
+    memcpy(ret->cas.chain, who.chain, sizeof who.chain);
+    snprintf(ret->cas.ending, sizeof ret->cas.ending, "%s", who.end.ca);
+    snprintf(ret->cas.other, sizeof ret->cas.other, "%s", who.other_end.ca);
     tls_context_problem(tls, problem);
     ret->tls_refused = problem[0] != '\0';
 }

@@ -7,11 +7,14 @@ import os
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import threading
+import time
 
+from recorder import Pacer, Recorder, all_have_receipts, check_receipts, more_receipts
 from sluice_cluster import Cluster, Pki
-from sluice_node import BIN, ROOT, WORK, Node, expect, expect_equal, wait_until
+from sluice_node import BIN, ROOT, SEED, WORK, Node, expect, expect_equal, wait_until, wire
 
 ENV = dict(os.environ, PATH=BIN + ":" + os.environ["PATH"])
 
@@ -45,6 +48,12 @@ def live(node, files):
         keys["tls." + name] = shutil.copy(source, os.path.join(where, os.path.basename(source)))
     node.configure(keys)
     return where
+
+
+def reload(node):
+    since = node.said()
+    node.process.send_signal(signal.SIGHUP)
+    node.heard("tls_taken", since)
 
 
 def says(node, words):
@@ -130,7 +139,7 @@ def test_signal_without_files():
 
 
 def test_openssl():
-    """docs/tls.md: a node's certificate by OpenSSL, of a CA below a root"""
+    """docs/tls.md: a node's certificate by OpenSSL, of a CA below a root; the first end in the chain is reported"""
     where = os.path.join(WORK, "company")
     os.mkdir(where)
     shell("""
@@ -149,6 +158,21 @@ openssl x509 -req -in i.csr -CA root.crt -CAkey root.key -CAcreateserial -extfil
     # A node may send, too.
     node.cli("send", "--generate", "5", "--address", "127.0.0.1:%d" % node.port, *[
         x for k in ("ca", "cert", "key") for x in ("--" + k, node.keys["tls." + k])])
+
+    def ends(script, days, *wanted):
+        shell(script + "\ncat leaf.crt issuing.crt >node-1.crt", where)
+        reload(node)
+        expect_equal(round((node.status().certificate_until_s - time.time()) / 86400), days, "the days that are left")
+        expect_equal([(p["code"], *re.findall("'CN=(.*)'", p["text"])) for p in node.json("status")["problems"]
+                      if p["code"].startswith("certificate")], list(wanted), "problems")
+
+    issuing = "openssl x509 -req -in i.csr -CA root.crt -CAkey root.key -extfile i.ext -out issuing.crt -days "
+    root = "openssl req -x509 -key root.key -subj /CN=root -days "
+    ends(issuing + "5", 5, ("certificate_ending", "issuing"))
+    expect(b"'CN=issuing' expires in" in node.cli("doctor", "--config", node.config, code=None).stdout, "the doctor")
+    ends(issuing + "200\n" + root + "3 >root.crt", 3, ("certificate_ending", "root"))
+    ends(root + "300 >>root.crt", 90)  # renewed with its key
+    ends("openssl req -x509 -key node-1.key -subj /CN=clients -days 2 >>root.crt", 90, ("certificate_due", "clients"))
     node.stop()
 
 
@@ -257,4 +281,66 @@ def test_new_ca():
                           *[x for k in mine for x in ("--" + k, mine[k])], code=None)
     expect(done.returncode != 0 and b"not signed by" in done.stderr, "the old CA is still trusted", done)
     cluster.together()
+    cluster.stop()
+
+
+def test_new_ca_without_a_stop():
+    """no node restarts and no event is lost while the CA changes, and a node that was left out is a problem"""
+    cluster, new = Cluster("moving", ingest__tcp__tls="true"), Pki("moving-new")
+    old = cluster.pki
+    for m in cluster:
+        live(m, old.files("node-%d" % m.number))
+
+    def trust(m, *pkis):
+        shell("cat %s >%s" % (" ".join(p.directory + "/ca.crt" for p in pkis), m.keys["tls.ca"]), WORK)
+        reload(m)
+        more_receipts(recorders, 50)
+
+    def certify(m):
+        files = new.node(m.number)
+        for k in ("cert", "key"):
+            shutil.copy(files[k], m.keys["tls." + k])
+        trust(m, old, new)
+
+    def producer_of(pki):
+        files, context = pki.client("producer", "feed"), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_cert_chain(files["cert"], files["key"])
+        for p in (old, new):
+            context.load_verify_locations(p.directory + "/ca.crt")
+        return context
+
+    cluster.start()
+    cluster.init()
+    tls = producer_of(old)
+    recorders = [Recorder("load-%d" % m.number, None, SEED, {wire.NOT_LEADER, wire.OVERLOADED}) for m in cluster]
+    pacer = Pacer(list(cluster), recorders, 30)
+    pacer.start()
+    try:
+        for r, m in zip(recorders, cluster):
+            r.stream, r.ENDS = lambda m=m: m.stream(tls=tls), (*r.ENDS, "ERROR_TOKEN_EXPIRED")
+            r.start()
+            r.go.set()
+        trust(cluster[1], old, new)
+        certify(cluster[2])
+        for command in ("status", "upgrade"):
+            said = cluster[1].cli("cluster", command, code=1).stdout
+            expect(b"node 3 does not trust the CA of node 2" in said, said)
+        certify(cluster[3])
+        certify(cluster[1])
+        cluster.healthy()
+        tls = producer_of(new)
+        for m in cluster:
+            trust(m, new)
+        cluster.healthy()
+        wait_until(lambda: all(r.connects > 1 for r in recorders), "the connections of the old CA have ended")
+        more_receipts(recorders, 50)
+        for r in recorders:
+            r.go.clear()
+        all_have_receipts(recorders)
+    finally:
+        pacer.end.set()
+    print("the longest wait for a receipt: %.2f s" % max(r.longest for r in recorders))
+    cluster.together()
+    for m in cluster:
+        check_receipts(m, recorders)
     cluster.stop()

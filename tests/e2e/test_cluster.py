@@ -351,6 +351,9 @@ def test_wrong_directories():
     cluster.healthy()
     copy.start()
     logged(leader, "node %d runs twice" % node.number)
+    wait_until(lambda: [p["subject"] for p in leader.json("status")["problems"] if p["code"] == "node_cloned"]
+               == [str(node.number)], "the copy is listed, once")
+    expect(b"runs twice" in leader.cli("cluster", "status", code=1).stdout, "the cluster's status names it")
     with Stream(cluster.leader().port) as s:
         s.batch([trade("copies", b"1")])
     copy.kill()

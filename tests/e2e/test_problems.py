@@ -1,7 +1,9 @@
 """test_problems.py - a follower's list of problems, in `sluice status`, `sluice top` and over HTTP, and the routes that
 show the state behind it. tests/unit/serve/test_problems.c has the limits that take minutes to reach.
 """
+import glob
 import json
+import pathlib
 import urllib.error
 import urllib.request
 
@@ -11,7 +13,7 @@ from flow_rig import flow, machine
 from kept_node import acknowledge
 from rule_rig import ingestion_id, lines, put, reaches, send
 from sluice_cluster import Cluster
-from sluice_node import WAIT_S, Stream, ev, expect, expect_equal, free_port, wait_until
+from sluice_node import WAIT_S, WORK, Stream, ev, expect, expect_equal, free_port, stored, trade, wait_until
 from target_servers import Webhook
 
 SECRETS = ("in-the-path", "in-the-query", "in-a-header")
@@ -143,3 +145,41 @@ def test_refusals_and_lost_nodes():
     def codes():
         return [p["code"] for p in worries(get("/problems")["problems"])]
     wait_until(lambda: codes()[:4] == ["no_leader", "no_quorum", "node_down", "node_down"], "the worst come first")
+
+
+def test_nodes_that_differ():
+    """another environment or bucket is listed for the odd node, and does not hold up a change node by node"""
+    three = Cluster("differ", tls=False, environment="prod", archive__url=WORK + "/bucket")
+    three[1].configure({**three[1].keys, "environment": "test", "archive.url": WORK + "/bucket/"})
+    three[3].configure({**three[3].keys, "archive.url": WORK + "/other"})
+    three.start()
+    three.init()
+    three.healthy()
+    wanted = ["node 1 has the environment 'test'", "node 3 has the archive.url '%s/other'" % WORK]
+    wait_until(lambda: wanted == [p["text"].split(",")[0] for p in three[1].json("status")["problems"]
+                                  if p["code"] == "config_differs"], "both are listed")
+    three.stop()
+
+
+def test_a_member_that_repairs_its_log():
+    """when it starts before the others, nothing says that it needs a new cluster"""
+    three = Cluster("repairs", tls=False)
+    three.start()
+    three.init()
+    for source in ("marker", "second", "third"):
+        stored(three[1].port, [trade(source, b"1")])
+        three.together()
+    three.stop()
+    m = three[2]
+    segment = pathlib.Path(glob.glob(m.data + "/log/*.seg")[0])
+    segment.write_bytes(segment.read_bytes().replace(b"marker", b"Marker"))
+    m.http = free_port()
+    m.configure({**m.keys, "http.listen": "127.0.0.1:%d" % m.http})
+    m.launch()
+    wait_until(lambda: m.answers() and m.status().role == "repairing", "it repairs")
+    for words in (["status"], ["status", "--json"], ["members"], ["upgrade"]):
+        said = m.cli("cluster", *words, code=1).stdout
+        expect(b"is repairing its log" in said and b"cluster init" not in said, said)
+    expect(b"waits for its log" in m.cli("cluster", "orphans", code=4).stderr, "orphans")
+    expect("is repairing its log" in get("/cluster", at=m)["problems"][0], "the console's data")
+    m.stop()

@@ -446,6 +446,7 @@ const tests = {
     await six[3].send('--generate', '2000')
     await sees('.region', /Region 1, active.*node 1.*node 2.*node 3/)
     await sees('.region', /Region 2, standby.*would lose nothing now.*node 4.*node 5.*node 6/)
+    await sees('.member', /node 4.*Zone\S+Version\d+\.\d+\.\d+Certificate(none|until 2)/)
     await sees('#node', 'node 4, region 2')
     await sees('.commands code', 'sluice cluster switchover --to 2')
     await sees('#health', 'No problems')

@@ -2,6 +2,7 @@
  * certificates.c - the files for TLS: read as the node reads them, and how long they are good.
  */
 #include <openssl/x509.h>
+#include <stdio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -12,6 +13,7 @@
 #define DAYS_MIN   14
 #define DAYS_NOTE  30
 #define RENEW_NODE "sluice cert create-node, on the machine that has the CA's key"
+#define RENEW_CA   "docs/runbook.md has the steps to change the CA"
 
 static void judge_days(struct doctor *d, const char *file, int64_t until_s, const char *remedy)
 {
@@ -45,7 +47,7 @@ static void check_cas(struct doctor *d, const char *file)
             until_s = s;
     }
     certificate_list_free(&list);
-    judge_days(d, file, until_s, "docs/runbook.md has the steps to change the CA");
+    judge_days(d, file, until_s, RENEW_CA);
 }
 
 void doctor_certificates(struct doctor *d)
@@ -79,5 +81,11 @@ void doctor_certificates(struct doctor *d)
         return;
     }
     judge_days(d, t->cert, who.certificate.until_s, RENEW_NODE);
+    if (who.end.ca[0] != '\0') {
+        char name[sizeof who.end.ca + 16];
+
+        snprintf(name, sizeof name, "the CA '%s'", who.end.ca);
+        judge_days(d, name, who.end.until_s, RENEW_CA);
+    }
     check_cas(d, t->ca);
 }

@@ -21,6 +21,7 @@ static const struct kind {
 } kinds[PROBLEM_KINDS] = {
     [PROBLEM_NODE_FAILED] = { CRITICAL, "node_failed", "cluster", "sluice doctor" },
     [PROBLEM_LOGS_DIFFER] = { CRITICAL, "logs_differ", "cluster", "sluice cluster status" },
+    [PROBLEM_NODE_CLONED] = { CRITICAL, "node_cloned", "cluster", "sluice cluster status" },
     [PROBLEM_NO_LEADER] = { CRITICAL, "no_leader", "cluster", "sluice cluster status" },
     [PROBLEM_NO_QUORUM] = { CRITICAL, "no_quorum", "cluster", "sluice cluster status" },
     [PROBLEM_DISK_FULL] = { CRITICAL, "disk_full", "archive", "sluice log prune --help" },
@@ -62,10 +63,12 @@ static const struct kind {
     [PROBLEM_CERTIFICATE_ENDING] = { WARNING, "certificate_ending", "cluster",
                                      "sluice cert --help" },
     [PROBLEM_TLS_FILES] = { WARNING, "tls_files", "cluster", "sluice status" },
+    [PROBLEM_CA_NOT_TRUSTED] = { WARNING, "ca_not_trusted", "cluster", "sluice cluster status" },
+    [PROBLEM_CONFIG_DIFFERS] = { WARNING, "config_differs", "cluster", "sluice cluster status" },
     [PROBLEM_CLOCK] = { WARNING, "clock", "cluster", "sluice doctor" },
     [PROBLEM_CERTIFICATE_DUE] = { INFO, "certificate_due", "cluster", "sluice cert --help" },
     [PROBLEM_CHANGE] = { INFO, "change_under_way", "cluster", "sluice cluster status" },
-    [PROBLEM_VERSIONS] = { INFO, "mixed_versions", "cluster", "sluice cluster status" },
+    [PROBLEM_VERSIONS] = { INFO, "mixed_versions", "cluster", "sluice cluster upgrade" },
     [PROBLEM_UPGRADE] = { INFO, "upgrade_unfinished", "cluster", "sluice cluster upgrade finish" },
     [PROBLEM_ONE_VOTER] = { INFO, "one_voter", "cluster", "sluice cluster add --help" },
     [PROBLEM_EVEN_VOTERS] = { INFO, "even_voters", "cluster", "sluice cluster status" },
@@ -73,10 +76,18 @@ static const struct kind {
     [PROBLEM_NOTE] = { INFO, "note", "overview", "sluice status" },
 };
 
-/* For `sluice cluster status`, these leave the cluster healthy. */
+/* For `sluice cluster status`, these leave the cluster healthy. Configurations differ while they
+ * are changed node by node, and each step of that waits for a healthy cluster. */
 static bool is_note(enum problem_kind kind)
 {
-    return kinds[kind].severity == INFO || kind == PROBLEM_DISK_LOW || kind == PROBLEM_NODE_ARCHIVE;
+    return kinds[kind].severity == INFO || kind == PROBLEM_DISK_LOW ||
+           kind == PROBLEM_NODE_ARCHIVE || kind == PROBLEM_CONFIG_DIFFERS;
+}
+
+bool problem_bars_restart(enum problem_kind kind)
+{
+    return kind == PROBLEM_CHANGE ||
+           (!is_note(kind) && kind != PROBLEM_REFUSING && kind != PROBLEM_CERTIFICATE_ENDING);
 }
 
 enum problem_kind problem_kind_of(const char *code)
@@ -115,11 +126,11 @@ __attribute__((format(printf, 4, 0))) static void say(const struct problem_sink 
     sluice_v1_Problem p = { .severity = k->severity };
 
     vsnprintf(p.text, sizeof p.text, format, args);
+    utf8_make_plain(p.text); /* targets and other nodes write a part of it */
     if (to->list == NULL) {
         json_array_append_new(is_note(kind) ? to->notes : to->problems, json_string(p.text));
         return;
     }
-    utf8_make_plain(p.text); /* targets write a part of it */
     snprintf(p.code, sizeof p.code, "%s", k->code);
     snprintf(p.view, sizeof p.view, "%s", k->view);
     snprintf(p.subject, sizeof p.subject, "%s", subject);

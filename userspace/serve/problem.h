@@ -24,6 +24,7 @@
 enum problem_kind {
     PROBLEM_NODE_FAILED,
     PROBLEM_LOGS_DIFFER,
+    PROBLEM_NODE_CLONED,
     PROBLEM_NO_LEADER,
     PROBLEM_NO_QUORUM,
     PROBLEM_DISK_FULL,
@@ -60,6 +61,8 @@ enum problem_kind {
     PROBLEM_REFUSALS,
     PROBLEM_CERTIFICATE_ENDING,
     PROBLEM_TLS_FILES,
+    PROBLEM_CA_NOT_TRUSTED,
+    PROBLEM_CONFIG_DIFFERS,
     PROBLEM_CLOCK,
     PROBLEM_CERTIFICATE_DUE,
     PROBLEM_CHANGE,
@@ -87,6 +90,9 @@ void problem_of_node(const struct problem_sink *to, enum problem_kind kind, uint
 
 /* PROBLEM_KINDS if there is no such code. */
 enum problem_kind problem_kind_of(const char *code);
+
+/* Is it unsafe to restart a node while the cluster has this problem? */
+bool problem_bars_restart(enum problem_kind kind);
 
 json_t *problems_json(const sluice_v1_ProblemList *list);
 

@@ -101,6 +101,21 @@ static void disks_and_certificates_warn_before_they_end(void **state)
     assert_string_equal(of_node(), "disk_full certificate_ending");
 }
 
+static void earlier_releases_are_not_compared(void **state)
+{
+    sluice_v1_NodeStatus *a = &cluster.members[3].status, *b = &cluster.members[4].status;
+
+    a->has_shared = true;
+    a->shared = (sluice_v1_SharedKeys){ "prod", "s3://ticks" };
+    a->cas = (sluice_v1_Authorities){
+        .trusted_count = 1, .trusted = { 7 }, .chain_count = 1, .chain = { 7 }
+    };
+    assert_string_equal(of_node(), "");
+    b->has_shared = true;
+    b->cas = (sluice_v1_Authorities){ .trusted_count = 1, .trusted = { 9 } };
+    assert_string_equal(of_node(), "ca_not_trusted config_differs config_differs");
+}
+
 static void the_archive_and_the_table_are_late_or_fail(void **state)
 {
     status.archive.is_listed = status.table.is_loaded = true;
@@ -190,6 +205,7 @@ int main(void)
         cmocka_unit_test_setup(a_region_is_behind_or_down, two_healthy_regions),
         cmocka_unit_test_setup(disks_and_certificates_warn_before_they_end, two_healthy_regions),
         cmocka_unit_test_setup(the_archive_and_the_table_are_late_or_fail, two_healthy_regions),
+        cmocka_unit_test_setup(earlier_releases_are_not_compared, two_healthy_regions),
         cmocka_unit_test(rules_and_subscriptions_stall_after_a_minute),
         cmocka_unit_test(a_full_list_keeps_the_worst_as_valid_text),
         cmocka_unit_test(the_timeline_keeps_the_last_hour),

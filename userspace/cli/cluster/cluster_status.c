@@ -23,16 +23,24 @@ int cluster_fetch_status(const struct cluster_options *o, sluice_v1_ClusterStatu
                     sluice_v1_ClusterStatusResponse_fields, ret);
 }
 
-/* Prints what to do on a node that belongs to no cluster. */
-static int show_waiting(const struct cluster_options *o, const sluice_v1_NodeStatus *self)
+/* A node knows no members if it belongs to no cluster, or cannot read them from its log yet. */
+static int show_waiting(const struct cluster_options *o, const sluice_v1_ClusterStatusResponse *s)
 {
+    const sluice_v1_NodeStatus *self = &s->self;
+    char why[CLUSTER_WAITS_BYTES];
+    const bool is_member = cluster_member_waits(why, s);
+    const bool has_reason = is_member || self->note[0] != '\0';
+
+    if (!is_member)
+        snprintf(why, sizeof why, "node %" PRIu32 " is waiting: %s", self->node, self->note);
     if (o->common.json)
-        return cli_print_json(json_pack("{s:I, s:s, s:s, s:b, s:[]}", "node",
+        return cli_print_json(json_pack("{s:I, s:s, s:s, s:b, s:[], s:[s*]}", "node",
                                         (json_int_t)self->node, "role", self->role, "address",
-                                        self->address, "healthy", 0, "members"),
+                                        self->address, "healthy", 0, "members", "problems",
+                                        has_reason ? why : NULL),
                               CLI_NEGATIVE);
-    if (self->note[0] != '\0') {
-        printf("node %" PRIu32 " is waiting: %s\n", self->node, self->note);
+    if (has_reason) {
+        printf("problem: %s\n", why);
         return cli_finish(CLI_NEGATIVE);
     }
     printf("node %" PRIu32 " belongs to no cluster yet. It waits at %s, for one of these:\n"
@@ -126,7 +134,7 @@ int cluster_show_status(const struct cluster_options *o)
     int rc = cluster_fetch_status(o, s);
 
     if (rc == CLI_OK && s->members_count == 0) {
-        rc = show_waiting(o, &s->self);
+        rc = show_waiting(o, s);
     } else if (rc == CLI_OK) {
         cluster_judge(s, now_s, problems, notes);
         if (o->common.json)
@@ -175,7 +183,7 @@ int cluster_show_members(const struct cluster_options *o)
     int rc = cluster_fetch_status(o, s);
 
     if (rc == CLI_OK && s->members_count == 0)
-        rc = show_waiting(o, &s->self);
+        rc = show_waiting(o, s);
     else if (rc == CLI_OK && o->common.json)
         rc = cli_print_json(members_json(&s->self), CLI_OK);
     else if (rc == CLI_OK)

@@ -477,7 +477,9 @@ static int ask_members(struct pipeline *p, const sluice_v1_NodeRequest *request,
     int e = reply != NULL && self != NULL ? cluster_self(p->cluster, self, NULL) : -ENOMEM;
 
     if (e == 0 && self->members_count == 0)
-        e = refuse(error, -ENXIO, "this node is of no cluster");
+        e = strcmp(self->role, "waiting") == 0
+                ? refuse(error, -ENXIO, "this node is of no cluster")
+                : refuse(error, -ENXIO, "this node waits for its log: ask another member");
     for (pb_size_t i = 0; e == 0 && i < self->members_count; i++) {
         uint32_t node = self->members[i].node;
 

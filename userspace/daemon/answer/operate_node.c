@@ -192,7 +192,7 @@ static void add_files(struct pipeline *p, sluice_v1_StatusResponse *r)
         struct tls_identity who;
 
         tls_context_identity(p->tls, &who);
-        r->certificate_until_s = who.certificate.until_s;
+        r->certificate_until_s = who.end.until_s;
     }
     exporter_count(p->exporter, &r->traces_sent, &r->traces_dropped);
 }

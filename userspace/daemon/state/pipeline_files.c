@@ -35,11 +35,12 @@ static void describe(struct pipeline *p, char *ret, size_t bytes)
     time_t s;
 
     tls_context_identity(p->tls, &who);
-    s = (time_t)who.certificate.until_s;
+    s = (time_t)who.end.until_s;
     if (gmtime_r(&s, &tm) != NULL)
         (void)strftime(until, sizeof until, "%Y-%m-%dT%H:%M:%SZ", &tm);
-    snprintf(ret, bytes, "certificate of node %u until %s; %u CA%s trusted", who.certificate.node,
-             until, who.cas, who.cas == 1 ? " is" : "s are");
+    snprintf(ret, bytes, "certificate of node %u until %s%s; %u CA%s trusted", who.certificate.node,
+             until, who.end.ca[0] != '\0' ? ", when a CA of its chain ends" : "", who.cas,
+             who.cas == 1 ? " is" : "s are");
 }
 
 static void warn_of_end(struct pipeline *p)
@@ -47,8 +48,9 @@ static void warn_of_end(struct pipeline *p)
     struct tls_identity who;
 
     tls_context_identity(p->tls, &who);
-    if (who.certificate.until_s - (int64_t)(clock_unix_ns() / NS_PER_S) < CERTIFICATE_WARN_S)
-        report_warn("certificate_expires", "%s expires in less than 14 days", p->config->tls.cert);
+    if (who.end.until_s - (int64_t)(clock_unix_ns() / NS_PER_S) < CERTIFICATE_WARN_S)
+        report_warn("certificate_expires", "%s%s expires in less than 14 days",
+                    who.end.ca[0] != '\0' ? "a CA of " : "", p->config->tls.cert);
 }
 
 int files_open_tls(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])

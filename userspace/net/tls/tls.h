@@ -52,9 +52,22 @@ struct tls_files {
     const char *ca, *cert, *key;
 };
 
+#define TLS_INTERMEDIATES_MAX 4 /* between a certificate and the CA that is trusted */
+
+/* The first of some certificates to end. */
+struct tls_end {
+    int64_t until_s;                 /* Unix time; 0: there is none */
+    char ca[CERTIFICATE_NAME_BYTES]; /* its subject, in ASCII; "": it is no CA */
+};
+
 struct tls_identity {
     struct certificate certificate;
-    unsigned cas; /* that are trusted */
+    struct tls_end end;       /* of that certificate and the CAs of its chain */
+    struct tls_end other_end; /* of the other CAs in the files */
+    /* Hashes of the keys of the trusted CAs, and of the chain's. A peer has to trust one of the
+     * latter. chain_cas is 0 if a CA that is unknown here may do, too. */
+    uint64_t trusted[CERTIFICATE_LIST_MAX], chain[TLS_INTERMEDIATES_MAX + 1];
+    unsigned cas, chain_cas;
 };
 
 struct tls_context;

@@ -116,7 +116,7 @@ struct read {
     const char *const *path; /* by TLS_FILE_* */
     struct certificate_list ca, cert;
     EVP_PKEY *key;
-    struct certificate who;
+    struct tls_identity who;
 };
 
 static int load_list(struct certificate_list *ret, const char *path, char error[TLS_ERROR_BYTES])
@@ -155,7 +155,7 @@ static int load_own(struct read *r, char error[TLS_ERROR_BYTES])
                                         : "%s is the certificate of a CA: a connection needs its "
                                           "own",
                           path);
-    rc = certificate_read(r->cert.at[0], &r->who, &why);
+    rc = certificate_read(r->cert.at[0], &r->who.certificate, &why);
     return rc < 0 ? tls_refuse(error, rc, "%s %s", path, why) : 0;
 }
 
@@ -199,8 +199,59 @@ static int refuse_chain(const struct read *r, const X509_STORE_CTX *c, char erro
     return tls_refuse(error, -EACCES, "%s %s", path, tls_verify_text(code));
 }
 
+/* A trusted CA that was renewed with its name and key takes over when x ends. */
+static void note_end(struct tls_end *first, const struct certificate_list *ca, X509 *x)
+{
+    char subject[512] = "";
+    int64_t until_s = 0, s;
+
+    (void)certificate_time(X509_get0_notAfter(x), &until_s);
+    for (unsigned i = 0; i < ca->n; i++) {
+        if (tls_key_mark(ca->at[i]) == tls_key_mark(x) &&
+            X509_subject_name_cmp(ca->at[i], x) == 0 &&
+            certificate_time(X509_get0_notAfter(ca->at[i]), &s) == 0 && s > until_s)
+            until_s = s;
+    }
+    /* If a CA ends together with what it has signed, renewing that does not help. */
+    if (first->until_s != 0 && first->until_s < until_s)
+        return;
+    first->until_s = until_s;
+    X509_NAME_oneline(X509_get_subject_name(x), subject, sizeof subject);
+    snprintf(first->ca, sizeof first->ca, "%.64s",
+             strstr(subject, "CN=")
+                 ?: subject[0] != '\0' ? subject
+                                       : "?");
+}
+
+static void note_cas(struct read *r, const STACK_OF(X509) * chain)
+{
+    struct tls_identity *who = &r->who;
+    struct certificate_list used = { .n = 0 };
+
+    assert(sk_X509_num(chain) <= TLS_INTERMEDIATES_MAX + 2);
+    who->end.until_s = who->certificate.until_s;
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        X509 *x = used.at[used.n++] = sk_X509_value(chain, i);
+
+        who->chain[i - 1] = tls_key_mark(x);
+        who->chain_cas = X509_self_signed(x, 0) == 1 ? used.n : 0;
+        note_end(&who->end, &r->ca, x);
+    }
+    for (unsigned i = 1; i < r->cert.n; i++) {
+        if (!is_in(&used, r->cert.at[i])) { /* a peer may need it to reach another root */
+            who->chain_cas = 0;
+            note_end(&who->other_end, &r->ca, r->cert.at[i]);
+        }
+    }
+    for (unsigned i = 0; i < r->ca.n; i++) {
+        who->trusted[who->cas++] = tls_key_mark(r->ca.at[i]);
+        if (!is_in(&used, r->ca.at[i]))
+            note_end(&who->other_end, &r->ca, r->ca.at[i]);
+    }
+}
+
 /* Does it lead to one of the CAs, and are all on the way in their time? */
-static int check_chain(SSL_CTX *ctx, const struct read *r, char error[TLS_ERROR_BYTES])
+static int check_chain(SSL_CTX *ctx, struct read *r, char error[TLS_ERROR_BYTES])
 {
     X509_STORE_CTX *c = X509_STORE_CTX_new();
     STACK_OF(X509) *between = sk_X509_new_null();
@@ -215,6 +266,8 @@ static int check_chain(SSL_CTX *ctx, const struct read *r, char error[TLS_ERROR_
         X509_STORE_CTX_set_depth(c, TLS_INTERMEDIATES_MAX);
         if (X509_verify_cert(c) != 1)
             rc = refuse_chain(r, c, error);
+        else
+            note_cas(r, X509_STORE_CTX_get0_chain(c));
     }
     X509_STORE_CTX_free(c);
     sk_X509_free(between);
@@ -282,7 +335,7 @@ static int show(SSL_CTX *c, const struct read *r, char error[TLS_ERROR_BYTES])
     return 0;
 }
 
-static int build(SSL_CTX **ret, const struct read *r, char error[TLS_ERROR_BYTES])
+static int build(SSL_CTX **ret, struct read *r, char error[TLS_ERROR_BYTES])
 {
     SSL_CTX *c;
     int rc;
@@ -318,7 +371,7 @@ int tls_files_read(SSL_CTX **ret, struct tls_identity *ret_who, const char *cons
     if (rc == 0)
         rc = build(ret, &r, error);
     if (rc == 0)
-        *ret_who = (struct tls_identity){ .certificate = r.who, .cas = r.ca.n };
+        *ret_who = r.who;
     certificate_list_free(&r.ca);
     certificate_list_free(&r.cert);
     EVP_PKEY_free(r.key);

@@ -10,8 +10,6 @@
 #include "base/watch.h"
 #include "net/tls/tls.h"
 
-#define TLS_INTERMEDIATES_MAX 4 /* between a certificate and the CA that is trusted */
-
 enum { TLS_FILE_CA, TLS_FILE_CERT, TLS_FILE_KEY, TLS_FILES };
 
 struct tls_context {

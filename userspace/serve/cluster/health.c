@@ -10,13 +10,11 @@
 #include <string.h>
 
 #include "base/output/bytes_text.h"
-#include "base/date.h"
 #include "cluster/cluster.h"
+#include "cluster/wire/peer_frame.h"
 #include "serve/cluster/state.h"
 
-#define CERTIFICATE_DAYS_NOTE 30
-#define CERTIFICATE_DAYS_MIN  14
-#define LAG_ENTRIES_MAX       10000 /* more than what is on its way at any rate: it catches up */
+#define LAG_ENTRIES_MAX 10000 /* more than what is on its way at any rate: it catches up */
 
 const sluice_v1_NodeStatus *cluster_leader(const sluice_v1_ClusterStatusResponse *s)
 {
@@ -37,6 +35,13 @@ const char *cluster_role(const sluice_v1_ClusterMember *m)
     if (!m->has_status)
         return "silent";
     return strcmp(m->status.role, "follower") == 0 && !m->member.voter ? "standby" : m->status.role;
+}
+
+const char *cluster_release(const sluice_v1_NodeStatus *n)
+{
+    if (strcmp(n->version, "0.1.0") != 0)
+        return n->version;
+    return n->peer_version >= PEER_VERSION_AUDIT ? "0.3" : "before 0.4";
 }
 
 const char *cluster_place(char ret[CLUSTER_PLACE_BYTES], const char *address)
@@ -187,24 +192,6 @@ static void judge_zone(const sluice_v1_ClusterStatusResponse *s, pb_size_t at,
                     "nodes %s share the zone '%s', and may all fail together", nodes, zone);
 }
 
-static void judge_certificate(const sluice_v1_NodeStatus *n, int64_t now_s,
-                              const struct problem_sink *to)
-{
-    int64_t left_s = n->certificate_until_s - now_s;
-
-    if (n->certificate_until_s == 0)
-        return;
-    if (left_s <= 0)
-        problem_of_node(to, PROBLEM_CERTIFICATE_EXPIRED, n->node,
-                        "node %" PRIu32 ": its certificate has expired", n->node);
-    else if (left_s < CERTIFICATE_DAYS_NOTE * (int64_t)DAY_S)
-        problem_of_node(to,
-                        left_s < CERTIFICATE_DAYS_MIN * (int64_t)DAY_S ? PROBLEM_CERTIFICATE_ENDING
-                                                                       : PROBLEM_CERTIFICATE_DUE,
-                        n->node, "node %" PRIu32 ": its certificate ends in %" PRId64 " days",
-                        n->node, left_s / DAY_S);
-}
-
 /* The answers may be this old. By default, events that are further ahead are refused after 5 s. */
 #define CLOCK_NS_MAX (3 * (int64_t)1000000000)
 
@@ -299,11 +286,31 @@ static void judge_upgrade(const sluice_v1_ClusterStatusResponse *s, const struct
             s->self.version);
 }
 
+bool cluster_member_waits(char ret[CLUSTER_WAITS_BYTES], const sluice_v1_ClusterStatusResponse *s)
+{
+    const sluice_v1_NodeStatus *n = &s->self;
+
+    if (s->members_count > 0 || strcmp(n->role, "waiting") == 0)
+        return false;
+    snprintf(ret, CLUSTER_WAITS_BYTES,
+             "node %" PRIu32 " %s, and waits for the other members: start those that are down%s%s",
+             n->node,
+             strcmp(n->role, "repairing") == 0 ? "is repairing its log"
+                                               : "does not have the log yet",
+             n->note[0] != '\0' ? "; " : "", n->note);
+    return true;
+}
+
 void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now_s,
                            const struct problem_sink *to)
 {
     const sluice_v1_NodeStatus *first = NULL;
+    char why[CLUSTER_WAITS_BYTES];
 
+    if (cluster_member_waits(why, s)) {
+        problem_of_node(to, PROBLEM_NODE_NOT_READY, s->self.node, "%s", why);
+        return;
+    }
     judge_members(s, to);
     if (s->refuses[0] != '\0')
         problem_say(to, PROBLEM_REFUSING, "", "%s", s->refuses);
@@ -311,6 +318,7 @@ void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now
         const sluice_v1_ClusterMember *m = &s->members[i];
         char room[BYTES_TEXT_BYTES], log[BYTES_TEXT_BYTES];
 
+        cluster_judge_clone(s, m->member.node, to);
         if (!m->has_status) {
             problem_of_node(to, PROBLEM_NODE_DOWN, m->member.node, "node %" PRIu32 " is silent: %s",
                             m->member.node, m->sentence);
@@ -325,7 +333,7 @@ void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now
                             m->member.node, bytes_text(room, m->status.disk_free_bytes),
                             bytes_text(log, m->status.log_bytes));
         judge_log(&m->status, to);
-        judge_certificate(&m->status, now_s, to);
+        cluster_judge_setup(s, &m->status, now_s, to);
         if (m->status.tls_refused)
             problem_of_node(to, PROBLEM_TLS_FILES, m->member.node,
                             "node %" PRIu32

@@ -3,6 +3,7 @@
  * and regions are behind, and all of it as JSON. The command, `top` and HTTP say the same.
  *
  * health.c       problems and notes
+ * setup.c        those of the nodes' certificates and configurations, and clones
  * regions.c      the two regions, and what a failover would lose
  * status_json.c  the JSON of `sluice cluster status`
  *
@@ -38,12 +39,24 @@ const sluice_v1_NodeStatus *cluster_leader(const sluice_v1_ClusterStatusResponse
 /* "leader", "follower", "standby", "silent" ... */
 const char *cluster_role(const sluice_v1_ClusterMember *m);
 
+/* The version of a node, or its release if that is one of those that all call themselves 0.1.0. */
+const char *cluster_release(const sluice_v1_NodeStatus *n);
+
 /* HOST:PORT of a member's address. */
 #define CLUSTER_PLACE_BYTES 272u
 const char *cluster_place(char ret[CLUSTER_PLACE_BYTES], const char *address);
 
+/* Is the asked node a member that lacks the log, which names the others? Then ret says so. */
+#define CLUSTER_WAITS_BYTES 640u
+bool cluster_member_waits(char ret[CLUSTER_WAITS_BYTES], const sluice_v1_ClusterStatusResponse *s);
+
 void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now_s,
                            const struct problem_sink *to);
+/* Parts of that, for one member. */
+void cluster_judge_setup(const sluice_v1_ClusterStatusResponse *s, const sluice_v1_NodeStatus *n,
+                         int64_t now_s, const struct problem_sink *to);
+void cluster_judge_clone(const sluice_v1_ClusterStatusResponse *s, uint32_t node,
+                         const struct problem_sink *to);
 /* Adds a sentence for each of these to JSON arrays: one for problems that make the cluster
  * unhealthy, and one for notes. */
 void cluster_judge(const sluice_v1_ClusterStatusResponse *s, int64_t now_s, json_t *problems,

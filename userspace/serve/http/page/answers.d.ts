@@ -16,9 +16,10 @@ interface Problem { severity: string, text: string, view: string, subject?: stri
 interface Member {
   node: number, region: number, role: string, address: string, voter: boolean, silent?: string
   lastIndex: number, lagEntries?: number, lagSeconds: number, diskFreeBytes: number
+  release: string, zone: string, certificateUntil: number, certificateEndsWith: string
 }
 interface Region { region: number, active: boolean, members: number, answer: number, lossEntries?: number, lossSeconds: number }
-interface Cluster { leader: number, members: Member[], regions: Region[] }
+interface Cluster { role: string, problems: string[], leader: number, members: Member[], regions: Region[] }
 interface Rule {
   name: string, enabled: boolean, state: string, target: string, delivered: number, failedAttempts: number, failed: number
   deadLetters: number, redriven: number, lagSeconds?: number, error?: string, errorTime?: string, resumesTime?: string

@@ -1,6 +1,6 @@
 // cluster.js - the nodes of each region, and the commands that suit the cluster's state.
 import { bad, badge, commands, facts, make, note, show } from '../elements.js'
-import { bytes, count, number, seconds } from '../format.js'
+import { bytes, count, iso, number, seconds, sentence } from '../format.js'
 
 /** @param {Member} m */
 const isSilent = m => m.silent !== undefined
@@ -9,12 +9,20 @@ const isDown = r => r.answer <= r.members / 2
 /** @param {number} n */
 const entries = n => count(n, 'entry', 'entries')
 
+/** It is a problem in its last 14 days. @param {Member} m */
+function certificate(m) {
+  if (m.certificateUntil === 0) return 'none'
+  const text = `until ${iso(m.certificateUntil).slice(0, 10)}` + (m.certificateEndsWith && `, as its CA ${m.certificateEndsWith}`)
+  return m.certificateUntil - Date.now() / 1000 < 14 * 86400 ? bad(text) : text
+}
+
 /** @param {Member} m */
 function member(m) {
   const lag = m.lagEntries === undefined ? 'not known' : m.lagEntries > 0 ? `${entries(m.lagEntries)}, ${seconds(m.lagSeconds)}` : 'none'
   return make('div', { class: isSilent(m) ? 'member silent' : 'member' }, make('h3', {}, `node ${m.node} `, badge(m.role)),
     facts(isSilent(m) ? [['Address', m.address], ['Problem', m.silent]]
-      : [['Address', m.address], ['Last index', number(m.lastIndex)], ['Lag', lag], ['Disk', bytes(m.diskFreeBytes) + ' free']]))
+      : [['Address', m.address], ['Zone', m.zone], ['Version', m.release], ['Certificate', certificate(m)],
+        ['Last index', number(m.lastIndex)], ['Lag', lag], ['Disk', bytes(m.diskFreeBytes) + ' free']]))
 }
 
 /** A silent member does not say its region, but only those of the active one vote. 0: it is not known. @param {Cluster} c @param {Member} m */
@@ -48,7 +56,7 @@ function advice(c) {
   const next = Math.max(0, ...c.members.map(m => m.node)) + 1
   /** @type {[string, string][]} */
   const list = []
-  if (c.members.length === 0) list.push(['Make a cluster of three waiting nodes', 'sluice cluster init 1=HOST:7401 2=HOST:7401 3=HOST:7401'])
+  if (c.role === 'waiting') list.push(['Make a cluster of three waiting nodes', 'sluice cluster init 1=HOST:7401 2=HOST:7401 3=HOST:7401'])
   if (standby && active && !isDown(standby)) {
     const to = standby.region
     if (!isDown(active)) list.push([`Make region ${to} the active one, without a loss`, `sluice cluster switchover --to ${to}`])
@@ -78,6 +86,6 @@ export function cluster(view) {
     /** @type {Cluster} */
     const c = await view.json('/cluster')
     show(help, note('This page changes nothing. Run these on the node\'s machine.'), commands(advice(c)))
-    return regions(c)
+    return c.members.length === 0 && c.role !== 'waiting' ? c.problems.map(text => note(bad(sentence(text)))) : regions(c)
   }, 3000, 0)
 }
