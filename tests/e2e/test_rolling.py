@@ -63,6 +63,32 @@ def load(cluster, durabilities, events_a_turn):
     print("%d events have receipts" % sum(receipts(recorders)))
 
 
+def guided(cluster, recorders, binaries, *way):
+    """Gives the nodes these binaries when and as `sluice cluster upgrade` says, and yields each one afterwards."""
+    def plan_when_safe():
+        done = cluster[2].cli("cluster", "upgrade", "--json", *way, code=None)
+        expect(done.returncode in (0, 1), done)
+        return done.returncode == 0 and json.loads(done.stdout)
+
+    while (plan := wait_until(plan_when_safe, "it is safe to go on"))["step"] == "node":
+        expect_equal({m["node"]: m["release"] == "0.3" for m in plan["members"]},
+                     {m.number: m.binaries != BIN for m in cluster}, "the releases")
+        roles = [m["role"] for m in plan["members"] if not m["done"]]
+        expect_equal(plan["next"]["role"], min(roles, key=["standby", "follower", "leader"].index), "the next node")
+        member = cluster[plan["next"]["node"]]
+        member.stop()
+        meanwhile = cluster.running()[0].json("cluster", "upgrade", *way, code=1)
+        expect(meanwhile["next"] is None and "node %d is silent" % member.number in str(meanwhile["waits"]), meanwhile)
+        more_receipts([r for r in recorders if r.port() != member.port], 10)
+        if way:  # as docs/upgrade.md says
+            subprocess.run(["rm", "-rf", "log/latest", "log/books"], cwd=member.data, check=True)
+        member.binaries = binaries
+        member.start()
+        more_receipts(recorders, 10)
+        yield member
+    expect_equal((plan["step"], {m.binaries for m in cluster}), ("done" if way else "finish", {binaries}), "the end")
+
+
 def upgrade(cluster, recorders, member):
     member.stop()
     more_receipts([r for r in recorders if r.port() != member.port], 10)
@@ -426,17 +452,21 @@ def test_d02f2c5():
 
 
 def test_c889112c():
-    """two regions go from c889112c to this build while a leader is killed, and go on signing and keeping their trail"""
+    """two regions go from c889112c to this build, back, and up again while a leader is killed, and keep their trail"""
     cluster = Cluster("third", 6, second_region=4, audit__sign_interval_s=1)
     begin(cluster, "c889112c")
     with load(cluster, {1: 0, 3: wire.REGION, 5: 0}, events_a_turn=30) as recorders:
-        for member in reversed(list(cluster)):
-            upgrade(cluster, recorders, member)
+        expect_equal(len(list(guided(cluster, recorders, BIN))), 6, "restarts")
+        expect_equal(len(list(guided(cluster, recorders, earlier("c889112c"), "--back"))), 6, "restarts")
+        for step, member in enumerate(guided(cluster, recorders, BIN)):
+            cluster.healthy()
             expect_equal(with_recent_parts(member, member.number), {0}, "bars and longer values")
             member.cli("config", "set", "no.such%d" % member.number, "1", code=4)
-            if member.number == 3:  # the voters are of both releases
+            if step == 3:  # the voters are of both releases
                 kill_the_leader(cluster, recorders)
         cluster[5].cli("cluster", "upgrade", "finish")
+    wait_until(lambda: cluster[4].json("cluster", "upgrade", code=None)["step"] == "done", "nothing is left to do")
+    cluster[4].cli("cluster", "upgrade", "--back", code=4)
     for m in cluster:
         check_receipts(m, recorders)
         wait_until(lambda m=m: m.cli("audit", "list").stdout.count(b"no.such") == 6, "the trail is whole")
@@ -444,6 +474,16 @@ def test_c889112c():
     cluster.stop()
     for m in cluster:
         m.verify()
+
+
+def test_an_early_node_is_asked_for_the_next_step():
+    """a node of d02f2c5 passes on only a part of each status, which still shows who is done"""
+    cluster = Cluster("asked", tls=False)
+    begin(cluster, "d02f2c5")
+    upgrade(cluster, [], cluster[3])
+    wait_until(lambda: [m["done"] for m in cluster[1].json("cluster", "upgrade", code=None)["members"]]
+               == [False, False, True], "node 3 is done")
+    cluster.stop()
 
 
 def test_gaps_are_off():

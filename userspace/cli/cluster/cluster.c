@@ -30,7 +30,7 @@ static const struct cluster_command {
     { { "manifest", "", 1, 1, "one file" }, cluster_manifest },
     { { "pause", "", 0, 0, "no argument" }, cluster_pause },
     { { "resume", "", 0, 0, "no argument" }, cluster_resume },
-    { { "upgrade", "", 1, 1, "the word finish" }, cluster_upgrade },
+    { { "upgrade", "back", 0, 1, "no argument, or the word finish" }, cluster_guide_upgrade },
 };
 
 static const char about[] =
@@ -62,6 +62,8 @@ static const char about[] =
     "sluice cluster reconcile         offers the removed events to the log again\n"
     "sluice cluster manifest FILE     shows a statement of --manifest, and checks it with --ca\n"
     "sluice cluster pause, resume     makes all nodes refuse events, to be sent again later\n"
+    "sluice cluster upgrade [--back]  shows each node's release, and which node to do next; exits\n"
+    "                                 with 0 if it is safe to go on, and with 1 if you must wait\n"
     "sluice cluster upgrade finish    lets the cluster write the formats of this release, which\n"
     "                                 all nodes must run; after that no node can go back\n"
     "\n"
@@ -88,6 +90,7 @@ static const char examples[] =
     "  sluice cluster status --json | jq '.members[] | {node, role, lagEntries}'\n"
     "  sluice cluster replace 3 4=node4:7401 --yes\n"
     "  sluice cluster transfer\n"
+    "  sluice cluster upgrade --json | jq '{step, next}'\n"
     "  sluice cluster switchover --to 2\n"
     "  sluice cluster failover --to 2 --dry-run\n" CLI_EXIT_HELP;
 
@@ -117,6 +120,7 @@ static const struct flag flags[] = {
       "silent voters may have committed events that no other node has;\n"
       "with remove and replace: also if the old node has set events aside that\n"
       "were not offered again (`reconcile`)" },
+    { "back", NULL, FLAG_BOOL(back), "with upgrade: show the way back to the earlier release" },
     { "yes", NULL, FLAG_BOOL(yes), "with remove, replace and failover: do not ask" },
     { .name = NULL },
 };

@@ -4,7 +4,8 @@
  * cluster.c         the options, and the choice of the command
  * cluster_status.c  the output of `status` and `members`
  * cluster_region.c  the regions in `status`, and `switchover`
- * cluster_change.c  `init`, `add`, `remove`, `replace`, `transfer`, `upgrade`
+ * cluster_change.c  `init`, `add`, `remove`, `replace`, `transfer`, `upgrade finish`
+ * cluster_upgrade.c `upgrade`: the next step
  * cluster_recovery.c  `failover`, `rejoin`, `orphans`, `reconcile`, `pause`, `resume`
  * cluster_manifest.c  `manifest`: the losses of a failover, signed
  */
@@ -16,7 +17,7 @@
 
 struct cluster_options {
     struct cli_options common;
-    bool standby, yes, dead, dry_run, force;
+    bool standby, yes, dead, dry_run, force, back;
     uint32_t to;          /* a region, 0: not given */
     const char *manifest; /* a file to create; NULL: none */
     const char *from;     /* a data directory with a copied log; NULL: none */
@@ -37,6 +38,7 @@ int cluster_reconcile(const struct cluster_options *o);
 int cluster_manifest(const struct cluster_options *o);
 int cluster_pause(const struct cluster_options *o);
 int cluster_resume(const struct cluster_options *o);
+int cluster_guide_upgrade(const struct cluster_options *o);
 int cluster_upgrade(const struct cluster_options *o);
 
 /* Read arguments: a node's number; NODE=HOST:PORT. Return CLI_OK, or an exit code after an error

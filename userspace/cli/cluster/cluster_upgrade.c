@@ -1,0 +1,201 @@
+/*
+ * cluster_upgrade.c - `sluice cluster upgrade`: finds the next step of a rolling upgrade, or of
+ * the way back. It needs only the status, so a node of any release can be asked.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/json/json_make.h"
+#include "cli/cluster/cluster.h"
+#include "cli/print/columns.h"
+#include "client/sluice.h"
+#include "cluster/wire/peer_frame.h"
+
+#define LOOKS_MAX 20
+#define LOOK_NS   100000000
+
+struct plan {
+    sluice_v1_ClusterStatusResponse s;
+    sluice_v1_NodeStatus newest; /* has the newest release among the members and this program */
+    bool back;
+    json_t *waits; /* sentences: why no node should stop now */
+    const char *step;
+    const sluice_v1_ClusterMember *next; /* NULL unless the step is "node" */
+    char text[512];
+};
+
+/* A node before 0.3 leaves peer_version out of every status that it passes on. */
+static bool is_older(const sluice_v1_NodeStatus *a, const sluice_v1_NodeStatus *b)
+{
+    const int order = strverscmp(a->version, b->version);
+
+    return order != 0 ? order < 0 : a->peer_version != 0 && a->peer_version < b->peer_version;
+}
+
+static bool is_done(const struct plan *p, const sluice_v1_ClusterMember *m)
+{
+    return m->has_status && is_older(&m->status, &p->newest) == p->back;
+}
+
+/* The lowest comes first. Nodes of 0.3 would write their formats once the older ones are gone. */
+static int rank_of(const struct plan *p, const sluice_v1_ClusterMember *m)
+{
+    return 4 * (m->status.peer_version != PEER_VERSION_AUDIT) +
+           2 * (&m->status == cluster_leader(&p->s)) + m->member.voter;
+}
+
+static void find_waits(struct plan *p)
+{
+    sluice_v1_ProblemList *list = cli_alloc(sizeof *list);
+
+    cluster_find_problems(&p->s, time(NULL), &(struct problem_sink){ .list = list });
+    for (pb_size_t i = 0; i < list->problems_count; i++) {
+        if (problem_bars_restart(problem_kind_of(list->problems[i].code)))
+            json_array_append_new(p->waits, json_string(list->problems[i].text));
+    }
+    free(list);
+}
+
+/* Under load, followers always lack the newest entries. So they get a moment to reach the index
+ * that was committed at the first look. */
+static int look(const struct cluster_options *o, struct plan *p)
+{
+    uint64_t wanted = 0;
+
+    for (int looks = 1;; looks++) {
+        const int rc = cluster_fetch_status(o, &p->s);
+        const sluice_v1_NodeStatus *leader = cluster_leader(&p->s);
+
+        if (rc != CLI_OK)
+            return rc;
+        find_waits(p);
+        if (leader == NULL || json_array_size(p->waits) > 0)
+            return CLI_OK;
+        wanted = looks == 1 ? leader->commit_index : wanted;
+        for (pb_size_t i = 0; i < p->s.members_count; i++) {
+            const sluice_v1_NodeStatus *n = &p->s.members[i].status;
+
+            if (n->applied_index < wanted || n->leader != leader->node)
+                json_array_append_new(
+                    p->waits, json_sprintf("node %" PRIu32 " has not caught up with the leader yet",
+                                           n->node));
+        }
+        if (json_array_size(p->waits) == 0 || looks == LOOKS_MAX)
+            return CLI_OK;
+        json_array_clear(p->waits);
+        nanosleep(&(struct timespec){ .tv_nsec = LOOK_NS }, NULL);
+    }
+}
+
+#define STEP(p, name, ...) ((p)->step = (name), snprintf((p)->text, sizeof(p)->text, __VA_ARGS__))
+
+/* Returns the exit code. */
+static int decide(struct plan *p)
+{
+    const sluice_v1_ClusterMember *const end = p->s.members + p->s.members_count;
+    const char *release = p->newest.version;
+    bool finished = false, mixed = false;
+
+    p->newest =
+        (sluice_v1_NodeStatus){ .version = SLUICE_VERSION, .peer_version = PEER_VERSION_MAX };
+    for (const sluice_v1_ClusterMember *m = p->s.members; m < end; m++) {
+        if (is_older(&p->newest, &m->status))
+            p->newest = m->status;
+    }
+    for (const sluice_v1_ClusterMember *m = p->s.members; m < end; m++) {
+        finished |= m->status.writes_version >= p->newest.peer_version;
+        mixed |= m->has_status && is_older(&m->status, &p->newest);
+        if (!is_done(p, m) && (p->next == NULL || rank_of(p, m) < rank_of(p, p->next)))
+            p->next = m;
+    }
+    if (p->back && finished && !mixed)
+        return cli_error(
+            CLI_REFUSED,
+            "the cluster writes the formats of %s: no node can go back to a release without them",
+            release);
+    if (json_array_size(p->waits) > 0) {
+        p->next = NULL;
+        STEP(p, "wait", "it is not safe to stop a node now");
+        return CLI_NEGATIVE;
+    }
+    if (p->next != NULL)
+        STEP(p, "node", "it is safe to go on: install %s on node %" PRIu32 ", and restart it%s",
+             p->back ? "the earlier release" : release, p->next->member.node,
+             p->s.members_count == 1 ? "; no other node takes events meanwhile" : "");
+    else if (p->back || finished)
+        STEP(p, "done", "%s %s, and nothing is left to do",
+             p->back ? "no node runs" : "all nodes run", release);
+    else
+        STEP(p, "finish",
+             "all nodes run %s: once you need no way back, run sluice cluster upgrade finish",
+             release);
+    return CLI_OK;
+}
+
+static json_t *member_json(const struct plan *p, const sluice_v1_ClusterMember *m)
+{
+    char place[CLUSTER_PLACE_BYTES];
+
+    return JSON_MAKE(FIELDS(&m->member, node), MEMBER("role", cluster_role(m)),
+                     MEMBER("address", cluster_place(place, m->member.address)),
+                     MEMBER("release", cluster_release(&m->status)), MEMBER("done", is_done(p, m)));
+}
+
+static json_t *plan_json(const struct plan *p)
+{
+    json_t *members = JSON_LIST(m, p->s.members, member_json(p, m));
+
+    return JSON_MAKE(FIELDS(p, step, text), MEMBER("release", p->newest.version),
+                     MEMBER("next", p->next != NULL ? member_json(p, p->next) : json_null()),
+                     MEMBER("waits", json_incref(p->waits)), MEMBER("members", members));
+}
+
+static int print_plan(const struct plan *p, int rc)
+{
+    struct columns *t = columns_open("rllll", false, "node|role|address|release|state");
+    char place[CLUSTER_PLACE_BYTES];
+
+    for (pb_size_t i = 0; i < p->s.members_count; i++) {
+        const sluice_v1_ClusterMember *m = &p->s.members[i];
+
+        columns_text(t, "%" PRIu32, m->member.node);
+        columns_text(t, "%s", cluster_role(m));
+        columns_text(t, "%s", cluster_place(place, m->member.address));
+        columns_text(t, "%s", cluster_release(&m->status));
+        columns_text(t, "%s",
+                     !m->has_status  ? "?"
+                     : m == p->next  ? "next"
+                     : is_done(p, m) ? "done"
+                                     : "to do");
+    }
+    columns_close(t);
+    for (size_t i = 0; i < json_array_size(p->waits); i++)
+        printf("wait: %s\n", json_string_value(json_array_get(p->waits, i)));
+    puts(p->text);
+    return cli_finish(rc);
+}
+
+int cluster_guide_upgrade(const struct cluster_options *o)
+{
+    struct plan *p;
+    int rc;
+
+    if (o->common.words.args > 0)
+        return o->back ? cli_usage("upgrade --back takes no argument") : cluster_upgrade(o);
+    p = cli_alloc(sizeof *p);
+    p->back = o->back;
+    p->waits = json_array();
+    rc = look(o, p);
+    if (rc == CLI_OK && p->s.members_count == 0 && strcmp(p->s.self.role, "waiting") == 0)
+        rc = cli_error(CLI_REFUSED, "this node belongs to no cluster yet: ask a member");
+    if (rc == CLI_OK)
+        rc = decide(p);
+    if (p->step != NULL)
+        rc = o->common.json ? cli_print_json(plan_json(p), rc) : print_plan(p, rc);
+    json_decref(p->waits);
+    free(p);
+    return rc;
+}
