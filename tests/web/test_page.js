@@ -411,6 +411,8 @@ const tests = {
       return { archive: { url, delay_s_max: 1 }, table: { url, delay_s_max: 1 } }
     })
     await node.send('--generate', '1234')
+    await page.goto(node.url + '/#/cluster')
+    await sees('.commands code', 'sluice send --generate')
     await page.goto(node.url + '/#/archive')
     await sees('.tile', /^In segments[\d.]+ [MG]iB$/)
     await sees('[aria-label=Bucket]', /Packs[1-9]/)
@@ -434,7 +436,7 @@ const tests = {
   },
   async 'a node without a cluster says so'() {
     six = []
-    for (const n of [1, 2, 3, 4, 5, 6]) six.push(await Node.make('six-' + n, undefined, n))
+    for (const n of [1, 2, 3, 4, 5, 6]) six.push(await Node.make('six-' + n, () => ({ environment: 'trading' }), n))
     await page.goto(six[3].url + '/#/cluster')
     await problem('cluster')
     await sees('.commands code', 'sluice cluster init')
@@ -457,6 +459,7 @@ const tests = {
     await sees('.region', /Region 1, active3 of its 3 nodes do not answer.*node 1 silent.*node 2 silent.*node 3 silent/)
     await page.locator('#health a.critical[href="#/cluster"]').waitFor()
     await sees('.commands code', /^sluice cluster failover --to 2$/)
+    assert.doesNotMatch((await texts('.commands code')).join(), /--generate/)
     await fits('region-down')
     const words = (await texts('.commands code')).find(text => text.endsWith('--to 2')).split(' ').slice(1)
     await until('the failover is done', async () => (await six[3].attempt(...words, '--yes')).code === 0)

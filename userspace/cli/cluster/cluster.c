@@ -138,8 +138,10 @@ int cluster_main(int argc, char **argv)
     struct cluster_options o = { 0 };
     const struct cluster_command *c;
     char socket[PATH_MAX];
-    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+    int rc;
 
+    SUBCOMMAND_DECLARE("", commands);
+    rc = cli_parse(&command, argc, argv, &o, &o.common);
     if (rc >= 0)
         return rc;
     c = SUBCOMMAND_TAKE(&o.common.words, "", commands);

@@ -1,6 +1,7 @@
 // cluster.js - the nodes of each region, and the commands that suit the cluster's state.
 import { bad, badge, commands, facts, make, note, show } from '../elements.js'
 import { bytes, count, iso, number, seconds, sentence } from '../format.js'
+import { past } from '../metrics.js'
 
 /** @param {Member} m */
 const isSilent = m => m.silent !== undefined
@@ -50,6 +51,12 @@ const regions = c => [...new Set(c.members.map(m => regionOf(c, m)))].toSorted()
     state && note(regionNote(state)), make('div', { class: 'members' }, ...c.members.filter(m => regionOf(c, m) === region).map(member)))
 })
 
+/** A stored event stays, so made-up ones are only for a node without TLS, tokens or a name that may mean production. */
+function isForTrying() {
+  const info = past[past.length - 1]?.of('node_info')[0]?.labels
+  return info && /^(dev|test|demo)?$/.test(info.environment ?? '') && location.protocol === 'http:' && !sessionStorage.getItem('token')
+}
+
 /** Those for the cluster's state come first. @param {Cluster} c @returns {[string, string][]} */
 function advice(c) {
   const standby = c.regions.find(r => !r.active), active = c.regions.find(r => r.active)
@@ -70,8 +77,8 @@ function advice(c) {
     if (c.members.length > 1) list.push(['Let another node lead', 'sluice cluster transfer'])
     else list.push(['Make three nodes of this one', `sluice cluster add ${next}=HOST:7401 ${next + 1}=HOST:7401`])
   }
+  if (isForTrying()) list.push(['Send a thousand made-up events', 'sluice send --generate 1000'])
   return [...list,
-    ['Send a thousand made-up events', 'sluice send --generate 1000'],
     ['Change a setting on all nodes', 'sluice config set KEY VALUE'],
     ['Copy the log of this running node', 'sluice backup /mnt/backup'],
     ['See what removing old events would free', "sluice log prune --before '90 days ago' --dry-run"],
@@ -85,7 +92,7 @@ export function cluster(view) {
   view.watch(body, async () => {
     /** @type {Cluster} */
     const c = await view.json('/cluster')
-    show(help, note('This page changes nothing. Run these on the node\'s machine.'), commands(advice(c)))
+    show(help, note('This page changes nothing. Run these on the node\'s machine, as root if it is installed. With $SLUICE_PROFILE, all but backup and doctor work anywhere.'), commands(advice(c)))
     return c.members.length === 0 && c.role !== 'waiting' ? c.problems.map(text => note(bad(sentence(text)))) : regions(c)
   }, 3000, 0)
 }
