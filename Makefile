@@ -135,6 +135,8 @@ FORMATS := $(sort $(wildcard userspace/import/formats/*.yaml))
 $(OUT)/userspace/import/mapping/mapping_set.o: $(FORMATS) userspace/import/formats
 $(OUT)/userspace/import/mapping/mapping_set.o: private CPPFLAGS += \
     -DFORMATS='$(foreach name,$(basename $(notdir $(FORMATS))),READY($(name)))'
+$(OUT)/userspace/cli/deploy/deploy_template.o: $(wildcard userspace/cli/deploy/templates/*) \
+  deploy/prometheus/sluice.rules.yml deploy/container/seccomp.json
 $(OUT)/userspace/serve/http/page.o: $(wildcard $(addprefix userspace/serve/http/page/,*.* */*))
 
 $(CORE): $(LIB_OBJ)
@@ -375,8 +377,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json
 	install -D -m644 -t $(DOC)/docs $(wildcard docs/*.md docs/*.png)
 	install -D -m644 -t $(DOC)/docs/design $(wildcard docs/design/*.md)
-	install -D -m644 -t $(DOC) deploy/config/multicast.yaml
-	install -D -m644 -t $(DOC)/two-regions deploy/config/two-regions/*.yaml
+	install -D -m644 -t $(DOC) deploy/config/multicast.yaml deploy/config/prod.yaml
 	install -D -m644 -t $(DOC)/prometheus deploy/prometheus/prometheus.yml deploy/prometheus/sluice.rules.yml
 	install -D -m644 -t $(DOC)/rules deploy/rules/*.yaml
 	install -D -m644 -t $(DOC)/examples/aws $(wildcard $(addprefix deploy/examples/aws/*.,json jsonl yaml))

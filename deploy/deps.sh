@@ -30,6 +30,7 @@ packages=(
   prometheus # the tests of metrics, alert rules and the dashboard
   groff-base zsh # the tests of man pages and completion
   nats-server python3-aiosmtpd # the tests of rules
+  ansible-core python3-yaml # the tests of sluice deploy
   nodejs # the tests of sluice-runner
   python3-boto3 awscli # the tests of signatures and PutEvents
 )

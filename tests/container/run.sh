@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh - the image, and the files for compose and Kubernetes, as docs/install.md#containers has them.
+# run.sh - the image, and the files for compose and Kubernetes, as docs/install.md and docs/deploy.md have them.
 #
 # The image is built on a Debian 12 that debootstrap fetches, since no registry may be in reach. The containers run in a
 # network namespace of this test, and all that podman stores is below build/container. The first run takes minutes.
@@ -86,35 +86,25 @@ expect "$(json "$work/out" events)" 1000 "events after a restart"
 exits 0 compose down -v -t 60
 done_with "one node: no root, no capability, nothing to write but its data, and io_uring"
 
-# --- three nodes -----------------------------------------------------------------------------------
-
-files=(-f three.yaml) first=node1.example.org
-exits 0 compose up -d
-until_true "three nodes are a cluster" inside sluice cluster init 1=node1.example.org:7401 2=node2.example.org:7401 3=node3.example.org:7401
-exits 0 inside sluice send --generate 1000 --address node2.example.org:7400 --quiet --json-summary
-expect "$(json "$work/out" accepted)" 1000 "events with a receipt"
-exits 0 compose down -v -t 60
-done_with "three nodes, with mutual TLS"
-
 # --- six nodes -------------------------------------------------------------------------------------
 
-files=(-f three.yaml -f six.yaml) first=node1.example.org
+sed '/^bucket:/,/^files:/d' "$top/deploy/config/prod.yaml" >"$work/prod.yaml"
+exits 0 sluice deploy "$work/prod.yaml" --out "$work/container"
+cd "$work/container"
+files=(-f compose.yaml) first=node1
 exits 0 compose up -d
-until_true "the first node waits" inside sluice status
-members=()
-for n in 1 2 3 4 5 6; do members+=("$n=node$n.example.org:7401"); done
-until_true "six nodes are a cluster" inside sluice cluster init "${members[@]}"
-until_true "all have the log" inside sluice cluster status
-exits 0 inside sluice send --generate 1000 --address node5.example.org:7400 --durability region --quiet --json-summary
-expect "$(json "$work/out" accepted)" 1000 "events that are durable in both regions"
+until_true "six nodes are a cluster" inside sluice cluster status
+exits 0 compose run --rm -T operator send --generate 1000 --durability region
+exits 0 inside sluice query --count --barrier --json
+expect "$(json "$work/out" counts 0 events)" 1000 "events that are durable in both regions"
 exits 0 compose down -v -t 60
 done_with "six nodes in two regions, with mutual TLS"
 
 # --- Kubernetes ------------------------------------------------------------------------------------
 
 cd "$store/types"
-exits 0 node "$top/tests/container/check_kubernetes.js" "$top/deploy/container/kubernetes.yaml"
-sed 's/readOnlyRootFilesystem/readonlyRootFilesystem/' "$top/deploy/container/kubernetes.yaml" >"$work/bad.yaml"
+exits 0 node "$top/tests/container/check_kubernetes.js" "$work/container/kubernetes/amsterdam.yaml"
+sed 's/readOnlyRootFilesystem/readonlyRootFilesystem/' "$work/container/kubernetes/amsterdam.yaml" >"$work/bad.yaml"
 exits 1 node "$top/tests/container/check_kubernetes.js" "$work/bad.yaml"
 says readonlyRootFilesystem
-done_with "kubernetes.yaml has only keys and values that Kubernetes knows"
+done_with "the manifest has only keys and values that Kubernetes knows"

@@ -2,7 +2,7 @@
  * fuzz_config.c - any bytes as a config file: refused with a place and a sentence, or taken; what
  * is taken keeps every relation and can be printed, and its JSON is valid. Then the same bytes,
  * line by line, as replicated settings, which can be listed and whose shadow can be promoted, and
- * as rules and zones of a calendar.
+ * as rules and zones of a calendar, and as the file of `sluice deploy`.
  */
 #include <assert.h>
 #include <errno.h>
@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/calendar/calendar.h"
+#include "cli/deploy/deploy.h"
 #include "config/config.h"
 #include "config/settings/settings.h"
 #include "tests/lib/settings_rig.h"
@@ -91,6 +92,25 @@ static void try_calendar_texts(const char *text)
     assert(c.rules <= 1);
 }
 
+/* Whatever names the file has, the files that are made of them are YAML. */
+static void try_deploy(const char *text, size_t bytes)
+{
+    const char *const templates[] = { deploy_compose, deploy_inventory, deploy_prometheus };
+    char error[YAML_ERROR_BYTES] = "";
+    json_auto_t *values = deploy_file_read("f", text, bytes, error);
+
+    assert(values != NULL || error[0] != '\0');
+    for (size_t i = 0; values != NULL && i < sizeof templates / sizeof *templates; i++) {
+        json_auto_t *made = deploy_fill(templates[i], NULL, values);
+        struct yaml_doc doc;
+        const int e =
+            yaml_parse_lines(&doc, "", json_string_value(made), json_string_length(made), error);
+
+        assert(e == 0);
+        yaml_fini(&doc);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
     char error[CONFIG_ERROR_BYTES];
@@ -106,6 +126,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     config_fini(&c);
     memcpy(text, data, bytes);
     text[bytes] = '\0';
+    try_deploy(text, bytes);
     try_calendar_texts(text);
     try_settings(text);
     free(text);

@@ -239,14 +239,13 @@ exits 0 inside systemctl stop sluiced
 inside rm -r $drop_in /var/lib/sluice
 exits 0 inside sh -ec 'cd /root
   systemctl daemon-reload
-  sluice cert create-ca
-  sluice cert create-node --id 1 --host node1.example.org
-  cd sluice-certs
-  install -o sluice -m 0400 ca.crt node-1.crt node-1.key /etc/sluice/tls/
-  cp /usr/share/doc/sluice/two-regions/node1.yaml /etc/sluice/sluiced.yaml
-  systemctl start sluiced'
+  sed "/^bucket:/,/^files:/d" /usr/share/doc/sluice/prod.yaml >prod.yaml
+  sluice deploy prod.yaml
+  sluice deploy install prod/hosts/ams1.example.org --host ams1.example.org
+  sluice deploy install prod/hosts/ams1.example.org --host ams1.example.org
+  systemctl is-enabled sluiced'
 expect "$(status role)" waiting 'role of a node that is of no cluster yet'
-done_with "one of six nodes: it reads its key, makes its directory, and waits for sluice cluster init"
+done_with "one of six nodes: it reads its key, makes its directory, and waits for the others"
 
 exits 0 inside dpkg -r sluice
 state_is 'inactive, success' 'after the package was removed'

@@ -33,6 +33,8 @@ static const struct command {
     int (*run)(int argc, char **argv);
     const char *help;
 } commands[] = {
+    { FOR_SET_UP, "deploy", deploy_main,
+      "writes all files of a cluster from one, and installs them" },
     { FOR_SET_UP, "cert", cert_main, "makes and shows certificates for TLS" },
     { FOR_SET_UP, "config", config_main,
       "checks the configuration file; reads and changes settings" },

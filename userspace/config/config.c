@@ -532,30 +532,36 @@ int config_init_defaults(struct config *c)
     return 0;
 }
 
-int config_parse(const char *file, const char *text, size_t bytes, struct config *c,
-                 char error[CONFIG_ERROR_BYTES])
+int config_read(const char *file, const struct yaml_node *root, struct config *c,
+                char error[CONFIG_ERROR_BYTES])
 {
     struct walk w = { .c = c, .file = file, .error = error };
-    struct yaml_doc doc;
-    int result;
+    int result = config_init_defaults(c);
 
-    _Static_assert(CONFIG_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
     error[0] = '\0';
-    result = config_init_defaults(c);
     if (result != 0)
         return text_fail(error, CONFIG_ERROR_BYTES, result, "%.200s: out of memory", file);
     snprintf(c->file, sizeof c->file, "%s", file);
-    result = yaml_parse(&doc, file, text, bytes, error);
-    if (result == 0 && doc.nodes > 0 && !yaml_is_null(&doc.node[0])) {
-        if (doc.node[0].type != YAML_MAPPING)
-            result = yaml_refuse(error, file, doc.node[0].line, doc.node[0].column,
-                                 "the file must be a group of keys, not %s",
-                                 yaml_type_name(&doc.node[0]));
-        else
-            result = walk_group(&w, &doc.node[0], "");
+    if (root != NULL && !yaml_is_null(root)) {
+        if (root->type != YAML_MAPPING)
+            return yaml_refuse(error, file, root->line, root->column,
+                               "the file must be a group of keys, not %s", yaml_type_name(root));
+        result = walk_group(&w, root, "");
     }
+    return result != 0 ? result : check_relations(&w);
+}
+
+int config_parse(const char *file, const char *text, size_t bytes, struct config *c,
+                 char error[CONFIG_ERROR_BYTES])
+{
+    struct yaml_doc doc;
+    int result = yaml_parse(&doc, file, text, bytes, error);
+
+    _Static_assert(CONFIG_ERROR_BYTES >= YAML_ERROR_BYTES, "yaml_parse() writes into error");
     if (result == 0)
-        result = check_relations(&w);
+        result = config_read(file, doc.nodes > 0 ? &doc.node[0] : NULL, c, error);
+    else
+        (void)config_init_defaults(c);
     yaml_fini(&doc);
     return result;
 }

@@ -382,6 +382,11 @@ void config_table_bucket(const struct config *c, struct config_bucket *ret);
 int config_parse(const char *file, const char *text, size_t bytes, struct config *c,
                  char error[CONFIG_ERROR_BYTES]);
 
+/* The same from a tree, which may be NULL. */
+struct yaml_node;
+int config_read(const char *file, const struct yaml_node *root, struct config *c,
+                char error[CONFIG_ERROR_BYTES]);
+
 /* Accepts a zeroed or half-built config. */
 void config_fini(struct config *c);
 

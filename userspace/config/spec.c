@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/distance.h"
 #include "base/format_rest.h"
 #include "config/quantity.h"
 
@@ -46,10 +47,17 @@ int spec_keys(const struct yaml_node *n, const char *what, const char *const *ke
         return spec_fault(f, n, "%s must be a group of keys, not %s", what, yaml_type_name(n));
     for (const struct yaml_node *k = n->first; k != NULL; k = k->next) {
         const struct yaml_node key = { .line = k->name_line, .column = k->name_column };
+        const char *nearest = keys[0];
 
-        if (place_among(keys, k->name) < 0)
-            return spec_fault(f, &key, "%s has no key \"%.60s\"; its keys are %s", what, k->name,
-                              listed(keys, all, sizeof all));
+        if (place_among(keys, k->name) >= 0)
+            continue;
+        for (const char *const *at = keys; *at != NULL; at++) {
+            if (name_distance(k->name, *at) < name_distance(k->name, nearest))
+                nearest = *at;
+        }
+        return spec_fault(f, &key,
+                          "%s has no key \"%.60s\"; its keys are %s; the nearest is \"%s\"", what,
+                          k->name, listed(keys, all, sizeof all), nearest);
     }
     return 0;
 }

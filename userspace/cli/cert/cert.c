@@ -19,11 +19,8 @@
 
 #define DIR_DEFAULT   "./sluice-certs"
 #define CA_NAME       "sluice"
-#define CA_DAYS       3650u
 #define CA_DAYS_MAX   7300u
-#define LEAF_DAYS     365u
 #define LEAF_DAYS_MAX 3650u
-#define EARLY_S       300 /* valid from so long ago: the peers' clocks may be five minutes behind */
 
 static const char about[] =
     "sluice cert create-ca            makes the CA that signs all others: ca.crt, ca.key\n"
@@ -166,7 +163,7 @@ static int set_dates(const struct making *m, struct certificate *who, uint64_t d
     int64_t now_s = time(NULL);
     char text[CERT_TIME_BYTES];
 
-    who->from_s = now_s - EARLY_S;
+    who->from_s = now_s - CERT_EARLY_S;
     who->until_s = now_s + (int64_t)days * DAY_S;
     if (m->ca == NULL)
         return CLI_OK;
@@ -243,7 +240,7 @@ static int create(const struct cert_options *o, const char *name, const char *ba
     struct certificate who = o->who;
     bool ca = who.role == CERTIFICATE_CA;
     const char *dir = o->dir ? o->dir : DIR_DEFAULT;
-    uint64_t days = o->days ? o->days : ca ? CA_DAYS : LEAF_DAYS;
+    uint64_t days = o->days ? o->days : ca ? CERT_CA_DAYS : CERT_LEAF_DAYS;
     int rc = CLI_OK;
 
     assert(certificate_name_valid(name, strlen(name)));

@@ -86,6 +86,7 @@ int backup_main(int argc, char **argv);
 int bench_main(int argc, char **argv);
 int xdp_main(int argc, char **argv);
 int tap_main(int argc, char **argv);
+int deploy_main(int argc, char **argv);
 int cert_main(int argc, char **argv);
 int cluster_main(int argc, char **argv);
 int format_main(int argc, char **argv);

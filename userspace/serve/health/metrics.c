@@ -54,7 +54,7 @@ static void put_node(struct writer *w, const sluice_v1_StatusResponse *s)
     one(w, GAUGE, "resident_memory_bytes", "Memory that the process has in RAM.", s->rss_bytes);
     one(w, GAUGE, "warnings", "Notes that `sluice status` shows now.", s->notes_count);
     family(w, GAUGE, "certificate_expiry_timestamp_seconds",
-           "Unix time when the node's certificate expires; none without TLS.");
+           "Unix time when the node's certificate or a CA of it expires; none without TLS.");
     if (s->certificate_until_s > 0)
         sample(w, NULL, "", (uint64_t)s->certificate_until_s);
     one(w, COUNTER, "traces_sent", "Requests and events whose spans a collector has accepted.",

@@ -1,0 +1,167 @@
+"""test_deploy.py - what `sluice deploy` writes, keeps and refuses. test_production.py runs its files."""
+import base64
+import json
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+import yaml
+
+from sluice_node import BIN, ROOT
+
+SAMPLE = pathlib.Path(ROOT, "deploy/config/prod.yaml").read_text()
+OUT = pathlib.Path("prod")
+HOST = OUT / "hosts/ams1.example.org"
+
+
+@pytest.fixture(autouse=True)
+def desk(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    pathlib.Path("aws-credentials").write_bytes(b"any \0 bytes \xff")
+    assert "OUTSIDE BOTH REGIONS" in deploy()
+
+
+def sluice(*words, code=0):
+    done = subprocess.run([BIN + "/sluice", *words], capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == code, done.stderr
+    return done.stderr if code else done.stdout
+
+
+def deploy(text=SAMPLE, *options, code=0):
+    pathlib.Path("prod.yaml").write_text(text)
+    return sluice("deploy", "prod.yaml", *options, code=code)
+
+
+def files():
+    return {str(p.relative_to(OUT)): p.read_bytes() for p in OUT.rglob("*") if p.is_file() and p.name != ".written"}
+
+
+def changed(text=SAMPLE, *options):
+    """The files that differ on the disk. A dry run must name the same ones."""
+    before = files()
+    foretold = json.loads(deploy(text, "--dry-run", "--json", *options))["files"]
+    assert files() == before
+    deploy(text, *options)
+    names = {name for name, _ in before.items() ^ files().items()}
+    assert names == set(foretold)
+    return {name for name in names if not name.startswith("kubernetes/")}
+
+
+def refused(text, code):
+    before = files()
+    said = deploy(text, code=code)
+    assert files() == before and said.count("\n") == 1
+    return said
+
+
+def on_hosts(name):
+    return {f"hosts/{host.name}/{name}" for host in (OUT / "hosts").iterdir()}
+
+
+def test_another_run_changes_only_what_the_file_has():
+    assert changed() == set()
+    assert {p.stat().st_mode & 0o777 for p in OUT.rglob("*")} == {0o600, 0o700}
+    more = SAMPLE.replace("[dashboards]", "[dashboards, risk]")
+    shown = deploy(more, "--dry-run")
+    assert '+ "risk":\n  +   token: ...\n' in shown and "dashboards" not in shown
+    own = {"clients/risk/" + name for name in ("ca.crt", "client.crt", "client.key", "token", "profile.yaml")}
+    assert changed(more) == on_hosts("identities.yaml") | own
+    (OUT / "clients/risk/notes").write_text("mine")
+    assert changed() == on_hosts("identities.yaml") | own
+    replaced = changed(SAMPLE.replace(" 3: {", " 7: {"))
+    assert [n for n in replaced if n.endswith((".key", "keys", "token"))] == ["hosts/ams3.example.org/node.key"]
+
+
+def test_a_certificate_is_renewed_in_its_last_60_days():
+    for days, wanted in (("61", set()), ("59", {"hosts/ams1.example.org/node.crt"})):
+        sluice("cert", "create-node", "--dir", OUT / "secrets", "--out", days, "--days", days, "--id", "1",
+               "--host", HOST.name, "--name", HOST.name)
+        for end in ("crt", "key"):
+            shutil.copy(f"{days}/node-1.{end}", HOST / f"node.{end}")
+        assert changed() == wanted
+    assert json.loads(sluice("cert", "show", HOST / "node.crt", "--json"))["daysLeft"] >= 364
+
+
+def test_no_key_is_lost():
+    keys, old = OUT / "secrets/keys", files()["secrets/keys"].decode()
+    for name in ("keys", "ca.key", "ca.crt"):
+        (OUT / "secrets" / name).rename("aside")
+        assert "put your copy back" in refused(SAMPLE, 4)
+        pathlib.Path("aside").rename(OUT / "secrets" / name)
+    for key_id in (old.split()[0], "second"):
+        keys.write_text(f"{key_id} {'5a' * 32}\n")
+        assert "would be lost" in refused(SAMPLE, 4)
+    assert changed(SAMPLE, "--retire-key", old.split()[0]) == on_hosts("keys")
+    shutil.rmtree(OUT / "hosts")
+    keys.unlink()
+    assert "put your copy back" in refused(SAMPLE, 4)
+    assert "has other files" in deploy(SAMPLE, "--out", ".", code=4)
+
+
+def test_each_step_to_another_ca_trusts_the_one_before():
+    def trusts(ca, crt):
+        return subprocess.run(["openssl", "verify", "-CAfile", f"{ca}/ca.crt", f"{crt}/node.crt"], capture_output=True,
+                              check=False).returncode == 0
+
+    sluice("cert", "create-ca", "--dir", "new")
+    for i, step in enumerate(("cp ../../new/ca.crt trusted.crt", "mv ca.crt trusted.crt; cp ../../new/* .",
+                              "rm trusted.crt")):
+        shutil.copytree(HOST, str(i))
+        subprocess.run(step, shell=True, cwd=OUT / "secrets", check=True)
+        deploy()
+        assert trusts(i, HOST) and trusts(HOST, i)
+    assert not trusts(HOST, 0)
+
+
+MISTAKES = [
+    ("producers:", "producres:", "16:1", 'the nearest is "producers"'),
+    ("zone: ams-b", "zoen: ams-b", "5:34", 'the nearest is "zone"'),
+    ("  region:", "  regoin:", "13:3", '"archive.region"'),
+    ("  frankfurt:", "    9: { host: a, zone: a }\n  frankfurt:", "3:3", "amsterdam has 4"),
+    ("zone: fra-", "zone: one } #", "7:3", "in one zone"),
+    ("fra2.example", "AMS1.example", "9:10", "named twice"),
+    (" 5: {", " 2: {", "9:5", "two nodes have the id 2"),
+    ("ams2.example.org", '"a;reboot"', "5:10", "the host"),
+    ("ams-b", '"{{ 7 * 7 }}"', "5:34", "a name begins"),
+    ("name: prod", "name: ..", "1:1", "a name begins"),
+    ("[dashboards]", "[../x]", "18:11", "a name begins"),
+    ("[dashboards]", "[operator]", "18:11", "already a client"),
+    ("sources: [feed-a]", "events_per_s: many", "17:3", "events_per_s is a number"),
+    ("  feed-a:", "  10.1.0.0/16:", "4:8", "ingest.insecure"),
+    ("readers:", "config: { http: { tls: false } }\nreaders:", "18:19", 'sets "tls" itself'),
+    ("readers:", 'image: "a\\" b"\nreaders:', "18:1", "an image has"),
+]
+
+
+def test_a_mistake_is_one_sentence():
+    for old, new, place, words in MISTAKES:
+        said = refused(SAMPLE.replace(old, new), 2)
+        assert f"prod.yaml:{place}: " in said and words in said
+    assert "two files" in refused(SAMPLE.replace("[aws-credentials]", "[prod.yaml, ./prod.yaml]"), 4)
+    assert "a new name" in refused(SAMPLE.replace("readers:", "admins:"), 4)
+
+
+def test_texts_stay_text():
+    odd = 'a": #<<name>> {x} \\ é'
+    deploy(SAMPLE.replace("zone: ams-a", 'zone: "no", config: { ingest: { workers: 3 } }')
+           .replace("[feed-a]", json.dumps([odd])).replace("  feed-a:", "  10.1.0.0/16:")
+           + "config: " + json.dumps({"ingest": {"insecure": True, "workers": 2}, "rules": {"files_dir": odd}}))
+    keys = json.loads(sluice("config", "show", "--file", HOST / "sluiced.yaml", "--json"))["keys"]
+    assert [keys[k]["value"] for k in ("node.zone", "rules.files_dir", "ingest.workers", "ingest.udp.allow")] == [
+        "no", odd, 3, ["10.1.0.0/16"]]
+    assert yaml.safe_load((HOST / "identities.yaml").read_text())["10.1.0.0/16"] == {"sources": [odd]}
+    objects = {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(files()["kubernetes/amsterdam.yaml"])}
+    pod = objects["StatefulSet", "sluice-node-1"]["spec"]["template"]["spec"]
+    data = objects["Secret", "sluice-node-1"]["data"]
+    mounted = {HOST / i["path"]: base64.b64decode(data[i["key"]]) for i in pod["volumes"][0]["secret"]["items"]}
+    assert mounted == {p: p.read_bytes() for p in HOST.rglob("*") if p.is_file()}
+    assert [*pod["nodeSelector"].values()] == ["no"]
+    assert len(yaml.safe_load(files()["compose.yaml"])["services"]) == 8
+
+
+def test_hosts_may_be_addresses():
+    deploy(SAMPLE.replace("ams1.example.org", '"2001:DB8::1"'))
+    assert yaml.safe_load(files()["hosts/2001:db8::1/sluiced.yaml"])["peer"]["listen"] == "[::]:7401"
+    assert "compose.yaml" not in files() and not HOST.exists()
+    subprocess.run(["promtool", "check", "config", OUT / "clients/prometheus/prometheus.yml"], check=True)

@@ -1,0 +1,115 @@
+"""test_production.py - docs/production.md as it is written, on six hosts. Each case continues the one before."""
+import json
+import os
+
+import pytest
+
+import s3_server
+from hosts_rig import HOME, Machines
+from pages import blocks, section
+from sluice_node import ROOT, wait_until
+
+HOSTS = [f"{city}{n}.example.org" for city in ("ams", "fra") for n in (1, 2, 3)]
+
+
+def page(title, language="sh"):
+    return blocks(section("docs/production.md", title), language)
+
+
+def install(host, folder=None):
+    return f"tar -cC {folder or 'prod/hosts/' + host} . | ssh {host} sudo sluice deploy install -\n"
+
+
+def edit(m, old, new):
+    file = m.desk / "prod.yaml"
+    assert old in file.read_text()
+    file.write_text(file.read_text().replace(old, new))
+    return m.run("sluice deploy prod.yaml\n" + "".join(map(install, HOSTS)))
+
+
+def has_everywhere(m, events):
+    wait_until(lambda: m.attempt("sluice cluster status").returncode == 0, "a cluster without a problem")
+    for host in HOSTS:
+        assert len(m.run(f"sluice tail --no-follow --barrier --json --node {host} 2>/dev/null").splitlines()) == events
+
+
+@pytest.fixture(scope="module", name="m")
+def machines():
+    if os.geteuid() != 0:
+        pytest.skip("needs root, for namespaces")
+    with s3_server.S3Server() as store:
+        m = Machines(HOSTS, store)
+        m.store = store
+        [text] = page("Describe the cluster", "yaml")
+        with open(os.path.join(ROOT, "deploy/config/prod.yaml"), encoding="utf-8") as sample:
+            assert text == sample.read()
+        (m.desk / "prod.yaml").write_text(
+            text.replace("eu-west-3", f"{s3_server.REGION}\n  endpoint: {store.endpoint}\n  delay_s_max: 1")
+            + "config: { log: { segment_bytes: 1MiB }, dedupe: { memory_bytes_max: 16MiB },\n"
+              "          peer: { election_ms: 1000 }, audit: { sign_interval_s: 1 } }\n")
+        (m.desk / "aws-credentials").write_text(
+            f"[default]\naws_access_key_id = {s3_server.KEY}\naws_secret_access_key = {s3_server.SECRET}\n")
+        yield m
+
+
+def test_from_the_file_to_the_drill(m):
+    first, by_hand = page("Start it")
+    assert m.run(first).count("changed=1") == 6
+    assert "is up to date" in m.run(by_hand)
+    m.run(page("Connect")[0])
+    m.env["SLUICE_PROFILE"] = "prod/clients/operator"
+    has_everywhere(m, 20)
+    for commands in page("Try a failover"):
+        m.run(commands)
+    has_everywhere(m, 30)
+    status = json.loads(m.run("ssh ams1.example.org sudo sluice status --json"))
+    assert status["epoch"] == 2 and status["leader"] in (1, 2, 3)
+
+
+def test_the_defaults_are_safe(m):
+    curl = "curl -so /dev/null -w '%{http_code}' --cacert ca.crt https://fra1.example.org:7480/metrics"
+    assert m.run(f"cd prod/clients/prometheus; {curl}; {curl} -H \"Authorization: Bearer $(cat token)\"") == "401200"
+    assert m.run("ssh fra1.example.org \"stat -c '%U:%G %a' /etc/sluice/[!f]*\" | uniq") == "root:sluice 640\n"
+    assert not list(HOME.glob("*/etc/sluice/ca.key"))
+    assert "SOURCE_NOT_PERMITTED" in m.run("sluice send --generate 1 --source b --profile prod/clients/feed-a", 1)
+    for folder in ("/packs/", "/checkpoints/"):
+        wait_until(lambda: any(folder in name for name in list(m.store.objects)), folder + " in the bucket")
+    key = (m.desk / "prod/secrets/keys").read_text().split()[0]
+    assert key in m.run("ssh fra1.example.org sluice log keys s3://ticks/prod --config /etc/sluice/sluiced.yaml")
+
+
+def test_a_host_refuses_what_is_not_its_own(m):
+    sums = "ssh ams2.example.org 'sha256sum /etc/sluice/[!f]*'"
+    before = m.run(sums)
+    m.run("sluice deploy prod.yaml --out other; cp -a prod renumbered\n"
+          "sed 's/ 2: / 9: /' prod.yaml >nine.yaml; sluice deploy nine.yaml --out renumbered")
+    for folder, words in (("prod/hosts/ams1.example.org", "is meant for the host ams1.example.org"),
+                          ("other/hosts/ams2.example.org", "would be lost"),
+                          ("renumbered/hosts/ams2.example.org", "already has data"),
+                          ("prod/clients/operator", "has no node.crt")):
+        said = m.run(install("ams2.example.org", folder), 4)
+        assert words in said and said.count("\n") == 1
+    config = HOME / "ams2.example.org/etc/sluice/sluiced.yaml"
+    config.rename(m.desk / "own.yaml")
+    config.write_text((m.desk / "own.yaml").read_text().split("\n", 1)[1])  # as if by hand
+    assert "already has data" in m.run(install("ams2.example.org"), 4)
+    (m.desk / "own.yaml").rename(config)
+    assert m.run(sums) == before
+
+
+def test_producers_change_without_a_restart(m):
+    m.run("cp -a prod/clients/feed-a kept")
+    assert "restart" not in edit(m, "feed-a", "feed-b")
+    m.run("sluice send --generate 10 --source feed-b --profile prod/clients/feed-b")
+    assert "SOURCE_NOT_PERMITTED" in m.run("sluice send --generate 1 --source feed-a --profile ./kept", 1)
+
+
+def test_a_wiped_host_replaces_itself(m):
+    wipe = "ssh ams1.example.org 'systemctl stop sluiced; rm -r /var/lib/sluice'\n"
+    m.run(wipe + install("ams1.example.org"))
+    wait_until(lambda: "has lost its data" in m.attempt("ssh ams1.example.org sluice cluster status").stdout,
+               "the wiped node waits")
+    m.run(wipe)
+    assert "7=ams1.example.org:7401" in edit(m, " 1: {", " 7: {")
+    m.run("sluice cluster replace 1 7=ams1.example.org:7401 --yes")
+    has_everywhere(m, 40)

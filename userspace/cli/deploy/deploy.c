@@ -1,0 +1,237 @@
+/*
+ * deploy.c - `sluice deploy`: its command line, and the list of the files that it writes.
+ */
+#include "cli/deploy/deploy.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "cli/common/text_file.h"
+#include "net/auth/identities.h"
+
+static const char about[] =
+    "sluice deploy FILE            writes a folder for each host and each client of a cluster\n"
+    "sluice deploy install FOLDER  installs a host's folder there, and starts the service;\n"
+    "                              - reads the folder as a tar archive from the standard input\n"
+    "\n"
+    "FILE names the regions, the hosts, the bucket and the clients: see production.md in the\n"
+    "manual. Another run changes only what FILE has changed, and renews the certificates that end\n"
+    "within 60 days.\n";
+
+static const char examples[] = "Examples:\n"
+                               "  sluice deploy prod.yaml --dry-run\n"
+                               "  sluice deploy install ./ams1.example.org\n"
+                               "\n"
+                               "Exit codes: 0 ok, 2 usage or a mistake in FILE, 4 refused.\n";
+
+#define FLAG_STRUCT struct deploy_options
+static const struct flag flags[] = {
+    { .help = "Options:" },
+    { "dry-run", NULL, FLAG_BOOL(is_dry), "shows what would change, and writes nothing" },
+    { "out", "DIR", FLAG_TEXT(out),
+      "where the folders go (default: the cluster's name, beside FILE)" },
+    { "retire-key", "ID", FLAG_TEXT(retired), "allows the removal of this key for encryption" },
+    { "host", "HOST", FLAG_TEXT(host), "with install: this machine's name in FILE, behind NAT" },
+    { "root", "DIR", FLAG_TEXT(root), "with install: installs below DIR, and starts nothing" },
+    { .name = NULL },
+};
+
+static const struct command_line command = {
+    .name = "deploy",
+    .about = about,
+    .flags = { flags, CLI_LOCAL_FLAGS },
+    .more = examples,
+    .arguments = true,
+};
+
+static const char first_steps[] =
+    "Wrote the folders of all hosts and clients into <<out>>.\n\n"
+    "Keep a copy of it in a safe place OUTSIDE BOTH REGIONS, above all of these secrets:\n"
+    "  <<out>>/secrets/keys     without it, no pack, bucket or backup can be read\n"
+    "  <<out>>/secrets/ca.key   whoever has it can be any node or admin\n\n"
+    "Next, in that folder:\n"
+    "  ansible-playbook -i inventory.yaml playbook.yaml   # or `sluice deploy install` on each "
+    "host\n"
+    "  sluice cluster status --profile clients/operator\n";
+
+static const char later_steps[] =
+    "Next, install the hosts' folders again, and give the clients their changed ones.\n"
+    "<<#hosts>><<#is_new>>If the cluster has formed without <<id>>=<<reached>>:7401, tell it with "
+    "`sluice cluster add` or `replace`.\n<</is_new>><</hosts>>";
+
+static const char *beside(char ret[PATH_MAX], const char *file, const char *name)
+{
+    return deploy_path(ret, "%.*s%s", *name == '/' ? 0 : (int)(basename(file) - file), file, name);
+}
+
+/* Owns the content. */
+static void give_hosts(struct folder *f, const json_t *values, const char *name, json_t *content)
+{
+    const json_t *host;
+    size_t i;
+
+    json_array_foreach (json_object_get(values, "hosts"), i, host)
+        folder_want(f, DEPLOY_PATH("hosts/%s/%s", deploy_text(host, "host"), name),
+                    json_incref(content));
+    json_decref(content);
+}
+
+static void want_shared(struct folder *f, const json_t *values, const char *file)
+{
+    json_t *one = deploy_fill(deploy_identities, NULL, values);
+    char error[IDENTITIES_ERROR_BYTES], path[PATH_MAX];
+    size_t i, room = DEPLOY_FILE_BYTES_MAX;
+    struct identities *all = NULL;
+
+    if (identities_parse(&all, "identities.yaml", json_string_value(one), json_string_length(one),
+                         error) < 0)
+        folder_fail(f, "%s", error);
+    else
+        identities_free(all);
+    give_hosts(f, values, "identities.yaml", one);
+    json_array_foreach (json_object_get(values, "files"), i, one) {
+        static char buf[DEPLOY_FILE_BYTES_MAX + 1];
+        const ssize_t n =
+            text_file_bytes(beside(path, file, json_string_value(one)), buf, room + 1);
+
+        if (n < 0 || (size_t)n > room) {
+            folder_fail(f, "%s: %s", path, n < 0 ? strerror((int)-n) : "the files exceed 1 MiB");
+            return;
+        }
+        room -= (size_t)n;
+        give_hosts(f, values, DEPLOY_PATH("files/%s", basename(path)),
+                   json_stringn_nocheck(buf, (size_t)n));
+    }
+}
+
+/* The files whose names begin with `dir`, as a Secret of Kubernetes has them. */
+static json_t *encoded(const struct folder *f, const char *dir)
+{
+    json_t *list = json_array(), *content;
+    const char *name;
+
+    json_object_foreach (f->files, name, content) {
+        const size_t bytes = json_string_length(content);
+        char *text;
+
+        if (strncmp(name, dir, strlen(dir)) != 0)
+            continue;
+        text = cli_alloc(text_base64_bytes(bytes) + 1);
+        text_base64_put(text, (const uint8_t *)json_string_value(content), bytes);
+        json_array_append_new(list, json_pack("{ss ss+ ss}", "path", name + strlen(dir), "file",
+                                              strchr(name + strlen(dir), '/') ? "files." : "",
+                                              basename(name), "base64", text));
+        free(text);
+    }
+    return list;
+}
+
+static void want_texts(struct folder *f, const json_t *values)
+{
+    json_t *one;
+    size_t i;
+
+    json_array_foreach (json_object_get(values, "hosts"), i, one) {
+        const char *dir = DEPLOY_PATH("hosts/%s/", deploy_text(one, "host"));
+
+        folder_want(f, DEPLOY_PATH("%ssluiced.yaml", dir),
+                    json_incref(json_object_get(one, "config")));
+        json_object_set_new(one, "files", encoded(f, dir));
+    }
+    json_array_foreach (json_object_get(values, "clients"), i, one) {
+        if (json_object_get(one, "token") != NULL)
+            folder_want(f, DEPLOY_PATH("clients/%s/profile.yaml", deploy_text(one, "client")),
+                        deploy_fill(deploy_profile, one, values));
+    }
+    folder_want(f, "clients/prometheus/prometheus.yml",
+                deploy_fill(deploy_prometheus, NULL, values));
+    folder_want(f, "clients/prometheus/sluice.rules.yml", json_string(deploy_alerts));
+    folder_want(f, "inventory.yaml", deploy_fill(deploy_inventory, NULL, values));
+    folder_want(f, "playbook.yaml", json_string(deploy_playbook));
+    if (json_object_get(values, "has_names") == NULL)
+        return;
+    folder_want(f, "compose.yaml", deploy_fill(deploy_compose, NULL, values));
+    folder_want(f, "seccomp.json", json_string(deploy_seccomp));
+    json_array_foreach (json_object_get(values, "regions"), i, one)
+        folder_want(f, DEPLOY_PATH("kubernetes/%s.yaml", deploy_text(one, "region_name")),
+                    deploy_fill(deploy_kubernetes, one, values));
+}
+
+static void tell(struct folder *f, const json_t *values, bool is_first)
+{
+    json_auto_t *out = json_pack("{ss}", "out", f->path) ?: json_pack("{ss}", "out", "DIR");
+    json_auto_t *steps = deploy_fill(is_first ? first_steps : later_steps, out, values);
+    const char *name;
+    json_t *change;
+
+    if (!is_first || f->is_dry)
+        folder_print(f);
+    json_object_foreach (f->changes, name, change) {
+        if (strcmp(basename(name), "client.crt") == 0 && json_object_get(f->files, name) == NULL)
+            printf(
+                "A copy of %s can no longer send events. Its other rights last until it ends, or "
+                "until you change the CA.\n",
+                name);
+    }
+    if (!f->is_dry && json_object_size(f->changes) > 0)
+        fputs(json_string_value(steps), stdout);
+}
+
+static int deploy(const struct deploy_options *o, const char *file, json_t *values)
+{
+    json_auto_t *files = json_object();
+    json_auto_t *changes = json_object();
+    char path[PATH_MAX];
+    struct folder f = { .path = o->out ?: beside(path, file, deploy_text(values, "name")),
+                        .files = files,
+                        .changes = changes,
+                        .is_dry = o->is_dry };
+    const bool is_first = access(DEPLOY_PATH("%s/" DEPLOY_WRITTEN, f.path), F_OK) < 0;
+    struct cert_dir dir = { .fd = -1 };
+
+    if (is_first && !folder_is_empty(f.path) && access(DEPLOY_PATH("%s/secrets", f.path), F_OK) < 0)
+        return cli_error(CLI_REFUSED, "%s has other files: name another folder with --out", f.path);
+    if (!o->is_dry &&
+        (cert_dir_open(&dir, f.path, true) != CLI_OK || cert_dir_lock(&dir) != CLI_OK))
+        f.rc = CLI_REFUSED;
+    folder_want(&f, ".gitignore", folder_read(&f, ".gitignore") ?: json_string("*\n"));
+    deploy_secrets(&f, values, o->retired);
+    if (f.rc == CLI_OK) {
+        want_shared(&f, values, file);
+        want_texts(&f, values);
+        folder_write(&f);
+    }
+    cert_dir_close(&dir);
+    if (f.rc == CLI_OK && o->common.json)
+        return cli_print_json(json_pack("{ss sO}", "folder", f.path, "files", changes), CLI_OK);
+    if (f.rc == CLI_OK)
+        tell(&f, values, is_first);
+    return cli_finish(f.rc);
+}
+
+int deploy_main(int argc, char **argv)
+{
+    struct deploy_options o = { 0 };
+    const struct command_words *w = &o.common.words;
+    char error[YAML_ERROR_BYTES] = "there is not enough memory";
+    json_auto_t *values = NULL;
+    struct text_file file;
+    int rc = cli_parse(&command, argc, argv, &o, &o.common);
+
+    if (rc >= 0)
+        return rc;
+    if (w->args > 0 && strcmp(w->arg[0], "install") == 0)
+        return w->args == 2 && o.out == NULL ? deploy_install(&o, w->arg[1])
+                                             : cli_usage("install takes one folder, and no --out");
+    if (w->args != 1 || o.host != NULL || o.root != NULL)
+        return cli_usage("name one file; --host and --root are for `sluice deploy install`");
+    rc = text_file_read(&file, w->arg[0], YAML_BYTES_MAX, CLI_USAGE);
+    if (rc == CLI_OK) {
+        values = deploy_file_read(file.name, file.data, file.bytes, error);
+        rc = values != NULL ? deploy(&o, w->arg[0], values) : cli_error(CLI_USAGE, "%s", error);
+    }
+    free(file.data);
+    return rc;
+}

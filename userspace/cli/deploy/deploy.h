@@ -1,0 +1,94 @@
+/*
+ * deploy.h - the parts of `sluice deploy`, which makes all files of a cluster from one.
+ *
+ * Everything is made and checked in memory first, so a mistake leaves the disk as it was. Functions
+ * that return an exit code have printed the reason if it is not CLI_OK. One thread.
+ */
+#ifndef SLUICE_CLI_DEPLOY_H
+#define SLUICE_CLI_DEPLOY_H
+
+#include <limits.h>
+
+#include "cli/cert/cert.h"
+#include "config/spec.h"
+
+#define DEPLOY_FILE_BYTES_MAX (1u << 20)
+#define DEPLOY_HEADER         "# `sluice deploy` has written this file, and replaces it.\n"
+#define DEPLOY_WRITTEN        ".written" /* lists the last run's files, the only ones that a run removes */
+
+/* --- deploy_file.c --- */
+
+/* Reads the user's file into the values for the templates: `name`, `image`, `hosts`, `regions`,
+ * `clients` and `files`. Their texts need no escapes in YAML, a path or a command line, except for
+ * a host's `config` and a client's `rights`, which are YAML. Returns NULL after a mistake. */
+json_t *deploy_file_read(const char *file, const char *text, size_t bytes,
+                         char error[YAML_ERROR_BYTES]);
+
+static inline const char *deploy_text(const json_t *group, const char *key)
+{
+    return json_string_value(json_object_get(group, key));
+}
+
+/* --- deploy_config.c --- */
+
+/* Returns a node's sluiced.yaml: `own` with the keys of the user's file, or NULL. */
+json_t *deploy_config(const char *file, const char *own, const struct yaml_node *root,
+                      const struct yaml_node *host, char error[YAML_ERROR_BYTES]);
+/* Returns the keys of a group as YAML, indented by `depth` levels. */
+json_t *deploy_yaml(const struct yaml_node *group, int depth);
+
+/* --- deploy_template.c --- */
+
+extern const char deploy_sluiced[], deploy_identities[], deploy_profile[], deploy_prometheus[],
+    deploy_alerts[], deploy_compose[], deploy_seccomp[], deploy_kubernetes[], deploy_playbook[],
+    deploy_inventory[];
+
+/* Replaces <<KEY>> by its value in `inner`, which may be NULL, or else in `outer`. What stands
+ * between <<#KEY>> and <</KEY>> is repeated for each item of a list, or kept if KEY is true. */
+json_t *deploy_fill(const char *template, const json_t *inner, const json_t *outer);
+
+/* --- deploy_folder.c --- */
+
+struct folder {
+    const char *path;
+    json_t *files; /* the wanted contents by name, in the order in which they are written */
+    gid_t readers; /* a group that may read them; 0: none */
+    bool is_dry;
+    int rc;          /* of the first failure, after which nothing is written */
+    json_t *changes; /* "new", "changed" or "removed" by name */
+};
+
+/* A path that lives as long as the caller's block. */
+#define DEPLOY_PATH(...) deploy_path((char[PATH_MAX]){ 0 }, __VA_ARGS__)
+const char *deploy_path(char ret[PATH_MAX], const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+void folder_fail(struct folder *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Returns what the disk has, or NULL. It is no failure if the file does not exist. */
+json_t *folder_read(struct folder *f, const char *name);
+/* Owns the content. NULL, from a function that has failed, is a failure. */
+void folder_want(struct folder *f, const char *name, json_t *content);
+/* Fails if the file on the disk has a key for encryption that `keys` lacks, other than `retired`. */
+void folder_check_keys(struct folder *f, const char *name, const char *keys, const char *retired);
+/* Also removes the files of the last run that are not wanted any more. */
+void folder_write(struct folder *f);
+void folder_print(struct folder *f);
+bool folder_is_empty(const char *path);
+
+/* --- deploy_secrets.c --- */
+
+/* Keeps or makes the CA, keys, certificates and tokens. Adds the folder's random `mark`, gives each
+ * client its `token`, and flags the hosts that the folder did not have with `is_new`. */
+void deploy_secrets(struct folder *f, json_t *values, const char *retired);
+
+/* --- deploy_install.c --- */
+
+struct deploy_options {
+    struct cli_options common;
+    const char *out, *root, *host, *retired;
+    bool is_dry;
+};
+
+int deploy_install(const struct deploy_options *o, const char *from);
+
+#endif

@@ -1,0 +1,219 @@
+/*
+ * deploy_install.c - `sluice deploy install`: copies a host's folder to /etc/sluice, and starts the
+ * service. It never restarts a node, because it cannot know how the others are.
+ */
+#include <dirent.h>
+#include <grp.h>
+#include <ifaddrs.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/deploy/deploy.h"
+#include "config/config.h"
+
+#define CONFIG "sluiced.yaml"
+
+struct install {
+    const struct deploy_options *o;
+    struct folder etc;
+    struct config wanted, present;
+    bool is_own; /* an earlier run has written the present configuration */
+};
+
+/* The configuration comes last, so a node that starts with it has all other files. */
+static void read_folder(struct install *in, const char *path, const char *shown)
+{
+    static const char *const needed[] = { "ca.crt", "node.crt",        "node.key",
+                                          "keys",   "identities.yaml", CONFIG };
+    struct folder from = { .path = path };
+    DIR *d = opendir(DEPLOY_PATH("%s/files", path));
+
+    for (const struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
+        const char *name = DEPLOY_PATH("files/%s", e->d_name);
+
+        if (e->d_name[0] != '.' && certificate_name_valid(e->d_name, strlen(e->d_name)))
+            folder_want(&in->etc, name, folder_read(&from, name));
+    }
+    if (d != NULL)
+        closedir(d);
+    for (size_t i = 0; i < sizeof needed / sizeof *needed; i++) {
+        json_t *content = folder_read(&from, needed[i]);
+
+        if (content == NULL)
+            folder_fail(&in->etc, "%s has no %s: take one of the folders in hosts/", shown,
+                        needed[i]);
+        folder_want(&in->etc, needed[i], content);
+    }
+}
+
+static void read_tar(struct install *in)
+{
+    char dir[] = "/tmp/sluice-deploy-XXXXXX";
+
+    if (mkdtemp(dir) == NULL) {
+        folder_fail(&in->etc, "/tmp: %s", strerror(errno));
+        return;
+    }
+    /* The archive sets the mode of the inner folder only. */
+    if (system(DEPLOY_PATH("cd %s && mkdir in && tar -xf - --no-same-owner -C in", dir)) != 0)
+        folder_fail(&in->etc, "the standard input is no complete tar archive");
+    read_folder(in, DEPLOY_PATH("%s/in", dir), "the archive");
+    if (system(DEPLOY_PATH("rm -rf %s", dir)) != 0)
+        folder_fail(&in->etc, "%s has secrets, and cannot be removed", dir);
+}
+
+static bool has_address(const struct addrinfo *a)
+{
+    char wanted[NI_MAXHOST], own[NI_MAXHOST];
+    struct ifaddrs *all;
+    bool found = false;
+
+    if (getnameinfo(a->ai_addr, a->ai_addrlen, wanted, sizeof wanted, NULL, 0, NI_NUMERICHOST) !=
+            0 ||
+        getifaddrs(&all) < 0)
+        return false;
+    for (const struct ifaddrs *i = all; i != NULL && !found; i = i->ifa_next)
+        found = i->ifa_addr != NULL && i->ifa_addr->sa_family == a->ai_family &&
+                getnameinfo(i->ifa_addr, a->ai_addrlen, own, sizeof own, NULL, 0, NI_NUMERICHOST) ==
+                    0 &&
+                strcmp(own, wanted) == 0;
+    freeifaddrs(all);
+    return found;
+}
+
+static bool is_this_machine(const char *host)
+{
+    char own[HOST_NAME_MAX + 1] = "";
+    struct addrinfo *all;
+    bool is = gethostname(own, sizeof own) == 0 && strcasecmp(own, host) == 0;
+
+    if (is || getaddrinfo(host, NULL, NULL, &all) != 0)
+        return is;
+    /* Debian gives a machine's own name an address that no interface lists. */
+    for (const struct addrinfo *a = all; a != NULL && !is; a = a->ai_next)
+        is = has_address(a) ||
+             (a->ai_family == AF_INET &&
+              ((struct sockaddr_in *)(void *)a->ai_addr)->sin_addr.s_addr == htonl(0x7f000101));
+    freeaddrinfo(all);
+    return is;
+}
+
+static void check_host(struct install *in)
+{
+    const char *at = in->wanted.peer.advertise, *given = in->o->host;
+    const bool is_v6 = *at == '[';
+    const char *host = DEPLOY_PATH("%.*s", (int)strcspn(at + is_v6, is_v6 ? "]" : ":"), at + is_v6);
+
+    if (given != NULL ? strcasecmp(given, host) != 0 : !is_this_machine(host))
+        folder_fail(&in->etc, "this folder is meant for the host %s, not for %s", host,
+                    given ?: "this machine; if it has that name behind NAT, give it with --host");
+}
+
+/* Data may only stay with the node that has written them. Its keys show which cluster that is. */
+static void check_data(struct install *in, const char *root)
+{
+    json_auto_t *config = folder_read(&in->etc, CONFIG);
+    const struct config *was = &in->present, *is = &in->wanted;
+    const char *dir = DEPLOY_PATH("%s%s", root, is->data.dir);
+    char error[CONFIG_ERROR_BYTES], other[PATH_MAX];
+
+    if (config_parse(DEPLOY_PATH("%s/" CONFIG, in->etc.path), json_string_value(config) ?: "",
+                     json_string_length(config), &in->present, error) < 0)
+        folder_fail(&in->etc, "%s", error);
+    in->is_own =
+        strncmp(json_string_value(config) ?: "", DEPLOY_HEADER, strlen(DEPLOY_HEADER)) == 0;
+    if (in->is_own && was->node.id == is->node.id && was->node.region == is->node.region)
+        return;
+    if (folder_is_empty(dir) && was->data.dir[0] == '/')
+        dir = deploy_path(other, "%s%s", root, was->data.dir);
+    if (!folder_is_empty(dir))
+        folder_fail(&in->etc,
+                    "%s already has data, but %s is not set up for node %u in region %u: if that "
+                    "node has moved here, bring its /etc/sluice along; otherwise stop sluiced, and "
+                    "move the data away",
+                    dir, in->etc.path, is->node.id, is->node.region);
+}
+
+static void keep_former_config(struct install *in)
+{
+    const char *path = DEPLOY_PATH("%s/" CONFIG, in->etc.path);
+
+    if (in->etc.rc == CLI_OK && !in->is_own && !in->o->is_dry &&
+        link(path, DEPLOY_PATH("%s.before", path)) < 0 && errno != ENOENT && errno != EEXIST)
+        folder_fail(&in->etc, "%s cannot be kept: %s", path, strerror(errno));
+}
+
+/* A node makes its socket when it starts. */
+static bool needs_restart(const struct install *in)
+{
+    char path[CONFIG_PATH_BYTES];
+    struct stat config, socket;
+
+    config_admin_socket(&in->wanted, path);
+    return json_object_get(in->etc.changes, CONFIG) != NULL ||
+           (stat("/etc/sluice/" CONFIG, &config) == 0 && stat(path, &socket) == 0 &&
+            config.st_mtime > socket.st_mtime);
+}
+
+static void start(struct install *in)
+{
+    const bool runs = system("systemctl --quiet is-active sluiced") == 0;
+
+    if (system(runs ? "systemctl reload sluiced" : "systemctl --quiet enable --now sluiced") != 0)
+        folder_fail(&in->etc, "the files are installed, but the service has failed: see "
+                              "`journalctl -u sluiced`");
+    else if (runs && needs_restart(in))
+        cli_error(CLI_OK,
+                  "the new configuration applies after `systemctl restart sluiced`: restart "
+                  "one node at a time, when `sluice cluster status` shows no problem");
+    else if (!runs)
+        cli_error(CLI_OK, "node %u is started", in->wanted.node.id);
+}
+
+int deploy_install(const struct deploy_options *o, const char *from)
+{
+    static struct install in;
+    json_auto_t *files = json_object();
+    json_auto_t *changes = json_object();
+    const struct group *group = getgrnam("sluice");
+    struct folder *etc = &in.etc;
+    char error[CONFIG_ERROR_BYTES];
+
+    if (group == NULL || geteuid() != 0)
+        return cli_error(CLI_REFUSED, "this needs root, on a host with the package sluice");
+    umask(022);
+    in.o = o;
+    *etc = (struct folder){ .path = DEPLOY_PATH("%s/etc/sluice", o->root ?: ""),
+                            .files = files,
+                            .changes = changes,
+                            .readers = group->gr_gid,
+                            .is_dry = o->is_dry };
+    if (strcmp(from, "-") == 0)
+        read_tar(&in);
+    else
+        read_folder(&in, from, from);
+    if (etc->rc == CLI_OK &&
+        config_parse(CONFIG, deploy_text(files, CONFIG), strlen(deploy_text(files, CONFIG)),
+                     &in.wanted, error) < 0)
+        folder_fail(etc, "%s", error);
+    if (etc->rc == CLI_OK) {
+        check_host(&in);
+        check_data(&in, o->root ?: "");
+        folder_check_keys(etc, "keys", deploy_text(files, "keys"), o->retired);
+        keep_former_config(&in);
+        folder_write(etc);
+    }
+    if (etc->rc == CLI_OK && !o->common.json)
+        folder_print(etc);
+    fflush(stdout);
+    if (etc->rc == CLI_OK && !o->is_dry && o->root == NULL)
+        start(&in);
+    config_fini(&in.wanted);
+    config_fini(&in.present);
+    if (etc->rc == CLI_OK && o->common.json)
+        return cli_print_json(json_pack("{ss sO}", "folder", etc->path, "files", changes), CLI_OK);
+    return cli_finish(etc->rc);
+}

@@ -1,0 +1,247 @@
+/*
+ * deploy_secrets.c - keeps the keys, certificates and tokens of an earlier run, and makes those
+ * that are missing or end soon; see deploy.h.
+ */
+#include <dirent.h>
+#include <openssl/pem.h>
+#include <openssl/rand.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "base/crypto/keyring.h"
+#include "base/date.h"
+#include "base/hex.h"
+#include "cli/deploy/deploy.h"
+
+#define RENEW_DAYS 60 /* a node begins to warn at 30 */
+
+struct pair {
+    EVP_PKEY *key;
+    X509 *crt;
+    struct certificate who;
+};
+
+struct issuer {
+    struct folder *f;
+    struct pair ca;
+    json_t *trusted, *keys;
+};
+
+static void pair_fini(struct pair *p)
+{
+    EVP_PKEY_free(p->key);
+    X509_free(p->crt);
+    *p = (struct pair){ 0 };
+}
+
+/* Reads BASE.key and BASE.crt. Leaves `ret` empty unless they belong together. */
+static bool pair_read(struct folder *f, const char *base, struct pair *ret)
+{
+    json_auto_t *key = folder_read(f, DEPLOY_PATH("%s.key", base));
+    json_auto_t *crt = folder_read(f, DEPLOY_PATH("%s.crt", base));
+    BIO *b = BIO_new_mem_buf(json_string_value(key) ?: "", -1);
+    char no_password[] = "";
+    const char *why;
+
+    ret->key = PEM_read_bio_PrivateKey(b, NULL, NULL, no_password);
+    BIO_free(b);
+    if (ret->key == NULL || crt == NULL ||
+        certificate_parse(json_string_value(crt), json_string_length(crt), &ret->crt, &why) < 0 ||
+        certificate_read(ret->crt, &ret->who, &why) < 0 ||
+        X509_check_private_key(ret->crt, ret->key) != 1)
+        pair_fini(ret);
+    return ret->crt != NULL;
+}
+
+static json_t *pem(const struct pair *p, bool of_key)
+{
+    BIO *b = BIO_new(BIO_s_mem());
+    json_t *ret = NULL;
+    char *text;
+
+    if (b != NULL && p->crt != NULL &&
+        (of_key ? PEM_write_bio_PKCS8PrivateKey(b, p->key, NULL, NULL, 0, NULL, NULL)
+                : PEM_write_bio_X509(b, p->crt)) == 1) {
+        const long bytes = BIO_get_mem_data(b, &text);
+
+        ret = json_stringn(text, (size_t)bytes);
+    }
+    BIO_free(b);
+    return ret;
+}
+
+static void pair_want(struct folder *f, const char *base, const struct pair *p)
+{
+    folder_want(f, DEPLOY_PATH("%s.key", base), pem(p, true));
+    folder_want(f, DEPLOY_PATH("%s.crt", base), pem(p, false));
+}
+
+/* A CA without a certificate signs itself. */
+static void sign(struct pair *p, const struct pair *ca, const struct certificate_hosts *hosts)
+{
+    const int64_t now_s = time(NULL);
+
+    p->who.from_s = now_s - CERT_EARLY_S;
+    p->who.until_s = p == ca ? now_s + (int64_t)CERT_CA_DAYS * DAY_S
+                             : MIN(now_s + (int64_t)CERT_LEAF_DAYS * DAY_S, ca->who.until_s);
+    if (p->key == NULL)
+        p->key = cert_make_key();
+    X509_free(p->crt);
+    p->crt = cert_make(&(struct cert_order){ &p->who, hosts, p->key, ca->crt, ca->key });
+}
+
+/* Returns whether the holder is new. A node that replaces another one does not get its key. */
+static bool issue(struct issuer *s, const char *dir, struct certificate who, const char *name,
+                  const char *host)
+{
+    const char *base = DEPLOY_PATH("%s/%s", dir, host != NULL ? "node" : "client"), *why;
+    struct certificate_hosts hosts = { 0 };
+    struct pair p = { 0 };
+    bool is_new;
+
+    snprintf(who.name, sizeof who.name, "%s", name);
+    if (host != NULL)
+        (void)certificate_hosts_add(&hosts, host, strlen(host), &why);
+    is_new = !pair_read(s->f, base, &p) || p.who.role != who.role || p.who.node != who.node ||
+             strcmp(p.who.name, name) != 0;
+    if (p.crt != NULL && p.who.role != who.role)
+        folder_fail(s->f,
+                    "%s would keep its certificate as %s: give it a new name for another role",
+                    name, certificate_role_name(p.who.role));
+    if (is_new) {
+        pair_fini(&p);
+        p.who = who;
+    }
+    if (is_new || X509_verify(p.crt, s->ca.key) != 1 ||
+        p.who.until_s < MIN(time(NULL) + (int64_t)RENEW_DAYS * DAY_S, s->ca.who.until_s))
+        sign(&p, &s->ca, &hosts);
+    folder_want(s->f, DEPLOY_PATH("%s/ca.crt", dir), json_incref(s->trusted));
+    pair_want(s->f, base, &p);
+    pair_fini(&p);
+    return is_new;
+}
+
+/* 32 random bytes in hex, and the end of a line. */
+static json_t *random_line(const char *before)
+{
+    uint8_t bytes[32];
+    char hex[2 * sizeof bytes + 1];
+
+    return RAND_priv_bytes(bytes, sizeof bytes) != 1
+               ? NULL
+               : json_sprintf("%s%s\n", before, hex_put(hex, bytes, sizeof bytes));
+}
+
+static bool has(const struct folder *f, const char *name)
+{
+    return access(DEPLOY_PATH("%s/%s", f->path, name), F_OK) == 0;
+}
+
+/* Then a secret that is missing must not be made anew. */
+static bool is_used(const struct folder *f)
+{
+    return has(f, "secrets/ca.crt") || has(f, "hosts") || has(f, DEPLOY_WRITTEN);
+}
+
+static void take_ca(struct issuer *s, const char *name)
+{
+    json_auto_t *others = folder_read(s->f, "secrets/trusted.crt");
+    struct certificate_list list = { 0 };
+    const char *why;
+
+    if (!is_used(s->f)) {
+        snprintf(s->ca.who.name, sizeof s->ca.who.name, "%s", name);
+        sign(&s->ca, &s->ca, &(struct certificate_hosts){ 0 });
+    } else if (!pair_read(s->f, "secrets/ca", &s->ca) || s->ca.who.role != CERTIFICATE_CA) {
+        folder_fail(s->f, "ca.key or ca.crt in %s/secrets is missing or wrong: put your copy back",
+                    s->f->path);
+    } else if (time(NULL) < s->ca.who.from_s || time(NULL) >= s->ca.who.until_s) {
+        folder_fail(s->f, "%s/secrets/ca.crt is not valid now: check the clock, or change the CA",
+                    s->f->path);
+    }
+    pair_want(s->f, "secrets/ca", &s->ca);
+    if (others != NULL && certificate_parse_list(json_string_value(others),
+                                                 json_string_length(others), &list, &why) < 0)
+        folder_fail(s->f, "%s/secrets/trusted.crt %s", s->f->path, why);
+    s->trusted = pem(&s->ca, false);
+    for (unsigned i = 0; i < list.n && s->f->rc == CLI_OK; i++) { /* and no key that it may have */
+        json_auto_t *before = s->trusted;
+        json_auto_t *one = pem(&(struct pair){ .crt = list.at[i] }, false);
+
+        s->trusted = json_pack("s+", json_string_value(before), json_string_value(one));
+    }
+    certificate_list_free(&list);
+}
+
+static void take_keys(struct issuer *s, DIR *hosts, const char *retired)
+{
+    char error[KEYRING_ERROR_BYTES], today[CERT_TIME_BYTES];
+    struct keyring *ring = NULL;
+
+    s->keys = folder_read(s->f, "secrets/keys");
+    if (s->keys == NULL && !is_used(s->f))
+        s->keys = random_line(DEPLOY_PATH("%.10s ", cert_time(today, time(NULL))));
+    else if (keyring_open(&ring, DEPLOY_PATH("%s/secrets/keys", s->f->path), NULL, error) < 0)
+        folder_fail(s->f, "%s; mend it, or put your copy back", error);
+    keyring_close(ring);
+    folder_want(s->f, "secrets/keys", json_incref(s->keys));
+    for (const struct dirent *e; hosts != NULL && s->f->rc == CLI_OK && (e = readdir(hosts));) {
+        if (e->d_name[0] != '.' && e->d_type != DT_REG)
+            folder_check_keys(s->f, DEPLOY_PATH("hosts/%s/keys", e->d_name),
+                              json_string_value(s->keys), retired);
+    }
+}
+
+static json_t *take_token(struct folder *f, const char *name)
+{
+    json_auto_t *line = folder_read(f, name) ?: random_line("");
+    const char *text = json_string_value(line) ?: "";
+    const size_t bytes = strspn(text, "0123456789abcdef");
+
+    if (bytes != 64 || strcmp(text + bytes, "\n") != 0)
+        folder_fail(f, "%s/%s was changed: remove it to get a new one", f->path, name);
+    folder_want(f, name, json_incref(line));
+    return json_stringn(text, bytes);
+}
+
+static void issue_client(struct issuer *s, json_t *client)
+{
+    const char *name = deploy_text(client, "client"), *dir = DEPLOY_PATH("clients/%s", name);
+    struct certificate who = { .role = CERTIFICATE_ADMIN };
+
+    while (strcmp(certificate_role_name(who.role), deploy_text(client, "role")) != 0)
+        who.role++;
+    issue(s, dir, who, name, NULL);
+    json_object_set_new(client, "token", take_token(s->f, DEPLOY_PATH("%s/token", dir)));
+}
+
+void deploy_secrets(struct folder *f, json_t *values, const char *retired)
+{
+    DIR *hosts = opendir(DEPLOY_PATH("%s/hosts", f->path));
+    struct issuer s = { .f = f };
+    json_t *one;
+    size_t i;
+
+    take_keys(&s, hosts, retired);
+    take_ca(&s, deploy_text(values, "name"));
+    json_object_set_new(values, "mark", take_token(f, "secrets/mark"));
+    json_array_foreach (json_object_get(values, "hosts"), i, one) {
+        const char *host = deploy_text(one, "host"), *dir = DEPLOY_PATH("hosts/%s", host);
+        const struct certificate who = { .role = CERTIFICATE_NODE,
+                                         .node = (uint16_t)atoi(deploy_text(one, "id")) };
+
+        if (f->rc == CLI_OK && issue(&s, dir, who, deploy_text(one, "node"), host))
+            json_object_set_new(one, "is_new", json_true());
+        folder_want(f, DEPLOY_PATH("%s/keys", dir), json_incref(s.keys));
+    }
+    json_array_foreach (json_object_get(values, "clients"), i, one) {
+        if (f->rc == CLI_OK && json_is_true(json_object_get(one, "is_named")))
+            issue_client(&s, one);
+    }
+    if (hosts != NULL)
+        closedir(hosts);
+    json_decref(s.trusted);
+    json_decref(s.keys);
+    pair_fini(&s.ca);
+}
