@@ -16,7 +16,7 @@
 #define CERT_FILE_BYTES 96u /* producer-NAME.crt, and what a temporary name adds */
 #define CERT_CA_DAYS    3650u
 #define CERT_LEAF_DAYS  365u
-#define CERT_EARLY_S    300 /* valid from so long ago: the peers' clocks may be five minutes behind */
+#define CERT_EARLY_S    300 /* valid from so long ago: the peers' clocks may be behind */
 
 /* --- cert_files.c --- */
 

@@ -14,7 +14,7 @@
 
 #define DEPLOY_FILE_BYTES_MAX (1u << 20)
 #define DEPLOY_HEADER         "# `sluice deploy` has written this file, and replaces it.\n"
-#define DEPLOY_WRITTEN        ".written" /* lists the last run's files, the only ones that a run removes */
+#define DEPLOY_WRITTEN        ".written" /* the last run's files; no others are removed */
 
 /* --- deploy_file.c --- */
 
@@ -68,7 +68,7 @@ void folder_fail(struct folder *f, const char *format, ...) __attribute__((forma
 json_t *folder_read(struct folder *f, const char *name);
 /* Owns the content. NULL, from a function that has failed, is a failure. */
 void folder_want(struct folder *f, const char *name, json_t *content);
-/* Fails if the file on the disk has a key for encryption that `keys` lacks, other than `retired`. */
+/* Fails if the file on the disk has a key for encryption that `keys` lacks, except `retired`. */
 void folder_check_keys(struct folder *f, const char *name, const char *keys, const char *retired);
 /* Also removes the files of the last run that are not wanted any more. */
 void folder_write(struct folder *f);
