@@ -91,12 +91,12 @@ done_with "one node: no root, no capability, nothing to write but its data, and 
 sed '/^bucket:/,/^files:/d' "$top/deploy/config/prod.yaml" >"$work/prod.yaml"
 exits 0 sluice deploy "$work/prod.yaml" --out "$work/container"
 cd "$work/container"
-files=(-f compose.yaml) first=node1
+files=(-f compose.yaml) first=ams1.example.org
 exits 0 compose up -d
 until_true "six nodes are a cluster" inside sluice cluster status
 exits 0 compose run --rm -T operator send --generate 1000 --durability region
-exits 0 inside sluice query --count --barrier --json
-expect "$(json "$work/out" counts 0 events)" 1000 "events that are durable in both regions"
+exits 0 inside sluice query --count --barrier
+expect "$(cat "$work/out")" 1000 "events that are durable in both regions"
 exits 0 compose down -v -t 60
 done_with "six nodes in two regions, with mutual TLS"
 

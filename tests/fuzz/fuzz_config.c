@@ -100,7 +100,9 @@ static void try_deploy(const char *text, size_t bytes)
     json_auto_t *values = deploy_file_read("f", text, bytes, error);
 
     assert(values != NULL || error[0] != '\0');
-    for (size_t i = 0; values != NULL && i < sizeof templates / sizeof *templates; i++) {
+    for (size_t i = 0;
+         json_object_get(values, "has_names") != NULL && i < sizeof templates / sizeof *templates;
+         i++) {
         json_auto_t *made = deploy_fill(templates[i], NULL, values);
         struct yaml_doc doc;
         const int e =

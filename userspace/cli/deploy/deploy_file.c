@@ -108,8 +108,9 @@ static int read_host(struct reading *r, const struct yaml_node *n, json_t *regio
     r->host[json_array_size(r->hosts)] = n;
     json_array_append_new(r->hosts, h);
     json_array_append(json_object_get(region, "hosts"), h);
-    /* The first label becomes the name of a service. */
+    /* The host names a service of compose, and its first label one of Kubernetes. */
     if (!isalpha((unsigned char)host[0]) || strpbrk(host, ":_") != NULL ||
+        command_line_choice("install|operator", host) >= 0 ||
         count(json_object_get(region, "hosts"), "label", deploy_text(h, "label")) > 1)
         json_object_del(r->values, "has_names");
     return 0;
