@@ -226,6 +226,19 @@ def test_late_keys_make_no_dead_letter(aws: Aws) -> None:
                      (11, 10, 10), "first calls, their keys, and signed calls")
 
 
+def test_own_timeout_is_final(aws: Aws) -> None:
+    """an execution does not begin again because another one waits for keys, or because it has waited briefly"""
+    choice = {"Type": "Choice", "Default": "Signed",
+              "Choices": [{"Variable": "$.symbol", "StringEquals": "SYM0", "Next": "Open"}]}
+    with Functions() as server, caller("final", server) as node:
+        server.does["open"] = server.held
+        rule_rig.put(node, "final", "final", flow({
+            **machine(Which=choice, Signed=task("signed", Next="Open"), Open=task("open")), "TimeoutSeconds": 3}))
+        rule_rig.send(node, "final", [0, 1])
+        rule_rig.reaches(node, "final", deadLetters=2)
+        expect_equal((len(server.of("open")), len(server.of("signed"))), (2, 1), "the calls")
+
+
 def test_calls_go_on_during_a_renewal(aws: Aws) -> None:
     """the old keys serve while the endpoint fails or hangs, and the new ones as soon as it answers"""
     with Functions() as server, caller("renewal", server) as node:

@@ -188,6 +188,8 @@ static void on_answer(void *context, const char *failure)
         snprintf(e->failure, sizeof e->failure, "%s", failure);
 }
 
+static void on_late_keys(void *context) { ((struct execution *)context)->has_lacked_keys = true; }
+
 /* --- traces ----------------------------------------------------------------------------------- */
 
 /* A rule with few events has the traces of all of them. */
@@ -290,11 +292,12 @@ static void end(struct executor *e, struct execution *x, uint64_t now_ns)
         STAILQ_INSERT_TAIL(&e->ended, x, link);
 }
 
-/* If its time has run out after a wait for a role's keys, that is not the event's fault. */
+/* If its time has run out after its own long wait for keys, that is not the event's fault. */
 static bool begins_again(struct executor *e, struct execution *x, uint64_t now_ns)
 {
-    if (e->role_wait.held_ns < x->started_ns || now_ns - x->started_ns < e->limit_ns)
+    if (!x->has_lacked_keys || now_ns - x->started_ns < e->limit_ns)
         return false;
+    x->has_lacked_keys = false;
     heap_remove(e, x);
     asl_free(x->asl);
     x->asl = NULL;
@@ -568,7 +571,8 @@ static int open_calls(struct executor *e)
                                          .wake = &r->executions->wake,
                                          .stop = &r->stop,
                                          .role_wait = &e->role_wait,
-                                         .on_answer = on_answer };
+                                         .on_answer = on_answer,
+                                         .on_late_keys = on_late_keys };
     int result = calls_open(&e->calls, &config);
 
     for (unsigned i = TARGET_ROLES; i < RULE_TARGETS_MAX && d->target[i].is_there && result == 0;

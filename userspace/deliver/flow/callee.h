@@ -50,14 +50,17 @@ struct callee {
     TAILQ_HEAD(, call) queue;
     uint32_t sent; /* and not ended yet */
     struct breaker breaker;
-    uint64_t answered_ns, swept_ns; /* monotonic */
-    uint64_t silent_ns;             /* since then, it has had calls and has ended none */
-    uint64_t fastest_ns;            /* that a result has taken; 0: there was none */
-    bool failing, is_target;
+    uint64_t answered_ns, swept_ns;          /* monotonic */
+    uint64_t silent_ns;                      /* since then, it has had calls and has ended none */
+    uint64_t fastest_ns;                     /* that a result has taken; 0: there was none */
+    uint64_t keyless_from_ns, keyless_to_ns; /* its last wait for the keys of a role */
+    bool failing, is_target, is_keyless;
 };
 
 /* Takes a callee, which gets all calls to its name. */
 void calls_add(struct calls *c, struct callee *callee);
+/* For has_room(): notes whether calls have to wait for the keys of a role. */
+void callee_tell_keys(struct callee *c, bool has_keys);
 /* Answers a call that was sent, and frees it. */
 void call_end(struct call *call, const struct function_answer *answer);
 

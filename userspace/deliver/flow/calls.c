@@ -18,6 +18,7 @@
 #define SWEEP_NS    (100 * NS_PER_MS) /* between two looks at calls that cannot be sent */
 #define GRACE_NS    NS_PER_S          /* an execution's own timeout comes before that of its call */
 #define HANG_NS     (5 * NS_PER_S)
+#define KEYS_NS     (500 * NS_PER_MS) /* keys that come sooner are never late */
 
 TAILQ_HEAD(callees, callee);
 
@@ -119,8 +120,29 @@ void call_end(struct call *call, const struct function_answer *a)
 
 /* --- queues ----------------------------------------------------------------------------------- */
 
+void callee_tell_keys(struct callee *c, bool has_keys)
+{
+    if (!has_keys) {
+        c->keyless_to_ns = clock_monotonic_ns();
+        c->keyless_from_ns = c->is_keyless ? c->keyless_from_ns : c->keyless_to_ns;
+    }
+    c->is_keyless = !has_keys;
+}
+
+static bool keys_were_late(const struct call *call)
+{
+    const struct callee *to = call->callee;
+    const uint64_t from_ns =
+        to->keyless_from_ns > call->since_ns ? to->keyless_from_ns : call->since_ns;
+
+    return to->keyless_to_ns > from_ns + KEYS_NS &&
+           to->keyless_to_ns - from_ns > (call->last_ns - GRACE_NS - call->since_ns) / 2;
+}
+
 static void dequeue(struct call *call)
 {
+    if (keys_were_late(call))
+        call->callee->calls->config.on_late_keys(call->origin->context);
     TAILQ_REMOVE(&call->callee->queue, call, link);
     call->callee->calls->waiting--;
 }
@@ -321,10 +343,11 @@ void calls_cancel(struct calls *c, struct asl_call *asl)
     struct call *call = asl->host;
 
     assert(call->asl == asl && call->callee->calls == c);
-    call->asl = NULL;
-    call->origin = NULL;
-    if (call->is_sent)
+    if (call->is_sent) {
+        call->asl = NULL;
+        call->origin = NULL;
         return;
+    }
     dequeue(call);
     call_free(call);
 }

@@ -37,6 +37,8 @@ struct calls_config {
     /* A call of this execution has been answered, so asl_run() is due. failure: a sentence, or
      * NULL. It must not use the calls. May be NULL. */
     void (*on_answer)(void *context, const char *failure);
+    /* With role_wait: a call has waited for keys for most of its execution's remaining time. */
+    void (*on_late_keys)(void *context);
 };
 
 /* An execution, as its calls see it. */

@@ -259,11 +259,11 @@ static bool may_connect(struct function *f)
 static bool has_room(struct callee *callee)
 {
     struct function *f = (struct function *)callee;
+    const bool has_keys = role_wait_admits(f->config->role_wait, &f->provider);
     struct connection *c;
 
-    if (f->versions->busy == f->is->concurrency)
-        return false;
-    if (!role_wait_admits(f->config->role_wait, &f->provider))
+    callee_tell_keys(callee, has_keys);
+    if (!has_keys || f->versions->busy == f->is->concurrency)
         return false;
     if (!LIST_EMPTY(&f->spare))
         return true;

@@ -6,13 +6,11 @@
 #ifndef SLUICE_DELIVER_FLOW_ROLE_WAIT_H
 #define SLUICE_DELIVER_FLOW_ROLE_WAIT_H
 
-#include "base/clock.h"
 #include "net/aws_credentials.h"
 
 /* Zeroed, it holds nothing back. */
 struct role_wait {
     struct aws_provider lacking; /* its role is the one that the rule waits for, or none */
-    uint64_t held_ns;            /* monotonic: when a call was last held back */
     char why[AWS_WHY_BYTES];     /* "": no request for the keys has failed */
 };
 
@@ -23,7 +21,6 @@ static inline bool role_wait_admits(struct role_wait *w, const struct aws_provid
         return true;
     w->lacking.role = p->role;
     w->lacking.region = p->region;
-    w->held_ns = clock_monotonic_ns();
     return false;
 }
 
