@@ -3,8 +3,9 @@ import json
 
 import pytest
 
+from releases import earlier, has_history
 from rule_rig import QUICK, check_order, ids, put, reaches, send
-from sluice_node import Node, expect, expect_equal
+from sluice_node import BIN, Node, Stream, expect_equal, trade
 from target_servers import Nats, Webhook
 
 STAYS_OPEN = {"pause": "1h"}
@@ -77,10 +78,76 @@ def test_outage(status, requests):
         reaches(node, name, breaker="open", deadLetters=1, failedAttempts=requests)
 
 
-def test_subject_without_stream():
-    """later batches pass an event whose subject NATS does not take"""
-    with Nats(subjects=["events.SYM49"]) as nats:
-        put(node, "nats", "nats", {"nats": nats.url, "subject": "events.{{symbol}}", "batch": 2},
-            retry={"interval": "1h"})
-        send(node, "nats", [0, 49, 99, 1, 149, 199])
-        expect("no stream" in reaches(node, "nats", delivered=4, failed=0)["error"], "the error")
+def batches(hook):
+    return [ids(json.loads(r.body)) for r in hook.requests]
+
+
+@pytest.mark.parametrize("failure", [504, "cut"])
+def test_early_batch_comes_again_as_it_was(failure):
+    """it keeps its members and its key, a 409 does not refuse it, and its failure opens no breaker"""
+    name = "early%s" % failure
+    with Webhook() as hook:
+        put(node, name, name, {"webhook": hook.url, "batch": 3}, retry=QUICK, breaker={**STAYS_OPEN, "failures": 2})
+        # The first connection ends, because libcurl itself repeats a request that is cut on a used one.
+        hook.script.extend([(500, {"Connection": "close"}), failure, 200, 200, 409])
+        send(node, name, [0, 50, 100, 150, 1, 200, 2])
+        reaches(node, name, delivered=7, failed=0)
+        expect_equal(batches(hook), [[0, 50, 100], [1, 2], [0, 50, 100], [150], [1, 2], [1, 2], [200]], "the batches")
+        expect_equal(len({r.headers["Idempotency-Key"] for r in hook.requests}), 4, "their keys")
+
+
+def test_unanswered_batch_is_not_split():
+    """the receiver may have processed it, and would not know the keys of its parts"""
+    with Webhook() as hook:
+        put(node, "whole", "whole", {"webhook": hook.url, "batch": 2}, retry=QUICK)
+        hook.script.extend([504, 500, 500])
+        send(node, "whole", [0, 1])
+        reaches(node, "whole", deadLetters=2)
+        expect_equal(batches(hook), [[0, 1]] * 3, "the batches")
+
+
+def test_partial_batch_counts_once():
+    """a stop in a batch of which NATS has stored one event and refused one leaves no counts and no dead letter"""
+    with Nats(subjects=["events.SYM1", "events.SYM2"], max_msg_size=1500) as nats:
+        target = {"nats": nats.url, "subject": "events.{{symbol}}"}
+        put(node, "nats", "nats", target, retry={"interval": "1h"})
+        with Stream(node.port) as s:
+            s.batch([trade("nats", b"%d" % n, n, padding) for n, padding in enumerate([0, 0, 1500])])
+        reaches(node, "nats", failedAttempts=1)
+        node.stop()
+        node.start()
+        reaches(node, "nats", failedAttempts=2)
+        put(node, "nats", "nats", {**target, "subject": "events.SYM1"})
+        reaches(node, "nats", delivered=2, failed=1, deadLetters=1)
+
+
+def test_change_of_concurrency():
+    """a restart repeats neither what has passed before the change, nor what has passed since"""
+    name = "change"
+    with Picky([0, 1, 2]) as hook:
+        for concurrency, numbers, delivered in (1, range(100), 94), (3, [199], 95), (8, [249], 96):
+            put(node, name, name, {"webhook": hook.url}, retry={"interval": "1h"}, concurrency=concurrency)
+            send(node, name, numbers)
+            reaches(node, name, delivered=delivered)
+        node.stop()
+        hook.bad.clear()
+        node.start()
+        reaches(node, name, delivered=102, failed=0)
+        expect_equal(sorted(ids(hook.taken)), [*range(100), 199, 249], "delivered")
+        check_order(hook.taken)
+
+
+@pytest.mark.skipif(not has_history(), reason="the repository's history is not here")
+def test_passing_waits_for_the_upgrade():
+    """a leader of 0.3 would forget which events have passed"""
+    old = Node("upgraded")
+    old.binaries = earlier("c889112c")
+    old.start()
+    old.stop()
+    old.binaries = BIN
+    with old, Picky([0]) as hook:
+        for name, delivered in ("before", 0), ("after", 1):
+            put(old, name, name, {"webhook": hook.url}, retry=QUICK, breaker={**STAYS_OPEN, "failures": 3})
+            send(old, name, [0, 1])
+            reaches(old, name, deadLetters=1, delivered=delivered, breaker="closed" if delivered else "open")
+            old.cli("cluster", "upgrade", "finish")

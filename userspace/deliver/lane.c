@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cluster/wire/peer_frame.h"
 
 #define OUTCOME(name) sluice_v1_RuleStep_Outcome_##name
 #define IDLE_NS       (60 * NS_PER_S) /* then the thread ends, and closes its connections */
@@ -114,16 +115,19 @@ static bool wait_for_turn(struct lane *l, enum target_role role, size_t n, uint6
     return goes_on;
 }
 
-/* Returns whether the attempt's failure says nothing against the target. With the lock. */
+/* Returns whether the breaker is to overlook the attempt's failure. With the lock. */
 static bool weigh_attempt(struct runner *r, const struct ending *end, struct item *const *item,
                           size_t n, bool progress, const struct target_outcome *o)
 {
     struct evidence *v = &r->evidence[end->role];
     const bool failed = o->result == TARGET_FAILED, is_extra = end->turn != TURN_REGULAR;
-    /* A failure_rate asks to spare a target that fails only now and then. */
-    const bool is_selective =
-        failed && o->is_selective && r->definition.target[end->role].breaker.share == 0;
+    /* A failure_rate asks to spare a target that fails only now and then. A leader of release 0.3
+     * would erase the places of groups. */
+    const bool is_selective = failed && o->is_selective &&
+                              r->definition.target[end->role].breaker.share == 0 &&
+                              cluster_writes(r->host->config->cluster, PEER_VERSION_FINISH);
 
+    assert(!is_selective || !progress);
     for (size_t i = 0; i < n && is_selective && end->role == ROLE_TARGET; i++) {
         item[i]->successes = item[i]->is_suspect ? item[i]->successes : v->successes;
         item[i]->is_suspect = true;
@@ -131,8 +135,8 @@ static bool weigh_attempt(struct runner *r, const struct ending *end, struct ite
     v->successes += progress;
     v->misses = progress ? 0 : v->misses + (failed && is_extra);
     v->is_down = failed && !is_selective;
-    return is_selective && !progress &&
-           (is_extra || (end->role == ROLE_TARGET && overtake_blames(r, item[0])));
+    return is_extra ? failed
+                    : is_selective && end->role == ROLE_TARGET && overtake_blames(r, item[0]);
 }
 
 static void tell_attempt(struct lane *l, const struct ending *end, struct item *const *item,
@@ -147,6 +151,8 @@ static void tell_attempt(struct lane *l, const struct ending *end, struct item *
     if (!weigh_attempt(r, end, item, n, progress, o) || probe)
         breaker_tell(&r->breaker[role], &r->definition.target[role].breaker, now_ns, probe,
                      failed && !progress, o->retry_after_ms);
+    else
+        breaker_hold(&r->breaker[role], now_ns, o->retry_after_ms);
     if (failed && r->breaker[role].until_ns > now_ns)
         r->resumes_ns = clock_unix_ns() + (r->breaker[role].until_ns - now_ns);
     r->failing[role] = o->result != TARGET_DONE;
@@ -449,7 +455,7 @@ static int send_batch(struct lane *l, struct ending end, struct item **item, siz
     uint32_t used = 0; /* attempts since the last one that has delivered an event */
 
     if (role == ROLE_TARGET && end.turn == TURN_REGULAR) {
-        end.attempts = item[0]->was_early;
+        end.attempts = item[0]->early_batch != 0;
         d.unanswered |= item[0]->unanswered;
     }
     do {
@@ -472,13 +478,14 @@ static int send_batch(struct lane *l, struct ending end, struct item **item, siz
         return send_halves(l, end, item, d.n, cause);
     if (o.result == TARGET_FAILED && end.turn == TURN_EARLY) {
         for (size_t i = 0; i < d.n; i++) {
-            item[i]->was_early = true;
+            item[i]->early_batch = item[0]->place;
             item[i]->unanswered = d.unanswered;
         }
         return 1;
     }
     end.turn = TURN_LAST;
-    if (o.is_selective && d.n > 1 && may_try_parts(r, role))
+    /* Parts have other keys, by which a receiver would not know what it has processed. */
+    if (o.is_selective && !d.unanswered && d.n > 1 && may_try_parts(r, role))
         return send_halves(l, end, item, d.n, cause);
     end.failed = true;
     return go_on(l, &end, item, d.n);
@@ -667,18 +674,32 @@ void lane_remove_finished(struct lane *l)
         runner_unqueue(r, bytes);
 }
 
+/* A batch that was tried early keeps its members, and so its key. No other event of their groups
+ * waits before them. Returns the number of events. */
+static size_t take_batch(struct lane *l, struct item **ret)
+{
+    const uint64_t early_batch = l->first->early_batch;
+    size_t n = 0;
+
+    for (struct item *it = l->first; it != NULL && n < lane_batch(l); it = it->next) {
+        if (it->early_batch == early_batch) {
+            it->is_taken = true;
+            ret[n++] = it;
+        } else if (early_batch == 0) {
+            break;
+        }
+    }
+    return n;
+}
+
 /* Delivers one batch. With the lock, which is free meanwhile. */
 static int deliver_next(struct lane *l, struct item **item)
 {
     struct runner *r = l->runner;
     const uint64_t more = l->more, more_place = l->more_place;
-    size_t n = 0;
+    const size_t n = take_batch(l, item);
     int e;
 
-    for (struct item *it = l->first; it != NULL && n < lane_batch(l); it = it->next) {
-        it->is_taken = true;
-        item[n++] = it;
-    }
     l->waiting -= (uint32_t)n;
     l->more = 0;
     pthread_mutex_unlock(&r->lock);

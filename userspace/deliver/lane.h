@@ -16,14 +16,15 @@
 struct item {
     struct item *next;
     uint64_t place, time_ns, record_ns;
-    uint64_t queued_ns; /* monotonic */
+    uint64_t queued_ns;   /* monotonic */
+    uint64_t early_batch; /* names its batch, if that has failed an early attempt; or 0 */
     struct key128 key;
     uint32_t symbol_hash, bytes, enrichment_bytes;
     const char *refused;         /* by the last attempt: see struct delivery_event */
     bool delivered;              /* the same */
     bool failed;                 /* the rule has given it up */
     bool is_taken, is_finished;  /* its lane has begun with it; has no more to do for it */
-    bool was_early, unanswered;  /* an early attempt has failed; see struct delivery */
+    bool unanswered;             /* after the early attempt: see struct delivery */
     bool is_suspect;             /* ROLE_TARGET has failed it selectively, */
     uint32_t successes;          /* first when its evidence had so many */
     struct execution *execution; /* owned; NULL unless the target is a flow */
@@ -62,7 +63,7 @@ struct execution {
     struct asl_execution *asl; /* while it runs */
     struct call_origin origin;
     struct history history;
-    bool has_errors;
+    bool has_errors, has_lacked_keys;
     uint32_t heap_at, told_steps;
     uint64_t started_ns, due_ns, tell_ns;
     struct execution *next_symbol, *follower, *last_follower;
@@ -118,6 +119,7 @@ struct runner {
     bool is_broken;
     uint64_t inherited, inherited_ns; /* runner_inherit(): its index, and its monotonic time */
     uint32_t lane_seats;              /* that a lane's thread takes */
+    uint32_t groups;                  /* hash % groups is a symbol's group, which takes one lane */
     _Atomic bool stop;
     _Atomic size_t queued_bytes;
     _Atomic uint64_t scanned, scanned_ns; /* runner_scanned() */
@@ -208,8 +210,6 @@ void lane_remove_finished(struct lane *l);
 /* overtake.c. Delivers other events while this one waits until that time for its next attempt. May
  * return earlier. Frees the finished events. Without the lock. Returns 0 or a negative errno. */
 int overtake(struct lane *l, const struct item *suspect, uint64_t until_ns);
-/* A symbol's group is its hash modulo this number. All of a group take the same lane. */
-uint32_t overtake_groups(const struct runner *r);
 /* With the lock: may the target get an attempt beyond those of `retry`? */
 bool overtake_is_worth_trying(const struct runner *r, enum target_role role);
 /* With the lock: has the target taken other events since it first failed this one? */

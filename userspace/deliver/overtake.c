@@ -6,6 +6,9 @@
  * for its turn, and holds up its own group of symbols. The order is kept by groups, and not by
  * symbols, because the log has a place for each group: a restart repeats none that has passed.
  *
+ * A place cannot say that an event is finished behind one of its group that is not. So only a
+ * target that takes or fails a batch as a whole may call a failure selective.
+ *
  * Thread:  the lane's.
  */
 #include "base/clock.h"
@@ -13,11 +16,6 @@
 
 #define MISSES_MAX   16u               /* more than the halvings of the largest batch */
 #define PAUSE_NS_MIN (500 * NS_PER_MS) /* a shorter one is not worth a change of the order */
-
-uint32_t overtake_groups(const struct runner *r)
-{
-    return RULE_CONCURRENCY_MAX - RULE_CONCURRENCY_MAX % r->definition.concurrency;
-}
 
 bool overtake_is_worth_trying(const struct runner *r, enum target_role role)
 {
@@ -32,7 +30,7 @@ bool overtake_blames(const struct runner *r, const struct item *it)
 /* Returns the number of events in the next batch that may pass. */
 static size_t pick(const struct lane *l, struct item **ret)
 {
-    const uint32_t groups = overtake_groups(l->runner);
+    const uint32_t groups = l->runner->groups;
     const size_t batch = lane_batch(l);
     uint64_t held = 0;
     size_t n = 0;

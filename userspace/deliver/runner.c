@@ -172,6 +172,24 @@ static void check_functions(struct runner *r)
         runner_complain(r, true, "the leader cannot run the flow: %s", why);
 }
 
+static uint32_t inherited_places(const struct runner *r)
+{
+    return r->rule.lists_unfinished ? 0 : r->rule.lanes_count;
+}
+
+/* Each group lies within one that the last runner has left a place for, whatever its concurrency
+ * was. If possible, all lanes get the same number of groups. */
+static uint32_t count_groups(const struct runner *r)
+{
+    const uint32_t had = inherited_places(r) ?: 1, lanes = r->definition.concurrency ?: 1;
+    const uint32_t most = RULE_CONCURRENCY_MAX - RULE_CONCURRENCY_MAX % had;
+    uint32_t n = most;
+
+    while (n % lanes != 0)
+        n -= had;
+    return n > 0 ? n : most;
+}
+
 int runner_open(struct runner **ret, const struct runner_host *host,
                 const sluice_v1_RuleState *rule, const char *definition)
 {
@@ -193,6 +211,7 @@ int runner_open(struct runner **ret, const struct runner_host *host,
     r->definition = d;
     r->is_broken = e < 0 || !host->config->config->rules.enabled;
     r->lane_seats = seats_of(&d);
+    r->groups = count_groups(r);
     r->scanned = rule->place;
     r->scanned_ns = rule->health.waiting_ns;
     r->health = rule->health;
@@ -348,7 +367,7 @@ bool runner_give(struct runner *r, const struct event_out *event, struct key128 
                  uint32_t symbol_hash)
 {
     const struct target_spec *spec = &r->definition.target[ROLE_TARGET].spec;
-    const uint32_t i = symbol_hash % r->definition.concurrency;
+    const uint32_t i = symbol_hash % r->groups % r->definition.concurrency;
     struct lane *l = &r->lane[i];
     struct item *it;
 
@@ -421,21 +440,22 @@ void runner_skipped(struct runner *r)
  * runner from repeating all that they have delivered since. */
 static void tell_lanes(const struct runner *r, uint64_t scanned, sluice_v1_RuleProgress *ret)
 {
-    const uint32_t lanes = r->definition.concurrency;
-    const uint32_t had = r->rule.lists_unfinished ? 0 : r->rule.lanes_count;
-    bool by_groups = r->passed > ret->place;
+    const uint32_t lanes = r->definition.concurrency ?: 1, had = inherited_places(r);
+    /* A digest's queue lacks the events that it has only counted. */
+    const bool has_queues = !r->is_broken && !r->definition.target[ROLE_TARGET].spec.digest;
+    const uint64_t end = has_queues ? scanned : ret->place;
+    bool by_groups = r->passed > ret->place || r->groups % lanes != 0;
     uint32_t n;
 
-    for (uint32_t i = 0; i < had && had == overtake_groups(r); i++)
+    for (uint32_t i = 0; i < had && lanes % had != 0; i++)
         by_groups |= r->rule.lanes[i] > ret->place;
-    /* A digest's queue lacks the events that it has only counted. */
-    n = by_groups && !r->definition.target[ROLE_TARGET].spec.digest ? overtake_groups(r) : lanes;
+    n = by_groups ? r->groups : lanes;
     for (uint32_t i = 0; i < n && n > 1; i++) {
-        const struct item *first = r->lane[i % lanes].first;
+        const struct item *first = has_queues ? r->lane[i % lanes].first : NULL;
 
         while (first != NULL && first->symbol_hash % n != i)
             first = first->next;
-        ret->lanes[i] = first != NULL && first->place < scanned ? first->place : scanned;
+        ret->lanes[i] = first != NULL && first->place < end ? first->place : end;
         if (had > 0 && n % had == 0 && r->rule.lanes[i % had] > ret->lanes[i])
             ret->lanes[i] = r->rule.lanes[i % had];
         if (ret->lanes[i] > ret->place)

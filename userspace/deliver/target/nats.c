@@ -162,7 +162,6 @@ static int answer_take(struct publishing *p)
 
     if (s == NATS_NO_RESPONDERS || (s == NATS_OK && lib.natsMsg_IsNoResponders(answer))) {
         attempt_fail(&p->outcome, "NATS: no stream takes the subject");
-        p->outcome.is_selective = true;
         p->waiting--; /* libnats does not say which message it is, so its slot goes on waiting */
     } else if (s == NATS_OK) {
         const char *dot = strrchr(lib.natsMsg_GetSubject(answer), '.');
@@ -174,7 +173,6 @@ static int answer_take(struct publishing *p)
         e = attempt_fail(&p->outcome, "NATS: %s", lib.natsStatus_GetText(s));
     } else if (lib.natsConnection_GetLastError(p->link.connection, &words) == NATS_NOT_PERMITTED) {
         e = attempt_fail(&p->outcome, "NATS: this user may not use the subject or an inbox");
-        p->outcome.is_selective = true;
     }
     lib.natsMsg_Destroy(answer);
     return e;

@@ -37,6 +37,11 @@ static void hold_until(struct breaker *b, uint64_t ns)
     b->until_ns = ns > b->until_ns ? ns : b->until_ns;
 }
 
+void breaker_hold(struct breaker *b, uint64_t now_ns, uint32_t ms)
+{
+    hold_until(b, now_ns + (ms < RETRY_AFTER_MS_MAX ? ms : RETRY_AFTER_MS_MAX) * NS_PER_MS);
+}
+
 static bool has_had_enough(const struct breaker *b, const struct breaker_config *c)
 {
     const int failed = __builtin_popcountll(b->last << (BREAKER_WINDOW_MAX - c->window));
@@ -51,9 +56,7 @@ void breaker_tell(struct breaker *b, const struct breaker_config *c, uint64_t no
     assert(c->window > 0 && c->window <= BREAKER_WINDOW_MAX);
     assert(!probe || b->state == STATE(HALF_OPEN));
     if (failed)
-        hold_until(b, now_ns + (retry_after_ms < RETRY_AFTER_MS_MAX ? retry_after_ms
-                                                                    : RETRY_AFTER_MS_MAX) *
-                                   NS_PER_MS);
+        breaker_hold(b, now_ns, retry_after_ms);
     if (b->state != STATE(CLOSED) && !probe)
         return; /* it began before the breaker opened */
     if (probe && !failed) {

@@ -52,5 +52,7 @@ uint64_t breaker_ask(struct breaker *b, uint64_t now_ns, bool *ret_probe);
 /* An attempt has ended. retry_after_ms holds up all attempts. */
 void breaker_tell(struct breaker *b, const struct breaker_config *c, uint64_t now_ns, bool probe,
                   bool failed, uint32_t retry_after_ms);
+/* Keeps a pause that the target has asked for, and counts no failure. */
+void breaker_hold(struct breaker *b, uint64_t now_ns, uint32_t ms);
 
 #endif

@@ -119,7 +119,7 @@ enum target_result {
 
 struct target_outcome {
     enum target_result result;
-    bool is_selective;       /* TARGET_FAILED: it has answered, and may well take other events */
+    bool is_selective;       /* TARGET_FAILED: it may well take other events; see overtake.c */
     uint32_t retry_after_ms; /* TARGET_FAILED: the target asks for this pause; 0: for none */
     char error[TARGET_ERROR_BYTES]; /* unless TARGET_DONE: UTF-8 without control characters */
 };
