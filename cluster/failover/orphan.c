@@ -367,6 +367,23 @@ static int list_of(DIR *at, const char *kind, struct orphan_file *ret, int n, in
     return n;
 }
 
+uint64_t orphan_open_events(const char *dir)
+{
+    struct orphan_file file[16];
+    char path[PATH_MAX];
+    DIR *at = path_of(dir, "", path) == 0 ? opendir(path) : NULL;
+    uint64_t events = 0;
+
+    if (at == NULL)
+        return 0;
+    for (int n = list_of(at, OPEN, file, 0, sizeof file / sizeof *file); n-- > 0;) {
+        assert(!file[n].reconciled);
+        events += file[n].error == 0 ? file[n].head.events : 0;
+    }
+    closedir(at);
+    return events;
+}
+
 int orphan_list(const char *dir, struct orphan_file *ret, int max)
 {
     char path[PATH_MAX];

@@ -67,6 +67,8 @@ struct orphan_file {
  * more, those that are not reconciled before the others; or a negative errno; a directory that is
  * not there has none. */
 int orphan_list(const char *dir, struct orphan_file *ret, int max);
+/* The events in the first 16 files that are not reconciled. It opens no others. */
+uint64_t orphan_open_events(const char *dir);
 
 /* The lowest index at which this node has cut its log to leave that epoch or a later one;
  * UINT64_MAX: no file tells of such a cut. Unless `of` is NULL, only a cut counts that has removed

@@ -17,6 +17,7 @@
 #include <sys/statvfs.h>
 
 #include "cluster/node/upgrade.h"
+#include "cluster/failover/orphan.h"
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
@@ -163,6 +164,7 @@ void node_tell_status(struct cluster *c, sluice_v1_NodeStatus *ret)
         peers_tell_tls(tls, ret);
     tell_shared(&c->config, ret);
     peers_tell_clones(c->peers, ret);
+    ret->events_set_aside = orphan_open_events(c->config.dir);
     snprintf(ret->note, sizeof ret->note, "%s", node_note(c));
     if (c->log != NULL || c->repairing)
         memcpy(ret->cluster_id, c->state.cluster_id, sizeof ret->cluster_id);

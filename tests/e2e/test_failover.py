@@ -184,6 +184,7 @@ def test_lost_by_kill():
     expect("set aside 30 events, taken from" in text, text)
     text = asked(4, "remove", "2", "--yes", code=4)
     expect("node 2 has set aside 30 events" in text, text)
+    expect("node 2 has set aside 30 events" in str(cluster[4].json("status")["problems"]), "they are a problem")
     # Two of them are sent again by their producer, before the operator has it done; one in other bytes.
     with Stream(cluster[2].port) as s:
         other = b"".join(reversed(fields_of(alone[1])))
@@ -192,6 +193,7 @@ def test_lost_by_kill():
     expect_equal((r["files"], r["accepted"], r["duplicates"], r["conflicts"], r["others"]),
                  (3, 28, 62, 0, 3 * 21), "reconciled")
     expect_equal(as_json(4, "reconcile")["files"], 0, "a second time")
+    wait_until(lambda: "set aside" not in str(cluster[4].json("status")["problems"]), "they are no problem any more")
     audit = cluster[3].cli("log", "audit", cluster[3].data, "--json").stdout
     audit = [json.loads(line) for line in audit.splitlines()]
     expect([a["what"] for a in audit if "error" in a][-3:] ==

@@ -65,6 +65,7 @@ static const struct kind {
     [PROBLEM_TLS_FILES] = { WARNING, "tls_files", "cluster", "sluice status" },
     [PROBLEM_CA_NOT_TRUSTED] = { WARNING, "ca_not_trusted", "cluster", "sluice cluster status" },
     [PROBLEM_CONFIG_DIFFERS] = { WARNING, "config_differs", "cluster", "sluice cluster status" },
+    [PROBLEM_SET_ASIDE] = { WARNING, "events_set_aside", "cluster", "sluice cluster orphans" },
     [PROBLEM_CLOCK] = { WARNING, "clock", "cluster", "sluice doctor" },
     [PROBLEM_CERTIFICATE_DUE] = { INFO, "certificate_due", "cluster", "sluice cert --help" },
     [PROBLEM_CHANGE] = { INFO, "change_under_way", "cluster", "sluice cluster status" },
@@ -81,7 +82,8 @@ static const struct kind {
 static bool is_note(enum problem_kind kind)
 {
     return kinds[kind].severity == INFO || kind == PROBLEM_DISK_LOW ||
-           kind == PROBLEM_NODE_ARCHIVE || kind == PROBLEM_CONFIG_DIFFERS;
+           kind == PROBLEM_NODE_ARCHIVE || kind == PROBLEM_CONFIG_DIFFERS ||
+           kind == PROBLEM_SET_ASIDE;
 }
 
 bool problem_bars_restart(enum problem_kind kind)

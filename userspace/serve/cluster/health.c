@@ -334,6 +334,11 @@ void cluster_find_problems(const sluice_v1_ClusterStatusResponse *s, int64_t now
                             bytes_text(log, m->status.log_bytes));
         judge_log(&m->status, to);
         cluster_judge_setup(s, &m->status, now_s, to);
+        if (m->status.events_set_aside > 0)
+            problem_of_node(to, PROBLEM_SET_ASIDE, m->member.node,
+                            "node %" PRIu32 " has set aside %" PRIu64 " events after a failover, "
+                            "which the log may lack: `sluice cluster reconcile` offers them again",
+                            m->member.node, m->status.events_set_aside);
         if (m->status.tls_refused)
             problem_of_node(to, PROBLEM_TLS_FILES, m->member.node,
                             "node %" PRIu32
