@@ -25,6 +25,7 @@ runs() { [ -n "$pid" ] && ! flock -n /var/lib/pid true; }
 case $* in
   *is-active*) runs ;;
   reload*) kill -HUP $pid ;;
+  restart*) systemctl stop && systemctl start ;;
   stop*) kill $pid && flock /var/lib/pid true ;;
   *) install -d -o sluice -m 0700 /var/lib/sluice
     exec 3>/var/lib/pid; flock 3

@@ -89,6 +89,8 @@ def test_no_key_is_lost():
         (OUT / "secrets" / name).rename("aside")
         assert "put your copy back" in refused(SAMPLE, 4)
         pathlib.Path("aside").rename(OUT / "secrets" / name)
+    keys.write_text("\ufeff" + old, encoding="utf-8")
+    assert changed() == on_hosts("keys")
     for key_id in (old.split()[0], "second"):
         keys.write_text(f"{key_id} {'5a' * 32}\n")
         assert "would be lost" in refused(SAMPLE, 4)
@@ -128,7 +130,7 @@ MISTAKES = [
     ("[dashboards]", "[../x]", "18:11", "a name begins"),
     ("[dashboards]", "[operator]", "18:11", "already a client"),
     ("sources: [feed-a]", "events_per_s: many", "17:3", "events_per_s is a number"),
-    ("  feed-a:", "  10.1.0.0/16:", "4:8", "ingest.insecure"),
+    ("  feed-a:", "  10.1.0.0/16:", "17:3", "insecure: true"),
     ("readers:", "config: { http: { tls: false } }\nreaders:", "18:19", 'sets "tls" itself'),
     ("readers:", 'image: "a\\" b"\nreaders:', "18:1", "an image has"),
 ]
@@ -139,6 +141,10 @@ def test_a_mistake_is_one_sentence():
         said = refused(SAMPLE.replace(old, new), 2)
         assert f"prod.yaml:{place}: " in said and words in said
     assert "two files" in refused(SAMPLE.replace("[aws-credentials]", "[prod.yaml, ./prod.yaml]"), 4)
+    assert "`files` does not list" in refused(SAMPLE.replace("[aws-credentials]", "[]"), 4)
+    swapped = yaml.safe_load(SAMPLE)
+    swapped["regions"] = dict(reversed(swapped["regions"].items()))
+    assert "cannot change its region" in refused(json.dumps(swapped), 4)
     assert "a new name" in refused(SAMPLE.replace("readers:", "admins:"), 4)
 
 

@@ -48,7 +48,7 @@ def machines():
             + "config: { log: { segment_bytes: 1MiB }, dedupe: { memory_bytes_max: 16MiB },\n"
               "          peer: { election_ms: 1000 }, audit: { sign_interval_s: 1 } }\n")
         (m.desk / "aws-credentials").write_text(
-            f"[default]\naws_access_key_id = {s3_server.KEY}\naws_secret_access_key = {s3_server.SECRET}\n")
+            f"\ufeff[default]\naws_access_key_id = {s3_server.KEY}\naws_secret_access_key = {s3_server.SECRET}\n", "utf-8")
         yield m
 
 
@@ -83,12 +83,17 @@ def test_a_host_refuses_what_is_not_its_own(m):
     before = m.run(sums)
     m.run("sluice deploy prod.yaml --out other; cp -a prod renumbered\n"
           "sed 's/ 2: / 9: /' prod.yaml >nine.yaml; sluice deploy nine.yaml --out renumbered")
-    for folder, words in (("prod/hosts/ams1.example.org", "is meant for the host ams1.example.org"),
+    m.run("cp -a prod/hosts/ams2.example.org cut; : >cut/node.crt")
+    for folder, words in (("cut", "is damaged"),
+                          ("prod/hosts/ams1.example.org", "is meant for the host ams1.example.org"),
                           ("other/hosts/ams2.example.org", "would be lost"),
                           ("renumbered/hosts/ams2.example.org", "already has data"),
                           ("prod/clients/operator", "has no node.crt")):
         said = m.run(install("ams2.example.org", folder), 4)
         assert words in said and said.count("\n") == 1
+    key = (m.desk / "prod/secrets/keys").read_text().split()[0]
+    retire = install("ams2.example.org", "other/hosts/ams2.example.org").strip() + " --retire-key " + key
+    assert "still needs the key" in m.run(retire, 4)
     config = HOME / "ams2.example.org/etc/sluice/sluiced.yaml"
     config.rename(m.desk / "own.yaml")
     config.write_text((m.desk / "own.yaml").read_text().split("\n", 1)[1])  # as if by hand
@@ -112,4 +117,16 @@ def test_a_wiped_host_replaces_itself(m):
     m.run(wipe)
     assert "7=ams1.example.org:7401" in edit(m, " 1: {", " 7: {")
     m.run("sluice cluster replace 1 7=ams1.example.org:7401 --yes")
+    has_everywhere(m, 40)
+
+
+def test_all_disks_are_lost(m):
+    count = "ssh fra1.example.org sluice query --dir s3://ticks/prod --count --config /etc/sluice/sluiced.yaml"
+    wait_until(lambda: m.attempt(count).stdout == "40\n", "all events are in the bucket")
+    m.run("ssh fra1.example.org sluice archive drill")
+    m.run("".join(f"ssh {host} 'systemctl stop sluiced; rm -r /var/lib/sluice'\n" for host in reversed(HOSTS)))
+    m.run("".join(map(install, HOSTS)))
+    wait_until(lambda: "already holds a cluster" in m.attempt("sluice cluster status --node 2").stdout, "they wait")
+    restore, begin = blocks(section("docs/deploy.md", "Restore"), "sh")
+    m.run(restore + "sluice deploy prod.yaml\n" + "".join(map(install, HOSTS)) + begin)
     has_everywhere(m, 40)

@@ -103,6 +103,7 @@ int aws_profile_read(const char *text, const char *profile, struct aws_credentia
 
     assert(command_bytes > 0);
     ret_command[0] = '\0';
+    text += strncmp(text, "\ufeff", 3) == 0 ? 3 : 0;
     for (const char *end; *text != '\0'; text = end + (*end != '\0')) {
         const struct span line = trimmed(text, end = strchrnul(text, '\n'));
         const char *equals = memchr(line.text, '=', line.bytes);

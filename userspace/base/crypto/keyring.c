@@ -96,6 +96,7 @@ static int parse(struct keys *k, char *text, size_t bytes, const char *name, cha
     if (k->key == NULL)
         return text_fail(error, KEYRING_ERROR_BYTES, -ENOKEY,
                          "there is no memory for the keys of %s", name);
+    text += strncmp(text, "\ufeff", 3) == 0 ? 3 : 0;
     while (why == NULL && text != NULL) {
         char *line = strsep(&text, "\n");
 

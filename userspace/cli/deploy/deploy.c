@@ -128,6 +128,27 @@ static json_t *encoded(const struct folder *f, const char *dir)
     return list;
 }
 
+/* Finds what would break a host that has its folder already. */
+static void check_config(struct folder *f, const json_t *host, const char *dir)
+{
+    static const char files[] = "\"/etc/sluice/files/";
+    json_auto_t *before = folder_read(f, DEPLOY_PATH("%ssluiced.yaml", dir));
+    const char *region = DEPLOY_PATH("\n  region: %s\n", deploy_text(host, "region"));
+
+    if (before != NULL && !json_object_get(host, "is_new") &&
+        !strstr(json_string_value(before), region))
+        folder_fail(
+            f,
+            "node %s cannot change its region: keep the order of the regions, or give it a new id",
+            deploy_text(host, "id"));
+    for (const char *at = deploy_text(host, "config"); (at = strstr(at, files)) != NULL;) {
+        const int bytes = (int)strcspn(at += sizeof files - 1, "\" ");
+
+        if (bytes > 0 && !json_object_get(f->files, DEPLOY_PATH("%sfiles/%.*s", dir, bytes, at)))
+            folder_fail(f, "the configuration needs %.*s, which `files` does not list", bytes, at);
+    }
+}
+
 static void want_texts(struct folder *f, const json_t *values)
 {
     json_t *one;
@@ -136,6 +157,7 @@ static void want_texts(struct folder *f, const json_t *values)
     json_array_foreach (json_object_get(values, "hosts"), i, one) {
         const char *dir = DEPLOY_PATH("hosts/%s/", deploy_text(one, "host"));
 
+        check_config(f, one, dir);
         folder_want(f, DEPLOY_PATH("%ssluiced.yaml", dir),
                     json_incref(json_object_get(one, "config")));
         json_object_set_new(one, "files", encoded(f, dir));

@@ -80,6 +80,8 @@ bool folder_is_empty(const char *path);
 /* Keeps or makes the CA, keys, certificates and tokens. Adds the folder's random `mark`, gives each
  * client its `token`, and flags the hosts that the folder did not have with `is_new`. */
 void deploy_secrets(struct folder *f, json_t *values, const char *retired);
+/* Fails unless a node can read the certificates, keys and identities in this folder of a host. */
+void deploy_check_secrets(struct folder *f);
 
 /* --- deploy_install.c --- */
 

@@ -17,7 +17,7 @@
 
 struct reading {
     json_t *values, *hosts, *regions, *clients, *files; /* the first owns the others */
-    const struct yaml_node *host[HOSTS_MAX];
+    const struct yaml_node *host[HOSTS_MAX], *config;
     struct text_fault fault;
 };
 
@@ -162,6 +162,10 @@ static int add_client(struct reading *r, const struct yaml_node *n, const char *
 
     if (!is_network && check_name(r, n, name) < 0)
         return -EINVAL;
+    if (is_network && yaml_child(yaml_child(r->config, "ingest"), "insecure") == NULL)
+        return REFUSE(r, n,
+                      "a network sends by UDP, which is not encrypted: accept that with config: { "
+                      "ingest: { insecure: true } }");
     if (count(r->clients, "client", name) > 0)
         return REFUSE(r, n, "there is already a client with the name %s", name);
     if (json_array_size(r->clients) == CLIENTS_MAX)
@@ -208,6 +212,7 @@ static int read_root(struct reading *r, const struct yaml_node *root)
     const struct yaml_node *bucket = yaml_child(root, "bucket");
     const char *name = "", *image = "localhost/sluice", *url = "";
 
+    r->config = yaml_child(root, "config");
     if (spec_keys(root, "the file",
                   KEYS("name", "regions", "bucket", "producers", "readers", "admins", "config",
                        "files", "image"),
@@ -215,7 +220,7 @@ static int read_root(struct reading *r, const struct yaml_node *root)
         need_text(r, root, "name", &name) < 0 ||
         check_name(r, yaml_child(root, "name"), name) < 0 ||
         spec_text(root, "image", 255, &image, &r->fault) < 0 || check_group(r, regions) < 0 ||
-        check_group(r, yaml_child(root, "config")) < 0 || check_group(r, bucket) < 0 ||
+        check_group(r, r->config) < 0 || check_group(r, bucket) < 0 ||
         (bucket != NULL && need_text(r, bucket, "url", &url) < 0))
         return -EINVAL;
     for (const char *c = image; *c != '\0'; c++) {

@@ -58,7 +58,8 @@ static bool read_key(const char *line, size_t bytes, char id[80], char key[80])
     char copy[512];
 
     snprintf(copy, sizeof copy, "%.*s", (int)bytes, line);
-    return sscanf(copy, "%79s %79s", id, key) == 2 && id[0] != '#';
+    return sscanf(copy + (strncmp(copy, "\ufeff", 3) == 0 ? 3 : 0), "%79s %79s", id, key) == 2 &&
+           id[0] != '#';
 }
 
 void folder_check_keys(struct folder *f, const char *name, const char *keys, const char *retired)

@@ -11,10 +11,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/program.h"
 #include "cli/deploy/deploy.h"
 #include "config/config.h"
 
-#define CONFIG "sluiced.yaml"
+#define CONFIG      "sluiced.yaml"
+#define KEYS_MS_MAX (3600 * 1000) /* a large bucket takes long to list */
 
 struct install {
     const struct deploy_options *o;
@@ -47,6 +49,9 @@ static void read_folder(struct install *in, const char *path, const char *shown)
                         needed[i]);
         folder_want(&in->etc, needed[i], content);
     }
+    from.rc = in->etc.rc;
+    deploy_check_secrets(&from);
+    in->etc.rc = from.rc;
 }
 
 static void read_tar(struct install *in)
@@ -137,6 +142,44 @@ static void check_data(struct install *in, const char *root)
                     dir, in->etc.path, is->node.id, is->node.region);
 }
 
+/* Asks `sluice log keys` about a directory or a bucket. config may be NULL. */
+static void check_retired(struct install *in, const char *place, const char *config)
+{
+    const char *argv[] = { "/proc/self/exe",           "log",  "keys", place, "--json",
+                           config ? "--config" : NULL, config, NULL };
+    json_auto_t *answer = NULL;
+    struct program_output out;
+    const json_t *key;
+    size_t i;
+
+    program_run(&out, (char *const *)argv, KEYS_MS_MAX);
+    answer = out.code == 0 ? json_loadb(out.text, out.bytes, 0, NULL) : NULL;
+    if (answer == NULL)
+        folder_fail(&in->etc, "it is not known whether %s needs the key: %.*s", place,
+                    (int)strcspn(out.error, "\n"), out.error);
+    json_array_foreach (json_object_get(answer, "keys"), i, key) {
+        if (strcmp(deploy_text(key, "id"), in->o->retired) == 0)
+            folder_fail(
+                &in->etc,
+                "%s still needs the key %s: copy its line from %s/keys back into secrets/keys",
+                place, in->o->retired, in->etc.path);
+    }
+    program_fini(&out);
+}
+
+static void check_keys(struct install *in)
+{
+    const char *dir = DEPLOY_PATH("%s%s", in->o->root ?: "", in->wanted.data.dir);
+
+    folder_check_keys(&in->etc, "keys", deploy_text(in->etc.files, "keys"), in->o->retired);
+    if (in->o->retired == NULL || in->etc.rc != CLI_OK)
+        return;
+    if (!folder_is_empty(dir))
+        check_retired(in, dir, NULL);
+    if (in->o->root == NULL && in->present.archive.bucket.url[0] != '\0')
+        check_retired(in, in->present.archive.bucket.url, in->present.file);
+}
+
 static void keep_former_config(struct install *in)
 {
     const char *path = DEPLOY_PATH("%s/" CONFIG, in->etc.path);
@@ -168,7 +211,8 @@ static void start(struct install *in)
     else if (runs && needs_restart(in))
         cli_error(CLI_OK,
                   "the new configuration applies after `systemctl restart sluiced`: restart "
-                  "one node at a time, when `sluice cluster status` shows no problem");
+                  "one node at a time, when `sluice cluster status` shows no problem; a member "
+                  "needs no restart if only other hosts have changed");
     else if (!runs)
         cli_error(CLI_OK, "node %u is started", in->wanted.node.id);
 }
@@ -202,7 +246,7 @@ int deploy_install(const struct deploy_options *o, const char *from)
     if (etc->rc == CLI_OK) {
         check_host(&in);
         check_data(&in, o->root ?: "");
-        folder_check_keys(etc, "keys", deploy_text(files, "keys"), o->retired);
+        check_keys(&in);
         keep_former_config(&in);
         folder_write(etc);
     }

@@ -13,6 +13,7 @@
 #include "base/date.h"
 #include "base/hex.h"
 #include "cli/deploy/deploy.h"
+#include "net/auth/identities.h"
 
 #define RENEW_DAYS 60 /* a node begins to warn at 30 */
 
@@ -91,6 +92,19 @@ static void sign(struct pair *p, const struct pair *ca, const struct certificate
     p->crt = cert_make(&(struct cert_order){ &p->who, hosts, p->key, ca->crt, ca->key });
 }
 
+/* A warning only, because a CA that has ended or leaked may have to go at once. */
+static void check_trust(struct issuer *s, const char *dir)
+{
+    json_auto_t *before = folder_read(s->f, DEPLOY_PATH("%s/ca.crt", dir));
+    json_auto_t *ca = pem(&s->ca, false);
+
+    if (before != NULL && ca != NULL && !strstr(json_string_value(before), json_string_value(ca)))
+        cli_error(
+            CLI_OK,
+            "%s did not trust this CA yet: it is cut off from those that get their folders earlier",
+            dir);
+}
+
 /* Returns whether the holder is new. A node that replaces another one does not get its key. */
 static bool issue(struct issuer *s, const char *dir, struct certificate who, const char *name,
                   const char *host)
@@ -116,6 +130,7 @@ static bool issue(struct issuer *s, const char *dir, struct certificate who, con
     if (is_new || X509_verify(p.crt, s->ca.key) != 1 ||
         p.who.until_s < MIN(time(NULL) + (int64_t)RENEW_DAYS * DAY_S, s->ca.who.until_s))
         sign(&p, &s->ca, &hosts);
+    check_trust(s, dir);
     folder_want(s->f, DEPLOY_PATH("%s/ca.crt", dir), json_incref(s->trusted));
     pair_want(s->f, base, &p);
     pair_fini(&p);
@@ -244,4 +259,28 @@ void deploy_secrets(struct folder *f, json_t *values, const char *retired)
     json_decref(s.trusted);
     json_decref(s.keys);
     pair_fini(&s.ca);
+}
+
+void deploy_check_secrets(struct folder *f)
+{
+    json_auto_t *text = folder_read(f, "identities.yaml");
+    char error[MAX(KEYRING_ERROR_BYTES, IDENTITIES_ERROR_BYTES)];
+    struct certificate_list cas = { 0 };
+    struct identities *all = NULL;
+    struct keyring *ring = NULL;
+    struct pair p = { 0 };
+    const char *why;
+
+    if (!pair_read(f, "node", &p) ||
+        certificate_load_list(DEPLOY_PATH("%s/ca.crt", f->path), &cas, &why) < 0)
+        folder_fail(f, "ca.crt, node.crt or node.key is damaged: copy the folder again");
+    else if (keyring_open(&ring, DEPLOY_PATH("%s/keys", f->path), NULL, error) < 0 ||
+             identities_parse(&all, "identities.yaml", json_string_value(text) ?: "",
+                              json_string_length(text), error) < 0)
+        folder_fail(f, "%s", error);
+    else
+        identities_free(all);
+    keyring_close(ring);
+    certificate_list_free(&cas);
+    pair_fini(&p);
 }

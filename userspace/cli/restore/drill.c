@@ -57,7 +57,9 @@ static int find_bucket(const struct cli_options *o, sluice_v1_StatusResponse *st
         rc = cli_answer(o, &q, take_status, status);
         url = status->archive.url[0] != '\0' ? status->archive.url : NULL;
     }
-    rc = rc ?: log_dir_access(o->config, url, &access);
+    rc = rc
+             ?: log_dir_access(o->words.arg[0] == NULL ? cli_config_file(o) : o->config, url,
+                               &access);
     if (rc == CLI_OK && access->bucket == NULL)
         return cli_error(CLI_REFUSED, "this node has no bucket: set archive.url, or name one");
     if (rc == CLI_OK && url == NULL && (o->profile != NULL || node_runs(o)))
