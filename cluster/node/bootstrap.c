@@ -6,8 +6,11 @@
  * The command goes to one node, whose region becomes the active one. The nodes of that region
  * become voters, and those of the other region standbys.
  *
- * If that node has a copied log (copy/copy.h), only it begins, with that log. The others are
- * offered their places then, as if they were added, and get the log from it.
+ * The node with the lowest id gets the beginning first, and the others only if it accepts. It
+ * accepts one, so two attempts at the same time cannot divide the nodes between them.
+ *
+ * If the command's node has a copied log (copy/copy.h), only it begins, with that log. The others
+ * are offered their places then, as if they were added, and get the log from it.
  *
  * If the command is interrupted, it may be given again, to any of the nodes. A node that has a
  * beginning already reports it, and the others get the same one. An incomplete cluster loses
@@ -34,7 +37,7 @@
 #include "cluster/node/node_call.h"
 #include "cluster/peers/peer.h"
 
-#define FOUND_NS_MAX  (10 * NS_PER_S) /* for each of the two rounds */
+#define FOUND_NS_MAX  (10 * NS_PER_S) /* for each round */
 #define FIRST_LOOK_NS NS_PER_S        /* so that the status soon says who is missing */
 
 static const uint8_t no_id[16];
@@ -82,9 +85,11 @@ static void offer_answered(void *arg, const struct peer_answer *a)
         begins_with(c, &reply.status.bootstrap) &&
         found_take(c, &reply.status.bootstrap, sentence) == 0)
         return;
-    /* A node that repairs its log cannot tell who the members are. Offers are repeated. */
+    /* A node that repairs its log cannot tell who the members are. Offers are repeated.
+     * A node that cannot be asked may advertise an address that nobody reaches, so its offer is
+     * taken, unless `cluster init` or peer.founders may still tell this one more. */
     if (reply.has_status ? reply.status.members_count == 0 || notice_wiped(c, &reply.status)
-                         : c->beginning->is_wiped)
+                         : c->beginning->is_wiped || node_now_ns(c) < c->beginning->founding_ns)
         return;
     memcpy(c->beginning->join_id, c->beginning->offer_id, sizeof c->beginning->join_id);
     c->beginning->is_offered = true;
@@ -156,6 +161,7 @@ void found_tell(struct cluster *c, sluice_v1_NodeStatus *ret)
     struct peer_entry first;
     int n;
 
+    c->beginning->founding_ns = node_now_ns(c) + 3 * FOUND_NS_MAX;
     /* With a copied log, entry 1 is of the cluster that the log comes from. */
     ret->has_bootstrap = c->log != NULL && !state_has_log_id(&c->state);
     /* The first entry is the same on every node of a cluster, so it counts as committed. */
@@ -165,6 +171,7 @@ void found_tell(struct cluster *c, sluice_v1_NodeStatus *ret)
     n = members_list(first.payload, first.record->payload_bytes, member);
     memcpy(b->cluster_id, c->state.cluster_id, sizeof b->cluster_id);
     b->time_ns = first.record->time_ns;
+    b->version = c->beginning->version; /* an offer may overtake the node that tells it */
     node_tell_members(member, n, b->members, &b->members_count);
 }
 
@@ -203,12 +210,15 @@ int found_take(struct cluster *c, const sluice_v1_Bootstrap *b, char sentence[LO
 /* --- who makes it -------------------------------------------------------------------------------
  */
 
+enum round { ROUND_ASK, ROUND_LOWEST, ROUND_REST };
+
 struct found {
     struct cluster *c;
     enum found_mode mode;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX]; /* as the operator has named them */
     unsigned members, open;                       /* answers that are outstanding */
-    bool telling;                                 /* the second round */
+    uint32_t lowest;                              /* of their ids */
+    enum round round;
     sluice_v1_NodeStatus status[CLUSTER_MEMBERS_MAX];
     sluice_v1_Bootstrap begin;
     int result;
@@ -441,7 +451,7 @@ static int check_empty(struct found *f)
     struct cluster *c = f->c;
     char why[LOG_ERROR_BYTES];
 
-    assert(f->mode != FOUND_ORDERED && !f->telling);
+    assert(f->mode != FOUND_ORDERED && f->round == ROUND_ASK);
     if (!waits(c) || c->beginning->found != NULL)
         return REFUSE(f->sentence, -EBUSY, "it is being given a cluster");
     for (unsigned i = 0; i < f->members; i++) {
@@ -470,15 +480,11 @@ static int check_empty(struct found *f)
 
 static int begin_if_lowest(struct found *f)
 {
-    uint32_t lowest = f->c->config.node;
-
     assert(f->mode == FOUND_BEGIN && f->result == 0);
-    for (unsigned i = 0; i < f->members; i++)
-        lowest = f->member[i].node < lowest ? f->member[i].node : lowest;
-    if (lowest != f->c->config.node)
+    if (f->lowest != f->c->config.node)
         return REFUSE(f->sentence, -EAGAIN,
                       "all of peer.founders are up: it waits for node %u to begin the cluster",
-                      lowest);
+                      f->lowest);
     return found_decide(f) ?: found_take(f->c, &f->begin, f->sentence);
 }
 
@@ -488,11 +494,12 @@ static void found_round(struct found *f);
  * up. */
 static void found_next_unasked(struct found *f)
 {
-    int e = f->telling ? 0 : check_empty(f);
+    int e = f->round == ROUND_ASK ? check_empty(f) : 0;
 
-    if (e == 0 && !f->telling && f->mode == FOUND_BEGIN && (e = begin_if_lowest(f)) == 0) {
+    if (e == 0 && f->round == ROUND_ASK && f->mode == FOUND_BEGIN &&
+        (e = begin_if_lowest(f)) == 0) {
         report_info("founded", "node %u begins the cluster of peer.founders", f->c->config.node);
-        f->telling = true;
+        f->round = ROUND_REST;
         cluster_wake(f->c);
         found_round(f);
         return;
@@ -508,23 +515,18 @@ static void found_next(struct found *f)
         found_next_unasked(f);
         return;
     }
-    if (f->result == 0 && !f->telling && found_is_late(f)) {
+    if (f->result == 0 && f->round == ROUND_ASK && found_is_late(f)) {
         found_end(f, f->result);
         return;
     }
-    if (f->result == 0 && !f->telling) {
+    if (f->result == 0 && f->round == ROUND_ASK)
         f->result = found_decide(f);
-        f->telling = true;
-        if (f->result == 0 && !f->c->state.copied) {
-            found_round(f);
-            return;
-        }
-        if (f->result == 0)
-            f->result = found_take(f->c, &f->begin, f->sentence);
-    } else if (f->result == 0) {
-        f->result = found_take(f->c, &f->begin, f->sentence);
+    if (f->result == 0 && f->round != ROUND_REST && !f->c->state.copied) {
+        f->round = f->round == ROUND_ASK ? ROUND_LOWEST : ROUND_REST;
+        found_round(f);
+        return;
     }
-    found_end(f, f->result);
+    found_end(f, f->result ?: found_take(f->c, &f->begin, f->sentence));
 }
 
 static void found_answered(void *arg, const struct peer_answer *answered)
@@ -538,7 +540,7 @@ static void found_answered(void *arg, const struct peer_answer *answered)
     if (status < 0 && f->result == 0)
         f->result = REFUSE(f->sentence, status, "node %u at %s: %s", m->node, m->address,
                            reply.sentence[0] != '\0' ? reply.sentence : strerror(-status));
-    if (status == 0 && !f->telling) {
+    if (status == 0 && f->round == ROUND_ASK) {
         f->status[a->i] = reply.status;
         if (f->result == 0 && reply.status.node != m->node)
             f->result = REFUSE(f->sentence, -EINVAL, "the node at %s is node %u, not node %u",
@@ -558,9 +560,9 @@ static void found_round(struct found *f)
     const bool is_first = f->mode == FOUND_LOOK && f->c->beginning->note[0] == '\0';
     size_t n;
 
-    request.which_body =
-        f->telling ? sluice_v1_NodeRequest_bootstrap_tag : sluice_v1_NodeRequest_status_tag;
-    if (f->telling)
+    request.which_body = f->round != ROUND_ASK ? sluice_v1_NodeRequest_bootstrap_tag
+                                               : sluice_v1_NodeRequest_status_tag;
+    if (f->round != ROUND_ASK)
         request.body.bootstrap = f->begin;
     else
         request.body.status.beginning = true;
@@ -570,7 +572,13 @@ static void found_round(struct found *f)
         struct answer *a;
         int e;
 
+        if (f->round != ROUND_ASK && (f->member[i].node == f->lowest) != (f->round == ROUND_LOWEST))
+            continue;
         if (f->member[i].node == f->c->config.node) {
+            if (f->round == ROUND_LOWEST) {
+                f->result = found_take(f->c, &f->begin, f->sentence);
+                cluster_wake(f->c);
+            }
             node_tell_status(f->c, &f->status[i]);
             found_tell(f->c, &f->status[i]);
             continue;
@@ -647,8 +655,11 @@ int found_try(struct cluster *c, enum found_mode mode, const sluice_v1_Member *m
     f->mode = mode;
     f->members = members;
     memcpy(f->member, member, members * sizeof *member);
-    for (unsigned i = 0; i < members; i++)
+    f->lowest = c->config.node;
+    for (unsigned i = 0; i < members; i++) {
         self = self || member[i].node == c->config.node;
+        f->lowest = member[i].node < f->lowest ? member[i].node : f->lowest;
+    }
     if (!self || members < CLUSTER_VOTERS_MIN) {
         free(f);
         if (mode != FOUND_ORDERED)

@@ -71,6 +71,7 @@ struct beginning {
     uint8_t offer_id[16];           /* the cluster whose node is being asked about it */
     uint8_t offer_log_id[16];       /* the id with which that cluster's log began */
     uint64_t offer_epoch;           /* of that one */
+    uint64_t founding_ns;           /* until then, the rounds of one that has asked may last */
     uint32_t version;               /* that all nodes of `given` speak; 0: not known */
     bool is_given, is_offered, asks;
     bool is_wiped;              /* a cluster knows its id with another directory */

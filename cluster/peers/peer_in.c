@@ -207,6 +207,20 @@ static void in_dial_back(const struct peer_in *in)
         o->dial_ns = 0;
 }
 
+/* A node that advertises a wildcard is dialled at the host from which it has connected. */
+static void in_locate(const struct peer_in *in, struct hello *h)
+{
+    const char *from = in->link->address;
+    char host[PEER_HOST_BYTES];
+    uint16_t port;
+
+    assert(in->node == h->node);
+    if (link_split(h->address, host, &port) == 0 &&
+        ((strcmp(host, "0.0.0.0") == 0 && strchr(from, '.') != NULL) || strcmp(host, "::") == 0))
+        snprintf(h->address, sizeof h->address, strchr(from, ':') != NULL ? "[%s]:%u" : "%s:%u",
+                 from, port);
+}
+
 /* Returns false when in is gone. */
 static bool in_hello(struct peer_in *in, const struct peer_frame *f)
 {
@@ -227,6 +241,7 @@ static bool in_hello(struct peer_in *in, const struct peer_frame *f)
         return false;
     }
     in->node = h.node;
+    in_locate(in, &h);
     self = peers_self(in->p, sodium_is_zero(h.cluster_id, sizeof h.cluster_id));
     notes = handshake_check(&self, in_known(in, &h, &stranger), &h, &refusal);
     if (notes < 0) {

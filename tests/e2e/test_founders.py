@@ -1,12 +1,15 @@
 """test_founders.py - nodes with peer.founders form their cluster by themselves, and never a second one."""
 import json
 import os
+import select
 import shutil
+import socket
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from sluice_cluster import Cluster, new_member
-from sluice_node import WORK, expect, expect_equal, stored, trade, wait_until
+from sluice_node import WAIT_S, WORK, expect, expect_equal, stored, trade, wait_until
 
 
 def list_all(cluster, **more):
@@ -88,6 +91,56 @@ def test_crash_and_bucket():
     waits(cluster[1], "archive.url already holds a cluster")
     cluster.init()  # an operator still can
     cluster.stop()
+
+
+def relay(caller, node):
+    """Connects the caller with the node, until one of them closes."""
+    with caller, socket.create_connection(node.peer.split(":")) as called:
+        while (ready := select.select([caller, called], [], [], WAIT_S)[0]) and (data := ready[0].recv(65536)):
+            (called if ready[0] is caller else caller).sendall(data)
+
+
+def test_two_beginnings_at_once():
+    """node 1 begins a cluster after it has told node 4 that it is empty, so nobody gets the beginning of node 4"""
+    cluster = Cluster("race", 5, tls=False)
+    cluster.start()
+    with socket.create_server(("127.0.0.1", 0)) as door, ThreadPoolExecutor() as pool:
+        door.settimeout(WAIT_S)
+        late = pool.submit(cluster[4].cli, "cluster", "init", "1=127.0.0.1:%d" % door.getsockname()[1],
+                           cluster[4].place, cluster[5].place, code=4)
+        relay(door.accept()[0], cluster[1])
+        cluster.init(numbers=(1, 2, 3))
+        relay(door.accept()[0], cluster[1])
+        expect(b"another cluster" in late.result().stderr, late.result().stderr)
+    expect_equal([cluster[n].status().role for n in (4, 5)], ["waiting"] * 2, "their roles")
+    cluster.stop()
+
+
+def test_members_that_cannot_be_asked():
+    """they advertise the address of node 3: wiped, it takes no offer, and learns why from peer.founders"""
+    cluster = Cluster("unasked", tls=False)
+    for n in (1, 2):
+        cluster[n].configure({**cluster[n].keys, "peer.advertise": cluster[3].peer})
+    cluster.start()
+    cluster.init()
+    cluster.together()
+    cluster.stop()
+    wipe(cluster[3])
+    list_all(cluster)
+    cluster[3].start()
+    waits(cluster[3], "waits for all of peer.founders")
+    cluster[1].start()
+    cluster[3].heard("is offered a place")
+    cluster[2].start()
+    waits(cluster[3], "has lost its data")
+    cluster.stop()
+
+
+@pytest.mark.parametrize("listen", ["0.0.0.0:7401", '"[::]:7401"'])
+def test_wildcard_needs_advertise(listen):
+    node = new_member(1, "wild", None, listen, peer__insecure="true", peer__founders='["1=a:1", "2=b:1", "3=c:1"]')
+    text = node.cli("config", "check", node.config, code=None).stderr.decode()
+    expect("needs peer.advertise" in text, text)
 
 
 def test_longest_list():

@@ -292,11 +292,17 @@ static int check_auth(struct walk *w)
 static int check_founders(struct walk *w)
 {
     const struct config_peer *p = &w->c->peer;
+    const struct in6_addr *ip = &p->listen.ip;
 
     if (p->founders.n > 0 && p->listen.port == 0)
         return broken(w, "peer.founders", "peer.founders needs peer.listen");
     if (p->founders.n > 0 && p->founders.n < 3)
         return broken(w, "peer.founders", "peer.founders needs at least three nodes");
+    if (p->founders.n > 0 && p->advertise[0] == '\0' &&
+        (IN6_IS_ADDR_UNSPECIFIED(ip) || (IN6_IS_ADDR_V4MAPPED(ip) && ip->s6_addr32[3] == 0)))
+        return broken(w, "peer.founders",
+                      "peer.founders needs peer.advertise, because peer.listen is no address that "
+                      "others can dial");
     return 0;
 }
 
