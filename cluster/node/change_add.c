@@ -33,7 +33,7 @@ static bool same_place(const struct member *a, const struct member *b)
 }
 
 /* Checks whether this node may be added. Ends the operation if not. */
-static bool check_new(struct cluster *c, const struct members *now, const struct member *new)
+static bool check_new(struct cluster *c, struct members *now, const struct member *new)
 {
     for (unsigned i = 0; i < now->n; i++) {
         const struct member *m = &now->m[i];
@@ -52,6 +52,10 @@ static bool check_new(struct cluster *c, const struct members *now, const struct
             change_end(c, -EEXIST, "node %u listens at that address", m->node);
         return false;
     }
+    if (now->n == CLUSTER_MEMBERS_MAX && members_find(now->m, now->n, new->node) == NULL) {
+        change_end(c, -EPERM, "a cluster has at most %u members", CLUSTER_MEMBERS_MAX);
+        return false;
+    }
     return true;
 }
 
@@ -63,8 +67,8 @@ bool change_moves(const struct member *was, const struct member *new)
 }
 
 /* The voters stay the same, so one entry can move any number of members. A node that is replaced at
- * its own address stays without a host until it is removed: if two members had one address, earlier
- * releases would refuse a failover. */
+ * its own address has no host, and its id for a port, until it is removed: if two members had one
+ * address, earlier releases would refuse a failover. */
 int change_move(struct cluster *c, const struct change_request *r)
 {
     const uint16_t replaced = r->kind == CHANGE_REPLACE ? r->node : 0;
@@ -88,10 +92,14 @@ int change_move(struct cluster *c, const struct change_request *r)
         silent[n++] = m->node;
     }
     m = members_find(now.m, now.n, replaced);
-    if (m != NULL && replaced != c->config.node && same_place(m, &r->member))
+    if (m != NULL && replaced != c->config.node && same_place(m, &r->member)) {
         m->host[0] = '\0';
-    else if (n == 1)
+        m->port = m->node;
+    } else if (n == 1) {
         return CHANGE_DONE;
+    }
+    if (members_voters(now.m, now.n) < GROWING_VOTERS)
+        return change_end(c, -EPERM, "%s", two_at_once);
     for (unsigned i = 0; i <= r->others_n; i++) {
         if (!check_new(c, &now, change_added(r, i)))
             return CHANGE_ENDED;
@@ -144,8 +152,7 @@ int change_add(struct cluster *c, const struct member *new, uint16_t except)
         return change_end(c, -EPERM, "%s", two_at_once);
     m = members_find(now.m, now.n, new->node);
     if (m == NULL) {
-        if (now.n == CLUSTER_MEMBERS_MAX)
-            return change_end(c, -EPERM, "a cluster has at most %u members", CLUSTER_MEMBERS_MAX);
+        assert(now.n < CLUSTER_MEMBERS_MAX);
         if (!change_allowed(c, except) || !change_region_settled(c, new->region, false))
             return CHANGE_WAITS;
         now.m[now.n] = *new;
@@ -185,8 +192,7 @@ static int add_standbys(struct cluster *c, struct members *now, const struct cha
             return CHANGE_ENDED;
         if (members_find(now->m, now->n, new->node) != NULL)
             continue;
-        if (now->n == CLUSTER_MEMBERS_MAX)
-            return change_end(c, -EPERM, "a cluster has at most %u members", CLUSTER_MEMBERS_MAX);
+        assert(now->n < CLUSTER_MEMBERS_MAX);
         now->m[now->n] = *new;
         now->m[now->n++].role = MEMBER_STANDBY;
     }

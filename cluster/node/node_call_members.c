@@ -75,7 +75,7 @@ static bool crosses_over(struct cluster *c, const sluice_v1_MembershipRequest *m
 }
 
 /* Says what is wrong if a member is named with a new address, from which s has come. */
-static const char *move_check(struct cluster *c, const struct member *new,
+static const char *move_check(struct cluster *c, const struct member *new, const char *place,
                               const sluice_v1_NodeStatus *s)
 {
     struct member now[CLUSTER_MEMBERS_MAX];
@@ -87,11 +87,16 @@ static const char *move_check(struct cluster *c, const struct member *new,
     if (new->node == c->config.node)
         return "it leads, so nobody can try its new address: run `sluice cluster transfer` first";
     /* An earlier release that lags behind would not find the member (peer_moved.c). */
-    if (peers_lacking(c->peers, PEER_VERSION_FINISH) != 0)
-        return "a member gets a new address only when all members have this release";
+    if (upgrade_lacking(c, PEER_VERSION_FINISH) != 0)
+        return "a member gets a new address only when all members have this release, and after "
+               "`sluice cluster upgrade finish`";
     /* A node with two addresses hears this leader by the old one. A copy hears nobody. */
     if (peers_connected_ns(c->peers, new->node) != 0 && s->leader != c->config.node)
         return "it still runs at its old address, so this is a copy: stop the copy";
+    /* A member that misses the entry looks for the node where that says it is. */
+    if (strcmp(s->address, place) != 0)
+        return "it advertises another address: set its peer.advertise to this one, and start it "
+               "again";
     return NULL;
 }
 
@@ -107,7 +112,7 @@ static const char *newcomer_check(struct cluster *c, const sluice_v1_MembershipR
     /* Only the active region votes, and this node, the leader, is in that region. */
     if (wrong == NULL)
         ret->role = m->standby || ret->region != c->config.region ? MEMBER_STANDBY : MEMBER_VOTER;
-    return wrong ?: move_check(c, ret, s);
+    return wrong ?: move_check(c, ret, new->address, s);
 }
 
 /* --- changes ------------------------------------------------------------------------------------

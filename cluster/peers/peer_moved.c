@@ -34,8 +34,12 @@ static bool is_ahead(const struct cluster *c, const sluice_v1_NodeStatus *s)
     const uint64_t changed =
         MAX(c->raft.configuration_committed_index, c->raft.configuration_uncommitted_index);
 
-    return memcmp(s->cluster_id, c->state.cluster_id, sizeof s->cluster_id) == 0 &&
-           (s->epoch != epoch ? s->epoch > epoch : s->last_index > MAX(c->commit_index, changed));
+    if (memcmp(s->cluster_id, c->state.cluster_id, sizeof s->cluster_id) != 0)
+        return false;
+    /* This node's log may be longer, by entries that the leader will replace. */
+    if (s->leader == s->node && s->term >= c->state.term)
+        return true;
+    return s->epoch != epoch ? s->epoch > epoch : s->last_index > MAX(c->commit_index, changed);
 }
 
 static void on_status(void *arg, const struct peer_answer *a)

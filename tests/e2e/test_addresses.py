@@ -62,9 +62,29 @@ def test_copy_and_second_name():
     copy.start()
     refused(leader, copy.place, "this is a copy")
     copy.kill()
-    leader.insist("cluster", "add", cluster[2].place.replace("127.0.0.1", "localhost"))
+    name = cluster[2].peer.replace("127.0.0.1", "localhost")
+    refused(leader, "2=" + name, "advertises another address")
+    cluster[2].stop()
+    cluster[2].configure({**cluster[2].keys, "peer.advertise": name})
+    cluster[2].start()
+    cluster.healthy()
+    leader.insist("cluster", "add", "2=" + name)
     expect(b"localhost" in leader.cli("cluster", "members").stdout, "node 2 has its name")
     cluster.healthy()
+    cluster.stop()
+
+
+def test_refused_replacement_changes_nothing():
+    cluster = Cluster("eight", 8, tls=False, second_region=4, **PATIENT)
+    cluster.start()
+    cluster.init(numbers=range(1, 7))
+    cluster[1].insist("cluster", "add", cluster[7].place, cluster[8].place)
+    leader = cluster.leader()
+    cluster[8].kill()
+    start_at(cluster.member(9), cluster[8].peer)
+    text = leader.cli("cluster", "replace", "8", cluster[9].place, "--yes", code=4).stderr.decode()
+    expect("at most 8 members" in text, text)
+    expect(cluster[8].peer in leader.cli("cluster", "members").stdout.decode(), "node 8 keeps its address")
     cluster.stop()
 
 
@@ -78,4 +98,11 @@ def test_beside_an_earlier_release():
     cluster.lead(cluster[1])
     refused(cluster[1], cluster[2].place.replace("127.0.0.1", "localhost"), "all members have this release")
     replace_in_place(cluster, 3, 4)
+    cluster[2].stop()
+    cluster[2].binaries = cluster[1].binaries
+    cluster[2].start()
+    cluster.healthy()
+    cluster[2].stop()
+    start_at(cluster[2])
+    refused(cluster[1], cluster[2].place, "upgrade finish")
     cluster.stop()

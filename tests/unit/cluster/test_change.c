@@ -253,6 +253,7 @@ static void a_node_that_is_replaced_at_its_address_keeps_its_vote_and_can_come_b
     assert_int_equal(ask(l, r), -ETIMEDOUT);
     assert_int_equal(consensus_members(regions_node[l].c, m), 4);
     assert_string_equal(m[old - 1].host, "");
+    assert_int_equal(m[old - 1].port, old); /* unlike that of any other member without a host */
     assert_int_equal(role_at(l, old), MEMBER_VOTER);
     silence(4, false);
     r = add(old);
