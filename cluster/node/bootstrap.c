@@ -210,14 +210,15 @@ int found_take(struct cluster *c, const sluice_v1_Bootstrap *b, char sentence[LO
 /* --- who makes it -------------------------------------------------------------------------------
  */
 
-enum round { ROUND_ASK, ROUND_LOWEST, ROUND_REST };
+/* A node answers a turn before its beginning is durable, so the lowest one is told twice. */
+enum round { ROUND_ASK, ROUND_LOWEST, ROUND_AGAIN, ROUND_REST };
 
 struct found {
     struct cluster *c;
     enum found_mode mode;
     sluice_v1_Member member[CLUSTER_MEMBERS_MAX]; /* as the operator has named them */
     unsigned members, open;                       /* answers that are outstanding */
-    uint32_t lowest;                              /* of their ids */
+    uint32_t lowest;                              /* of their ids; 0: all are told at once */
     enum round round;
     sluice_v1_NodeStatus status[CLUSTER_MEMBERS_MAX];
     sluice_v1_Bootstrap begin;
@@ -522,7 +523,10 @@ static void found_next(struct found *f)
     if (f->result == 0 && f->round == ROUND_ASK)
         f->result = found_decide(f);
     if (f->result == 0 && f->round != ROUND_REST && !f->c->state.copied) {
-        f->round = f->round == ROUND_ASK ? ROUND_LOWEST : ROUND_REST;
+        /* An earlier release may join without a log if an offer overtakes the beginning. */
+        if (f->begin.version < PEER_VERSION_FINISH)
+            f->lowest = 0;
+        f->round++;
         found_round(f);
         return;
     }
@@ -572,7 +576,7 @@ static void found_round(struct found *f)
         struct answer *a;
         int e;
 
-        if (f->round != ROUND_ASK && (f->member[i].node == f->lowest) != (f->round == ROUND_LOWEST))
+        if (f->round != ROUND_ASK && (f->member[i].node == f->lowest) == (f->round == ROUND_REST))
             continue;
         if (f->member[i].node == f->c->config.node) {
             if (f->round == ROUND_LOWEST) {
