@@ -48,7 +48,8 @@ def machines():
             + "config: { log: { segment_bytes: 1MiB }, dedupe: { memory_bytes_max: 16MiB },\n"
               "          peer: { election_ms: 1000 }, audit: { sign_interval_s: 1 } }\n")
         (m.desk / "aws-credentials").write_text(
-            f"\ufeff[default]\naws_access_key_id = {s3_server.KEY}\naws_secret_access_key = {s3_server.SECRET}\n", "utf-8")
+            f"\ufeff[default]\naws_access_key_id = {s3_server.KEY}\naws_secret_access_key = {s3_server.SECRET}\n",
+            encoding="utf-8")
         yield m
 
 
