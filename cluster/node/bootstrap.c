@@ -569,7 +569,7 @@ static void found_round(struct found *f)
     if (f->round != ROUND_ASK)
         request.body.bootstrap = f->begin;
     else
-        request.body.status.beginning = true;
+        request.body.status.beginning = !f->c->state.copied; /* then only offers follow */
     n = node_request_encode(&request, bytes);
     f->open = 1; /* this function, while it asks */
     for (unsigned i = 0; i < f->members; i++) {

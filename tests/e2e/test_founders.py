@@ -109,8 +109,12 @@ def test_two_beginnings_at_once():
         late = pool.submit(cluster[4].cli, "cluster", "init", "1=127.0.0.1:%d" % door.getsockname()[1],
                            cluster[4].place, cluster[5].place, code=4)
         relay(door.accept()[0], cluster[1])
-        cluster.init(numbers=(1, 2, 3))
-        relay(door.accept()[0], cluster[1])
+        first = pool.submit(cluster.init, numbers=(1, 2, 3))
+        wait_until(lambda: cluster[1].status().role != "waiting", "node 1 begins")
+        while not late.done():  # node 4 dials again if it has waited for long
+            if select.select([door], [], [], 0.05)[0]:
+                pool.submit(relay, door.accept()[0], cluster[1])
+        first.result()
         expect(b"another cluster" in late.result().stderr, late.result().stderr)
     expect_equal([cluster[n].status().role for n in (4, 5)], ["waiting"] * 2, "their roles")
     cluster.stop()
