@@ -94,6 +94,11 @@ def test_no_key_is_lost():
     for key_id in (old.split()[0], "second"):
         keys.write_text(f"{key_id} {'5a' * 32}\n")
         assert "would be lost" in refused(SAMPLE, 4)
+    assert "still encrypts" in deploy(SAMPLE, "--retire-key", old.split()[0], code=4)
+    new = keys.read_text()
+    keys.write_text(old + new)
+    deploy()
+    keys.write_text(new)
     assert changed(SAMPLE, "--retire-key", old.split()[0]) == on_hosts("keys")
     shutil.rmtree(OUT / "hosts")
     keys.unlink()

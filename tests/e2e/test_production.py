@@ -92,9 +92,6 @@ def test_a_host_refuses_what_is_not_its_own(m):
                           ("prod/clients/operator", "has no node.crt")):
         said = m.run(install("ams2.example.org", folder), 4)
         assert words in said and said.count("\n") == 1
-    key = (m.desk / "prod/secrets/keys").read_text().split()[0]
-    retire = install("ams2.example.org", "other/hosts/ams2.example.org").strip() + " --retire-key " + key
-    assert "still needs the key" in m.run(retire, 4)
     config = HOME / "ams2.example.org/etc/sluice/sluiced.yaml"
     config.rename(m.desk / "own.yaml")
     config.write_text((m.desk / "own.yaml").read_text().split("\n", 1)[1])  # as if by hand
@@ -103,9 +100,25 @@ def test_a_host_refuses_what_is_not_its_own(m):
     assert m.run(sums) == before
 
 
+def test_a_key_that_packs_need_is_not_retired(m):
+    keys, new = m.desk / "prod/secrets/keys", f"second {'5a' * 32}\n"
+    old = keys.read_text()
+    for text in (new + old, old + new):
+        keys.write_text(text)
+        m.run("sluice deploy prod.yaml\n" + "".join(map(install, HOSTS)))
+    m.run("cp -a prod/hosts/ams2.example.org retired; sed -i 1d retired/keys")
+    retire = install("ams2.example.org", "retired").strip() + " --retire-key " + old.split()[0]
+    assert "still needs the key" in m.run(retire, 4)
+
+
 def test_producers_change_without_a_restart(m):
+    def reloads():
+        return [log.read_text().count("identities_taken") for log in sorted(HOME.glob("*/lib/log"))]
+
     m.run("cp -a prod/clients/feed-a kept")
+    before = reloads()
     assert "restart" not in edit(m, "feed-a", "feed-b")
+    wait_until(lambda: all(now > was for now, was in zip(reloads(), before)), "the nodes read their identities")
     m.run("sluice send --generate 10 --source feed-b --profile prod/clients/feed-b")
     assert "SOURCE_NOT_PERMITTED" in m.run("sluice send --generate 1 --source feed-a --profile ./kept", 1)
 

@@ -66,11 +66,15 @@ void folder_check_keys(struct folder *f, const char *name, const char *keys, con
 {
     json_auto_t *old = folder_read(f, name);
     char id[2][80], key[2][80];
+    bool retires_last = false;
     size_t bytes[2];
 
     EACH_LINE (was, bytes[0], json_string_value(old) ?: "") {
-        bool stays = !read_key(was, bytes[0], id[0], key[0]) || strcmp(id[0], retired ?: "") == 0;
+        bool stays;
 
+        if (!read_key(was, bytes[0], id[0], key[0]))
+            continue;
+        stays = retires_last = strcmp(id[0], retired ?: "") == 0;
         EACH_LINE (is, bytes[1], keys) {
             stays = stays || (read_key(is, bytes[1], id[1], key[1]) && strcmp(id[0], id[1]) == 0 &&
                               strcasecmp(key[0], key[1]) == 0);
@@ -82,6 +86,9 @@ void folder_check_keys(struct folder *f, const char *name, const char *keys, con
                         "keys` lists it nowhere",
                         id[0], f->path, name);
     }
+    if (retires_last)
+        folder_fail(f, "the key %s still encrypts: first install keys that end with another one",
+                    retired);
 }
 
 static int make_parents(const struct folder *f, char *path)
