@@ -298,6 +298,24 @@ static const char *lacks(struct sim_node *n, uint64_t last, bool is_complete)
     return n->led && s->safe_index < last ? "uploads no later events" : NULL;
 }
 
+/* Finds a pack that no member could upload again, or returns NULL. Few runs end with one. */
+static const struct pack_chain_link *only_copy(const struct pack_chain *c)
+{
+    struct member m[CLUSTER_MEMBERS_MAX];
+    uint64_t local = UINT64_MAX;
+
+    for (int i = newest_members(m); i-- > 0;) {
+        const uint64_t first = log_first_index(sim.node[m[i].node].c->log);
+
+        local = first < local ? first : local;
+    }
+    for (size_t i = c->n; i-- > 0;) {
+        if (c->at[i].range.last < local && c->at[i].range.last >= archive_beginning())
+            return &c->at[i];
+    }
+    return NULL;
+}
+
 static void lose_pack(const struct pack_chain_link *link, bool is_newest, uint64_t last)
 {
     const uint64_t until_ns = sim.now_ns + LOSS_NS, quiet_ns = sim.now_ns + NS_PER_S;
@@ -360,7 +378,8 @@ void restore_check(const struct member *m, int members)
     }
     link = &c->at[draw(c->n)];
     check_without(c, (size_t)(link - c->at), last);
-    if (!wants_table && chance(50) && link->range.last <= archived &&
+    link = only_copy(c) ?: link;
+    if (!wants_table && chance(only_copy(c) != NULL ? 90 : 50) && link->range.last <= archived &&
         link->range.last >= archive_beginning() && !link->object.is_recent) {
         lose_pack(link, link->range.last >= last, last);
     } else {
