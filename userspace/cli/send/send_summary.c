@@ -180,7 +180,7 @@ static void summary_text(const struct send_run *r, const struct send_totals *t, 
                    : "older than the setting skew.past_ms allows; --history loads such "
                      "events");
     if (t->by_reason[sluice_v1_Reason_SOURCE_NOT_PERMITTED])
-        puts("  (the nodes' identities say which sources this client may write; see --source)");
+        puts("  (the nodes' identities say which sources this client may write)");
     if (t->by_reason[sluice_v1_Reason_DECODE_BOUNDS])
         printf("  (longer than the setting event.bytes_max allows: 16384 bytes by default, and "
                "%u at most)\n",
