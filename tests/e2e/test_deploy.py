@@ -73,6 +73,16 @@ def test_another_run_changes_only_what_the_file_has():
     assert [n for n in replaced if n.endswith((".key", "keys", "token"))] == ["hosts/ams3.example.org/node.key"]
 
 
+def test_a_run_that_fails_removes_nothing():
+    renamed, obstacle = SAMPLE.replace("[dashboards]", "[risk]"), OUT / "clients/risk/token~"
+    obstacle.mkdir(parents=True)
+    assert "cannot be written" in deploy(renamed, code=4)
+    assert "clients/dashboards/token" in files()
+    obstacle.rmdir()
+    deploy(renamed)
+    assert "clients/dashboards/token" not in files()
+
+
 def test_a_certificate_is_renewed_in_its_last_60_days():
     for days, wanted in (("61", set()), ("59", {"hosts/ams1.example.org/node.crt"})):
         sluice("cert", "create-node", "--dir", OUT / "secrets", "--out", days, "--days", days, "--id", "1",

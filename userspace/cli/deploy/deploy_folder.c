@@ -164,8 +164,9 @@ void folder_write(struct folder *f)
         json_array_append_new(json_object_get(list, "files"), json_pack("{ss}", "file", name));
     folder_want(f, DEPLOY_WRITTEN,
                 deploy_fill(DEPLOY_WRITTEN "\n<<#files>><<file>>\n<</files>>", NULL, list));
-    prune(f, json_string_value(before) ?: "");
     json_object_foreach (f->files, name, content) {
+        if (strcmp(name, DEPLOY_WRITTEN) == 0) /* the last one, so nothing needs the old files */
+            prune(f, json_string_value(before) ?: "");
         write_one(f, name, content);
     }
     json_object_del(f->changes, DEPLOY_WRITTEN);
