@@ -114,6 +114,7 @@ static void write_one(struct folder *f, const char *name, const json_t *content)
 {
     json_auto_t *old = folder_read(f, name);
     const bool differs = !json_equal(old, content);
+    const char *next = DEPLOY_PATH("%s/%s~", f->path, name);
     char path[PATH_MAX];
     int e;
 
@@ -124,10 +125,12 @@ static void write_one(struct folder *f, const char *name, const json_t *content)
     deploy_path(path, "%s/%s", f->path, name);
     e = make_parents(f, path);
     if (e == 0 && differs)
-        e = file_replace(AT_FDCWD, DEPLOY_PATH("%s~", path), path, json_string_value(content),
-                         json_string_length(content), true);
-    if (e == 0)
-        e = set_access(f, path);
+        e = file_replace(AT_FDCWD, DEPLOY_PATH("%s~", next), next, json_string_value(content),
+                         json_string_length(content), false);
+    if (e == 0) /* a node must never find a file that it may not read */
+        e = set_access(f, differs ? next : path);
+    if (e == 0 && differs)
+        e = file_rename_durably(AT_FDCWD, next, path);
     if (e < 0)
         folder_fail(f, "%s cannot be written: %s", path, strerror(-e));
 }
