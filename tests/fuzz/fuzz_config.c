@@ -92,7 +92,7 @@ static void try_calendar_texts(const char *text)
     assert(c.rules <= 1);
 }
 
-/* Whatever names the file has, the files that are made of them are YAML. */
+/* The templates must give valid YAML for all names that the reader accepts. */
 static void try_deploy(const char *text, size_t bytes)
 {
     const char *const templates[] = { deploy_compose, deploy_inventory, deploy_prometheus };

@@ -43,8 +43,8 @@ extern const char deploy_sluiced[], deploy_identities[], deploy_profile[], deplo
     deploy_alerts[], deploy_compose[], deploy_seccomp[], deploy_kubernetes[], deploy_playbook[],
     deploy_inventory[];
 
-/* Replaces <<KEY>> by its value in `inner`, which may be NULL, or else in `outer`. What stands
- * between <<#KEY>> and <</KEY>> is repeated for each item of a list, or kept if KEY is true. */
+/* Replaces <<KEY>> by its value in `inner`, which may be NULL, or else in `outer`. Repeats the
+ * text between <<#KEY>> and <</KEY>> for each item of a list, or keeps it if KEY is true. */
 json_t *deploy_fill(const char *template, const json_t *inner, const json_t *outer);
 
 /* --- deploy_folder.c --- */
