@@ -14,7 +14,7 @@ packages=(
   liburing-dev libuv1-dev libraft-dev libssl-dev libsodium-dev libxxhash-dev libzstd-dev zlib1g-dev
   nanopb libnanopb-dev protobuf-compiler
   libyaml-dev libjansson-dev libcmocka-dev libcurl4-openssl-dev libnghttp2-dev
-  libnats-dev librdkafka-dev
+  libnats-dev librdkafka-dev libwslay-dev libpcap-dev
   libbpf-dev libxdp-dev bpftool
   node-llhttp # C source of the HTTP parser
   clang libclang-rt-dev clang-format
@@ -30,6 +30,7 @@ packages=(
   prometheus # the tests of metrics, alert rules and the dashboard
   groff-base zsh # the tests of man pages and completion
   nats-server python3-aiosmtpd # the tests of rules
+  python3-websockets # the tests of feeds
   ansible-core python3-yaml # the tests of sluice deploy
   nodejs # the tests of sluice-runner
   python3-boto3 awscli # the tests of signatures and PutEvents

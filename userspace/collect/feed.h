@@ -1,0 +1,71 @@
+/*
+ * feed.h - one feed of `sluice collect`, as its reader sees it. The reader adds events, and says
+ * which ranges of the feed's streams they complete. Both pass through the spool in that order, and
+ * a range is reported when its events have their receipts. So every loss leaves a gap.
+ *
+ * Thread:  each feed has one for its reader, which alone calls these functions.
+ */
+#ifndef SLUICE_COLLECT_FEED_H
+#define SLUICE_COLLECT_FEED_H
+
+#include <poll.h>
+
+#include "client/feed_report.h"
+#include "config/yaml.h"
+#include "import/mapping/mapper.h"
+
+struct feed;
+
+/* One kind of feed. Options on the command line become the same keys as a file has. */
+struct feed_reader {
+    const char *const *keys; /* its own, beside those of all feeds; NULL ends the list */
+    bool can_wait;           /* the other side keeps its messages, so there is no spool */
+    /* Checks the keys, which outlive it, and connects nowhere. `from` names the exchange or the
+     * protocol. Returns 0 or a negative errno. */
+    int (*open)(void **ret, struct feed *f, const char *file, const struct yaml_node *keys,
+                char error[YAML_ERROR_BYTES]);
+    /* Reads, and connects again as needed, until the feed stops. Returns 0 then, or a negative
+     * errno after feed_error() if trying again is of no use. */
+    int (*run)(void *reader);
+    void (*close)(void *reader);
+};
+
+extern const struct feed_reader exchange_reader, multicast_reader, kafka_reader, nats_reader;
+
+/* The source of its events: the key `source`, or else `from` without a folder and an ending. */
+const char *feed_source(const struct feed *f);
+/* Compiles a ready format by its name, or a file. The feed owns it. Returns NULL after an error. */
+const struct mapping *feed_mapping(struct feed *f, const char *name, char error[YAML_ERROR_BYTES]);
+/* A context with the source and the cluster's names of types. */
+struct mapping_context feed_mapping_context(struct feed *f);
+
+/* Copies a serialized event, which has an id. It waits for the cluster only with can_wait. */
+void feed_event(struct feed *f, const uint8_t *event, size_t bytes);
+/* All events of this range have been added. The next range of a stream begins at last + 1, unless
+ * something is missing. Call it after the events of each message: ranges are joined. */
+void feed_cover(struct feed *f, const struct feed_range *range);
+/* Takes the gaps that the cluster has named since the last call. Returns false if it has not. */
+bool feed_gaps_take(struct feed *f, struct feed_gaps *ret);
+/* How many events were added, and how many of the first ones are stored or refused for good. */
+uint64_t feed_added(const struct feed *f);
+uint64_t feed_settled(struct feed *f);
+/* Is the spool more than half full? A reader that catches up or fills a gap then pauses. */
+bool feed_is_behind(struct feed *f);
+/* Were events dropped or refused since the last call? Books then need new snapshots. */
+bool feed_loss_take(struct feed *f);
+
+/* Sends what was added, and waits for at most 15 descriptors until a monotonic time, which may have
+ * passed. Returns how many are ready, or -ECANCELED when the feed stops. */
+int feed_wait(struct feed *f, struct pollfd *fd, unsigned n, uint64_t until_ns);
+bool feed_is_stopping(const struct feed *f);
+/* Waits the longer, the more attempts have failed, and at least ms_min. Returns as feed_wait(). */
+int feed_back_off(struct feed *f, unsigned failures, uint64_t ms_min);
+
+void feed_connected(struct feed *f, bool is_connected);
+/* Prints the sentence, unless that would flood the log, and keeps it as the last error. It may have
+ * any bytes from the other side. */
+void feed_error(struct feed *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same, and counts a message that could not be read. */
+void feed_lose(struct feed *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+#endif
