@@ -49,7 +49,9 @@ static int result_take(void *arg, const struct mapped *r)
 
     if (r->kind == MAPPED_SKIPPED) {
         f->left_out++;
-        f->skipped = r->why;
+        f->skipped = r->is_error ? "an error message" : r->why;
+        if (r->is_error)
+            cli_error(0, "line %ju: the feed reports an error: %s", (uintmax_t)r->line, r->why);
         return 0;
     }
     f->notices |= r->notices;

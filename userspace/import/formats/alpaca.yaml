@@ -62,5 +62,7 @@ cases:
       is_snapshot: r
       bids: { from: b, price: p, size: s }
       asks: { from: a, price: p, size: s }
+  - when: { T: error }
+    skip: an error message
   - when: { T: { exists: true } }
     skip: a message that is no trade, quote, minute bar or order book

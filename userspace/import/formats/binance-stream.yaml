@@ -90,6 +90,10 @@ cases:
       ask_price: a
       ask_size: A
 
+  - when: { error: { exists: true } }
+    skip: an error message
+  - when: { code: { like: "#*" }, msg: { exists: true } }
+    skip: an error message
   - when: { e: { exists: true } }
     skip: a message that is no trade, quote, order book or kline
   - when: { e: "", id: { exists: true }, price: { exists: false } }

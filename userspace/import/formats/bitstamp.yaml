@@ -33,6 +33,8 @@ cases:
     cases:
       - when: { $.channel: { like: "diff_*" } }
       - fields: { is_snapshot: { value: true } }
+  - when: { event: "bts:error" }
+    skip: an error message
   - when: { event: { exists: true } }
     skip: a message that is no trade or order book
 

@@ -41,6 +41,10 @@ cases:
           volume: volume
   - when: { topic: { exists: true } }
     skip: a message that is no trade, order book or kline
+  - when: { success: false }
+    skip: an error message
+  - when: { success: true }
+    skip: the answer to a request
   - when: { op: { exists: true } }
     skip: the answer to a request
 

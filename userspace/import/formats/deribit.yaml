@@ -43,6 +43,8 @@ cases:
       bid_size: best_bid_amount
       ask_price: best_ask_price
       ask_size: best_ask_amount
+  - when: { $.error: { exists: true } }
+    skip: an error message
   - when: { $.method: { exists: true } }
     skip: a message that is no trade, quote or order book
   - when: { $.id: { exists: true }, $.result: { exists: true }, ticks: "" }

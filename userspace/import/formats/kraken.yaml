@@ -50,6 +50,12 @@ cases:
           asks: { from: asks, price: price, size: qty }
       - fields: { type: { value: orderbook }, levels: { side: side, price: price, size: qty, same: seq } }
 
+  - when: { success: false }
+    skip: an error message
+  - when: { errorMessage: { exists: true } }
+    skip: an error message
+  - when: { event: { like: [error, alert, "*_failed"] } }
+    skip: an error message
   - when: { channel: { exists: true } }
     skip: a message that is no trade, quote or order book
   - when: { feed: { exists: true } }
@@ -78,6 +84,10 @@ cases:
       bid_size: "[1][3]"
       ask_price: "[1][1]"
       ask_size: "[1][4]"
+  - when: { "[2]": { like: [ticker, "book-*", "ohlc-*"] } }
+    skip: a message of version 1 that is no trade or spread
+  - when: { "[3]": { like: "book-*" } }
+    skip: a message of version 1 that is no trade or spread
 
   # A REST answer has its records under the name of their pair.
   - when: { result: { exists: true } }

@@ -11,6 +11,8 @@ recognise:
 ids: content
 rest: drop
 cases:
+  - when: { event: { like: "*error" } }
+    skip: an error message
   - when: { event: { exists: true } }
     skip: the answer to a request
   - each: [data, $]

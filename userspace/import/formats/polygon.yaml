@@ -48,6 +48,8 @@ cases:
     fields: { type: { value: quote } }
   - when: { ev: "", bid_exchange: { exists: true } }
     fields: { type: { value: quote } }
+  - when: { ev: status, status: { not: [connected, auth_success, success] } }
+    skip: an error message
   - when: { ev: { not: [T, ""] } }
     skip: a message that is no trade, quote or aggregate
   - when: { o: "" }

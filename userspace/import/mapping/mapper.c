@@ -270,13 +270,28 @@ static bool each_take(struct mapper *x, const struct mapping_case *k, const stru
     return true;
 }
 
+/* An error is known by its reason and has no key, so earlier releases can compile the mapping. */
+static void skipped_give(struct mapper *x, const char *why)
+{
+    const bool is_error = !x->is_table && strcmp(why, "an error message") == 0;
+    const struct json_node *n = x->scope.root;
+    char words[512];
+
+    if (is_error) {
+        snprintf(words, sizeof words, "%.*s", (int)(n->end - n->at), x->text + n->at);
+        utf8_make_plain(words);
+    }
+    mapper_give(x, &(struct mapped){ MAPPED_SKIPPED, x->line, .is_error = is_error,
+                                     .why = is_error ? words : why });
+}
+
 static void case_apply(struct mapper *x, const struct mapping_case *k)
 {
     const struct scope outer = x->scope;
     const struct mapping_path *p = k->each.at;
 
     if (k->skip != NULL) {
-        mapper_give(x, &(struct mapped){ MAPPED_SKIPPED, x->line, .why = k->skip });
+        skipped_give(x, k->skip);
         return;
     }
     if (p == NULL) {
@@ -345,6 +360,22 @@ static int object_read(struct mapper *x, const char *text, size_t bytes, bool is
     return 0;
 }
 
+bool mapping_skips_word(const struct mapping *m, const char *text, size_t bytes)
+{
+    const bool is_quoted = bytes > 2 && *text == '"' && text[bytes - 1] == '"';
+    const struct text word = { text + is_quoted, (uint32_t)bytes - 2 * is_quoted };
+
+    for (const struct mapping_case *k = m != NULL ? m->kase[0].first : NULL; k; k = k->next) {
+        const struct mapping_test *t = k->test;
+
+        if (k->skip != NULL && t != k->tests_end && strcmp(t->path->text, "$") == 0 &&
+            t->kind == TEST_IS && !t->is_negated && mapping_word_find(t->words, word) != NULL)
+            return true;
+    }
+    return (m == NULL || m->is_extended) &&
+           form_is_one_of((const char *const[]){ "ping", "pong", NULL }, word.at, word.bytes);
+}
+
 static int object_take(struct mapper *x, const char *text, size_t bytes, size_t *ret_end,
                        uint64_t line)
 {
@@ -359,7 +390,9 @@ static int object_take(struct mapper *x, const char *text, size_t bytes, size_t 
                 : mapper_refuse(x, "", "an item has to be a JSON object");
         n = n < 0 ? n : object_read(x, x->plain, (size_t)n, true);
     }
-    if (n < 0) {
+    if (n < 0 && ret_end == NULL && mapping_skips_word(x->mapping, text, bytes)) {
+        skipped_give(x, "a control message");
+    } else if (n < 0) {
         mapper_give_fault(x, line);
     } else if (!has_records(x, &x->tree.node[1])) {
         mapper_record(x, &x->tree.node[1]);

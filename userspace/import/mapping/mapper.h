@@ -38,6 +38,7 @@ struct mapped {
     const uint8_t *event; /* protobuf */
     size_t bytes;
     bool has_arrival_time;
+    bool is_error; /* it is skipped as an error of the other side; `why` has it as plain text */
     /* Why it is no event. With an event: why `invalid: store` took it without its detail, or
      * NULL. */
     const char *why;
@@ -100,6 +101,9 @@ int mapper_row(struct mapper *x, const struct csv_row *row, uint64_t line);
 /* Reads the JSON object or list that begins the text; *ret_end gets its bytes, or 0 if it is not
  * JSON. With ret_end NULL, nothing may follow it. */
 int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_end, uint64_t line);
+/* Is the text a bare word that the mapping leaves out, such as pong? mapper_object() skips it. m
+ * may be NULL. */
+bool mapping_skips_word(const struct mapping *m, const char *text, size_t bytes);
 /* Gives up the objects that wait for a time, and the book whose rows were being joined. */
 int mapper_end(struct mapper *x);
 
