@@ -1,5 +1,7 @@
 """test_signed.py - nodes sign checkpoints, and `sluice audit verify` finds what root has changed in a log."""
+import concurrent.futures
 import contextlib
+import fcntl
 import functools
 import glob
 import hashlib
@@ -7,6 +9,7 @@ import itertools
 import os
 import pathlib
 import shutil
+import signal
 import struct
 import subprocess
 
@@ -309,16 +312,27 @@ def test_missing_packs(lost):
 
 
 def test_pruned_log_is_checked_whole():
-    """the events between the beginning that retention has left and the next checkpoint are checked, too"""
+    """the events between the beginning that retention has left and the next checkpoint are checked, too, and
+    a prune that overtakes the check is no rollback"""
     with Node("whole", **{**SIGNING, "audit__sign_interval_s": 3}) as node:
         node.set("log.packs", "off")
         for n in range(600):  # more than a segment
             first = send(node, "old-%d" % n)
         last = send(node, "kept")
         note, keys = signed(node, last), keys_of(node)
-        node.insist("log", "prune", "--before", str(first), "--yes")
-        wait_until(lambda: not glob.glob(node.data + "/log/*-%016x.seg" % 1), "the first segment is removed")
+        node.cli("backup", copy := os.path.join(WORK, "whole-backup"))
+        # The command opens the copy after the log, and a lease makes it wait there.
+        with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
+            leased = [stack.enter_context(p.open("rb")) for p in pathlib.Path(copy).rglob("*") if p.is_file()]
+            for f in leased:
+                fcntl.fcntl(f, fcntl.F_SETSIG, signal.SIGURG)
+                fcntl.fcntl(f, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+            overtaken = pool.submit(verify, node, node.data, [note], keys, "--compare", copy, code=0)
+            wait_until(lambda: any(fcntl.fcntl(f, fcntl.F_GETLEASE) != fcntl.F_WRLCK for f in leased), "it waits")
+            node.insist("log", "prune", "--before", str(first), "--yes")
+            wait_until(lambda: not glob.glob(node.data + "/log/*-%016x.seg" % 1), "the first segment is removed")
     r = verify(node, node.data, [note], keys, code=0)
+    expect_equal(overtaken.result(), r, "the result of the check that was overtaken")
     expect(r["firstIndex"] <= first and r["events"] >= 2 * EVENTS, r)
 
 

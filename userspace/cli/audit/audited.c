@@ -30,6 +30,17 @@ void audited_close(struct audited *a)
     free(a->buf);
 }
 
+bool audited_follow_prune(struct audited *a)
+{
+    uint64_t first;
+
+    if (log_reader_first(a->reader, &first) < 0 || first <= a->first)
+        return false;
+    a->first = first;
+    a->first_events = a->unchecked = 0;
+    return true;
+}
+
 static int get(struct audited *a, uint64_t index)
 {
     return log_reader_get(a->reader, index, a->buf, LOG_RECORD_BYTES_MAX, &a->record, &a->payload);

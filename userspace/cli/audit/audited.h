@@ -26,6 +26,9 @@ struct audited {
 /* Opens a->path. Returns 0 or a negative errno. */
 int audited_open(struct audited *a);
 void audited_close(struct audited *a);
+/* Has the log lost its first record meanwhile, as to a running node's retention? Then all that was
+ * found is forgotten, and `first` is the new one. */
+bool audited_follow_prune(struct audited *a);
 
 /* The tree in front of the first record that can be checked. Where the log has lost its beginning,
  * that is what a checkpoint in it states, which only a later, trusted one confirms. -ENOENT: there

@@ -17,6 +17,7 @@
 #include "cli/common/text_file.h"
 
 #define DIFFERENCES_MAX 20u
+#define ATTEMPTS_MAX    5u
 
 struct kept {
     struct note note;
@@ -328,18 +329,24 @@ static int print(struct verify *v, const char *result, bool json)
                           code);
 }
 
-static int run(struct verify *v, bool json)
+/* Returns the exit code, or -EAGAIN if a prune has overtaken it. */
+static int attempt(struct verify *v, bool json)
 {
     const bool has_hole = log_dir_tell_holes(v->log.path);
     struct frontier f;
     int e = audited_beginning(&v->log, &v->begins), survey;
 
+    if (e < 0 && audited_follow_prune(&v->log))
+        return -EAGAIN;
     if (e < 0)
         return cli_error(CLI_NEGATIVE, "%s begins with record %" PRIu64 ", and %s", v->log.name,
                          v->log.first,
                          e == -ENOENT ? "has no signed checkpoint from which the tree can go on"
                                       : tiers_strerror(e));
     survey = audited_survey(&v->log, &v->begins);
+    if (audited_follow_prune(&v->log))
+        return -EAGAIN;
+    v->first = 0;
     while (v->first < v->n && v->kept[v->first].note.index < v->begins.index)
         v->first++;
     /* A checkpoint follows its record in the log, so retention cannot have removed this one. */
@@ -351,6 +358,8 @@ static int run(struct verify *v, bool json)
     v->next = v->first;
     v->good = v->begins;
     e = walk(v, &v->log, &v->good, &v->next, &f);
+    if (e < 0 && audited_follow_prune(&v->log))
+        return -EAGAIN;
     if (e == -EREMOTEIO && has_hole && tiers_hole_at(f.index + 1) != NULL) {
         tell_good(v);
         say(v,
@@ -366,10 +375,29 @@ static int run(struct verify *v, bool json)
     tell_good(v);
     if (v->next < v->n)
         return print(v, tell_bad(v, &f, e), json);
-    if (v->good.size > v->begins.size)
-        return print(v, is_complete(v, survey) ? check_trail(v) : "incomplete", json);
+    if (v->good.size > v->begins.size) {
+        const char *result = is_complete(v, survey) ? check_trail(v) : "incomplete";
+
+        return strcmp(result, "ok") != 0 && audited_follow_prune(&v->log) ? -EAGAIN
+                                                                          : print(v, result, json);
+    }
     say(v, "FAILED: these checkpoints cover no event that can be checked here.");
     return print(v, "unchecked", json);
+}
+
+static int run(struct verify *v, bool json)
+{
+    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+        const int rc = attempt(v, json);
+
+        if (rc != -EAGAIN)
+            return rc;
+        json_array_clear(v->sentences);
+    }
+    return cli_error(
+        CLI_REFUSED,
+        "%s keeps losing its oldest records while they are read: verify a backup of it",
+        v->log.name);
 }
 
 int audit_verify(const struct audit_options *o)
