@@ -459,8 +459,10 @@ def test_slow_verification():
         restore(path("noisy-old"), cluster[1].data)
         cluster.start()
         cluster[1].insist("cluster", "init", "--from", cluster[1].data, *(node.place for node in cluster))
-        wait_until(lambda: held and sum("prefix=new%2Fpacks" in name and "token" not in name
-                                        for _, name in store.requests[held[0]:]) >= 6, "the others have seen the pack")
+        # A node that has borrowed the old stubs by now verifies the pack itself. It is held too, and lists no more.
+        wait_until(lambda: len(held) > 1 or held and sum(
+            "prefix=new%2Fpacks" in name and "token" not in name for _, name in store.requests[held[0]:]) >= 6,
+            "the others have seen the pack")
         released.set()
         for node in cluster:
             wait_until(lambda: node.cli("query", "--count", code=None).stdout == b"5000\n", "the node has the history")
