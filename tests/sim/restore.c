@@ -378,7 +378,8 @@ void restore_check(const struct member *m, int members)
     }
     link = &c->at[draw(c->n)];
     check_without(c, (size_t)(link - c->at), last);
-    link = only_copy(c) ?: link;
+    if (only_copy(c) != NULL)
+        link = only_copy(c);
     if (!wants_table && chance(only_copy(c) != NULL ? 90 : 50) && link->range.last <= archived &&
         link->range.last >= archive_beginning() && !link->object.is_recent) {
         lose_pack(link, link->range.last >= last, last);
