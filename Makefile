@@ -27,12 +27,13 @@ CFLAGS_debug   := -O0 -g3
 CFLAGS_asan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all
 # TSan does not model fences; what wake.h orders with one is atomic anyway.
 CFLAGS_tsan    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=thread -Wno-tsan
-CFLAGS_fuzz    := -O1 -g1 -fno-omit-frame-pointer -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all
+FUZZ_OPTIMISE  ?= -O1
+CFLAGS_fuzz    := $(FUZZ_OPTIMISE) -g1 -fno-omit-frame-pointer -fsanitize=address,undefined,fuzzer-no-link -fno-sanitize-recover=all
 # Many programs are linked with sanitizers, and gold does it in less than half of the time.
 GOLD           := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 LDFLAGS_asan   := -fsanitize=address,undefined $(GOLD)
 LDFLAGS_tsan   := -fsanitize=thread $(GOLD)
-LDFLAGS_fuzz   := -fsanitize=address,undefined
+LDFLAGS_fuzz   := -fsanitize=address,undefined $(GOLD)
 ifeq ($(BUILD),fuzz)
 CC      := clang
 WARN    += -Wno-gnu-alignof-expression -Wno-gnu-variable-sized-type-not-at-end
