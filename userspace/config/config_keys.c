@@ -57,9 +57,8 @@ const struct config_key config_keys[] = {
       "HOST:PORT where the other nodes reach this one, if it differs from peer.listen." },
     { "peer.founders", TYPE_MEMBERS, AT(peer.founders), NONE, "[]",
       "All nodes of the cluster, each as \"NODE=HOST:PORT\", and the same on all of them. They "
-      "form "
-      "the cluster without `sluice cluster init`, once all are up and none belongs to one. The "
-      "region of the lowest NODE becomes the active one. Members ignore this list." },
+      "form the cluster without `sluice cluster init`, once all are up and none belongs to one. "
+      "The region of the lowest NODE becomes the active one. Members ignore this list." },
     { "peer.insecure", TYPE_BOOL, AT(peer.insecure), NONE, "false",
       "Listen beyond loopback without TLS. Anybody who reaches the port can then act as a node." },
     { "peer.pack_level", TYPE_NUMBER, AT(peer.pack_level), 0, 9, "1",
@@ -349,8 +348,7 @@ const struct config_key config_keys[] = {
     { "archive.credentials.role", TYPE_CHOICE,
       AT_CHOICE(archive.bucket.credentials.role, config_aws_roles), NONE, "none",
       "Use a role on AWS in place of keys: web_identity (a service account on EKS), container "
-      "(ECS, "
-      "or EKS Pod Identity) or instance (EC2)." },
+      "(ECS, or EKS Pod Identity) or instance (EC2)." },
     { "archive.credentials.file", TYPE_PATH, AT(archive.bucket.credentials.file), NONE, "",
       "File in the format of ~/.aws/credentials, which is read again while the node runs. Empty: "
       "AWS's environment variables, or its usual files." },
