@@ -6,6 +6,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -22,7 +23,7 @@
     F(curl_easy_header) F(curl_easy_strerror) F(curl_url) F(curl_url_cleanup) F(curl_url_get) \
     F(curl_url_set) F(curl_multi_init) F(curl_multi_cleanup) F(curl_multi_add_handle) \
     F(curl_multi_remove_handle) F(curl_multi_perform) F(curl_multi_poll) F(curl_multi_info_read) \
-    F(curl_multi_setopt) F(curl_multi_socket_action)
+    F(curl_multi_setopt) F(curl_multi_socket_action) F(curl_easy_recv) F(curl_easy_send)
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 
@@ -109,6 +110,16 @@ bool transfer_server(const struct transfer *x, char *ret, size_t bytes)
     lib.curl_free(name);
     lib.curl_free(port);
     return found;
+}
+
+bool transfer_url_part(const struct transfer *x, CURLUPart part, char *ret, size_t bytes)
+{
+    char *text = NULL;
+    const bool fits = lib.curl_url_get(x->url, part, &text, 0) != CURLUE_OUT_OF_MEMORY &&
+                      (size_t)snprintf(ret, bytes, "%s", text != NULL ? text : "") < bytes;
+
+    lib.curl_free(text);
+    return fits;
 }
 
 bool transfer_set_url(struct transfer *x, CURLUPart part, const char *text)
@@ -380,4 +391,48 @@ struct transfer *transfer_pool_take(struct transfer_pool *p, int *ret_result)
         snprintf(x->why, sizeof x->why, "the server has closed the connection without an answer");
     *ret_result = request_end(x, r, code == CURLE_OK ? 0 : fail(x, code));
     return x;
+}
+
+/* --- a connection for another protocol -------------------------------------------------------- */
+
+/* Without this, OpenSSL makes two system calls for each record. */
+void transfer_read_ahead(struct transfer *x)
+{
+    struct curl_tlssessioninfo *tls;
+
+    assert(x->request != NULL);
+    if (GET(TLS_SSL_PTR, &tls) && tls->backend == CURLSSLBACKEND_OPENSSL && tls->internals != NULL)
+        SSL_set_read_ahead(tls->internals, 1);
+}
+
+int transfer_connect(struct transfer_pool *p, struct transfer *x, struct transfer_request *r)
+{
+    curl_socket_t fd;
+    const CURLMsg *m;
+    int left;
+
+    if (x->request == NULL &&
+        (!SET(CONNECT_ONLY, 1L) || !SET(HTTPPROXYTUNNEL, 1L) || transfer_start(p, x, r) < 0))
+        return fail(x, CURLE_OUT_OF_MEMORY);
+    transfer_pool_wait(p, 0);
+    if ((m = lib.curl_multi_info_read(p->multi, &left)) == NULL)
+        return -EAGAIN;
+    assert(m->easy_handle == x->easy);
+    if (m->data.result != CURLE_OK)
+        return fail(x, m->data.result);
+    return GET(ACTIVESOCKET, &fd) && fd >= 0 ? fd : fail(x, CURLE_COULDNT_CONNECT);
+}
+
+ssize_t transfer_read(struct transfer *x, void *ret, size_t bytes)
+{
+    const CURLcode code = lib.curl_easy_recv(x->easy, ret, bytes, &bytes);
+
+    return code == CURLE_OK ? (ssize_t)bytes : code == CURLE_AGAIN ? -EAGAIN : fail(x, code);
+}
+
+ssize_t transfer_write(struct transfer *x, const void *data, size_t bytes)
+{
+    const CURLcode code = lib.curl_easy_send(x->easy, data, bytes, &bytes);
+
+    return code == CURLE_OK ? (ssize_t)bytes : code == CURLE_AGAIN ? -EAGAIN : fail(x, code);
 }

@@ -15,6 +15,7 @@
 
 #include <curl/curl.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "net/library.h"
 
@@ -74,6 +75,8 @@ void transfer_close(struct transfer *x);
 
 /* Writes "host:port" as libcurl has read it from the URL: that is where it connects to. */
 bool transfer_server(const struct transfer *x, char *ret, size_t bytes);
+/* Writes a part of the URL as it goes to the server. Returns false if it has no room. */
+bool transfer_url_part(const struct transfer *x, CURLUPart part, char *ret, size_t bytes);
 /* Changes the path or the query for the next requests, and encodes it. */
 bool transfer_set_url(struct transfer *x, CURLUPart part, const char *text);
 void transfer_clear_lines(struct transfer *x);
@@ -118,5 +121,16 @@ void transfer_abandon(struct transfer_pool *p, struct transfer *x);
 void transfer_pool_wait(struct transfer_pool *p, uint64_t until_ns);
 /* Returns a transfer that has ended, with the result of transfer_http(); or NULL. */
 struct transfer *transfer_pool_take(struct transfer_pool *p, int *ret_result);
+
+/* --- a connection for another protocol -------------------------------------------------------- */
+
+/* Connects, through the proxy and with TLS, in a pool of its own. Call it again after -EAGAIN, when
+ * the pool's descriptor or timer is due. Returns the socket, or as transfer_run(). The connection
+ * lasts until transfer_abandon(). */
+int transfer_connect(struct transfer_pool *p, struct transfer *x, struct transfer_request *r);
+/* Both return the bytes, -EAGAIN or -EIO. Wait for the socket only after -EAGAIN. */
+ssize_t transfer_read(struct transfer *x, void *ret, size_t bytes);
+ssize_t transfer_write(struct transfer *x, const void *data, size_t bytes);
+void transfer_read_ahead(struct transfer *x); /* has an effect only after the first read */
 
 #endif
