@@ -1,0 +1,277 @@
+"""A made-up exchange on loopback, with WebSocket and REST on one port. It speaks like the exchange that it is named
+after, and sends only when the test says so:
+
+    with Exchange("binance") as x:                # sluice collect *x.words("trades")
+        x.wait_subscribed("trades")
+        x.trade(); x.trade(times=0); x.trade(times=2); x.drop()
+
+`times=0` skips a message, and `times=2` repeats it. x.trades, x.quotes and x.book are the truth.
+"""
+import asyncio
+import http
+import json
+import random
+import re
+import ssl
+import threading
+import time
+import urllib.parse
+import zlib
+from collections.abc import Callable, Coroutine
+from datetime import datetime, timezone
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+from websockets.exceptions import ConnectionClosed
+from websockets.legacy.protocol import broadcast
+from websockets.legacy.server import serve
+
+Levels = list[tuple[str, str]]
+SYMBOLS = {"binance": "BTCUSDT", "binance-futures": "BTCUSDT", "bybit": "BTCUSDT", "bybit-spot": "BTCUSDT",
+           "coinbase": "BTC-USD", "deribit": "BTC-PERPETUAL", "kraken": "BTC/USD", "okx": "BTC-USDT"}
+CHANNELS = {"quotes": r"bookTicker|ticker|bbo-tbt|orderbook\.1\.|quote\.", "trades": r"[tT]rade|matches",
+            "books": r"depth|level2|book"}
+REFUSALS = {"coinbase": {"type": "error", "message": "no such symbol"},
+            "kraken": {"method": "subscribe", "success": False, "error": "no such symbol"},
+            "okx": {"event": "error", "code": "60018", "msg": "no such symbol"},
+            "bybit": {"op": "subscribe", "success": False, "ret_msg": "no such symbol"}}
+ANSWERS = {"binance": {"result": None, "id": 1}, "coinbase": {"type": "subscriptions"},
+           "kraken": {"method": "subscribe", "success": True}, "okx": {"event": "subscribe"},
+           "bybit": {"op": "subscribe", "success": True}, "deribit": {"jsonrpc": "2.0", "id": 1, "result": ["a"]}}
+
+
+class Trade(NamedTuple):
+    number: int
+    ms: int
+    price: str
+    size: str
+    side: str  # the taker's
+
+
+def iso(ms: int) -> str:
+    return datetime.fromtimestamp(ms // 1000, timezone.utc).strftime(f"%Y-%m-%dT%H:%M:%S.{ms % 1000:03}000Z")
+
+
+class Exchange:
+    def __init__(self, name: str = "binance", tls: ssl.SSLContext | None = None, depth: int = 1000) -> None:
+        self.name, self.family, self.symbol, self.depth = name, name.split("-")[0], SYMBOLS[name], depth
+        self.trades: list[Trade] = []
+        self.quotes: list[tuple[str, str]] = []  # the sizes of bid and ask
+        self.book = [{f"{100 + sign * i}.0": "1.500" for i in range(1, 13)} for sign in (-1, 1)]
+        self.ms, self.number = int(time.time() * 1000), 5000
+        self.step_ms = 1
+        self.refusals: list[tuple[int, dict[str, str]]] = []  # status and headers for the next requests
+        self.requests: list[tuple[float, str]] = []  # also handshakes
+        self.received: list[str] = []
+        self.subscribers: dict[str, set[Any]] = {channel: set() for channel in CHANNELS}
+        self.subscriptions = dict.fromkeys(CHANNELS, 0)
+        self.random = random.Random(1)
+        self.loop = asyncio.new_event_loop()
+        self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
+        self.thread.start()
+
+        async def start() -> Any:
+            return await serve(self._serve, "127.0.0.1", 0, process_request=self._request, ssl=tls,
+                               ping_interval=None, close_timeout=0.1)
+        self.server = self._await(start())
+        self.port = self.server.sockets[0].getsockname()[1]
+        self.url = f"ws{'s' if tls else ''}://127.0.0.1:{self.port}/ws"
+        self.rest_url = f"http{'s' if tls else ''}://127.0.0.1:{self.port}"
+
+    def __enter__(self) -> "Exchange":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.drop()
+        self._call(self.server.close)
+        self._await(self.server.wait_closed())
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        self.thread.join()
+        self.loop.close()
+
+    def words(self, channels: str = "trades,quotes,books") -> list[str]:
+        return [self.name, self.symbol, "--url", self.url, "--rest-url", self.rest_url, "--channels", channels]
+
+    def wait_subscribed(self, channel: str, count: int = 1) -> None:
+        """Waits until there have been so many subscriptions in all."""
+        deadline = time.monotonic() + 60
+        while self.subscriptions[channel] < count:
+            assert time.monotonic() < deadline, (channel, self.subscriptions, self.received)
+            time.sleep(0.01)
+
+    def send(self, channel: str, message: Any, times: int = 1) -> None:
+        self._call(lambda: self._send(channel, message, times))
+
+    def drop(self) -> None:
+        self._call(lambda: [ws.transport.abort() for ws in self.server.websockets])
+
+    def stall(self) -> None:
+        """The present connections stay open, and neither send nor answer."""
+        def stall() -> None:
+            for subscribers in self.subscribers.values():
+                while subscribers:
+                    subscribers.pop().transport.pause_reading()
+        self._call(stall)
+
+    def trade(self, times: int = 1) -> Trade:
+        self.ms += self.step_ms
+        t = Trade(1000 + len(self.trades), self.ms, f"{self.random.randrange(90, 110)}.5", self._size(),
+                  self.random.choice(["buy", "sell"]))
+        self.trades.append(t)
+        self.send("trades", self.trade_message(t), times)
+        return t
+
+    def quote(self, times: int = 1, sizes: tuple[str, str] | None = None) -> None:
+        self.ms += self.step_ms
+        self.quotes.append(sizes or (self._size(), self._size()))
+        self.send("quotes", self._quote_message(*self.quotes[-1]), times)
+
+    def change(self, times: int = 1, level: tuple[str, str] | None = None) -> None:
+        """Sets a level, or removes it with the size 0.000. Prices below 100 are bids."""
+        def change() -> None:
+            price, size = level or (f"{100 + self.random.choice([-1, 1]) * self.random.randrange(1, 20) / 2}",
+                                    self.random.choice([self._size(), self._size(), "0.000"]))
+            side, before, previous = int(float(price) > 100), self.levels(), self.number
+            self.book[side][price] = size
+            changes = [[one for one in now if one not in old] for now, old in zip(self.levels(), before)]
+            if size == "0.000":
+                changes[side].insert(0, (price, size))
+            self.ms += self.step_ms
+            self.number += 1 if self.family == "bybit" else 3
+            self._send("books", self._book_message(changes[0], changes[1], previous), times)
+        self._call(change)
+
+    def levels(self) -> list[Levels]:
+        """Bids and asks, the best first."""
+        return [sorted((one for one in side.items() if float(one[1])), key=lambda one: sign * Decimal(one[0]))
+                [:self.depth] for side, sign in zip(self.book, (-1, 1))]
+
+    # --- messages ---
+
+    def _wrap(self, topic: str, data: Any, kind: str = "update") -> Any:
+        return {"binance": {"stream": f"{self.symbol.lower()}@{topic}", "data": data},
+                "coinbase": data,
+                "kraken": {"channel": topic, "type": kind, "data": [data]},
+                "okx": {"arg": {"channel": topic, "instId": self.symbol}, "action": kind, "data": [data]},
+                "bybit": {"topic": f"{topic}.{self.symbol}", "type": kind.replace("update", "delta"), "ts": self.ms,
+                          "data": data},
+                "deribit": {"method": "subscription", "params": {"channel": f"{topic}.{self.symbol}", "data": data}},
+                }[self.family]
+
+    def _trade(self, t: Trade) -> tuple[str, Any]:
+        s, (n, ms, price, size, side) = self.symbol, t
+        return {"binance": ("trade", dict(e="trade", E=ms, s=s, t=n, p=price, q=size, T=ms, m=side == "sell")),
+                "coinbase": ("", dict(type="match", trade_id=n, sequence=7 * n, product_id=s, price=price, size=size,
+                                      time=iso(ms), side="buy" if side == "sell" else "sell")),
+                "kraken": ("trade", dict(symbol=s, side=side, price=price, qty=size, trade_id=n, timestamp=iso(ms))),
+                "okx": ("trades-all", dict(instId=s, tradeId=str(n), px=price, sz=size, side=side, ts=str(ms))),
+                "bybit": ("publicTrade", [dict(T=ms, s=s, S=side.title(), v=size, p=price, i=str(n))]),
+                "deribit": ("trades", [dict(trade_seq=n, trade_id=str(n), timestamp=ms, price=price, amount=size,
+                                            instrument_name=s, direction=side)])}[self.family]
+
+    def trade_message(self, t: Trade) -> Any:
+        return self._wrap(*self._trade(t))
+
+    def _quote_message(self, bid: str, ask: str) -> Any:
+        s, n, ms = self.symbol, len(self.quotes), self.ms
+        more = dict(e="bookTicker", T=ms, E=ms) if self.name == "binance-futures" else {}
+        topic, data = {
+            "binance": ("bookTicker", dict(more, u=n, s=s, b="99", B=bid, a="101", A=ask)),
+            "coinbase": ("", dict(type="ticker", sequence=n, product_id=s, time=iso(ms), best_bid="99",
+                                  best_bid_size=bid, best_ask="101", best_ask_size=ask)),
+            "kraken": ("ticker", dict(symbol=s, bid=99, bid_qty=bid, ask=101, ask_qty=ask, timestamp=iso(ms))),
+            "okx": ("bbo-tbt", dict(bids=[["99", bid, "0", "1"]], asks=[["101", ask, "0", "1"]], ts=str(ms), seqId=n)),
+            "bybit": ("orderbook.1", dict(s=s, b=[["99", bid]], a=[["101", ask]], u=n)),
+            "deribit": ("quote", dict(timestamp=ms, instrument_name=s, best_bid_price=99, best_bid_amount=bid,
+                                      best_ask_price=101, best_ask_amount=ask))}[self.family]
+        return self._wrap(topic, data, "snapshot")
+
+    def _book_message(self, bids: Levels, asks: Levels, previous: int = 0) -> Any:
+        """Without `previous` it is a snapshot, whose time is later than that of the next changes."""
+        s, n, ms = self.symbol, self.number, self.ms + (0 if previous else 2)
+
+        def sides(level: Callable[[str, str], Any]) -> dict[str, Any]:
+            return {"bids": [level(*one) for one in bids], "asks": [level(*one) for one in asks]}
+        digits = "".join(v.replace(".", "").lstrip("0") for side in self.levels()[::-1] for one in side[:10] for v in one)
+        more = dict(U=n - 1, pu=previous) if self.name == "binance-futures" else dict(U=previous + 1)
+        topic, data = {
+            "binance": ("depth@100ms", dict(more, e="depthUpdate", E=ms, s=s, u=n, b=bids, a=asks)),
+            "coinbase": ("", dict(type="l2update", product_id=s, time=iso(ms),
+                                  changes=[["buy", *one] for one in bids] + [["sell", *one] for one in asks])
+                         if previous else dict(type="snapshot", product_id=s, bids=bids, asks=asks)),
+            "kraken": ("book", dict(sides(lambda p, q: dict(price=p, qty=q)), symbol=s, timestamp=iso(ms),
+                                    checksum=zlib.crc32(digits.encode()))),
+            "okx": ("books", dict(sides(lambda p, q: [p, q, "0", "0"]), ts=str(ms), checksum=0, seqId=n,
+                                  prevSeqId=previous or -1)),
+            "bybit": ("orderbook.50", dict(s=s, b=bids, a=asks, u=n)),
+            "deribit": ("book", dict(sides(lambda p, q: ["new", p, q]), type="change" if previous else "snapshot",
+                                     timestamp=ms, instrument_name=s, change_id=n, prev_change_id=previous or None)),
+        }[self.family]
+        return self._wrap(topic, data, "update" if previous else "snapshot")
+
+    def _rest(self, path: str, query: dict[str, str]) -> Any:
+        if path.endswith("/depth"):
+            more = dict(E=self.ms + 2) if self.name == "binance-futures" else {}
+            return dict(more, lastUpdateId=self.number, bids=self.levels()[0], asks=self.levels()[1])
+        if self.family == "binance":
+            return [dict(id=t.number, price=t.price, qty=t.size, time=t.ms, isBuyerMaker=t.side == "sell")
+                    for t in self.trades if t.number >= int(query["fromId"])][:int(query["limit"])]
+        if self.family == "deribit":
+            return {"result": {"trades": [self._trade(t)[1][0] for t in self.trades[::-1]
+                                          if int(query.get("start_seq", 0)) <= t.number <= int(query.get("end_seq", 0))]}}
+        older = [self._trade(t)[1] for t in self.trades[::-1] if t.number < int(query["after"])][:int(query["limit"])]
+        if self.family == "okx":
+            return {"code": "0", "data": older}
+        return [{key: t[key] for key in ("time", "trade_id", "price", "size", "side")} for t in older]
+
+    # --- the server ---
+
+    def _size(self) -> str:
+        return f"{self.random.randrange(1, 9000) / 1000:.3f}"
+
+    def _await(self, work: Coroutine[Any, Any, Any]) -> Any:
+        return asyncio.run_coroutine_threadsafe(work, self.loop).result(60)
+
+    def _call(self, function: Callable[[], Any]) -> None:
+        async def call() -> None:
+            function()
+        self._await(call())
+
+    def _send(self, channel: str, message: Any, times: int) -> None:
+        for _ in range(times):
+            broadcast(self.subscribers[channel], message if isinstance(message, str) else json.dumps(message))
+
+    async def _request(self, target: str, _: Any) -> Any:
+        self.requests.append((time.monotonic(), target))
+        path, _, query = target.partition("?")
+        if self.refusals:
+            status, headers = self.refusals.pop(0)
+            return http.HTTPStatus(status), headers, b"go away"
+        if path == "/ws":
+            return None
+        if self.symbol not in urllib.parse.unquote(target):
+            return http.HTTPStatus.BAD_REQUEST, {}, b'{"msg":"no such symbol"}'
+        return http.HTTPStatus.OK, {}, json.dumps(self._rest(path, dict(urllib.parse.parse_qsl(query)))).encode()
+
+    async def _serve(self, ws: Any) -> None:
+        try:
+            async for text in ws:
+                self.received.append(text)
+                channel = next((name for name, words in CHANNELS.items() if re.search(words, text)), None)
+                if channel is None:
+                    await ws.send("pong")
+                    continue
+                json.loads(text)
+                if (self.symbol.lower() if self.family == "binance" else self.symbol) not in text:
+                    await ws.send(json.dumps(REFUSALS.get(self.family, ANSWERS[self.family])))
+                    continue
+                await ws.send(json.dumps(ANSWERS[self.family]))
+                if channel == "books" and self.family != "binance":
+                    broadcast([ws], json.dumps(self._book_message(self.levels()[0], self.levels()[1])))
+                self.subscribers[channel].add(ws)
+                self.subscriptions[channel] += 1
+        except ConnectionClosed:
+            pass
+        finally:
+            for subscribers in self.subscribers.values():
+                subscribers.discard(ws)
