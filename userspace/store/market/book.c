@@ -254,6 +254,33 @@ static int on_change(void *arg, const struct event_out *event)
     return event_list_add(&r->moment, event);
 }
 
+static int on_later(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    struct book_facts *f = &r->state.facts;
+    const bool has_others = f->has_others;
+    struct book_event e;
+    const bool is_next = belongs(r, event, &e) && !book_event_interrupts(&e);
+
+    f->has_others = has_others;
+    if (is_next && !e.is_snapshot && book_event_follows(&e, f->sequence))
+        f->outdated = 0;
+    return is_next;
+}
+
+/* The next change, from a second producer, may prove that an interrupted book lacks nothing. */
+static int check_interruption(struct rebuilding *r)
+{
+    struct query later = r->query;
+
+    if (r->state.facts.outdated != BOOK_INTERRUPTED || r->state.facts.sequence == 0 ||
+        later.to_ns == UINT64_MAX)
+        return 0;
+    later.from_ns = later.to_ns;
+    later.to_ns = UINT64_MAX;
+    return market_read(r->market, &later, false, 0, from_the_start, on_later, r);
+}
+
 static int rebuild(struct rebuilding *r)
 {
     struct market *m = r->market;
@@ -276,7 +303,9 @@ static int rebuild(struct rebuilding *r)
         e = start_at_snapshot(r);
     if (e == 0)
         e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
-    return e ?: apply_moment(r);
+    if (e == 0)
+        e = apply_moment(r);
+    return e ?: check_interruption(r);
 }
 
 int book_prepare(struct market *m)

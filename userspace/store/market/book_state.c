@@ -4,6 +4,7 @@
 #include "store/market/book_state.h"
 
 #include "base/decimal.h"
+#include "base/text.h"
 #include "proto/event.pb.h"
 #include "store/index/format/fields.h"
 
@@ -34,7 +35,8 @@ bool book_event_read(struct book_event *ret, const struct event_out *event)
                                 .symbol = wire_init(f.symbol, f.symbol_bytes),
                                 .venue = wire_init(NULL, 0),
                                 .currency = wire_init(NULL, 0),
-                                .detail = w };
+                                .detail = w,
+                                .whole = wire_init(event->event, event->event_bytes) };
     while (wire_left(&w) > 0 && wire_tag(&w, &field, &type)) {
         const uint8_t *data;
         uint64_t value;
@@ -53,6 +55,47 @@ bool book_event_read(struct book_event *ret, const struct event_out *event)
     return true;
 }
 
+/* Returns 0 if there is no such attribute, or it is no number. */
+static uint64_t attribute_number(struct wire event, const char *name)
+{
+    const uint8_t *data;
+    uint32_t field, bytes;
+
+    while (wire_next_bytes(&event, &field, &data, &bytes)) {
+        struct wire entry = wire_init(data, field == sluice_v1_Event_attributes_tag ? bytes : 0);
+        bool is_named = false;
+        uint64_t n = 0;
+
+        while (wire_next_bytes(&entry, &field, &data, &bytes)) {
+            if (field == sluice_v1_Event_AttributesEntry_key_tag)
+                is_named = bytes == strlen(name) && memcmp(data, name, bytes) == 0;
+            else if (text_uint64((const char *)data, bytes, &n) < 0)
+                n = 0;
+        }
+        if (is_named)
+            return n;
+    }
+    return 0;
+}
+
+bool book_event_interrupts(const struct book_event *e)
+{
+    struct wire w = e->detail;
+    const uint8_t *data;
+    uint32_t field, bytes;
+
+    while (wire_next_bytes(&w, &field, &data, &bytes)) {
+        if (field == sluice_v1_OrderBook_bids_tag || field == sluice_v1_OrderBook_asks_tag)
+            return false;
+    }
+    return !e->is_snapshot && attribute_number(e->whole, "interrupted") != 0;
+}
+
+bool book_event_follows(const struct book_event *e, uint64_t sequence)
+{
+    return e->sequence == sequence + 1 || attribute_number(e->whole, "previous") == sequence;
+}
+
 void book_state_fini(struct book_state *b)
 {
     for (unsigned i = 0; i < BOOK_SIDES; i++)
@@ -60,17 +103,22 @@ void book_state_fini(struct book_state *b)
     b->facts = (struct book_facts){ 0 };
 }
 
-/* Returns false for a change that is older than the snapshot. Several events may share a number,
+/* Returns false for an interruption, and for a change that is older than the snapshot. Several events may share a number,
  * as when a message of the feed has become one event for each level. */
 static bool follow_sequence(struct book_facts *f, const struct book_event *e, uint64_t time_ns)
 {
+    if (book_event_interrupts(e)) {
+        if (e->sequence == 0 || e->sequence >= f->sequence)
+            f->outdated = BOOK_INTERRUPTED;
+        return false;
+    }
     if (e->sequence == 0 || e->sequence == f->sequence)
         return true;
     if (e->sequence < f->sequence && f->sequence_is_snapshots) {
         f->outdated = e->sequence;
         return false;
     }
-    if (f->sequence != 0 && e->sequence != f->sequence + 1 && f->gaps++ == 0) {
+    if (f->sequence != 0 && !book_event_follows(e, f->sequence) && f->gaps++ == 0) {
         f->gap_after = f->sequence;
         f->gap_before = e->sequence;
         f->gap_ns = time_ns;

@@ -19,6 +19,7 @@ enum book_side { BOOK_BIDS, BOOK_ASKS, BOOK_SIDES };
 struct book_event {
     struct wire source, symbol, venue, currency;
     struct wire detail; /* for the levels */
+    struct wire whole;  /* for the attributes */
     uint64_t sequence;
     uint8_t price_scale, size_scale;
     bool is_snapshot;
@@ -26,6 +27,13 @@ struct book_event {
 
 /* False: the event has no book, because its values did not fit. */
 bool book_event_read(struct book_event *ret, const struct event_out *event);
+
+/* Is it an empty change by which its producer says that it has lost track of the book? */
+bool book_event_interrupts(const struct book_event *e);
+/* Is it the next change after the one with this number? */
+bool book_event_follows(const struct book_event *e, uint64_t sequence);
+
+#define BOOK_INTERRUPTED UINT64_MAX /* as `outdated`: no change has followed an interruption */
 
 /* All that is known about a book since its last snapshot, except for its levels. */
 struct book_facts {

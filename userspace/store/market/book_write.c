@@ -118,6 +118,8 @@ static uint8_t *put_doubt(uint8_t *to, const struct book_facts *f)
                              "the sequence jumps from %" PRIu64 " to %" PRIu64 " at %s%s",
                              f->gap_after, f->gap_before, time, f->gaps > 1 ? ", and again" : "");
     }
+    if (f->outdated == BOOK_INTERRUPTED)
+        return put_attribute(to, "doubtful", "its feed was interrupted, so changes may be missing");
     if (f->outdated != 0)
         return put_attribute(to, "doubtful",
                              "the last change was left out: its sequence %" PRIu64
