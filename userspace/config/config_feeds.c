@@ -55,8 +55,7 @@ static bool overlap(const struct config_line *a, const struct config_line *b)
            a->group.port == b->group.port && strcmp(a->interface, b->interface) == 0;
 }
 
-/* Returns NULL, or what is wrong with the line. */
-static const char *fault_of(const struct config_line *l)
+const char *config_line_fault(const struct config_line *l)
 {
     if (l->group.port == 0 || l->interface[0] == '\0')
         return "it needs a group and an interface, like {group: \"239.1.1.1:5000\", interface: "
@@ -109,8 +108,9 @@ static int add_line(struct config_feeds *all, const struct yaml_node *n, const c
     strcpy(l->name, n->name);
     if (set_keys(l, n, file, error) < 0)
         return -EINVAL;
-    if (fault_of(l) != NULL)
-        return REFUSE(n, "the line %s of the feed %s: %s", l->name, feed->name, fault_of(l));
+    if (config_line_fault(l) != NULL)
+        return REFUSE(n, "the line %s of the feed %s: %s", l->name, feed->name,
+                      config_line_fault(l));
     for (const struct config_line *other = all->line; other < l; other++) {
         if (overlap(l, other))
             return REFUSE(

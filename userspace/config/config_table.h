@@ -49,6 +49,9 @@ extern const uint32_t config_keys_n;
 int config_value_set(void *into, const struct config_key *key, const struct yaml_node *n,
                      const char *file, char error[CONFIG_ERROR_BYTES]);
 
+/* config_feeds.c: returns NULL, or what is wrong with the line. */
+const char *config_line_fault(const struct config_line *l);
+
 /* The value as it would stand in the file. */
 void config_value_text(const struct config *c, const struct config_key *key,
                        char ret_text[CONFIG_VALUE_BYTES]);
