@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -257,14 +258,20 @@ static bool input_is_ready(const struct input *in)
     return in->file == NULL ? in->ready(in->arg) : p.fd < 0 || poll(&p, 1, 0) != 0;
 }
 
-bool lines_ready(struct lines *l)
+bool lines_ready_after(struct lines *l, size_t from, const char *filler)
 {
-    while (!l->input_ended && !l->in.is_stream && l->end - l->begin <= l->bytes_max &&
-           (l->end == l->begin || !line_end(l, l->text + l->begin, l->text + l->end))) {
+    while (!l->input_ended && l->end - l->begin <= l->bytes_max) {
+        const char *at = l->text + l->begin + from, *end = l->text + l->end;
+
+        while (at < end && *at != '\0' && strchr(filler, *at) != NULL)
+            at++;
+        /* A long list may have no lines. */
+        if (at < end && ((l->in.is_stream && end - at > PIPE_BUF) || line_end(l, at, end)))
+            break;
         if (!input_is_ready(&l->in))
             return false;
         if (fill(l) < 0)
             break; /* lines_look() comes upon it, too */
     }
-    return !l->in.is_stream || l->end - l->begin > 2 || input_is_ready(&l->in);
+    return true;
 }

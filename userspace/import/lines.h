@@ -63,7 +63,9 @@ void lines_take_long(struct lines *l);
  * the end, or an error. */
 int lines_more(struct lines *l);
 
-/* False: the next line is not there yet, and may take long. */
-bool lines_ready(struct lines *l);
+/* False: the next line is not there yet, and may take long. The first `from` bytes do not
+ * count, nor do characters of the filler after them. */
+bool lines_ready_after(struct lines *l, size_t from, const char *filler);
+static inline bool lines_ready(struct lines *l) { return lines_ready_after(l, 0, " \t\r\n"); }
 
 #endif

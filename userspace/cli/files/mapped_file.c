@@ -33,6 +33,11 @@ int mapped_file_mapping(struct mapping **ret, const char *path, char *ret_text)
     return rc;
 }
 
+void mapped_error_say(const struct mapped *r)
+{
+    cli_error(0, "line %ju: the feed reports an error: %s", (uintmax_t)r->line, r->why);
+}
+
 /* A result in the queue. Its event follows it, and then its sentence with a NUL. */
 struct queued {
     enum mapped_kind kind;
@@ -51,7 +56,7 @@ static int result_take(void *arg, const struct mapped *r)
         f->left_out++;
         f->skipped = r->is_error ? "an error message" : r->why;
         if (r->is_error)
-            cli_error(0, "line %ju: the feed reports an error: %s", (uintmax_t)r->line, r->why);
+            mapped_error_say(r);
         return 0;
     }
     f->notices |= r->notices;
@@ -97,6 +102,8 @@ static int object_map(void *arg, struct form *form, const char *text, size_t byt
 {
     struct mapped_file *f = arg;
 
+    if (f->is_live)
+        f->context.now_ns = clock_unix_ns();
     return mapper_object(f->mapper, text, bytes, NULL, f->json.line_number);
 }
 
@@ -106,6 +113,8 @@ static size_t line_map(void *arg, const char *text, size_t bytes)
     struct mapped_file *f = arg;
     size_t end;
 
+    if (f->is_live)
+        f->context.now_ns = clock_unix_ns();
     f->failure = mapper_object(f->mapper, text, bytes, &end, f->json.line_number);
     if (end == 0)
         f->queue_end = 0;
@@ -156,8 +165,19 @@ static bool has_result(const struct mapped_file *f)
     return f->bytes > 0 || f->queue_end > 0 || f->has_ended || f->failure < 0;
 }
 
+static bool record_is_ready(struct mapped_file *f)
+{
+    return f->is_csv ? csv_row_ready(&f->rows.row) : read_json_ready(&f->json);
+}
+
 static void record_read(struct mapped_file *f)
 {
+    /* A feed's joined rows do not wait for its next message. */
+    if (f->is_live && mapping_is_in_order(f->mapping) && !record_is_ready(f)) {
+        f->failure = mapper_end(f->mapper);
+        if (has_result(f))
+            return;
+    }
     int rc = f->is_csv ? mapping_rows_next(&f->rows) : read_json_next(&f->json, &f->form);
 
     if (rc < 0 && !f->is_csv) /* the run may end here, and the lines before it count as sent */
@@ -206,7 +226,7 @@ struct quick_event mapped_file_event(const struct mapped_file *f)
 bool mapped_file_ready(struct mapped_file *f)
 {
     while (!has_result(f)) {
-        if (!(f->is_csv ? csv_row_ready(&f->rows.row) : lines_ready(f->lines)))
+        if (!record_is_ready(f))
             return false;
         if (!mapping_is_extended(f->mapping) || f->to == NULL)
             break;

@@ -13,11 +13,15 @@ int mapped_file_compile(struct mapping **ret, const char *name, const char *text
 /* Compiles a mapping's file. ret_text may be NULL, or gets its text with a NUL. */
 int mapped_file_mapping(struct mapping **ret, const char *path, char *ret_text);
 
+/* Prints a result that is an error of the feed. */
+void mapped_error_say(const struct mapped *r);
+
 struct mapped_file {
     struct mapping_context context; /* the caller's, who may change it for each event */
     const struct mapping *mapping;
     struct mapper *mapper;
     bool is_csv;
+    bool is_live; /* set by the caller: the input may pause */
     struct read_json json;
     struct mapping_rows rows;
     struct lines *lines; /* of one of these */

@@ -254,10 +254,10 @@ static const struct flag flags[] = {
       "for the first connection (default 5, or --give-up if that is less)" },
     { "give-up", "S", FLAG_CALL(give_up_s, take_real, .takes = "seconds"),
       "over TCP: end after S seconds without an answer from any server\n"
-      "(default 30, 0: never)" },
+      "(default 30, but not while a pipe is open; 0: never)" },
     { "retry", "S", FLAG_CALL(retry_s, take_retry, .takes = "seconds, at most 86400"),
       "over TCP: how long to send events again that the server cannot\n"
-      "accept now (default 30, 0: they count as refused)" },
+      "accept now (default as for --give-up; 0: they count as refused)" },
     { "durability", "D", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
       "over TCP: quorum or region: where events must be durable to count as\n"
       "accepted. If the settings ask for more for a type, that counts" },
@@ -316,6 +316,16 @@ static int files_take(struct send_options *o, const struct command_words *words)
     return 0;
 }
 
+static bool is_from_pipe(const struct send_options *o)
+{
+    struct stat st;
+
+    return o->files_n == 1 &&
+           (strcmp(o->files[0], "-") == 0 ? fstat(STDIN_FILENO, &st) : stat(o->files[0], &st)) ==
+               0 &&
+           (S_ISFIFO(st.st_mode) || S_ISSOCK(st.st_mode));
+}
+
 static int options_check(struct send_options *o, const struct cli_options *common)
 {
     if (o->from_line && o->from == SEND_FROM_GENERATOR)
@@ -348,6 +358,8 @@ static int options_check(struct send_options *o, const struct cli_options *commo
     if (!o->udp && cli_tls_files(&o->tls) % 3 != 0)
         return cli_usage("TLS needs all of --ca, --cert and --key (or $SLUICE_CA, $SLUICE_CERT, "
                          "$SLUICE_KEY)");
+    o->outlasts = is_from_pipe(o) && !command_line_given(&common->words, "give-up");
+    o->retries_on = o->outlasts && !command_line_given(&common->words, "retry");
     if (o->connect_timeout_s == 0)
         o->connect_timeout_s = o->give_up_s > 0 && o->give_up_s < 5 ? o->give_up_s : 5;
     if (o->batch == 0)
@@ -412,6 +424,7 @@ static int run_open(struct send_run *r)
     if (rc == 0 && o->rejects && (r->rejects = send_rejects_open(o)) == NULL)
         return SEND_USAGE;
     if (rc == 0 && r->tcp) {
+        send_tcp_input(r->tcp, &e->fd);
         send_tcp_rejects(r->tcp, r->rejects);
         send_resume_init(&r->resume, o);
     }

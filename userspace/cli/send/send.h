@@ -5,6 +5,7 @@
  * send_run.c      the loop that paces
  * send_files.c    goes through the files and their members, and opens a reader for each
  * send_recognise.c finds out what a file has
+ * send_greetings.c passes over the messages before a stream shows its format
  * send_events.c   reads events from JSON, CSV or the generator
  * send_format.c   reads them by a mapping
  * send_futures.c  keeps a vendor's futures apart from its spot market
@@ -116,7 +117,8 @@ struct send_options {
     double rate;             /* events a second; 0: as fast as possible */
     uint32_t batch, datagram_bytes, requests_in_flight;
     double connect_timeout_s, give_up_s, wait_s, retry_s;
-    int durability; /* enum sluice_durability; TCP */
+    bool outlasts, retries_on; /* give_up_s, and retry_s, count only from the end of a pipe */
+    int durability;            /* enum sluice_durability; TCP */
 };
 
 struct send_totals {
@@ -228,6 +230,10 @@ int send_member_next(struct send_events *e);
 /* Sets is_json, input, plan, mapping and kind. Returns 1, 0 if it is empty, or an error. */
 int send_recognise(struct send_events *e);
 
+/* --- send_greetings.c --- */
+/* As send_recognise(). In a pipe, it waits as long as only control messages come. */
+int send_recognise_after_greetings(struct send_events *e);
+
 /* --- send_futures.c --- */
 /* For a member that is recognised. */
 enum send_market send_market_find(const struct send_events *e);
@@ -319,6 +325,8 @@ int send_table_check(struct send_options *o);
 int send_tcp_open(struct send_tcp **ret, const struct send_options *o);
 /* Refused events are written there from now on. */
 void send_tcp_rejects(struct send_tcp *t, FILE *rejects);
+/* Borrows the place of the descriptor that is being read. */
+void send_tcp_input(struct send_tcp *t, const int *fd);
 /* Has the server allowed events of any year? */
 bool send_tcp_has_history(const struct send_tcp *t);
 /* Begins a file, of which so many events are stored already. No batch may be in flight. */

@@ -117,7 +117,7 @@ bool send_events_ready(struct send_events *e)
         return true;
     if (e->mapped)
         return mapped_file_ready(e->mapped);
-    return e->is_json ? lines_ready(&e->json.lines) : read_csv_ready(&e->csv);
+    return e->is_json ? read_json_ready(&e->json) : read_csv_ready(&e->csv);
 }
 
 uint64_t send_events_behind(const struct send_events *e)

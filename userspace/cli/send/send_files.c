@@ -154,7 +154,7 @@ static int member_open(struct send_events *e)
     if (unpack_look(&e->unpack, o->recognises) < 0)
         return refuse(e, "%s", e->unpack.error);
     if (o->recognises)
-        rc = send_recognise(e);
+        rc = send_recognise_after_greetings(e);
     else if ((foreign = foreign_by_signature(e->unpack.head, e->unpack.head_end)) != NULL)
         return refuse(e, "%s", foreign);
     if (rc > 0)

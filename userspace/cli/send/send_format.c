@@ -57,7 +57,9 @@ int send_format_find(struct send_events *e)
     char names[256];
     int rc;
 
-    text = text != NULL ? text : ready;
+    /* A node of another release has its own version of a ready format, with the same first line. */
+    if (text == NULL || (ready != NULL && strncmp(text, ready, strcspn(ready, "\n") + 1) == 0))
+        text = ready;
     /* A cluster's own format wins over a vendor's name. */
     if (name != NULL && (text == NULL || (ready != NULL && strcmp(text, ready) == 0)) &&
         mapping_vendor_names(name, names, sizeof names) > (ready != NULL)) {
@@ -181,6 +183,7 @@ int send_format_open(struct send_events *e)
     else if (!o->recognises)
         e->input.separator = o->table.separator;
     e->mapped = cli_alloc(sizeof *e->mapped);
+    e->mapped->is_live = !e->unpack.is_file;
     e->mapped->context = send_format_context(e);
     if (mapped_file_open(e->mapped, e->mapping, &e->input, !e->is_json) < 0)
         return text_refuse(e->error, sizeof e->error, "%s", e->mapped->error);

@@ -257,6 +257,8 @@ int send_run_all(struct send_run *r)
             r->batch->due_ns = clock_monotonic_ns();
         if (r->batch->n)
             rc = r->tcp ? send_tcp_batch(r->tcp, r->batch) : send_udp_batch(r->udp, r->batch);
+        if (rc == 0 && r->udp && !send_events_ready(&r->events))
+            rc = send_udp_flush(r->udp);
         sent += r->batch->n;
         each_second(r);
         rc = rc ? rc : input_rc;

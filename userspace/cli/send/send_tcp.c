@@ -8,6 +8,7 @@
 #include "cli/send/send.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -50,6 +51,8 @@ struct send_tcp {
     pthread_mutex_t mutex;
     bool connected, ever_connected, given_up;
     uint64_t begun_ns;
+    const int *input_fd;
+    uint64_t closed_ns; /* when its writer was first seen to be gone */
     char sentence[512]; /* the last error from the client */
     struct send_totals totals;
     TAILQ_HEAD(, pending) in_flight; /* in the order of sending */
@@ -203,6 +206,22 @@ static int unreachable(struct send_tcp *t, const char *what)
     return SEND_UNREACHABLE;
 }
 
+/* A feed cannot be read again, so the time limits begin when the writer has closed its pipe. */
+static bool is_outlasting(struct send_tcp *t)
+{
+    const struct send_options *o = t->options;
+
+    if (!o->outlasts || t->input_fd == NULL)
+        return false;
+    if (t->closed_ns == 0 && poll(&(struct pollfd){ *t->input_fd, POLLRDHUP, 0 }, 1, 0) > 0)
+        t->closed_ns = clock_monotonic_ns();
+    if (t->closed_ns == 0 || (double)(clock_monotonic_ns() - t->closed_ns) < o->give_up_s * 1e9)
+        return true;
+    if (o->retries_on)
+        sluice_stop_retrying(t->client);
+    return false;
+}
+
 /* True if no server has answered for too long, with a connection or without. */
 static bool is_lost(struct send_tcp *t, bool *ret_connected)
 {
@@ -217,7 +236,7 @@ static bool is_lost(struct send_tcp *t, bool *ret_connected)
     if (ret_connected)
         *ret_connected = t->connected;
     pthread_mutex_unlock(&t->mutex);
-    return patience_s > 0 && silence_s > patience_s;
+    return !is_outlasting(t) && patience_s > 0 && silence_s > patience_s;
 }
 
 static bool connection_wait(struct send_tcp *t)
@@ -256,7 +275,7 @@ static int client_open(struct send_tcp *t)
     options.ca = o->tls.ca;
     options.cert = o->tls.cert;
     options.key = o->tls.key;
-    options.retry_ms_max = (uint32_t)(o->retry_s * 1000);
+    options.retry_ms_max = o->retries_on ? UINT32_MAX : (uint32_t)(o->retry_s * 1000);
     options.retry_transient = 1;
     options.ping_ms = PING_MS_MAX;
     if (o->give_up_s > 0 && o->give_up_s * 1000 / 3 < PING_MS_MAX)
@@ -322,6 +341,8 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
 }
 
 void send_tcp_rejects(struct send_tcp *t, FILE *rejects) { t->rejects = rejects; }
+
+void send_tcp_input(struct send_tcp *t, const int *fd) { t->input_fd = fd; }
 
 bool send_tcp_has_history(const struct send_tcp *t) { return t->history; }
 

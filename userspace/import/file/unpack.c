@@ -429,9 +429,13 @@ static bool is_ready_within(const struct unpack *u, int ms)
 /* A line of JSON, or the line after a header. */
 static bool has_record(const struct unpack *u)
 {
-    const uint8_t *end = memchr(u->head, '\n', u->head_end);
+    const uint8_t *at = u->head, *end = at + u->head_end;
 
-    return end != NULL && (*u->head == '{' || memrchr(u->head, '\n', u->head_end) != end);
+    while (at < end && (*at == '\n' || *at == '\r'))
+        at++;
+    end = memchr(at, '\n', (size_t)(end - at));
+    return end != NULL && (*at == '{' || (*at == '[' && strchr("{0123456789", at[1]) != NULL) ||
+                           memrchr(u->head, '\n', u->head_end) != end);
 }
 
 static ssize_t dbn_input_read(void *u, void *to, size_t bytes)

@@ -3,6 +3,8 @@ documentation: https://docs.cdp.coinbase.com/exchange/websocket-feed/channels
 
 recognise:
   - when: { type: [match, last_match, ticker, snapshot, l2update], product_id: { exists: true } }
+  - when: { type: subscriptions, "channels[0].product_ids": { exists: true } }
+  - when: { type: heartbeat, product_id: { exists: true }, last_trade_id: { exists: true } }
   - when: { channel: [market_trades, l2_data, ticker, ticker_batch], events: { exists: true } }
   - when: { "trades[0].product_id": { exists: true }, "trades[0].trade_id": { exists: true } }
   - when: { pricebook.product_id: { exists: true } }

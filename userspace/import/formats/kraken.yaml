@@ -6,6 +6,7 @@ recognise:
   - when: { feed: [trade, trade_snapshot, ticker, book, book_snapshot], product_id: { exists: true } }
   - when: { event: subscribed, feed: { exists: true }, product_ids: { exists: true } }
   - when: { method: subscribe, result.channel: { exists: true }, time_in: { exists: true } }
+  - when: { channel: status, "data[0].api_version": { exists: true }, "data[0].system": { exists: true } }
   - when: { event: systemStatus, connectionID: { exists: true } }
   - when: { "[2]": [trade, spread], "[3]": { like: "*/*" } }
   - when: { error: { exists: true }, result: { exists: true }, jsonrpc: "" }

@@ -120,6 +120,7 @@ int json_stream_next(struct read_json *r, struct form *f)
     struct lines *l = &r->lines;
     struct json_span span = { 0 };
     enum json_span_end end = JSON_SPAN_BROKEN;
+    struct line line;
     size_t bytes = 0;
     int rc = l->in_long ? lines_more(l) : 0;
 
@@ -128,6 +129,14 @@ int json_stream_next(struct read_json *r, struct form *f)
     l->record_bytes = 0;
     if (rc <= 0)
         return rc;
+    if (rc != '{' && rc != '[' && !r->in_list && r->line_read != NULL &&
+        lines_look(l, 0, &line) > 0) { /* the mapping may know it as a control message */
+        l->record = line.text;
+        l->record_bytes = line.bytes;
+        rc = r->read(r->read_arg, f, line.text, line.bytes);
+        lines_take(l, line.next, 1);
+        return rc < 0 ? rc : 1;
+    }
     if (rc != '{' && rc != '[')
         return broken(r, "a value is neither an object nor a list");
     if (rc == '{' && read_json_complete(r, f, text_of(l), l->end - l->begin, &bytes))

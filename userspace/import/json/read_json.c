@@ -3,6 +3,7 @@
  */
 #include "import/json/read_json.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
@@ -59,6 +60,12 @@ static size_t between_skip(struct read_json *r, const struct line *line, size_t 
     for (; at < line->bytes; at++) {
         char c = line->text[at];
 
+        /* For a mapping, a list that begins with a number is one message. */
+        if (c == '[' && !r->in_list && r->line_read != NULL && at + 1 < line->bytes &&
+            isdigit((uint8_t)line->text[at + 1])) {
+            r->lost = false;
+            break;
+        }
         if (c == (r->in_list ? ']' : '['))
             r->in_list = !r->in_list;
         else if (c != ' ' && c != '\t' && c != '\r' && c != ',')

@@ -43,6 +43,11 @@ void read_json_fini(struct read_json *r);
 /* 1: an event is in f; 0: the end; -EINVAL: see above; -EILSEQ: the input is no text, and error
  * says what it is; -EIO. */
 int read_json_next(struct read_json *r, struct form *f);
+/* False: the next event is not there yet, and may take long. */
+static inline bool read_json_ready(struct read_json *r)
+{
+    return lines_ready_after(&r->lines, r->lines.in.is_stream ? 0 : r->at, " \t\r\n,[]");
+}
 
 /* For json_stream.c, which takes over from read_json_next() in a list that has a long line. */
 int json_stream_next(struct read_json *r, struct form *f);

@@ -338,6 +338,8 @@ bool mapping_needs_finish(const struct mapping *m)
 
 bool mapping_walks_lists(const struct mapping *m) { return m->walks_lists; }
 
+bool mapping_is_in_order(const struct mapping *m) { return m->is_in_order; }
+
 size_t mapping_object_bytes_max(const struct mapping *m)
 {
     return m->is_extended ? MAPPING_OBJECT_BYTES_MAX : MAPPER_RECORD_BYTES_MAX;

@@ -39,6 +39,7 @@ bool mapping_is_extended(const struct mapping *m);
 bool mapping_needs_finish(const struct mapping *m);
 /* Does it find the events within an object by itself? */
 bool mapping_walks_lists(const struct mapping *m);
+bool mapping_is_in_order(const struct mapping *m);
 /* Of a JSON object or list. */
 size_t mapping_object_bytes_max(const struct mapping *m);
 
