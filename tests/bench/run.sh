@@ -89,7 +89,9 @@ done
 [ "${SLUICE_BENCH_TARGETS-}" != no ] || exit $rc
 
 # The ratios to peers have targets, too.
-awk '$1 == "ratio" { print "of", "ratio_" $2, $3, "ratio" }' "$results" >"$one"
+awk '$1 == "ratio" { print "of", "ratio_" $2, $3, "ratio" }
+     $2 == "pipeline_ns_per_event" { worker = $3 }
+     $2 == "itch_ns_per_message" && worker { print "of itch_worker_ratio", $3 / worker, "ratio" }' "$results" >"$one"
 cat "$one" >>"$results"
 
 # target NAME at-least|at-most VALUE
@@ -102,6 +104,8 @@ target() {
       printf "# target  %-32s %12s %-9s %-8s %s: %s\n", name, got, unit, how, want, met ? "met" : "MISSED"
     }' "$results" >&2
 }
+target itch_worker_ratio at-most 1
+target itch_memory_ratio at-most 1.1
 target seal_ns_per_event at-most 300
 target index_bytes_per_event at-most 64
 for ticks in real generated; do

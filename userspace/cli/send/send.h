@@ -8,6 +8,7 @@
  * send_greetings.c passes over the messages before a stream shows its format
  * send_events.c   reads events from JSON, CSV or the generator
  * send_format.c   reads them by a mapping
+ * send_capture.c  reads them from packet captures and ITCH files
  * send_futures.c  keeps a vendor's futures apart from its spot market
  * send_dry_run.c  shows how a file is understood
  * send_resume.c   notes how far each file is done, for a second start
@@ -44,6 +45,7 @@
 #include "import/file/plan.h"
 #include "import/file/unpack.h"
 #include "import/json/read_json.h"
+#include "import/multicast/capture.h"
 
 #define SEND_BATCH_EVENTS_MAX 1000u
 #define SEND_BATCH_BYTES_MAX                                                                       \
@@ -181,6 +183,7 @@ struct send_events {
     struct read_json json;
     struct row_ids *ids; /* for its events that have none */
     struct read_csv csv;
+    struct capture *capture;
     const struct mapping *mapping; /* the one that reads it, or NULL */
     const char *mapping_name, *mapping_text;
     struct mapped_file *mapped;
@@ -233,6 +236,12 @@ int send_recognise(struct send_events *e);
 /* --- send_greetings.c --- */
 /* As send_recognise(). In a pipe, it waits as long as only control messages come. */
 int send_recognise_after_greetings(struct send_events *e);
+
+/* --- send_capture.c --- */
+/* Returns 1, 0 if the member is of another kind, or an error. */
+int send_capture_open(struct send_events *e);
+/* Returns the bytes of the next event, and otherwise as send_events_next(). */
+int send_capture_next(struct send_events *e, uint8_t *to);
 
 /* --- send_futures.c --- */
 /* For a member that is recognised. */

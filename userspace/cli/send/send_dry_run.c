@@ -41,7 +41,7 @@ static void columns_print(struct send_events *e)
     const struct plan *p = e->plan;
     const bool is_mapped = mapper_prepare(e, &context);
 
-    if (p->survey.columns == 0)
+    if (e->capture != NULL || p == NULL || p->survey.columns == 0)
         return;
     printf("#\n#   %-26s %-32s%s\n", "column", "first value",
            e->is_planned || is_mapped ? " becomes" : "");

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/protobuf/wire.h"
 #include "base/text_fault.h"
 #include "import/mapping/mapping_set.h"
 
@@ -66,6 +67,23 @@ static int generated_next(struct send_events *e, struct send_batch *batch)
     return 1;
 }
 
+static int captured_next(struct send_events *e, struct send_batch *batch)
+{
+    const int bytes = send_capture_next(e, batch->data + batch->bytes);
+    uint32_t field, id_bytes = 0;
+    const uint8_t *id = batch->data;
+
+    if (bytes <= 0)
+        return bytes;
+    struct wire w = wire_init(batch->data + batch->bytes, (size_t)bytes);
+
+    while (wire_next_bytes(&w, &field, &id, &id_bytes) && field != sluice_v1_Event_id_tag)
+        continue;
+    batch->scaled[batch->n] = batch->keeps_old_ids = false;
+    batch_took(batch, (size_t)bytes, id, id_bytes);
+    return 1;
+}
+
 const char *send_missing_say(const struct send_events *e, unsigned missing, char ret[512])
 {
     char *at = ret;
@@ -115,6 +133,8 @@ bool send_events_ready(struct send_events *e)
 {
     if (e->generate || e->unpack.is_file)
         return true;
+    if (e->capture)
+        return capture_is_ready(e->capture);
     if (e->mapped)
         return mapped_file_ready(e->mapped);
     return e->is_json ? read_json_ready(&e->json) : read_csv_ready(&e->csv);
@@ -179,6 +199,8 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
 {
     if (e->generate)
         return generated_next(e, batch);
+    if (e->capture)
+        return captured_next(e, batch);
     e->json.to = batch->data + batch->bytes;
     e->json.cap = SEND_EVENT_BYTES_MAX;
     e->json.takes_uuids = e->uuid_said;

@@ -44,6 +44,8 @@ int send_files_check(struct send_events *e)
 static void member_close(struct send_events *e)
 {
     send_format_close(e);
+    capture_close(e->capture);
+    e->capture = NULL;
     read_json_fini(&e->json);
     read_csv_fini(&e->csv);
     layout_fini(&e->layout);
@@ -153,6 +155,10 @@ static int member_open(struct send_events *e)
     e->place = 0;
     if (unpack_look(&e->unpack, o->recognises) < 0)
         return refuse(e, "%s", e->unpack.error);
+    const int captured = send_capture_open(e);
+
+    if (captured != 0)
+        return captured;
     if (o->recognises)
         rc = send_recognise_after_greetings(e);
     else if ((foreign = foreign_by_signature(e->unpack.head, e->unpack.head_end)) != NULL)

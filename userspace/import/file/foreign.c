@@ -11,9 +11,6 @@
     ", which this command does not read; load it with the Python package: client.send(" read ")"
 #define PIPED(command) "; unpack it into a pipe: " command " FILE | sluice send -"
 #define WORKBOOK       "is a workbook, which Sluice does not read; save each sheet as CSV"
-#define CAPTURE                                                                                    \
-    "is a packet capture (pcap), which Sluice does not read; decode it to CSV or JSON lines with " \
-    "the feed's own decoder"
 
 #define SIGNATURE(at, text, what)                                                                  \
     {                                                                                              \
@@ -38,15 +35,6 @@ static const struct {
     SIGNATURE(8, "DUCK\x40", "is a DuckDB database; export a table with COPY ... TO 'FILE.csv'"),
     SIGNATURE(0, "\xd0\xcf\x11\xe0", WORKBOOK),
     SIGNATURE(0, "%PDF-", "is a PDF document; ask its author for the table as CSV"),
-    SIGNATURE(0, "\xd4\xc3\xb2\xa1", CAPTURE),
-    SIGNATURE(0, "\xa1\xb2\xc3\xd4", CAPTURE),
-    SIGNATURE(0, "\x4d\x3c\xb2\xa1", CAPTURE),
-    SIGNATURE(0, "\xa1\xb2\x3c\x4d", CAPTURE),
-    SIGNATURE(0, "\n\r\r\n", CAPTURE),
-    /* The length and the type of a system event, with which each day of ITCH 5.0 begins. */
-    SIGNATURE(0, "\0\x0cS\0\0",
-              "is Nasdaq's ITCH, a feed of orders, which Sluice does not read; decode it to trades "
-              "and books in CSV first, as LOBSTER and Databento do"),
     SIGNATURE(0,
               "\xfd"
               "7zXZ",

@@ -1,0 +1,71 @@
+/*
+ * send_capture.c - reads packet captures and ITCH's day files. Their events count as their lines.
+ */
+#include "cli/send/send.h"
+
+#include "base/date.h"
+#include "base/text_fault.h"
+
+#define DIGITS "0123456789"
+
+static int32_t day_of(int32_t year, int32_t month_day)
+{
+    const int32_t month = month_day / 100, day = month_day % 100;
+
+    return year >= 2000 && year < 2100 && month >= 1 && month <= 12 && day >= 1 &&
+                   day <= date_month_days(year, month)
+               ? date_to_days(year, month, day)
+               : 0;
+}
+
+/* MMDDYYYY, as Nasdaq names its files, or YYYYMMDD. No number is both. Returns 0 without a day. */
+static int32_t day_in_name(const char *name)
+{
+    int32_t day = 0;
+
+    for (; day == 0 && (name = strpbrk(name, DIGITS)) != NULL; name += strspn(name, DIGITS)) {
+        const int32_t n = strspn(name, DIGITS) == 8 ? atoi(name) : 0;
+
+        day = day_of(n % 10000, n / 10000) + day_of(n / 10000, n % 10000);
+    }
+    return day;
+}
+
+int send_capture_open(struct send_events *e)
+{
+    const struct send_options *o = e->options;
+    const enum capture_kind kind = capture_kind_of(e->unpack.head, e->unpack.head_end);
+    int32_t day = kind == CAPTURE_DAY ? day_in_name(basename(e->name)) : 0;
+    bool unsaid;
+
+    if (kind == CAPTURE_NONE)
+        return 0;
+    const char *what =
+        kind == CAPTURE_DAY ? "a day file of TotalView-ITCH 5.0" : "a packet capture (pcap)";
+
+    if (!o->recognises || o->format != NULL || o->table.symbol != NULL)
+        return text_refuse(e->error, sizeof e->error,
+                           "is %s: send it without --json, --csv, --format and --symbol", what);
+    if (o->table.date != NULL)
+        local_day_read(DATE_ORDER_UNSAID, o->table.date, strlen(o->table.date), &day, &unsaid);
+    if (kind == CAPTURE_DAY && day == 0)
+        return text_refuse(e->error, sizeof e->error,
+                           "is %s, whose name has no date: --date YYYY-MM-DD says it", what);
+    strcpy(e->kind, what);
+    e->is_planned = false;
+    e->csv.row.lines = (struct lines){ .record = "" }; /* for --rejects */
+    e->capture = capture_open(&e->input, kind, o->source, day, e->error, sizeof e->error);
+    return e->capture != NULL ? 1 : text_refuse(e->error, sizeof e->error, "%s", strerror(ENOMEM));
+}
+
+int send_capture_next(struct send_events *e, uint8_t *to)
+{
+    int rc;
+
+    do
+        rc = capture_next(e->capture, to);
+    while (rc != 0 && ++e->place < e->options->from_line && rc > 0);
+    if (rc < 0 && e->unpack.error[0] != '\0')
+        strcpy(e->error, e->unpack.error);
+    return send_is_interrupted() ? -ECANCELED : rc;
+}
