@@ -93,7 +93,12 @@ bool book_event_interrupts(const struct book_event *e)
 
 bool book_event_follows(const struct book_event *e, uint64_t sequence)
 {
-    return e->sequence == sequence + 1 || attribute_number(e->whole, "previous") == sequence;
+    if (e->sequence == sequence + 1)
+        return true;
+    const uint64_t previous = attribute_number(e->whole, "previous");
+
+    /* A snapshot may fall within a change's range of numbers. */
+    return previous != 0 && previous <= sequence && sequence < e->sequence;
 }
 
 void book_state_fini(struct book_state *b)
@@ -112,6 +117,8 @@ static bool follow_sequence(struct book_facts *f, const struct book_event *e, ui
             f->outdated = BOOK_INTERRUPTED;
         return false;
     }
+    if (e->sequence == 0 && f->sequence == 0)
+        f->outdated = 0;
     if (e->sequence == 0 || e->sequence == f->sequence)
         return true;
     if (e->sequence < f->sequence && f->sequence_is_snapshots) {
