@@ -114,8 +114,9 @@ void decoder_quote(struct decoder *d, const struct decoder_book *b, struct decod
 
 /* --- books ---------------------------------------------------------------------------------- */
 
-/* A session begins with empty books, so a book's first change is its snapshot. IEX sends whole
- * levels, so after a loss only one change cannot be made: its predecessor is not known. */
+/* A session begins with empty books, so a book's first change is its snapshot. Books are rebuilt
+ * by time, so that never goes back here, though it does in DEEP. That feed has whole levels, so after
+ * a loss its books go on once the number and the time of the change before are certain. */
 bool decoder_change(struct decoder *d, struct decoder_book *b, bool is_ask,
                     const struct decoder_level *level, unsigned levels)
 {
@@ -123,9 +124,11 @@ bool decoder_change(struct decoder *d, struct decoder_book *b, bool is_ask,
     uint8_t *detail, *to;
 
     b->sequence = d->is_iex ? d->number : previous + 1;
-    b->time_ns = levels > 0 ? d->time_ns : MAX(d->time_ns, b->time_ns);
+    b->time_ns = MAX(d->time_ns, b->time_ns);
     if (b->is_interrupted) {
-        b->is_interrupted = !d->is_iex;
+        if (d->resume_ns == 0)
+            d->resume_ns = MAX(d->time_ns, d->sent_ns) + NS_PER_S;
+        b->is_interrupted = !d->is_iex || d->time_ns < d->resume_ns;
         return false;
     }
     to = detail = event_begin(d, b, sluice_v1_EventType_ORDERBOOK, b->time_ns, 'b', b->sequence, 0);
@@ -138,7 +141,10 @@ bool decoder_change(struct decoder *d, struct decoder_book *b, bool is_ask,
     }
     to = wire_put_number(to, TAG(OrderBook, price_scale), PRICE_SCALE);
     to = wire_put_number(to, TAG(OrderBook, sequence), b->sequence);
-    to = field_end(detail, wire_put_number(to, TAG(OrderBook, is_snapshot), previous == 0));
+    to = wire_put_number(to, TAG(OrderBook, is_snapshot), previous == 0);
+    if (b->time_ns != d->time_ns)
+        to = wire_put_fixed64(to, TAG(OrderBook, venue_timestamp_ns), d->time_ns);
+    to = field_end(detail, to);
     event_end(d, d->is_iex && previous != 0 ? put_attribute(to, "previous", previous) : to);
     return true;
 }
@@ -155,7 +161,7 @@ bool decoder_end_books(struct decoder *d)
 
 void decoder_interrupt(struct decoder *d, struct decoder_book *b)
 {
-    /* Times rise only within a symbol. Without a number, only its time puts it before a change. */
+    /* Without a number, only its time puts it before a change. */
     const uint64_t time_ns = MAX(d->time_ns, b->time_ns) - (b->sequence == 0);
     uint8_t *to;
 
@@ -205,6 +211,7 @@ void decoder_miss(struct decoder *d, uint64_t messages)
     for (size_t i = 0; i < d->books; i++)
         decoder_interrupt(d, &d->book[i]);
     d->has_missed = true;
+    d->resume_ns = 0;
     d->number += messages;
 }
 

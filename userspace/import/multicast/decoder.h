@@ -40,6 +40,8 @@ struct decoder {
     bool is_iex, has_missed;
     uint64_t number, time_ns; /* of the last message */
     uint64_t midnight_ns;
+    uint64_t sent_ns;          /* of IEX: when the last message was sent */
+    uint64_t resume_ns;        /* no lost message has a later time; 0: not known yet */
     struct decoder_book *book; /* by ITCH's locate code, or in the order of IEX's symbols */
     size_t books;
     struct slots orders, levels, symbols;

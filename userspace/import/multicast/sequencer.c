@@ -44,6 +44,7 @@ bool sequencer_parse(struct sequencer_datagram *g, const uint8_t *at, size_t byt
             return false;
         g->cut = (uint32_t)decoder_little(at + 14, 2);
         g->first = decoder_little(at + 24, 8);
+        g->sent_ns = decoder_little(at + 32, 8);
     } else {
         for (unsigned i = 0; i < MOLD_SESSION_BYTES; i++) {
             if (at[i] != '\0' && !isprint(at[i]))
@@ -61,7 +62,7 @@ bool sequencer_parse(struct sequencer_datagram *g, const uint8_t *at, size_t byt
             break;
         g->bytes = end;
     }
-    g->time_ns = g->messages > 0 ? time_at(g, g->at) : g->is_iex ? decoder_little(at + 32, 8) : 0;
+    g->time_ns = g->messages > 0 ? time_at(g, g->at) : 0;
     return g->first > 0 && g->first < NUMBER_MAX && (g->cut > 0 || g->bytes == bytes);
 }
 
@@ -76,6 +77,7 @@ static void deliver(struct sequencer *q, struct sequencer_session *s,
     struct decoder *d = &s->decoder;
     const uint8_t *at = g->at;
 
+    d->sent_ns = g->sent_ns;
     if (!g->is_iex && g->first > d->number)
         itch_prefetch(d, at, g->bytes);
     for (uint64_t n = g->first; n < g->first + g->messages; n++, at += 2 + length_at(g, at)) {
@@ -272,11 +274,12 @@ static struct sequencer_session *session_restart(struct sequencer *q, struct seq
 struct sequencer_session *sequencer_put(struct sequencer *q, const struct sequencer_datagram *g)
 {
     struct sequencer_session *s = session_find(q, g);
+    const uint64_t sent_ns = MAX(g->time_ns, g->sent_ns);
 
     if (s != NULL && g->messages > 0 && g->first <= s->newest &&
         g->time_ns > s->newest_ns + NS_PER_S && (g->is_iex || is_itch(g->at)))
         s = session_restart(q, s, g);
-    if (s == NULL || (g->time_ns != 0 && g->time_ns < s->begun_ns))
+    if (s == NULL || (sent_ns != 0 && sent_ns < s->begun_ns))
         return s;
     s->heard_ns = q->now_ns;
     take(q, s, g);

@@ -26,7 +26,7 @@ struct sequencer_datagram {
     uint32_t messages, cut; /* whole ones, and those that should follow them */
     const uint8_t *at;
     size_t bytes;
-    uint64_t time_ns; /* of its first message, or else of sending, as the feed has it; or 0 */
+    uint64_t time_ns, sent_ns; /* of its first message, and of IEX's header; or 0 */
     uint64_t arrival_ns;
 };
 
