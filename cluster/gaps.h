@@ -1,5 +1,6 @@
 /*
- * gaps.h - the batch numbers of tracked producers, as every node has them at the same entry.
+ * gaps.h - the batch numbers of tracked producers, and the streams and feeds of collectors, as
+ * every node has them at the same entry.
  *
  * The cluster only keeps this in checkpoints. userspace/store/gaps/gaps.h gives it its meaning.
  */
@@ -10,23 +11,26 @@
 
 #include "proto/entry.pb.h"
 
-#define CLUSTER_RUNS_MAX        1024u
+#define CLUSTER_RUNS_MAX        1024u /* of producers */
+#define CLUSTER_STREAMS_MAX     4096u /* further runs, of collectors */
+#define CLUSTER_FEEDS_MAX       64u
 #define CLUSTER_GAPS_MAX        8192u
 #define CLUSTER_CLOSED_GAPS_MAX 512u
 
-/* Less than 1 MiB, of which only the used parts are ever touched. */
+/* Less than 2 MiB, of which only the used parts are ever touched. */
 struct cluster_gaps {
     sluice_v1_GapCounts counts;
-    uint32_t runs, n, closed_n;
-    sluice_v1_ProducerRun run[CLUSTER_RUNS_MAX];        /* by producer, then by number */
+    uint32_t runs, n, closed_n, feeds;
+    sluice_v1_ProducerRun run[CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX]; /* by name and number */
     sluice_v1_Gap gap[CLUSTER_GAPS_MAX];                /* by run_id, then by first */
     sluice_v1_GapEntry closed[CLUSTER_CLOSED_GAPS_MAX]; /* the latest ones, oldest first */
+    sluice_v1_CollectedFeed feed[CLUSTER_FEEDS_MAX];
 };
 
 static inline void cluster_gaps_clear(struct cluster_gaps *g)
 {
     g->counts = (sluice_v1_GapCounts)sluice_v1_GapCounts_init_zero;
-    g->runs = g->n = g->closed_n = 0;
+    g->runs = g->n = g->closed_n = g->feeds = 0;
 }
 
 #endif

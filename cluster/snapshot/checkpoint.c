@@ -26,7 +26,8 @@ _Static_assert(sizeof(struct checkpoint_header) + 2 * sizeof(sluice_v1_Checkpoin
                        CLUSTER_RULES_MAX * (4 + sluice_v1_RuleState_size) + 8 +
                        CLUSTER_RULES_TEXT_BYTES + 8 + CLUSTER_FORMATS_BYTES +
                        CLUSTER_LETTER_ROWS_MAX * (3 + sluice_v1_RuleLetterRow_size) +
-                       CLUSTER_RUNS_MAX * (4 + sluice_v1_ProducerRun_size) +
+                       CLUSTER_FEEDS_MAX * (4 + sluice_v1_CollectedFeed_size) +
+                       (CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX) * (4 + sluice_v1_ProducerRun_size) +
                        CLUSTER_GAPS_MAX * (3 + sluice_v1_Gap_size) +
                        CLUSTER_CLOSED_GAPS_MAX * (4 + sluice_v1_GapEntry_size) <=
                    CHECKPOINT_BYTES_MAX,
@@ -46,7 +47,7 @@ struct list {
         type##_fields, array, sizeof *(array), &(count), sizeof(array) / sizeof *(array)           \
     }
 
-enum { LISTS = 9 };
+enum { LISTS = 10 };
 
 static bool encode_list(pb_ostream_t *s, const pb_field_t *field, void *const *arg)
 {
@@ -95,7 +96,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     struct cluster_rules *r = &k->rules;
     pb_callback_t *field[LISTS] = {
         &m->settings, &m->positions, &m->rules, &m->rule_letters, &m->rule_definitions,
-        &m->formats,  &m->runs,      &m->gaps,  &m->closed_gaps
+        &m->formats,  &m->runs,      &m->gaps,  &m->closed_gaps,  &m->feeds
     };
 
     list[0] = LIST(sluice_v1_Setting, k->setting, k->settings);
@@ -107,6 +108,7 @@ static void connect_lists(struct cluster_checkpoint *k, struct list list[LISTS],
     list[6] = LIST(sluice_v1_ProducerRun, k->gaps.run, k->gaps.runs);
     list[7] = LIST(sluice_v1_Gap, k->gaps.gap, k->gaps.n);
     list[8] = LIST(sluice_v1_GapEntry, k->gaps.closed, k->gaps.closed_n);
+    list[9] = LIST(sluice_v1_CollectedFeed, k->gaps.feed, k->gaps.feeds);
     for (unsigned i = 0; i < LISTS; i++) {
         field[i]->arg = &list[i];
         if (encodes)
@@ -125,7 +127,7 @@ int checkpoint_encode(struct cluster_checkpoint *k, uint8_t *buf, size_t *ret_by
     connect_lists(k, list, true);
     k->message.has_rule_table = k->rules.table.change_index != 0;
     k->message.rule_table = k->rules.table;
-    k->message.has_gap_counts = k->gaps.counts.runs != 0;
+    k->message.has_gap_counts = k->gaps.counts.runs != 0 || k->gaps.counts.streams_untracked != 0;
     k->message.gap_counts = k->gaps.counts;
     if (!pb_encode(&s, sluice_v1_Checkpoint_fields, &k->message))
         return -EMSGSIZE;

@@ -50,6 +50,7 @@
 #define PEER_VERSION_BARS      9u  /* knows bars, cancels, corrections, and event_bounds.h */
 #define PEER_VERSION_AUDIT     10u /* knows LOG_SIGNED, and all else of `sluice audit` */
 #define PEER_VERSION_FINISH    11u /* release 0.4: knows `sluice cluster upgrade finish` */
+#define PEER_VERSION_STREAMS   11u /* knows the reports of collectors in a LOG_GAPS */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

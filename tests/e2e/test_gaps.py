@@ -12,7 +12,7 @@ import requests
 from archive_rig import EAGER, archived, freed, send
 from sluice_cluster import Cluster
 from sluice_node import (WAIT_S, WORK, Node, batch_bytes, client_frame, expect, expect_equal, field, free_port,
-                         number_field, stored, trade, wait_until)
+                         number_field, stored, trade, wait_until, wire)
 
 URL = "http://127.0.0.1:%d" % free_port()
 UDP = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -354,7 +354,7 @@ def test_failover():
     cluster.healthy()
     track(cluster[1], "feed")
     p = Producer("feed")
-    p.tcp(cluster[1], 1, 3)
+    before = p.tcp(cluster[1], 1, 3).epoch
     has(cluster[4], p, (2, 2))
     cluster.together()
     for m in two:
@@ -371,6 +371,11 @@ def test_failover():
         m.start()
     cluster[4].insist("cluster", "rejoin")
     cluster.together()
+    with cluster[1].stream() as s:
+        for epoch, result in (before, wire.FeedAnswer.STALE), (s.welcome.epoch, wire.FeedAnswer.COMMITTED):
+            s.send(client_frame(6, wire.FeedReport(source="x", epoch=epoch, state={"name": "x"}).SerializeToString()))
+            expect_equal(s.next().feed_answer.result, result, "a standby's answer to a collector")
+    expect(any(m.status().events_set_aside for m in one), "no status counts the events that were set aside")
     cluster[4].insist("cluster", "reconcile")
     for m in cluster:
         has(m, p)

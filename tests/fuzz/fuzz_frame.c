@@ -70,6 +70,7 @@ static void client_body(const struct frame *f)
 {
     static struct slice event[1024];
     static sluice_v1_Hello hello;
+    static sluice_v1_FeedReport report;
     struct frame_batch batch;
     struct batch_walk walk;
     sluice_v1_Ack ack;
@@ -82,6 +83,11 @@ static void client_body(const struct frame *f)
     case CLIENT_BATCH:
         if (frame_get_batch(&batch, f) == 0)
             batch_walk(&walk, event, 1024, batch.batch, batch.batch_bytes);
+        break;
+    case CLIENT_FEED_REPORT:
+        if (frame_get_feed_report(&report, f) == 0)
+            assert(strchr(report.state.error, '\x1b') == NULL &&
+                   frame_put_feed_report(NULL, 0, &report) > 0);
         break;
     case CLIENT_ACK:
         frame_get_ack(&ack, f);
@@ -97,6 +103,7 @@ static void client_body(const struct frame *f)
 static void server_body(const struct frame *f)
 {
     sluice_v1_Welcome welcome;
+    sluice_v1_FeedAnswer answer;
     sluice_v1_Error error;
     uint64_t nonce;
 
@@ -106,6 +113,9 @@ static void server_body(const struct frame *f)
         break;
     case SERVER_RECEIPT:
         receipt_check(f->body, f->body_bytes);
+        break;
+    case SERVER_FEED_ANSWER:
+        frame_get_feed_answer(&answer, f);
         break;
     case SERVER_ERROR:
         frame_get_error(&error, f);

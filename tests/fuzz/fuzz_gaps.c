@@ -3,18 +3,20 @@
  * order and within their limits, and every page of a list is whole.
  *
  * A step of the history has six bytes: kind and producer, the number, its shift, how many follow
- * it, the events' time, and the seconds since the last step.
+ * it, the events' time, and the seconds since the last step. The kind 0 is a collector's report.
  */
 #include <sys/param.h>
 
 #include "base/clock.h"
 #include "store/gaps/list.h"
+#include "store/gaps/streams.h"
 #include "tests/lib/gaps_check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 static struct cluster_gaps g;
 static struct gaps_entry entry;
+static sluice_v1_FeedReport report = { .ranges_count = 1 };
 
 static void list_all(sluice_v1_GapsRequest_Kind kind, uint32_t items)
 {
@@ -46,6 +48,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         entry.range[0] = (struct block_range){
             first, first + s[3], s[4], s[4], r.time_ns, 0, s[0] >> 6, { "\0abc"[s[0] >> 2 & 3] }
         };
+        if ((s[0] & 3) == 0) {
+            report.ranges[0] = (sluice_v1_FeedRange){ { entry.range[0].producer[0] },
+                                                      s[0] & 16,
+                                                      s[0] & 32,
+                                                      first,
+                                                      first + s[3],
+                                                      s[4],
+                                                      s[4],
+                                                      s[0] & 64 };
+            r.payload_bytes = (uint32_t)streams_entry(&report, 0, &entry);
+        }
         gaps_apply(&g, NULL, &r, &entry);
         gaps_check(&g);
     }

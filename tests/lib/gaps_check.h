@@ -13,27 +13,30 @@
  * has numbers. */
 static inline void gaps_check(const struct cluster_gaps *g)
 {
-    uint32_t gaps = 0;
+    uint32_t gaps = 0, streams = 0;
 
-    assert(g->runs <= CLUSTER_RUNS_MAX && g->n <= CLUSTER_GAPS_MAX);
+    assert(g->runs - g->counts.streams <= CLUSTER_RUNS_MAX && g->n <= CLUSTER_GAPS_MAX);
     assert(g->closed_n <= CLUSTER_CLOSED_GAPS_MAX);
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
         const int order = run > g->run ? strcmp(run[-1].producer, run->producer) : -1;
-        uint64_t below = run->lowest, batches = run->received;
+        const bool is_stream = run->unit != GAPS_BATCHES; /* it may begin or end with a gap */
+        uint64_t least = run->lowest + !is_stream, batches = run->received;
 
         assert(order < 0 || (order == 0 && run[-1].number < run->number));
         for (uint32_t at = missing_find(g, run->id, 0); missing_is_at(g, at, run->id, UINT64_MAX);
              at++, gaps++) {
             const sluice_v1_Gap *gap = &g->gap[at];
 
-            assert(below < gap->first && gap->first <= gap->last && gap->last < run->highest);
+            assert(least <= gap->first && gap->first <= gap->last &&
+                   gap->last < run->highest + is_stream);
             assert(gap->missing > 0 && gap->missing - 1 <= gap->last - gap->first);
-            below = gap->last;
+            least = gap->last + 1;
             batches += gap->missing;
         }
-        assert(batches - 1 <= run->highest - run->lowest);
+        streams += is_stream;
+        assert((is_stream && batches == 0) || batches - 1 <= run->highest - run->lowest);
     }
-    assert(gaps == g->n);
+    assert(gaps == g->n && streams == g->counts.streams && streams <= CLUSTER_STREAMS_MAX);
 }
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * gaps.c - `sluice gaps`: the batches that are missing from the numbers of tracked producers.
+ * gaps.c - `sluice gaps`: what is missing of tracked producers and of collectors' streams.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json/json_make.h"
 #include "base/text.h"
 #include "cli/common/cli.h"
 #include "cli/files/gaps_dir.h"
@@ -23,12 +24,14 @@ static const char about[] =
     "sluice gaps [list]                       lists the open gaps\n"
     "sluice gaps accept PRODUCER [NUMBER]     gives up its open gaps, or the one with this number\n"
     "sluice gaps accept --all                 gives up all open gaps\n"
+    "sluice gaps forget NAME                  forgets a collector, or a stream without gaps\n"
     "\n"
     "A gap is a range of batch numbers (EventBatch.seq) that no node has stored. It closes when "
     "the\n"
     "batches come. Producers are tracked if they send by multicast, or if the setting\n"
     "gaps.producers names them. Exit code 1 if an open gap is listed, or if there is none to "
-    "accept.\n";
+    "accept.\n"
+    "The streams of collectors are listed like producers. Their gaps are numbers or times.\n";
 
 static const char examples[] = "Examples:\n"
                                "  sluice config set gaps.producers 'feed-*'\n"
@@ -95,6 +98,26 @@ static void put_cell(struct columns *t, const json_t *value)
     free(text);
 }
 
+/* A stream has no runs. If it has no numbers either, its cells are times and durations. */
+static void put_member(struct columns *t, const json_t *row, const char *name)
+{
+    const char *unit = json_string_value(json_object_get(row, "unit"));
+    const bool is_time = unit != NULL && strcmp(unit, "ms") == 0;
+    const json_t *value = json_object_get(row, name);
+    char text[TEXT_TIME_BYTES_MAX];
+
+    if (unit != NULL && strcmp(name, "run") == 0) {
+        columns_text(t, "-");
+    } else if (is_time && json_is_integer(value)) {
+        columns_text(t, "%.3f s", json_number_value(value) / 1000);
+    } else if (is_time && (strcmp(name, "first") == 0 || strcmp(name, "last") == 0)) {
+        text_time_put(text, strtoull(json_string_value(value) ?: "", NULL, 10) * NS_PER_MS);
+        columns_text(t, "%s", text);
+    } else {
+        put_cell(t, value);
+    }
+}
+
 /* The columns are members of the JSON. */
 static void print_table(const struct gaps_options *o, const json_t *list)
 {
@@ -114,7 +137,7 @@ static void print_table(const struct gaps_options *o, const json_t *list)
         if ((i + 1) % COLUMNS_ROWS_MAX == 0)
             columns_print(t, stdout, 0);
         for (const char *const *name = names; *name != NULL; name++)
-            put_cell(t, json_object_get(json_array_get(list, i), *name));
+            put_member(t, json_array_get(list, i), *name);
     }
     columns_close(t);
 }
@@ -217,7 +240,9 @@ static int list(const struct gaps_options *o)
         return cli_print_json(all, rc);
     if (json_array_size(rows) > 0)
         print_table(o, rows);
-    else if (json_integer_value(json_object_get(json_object_get(all, "totals"), "producers")) == 0)
+    else if (json_integer_value(json_object_get(json_object_get(all, "totals"), "producers")) ==
+                 0 &&
+             json_integer_value(json_object_get(json_object_get(all, "totals"), "streams")) == 0)
         print_why_untracked(o);
     else if (o->producer != NULL || o->from != NULL || o->to != NULL)
         puts(o->runs ? "there is no such producer" : "there are no such gaps");
@@ -233,13 +258,19 @@ static int accept_gaps(const struct gaps_options *o)
     struct admin_request q = { .which = ADMIN_GAPS_ACCEPT,
                                .gaps_accept = { .run = o->run, .last = UINT64_MAX } };
     sluice_v1_GapsResponse *r;
-    uint64_t accepted;
+    uint64_t accepted, of_streams;
     int rc;
 
     if (o->all == (w->args > 0) || (o->all && o->run != 0))
         return cli_usage("accept takes a producer, or --all alone");
-    if (w->args > 1 && !cli_number(w->arg[1], UINT64_MAX, &q.gaps_accept.first))
-        return cli_usage("'%s' is not the number of a batch", w->arg[1]);
+    if (w->args > 1 && !cli_number(w->arg[1], UINT64_MAX, &q.gaps_accept.first)) {
+        if (strchr(w->arg[1], ':') == NULL)
+            return cli_usage("'%s' is not the number of a batch", w->arg[1]);
+        if (times_read_past("accept", w->arg[1], NULL, false, clock_unix_ns(),
+                            &q.gaps_accept.first) != CLI_OK)
+            return CLI_USAGE;
+        q.gaps_accept.first /= NS_PER_MS;
+    }
     if (w->args > 1)
         q.gaps_accept.last = q.gaps_accept.first;
     if (!o->all && (rc = take_producer(w->arg[0], q.gaps_accept.producer)) != CLI_OK)
@@ -247,15 +278,36 @@ static int accept_gaps(const struct gaps_options *o)
     r = cli_alloc(sizeof *r);
     rc = cli_call(&o->common, &q, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, r);
     accepted = r->accepted;
+    of_streams = r->stream_gaps_accepted;
     free(r);
     if (rc != CLI_OK)
         return rc;
-    if (accepted == 0)
+    if (accepted == 0 && of_streams == 0)
         return cli_error(CLI_NEGATIVE, "there is no such open gap");
     if (o->common.json)
-        return cli_print_json(json_pack("{s:I}", "accepted", (json_int_t)accepted), CLI_OK);
-    printf("batches that are accepted as lost: %" PRIu64 "\n", accepted);
+        return cli_print_json(JSON_ADD(JSON_MAKE(MEMBER("accepted", accepted)),
+                                       MEMBER_IF(of_streams > 0, "streamGaps", of_streams)),
+                              CLI_OK);
+    if (of_streams > 0)
+        printf("gaps of streams that are accepted as lost: %" PRIu64 "\n", of_streams);
+    if (accepted > 0)
+        printf("batches that are accepted as lost: %" PRIu64 "\n", accepted);
     return cli_finish(CLI_OK);
+}
+
+static int forget(const struct gaps_options *o)
+{
+    struct admin_request q = { .which = ADMIN_GAPS_ACCEPT,
+                               .gaps_accept = { .first = 1, .forgets = true } };
+    sluice_v1_GapsResponse *r = cli_alloc(sizeof *r);
+    int rc = take_producer(o->common.words.arg[0], q.gaps_accept.producer);
+
+    if (rc == CLI_OK)
+        rc = cli_call(&o->common, &q, ADMIN_BODY_GAPS, sluice_v1_GapsResponse_fields, r);
+    if (rc == CLI_OK && !r->has_forgotten)
+        rc = cli_error(CLI_NEGATIVE, "there is no such collector, and no such stream without gaps");
+    free(r);
+    return rc == CLI_OK && o->common.json ? cli_print_json(json_object(), rc) : rc;
 }
 
 static const struct gaps_command {
@@ -264,6 +316,7 @@ static const struct gaps_command {
 } commands[] = {
     { { "list", "producer|from|to|time-zone|closed|runs|dir", 0, 0, "no argument" }, list },
     { { "accept", "run|all", 0, 2, "a producer and perhaps a number" }, accept_gaps },
+    { { "forget", "", 1, 1, "a collector or a stream" }, forget },
 };
 
 int gaps_main(int argc, char **argv)

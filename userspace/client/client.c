@@ -360,14 +360,13 @@ static void request_head(struct request *r, uint64_t number, int durability)
     r->number = number;
 }
 
-static uint64_t deadline_of(int timeout_ms)
+uint64_t client_deadline(int timeout_ms)
 {
     return timeout_ms > 0 ? clock_monotonic_ns() + (uint64_t)timeout_ms * NS_PER_MS
                           : THREAD_FOREVER;
 }
 
-/* One wait on `room`, with the mutex held. -ETIMEDOUT once the deadline has passed. */
-static int wait_for_room(struct sluice_client *c, int timeout_ms, uint64_t deadline)
+int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline)
 {
     bool woken;
 
@@ -385,7 +384,7 @@ static int wait_for_room(struct sluice_client *c, int timeout_ms, uint64_t deadl
  * queued. */
 static int room_get(struct sluice_client *c, uint32_t events, size_t body, int timeout_ms)
 {
-    uint64_t deadline = deadline_of(timeout_ms);
+    uint64_t deadline = client_deadline(timeout_ms);
     int rc;
 
     for (;;) {
@@ -398,7 +397,7 @@ static int room_get(struct sluice_client *c, uint32_t events, size_t body, int t
         if (c->requests < c->options.requests_in_flight_max &&
             c->bytes + body + FRAME_BATCH_HEAD_MAX <= c->options.bytes_in_flight_max)
             return 0;
-        rc = wait_for_room(c, timeout_ms, deadline);
+        rc = client_wait(c, timeout_ms, deadline);
         if (rc < 0)
             return rc == -ETIMEDOUT ? -EAGAIN : rc;
     }
@@ -440,14 +439,14 @@ int sluice_send(struct sluice_client *c, const void *const *event, const size_t 
 
 int sluice_flush(struct sluice_client *c, int timeout_ms)
 {
-    uint64_t deadline = deadline_of(timeout_ms);
+    uint64_t deadline = client_deadline(timeout_ms);
     int rc = 0;
 
     if (thread_is_self(&c->thread))
         return -EDEADLK;
     pthread_mutex_lock(&c->mutex);
     while ((c->requests || c->calling) && !c->closing && rc == 0)
-        rc = wait_for_room(c, timeout_ms, deadline);
+        rc = client_wait(c, timeout_ms, deadline);
     if (c->requests == 0 && !c->calling)
         rc = 0;
     else if (c->closing)

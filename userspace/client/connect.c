@@ -104,6 +104,7 @@ static int connection_run(struct sluice_client *c)
         pthread_mutex_unlock(&c->mutex);
         client_say(c, 1, "connected to %s", conn->peer);
         rc = c->reading ? serve_reading(c) : serve_run(c);
+        (void)feed_report_answered(c, NULL);
         pthread_mutex_lock(&c->mutex);
         c->stats.disconnects++;
         pthread_mutex_unlock(&c->mutex);

@@ -23,6 +23,7 @@ struct feed_range {
     char stream[FEED_NAME_BYTES]; /* SOURCE/..., such as binance/BTCUSDT/trades */
     bool is_time;                 /* the stream has no numbers: these are milliseconds since 1970 */
     bool only_closes;             /* it shrinks gaps, and neither opens one nor begins a stream */
+    bool is_missing;              /* it was lost: what nobody covers of it is a gap */
     uint64_t first, last;
     uint64_t from_ns, to_ns; /* the times of those two; of a gap, the times around it */
 };

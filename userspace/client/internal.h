@@ -9,6 +9,7 @@
  * reply.c    takes the frames of the server
  * retry.c    requests that are sent again later, since the server cannot take them now
  * read.c     a client that reads events, in place of sending them
+ * feed_report.c  the reports of a collector
  * types.c    names of event types
  *
  * A request is in the list, oldest first, from sluice_send() until its answer; or, while it waits
@@ -82,19 +83,22 @@ struct connection {
     bool ping_waits;
     bool welcome;
     bool knows_cancels; /* as the welcome said */
-    bool useful;        /* it has brought an answer, so the next back-off starts anew */
-    uint64_t leave_ns;  /* nothing new is sent, and it ends when all is answered, or then; 0: not */
+    bool knows_feeds;
+    bool useful;       /* it has brought an answer, so the next back-off starts anew */
+    uint64_t leave_ns; /* nothing new is sent, and it ends when all is answered, or then; 0: not */
     uint64_t ping_nonce;
     unsigned useless; /* frames in a row that answered nothing */
     size_t offset;    /* bytes sent of the first unsent request */
     uint8_t *input;
     size_t input_bytes, input_max;
-    uint8_t control[64]; /* a ping being sent */
+    uint8_t control[sluice_v1_FeedReport_size + 16]; /* a ping, ack or report being sent */
     size_t control_bytes, control_offset;
     char peer[CLIENT_HOST_BYTES_MAX + 80];
 };
 
 struct reading;
+
+enum report_stage { REPORT_SETTLED, REPORT_QUEUED, REPORT_SENT };
 
 struct sluice_client {
     struct reading *reading; /* NULL: it sends events */
@@ -137,6 +141,9 @@ struct sluice_client {
     const char *format; /* format.h; NULL: no mapping is wanted */
     char *mapping;
     struct sluice_stats stats;
+    _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */
+    sluice_v1_FeedReport report;
+    sluice_v1_FeedAnswer answer;
 
     /* The thread's own. */
     struct connection connection;
@@ -174,6 +181,16 @@ void client_wake(struct sluice_client *c);
 /* client.c: pieces for the thread. Waits for events on fd (may be -1) or a wake-up until
  * deadline_ns (monotonic). Returns revents of fd, 0 after a wake-up or at the deadline. */
 int client_poll(struct sluice_client *c, int fd, short events, uint64_t deadline_ns);
+
+uint64_t client_deadline(int timeout_ms);
+/* One wait on `room`, with the mutex held. -ETIMEDOUT once the deadline has passed. */
+int client_wait(struct sluice_client *c, int timeout_ms, uint64_t deadline);
+
+/* feed_report.c. Between two frames: puts a queued report into `control`, or refuses it. Returns
+ * false if there is none to send. */
+bool feed_report_start(struct sluice_client *c);
+/* f NULL: the connection has ended. Returns 0 or -EBADMSG. */
+int feed_report_answered(struct sluice_client *c, const struct frame *f);
 
 /* address.c */
 int address_parse(struct sluice_client *c, const char *addresses);

@@ -253,6 +253,7 @@ static int welcome_take(struct sluice_client *c, const struct frame *f)
     pthread_cond_broadcast(&c->room); /* a caller may wait with a batch that is too large now */
     pthread_mutex_unlock(&c->mutex);
     c->connection.knows_cancels = welcome.knows_cancels;
+    c->connection.knows_feeds = welcome.knows_feeds;
     c->connection.welcome = true;
     return 0;
 }
@@ -324,6 +325,8 @@ int reply_take(struct sluice_client *c, const struct frame *f)
         return error_take(c, f);
     case SERVER_PONG:
         return pong_take(c, f);
+    case SERVER_FEED_ANSWER:
+        return feed_report_answered(c, f) < 0 ? nonsense(c, "an answer") : 0;
     case SERVER_EVENTS:
         return c->reading ? reading_take(c, f) : nonsense(c, "events");
     default:

@@ -145,12 +145,13 @@ static bool amends_trades(const struct request *r)
 }
 
 /* Finds the next requests' bytes. A request that this server must not get is answered here.
- * If the connection is to be left, only a request that was begun is finished, because TLS may have
- * more of it in a record that is half sent. */
+ * If the connection is to be left, or a report is next, only a request that was begun is finished,
+ * because TLS may have more of it in a record that is half sent. */
 static int requests_gather(struct sluice_client *c, struct iovec *iov)
 {
     const struct connection *conn = &c->connection;
-    size_t left = conn->leave_ns == 0 ? SIZE_MAX : conn->tls ? tls_writing(conn->tls) : 0;
+    const bool goes_on = conn->leave_ns == 0 && c->report_stage != REPORT_QUEUED;
+    size_t left = goes_on ? SIZE_MAX : conn->tls ? tls_writing(conn->tls) : 0;
     struct request *held = NULL;
     bool too_large = false;
     int n = 0;
@@ -188,7 +189,7 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
     return n;
 }
 
-/* Finishes a ping that was begun. Returns 0 when all of it is sent, -EAGAIN, or another error. */
+/* Finishes a ping or a report that was begun. Returns 0 when all of it is sent, -EAGAIN, or another error. */
 static int control_write(struct connection *conn)
 {
     while (conn->control_offset < conn->control_bytes) {
@@ -199,6 +200,7 @@ static int control_write(struct connection *conn)
         if (n < 0)
             return (int)n;
         conn->control_offset += (size_t)n;
+        conn->written_ns = clock_monotonic_ns();
     }
     conn->control_bytes = conn->control_offset = 0;
     return 0;
@@ -208,16 +210,17 @@ static int control_write(struct connection *conn)
 static int serve_write(struct sluice_client *c)
 {
     struct iovec iov[WRITE_REQUESTS_MAX];
-    int rc = control_write(&c->connection);
 
-    if (rc < 0)
-        return rc == -EAGAIN ? 1 : rc;
     for (;;) {
+        int rc = control_write(&c->connection);
+
+        if (rc < 0)
+            return rc == -EAGAIN ? 1 : rc;
         int n = requests_gather(c, iov);
 
-        if (n == 0)
+        if (n == 0 && !feed_report_start(c))
             return 0;
-        if (n == -EAGAIN)
+        if (n <= 0)
             continue;
         ssize_t sent = bytes_write(&c->connection, iov, n);
 

@@ -365,6 +365,7 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
             .id = i,
             .link = &p->link[i],
             .wake_cluster = wake_cluster,
+            .on_report = pipeline_gaps_on_report,
             .wake_arg = p,
             .limits = &p->limits,
             .memory_bytes = memory.bytes,

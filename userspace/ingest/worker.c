@@ -42,6 +42,7 @@
 #include "ingest/blocks/late.h"
 #include "ingest/protocol/listen.h"
 #include "ingest/protocol/receive.h"
+#include "ingest/protocol/reports.h"
 #include "ingest/blocks/range_queue.h"
 #include "ingest/blocks/region_receipts.h"
 #include "ingest/udp/socket.h"
@@ -273,7 +274,7 @@ static bool work_waiting(struct worker *w)
 
     return !ring_empty(&w->link->answer) || control_waiting(w) || blocks_answerable(w) ||
            late_due(w) || hold_due(w) || doubt_due(w) || tracer_due(w) || tcp_waiting(w) ||
-           inner_waiting(w) || (block && receive_waiting(w));
+           reports_due(w) || inner_waiting(w) || (block && receive_waiting(w));
 }
 
 static uint64_t deadline_ns(const struct worker *w)
@@ -330,6 +331,7 @@ static void serve(struct worker *w)
 
     if (first)
         receive_serve(w);
+    reports_answer(w);
     tcp_resume(w);
     complete_all(w);
     if (!first)
@@ -498,7 +500,7 @@ int worker_open(struct worker **ret, const struct worker_config *config, char er
     if (rc == 0)
         rc = tracer_open(w);
     if (rc == 0)
-        rc = range_queue_open(w);
+        rc = (w->reports = calloc(1, sizeof *w->reports)) != NULL ? range_queue_open(w) : -ENOMEM;
     if (rc < 0)
         goto fail;
     rc = udp_open(w, error);
@@ -622,6 +624,7 @@ void worker_close(struct worker *w)
     doubt_close(w);
     tracer_close(w);
     range_queue_close(w);
+    free(w->reports);
     late_close(w);
     blocks_close(w);
     auth_view_close(w->auth);

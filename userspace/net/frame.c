@@ -134,12 +134,12 @@ static int frame_parse(struct frame *ret, const void *data, size_t bytes, uint32
 
 int frame_parse_client(struct frame *ret, const void *data, size_t bytes, uint32_t frame_bytes_max)
 {
-    return frame_parse(ret, data, bytes, frame_bytes_max, CLIENT_ACK);
+    return frame_parse(ret, data, bytes, frame_bytes_max, CLIENT_FEED_REPORT);
 }
 
 int frame_parse_server(struct frame *ret, const void *data, size_t bytes, uint32_t frame_bytes_max)
 {
-    return frame_parse(ret, data, bytes, frame_bytes_max, SERVER_EVENTS);
+    return frame_parse(ret, data, bytes, frame_bytes_max, SERVER_FEED_ANSWER);
 }
 
 static int message_get(const pb_msgdesc_t *fields, void *ret, const struct frame *f)
@@ -177,6 +177,26 @@ int frame_get_ack(sluice_v1_Ack *ret, const struct frame *f)
     assert(f->kind == CLIENT_ACK);
     *ret = (sluice_v1_Ack)sluice_v1_Ack_init_zero;
     return message_get(sluice_v1_Ack_fields, ret, f);
+}
+
+int frame_get_feed_report(sluice_v1_FeedReport *ret, const struct frame *f)
+{
+    assert(f->kind == CLIENT_FEED_REPORT);
+    if (message_get(sluice_v1_FeedReport_fields, ret, f) < 0)
+        return -EBADMSG;
+    utf8_make_plain(ret->source);
+    utf8_make_plain(ret->state.name);
+    utf8_make_plain(ret->state.collector);
+    utf8_make_plain(ret->state.error);
+    for (pb_size_t i = 0; i < ret->ranges_count; i++)
+        utf8_make_plain(ret->ranges[i].stream);
+    return 0;
+}
+
+int frame_get_feed_answer(sluice_v1_FeedAnswer *ret, const struct frame *f)
+{
+    assert(f->kind == SERVER_FEED_ANSWER);
+    return message_get(sluice_v1_FeedAnswer_fields, ret, f);
 }
 
 int frame_get_ping(uint64_t *ret_nonce, const struct frame *f)
@@ -454,6 +474,18 @@ static bool batch_body(pb_ostream_t *s, const void *arg)
            put_number(s, sluice_v1_Batch_durability_tag, b->durability) &&
            pb_encode_tag(s, PB_WT_STRING, sluice_v1_Batch_batch_tag) &&
            pb_encode_varint(s, b->batch_bytes);
+}
+
+ssize_t frame_put_feed_report(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedReport *report)
+{
+    return frame_put(buf, buf_bytes, CLIENT_FEED_REPORT, message_body,
+                     &(struct message){ sluice_v1_FeedReport_fields, report }, 0);
+}
+
+ssize_t frame_put_feed_answer(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedAnswer *answer)
+{
+    return frame_put(buf, buf_bytes, SERVER_FEED_ANSWER, message_body,
+                     &(struct message){ sluice_v1_FeedAnswer_fields, answer }, 0);
 }
 
 ssize_t frame_put_hello(uint8_t *buf, size_t buf_bytes, const sluice_v1_Hello *hello)

@@ -32,6 +32,7 @@ enum client_frame {
     CLIENT_PING = 3,
     CLIENT_SUBSCRIBE = 4,
     CLIENT_ACK = 5,
+    CLIENT_FEED_REPORT = 6,
 };
 enum server_frame {
     SERVER_WELCOME = 1,
@@ -39,6 +40,7 @@ enum server_frame {
     SERVER_ERROR = 3,
     SERVER_PONG = 4,
     SERVER_EVENTS = 5,
+    SERVER_FEED_ANSWER = 6,
 };
 
 struct frame {
@@ -61,6 +63,8 @@ int frame_parse_server(struct frame *ret, const void *data, size_t bytes, uint32
 int frame_get_hello(sluice_v1_Hello *ret, const struct frame *f);
 int frame_get_ping(uint64_t *ret_nonce, const struct frame *f);
 int frame_get_ack(sluice_v1_Ack *ret, const struct frame *f);
+/* Its texts are made plain (base/utf8.h). */
+int frame_get_feed_report(sluice_v1_FeedReport *ret, const struct frame *f);
 
 struct frame_batch {
     uint64_t request;
@@ -74,6 +78,7 @@ int frame_get_batch(struct frame_batch *ret, const struct frame *f);
 ssize_t frame_put_hello(uint8_t *buf, size_t buf_bytes, const sluice_v1_Hello *hello);
 ssize_t frame_put_subscribe(uint8_t *buf, size_t buf_bytes, const sluice_v1_Subscribe *subscribe);
 ssize_t frame_put_ack(uint8_t *buf, size_t buf_bytes, const char *position);
+ssize_t frame_put_feed_report(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedReport *report);
 ssize_t frame_put_ping(uint8_t *buf, size_t buf_bytes, uint64_t nonce);
 /* Everything of a batch frame but the batch, whose batch_bytes bytes must follow. */
 ssize_t frame_put_batch_head(uint8_t *buf, size_t buf_bytes, const struct frame_batch *batch);
@@ -123,6 +128,7 @@ bool receipt_next_assigned(const struct receipt *r, size_t *at, struct receipt_a
 
 int frame_get_welcome(sluice_v1_Welcome *ret, const struct frame *f);
 int frame_get_error(sluice_v1_Error *ret, const struct frame *f);
+int frame_get_feed_answer(sluice_v1_FeedAnswer *ret, const struct frame *f);
 int frame_get_pong(uint64_t *ret_nonce, const struct frame *f);
 
 ssize_t frame_put_welcome(uint8_t *buf, size_t buf_bytes, const sluice_v1_Welcome *welcome);
@@ -136,6 +142,7 @@ void frame_set_durability(uint8_t *buf, size_t bytes, bool bare, uint32_t durabi
 /* Everything of an Events frame but its body, whose bytes must follow. */
 ssize_t frame_put_events_head(uint8_t *buf, size_t buf_bytes, uint32_t body_bytes);
 ssize_t frame_put_error(uint8_t *buf, size_t buf_bytes, const sluice_v1_Error *error);
+ssize_t frame_put_feed_answer(uint8_t *buf, size_t buf_bytes, const sluice_v1_FeedAnswer *answer);
 ssize_t frame_put_pong(uint8_t *buf, size_t buf_bytes, uint64_t nonce);
 
 #endif

@@ -118,7 +118,13 @@ static void give_gaps(const struct log_record *r, const void *payload, const str
         name[text_json_put(name, range->producer, strlen(range->producer))] = '\0';
         snprintf(l.actor, sizeof l.actor, "%s",
                  kind == GAPS_OPEN ? "gaps" : ((const struct gaps_head *)payload)->actor);
-        if (kind == GAPS_OPEN && range->first == range->last)
+        if (kind == GAPS_FORGET)
+            snprintf(l.what, sizeof l.what, "gaps forget %s", name);
+        else if (kind == GAPS_OPEN && (range->flags & RANGE_STREAM))
+            snprintf(l.what, sizeof l.what, "the %s %" PRIu64 " to %" PRIu64 " of %s are missing",
+                     range->flags & RANGE_TIME ? "milliseconds" : "numbers", range->first,
+                     range->last, name);
+        else if (kind == GAPS_OPEN && range->first == range->last)
             snprintf(l.what, sizeof l.what,
                      "the batch %" PRIu64 " of %s, run %" PRIu32 ", is missing", range->first, name,
                      range->run);

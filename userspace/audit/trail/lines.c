@@ -92,7 +92,7 @@ static void print_entry(void *arg, const struct audit_entry *given)
     const unsigned node = shorten_actor(e.actor);
     char message[256], *end;
 
-    if (p->record->type == LOG_GAPS && strncmp(e.what, "gaps accept", 11) != 0)
+    if (p->record->type == LOG_GAPS && strncmp(e.what, "gaps ", 5) != 0)
         return;
     snprintf(message, sizeof message, "%s", e.result ?: "");
     utf8_make_plain(message);

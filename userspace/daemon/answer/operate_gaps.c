@@ -44,6 +44,22 @@ static void during_run(void *arg)
         gaps_during(store_gaps(q->p->store), q->request->from_ns, q->request->to_ns);
 }
 
+static void feeds_run(void *arg)
+{
+    const struct question *q = arg;
+    const struct cluster_gaps *g = store_gaps(q->p->store);
+    sluice_v1_StatusResponse *ret = q->ret;
+
+    _Static_assert(sizeof ret->feeds == sizeof g->feed, "admin.options");
+    ret->feeds_count = (pb_size_t)g->feeds;
+    memcpy(ret->feeds, g->feed, g->feeds * sizeof g->feed[0]);
+}
+
+void pipeline_gaps_feeds(struct pipeline *p, sluice_v1_StatusResponse *ret)
+{
+    (void)cluster_call(p->cluster, feeds_run, &(struct question){ p, NULL, ret });
+}
+
 static uint64_t unreported(struct pipeline *p)
 {
     uint64_t n = 0;
@@ -83,7 +99,7 @@ int pipeline_gaps(struct pipeline *p, const sluice_v1_GapsRequest *request,
     return e < 0 ? refuse(error, e, "this node is being stopped") : 0;
 }
 
-int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, uint32_t ranges,
+int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, size_t bytes,
                          uint64_t timeout_ns, char error[ADMIN_ERROR_BYTES])
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_gaps_tag };
@@ -93,7 +109,7 @@ int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, uint32_t 
     if (reply == NULL)
         return refuse(error, -ENOMEM, "no memory");
     entry->head.version = GAPS_VERSION;
-    request.body.gaps.size = (pb_size_t)gaps_entry_bytes(ranges);
+    request.body.gaps.size = (pb_size_t)bytes;
     memcpy(request.body.gaps.bytes, entry, request.body.gaps.size);
     e = cluster_ask_in(p->cluster, entry->head.epoch, &request, timeout_ns, reply);
     if (e == 0)
@@ -112,16 +128,26 @@ int pipeline_gaps_accept(struct pipeline *p, const sluice_v1_GapsAcceptRequest *
         .head = { .kind = GAPS_ACCEPT, .epoch = cluster_epoch(p->cluster, ACCEPT_NS) },
         .range[0] = { .first = request->first, .last = request->last, .run = request->run },
     };
-    uint64_t before;
+    sluice_v1_GapsStatus before;
     int e;
 
-    if (!pipeline_gaps_status(p, &ret->status) || ret->status.gaps == 0)
+    if (!pipeline_gaps_status(p, &ret->status))
         return 0;
-    before = ret->status.counts.accepted;
+    before = ret->status;
+    if ((request->forgets ? before.feeds + before.counts.streams : before.gaps) == 0)
+        return 0;
+    if (request->forgets) {
+        entry.head.kind = GAPS_FORGET;
+        entry.range[0].first = 0;
+    }
     pipeline_actor(p, asker, entry.head.actor, sizeof entry.head.actor);
     strcpy(entry.range[0].producer, request->producer);
-    e = pipeline_gaps_commit(p, &entry, 1, ACCEPT_NS, error);
+    e = pipeline_gaps_commit(p, &entry, gaps_entry_bytes(1), ACCEPT_NS, error);
     ret->has_status = e == 0 && pipeline_gaps_status(p, &ret->status);
-    ret->accepted = ret->status.counts.accepted - before;
+    ret->accepted = ret->status.counts.accepted - before.counts.accepted;
+    ret->stream_gaps_accepted =
+        ret->status.counts.stream_gaps_accepted - before.counts.stream_gaps_accepted;
+    ret->has_forgotten =
+        ret->status.feeds < before.feeds || ret->status.counts.streams < before.counts.streams;
     return e;
 }

@@ -13,6 +13,7 @@
 #include "base/file.h"
 #include "base/text_fault.h"
 #include "client/sluice.h"
+#include "cluster/failover/orphan.h"
 #include "cluster/wire/peer_frame.h"
 #include "base/utf8.h"
 #include "config/settings/settings_spelling.h"
@@ -276,6 +277,8 @@ static void add_gaps(struct pipeline *p, sluice_v1_StatusResponse *r)
     int node;
 
     r->has_gaps = pipeline_gaps_status(p, &r->gaps);
+    if (r->gaps.feeds > 0)
+        pipeline_gaps_feeds(p, r);
     if (r->has_gaps || p->multicast == NULL ||
         (node = cluster_lacking(p->cluster, PEER_VERSION_GAPS)) <= 0)
         return;
@@ -376,6 +379,7 @@ static void on_status(void *arg, sluice_v1_StatusResponse *r)
         table_status(p->table, &r->table);
     pipeline_rules_status(p, r);
     add_gaps(p, r);
+    r->events_set_aside = orphan_open_events(p->config->data.dir);
     r->has_signed_status = signer_status(p->signer, &r->signed_status);
     if (r->signed_status.problem[0] != '\0')
         add_note(r, r->signed_status.problem);

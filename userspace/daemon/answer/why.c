@@ -128,11 +128,13 @@ static void tell_gaps(struct why *w)
 {
     sluice_v1_GapsStatus gaps = { 0 };
 
-    if (pipeline_gaps_status(w->p, &gaps) && gaps.gaps > 0)
+    if (pipeline_gaps_status(w->p, &gaps) && gaps.missing > 0)
         why_say(w, "gap",
                 "it may be in one of the %" PRIu64 " batches that open gaps lack, whose ids no "
                 "node has seen: see `sluice gaps`",
                 gaps.missing);
+    if (gaps.stream_gaps > 0)
+        why_say(w, "gap", "it may be in an open gap of a collector's stream: see `sluice gaps`");
 }
 
 static void tell_searched(struct why *w)

@@ -1,7 +1,7 @@
 /*
  * pipeline_gaps.c - the job that writes LOG_GAPS entries. On every node it reports the numbers
- * of batches that brought no new event. On the leader it opens the gaps that have waited for
- * gaps.wait_ms. It exists only where producers are tracked.
+ * of batches that brought no new event, and commits the reports of collectors. On the leader it
+ * opens the gaps that have waited for gaps.wait_ms. It exists only where anything is tracked.
  *
  * Errors:  an entry that is not committed is tried again. It does no harm if both copies are.
  */
@@ -10,7 +10,9 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "cluster/wire/peer_frame.h"
 #include "daemon/state/operate.h"
+#include "store/gaps/streams.h"
 
 #define TURN_NS    (50 * NS_PER_MS)
 #define ASK_NS     NS_PER_S
@@ -27,6 +29,8 @@ struct reporter {
     bool has_looked, has_unopened; /* gaps, due or not */
     char error[ADMIN_ERROR_BYTES];
     sluice_v1_GapCounts counts;
+    struct worker_report *report; /* that is being answered */
+    bool has_news;
 };
 
 /* On the cluster thread. Most ranges are second copies, whose first one the log has. */
@@ -75,7 +79,7 @@ static int report_received(struct reporter *r, uint64_t epoch)
         if (r->waiting[i].epoch == 0 || r->waiting[i].epoch == epoch)
             r->received.range[n++] = r->waiting[i].range;
     }
-    e = n > 0 ? pipeline_gaps_commit(r->p, &r->received, n, ASK_NS, r->error) : 0;
+    e = n > 0 ? pipeline_gaps_commit(r->p, &r->received, gaps_entry_bytes(n), ASK_NS, r->error) : 0;
     if (e == 0)
         r->waiting_n = 0;
     return e;
@@ -88,8 +92,12 @@ static int open_due(struct reporter *r, uint64_t epoch)
     int e;
 
     r->due.head = (struct gaps_head){ .kind = GAPS_OPEN, .epoch = epoch };
-    e = pipeline_gaps_commit(r->p, &r->due, r->due_n, ASK_NS, r->error);
-    if (e == 0 && first->first == first->last)
+    e = pipeline_gaps_commit(r->p, &r->due, gaps_entry_bytes(r->due_n), ASK_NS, r->error);
+    if (e == 0 && (first->flags & RANGE_STREAM))
+        report_every(&limit, MESSAGE_NS, REPORT_WARN, "gap",
+                     "a part of the stream '%s' is missing: `sluice gaps` lists all gaps",
+                     first->producer);
+    else if (e == 0 && first->first == first->last)
         report_every(&limit, MESSAGE_NS, REPORT_WARN, "gap",
                      "the batch %" PRIu64
                      " of the producer '%s' is missing: `sluice gaps` lists all gaps",
@@ -104,8 +112,11 @@ static int open_due(struct reporter *r, uint64_t epoch)
 
 static void tell_limits(const sluice_v1_GapCounts *before, const sluice_v1_GapCounts *now)
 {
-    static struct report_limit jumps, gaps, runs;
+    static struct report_limit jumps, gaps, runs, streams;
 
+    if (now->streams_untracked > before->streams_untracked)
+        report_every(&streams, MESSAGE_NS, REPORT_WARN, "stream_untracked",
+                     "'%s' is not tracked, so its losses may go unnoticed", now->untracked_name);
     if (now->jumps > before->jumps)
         report_every(&jumps, MESSAGE_NS, REPORT_WARN, "sequence_jump",
                      "a producer's seq has jumped by more than 2^31, which begins a new run and is "
@@ -151,15 +162,79 @@ static int turn(struct reporter *r, bool is_last)
     return e ?: more;
 }
 
+/* These two run on the cluster thread. */
+static void find_news(void *arg)
+{
+    struct reporter *r = arg;
+
+    r->has_news =
+        streams_keep_news(store_gaps(r->p->store), &r->report->report, job_unix_ns(&r->p->gaps));
+}
+
+static void find_gaps(void *arg)
+{
+    const struct reporter *r = arg;
+
+    streams_gaps(store_gaps(r->p->store), r->report->report.source, job_random(&r->p->gaps),
+                 &r->report->answer);
+}
+
+static sluice_v1_FeedAnswer_Result commit_report(struct reporter *r)
+{
+    const sluice_v1_FeedReport *report = &r->report->report;
+    const uint64_t epoch = cluster_epoch(r->p->cluster, ASK_NS);
+
+    if (epoch == 0 || report->epoch > epoch)
+        return sluice_v1_FeedAnswer_Result_AGAIN;
+    if (!cluster_writes(r->p->cluster, PEER_VERSION_STREAMS))
+        return sluice_v1_FeedAnswer_Result_UNSUPPORTED;
+    if (report->epoch != 0 && report->epoch < epoch)
+        return sluice_v1_FeedAnswer_Result_STALE;
+    if (cluster_call(r->p->cluster, find_news, r) < 0 ||
+        (r->has_news &&
+         pipeline_gaps_commit(r->p, &r->received, streams_entry(report, epoch, &r->received),
+                              ASK_NS, r->error) < 0))
+        return sluice_v1_FeedAnswer_Result_AGAIN;
+    (void)cluster_call(r->p->cluster, find_gaps, r);
+    return sluice_v1_FeedAnswer_Result_COMMITTED;
+}
+
+/* Answers one report of each worker. Returns true if there was any. */
+static bool answer_reports(struct reporter *r)
+{
+    bool any = false;
+
+    for (unsigned i = 0; i < r->p->workers && !job_stops(&r->p->gaps); i++) {
+        r->report = worker_report(r->p->worker[i]);
+        if (r->report == NULL)
+            continue;
+        r->report->answer.result = commit_report(r);
+        worker_report_done(r->p->worker[i]);
+        any = true;
+    }
+    return any;
+}
+
+void pipeline_gaps_on_report(void *arg)
+{
+    struct pipeline *p = arg;
+
+    if (!atomic_exchange(&p->has_reports, true))
+        job_wake(&p->keeper[KEEPER_MAIN]);
+    job_wake(&p->gaps);
+}
+
 /* Why the log takes no entry is a problem of its own, so the job merely waits. */
 static int step(void *arg, struct job *j)
 {
     struct reporter *r = arg;
     const int e = turn(r, false);
+    const bool has_answered = answer_reports(r);
 
     if (r->waiting_n > 0 || r->has_unopened)
         job_due(j, job_now_ns(j) + TURN_NS);
-    return e < 0 ? job_fail(j, -EAGAIN, "the log takes no entry about gaps: %s", r->error) : e;
+    return e < 0 ? job_fail(j, -EAGAIN, "the log takes no entry about gaps: %s", r->error)
+                 : e || has_answered;
 }
 
 int pipeline_gaps_start(struct pipeline *p)
@@ -175,7 +250,7 @@ int pipeline_gaps_start(struct pipeline *p)
 
     if (p->reporter != NULL || p->gaps_stop ||
         (p->policy->admission.settings.gaps_producers[0] == '\0' &&
-         p->config->ingest.feeds.n == 0 && p->multicast == NULL &&
+         p->config->ingest.feeds.n == 0 && p->multicast == NULL && !atomic_load(&p->has_reports) &&
          !atomic_load(&p->feed_producers.log_has_ranges)))
         return 0;
     p->reporter = calloc(1, sizeof *p->reporter);

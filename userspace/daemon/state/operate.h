@@ -103,9 +103,10 @@ bool pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
 /* operate_gaps.c: its parts of status, of the ledger and of admin_source. The first one returns
  * false if the cluster has never tracked a producer. */
 bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret);
+void pipeline_gaps_feeds(struct pipeline *p, sluice_v1_StatusResponse *ret);
 uint32_t pipeline_gaps_during(void *arg, uint64_t from_ns, uint64_t to_ns);
 /* Writes a LOG_GAPS, and waits until this node has applied it. */
-int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, uint32_t ranges,
+int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, size_t bytes,
                          uint64_t timeout_ns, char error[ADMIN_ERROR_BYTES]);
 
 /* rule/: rules, alarms and dead letters; their parts of status. */

@@ -134,7 +134,8 @@ struct pipeline {
     struct feed_producers feed_producers;
     struct job gaps; /* pipeline_gaps.c; it is started with policy_lock */
     struct reporter *reporter;
-    bool gaps_stop; /* with policy_lock */
+    _Atomic bool has_reports; /* a collector has reported to this node */
+    bool gaps_stop;           /* with policy_lock */
 
     /* operate_node.c, admin thread only */
     struct committed *committed;
@@ -213,6 +214,8 @@ int pipeline_http2_take(struct pipeline *p, int fd, struct tls *tls, const uint8
 /* pipeline_gaps.c. Starts the job that writes gaps to the log, unless it runs or no producer is
  * tracked. With policy_lock. */
 int pipeline_gaps_start(struct pipeline *p);
+/* On a worker's thread. */
+void pipeline_gaps_on_report(void *arg);
 /* While the cluster still answers. */
 void pipeline_gaps_stop(struct pipeline *p);
 

@@ -13,6 +13,7 @@
  *   ack.c                 answers to a block that came back; they may have to wait in doubt.c and
  *                         region_receipts.c; receipt.c sends them
  *   range_queue.c         numbers that brought no new event, for the log
+ *   reports.c             the reports of collectors, for the log
  *   arbiter.c             multicast feeds, whose files feeds.h lists
  *   tracer.c              when requests and events pass the stages and the log
  *   sender.c              who sends, by token, certificate or address
@@ -53,6 +54,7 @@ struct doubts;
 struct flood;
 struct hold;
 struct range_queue;
+struct reports;
 struct receive;
 struct refusals;
 struct tcp;
@@ -98,6 +100,7 @@ struct worker {
     struct doubts *doubts; /* doubt.h */
     struct hold *hold;     /* region_receipts.h */
     struct range_queue *range_queue;
+    struct reports *reports;
     struct receive *receive;
     struct tcp *tcp; /* connection.h */
     struct http *http;

@@ -36,6 +36,7 @@ struct worker_config {
     uint32_t id;                     /* 0.. */
     struct cluster_link *link;       /* ring_init()ed and wake_open()ed by the caller */
     void (*wake_cluster)(void *arg); /* after a push to link->submit */
+    void (*on_report)(void *arg);    /* worker_report() has one more; NULL: nobody takes them */
     void *wake_arg;
     uint64_t memory_bytes;        /* that the node may use; 0: not known */
     struct limits *limits;        /* shared by all workers */
@@ -122,6 +123,16 @@ struct worker_range {
 bool worker_take_range(struct worker *w, struct worker_range *ret);
 /* Batches that were taken, but whose numbers could not be noted. Any thread. */
 uint64_t worker_unreported(struct worker *w);
+
+struct worker_report {
+    sluice_v1_FeedReport report;
+    sluice_v1_FeedAnswer answer;
+    uint32_t connection, generation;
+};
+/* Lends the oldest report of a collector until its answer is filled in; NULL: there is none. Any
+ * one thread. */
+struct worker_report *worker_report(struct worker *w);
+void worker_report_done(struct worker *w);
 
 /* Selects the drops that are sampled (bits of enum datagram_drop), and returns the samples since
  * the last call, to one reader at a time. SAMPLE_INTERVAL_NS limits their number. */

@@ -2,7 +2,7 @@
  * stream.c - TCP: frames in and out of a connection.
  *
  * The first frame must be a Hello of protocol 1, by a client that may do what it wants
- * (sender.c). Then Batch and Ping frames; every Batch gets one Receipt, in order. A
+ * (sender.c). Then Batch, Ping and FeedReport frames; every Batch gets one Receipt, in order. A
  * client that reads events sends a Subscribe in their place, and its connection goes to the threads
  * of serve/subscribe/readers.c.
  * A client that breaks the protocol gets the receipts that are due, and an Error with the reason.
@@ -21,6 +21,7 @@
 #include "ingest/blocks/blocks.h"
 #include "ingest/blocks/receipt.h"
 #include "ingest/core/core.h"
+#include "ingest/protocol/reports.h"
 #include "ingest/protocol/stream.h"
 #include "ingest/protocol/tcp.h"
 #include "ingest/stages/stages.h"
@@ -65,7 +66,7 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
     m.region = w->config->node.region;
     m.frame_bytes_max = (uint32_t)w->config->ingest.tcp.frame_bytes_max;
     m.batch_events_max = w->tcp->batch_events_max;
-    m.knows_cancels = true;
+    m.knows_cancels = m.knows_feeds = true;
     m.epoch = atomic_load_explicit(&cluster_common(w->link)->region_epoch, memory_order_relaxed);
     m.cluster_id.size = 16;
     memcpy(m.cluster_id.bytes, w->cluster_id, 16);
@@ -189,6 +190,13 @@ static int take_subscribe(struct worker *w, struct connection *c, const struct f
     return 0;
 }
 
+static int take_report(struct worker *w, struct connection *c, const struct frame *f)
+{
+    const int e = reports_take(w, c, f);
+
+    return e == -EAGAIN ? TAKE_LATER : e < 0 ? sluice_v1_ErrorCode_ERROR_MALFORMED_FRAME : 0;
+}
+
 static int take_frame(struct worker *w, struct connection *c, const struct frame *f)
 {
     if (c->state == CONN_HELLO && f->kind != CLIENT_HELLO)
@@ -200,6 +208,8 @@ static int take_frame(struct worker *w, struct connection *c, const struct frame
         return take_hello(w, c, f);
     case CLIENT_BATCH:
         return take_batch(w, c, f);
+    case CLIENT_FEED_REPORT:
+        return take_report(w, c, f);
     case CLIENT_SUBSCRIBE:
         return take_subscribe(w, c, f);
     default:

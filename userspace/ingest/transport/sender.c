@@ -130,16 +130,22 @@ static void begin(struct worker *w, uint32_t entry, uint32_t n)
         entry != IDENTITY_NONE && !identities_take(auth_identities(w->auth), entry, n, w->now_ns);
 }
 
-void sender_begin(struct worker *w, struct connection *c, uint32_t n)
+uint32_t sender_entry(struct worker *w, struct connection *c)
 {
-    w->origin.connection = c;
     if (w->auth == NULL)
-        return;
+        return IDENTITY_NONE;
     if (c->entry_version != auth_version(w->auth)) {
         c->entry_version = auth_version(w->auth);
         c->entry = auth_entry(w->auth, &c->who, &c->ip);
     }
-    begin(w, c->entry, n);
+    return c->entry;
+}
+
+void sender_begin(struct worker *w, struct connection *c, uint32_t n)
+{
+    w->origin.connection = c;
+    if (w->auth != NULL)
+        begin(w, sender_entry(w, c), n);
 }
 
 void sender_begin_datagram(struct worker *w, const struct in6_addr *ip, uint32_t n)

@@ -34,6 +34,8 @@ unsigned sender_lapsed(const struct worker *w, struct connection *c);
 /* The same for its certificate alone. */
 unsigned sender_certificate_lapsed(const struct worker *w, const struct connection *c);
 
+/* The client's entry in auth.identities_file, or IDENTITY_NONE. */
+uint32_t sender_entry(struct worker *w, struct connection *c);
 /* The next n events are this client's, or come in a datagram from that address. */
 void sender_begin(struct worker *w, struct connection *c, uint32_t n);
 void sender_begin_datagram(struct worker *w, const struct in6_addr *ip, uint32_t n);

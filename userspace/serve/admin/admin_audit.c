@@ -118,7 +118,7 @@ static void describe_change(struct audit_note *n, const struct admin_request *r)
     } else if (r->which == ADMIN_PRUNE && !r->prune.dry_run) {
         describe_prune(n, &r->prune);
     } else if (r->which == ADMIN_GAPS_ACCEPT) {
-        name(n, "gaps accept", LOG_GAPS,
+        name(n, r->gaps_accept.forgets ? "gaps forget" : "gaps accept", LOG_GAPS,
              r->gaps_accept.producer[0] != '\0' ? r->gaps_accept.producer : "--all");
         if (r->gaps_accept.first == r->gaps_accept.last)
             ADD(n, " %" PRIu64, r->gaps_accept.first);

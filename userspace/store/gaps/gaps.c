@@ -9,6 +9,8 @@
 
 #include "base/clock.h"
 #include "store/gaps/missing.h"
+#include "store/gaps/runs.h"
+#include "store/gaps/streams.h"
 
 #define PRODUCER_RUNS_MAX 8u              /* without gaps */
 #define BEGINNING_NS      (10 * NS_PER_S) /* so long, a new run also takes lower numbers */
@@ -31,16 +33,9 @@ struct runs {
 
 static struct runs runs_of(const struct cluster_gaps *g, const char *producer)
 {
-    struct runs r = { 0, g->runs };
+    const uint32_t at = runs_find(g, producer);
+    struct runs r = { at + runs_is_stream(g, at, producer), at };
 
-    while (r.from < r.end) {
-        const uint32_t at = (r.from + r.end) / 2;
-
-        if (strcmp(g->run[at].producer, producer) < 0)
-            r.from = at + 1;
-        else
-            r.end = at;
-    }
     while (r.end < g->runs && strcmp(g->run[r.end].producer, producer) == 0)
         r.end++;
     return r;
@@ -143,11 +138,6 @@ static enum place find_place(const struct cluster_gaps *g, struct runs runs,
 
 /* --- new runs --------------------------------------------------------------------------------- */
 
-static void remove_run(struct cluster_gaps *g, uint32_t at)
-{
-    memmove(&g->run[at], &g->run[at + 1], (--g->runs - at) * sizeof g->run[0]);
-}
-
 /* Removes the run without gaps that is idle for the longest time. Each batch counts for a second
  * against that, so that a flood of names displaces only itself. A run stays if it counts as heard
  * at least_ns or later. */
@@ -159,13 +149,13 @@ static bool evict(struct cluster_gaps *g, struct runs among, uint64_t least_ns)
         const sluice_v1_ProducerRun *run = &g->run[at];
         const uint64_t ns = run->heard_ns + MIN(run->received, EARNED_S_MAX) * NS_PER_S;
 
-        if (ns < least_ns && !missing_has(g, run->id, 0, UINT64_MAX)) {
+        if (ns < least_ns && run->unit == GAPS_BATCHES && !missing_has(g, run->id, 0, UINT64_MAX)) {
             least_ns = ns;
             found = at;
         }
     }
     if (found < among.end)
-        remove_run(g, found);
+        runs_remove(g, found);
     return found < among.end;
 }
 
@@ -199,11 +189,10 @@ static void begin_run(struct cluster_gaps *g, struct runs runs,
         .is_feed = (r->flags & RANGE_FEED) || (newest != NULL && newest->is_feed),
         .is_jump = restarted == NULL && newest != NULL && r->first > newest->highest,
     };
-    uint32_t at;
 
     if (runs.end - runs.from >= PRODUCER_RUNS_MAX)
         (void)evict(g, runs, UINT64_MAX);
-    if (g->runs == CLUSTER_RUNS_MAX) {
+    if (g->runs - g->counts.streams == CLUSTER_RUNS_MAX) {
         if (!make_room(g, runs, a)) {
             g->counts.untracked += run.received;
             return;
@@ -215,9 +204,7 @@ static void begin_run(struct cluster_gaps *g, struct runs runs,
     g->counts.received += run.received;
     g->counts.jumps += run.is_jump;
     g->counts.restarts += run.number > 1 && !run.is_jump;
-    at = runs_of(g, r->producer).end;
-    memmove(&g->run[at + 1], &g->run[at], (g->runs++ - at) * sizeof run);
-    g->run[at] = run;
+    runs_insert(g, runs_of(g, r->producer).end, &run);
 }
 
 /* One batch with an old number has looked like a restart, but the producer goes on where it was, or
@@ -236,10 +223,11 @@ static bool ends_false_restart(const struct cluster_gaps *g, struct runs runs,
 
 /* --- numbers that come ------------------------------------------------------------------------ */
 
-static void add_gap(struct cluster_gaps *g, const sluice_v1_ProducerRun *run, uint64_t below,
-                    uint64_t above, uint64_t before_ns, uint64_t after_ns, uint64_t now_ns)
+void runs_add_gap(struct cluster_gaps *g, const sluice_v1_ProducerRun *run, uint64_t below,
+                  uint64_t above, uint64_t before_ns, uint64_t after_ns, uint64_t now_ns)
 {
     const sluice_v1_Gap gap = { .run_id = run->id,
+                                .unit = run->unit,
                                 .first = below + 1,
                                 .last = above - 1,
                                 .missing = above - below - 1,
@@ -252,17 +240,17 @@ static void add_gap(struct cluster_gaps *g, const sluice_v1_ProducerRun *run, ui
 }
 
 /* Where a side of a gap has no event, the time of arrival stands in. */
-static void extend_run(struct cluster_gaps *g, sluice_v1_ProducerRun *run,
-                       const struct block_range *r, uint64_t now_ns)
+uint64_t runs_extend(struct cluster_gaps *g, sluice_v1_ProducerRun *run,
+                     const struct block_range *r, uint64_t now_ns)
 {
     uint64_t batches = missing_fill(g, run, r, now_ns);
 
     if (r->first > run->highest)
-        add_gap(g, run, run->highest, r->first, latest_ns(run), r->earliest_ns ?: r->received_ns,
-                now_ns);
+        runs_add_gap(g, run, run->highest, r->first, latest_ns(run),
+                     r->earliest_ns ?: r->received_ns, now_ns);
     else if (r->last < run->lowest)
-        add_gap(g, run, r->last, run->lowest, r->latest_ns ?: r->received_ns,
-                run->earliest_ns ?: run->began_ns, now_ns);
+        runs_add_gap(g, run, r->last, run->lowest, r->latest_ns ?: r->received_ns,
+                     run->earliest_ns ?: run->began_ns, now_ns);
     if (r->last > run->highest)
         batches += r->last - MAX(r->first, run->highest + 1) + 1;
     if (r->first < run->lowest)
@@ -274,7 +262,7 @@ static void extend_run(struct cluster_gaps *g, sluice_v1_ProducerRun *run,
     run->latest_ns = MAX(run->latest_ns, r->latest_ns);
     run->heard_ns = now_ns;
     run->received += batches;
-    g->counts.received += batches;
+    return batches;
 }
 
 static void receive(struct cluster_gaps *g, const struct block_range *r, struct applying *a)
@@ -285,12 +273,12 @@ static void receive(struct cluster_gaps *g, const struct block_range *r, struct 
     if (r->producer[0] == '\0' || r->last - r->first >= GAPS_JUMP)
         return;
     if (ends_false_restart(g, runs, r))
-        remove_run(g, --runs.end);
+        runs_remove(g, --runs.end);
     if ((r->flags & RANGE_FEED) && runs.from < runs.end)
         g->run[runs.end - 1].is_feed = true;
     switch (find_place(g, runs, r, &at)) {
     case IN_RUN:
-        extend_run(g, &g->run[at], r, a->time_ns);
+        g->counts.received += runs_extend(g, &g->run[at], r, a->time_ns);
         break;
     case AFTER_RUN:
         begin_run(g, runs, &g->run[at], r, a);
@@ -316,6 +304,13 @@ bool gaps_has(const struct cluster_gaps *g, const struct block_range *r)
 
 /* --- records ---------------------------------------------------------------------------------- */
 
+static bool has_head(const struct log_record *r, const struct gaps_head *head)
+{
+    return r->type == LOG_GAPS && r->payload_bytes >= sizeof *head &&
+           head->version == GAPS_VERSION && head->epoch == r->term >> CLUSTER_EPOCH_SHIFT &&
+           head->actor[sizeof head->actor - 1] == '\0';
+}
+
 uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum gaps_kind *ret_kind,
                         const struct block_range **ret)
 {
@@ -326,10 +321,7 @@ uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum ga
         *ret = block_ranges(payload);
         return ((const struct block_header *)payload)->ranges;
     }
-    if (r->type != LOG_GAPS || r->payload_bytes < sizeof *head || head->version != GAPS_VERSION ||
-        head->kind < GAPS_RECEIVED || head->kind > GAPS_ACCEPT ||
-        head->epoch != r->term >> CLUSTER_EPOCH_SHIFT ||
-        head->actor[sizeof head->actor - 1] != '\0')
+    if (!has_head(r, head) || head->kind < GAPS_RECEIVED || head->kind > GAPS_FORGET)
         return 0;
     *ret_kind = head->kind;
     *ret = (const struct block_range *)(head + 1);
@@ -339,11 +331,10 @@ uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum ga
 static void decide(struct cluster_gaps *g, const struct gaps_head *head,
                    const struct block_range *r, uint64_t now_ns)
 {
-    const struct runs runs =
-        r->producer[0] != '\0' ? runs_of(g, r->producer) : (struct runs){ 0, g->runs };
+    const uint32_t end = r->producer[0] != '\0' ? runs_of(g, r->producer).end : g->runs;
 
-    for (uint32_t at = runs.from; at < runs.end; at++) {
-        if (r->run != 0 && r->run != g->run[at].number)
+    for (uint32_t at = runs_find(g, r->producer); at < end; at++) {
+        if ((r->run != 0 || (r->flags & RANGE_STREAM) != 0) && r->run != g->run[at].number)
             continue;
         if (head->kind == GAPS_OPEN)
             missing_open(g, g->run[at].id, r);
@@ -372,6 +363,8 @@ static void tell_feeds(struct feed_producers *feeds, const char *producer, bool 
 
 void gaps_tell_feeds(const struct cluster_gaps *g, struct feed_producers *feeds)
 {
+    if (g->feeds > 0 || g->counts.streams_untracked > 0)
+        tell_feeds(feeds, "", false);
     for (uint32_t i = 0; i < g->runs; i++)
         tell_feeds(feeds, g->run[i].producer, g->run[i].is_feed);
 }
@@ -383,13 +376,20 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
     enum gaps_kind kind = GAPS_RECEIVED;
     const uint32_t n = gaps_ranges_of(r, payload, &kind, &range);
     struct applying applying = { .time_ns = r->time_ns };
+    const struct gaps_head *head = payload;
 
+    if (has_head(r, head) && head->kind == GAPS_REPORT) {
+        tell_feeds(feeds, "", false);
+        streams_apply(g, head + 1, r->payload_bytes - sizeof *head, r->time_ns);
+    }
     for (uint32_t i = 0; i < n; i++) {
         if (!gaps_range_is_good(&range[i]))
             continue;
         tell_feeds(feeds, range[i].producer, range[i].flags & RANGE_FEED);
         if (kind == GAPS_RECEIVED)
             receive(g, &range[i], &applying);
+        else if (kind == GAPS_FORGET)
+            streams_forget(g, range[i].producer);
         else
             decide(g, payload, &range[i], r->time_ns);
     }
@@ -398,20 +398,26 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
 uint32_t gaps_due(const struct cluster_gaps *g, uint64_t found_ns,
                   struct block_range ret[GAPS_ENTRY_RANGES])
 {
-    uint32_t n = 0;
+    uint32_t n = 0, open = 0;
 
-    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+    while (open < g->n && g->gap[open].is_open)
+        open++;
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs && open < g->n; run++) {
+        const uint8_t flags = (run->unit != GAPS_BATCHES ? RANGE_STREAM : 0) |
+                              (run->unit == sluice_v1_GapUnit_MILLISECONDS ? RANGE_TIME : 0);
+
         for (uint32_t at = missing_find(g, run->id, 0);
              missing_is_at(g, at, run->id, UINT64_MAX) && n < GAPS_ENTRY_RANGES; at++) {
             const sluice_v1_Gap *gap = &g->gap[at];
 
-            if (gap->is_open || gap->found_ns > found_ns)
+            if (gap->is_open || gap->found_ns + (flags != 0 ? STREAMS_WAIT_NS : 0) > found_ns)
                 continue;
             ret[n] = (struct block_range){ .first = gap->first,
                                            .last = gap->last,
                                            .earliest_ns = gap->from_ns,
                                            .latest_ns = gap->to_ns,
-                                           .run = run->number };
+                                           .run = run->number,
+                                           .flags = flags };
             strcpy(ret[n++].producer, run->producer);
         }
     }
@@ -424,6 +430,8 @@ void gaps_copy(struct cluster_gaps *to, const struct cluster_gaps *from)
     to->runs = from->runs;
     to->n = from->n;
     to->closed_n = from->closed_n;
+    to->feeds = from->feeds;
+    memcpy(to->feed, from->feed, from->feeds * sizeof from->feed[0]);
     memcpy(to->run, from->run, from->runs * sizeof from->run[0]);
     memcpy(to->gap, from->gap, from->n * sizeof from->gap[0]);
     memcpy(to->closed, from->closed, from->closed_n * sizeof from->closed[0]);

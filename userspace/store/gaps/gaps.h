@@ -6,7 +6,7 @@
  * LOG_GAPS if they brought no new event. docs/gaps.md#design gives the reasons for the rules.
  *
  *   LOG_GAPS:   0           80
- *               | gaps_head | block_range[] |
+ *               | gaps_head | block_range[], or a FeedReport with its length |
  *
  * Thread:  one at a time.
  * Memory:  struct cluster_gaps.
@@ -21,6 +21,7 @@
 #include "store/gaps/feed_producers.h"
 
 #define GAPS_VERSION      1u
+#define GAPS_BATCHES      sluice_v1_GapUnit_BATCHES
 #define GAPS_PRODUCER_MAX 64u
 #define GAPS_JUMP         (1ull << 31) /* numbers further apart belong to different runs */
 #define GAPS_ENTRY_RANGES 145u         /* fit into a NodeRequest */
@@ -29,7 +30,12 @@ enum gaps_kind {
     GAPS_RECEIVED = 1, /* the ranges count like those of a block */
     GAPS_OPEN,         /* the gaps that touch a range are open from now on */
     GAPS_ACCEPT,       /* the open ones among them are closed; producer "" and run 0 mean all */
+    GAPS_FORGET, /* these two are in streams.h, and are written from PEER_VERSION_STREAMS on */
+    GAPS_REPORT,
 };
+
+/* Further flags of a range, in a GAPS_OPEN. */
+enum { RANGE_STREAM = 4, RANGE_TIME = 8 };
 
 struct gaps_head {
     uint32_t version;
@@ -70,7 +76,7 @@ void gaps_tell_feeds(const struct cluster_gaps *g, struct feed_producers *feeds)
 bool gaps_has(const struct cluster_gaps *g, const struct block_range *range);
 
 /* Lists the gaps that were found at that time or earlier and are not open yet, for a GAPS_OPEN.
- * Returns how many there are. */
+ * Those of streams wait longer. Returns how many there are. */
 uint32_t gaps_due(const struct cluster_gaps *g, uint64_t found_ns,
                   struct block_range ret[GAPS_ENTRY_RANGES]);
 

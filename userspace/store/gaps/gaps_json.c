@@ -10,6 +10,7 @@
 
 #include "base/json/json_make.h"
 #include "base/text.h"
+#include "store/gaps/streams.h"
 
 /* A sequence number is a text, because it may need all 64 bits. */
 static json_t *sequence_json(uint64_t n) { return json_sprintf("%" PRIu64, n); }
@@ -28,7 +29,29 @@ json_t *gaps_status_json(const sluice_v1_GapsStatus *s)
     return JSON_MAKE(FIELDS(s, producers), MEMBER("open", s->gaps),
                      FIELDS(&s->counts, opened, received, recovered), FIELDS(s, awaited, missing),
                      FIELDS(&s->counts, accepted, restarts, jumps, joined, evicted, untracked),
-                     FIELDS(s, unreported));
+                     FIELDS(s, unreported, stream_gaps),
+                     FIELDS(&s->counts, streams, streams_untracked));
+}
+
+static json_t *feed_json(const sluice_v1_CollectedFeed *f, uint64_t now_ns)
+{
+    return JSON_ADD(
+        JSON_MAKE(FIELDS(&f->state, name, collector), FIELDS(f, source)),
+        MEMBER("state", streams_condition_name(streams_condition(f, now_ns))),
+        FIELDS(&f->state, events, lost, lag_ms, silent_ms, reconnects, spool_bytes, error),
+        MEMBER("errorTime", time_json(f->state.error_ns)), MEMBER("heard", time_json(f->heard_ns)));
+}
+
+json_t *gaps_feeds_json(const sluice_v1_StatusResponse *s, uint64_t now_ns)
+{
+    return JSON_LIST(f, s->feeds, feed_json(f, now_ns));
+}
+
+/* NULL for batches. */
+static json_t *unit_json(sluice_v1_GapUnit unit)
+{
+    return unit == GAPS_BATCHES ? NULL
+                                : json_string(unit == sluice_v1_GapUnit_NUMBERS ? "numbers" : "ms");
 }
 
 static json_t *gap_json(const sluice_v1_GapEntry *e)
@@ -40,9 +63,9 @@ static json_t *gap_json(const sluice_v1_GapEntry *e)
     return JSON_ADD(
         JSON_MAKE(FIELDS(e, producer, run), MEMBER("state", state)),
         MEMBER("first", sequence_json(e->gap.first)), MEMBER("last", sequence_json(e->gap.last)),
-        MEMBER("batches", e->gap.missing), MEMBER("from", time_json(e->gap.from_ns)),
-        MEMBER("to", time_json(e->gap.to_ns)), MEMBER("found", time_json(e->gap.found_ns)),
-        MEMBER("closed", time_json(e->closed_ns)),
+        MEMBER("batches", e->gap.missing), MEMBER("unit", unit_json(e->gap.unit)),
+        MEMBER("from", time_json(e->gap.from_ns)), MEMBER("to", time_json(e->gap.to_ns)),
+        MEMBER("found", time_json(e->gap.found_ns)), MEMBER("closed", time_json(e->closed_ns)),
         MEMBER_IF(e->accepted_by[0] != '\0', "acceptedBy", e->accepted_by));
 }
 
@@ -52,10 +75,11 @@ static json_t *run_json(const sluice_v1_RunEntry *e)
     const char *cause = r->is_jump ? "jump" : r->number > 1 ? "restart" : "start";
     json_t *o = JSON_MAKE(FIELDS(r, producer), MEMBER("run", r->number), MEMBER("cause", cause));
 
-    return JSON_ADD(
-        o, MEMBER("first", sequence_json(r->lowest)), MEMBER("last", sequence_json(r->highest)),
-        FIELDS(r, received), FIELDS(e, missing), MEMBER("open", e->gaps),
-        MEMBER("began", time_json(r->began_ns)), MEMBER("heard", time_json(r->heard_ns)));
+    return JSON_ADD(o, MEMBER("first", sequence_json(r->lowest)),
+                    MEMBER("last", sequence_json(r->highest)), FIELDS(r, received),
+                    FIELDS(e, missing), MEMBER("open", e->gaps), MEMBER("unit", unit_json(r->unit)),
+                    MEMBER("began", time_json(r->began_ns)),
+                    MEMBER("heard", time_json(r->heard_ns)));
 }
 
 int gaps_json(gaps_ask_fn ask, const void *arg, const sluice_v1_GapsRequest *request, uint64_t skip,

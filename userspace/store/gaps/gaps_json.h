@@ -14,6 +14,8 @@
 #include "proto/admin.pb.h"
 
 json_t *gaps_status_json(const sluice_v1_GapsStatus *s);
+/* The feeds of collectors. */
+json_t *gaps_feeds_json(const sluice_v1_StatusResponse *s, uint64_t now_ns);
 
 /* Answers one request; ret is zeroed. Returns 0, or anything else to end. */
 typedef int (*gaps_ask_fn)(const void *arg, const sluice_v1_GapsRequest *request,

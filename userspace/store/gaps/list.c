@@ -14,12 +14,17 @@ _Static_assert(PAGE == sizeof((sluice_v1_GapsResponse *)0)->runs / sizeof(sluice
 
 void gaps_status(const struct cluster_gaps *g, sluice_v1_GapsStatus *ret)
 {
-    *ret = (sluice_v1_GapsStatus){ .has_counts = true, .counts = g->counts };
+    *ret = (sluice_v1_GapsStatus){ .has_counts = true, .counts = g->counts, .feeds = g->feeds };
     for (uint32_t i = 0; i < g->runs; i++)
-        ret->producers += i == 0 || strcmp(g->run[i - 1].producer, g->run[i].producer) != 0;
+        ret->producers += g->run[i].unit == GAPS_BATCHES &&
+                          (i == 0 || g->run[i - 1].unit != GAPS_BATCHES ||
+                           strcmp(g->run[i - 1].producer, g->run[i].producer) != 0);
     for (uint32_t i = 0; i < g->n; i++) {
         ret->gaps += g->gap[i].is_open;
-        *(g->gap[i].is_open ? &ret->missing : &ret->awaited) += g->gap[i].missing;
+        if (g->gap[i].unit != GAPS_BATCHES)
+            ret->stream_gaps += g->gap[i].is_open;
+        else
+            *(g->gap[i].is_open ? &ret->missing : &ret->awaited) += g->gap[i].missing;
     }
 }
 
@@ -96,7 +101,8 @@ static void list_run(const struct cluster_gaps *g, const sluice_v1_ProducerRun *
         }
     }
     if ((q->kind == sluice_v1_GapsRequest_Kind_RUNS ||
-         (q->kind == sluice_v1_GapsRequest_Kind_RUNS_WITH_GAPS && sum.gaps > 0)) &&
+         (q->kind == sluice_v1_GapsRequest_Kind_RUNS_WITH_GAPS && sum.gaps > 0 &&
+          run->unit == GAPS_BATCHES)) &&
         page_takes(q, run->producer, run->number, 0, ret))
         ret->runs[ret->runs_count++] = sum;
 }

@@ -7,7 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-_Static_assert(CLUSTER_GAPS_MAX >= 4 * CLUSTER_RUNS_MAX, "a full table has gaps to join");
+_Static_assert(CLUSTER_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX,
+               "a full table has gaps to join");
 
 uint32_t missing_find(const struct cluster_gaps *g, uint64_t run_id, uint64_t number)
 {
@@ -33,6 +34,17 @@ static void remove_gaps(struct cluster_gaps *g, uint32_t from, uint32_t end)
     g->n -= end - from;
 }
 
+static sluice_v1_Gap join(sluice_v1_Gap a, const sluice_v1_Gap *b)
+{
+    a.last = b->last;
+    a.missing += b->missing;
+    a.from_ns = MIN(a.from_ns, b->from_ns);
+    a.to_ns = MAX(a.to_ns, b->to_ns);
+    a.found_ns = MIN(a.found_ns, b->found_ns);
+    a.is_open |= b->is_open;
+    return a;
+}
+
 /* Makes room in a full table: the run with the most gaps joins those of its lower half in pairs. So
  * no missing number is forgotten, and the producer that fills the table pays for it. */
 static void make_room(struct cluster_gaps *g)
@@ -50,18 +62,8 @@ static void make_room(struct cluster_gaps *g)
         }
     }
     pairs = MAX(most / 4, 1);
-    for (uint32_t i = 0; i < pairs; i++) {
-        sluice_v1_Gap a = g->gap[first + 2 * i];
-        const sluice_v1_Gap *b = &g->gap[first + 2 * i + 1];
-
-        a.last = b->last;
-        a.missing += b->missing;
-        a.from_ns = MIN(a.from_ns, b->from_ns);
-        a.to_ns = MAX(a.to_ns, b->to_ns);
-        a.found_ns = MIN(a.found_ns, b->found_ns);
-        a.is_open |= b->is_open;
-        g->gap[first + i] = a;
-    }
+    for (uint32_t i = 0; i < pairs; i++)
+        g->gap[first + i] = join(g->gap[first + 2 * i], &g->gap[first + 2 * i + 1]);
     remove_gaps(g, first + pairs, first + 2 * pairs);
     g->counts.joined += pairs;
 }
@@ -112,7 +114,8 @@ static void note_closed(struct cluster_gaps *g, const sluice_v1_ProducerRun *run
  * only if they lie between them. */
 static sluice_v1_Gap part_of(sluice_v1_Gap gap, const struct block_range *range, bool above)
 {
-    const bool narrows = range->earliest_ns >= gap.from_ns && range->latest_ns <= gap.to_ns;
+    const bool narrows = gap.unit == sluice_v1_GapUnit_MILLISECONDS ||
+                         (range->earliest_ns >= gap.from_ns && range->latest_ns <= gap.to_ns);
 
     if (above) {
         gap.first = range->last + 1;
@@ -159,7 +162,7 @@ uint64_t missing_fill(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
         }
         filled += come.missing;
         if (come.is_open && come.missing > 0) {
-            g->counts.recovered += come.missing;
+            g->counts.recovered += come.unit == GAPS_BATCHES ? come.missing : 0;
             note_closed(g, run, &come, "", now_ns);
         }
     }
@@ -176,6 +179,13 @@ void missing_open(struct cluster_gaps *g, uint64_t run_id, const struct block_ra
 {
     for (uint32_t at = missing_find(g, run_id, range->first);
          missing_is_at(g, at, run_id, range->last); at++) {
+        /* A loss that a collector reports bit by bit is one gap. Gaps of batches never adjoin. */
+        if (at > 0 && g->gap[at - 1].run_id == run_id && g->gap[at - 1].is_open &&
+            g->gap[at - 1].last + 1 == g->gap[at].first) {
+            at--;
+            g->gap[at] = join(g->gap[at], &g->gap[at + 1]);
+            remove_gaps(g, at + 1, at + 2);
+        }
         g->counts.opened += !g->gap[at].is_open;
         g->gap[at].is_open = true;
     }
@@ -188,7 +198,8 @@ void missing_accept(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
 
     for (at = kept; missing_is_at(g, at, run->id, range->last); at++) {
         if (g->gap[at].is_open) {
-            g->counts.accepted += g->gap[at].missing;
+            g->counts.accepted += run->unit == GAPS_BATCHES ? g->gap[at].missing : 0;
+            g->counts.stream_gaps_accepted += run->unit != GAPS_BATCHES;
             note_closed(g, run, &g->gap[at], actor, now_ns);
         } else {
             g->gap[kept++] = g->gap[at];

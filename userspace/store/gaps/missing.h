@@ -25,7 +25,7 @@ static inline bool missing_has(const struct cluster_gaps *g, uint64_t run_id, ui
     return missing_is_at(g, missing_find(g, run_id, first), run_id, last);
 }
 
-/* Adds a gap that touches no other one. */
+/* Adds a gap that overlaps no other one. */
 void missing_add(struct cluster_gaps *g, const sluice_v1_Gap *gap);
 
 /* Takes the range out of the run's gaps. Returns how many batches were missing in it. */

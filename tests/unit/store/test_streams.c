@@ -1,0 +1,238 @@
+/*
+ * test_streams.c - the reports of collectors: against a plain model, and at the limits.
+ */
+#include <stdarg.h>
+#include <stddef.h>
+#include <setjmp.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cluster/snapshot/checkpoint.h"
+#include "store/gaps/list.h"
+#include "store/gaps/streams.h"
+#include "tests/lib/gaps_check.h"
+
+#define NUMBERS 200u
+
+static struct cluster_gaps g;
+static struct gaps_entry entry;
+static sluice_v1_FeedReport report;
+static uint64_t now_ns;
+
+static int set_up(void **state)
+{
+    cluster_gaps_clear(&g);
+    report = (sluice_v1_FeedReport){ .source = "x", .has_state = true };
+    now_ns = 1000 * NS_PER_S;
+    return 0;
+}
+
+static void apply(size_t bytes)
+{
+    const struct log_record r = { .type = LOG_GAPS,
+                                  .time_ns = now_ns,
+                                  .payload_bytes = (uint32_t)bytes };
+
+    gaps_apply(&g, NULL, &r, &entry);
+}
+
+/* As a node does it. Returns whether that took an entry. */
+static bool commit(void)
+{
+    const bool has_news = streams_keep_news(&g, &report, now_ns);
+
+    if (has_news)
+        apply(streams_entry(&report, 0, &entry));
+    report.ranges_count = 0;
+    return has_news;
+}
+
+static bool cover(const char *stream, sluice_v1_FeedRange range)
+{
+    strcpy(range.stream, stream);
+    report.ranges[report.ranges_count++] = range;
+    return commit();
+}
+
+#define COVER(stream, a, ...)                                                                      \
+    cover(stream, (sluice_v1_FeedRange){ .first = a, .last = __VA_ARGS__ })
+
+static void batch(const char *producer, uint64_t number)
+{
+    entry.head = (struct gaps_head){ GAPS_VERSION, GAPS_RECEIVED, 0, "" };
+    entry.range[0] = (struct block_range){ number, number, .received_ns = now_ns };
+    strcpy(entry.range[0].producer, producer);
+    apply(gaps_entry_bytes(1));
+}
+
+/* Lets the time pass, and opens what is due. Returns how many gaps are open. */
+static uint32_t pass(uint64_t ns)
+{
+    now_ns += ns;
+    entry.head = (struct gaps_head){ GAPS_VERSION, GAPS_OPEN, 0, "" };
+    for (uint32_t n; (n = gaps_due(&g, now_ns, entry.range)) > 0;)
+        apply(gaps_entry_bytes(n));
+    gaps_check(&g);
+    return gaps_during(&g, 0, 0);
+}
+
+static void random_history(unsigned seed)
+{
+    const bool is_time = seed % 2 == 0;
+    const uint64_t scale = is_time ? 1 : 1ull << 33, base = is_time ? 5000 : 0;
+    unsigned low = NUMBERS, high = 0;
+    bool has[NUMBERS] = { false };
+
+    for (unsigned step = 0; step < 60; step++) {
+        const unsigned first = (unsigned)rand_r(&seed) % (NUMBERS - 8),
+                       last = first + (unsigned)rand_r(&seed) % 8;
+        const int kind = rand_r(&seed) % 5;
+        uint64_t received = 0;
+
+        COVER("x/a", base + first * scale, base + (last + 1) * scale - 1, .is_time = is_time,
+              .only_closes = kind == 0, .is_missing = kind == 1,
+              .from_ns = (uint64_t)rand_r(&seed) << 20);
+        pass(NS_PER_S);
+        low = kind != 0 ? MIN(low, first) : low;
+        high = kind != 0 ? MAX(high, last) : high;
+        assert_int_equal(g.runs, low <= high);
+        for (unsigned n = 0; n < NUMBERS; n++) {
+            const bool is_inside = low <= n && n <= high;
+
+            has[n] |= is_inside && kind != 1 && first <= n && n <= last;
+            received += has[n] * scale;
+            assert_int_equal(missing_has(&g, 1, base + n * scale, base + n * scale),
+                             is_inside && !has[n]);
+        }
+        assert_true(g.runs == 0 || g.run[0].received == received);
+        for (const sluice_v1_Gap *gap = g.gap; is_time && gap < g.gap + g.n; gap++)
+            assert_true(gap->from_ns == gap->first * NS_PER_MS &&
+                        gap->to_ns == (gap->last + 1) * NS_PER_MS);
+    }
+    assert_true(g.counts.received == 0 && g.counts.recovered == 0 &&
+                g.counts.streams_untracked == 0);
+}
+
+static void the_gaps_are_what_nobody_has_covered(void **state)
+{
+    for (unsigned seed = 0; seed < 200; seed++) {
+        set_up(state);
+        random_history(seed);
+    }
+}
+
+static void a_loss_is_one_gap_unless_another_collector_follows(void **state)
+{
+    for (uint64_t n = 2; n < 20; n++) {
+        COVER("x/a", n, n, .is_missing = true);
+        COVER("x/a", n - 2, n - 2);
+        assert_int_equal(pass(NS_PER_S), 0);
+    }
+    assert_false(COVER("x/a", 0, 17));
+    assert_int_equal(pass(STREAMS_WAIT_NS), 1);
+    assert_true(g.gap[0].first == 18 && g.gap[0].last == 19 && g.counts.opened == 1);
+}
+
+static void a_producer_of_the_same_name_stays_apart(void **state)
+{
+    sluice_v1_GapsStatus s;
+
+    batch("x/a", 1);
+    COVER("x/a", 2, 2);
+    COVER("x/a", 5, 5);
+    batch("x/a", 4);
+    assert_int_equal(pass(1), 1);
+    assert_int_equal(pass(STREAMS_WAIT_NS), 2);
+    gaps_status(&g, &s);
+    assert_true(s.producers == 1 && s.missing == 2 && s.stream_gaps == 1);
+    assert_true(g.gap[1].first == 3 && g.gap[1].last == 4);
+}
+
+static void answers_take_turns(void **state)
+{
+    static sluice_v1_FeedAnswer answer;
+    uint64_t sum = 0;
+
+    for (uint64_t n = 0; n <= 200; n += 2) {
+        COVER("x/a", n, n);
+        COVER("xy/a", n, n);
+        COVER("x/t", n, n, .is_time = true);
+    }
+    pass(STREAMS_WAIT_NS);
+    for (uint64_t turn = 7; turn < 9; turn++) {
+        streams_gaps(&g, "x", turn, &answer);
+        for (pb_size_t i = 0; i < answer.gaps_count; i++)
+            sum += answer.gaps[i].first;
+    }
+    assert_int_equal(sum, 100 * 100);
+}
+
+static void what_is_not_tracked_is_named(void **state)
+{
+    char name[16];
+
+    for (unsigned i = 0; i <= CLUSTER_STREAMS_MAX; i++) {
+        snprintf(name, sizeof name, "x/%04u", i);
+        COVER(name, 1, 1);
+    }
+    assert_string_equal(g.counts.untracked_name, name);
+    for (unsigned i = 0; i <= CLUSTER_RUNS_MAX; i++) {
+        snprintf(name, sizeof name, "y%04u", i);
+        batch(name, 1);
+    }
+    assert_true(g.counts.streams == CLUSTER_STREAMS_MAX && g.counts.evicted == 1);
+    COVER("x/0000", 3, 3);
+    pass(STREAMS_IDLE_NS + 1);
+    COVER("x/new", 1, 1);
+    assert_string_equal(g.counts.untracked_name, "x/0001");
+    COVER("x/new", 1, 1, .is_time = true);
+    COVER("x/new", 2, 1);
+    assert_int_equal(g.counts.streams_untracked, 4);
+    streams_forget(&g, "x/0000");
+    streams_forget(&g, "x/new");
+    assert_true(pass(1) == 1 && g.counts.streams == CLUSTER_STREAMS_MAX - 1);
+}
+
+static void feeds_are_limited_and_survive_a_checkpoint(void **state)
+{
+    static struct cluster_checkpoint k, again;
+    static uint8_t bytes[CHECKPOINT_BYTES_MAX];
+    size_t n;
+
+    for (unsigned i = 0; i < CLUSTER_FEEDS_MAX + 2; i++) {
+        snprintf(report.state.name, sizeof report.state.name, "%u", i);
+        report.state.has_ended = i == 5;
+        assert_true(commit());
+    }
+    strcpy(report.state.name, "0");
+    assert_false(commit());
+    COVER("x/t", 1, 2, .is_time = true, .is_missing = true);
+    k.message = (sluice_v1_Checkpoint){ .has_genesis = true,
+                                        .events_by_type_count = BLOCK_TYPES,
+                                        .configuration.size = 1 };
+    gaps_copy(&k.gaps, &g);
+    assert_int_equal(checkpoint_encode(&k, bytes, &n), 0);
+    assert_int_equal(checkpoint_decode(bytes, n, &again), 0);
+    gaps_check(&again.gaps);
+    assert_string_equal(again.gaps.feed[5].state.name, "64");
+    assert_string_equal(again.gaps.counts.untracked_name, "65");
+    assert_int_equal(again.gaps.gap[0].unit, sluice_v1_GapUnit_MILLISECONDS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(the_gaps_are_what_nobody_has_covered, set_up),
+        cmocka_unit_test_setup(a_loss_is_one_gap_unless_another_collector_follows, set_up),
+        cmocka_unit_test_setup(a_producer_of_the_same_name_stays_apart, set_up),
+        cmocka_unit_test_setup(answers_take_turns, set_up),
+        cmocka_unit_test_setup(what_is_not_tracked_is_named, set_up),
+        cmocka_unit_test_setup(feeds_are_limited_and_survive_a_checkpoint, set_up),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,286 @@
+/*
+ * streams.c - keeps the coverage of streams, and the last state of each collector's feeds.
+ */
+#include "store/gaps/streams.h"
+
+#include <pb_decode.h>
+#include <pb_encode.h>
+#include <sys/param.h>
+
+#include "store/gaps/missing.h"
+#include "store/gaps/runs.h"
+
+#define REFRESH_NS    (10 * NS_PER_S) /* of a state in which only figures change */
+#define CONNECTING_NS (10 * NS_PER_S)
+#define UNHEARD_NS    (60 * NS_PER_S)
+
+static void note_untracked(struct cluster_gaps *g, const char *name, uint64_t now_ns)
+{
+    g->counts.streams_untracked++;
+    g->counts.untracked_ns = now_ns;
+    strcpy(g->counts.untracked_name, name);
+}
+
+/* --- streams ---------------------------------------------------------------------------------- */
+
+static sluice_v1_GapUnit unit_of(const sluice_v1_FeedRange *r)
+{
+    return r->is_time ? sluice_v1_GapUnit_MILLISECONDS : sluice_v1_GapUnit_NUMBERS;
+}
+
+static struct block_range range_of(const sluice_v1_FeedRange *r, uint64_t now_ns)
+{
+    const uint64_t from_ns = r->is_time ? r->first * NS_PER_MS : r->from_ns;
+    const uint64_t to_ns = r->is_time ? (r->last + 1) * NS_PER_MS : r->to_ns;
+
+    return (struct block_range){ r->first, r->last, MIN(from_ns ?: to_ns, to_ns ?: from_ns),
+                                 MAX(from_ns, to_ns), .received_ns = now_ns };
+}
+
+static bool make_room(struct cluster_gaps *g, uint64_t now_ns)
+{
+    if (g->counts.streams < CLUSTER_STREAMS_MAX)
+        return true;
+    for (uint32_t at = 0; at < g->runs; at++) {
+        const sluice_v1_ProducerRun *run = &g->run[at];
+
+        if (run->unit != GAPS_BATCHES && run->heard_ns + STREAMS_IDLE_NS < now_ns &&
+            !missing_has(g, run->id, 0, UINT64_MAX)) {
+            note_untracked(g, run->producer, now_ns);
+            runs_remove(g, at);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Makes the stream reach over a range that was lost. */
+static void stretch(struct cluster_gaps *g, sluice_v1_ProducerRun *run, const struct block_range *r,
+                    uint64_t now_ns)
+{
+    if (r->last > run->highest) {
+        runs_add_gap(g, run, run->highest, r->last + 1, run->latest_ns ?: run->began_ns,
+                     r->latest_ns ?: now_ns, now_ns);
+        run->highest = r->last;
+        run->latest_ns = MAX(run->latest_ns, r->latest_ns);
+    }
+    if (r->first < run->lowest) {
+        runs_add_gap(g, run, r->first - 1, run->lowest, r->earliest_ns ?: now_ns,
+                     run->earliest_ns ?: run->began_ns, now_ns);
+        run->lowest = r->first;
+        run->earliest_ns = r->earliest_ns ?: run->earliest_ns;
+    }
+    run->heard_ns = now_ns;
+}
+
+/* Returns false if the range cannot be tracked. *is_full saves a second search for room. */
+static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t now_ns,
+                  bool *is_full)
+{
+    const struct block_range range = range_of(r, now_ns);
+    const uint32_t at = runs_find(g, r->stream);
+    sluice_v1_ProducerRun run = { .unit = unit_of(r),
+                                  .lowest = r->first,
+                                  .highest = r->last,
+                                  .received = r->is_missing ? 0 : r->last - r->first + 1,
+                                  .earliest_ns = range.earliest_ns,
+                                  .latest_ns = range.latest_ns,
+                                  .began_ns = now_ns,
+                                  .heard_ns = now_ns };
+
+    if (r->stream[0] == '\0' || r->first > r->last || r->last == UINT64_MAX ||
+        (r->is_time && r->last >= INT64_MAX / NS_PER_MS))
+        return false;
+    if (runs_is_stream(g, at, r->stream)) {
+        if (g->run[at].unit != run.unit)
+            return false;
+        if (r->is_missing)
+            stretch(g, &g->run[at], &range, now_ns);
+        else if (r->only_closes)
+            g->run[at].received += missing_fill(g, &g->run[at], &range, now_ns);
+        else
+            (void)runs_extend(g, &g->run[at], &range, now_ns);
+    } else if (r->is_missing || !r->only_closes) {
+        *is_full = *is_full || !make_room(g, now_ns);
+        if (*is_full)
+            return false;
+        strcpy(run.producer, r->stream);
+        run.id = ++g->counts.runs;
+        runs_insert(g, runs_find(g, r->stream), &run);
+        if (r->is_missing)
+            runs_add_gap(g, &run, r->first - 1, r->last + 1, range.earliest_ns ?: now_ns,
+                         range.latest_ns ?: now_ns, now_ns);
+    }
+    return true;
+}
+
+static bool is_covered(const struct cluster_gaps *g, const sluice_v1_FeedRange *r)
+{
+    const uint32_t at = runs_find(g, r->stream);
+    const sluice_v1_ProducerRun *run = &g->run[at];
+
+    return runs_is_stream(g, at, r->stream) && run->unit == unit_of(r) && run->lowest <= r->first &&
+           r->first <= r->last && r->last <= run->highest &&
+           !missing_has(g, run->id, r->first, r->last);
+}
+
+/* Returns the number of pages. */
+static uint32_t list_page(const struct cluster_gaps *g, const char *source, uint64_t page,
+                          sluice_v1_FeedAnswer *ret)
+{
+    const uint32_t room = sizeof ret->gaps / sizeof ret->gaps[0];
+    const size_t bytes = strlen(source);
+    uint32_t n = 0;
+
+    ret->gaps_count = 0;
+    for (const sluice_v1_ProducerRun *run = g->run + runs_find(g, source);
+         run < g->run + g->runs && strncmp(run->producer, source, bytes) == 0; run++) {
+        if (run->unit != sluice_v1_GapUnit_NUMBERS || run->producer[bytes] != '/')
+            continue;
+        for (uint32_t at = missing_find(g, run->id, 0); missing_is_at(g, at, run->id, UINT64_MAX);
+             at++) {
+            const sluice_v1_Gap *gap = &g->gap[at];
+
+            if (!gap->is_open || n++ / room != page)
+                continue;
+            ret->gaps[ret->gaps_count] = (sluice_v1_FeedRange){
+                .first = gap->first, .last = gap->last, .from_ns = gap->from_ns, .to_ns = gap->to_ns
+            };
+            strcpy(ret->gaps[ret->gaps_count++].stream, run->producer);
+        }
+    }
+    return howmany(n, room);
+}
+
+void streams_gaps(const struct cluster_gaps *g, const char *source, uint64_t turn,
+                  sluice_v1_FeedAnswer *ret)
+{
+    const uint32_t pages = list_page(g, source, 0, ret);
+
+    if (pages > 1)
+        (void)list_page(g, source, turn % pages, ret);
+}
+
+/* --- feeds ------------------------------------------------------------------------------------ */
+
+static uint32_t find_feed(const struct cluster_gaps *g, const sluice_v1_FeedReport *r)
+{
+    const sluice_v1_CollectedFeed *f = g->feed;
+
+    while (f < g->feed + g->feeds &&
+           (strcmp(f->source, r->source) != 0 || strcmp(f->state.name, r->state.name) != 0 ||
+            strcmp(f->state.collector, r->state.collector) != 0))
+        f++;
+    return (uint32_t)(f - g->feed);
+}
+
+static void note_feed(struct cluster_gaps *g, const sluice_v1_FeedReport *r, uint64_t now_ns)
+{
+    sluice_v1_CollectedFeed *f = g->feed + find_feed(g, r), *end = g->feed + CLUSTER_FEEDS_MAX;
+    uint64_t changed_ns = now_ns;
+
+    if (f == end) {
+        for (f = g->feed;
+             f < end && !f->state.has_ended && f->heard_ns + STREAMS_IDLE_NS >= now_ns;)
+            f++;
+        if (f == end || !f->state.has_ended)
+            note_untracked(g, f == end ? r->state.name : f->state.name, now_ns);
+        if (f == end)
+            return;
+    } else if (f == g->feed + g->feeds) {
+        g->feeds++;
+    } else if (f->state.is_connected == r->state.is_connected && !f->state.has_ended) {
+        changed_ns = f->changed_ns;
+    }
+    *f = (sluice_v1_CollectedFeed){
+        .has_state = true, .state = r->state, .heard_ns = now_ns, .changed_ns = changed_ns
+    };
+    strcpy(f->source, r->source);
+}
+
+static bool is_silent(const sluice_v1_FeedState *s)
+{
+    return s->silent_ms_max != 0 && s->silent_ms > s->silent_ms_max;
+}
+
+enum feed_condition streams_condition(const sluice_v1_CollectedFeed *f, uint64_t now_ns)
+{
+    if (f->state.has_ended)
+        return FEED_ENDED;
+    if (f->heard_ns + UNHEARD_NS < now_ns)
+        return FEED_UNHEARD;
+    if (f->state.is_connected)
+        return is_silent(&f->state) ? FEED_SILENT : FEED_LIVE;
+    return is_silent(&f->state) || f->changed_ns + CONNECTING_NS < now_ns ? FEED_DISCONNECTED
+                                                                          : FEED_CONNECTING;
+}
+
+const char *streams_condition_name(enum feed_condition c)
+{
+    static const char *const name[] = { "live",   "connecting", "disconnected",
+                                        "silent", "unheard",    "ended" };
+
+    return name[c];
+}
+
+/* --- reports ---------------------------------------------------------------------------------- */
+
+bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *report, uint64_t now_ns)
+{
+    const sluice_v1_CollectedFeed *f = g->feed + find_feed(g, report);
+    const sluice_v1_FeedState *s = &report->state;
+    pb_size_t kept = 0;
+
+    for (pb_size_t i = 0; i < report->ranges_count; i++) {
+        if (!is_covered(g, &report->ranges[i]))
+            report->ranges[kept++] = report->ranges[i];
+    }
+    report->ranges_count = kept;
+    if (kept > 0 || s->name[0] == '\0')
+        return kept > 0;
+    return f == g->feed + g->feeds || now_ns - f->heard_ns >= REFRESH_NS || s->has_ended ||
+           f->state.has_ended || s->is_connected != f->state.is_connected ||
+           s->reconnects != f->state.reconnects || s->error_ns != f->state.error_ns ||
+           is_silent(s) != is_silent(&f->state);
+}
+
+size_t streams_entry(const sluice_v1_FeedReport *report, uint64_t epoch, struct gaps_entry *ret)
+{
+    pb_ostream_t out = pb_ostream_from_buffer((uint8_t *)ret->range, sizeof ret->range);
+    const bool fits = pb_encode_ex(&out, sluice_v1_FeedReport_fields, report, PB_ENCODE_DELIMITED);
+
+    _Static_assert(sluice_v1_FeedReport_size + 2 <= sizeof ret->range, "wire.options");
+    assert(fits);
+    ret->head = (struct gaps_head){ GAPS_VERSION, GAPS_REPORT, epoch, "" };
+    return sizeof ret->head + out.bytes_written;
+}
+
+void streams_apply(struct cluster_gaps *g, const void *body, size_t bytes, uint64_t now_ns)
+{
+    pb_istream_t in = pb_istream_from_buffer(body, bytes);
+    sluice_v1_FeedReport report;
+    bool is_full = false;
+
+    if (!pb_decode_ex(&in, sluice_v1_FeedReport_fields, &report, PB_DECODE_DELIMITED))
+        return;
+    for (pb_size_t i = 0; i < report.ranges_count; i++) {
+        if (!cover(g, &report.ranges[i], now_ns, &is_full))
+            note_untracked(g, report.ranges[i].stream, now_ns);
+    }
+    if (report.state.name[0] != '\0')
+        note_feed(g, &report, now_ns);
+}
+
+void streams_forget(struct cluster_gaps *g, const char *name)
+{
+    const uint32_t at = runs_find(g, name);
+    uint32_t kept = 0;
+
+    if (runs_is_stream(g, at, name) && !missing_has(g, g->run[at].id, 0, UINT64_MAX))
+        runs_remove(g, at);
+    for (uint32_t i = 0; i < g->feeds; i++) {
+        if (strcmp(g->feed[i].state.collector, name) != 0)
+            g->feed[kept++] = g->feed[i];
+    }
+    g->feeds = kept;
+}

@@ -1,0 +1,43 @@
+/*
+ * streams.h - applies the reports of collectors (client/feed_report.h) to struct cluster_gaps.
+ *
+ * A stream is a single run whose numbers are taken as they are, in any order.
+ *
+ * Thread:  one at a time.
+ * Limits:  CLUSTER_STREAMS_MAX and CLUSTER_FEEDS_MAX. GapCounts names what finds no room.
+ */
+#ifndef SLUICE_STORE_GAPS_STREAMS_H
+#define SLUICE_STORE_GAPS_STREAMS_H
+
+#include "base/clock.h"
+#include "store/gaps/gaps.h"
+
+#define STREAMS_WAIT_NS (3 * NS_PER_S)     /* beyond gaps.wait_ms, for another collector's report */
+#define STREAMS_IDLE_NS (86400 * NS_PER_S) /* then a stream or a feed may have to make room */
+
+/* Makes a GAPS_REPORT of that epoch. Returns its bytes. */
+size_t streams_entry(const sluice_v1_FeedReport *report, uint64_t epoch, struct gaps_entry *ret);
+/* Applies what follows the head of a GAPS_REPORT. */
+void streams_apply(struct cluster_gaps *g, const void *body, size_t bytes, uint64_t now_ns);
+/* GAPS_FORGET: the feeds of the collector with this name, and the stream unless it has gaps. */
+void streams_forget(struct cluster_gaps *g, const char *name);
+
+/* Removes the ranges that the log has. Returns whether the rest is worth an entry. */
+bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *report, uint64_t now_ns);
+/* Gives the open gaps of the source's streams with numbers. Successive turns give all of them. */
+void streams_gaps(const struct cluster_gaps *g, const char *source, uint64_t turn,
+                  sluice_v1_FeedAnswer *ret);
+
+enum feed_condition {
+    FEED_LIVE,
+    FEED_CONNECTING,
+    FEED_DISCONNECTED,
+    FEED_SILENT,
+    FEED_UNHEARD,
+    FEED_ENDED
+};
+
+enum feed_condition streams_condition(const sluice_v1_CollectedFeed *f, uint64_t now_ns);
+const char *streams_condition_name(enum feed_condition c);
+
+#endif
