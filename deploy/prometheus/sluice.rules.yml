@@ -219,8 +219,35 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Batches of producers are missing, in {{ $value | humanize }} gaps"
+          summary: "Events of producers or collectors are missing, in {{ $value | humanize }} gaps"
           action: "docs/runbook.md#a-feed-has-a-gap"
+      - alert: SluiceFeedStopped
+        expr: max by (job, collector, feed) (sluice_collector_state{state=~"silent|disconnected"})
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The feed {{ $labels.feed }} of {{ $labels.collector }} is silent or not connected"
+          action: "docs/gaps.md#the-feeds-of-collectors"
+      - alert: SluiceCollectorUnheard
+        expr: max by (job, collector) (sluice_collector_state{state="unheard"})
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The collector {{ $labels.collector }} has stopped reporting"
+          action: "docs/gaps.md#the-feeds-of-collectors"
+      - alert: SluiceStreamUntracked
+        expr: max by (job) (delta(sluice_streams_untracked_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Not all streams are tracked, so losses may go unnoticed"
+          action: "docs/gaps.md#streams"
+      - alert: SluiceEventsSetAside
+        expr: sluice_events_set_aside > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize }} events that a failover has set aside"
+          action: "docs/runbook.md#events-were-set-aside"
 
   - name: sluice-rules
     rules:

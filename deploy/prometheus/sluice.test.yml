@@ -232,3 +232,21 @@ tests:
         exp_samples:
           - { labels: '{alertname="SluiceGap"}', value: 1 }
       - { expr: count(ALERTS), eval_time: 12m, exp_samples: [] }
+
+  - name: feeds and collectors that stop, streams that are not tracked, and events that are set aside
+    interval: 1m
+    input_series:
+      - { series: 'sluice_collector_state{job="sluice", collector="a", feed="w", state="ended"}', values: "1x9" }
+      - { series: 'sluice_collector_state{job="sluice", collector="a", feed="x", state="silent"}', values: "1x9" }
+      - { series: 'sluice_collector_state{job="sluice", collector="a", feed="y", state="disconnected"}', values: "1x9" }
+      - { series: 'sluice_collector_state{job="sluice", collector="a", feed="z", state="unheard"}', values: "1x9" }
+      - { series: 'sluice_streams_untracked_total{job="sluice", instance="a"}', values: "0 1x8" }
+      - { series: 'sluice_events_set_aside{job="sluice", instance="a"}', values: "0 6x8" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="SluiceFeedStopped"}', value: 2 }
+          - { labels: '{alertname="SluiceCollectorUnheard"}', value: 1 }
+          - { labels: '{alertname="SluiceStreamUntracked"}', value: 1 }
+          - { labels: '{alertname="SluiceEventsSetAside"}', value: 1 }

@@ -213,6 +213,18 @@ const tests = {
     await node.cli('config', 'set', 'gaps.producers', '')
     await sees('.tiles', 'Accepted as lost3Open gaps0')
   },
+  async 'a feed is shown with its last error as text'() {
+    const sized = bytes => [bytes.length, ...bytes], part = (tag, bytes) => [tag << 3 | 2, ...sized(Buffer.from(bytes))]
+    const state = [...part(1, 'kraken'), ...part(2, 'host-a'), 0x18, 1, ...part(13, HOSTILE)]
+    const socket = net.connect(node.port, '127.0.0.1').resume()
+    socket.write(Buffer.from([...sized(part(1, [0x08, 1])), ...sized(part(6, [...part(2, 'kraken'), ...part(3, state)]))]))
+    await open('overview')
+    await row('krakenhost-alive')
+    await row(HOSTILE)
+    await fits('collectors')
+    socket.end()
+    await node.cli('gaps', 'forget', 'host-a')
+  },
   async 'a failing rule turns the header, which leads to its cause and a command'() {
     await sees('#health', 'No problems')
     await node.cli('rule', 'set', 'store', '--pattern', '{"symbol": ["IBM"]}', '--target', `http://127.0.0.1:${await freePort()}/`)

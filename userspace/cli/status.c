@@ -18,6 +18,7 @@
 #include "cli/print/problem_lines.h"
 #include "cli/print/view.h"
 #include "store/gaps/gaps_json.h"
+#include "store/gaps/streams.h"
 
 static const char about[] =
     "sluice status [--json]\n"
@@ -87,6 +88,7 @@ static json_t *status_json(const sluice_v1_StatusResponse *s)
         MEMBER_IF(s->has_rules, "rules", rules_json(&s->rules)),
         MEMBER_IF(s->has_gaps, "gaps", gaps_status_json(&s->gaps)),
         MEMBER_IF(s->lines_count > 0, "lines", feed_lines_json(s)),
+        MEMBER_IF(s->feeds_count > 0, "feeds", gaps_feeds_json(s, clock_unix_ns())),
         FIELDS(s, last_index, persisted_index, commit_index, applied_index, checkpoint_index,
                events, log_bytes, disk_free_bytes),
         FIELDS(s, dedupe_keys, dedupe_memory_bytes, dedupe_runs, dedupe_disk_bytes,
@@ -212,12 +214,16 @@ static void row_gaps(struct columns *t, const sluice_v1_GapsStatus *g)
 {
     const sluice_v1_GapCounts *c = &g->counts;
 
-    columns_row(t, "gaps",
-                "%" PRIu32 " open, with %" PRIu64 " batch%s; %" PRIu32 " producer%s, %" PRIu64
-                " restart%s, %" PRIu64 " jump%s",
-                g->gaps, g->missing, g->missing == 1 ? "" : "es", g->producers,
-                g->producers == 1 ? "" : "s", c->restarts, c->restarts == 1 ? "" : "s", c->jumps,
-                c->jumps == 1 ? "" : "s");
+    if (c->streams > 0)
+        columns_row(t, "streams", "%" PRIu32 ", with %" PRIu32 " open gap%s", c->streams,
+                    g->stream_gaps, g->stream_gaps == 1 ? "" : "s");
+    if (g->producers > 0)
+        columns_row(t, "gaps",
+                    "%" PRIu32 " open, with %" PRIu64 " batch%s; %" PRIu32 " producer%s, %" PRIu64
+                    " restart%s, %" PRIu64 " jump%s",
+                    g->gaps - g->stream_gaps, g->missing, g->missing == 1 ? "" : "es", g->producers,
+                    g->producers == 1 ? "" : "s", c->restarts, c->restarts == 1 ? "" : "s",
+                    c->jumps, c->jumps == 1 ? "" : "s");
     if (c->joined + c->evicted + c->untracked > 0)
         columns_row(t, "",
                     "for lack of room: gaps joined %" PRIu64 ", runs forgotten %" PRIu64
@@ -228,6 +234,29 @@ static void row_gaps(struct columns *t, const sluice_v1_GapsStatus *g)
                     "batches not tracked by this node: %" PRIu64
                     " (late and fresh events mixed, a protected name, or a full queue)",
                     g->unreported);
+}
+
+static void print_feeds(const sluice_v1_StatusResponse *s)
+{
+    struct columns *t =
+        columns_open("lllrrrrrl", isatty(STDOUT_FILENO),
+                     "feed|collector|state|events|lost|lag|reconnects|spool|last error");
+    char bytes[CLI_BYTES_BYTES], time[CLI_TIME_BYTES];
+
+    for (const sluice_v1_CollectedFeed *f = s->feeds; f < s->feeds + s->feeds_count; f++) {
+        columns_text(t, "%s", f->state.name);
+        columns_text(t, "%s", f->state.collector);
+        columns_text(t, "%s", streams_condition_name(streams_condition(f, clock_unix_ns())));
+        columns_number(t, f->state.events);
+        columns_number(t, f->state.lost);
+        columns_text(t, "%" PRIu64 " ms", f->state.lag_ms);
+        columns_number(t, f->state.reconnects);
+        columns_text(t, "%s", cli_bytes(bytes, f->state.spool_bytes));
+        columns_text(t, "%s %s", f->state.error_ns != 0 ? cli_time(time, f->state.error_ns) : "-",
+                     f->state.error);
+    }
+    putchar('\n');
+    columns_close(t);
 }
 
 static void print_text(const sluice_v1_StatusResponse *s)
@@ -282,6 +311,8 @@ static void print_text(const sluice_v1_StatusResponse *s)
         columns_pair(t, "note", s->notes[i]);
     columns_close(t);
     feed_lines_print(s, stdout);
+    if (s->feeds_count > 0)
+        print_feeds(s);
 }
 
 static int judge(const sluice_v1_StatusResponse *s)

@@ -144,6 +144,7 @@ static const struct expected_route {
     { "/refused", READERS, true },
     { "/why/1-1-0", READERS, true },
     { "/gaps", READERS },
+    { "/feeds", READERS },
     { "/audit", ADMINS, false, "audit list: ", "the audit trail" },
     { "/settings", READERS },
     { "/checkpoint", READERS },

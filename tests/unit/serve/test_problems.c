@@ -137,6 +137,23 @@ static void the_archive_and_the_table_are_late_or_fail(void **state)
     assert_string_equal(of_node(), "proofs archive_failing table_failing gaps_open note");
 }
 
+static void feeds_of_collectors_are_watched(void **state)
+{
+    sluice_v1_CollectedFeed *f = &status.feeds[status.feeds_count++];
+
+    f->heard_ns = f->changed_ns = AGO(9);
+    assert_string_equal(of_node(), "");
+    f->changed_ns = AGO(11);
+    assert_string_equal(of_node(), "feed_disconnected");
+    f->state = (sluice_v1_FeedState){ .is_connected = true, .silent_ms = 2, .silent_ms_max = 1 };
+    assert_string_equal(of_node(), "feed_silent");
+    f->heard_ns = AGO(61);
+    assert_string_equal(of_node(), "collector_unheard");
+    f->state.has_ended = true;
+    status.gaps.counts.untracked_ns = AGO(3599);
+    assert_string_equal(of_node(), "stream_untracked");
+}
+
 static void rules_and_subscriptions_stall_after_a_minute(void **state)
 {
     static sluice_v1_SubscriptionEntry e = { .lag_events = 1, .lag_ns = 61 * NS_PER_S };
@@ -206,6 +223,7 @@ int main(void)
         cmocka_unit_test_setup(disks_and_certificates_warn_before_they_end, two_healthy_regions),
         cmocka_unit_test_setup(the_archive_and_the_table_are_late_or_fail, two_healthy_regions),
         cmocka_unit_test_setup(earlier_releases_are_not_compared, two_healthy_regions),
+        cmocka_unit_test(feeds_of_collectors_are_watched),
         cmocka_unit_test(rules_and_subscriptions_stall_after_a_minute),
         cmocka_unit_test(a_full_list_keeps_the_worst_as_valid_text),
         cmocka_unit_test(the_timeline_keeps_the_last_hour),

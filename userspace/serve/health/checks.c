@@ -9,11 +9,13 @@
 #include "base/clock.h"
 #include "base/output/bytes_text.h"
 #include "serve/cluster/state.h"
+#include "store/gaps/streams.h"
 
 #define BEHIND_S       10u  /* of a node or a region */
 #define BEHIND_ENTRIES 100u /* fewer may be on their way, after a quiet time of any length */
 #define STALLED_S      60u  /* of a rule or a subscription */
 #define FLOW_STALLED_S 600u /* an execution may take five minutes by default */
+#define UNTRACKED_S    3600u
 #define DISK_FULL_S    (6u * 3600u)
 #define DISK_PACE_NS                                                                               \
     (900 * NS_PER_S) /* a node that has run for less knows only the pace of a burst */
@@ -160,6 +162,35 @@ static void drop_own_archive(sluice_v1_ProblemList *l, uint32_t node)
                 (size_t)(--l->problems_count - at) * sizeof *l->problems);
 }
 
+static void check_collectors(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
+                             uint64_t now_ns)
+{
+    const sluice_v1_GapCounts *c = &s->gaps.counts;
+
+    for (const sluice_v1_CollectedFeed *f = s->feeds; f < s->feeds + s->feeds_count; f++) {
+        const enum feed_condition condition = streams_condition(f, now_ns);
+        const sluice_v1_FeedState *is = &f->state;
+
+        if (condition == FEED_UNHEARD)
+            problem_say(to, PROBLEM_COLLECTOR_UNHEARD, "",
+                        "the collector %s has not reported on the feed %s for %" PRIu64 " min",
+                        is->collector, is->name, age_s(f->heard_ns, now_ns) / 60);
+        else if (condition == FEED_DISCONNECTED)
+            problem_say(to, PROBLEM_FEED_DISCONNECTED, "",
+                        "the feed %s of the collector %s is not connected", is->name,
+                        is->collector);
+        else if (condition == FEED_SILENT)
+            problem_say(to, PROBLEM_FEED_SILENT, "",
+                        "the feed %s of the collector %s has been silent for %" PRIu64 " s",
+                        is->name, is->collector, is->silent_ms / 1000);
+    }
+    if (c->untracked_ns != 0 && age_s(c->untracked_ns, now_ns) < UNTRACKED_S)
+        problem_say(
+            to, PROBLEM_STREAM_UNTRACKED, "",
+            "not all streams and feeds are tracked, so losses may go unnoticed: the last was %s",
+            c->untracked_name);
+}
+
 void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusResponse *s,
                          const sluice_v1_ClusterStatusResponse *cluster,
                          const struct problem_limits *limits, uint64_t now_ns)
@@ -174,7 +205,12 @@ void problems_check_node(const struct problem_sink *to, const sluice_v1_StatusRe
     check_lags(to, cluster);
     check_disk(to, s, limits->reserve_bytes);
     check_archive_and_table(to, s, limits, now_ns);
-    if (s->gaps.gaps > 0)
+    check_collectors(to, s, now_ns);
+    if (s->gaps.stream_gaps > 0)
+        problem_say(to, PROBLEM_GAPS, "",
+                    "%" PRIu32 " open gap%s, with %" PRIu32 " in the streams of collectors",
+                    s->gaps.gaps, plural(s->gaps.gaps), s->gaps.stream_gaps);
+    else if (s->gaps.gaps > 0)
         problem_say(to, PROBLEM_GAPS, "",
                     "%" PRIu32 " open gap%s, with %" PRIu64 " missing batch%s", s->gaps.gaps,
                     plural(s->gaps.gaps), s->gaps.missing, s->gaps.missing == 1 ? "" : "es");

@@ -13,6 +13,7 @@
 #include "base/hex.h"
 #include "cluster/log/log.h"
 #include "serve/health/metrics_writer.h"
+#include "store/gaps/streams.h"
 #include "store/rules/rules.h"
 #include "telemetry/function_counts.h"
 #include "telemetry/latency.h"
@@ -286,7 +287,7 @@ static void put_gaps(struct writer *w, const sluice_v1_GapsStatus *s,
 {
     uint64_t missing = 0;
 
-    one(w, GAUGE, "gaps_open", "Open gaps in the batch numbers of tracked producers.", s->gaps);
+    one(w, GAUGE, "gaps_open", "Open gaps of tracked producers and of streams.", s->gaps);
     one(w, COUNTER, "gaps_opened", "Gaps that the log has recorded.", s->counts.opened);
     one(w, COUNTER, "gaps_joined", "Gaps that were joined with a neighbour, for lack of room.",
         s->counts.joined);
@@ -306,6 +307,9 @@ static void put_gaps(struct writer *w, const sluice_v1_GapsStatus *s,
         s->counts.jumps);
     one(w, COUNTER, "producer_runs_evicted",
         "Runs of producers that were forgotten, for lack of room.", s->counts.evicted);
+    one(w, GAUGE, "streams_tracked", "Streams that collectors have reported.", s->counts.streams);
+    one(w, COUNTER, "streams_untracked",
+        "Times that a stream or a feed was displaced or not tracked.", s->counts.streams_untracked);
     family(w, GAUGE, "producer_batches_missing",
            "Batches in open gaps, for the first producers that have any.");
     for (pb_size_t i = 0; i < g->runs_count; i++) {
@@ -644,12 +648,67 @@ static void put_functions(struct writer *w)
     }
 }
 
+/* Leaves the list of labels open. */
+static void begin_collector(struct writer *w, const sluice_v1_CollectedFeed *f)
+{
+    fprintf(w->out, "sluice_%s%s", w->name, w->kind == COUNTER ? "_total" : "");
+    put_label(w->out, "{collector", f->state.collector);
+    put_label(w->out, ",feed", f->state.name);
+    put_label(w->out, ",source", f->source);
+}
+
+static void put_collectors(struct writer *w, const sluice_v1_StatusResponse *s)
+{
+    static const struct {
+        enum kind kind;
+        const char *name;
+        size_t offset;
+        const char *help;
+    } figures[] = {
+        { COUNTER, "collector_events", offsetof(sluice_v1_FeedState, events),
+          "Events of the feed since the collector began." },
+        { COUNTER, "collector_lost", offsetof(sluice_v1_FeedState, lost),
+          "Messages and events that could not be read, spooled or stored." },
+        { COUNTER, "collector_reconnects", offsetof(sluice_v1_FeedState, reconnects),
+          "Times that the feed has connected again." },
+        { GAUGE, "collector_spool_bytes", offsetof(sluice_v1_FeedState, spool_bytes),
+          "Bytes that wait in the spool." },
+        { GAUGE, "collector_lag_seconds", offsetof(sluice_v1_FeedState, lag_ms),
+          "From the time of the last stored event to its receipt." },
+        { GAUGE, "collector_silence_seconds", offsetof(sluice_v1_FeedState, silent_ms),
+          "How long the feed was silent at the last report." },
+    };
+
+    family(w, GAUGE, "collector_state", "1, with the state of the collector's feed.");
+    for (const sluice_v1_CollectedFeed *f = s->feeds; f < s->feeds + s->feeds_count; f++) {
+        begin_collector(w, f);
+        fprintf(w->out, ",state=\"%s\"} 1\n",
+                streams_condition_name(streams_condition(f, clock_unix_ns())));
+    }
+    for (size_t i = 0; i < sizeof figures / sizeof *figures; i++) {
+        family(w, figures[i].kind, figures[i].name, figures[i].help);
+        for (const sluice_v1_CollectedFeed *f = s->feeds; f < s->feeds + s->feeds_count; f++) {
+            uint64_t n;
+
+            memcpy(&n, (const char *)&f->state + figures[i].offset, sizeof n);
+            begin_collector(w, f);
+            if (strstr(w->name, "_seconds") != NULL)
+                fprintf(w->out, "} %.3f\n", (double)n / 1000);
+            else
+                fprintf(w->out, "} %" PRIu64 "\n", n);
+        }
+    }
+}
+
 void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
 {
     struct writer w = { .out = out, .open_metrics = open_metrics };
 
     put_node(&w, &m->status);
     put_cluster(&w, &m->status);
+    one(&w, GAUGE, "events_set_aside",
+        "Events that a failover has set aside, until they are reconciled.",
+        m->status.events_set_aside);
     put_log(&w, &m->status);
     put_archive(&w, &m->status.archive);
     put_table(&w, &m->status.table);
@@ -659,6 +718,7 @@ void metrics_write(FILE *out, const struct metrics_of *m, bool open_metrics)
     put_workers(&w, m);
     put_subscriptions(&w, m);
     put_gaps(&w, &m->status.gaps, &m->gaps);
+    put_collectors(&w, &m->status);
     put_rules(&w, &m->status.rules);
     put_executions(&w, &m->status.rules.counts);
     put_functions(&w);

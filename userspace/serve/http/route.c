@@ -191,6 +191,7 @@ static const struct route {
     { "/refused", http_answer_refused, ADMIN_WHY, true },
     { "/why/", http_answer_why, ADMIN_WHY, true },
     { "/gaps", http_answer_gaps, ADMIN_GAPS, false },
+    { "/feeds", http_answer_feeds, ADMIN_GAPS, false },
     { "/audit", http_answer_audit, ADMIN_AUDIT, true },
     { "/settings", http_answer_settings, ADMIN_SETTINGS, false },
     { "/checkpoint", http_answer_checkpoint, ADMIN_SIGNED, false },

@@ -238,3 +238,16 @@ void http_answer_gaps(struct http_answerer *a, struct http_connection *c)
     e = gaps_json(http_ask_gaps, &a->config->source, &asked.request, asked.skip, asked.limit, &all);
     http_answer_json(c, all, "the gaps", e);
 }
+
+void http_answer_feeds(struct http_answerer *a, struct http_connection *c)
+{
+    sluice_v1_StatusResponse *s = calloc(1, sizeof *s);
+    json_t *all = NULL;
+
+    if (s != NULL) {
+        a->config->source.status(a->config->source.arg, s);
+        all = json_pack("{s:o}", "feeds", gaps_feeds_json(s, clock_unix_ns()));
+    }
+    free(s);
+    http_answer_json(c, all, "the feeds", all != NULL ? 0 : -ENOMEM);
+}

@@ -11,6 +11,7 @@
 void http_answer_cluster(struct http_answerer *a, struct http_connection *c);
 void http_answer_settings(struct http_answerer *a, struct http_connection *c);
 void http_answer_refusals(struct http_answerer *a, struct http_connection *c);
+void http_answer_feeds(struct http_answerer *a, struct http_connection *c);
 void http_answer_gaps(struct http_answerer *a, struct http_connection *c);
 
 /* `/why/...` and `/refused` ask all members, too. */

@@ -69,8 +69,8 @@ export function button(text, action) {
 }
 
 const TONES = Object.entries({
-  good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected)$/,
-  bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut)/,
+  good: /^(ok|stored|succeeded|delivered|redriven|leader|receiving|connected|live)$/,
+  bad: /^(critical|fail|breaker|not saving|alarm|dead letter|refused|silent|down|cut|disconnected|unheard)/,
   warn: /^(warning|wait|running|paused|redriving|started)/
 })
 

@@ -1,6 +1,6 @@
-// gaps.js - the batches of tracked producers that are missing.
+// gaps.js - what is missing of tracked producers and of collectors' streams.
 import { bad, link, note, table, tiles } from '../elements.js'
-import { moment, number } from '../format.js'
+import { moment, number, seconds } from '../format.js'
 
 /** @param {import('../view.js').View} view */
 export function gaps(view) {
@@ -10,9 +10,11 @@ export function gaps(view) {
     const { totals, gaps: open, more } = await view.json('/gaps', { limit: 200 })
     return [tiles([['Batches received', number(totals.received)], ['Recovered', number(totals.recovered)],
       ['Missing', totals.missing > 0 ? bad(number(totals.missing)) : '0'], ['Accepted as lost', number(totals.accepted)], ['Open gaps', number(totals.open)]]),
-    table(open, totals.received > 0 ? 'No gap is open.' : 'No tracked producer has sent a batch. The setting gaps.producers names them.', [
-      ['Producer', g => g.producer], ['Run', g => g.run, 'number'], ['First', g => g.first, 'number'], ['Last', g => g.last, 'number'],
-      ['Batches', g => number(g.batches), 'number'], ['From (UTC)', g => moment(g.from), 'number'], ['To (UTC)', g => moment(g.to), 'number'],
+    table(open, totals.received + totals.streams > 0 ? 'No gap is open.' : 'No tracked producer has sent a batch. The setting gaps.producers names them.', [
+      ['Producer', g => g.producer], ['Run', g => (g.unit ? '–' : g.run), 'number'],
+      ['First', g => (g.unit === 'ms' ? '–' : g.first), 'number'], ['Last', g => (g.unit === 'ms' ? '–' : g.last), 'number'],
+      ['Missing', g => (g.unit === 'ms' ? seconds(g.batches / 1000) : number(g.batches)), 'number'],
+      ['From (UTC)', g => moment(g.from), 'number'], ['To (UTC)', g => moment(g.to), 'number'],
       ['Events', g => link('of that time', 'events', { from: g.from, to: g.to }), 'number']]),
     more && note('"sluice gaps" lists all.')]
   })

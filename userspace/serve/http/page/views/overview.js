@@ -1,6 +1,6 @@
 // overview.js - this node now and in the last hour, and what became of the events that were sent to it.
 import { bad, badge, bar, link, make, note, show, table, tiles } from '../elements.js'
-import { bytes, iso, number, rate, seconds, short } from '../format.js'
+import { bytes, iso, moment, number, rate, seconds, short } from '../format.js'
 import { follow, past, perSecond } from '../metrics.js'
 import { colour, plot, valueAxis, zoomOf, zoomText } from '../plot.js'
 
@@ -98,6 +98,12 @@ function feeds(now) {
     ['Missed', r => number(r.of('missed_total')), 'number'], ['Lag', r => seconds(r.of('lag_seconds')), 'number']])
 }
 
+/** @param {Feed[]} rows */
+const collected = rows => table(rows, '', [['Feed', f => f.name], ['Collector', f => f.collector], ['State', f => badge(f.state)],
+  ['Events', f => number(f.events), 'number'], ['Lost', f => number(f.lost), 'number'], ['Lag', f => seconds(f.lagMs / 1000), 'number'],
+  ['Reconnects', f => number(f.reconnects), 'number'], ['Spool', f => bytes(f.spoolBytes), 'number'],
+  ['Last error (UTC)', f => (f.errorTime ? make('span', {}, moment(f.errorTime), ' ', f.error) : f.error)]])
+
 /** The values that no line reaches. @param {ArrayLike<number | null | undefined>} values */
 const alone = values => Array.from(values).flatMap((value, i) => (value != null && values[i - 1] == null && values[i + 1] == null ? [i] : []))
 
@@ -136,11 +142,16 @@ export function overview(view) {
   const top = view.card('', 'bare')
   graphs(view)
   const accounts = view.card('What became of the events', 'half'), refused = view.card('Refused or dropped', 'half')
-  const lines = view.card('Multicast feeds', 'optional')
+  const lines = view.card('Multicast feeds', 'optional'), collectors = view.card('Collectors', 'optional')
+  let hasCollectors = false
   follow(view.signal, now => {
     show(top, figures(now))
     show(accounts, ...ledger(now))
     show(refused, reasons(now))
     show(lines, feeds(now))
+    if (hasCollectors) return
+    show(collectors, collected([]))
+    hasCollectors = now.of('collector_state').length > 0
+    if (hasCollectors) view.watch(collectors, async () => [collected((await view.json('/feeds')).feeds)])
   })
 }

@@ -1,0 +1,118 @@
+"""test_feed_reports.py - what collectors report becomes gaps and rows of the status, on every node."""
+import json
+import os
+from typing import Any
+
+import pytest
+import requests
+
+from releases import earlier, has_history
+from sluice_cluster import Cluster
+from sluice_node import BIN, WAIT_S, WORK, Node, client_frame, expect, expect_equal, free_port, trade, wait_until, wire
+
+ANSWER = wire.FeedAnswer
+NOON_MS = 1_704_110_400_000
+
+
+def part(stream: str, first: int, last: int, **more: Any) -> dict[str, Any]:
+    return {"stream": stream, "first": first, "last": last, **more}
+
+
+def frame(*ranges: dict[str, Any], source: str = "x", **more: Any) -> bytes:
+    return client_frame(6, wire.FeedReport(source=source, ranges=ranges, **more).SerializeToString())
+
+
+def report(node: Node, *ranges: dict[str, Any], **more: Any) -> Any:
+    with node.stream() as s:
+        expect(s.welcome.knows_feeds, "the welcome does not announce reports")
+        s.send(frame(*ranges, **more))
+        return s.next().feed_answer
+
+
+def commit(node: Node, *ranges: dict[str, Any], **more: Any) -> None:
+    wait_until(lambda: report(node, *ranges, **more).result == ANSWER.COMMITTED, "a leader commits the report")
+
+
+def gaps(node: Node, *options: str) -> list[tuple[str, int, int]]:
+    listed = json.loads(node.cli("gaps", "--json", *options, code=None).stdout)
+    return [(g["unit"], int(g["first"]), int(g["last"])) for g in listed["gaps"]]
+
+
+def test_leader_change() -> None:
+    """a new leader opens the holes that a follower has reported, and collectors and operators close them"""
+    cluster = Cluster("reports", 3, tls=False)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    old = cluster.leader()
+    a, b = (m for m in cluster if m is not old)
+    commit(a, part("x/A/trades", 20, 29), part("x/A/books", NOON_MS - 9, NOON_MS - 1, is_time=True),
+           state={"name": "x", "collector": "one", "is_connected": True})
+    commit(b, part("x/A/trades", 1, 9), part("x/A/books", NOON_MS + 2500, NOON_MS + 3000, is_time=True))
+    old.kill()
+    commit(b, part("x/A/trades", 15, 99, only_closes=True))
+    old.start()
+    wanted = [("ms", NOON_MS, NOON_MS + 2499), ("numbers", 10, 14)]
+    wait_until(lambda: all(gaps(m) == wanted for m in cluster), "all nodes have the gaps")
+    expect_equal(gaps(a, "--dir", a.data), wanted, "the gaps of a directory")
+    expect_equal([f["collector"] for f in old.json("status")["feeds"]], ["one"], "the feeds of another node")
+    expect_equal([(g.stream, g.first, g.last) for g in report(old).gaps], [("x/A/trades", 10, 14)], "the answer")
+    row = a.cli("gaps", code=1).stdout.decode().splitlines()[1].split()
+    expect(row[2].startswith("2024-01-01T12:00:00") and row[4:6] == ["2.500", "s"], row)
+    a.cli("gaps", "forget", "x/A/books", code=1)
+    expect_equal(a.json("gaps", "accept", row[0], row[2]), {"accepted": 0, "streamGaps": 1}, "the answer")
+    commit(a, part("x/A/trades", 10, 14))
+    expect_equal(a.cli("gaps").stdout, b"there are no open gaps\n", "the list")
+    expect(b"the numbers 10 to 14 of" in a.cli("log", "audit", a.data).stdout, "the audit lacks the gap")
+    cluster.stop()
+
+
+def test_rows() -> None:
+    """a feed is shown everywhere with its error as text, also after a restart, until it is forgotten"""
+    address = "127.0.0.1:%d" % free_port()
+    state = {"name": 'a"b', "collector": "one", "is_connected": True, "lag_ms": 1500, "silent_ms": 9000,
+             "silent_ms_max": 5000, "error": "\x1b[2Jbanned\n", "error_ns": 1}
+    with Node("rows", http__listen=address) as node:
+        commit(node, state=state)
+    with node:
+        status = node.json("status")
+        expect("feed_silent" in [p["code"] for p in status["problems"]], status["problems"])
+        expect(b" ?[2Jbanned?\n" in node.cli("status").stdout, "the error")
+        expect_equal(requests.get(f"http://{address}/feeds", timeout=WAIT_S).json()["feeds"], status["feeds"], "feeds")
+        metrics = requests.get(f"http://{address}/metrics", timeout=WAIT_S).text
+        expect('sluice_collector_lag_seconds{collector="one",feed="a\\"b",source="x"} 1.500\n' in metrics, metrics)
+        node.cli("gaps", "forget", "one")
+        expect("feeds" not in node.json("status"), "the row stays")
+        with node.stream() as s:
+            s.send(b"".join(frame(part("x/%d" % n, 1, 1), request=n) for n in range(300)))
+            answers = {a.request: a.result for a in (s.next().feed_answer for _ in range(300))}
+            expect_equal(len(answers), 300, "answers to more reports than a worker holds")
+            expect_equal(s.batch([trade("x", b"1")]).accepted, 1, "events after reports")
+        streams = {r["producer"] for r in node.json("gaps", "--runs")["runs"]}
+        expect(streams >= {"x/0"} | {"x/%d" % n for n in answers if answers[n] == ANSWER.COMMITTED}, streams)
+
+
+def test_sources_of_others() -> None:
+    """a sender reports only the streams of sources that it may send as"""
+    identities = os.path.join(WORK, "identities.yaml")
+    with open(os.open(identities, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as f:
+        f.write("127.0.0.2/32: { sources: [owned, x/owned] }\n")
+    with Node("owned", auth__identities_file=identities) as node:
+        for source, stream in ("owned", "owned/A"), ("own", "owned/A"), ("owned/A", "owned/A/b"), ("x", "x/owned/A"):
+            expect_equal(report(node, part(stream, 1, 1), source=source).result, ANSWER.FORBIDDEN, stream)
+        expect_equal(report(node, source="owned", state={"name": "a"}).result, ANSWER.FORBIDDEN, "a row")
+        commit(node, part("x/A", 1, 1))
+
+
+@pytest.mark.skipif(not has_history(), reason="the repository's history is not here")
+def test_unfinished_upgrade() -> None:
+    """no report is written while a node can go back to a release that would overlook it"""
+    node = Node("upgraded")
+    node.binaries = earlier("c889112c")
+    with node, node.stream() as s:
+        expect(not s.welcome.knows_feeds, "an earlier release announces reports")
+    node.binaries = BIN
+    with node:
+        expect_equal(report(node, part("x/A", 1, 1)).result, ANSWER.UNSUPPORTED, "the answer")
+        node.cli("cluster", "upgrade", "finish")
+        commit(node, part("x/A", 1, 1))
