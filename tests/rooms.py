@@ -26,7 +26,7 @@ ROOMS = '''
     table/columns/ table/parquet/ table/arrow/ table/export/ table/iceberg/ table/
     ingest/stages/ ingest/xdp/ ingest/core/ ingest/transport/ ingest/udp/ ingest/feed/ ingest/blocks/ ingest/protocol/
     ingest/
-    serve/ deliver/ doctor/
+    serve/ deliver/ doctor/ collect/spool/ collect/
     daemon/state/ daemon/answer/ daemon/jobs/ daemon/
     cli/common/ cli/files/ cli/print/ cli/
 '''.split()

@@ -84,6 +84,7 @@ int table_main(int argc, char **argv);
 int audit_main(int argc, char **argv);
 int backup_main(int argc, char **argv);
 int bench_main(int argc, char **argv);
+int collect_main(int argc, char **argv);
 int xdp_main(int argc, char **argv);
 int tap_main(int argc, char **argv);
 int deploy_main(int argc, char **argv);

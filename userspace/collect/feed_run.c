@@ -1,0 +1,235 @@
+/*
+ * feed_run.c - starts and ends a feed, and reports its state and its ranges to the cluster.
+ */
+#include "collect/feed_run.h"
+
+#include <sys/param.h>
+
+#include "base/text_fault.h"
+
+#define REPORT_MS_MAX 2000
+#define DRAIN_NS      (5 * NS_PER_S) /* how long a stop waits for a cluster that is there */
+
+struct reporter {
+    struct feed_report report;
+    struct feed_progress progress;
+    struct buffer ranges;
+    size_t reported; /* bytes of them */
+    bool has_warned;
+};
+
+void feed_wake(struct thread *t, bool *flag)
+{
+    pthread_mutex_lock(&t->lock);
+    if (flag != NULL)
+        *flag = true;
+    pthread_mutex_unlock(&t->lock);
+    pthread_cond_signal(&t->changed);
+}
+
+struct feed_state feed_state_now(struct feed *f)
+{
+    const uint64_t heard_ns = f->heard_ns;
+
+    pthread_mutex_lock(&f->reporting.lock);
+    struct feed_state s = f->state;
+
+    pthread_mutex_unlock(&f->reporting.lock);
+    s.has_ended = f->has_read_all && !f->has_failed;
+    s.events = f->stored + f->duplicates;
+    s.spool_bytes = spool_bytes(&f->spool);
+    s.lost = f->lost;
+    s.lag_ms = f->lag_ms;
+    s.silent_ms = (clock_monotonic_ns() - heard_ns) / NS_PER_MS;
+    return s;
+}
+
+static void on_state(void *feed, int is_connected, const char *sentence)
+{
+    struct feed *f = feed;
+
+    f->misses_cluster = !is_connected;
+    if (is_connected)
+        report_info("cluster_connected", "%s: %s", f->state.name, sentence);
+    else
+        report_every(&f->cluster_log_limit, 10 * NS_PER_S, REPORT_WARN, "cluster_away",
+                     "%s: cannot send to the cluster: %s", f->state.name, sentence);
+}
+
+/* A client ends when it is refused. A new one reads the certificate and the token again. */
+static int client_renew(struct feed *f)
+{
+    struct sluice_client *old = f->client, *c;
+    const int rc = sluice_open(&c, &f->options);
+
+    if (rc < 0)
+        return rc;
+    pthread_mutex_lock(&f->client_lock);
+    f->client = c;
+    pthread_mutex_unlock(&f->client_lock);
+    sluice_close(old);
+    return 0;
+}
+
+static void progress_take(struct feed *f, struct reporter *r)
+{
+    pthread_mutex_lock(&f->sending.lock);
+    if (!f->must_rewind) {
+        r->progress = f->progress;
+        r->ranges = f->coverage.ranges;
+        f->coverage.ranges = (struct buffer){ 0 };
+        f->progress.epoch = 0;
+    }
+    pthread_mutex_unlock(&f->sending.lock);
+    pthread_cond_signal(&f->sending.changed);
+}
+
+static int report_send(struct feed *f, struct reporter *r)
+{
+    const size_t n = strlen(f->source);
+    struct feed_report *q = &r->report;
+    size_t at = r->reported;
+    struct feed_gaps gaps;
+    int rc;
+
+    strcpy(q->source, f->source);
+    q->state = feed_state_now(f);
+    q->state.spool_bytes = f->spool.end - MAX(r->progress.position, f->spool.released);
+    q->epoch = r->progress.epoch;
+    for (q->ranges = 0; at < r->ranges.bytes && q->ranges < FEED_REPORT_RANGES;) {
+        const struct feed_range *range = (const void *)(r->ranges.at + at);
+
+        /* An earlier process may have spooled them under another source. */
+        if (strncmp(range->stream, f->source, n) == 0 && range->stream[n] == '/')
+            q->range[q->ranges++] = *range;
+        at += sizeof *range;
+    }
+    rc = sluice_feed_report(f->client, q, REPORT_MS_MAX, &gaps);
+    if (rc < 0)
+        return rc;
+    r->reported = at;
+    pthread_mutex_lock(&f->reporting.lock);
+    f->gaps = gaps;
+    f->has_gaps = true;
+    pthread_mutex_unlock(&f->reporting.lock);
+    return 0;
+}
+
+static void progress_report(struct feed *f, struct reporter *r)
+{
+    int rc;
+
+    if (r->progress.position == 0)
+        progress_take(f, r);
+    do
+        rc = report_send(f, r);
+    while (rc == 0 && r->reported < r->ranges.bytes);
+    if (rc == -EOPNOTSUPP && !r->has_warned)
+        feed_error(f, "the cluster records no gaps of feeds until its upgrade is finished");
+    r->has_warned |= rc == -EOPNOTSUPP;
+    if (rc == -ESTALE) {
+        feed_wake(&f->sending, &f->must_rewind);
+    } else if (rc < 0 && rc != -EOPNOTSUPP) {
+        if (rc != -EAGAIN)
+            feed_error(f, "the cluster refuses reports about %s: %s", f->source, strerror(-rc));
+        return;
+    } else if (r->progress.position > 0) {
+        spool_release(&f->spool, r->progress.position);
+        f->settled = r->progress.items;
+    }
+    buffer_fini(&r->ranges);
+    *r = (struct reporter){ .has_warned = r->has_warned };
+}
+
+static void feed_report(void *feed)
+{
+    uint64_t last_ns = THREAD_FOREVER, earlier_end = 0;
+    struct reporter r = { 0 };
+    struct feed *f = feed;
+
+    for (;;) {
+        const bool is_ending = f->is_stopping && f->has_read_all;
+        const uint64_t now_ns = clock_monotonic_ns();
+        const int disk_error = atomic_exchange(&f->spool.disk_error, 0);
+
+        if (disk_error < 0)
+            feed_error(f, "the spool's disk fails, so events wait in memory: %s",
+                       strerror(-disk_error));
+        if (sluice_failed(f->client) < 0)
+            (void)client_renew(f);
+        if (!f->misses_cluster)
+            progress_report(f, &r);
+        if (is_ending || f->spool.released < earlier_end) /* else the cluster is as quick */
+            spool_sync(&f->spool);
+        last_ns = is_ending ? MIN(last_ns, now_ns + DRAIN_NS) : last_ns;
+        if (is_ending && (spool_bytes(&f->spool) == 0 || f->misses_cluster || now_ns > last_ns))
+            break;
+        earlier_end = f->spool.end;
+        pthread_mutex_lock(&f->reporting.lock);
+        while (!f->is_report_due &&
+               thread_wait(&f->reporting.changed, &f->reporting.lock, now_ns + NS_PER_S)) {
+        }
+        earlier_end = f->is_report_due ? 0 : earlier_end;
+        f->is_report_due = false;
+        pthread_mutex_unlock(&f->reporting.lock);
+    }
+    buffer_fini(&r.ranges);
+    if (spool_bytes(&f->spool) > 0 && !f->kind->can_wait)
+        report_warn("spool_left", "%s: %ju bytes wait in the spool for the next start",
+                    f->state.name, (uintmax_t)spool_bytes(&f->spool));
+}
+
+int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
+{
+    char path[PATH_MAX];
+    int rc;
+
+    snprintf(path, sizeof path, "%s/%s", folder, f->state.name);
+    rc = f->kind->can_wait ? spool_open(&f->spool, NULL, SPOOL_MEMORY_BYTES_MAX / 4)
+                           : spool_open(&f->spool, path, f->spool_bytes_max);
+    if (rc < 0)
+        return text_fail(error, YAML_ERROR_BYTES, rc, "%s: %s", path,
+                         rc == -EWOULDBLOCK
+                             ? "another collector uses this spool: give this one another --name"
+                         : rc == -EPROTONOSUPPORT ? "a later release has written this spool"
+                                                  : strerror(-rc));
+    f->first_own_position = f->spool.end;
+    f->must_rewind = true;
+    f->heard_ns = clock_monotonic_ns();
+    f->options.retry_ms_max = 0; /* the client's own retries would change the order */
+    f->options.on_receipt = feed_on_receipt;
+    f->options.on_state = on_state;
+    f->options.arg = f;
+    if (client_renew(f) < 0)
+        return text_refuse(error, YAML_ERROR_BYTES,
+                           "cannot use the address %s, or the files for it", f->options.addresses);
+    return 0;
+}
+
+int feed_start(struct feed *f)
+{
+    return thread_start(&f->sending, "feed-sender", feed_send, f)
+               ?: thread_start(&f->reading, "feed-reader", feed_read, f)
+               ?: thread_start(&f->reporting, "feed-reporter", feed_report, f);
+}
+
+void feed_fini(struct feed *f)
+{
+    thread_join(&f->reading);
+    feed_wake(&f->reporting, &f->is_report_due);
+    thread_join(&f->reporting);
+    thread_stop(&f->sending, NULL);
+    if (f->reader != NULL)
+        f->kind->close(f->reader);
+    sluice_close(f->client);
+    if (f->spool.bytes_max > 0)
+        spool_close(&f->spool);
+    for (size_t i = 0; i < f->mappings.bytes / sizeof(struct mapping *); i++)
+        mapping_free(((struct mapping **)f->mappings.at)[i]);
+    coverage_fini(&f->coverage);
+    coverage_fini(&f->dropped);
+    buffer_fini(&f->mappings);
+    buffer_fini(&f->batch);
+    buffer_fini(&f->parcels);
+    buffer_fini(&f->unsent);
+}

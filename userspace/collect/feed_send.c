@@ -1,0 +1,251 @@
+/*
+ * feed_send.c - sends the spool in rounds. A round ends when each of its events is stored or
+ * refused for good, and only then its ranges count.
+ *
+ * A batch can overtake one that is refused for now. So only one batch with books is in flight, and
+ * after such a refusal only one at all.
+ */
+#include "collect/feed_run.h"
+
+#include <sys/param.h>
+
+#include "proto/wire.pb.h"
+
+#define REASON(name)     sluice_v1_Reason_##name
+#define UNSETTLED        UINT32_MAX
+#define ROUND_BYTES      (900u << 10)
+#define BATCH_EVENTS_MAX 1000u
+#define BATCH_BYTES_MAX  (160u << 10)
+#define IN_FLIGHT_MAX    32u
+#define RANGES_BYTES_MAX (4u << 20) /* that wait for a report */
+#define EARLY_ITEMS      512u       /* a broker limits the messages that are not acknowledged */
+
+struct parcel {
+    const uint8_t *event;
+    uint32_t bytes, reason;
+    uint64_t type, time_ns;
+    bool has_aged; /* it has spent most of its life in the spool */
+    bool is_alone; /* in its batch */
+};
+
+static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns, uint64_t now_ns)
+{
+    struct parcel p = { .event = i->data, .bytes = i->bytes, .reason = UNSETTLED };
+    struct wire in = wire_init(i->data, i->bytes);
+    uint32_t field;
+    unsigned type;
+
+    for (bool ok = true; ok && !(p.type && p.time_ns) && wire_tag(&in, &field, &type);)
+        ok = field == sluice_v1_Event_type_tag           ? wire_varint(&in, &p.type)
+             : field == sluice_v1_Event_timestamp_ns_tag ? wire_fixed64(&in, &p.time_ns)
+                                                         : wire_skip(&in, type);
+    p.has_aged = p.time_ns / 2 + now_ns / 2 > spooled_ns;
+    return p;
+}
+
+static bool must_wait(const struct parcel *p, uint32_t reason)
+{
+    return sluice_reason_is_transient(reason) || reason == REASON(RATE_LIMITED) ||
+           reason == REASON(SOURCE_NOT_PERMITTED) ||
+           (reason == REASON(TIMESTAMP_PAST) && p->has_aged) ||
+           (reason == REASON(BATCH_TOO_LARGE) && !p->is_alone);
+}
+
+void feed_on_receipt(void *feed, const struct sluice_receipt *r)
+{
+    struct parcel **p = r->user;
+    struct feed *f = feed;
+    const bool is_unfit = r->status == -EMSGSIZE || r->status == -EINVAL;
+    uint32_t held = 0;
+
+    pthread_mutex_lock(&f->sending.lock);
+    for (size_t i = 0; i < r->outcomes; i++) {
+        if (must_wait(p[i], r->outcome[i].reason))
+            held = r->outcome[i].reason;
+        else
+            p[i]->reason = r->outcome[i].reason;
+    }
+    if (is_unfit && p[0]->is_alone)
+        p[0]->reason = r->status == -EINVAL ? REASON(DECODE_MALFORMED) : REASON(DECODE_BOUNDS);
+    else if (is_unfit || held == REASON(BATCH_TOO_LARGE) || held == REASON(SENDER_RATE_LIMITED))
+        f->batch_events_max = ((unsigned)(r->outcomes ?: f->batch_events_max) + 1) / 2;
+    else if (held == 0)
+        f->batch_events_max = MIN(f->batch_events_max * 9 / 8 + 1, BATCH_EVENTS_MAX);
+    if (r->epoch != 0)
+        f->receipt_epoch = MIN(f->receipt_epoch ?: r->epoch, r->epoch);
+    f->is_held_up |= held != 0 || r->status < 0;
+    f->in_flight--;
+    pthread_mutex_unlock(&f->sending.lock);
+    pthread_cond_signal(&f->sending.changed);
+    if (held != 0 && held != REASON(NOT_LEADER))
+        feed_error(f, "events wait, because the cluster answers %s%s", sluice_reason_name(held),
+                   held == REASON(TIMESTAMP_PAST) ? ": raise skew.past_ms, or give --history" : "");
+}
+
+/* Waits until at most n batches are in flight. Returns the size of the next one, or 0 for none. */
+static unsigned receipts_await(struct feed *f, unsigned n)
+{
+    pthread_mutex_lock(&f->sending.lock);
+    while (f->in_flight > n && !thread_stops(&f->sending))
+        thread_wait(&f->sending.changed, &f->sending.lock, THREAD_FOREVER);
+    n = f->is_held_up || thread_stops(&f->sending) ? 0 : f->batch_events_max;
+    pthread_mutex_unlock(&f->sending.lock);
+    return n;
+}
+
+/* Sends the parcels until one is held up. Returns true if none was. */
+static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is_wary)
+{
+    bool has_books = false;
+
+    f->is_held_up = false;
+    for (size_t n, n_max; left > 0; p += n, left -= n) {
+        const void *event[BATCH_EVENTS_MAX];
+        size_t bytes[BATCH_EVENTS_MAX], sum = 0;
+        int rc;
+
+        if ((n_max = receipts_await(f, is_wary || has_books ? 0 : IN_FLIGHT_MAX)) == 0)
+            break;
+        for (n = 0, has_books = false; n < MIN(left, n_max); n++) {
+            event[n] = p[n]->event;
+            bytes[n] = p[n]->bytes;
+            if ((sum += bytes[n]) > BATCH_BYTES_MAX && n > 0)
+                break;
+            has_books |= p[n]->type == sluice_v1_EventType_ORDERBOOK;
+        }
+        p[0]->is_alone = n == 1;
+        f->in_flight++;
+        pthread_mutex_lock(&f->client_lock);
+        rc = sluice_send(f->client, event, bytes, n, p, 0, NULL);
+        pthread_mutex_unlock(&f->client_lock);
+        if (rc < 0)
+            feed_on_receipt(f, &(struct sluice_receipt){ .user = p, .status = rc });
+    }
+    return receipts_await(f, 0) > 0;
+}
+
+/* Returns false if the feed ends first. */
+static bool round_send(struct feed *f)
+{
+    struct parcel *p = (void *)f->parcels.at, **unsent = (void *)f->unsent.at;
+
+    for (size_t before = SIZE_MAX, failures = 0, n;; before = n) {
+        n = 0;
+        for (size_t i = 0; i < f->parcels.bytes / sizeof *p; i++)
+            if (p[i].reason == UNSETTLED)
+                unsent[n++] = &p[i];
+        if (parcels_send(f, unsent, n, before != SIZE_MAX))
+            return true;
+        failures = n < before ? 1 : MIN(failures + 1, 9);
+        if (!thread_sleep_until(&f->sending, clock_monotonic_ns() + (NS_PER_MS << failures)))
+            return false;
+    }
+}
+
+/* Returns false without memory. */
+static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
+{
+    const uint64_t end = f->spool.end;
+    uint64_t spooled_ns = 0, now_ns = clock_unix_ns();
+
+    buffer_reset(items);
+    buffer_reset(&f->parcels);
+    buffer_reset(&f->unsent);
+    for (uint64_t from; (from = *at) < end && items->bytes < ROUND_BYTES && !items->failed;) {
+        if (spool_read(&f->spool, at, items) != -EILSEQ)
+            continue;
+        feed_lose(f, "%ju bytes of the spool are torn or damaged", (uintmax_t)(*at - from));
+        item_put(items, ITEM_LOSS, NULL, 0);
+        f->has_loss |= from >= f->first_own_position;
+    }
+    struct wire in = wire_init(items->at, items->bytes);
+
+    for (struct item i; item_next(&in, &i);) {
+        if (i.kind == ITEM_STAMP)
+            memcpy(&spooled_ns, i.data, sizeof spooled_ns);
+        if (i.kind != ITEM_EVENT)
+            continue;
+        const struct parcel p = parcel_of(&i, spooled_ns, now_ns);
+
+        buffer_put(&f->parcels, &p, sizeof p);
+    }
+    return buffer_room(&f->unsent, f->parcels.bytes) && !items->failed && !f->parcels.failed;
+}
+
+static void parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns)
+{
+    struct wire in = wire_init(p->event, p->bytes);
+    const uint8_t *id = p->event;
+    uint32_t field = 0, bytes = 0;
+
+    if (p->reason == REASON(REASON_NONE) || p->reason == REASON(DUPLICATE)) {
+        ++*(p->reason == REASON(DUPLICATE) ? &f->duplicates : &f->stored);
+        f->lag_ms = (now_ns - MIN(p->time_ns, now_ns)) / NS_PER_MS;
+        return;
+    }
+    while (field != sluice_v1_Event_id_tag && wire_next_bytes(&in, &field, &id, &bytes)) {
+    }
+    feed_error(f, "the cluster has refused the event %.*s as %s",
+               field == sluice_v1_Event_id_tag ? (int)bytes : 0, id, sluice_reason_name(p->reason));
+    if (p->reason == REASON(ID_CONFLICT)) {
+        f->conflicts++; /* the log has an event with this id, so there is no gap */
+        return;
+    }
+    f->lost++;
+    f->has_loss |= p->type == sluice_v1_EventType_ORDERBOOK;
+    coverage_lose(&f->coverage, p->type);
+}
+
+/* The caller has the lock. */
+static void round_settle(struct feed *f, const struct buffer *items, uint64_t at)
+{
+    const struct parcel *p = (void *)f->parcels.at;
+    struct wire in = wire_init(items->at, items->bytes);
+    const uint64_t now_ns = clock_unix_ns();
+
+    for (struct item i; item_next(&in, &i);) {
+        coverage_add(&f->coverage, &i);
+        f->progress.items += i.kind == ITEM_EVENT || i.kind == ITEM_RANGE;
+        if (i.kind == ITEM_EVENT)
+            parcel_count(f, p++, now_ns);
+    }
+    f->progress.position = at;
+    f->progress.epoch = f->progress.epoch ?: f->receipt_epoch;
+    if (f->is_stopping || at - f->spool.released > f->spool.bytes_max / 8 ||
+        (f->kind->can_wait && f->progress.items - f->settled >= EARLY_ITEMS))
+        feed_wake(&f->reporting, &f->is_report_due);
+}
+
+void feed_send(void *feed)
+{
+    struct buffer items = { 0 };
+    struct feed *f = feed;
+
+    pthread_mutex_lock(&f->sending.lock);
+    f->batch_events_max = BATCH_EVENTS_MAX;
+    while (!thread_stops(&f->sending)) {
+        if (f->must_rewind) {
+            f->progress = (struct feed_progress){ f->spool.released, f->settled, 0 };
+            coverage_fini(&f->coverage);
+            f->coverage.is_spoiled = true; /* it may be in the middle of a message */
+            f->must_rewind = false;
+        }
+        uint64_t at = f->progress.position;
+
+        if (at == f->spool.end || f->coverage.ranges.bytes > RANGES_BYTES_MAX) {
+            thread_wait(&f->sending.changed, &f->sending.lock, THREAD_FOREVER);
+            continue;
+        }
+        f->receipt_epoch = 0;
+        pthread_mutex_unlock(&f->sending.lock);
+        const bool is_settled = round_load(f, &items, &at) && round_send(f);
+
+        if (!is_settled)
+            thread_sleep_until(&f->sending, clock_monotonic_ns() + NS_PER_S);
+        pthread_mutex_lock(&f->sending.lock);
+        if (is_settled)
+            round_settle(f, &items, at);
+    }
+    pthread_mutex_unlock(&f->sending.lock);
+    buffer_fini(&items);
+}

@@ -1,0 +1,138 @@
+/*
+ * coverage.c - see coverage.h. Without memory a range is forgotten, which leaves a gap.
+ */
+#include "collect/spool/coverage.h"
+
+#include <search.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define NUMBERS_BYTES (4 * sizeof(uint64_t))
+
+enum { IS_TIME = 1, ONLY_CLOSES = 2, IS_MISSING = 4 };
+
+struct stream {
+    char name[FEED_NAME_BYTES];
+    unsigned type;
+    uint64_t last, losses;
+    size_t newest; /* the offset of its newest range, unless the ranges were taken since */
+};
+
+void item_put(struct buffer *to, enum item_kind kind, const void *data, size_t bytes)
+{
+    const uint32_t head = kind | (uint32_t)bytes << 8;
+
+    buffer_put(to, &head, sizeof head);
+    buffer_put(to, data, bytes);
+}
+
+void item_put_range(struct buffer *to, const struct feed_range *r)
+{
+    const uint64_t number[] = { r->first, r->last, r->from_ns, r->to_ns };
+    uint8_t data[NUMBERS_BYTES + FEED_NAME_BYTES], *at = mempcpy(data, number, sizeof number);
+
+    *at++ = r->is_time * IS_TIME | r->only_closes * ONLY_CLOSES | r->is_missing * IS_MISSING;
+    at = mempcpy(at, r->stream, strnlen(r->stream, FEED_NAME_BYTES - 1));
+    item_put(to, ITEM_RANGE, data, (size_t)(at - data));
+}
+
+bool item_next(struct wire *in, struct item *ret)
+{
+    const size_t left = wire_left(in);
+    uint32_t head = 0;
+
+    memcpy(&head, in->at, MIN(left, sizeof head));
+    in->at += MIN(left, sizeof head);
+    *ret = (struct item){ head & 0xff, head >> 8, in->at };
+    if (ret->bytes > wire_left(in) || ret->kind < ITEM_STAMP || ret->kind > ITEM_LOSS ||
+        (ret->kind == ITEM_STAMP && ret->bytes != sizeof(uint64_t)) ||
+        (ret->kind == ITEM_RANGE && ret->bytes - NUMBERS_BYTES - 1 >= FEED_NAME_BYTES))
+        ret->kind = ITEM_LOSS;
+    in->at += MIN(ret->bytes, wire_left(in));
+    return left > 0;
+}
+
+static int by_name(const void *a, const void *b) { return strcmp(a, b); }
+
+static struct stream *stream_of(struct coverage *c, const char *name)
+{
+    static const char *const ending[] = { NULL, "/trades", "/quotes", "/books" };
+    struct stream **known = tfind(name, &c->streams, by_name), *s;
+
+    if (known != NULL)
+        return *known;
+    if ((s = calloc(1, sizeof *s)) == NULL)
+        return NULL;
+    strcpy(s->name, name);
+    for (unsigned type = 1; type < 4; type++)
+        if (strcmp(strrchr(name, '/') ?: "", ending[type]) == 0)
+            s->type = type;
+    if (tsearch(s, &c->streams, by_name) != NULL)
+        return s;
+    free(s);
+    return NULL;
+}
+
+/* Missing ranges are joined across holes, because they take nothing from what is covered. */
+bool coverage_join(struct feed_range *to, const struct feed_range *r)
+{
+    if (to->is_missing != r->is_missing || to->only_closes != r->only_closes ||
+        to->is_time != r->is_time || strcmp(to->stream, r->stream) != 0 ||
+        (!r->is_missing && (r->first > to->last + 1 || to->first > r->last + 1)))
+        return false;
+    to->from_ns = r->first < to->first ? r->from_ns : to->from_ns;
+    to->to_ns = r->last > to->last ? r->to_ns : to->to_ns;
+    to->first = MIN(to->first, r->first);
+    to->last = MAX(to->last, r->last);
+    return true;
+}
+
+static void range_add(struct coverage *c, const struct item *i)
+{
+    const uint8_t flags = i->data[NUMBERS_BYTES];
+    struct feed_range r = { .is_time = flags & IS_TIME, .only_closes = flags & ONLY_CLOSES };
+    uint64_t *number[] = { &r.first, &r.last, &r.from_ns, &r.to_ns };
+    struct stream *s;
+
+    for (size_t n = 0; n < 4; n++)
+        memcpy(number[n], i->data + n * sizeof r.first, sizeof r.first);
+    memcpy(r.stream, i->data + NUMBERS_BYTES + 1, i->bytes - NUMBERS_BYTES - 1);
+    c->has_ranges |= !(flags & IS_MISSING);
+    if (r.first > r.last || (s = stream_of(c, r.stream)) == NULL)
+        return;
+    r.is_missing =
+        flags & IS_MISSING || c->is_spoiled || (r.is_time && s->losses != c->losses[s->type]);
+    if (r.is_missing && r.only_closes)
+        return;
+    s->losses = r.last > s->last ? c->losses[s->type] : s->losses;
+    s->last = MAX(s->last, r.last);
+    if (s->newest < c->ranges.bytes && coverage_join((void *)(c->ranges.at + s->newest), &r))
+        return;
+    s->newest = c->ranges.bytes;
+    buffer_put(&c->ranges, &r, sizeof r);
+}
+
+void coverage_add(struct coverage *c, const struct item *i)
+{
+    if (i->kind == ITEM_BEGIN || (i->kind == ITEM_EVENT && c->has_ranges))
+        c->is_spoiled = c->has_ranges = false;
+    else if (i->kind == ITEM_LOSS)
+        coverage_lose(c, 0);
+    else if (i->kind == ITEM_RANGE)
+        range_add(c, i);
+}
+
+void coverage_lose(struct coverage *c, uint64_t type)
+{
+    c->is_spoiled = true;
+    c->has_ranges = false;
+    for (unsigned i = 0; i < 4; i++)
+        c->losses[i] += i == 0 || i == type || type == 0 || type >= 4;
+}
+
+void coverage_fini(struct coverage *c)
+{
+    tdestroy(c->streams, free);
+    buffer_fini(&c->ranges);
+    *c = (struct coverage){ 0 };
+}

@@ -1,0 +1,50 @@
+/*
+ * coverage.h - the items in a spool's records, and the ranges that may be reported after them.
+ *
+ * An item is | kind (1) | bytes (3) | data |. A message is a run of events, and then one of ranges.
+ * If one of its events is lost, its ranges count as missing. So does the next range of each stream
+ * of times that the event may belong to, since its millisecond may be covered already.
+ *
+ * Thread:  its owner's. A zeroed struct coverage is empty.
+ */
+#ifndef SLUICE_COLLECT_SPOOL_COVERAGE_H
+#define SLUICE_COLLECT_SPOOL_COVERAGE_H
+
+#include "base/output/buffer.h"
+#include "base/protobuf/wire.h"
+#include "client/feed_report.h"
+
+enum item_kind {
+    ITEM_STAMP = 1, /* begins a record: the Unix time in nanoseconds (8) */
+    ITEM_BEGIN = 2, /* no message is unfinished here */
+    ITEM_EVENT = 3,
+    ITEM_RANGE = 4, /* first, last, from_ns, to_ns (8 each), flags (1), the stream's name */
+    ITEM_LOSS = 5,  /* unknown items are missing here */
+};
+
+struct item {
+    enum item_kind kind;
+    uint32_t bytes;
+    const uint8_t *data;
+};
+
+void item_put(struct buffer *to, enum item_kind kind, const void *data, size_t bytes);
+void item_put_range(struct buffer *to, const struct feed_range *r);
+/* Returns false at the end. What is malformed comes as ITEM_LOSS. */
+bool item_next(struct wire *in, struct item *ret);
+
+struct coverage {
+    struct buffer ranges; /* of struct feed_range, joined; the owner may take them at any time */
+    void *streams;
+    uint64_t losses[4];          /* of any type, and those that may be trades, quotes and books */
+    bool is_spoiled, has_ranges; /* the current message */
+};
+
+/* Extends `to` by r, if one range can say the same as both. */
+bool coverage_join(struct feed_range *to, const struct feed_range *r);
+void coverage_add(struct coverage *c, const struct item *i);
+/* The event that was added last is lost. Its type is 0 if it is unknown. */
+void coverage_lose(struct coverage *c, uint64_t type);
+void coverage_fini(struct coverage *c);
+
+#endif

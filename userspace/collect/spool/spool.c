@@ -1,0 +1,282 @@
+/*
+ * spool.c - see spool.h. Nothing is repaired at a start: new records follow a torn one, and the
+ * reader finds them by their heads, which are valid only at their own positions.
+ */
+#include "collect/spool/spool.h"
+
+#include <assert.h>
+#include <dirent.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "base/file.h"
+#include "base/hash.h"
+
+#define SEGMENTS    16u /* of a full spool */
+#define NAME_DIGITS 16
+#define NAME_ENDING ".v1"
+
+struct head {
+    uint32_t bytes, crc, data_crc;
+};
+
+struct segment {
+    uint64_t start, end;
+    int fd;
+    char name[NAME_DIGITS + sizeof NAME_ENDING]; /* "": it is in memory */
+};
+
+static uint32_t head_crc(uint64_t position, uint32_t bytes)
+{
+    return crc32c(crc32c(0, &position, sizeof position), &bytes, sizeof bytes);
+}
+
+static size_t segments(const struct spool *s) { return s->segments.bytes / sizeof(struct segment); }
+
+static struct segment *segment_at(const struct spool *s, size_t i)
+{
+    return (struct segment *)s->segments.at + i;
+}
+
+/* The first segment that ends behind a position. */
+static struct segment segment_find(struct spool *s, uint64_t at)
+{
+    struct segment g = { 0 };
+
+    pthread_mutex_lock(&s->lock);
+    for (size_t i = 0; i < segments(s) && g.end <= at; i++)
+        g = *segment_at(s, i);
+    pthread_mutex_unlock(&s->lock);
+    assert(g.end > at);
+    return g;
+}
+
+static void segment_remove(const struct spool *s, const struct segment *g)
+{
+    if (g->name[0] != '\0')
+        (void)file_remove(s->dir, g->name);
+    close(g->fd);
+}
+
+static int segment_load(struct spool *s, const char *name)
+{
+    struct segment g = { .start = strtoull(name, NULL, 16) };
+
+    if (strspn(name, "0123456789abcdef") != NAME_DIGITS || name[0] != '0')
+        return 0;
+    if (strcmp(name + NAME_DIGITS, NAME_ENDING) != 0)
+        return -EPROTONOSUPPORT;
+    if (buffer_room(&s->segments, sizeof g) == NULL)
+        return -ENOMEM;
+    g.fd = openat(s->dir, name, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+    if (g.fd < 0)
+        return -errno;
+    memcpy(g.name, name, sizeof g.name);
+    s->end = g.end = g.start + (uint64_t)lseek(g.fd, 0, SEEK_END);
+    if (segments(s) > 0) /* a write that has failed may have left a part of its record */
+        segment_at(s, segments(s) - 1)->end = g.start;
+    buffer_put(&s->segments, &g, sizeof g);
+    return 0;
+}
+
+static int folder_open(const char *path)
+{
+    char part[PATH_MAX];
+
+    for (size_t n = 1; n <= strlen(path); n++) {
+        snprintf(part, sizeof part, "%.*s", (int)n, path);
+        if ((path[n] == '/' || path[n] == '\0') && mkdir(part, 0700) < 0 && errno != EEXIST)
+            return -1;
+    }
+    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
+{
+    uint64_t mark[2] = { 0 };
+    struct dirent **entry;
+    int n, rc = 0;
+
+    *s = (struct spool){ .dir = -1, .released_fd = -1, .bytes_max = bytes_max };
+    if (path == NULL)
+        return 0;
+    if ((s->dir = folder_open(path)) < 0 || flock(s->dir, LOCK_EX | LOCK_NB) < 0)
+        return -errno;
+    s->released_fd = openat(s->dir, "released", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (s->released_fd < 0 || (n = scandir(path, &entry, NULL, alphasort)) < 0)
+        return -errno;
+    for (int i = 0; i < n; i++) {
+        rc = rc < 0 ? rc : segment_load(s, entry[i]->d_name);
+        free(entry[i]);
+    }
+    free(entry);
+    if (file_read(s->released_fd, mark, sizeof mark, 0) < 0 || mark[0] != ~mark[1])
+        mark[0] = segments(s) > 0 ? segment_at(s, 0)->start : 0;
+    s->released = mark[0];
+    s->end = MAX(s->end, mark[0]);
+    return rc;
+}
+
+void spool_close(struct spool *s)
+{
+    for (size_t i = 0; i < segments(s); i++) {
+        if (segment_at(s, i)->end <= s->released)
+            segment_remove(s, segment_at(s, i));
+        else
+            close(segment_at(s, i)->fd);
+    }
+    if (s->released_fd >= 0)
+        close(s->released_fd);
+    if (s->dir >= 0)
+        close(s->dir);
+    buffer_fini(&s->segments);
+    buffer_fini(&s->record);
+}
+
+uint64_t spool_bytes(const struct spool *s)
+{
+    const uint64_t released = s->released; /* first, so that it cannot pass the end */
+
+    return s->end - released;
+}
+
+/* Puts the record into the last segment, or into a new one. The caller has the lock. */
+static int record_write(struct spool *s, bool to_disk)
+{
+    struct segment g = { .start = s->end, .end = s->end + s->record.bytes };
+    struct segment *last = segments(s) > 0 ? segment_at(s, segments(s) - 1) : NULL;
+    const bool was_in_memory = last != NULL && last->name[0] == '\0';
+    const uint64_t room = was_in_memory ? MIN(s->bytes_max, SPOOL_MEMORY_BYTES_MAX) : s->bytes_max;
+    uint64_t memory_bytes = 0;
+    int rc;
+
+    if (last != NULL && last->end == s->end && last->end - last->start < room / SEGMENTS &&
+        (to_disk || was_in_memory)) {
+        rc = file_write(last->fd, s->record.at, s->record.bytes, last->end - last->start);
+        last->end = rc == 0 ? g.end : last->end;
+        return rc;
+    }
+    for (size_t i = 0; i < segments(s) && !to_disk; i++)
+        if (segment_at(s, i)->name[0] == '\0')
+            memory_bytes += segment_at(s, i)->end - segment_at(s, i)->start;
+    if (memory_bytes >= SPOOL_MEMORY_BYTES_MAX || buffer_room(&s->segments, sizeof g) == NULL)
+        return -ENOMEM;
+    if (to_disk)
+        snprintf(g.name, sizeof g.name, "%016jx" NAME_ENDING, (uintmax_t)g.start);
+    g.fd = to_disk ? file_create(s->dir, g.name) : memfd_create("spool", MFD_CLOEXEC);
+    if (g.fd < 0)
+        return g.fd;
+    rc = file_write(g.fd, s->record.at, s->record.bytes, 0);
+    if (rc == 0)
+        buffer_put(&s->segments, &g, sizeof g);
+    else
+        segment_remove(s, &g);
+    return rc;
+}
+
+int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed)
+{
+    const uint32_t n = (uint32_t)bytes;
+    const struct head h = { n, head_crc(s->end, n), crc32c(0, data, n) };
+    const uint64_t used = spool_bytes(s);
+    int rc = -1;
+
+    assert(bytes > 0 && bytes <= SPOOL_RECORD_BYTES_MAX);
+    buffer_reset(&s->record);
+    buffer_put(&s->record, &h, sizeof h);
+    buffer_put(&s->record, data, bytes);
+    if (s->record.failed || (used > 0 && used + s->record.bytes > s->bytes_max && !may_exceed))
+        return -ENOSPC;
+    pthread_mutex_lock(&s->lock);
+    if (s->dir >= 0 && (rc = record_write(s, true)) < 0)
+        s->disk_error = rc;
+    if (rc < 0)
+        rc = record_write(s, false);
+    s->end += rc == 0 ? s->record.bytes : 0;
+    pthread_mutex_unlock(&s->lock);
+    return rc < 0 ? -ENOSPC : 0;
+}
+
+static bool head_fits(const struct head *h, const struct segment *g, uint64_t at)
+{
+    return h->bytes > 0 && h->bytes <= SPOOL_RECORD_BYTES_MAX &&
+           at + sizeof *h + h->bytes <= g->end && h->crc == head_crc(at, h->bytes);
+}
+
+static uint64_t head_search(const struct segment *g, uint64_t at)
+{
+    uint8_t part[4096];
+    struct head h;
+    ssize_t n;
+
+    while ((n = pread(g->fd, part, sizeof part, (off_t)(at - g->start))) >= (ssize_t)sizeof h) {
+        for (size_t i = 0; i + sizeof h <= (size_t)n; i++, at++) {
+            memcpy(&h, part + i, sizeof h);
+            if (head_fits(&h, g, at))
+                return at;
+        }
+    }
+    return g->end;
+}
+
+int spool_read(struct spool *s, uint64_t *at, struct buffer *to)
+{
+    const struct segment g = segment_find(s, *at);
+    struct head h;
+
+    if (*at >= g.start && file_read(g.fd, &h, sizeof h, *at - g.start) == 0 &&
+        head_fits(&h, &g, *at)) {
+        void *data = buffer_room(to, h.bytes);
+
+        if (data == NULL)
+            return -ENOMEM;
+        if (file_read(g.fd, data, h.bytes, *at - g.start + sizeof h) == 0 &&
+            crc32c(0, data, h.bytes) == h.data_crc) {
+            to->bytes += h.bytes;
+            *at += sizeof h + h.bytes;
+            return 0;
+        }
+    }
+    *at = head_search(&g, MAX(*at + 1, g.start));
+    return -EILSEQ;
+}
+
+void spool_release(struct spool *s, uint64_t position)
+{
+    const uint64_t mark[2] = { position, ~position };
+
+    assert(position >= s->released && position <= s->end);
+    if (s->dir >= 0 && position > s->released) /* if it is lost, events are only sent again */
+        (void)file_write(s->released_fd, mark, sizeof mark, 0);
+    s->released = position;
+    pthread_mutex_lock(&s->lock);
+    while (segments(s) > 0 && segment_at(s, 0)->end <= position &&
+           (segments(s) > 1 || segment_at(s, 0)->name[0] == '\0')) {
+        const struct segment g = *segment_at(s, 0);
+
+        s->segments.bytes -= sizeof g;
+        memmove(s->segments.at, segment_at(s, 1), s->segments.bytes);
+        pthread_mutex_unlock(&s->lock);
+        segment_remove(s, &g);
+        pthread_mutex_lock(&s->lock);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+void spool_sync(struct spool *s)
+{
+    const uint64_t end = s->end;
+
+    for (s->synced = MAX(s->synced, s->released); s->synced < end && s->dir >= 0;) {
+        const struct segment g = segment_find(s, s->synced);
+
+        if (fdatasync(g.fd) < 0 || fsync(s->dir) < 0)
+            s->disk_error = -errno;
+        s->synced = g.end;
+    }
+}

@@ -1,0 +1,49 @@
+/*
+ * spool.h - a bounded queue of records in a folder. While the disk takes none, they wait in memory.
+ *
+ * A position counts the bytes of all records that the folder has ever had. Numbers are
+ * little-endian, and a crc is a CRC-32C.
+ *
+ *   POSITION.v1   a segment, named by 16 hexadecimal digits. Each of its records is
+ *                 | bytes (4) | crc of the position and bytes (4) | crc of the data (4) | data |
+ *   released      | position (8) | its complement (8) |: all records before it are done with
+ *
+ * Thread:  one appends, one reads, and one syncs and releases.
+ */
+#ifndef SLUICE_COLLECT_SPOOL_SPOOL_H
+#define SLUICE_COLLECT_SPOOL_SPOOL_H
+
+#include <pthread.h>
+
+#include "base/output/buffer.h"
+
+#define SPOOL_RECORD_BYTES_MAX (2u << 20)
+#define SPOOL_MEMORY_BYTES_MAX (64u << 20)
+
+struct spool {
+    int dir, released_fd;
+    uint64_t bytes_max;
+    _Atomic uint64_t released, end;
+    _Atomic int disk_error; /* the last one, until somebody takes it */
+    uint64_t synced;
+    struct buffer record;
+    pthread_mutex_t lock; /* for the segments */
+    struct buffer segments;
+};
+
+/* Makes the folder and locks it. With NULL, all is in memory. -EWOULDBLOCK: it is in use.
+ * -EPROTONOSUPPORT: it has another version. It needs spool_close() in every case. */
+int spool_open(struct spool *s, const char *path, uint64_t bytes_max);
+void spool_close(struct spool *s);
+uint64_t spool_bytes(const struct spool *s);
+
+/* Returns 0, or -ENOSPC. An empty spool takes a record beyond bytes_max, too. */
+int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed);
+/* Adds the record at *at, which is below s->end, to `to`, and moves *at behind it. -EILSEQ: it has
+ * skipped damaged bytes instead. After -ENOMEM, *at is unchanged. */
+int spool_read(struct spool *s, uint64_t *at, struct buffer *to);
+/* Forgets the records before a position. */
+void spool_release(struct spool *s, uint64_t position);
+void spool_sync(struct spool *s);
+
+#endif
