@@ -373,6 +373,7 @@ install: all ## install under PREFIX (/usr/local) and /etc/sluice, or all of it 
 	install -m644 deploy/man/sluice-runner.1 $(DESTDIR)$(PREFIX)/share/man/man1/
 	install -m644 deploy/man/sluiced.8 $(DESTDIR)$(PREFIX)/share/man/man8/
 	sed -e 's|@SBINDIR@|$(SBINDIR)|' deploy/systemd/sluiced.service >$(DESTDIR)$(UNITDIR)/sluiced.service
+	sed -e 's|@BINDIR@|$(BINDIR)|' deploy/systemd/sluice-collect.service >$(DESTDIR)$(UNITDIR)/sluice-collect.service
 	install -D -m644 deploy/systemd/sysusers.conf $(DESTDIR)$(PREFIX)/lib/sysusers.d/sluice.conf
 	install -D -m644 deploy/systemd/tmpfiles.conf $(DESTDIR)$(PREFIX)/lib/tmpfiles.d/sluice.conf
 	install -D -m644 -t $(DOC) README.md CHANGELOG.md STYLE.md LICENSE deploy/systemd/xdp.conf deploy/container/seccomp.json

@@ -78,6 +78,7 @@ completes 'cluster r' 'reconcile rejoin remove replace resume'
 completes 'status --j' --json
 completes 'status --socket ' ''
 completes 'send --other-columns ' 'keep skip'
+completes 'collect --durability ' 'quorum region'
 completes 'restore --from ' ''
 completes 'nonsense ' ''
 completes 'get ' ''

@@ -74,5 +74,7 @@ if command -v pkg-config >/dev/null && [ "$(basename "$bin")" = release ]; then
 fi
 
 command -v systemd-analyze >/dev/null || { done_with 'without systemd here: its unit is not looked at'; exit 0; }
+grep -q '^ExecStart=/usr/bin/sluice collect ' "$tree/usr/lib/systemd/system/sluice-collect.service" || fail 'no collector is started'
+exits 0 systemd-analyze security --offline=true --threshold=20 "$tree/usr/lib/systemd/system/sluice-collect.service"
 exits 0 systemd-analyze security --offline=true --threshold=20 "$tree/usr/lib/systemd/system/sluiced.service"
 done_with "systemd's exposure level of the unit: $(sed -n 's/.*level for sluiced.service: \([0-9.]*\).*/\1/p' "$work/out") (2.0 at most)"
