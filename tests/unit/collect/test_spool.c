@@ -1,0 +1,248 @@
+/*
+ * test_spool.c - a spool gives back what it took or tells of the loss, and no lost event is covered.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/file.h"
+#include "collect/spool/coverage.h"
+#include "collect/spool/spool.h"
+
+#define FIRST        "0000000000000000.v1"
+#define RECORD_BYTES 13 /* with one letter */
+#define ROOM         (1u << 20)
+
+static char dir[32], pattern[40];
+static struct spool s;
+static struct buffer said;
+
+static size_t files(bool removes)
+{
+    glob_t g;
+    const size_t n = glob(pattern, 0, NULL, &g) == 0 ? g.gl_pathc : 0;
+
+    for (size_t i = 0; i < n && removes; i++)
+        unlink(g.gl_pathv[i]);
+    globfree(&g);
+    return n;
+}
+
+static void reopen(uint64_t bytes_max)
+{
+    spool_close(&s);
+    assert_int_equal(spool_open(&s, dir, bytes_max), 0);
+}
+
+static int set_up(void **state)
+{
+    snprintf(pattern, sizeof pattern, "%s/*", mkdtemp(strcpy(dir, "/tmp/spool-XXXXXX")));
+    return spool_open(&s, dir, ROOM);
+}
+
+static int tear_down(void **state)
+{
+    file_fault = NULL;
+    spool_close(&s);
+    files(true);
+    return rmdir(dir);
+}
+
+static void append(const char *letters)
+{
+    for (; *letters != '\0'; letters++)
+        assert_int_equal(spool_append(&s, letters, 1, false), 0);
+}
+
+/* Damage is a question mark. */
+static const char *contents(void)
+{
+    buffer_reset(&said);
+    for (uint64_t at = s.released; at < s.end;)
+        if (spool_read(&s, &at, &said) < 0)
+            buffer_put_text(&said, "?");
+    return buffer_text(&said);
+}
+
+static void flip(const char *name, uint64_t at)
+{
+    const int fd = openat(s.dir, name, O_RDWR);
+    uint8_t byte;
+
+    assert_int_equal(file_read(fd, &byte, 1, at), 0);
+    assert_int_equal(file_write(fd, &(uint8_t){ byte ^ 1 }, 1, at), 0);
+    close(fd);
+}
+
+static void it_is_bounded_and_keeps_what_is_not_released(void **state)
+{
+    reopen(4 * RECORD_BYTES);
+    append("abcd");
+    assert_int_equal(spool_append(&s, "e", 1, false), -ENOSPC);
+    spool_release(&s, 2 * RECORD_BYTES);
+    assert_int_equal(files(false), 3);
+    append("f");
+    spool_sync(&s);
+    reopen(ROOM);
+    assert_string_equal(contents(), "cdf");
+    spool_release(&s, s.end);
+    reopen(ROOM);
+    assert_int_equal(files(false), 1);
+    append("gh");
+    spool_release(&s, s.end - RECORD_BYTES);
+    reopen(ROOM);
+    assert_string_equal(contents(), "h");
+    flip("released", 0);
+    reopen(ROOM);
+    assert_string_equal(contents(), "gh");
+}
+
+static void a_damaged_byte_costs_its_record(void **state)
+{
+    static const char *const wanted[] = { "?bc", "a?c", "ab?" };
+
+    append("abc");
+    for (uint64_t at = 0; at < s.end; at++) {
+        flip(FIRST, at);
+        assert_string_equal(contents(), wanted[at / RECORD_BYTES]);
+        flip(FIRST, at);
+    }
+}
+
+static void records_follow_a_torn_one(void **state)
+{
+    for (unsigned bytes = 1; bytes < RECORD_BYTES; bytes++) {
+        files(true);
+        reopen(ROOM);
+        append("ab");
+        const int fd = openat(s.dir, FIRST, O_RDWR);
+
+        assert_int_equal(ftruncate(fd, RECORD_BYTES + bytes), 0);
+        close(fd);
+        reopen(ROOM);
+        append("cd");
+        assert_string_equal(contents(), "a?cd");
+    }
+}
+
+static int disk_is_full(enum file_op op, int fd)
+{
+    char link[32], path[64] = "";
+
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return op == FILE_WRITE && readlink(link, path, 63) > 0 && !strstr(path, "memfd") ? -ENOSPC : 0;
+}
+
+static void memory_stands_in_for_a_full_disk_until_the_process_ends(void **state)
+{
+    reopen(32 * RECORD_BYTES);
+    append("a");
+    file_fault = disk_is_full;
+    append("bcde");
+    assert_int_equal(s.disk_error, -ENOSPC);
+    file_fault = NULL;
+    append("f");
+    assert_string_equal(contents(), "abcdef");
+    reopen(ROOM);
+    assert_string_equal(contents(), "a?f");
+}
+
+static void a_second_user_and_a_later_version_are_refused(void **state)
+{
+    struct spool second;
+
+    assert_int_equal(spool_open(&second, dir, ROOM), -EWOULDBLOCK);
+    spool_close(&second);
+    close(file_create(s.dir, "0000000000000000.v2"));
+    spool_close(&s);
+    assert_int_equal(spool_open(&s, dir, ROOM), -EPROTONOSUPPORT);
+}
+
+/* An event that begins with x is refused. A missing range is in brackets. */
+static const char *ranges_of(const struct buffer *items)
+{
+    struct wire in = wire_init(items->at, items->bytes);
+    struct coverage c = { 0 };
+
+    for (struct item i; item_next(&in, &i);) {
+        coverage_add(&c, &i);
+        if (i.kind == ITEM_EVENT && i.data[0] == 'x')
+            coverage_lose(&c, 2);
+    }
+    buffer_reset(&said);
+    for (size_t at = 0; at < c.ranges.bytes; at += sizeof(struct feed_range)) {
+        const struct feed_range *r = (const void *)(c.ranges.at + at);
+
+        buffer_print(&said, r->is_missing ? "[%c%ju-%ju]" : "%c%ju-%ju", r->stream[2], r->first,
+                     r->last);
+    }
+    coverage_fini(&c);
+    return buffer_text(&said);
+}
+
+/* e is an event, x a refused quote, ? a loss and | a beginning. t1 is a number of trades, f1 fills
+ * a gap in them, and q1 and b1 are milliseconds of quotes and books. */
+static void covers(const char *story, const char *wanted)
+{
+    struct buffer items = { 0 };
+
+    for (const char *p = story; *p != '\0'; p++) {
+        struct feed_range r = { .is_time = *p == 'q' || *p == 'b', .only_closes = *p == 'f' };
+
+        r.first = r.last = (uint64_t)(p[1] - '0');
+        strcpy(r.stream, *p == 'q' ? "s/quotes" : *p == 'b' ? "s/books" : "s/trades");
+        if (strchr("tfqb", *p) != NULL)
+            item_put_range(&items, &r);
+        else if (strchr("ex?|", *p) != NULL)
+            item_put(&items, *p == '?' ? ITEM_LOSS : *p == '|' ? ITEM_BEGIN : ITEM_EVENT, p, 1);
+    }
+    assert_string_equal(ranges_of(&items), wanted);
+    buffer_fini(&items);
+}
+
+static void no_range_covers_a_lost_event(void **state)
+{
+    covers("et1 eq1 et2 eq2 et4", "t1-2q1-2t4-4");
+    covers("xt1 et2 exet3 et4 xt5", "[t1-1]t2-2[t3-3]t4-4[t5-5]");
+    covers("et1 e?et2 et3", "t1-1[t2-2]t3-3");
+    covers("et1 ?|et3", "t1-1t3-3");
+    covers("xt1q1 et2", "[t1-1][q1-1]t2-2");
+    covers("xf1 ef2 et3", "t2-2t3-3");
+    covers("eq1 eb1 ?|et1 |q2b2 |q3b3", "q1-1b1-1t1-1[q2-2][b2-2]q3-3b3-3");
+    covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");
+}
+
+static void a_spool_of_version_1_opens(void **state)
+{
+    char data[1024];
+    const ssize_t n = file_load(AT_FDCWD, "tests/unit/data/spool-v1/" FIRST, data, sizeof data);
+
+    assert_true(n > 0);
+    assert_int_equal(file_replace(s.dir, "new", FIRST, data, (size_t)n, false), 0);
+    reopen(ROOM);
+    contents();
+    assert_string_equal(ranges_of(&said), "t7-8[t9-20]t21-21");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(it_is_bounded_and_keeps_what_is_not_released),
+        TEST(a_damaged_byte_costs_its_record),
+        TEST(records_follow_a_torn_one),
+        TEST(memory_stands_in_for_a_full_disk_until_the_process_ends),
+        TEST(a_second_user_and_a_later_version_are_refused),
+        TEST(no_range_covers_a_lost_event),
+        TEST(a_spool_of_version_1_opens),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
