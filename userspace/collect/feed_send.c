@@ -23,12 +23,11 @@
 struct parcel {
     const uint8_t *event;
     uint32_t bytes, reason;
-    uint64_t type, time_ns;
-    bool has_aged; /* it has spent most of its life in the spool */
+    uint64_t type, time_ns, spooled_ns;
     bool is_alone; /* in its batch */
 };
 
-static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns, uint64_t now_ns)
+static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns)
 {
     struct parcel p = { .event = i->data, .bytes = i->bytes, .reason = UNSETTLED };
     struct wire in = wire_init(i->data, i->bytes);
@@ -39,15 +38,17 @@ static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns, uint64
         ok = field == sluice_v1_Event_type_tag           ? wire_varint(&in, &p.type)
              : field == sluice_v1_Event_timestamp_ns_tag ? wire_fixed64(&in, &p.time_ns)
                                                          : wire_skip(&in, type);
-    p.has_aged = p.time_ns / 2 + now_ns / 2 > spooled_ns;
+    p.spooled_ns = spooled_ns;
     return p;
 }
 
+/* An event that is too old is kept if it has spent most of its life in the spool. */
 static bool must_wait(const struct parcel *p, uint32_t reason)
 {
     return sluice_reason_is_transient(reason) || reason == REASON(RATE_LIMITED) ||
            reason == REASON(SOURCE_NOT_PERMITTED) ||
-           (reason == REASON(TIMESTAMP_PAST) && p->has_aged) ||
+           (reason == REASON(TIMESTAMP_PAST) &&
+            p->time_ns / 2 + clock_unix_ns() / 2 > p->spooled_ns) ||
            (reason == REASON(BATCH_TOO_LARGE) && !p->is_alone);
 }
 
@@ -146,7 +147,7 @@ static bool round_send(struct feed *f)
 static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
 {
     const uint64_t end = f->spool.end;
-    uint64_t spooled_ns = 0, now_ns = clock_unix_ns();
+    uint64_t spooled_ns = 0;
 
     buffer_reset(items);
     buffer_reset(&f->parcels);
@@ -165,7 +166,7 @@ static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
             memcpy(&spooled_ns, i.data, sizeof spooled_ns);
         if (i.kind != ITEM_EVENT)
             continue;
-        const struct parcel p = parcel_of(&i, spooled_ns, now_ns);
+        const struct parcel p = parcel_of(&i, spooled_ns);
 
         buffer_put(&f->parcels, &p, sizeof p);
     }
