@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from sluice_node import BIN, WAIT_S, WORK, Node, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, client_frame, wait_until, wire
 
 MS, AT = 1741098601000, "2025-03-04T14:30:01Z"
 
@@ -74,3 +74,71 @@ def test_nothing_in_a_pipe_waits_for_the_next_message(node: Node, name: str) -> 
 def test_lines_that_no_format_confirms_as_greetings_are_not_dropped(node: Node) -> None:
     text = lines(*[{"type": "fill", "order": {"px": 1}}] * 2)
     assert b"no known format" in node.cli("send", "--address", f"127.0.0.1:{node.port}", "-", text=text, code=4).stderr
+
+
+def load(node: Node, name: str, messages: list, *words: str, code: int = 0) -> tuple:
+    path = os.path.join(WORK, name)
+    with open(path, "wb") as f:
+        f.write(lines(*messages))
+    r = node.cli("send", "--address", f"127.0.0.1:{node.port}", "--json-summary", "--quiet", path, *words, code=code)
+    assert r.stderr == b""
+    return tuple(json.loads(r.stdout)[key] for key in ("accepted", "duplicates", "refused"))
+
+
+# The stream's message, and the name, header and row of the file. Bybit has rounded the stream's time up.
+DAYS = {
+    "spot": (binance, "{s}-trades-2025-03-04.csv", [], "{i},10.5,2,21,{ms}417,True,True"),
+    "futures": (binance, "{s}-trades-2025-03-04.csv", [], "{i},10.5,2,21,{ms},true"),
+    "okx": (okx, "{s}-trades-2025-03-04.csv", ["instrument_name,trade_id,side,price,size,created_time"],
+            "{s},{i},buy,10.5,2,{ms}"),
+    "bybit": (bybit, "{s}2025-03-04.csv", ["timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue"],
+              "{early:.4f},{s},Sell,2,10.5,PlusTick,id-{i},1"),
+    "rows": (lambda i, s: bybit(i // 7, s, str(10**18 + i)), "{s}_2025-03-04.csv", ["id,timestamp,price,volume,side,rpi"],
+             "{i},{shared},10.5,2,sell,0"),
+}
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("kind", DAYS)
+def test_a_stream_and_its_file_count_each_trade_once(node: Node, kind: str, order: int) -> None:
+    message, name, header, row = DAYS[kind]
+    s = f"{kind.upper()}{order + 1}USDT"
+    stream = [message(i, s) for i in (*range(400, 1100), 3500, 3502)]
+    day = [row.format(s=s, i=i, ms=MS + i, early=(MS + i - 0.3) / 1000, shared=MS + i // 7) for i in range(1, 3601)]
+    results = [load(node, *file) for file in [("stream", stream), (name.format(s=s), header + day)][::order] * 2]
+    assert results[1][1:] == (702, 0) and sum(r[0] for r in results) == 3600
+
+
+def test_a_file_finds_collected_trades_after_a_restart_and_reports_other_sizes(node: Node) -> None:
+    load(node, "stream", [binance(1, "C"), binance(2, "C", size=3)], "--source", "binance-futures")
+    node.stop()
+    node.start()
+    rows = [f"{i},10.5,2,21,{MS + i},true" for i in (1, 2, 3)]
+    assert load(node, "C-trades-2025-03-04.csv", rows, code=1) == (1, 1, 1)
+    assert load(node, "C-trades-2025-03-04.csv", [rows[0] + ",true"]) == (1, 0, 0), "spot is another market"
+
+
+def test_a_file_closes_the_gaps_that_it_fills(node: Node) -> None:
+    ranges = [{"stream": "binance-futures/G_PERP/trades", "first": i, "last": i} for i in (1, 9)]
+    with node.stream() as s:
+        s.send(client_frame(6, wire.FeedReport(source="binance-futures", ranges=ranges).SerializeToString()))
+        assert s.next().feed_answer.result == wire.FeedAnswer.COMMITTED
+    load(node, "G-trades-2025-03-04.csv", [f"{i},10.5,2,21,{MS + i},true" for i in (1, 2, 3, 4, 6, 7, 8, 20)])
+    assert [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]] == [(5, 5)]
+
+
+def test_a_producer_asks_only_about_its_sources() -> None:
+    path, token = os.path.join(WORK, "identities.yaml"), "0123456789abcdef"
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
+        f.write(f"a: {{token: {token}, sources: [a]}}\n")
+    with Node("rights", auth__identities_file=path, auth__local_access="false") as node:
+        for known, code in (({"sources": ["a"], "trades": bytes(32)}, wire.ERROR_NONE),
+                            ({"sources": ["a", "b"], "trades": bytes(32)}, wire.ERROR_READING_NOT_PERMITTED),
+                            ({"trades": bytes(32)}, wire.ERROR_MALFORMED_FRAME),
+                            ({"sources": ["a"], "trades": b"\xff" * 32}, wire.ERROR_MALFORMED_FRAME),
+                            (None, wire.ERROR_SUBSCRIPTION)):
+            with node.stream(hello=False) as s:
+                s.send(client_frame(1, wire.Hello(protocol=1, token=token.encode()).SerializeToString()))
+                assert s.next().HasField("welcome")
+                s.send(client_frame(4, wire.Subscribe(known=known, from_first=True).SerializeToString()))
+                assert (s.next().error.code, s.next()) == (code, None)

@@ -660,8 +660,14 @@ uint64_t sluice_welcome_epoch(struct sluice_client *c)
 int sluice_subscribe(struct sluice_client **ret, const struct sluice_options *options,
                      const struct sluice_subscription *subscription)
 {
+    return sluice_ask_trades(ret, options, subscription, NULL);
+}
+
+int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *options,
+                      const struct sluice_subscription *how, const sluice_v1_TradesQuestion *q)
+{
     struct reading *reading;
-    int rc = reading_new(&reading, subscription);
+    int rc = reading_new(&reading, how, q);
 
     return rc < 0 ? rc : client_open(ret, options, reading, NULL);
 }

@@ -1,15 +1,19 @@
 /*
- * format.h - lets `sluice send` ask the server for one of the cluster's mappings, and for its
- * epoch. It is no part of the library's interface.
+ * format.h - lets `sluice send` ask the server for one of the cluster's mappings, for its epoch,
+ * and about trades. It is no part of the library's interface.
  */
 #ifndef SLUICE_CLIENT_FORMAT_H
 #define SLUICE_CLIENT_FORMAT_H
 
 #include "client/sluice.h"
+#include "proto/wire.pb.h"
 
 /* As sluice_open(). The name is borrowed until sluice_close(), and may be NULL. */
 int sluice_open_for_format(struct sluice_client **ret, const struct sluice_options *options,
                            const char *name);
+/* As sluice_subscribe(), with a producer's rights. The answer comes as the only event. */
+int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *options,
+                      const struct sluice_subscription *how, const sluice_v1_TradesQuestion *q);
 /* The YAML from the first welcome that had it, valid until sluice_close(); NULL: none had. */
 const char *sluice_format_mapping(struct sluice_client *c);
 /* As the last welcome said; 0: it did not. */

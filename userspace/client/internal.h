@@ -218,7 +218,8 @@ static inline uint64_t client_pause_ns(struct sluice_client *c, uint64_t ms_min,
 }
 
 /* read.c. All but the first and the last function are for the client's thread only. */
-int reading_new(struct reading **ret, const struct sluice_subscription *subscription);
+int reading_new(struct reading **ret, const struct sluice_subscription *subscription,
+                const sluice_v1_TradesQuestion *q);
 void reading_free(struct reading *r); /* safe on NULL */
 /* Writes the request for a new connection. */
 const sluice_v1_Subscribe *reading_request(const struct reading *r);

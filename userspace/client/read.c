@@ -39,7 +39,8 @@ static int text_copy(char *to, size_t room, const char *from)
     return 0;
 }
 
-int reading_new(struct reading **ret, const struct sluice_subscription *s)
+int reading_new(struct reading **ret, const struct sluice_subscription *s,
+                const sluice_v1_TradesQuestion *q)
 {
     struct reading *r;
 
@@ -48,6 +49,9 @@ int reading_new(struct reading **ret, const struct sluice_subscription *s)
     r = calloc(1, sizeof(*r));
     if (!r)
         return -ENOMEM;
+    r->request.has_known = q != NULL;
+    if (q)
+        r->request.known = *q;
     r->on_events = s->on_events;
     r->on_reading = s->on_reading;
     r->request.after_epoch = s->after_epoch;
@@ -175,7 +179,7 @@ static bool field_take(struct reading *r, struct wire *w, size_t *n, char *posit
         return wire_varint(w, is_end);
     if (number == sluice_v1_Events_epoch_tag && type == WIRE_VARINT)
         return wire_varint(w, &r->frame_epoch);
-    if (number > sluice_v1_Events_end_tag)
+    if (number > sluice_v1_Events_end_tag && number != sluice_v1_Events_known_tag)
         return wire_skip(w, type);
     if (type != WIRE_LENGTH || !wire_bytes(w, &data, &bytes))
         return false;

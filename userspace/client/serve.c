@@ -471,7 +471,7 @@ int serve_greet(struct sluice_client *c, uint64_t deadline_ns)
     ssize_t bytes;
 
     (void)token_load(c);
-    hello.reads = c->reading != NULL;
+    hello.reads = c->reading != NULL && !reading_request(c->reading)->has_known;
     strcpy(hello.producer, c->producer);
     hello.types_wanted = true;
     snprintf(hello.format, sizeof(hello.format), "%s", c->format ? c->format : "");

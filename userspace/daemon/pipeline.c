@@ -320,6 +320,7 @@ static int start_readers(struct pipeline *p)
         .cluster = p->cluster,
         .store = p->store,
         .log_dir = p->log_dir,
+        .parts = p->parts,
         .threads = cores / 8 < 1                     ? 1
                    : cores / 8 < READERS_THREADS_MAX ? cores / 8
                                                      : READERS_THREADS_MAX,

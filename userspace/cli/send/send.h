@@ -10,6 +10,7 @@
  * send_format.c   reads them by a mapping
  * send_capture.c  reads them from packet captures and ITCH files
  * send_futures.c  keeps a vendor's futures apart from its spot market
+ * send_trades.c   joins an exchange's daily files and its streams
  * send_dry_run.c  shows how a file is understood
  * send_resume.c   notes how far each file is done, for a second start
  * send_rejects.c  keeps the rows that were left out
@@ -192,6 +193,12 @@ struct send_events {
     size_t id_bytes;
     size_t mapped_bytes; /* of the event that it has read last */
 
+    uint64_t checked_member;    /* `members` when send_trades_note() was called last */
+    const char *covered_source; /* whose gaps the member closes, or NULL */
+    struct feed_range *range;   /* its consecutive trades */
+    size_t ranges, range_room;
+    bool covers_futures;
+
     const char *vendor;          /* --format names one, and each member gets the format that fits */
     struct mapping *own_mapping; /* of --format, or made for this member */
     char *own_text;
@@ -251,6 +258,10 @@ const char *send_market_suffix(enum send_market market);
 /* Adds that to the symbol of a mapped event. Returns its new bytes. */
 size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes, size_t id_at,
                           size_t id_bytes);
+
+/* --- send_trades.c --- */
+/* Over TCP, for each mapped event, while it has the vendor's symbol. */
+void send_trades_note(struct send_events *e, const void *event, size_t bytes);
 
 /* --- send_dry_run.c --- */
 /* Returns the exit code. */
@@ -351,6 +362,10 @@ uint64_t send_tcp_epoch(struct send_tcp *t);
 /* The YAML of options.format_name, or NULL if the server has none. */
 const char *send_tcp_format(struct send_tcp *t);
 int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch);
+/* The check of the member's batches, which has no sources yet. */
+struct trade_check *send_tcp_check_begin(struct send_tcp *t);
+/* After its last batch. If nothing was refused, it reports e->range. */
+int send_tcp_check_end(struct send_tcp *t, struct send_events *e);
 /* Waits for the receipts that are missing. */
 int send_tcp_settle(struct send_tcp *t);
 /* The id of the server's cluster; see sluice_cluster_id(). */

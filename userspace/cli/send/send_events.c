@@ -39,6 +39,7 @@ void send_events_close(struct send_events *e)
     mapper_close(e->mapper);
     free(e->own_text);
     free(e->plan);
+    free(e->range);
 }
 
 static void batch_took(struct send_batch *batch, size_t bytes, const void *id, size_t id_bytes)
@@ -222,6 +223,8 @@ int send_events_next(struct send_events *e, struct send_batch *batch)
 
         send_source_say(e, event.source, event.source_bytes);
         send_left_out_say(e);
+        if (e->tcp != NULL)
+            send_trades_note(e, batch->data + batch->bytes, e->mapped_bytes);
         if (e->mapped->notices != 0)
             send_notices_say(e, e->is_planned && plan_column(e->plan, "volume") == NULL &&
                                         e->plan->options.volume_column == 0

@@ -262,6 +262,8 @@ int send_run_all(struct send_run *r)
         sent += r->batch->n;
         each_second(r);
         rc = rc ? rc : input_rc;
+        if (rc == 0 && r->member_ended && r->tcp)
+            rc = send_tcp_check_end(r->tcp, &r->events);
         if (rc == 0 && r->member_ended)
             rc = input_next(r);
     }

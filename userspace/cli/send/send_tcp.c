@@ -18,7 +18,9 @@
 
 #include "base/clock.h"
 #include "cli/print/print_event.h"
+#include "client/feed_report.h"
 #include "client/format.h"
+#include "collect/trade_check.h"
 #include "proto/wire.pb.h"
 
 #define SEND_WAIT_MS      100  /* how often a blocked sender checks whether to give up */
@@ -45,6 +47,9 @@ struct pending {
 struct send_tcp {
     const struct send_options *options;
     struct sluice_client *client;
+    struct sluice_options client_options;
+    struct trade_check check;
+    uint64_t missing_before, epoch_before; /* when the check began */
     FILE *receipts, *rejects;
     bool history, lacks_type;
     int receipts_errno; /* the first one; used by the client's thread until that has ended */
@@ -289,6 +294,7 @@ static int client_open(struct send_tcp *t)
     options.on_receipt = on_receipt;
     options.on_state = on_state;
     options.arg = t;
+    t->client_options = options;
     t->begun_ns = clock_monotonic_ns();
     int rc = sluice_open_for_format(&t->client, &options, o->format_name);
 
@@ -464,9 +470,119 @@ int send_tcp_cluster_id(struct send_tcp *t, uint8_t *ret_id)
     return sluice_cluster_id(t->client, ret_id);
 }
 
+/* --- trades that the log has under other ids ------------------------------------------------ */
+
+static bool check_gives_up(void *tcp, uint64_t waited_ms)
+{
+    struct send_tcp *t = tcp;
+    const double limit_s = t->options->give_up_s;
+
+    return (send_is_interrupted() && waited_ms > FINISH_SILENCE_MS) ||
+           (!is_outlasting(t) && limit_s > 0 && (double)waited_ms > limit_s * 1000);
+}
+
+static uint64_t missing_count(struct send_tcp *t)
+{
+    pthread_mutex_lock(&t->mutex);
+    const uint64_t n = t->totals.refused + t->totals.unanswered + t->totals.unsent;
+
+    pthread_mutex_unlock(&t->mutex);
+    return n;
+}
+
+struct trade_check *send_tcp_check_begin(struct send_tcp *t)
+{
+    t->check =
+        (struct trade_check){ .options = &t->client_options, .gives_up = check_gives_up, .arg = t };
+    t->missing_before = missing_count(t);
+    t->epoch_before = send_tcp_epoch(t);
+    return &t->check;
+}
+
+/* It waits for the receipts, so that the next member's questions find these trades. */
+int send_tcp_check_end(struct send_tcp *t, struct send_events *e)
+{
+    const int rc = t->check.asked_ns > 0 ? send_tcp_settle(t) : 0;
+    struct feed_report report = { .epoch = t->epoch_before };
+    struct feed_gaps gaps;
+    int error = 0;
+
+    if (rc != 0 || send_is_interrupted() || missing_count(t) > t->missing_before)
+        e->ranges = 0;
+    for (size_t i = 0; i < e->ranges && error == 0; i += report.ranges) {
+        strcpy(report.source, e->covered_source);
+        report.ranges = e->ranges - i < FEED_REPORT_RANGES ? e->ranges - i : FEED_REPORT_RANGES;
+        memcpy(report.range, e->range + i, report.ranges * sizeof *e->range);
+        error = sluice_feed_report(t->client, &report, FINISH_S_MAX * 1000, &gaps);
+    }
+    if (error < 0 && error != -EOPNOTSUPP)
+        send_error(0, "%s: gaps of %s that it has filled may still be open: %s", e->name,
+                   report.source, strerror(-error));
+    e->covered_source = NULL;
+    e->ranges = t->check.asked_ns = t->check.question.sources_count = 0;
+    return rc;
+}
+
+static bool is_known(const struct trade_verdict *v)
+{
+    return v->likeness == TRADE_SAME || v->likeness == TRADE_DIFFERS;
+}
+
+/* Counts these events as if they had a receipt. */
+static int part_answer(struct send_tcp *t, const struct send_batch *batch,
+                       const struct trade_verdict *v, size_t from, size_t n)
+{
+    struct sluice_outcome outcome[SEND_BATCH_EVENTS_MAX];
+    struct pending *p = pending_make(t, batch, from, n);
+
+    if (p == NULL)
+        return -ENOMEM;
+    if (t->receipts || t->rejects) /* the client's thread writes to these, too */
+        (void)send_tcp_settle(t);
+    for (size_t i = 0; i < n; i++, v++)
+        outcome[i] =
+            v->likeness == TRADE_SAME
+                ? (struct sluice_outcome){ sluice_v1_Reason_DUPLICATE, v->slot, .index = v->index }
+                : (struct sluice_outcome){ .reason = sluice_v1_Reason_ID_CONFLICT };
+    p->keeps_old_ids = false;
+    on_receipt(t, &(struct sluice_receipt){ .user = p, .outcomes = n, .outcome = outcome });
+    pthread_mutex_lock(&t->mutex);
+    t->handed = batch->ordinal + from + n;
+    t->totals.events += n;
+    pthread_mutex_unlock(&t->mutex);
+    return 0;
+}
+
+static int checked_send(struct send_tcp *t, const struct send_batch *batch)
+{
+    struct trade_verdict v[SEND_BATCH_EVENTS_MAX];
+    int rc = trade_check(&t->check, batch->event, batch->event_bytes, batch->n, v);
+    size_t end = 0;
+
+    if (rc < 0)
+        send_error(0, "cannot ask which of these trades a stream or daily file has stored%s: %s",
+                   rc == -ETIMEDOUT ? "" : ", so those will count twice", t->check.error);
+    rc = rc == -ETIMEDOUT ? -EAGAIN : 0;
+    for (size_t from = 0; from < batch->n && rc == 0; from = end) {
+        while (end < batch->n && is_known(&v[end]) == is_known(&v[from]))
+            end++;
+        rc = is_known(&v[from]) ? part_answer(t, batch, v + from, from, end - from)
+                                : part_send(t, batch, from, end - from);
+    }
+    pthread_mutex_lock(&t->mutex);
+    t->totals.unsent += batch->n - end;
+    if (rc < 0)
+        is_lost_from(t, batch->place);
+    pthread_mutex_unlock(&t->mutex);
+    return rc;
+}
+
+/* --- batches, and the end ------------------------------------------------------------------- */
+
 int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
 {
-    int rc = part_send(t, batch, 0, batch->n);
+    int rc = t->check.question.sources_count > 0 ? checked_send(t, batch)
+                                                 : part_send(t, batch, 0, batch->n);
 
     if (rc == -EAGAIN && send_is_interrupted())
         return 0;

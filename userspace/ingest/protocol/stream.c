@@ -14,6 +14,7 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <pb_decode.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -53,6 +54,18 @@ static void put_types(sluice_v1_Welcome *m, const struct settings *settings)
     }
 }
 
+/* `sluice` has the ready formats. Release 0.3 chooses among those of a vendor only if the node has
+ * no other text than its own under the vendor's name. */
+static bool is_vendor(const struct named_mapping *format)
+{
+    const char *ready =
+        mapping_list_find(mapping_ready_list, mapping_ready_list_bytes, format->name);
+    char names[256];
+
+    return ready != NULL && strcmp(ready, format->text) == 0 &&
+           mapping_vendor_names(format->name, names, sizeof names) > 1;
+}
+
 static void send_welcome(struct worker *w, struct connection *c, const sluice_v1_Hello *hello)
 {
     const struct named_mapping *format =
@@ -71,7 +84,7 @@ static void send_welcome(struct worker *w, struct connection *c, const sluice_v1
     m.cluster_id.size = 16;
     memcpy(m.cluster_id.bytes, w->cluster_id, 16);
     _Static_assert(sizeof m.mapping > MAPPING_TEXT_BYTES_MAX, "a mapping fits");
-    if (format != NULL)
+    if (format != NULL && !is_vendor(format))
         snprintf(m.mapping, sizeof m.mapping, "%s", format->text);
     if (hello->types_wanted)
         put_types(&m, &w->stages.admission->settings);
@@ -167,11 +180,32 @@ static int take_batch(struct worker *w, struct connection *c, const struct frame
     return tcp_admit(w, c, &request) ? 0 : TAKE_LATER;
 }
 
+/* A producer's Subscribe may only ask about the trades of sources that it may write. */
+static int question_check(struct worker *w, struct connection *c, const struct frame *f)
+{
+    const struct identities *all = w->stages.identities;
+    pb_istream_t in = pb_istream_from_buffer(f->body, f->body_bytes);
+    sluice_v1_Subscribe s;
+
+    if (c->requests > 0 || w->config->ingest.tcp.readers_max == 0 ||
+        !pb_decode(&in, sluice_v1_Subscribe_fields, &s) || !s.has_known)
+        return sluice_v1_ErrorCode_ERROR_SUBSCRIPTION;
+    for (size_t i = 0; all != NULL && i < s.known.sources_count; i++) {
+        if ((c->who.roles & ROLE_READER) == 0 &&
+            !identities_permit(all, sender_entry(w, c), s.known.sources[i],
+                               strlen(s.known.sources[i])))
+            return sluice_v1_ErrorCode_ERROR_READING_NOT_PERMITTED;
+    }
+    return 0;
+}
+
 /* Hands the connection over, once the kernel has no operation of it any more. */
 static int take_subscribe(struct worker *w, struct connection *c, const struct frame *f)
 {
-    int e;
+    int e = c->reads ? 0 : question_check(w, c, f);
 
+    if (e != 0)
+        return e;
     assert(!c->receiving && c->requests == 0);
     if (connection_owes(c) || c->sending) {
         connection_pause(w, c, PAUSE_OUTPUT);
@@ -183,7 +217,8 @@ static int take_subscribe(struct worker *w, struct connection *c, const struct f
     if (e < 0)
         return e == -ENOSPC ? sluice_v1_ErrorCode_ERROR_TOO_MANY_READERS
                             : sluice_v1_ErrorCode_ERROR_NOT_READY;
-    audit_read(c->who.name, &c->ip, "subscribe");
+    if (c->reads)
+        audit_read(c->who.name, &c->ip, "subscribe");
     c->fd = -1;
     c->tls = NULL;
     c->state = CONN_DEAD;
@@ -201,7 +236,7 @@ static int take_frame(struct worker *w, struct connection *c, const struct frame
 {
     if (c->state == CONN_HELLO && f->kind != CLIENT_HELLO)
         return sluice_v1_ErrorCode_ERROR_HELLO_EXPECTED;
-    if (f->kind == (c->reads ? CLIENT_BATCH : CLIENT_SUBSCRIBE) || f->kind == CLIENT_ACK)
+    if ((c->reads && f->kind == CLIENT_BATCH) || f->kind == CLIENT_ACK)
         return sluice_v1_ErrorCode_ERROR_SUBSCRIPTION;
     switch (f->kind) {
     case CLIENT_HELLO:

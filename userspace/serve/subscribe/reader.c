@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/protobuf/wire.h"
 #include "net/frame.h"
 #include "serve/output.h"
 
@@ -30,6 +31,8 @@ struct reader {
     struct tls *tls;              /* NULL: none */
     sluice_v1_Subscribe *request; /* NULL: the subscription is open, or will never be opened */
     struct subscription *subscription;
+    struct trade_search *search; /* in its place */
+    bool has_searched;
     struct holds *holds;
     struct hold *hold;   /* of a subscription with a name */
     uint8_t in[ACK_MAX]; /* a part of one */
@@ -59,7 +62,8 @@ int reader_open(struct reader **ret, int fd, struct tls *tls, const struct ident
     r->tls = tls;
     r->who = *who;
     r->holds = holds;
-    if (!pb_decode(&in, sluice_v1_Subscribe_fields, r->request)) {
+    if (!pb_decode(&in, sluice_v1_Subscribe_fields, r->request) || r->request->has_known) {
+        r->search = in.errmsg == NULL ? trade_search_make(&r->request->known) : NULL;
         free(r->request);
         r->request = NULL;
     }
@@ -67,8 +71,18 @@ int reader_open(struct reader **ret, int fd, struct tls *tls, const struct ident
     return 0;
 }
 
+void reader_search_in(struct reader *r, struct tasks *tasks, struct parts *parts)
+{
+    if (r->search != NULL) {
+        r->search->task.all = tasks;
+        r->search->parts = parts;
+    }
+}
+
 void reader_give_back(struct reader *r)
 {
+    if (r->search != NULL)
+        task_leave(&r->search->task);
     hold_release(r->hold);
     subscription_close(r->subscription);
     free(r->request);
@@ -238,13 +252,57 @@ static void close_if_over(struct reader *r, const struct record_source *log)
     r->closing = true;
 }
 
-/* Makes the next frame, with its head right in front of its body. */
+/* A frame's head goes right in front of its body. */
+static void put_head(struct reader *r, size_t bytes)
+{
+    const ssize_t head = frame_put_events_head(NULL, 0, (uint32_t)bytes);
+
+    assert(head > 0 && (size_t)head <= HEAD_ROOM);
+    r->out_at = HEAD_ROOM - (size_t)head;
+    (void)frame_put_events_head(r->out + r->out_at, (size_t)head, (uint32_t)bytes);
+    r->out_bytes = HEAD_ROOM + bytes;
+}
+
+static bool search_is_due(const struct reader *r)
+{
+    return r->has_searched ? !task_runs(&r->search->task) : task_may_start(&r->search->task);
+}
+
+/* Starts the search, or answers when it has ended. */
+static void search_work(struct reader *r, const struct record_source *log)
+{
+    struct trade_search *s = r->search;
+    const size_t bytes = sizeof s->known.next_ms + s->n * sizeof *s->known.verdict;
+    uint8_t *const body = r->out + HEAD_ROOM;
+
+    if (!r->has_searched) {
+        s->log = log;
+        r->has_searched = true;
+        if (task_start(&s->task) < 0)
+            s->query.result = -EAGAIN;
+    } else if (s->query.result < 0) {
+        put_code(r, sluice_v1_ErrorCode_ERROR_NOT_READY,
+                 s->query.error[0] != '\0' ? s->query.error : strerror(-s->query.result));
+    } else {
+        uint8_t *to = wire_put_number(body, sluice_v1_Events_end_tag, 1);
+
+        *to++ = sluice_v1_Events_known_tag << 3 | WIRE_LENGTH;
+        to = mempcpy(wire_put_varint(to, bytes), &s->known, bytes);
+        put_head(r, (size_t)(to - body));
+        r->closing = true;
+    }
+}
+
 static void make_frame(struct reader *r, const struct record_source *log, uint64_t now_ns)
 {
     sluice_v1_Error error;
-    ssize_t head;
     size_t bytes;
 
+    if (r->search != NULL) {
+        if (search_is_due(r))
+            search_work(r, log);
+        return;
+    }
     if ((r->subscription == NULL || r->request != NULL) && !open_subscription(r, log))
         return;
     if (has_lost_name(r))
@@ -258,11 +316,7 @@ static void make_frame(struct reader *r, const struct record_source *log, uint64
     }
     if (bytes == 0)
         return;
-    head = frame_put_events_head(NULL, 0, (uint32_t)bytes);
-    assert(head > 0 && (size_t)head <= HEAD_ROOM);
-    r->out_at = HEAD_ROOM - (size_t)head;
-    (void)frame_put_events_head(r->out + r->out_at, (size_t)head, (uint32_t)bytes);
-    r->out_bytes = HEAD_ROOM + bytes;
+    put_head(r, bytes);
     close_if_over(r, log);
 }
 
@@ -377,7 +431,7 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
                  uint64_t now_ns)
 {
     take_input(r, log);
-    if (!r->broken && !r->closing && !has_output(r))
+    if (!r->broken && !r->closing && !has_output(r) && r->search == NULL)
         look(r, auth);
     if (!r->broken && !r->closing && !has_output(r))
         make_frame(r, log, now_ns);
@@ -397,6 +451,8 @@ bool reader_is_due(const struct reader *r, const struct record_source *log, uint
 {
     if (has_output(r))
         return false;
+    if (r->search != NULL)
+        return search_is_due(r);
     if (r->hold != NULL && hold_state(r->hold) != HOLD_HELD)
         return hold_state(r->hold) == HOLD_REFUSED;
     return r->subscription == NULL || r->request != NULL ||

@@ -11,6 +11,7 @@
 #include "net/tls/tls.h"
 #include "serve/subscribe/holds.h"
 #include "serve/subscribe/subscription.h"
+#include "serve/subscribe/trade_search.h"
 
 struct reader;
 
@@ -33,6 +34,8 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
 /* Would reader_work() do something without new input? */
 bool reader_is_due(const struct reader *r, const struct record_source *log, uint64_t now_ns);
 
+/* Lends it what a question about trades needs, before its first work. */
+void reader_search_in(struct reader *r, struct tasks *tasks, struct parts *parts);
 int reader_fd(const struct reader *r);
 /* The events to wait for at its socket: POLLIN, POLLOUT. */
 short reader_events(const struct reader *r);

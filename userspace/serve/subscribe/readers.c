@@ -15,6 +15,7 @@ struct serving {
     /* Shares the loop's descriptor, but is armed only for a reader. So commits do not wake a thread
      * that has none. */
     struct wake commits;
+    struct tasks tasks;
     bool watched;
     struct committed *committed;
     struct record_source log; /* of that */
@@ -87,6 +88,7 @@ static int serving_start(struct readers *r, struct serving *s)
     if (e < 0)
         return e;
     s->log = committed_source(s->committed, r->config.type_names, r->config.type_names_arg);
+    s->tasks.wake = &s->loop.wake;
     e = auth_view_open(&s->auth, r->config.auth) ?: loop_start(&s->loop, &loop);
     s->commits.fd = s->loop.wake.fd;
     if (e == 0)
@@ -99,6 +101,7 @@ static int serving_start(struct readers *r, struct serving *s)
 static void serving_stop(struct readers *r, struct serving *s)
 {
     loop_stop(&s->loop);
+    tasks_wait(&s->tasks);
     if (s->watched)
         cluster_unwatch(r->config.cluster, &s->commits);
     s->watched = false;
@@ -157,13 +160,15 @@ void readers_close(struct readers *r)
 int readers_take(struct readers *r, int fd, struct tls *tls, const struct identity *who,
                  const uint8_t *subscribe, uint32_t subscribe_bytes)
 {
-    struct loop *l = &r->serving[atomic_fetch_add(&r->next, 1) % r->config.threads].loop;
+    struct serving *s = &r->serving[atomic_fetch_add(&r->next, 1) % r->config.threads];
+    struct loop *l = &s->loop;
     struct reader *reader = NULL;
     int e;
 
     if (!loop_reserve(l))
         return -ENOSPC;
-    (void)reader_open(&reader, fd, tls, who, subscribe, subscribe_bytes, r->holds);
+    if (reader_open(&reader, fd, tls, who, subscribe, subscribe_bytes, r->holds) == 0)
+        reader_search_in(reader, &s->tasks, r->config.parts);
     e = loop_take(l, fd, reader);
     if (e == -ESHUTDOWN)
         reader_give_back(reader);

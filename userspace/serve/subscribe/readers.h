@@ -30,6 +30,7 @@ struct readers_config {
     struct cluster *cluster;
     struct store *store;
     const char *log_dir;
+    struct parts *parts;
     unsigned threads; /* 1..READERS_THREADS_MAX */
     unsigned connections_max;
     struct auth *auth; /* NULL: there are no tokens */

@@ -1,0 +1,86 @@
+/*
+ * send_trades.c - joins an exchange's daily files and its streams: says where the log may have a
+ * member's trades already, and closes the collectors' gaps that a file has filled.
+ */
+#include "cli/send/send.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "client/feed_report.h"
+#include "collect/trade_check.h"
+
+#define RANGES_MAX  262144u
+#define LIVE_AGE_MS 5000u
+
+/* The default sources with the same trades. That of `sluice collect` is the first of a file's. */
+static const struct kin {
+    const char *format, *source[3];
+    unsigned spot_columns; /* futures have fewer */
+    bool is_numbered;      /* as the collector's stream is */
+} kins[] = {
+    { "binance-trades", { "binance", "binance-stream", "binance-rest" }, 7, true },
+    { "binance-aggtrades", { "binance", "binance-stream", "binance-aggtrades-json" }, 8, false },
+    { "binance-stream", { "binance-trades", "binance-aggtrades" }, 0, false },
+    { "binance-rest", { "binance-trades" }, 0, false },
+    { "binance-aggtrades-json", { "binance-aggtrades" }, 0, false },
+    { "bybit-trades", { "bybit", "bybit-spot" }, 0, false },
+    { "bybit", { "bybit-trades" }, 0, false },
+    { "okx-trades", { "okx" }, 0, true },
+    { "okx", { "okx-trades" }, 0, false },
+    { "kraken", { "kraken" }, 0, false },
+};
+
+/* The columns are known with the member's first event. */
+static void member_begin(struct send_events *e, struct trade_check *c)
+{
+    const struct kin *k = kins, *const end = kins + sizeof kins / sizeof *kins;
+    const char *source = e->options->source;
+
+    while (k < end && (e->mapping_name == NULL || strcmp(k->format, e->mapping_name) != 0))
+        k++;
+    if (k == end)
+        return;
+    const bool is_futures = mapper_columns(e->mapped->mapper) < k->spot_columns;
+    const char *first = source != NULL ? source : is_futures ? "binance-futures" : k->source[0];
+
+    e->covers_futures = is_futures;
+    c->has_rows = strncmp(k->format, "bybit", 5) == 0;
+    c->age_ms_min = e->is_json && !e->unpack.is_file ? LIVE_AGE_MS : 0;
+    trade_check_source(c, first);
+    for (unsigned i = 1; source == NULL && i < 3 && k->source[i] != NULL; i++)
+        trade_check_source(c, k->source[i]);
+    e->covered_source = k->is_numbered && strstr(e->name, "-aggtrades-") == NULL ? first : NULL;
+}
+
+void send_trades_note(struct send_events *e, const void *event, size_t bytes)
+{
+    struct trade_fields f;
+
+    if (e->checked_member != e->members)
+        member_begin(e, send_tcp_check_begin(e->tcp));
+    e->checked_member = e->members;
+    if (e->covered_source == NULL || !trade_fields_read(&f, event, bytes))
+        return;
+    const struct trade_field symbol = f.event[sluice_v1_Event_symbol_tag];
+    const uint64_t number = f.trade[sluice_v1_Trade_sequence_tag].n;
+    const uint64_t ns = f.event[sluice_v1_Event_timestamp_ns_tag].n;
+    const char *ending = e->covers_futures && memchr(symbol.at, '_', symbol.n) == NULL
+                             ? KNOWN_PERPETUAL "/trades"
+                             : "/trades";
+    struct feed_range *r = e->ranges > 0 ? &e->range[e->ranges - 1] : NULL;
+    const char *last = r != NULL ? r->stream + strlen(e->covered_source) + 1 : NULL;
+
+    if (r != NULL && number == r->last + 1 && strlen(last) == symbol.n + strlen(ending) &&
+        memcmp(last, symbol.at, symbol.n) == 0) {
+        r->last = number;
+        r->to_ns = ns;
+    } else if (e->ranges < RANGES_MAX && ALLOC_GROW(e->range, e->range_room, e->ranges + 1)) {
+        r = &e->range[e->ranges];
+        *r = (struct feed_range){
+            .only_closes = true, .first = number, .last = number, .from_ns = ns, .to_ns = ns
+        };
+        e->ranges += snprintf(r->stream, sizeof r->stream, "%s/%.*s%s", e->covered_source,
+                              (int)symbol.n, symbol.at, ending) < (int)sizeof r->stream;
+    }
+}

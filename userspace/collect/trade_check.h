@@ -1,0 +1,37 @@
+/*
+ * trade_check.h - asks the cluster which trades of a batch it has from the exchange's stream, or
+ * from its daily file (net/known_trades.h). It asks nothing about a time that has just proved empty.
+ *
+ * Thread:  one at a time. Each question has its own connection.
+ */
+#ifndef SLUICE_COLLECT_TRADE_CHECK_H
+#define SLUICE_COLLECT_TRADE_CHECK_H
+
+#include "client/sluice.h"
+#include "net/known_trades.h"
+#include "proto/wire.pb.h"
+
+/* It begins as zeros and the first five members. */
+struct trade_check {
+    const struct sluice_options *options;
+    bool (*gives_up)(void *arg, uint64_t waited_ms);
+    void *arg;
+    uint64_t age_ms_min; /* younger trades are in no file yet */
+    bool has_rows;       /* see enum trade_numbering */
+
+    sluice_v1_TradesQuestion question;
+    bool has_many_symbols;
+    uint64_t empty_from_ms, empty_to_ms, asked_ns;
+    struct trade_digest row[1024]; /* the different ones of the last millisecond */
+    size_t rows;
+    char error[512];
+};
+
+/* Adds one of at most four sources to look in. */
+void trade_check_source(struct trade_check *c, const char *source);
+/* Gives each of at most 65,535 events a verdict. Errors come with c->error. -ETIMEDOUT: it has
+ * given up. After any other one, the cluster will never answer, and later calls ask nothing. */
+int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
+                struct trade_verdict *ret);
+
+#endif

@@ -1,0 +1,74 @@
+/*
+ * known_trades.c - see known_trades.h. Nodes and clients of all releases make the same digests.
+ */
+#include "net/known_trades.h"
+
+#include <xxhash.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "base/protobuf/wire.h"
+#include "proto/event.pb.h"
+
+#define EVENT(name)    f->event[sluice_v1_Event_##name##_tag]
+#define TRADE(name)    f->trade[sluice_v1_Trade_##name##_tag]
+#define ROW_DIGITS_MAX 10u
+
+static void fields_read(struct trade_field ret[16], const void *message, size_t bytes)
+{
+    struct wire w = wire_init(message, bytes);
+    uint32_t number, n;
+    unsigned type;
+
+    memset(ret, 0, 16 * sizeof *ret);
+    while (wire_left(&w) > 0 && wire_tag(&w, &number, &type)) {
+        struct trade_field *f = &ret[number < 16 ? number : 0];
+
+        if (type == WIRE_LENGTH && wire_bytes(&w, &f->at, &n))
+            f->n = n;
+        else if (!(type == WIRE_VARINT    ? wire_varint(&w, &f->n)
+                   : type == WIRE_FIXED64 ? wire_fixed64(&w, &f->n)
+                                          : wire_skip(&w, type)))
+            return;
+    }
+}
+
+bool trade_fields_read(struct trade_fields *f, const void *event, size_t bytes)
+{
+    fields_read(f->event, event, bytes);
+    if (EVENT(trade).at == NULL || EVENT(symbol).n == 0)
+        return false;
+    fields_read(f->trade, EVENT(trade).at, EVENT(trade).n);
+    return TRADE(trade_id).n > 0 && (TRADE(trade_id).n > 1 || *TRADE(trade_id).at != '0') &&
+           TRADE(cancels).n + TRADE(corrects).n == 0 && TRADE(price_scale).n <= DECIMAL_SCALE_MAX &&
+           TRADE(size_scale).n <= DECIMAL_SCALE_MAX;
+}
+
+static uint64_t hash(struct trade_field f, uint64_t seed)
+{
+    return XXH3_64bits_withSeed(f.at, f.n, seed);
+}
+
+struct trade_digest trade_digest_make(const struct trade_fields *f)
+{
+    const size_t ending = strlen(KNOWN_PERPETUAL);
+    const __int128 value[] = {
+        decimal_of(wire_unzigzag(TRADE(price).n), (unsigned)TRADE(price_scale).n),
+        TRADE(size).n * decimal_of(1, (unsigned)TRADE(size_scale).n),
+    };
+    struct trade_field symbol = EVENT(symbol), id = TRADE(trade_id);
+    size_t digits = 0;
+
+    if (symbol.n > ending && memcmp(symbol.at + symbol.n - ending, KNOWN_PERPETUAL, ending) == 0)
+        symbol.n -= ending;
+    while (digits < id.n && id.at[digits] >= '0' && id.at[digits] <= '9')
+        digits++;
+    return (struct trade_digest){
+        .ms = EVENT(timestamp_ns).n / NS_PER_MS,
+        .key = hash(id, hash(symbol, 0)),
+        .value = (uint32_t)XXH3_64bits_withSeed(value, sizeof value, hash(symbol, 0)),
+        .name = (uint32_t)hash(EVENT(id), hash(EVENT(source), 0)),
+        .numbering = digits < id.n ? NUMBERING_OTHER : NUMBERING_ROW + (digits > ROW_DIGITS_MAX),
+        .side = (uint8_t)TRADE(aggressor).n,
+    };
+}

@@ -1,0 +1,60 @@
+/*
+ * known_trades.h - a producer asks which of its trades the log has under another id.
+ *
+ * An exchange's stream and its daily file give one trade times of different precision, and so
+ * different ids. Two trades are the same if they have one symbol and trade id, and their times are
+ * at most one millisecond apart. The node compares digests, so a producer reads no trade.
+ *
+ * TradesQuestion.trades has struct trade_digest in the order of time, and Events.known has a struct
+ * trades_known that ends after as many verdicts. Both are little-endian.
+ */
+#ifndef SLUICE_NET_KNOWN_TRADES_H
+#define SLUICE_NET_KNOWN_TRADES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define KNOWN_TRADES_MAX 500u
+#define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
+
+/* Bybit's spot files number their rows, and lack the long numbers of its stream. Trades of these
+ * two kinds are compared by millisecond, symbol, side, price and size. */
+enum trade_numbering { NUMBERING_OTHER, NUMBERING_ROW, NUMBERING_LONG };
+
+struct trade_digest {
+    uint64_t ms, key;     /* key: of symbol and trade id */
+    uint32_t value, name; /* of symbol, price and size; of source and id */
+    uint32_t rank;        /* of a numbered row: how many equal ones came before it */
+    uint16_t place;       /* the client's own */
+    uint8_t numbering, side;
+};
+
+/* A later one wins. IDENTICAL has the same source and id, so sending it does no harm. */
+enum trade_likeness { TRADE_NEW, TRADE_DIFFERS, TRADE_SAME, TRADE_IDENTICAL };
+
+struct trade_verdict {
+    uint64_t index;
+    uint32_t slot, likeness;
+};
+
+struct trades_known {
+    uint64_t next_ms; /* the log has no trade between those near the question's and this time */
+    struct trade_verdict verdict[KNOWN_TRADES_MAX];
+};
+
+_Static_assert(sizeof(struct trade_digest) == 32 && sizeof(struct trade_verdict) == 16, "are sent");
+
+/* The fields of a serialized event and of its trade, by their numbers. */
+struct trade_fields {
+    struct trade_field {
+        const uint8_t *at;
+        uint64_t n; /* its value, or its bytes */
+    } event[16], trade[16];
+};
+
+/* Returns false unless it is a trade with a symbol and a trade id, and amends no other one. */
+bool trade_fields_read(struct trade_fields *f, const void *event, size_t bytes);
+struct trade_digest trade_digest_make(const struct trade_fields *f);
+
+#endif

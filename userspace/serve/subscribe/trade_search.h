@@ -1,0 +1,25 @@
+/*
+ * trade_search.h - a task that answers a TradesQuestion (net/known_trades.h) from the log.
+ */
+#ifndef SLUICE_SERVE_SUBSCRIBE_TRADE_SEARCH_H
+#define SLUICE_SERVE_SUBSCRIBE_TRADE_SEARCH_H
+
+#include "net/known_trades.h"
+#include "proto/wire.pb.h"
+#include "serve/task.h"
+#include "store/answer/live.h"
+
+struct trade_search {
+    struct task task;
+    const struct record_source *log;
+    struct parts *parts;
+    struct live_query query; /* has the error */
+    size_t n, at, passed;    /* trades; the first one still to come; events since one was near */
+    struct trade_digest trade[KNOWN_TRADES_MAX];
+    struct trades_known known;
+};
+
+/* Returns NULL if the question is malformed, or without memory. task_leave() frees it. */
+struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q);
+
+#endif
