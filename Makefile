@@ -136,6 +136,10 @@ FORMATS := $(sort $(wildcard userspace/import/formats/*.yaml))
 $(OUT)/userspace/import/mapping/mapping_set.o: $(FORMATS) userspace/import/formats
 $(OUT)/userspace/import/mapping/mapping_set.o: private CPPFLAGS += \
     -DFORMATS='$(foreach name,$(basename $(notdir $(FORMATS))),READY($(name)))'
+EXCHANGES := $(sort $(wildcard userspace/collect/exchanges/*.yaml))
+$(OUT)/userspace/collect/exchange/exchange_file.o: $(EXCHANGES) userspace/collect/exchanges
+$(OUT)/userspace/collect/exchange/exchange_file.o: private CPPFLAGS += \
+    -DEXCHANGES='$(foreach name,$(basename $(notdir $(EXCHANGES))),READY($(name)))'
 $(OUT)/userspace/cli/deploy/deploy_template.o: $(wildcard userspace/cli/deploy/templates/*) \
   deploy/prometheus/sluice.rules.yml deploy/container/seccomp.json
 $(OUT)/userspace/serve/http/page.o: $(wildcard $(addprefix userspace/serve/http/page/,*.* */*))

@@ -19,7 +19,7 @@ static const struct reader_row {
     const char *from, *words; /* the key of the command's further words */
     const struct feed_reader *reader;
 } readers[] = {
-    { NULL, "symbols", NULL },
+    { NULL, "symbols", &exchange_reader },
 };
 
 struct collect {
@@ -86,6 +86,14 @@ static const struct flag reader_flags[] = {
     { "name", "NAME", KEY, "of its spool and its row in the status (default: the source)" },
     { "silence", "TIME", KEY, "so long without events is a problem (default 60s; 0: never)" },
     { "spool-size", "SIZE", KEY, "how much may wait for the cluster (default 1GiB)" },
+    { "url", "URL", KEY, "the address of the exchange or the server" },
+    { "server-ca", "FILE", KEY, "the authorities of its certificate (default: the system's)" },
+    { "insecure", NULL, KEY, "allow connections without TLS beyond loopback" },
+    { .help = "Options of an exchange:" },
+    { "channels", "LIST", LIST, "any of trades, quotes and books (default: all)" },
+    { "depth", "N", KEY, "levels on each side of a book, if the exchange has a choice" },
+    { "rest-url", "URL", KEY, "its REST API; with --url, there is none by default" },
+    { "proxy", "URL", KEY, "an HTTP or SOCKS proxy (default: the environment's)" },
     { .name = NULL },
 };
 
@@ -169,8 +177,6 @@ static int feed_add(struct collect *c, const struct yaml_node *keys)
 
     c->feeds++;
     f->kind = reader_find(from->text)->reader;
-    if (f->kind == NULL)
-        return REFUSE(c, from, "nothing reads %s", from->text);
     f->spool_bytes_max = 1u << 30;
     f->state.silent_ms_max = 60000;
     snprintf(f->source, sizeof f->source, "%.*s", (int)(dot - base), base);

@@ -340,6 +340,7 @@ static int object_read(struct mapper *x, const char *text, size_t bytes, bool is
     const int e = json_tree_read_first(&x->tree, text, looked, &f);
 
     x->text = text;
+    x->scope.record = NULL; /* it was in the tree before */
     x->object++;
     if (e == -ENOMEM)
         return mapper_refuse(x, "", "there is no memory for the object");

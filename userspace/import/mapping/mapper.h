@@ -15,6 +15,7 @@
 #include <sys/types.h>
 
 #include "base/json/json_scan.h"
+#include "base/value.h"
 #include "import/csv/local_time.h"
 #include "import/csv/number_style.h"
 #include "import/json/quick_json.h"
@@ -38,6 +39,8 @@ struct mapped {
     const uint8_t *event; /* protobuf */
     size_t bytes;
     bool has_arrival_time;
+    bool has_content_id;
+    bool has_more; /* the next event has further levels of this book */
     bool is_error; /* it is skipped as an error of the other side; `why` has it as plain text */
     /* Why it is no event. With an event: why `invalid: store` took it without its detail, or
      * NULL. */
@@ -104,6 +107,9 @@ int mapper_object(struct mapper *x, const char *text, size_t bytes, size_t *ret_
 /* Is the text a bare word that the mapping leaves out, such as pong? mapper_object() skips it. m
  * may be NULL. */
 bool mapping_skips_word(const struct mapping *m, const char *text, size_t bytes);
+/* During `take` of a JSON record: its text or number at a path such as data.u, with a NUL after it.
+ * It is empty if there is none, or if the path is NULL. */
+struct value mapper_member(const struct mapper *x, const char *path);
 /* Gives up the objects that wait for a time, and the book whose rows were being joined. */
 int mapper_end(struct mapper *x);
 

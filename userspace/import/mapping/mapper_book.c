@@ -273,7 +273,9 @@ static int parts_give(struct mapper *x, struct draft *d)
 
         if (n < 0)
             return -EINVAL;
+        d->has_more = done + most < levels;
         mapper_event_give(x, d, (size_t)n);
+        d->has_more = false;
         d->event.number[IS_SNAPSHOT] = 0;
         d->extra = (struct event_extra){ 0 };
         d->part++;

@@ -338,10 +338,13 @@ void mapper_event_give(struct mapper *x, struct draft *d, size_t bytes)
             (d->has_default_volume && d->event.decimal[VOLUME].digits == 0))
             notices |= CSV_NOTICE_EMPTY_VOLUME;
     }
-    if (has_content_id(x, d))
+    const bool is_digest = has_content_id(x, d);
+
+    if (is_digest)
         content_id_put(x, &d->event);
     x->events++;
     mapper_give(x, &(struct mapped){ MAPPED_EVENT, d->line, x->written, bytes, d->has_arrival_time,
+                                     is_digest, d->has_more,
                                      .why = d->is_bare ? x->left_out.sentence : NULL,
                                      .notices = notices });
 }

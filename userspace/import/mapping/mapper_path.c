@@ -32,6 +32,21 @@ const struct json_node *mapper_step(const struct mapper *x, const struct json_no
     return NULL;
 }
 
+struct value mapper_member(const struct mapper *x, const char *path)
+{
+    const struct json_node *n = path != NULL ? x->scope.record : NULL;
+
+    for (size_t bytes; n != NULL && *path != '\0'; path += bytes + (path[bytes] == '.')) {
+        bytes = strcspn(path, ".");
+        n = n->value.kind == VALUE_OBJECT ? json_node_at(&x->tree, n->first) : NULL;
+        while (n != NULL && (n->name_bytes != bytes || memcmp(n->name, path, bytes) != 0))
+            n = json_node_at(&x->tree, n->next);
+    }
+    return n != NULL && (n->value.kind == VALUE_TEXT || n->value.kind == VALUE_NUMBER)
+               ? n->value
+               : (struct value){ VALUE_NONE, 0, "" };
+}
+
 void mapper_names_note(struct mapper *x, const struct json_node *object)
 {
     uint64_t names = 0;

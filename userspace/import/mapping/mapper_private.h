@@ -31,6 +31,7 @@ struct draft {
     struct book_side side[2];
     bool may_not_fit; /* a price or size has many digits or decimals */
     bool needs_order; /* its levels come in any order, and may be empty */
+    bool has_more;    /* another part follows */
     bool joins;       /* the next rows may have more of its levels */
     bool has_arrival_time;
     bool has_default_volume;

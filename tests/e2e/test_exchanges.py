@@ -1,0 +1,238 @@
+"""test_exchanges.py - each ready exchange, with made-up messages: every event once, right books, and gaps for the rest."""
+import contextlib
+import json
+import os
+import pathlib
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from decimal import Decimal
+from typing import Any
+
+import pytest
+
+from exchange_rig import CHANNELS, SYMBOLS, Exchange, Levels, iso
+from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
+
+READY = pathlib.Path(__file__).parents[2] / "userspace/collect/exchanges"
+
+
+@pytest.fixture(scope="module")
+def node() -> Node:
+    one = Node()
+    one.start()
+    one.set("gaps.wait_ms", "50")
+    return one
+
+
+def variant(x: Exchange, **keys: int) -> str:
+    """A user's copy of the ready file, without its pauses."""
+    keys = dict(send_ms=1, rest_ms=1, overlap_ms=1, hold_ms=600000) | keys
+    path = pathlib.Path(tempfile.mkdtemp(dir=WORK), x.name + ".yaml")
+    lines = [line for line in (READY / path.name).read_text().replace("fill_max: 1000", "fill_max: 2").splitlines()
+             if line.split(":")[0] not in keys]
+    path.write_text("\n".join(lines + [f"{key}: {value}" for key, value in keys.items()]))
+    return str(path)
+
+
+@contextlib.contextmanager
+def collector(node: Node, x: Exchange, source: str, channels: str, *more: str,
+              **keys: int) -> Iterator[Callable[[str], None]]:
+    """Gives a function that waits until it has said some words."""
+    file, before = variant(x, **keys), dict(x.subscriptions)
+    log = pathlib.Path(file + ".log")
+    with log.open("w") as stderr, subprocess.Popen(
+            [os.path.join(BIN, "sluice"), "collect", file, *x.words(channels)[1:], *more, "--source", source, "--address",
+             f"127.0.0.1:{node.port}", "--state", log.parent, "--collector", log.parent.name], stderr=stderr) as process:
+        try:
+            for channel in channels.split(","):
+                x.wait_subscribed(channel, before[channel] + 1)
+            yield lambda words: wait_until(lambda: words in log.read_text(), "the collector says " + words)
+            process.terminate()
+            assert process.wait(WAIT_S) == 0
+        finally:
+            process.kill()
+            print(log.read_text())
+    assert node.json("ledger", code=None)["events"]["total"]["conflict"] == 0
+
+
+def stored(node: Node, source: str, detail: str) -> list[Any]:
+    events = (ev.Event.FromString(raw) for _, _, raw in node.tail())
+    return [e for e in events if e.source == source and e.HasField(detail)]
+
+
+def symbol_of(x: Exchange) -> str:
+    return x.symbol + ("_PERP" if x.name in ("binance-futures", "bybit") else "")
+
+
+def book(node: Node, x: Exchange, source: str, *more: str) -> Any:
+    """Its levels, or why it is doubtful."""
+    text = node.cli("book", symbol_of(x), "--source", source, "--depth", "1000", "--json", *more, code=None).stdout
+    b = json.loads(text or "{}", parse_float=Decimal)
+    return b.get("attributes", {}).get("doubtful") or [[(Decimal(one["price"]), Decimal(one["size"]))
+                                                       for one in b.get(side, [])] for side in ("bids", "asks")]
+
+
+def exact(levels: list[Levels]) -> Any:
+    return [[(Decimal(price), Decimal(size)) for price, size in side[:1000]] for side in levels]
+
+
+def book_agrees(node: Node, x: Exchange, source: str) -> None:
+    wait_until(lambda: book(node, x, source) == exact(x.levels()), f"the book of {source} is the exchange's")
+
+
+def gaps(node: Node, stream: str) -> list[tuple[int, int]]:
+    return [(int(g["first"]), int(g["last"])) for g in node.json("gaps", "--producer", stream, code=None)["gaps"]]
+
+
+def trades_agree(node: Node, x: Exchange, source: str) -> None:
+    assert sorted((int(e.trade.trade_id), e.symbol, e.timestamp_ns, Decimal(e.trade.price).scaleb(-e.trade.price_scale),
+                   Decimal(e.trade.size).scaleb(-e.trade.size_scale), ev.Side.Name(e.trade.aggressor).lower())
+                  for e in stored(node, source, "trade")) == [
+        (t.number, symbol_of(x), t.ms * 10**6, Decimal(t.price), Decimal(t.size), t.side) for t in x.trades]
+
+
+@pytest.mark.parametrize("name", SYMBOLS)
+def test_two_collectors(node: Node, name: str) -> None:
+    """the second one begins later, messages are repeated, and some have the same time"""
+    depth = ["--depth", "10"] if name == "kraken" else []
+
+    def play() -> None:
+        for i in range(12):
+            x.step_ms = int(i % 4 == 0)
+            x.change(times=1 + i % 2, level=(f"{95.5 + i * 3 % 10}", f"{len(x.trades) + 1}.000"))
+            x.trade(times=1 + i % 2)
+            x.quote(times=1 + i % 2, sizes=("1", str(1 + i % 2)))
+        x.change(level=("99.5", "0.000"))
+        book_agrees(node, x, name)
+        wait_until(lambda: min(len(stored(node, name, d)) for d in ("trade", "quote")) >= len(x.trades), "all are stored")
+
+    with Exchange(name, depth=10 if depth else 1000) as x, collector(node, x, name, ",".join(CHANNELS), *depth):
+        play()
+        with collector(node, x, name, ",".join(CHANNELS), *depth):
+            play()
+    trades_agree(node, x, name)
+    assert [e.quote.ask_size for e in stored(node, name, "quote")] == [1, 2] * 12
+    assert book(node, x, name) == exact(x.levels())
+    sizes = [one.size for e in stored(node, name, "orderbook") if not e.orderbook.is_snapshot
+             for one in (*e.orderbook.bids, *e.orderbook.asks) if one.size % 1000 == 0 < one.size]
+    assert len(sizes) == len(set(sizes))
+
+
+@pytest.mark.parametrize("name", sorted(SYMBOLS.keys() - {"bybit-spot"}))
+def test_missing_change(node: Node, name: str) -> None:
+    """a book begins again after a change that is missing or unreadable, and is never stored wrong"""
+    source = "missing-" + name
+    with Exchange(name) as x, collector(node, x, source, "books") as says:
+        def settle(snapshots: int) -> None:
+            x.change()
+            wait_until(lambda: snapshots <= (sum("limit=1000" in path for _, path in x.requests)
+                                             if x.family == "binance" else x.subscriptions["books"]), "a snapshot")
+            x.change(level=("99.5", f"{snapshots}.000"))
+            book_agrees(node, x, source)
+        settle(1)
+        before = x.ms
+        x.change(times=0, level=("99.7", "7.000"))
+        if name == "coinbase":
+            x.send("books", '{"type":"l2upd')
+        x.change(level=("99.8", "77.000"))
+        says("is unreadable" if name == "coinbase" else "begins again")
+        settle(2)
+        assert name == "coinbase" or "interrupted" in book(node, x, source, "--at", iso(before + 1))
+        assert all(one.size != 77000 for e in stored(node, source, "orderbook") if not e.orderbook.is_snapshot
+                   for one in e.orderbook.bids)
+
+
+def test_deep_snapshots(node: Node) -> None:
+    """two snapshots of one time, whose second parts are equal, are both stored whole"""
+    with Exchange("deribit", depth=2000) as x:
+        x.book[1].update({f"{200 + i}.0": "1.000" for i in range(1100)})
+        for n in (1, 2):
+            x.book[0]["99.0"] = f"{n}.000"
+            with collector(node, x, "deep", "books") as says:
+                x.send("books", {"error": "that was all"})
+                says("that was all")
+        assert node.json("book", x.symbol, "--source", "deep")["attributes"]["ask_levels"] == "1112"
+        assert book(node, x, "deep") == exact(x.levels())
+
+
+def test_gaps(node: Node) -> None:
+    """REST fills gaps with the stream's own events; placeholders and a renewal leave none, and a stall leaves one"""
+    with contextlib.ExitStack() as stack:
+        def start(name: str, source: str, channels: str = "trades", **keys: int) -> Exchange:
+            x = stack.enter_context(Exchange(name))
+            stack.enter_context(collector(node, x, source, channels, **keys))
+            return x
+
+        renewed = start("okx", "renewed", "quotes", ping_ms=50)
+        renewed.quote()
+        first, = renewed.subscribers["quotes"]
+        renewed.send("quotes", {"event": "notice", "code": "64008"})
+        renewed.wait_subscribed("quotes", 2)
+        renewed.quote()
+        wait_until(lambda: first.closed, "the first connection is closed")
+
+        futures = start("binance-futures", "placeholder")
+        futures.trade()
+        futures.send("trades", futures.trade_message(futures.trade(times=0)._replace(price="0")))
+        futures.trade(times=0)
+        futures.trade()
+
+        stalled = start("bybit-spot", "stalled", ping_ms=50, stall_ms=700)
+        stalled.trade()
+        stalled.stall()
+
+        filled = [start(name, "fill-" + name) for name in ("binance", "coinbase", "deribit", "okx")]
+        for x in filled:
+            for times in (1, 0, 0, 0, 1, 0, 1):
+                x.trade(times)
+        stalled.wait_subscribed("trades", 2)
+        stalled.trade()
+        for x in filled:
+            wait_until(lambda: len(stored(node, "fill-" + x.name, "trade")) == 7, "the gaps are filled")
+            x.send("trades", x.trade_message(x.trades[2]))
+            x.trade()
+        for x in filled:
+            wait_until(lambda: stored(node, "fill-" + x.name, "trade")[-1].trade.sequence == 1007, "the last trade")
+            wait_until(lambda: not gaps(node, f"fill-{x.name}/{x.symbol}/trades"), "the gaps are closed")
+            trades_agree(node, x, "fill-" + x.name)
+        wait_until(lambda: gaps(node, "stalled/BTCUSDT/trades"), "the stall is a gap")
+        assert '{"op":"ping"}' in stalled.received
+        assert wait_until(lambda: gaps(node, "placeholder/BTCUSDT_PERP/trades"), "a gap") == [(1002, 1002)]
+        assert not gaps(node, "renewed/BTC-USDT/quotes") and len(stored(node, "renewed", "quote")) == 2
+
+
+def test_bans(node: Node) -> None:
+    """Retry-After is obeyed, by the stream and by REST; an unknown symbol is named, and the others go on"""
+    with Exchange() as x:
+        x.refusals = [(429, {"Retry-After": "1"})]
+        with collector(node, x, "bans", "books", "nosuch") as says:
+            says("429")
+            says('the symbol NOSUCH has the status 400: {"msg":"no such symbol"}')
+            n, x.refusals = len(x.requests), [(418, {"Retry-After": "1"})]
+            x.change()
+            wait_until(lambda: len(x.requests) == n + 2, "the second request")
+            x.change()
+            book_agrees(node, x, "bans")
+        assert all(x.requests[i + 1][0] - x.requests[i][0] >= 1 for i in (0, n))
+    with Exchange("okx") as x, collector(node, x, "refused", "trades", "A-B") as says:
+        says("no such symbol")
+
+
+@pytest.mark.parametrize("words, error", [
+    ("nosuch A", "no ready exchange (binance"),
+    ("okx", "needs a list of symbols"),
+    ('okx A"', "is no symbol"),
+    ("okx a A", "named twice"),
+    ("okx A --channels trade", "channels takes"),
+    ("okx A --depth 5", "no choice of depth"),
+    ("okx A --url ws://exchange.invalid/", "has no TLS"),
+    ("okx A --url ws://127.0.0.1:1@exchange.invalid/", "has no TLS"),
+    ("okx A --rest-url http://exchange.invalid/", "has no TLS"),
+    ("okx A --url ws://exchange.invalid/ --insecure", ""),
+    ("binance A --url ws://127.0.0.1:1/", "give rest_url"),
+])
+def test_check(node: Node, words: str, error: str) -> None:
+    """--check connects nowhere"""
+    done = node.cli("collect", "--check", "--url", "ws://127.0.0.1:1/", *words.split(), code=2 if error else 0)
+    assert error in done.stderr.decode()

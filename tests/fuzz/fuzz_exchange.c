@@ -1,0 +1,111 @@
+/*
+ * fuzz_exchange.c - an exchange's data file, and its messages. The file is read or refused with a
+ * sentence, and every event that a message gives is well-formed. It stands in for the feed, and
+ * connects nowhere.
+ *
+ * The input is a data file or the name of a ready one, then a line "---", then one message in each
+ * line for all channels. A line that begins with ">" is an answer of the REST API.
+ */
+#include <assert.h>
+#include <pb_decode.h>
+#include <unistd.h>
+
+#include "collect/exchange/exchange.h"
+#include "import/mapping/mapping_set.h"
+
+#define DIVIDER "\n---\n"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
+
+const char *feed_source(const struct feed *f) { return "fuzz"; }
+bool feed_gaps_take(struct feed *f, struct feed_gaps *ret) { return false; }
+bool feed_is_behind(struct feed *f) { return false; }
+bool feed_loss_take(struct feed *f) { return false; }
+int feed_wait(struct feed *f, struct pollfd *fd, unsigned n, uint64_t until_ns) { abort(); }
+void feed_connected(struct feed *f, bool is_connected) {}
+void feed_error(struct feed *f, const char *format, ...) {}
+void feed_lose(struct feed *f, const char *format, ...) {}
+void feed_cover(struct feed *f, const struct feed_range *r) { assert(r->first <= r->last); }
+
+struct mapping_context feed_mapping_context(struct feed *f)
+{
+    return (struct mapping_context){ "fuzz", .now_ns = 1800000000 * NS_PER_S };
+}
+
+const struct mapping *feed_mapping(struct feed *f, const char *name, char error[YAML_ERROR_BYTES])
+{
+    static struct mapping_set *ready;
+    const struct named_mapping *m;
+
+    ready = ready ?: mapping_set_make("", 0);
+    m = mapping_set_find(ready, name);
+    return m != NULL ? m->mapping : NULL;
+}
+
+void feed_event(struct feed *f, const uint8_t *event, size_t bytes)
+{
+    static sluice_v1_Event e;
+    pb_istream_t in = pb_istream_from_buffer(event, bytes);
+    const bool is_decoded = pb_decode(&in, sluice_v1_Event_fields, &e);
+
+    /* A mapping may leave no room for the attribute `previous`. */
+    assert(is_decoded || e.attributes_count == sizeof e.attributes / sizeof *e.attributes);
+    assert(e.id.size > 0 && e.symbol[0] == 'A');
+}
+
+static void channel_play(struct exchange_channel *c, const char *at, const char *end)
+{
+    struct exchange *x = c->exchange;
+    struct exchange_line *l = calloc(1, sizeof *l + sizeof *l->stream);
+    struct exchange_stream *s = l->stream;
+
+    l->channel = c;
+    l->answered = 1;
+    x->now_ns = NS_PER_S;
+    x->rest.last = UINT32_MAX;
+    *s =
+        (struct exchange_stream){ l, x->symbol,
+                                  .range.is_time = c->kind != CHANNEL_TRADES || !c->keys.numbered };
+    exchange_expand(&x->text, c, c->keys.subscribe, x->symbol, 1);
+    for (const char *next; (next = memchr(at, '\n', (size_t)(end - at))) != NULL; at = next + 1) {
+        const bool is_answer = *at == '>';
+
+        l->heard_unix_ms++;
+        (void)exchange_message(l, at + is_answer, (size_t)(next - at - is_answer), is_answer);
+    }
+    exchange_book_release(s);
+    exchange_book_fini(&s->book);
+    buffer_fini(&s->moment);
+    free(l);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
+{
+    const char *text = (const char *)data, *divider = memmem(text, bytes, DIVIDER, strlen(DIVIDER));
+    char from[32], error[YAML_ERROR_BYTES];
+    struct yaml_node symbol = { .text = "A" };
+    struct yaml_node symbols = { YAML_SEQUENCE, .name = "symbols", .first = &symbol };
+    struct yaml_node first = { .name = "from", .text = from, .next = &symbols };
+    const struct yaml_node keys = { YAML_MAPPING, .first = &first };
+    void *reader;
+
+    if (divider == NULL)
+        return 0;
+    const int fd = memfd_create("exchange", MFD_CLOEXEC), n = (int)(divider - text);
+
+    if (write(fd, text, (size_t)n) != n)
+        abort();
+    snprintf(from, sizeof from, "%.*s", n, text);
+    if (!mapping_name_is_good(from))
+        snprintf(from, sizeof from, "/proc/self/fd/%d", fd);
+    if (exchange_reader.open(&reader, NULL, "fuzz", &keys, error) == 0) {
+        struct exchange *x = reader;
+
+        for (struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++)
+            if (c->mapping != NULL)
+                channel_play(c, divider + strlen(DIVIDER), text + bytes);
+        exchange_reader.close(reader);
+    }
+    close(fd);
+    return 0;
+}

@@ -1,0 +1,202 @@
+/*
+ * exchange.h - what the files of exchange_reader share. A data file (docs/exchanges.md) describes
+ * the exchange. Each channel has a connection of its own, and two while that is renewed. These two
+ * work like two collectors: each keeps its own books and coverage, and the cluster drops the
+ * duplicates.
+ *
+ * Thread:  the feed's reader.
+ * Memory:  for each symbol and connection, the levels down to `depth` and the changes that wait for
+ *          a snapshot.
+ */
+#ifndef SLUICE_COLLECT_EXCHANGE_EXCHANGE_H
+#define SLUICE_COLLECT_EXCHANGE_EXCHANGE_H
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "base/alloc.h"
+#include "base/clock.h"
+#include "base/output/buffer.h"
+#include "collect/feed.h"
+#include "net/transfer.h"
+#include "proto/event.pb.h"
+
+#define EXCHANGE_RETRY_NS (600 * NS_PER_S) /* for what the exchange has refused or lacks */
+#define EXCHANGE_TURN_NS  (50 * NS_PER_MS) /* between two looks at the timers */
+
+enum channel_kind { CHANNEL_TRADES, CHANNEL_QUOTES, CHANNEL_BOOKS, CHANNELS };
+
+/* The keys of a data file, for one channel. Texts that it lacks are NULL. */
+struct exchange_keys {
+    const char *url, *format, *mapping, *subscribe, *topic, *ping, *renew_on, *suffix, *suffix_for;
+    const char *rest_url, *rest_header, *probe, *snapshot, *fill, *fill_mapping;
+    const char *symbol, *number, *previous, *first, *checksum, *checksum_of;
+    uint64_t symbols_max, topics_max, fill_max, depth;
+    uint64_t send_ms, ping_ms, stall_ms, quiet_ms, renew_ms, overlap_ms, rest_ms, hold_ms;
+    bool upper, numbered;
+};
+
+struct exchange_symbol {
+    char name[FEED_NAME_BYTES]; /* as the exchange has it */
+    const char *suffix;         /* that it is stored with */
+    uint64_t filled;            /* the trades up to this number were asked for */
+};
+
+/* A snapshot or a change. */
+struct book_update {
+    struct book_update *next;
+    struct buffer parts; /* its events, as fields of protobuf */
+    uint64_t number, previous, time_ns;
+    uint32_t checksum;
+    bool is_snapshot, has_time, has_checksum, lacks_sequence;
+};
+
+struct depth_side {
+    struct depth_level {
+        __int128 price, size; /* of 10^-18 */
+    } * level;                /* the best one first */
+    size_t levels, room;
+};
+
+struct depth {
+    struct depth_side side[2];
+    uint32_t price_scale, size_scale; /* the largest so far */
+};
+
+struct exchange_book {
+    bool has_snapshot, has_changed;
+    uint64_t number, time_ns, hash; /* of the last update */
+    struct book_update held;        /* a snapshot whose time depends on the next change */
+    uint64_t held_ns;               /* monotonic: since when; 0: there is none */
+    struct book_update *waiting, *waiting_last;
+    size_t waiting_bytes;
+    struct depth depth;
+};
+
+/* One symbol on one connection. */
+struct exchange_stream {
+    struct exchange_line *line;
+    struct exchange_symbol *symbol;
+    struct feed_range range;
+    bool is_live;     /* it has had events, and a book is in order */
+    uint64_t next_ms; /* Unix: the first one that is not covered; 0: it is not subscribed */
+    uint64_t moment_ns;
+    struct buffer moment; /* hashes of the events of that time */
+    struct exchange_book book;
+};
+
+/* A connection. Its times are monotonic unless they say otherwise. */
+struct exchange_line {
+    struct exchange_channel *channel;
+    struct websocket *socket;
+    bool is_open, has_error;
+    bool is_faulty;              /* a book needs a new subscription */
+    size_t subscribed, answered; /* symbols; the latter were followed by a message */
+    uint64_t opened_ns, heard_ns, event_ns, sent_ns, pinged_ns, covered_ns, ready_ns, renew_ns;
+    uint64_t events, heard_unix_ms;
+    uint64_t sound_unix_ms;  /* it has worked until then, which a pong does not prove */
+    uint64_t newest_unix_ns; /* of all changes of books */
+    struct exchange_stream stream[];
+};
+
+struct exchange_channel {
+    struct exchange *exchange;
+    enum channel_kind kind;
+    struct exchange_keys keys;
+    const struct mapping *mapping; /* NULL: the channel is not collected */
+    struct mapping *own_mapping, *fill_mapping;
+    struct exchange_line *line, *old;
+    unsigned failures;
+    uint64_t connect_ns; /* not before then */
+};
+
+struct exchange_rest {
+    struct transfer_pool pool;
+    struct transfer transfer;
+    struct transfer_request request;
+    enum { REST_IDLE, REST_SNAPSHOT, REST_FILL, REST_PROBE } task;
+    size_t symbol, turn, probed;
+    struct feed_gaps gaps;
+    uint64_t first, last, gap_last, found; /* trades */
+    unsigned failures;
+    uint64_t next_ns, retry_ns;
+};
+
+struct exchange {
+    struct feed *feed;
+    struct yaml_doc doc;
+    struct exchange_keys keys; /* those outside the channels */
+    const char *proxy, *ca;
+    struct exchange_symbol *symbol; /* sorted */
+    size_t symbols;
+    struct exchange_channel channel[CHANNELS];
+    struct exchange_rest rest;
+    struct mapper *mapper;
+    uint64_t now_ns, message_id[2];
+    struct book_update update; /* that is being read */
+    struct buffer text, event;
+    sluice_v1_Event scratch;
+};
+
+extern const char *const exchange_channel_names[CHANNELS];
+
+/* --- exchange_file.c -------------------------------------------------------------------------- */
+
+/* Reads the feed's keys, and the data file that they name. */
+int exchange_configure(struct exchange *x, const char *file, const struct yaml_node *keys,
+                       char error[YAML_ERROR_BYTES]);
+/* Appends a template for n symbols. */
+void exchange_expand(struct buffer *to, const struct exchange_channel *c, const char *template,
+                     const struct exchange_symbol *symbol, size_t n);
+
+/* --- exchange_stream.c ------------------------------------------------------------------------ */
+
+/* What changes in a mapper's event. Anything but zeros gives it a new id. */
+struct event_edit {
+    uint64_t seed, time_ns, sequence, previous;
+    bool keeps_time; /* the old one, as the venue's */
+};
+
+/* Returns the length that the name needs. */
+int exchange_stream_name(char ret[FEED_NAME_BYTES], const struct exchange_channel *c,
+                         const struct exchange_symbol *symbol);
+void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t bytes,
+                    const struct event_edit *edit);
+/* Covers the time until sound_unix_ms. */
+void exchange_cover_time(struct exchange_stream *s);
+/* Leaves a hole in the time that is covered. */
+void exchange_cover_skip(struct exchange_stream *s);
+
+/* --- exchange_depth.c ------------------------------------------------------------------------- */
+
+/* Returns false without memory. */
+bool depth_apply(struct depth *d, const sluice_v1_OrderBook *b);
+/* Removes levels beyond `most`, as many as one event holds. Returns false if there are none. */
+bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change);
+uint32_t depth_checksum(const struct depth *d, bool of_digits);
+
+/* --- exchange_book.c -------------------------------------------------------------------------- */
+
+/* Checks and stores an update. It may take its parts. */
+void exchange_book_take(struct exchange_stream *s, struct book_update *u);
+/* Stores the snapshot that is held, if no change has followed it. */
+void exchange_book_release(struct exchange_stream *s);
+/* Forgets the book, and asks for a new snapshot. */
+void exchange_book_restart(struct exchange_stream *s);
+void exchange_book_fini(struct exchange_book *b);
+
+/* --- exchange_message.c ----------------------------------------------------------------------- */
+
+/* Takes a message of the connection, or the answer to the request in x->rest. Returns false if it
+ * is an error or unreadable. */
+bool exchange_message(struct exchange_line *l, const char *text, size_t bytes, bool is_answer);
+
+/* --- exchange_rest.c -------------------------------------------------------------------------- */
+
+/* Never waits. Returns the monotonic time at which it wants its next turn. */
+uint64_t exchange_rest_do_work(struct exchange *x);
+/* How long to wait after so many failures, of which the last had this status of HTTP. */
+uint64_t exchange_pause_ns(unsigned failures, long status, uint64_t retry_after_s);
+
+#endif

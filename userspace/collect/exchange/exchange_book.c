@@ -1,0 +1,269 @@
+/*
+ * exchange_book.c - checks the updates of a book, and stores them so that it can be rebuilt.
+ *
+ * A node applies events by their times, then by their numbers. The order of the log says little,
+ * since two collectors write to it. So the times alone must put unnumbered updates in order, and a
+ * snapshot must never be stamped after a change that follows it. Too early a stamp does no lasting
+ * harm: changes have whole sizes, and give the same book when they are applied again.
+ */
+#include "collect/exchange/exchange.h"
+
+#include <pb_decode.h>
+#include <pb_encode.h>
+#include <stdio.h>
+#include <xxhash.h>
+
+#include "base/protobuf/wire.h"
+#include "store/index/format/fields.h"
+
+#define WAITING_BYTES_MAX (1u << 20)
+#define BACK_NS_MAX       (60 * NS_PER_S)
+
+static bool part_next(struct wire *parts, struct wire *ret)
+{
+    uint32_t field, bytes;
+
+    if (!wire_next_bytes(parts, &field, &ret->at, &bytes))
+        return false;
+    ret->end = ret->at + bytes;
+    return true;
+}
+
+#define EACH_PART(part, u)                                                                         \
+    for (struct wire part, all = wire_init((u)->parts.at, (u)->parts.bytes);                       \
+         part_next(&all, &part);)
+
+/* It leaves out ids and times of arrival, which differ between collectors. */
+static uint64_t update_hash(const struct book_update *u)
+{
+    uint64_t hash = u->has_time ? u->time_ns : 0;
+    struct index_fields f;
+
+    EACH_PART (part, u) {
+        index_fields_read(&f, part.at, wire_left(&part));
+        hash = XXH3_64bits_withSeed(f.detail, f.detail_bytes, hash);
+    }
+    return hash;
+}
+
+/* The ids of parts depend on the whole, or another snapshot's part would pass for a duplicate. */
+static void update_store(struct exchange_stream *s, const struct book_update *u, uint64_t time_ns)
+{
+    struct event_edit edit = {
+        .time_ns = time_ns != u->time_ns || !u->has_time ? time_ns : 0,
+        .keeps_time = time_ns != u->time_ns && u->has_time,
+        .sequence = u->lacks_sequence ? u->number : 0,
+        .previous = !u->is_snapshot && u->previous + 1 < u->number ? u->previous : 0,
+    };
+
+    EACH_PART (part, u) {
+        if (edit.seed != 0 || wire_left(&all) > 0)
+            edit.seed = (edit.seed ?: s->book.hash) + 1;
+        exchange_store(s, part.at, wire_left(&part), &edit);
+    }
+    s->book.time_ns = time_ns;
+    s->is_live = true;
+}
+
+static bool part_decode(struct exchange *x, struct wire part)
+{
+    pb_istream_t in = pb_istream_from_buffer(part.at, wire_left(&part));
+
+    return pb_decode(&in, sluice_v1_Event_fields, &x->scratch);
+}
+
+/* Stores x->scratch as a change of the collector's own, right after the last update. */
+static void scratch_store(struct exchange_stream *s)
+{
+    sluice_v1_Event *e = &s->line->channel->exchange->scratch;
+    uint8_t event[UINT16_MAX];
+    pb_ostream_t out = pb_ostream_from_buffer(event, sizeof event);
+
+    e->timestamp_ns = s->book.time_ns;
+    e->detail.orderbook.sequence = s->book.number;
+    e->detail.orderbook.is_snapshot = false;
+    if (pb_encode(&out, sluice_v1_Event_fields, e))
+        exchange_store(s, event, out.bytes_written,
+                       &(struct event_edit){ .seed = s->book.hash | 1 });
+}
+
+static void held_store(struct exchange_stream *s, uint64_t time_ns)
+{
+    update_store(s, &s->book.held, time_ns);
+    exchange_cover_time(s);
+    buffer_fini(&s->book.held.parts);
+    s->book.held_ns = 0;
+}
+
+void exchange_book_release(struct exchange_stream *s)
+{
+    if (s->book.held_ns != 0)
+        held_store(s, s->book.held.time_ns);
+}
+
+static struct book_update *update_free(struct book_update *u)
+{
+    struct book_update *next = u->next;
+
+    buffer_fini(&u->parts);
+    free(u);
+    return next;
+}
+
+void exchange_book_fini(struct exchange_book *b)
+{
+    while (b->waiting != NULL)
+        b->waiting = update_free(b->waiting);
+    buffer_fini(&b->held.parts);
+    free(b->depth.side[0].level);
+    free(b->depth.side[1].level);
+    *b = (struct exchange_book){ 0 };
+}
+
+void exchange_book_restart(struct exchange_stream *s)
+{
+    exchange_book_fini(&s->book);
+    s->is_live = false;
+    s->line->is_faulty |= s->line->channel->keys.snapshot == NULL;
+}
+
+/* The stored book is doubtful from here on, unless another connection has what is missing. */
+static void book_fail(struct exchange_stream *s, const struct book_update *u, const char *why)
+{
+    struct exchange *x = s->line->channel->exchange;
+    struct wire parts = wire_init(u->parts.at, u->parts.bytes), part;
+    sluice_v1_Event *e = &x->scratch;
+
+    feed_error(x->feed, "the book of %s begins again, because %s", s->symbol->name, why);
+    if (s->is_live && s->book.time_ns != 0 && part_next(&parts, &part) && part_decode(x, part)) {
+        e->detail.orderbook.bids_count = e->detail.orderbook.asks_count = 0;
+        e->attributes_count = 1;
+        e->attributes[0] = (sluice_v1_Event_AttributesEntry){ "interrupted", "1" };
+        scratch_store(s);
+    }
+    exchange_book_restart(s);
+}
+
+/* Keeps the newest changes until the snapshot comes. */
+static void change_keep(struct exchange_book *b, struct book_update *u)
+{
+    struct book_update *kept = malloc(sizeof *kept);
+
+    if (kept == NULL)
+        return; /* the numbers will show that it is missing */
+    *kept = *u;
+    kept->next = NULL;
+    u->parts = (struct buffer){ 0 };
+    *(b->waiting != NULL ? &b->waiting_last->next : &b->waiting) = kept;
+    b->waiting_last = kept;
+    b->waiting_bytes += kept->parts.room;
+    while (b->waiting_bytes > WAITING_BYTES_MAX && b->waiting != kept) {
+        b->waiting_bytes -= b->waiting->parts.room;
+        b->waiting = update_free(b->waiting);
+    }
+}
+
+/* Applies the levels. Returns NULL, or what is wrong. */
+static const char *levels_check(struct exchange_stream *s, const struct book_update *u)
+{
+    const struct exchange_keys *k = &s->line->channel->keys;
+    struct exchange *x = s->line->channel->exchange;
+    struct depth *d = &s->book.depth;
+
+    if (u->parts.failed)
+        return "there is no memory for it";
+    if ((k->numbered || k->checksum != NULL) && u->number == 0 && !u->has_checksum)
+        return "an update has neither a number nor a checksum";
+    EACH_PART (part, u) {
+        if (k->depth > 0 && !(part_decode(x, part) && depth_apply(d, &x->scratch.detail.orderbook)))
+            return "there is no memory for it";
+    }
+    if (u->number == 0 && u->has_checksum &&
+        depth_checksum(d, strcmp(k->checksum_of, "digits") == 0) != u->checksum)
+        return "its checksum is wrong";
+    return NULL;
+}
+
+static const char *change_take(struct exchange_stream *s, const struct book_update *u,
+                               uint64_t hash)
+{
+    struct exchange_line *l = s->line;
+    struct exchange_book *b = &s->book;
+    const uint64_t step_ns = u->number == 0;
+    const char *why;
+
+    if (u->number != 0 && u->number <= b->number) {
+        if (b->held_ns != 0 && !b->held.has_time)
+            b->held.time_ns = u->time_ns;
+        return b->has_changed && u->number < b->number && u->time_ns > b->time_ns
+                   ? "its numbers have begun again"
+                   : NULL;
+    }
+    if (u->number != 0 && u->previous > b->number)
+        return "a change is missing";
+    if (b->has_changed && u->time_ns + BACK_NS_MAX < b->time_ns)
+        return "its time goes back";
+    if ((why = levels_check(s, u)) != NULL)
+        return why;
+    if (b->held_ns != 0)
+        held_store(s, MIN(b->held.has_time ? b->held.time_ns : UINT64_MAX, u->time_ns - step_ns));
+    if (u->has_time)
+        l->newest_unix_ns = MAX(l->newest_unix_ns, u->time_ns);
+    b->hash = hash;
+    b->number = u->number;
+    b->has_changed = true;
+    update_store(s, u,
+                 MAX(u->has_time || l->newest_unix_ns == 0 ? u->time_ns : 0, b->time_ns + step_ns));
+    while (depth_trim(&b->depth, l->channel->keys.depth,
+                      &l->channel->exchange->scratch.detail.orderbook))
+        scratch_store(s);
+    exchange_cover_time(s);
+    return NULL;
+}
+
+static const char *snapshot_take(struct exchange_stream *s, struct book_update *u, uint64_t hash)
+{
+    struct exchange_book *b = &s->book;
+    struct book_update *waiting = b->waiting;
+    const char *why;
+
+    exchange_book_release(s);
+    b->depth.side[0].levels = b->depth.side[1].levels = 0;
+    b->depth.price_scale = b->depth.size_scale = 0;
+    if ((why = levels_check(s, u)) != NULL)
+        return why;
+    if (!s->is_live)
+        exchange_cover_skip(s);
+    *b = (struct exchange_book){ .has_snapshot = true,
+                                 .number = u->number,
+                                 .hash = hash,
+                                 .held = *u,
+                                 .held_ns = s->line->channel->exchange->now_ns,
+                                 .depth = b->depth };
+    u->parts = (struct buffer){ 0 };
+    if (!u->has_time && s->line->newest_unix_ns != 0)
+        b->held.time_ns = s->line->newest_unix_ns;
+    for (; waiting != NULL; waiting = update_free(waiting))
+        exchange_book_take(s, waiting);
+    return NULL;
+}
+
+void exchange_book_take(struct exchange_stream *s, struct book_update *u)
+{
+    struct exchange_book *b = &s->book;
+    const uint64_t hash = update_hash(u) + u->number;
+    const char *why = NULL;
+
+    if (b->has_snapshot && hash == b->hash)
+        return;
+    if (u->is_snapshot)
+        why = snapshot_take(s, u, hash);
+    else if (b->has_snapshot)
+        why = change_take(s, u, hash);
+    else if (s->line->channel->keys.snapshot == NULL && !s->line->is_faulty)
+        why = "a change has come before the snapshot";
+    if (why != NULL)
+        book_fail(s, u, why);
+    if (!u->is_snapshot && !b->has_snapshot && s->line->channel->keys.snapshot != NULL)
+        change_keep(b, u);
+}

@@ -1,0 +1,111 @@
+/*
+ * exchange_depth.c - the best levels of a book, for its checksum and to drop those that fall below
+ * the subscribed depth.
+ */
+#include "collect/exchange/exchange.h"
+
+#include <zlib.h>
+
+#include "base/decimal.h"
+#include "base/protobuf/event_bounds.h"
+#include "base/text.h"
+
+#define DIGITS_LEVELS 10u
+#define PAIRS_LEVELS  25u
+
+enum { BID_SIDE, ASK_SIDE };
+
+static bool level_set(struct depth_side *s, bool is_ask, struct depth_level l)
+{
+    size_t at = 0;
+
+    if (!ALLOC_GROW(s->level, s->room, s->levels + 1))
+        return false;
+    for (size_t end = s->levels; at < end;) {
+        const size_t middle = (at + end) / 2;
+
+        if (is_ask ? s->level[middle].price < l.price : s->level[middle].price > l.price)
+            at = middle + 1;
+        else
+            end = middle;
+    }
+    const size_t was = at < s->levels && s->level[at].price == l.price, is = l.size != 0;
+
+    memmove(&s->level[at + is], &s->level[at + was], (s->levels - at - was) * sizeof l);
+    s->levels = s->levels + is - was;
+    if (is)
+        s->level[at] = l;
+    return true;
+}
+
+bool depth_apply(struct depth *d, const sluice_v1_OrderBook *b)
+{
+    d->price_scale = MAX(d->price_scale, b->price_scale);
+    d->size_scale = MAX(d->size_scale, b->size_scale);
+    for (unsigned i = 0; i < (unsigned)b->bids_count + b->asks_count; i++) {
+        const bool is_ask = i >= b->bids_count;
+        const sluice_v1_Level *l = is_ask ? &b->asks[i - b->bids_count] : &b->bids[i];
+        const struct depth_level level = { decimal_of(l->price, b->price_scale),
+                                           decimal_of((int64_t)l->size, b->size_scale) };
+
+        if (!level_set(&d->side[is_ask], is_ask, level))
+            return false;
+    }
+    return true;
+}
+
+static int64_t digits_of(__int128 value, unsigned scale)
+{
+    return (int64_t)(value / decimal_power(DECIMAL_SCALE_MAX - scale));
+}
+
+/* The change has the smallest scale, so that it does not depend on when the book has begun. */
+bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change)
+{
+    sluice_v1_OrderBook *b = ret_change;
+    pb_size_t *count[] = { &b->bids_count, &b->asks_count };
+    sluice_v1_Level *level[] = { b->bids, b->asks };
+
+    b->price_scale = b->size_scale = 0;
+    for (unsigned side = 0; side < 2; side++) {
+        struct depth_side *s = &d->side[side];
+
+        *count[side] = (pb_size_t)MIN(s->levels - MIN(s->levels, most), EVENT_LEVELS_MAX);
+        s->levels -= *count[side];
+        for (size_t i = s->levels; i < s->levels + *count[side]; i++)
+            while (s->level[i].price % decimal_power(DECIMAL_SCALE_MAX - b->price_scale) != 0)
+                b->price_scale++;
+    }
+    for (unsigned side = 0; side < 2; side++) {
+        const struct depth_side *s = &d->side[side];
+
+        for (size_t i = 0; i < *count[side]; i++)
+            level[side][i] = (sluice_v1_Level){ .price = digits_of(s->level[s->levels + i].price,
+                                                                   b->price_scale) };
+    }
+    return b->bids_count + b->asks_count > 0;
+}
+
+uint32_t depth_checksum(const struct depth *d, bool of_digits)
+{
+    char text[4 * PAIRS_LEVELS * DECIMAL_TEXT_BYTES], *at = text;
+    char price[DECIMAL_TEXT_BYTES], size[DECIMAL_TEXT_BYTES];
+
+    *text = '\0';
+    for (unsigned i = 0; i < 2 * (of_digits ? DIGITS_LEVELS : PAIRS_LEVELS); i++) {
+        const struct depth_side *s = &d->side[!of_digits          ? i % 2
+                                              : i < DIGITS_LEVELS ? ASK_SIDE
+                                                                  : BID_SIDE];
+        const unsigned n = of_digits ? i % DIGITS_LEVELS : i / 2;
+
+        if (n < s->levels && of_digits) {
+            at = text_uint64_put(at, (uint64_t)digits_of(s->level[n].price, d->price_scale));
+            at = text_uint64_put(at, (uint64_t)digits_of(s->level[n].size, d->size_scale));
+        } else if (n < s->levels) {
+            at += snprintf(at, (size_t)(text + sizeof text - at), "%s%s:%s", at > text ? ":" : "",
+                           decimal_price_text(price, s->level[n].price),
+                           decimal_price_text(size, s->level[n].size));
+        }
+    }
+    return (uint32_t)crc32(0, (const Bytef *)text, (uInt)(at - text));
+}

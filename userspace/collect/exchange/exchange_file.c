@@ -1,0 +1,328 @@
+/*
+ * exchange_file.c - reads an exchange's data file, and the keys of a feed. The assembler includes
+ * the ready files as they are.
+ */
+#include "collect/exchange/exchange.h"
+
+#include <ctype.h>
+#include <fnmatch.h>
+
+#include "base/file.h"
+#include "config/quantity.h"
+#include "deliver/target/hosts.h"
+#include "import/mapping/mapping_set.h"
+
+#define FILE_BYTES_MAX 65536u
+#define NUMBER_MAX     4000000000u
+
+#define READY(name)                                                                                \
+    ".asciz \"" #name "\"\n.incbin \"userspace/collect/exchanges/" #name ".yaml\"\n.byte 0\n"
+#ifndef EXCHANGES /* the Makefile lists the files */
+#define EXCHANGES ""
+#endif
+__asm__(".pushsection .rodata\nexchange_files:\n" EXCHANGES ".byte 0\n.popsection\n");
+extern const char exchange_files[] __attribute__((visibility("hidden")));
+
+const char *const exchange_channel_names[CHANNELS] = { "trades", "quotes", "books" };
+
+enum { OF_TRADES = 1, OF_BOOKS = 4, OF_FILE = 8, OF_ALL = 15 };
+
+// clang-format off
+#define KEY(name, places) { #name, offsetof(struct exchange_keys, name), places, \
+    _Generic((struct exchange_keys){ 0 }.name, bool: 'b', uint64_t: 'n', default: 't') }
+static const struct key {
+    const char *name;
+    size_t offset;
+    unsigned places;
+    char type;
+} known[] = {
+    KEY(url, OF_ALL),          KEY(format, OF_ALL),        KEY(mapping, OF_ALL),
+    KEY(subscribe, OF_ALL),    KEY(topic, OF_ALL),         KEY(topics_max, OF_ALL),
+    KEY(send_ms, OF_ALL),      KEY(ping, OF_ALL),          KEY(ping_ms, OF_ALL),
+    KEY(stall_ms, OF_ALL),     KEY(quiet_ms, OF_ALL),      KEY(renew_ms, OF_ALL),
+    KEY(renew_on, OF_ALL),     KEY(overlap_ms, OF_ALL),    KEY(symbols_max, OF_FILE),
+    KEY(upper, OF_FILE),       KEY(suffix, OF_FILE),       KEY(suffix_for, OF_FILE),
+    KEY(rest_url, OF_FILE),    KEY(rest_header, OF_FILE),  KEY(rest_ms, OF_FILE),
+    KEY(probe, OF_FILE),       KEY(fill, OF_TRADES),       KEY(fill_mapping, OF_TRADES),
+    KEY(fill_max, OF_TRADES),  KEY(symbol, OF_TRADES),     KEY(snapshot, OF_BOOKS),
+    KEY(previous, OF_BOOKS),   KEY(first, OF_BOOKS),       KEY(depth, OF_BOOKS),
+    KEY(checksum, OF_BOOKS),   KEY(checksum_of, OF_BOOKS), KEY(hold_ms, OF_FILE),
+    KEY(numbered, OF_TRADES | OF_BOOKS), KEY(number, OF_TRADES | OF_BOOKS), { NULL, 0, 0, 0 },
+};
+
+static const struct exchange_keys defaults = {
+    .topic = "{symbol}", .suffix = "", .suffix_for = "*", .checksum_of = "digits",
+    .symbols_max = 200, .topics_max = 1, .fill_max = 100, .send_ms = 250, .rest_ms = 1000,
+    .ping_ms = 10000, .stall_ms = 30000, .quiet_ms = 300000, .renew_ms = 23 * 3600000,
+    .overlap_ms = 3000, .hold_ms = 1000,
+};
+// clang-format on
+
+/* The data file, or the keys of the feed. */
+struct origin {
+    const char *file;
+    const struct yaml_node *root;
+    char *error;
+};
+
+#define REFUSE(o, n, ...) yaml_refuse((o)->error, (o)->file, (n)->line, (n)->column, __VA_ARGS__)
+
+static const char *text_of(const struct origin *o, const char *key)
+{
+    const struct yaml_node *n = yaml_child(o->root, key);
+
+    return n != NULL ? n->text : NULL;
+}
+
+static unsigned channel_find(const char *name)
+{
+    unsigned kind = 0;
+
+    while (kind < CHANNELS && strcmp(name, exchange_channel_names[kind]) != 0)
+        kind++;
+    return kind;
+}
+
+static int key_read(const struct origin *o, const struct yaml_node *n, unsigned place,
+                    struct exchange_keys *to)
+{
+    const struct key *k = known;
+
+    while (k->name != NULL && strcmp(k->name, n->name) != 0)
+        k++;
+    void *value = (char *)to + k->offset;
+
+    if ((k->places & place) == 0)
+        return REFUSE(o, n, "the key %s %s", n->name, k->name ? "belongs elsewhere" : "is unknown");
+    if (k->type == 'b')
+        return yaml_bool(n, value) ? 0 : REFUSE(o, n, "%s takes true or false", n->name);
+    if (k->type == 'n')
+        return quantity_read(n->name, n->text, value) == 0 && *(uint64_t *)value - 1 < NUMBER_MAX
+                   ? 0
+                   : REFUSE(o, n, "%s takes a number from 1 to %u", n->name, NUMBER_MAX);
+    *(const char **)value = n->text;
+    return *n->text != '\0' ? 0 : REFUSE(o, n, "%s takes a text; JSON needs quotes", n->name);
+}
+
+static int keys_read(const struct origin *o, const struct yaml_node *table, unsigned place,
+                     struct exchange_keys *to)
+{
+    if (table->type != YAML_MAPPING)
+        return REFUSE(o, table, "expected keys, such as url and subscribe");
+    for (const struct yaml_node *n = table->first; n != NULL; n = n->next)
+        if ((place != OF_FILE || channel_find(n->name) == CHANNELS) &&
+            key_read(o, n, place, to) < 0)
+            return -EINVAL;
+    return 0;
+}
+
+static int file_parse(struct exchange *x, const struct origin *feed, const char *from)
+{
+    char text[FILE_BYTES_MAX];
+
+    for (const char *at = exchange_files; *at != '\0'; at = mapping_list_next(at)) {
+        const char *ready = at + strlen(at) + 1;
+
+        if (strcmp(at, from) == 0)
+            return yaml_parse_lines(&x->doc, from, ready, strlen(ready), feed->error);
+        buffer_print(&x->text, "%s%s", at == exchange_files ? "" : ", ", at);
+    }
+    const ssize_t n = file_load(AT_FDCWD, from, text, sizeof text);
+
+    if (n < 0 || n == sizeof text)
+        return REFUSE(feed, feed->root, "%s is no ready exchange (%s), and no exchange's file: %s",
+                      from, buffer_text(&x->text), strerror(n < 0 ? (int)-n : EFBIG));
+    if (yaml_parse_lines(&x->doc, from, text, (size_t)n, feed->error) < 0)
+        return -EINVAL;
+    return x->doc.nodes > 0 ? 0 : REFUSE(feed, feed->root, "%s is empty", from);
+}
+
+static int url_check(const struct origin *feed, const char *url, const char *scheme)
+{
+    const struct yaml_node *insecure = yaml_child(feed->root, "insecure");
+    const char *rest = strncmp(url, scheme, strlen(scheme)) == 0 ? url + strlen(scheme) : "";
+    bool is_allowed = false;
+    struct host host;
+
+    if (insecure != NULL && !yaml_bool(insecure, &is_allowed))
+        return REFUSE(feed, insecure, "insecure takes true or false");
+    if (strncmp(rest, "s://", 4) == 0)
+        return 0;
+    if (strncmp(rest, "://", 3) != 0)
+        return REFUSE(feed, feed->root, "%s has to begin with %ss:// or %s://", url, scheme,
+                      scheme);
+    if (is_allowed ||
+        (host_read(&host, rest + 3, strcspn(rest + 3, "/?")) == 0 && host.is_loopback))
+        return 0;
+    return REFUSE(feed, feed->root, "%s has no TLS; use %ss://, or allow it with `insecure`", url,
+                  scheme);
+}
+
+static int mapping_read(struct mapping **ret, const struct origin *file, const char *key,
+                        const char *text)
+{
+    char name[YAML_ERROR_BYTES / 2];
+
+    snprintf(name, sizeof name, "%s, in %s", file->file, key);
+    return text != NULL ? mapping_compile(ret, name, text, strlen(text), file->error) : 0;
+}
+
+static int channel_read(struct exchange_channel *c, const struct origin *feed,
+                        const struct origin *file)
+{
+    const char *name = exchange_channel_names[c->kind];
+    const struct yaml_node *n = yaml_child(file->root, name);
+    const struct yaml_node *depth =
+        c->kind == CHANNEL_BOOKS ? yaml_child(feed->root, "depth") : NULL;
+    struct exchange_keys *k = &c->keys;
+
+    if (n == NULL)
+        return REFUSE(feed, feed->root, "%s has no %s", file->file, name);
+    if (keys_read(file, n, 1u << c->kind, k) < 0)
+        return -EINVAL;
+    k->url = text_of(feed, "url") ?: k->url;
+    if (k->url == NULL || k->subscribe == NULL || (k->format == NULL && k->mapping == NULL))
+        return REFUSE(file, n, "%s need url, subscribe, and format or mapping", name);
+    if (!k->numbered && (k->fill || k->snapshot || k->number || k->previous || k->first))
+        return REFUSE(file, n, "fill, snapshot, number, previous and first need numbered: true");
+    if (k->checksum != NULL && k->depth == 0)
+        return REFUSE(file, n, "checksum needs depth");
+    if (strcmp(k->checksum_of, "digits") != 0 && strcmp(k->checksum_of, "pairs") != 0)
+        return REFUSE(file, n, "checksum_of takes digits or pairs");
+    if (k->snapshot != NULL && k->rest_url == NULL)
+        return REFUSE(feed, feed->root,
+                      "the books of %s begin over REST: give rest_url beside url, "
+                      "or leave them out of channels",
+                      file->file);
+    if (depth != NULL && !strstr(k->topic, "{depth}") && !strstr(k->subscribe, "{depth}"))
+        return REFUSE(feed, depth, "the books of %s have no choice of depth", file->file);
+    if ((depth != NULL && key_read(feed, depth, OF_BOOKS, k) < 0) ||
+        url_check(feed, k->url, "ws") < 0 ||
+        mapping_read(&c->own_mapping, file, "mapping", k->mapping) < 0 ||
+        mapping_read(&c->fill_mapping, file, "fill_mapping", k->fill_mapping) < 0)
+        return -EINVAL;
+    c->mapping = c->own_mapping ?: feed_mapping(c->exchange->feed, k->format, file->error);
+    if (c->mapping == NULL)
+        return -EINVAL;
+    return mapping_is_for_csv(c->mapping) || mapping_is_for_csv(c->fill_mapping ?: c->mapping)
+               ? REFUSE(file, n, "%s need a mapping of JSON", name)
+               : 0;
+}
+
+static int channels_read(struct exchange *x, const struct origin *feed, const struct origin *file)
+{
+    const struct yaml_node *list = yaml_child(feed->root, "channels");
+    unsigned wanted = 0;
+
+    for (const struct yaml_node *n = (list ?: file->root)->first; n != NULL; n = n->next)
+        wanted |= 1u << channel_find(list != NULL ? n->text : n->name);
+    if (list != NULL && (wanted == 0 || wanted >> CHANNELS != 0))
+        return REFUSE(feed, list, "channels takes a list of trades, quotes and books");
+    if (wanted % (1u << CHANNELS) == 0)
+        return REFUSE(file, file->root, "an exchange needs trades, quotes or books");
+    for (unsigned i = 0; i < CHANNELS; i++) {
+        x->channel[i] = (struct exchange_channel){ x, i, .keys = x->keys };
+        if ((wanted >> i & 1) != 0 && channel_read(&x->channel[i], feed, file) < 0)
+            return -EINVAL;
+    }
+    return 0;
+}
+
+static int by_name(const void *a, const void *b) { return strcmp(a, b); }
+
+/* A symbol has no sign that means something in JSON or a URL's query. */
+static int symbols_read(struct exchange *x, const struct origin *feed)
+{
+    const struct yaml_node *list = yaml_child(feed->root, "symbols");
+    char stream[FEED_NAME_BYTES];
+    size_t room = 0;
+
+    if (list == NULL || list->type != YAML_SEQUENCE || list->first == NULL)
+        return REFUSE(feed, feed->root, "an exchange needs a list of symbols");
+    for (const struct yaml_node *n = list->first; n != NULL; n = n->next) {
+        if (x->symbols == x->keys.symbols_max || !ALLOC_GROW(x->symbol, room, x->symbols + 1))
+            return REFUSE(feed, n,
+                          "a feed of this exchange takes at most %zu symbols; give the "
+                          "others a feed with another name",
+                          x->symbols);
+        struct exchange_symbol *s = memset(&x->symbol[x->symbols++], 0, sizeof *s);
+
+        for (size_t i = 0; n->text[i] != '\0' && i < sizeof s->name - 1; i++)
+            s->name[i] = x->keys.upper ? (char)toupper((uint8_t)n->text[i]) : n->text[i];
+        s->suffix = fnmatch(x->keys.suffix_for, s->name, 0) == 0 ? x->keys.suffix : "";
+        if (*s->name == '\0' || strpbrk(s->name, "\"\\\t\r\n ,&?#%+") != NULL)
+            return REFUSE(feed, n, "\"%s\" is no symbol", n->text);
+        if (exchange_stream_name(stream, x->channel, s) >= (int)sizeof stream)
+            return REFUSE(feed, n, "%s and the source are too long for a stream's name", n->text);
+    }
+    qsort(x->symbol, x->symbols, sizeof *x->symbol, by_name);
+    for (size_t i = 1; i < x->symbols; i++)
+        if (by_name(&x->symbol[i - 1], &x->symbol[i]) == 0)
+            return REFUSE(feed, list, "%s is named twice", x->symbol[i].name);
+    return 0;
+}
+
+int exchange_configure(struct exchange *x, const char *file, const struct yaml_node *keys,
+                       char error[YAML_ERROR_BYTES])
+{
+    const struct origin feed = { file, keys, error };
+    struct origin data = { text_of(&feed, "from") ?: "", NULL, error };
+
+    x->keys = defaults;
+    if (file_parse(x, &feed, data.file) < 0)
+        return -EINVAL;
+    data.root = x->doc.node;
+    if (keys_read(&data, data.root, OF_FILE, &x->keys) < 0)
+        return -EINVAL;
+    /* Another address may be another market, whose gaps the usual one must not fill. */
+    if (text_of(&feed, "url") != NULL || text_of(&feed, "rest_url") != NULL)
+        x->keys.rest_url = text_of(&feed, "rest_url");
+    x->proxy = text_of(&feed, "proxy");
+    x->ca = text_of(&feed, "server_ca");
+    if (x->ca != NULL && access(x->ca, R_OK) < 0)
+        return REFUSE(&feed, keys, "cannot read %s: %s", x->ca, strerror(errno));
+    if (x->keys.rest_url != NULL && url_check(&feed, x->keys.rest_url, "http") < 0)
+        return -EINVAL;
+    return channels_read(x, &feed, &data) ?: symbols_read(x, &feed);
+}
+
+static bool word_take(const char **at, const char *word)
+{
+    const bool fits = strncmp(*at, word, strlen(word)) == 0;
+
+    *at += fits ? strlen(word) : 0;
+    return fits;
+}
+
+void exchange_expand(struct buffer *to, const struct exchange_channel *c, const char *template,
+                     const struct exchange_symbol *symbol, size_t n)
+{
+    const struct exchange_rest *r = &c->exchange->rest;
+
+    for (const char *at = template; *at != '\0';) {
+        if (template != c->keys.topic && word_take(&at, "{topics}")) {
+            for (size_t i = 0; i < n; i++) {
+                buffer_put(to, ",", i > 0);
+                exchange_expand(to, c, c->keys.topic, &symbol[i], 1);
+            }
+        } else if (word_take(&at, "{lower}")) {
+            for (const char *letter = symbol->name; *letter != '\0'; letter++)
+                buffer_print(to, "%c", tolower((uint8_t)*letter));
+        } else if (word_take(&at, "{symbol}")) {
+            buffer_put_text(to, symbol->name);
+        } else {
+            const char *before = at;
+            const uint64_t number = word_take(&at, "{depth}")   ? c->keys.depth
+                                    : word_take(&at, "{first}") ? r->first
+                                    : word_take(&at, "{last}")  ? r->last
+                                    : word_take(&at, "{next}")  ? r->last + 1
+                                    : word_take(&at, "{count}") ? r->last + 1 - r->first
+                                                                : 0;
+
+            if (at > before)
+                buffer_print(to, "%" PRIu64, number);
+            else
+                buffer_put(to, at++, 1);
+        }
+    }
+}

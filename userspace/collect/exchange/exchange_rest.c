@@ -1,0 +1,169 @@
+/*
+ * exchange_rest.c - asks an exchange's REST API, one request at a time: for snapshots, for missing
+ * trades, and whether it knows a silent symbol.
+ */
+#include "collect/exchange/exchange.h"
+
+#define REQUEST_NS      (20 * NS_PER_S)
+#define PAUSE_MS_MIN    125u /* it doubles nine times */
+#define BAN_S           120u
+#define RETRY_AFTER_MAX (3 * 86400u)
+#define SHOWN_BYTES_MAX 160u
+
+static bool is_ban(long status) { return status == 403 || status == 418 || status == 429; }
+
+uint64_t exchange_pause_ns(unsigned failures, long status, uint64_t retry_after_s)
+{
+    const uint32_t half_ms = (PAUSE_MS_MIN << MIN(failures, 9)) / 2;
+
+    return (half_ms + arc4random_uniform(half_ms)) * NS_PER_MS +
+           (MIN(retry_after_s, RETRY_AFTER_MAX) ?: is_ban(status) * BAN_S) * NS_PER_S;
+}
+
+/* A change has to be there first: it shows that the stream has begun before the snapshot. */
+static bool snapshot_choose(struct exchange *x)
+{
+    const struct exchange_line *l = x->channel[CHANNEL_BOOKS].line;
+
+    for (size_t i = 0; l != NULL && i < x->symbols; i++) {
+        x->rest.symbol = x->rest.turn++ % x->symbols;
+        if (l->stream[x->rest.symbol].book.waiting != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Takes the lowest numbers that were not asked for. Gaps that stay open get a turn now and then. */
+static bool fill_choose(struct exchange *x)
+{
+    const struct exchange_channel *c = &x->channel[CHANNEL_TRADES];
+    struct exchange_rest *r = &x->rest;
+
+    if (c->keys.fill == NULL || c->line == NULL || feed_is_behind(x->feed))
+        return false;
+    (void)feed_gaps_take(x->feed, &r->gaps);
+    r->first = UINT64_MAX;
+    for (const struct feed_range *g = r->gaps.gap; g < r->gaps.gap + r->gaps.n; g++) {
+        for (size_t i = 0; i < x->symbols; i++) {
+            const uint64_t filled = x->symbol[i].filled, first = MAX(g->first, filled + 1);
+
+            if (filled >= g->last || first >= r->first ||
+                strcmp(g->stream, c->line->stream[i].range.stream) != 0)
+                continue;
+            r->symbol = i;
+            r->first = first;
+            r->last = first + MIN(g->last - first, c->keys.fill_max - 1);
+            r->gap_last = g->last;
+        }
+    }
+    if (r->first == UINT64_MAX && x->now_ns >= r->retry_ns) {
+        r->retry_ns = x->now_ns + EXCHANGE_RETRY_NS;
+        for (size_t i = 0; i < x->symbols; i++)
+            x->symbol[i].filled = 0;
+    }
+    return r->first != UINT64_MAX;
+}
+
+/* Some exchanges accept a subscription to anything. */
+static bool probe_choose(struct exchange *x)
+{
+    for (struct exchange_rest *r = &x->rest; x->keys.probe && r->probed < x->symbols; r->probed++) {
+        bool is_due = false, is_known = false;
+
+        r->symbol = r->probed;
+        for (const struct exchange_channel *c = x->channel; c < x->channel + CHANNELS; c++) {
+            if (c->line != NULL && c->line->subscribed == x->symbols) {
+                is_due |= x->now_ns >= c->line->opened_ns + x->keys.rest_ms * NS_PER_MS;
+                is_known |= c->line->stream[r->symbol].is_live;
+            }
+        }
+        if (!is_known)
+            return is_due;
+    }
+    return false;
+}
+
+static int request_start(struct exchange *x)
+{
+    struct exchange_rest *r = &x->rest;
+    const struct exchange_channel *c =
+        &x->channel[r->task == REST_SNAPSHOT ? CHANNEL_BOOKS : CHANNEL_TRADES];
+    const char *base = x->keys.rest_url;
+    const bool has_tls = strncmp(base, "https:", 6) == 0;
+    struct transfer_options o = {
+        .scheme = has_tls ? "https" : "http", .proxy = has_tls, .ca = x->ca, .in_pool = true
+    };
+
+    buffer_reset(&x->text);
+    buffer_put(&x->text, base, strlen(base) - (base[strlen(base) - 1] == '/'));
+    exchange_expand(&x->text, c, r->task == REST_PROBE ? x->keys.probe : c->keys.fill ?: c->keys.snapshot,
+                    &x->symbol[r->symbol], 1);
+    o.url = buffer_text(&x->text);
+    r->request = (struct transfer_request){ .wait.deadline_ns = x->now_ns + REQUEST_NS,
+                                            .method = "GET",
+                                            .answer = r->request.answer,
+                                            .answer_room = MAPPING_OBJECT_BYTES_MAX,
+                                            .answer_bytes_max = MAPPING_OBJECT_BYTES_MAX };
+    if (transfer_open(&r->transfer, &o) < 0 ||
+        (x->proxy != NULL &&
+         !(TRANSFER_SET(&r->transfer, PROXY, x->proxy) && TRANSFER_SET(&r->transfer, NOPROXY, ""))))
+        return -EINVAL;
+    if (x->keys.rest_header != NULL)
+        transfer_add_line(&r->transfer, x->keys.rest_header);
+    return transfer_start(&r->pool, &r->transfer, &r->request);
+}
+
+static void request_end(struct exchange *x, int result)
+{
+    static const char *const what[] = { "", "the book of", "missing trades of", "the symbol" };
+    struct exchange_rest *r = &x->rest;
+    const struct transfer_request *q = &r->request;
+    struct exchange_symbol *symbol = &x->symbol[r->symbol];
+    struct exchange_line *l =
+        x->channel[r->task == REST_SNAPSHOT ? CHANNEL_BOOKS : CHANNEL_TRADES].line;
+    const bool is_refused = q->status / 100 == 4 && !is_ban(q->status);
+    const int64_t retry_after_s = q->status != 0 ? transfer_retry_after_s(&r->transfer) : 0;
+    bool is_good = result == 0 && q->status == 200;
+
+    r->found = 0;
+    if (result < 0)
+        feed_error(x->feed, "cannot ask for %s %s: %s", what[r->task], symbol->name,
+                   r->transfer.why);
+    else if (!is_good)
+        feed_error(x->feed, "the request for %s %s has the status %ld: %.*s", what[r->task],
+                   symbol->name, q->status, (int)MIN(q->answer_bytes, SHOWN_BYTES_MAX),
+                   (const char *)q->answer);
+    else if (r->task != REST_PROBE && l != NULL)
+        is_good = exchange_message(l, q->answer, q->answer_bytes, true);
+    if (r->task == REST_FILL && l != NULL && (is_refused || (result == 0 && q->status == 200)))
+        symbol->filled = r->found > 0 ? r->last : r->gap_last;
+    r->probed += r->task == REST_PROBE && (is_good || is_refused);
+    r->failures = is_good || (is_refused && r->task != REST_SNAPSHOT) ? 0 : r->failures + 1;
+    r->next_ns = x->now_ns + x->keys.rest_ms * NS_PER_MS;
+    if (r->failures > 0)
+        r->next_ns += exchange_pause_ns(r->failures, q->status, (uint64_t)MAX(retry_after_s, 0));
+    r->task = REST_IDLE;
+    transfer_close(&r->transfer);
+}
+
+uint64_t exchange_rest_do_work(struct exchange *x)
+{
+    struct exchange_rest *r = &x->rest;
+    int result;
+
+    if (r->task == REST_IDLE && x->keys.rest_url != NULL && x->now_ns >= r->next_ns) {
+        r->task = snapshot_choose(x) ? REST_SNAPSHOT
+                  : fill_choose(x)   ? REST_FILL
+                  : probe_choose(x)  ? REST_PROBE
+                                     : REST_IDLE;
+        r->next_ns = x->now_ns + EXCHANGE_TURN_NS;
+        if (r->task != REST_IDLE && (result = request_start(x)) < 0)
+            request_end(x, result);
+    }
+    if (r->task == REST_IDLE)
+        return UINT64_MAX;
+    transfer_pool_wait(&r->pool, 0);
+    if (transfer_pool_take(&r->pool, &result) != NULL)
+        request_end(x, result);
+    return r->pool.timer_ns ?: UINT64_MAX;
+}

@@ -1,0 +1,114 @@
+/*
+ * exchange_stream.c - gives the events and the coverage of one symbol to the feed.
+ */
+#include "collect/exchange/exchange.h"
+
+#include <xxhash.h>
+
+#include "base/protobuf/wire.h"
+#include "base/text.h"
+#include "store/index/format/fields.h"
+
+#define ID_BYTES 24u
+
+int exchange_stream_name(char ret[FEED_NAME_BYTES], const struct exchange_channel *c,
+                         const struct exchange_symbol *symbol)
+{
+    return snprintf(ret, FEED_NAME_BYTES, "%s/%s%s/%s", feed_source(c->exchange->feed),
+                    symbol->name, symbol->suffix, exchange_channel_names[c->kind]);
+}
+
+static bool has_field(struct wire w, uint32_t wanted)
+{
+    uint32_t field = 0;
+    unsigned type;
+
+    while (field != wanted && wire_tag(&w, &field, &type) && wire_skip(&w, type))
+        continue;
+    return field == wanted;
+}
+
+static void detail_put(struct buffer *to, const struct index_fields *f, uint64_t time_ns,
+                       const struct event_edit *edit)
+{
+    const unsigned venue_time = sluice_v1_OrderBook_venue_timestamp_ns_tag;
+    uint8_t more[32],
+        *end = wire_put_number(more, sluice_v1_OrderBook_sequence_tag, edit->sequence);
+    char number[20];
+
+    if (edit->keeps_time && !has_field(wire_init(f->detail, f->detail_bytes), venue_time))
+        end = wire_put_fixed64(end, venue_time, time_ns);
+    buffer_put_field(to, f->which, NULL, f->detail_bytes + (size_t)(end - more));
+    buffer_put(to, f->detail, f->detail_bytes);
+    buffer_put(to, more, (size_t)(end - more));
+    if (edit->previous == 0)
+        return;
+    const size_t digits = (size_t)(text_uint64_put(number, edit->previous) - number);
+
+    buffer_put_field(to, sluice_v1_Event_attributes_tag, NULL, 2 + strlen("previous") + 2 + digits);
+    buffer_put_field(to, sluice_v1_Event_AttributesEntry_key_tag, "previous", strlen("previous"));
+    buffer_put_field(to, sluice_v1_Event_AttributesEntry_value_tag, number, digits);
+}
+
+/* A mapper writes the id, the time, the symbol and the detail in this order. A suffix alone leaves
+ * the id as it is, as in `sluice send`. Collectors of different releases run side by side, so the
+ * digest never changes. */
+void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t bytes,
+                    const struct event_edit *edit)
+{
+    struct exchange *x = s->line->channel->exchange;
+    const bool is_edited = (edit->seed | edit->time_ns | edit->sequence | edit->previous) != 0;
+    struct buffer *to = &x->event;
+    struct index_fields f;
+    XXH128_canonical_t digest;
+    uint8_t time[9] = { sluice_v1_Event_timestamp_ns_tag << 3 | WIRE_FIXED64 };
+    uint64_t time_ns;
+
+    if (!is_edited && *s->symbol->suffix == '\0') {
+        feed_event(x->feed, event, bytes);
+        return;
+    }
+    index_fields_read(&f, event, bytes);
+    assert(f.id_bytes > 0 && f.time != NULL && f.detail > f.time);
+    memcpy(&time_ns, f.time, sizeof time_ns);
+    memcpy(time + 1, edit->time_ns != 0 ? &edit->time_ns : &time_ns, sizeof time_ns);
+    buffer_reset(to);
+    buffer_put(to, event, (size_t)(f.id - 2 - event));
+    buffer_put_field(to, sluice_v1_Event_id_tag, is_edited ? (uint8_t[ID_BYTES]){ 0 } : f.id,
+                     is_edited ? ID_BYTES : f.id_bytes);
+    const size_t after = to->bytes;
+
+    buffer_put(to, time, sizeof time);
+    buffer_put_field(to, sluice_v1_Event_symbol_tag, NULL,
+                     f.symbol_bytes + strlen(s->symbol->suffix));
+    buffer_put(to, f.symbol, f.symbol_bytes);
+    buffer_put_text(to, s->symbol->suffix);
+    detail_put(to, &f, time_ns, edit);
+    buffer_put(to, f.detail + f.detail_bytes, bytes - f.detail_bytes - (size_t)(f.detail - event));
+    if (is_edited && !to->failed) {
+        XXH128_canonicalFromHash(
+            &digest, XXH3_128bits_withSeed(to->at + after, to->bytes - after, edit->seed));
+        text_hex_put(to->at + after - ID_BYTES, digest.digest, ID_BYTES / 2);
+    }
+    /* Without memory it is a piece that the node refuses, which leaves a gap. */
+    feed_event(x->feed, to->failed ? event : to->data, to->failed ? 2 : to->bytes);
+}
+
+void exchange_cover_time(struct exchange_stream *s)
+{
+    struct feed_range *r = &s->range;
+
+    if (!r->is_time || !s->is_live || s->next_ms == 0)
+        return;
+    /* The last millisecond may get further events, so the next range has it again. */
+    r->first = s->next_ms;
+    r->last = s->next_ms = MAX(s->next_ms, s->line->sound_unix_ms);
+    r->from_ns = r->first * NS_PER_MS;
+    r->to_ns = r->last * NS_PER_MS;
+    feed_cover(s->line->channel->exchange->feed, r);
+}
+
+void exchange_cover_skip(struct exchange_stream *s)
+{
+    s->next_ms = MAX(s->range.last + 2, s->line->heard_unix_ms);
+}

@@ -1,0 +1,38 @@
+# Bybit's linear contracts: https://bybit-exchange.github.io/docs/v5/websocket/public/orderbook
+url: wss://stream.bybit.com/v5/public/linear
+format: bybit
+upper: true
+suffix: _PERP
+suffix_for: "*USDT"
+subscribe: '{"op":"subscribe","args":["{topics}.{symbol}"]}'
+ping: '{"op":"ping"}'
+
+trades:
+  topic: publicTrade
+# The ready format reads these as books, which would replace the deep ones.
+quotes:
+  topic: orderbook.1
+  mapping: |
+    ids: content
+    rest: drop
+    cases:
+      - when: { success: false }
+        skip: an error message
+      - when: { topic: { not: { like: "orderbook.1.*" } } }
+        skip: a message that is no quote
+      - when: { "data.b[0]": { exists: false }, "data.a[0]": { exists: false } }
+        skip: a quote with neither bid nor ask
+      - when: { type: snapshot }
+        fields:
+          type: { value: quote }
+          timestamp: { from: ts, unit: ms }
+          symbol: data.s
+          sequence: data.u
+          bid_price: "data.b[0][0]"
+          bid_size: "data.b[0][1]"
+          ask_price: "data.a[0][0]"
+          ask_size: "data.a[0][1]"
+books:
+  topic: orderbook.{depth}
+  depth: 50
+  numbered: true

@@ -1,0 +1,26 @@
+# OKX: https://www.okx.com/docs-v5/en/
+url: wss://ws.okx.com:8443/ws/v5/public
+format: okx
+upper: true
+subscribe: '{"op":"subscribe","args":[{"channel":"{topics}","instId":"{symbol}"}]}'
+ping: ping
+renew_on: '"64008"'
+rest_url: https://www.okx.com
+rest_ms: 250
+
+# The channel `trades` has aggregates.
+trades:
+  url: wss://ws.okx.com:8443/ws/v5/business
+  topic: trades-all
+  numbered: true
+  fill: /api/v5/market/history-trades?instId={symbol}&after={next}&limit={count}
+quotes:
+  topic: bbo-tbt
+# Since 2026 the checksum is 0. It counts only for older messages, which have no numbers.
+books:
+  topic: books
+  depth: 400
+  numbered: true
+  previous: prevSeqId
+  checksum: checksum
+  checksum_of: pairs
