@@ -19,6 +19,8 @@ static const struct reader_row {
     const char *from, *words; /* the key of the command's further words */
     const struct feed_reader *reader;
 } readers[] = {
+    { "itch", "symbols", &multicast_reader },
+    { "iex", "symbols", &multicast_reader },
     { NULL, "symbols", &exchange_reader },
 };
 
@@ -94,6 +96,13 @@ static const struct flag reader_flags[] = {
     { "depth", "N", KEY, "levels on each side of a book, if the exchange has a choice" },
     { "rest-url", "URL", KEY, "its REST API; with --url, there is none by default" },
     { "proxy", "URL", KEY, "an HTTP or SOCKS proxy (default: the environment's)" },
+    { .help = "For itch and iex:" },
+    { "group", "IP:PORT", LIST, "the multicast group of each line" },
+    { "interface", "NAME", LIST, "of all lines, or of each" },
+    { "sender", "IP", LIST, "take only the datagrams of these senders" },
+    { "request-server", "IP:PORT", KEY, "sends ITCH's missing messages again" },
+    { "wait-ms", "N", KEY, "for a hole's messages (default 500; with a server 3000)" },
+    { "date", "YYYY-MM-DD", KEY, "of ITCH's times (default: by the clock)" },
     { .name = NULL },
 };
 

@@ -1,0 +1,416 @@
+/*
+ * multicast_reader.c - collects ITCH and IEX from multicast lines, and asks MoldUDP64's request
+ * server for what they lack.
+ *
+ * An event of ITCH depends on all messages before it. So to fill a gap later, a second track reads
+ * the session again from message 1, and takes the live one's place when it has caught up.
+ */
+#include "collect/feed.h"
+
+#include <errno.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "config/config_table.h"
+#include "import/csv/local_time.h"
+#include "import/multicast/sequencer.h"
+#include "net/multicast.h"
+
+#define LINES_MAX      4u
+#define SYMBOLS_MAX    4096u
+#define BURST          64u   /* datagrams of one socket in a turn */
+#define ASKED_MAX      1000u /* the server answers with as many as fit into a datagram */
+#define TICK_NS        (50 * NS_PER_MS)
+#define SERVER_WAIT_NS (3 * NS_PER_S)
+#define UNMADE_NS      (60 * NS_PER_S)
+#define REPLAY_NS_MAX  (3600 * NS_PER_S)
+
+enum { LIVE, REPLAY, TRACKS };
+
+struct track {
+    struct receiver *receiver;
+    struct sequencer sequencer;
+    uint64_t from; /* the log has the events of earlier messages */
+};
+
+struct receiver {
+    struct feed *feed;
+    bool is_iex, has_spool_loss;
+    struct config_line line[LINES_MAX];
+    uint32_t lines, ifindex[LINES_MAX], wait_ms;
+    struct config_endpoint server;
+    struct pollfd fd[TRACKS + LINES_MAX]; /* to the server for each track, and then the lines */
+    struct track track[TRACKS];
+    uint64_t replay_ns, replay_pause_ns; /* no replay begins before then */
+    char suffix[16];                     /* of streams: other symbols are another stream */
+    char session[SEQUENCER_NAME_BYTES];  /* the one that range.stream names */
+    struct feed_range range;
+    uint64_t symbol[SYMBOLS_MAX];
+    uint8_t datagram[65536];
+};
+
+static bool is_known(const struct track *t)
+{
+    return t->from > 0 && t->sequencer.session[0]->decoder.number < t->from;
+}
+
+static void on_event(void *track, const uint8_t *event, size_t bytes)
+{
+    const struct track *t = track;
+
+    if (!is_known(t))
+        feed_event(t->receiver->feed, event, bytes);
+}
+
+static void on_fault(void *track, const char *sentence)
+{
+    feed_lose(((struct track *)track)->receiver->feed, "%s", sentence);
+}
+
+static const char *stream_name(struct receiver *r, const struct sequencer_session *s)
+{
+    if (memcmp(r->session, s->name, sizeof r->session) != 0 || r->range.stream[0] == '\0')
+        snprintf(r->range.stream, sizeof r->range.stream, "%.31s/%s%.9s", feed_source(r->feed),
+                 s->name, r->suffix);
+    memcpy(r->session, s->name, sizeof r->session);
+    return r->range.stream;
+}
+
+/* An interrupted book would leave millions of small gaps. They are joined: after a message that
+ * lacks an event, nothing is covered for a minute. */
+static void on_messages(void *track, struct sequencer_session *s, uint64_t first,
+                        enum sequencer_fate fate)
+{
+    const struct track *t = track;
+    struct receiver *r = t->receiver;
+    const struct decoder *d = &s->decoder;
+
+    if (fate == SEQUENCER_LOST)
+        feed_lose(r->feed, "messages %ju to %ju of session %s are missing", (uintmax_t)first,
+                  (uintmax_t)d->number, s->name);
+    if (fate == SEQUENCER_UNMADE)
+        s->unmade_ns = d->time_ns + UNMADE_NS;
+    stream_name(r, s);
+    r->range.is_missing = fate != SEQUENCER_MADE || d->time_ns < s->unmade_ns;
+    r->range.first = first;
+    r->range.last = d->number;
+    r->range.from_ns = r->range.to_ns = d->time_ns;
+    if (!is_known(t))
+        feed_cover(r->feed, &r->range);
+}
+
+/* --- the server ----------------------------------------------------------------------------- */
+
+static void ask(struct receiver *r, unsigned track, struct sequencer_session *s, uint64_t messages)
+{
+    const uint64_t now_ns = r->track[track].sequencer.now_ns, first = s->decoder.number + 1;
+    uint8_t request[MOLD_HEADER_BYTES];
+
+    if (r->fd[track].fd < 0 || (s->asked == first && now_ns < s->asked_ns + TICK_NS))
+        return;
+    if (feed_is_behind(r->feed)) {
+        s->patient_ns = now_ns + SERVER_WAIT_NS;
+        return;
+    }
+    s->asked = first;
+    s->asked_ns = now_ns;
+    memcpy(request, s->id, sizeof s->id);
+    memcpy(request + 10, &(uint64_t){ htobe64(first) }, 8);
+    memcpy(request + 18, &(uint16_t){ htobe16((uint16_t)MIN(messages, ASKED_MAX)) }, 2);
+    (void)send(r->fd[track].fd, request, sizeof request, MSG_DONTWAIT);
+}
+
+/* Begins a replay if this collector has lost a part of the session, on the lines or in its spool. */
+static void replay_begin(struct receiver *r, const struct sequencer_session *live)
+{
+    struct sequencer_datagram start = { .first = 1 };
+    struct track *t = &r->track[REPLAY];
+    struct sequencer_session *s;
+    struct feed_gaps gaps;
+
+    t->from = live->first_lost != 0 ? live->first_lost : UINT64_MAX;
+    r->has_spool_loss |= feed_loss_take(r->feed);
+    if (r->has_spool_loss && feed_gaps_take(r->feed, &gaps)) {
+        for (uint32_t i = 0; i < gaps.n; i++) {
+            if (strcmp(gaps.gap[i].stream, stream_name(r, live)) == 0)
+                t->from = MIN(t->from, gaps.gap[i].first);
+        }
+    }
+    memcpy(start.session, live->id, sizeof live->id);
+    if (t->from <= live->decoder.number && (s = sequencer_put(&t->sequencer, &start)) != NULL) {
+        strcpy(s->name, live->name);
+        s->decoder.midnight_ns = live->decoder.midnight_ns;
+        s->patient_ns = t->sequencer.now_ns + SERVER_WAIT_NS;
+    }
+}
+
+static void replay_turn(struct receiver *r, struct sequencer_session *live)
+{
+    struct sequencer *q = &r->track[REPLAY].sequencer;
+    struct sequencer_session *s = q->session[0];
+
+    if (s == NULL) {
+        if (q->now_ns >= r->replay_ns)
+            replay_begin(r, live);
+        return;
+    }
+    const bool is_same = strcmp(s->name, live->name) == 0;
+
+    if (is_same && s->decoder.number >= live->decoder.number) {
+        const struct decoder damaged = live->decoder;
+
+        live->decoder = s->decoder;
+        live->decoder.out = damaged.out;
+        live->unmade_ns = s->unmade_ns;
+        live->first_lost = 0;
+        s->decoder = damaged;
+    } else if (is_same && q->now_ns < s->patient_ns) {
+        ask(r, REPLAY, s, live->decoder.number - s->decoder.number);
+        return;
+    } else if (is_same) {
+        feed_error(r->feed, "the request server does not send message %ju of session %s",
+                   (uintmax_t)s->decoder.number + 1, s->name);
+    }
+    /* Replays that follow each other closely are of little use, and load the server. */
+    if (s->decoder.number > 0)
+        r->replay_pause_ns = q->now_ns > r->replay_ns + REPLAY_NS_MAX
+                                 ? 0
+                                 : MIN(2 * r->replay_pause_ns + NS_PER_S, REPLAY_NS_MAX);
+    r->replay_ns = q->now_ns + SERVER_WAIT_NS + r->replay_pause_ns;
+    sequencer_fini(q);
+}
+
+/* Returns true if it waits for something. Only the session that was heard last is replayed. */
+static bool holes_turn(struct receiver *r)
+{
+    struct sequencer *q = &r->track[LIVE].sequencer;
+    struct sequencer_session *newest = NULL;
+    bool waits = false;
+
+    sequencer_expire(q);
+    for (struct sequencer_session **s = q->session; s < q->session + SEQUENCER_SESSIONS; s++) {
+        if (*s != NULL && (newest == NULL || (*s)->heard_ns > newest->heard_ns))
+            newest = *s;
+        if (*s != NULL && sequencer_hole(*s) > 0) {
+            ask(r, LIVE, *s, sequencer_hole(*s));
+            waits = true;
+        }
+    }
+    if (newest != NULL && r->server.port != 0)
+        replay_turn(r, newest);
+    return waits || r->track[REPLAY].sequencer.session[0] != NULL;
+}
+
+/* --- sockets -------------------------------------------------------------------------------- */
+
+static void receive(struct receiver *r, unsigned i)
+{
+    struct sequencer *q = &r->track[i == REPLAY ? REPLAY : LIVE].sequencer;
+
+    for (unsigned n = 0; n < BURST; n++) {
+        const ssize_t bytes = recv(r->fd[i].fd, r->datagram, sizeof r->datagram, MSG_DONTWAIT);
+        struct sequencer_session *s = q->session[0];
+        struct sequencer_datagram g;
+
+        if (bytes < 0)
+            return;
+        const bool is_read =
+            sequencer_parse(&g, r->datagram, (size_t)bytes) && g.is_iex == r->is_iex;
+
+        if (i == REPLAY && (s == NULL || memcmp(s->id, g.session, sizeof s->id) != 0))
+            continue;
+        if (!is_read || (s = sequencer_put(q, &g)) == NULL)
+            feed_error(r->feed, "a datagram of %zd bytes is not of %s", bytes,
+                       r->is_iex ? "IEX's TOPS or DEEP" : "TotalView-ITCH 5.0 over MoldUDP64");
+        else if (g.cut > 0)
+            feed_error(r->feed, "a datagram is cut short at message %ju",
+                       (uintmax_t)(g.first + g.messages));
+        else if (i < TRACKS && s->decoder.number >= s->asked)
+            s->patient_ns = q->now_ns + SERVER_WAIT_NS;
+    }
+}
+
+static void socket_close(struct pollfd *p)
+{
+    if (p->fd >= 0)
+        close(p->fd);
+    p->fd = -1;
+}
+
+/* Opens what is not open. An interface that was made anew has lost its memberships. */
+static void sockets_open(struct receiver *r, int any_fd)
+{
+    struct sockaddr_storage to;
+    const socklen_t to_bytes = config_socket_address(&r->server.ip, (uint16_t)r->server.port, &to);
+    const int buffer_bytes = 64 << 20;
+    char why[MULTICAST_WHY_BYTES];
+    bool is_up, has_line = false;
+
+    for (struct pollfd *p = r->fd; r->server.port != 0 && p < r->fd + TRACKS; p++) {
+        if (p->fd < 0 && ((p->fd = socket(to.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0)) < 0 ||
+                          connect(p->fd, (struct sockaddr *)&to, to_bytes) < 0)) {
+            feed_error(r->feed, "cannot reach the request server: %s", strerror(errno));
+            socket_close(p);
+        }
+    }
+    for (unsigned i = 0; i < r->lines; i++) {
+        const uint32_t ifindex = multicast_interface(any_fd, r->line[i].interface, &is_up);
+        struct pollfd *p = &r->fd[TRACKS + i];
+
+        if (p->fd < 0 || ifindex != r->ifindex[i]) {
+            socket_close(p);
+            r->ifindex[i] = ifindex;
+            p->fd = multicast_join(&r->line[i], ifindex, why);
+            if (p->fd < 0)
+                feed_error(r->feed, "cannot join line %c: %s", 'A' + i, why);
+            else
+                (void)setsockopt(p->fd, SOL_SOCKET, SO_RCVBUF, &buffer_bytes, sizeof buffer_bytes);
+        }
+        has_line |= p->fd >= 0 && is_up;
+    }
+    feed_connected(r->feed, has_line);
+}
+
+static int receiver_run(void *receiver)
+{
+    struct receiver *r = receiver;
+    struct sequencer *live = &r->track[LIVE].sequencer, *replay = &r->track[REPLAY].sequencer;
+    struct pollfd any = { .fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0) };
+    uint64_t check_ns = 0, until_ns = 0;
+
+    for (unsigned i = 0; i < TRACKS + r->lines; i++)
+        r->fd[i] = (struct pollfd){ .fd = -1, .events = POLLIN };
+    while (feed_wait(r->feed, r->fd, TRACKS + r->lines, until_ns) != -ECANCELED) {
+        live->now_ns = replay->now_ns = clock_monotonic_ns();
+        live->unix_ns = replay->unix_ns = clock_unix_ns();
+        for (unsigned i = 0; i < TRACKS + r->lines; i++) {
+            if (r->fd[i].revents != 0)
+                receive(r, i);
+        }
+        if (live->now_ns >= check_ns) {
+            sockets_open(r, any.fd);
+            check_ns = live->now_ns + NS_PER_S;
+        }
+        until_ns = holes_turn(r) ? live->now_ns + TICK_NS : check_ns;
+    }
+    live->now_ns = UINT64_MAX;
+    sequencer_expire(live);
+    sequencer_fini(live);
+    sequencer_fini(replay);
+    for (unsigned i = 0; i < TRACKS + r->lines; i++)
+        socket_close(&r->fd[i]);
+    socket_close(&any);
+    return 0;
+}
+
+/* --- keys ----------------------------------------------------------------------------------- */
+
+#define REFUSE(n, ...) yaml_refuse(error, file, (n)->line, (n)->column, __VA_ARGS__)
+#define VALUE_SET(to, n, name, ...)                                                                \
+    ((n) == NULL ? 0                                                                               \
+                 : config_value_set(                                                               \
+                       &(to),                                                                      \
+                       &(struct config_key){                                                       \
+                           .path = name, .bytes = sizeof(to), .value_default = "-", __VA_ARGS__ }, \
+                       n, file, error))
+
+/* One value needs no list. */
+static const struct yaml_node *item_first(const struct yaml_node *keys, const char *name)
+{
+    const struct yaml_node *n = yaml_child(keys, name);
+
+    return n != NULL && n->type == YAML_SEQUENCE ? n->first : n;
+}
+
+static const struct yaml_node *item_next(const struct yaml_node *n)
+{
+    return n->name == NULL ? n->next : NULL;
+}
+
+static int lines_read(struct receiver *r, const char *file, const struct yaml_node *keys,
+                      char *error)
+{
+    const struct yaml_node *group = item_first(keys, "group"),
+                           *interface = item_first(keys, "interface");
+
+    if (group == NULL || interface == NULL)
+        return REFUSE(keys, "the feed needs a group and an interface, as in --group 239.1.1.1:5000 "
+                            "--interface eth1");
+    for (; group != NULL; group = item_next(group)) {
+        if (r->lines == LINES_MAX)
+            return REFUSE(group, "a feed has %u groups at most", LINES_MAX);
+        struct config_line *l = &r->line[r->lines++];
+
+        if (VALUE_SET(l->group, group, "group", .type = TYPE_ENDPOINT) < 0 ||
+            VALUE_SET(l->interface, interface, "interface", .type = TYPE_PATH) < 0 ||
+            VALUE_SET(l->sources, yaml_child(keys, "sender"), "sender", .type = TYPE_ADDRESSES) < 0)
+            return -EINVAL;
+        if (config_line_fault(l) != NULL)
+            return REFUSE(group, "line %c: %s", 'A' + r->lines - 1, config_line_fault(l));
+        if (item_next(interface) != NULL && item_next(group) == NULL)
+            return REFUSE(interface, "there are more interfaces than groups");
+        interface = item_next(interface) != NULL ? item_next(interface) : interface;
+    }
+    return 0;
+}
+
+static int keys_read(struct receiver *r, const char *file, const struct yaml_node *keys,
+                     char *error)
+{
+    const struct yaml_node *date = yaml_child(keys, "date"),
+                           *server = yaml_child(keys, "request_server");
+    struct decoder_output out = { feed_source(r->feed), r->symbol, 0, 0, on_event, on_fault, NULL };
+    uint32_t digest = 0;
+    bool unsaid;
+
+    r->is_iex = strcmp(yaml_child(keys, "from")->text, "iex") == 0;
+    r->wait_ms = server != NULL ? SERVER_WAIT_NS / NS_PER_MS : 500;
+    if (r->is_iex && (server != NULL || date != NULL))
+        return REFUSE(keys, "request_server and date are only for itch");
+    if (strlen(out.source) > 31)
+        return REFUSE(keys, "the source of this feed has 31 bytes at most");
+    if (date != NULL && local_day_read(DATE_ORDER_UNSAID, date->text, strlen(date->text), &out.day,
+                                       &unsaid) != strlen(date->text))
+        return REFUSE(date, "date must be YYYY-MM-DD");
+    for (const struct yaml_node *n = item_first(keys, "symbols"); n != NULL; n = item_next(n)) {
+        const size_t bytes = strlen(n->text);
+
+        if (bytes == 0 || bytes > 8 || out.symbols == SYMBOLS_MAX)
+            return REFUSE(n, "a feed has up to %u symbols, each of 1 to 8 characters", SYMBOLS_MAX);
+        memcpy(memset(&r->symbol[out.symbols++], ' ', 8), n->text, bytes);
+        digest += hash_symbol(n->text, bytes);
+        snprintf(r->suffix, sizeof r->suffix, "/%08x", digest);
+    }
+    if (VALUE_SET(r->server, server, "request_server", .type = TYPE_ENDPOINT) < 0 ||
+        VALUE_SET(r->wait_ms, yaml_child(keys, "wait_ms"), "wait_ms", .type = TYPE_NUMBER, .min = 1,
+                  .max = 60000) < 0)
+        return -EINVAL;
+    for (struct track *t = r->track; t < r->track + TRACKS; t++) {
+        out.arg = t;
+        *t = (struct track){ r, { out, on_messages, .wait_ns = r->wait_ms * NS_PER_MS }, 0 };
+    }
+    return lines_read(r, file, keys, error);
+}
+
+static int receiver_open(void **ret, struct feed *f, const char *file, const struct yaml_node *keys,
+                         char error[YAML_ERROR_BYTES])
+{
+    struct receiver *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return REFUSE(keys, "%s", strerror(ENOMEM));
+    r->feed = f;
+    if (keys_read(r, file, keys, error) < 0) {
+        free(r);
+        return -EINVAL;
+    }
+    *ret = r;
+    return 0;
+}
+
+static const char *const key_names[] = { "symbols",        "group",   "interface", "sender",
+                                         "request_server", "wait_ms", "date",      NULL };
+
+const struct feed_reader multicast_reader = { key_names, false, receiver_open, receiver_run, free };
