@@ -13,11 +13,16 @@
 #include "base/protobuf/event_extra.h"
 #include "ingest/core/core.h"
 #include "ingest/protocol/http_events.h"
+#include "net/known_trades.h"
 #include "tests/lib/line.h"
 #include "tests/lib/sample.h"
 
 static int result_count(void *count, const struct mapped *result)
 {
+    struct trade_fields f;
+
+    if (result->kind == MAPPED_EVENT && trade_fields_read(&f, result->event, result->bytes))
+        (void)trade_digest_make(&f);
     ++*(size_t *)count;
     return 0;
 }
