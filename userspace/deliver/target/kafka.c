@@ -13,12 +13,11 @@
  * Thread:  on_resolve() runs on librdkafka's threads, and the other callbacks on the target's.
  */
 #include <errno.h>
-#include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <string.h>
 
 #include "base/clock.h"
-#include "deliver/target/attempt.h"
+#include "deliver/target/brokers.h"
 #include "deliver/target/errand.h"
 #include "deliver/target/reachable.h"
 #include "proto/event.pb.h"
@@ -40,8 +39,7 @@
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 
-static struct library library = { "librdkafka.so.1", "librdkafka1", FUNCTIONS(LIBRARY_NAME),
-                                  .functions = &lib };
+static struct library library = { KAFKA_LIBRARY, FUNCTIONS(LIBRARY_NAME), .functions = &lib };
 
 struct kafka {
     rd_kafka_t *producer;
@@ -154,7 +152,16 @@ static void kafka_disconnect(struct target *t)
     k->producer = NULL;
 }
 
-static int settings_make(struct target *t, rd_kafka_conf_t *conf, char why[TARGET_ERROR_BYTES])
+static int settings_put(rd_kafka_conf_t *conf, const char *const (*s)[2], char *why)
+{
+    for (; **s != NULL; s++)
+        if ((*s)[1] != NULL && lib.rd_kafka_conf_set(conf, **s, (*s)[1], why, TARGET_ERROR_BYTES))
+            return -EINVAL;
+    return 0;
+}
+
+int kafka_settings(struct target *t, rd_kafka_conf_t *conf, const char *const (*own)[2],
+                   char why[TARGET_ERROR_BYTES])
 {
     static const char *const protocol[2][2] = { { "plaintext", "sasl_plaintext" },
                                                 { "ssl", "sasl_ssl" } };
@@ -170,16 +177,8 @@ static int settings_make(struct target *t, rd_kafka_conf_t *conf, char why[TARGE
     const char *const setting[][2] = {
         { "bootstrap.servers", buffer_text(&t->text) },
         { "client.id", "sluice" },
-        { "enable.idempotence", "true" },
-        { "enable.gapless.guarantee", "true" },
-        { "acks", "all" },
-        { "message.timeout.ms", "0" },
-        /* Nothing leaves before rd_kafka_flush(), so a partition's messages leave together. */
-        { "linger.ms", "10000" },
         { "socket.nagle.disable", "true" },
         { "socket.keepalive.enable", "true" },
-        { "partitioner", "murmur2" }, /* as Java's, and events without a symbol stay together */
-        { "topic.metadata.propagation.max.ms", "1000" },
         { "log_level", "0" },
         { "security.protocol", protocol[o->tls][o->user != NULL] },
         { "ssl.endpoint.identification.algorithm", "https" },
@@ -191,17 +190,25 @@ static int settings_make(struct target *t, rd_kafka_conf_t *conf, char why[TARGE
         { "sasl.mechanism", o->user != NULL ? o->sasl : NULL },
         { "sasl.username", o->user },
         { "sasl.password", t->secret[SECRET_PASSWORD].at },
+        { NULL },
     };
 
-    for (size_t i = 0; i < sizeof setting / sizeof *setting; i++)
-        if (setting[i][1] != NULL && lib.rd_kafka_conf_set(conf, setting[i][0], setting[i][1], why,
-                                                           TARGET_ERROR_BYTES) != RD_KAFKA_CONF_OK)
-            return -EINVAL;
-    return 0;
+    return settings_put(conf, setting, why) < 0 ? -EINVAL : settings_put(conf, own, why);
 }
 
 static int producer_open(struct target *t, struct target_outcome *ret)
 {
+    static const char *const own[][2] = {
+        { "enable.idempotence", "true" },
+        { "enable.gapless.guarantee", "true" },
+        { "acks", "all" },
+        { "message.timeout.ms", "0" },
+        /* Nothing leaves before rd_kafka_flush(), so a partition's messages leave together. */
+        { "linger.ms", "10000" },
+        { "partitioner", "murmur2" }, /* as Java's, and events without a symbol stay together */
+        { "topic.metadata.propagation.max.ms", "1000" },
+        { NULL },
+    };
     rd_kafka_conf_t *conf = lib.rd_kafka_conf_new();
     struct kafka *k = t->state;
     char why[TARGET_ERROR_BYTES];
@@ -214,7 +221,7 @@ static int producer_open(struct target *t, struct target_outcome *ret)
     atomic_store(&k->closing, false);
     k->forbidden[0] = '\0';
     pthread_mutex_init(&k->mutex, NULL);
-    if (settings_make(t, conf, why) == 0)
+    if (kafka_settings(t, conf, own, why) == 0)
         k->producer = lib.rd_kafka_new(RD_KAFKA_PRODUCER, conf, why, sizeof why);
     if (k->producer != NULL)
         return 0;

@@ -14,12 +14,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
-#include <nats/nats.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
-#include "deliver/target/attempt.h"
+#include "deliver/target/brokers.h"
 #include "deliver/target/errand.h"
 #include "deliver/target/nkey.h"
 #include "proto/event.pb.h"
@@ -53,13 +52,7 @@
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 
-/* Each minor release of libnats has a soname and a package of its own. */
-#define TEXT(number)          #number
-#define RELEASE(major, minor) TEXT(major) "." TEXT(minor)
-#define NATS_RELEASE          RELEASE(NATS_VERSION_MAJOR, NATS_VERSION_MINOR)
-
-static struct library library = { "libnats.so." NATS_RELEASE, "libnats" NATS_RELEASE,
-                                  FUNCTIONS(LIBRARY_NAME), .functions = &lib };
+static struct library library = { NATS_LIBRARY, FUNCTIONS(LIBRARY_NAME), .functions = &lib };
 
 struct link {
     natsConnection *connection;
@@ -97,13 +90,13 @@ static void link_close(struct link *l)
     *l = (struct link){ 0 };
 }
 
-static int library_fail(struct target_outcome *ret, natsStatus status)
+const char *nats_words(natsStatus status)
 {
     const char *words = lib.nats_GetLastError(NULL),
                *rest = words != NULL ? strstr(words, "): ") : NULL;
 
     /* Its words begin with a place in its source. */
-    return attempt_fail(ret, "NATS: %s", rest != NULL ? rest + 3 : lib.natsStatus_GetText(status));
+    return rest != NULL ? rest + 3 : lib.natsStatus_GetText(status);
 }
 
 /* --- on the errand's thread ------------------------------------------------------------------- */
@@ -120,7 +113,7 @@ static int link_open(struct publishing *p)
     snprintf(subject, sizeof subject, "%s.*", p->link.inbox);
     if (s == NATS_OK)
         s = lib.natsConnection_SubscribeSync(&p->link.answers, p->link.connection, subject);
-    return s == NATS_OK ? 0 : library_fail(&p->outcome, s);
+    return s == NATS_OK ? 0 : attempt_fail(&p->outcome, "NATS: %s", nats_words(s));
 }
 
 static void answer_judge(struct publishing *p, struct message *m, natsMsg *answer)
@@ -195,7 +188,7 @@ static int message_publish(struct publishing *p, struct message *m)
         return 0;
     }
     if (s != NATS_OK)
-        return library_fail(&p->outcome, s);
+        return attempt_fail(&p->outcome, "NATS: %s", nats_words(s));
     m->waits = p->slot_waits[m->slot] = true;
     p->waiting++;
     return 0;
@@ -265,11 +258,10 @@ static natsStatus login_set(struct target *t, natsOptions *options)
     return lib.natsOptions_SetUserInfo(options, t->o->user, t->secret[SECRET_PASSWORD].at);
 }
 
-static natsStatus options_make(struct target *t, const struct delivery *d, struct publishing *p)
+natsStatus nats_options(struct target *t, long connect_ms, natsOptions **ret)
 {
     const struct target_options *o = t->o;
     const char *server[HOSTS_MAX];
-    natsInbox *inbox = NULL;
     natsStatus s;
 
     t->text.bytes = 0;
@@ -283,17 +275,25 @@ static natsStatus options_make(struct target *t, const struct delivery *d, struc
     for (uint32_t i = 0; i < o->hosts; i++)
         server[i] = i == 0 ? t->text.at : strchr(server[i - 1], '\0') + 1;
     /* A silent server only gets its share of the time. */
-    if ((s = lib.natsOptions_Create(&p->options)) ||
-        (s = lib.natsOptions_SetServers(p->options, server, (int)o->hosts)) ||
-        (s = lib.natsOptions_SetTimeout(p->options,
-                                        attempt_left_ms(d->deadline_ns) / o->hosts + 1)) ||
-        (s = lib.natsOptions_SetWriteDeadline(p->options, WRITE_MS_MAX)) ||
-        (s = lib.natsOptions_SetAllowReconnect(p->options, false)) ||
-        (s = lib.natsOptions_SetIgnoreDiscoveredServers(p->options, true)) ||
-        (s = lib.natsOptions_SetSendAsap(p->options, true)) ||
-        (s = lib.natsOptions_SetErrorHandler(p->options, on_error, NULL)) ||
-        (s = lib.natsOptions_SetName(p->options, t->rule)) || (s = login_set(t, p->options)) ||
-        (o->tls && (s = tls_set(t, p->options))) || (s = lib.natsInbox_Create(&inbox)))
+    if ((s = lib.natsOptions_Create(ret)) ||
+        (s = lib.natsOptions_SetServers(*ret, server, (int)o->hosts)) ||
+        (s = lib.natsOptions_SetTimeout(*ret, connect_ms / o->hosts + 1)) ||
+        (s = lib.natsOptions_SetWriteDeadline(*ret, WRITE_MS_MAX)) ||
+        (s = lib.natsOptions_SetAllowReconnect(*ret, false)) ||
+        (s = lib.natsOptions_SetIgnoreDiscoveredServers(*ret, true)) ||
+        (s = lib.natsOptions_SetSendAsap(*ret, true)) ||
+        (s = lib.natsOptions_SetErrorHandler(*ret, on_error, NULL)) ||
+        (s = lib.natsOptions_SetName(*ret, t->rule)) || (s = login_set(t, *ret)))
+        return s;
+    return o->tls ? tls_set(t, *ret) : NATS_OK;
+}
+
+static natsStatus options_make(struct target *t, const struct delivery *d, struct publishing *p)
+{
+    natsStatus s = nats_options(t, attempt_left_ms(d->deadline_ns), &p->options);
+    natsInbox *inbox = NULL;
+
+    if (s != NATS_OK || (s = lib.natsInbox_Create(&inbox)))
         return s;
     snprintf(p->link.inbox, sizeof p->link.inbox, "%s", inbox);
     lib.natsInbox_Destroy(inbox);
@@ -363,7 +363,7 @@ static int publishing_make(struct target *t, struct delivery *d, struct publishi
     p->in_order = t->o->in_order;
     p->first = p->link.numbered;
     if (p->link.connection == NULL && (s = options_make(t, d, p)) != NATS_OK)
-        return library_fail(ret, s);
+        return attempt_fail(ret, "NATS: %s", nats_words(s));
     for (size_t i = 0; i < d->n; i++)
         message_make(t, d, i, p);
     return attempt_check_memory(t, ret);

@@ -77,7 +77,7 @@ static int secret_refresh(struct target *t, enum secret which, char error[TARGET
     return 0;
 }
 
-static int prepare(struct target *t, char error[TARGET_ERROR_BYTES])
+int target_prepare(struct target *t, char error[TARGET_ERROR_BYTES])
 {
     int e = target_load(t->spec->kind, error);
 
@@ -93,7 +93,7 @@ static int prepare(struct target *t, char error[TARGET_ERROR_BYTES])
 
 /* A server's words may be in an error. They may be any bytes, and may repeat a secret, also at the
  * place where the error was cut. */
-static void error_clean(const struct target *t, char *error)
+void target_error_clean(const struct target *t, char *error)
 {
     const size_t bytes = strlen(error);
 
@@ -143,13 +143,13 @@ void target_send(struct target *t, struct delivery *d, struct target_outcome *re
     attempt_renew(d);
     if (attempt_step_ms(d->deadline_ns, d->stop) == 0)
         attempt_give_up(ret, d, "the target");
-    else if (prepare(t, ret->error) < 0)
+    else if (target_prepare(t, ret->error) < 0)
         ret->result = TARGET_FAILED;
     else
         drivers[t->spec->kind]->send(t, d, ret);
     marks_finish(d, ret->result);
     if (ret->result != TARGET_DONE)
-        error_clean(t, ret->error);
+        target_error_clean(t, ret->error);
     buffer_reset(&t->out);
     buffer_reset(&t->text);
     buffer_reset(&t->scratch);

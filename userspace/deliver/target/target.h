@@ -147,6 +147,10 @@ int target_load(enum target_kind kind, char error[TARGET_ERROR_BYTES]);
 /* Borrows all arguments, and connects to nothing yet. Returns 0 or -ENOMEM. */
 int target_open(struct target **ret, const struct target_spec *spec, const char *rule,
                 enum target_role role, const struct target_host *host);
+/* Steps of target_send(): one loads the library, checks the hosts and reads the secrets, and the
+ * other takes secrets and control characters out of a sentence. */
+int target_prepare(struct target *t, char error[TARGET_ERROR_BYTES]);
+void target_error_clean(const struct target *t, char *error);
 /* Makes one attempt. Connections stay open for the next one. */
 void target_send(struct target *t, struct delivery *d, struct target_outcome *ret);
 void target_close(struct target *t); /* safe on NULL */
