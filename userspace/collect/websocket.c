@@ -47,7 +47,7 @@ struct websocket {
     uint8_t control[125];
 
     size_t in_at, in_end, out_at, out_end;
-    char in[64 << 10], out[1 << 20]; /* TLS repeats a write from the same address */
+    char in[64 << 10], out[256 << 10]; /* TLS repeats a write from the same address */
 };
 
 __attribute__((format(printf, 3, 4))) static int fail(struct websocket_fault *fault, int e,

@@ -19,8 +19,8 @@ static const struct reader_row {
     const char *from, *words; /* the key of the command's further words */
     const struct feed_reader *reader;
 } readers[] = {
-    { "itch", "symbols", &multicast_reader },
-    { "iex", "symbols", &multicast_reader },
+    { "itch", "symbols", &multicast_reader }, { "iex", "symbols", &multicast_reader },
+    { "kafka", "topics", &kafka_reader },     { "nats", "topics", &nats_reader },
     { NULL, "symbols", &exchange_reader },
 };
 
@@ -103,6 +103,23 @@ static const struct flag reader_flags[] = {
     { "request-server", "IP:PORT", KEY, "sends ITCH's missing messages again" },
     { "wait-ms", "N", KEY, "for a hole's messages (default 500; with a server 3000)" },
     { "date", "YYYY-MM-DD", KEY, "of ITCH's times (default: by the clock)" },
+    { .help = "Options of kafka and nats:" },
+    { "servers", "LIST", KEY, "Kafka's HOST:PORT, or nats://HOST or tls://HOST" },
+    { "timeout", "TIME", KEY, "until others get a dead collector's messages (default 15s)" },
+    { "subjects", "LIST", LIST, "store only these subjects of the NATS stream" },
+    { "format", "NAME", KEY, "a ready format or a mapping's file (default: Sluice's JSON)" },
+    { "symbol", "SYMBOL", KEY, "for a format whose records have none" },
+    { "offset-ids", NULL, KEY, "make every id from the place of its message" },
+    { "secrets-dir", "DIR", KEY, "has the files for TLS and the login" },
+    { "client-cert", "FILE", KEY, "the certificate for the broker" },
+    { "client-key", "FILE", KEY, "its key" },
+    { "user", "NAME", KEY, "the login" },
+    { "password", "FILE", KEY, "its password" },
+    { "sasl", "NAME", KEY, "Kafka: PLAIN (default), SCRAM-SHA-256 or SCRAM-SHA-512" },
+    { "tls", "BOOL", KEY, "Kafka: use TLS (default: beyond this machine)" },
+    { "token", "FILE", KEY, "NATS: log in with a token" },
+    { "creds", "FILE", KEY, "NATS: with a .creds file" },
+    { "nkey", "FILE", KEY, "NATS: with the seed of an nkey" },
     { .name = NULL },
 };
 

@@ -1,0 +1,52 @@
+/*
+ * broker.h - what the readers of Kafka and NATS share: their keys, and the events of a message.
+ *
+ * Each message is an input of its own, so its events are the same wherever reading has begun.
+ */
+#ifndef SLUICE_COLLECT_BROKER_BROKER_H
+#define SLUICE_COLLECT_BROKER_BROKER_H
+
+#include "collect/feed.h"
+#include "deliver/target/brokers.h"
+
+#define BROKER_KEYS                                                                                \
+    "topics", "servers", "group", "timeout", "format", "symbol", "offset_ids", "insecure",         \
+        "secrets_dir", "server_ca", "client_cert", "client_key", "user", "password"
+#define BROKER_STEP_MS 100 /* of a wait in a library, so that a stop and receipts are seen */
+
+struct broker {
+    struct feed *feed;
+    const struct yaml_node *topics; /* the first one */
+    const char *group;
+    uint32_t timeout_ms;
+
+    struct config_rules config;
+    struct target_host host;
+    struct target_spec spec;
+    struct target *target;
+
+    const struct mapping *mapping; /* NULL: Sluice's own JSON */
+    struct mapping_context context;
+    struct mapper *mapper;
+    struct quick_json *quick;
+    struct form form;
+    char id[65], why[FORM_ERROR_BYTES_MAX]; /* of the message */
+    uint8_t event[UINT16_MAX];
+};
+
+/* b is zeroed. Returns 0 or -EINVAL; broker_fini() is due in any case. */
+int broker_init(struct broker *b, struct library *l, struct feed *f, const char *file,
+                const struct yaml_node *keys, char error[YAML_ERROR_BYTES]);
+void broker_fini(struct broker *b);
+/* Reports the words without any secret. Returns -EIO. */
+int broker_fail(struct broker *b, const char *words);
+/* Names a stream SOURCE/TOPIC and the ending. A digest replaces the end of a long name. */
+void broker_name(const struct broker *b, struct feed_range *r, const char *topic,
+                 const char *ending);
+/* Covers the numbers from r->first to before `end`, and goes on there. */
+void broker_cover(struct broker *b, struct feed_range *r, uint64_t end);
+/* Takes the message with the number r->first and the time r->to_ns, and goes on behind it. */
+void broker_take(struct broker *b, struct feed_range *r, const char *topic, int partition,
+                 const char *text, size_t bytes);
+
+#endif
