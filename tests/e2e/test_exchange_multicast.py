@@ -1,0 +1,227 @@
+"""test_exchange_multicast.py - ITCH and IEX from day files, captures and multicast groups on the loopback interface."""
+import contextlib
+import gzip
+import json
+import os
+import socket
+import struct
+import subprocess
+import threading
+
+import pytest
+
+from multicast_rig import OPEN_S, blocks, iex, itch, line, made_up_day, mold, opening, pcap, pcapng, segment, stock
+from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
+
+DAY, BOOKS = made_up_day(1, 600)
+LINE = line(DAY)
+TOPS, DEEP = 0x8003, 0x8004
+GROUPS = ["239.77.0.1", "239.77.0.2"]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def shared():
+    global node
+    with Node("exchange-multicast") as node:
+        yield
+
+
+def send(source, data, *args, name="07032024.NASDAQ_ITCH50", code=0):
+    """A conflict would be a refusal, and so another exit code."""
+    path = os.path.join(WORK, name)
+    with open(path, "wb") as f:
+        f.write(data)
+    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--source", source,
+                           path, *args], capture_output=True, text=True, timeout=WAIT_S,
+                          env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "state")))
+    assert done.returncode == code, done.stderr
+    return done.stdout + done.stderr
+
+
+def events(source, *args):
+    return [json.loads(row) for row in node.cli("query", "--source", source, "--json", "--order", "log", *args).stdout.splitlines()]
+
+
+def ticks(price):
+    return round(price * 10000)
+
+
+def trades(source):
+    return [t.get("cancels") or (t["tradeId"], ticks(t["price"]), int(t["size"]), t.get("aggressor"), t.get("conditions"))
+            for t in events(source, "--type", "trade")]
+
+
+def book(source, symbol, *args):
+    """Its levels, or None if it is doubtful."""
+    e = node.json("book", symbol, "--source", source, "--depth", "100", *args)
+    return None if "doubtful" in e["attributes"] else {
+        (side == "asks", ticks(v["price"])): int(v["size"]) for side in ("bids", "asks") for v in e.get(side, [])}
+
+
+def books(source):
+    return {symbol: book(source, symbol) for symbol in BOOKS}
+
+
+def test_orders_become_trades_and_each_share_counts_once():
+    day = blocks(itch([
+        *opening(), ("A", 1, 1, b"S", 500, stock(1), 1875000), ("F", 1, 2, b"S", 50, stock(1), 1875000), ("E", 1, 1, 100, 11),
+        ("C", 1, 1, 30, 12, b"Y", 1874900), ("C", 1, 1, 70, 13, b"N", 1880000), ("Q", 1, 70, stock(1), 1880000, 14, b"C"),
+        ("Q", 2, 0, stock(2), 0, 15, b"O"), ("P", 1, 0, b"B", 9, stock(1), 2**32 - 1, 16), ("z", 0, 0), ("B", 1, 11)]))
+    assert "187.5" in send("kinds", day, "--dry-run") and not events("kinds")
+    send("kinds", day)
+    assert trades("kinds") == [("11", 1875000, 100, "buy", None), ("12", 1874900, 30, "buy", None),
+                               ("14", 1880000, 70, None, "6X"), ("16", 2**32 - 1, 9, None, None), "11"]
+    assert book("kinds", "AAA") == {(True, 1875000): 350}
+    assert events("kinds")[3]["timestamp"].startswith("2024-07-03T13:30:00.000002")
+    assert "--date" in send("winter", day, name="day", code=4)
+    send("winter", day, "--date", "2024-01-03")
+    assert events("winter")[3]["timestamp"].startswith("2024-01-03T14:30:00.000002")
+
+
+def test_a_day_file_and_captures_of_two_bad_lines_have_the_same_events():
+    send("same", gzip.compress(blocks(DAY)))
+    n = len(events("same"))
+    assert books("same") == BOOKS
+    mixed = [b"other traffic", *LINE[::-2], LINE[0][:-5], *line(DAY, 7)[:-1], mold(601, [])[:-2] + b"\xff\xff"]
+    for capture in gzip.compress(pcapng(mixed)), pcap(LINE, OPEN_S + 15 * 3600):
+        assert "duplicates  %d " % n in send("same", capture, name="capture")
+    assert len(events("same")) == n
+
+
+def test_a_hole_makes_books_doubtful_until_their_changes_come():
+    assert "messages 301 to 310 of session DAY1 are missing" in send("hole", pcap(LINE[:30] + LINE[31:]), code=4)
+    assert books("hole") == dict.fromkeys(BOOKS)
+    assert int(trades("hole")[-1][0]) > 500
+    assert "begins at message 201" in send("hole", pcap(LINE[20:]), code=4)
+    send("hole", blocks(DAY))
+    assert books("hole") == BOOKS
+    assert book("hole", "QUIET", "--at", "2024-07-03T13:30:00.000200Z") == BOOKS["QUIET"]
+
+
+@pytest.mark.parametrize("row, words", [(("D", 3, 999), "never added"), (("X", 3, 1, 8), "more shares"),
+                                        (("A", 3, 1, b"S", 1, stock(3), 1), "added twice")])
+def test_a_wrong_order_ends_only_its_own_book(row, words):
+    assert words in send(row[0], blocks(DAY[:9] + itch([row]) + DAY[9:]), code=4)
+    assert books(row[0]) == dict(BOOKS, QUIET=None)
+
+
+def test_bad_files_are_explained():
+    for data, words in [(pcap(LINE, snap=200), "cut short: 60"), (pcap(LINE)[:-9], "damaged after packet 59"),
+                        (pcap([b"8=FIX.4.4" * 9, mold(1, [b"Q" * 34]), segment(0x8005, 1, [b"a"])]), "no message of"),
+                        (pcap([LINE[0], mold(15, [])]), "messages 11 to 14"), (pcap(LINE, 0), "--date"),
+                        (pcap([LINE[0], mold(2**40, []), LINE[1]]), "lone datagram"),
+                        (pcap([mold(1, DAY[:5] + [DAY[5][:-1]])]), "message 6 is damaged"),
+                        (blocks(DAY)[:-1], "truncated ITCH file: message 600"), (blocks(DAY[50:]), "lacks the beginning")]:
+        assert words in send("bad", data, code=4)
+
+
+def test_tops_and_deep_share_their_trades_and_deep_goes_on_after_a_hole():
+    both = [iex(b"T", 0xa8, 1, 30, 990500, 42) + b"more", iex(b"B", 0, 2, 30, 990500, 42)]
+    levels = [iex(b"8", 1, 3, 10, 99), iex(b"5", 1, 4, 20, 101), iex(b"8", 1, 2, 0, 99), iex(b"8", 1, 3, 1, 98),
+              both[0], iex(b"8", 1, 2 * 10**9, 4, 98), iex(b"8", 1, 2 * 10**9 - 1, 5, 98)]  # times go back, as they do at IEX
+    deep = [segment(DEEP, n + 1, [m]) for n, m in enumerate(both + levels)]
+    send("iex", pcap([segment(TOPS, 1, [iex(b"Q", 0x40, 0, 1, 2, 3, 4), *both]), *deep[:3], *deep[4:]]), code=4)
+    assert trades("iex") == [("42", 990500, 30, None, "FIX"), "42"]
+    quote = events("iex")[0]
+    assert [quote[k] for k in ("bidSize", "bidPrice", "askPrice", "askSize")] == [1, 0.0002, 0.0003, 4]
+    assert book("iex", "AAA") is None
+    assert "accepted    4 " in send("iex", pcap(deep))
+    assert book("iex", "AAA") == {(False, 98): 5, (True, 101): 20}
+
+
+def test_numbers_that_begin_again_are_no_duplicates():
+    before = [segment(DEEP, n, [iex(b"8", 1, n, 10, 90 + n)]) for n in (1, 2)]
+    send("again", pcap([*before, segment(DEEP, 1, [iex(b"5", 1, 9 * 10**9, 20, 101)]), before[1]]))
+    assert book("again", "AAA") == {(True, 101): 20}
+    assert book("again", "AAA", "--at", "2024-07-03T13:30:01Z") == {(False, 91): 10, (False, 92): 10}
+
+
+@contextlib.contextmanager
+def collector(protocol, source, *args):
+    """Gives a function that sends datagrams on a line."""
+    def has_joined():
+        assert process.poll() is None
+        with open("/proc/net/igmp", encoding="ascii") as f:
+            return socket.inet_aton(GROUPS[1])[::-1].hex().upper() in f.read()
+
+    port = free_port()
+    with socket.socket(type=socket.SOCK_DGRAM) as s, subprocess.Popen(
+            [os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo", "--history",
+             *("--group=%s:%d" % (group, port) for group in GROUPS), "--address", "127.0.0.1:%d" % node.port,
+             "--state", os.path.join(WORK, source), *(["--date", "2024-07-03"] if protocol == "itch" else [])]) as process:
+        try:
+            s.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
+            wait_until(has_joined, "the collector has joined")
+            yield lambda which, datagrams: [s.sendto(d, (GROUPS[which], port)) for d in datagrams]
+        finally:
+            process.terminate()
+    assert process.returncode == 0
+
+
+@contextlib.contextmanager
+def request_server(answers):
+    def serve():
+        while (request := s.recvfrom(99))[0]:
+            session, first, count = struct.unpack(">10sQH", request[0])
+            if answers():
+                s.sendto(mold(first, DAY[first - 1:][:min(count, 25)], session), request[1])
+
+    with socket.socket(type=socket.SOCK_DGRAM) as s:
+        s.bind(("127.0.0.1", 0))
+        thread = threading.Thread(target=serve)
+        thread.start()
+        try:
+            yield "--request-server=%s:%d" % s.getsockname()
+        finally:
+            s.sendto(b"", s.getsockname())
+            thread.join()
+
+
+def wait_for_the_end(source):
+    wait_until(lambda: len(events(source, "--symbol", "QUIET", "--from", "2024-07-03T13:30:00.000299Z")), "the day ends")
+    assert books(source) == BOOKS
+    assert "accepted    0 " in send(source, blocks(DAY))
+
+
+def test_a_late_collector_catches_up_and_joins_its_lines():
+    lost = iter([False])
+    with request_server(lambda: next(lost, True)) as server, collector("itch", "late", server) as put:
+        put(0, [b"junk", *LINE[30:50:2], LINE[50][:-3]])
+        put(1, [*LINE[31:45:2], mold(601, [])])
+        wait_for_the_end("late")
+
+
+def test_a_gap_has_all_that_was_not_made_and_closes_when_the_server_is_back():
+    def gaps():
+        return [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]
+                if g["producer"] == "back/DAY1" and g["state"] == "open"]
+
+    is_back = threading.Event()
+    with request_server(is_back.is_set) as server, collector("itch", "back", server, "--wait-ms", "1") as put:
+        put(0, LINE[:30] + LINE[31:50])
+        wait_until(lambda: gaps() == [(301, 500)], "the gap opens")
+        assert books("back") == dict.fromkeys(BOOKS)
+        is_back.set()
+        wait_until(lambda: not gaps(), "the gap closes")
+        put(1, LINE[50:])
+        wait_for_the_end("back")
+
+
+def test_a_new_session_begins_new_books_of_the_chosen_symbols(capfd):
+    # The highest byte of their times puts these messages 16 minutes later.
+    again = itch([*opening(), ("S", 0, b"Q"), ("A", 1, 2, b"S", 1, stock(1), 1), ("A", 3, 1, b"S", 8, stock(3), 5)])
+    with collector("itch", "chosen", "QUIET", "TYPO") as put:
+        put(0, [LINE[0], mold(1, [m[:5] + b"\x20" + m[6:] for m in again], b"DAY2"), LINE[0]])
+        wait_until(lambda: len(events("chosen")) >= 4, "both sessions are stored")
+    assert [e["symbol"] for e in events("chosen")] == ["QUIET"] * 4
+    assert book("chosen", "QUIET") == {(True, 5): 8}
+    assert "no symbol TYPO" in capfd.readouterr().err
+
+
+def test_a_collector_of_iex_has_the_events_of_its_capture():
+    quotes = [segment(TOPS, n, [iex(b"Q", 0, n, 1, 2, 3, n)]) for n in range(1, 9)]
+    with collector("iex", "tops", "--wait-ms", "60000") as put:
+        put(0, quotes[1::2])
+        put(1, quotes[::2])
+        wait_until(lambda: len(events("tops")) == 8, "the quotes are stored")
+    assert "duplicates  8 " in send("tops", pcap(quotes))
