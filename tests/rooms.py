@@ -19,7 +19,7 @@ ROOMS = '''
     base/ config/ net/ telemetry/
     cluster/log/ cluster/pack/ cluster/disk/ cluster/read/ cluster/write/ cluster/copy/ cluster/wire/ cluster/
     cluster/snapshot/ cluster/raft/ cluster/repair/ cluster/failover/ cluster/peers/ cluster/node/
-    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ pattern/ client/
+    event/ import/ import/json/ import/csv/ import/mapping/ import/file/ import/multicast/ pattern/ client/
     store/ store/dedupe/ store/gaps/ store/rules/ store/state/ store/index/ store/retention/ store/follow/ store/query/
     store/bars/ store/market/ store/answer/
     archive/bucket/ archive/ audit/tree/ audit/sign/ audit/trail/ archiver/
