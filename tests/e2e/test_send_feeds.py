@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from exchange_rig import Exchange
 from sluice_node import BIN, WAIT_S, WORK, Node, client_frame, wait_until, wire
 
 MS, AT = 1741098601000, "2025-03-04T14:30:01Z"
@@ -127,6 +128,23 @@ def test_a_file_closes_the_gaps_that_it_fills(node: Node) -> None:
     load(node, "G-trades-2025-03-04.csv", [f"{i},10.5,2,21,{MS + i},true" for i in (1, 2, 3, 4, 6, 7, 8, 20)])
     wait_until(lambda: [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]] == [(5, 5)],
                "only the trade that the file lacks is missing")
+
+
+def test_a_collector_finds_the_trades_of_a_file(node: Node) -> None:
+    with Exchange("binance") as x, subprocess.Popen([BIN + "/sluice", "collect", *x.words("trades"), "--state", WORK,
+                                                     "--address", f"127.0.0.1:{node.port}"]) as p:
+        try:
+            x.wait_subscribed("trades", 1)
+            x.ms -= 70000
+            t = x.trade(times=0)
+            load(node, x.symbol + "-trades-1.csv", [f"{t.number},{t.price},{t.size},1,{t.ms}417,True,True"])
+            x.send("trades", x.trade_message(t), 1)
+            last = x.trade()
+            wait_until(lambda: b'"%d"' % last.number in node.cli("query", "--json", "--source", "binance").stdout,
+                       "the next trade")
+            assert count(node, "--symbol", x.symbol) == 2
+        finally:
+            p.kill()
 
 
 def test_a_producer_asks_only_about_its_sources() -> None:

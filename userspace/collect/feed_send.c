@@ -9,6 +9,7 @@
 
 #include <sys/param.h>
 
+#include "collect/trade_check.h"
 #include "proto/wire.pb.h"
 
 #define REASON(name)     sluice_v1_Reason_##name
@@ -19,6 +20,7 @@
 #define IN_FLIGHT_MAX    32u
 #define RANGES_BYTES_MAX (4u << 20) /* that wait for a report */
 #define EARLY_ITEMS      512u       /* a broker limits the messages that are not acknowledged */
+#define FILE_AGE_MS      60000u     /* no daily file has a younger trade */
 
 struct parcel {
     const uint8_t *event;
@@ -143,6 +145,55 @@ static bool round_send(struct feed *f)
     }
 }
 
+static bool check_gives_up(void *feed, uint64_t waited_ms)
+{
+    return thread_stops(&((struct feed *)feed)->sending) || waited_ms > 30000;
+}
+
+/* It looks in the feed's source, and in the default one of the exchange's files. */
+static void check_begin(struct feed *f, struct trade_check *c)
+{
+    static const char *const files[] = { "binance-trades", "bybit-trades", "okx-trades" };
+
+    *c = (struct trade_check){ &f->options, check_gives_up, f, FILE_AGE_MS,
+                               .has_rows = strncmp(f->source, "bybit", 5) == 0 };
+    if (f->kind != &exchange_reader)
+        return;
+    trade_check_source(c, f->source);
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
+        if (strncmp(f->source, files[i], strcspn(files[i], "-")) == 0)
+            trade_check_source(c, files[i]);
+}
+
+/* Settles the trades that a daily file has brought first. Returns false if that is not known. */
+static bool round_check(struct feed *f, struct trade_check *c)
+{
+    struct parcel *p = (void *)f->parcels.at, *old[KNOWN_TRADES_MAX];
+    const uint64_t until_ns = clock_unix_ns() - FILE_AGE_MS * NS_PER_MS;
+    size_t left = f->parcels.bytes / sizeof *p, bytes[KNOWN_TRADES_MAX], n;
+    struct trade_verdict v[KNOWN_TRADES_MAX];
+    const void *event[KNOWN_TRADES_MAX];
+    int rc = 0;
+
+    while (left > 0 && rc == 0 && c->question.sources_count > 0) {
+        for (n = 0; left > 0 && n < KNOWN_TRADES_MAX; left--, p++) {
+            old[n] = p;
+            event[n] = p->event;
+            bytes[n] = p->bytes;
+            n += p->type == sluice_v1_EventType_TRADE && p->time_ns < until_ns;
+        }
+        rc = trade_check(c, event, bytes, n, v);
+        for (size_t i = 0; i < n; i++)
+            if (v[i].likeness == TRADE_SAME || v[i].likeness == TRADE_DIFFERS)
+                old[i]->reason =
+                    v[i].likeness == TRADE_SAME ? REASON(DUPLICATE) : REASON(ID_CONFLICT);
+    }
+    if (rc < 0 && (rc != -ETIMEDOUT || !f->misses_cluster))
+        feed_error(f, "cannot ask which late trades a daily file has stored, so %s: %s",
+                   rc == -ETIMEDOUT ? "events wait" : "those will count twice", c->error);
+    return rc != -ETIMEDOUT;
+}
+
 /* Returns false without memory. */
 static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
 {
@@ -219,9 +270,11 @@ static void round_settle(struct feed *f, const struct buffer *items, uint64_t at
 
 void feed_send(void *feed)
 {
+    struct trade_check check;
     struct buffer items = { 0 };
     struct feed *f = feed;
 
+    check_begin(f, &check);
     pthread_mutex_lock(&f->sending.lock);
     f->batch_events_max = BATCH_EVENTS_MAX;
     while (!thread_stops(&f->sending)) {
@@ -239,7 +292,8 @@ void feed_send(void *feed)
         }
         f->receipt_epoch = 0;
         pthread_mutex_unlock(&f->sending.lock);
-        const bool is_settled = round_load(f, &items, &at) && round_send(f);
+        const bool is_settled =
+            round_load(f, &items, &at) && round_check(f, &check) && round_send(f);
 
         if (!is_settled)
             thread_sleep_until(&f->sending, clock_monotonic_ns() + NS_PER_S);
