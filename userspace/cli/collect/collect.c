@@ -105,6 +105,7 @@ static const struct flag reader_flags[] = {
     { "date", "YYYY-MM-DD", KEY, "of ITCH's times (default: by the clock)" },
     { .help = "Options of kafka and nats:" },
     { "servers", "LIST", KEY, "Kafka's HOST:PORT, or nats://HOST or tls://HOST" },
+    { "consumer", "NAME", KEY, "the consumer group or durable consumer (default sluice)" },
     { "timeout", "TIME", KEY, "until others get a dead collector's messages (default 15s)" },
     { "subjects", "LIST", LIST, "store only these subjects of the NATS stream" },
     { "format", "NAME", KEY, "a ready format or a mapping's file (default: Sluice's JSON)" },

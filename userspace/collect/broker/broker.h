@@ -10,7 +10,7 @@
 #include "deliver/target/brokers.h"
 
 #define BROKER_KEYS                                                                                \
-    "topics", "servers", "group", "timeout", "format", "symbol", "offset_ids", "insecure",         \
+    "topics", "servers", "consumer", "timeout", "format", "symbol", "offset_ids", "insecure",      \
         "secrets_dir", "server_ca", "client_cert", "client_key", "user", "password"
 #define BROKER_STEP_MS 100 /* of a wait in a library, so that a stop and receipts are seen */
 

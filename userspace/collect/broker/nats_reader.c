@@ -182,12 +182,12 @@ static int take(struct reader *n, natsMsg *m)
         return broker_fail(&n->b, lib.natsMsgHeader_Get(m, "Description", &said) ? words : said);
     }
     const uint64_t number = meta->Sequence.Stream;
-    const bool is_new = meta->NumDelivered == 1;
+    const bool is_later = n->range.to_ns != 0 && (uint64_t)meta->Timestamp > n->range.to_ns;
 
     n->range.to_ns = (uint64_t)meta->Timestamp;
     lib.jsMsgMetaData_Destroy(meta);
-    if (is_new && number < n->range.first)
-        return broker_fail(&n->b, "the stream or its consumer has begun again");
+    if (is_later && number < n->range.first)
+        return broker_fail(&n->b, "the stream has begun again");
     if (number != n->range.first && deleted_cover(n) < 0)
         return -EIO;
     n->range.first = number;
@@ -270,7 +270,7 @@ static int reader_open(void **ret, struct feed *f, const char *file, const struc
     if (e == 0 && (n->b.topics->next != NULL || strlen(n->b.topics->text) > 255 ||
                    strpbrk(n->b.topics->text, odd) || strpbrk(n->b.group, odd)))
         e = yaml_refuse(error, file, keys->line, keys->column,
-                        "nats reads one stream, whose name and group have none of%s", odd);
+                        "nats reads one stream, whose name and consumer have none of%s", odd);
     if (e == 0 && subjects != NULL && (n->subjects = subjects->first) == NULL)
         e = yaml_refuse(error, file, subjects->line, subjects->column, "subjects must be a list");
     if (e < 0)
