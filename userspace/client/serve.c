@@ -189,7 +189,7 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
     return n;
 }
 
-/* Finishes a ping or a report that was begun. Returns 0 when all of it is sent, -EAGAIN, or another error. */
+/* Finishes a ping or a report that was begun. Returns 0 when it is sent, -EAGAIN, or an error. */
 static int control_write(struct connection *conn)
 {
     while (conn->control_offset < conn->control_bytes) {

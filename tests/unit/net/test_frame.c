@@ -285,8 +285,8 @@ static void what_is_not_a_frame_is_refused(void **state)
     assert_int_equal(frame_parse_client(&f, BYTES("\x80\x80\x04"), MAX), -EAGAIN);
     assert_int_equal(f.frame_bytes, 65536 + 3);
     assert_int_equal(frame_parse_client(&f, BYTES("\x02\x08\x01"), MAX), -EBADMSG);
-    assert_int_equal(frame_parse_client(&f, BYTES("\x02\x32\x00"), MAX), -EBADMSG); /* no kind */
-    assert_int_equal(frame_parse_server(&f, BYTES("\x02\x32\x00"), MAX), -EBADMSG);
+    assert_int_equal(frame_parse_client(&f, BYTES("\x02\x7a\x00"), MAX), -EBADMSG); /* no kind */
+    assert_int_equal(frame_parse_server(&f, BYTES("\x02\x7a\x00"), MAX), -EBADMSG);
     assert_int_equal(frame_parse_server(&f, BYTES("\x02\x2a\x00"), MAX), 0);
     assert_int_equal(frame_parse_client(&f, BYTES("\x04\x0a\x00\x1a\x00"), MAX), -EBADMSG);
     assert_int_equal(frame_parse_client(&f, BYTES("\x04\x0a\x00\x0a\x00"), MAX), -EBADMSG);

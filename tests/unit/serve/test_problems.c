@@ -223,7 +223,7 @@ int main(void)
         cmocka_unit_test_setup(disks_and_certificates_warn_before_they_end, two_healthy_regions),
         cmocka_unit_test_setup(the_archive_and_the_table_are_late_or_fail, two_healthy_regions),
         cmocka_unit_test_setup(earlier_releases_are_not_compared, two_healthy_regions),
-        cmocka_unit_test(feeds_of_collectors_are_watched),
+        cmocka_unit_test_setup(feeds_of_collectors_are_watched, two_healthy_regions),
         cmocka_unit_test(rules_and_subscriptions_stall_after_a_minute),
         cmocka_unit_test(a_full_list_keeps_the_worst_as_valid_text),
         cmocka_unit_test(the_timeline_keeps_the_last_hour),
