@@ -213,6 +213,7 @@ static void no_range_covers_a_lost_event(void **state)
     covers("et1 e?et2 et3", "t1-1[t2-2]t3-3");
     covers("et1 ?|et3", "t1-1t3-3");
     covers("xt1q1 et2", "[t1-1][q1-1]t2-2");
+    covers("eq1 xq2 eq2 eq3", "q1-1[q2-2]q3-3");
     covers("xf1 ef2 et3", "t2-2t3-3");
     covers("eq1 eb1 ?|et1 |q2b2 |q3b3", "q1-1b1-1t1-1[q2-2][b2-2]q3-3b3-3");
     covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
+
 #define NUMBERS_BYTES (4 * sizeof(uint64_t))
 
 enum { IS_TIME = 1, ONLY_CLOSES = 2, IS_MISSING = 4 };
@@ -15,7 +17,8 @@ struct stream {
     char name[FEED_NAME_BYTES];
     unsigned type;
     uint64_t last, losses;
-    size_t newest; /* the offset of its newest range, unless the ranges were taken since */
+    uint64_t sound_ms; /* behind its last missing time, which the next range may overlap */
+    size_t newest;     /* the offset of its newest range, unless the ranges were taken since */
 };
 
 void item_put(struct buffer *to, enum item_kind kind, const void *data, size_t bytes)
@@ -102,8 +105,13 @@ static void range_add(struct coverage *c, const struct item *i)
         return;
     r.is_missing =
         flags & IS_MISSING || c->is_spoiled || (r.is_time && s->losses != c->losses[s->type]);
-    if (r.is_missing && r.only_closes)
+    if (r.is_time && !r.is_missing && r.first < s->sound_ms) {
+        r.first = s->sound_ms;
+        r.from_ns = r.first * NS_PER_MS;
+    }
+    if (r.first > r.last || (r.is_missing && r.only_closes))
         return;
+    s->sound_ms = r.is_missing ? r.last + 1 : s->sound_ms;
     s->losses = r.last > s->last ? c->losses[s->type] : s->losses;
     s->last = MAX(s->last, r.last);
     if (s->newest < c->ranges.bytes && coverage_join((void *)(c->ranges.at + s->newest), &r))

@@ -1,0 +1,198 @@
+"""test_collect.py - whatever happens to collectors and nodes, the log has each event of a feed once, or a gap."""
+import json
+import os
+import pathlib
+import re
+import subprocess
+import time
+from collections.abc import Iterable, Iterator
+
+import pytest
+import requests
+
+from exchange_rig import Exchange
+from sluice_cluster import Cluster
+from sluice_node import BIN, WAIT_S, WORK, Node, ev, free_port, stored, trade, wait_until
+
+processes: list[subprocess.Popen[bytes]] = []
+
+
+class Collector:
+    """Collects the trades of a made-up exchange. It cannot fill gaps, because nothing answers at its REST address."""
+
+    def __init__(self, x: Exchange, nodes: Iterable[Node], source: str, *more: str) -> None:
+        self.x, self.port = x, free_port()
+        self.words = ["collect", *x.words("trades"), "--rest-url", f"http://127.0.0.1:{free_port()}", "--source", source,
+                      "--address", ",".join(f"127.0.0.1:{n.port}" for n in nodes), "--metrics", str(self.port),
+                      "--state", f"{WORK}/state/{self.port}", "--collector", str(self.port), *more]
+        self.log = pathlib.Path(WORK, f"collector-{self.port}")
+        self.start()
+
+    def start(self) -> None:
+        before = self.x.subscriptions["trades"]
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen([os.path.join(BIN, "sluice"), *self.words], stderr=log)
+        processes.append(self.process)
+        self.x.wait_subscribed("trades", before + 1)
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+    def stop(self) -> None:
+        self.process.terminate()
+        assert self.process.wait(WAIT_S) == 0, self.log.read_text()
+
+    def metric(self, *names: str) -> float:
+        text = requests.get(f"http://127.0.0.1:{self.port}/metrics", timeout=WAIT_S).text
+        return sum(map(float, re.findall(r"^sluice_collect_(?:%s)(?:_total)?{.*} (.*)" % "|".join(names), text, re.M)))
+
+    def has(self, n: int, *names: str) -> None:
+        wait_until(lambda: self.metric(*names) == n, f"{names} are {n}")
+
+    def says(self, words: str) -> None:
+        wait_until(lambda: words in self.log.read_text(), "the collector says " + words)
+
+
+@pytest.fixture
+def x() -> Iterator[Exchange]:
+    with Exchange() as exchange:
+        yield exchange
+        for process in processes:
+            process.kill()
+            process.wait()
+
+
+@pytest.fixture(scope="module")
+def node() -> Node:
+    one = Node(ingest__tcp__frame_bytes_max="32KiB")
+    one.start()
+    one.set("gaps.wait_ms", "50")
+    return one
+
+
+def trades(x: Exchange, n: int) -> None:
+    for _ in range(n):
+        x.trade()
+
+
+def numbers(at: Node, source: str) -> list[int]:
+    events = (ev.Event.FromString(raw) for _, _, raw in at.tail())
+    return [e.trade.sequence for e in events if e.source == source]
+
+
+def gaps(at: Node, source: str) -> list[tuple[int, int]]:
+    listed = json.loads(at.cli("gaps", "--json", "--producer", source + "/BTCUSDT/trades", code=None).stdout)
+    return sorted((int(g["first"]), int(g["last"])) for g in listed["gaps"])
+
+
+def test_refusals(x: Exchange, node: Node) -> None:
+    """a pause keeps events in their order; a refusal for good loses only its event"""
+    c = Collector(x, [node], "refusals")
+    node.cli("cluster", "pause")
+    for i in range(9):
+        t = x.trade(times=0)
+        x.send("trades", x.trade_message(t._replace(ms=t.ms - 10**10) if i % 4 == 0 else t))
+    c.says("PAUSED")
+    node.cli("cluster", "resume")
+    c.has(3, "lost")
+    c.says("TIMESTAMP_PAST")
+    c.stop()
+    assert numbers(node, "refusals") == [1001, 1002, 1003, 1005, 1006, 1007]
+
+
+def test_conflict(x: Exchange, node: Node) -> None:
+    """an id that the log has with other contents is no loss"""
+    c = Collector(x, [node], "model")
+    t = x.trade()
+    c.has(1, "stored")
+    c.stop()
+    assert stored(node.port, [trade("conflict", ev.Event.FromString(list(node.tail())[-1][2]).id)]).accepted == 1
+    c = Collector(x, [node], "conflict")
+    x.send("trades", x.trade_message(t))
+    c.has(1, "conflicts")
+    assert c.metric("lost") == 0
+    c.stop()
+
+
+def test_full_spool(x: Exchange, node: Node) -> None:
+    """a spool survives kill -9, and what it had no room for is a gap, also at the end of the feed"""
+    node.stop()
+    c = Collector(x, [node], "full", "--spool-size", "64KiB")
+    assert b"another collector uses this spool" in node.cli(*c.words, code=4).stderr
+    while c.metric("lost") == 0:
+        trades(x, 50)
+    c.kill()
+    c.start()
+    trades(x, 400)
+    c.has(400, "read")
+    c.stop()
+    node.start()
+    c.start()
+    c.stop()
+    got = numbers(node, "full")
+    assert got == sorted(set(got)) and got[:100] == list(range(1000, 1100)) and got[-1] < x.trades[-1].number
+    wait_until(lambda: sorted(got + [n for first, last in gaps(node, "full") for n in range(first, last + 1)]) ==
+               [t.number for t in x.trades], "each trade is stored or in a gap")
+
+
+@pytest.mark.needs("test_refusals")
+def test_refused_events_are_gaps(node: Node) -> None:
+    """also the first and the last one of a stream"""
+    wait_until(lambda: gaps(node, "refusals") == [(1000, 1000), (1004, 1004), (1008, 1008)], "three gaps")
+
+
+def test_events_that_age_in_the_spool(x: Exchange, node: Node) -> None:
+    """they wait until they may be sent as history"""
+    c = Collector(x, [node], "aged")
+    node.cli("cluster", "pause")
+    node.set("skew.past_ms", "1000")
+    x.ms = int(time.time() * 1000) + 1000  # so that a slow test cannot make it old before it is spooled
+    x.trade()
+    wait_until(lambda: time.time() * 1000 > x.ms + 1000, "the trade is too old")
+    node.cli("cluster", "resume")
+    c.says("raise skew.past_ms")
+    c.kill()
+    c.words.append("--history")
+    c.start()
+    c.stop()
+    node.set("skew.past_ms", "604800000")
+    assert numbers(node, "aged") == [1000]
+
+
+def test_two_collectors_and_three_nodes(x: Exchange) -> None:
+    """each is killed in turn, and every trade is stored once"""
+    cluster = Cluster("three")
+    cluster.start()
+    cluster.init()
+    both = [Collector(x, cluster, "two") for _ in range(2)]
+    for victim in [*both, *cluster]:
+        trades(x, 20)
+        victim.kill()
+        trades(x, 20)
+        wait_until(lambda: len(numbers(cluster.leader(), "two")) >= len(x.trades), "the others go on")
+        victim.start()
+    for c in both:
+        c.has(0, "spool_bytes", "lost", "conflicts")
+        assert c.metric("stored", "duplicates") >= 120
+        c.stop()
+    assert sorted(numbers(cluster.leader(), "two")) == [t.number for t in x.trades]
+    cluster.stop()
+
+
+@pytest.mark.parametrize("text, words", [
+    ("", ":1:1: it needs a list `feeds`"),
+    ("feeds:\n- binance", ":2:3: a feed needs `from`"),
+    ("feeds:\n- from: binance\n  colour: red", ":3:3: a feed from binance takes no `colour`"),
+    ("feeds:\n- from: binance\n  silence: 30", ":3:12: silence takes"),
+    ("feeds:\n- from: binance\n  spool_size: 1", ":3:15: spool_size takes"),
+    ("feeds:\n- {from: binance, name: ../x}", ":2:3: the feed needs a `name`"),
+    ("feeds:\n- FEED\n- FEED", ":3:3: two feeds are named binance"),
+    ("feeds: [FEED]\ndurability: much", ":2:13: durability takes quorum|region"),
+    ("feeds: [FEED]\nsource: x", ":2:1: a collector takes no `source`"),
+    ("feeds: [FEED]\nhistory: true\ntoken_file: t", "1 feed is valid")])
+def test_check(node: Node, tmp_path: pathlib.Path, text: str, words: str) -> None:
+    path = tmp_path / "feeds.yaml"
+    path.write_text(text.replace("FEED", "{from: binance, symbols: [A], url: 'ws://127.0.0.1:1', rest_url: 'http://127.0.0.1:1'}"))
+    done = node.cli("collect", "--config", str(path), "--check", code=2 if words[0] == ":" else 0)
+    assert words.encode() in done.stdout + done.stderr
