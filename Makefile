@@ -201,6 +201,7 @@ $(OUT)/unit/test_query: LDFLAGS += -Wl,--wrap=sealed_walk_open,--wrap=sealed_rea
 $(OUT)/unit/test_trail_days: LDFLAGS += -Wl,--wrap=tiers_hole_at
 $(OUT)/fuzz/fuzz_sections: LDFLAGS += -Wl,--wrap=sealed_section
 $(OUT)/fuzz/fuzz_send: LDFLAGS += -Wl,--wrap=send_stop_begin,--wrap=send_stop_end
+$(OUT)/fuzz/fuzz_websocket: LDFLAGS += $(foreach f,connect read read_ahead write,-Wl,--wrap=transfer_$f)
 
 # The programs are in one folder, wherever their sources are.
 $(foreach c,$(UNIT_SRC),$(eval $(OUT)/unit/$(basename $(notdir $c)): $(OUT)/$(c:.c=.o)))
