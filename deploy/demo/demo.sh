@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # demo.sh - a node at work: a million events over UDP and 100,000 with receipts over TCP, among them
-# hostile datagrams of every kind; an account of all of them; then a chart, a replay, an archive
-# and a proof.
+# hostile datagrams of every kind; an account of all of them; then a chart, a replay, an archive,
+# a proof and a live feed.
 # `make demo` builds and runs it.
 #
 #   demo.sh BIN_DIR
@@ -133,6 +133,7 @@ market_day "127.0.0.1:$port"
 stop_and_verify $((udp_events + tcp_events + market_events))
 archive_part "$port"
 proof_part "$port"
+feed_part "$port"
 the_end "$begun"
 
 [ "${DEMO_KEEP-}" = 1 ] || exit 0

@@ -132,6 +132,9 @@ archive_part() { "${tied[@]}" "$here/archive.sh" "$bin" "$work" "127.0.0.1:$1" |
 # proof_part PORT: and another one proves an event.
 proof_part() { "${tied[@]}" "$here/proof.sh" "$bin" "$work" "127.0.0.1:$1" || wrong=1; }
 
+# feed_part PORT: and another one stores a live feed.
+feed_part() { "${tied[@]}" "$here/feed.sh" "$bin" "$work" "127.0.0.1:$1" || wrong=1; }
+
 # the_end BEGUN
 the_end() {
   awk -v a="$1" -v b="$EPOCHREALTIME" 'BEGIN { printf "\n%.0f s. ", b - a }'

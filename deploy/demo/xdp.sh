@@ -221,4 +221,5 @@ market_day "$node_ip:$port"
 stop_and_verify $(($(number "$work/ledger.json" log events) + market_events))
 archive_part "$port"
 proof_part "$port"
+feed_part "$port"
 the_end "$begun"
