@@ -48,6 +48,7 @@ benches() {
   echo export
   echo dataframes
   echo market
+  echo collect
   [ ! -x "$build/wan" ] || echo regions
 }
 
@@ -169,6 +170,8 @@ target log_bytes_per_payload_byte at-most 1.35
 target restore_events_per_s at-least 1000000
 target send_csv_events_per_s at-least 1000000
 target send_json_events_per_s at-least 1000000
+target websocket_rate_ratio at-least 0.6
+target websocket_p99_ratio at-most 1.5
 target replicated_events_per_s_3 at-least 500000
 target replicated_mb_per_s_3 at-least 200
 target ratio_six_nodes_to_three at-least 0.45
