@@ -86,6 +86,11 @@ def gaps(at: Node, source: str) -> list[tuple[int, int]]:
     return sorted((int(g["first"]), int(g["last"])) for g in listed["gaps"])
 
 
+def all_are_accounted_for(x: Exchange, at: Node, source: str) -> None:
+    wait_until(lambda: sorted(numbers(at, source) + [n for a, b in gaps(at, source) for n in range(a, b + 1)]) ==
+               [t.number for t in x.trades], "each trade is stored or in a gap")
+
+
 def test_refusals(x: Exchange, node: Node) -> None:
     """a pause keeps events in their order; a refusal for good loses only its event"""
     c = Collector(x, [node], "refusals")
@@ -132,8 +137,7 @@ def test_full_spool(x: Exchange, node: Node) -> None:
     c.stop()
     got = numbers(node, "full")
     assert got == sorted(set(got)) and got[:100] == list(range(1000, 1100)) and got[-1] < x.trades[-1].number
-    wait_until(lambda: sorted(got + [n for first, last in gaps(node, "full") for n in range(first, last + 1)]) ==
-               [t.number for t in x.trades], "each trade is stored or in a gap")
+    all_are_accounted_for(x, node, "full")
 
 
 @pytest.mark.needs("test_refusals")
@@ -173,10 +177,34 @@ def test_two_collectors_and_three_nodes(x: Exchange) -> None:
         wait_until(lambda: len(numbers(cluster.leader(), "two")) >= len(x.trades), "the others go on")
         victim.start()
     for c in both:
+        wait_until(lambda: c.metric("stored", "duplicates") >= 120, "both have sent the later trades")
         c.has(0, "spool_bytes", "lost", "conflicts")
-        assert c.metric("stored", "duplicates") >= 120
         c.stop()
     assert sorted(numbers(cluster.leader(), "two")) == [t.number for t in x.trades]
+    cluster.stop()
+
+
+@pytest.mark.full
+def test_failover(x: Exchange) -> None:
+    """the other region has never heard of the stream, and gets each trade again or as a gap"""
+    cluster = Cluster("six", 6, tls=False, second_region=4)
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    for n in (4, 5, 6):
+        cluster[n].kill()
+    c = Collector(x, cluster, "cut")
+    for wanted in (5, 10):
+        c.has(0, "spool_bytes")
+        trades(x, 5)
+        c.has(wanted, "stored")
+    for n in (1, 2, 3):
+        cluster[n].kill()
+    for n in (4, 5, 6):
+        cluster[n].start()
+    cluster[4].insist("cluster", "failover", "--to", "2", "--yes")
+    all_are_accounted_for(x, cluster[4], "cut")
+    c.stop()
     cluster.stop()
 
 

@@ -78,7 +78,6 @@ static void progress_take(struct feed *f, struct reporter *r)
         r->progress = f->progress;
         r->ranges = f->coverage.ranges;
         f->coverage.ranges = (struct buffer){ 0 };
-        f->progress.epoch = 0;
     }
     pthread_mutex_unlock(&f->sending.lock);
     pthread_cond_signal(&f->sending.changed);
@@ -119,7 +118,7 @@ static void progress_report(struct feed *f, struct reporter *r)
 {
     int rc;
 
-    if (r->progress.position == 0)
+    if (r->progress.position == 0 && r->ranges.at == NULL)
         progress_take(f, r);
     do
         rc = report_send(f, r);

@@ -20,7 +20,7 @@
 /* All events before this position of the spool are stored, or refused for good. */
 struct feed_progress {
     uint64_t position, items;
-    uint64_t epoch; /* the oldest of their receipts since the last report, or 0 */
+    uint64_t epoch; /* of the first receipt since the last rewind, so that a failover shows */
 };
 
 struct feed {

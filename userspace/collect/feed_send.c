@@ -280,8 +280,7 @@ void feed_send(void *feed)
     while (!thread_stops(&f->sending)) {
         if (f->must_rewind) {
             f->progress = (struct feed_progress){ f->spool.released, f->settled, 0 };
-            coverage_fini(&f->coverage);
-            f->coverage.is_spoiled = true; /* it may be in the middle of a message */
+            coverage_rewind(&f->coverage);
             f->must_rewind = false;
         }
         uint64_t at = f->progress.position;

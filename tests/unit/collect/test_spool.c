@@ -174,6 +174,8 @@ static const char *ranges_of(const struct buffer *items)
         coverage_add(&c, &i);
         if (i.kind == ITEM_EVENT && i.data[0] == 'x')
             coverage_lose(&c, 2);
+        if (i.kind == ITEM_EVENT && i.data[0] == '<')
+            coverage_rewind(&c);
     }
     buffer_reset(&said);
     for (size_t at = 0; at < c.ranges.bytes; at += sizeof(struct feed_range)) {
@@ -186,7 +188,7 @@ static const char *ranges_of(const struct buffer *items)
     return buffer_text(&said);
 }
 
-/* e is an event, x a refused quote, ? a loss and | a beginning. t1 is a number of trades, f1 fills
+/* e is an event, x a refused quote, ? a loss, < a failover and | a beginning. t1 is a number of trades, f1 fills
  * a gap in them, and q1 and b1 are milliseconds of quotes and books. */
 static void covers(const char *story, const char *wanted)
 {
@@ -199,7 +201,7 @@ static void covers(const char *story, const char *wanted)
         strcpy(r.stream, *p == 'q' ? "s/quotes" : *p == 'b' ? "s/books" : "s/trades");
         if (strchr("tfqb", *p) != NULL)
             item_put_range(&items, &r);
-        else if (strchr("ex?|", *p) != NULL)
+        else if (strchr("ex?|<", *p) != NULL)
             item_put(&items, *p == '?' ? ITEM_LOSS : *p == '|' ? ITEM_BEGIN : ITEM_EVENT, p, 1);
     }
     assert_string_equal(ranges_of(&items), wanted);
@@ -214,6 +216,7 @@ static void no_range_covers_a_lost_event(void **state)
     covers("et1 ?|et3", "t1-1t3-3");
     covers("xt1q1 et2", "[t1-1][q1-1]t2-2");
     covers("eq1 xq2 eq2 eq3", "q1-1[q2-2]q3-3");
+    covers("et1 et2 et3 <|et3", "[t1-3]t3-3");
     covers("xf1 ef2 et3", "t2-2t3-3");
     covers("eq1 eb1 ?|et1 |q2b2 |q3b3", "q1-1b1-1t1-1[q2-2][b2-2]q3-3b3-3");
     covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");

@@ -14,9 +14,9 @@
 enum { IS_TIME = 1, ONLY_CLOSES = 2, IS_MISSING = 4 };
 
 struct stream {
-    char name[FEED_NAME_BYTES];
+    struct feed_range span; /* of all its ranges; it begins with the name */
     unsigned type;
-    uint64_t last, losses;
+    uint64_t losses;
     uint64_t sound_ms; /* behind its last missing time, which the next range may overlap */
     size_t newest;     /* the offset of its newest range, unless the ranges were taken since */
 };
@@ -66,7 +66,8 @@ static struct stream *stream_of(struct coverage *c, const char *name)
         return *known;
     if ((s = calloc(1, sizeof *s)) == NULL)
         return NULL;
-    strcpy(s->name, name);
+    s->span = (struct feed_range){ .is_missing = true, .first = UINT64_MAX };
+    strcpy(s->span.stream, name);
     for (unsigned type = 1; type < 4; type++)
         if (strcmp(strrchr(name, '/') ?: "", ending[type]) == 0)
             s->type = type;
@@ -76,6 +77,14 @@ static struct stream *stream_of(struct coverage *c, const char *name)
     return NULL;
 }
 
+static void range_widen(struct feed_range *to, const struct feed_range *r)
+{
+    to->from_ns = r->first < to->first ? r->from_ns : to->from_ns;
+    to->to_ns = r->last > to->last ? r->to_ns : to->to_ns;
+    to->first = MIN(to->first, r->first);
+    to->last = MAX(to->last, r->last);
+}
+
 /* Missing ranges are joined across holes, because they take nothing from what is covered. */
 bool coverage_join(struct feed_range *to, const struct feed_range *r)
 {
@@ -83,10 +92,7 @@ bool coverage_join(struct feed_range *to, const struct feed_range *r)
         to->is_time != r->is_time || strcmp(to->stream, r->stream) != 0 ||
         (!r->is_missing && (r->first > to->last + 1 || to->first > r->last + 1)))
         return false;
-    to->from_ns = r->first < to->first ? r->from_ns : to->from_ns;
-    to->to_ns = r->last > to->last ? r->to_ns : to->to_ns;
-    to->first = MIN(to->first, r->first);
-    to->last = MAX(to->last, r->last);
+    range_widen(to, r);
     return true;
 }
 
@@ -112,8 +118,10 @@ static void range_add(struct coverage *c, const struct item *i)
     if (r.first > r.last || (r.is_missing && r.only_closes))
         return;
     s->sound_ms = r.is_missing ? r.last + 1 : s->sound_ms;
-    s->losses = r.last > s->last ? c->losses[s->type] : s->losses;
-    s->last = MAX(s->last, r.last);
+    s->losses = r.last > s->span.last ? c->losses[s->type] : s->losses;
+    s->span.is_time = r.is_time;
+    if (!r.only_closes)
+        range_widen(&s->span, &r);
     if (s->newest < c->ranges.bytes && coverage_join((void *)(c->ranges.at + s->newest), &r))
         return;
     s->newest = c->ranges.bytes;
@@ -136,6 +144,23 @@ void coverage_lose(struct coverage *c, uint64_t type)
     c->has_ranges = false;
     for (unsigned i = 0; i < 4; i++)
         c->losses[i] += i == 0 || i == type || type == 0 || type >= 4;
+}
+
+static void span_put(const void *node, VISIT visit, void *ranges)
+{
+    struct stream *s = *(struct stream *const *)node;
+
+    s->sound_ms = 0;
+    if ((visit == leaf || visit == postorder) && s->span.first <= s->span.last)
+        buffer_put(ranges, &s->span, sizeof s->span);
+}
+
+void coverage_rewind(struct coverage *c)
+{
+    buffer_reset(&c->ranges);
+    twalk_r(c->streams, span_put, &c->ranges);
+    c->is_spoiled = true;
+    c->has_ranges = false;
 }
 
 void coverage_fini(struct coverage *c)

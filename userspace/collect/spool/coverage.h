@@ -45,6 +45,9 @@ bool coverage_join(struct feed_range *to, const struct feed_range *r);
 void coverage_add(struct coverage *c, const struct item *i);
 /* The event that was added last is lost. Its type is 0 if it is unknown. */
 void coverage_lose(struct coverage *c, uint64_t type);
+/* Items come again, perhaps from the middle of a message. A failover may have removed any report,
+ * so the ranges become one for each stream, which is missing unless the cluster knows better. */
+void coverage_rewind(struct coverage *c);
 void coverage_fini(struct coverage *c);
 
 #endif
