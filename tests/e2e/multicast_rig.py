@@ -88,4 +88,5 @@ def pcapng(datagrams: list[bytes]) -> bytes:
 
     frames = [frame(d, b"\x88\xa8\0\1\x81\0\0\2") for d in datagrams]
     return (block(0x0a0d0d0a, struct.pack("<IHHq", 0x1a2b3c4d, 1, 0, -1)) + block(1, struct.pack("<H2xI", 1, 65535)) +
-            b"".join(block(6, struct.pack("<4xIIII", *divmod(OPEN_S * 10**6, 2**32), len(f), len(f)) + f) for f in frames))
+            b"".join(block(6, struct.pack("<4xIIII", *divmod(OPEN_S * 10**6, 2**32), len(f), len(f)) + f)
+                     for f in frames))

@@ -31,15 +31,16 @@ def send(source, data, *args, name="07032024.NASDAQ_ITCH50", code=0):
     path = os.path.join(WORK, name)
     with open(path, "wb") as f:
         f.write(data)
-    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port, "--source", source,
-                           path, *args], capture_output=True, text=True, timeout=WAIT_S,
+    done = subprocess.run([os.path.join(BIN, "sluice"), "send", "--address", "127.0.0.1:%d" % node.port,
+                           "--source", source, path, *args], capture_output=True, text=True, timeout=WAIT_S,
                           env=dict(os.environ, XDG_STATE_HOME=os.path.join(WORK, "state")))
     assert done.returncode == code, done.stderr
     return done.stdout + done.stderr
 
 
 def events(source, *args):
-    return [json.loads(row) for row in node.cli("query", "--source", source, "--json", "--order", "log", *args).stdout.splitlines()]
+    rows = node.cli("query", "--source", source, "--json", "--order", "log", *args).stdout
+    return [json.loads(row) for row in rows.splitlines()]
 
 
 def ticks(price):
@@ -47,7 +48,8 @@ def ticks(price):
 
 
 def trades(source):
-    return [t.get("cancels") or (t["tradeId"], ticks(t["price"]), int(t["size"]), t.get("aggressor"), t.get("conditions"))
+    return [t.get("cancels") or
+            (t["tradeId"], ticks(t["price"]), int(t["size"]), t.get("aggressor"), t.get("conditions"))
             for t in events(source, "--type", "trade")]
 
 
@@ -64,8 +66,9 @@ def books(source):
 
 def test_orders_become_trades_and_each_share_counts_once():
     day = blocks(itch([
-        *opening(), ("A", 1, 1, b"S", 500, stock(1), 1875000), ("F", 1, 2, b"S", 50, stock(1), 1875000), ("E", 1, 1, 100, 11),
-        ("C", 1, 1, 30, 12, b"Y", 1874900), ("C", 1, 1, 70, 13, b"N", 1880000), ("Q", 1, 70, stock(1), 1880000, 14, b"C"),
+        *opening(), ("A", 1, 1, b"S", 500, stock(1), 1875000), ("F", 1, 2, b"S", 50, stock(1), 1875000),
+        ("E", 1, 1, 100, 11), ("C", 1, 1, 30, 12, b"Y", 1874900), ("C", 1, 1, 70, 13, b"N", 1880000),
+        ("Q", 1, 70, stock(1), 1880000, 14, b"C"),
         ("Q", 2, 0, stock(2), 0, 15, b"O"), ("P", 1, 0, b"B", 9, stock(1), 2**32 - 1, 16), ("z", 0, 0), ("B", 1, 11)]))
     assert "187.5" in send("kinds", day, "--dry-run") and not events("kinds")
     send("kinds", day)
@@ -111,14 +114,15 @@ def test_bad_files_are_explained():
                         (pcap([LINE[0], mold(15, [])]), "messages 11 to 14"), (pcap(LINE, 0), "--date"),
                         (pcap([LINE[0], mold(2**40, []), LINE[1]]), "lone datagram"),
                         (pcap([mold(1, DAY[:5] + [DAY[5][:-1]])]), "message 6 is damaged"),
-                        (blocks(DAY)[:-1], "truncated ITCH file: message 600"), (blocks(DAY[50:]), "lacks the beginning")]:
+                        (blocks(DAY)[:-1], "truncated ITCH file: message 600"),
+                        (blocks(DAY[50:]), "lacks the beginning")]:
         assert words in send("bad", data, code=4)
 
 
 def test_tops_and_deep_share_their_trades_and_deep_goes_on_after_a_hole():
     both = [iex(b"T", 0xa8, 1, 30, 990500, 42) + b"more", iex(b"B", 0, 2, 30, 990500, 42)]
     levels = [iex(b"8", 1, 3, 10, 99), iex(b"5", 1, 4, 20, 101), iex(b"8", 1, 2, 0, 99), iex(b"8", 1, 3, 1, 98),
-              both[0], iex(b"8", 1, 2 * 10**9, 4, 98), iex(b"8", 1, 2 * 10**9 - 1, 5, 98)]  # times go back, as they do at IEX
+              both[0], iex(b"8", 1, 2 * 10**9, 4, 98), iex(b"8", 1, 2 * 10**9 - 1, 5, 98)]  # times go back
     deep = [segment(DEEP, n + 1, [m]) for n, m in enumerate(both + levels)]
     send("iex", pcap([segment(TOPS, 1, [iex(b"Q", 0x40, 0, 1, 2, 3, 4), *both]), *deep[:3], *deep[4:]]), code=4)
     assert trades("iex") == [("42", 990500, 30, None, "FIX"), "42"]
@@ -146,9 +150,10 @@ def collector(protocol, source, *args):
 
     port = free_port()
     with socket.socket(type=socket.SOCK_DGRAM) as s, subprocess.Popen(
-            [os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo", "--history",
+            [os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo",
              *("--group=%s:%d" % (group, port) for group in GROUPS), "--address", "127.0.0.1:%d" % node.port,
-             "--state", os.path.join(WORK, source), *(["--date", "2024-07-03"] if protocol == "itch" else [])]) as process:
+             "--state", os.path.join(WORK, source), "--history",
+             *(["--date", "2024-07-03"] if protocol == "itch" else [])]) as process:
         try:
             s.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
             wait_until(has_joined, "the collector has joined")
@@ -178,7 +183,7 @@ def request_server(answers):
 
 
 def wait_for_the_end(source):
-    wait_until(lambda: len(events(source, "--symbol", "QUIET", "--from", "2024-07-03T13:30:00.000299Z")), "the day ends")
+    wait_until(lambda: events(source, "--symbol", "QUIET", "--from", "2024-07-03T13:30:00.000299Z"), "the day ends")
     assert books(source) == BOOKS
     assert "accepted    0 " in send(source, blocks(DAY))
 

@@ -122,7 +122,7 @@ static void ask(struct receiver *r, unsigned track, struct sequencer_session *s,
     (void)send(r->fd[track].fd, request, sizeof request, MSG_DONTWAIT);
 }
 
-/* Begins a replay if this collector has lost a part of the session, on the lines or in its spool. */
+/* Begins a replay if this collector has lost part of the session, on the lines or in its spool. */
 static void replay_begin(struct receiver *r, const struct sequencer_session *live)
 {
     struct sequencer_datagram start = { .first = 1 };

@@ -3,7 +3,7 @@
  *
  * Thread:  one reader, one thread.
  * Memory:  that of sequencer.h, and the events of the datagrams that it releases at once.
- * Errors:  a sentence that goes on from the file's name. It comes after all events that can be made.
+ * Errors:  a sentence that goes on from the file's name. It follows all events that can be made.
  */
 #ifndef SLUICE_IMPORT_MULTICAST_CAPTURE_H
 #define SLUICE_IMPORT_MULTICAST_CAPTURE_H
@@ -16,8 +16,8 @@ enum capture_kind { CAPTURE_NONE, CAPTURE_PACKETS, CAPTURE_DAY };
 struct capture;
 
 enum capture_kind capture_kind_of(const uint8_t *head, size_t bytes);
-/* `source` and `day` are as in struct decoder_output, but a day file needs its day. Borrows `source`
- * and `error`. Returns NULL without memory. */
+/* `source` and `day` are as in struct decoder_output, but a day file needs its day. Borrows
+ * `source` and `error`. Returns NULL without memory. */
 struct capture *capture_open(const struct input *in, enum capture_kind kind, const char *source,
                              int32_t day, char *error, size_t error_bytes);
 void capture_close(struct capture *c); /* safe on NULL */

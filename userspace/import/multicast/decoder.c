@@ -114,8 +114,8 @@ void decoder_quote(struct decoder *d, const struct decoder_book *b, struct decod
 
 /* --- books ---------------------------------------------------------------------------------- */
 
-/* A session begins with empty books, so a book's first change is its snapshot. Books are rebuilt
- * by time, so that never goes back here, though it does in DEEP. That feed has whole levels, so after
+/* A session begins with empty books, so a book's first change is its snapshot. Books are rebuilt by
+ * time, so that never goes back here, though it does in DEEP. That feed has whole levels, so after
  * a loss its books go on once the number and the time of the change before are certain. */
 bool decoder_change(struct decoder *d, struct decoder_book *b, bool is_ask,
                     const struct decoder_level *level, unsigned levels)

@@ -251,7 +251,7 @@ static struct sequencer_session *session_find(struct sequencer *q,
     return s;
 }
 
-/* An old number with a new time is no duplicate. IEX's own sample of DEEP begins again like this. */
+/* An old number with a new time is no duplicate. IEX's sample of DEEP begins again like this. */
 static struct sequencer_session *session_restart(struct sequencer *q, struct sequencer_session *s,
                                                  const struct sequencer_datagram *g)
 {

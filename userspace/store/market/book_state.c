@@ -108,8 +108,8 @@ void book_state_fini(struct book_state *b)
     b->facts = (struct book_facts){ 0 };
 }
 
-/* Returns false for an interruption, and for a change that is older than the snapshot. Several events may share a number,
- * as when a message of the feed has become one event for each level. */
+/* Returns false for an interruption, and for a change that is older than the snapshot. Several
+ * events may share a number, as when a message of the feed has become one event for each level. */
 static bool follow_sequence(struct book_facts *f, const struct book_event *e, uint64_t time_ns)
 {
     if (book_event_interrupts(e)) {
