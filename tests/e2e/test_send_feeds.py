@@ -40,7 +40,7 @@ def node():
 
 
 # An error, other messages without events, and the message with an event.
-STREAMS = {
+STREAMS: dict[str, tuple] = {
     "binance": ({"error": {"code": 2, "msg": "\x9bno"}, "id": 1}, [{"result": None, "id": 1}] * 20, binance),
     "okx": ({"event": "error", "code": "1", "msg": "\x9bno"}, ["pong", ""], okx),
     "bybit": ({"success": False, "ret_msg": "\x9bno", "op": "subscribe"}, [{"success": True, "op": "ping"}], bybit),
@@ -64,6 +64,7 @@ def test_nothing_in_a_pipe_waits_for_the_next_message(node: Node, name: str) -> 
     error, others, event = STREAMS[name]
     with subprocess.Popen([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", "live-" + name,
                            "--quiet", "-"], stdin=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as p:
+        assert p.stdin and p.stderr
         for i in 1, 2:
             p.stdin.write(lines(*others, json.dumps(error, ensure_ascii=False)))
             assert b'"??no"' in p.stderr.readline()
@@ -87,15 +88,15 @@ def load(node: Node, name: str, messages: list, *words: str, code: int = 0) -> t
 
 
 # The stream's message, and the name, header and row of the file. Bybit has rounded the stream's time up.
-DAYS = {
+DAYS: dict[str, tuple] = {
     "spot": (binance, "{s}-trades-2025-03-04.csv", [], "{i},10.5,2,21,{ms}417,True,True"),
     "futures": (binance, "{s}-trades-2025-03-04.csv", [], "{i},10.5,2,21,{ms},true"),
     "okx": (okx, "{s}-trades-2025-03-04.csv", ["instrument_name,trade_id,side,price,size,created_time"],
             "{s},{i},buy,10.5,2,{ms}"),
     "bybit": (bybit, "{s}2025-03-04.csv", ["timestamp,symbol,side,size,price,tickDirection,trdMatchID,grossValue"],
               "{early:.4f},{s},Sell,2,10.5,PlusTick,id-{i},1"),
-    "rows": (lambda i, s: bybit(i // 7, s, str(10**18 + i)), "{s}_2025-03-04.csv", ["id,timestamp,price,volume,side,rpi"],
-             "{i},{shared},10.5,2,sell,0"),
+    "rows": (lambda i, s: bybit(i // 7, s, str(10**18 + i)), "{s}_2025-03-04.csv",
+             ["id,timestamp,price,volume,side,rpi"], "{i},{shared},10.5,2,sell,0"),
 }
 
 

@@ -28,6 +28,7 @@ struct feed {
     const struct feed_reader *kind;
     void *reader;
     char source[FEED_NAME_BYTES];
+    bool has_daily_files;
     uint64_t spool_bytes_max;
     struct sluice_options options;
     int stop_fd, ended_fd; /* eventfds of all feeds: readable to stop; counts those that have */

@@ -157,7 +157,7 @@ static void check_begin(struct feed *f, struct trade_check *c)
 
     *c = (struct trade_check){ &f->options, check_gives_up, f, FILE_AGE_MS,
                                .has_rows = strncmp(f->source, "bybit", 5) == 0 };
-    if (f->kind != &exchange_reader)
+    if (!f->has_daily_files)
         return;
     trade_check_source(c, f->source);
     for (size_t i = 0; i < sizeof files / sizeof *files; i++)

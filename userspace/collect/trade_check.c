@@ -142,7 +142,7 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
 {
     const uint64_t now_ms = clock_unix_ns() / NS_PER_MS;
     const uint64_t ms_max = c->age_ms_min > 0 ? now_ms - c->age_ms_min : 2 * now_ms;
-    struct trade_digest trade[KNOWN_TRADES_MAX];
+    struct trade_digest trade[KNOWN_TRADES_MAX] = { 0 };
     struct trade_fields f;
     size_t asked = 0;
     int e = 0;

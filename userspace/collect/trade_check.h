@@ -1,6 +1,6 @@
 /*
  * trade_check.h - asks the cluster which trades of a batch it has from the exchange's stream, or
- * from its daily file (net/known_trades.h). It asks nothing about a time that has just proved empty.
+ * from its daily file (net/known_trades.h). It leaves out a time that has just proved empty.
  *
  * Thread:  one at a time. Each question has its own connection.
  */

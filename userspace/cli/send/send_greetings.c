@@ -46,7 +46,7 @@ static bool is_greeting(struct send_events *e, const char *text, size_t bytes, u
     return t.is_error || (t.is_skipped && memmem(text, bytes, "\"price\"", 7) == NULL);
 }
 
-/* Empties the first lines that are bare words, or also greetings. Returns whether there were any. */
+/* Empties the first lines that are bare words, or also greetings. Were there any? */
 static bool lines_empty(struct send_events *e, bool takes_greetings)
 {
     struct unpack *u = &e->unpack;

@@ -431,7 +431,8 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
                  uint64_t now_ns)
 {
     take_input(r, log);
-    if (!r->broken && !r->closing && !has_output(r) && (r->request != NULL || r->subscription != NULL))
+    if (!r->broken && !r->closing && !has_output(r) &&
+        (r->request != NULL || r->subscription != NULL))
         look(r, auth);
     if (!r->broken && !r->closing && !has_output(r))
         make_frame(r, log, now_ns);
