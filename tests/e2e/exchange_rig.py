@@ -192,7 +192,8 @@ class Exchange:
 
         def sides(level: Callable[[str, str], Any]) -> dict[str, Any]:
             return {"bids": [level(*one) for one in bids], "asks": [level(*one) for one in asks]}
-        digits = "".join(v.replace(".", "").lstrip("0") for side in self.levels()[::-1] for one in side[:10] for v in one)
+        digits = "".join(v.replace(".", "").lstrip("0")
+                         for side in self.levels()[::-1] for one in side[:10] for v in one)
         more = dict(U=n - 1, pu=previous) if self.name == "binance-futures" else dict(U=previous + 1)
         topic, data = {
             "binance": ("depth@100ms", dict(more, e="depthUpdate", E=ms, s=s, u=n, b=bids, a=asks)),
@@ -217,8 +218,8 @@ class Exchange:
             return [dict(id=t.number, price=t.price, qty=t.size, time=t.ms, isBuyerMaker=t.side == "sell")
                     for t in self.trades if t.number >= int(query["fromId"])][:int(query["limit"])]
         if self.family == "deribit":
-            return {"result": {"trades": [self._trade(t)[1][0] for t in self.trades[::-1]
-                                          if int(query.get("start_seq", 0)) <= t.number <= int(query.get("end_seq", 0))]}}
+            wanted = range(int(query.get("start_seq", 0)), int(query.get("end_seq", 0)) + 1)
+            return {"result": {"trades": [self._trade(t)[1][0] for t in self.trades[::-1] if t.number in wanted]}}
         older = [self._trade(t)[1] for t in self.trades[::-1] if t.number < int(query["after"])][:int(query["limit"])]
         if self.family == "okx":
             return {"code": "0", "data": older}

@@ -1,10 +1,11 @@
-"""test_exchanges.py - each ready exchange, with made-up messages: every event once, right books, and gaps for the rest."""
+"""test_exchanges.py - each ready exchange, with made-up messages: every event once, right books, and gaps."""
 import contextlib
 import json
 import os
 import pathlib
 import subprocess
 import tempfile
+import zlib
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 from typing import Any
@@ -42,8 +43,9 @@ def collector(node: Node, x: Exchange, source: str, channels: str, *more: str,
     file, before = variant(x, **keys), dict(x.subscriptions)
     log = pathlib.Path(file + ".log")
     with log.open("w") as stderr, subprocess.Popen(
-            [os.path.join(BIN, "sluice"), "collect", file, *x.words(channels)[1:], *more, "--source", source, "--address",
-             f"127.0.0.1:{node.port}", "--state", log.parent, "--collector", log.parent.name], stderr=stderr) as process:
+            [os.path.join(BIN, "sluice"), "collect", file, *x.words(channels)[1:], *more, "--source", source,
+             "--address", f"127.0.0.1:{node.port}", "--state", log.parent, "--collector", log.parent.name],
+            stderr=stderr) as process:
         try:
             for channel in channels.split(","):
                 x.wait_subscribed(channel, before[channel] + 1)
@@ -105,7 +107,7 @@ def test_two_collectors(node: Node, name: str) -> None:
             x.quote(times=1 + i % 2, sizes=("1", str(1 + i % 2)))
         x.change(level=("99.5", "0.000"))
         book_agrees(node, x, name)
-        wait_until(lambda: min(len(stored(node, name, d)) for d in ("trade", "quote")) >= len(x.trades), "all are stored")
+        wait_until(lambda: min(len(stored(node, name, d)) for d in ("trade", "quote")) >= len(x.trades), "all events")
 
     with Exchange(name, depth=10 if depth else 1000) as x, collector(node, x, name, ",".join(CHANNELS), *depth):
         play()
@@ -141,6 +143,18 @@ def test_missing_change(node: Node, name: str) -> None:
         assert name == "coinbase" or "interrupted" in book(node, x, source, "--at", iso(before + 1))
         assert all(one.size != 77000 for e in stored(node, source, "orderbook") if not e.orderbook.is_snapshot
                    for one in e.orderbook.bids)
+
+
+def test_checksum_of_pairs(node: Node) -> None:
+    """without numbers, a signed checksum of bids and asks in turn decides"""
+    with Exchange("okx") as x, collector(node, x, "pairs", "books") as says:
+        for action, size, text in (("snapshot", "1", b"9.5:1:11:2"), ("update", "3", b"9.5:3:11:2"),
+                                   ("update", "4", b"x")):
+            x.send("books", {"arg": {"channel": "books", "instId": x.symbol}, "action": action, "data": [dict(
+                bids=[["9.5", size, "0", "1"]], asks=[["11", "2", "0", "1"]], ts=x.ms + int(size),
+                checksum=(zlib.crc32(text) ^ 2**31) - 2**31)]})
+        says("its checksum is wrong")
+    assert [one.size for e in stored(node, "pairs", "orderbook") for one in e.orderbook.bids if one.orders] == [1, 3]
 
 
 def test_deep_snapshots(node: Node) -> None:

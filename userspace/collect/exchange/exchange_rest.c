@@ -88,6 +88,7 @@ static int request_start(struct exchange *x)
     struct exchange_rest *r = &x->rest;
     const struct exchange_channel *c =
         &x->channel[r->task == REST_SNAPSHOT ? CHANNEL_BOOKS : CHANNEL_TRADES];
+    const char *path = r->task == REST_PROBE ? x->keys.probe : c->keys.fill ?: c->keys.snapshot;
     const char *base = x->keys.rest_url;
     const bool has_tls = strncmp(base, "https:", 6) == 0;
     struct transfer_options o = {
@@ -96,8 +97,7 @@ static int request_start(struct exchange *x)
 
     buffer_reset(&x->text);
     buffer_put(&x->text, base, strlen(base) - (base[strlen(base) - 1] == '/'));
-    exchange_expand(&x->text, c, r->task == REST_PROBE ? x->keys.probe : c->keys.fill ?: c->keys.snapshot,
-                    &x->symbol[r->symbol], 1);
+    exchange_expand(&x->text, c, path, &x->symbol[r->symbol], 1);
     o.url = buffer_text(&x->text);
     r->request = (struct transfer_request){ .wait.deadline_ns = x->now_ns + REQUEST_NS,
                                             .method = "GET",

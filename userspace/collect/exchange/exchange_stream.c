@@ -61,6 +61,7 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
     struct buffer *to = &x->event;
     struct index_fields f;
     XXH128_canonical_t digest;
+    static const uint8_t no_id[ID_BYTES];
     uint8_t time[9] = { sluice_v1_Event_timestamp_ns_tag << 3 | WIRE_FIXED64 };
     uint64_t time_ns;
 
@@ -74,7 +75,7 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
     memcpy(time + 1, edit->time_ns != 0 ? &edit->time_ns : &time_ns, sizeof time_ns);
     buffer_reset(to);
     buffer_put(to, event, (size_t)(f.id - 2 - event));
-    buffer_put_field(to, sluice_v1_Event_id_tag, is_edited ? (uint8_t[ID_BYTES]){ 0 } : f.id,
+    buffer_put_field(to, sluice_v1_Event_id_tag, is_edited ? no_id : f.id,
                      is_edited ? ID_BYTES : f.id_bytes);
     const size_t after = to->bytes;
 
