@@ -96,20 +96,26 @@ static int wait_or_end(const struct websocket *w, struct websocket_fault *fault)
 
 /* --- the handshake ---------------------------------------------------------------------------- */
 
+static int append(char *text, size_t room, const char *at, size_t bytes)
+{
+    const size_t had = strlen(text);
+
+    *(char *)mempcpy(text + had, at, MIN(bytes, room - 1 - had)) = '\0';
+    return 0;
+}
+
 static int on_words(llhttp_t *http, const char *at, size_t bytes)
 {
     struct websocket *w = http->data;
 
-    strncat(w->words, at, MIN(bytes, sizeof w->words - 1 - strlen(w->words)));
-    return 0;
+    return append(w->words, sizeof w->words, at, bytes);
 }
 
 static int on_header(llhttp_t *http, const char *at, size_t bytes)
 {
     struct websocket *w = http->data;
 
-    strncat(w->header, at, MIN(bytes, sizeof w->header - 1 - strlen(w->header)));
-    return 0;
+    return append(w->header, sizeof w->header, at, bytes);
 }
 
 static int on_status_end(llhttp_t *http) { return on_words(http, " ", 1); }
