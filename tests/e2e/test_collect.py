@@ -22,9 +22,9 @@ class Collector:
 
     def __init__(self, x: Exchange, nodes: Iterable[Node], source: str, *more: str) -> None:
         self.x, self.port = x, free_port()
-        self.words = ["collect", *x.words("trades"), "--rest-url", f"http://127.0.0.1:{free_port()}", "--source", source,
+        self.words = ["collect", *x.words("trades"), "--rest-url", f"http://127.0.0.1:{free_port()}",
                       "--address", ",".join(f"127.0.0.1:{n.port}" for n in nodes), "--metrics", str(self.port),
-                      "--state", f"{WORK}/state/{self.port}", "--collector", str(self.port), *more]
+                      "--state", f"{WORK}/state/{self.port}", "--collector", str(self.port), "--source", source, *more]
         self.log = pathlib.Path(WORK, f"collector-{self.port}")
         self.start()
 
@@ -164,6 +164,27 @@ def test_events_that_age_in_the_spool(x: Exchange, node: Node) -> None:
     assert numbers(node, "aged") == [1000]
 
 
+def test_failed_feed(x: Exchange, node: Node, tmp_path: pathlib.Path) -> None:
+    """it stays in the status while another goes on, and ends the command if it is alone"""
+    good = {"from": "binance", "source": "good", "symbols": [x.symbol], "channels": ["trades"], "url": x.url}
+    bad = {"from": "kafka", "name": "bad", "topics": ["a"], "servers": f"127.0.0.1:{free_port()}", "tls": True,
+           "secrets_dir": str(tmp_path), "server_ca": "ca"}
+    (tmp_path / "ca").write_text("no certificate")
+    path = tmp_path / "feeds.yaml"
+    words = ["collect", "--config", str(path), "--state", str(tmp_path)]
+    file = {"address": f"127.0.0.1:{node.port}", "feeds": [bad, good]}
+    path.write_text(json.dumps(file))
+    processes.append(subprocess.Popen([os.path.join(BIN, "sluice"), *words]))
+    wait_until(lambda: re.search(rb"\nbad .*ssl", node.cli("status", code=None).stdout), "the failure shows")
+    x.wait_subscribed("trades")
+    x.trade()
+    wait_until(lambda: numbers(node, "good") == [1000], "the other feed goes on")
+    processes[-1].terminate()
+    assert processes[-1].wait(WAIT_S) == 0
+    path.write_text(json.dumps(dict(file, feeds=[bad])))
+    assert b"bad has failed" in node.cli(*words, code=1).stderr
+
+
 def test_two_collectors_and_three_nodes(x: Exchange) -> None:
     """each is killed in turn, and every trade is stored once"""
     cluster = Cluster("three")
@@ -221,6 +242,7 @@ def test_failover(x: Exchange) -> None:
     ("feeds: [FEED]\nhistory: true\ntoken_file: t", "1 feed is valid")])
 def test_check(node: Node, tmp_path: pathlib.Path, text: str, words: str) -> None:
     path = tmp_path / "feeds.yaml"
-    path.write_text(text.replace("FEED", "{from: binance, symbols: [A], url: 'ws://127.0.0.1:1', rest_url: 'http://127.0.0.1:1'}"))
+    feed = "{from: binance, symbols: [A], url: 'ws://127.0.0.1:1', rest_url: 'http://127.0.0.1:1'}"
+    path.write_text(text.replace("FEED", feed))
     done = node.cli("collect", "--config", str(path), "--check", code=2 if words[0] == ":" else 0)
     assert words.encode() in done.stdout + done.stderr

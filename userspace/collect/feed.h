@@ -42,11 +42,11 @@ struct mapping_context feed_mapping_context(struct feed *f);
 /* Copies a serialized event, which has an id. It waits for the cluster only with can_wait. */
 void feed_event(struct feed *f, const uint8_t *event, size_t bytes);
 /* All events of this range have been added. The next range of a stream begins at last + 1, unless
- * something is missing. Call it after the events of each message, before another event or a wait. */
+ * something is missing. Call it after the events of each message, before any event or wait. */
 void feed_cover(struct feed *f, const struct feed_range *range);
 /* Takes the gaps that the cluster has named since the last call. Returns false if it has not. */
 bool feed_gaps_take(struct feed *f, struct feed_gaps *ret);
-/* With can_wait: how many events and ranges were added, and how many of the first ones the cluster is done with. */
+/* With can_wait: counts the added events and ranges, and the first ones that are reported. */
 uint64_t feed_added(const struct feed *f);
 uint64_t feed_settled(struct feed *f);
 /* Is the spool more than half full? A reader that catches up or fills a gap then pauses. */

@@ -1,5 +1,5 @@
 /*
- * test_spool.c - a spool gives back what it took or tells of the loss, and no lost event is covered.
+ * test_spool.c - a spool gives back what it took or tells its loss, and no lost event is covered.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -188,8 +188,8 @@ static const char *ranges_of(const struct buffer *items)
     return buffer_text(&said);
 }
 
-/* e is an event, x a refused quote, ? a loss, < a failover and | a beginning. t1 is a number of trades, f1 fills
- * a gap in them, and q1 and b1 are milliseconds of quotes and books. */
+/* e is an event, x a refused quote, ? a loss, < a failover and | a beginning.
+ * t1 is a number of trades, f1 fills a gap, and q1 and b1 are milliseconds of quotes and books. */
 static void covers(const char *story, const char *wanted)
 {
     struct buffer items = { 0 };

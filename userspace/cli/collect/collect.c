@@ -135,8 +135,8 @@ static const struct flag flags[] = {
     { "address", "HOST:PORT", FLAG_TEXT(address),
       "the nodes, separated by commas (default 127.0.0.1:7400)" },
     { "token-file", "FILE", FLAG_TEXT(token_file), "the token that the nodes ask for" },
-    { "durability", "D", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
-      "quorum or region: where events are before they leave the spool" },
+    { "durability", "quorum|region", FLAG_CHOICE(durability, "quorum|region", .min = SLUICE_QUORUM),
+      "where events are before they leave the spool" },
     { "history", NULL, FLAG_BOOL(history), "also store events older than skew.past_ms" },
     { "state", "DIR", FLAG_TEXT(state), "for spools (default ~/.local/state/sluice/collect)" },
     { "collector", "NAME", FLAG_TEXT(collector), "its name in the status (default: the host's)" },
@@ -243,7 +243,7 @@ static int option_read(struct collect *c, const struct yaml_node *k)
         if (f->value == NULL ? yaml_bool(k, (bool *)to + f->to.offset)
                              : k->text[0] != '\0' && command_line_take(f, to, k->text) == 0)
             return 0;
-        return REFUSE(c, k, "%s takes %s", k->name, f->to.choices ?: f->value ?: "true or false");
+        return REFUSE(c, k, "%s takes %s", k->name, f->value ?: "true or false");
     }
     return yaml_refuse(c->error, c->file, k->name_line, k->name_column, "a collector takes no `%s`",
                        k->name);
