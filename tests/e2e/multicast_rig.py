@@ -2,7 +2,7 @@
 import collections
 import random
 import struct
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 OPEN_S = 1720013400  # 2024-07-03T09:30:00 in New York
 SYMBOLS = ["", "AAA", "BB.B", "QUIET"]  # by locate code
@@ -75,9 +75,14 @@ def frame(datagram: bytes, tags: bytes = b"") -> bytes:
     return bytes(12) + tags + b"\x08\0" + ip + struct.pack(">4xH2x", 8 + len(datagram)) + datagram + b"FCS."
 
 
-def pcap(datagrams: list[bytes], seconds: int = OPEN_S, snap: int = 65535) -> bytes:
-    return struct.pack("<IHH8xII", 0xa1b2c3d4, 2, 4, snap, 1) + b"".join(
-        struct.pack("<I4xII", seconds, len(f[:snap]), len(f)) + f[:snap] for f in map(frame, datagrams))
+def ipv6(datagram: bytes) -> bytes:
+    return struct.pack(">B3xHB37xH2x", 0x60, 8 + len(datagram), 17, 8 + len(datagram)) + datagram
+
+
+def pcap(datagrams: list[bytes], seconds: int = OPEN_S, snap: int = 65535, link: int = 1,
+         wrap: Callable[[bytes], bytes] = frame) -> bytes:
+    return struct.pack("<IHH8xII", 0xa1b2c3d4, 2, 4, snap, link) + b"".join(
+        struct.pack("<I4xII", seconds, len(f[:snap]), len(f)) + f[:snap] for f in map(wrap, datagrams))
 
 
 def pcapng(datagrams: list[bytes]) -> bytes:

@@ -11,6 +11,7 @@ import subprocess
 
 import pytest
 
+from multicast_rig import blocks, itch, mold, opening, pcap, stock
 from sluice_node import BIN, WAIT_S, WORK, Node
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
@@ -22,6 +23,7 @@ TARDIS = "exchange,symbol,timestamp,local_timestamp,id,side,price,amount"
 TICK = '{"time":%s,"symbol":"A","price":2}' % MS
 EVENT = '{"type":"trade","timestamp":"%s","symbol":"A","price":2,"size":5%%s}' % AT
 MAPPING = "input: csv\nids: content\nfields: {type: {value: trade}, symbol: s, price: p, timestamp: %s}"
+ITCH = itch([*opening(), ("P", 1, 0, b"B", 5, stock(1), 20000, 1)])
 UTC, DAY = "--time-zone UTC", "--date 2024-01-02"
 
 # A file, the words of the first start (FILE is the file), the words that its message advises, and what the last event
@@ -83,6 +85,10 @@ CASES = [
     (f'Date,{OHLC},Adj Close,Volume\n2024-01-02,{BAR},2,"1,234"', "FILE --symbol A", "--thousands ,", {"volume": 1234}),
     ("t,s,p\n14:30:00,A,2", "FILE --format MAPPING={from:t,date:$file.date,zone:UTC}", DAY),
     ("t,s,p\n14:30:00,A,2", "FILE --format MAPPING={from:t,date:[d,$file.date],zone:UTC}", DAY),
+    # Captures.
+    (blocks(ITCH), "FILE", DAY, {"timestamp": AT[:-1], "price": 2}),
+    (pcap([mold(1, ITCH)], 0), "FILE", DAY, {"timestamp": AT[:-1], "price": 2}),
+    (pcap([mold(1, ITCH)]), "FILE --symbol A", "~--symbol", {"price": 2}),
     # JSON.
     ('{"x":[{"y":1}],"z":[%s]}' % TICK, "FILE", "--list z"),
     ('{"z":[%s],"y":[{"a":1}]}' % ",".join([TICK] * 7000), "FILE", "--list z"),

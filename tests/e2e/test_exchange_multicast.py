@@ -10,7 +10,8 @@ import threading
 
 import pytest
 
-from multicast_rig import OPEN_S, blocks, iex, itch, line, made_up_day, mold, opening, pcap, pcapng, segment, stock
+from multicast_rig import (OPEN_S, blocks, frame, iex, ipv6, itch, line, made_up_day, mold, opening, pcap, pcapng,
+                           segment, stock)
 from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
 
 DAY, BOOKS = made_up_day(1, 600)
@@ -23,6 +24,7 @@ GROUPS = ["239.77.0.1", "239.77.0.2"]
 def shared():
     global node
     with Node("exchange-multicast") as node:
+        node.set("gaps.wait_ms", "10")
         yield
 
 
@@ -64,6 +66,11 @@ def books(source):
     return {symbol: book(source, symbol) for symbol in BOOKS}
 
 
+def gaps(source):
+    return [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None).get("gaps", [])
+            if g["producer"].startswith(source + "/") and g["state"] == "open"]
+
+
 def test_orders_become_trades_and_each_share_counts_once():
     day = blocks(itch([
         *opening(), ("A", 1, 1, b"S", 500, stock(1), 1875000), ("F", 1, 2, b"S", 50, stock(1), 1875000),
@@ -89,6 +96,27 @@ def test_a_day_file_and_captures_of_two_bad_lines_have_the_same_events():
     for capture in gzip.compress(pcapng(mixed)), pcap(LINE, OPEN_S + 15 * 3600):
         assert "duplicates  %d " % n in send("same", capture, name="capture")
     assert len(events("same")) == n
+
+
+@pytest.mark.parametrize("link, wrap", [
+    (113, lambda d: bytes(2) + frame(d)), (276, lambda d: b"\x08" + bytes(19) + frame(d)[14:]),
+    (101, lambda d: frame(d)[14:]), (229, ipv6), (1, lambda d: bytes(12) + b"\x86\xdd" + ipv6(d))])
+def test_cooked_frames_raw_ip_and_ipv6(link, wrap):
+    send("link%d" % link, pcap(LINE, link=link, wrap=wrap))
+    assert books("link%d" % link) == BOOKS
+
+
+def test_other_traffic_that_is_cut_is_no_fault():
+    send("noise", pcap([b"\xff" * 300, segment(TOPS, 9, [iex(b"Q", 0, 1, 1, 2, 3, 4)])], snap=200))
+
+
+@pytest.mark.parametrize("name, second, wanted", [("previous", 3, None), ("previous_sequence", 1, {(False, 10000): 9})])
+def test_only_previous_sequence_joins_a_change_to_its_snapshot_even_to_a_later_one(name, second, wanted):
+    rows = [dict(type="orderbook", id=str(n), symbol="A", timestamp="2024-07-03T13:30:0%dZ" % s, sequence=n,
+                 isSnapshot=n == 5, bids=[{"price": 1, "size": n}], attributes={name: "4"})
+            for n, s in ((5, 2), (9, second))]
+    send(name, "\n".join(map(json.dumps, rows)).encode(), "--history", name="book.json")
+    assert book(name, "A") == wanted
 
 
 def test_a_hole_makes_books_doubtful_until_their_changes_come():
@@ -143,20 +171,19 @@ def test_numbers_that_begin_again_are_no_duplicates():
 @contextlib.contextmanager
 def collector(protocol, source, *args):
     """Gives a function that sends datagrams on a line."""
-    def has_joined():
-        assert process.poll() is None
+    def members():
         with open("/proc/net/igmp", encoding="ascii") as f:
-            return socket.inet_aton(GROUPS[1])[::-1].hex().upper() in f.read()
+            return sum(int(row.split()[1]) for row in f if socket.inet_aton(GROUPS[1])[::-1].hex().upper() in row)
 
-    port = free_port()
+    port, before = free_port(), members()
     with socket.socket(type=socket.SOCK_DGRAM) as s, subprocess.Popen(
             [os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo",
              *("--group=%s:%d" % (group, port) for group in GROUPS), "--address", "127.0.0.1:%d" % node.port,
-             "--state", os.path.join(WORK, source), "--history",
+             "--state", os.path.join(WORK, str(port)), "--collector", str(port), "--history",
              *(["--date", "2024-07-03"] if protocol == "itch" else [])]) as process:
         try:
             s.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
-            wait_until(has_joined, "the collector has joined")
+            wait_until(lambda: members() > before, "the collector has joined")
             yield lambda which, datagrams: [s.sendto(d, (GROUPS[which], port)) for d in datagrams]
         finally:
             process.terminate()
@@ -164,12 +191,12 @@ def collector(protocol, source, *args):
 
 
 @contextlib.contextmanager
-def request_server(answers):
+def request_server(answers, day=DAY):
     def serve():
         while (request := s.recvfrom(99))[0]:
             session, first, count = struct.unpack(">10sQH", request[0])
             if answers():
-                s.sendto(mold(first, DAY[first - 1:][:min(count, 25)], session), request[1])
+                s.sendto(mold(first, day[first - 1:][:min(count, 25)], session), request[1])
 
     with socket.socket(type=socket.SOCK_DGRAM) as s:
         s.bind(("127.0.0.1", 0))
@@ -197,19 +224,55 @@ def test_a_late_collector_catches_up_and_joins_its_lines():
 
 
 def test_a_gap_has_all_that_was_not_made_and_closes_when_the_server_is_back():
-    def gaps():
-        return [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]
-                if g["producer"] == "back/DAY1" and g["state"] == "open"]
-
     is_back = threading.Event()
     with request_server(is_back.is_set) as server, collector("itch", "back", server, "--wait-ms", "1") as put:
         put(0, LINE[:30] + LINE[31:50])
-        wait_until(lambda: gaps() == [(301, 500)], "the gap opens")
+        wait_until(lambda: gaps("back") == [(301, 500)], "the gap opens")
         assert books("back") == dict.fromkeys(BOOKS)
         is_back.set()
-        wait_until(lambda: not gaps(), "the gap closes")
+        wait_until(lambda: not gaps("back"), "the gap closes")
         put(1, LINE[50:])
         wait_for_the_end("back")
+
+
+def test_two_collectors_at_once_and_a_stop_before_the_end_is_a_gap():
+    with collector("itch", "two") as slow:
+        with collector("itch", "two") as fast:
+            slow(0, LINE[:20])
+            fast(0, LINE[:30])
+            wait_until(lambda: len(events("two", "--type", "orderbook")) == 299, "half of the day is stored")
+        wait_until(lambda: gaps("two") == [(301, 301)], "the gap opens")
+        assert books("two") == dict.fromkeys(BOOKS)
+        slow(1, LINE[20:])
+        wait_for_the_end("two")
+    assert not gaps("two") and books("two") == BOOKS
+    ids = [e["id"] for e in events("two")]
+    assert len(ids) == len(set(ids))
+
+
+def test_moldudp64_may_end_a_session_by_itself():
+    with collector("itch", "ended", "--wait-ms", "60000") as put:
+        put(0, [mold(11, [])[:-2] + b"\xff\xff", LINE[0]])
+        wait_until(lambda: events("ended"), "the session is stored")
+    assert None not in books("ended").values()
+
+
+def test_a_full_spool_makes_the_books_doubtful_that_lack_a_change(capfd):
+    day = itch([*opening(), ("A", 2, 1, b"B", 1, stock(2), 1),
+                *(("A", 1, n, b"B", 1, stock(1), 1) for n in range(2, 3002)), ("A", 3, 3002, b"B", 7, stock(3), 1)])
+    is_back = threading.Event()
+    with request_server(is_back.is_set, day) as server, collector("itch", "full", server, "--spool-size=192KiB") as put:
+        node.pause()
+        try:
+            put(0, [*line(day, 500), b"junk"])
+            wait_until(lambda: "of 4 bytes" in capfd.readouterr().err, "all is read")
+        finally:
+            node.resume()
+        wait_until(lambda: len(events("full", "--symbol", "QUIET")) == 2 and gaps("full"), "the loss is known")
+        assert books("full") == {"AAA": None, "BB.B": {(False, 1): 1}, "QUIET": None}
+        is_back.set()
+        wait_until(lambda: not gaps("full"), "the gap closes")
+        assert books("full") == {"AAA": {(False, 1): 3000}, "BB.B": {(False, 1): 1}, "QUIET": {(False, 1): 7}}
 
 
 def test_a_new_session_begins_new_books_of_the_chosen_symbols(capfd):
@@ -218,8 +281,8 @@ def test_a_new_session_begins_new_books_of_the_chosen_symbols(capfd):
     with collector("itch", "chosen", "QUIET", "TYPO") as put:
         put(0, [LINE[0], mold(1, [m[:5] + b"\x20" + m[6:] for m in again], b"DAY2"), LINE[0]])
         wait_until(lambda: len(events("chosen")) >= 4, "both sessions are stored")
-    assert [e["symbol"] for e in events("chosen")] == ["QUIET"] * 4
-    assert book("chosen", "QUIET") == {(True, 5): 8}
+        assert [e["symbol"] for e in events("chosen")] == ["QUIET"] * 4
+        assert book("chosen", "QUIET") == {(True, 5): 8}
     assert "no symbol TYPO" in capfd.readouterr().err
 
 

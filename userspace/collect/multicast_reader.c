@@ -25,6 +25,8 @@
 #define TICK_NS        (50 * NS_PER_MS)
 #define SERVER_WAIT_NS (3 * NS_PER_S)
 #define UNMADE_NS      (60 * NS_PER_S)
+#define SILENT_NS      (60 * NS_PER_S) /* without even a heartbeat */
+#define LOSS_PAUSE_NS  (10 * NS_PER_S) /* the marks of a loss may be lost themselves */
 #define REPLAY_NS_MAX  (3600 * NS_PER_S)
 
 enum { LIVE, REPLAY, TRACKS };
@@ -44,6 +46,7 @@ struct receiver {
     struct pollfd fd[TRACKS + LINES_MAX]; /* to the server for each track, and then the lines */
     struct track track[TRACKS];
     uint64_t replay_ns, replay_pause_ns; /* no replay begins before then */
+    uint64_t loss_ns;                    /* nor is a loss looked for */
     char suffix[16];                     /* of streams: other symbols are another stream */
     char session[SEQUENCER_NAME_BYTES];  /* the one that range.stream names */
     struct feed_range range;
@@ -90,6 +93,7 @@ static void on_messages(void *track, struct sequencer_session *s, uint64_t first
     if (fate == SEQUENCER_LOST)
         feed_lose(r->feed, "messages %ju to %ju of session %s are missing", (uintmax_t)first,
                   (uintmax_t)d->number, s->name);
+    s->accounted = fate == SEQUENCER_LOST ? d->number : 0;
     if (fate == SEQUENCER_UNMADE)
         s->unmade_ns = d->time_ns + UNMADE_NS;
     stream_name(r, s);
@@ -99,6 +103,32 @@ static void on_messages(void *track, struct sequencer_session *s, uint64_t first
     r->range.from_ns = r->range.to_ns = d->time_ns;
     if (!is_known(t))
         feed_cover(r->feed, &r->range);
+}
+
+/* A session that falls silent before its end lacks at least its next message. */
+static void losses_mark(struct receiver *r)
+{
+    const struct sequencer *q = &r->track[LIVE].sequencer;
+    const bool has_loss = q->now_ns >= r->loss_ns && feed_loss_take(r->feed);
+
+    r->has_spool_loss |= has_loss;
+    r->loss_ns = has_loss ? clock_monotonic_ns() + LOSS_PAUSE_NS : r->loss_ns;
+    for (unsigned i = 0; i < SEQUENCER_SESSIONS; i++) {
+        struct sequencer_session *s = q->session[i];
+
+        if (s != NULL && has_loss)
+            decoder_doubt(&s->decoder, false);
+        if (s == NULL || s->has_ended || s->decoder.has_ended ||
+            s->accounted == s->decoder.number || q->now_ns < s->heard_ns + SILENT_NS)
+            continue;
+        s->accounted = s->decoder.number;
+        decoder_doubt(&s->decoder, true);
+        stream_name(r, s);
+        r->range.is_missing = true;
+        r->range.first = r->range.last = s->decoder.number + 1;
+        r->range.from_ns = r->range.to_ns = s->decoder.time_ns;
+        feed_cover(r->feed, &r->range);
+    }
 }
 
 /* --- the server ----------------------------------------------------------------------------- */
@@ -123,7 +153,7 @@ static void ask(struct receiver *r, unsigned track, struct sequencer_session *s,
 }
 
 /* Begins a replay if this collector has lost part of the session, on the lines or in its spool. */
-static void replay_begin(struct receiver *r, const struct sequencer_session *live)
+static void replay_begin(struct receiver *r, struct sequencer_session *live)
 {
     struct sequencer_datagram start = { .first = 1 };
     struct track *t = &r->track[REPLAY];
@@ -131,11 +161,13 @@ static void replay_begin(struct receiver *r, const struct sequencer_session *liv
     struct feed_gaps gaps;
 
     t->from = live->first_lost != 0 ? live->first_lost : UINT64_MAX;
-    r->has_spool_loss |= feed_loss_take(r->feed);
     if (r->has_spool_loss && feed_gaps_take(r->feed, &gaps)) {
         for (uint32_t i = 0; i < gaps.n; i++) {
-            if (strcmp(gaps.gap[i].stream, stream_name(r, live)) == 0)
-                t->from = MIN(t->from, gaps.gap[i].first);
+            if (strcmp(gaps.gap[i].stream, stream_name(r, live)) != 0 ||
+                gaps.gap[i].first > live->decoder.number)
+                continue;
+            live->first_lost = t->from = MIN(t->from, gaps.gap[i].first);
+            r->has_spool_loss = false;
         }
     }
     memcpy(start.session, live->id, sizeof live->id);
@@ -164,7 +196,7 @@ static void replay_turn(struct receiver *r, struct sequencer_session *live)
         live->decoder = s->decoder;
         live->decoder.out = damaged.out;
         live->unmade_ns = s->unmade_ns;
-        live->first_lost = 0;
+        live->first_lost = live->accounted = 0;
         s->decoder = damaged;
     } else if (is_same && q->now_ns < s->patient_ns) {
         ask(r, REPLAY, s, live->decoder.number - s->decoder.number);
@@ -190,6 +222,7 @@ static bool holes_turn(struct receiver *r)
     bool waits = false;
 
     sequencer_expire(q);
+    losses_mark(r);
     for (struct sequencer_session **s = q->session; s < q->session + SEQUENCER_SESSIONS; s++) {
         if (*s != NULL && (newest == NULL || (*s)->heard_ns > newest->heard_ns))
             newest = *s;
@@ -297,6 +330,7 @@ static int receiver_run(void *receiver)
     }
     live->now_ns = UINT64_MAX;
     sequencer_expire(live);
+    losses_mark(r);
     sequencer_fini(live);
     sequencer_fini(replay);
     for (unsigned i = 0; i < TRACKS + r->lines; i++)

@@ -45,8 +45,10 @@ static void detail_put(struct buffer *to, const struct index_fields *f, uint64_t
         return;
     const size_t digits = (size_t)(text_uint64_put(number, edit->previous) - number);
 
-    buffer_put_field(to, sluice_v1_Event_attributes_tag, NULL, 2 + strlen("previous") + 2 + digits);
-    buffer_put_field(to, sluice_v1_Event_AttributesEntry_key_tag, "previous", strlen("previous"));
+    buffer_put_field(to, sluice_v1_Event_attributes_tag, NULL,
+                     2 + strlen("previous_sequence") + 2 + digits);
+    buffer_put_field(to, sluice_v1_Event_AttributesEntry_key_tag, "previous_sequence",
+                     strlen("previous_sequence"));
     buffer_put_field(to, sluice_v1_Event_AttributesEntry_value_tag, number, digits);
 }
 

@@ -143,7 +143,7 @@ static void packet_take(struct capture *c, const uint8_t *ip, size_t bytes)
     bytes = MIN(MIN(bytes, end), is_v6 ? end : decoder_big(ip + 2, 2));
     const bool is_known = bytes >= at && sequencer_parse(&g, ip + at, bytes - at);
 
-    c->cut += bytes < end || (is_known && g.cut > 0);
+    c->cut += is_known ? g.cut > 0 : bytes < MIN(end, at + IEX_HEADER_BYTES);
     if (is_known)
         sequencer_put(&c->sequencer, &g);
 }

@@ -145,7 +145,8 @@ bool decoder_change(struct decoder *d, struct decoder_book *b, bool is_ask,
     if (b->time_ns != d->time_ns)
         to = wire_put_fixed64(to, TAG(OrderBook, venue_timestamp_ns), d->time_ns);
     to = field_end(detail, to);
-    event_end(d, d->is_iex && previous != 0 ? put_attribute(to, "previous", previous) : to);
+    event_end(d,
+              d->is_iex && previous != 0 ? put_attribute(to, "previous_sequence", previous) : to);
     return true;
 }
 
@@ -154,6 +155,7 @@ bool decoder_end_books(struct decoder *d)
 {
     bool is_whole = !d->has_missed;
 
+    d->has_ended = true;
     for (struct decoder_book *b = d->book; b < d->book + d->books; b++)
         is_whole &= !b->is_kept || decoder_change(d, b, false, NULL, 0);
     return is_whole || d->books == 0;
@@ -213,6 +215,16 @@ void decoder_miss(struct decoder *d, uint64_t messages)
     d->has_missed = true;
     d->resume_ns = 0;
     d->number += messages;
+}
+
+void decoder_doubt(struct decoder *d, bool needs_next)
+{
+    for (size_t i = 0; i < d->books; i++) {
+        struct decoder_book copy = d->book[i];
+
+        if (needs_next || copy.sequence-- > 1)
+            decoder_interrupt(d, &copy);
+    }
 }
 
 void decoder_fault(const struct decoder *d, const char *format, ...)

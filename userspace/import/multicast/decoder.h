@@ -37,7 +37,7 @@ struct decoder_book {
 
 struct decoder {
     const struct decoder_output *out;
-    bool is_iex, has_missed;
+    bool is_iex, has_missed, has_ended;
     uint64_t number, time_ns; /* of the last message */
     uint64_t midnight_ns;
     uint64_t sent_ns;          /* of IEX: when the last message was sent */
@@ -58,6 +58,8 @@ bool itch_decode(struct decoder *d, const uint8_t *m, size_t bytes);
 bool iex_decode(struct decoder *d, const uint8_t *m, size_t bytes);
 /* Passes over messages that are lost, which interrupts all books. */
 void decoder_miss(struct decoder *d, uint64_t messages);
+/* Makes each book doubtful until the log has its next change, or else its last one. They go on. */
+void decoder_doubt(struct decoder *d, bool needs_next);
 void decoder_fault(const struct decoder *d, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 

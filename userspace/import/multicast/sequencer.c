@@ -11,13 +11,12 @@
 #include "base/clock.h"
 #include "base/date.h"
 
-#define IEX_HEADER_BYTES 40u
-#define IEX_TOPS_1_5     0x8002u
-#define IEX_DEEP_1_0     0x8004u /* TOPS 1.6 is between them */
-#define MOLD_END         0xffffu
-#define NUMBER_MAX       ((uint64_t)1 << 48)
-#define JUMP_MAX         (1u << 20) /* that a single datagram is trusted with */
-#define IDLE_NS          (3600 * NS_PER_S)
+#define IEX_TOPS_1_5 0x8002u
+#define IEX_DEEP_1_0 0x8004u /* TOPS 1.6 is between them */
+#define MOLD_END     0xffffu
+#define NUMBER_MAX   ((uint64_t)1 << 48)
+#define JUMP_MAX     (1u << 20) /* that a single datagram is trusted with */
+#define IDLE_NS      (3600 * NS_PER_S)
 
 #define HELD(s, i) ((s)->held[((s)->held_first + (i)) % SEQUENCER_HELD_MAX])
 
@@ -52,6 +51,7 @@ bool sequencer_parse(struct sequencer_datagram *g, const uint8_t *at, size_t byt
         }
         g->first = decoder_big(at + 10, 8);
         g->cut = (uint32_t)decoder_big(at + 18, 2) % MOLD_END;
+        g->is_end = decoder_big(at + 18, 2) == MOLD_END;
     }
     g->at = at + (g->is_iex ? IEX_HEADER_BYTES : MOLD_HEADER_BYTES);
     bytes -= (size_t)(g->at - at);
@@ -282,6 +282,7 @@ struct sequencer_session *sequencer_put(struct sequencer *q, const struct sequen
     if (s == NULL || (sent_ns != 0 && sent_ns < s->begun_ns))
         return s;
     s->heard_ns = q->now_ns;
+    s->has_ended |= g->is_end;
     take(q, s, g);
     if (g->cut > 0) /* what was cut off is a hole, which another line may fill */
         take(q, s,

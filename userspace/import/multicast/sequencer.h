@@ -16,12 +16,13 @@
 #define SEQUENCER_HELD_MAX       131072u
 #define SEQUENCER_HELD_BYTES_MAX (64u << 20)
 #define SEQUENCER_NAME_BYTES     24u
+#define IEX_HEADER_BYTES         40u
 #define MOLD_SESSION_BYTES       10u
 #define MOLD_HEADER_BYTES        20u
 
 struct sequencer_datagram {
     char session[MOLD_SESSION_BYTES]; /* of IEX: the protocol, the channel and the session */
-    bool is_iex;
+    bool is_iex, is_end;
     uint64_t first;
     uint32_t messages, cut; /* whole ones, and those that should follow them */
     const uint8_t *at;
@@ -33,12 +34,13 @@ struct sequencer_datagram {
 struct sequencer_session {
     char id[MOLD_SESSION_BYTES], name[SEQUENCER_NAME_BYTES];
     struct decoder decoder;
+    bool has_ended;
     uint64_t heard_ns;
     uint64_t newest, newest_ns; /* the highest number and time of a decoded message */
     uint64_t begun_ns;          /* earlier datagrams are from before its numbers began again */
     uint64_t patient_ns;        /* until then it gives up no hole, because a server is filling it */
     uint64_t first_lost;        /* 0: none */
-    uint64_t asked, asked_ns, unmade_ns; /* the caller's */
+    uint64_t asked, asked_ns, unmade_ns, accounted; /* the caller's */
     size_t held_first, held_n, held_bytes;
     struct sequencer_datagram *held[SEQUENCER_HELD_MAX]; /* a ring, sorted by `first` */
 };

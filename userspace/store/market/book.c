@@ -161,7 +161,7 @@ static int on_overtaken(void *arg, const struct event_out *event)
     book_facts_note(&r->state.facts, event);
     if (e.is_snapshot && e.sequence >= r->snapshot_sequence)
         r->begin_ns = r->snapshot_ns;
-    else if (e.sequence == r->snapshot_sequence + 1)
+    else if (book_event_follows(&e, r->snapshot_sequence))
         r->begin_ns = event->time_ns;
     return e.is_snapshot || e.sequence <= r->snapshot_sequence;
 }

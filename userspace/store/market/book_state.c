@@ -95,7 +95,7 @@ bool book_event_follows(const struct book_event *e, uint64_t sequence)
 {
     if (e->sequence == sequence + 1)
         return true;
-    const uint64_t previous = attribute_number(e->whole, "previous");
+    const uint64_t previous = attribute_number(e->whole, "previous_sequence");
 
     /* A snapshot may fall within a change's range of numbers. */
     return previous != 0 && previous <= sequence && sequence < e->sequence;
