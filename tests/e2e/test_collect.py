@@ -11,8 +11,11 @@ import pytest
 import requests
 
 from exchange_rig import Exchange
+from link_rig import Reader, events_of
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, free_port, stored, trade, wait_until
+from target_servers import Nats
+from test_brokers import drained, expect_gaps, expect_prices, from_nats, publish, tick
 
 processes: list[subprocess.Popen[bytes]] = []
 
@@ -65,7 +68,10 @@ def x() -> Iterator[Exchange]:
 
 @pytest.fixture(scope="module")
 def node() -> Node:
-    one = Node(ingest__tcp__frame_bytes_max="32KiB")
+    identities = pathlib.Path(WORK, "identities.yaml")
+    identities.write_text("owner: {sources: [owned, walled/BTCUSDT]}")
+    identities.chmod(0o600)
+    one = Node(ingest__tcp__frame_bytes_max="32KiB", auth__identities_file=str(identities))
     one.start()
     one.set("gaps.wait_ms", "50")
     return one
@@ -125,6 +131,7 @@ def test_full_spool(x: Exchange, node: Node) -> None:
     node.stop()
     c = Collector(x, [node], "full", "--spool-size", "64KiB")
     assert b"another collector uses this spool" in node.cli(*c.words, code=4).stderr
+    assert b"cannot listen" in node.cli(*c.words, "--name", "other", code=4).stderr
     while c.metric("lost") == 0:
         trades(x, 50)
     c.kill()
@@ -134,6 +141,7 @@ def test_full_spool(x: Exchange, node: Node) -> None:
     c.stop()
     node.start()
     c.start()
+    c.has(0, "spool_bytes")
     c.stop()
     got = numbers(node, "full")
     assert got == sorted(set(got)) and got[:100] == list(range(1000, 1100)) and got[-1] < x.trades[-1].number
@@ -151,17 +159,76 @@ def test_events_that_age_in_the_spool(x: Exchange, node: Node) -> None:
     c = Collector(x, [node], "aged")
     node.cli("cluster", "pause")
     node.set("skew.past_ms", "1000")
-    x.ms = int(time.time() * 1000) + 1000  # so that a slow test cannot make it old before it is spooled
+    x.ms = int(time.time() * 1000)
     x.trade()
-    wait_until(lambda: time.time() * 1000 > x.ms + 1000, "the trade is too old")
+    c.says("PAUSED")
+    old_ms = 2 * time.time() * 1000 - x.ms + 1000
+    wait_until(lambda: time.time() * 1000 > old_ms, "the trade is too old, and was in the spool for most of its life")
     node.cli("cluster", "resume")
     c.says("raise skew.past_ms")
     c.kill()
     c.words.append("--history")
     c.start()
+    c.has(0, "spool_bytes")
     c.stop()
     node.set("skew.past_ms", "604800000")
     assert numbers(node, "aged") == [1000]
+
+
+@pytest.mark.full
+def test_refused_reports(x: Exchange, node: Node) -> None:
+    """stored events make room although their stream's name belongs to somebody else"""
+    c = Collector(x, [node], "walled", "--spool-size", "64KiB")
+    while len(x.trades) < 600:
+        trades(x, 50)
+        c.has(len(x.trades), "stored")
+        wait_until(lambda: c.metric("spool_bytes") <= 32 << 10, "half of the spool is free")
+    c.says("refuses reports")
+
+
+def test_refusals_of_a_broker(node: Node) -> None:
+    """a foreign source, a used id and an absurd time are gaps; a new type is known; an old backlog waits"""
+    with Nats() as nats:
+        with from_nats(node.port, nats, "broker") as reader:
+            publish(nats, tick(1, id="text:a"), tick(2, source="owned"), tick(3), tick(4, id="text:a"), tick(5),
+                    tick(6, timestamp="1970-01-02T00:00:00Z"), tick(7))
+            expect_prices(node, "broker", [1, 3, 5, 7])
+            node.set("type.news", "70")
+            publish(nats, b'{"type":"news","source":"news","custom":{"schema":"a"}}')
+            assert wait_until(lambda: events_of(node, "news"), "the news")[0].type == 70
+            drained(nats)
+            publish(nats, tick(9, timestamp="2020-01-01T00:00:00Z"))
+            reader.heard("raise skew.past_ms, or give --history")
+            reader.kill()
+        with from_nats(node.port, nats, "broker", "--history"):
+            expect_prices(node, "broker", [1, 3, 5, 7, 9])
+    expect_gaps(node, "broker", [(2, 2), (4, 4), (6, 6)])
+
+
+def test_rate_limit_of_books(node: Node) -> None:
+    """changes with the same time keep their order under a known limit, and before that they do or are a gap"""
+    sizes = list(range(1, 61))
+    node.set("admit.orderbook", "rate 200000 burst 1")
+    with Nats() as nats, from_nats(node.port, nats, "limit") as reader:
+        for source in ("first", "second"):
+            is_known = "RATE_LIMITED" in reader.log.read_text()
+            publish(nats, json.dumps([{"source": source, "symbol": "A", "orderbook": {"bids": [dict(price=1, size=n)]}}
+                                      for n in sizes]).encode())
+            wait_until(lambda: len(events_of(node, source)) == len(sizes), "all changes")
+            if [e.orderbook.bids[0].size for e in events_of(node, source)] != sizes:
+                assert not is_known
+                reader.heard("leaves a gap")
+
+
+def test_new_cluster() -> None:
+    """it gets a snapshot of each book, as after a failover"""
+    with Exchange("coinbase") as x, Node("old") as old, Reader(old.port, *x.words("books"), "--source", "anew"):
+        x.wait_subscribed("books")
+        x.change()
+        wait_until(lambda: b"\nanew " in old.cli("status", code=None).stdout, "a report")
+        old.stop()
+        with Node("new", port=old.port):
+            x.wait_subscribed("books", 2)
 
 
 def test_failed_feed(x: Exchange, node: Node, tmp_path: pathlib.Path) -> None:

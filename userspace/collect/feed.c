@@ -16,13 +16,22 @@
 #define DESCRIPTORS_MAX 15u
 #define BACK_OFF_MS_MIN 125u /* it doubles eight times */
 #define ROOM_WAIT_MS    10
+#define NAMES_AGE_NS    NS_PER_S
 
 const char *feed_source(const struct feed *f) { return f->source; }
 uint64_t feed_added(const struct feed *f) { return f->added + f->ranges; }
 uint64_t feed_settled(struct feed *f) { return f->settled; }
 bool feed_is_behind(struct feed *f) { return spool_bytes(&f->spool) > f->spool.bytes_max / 2; }
-bool feed_loss_take(struct feed *f) { return f->has_loss && atomic_exchange(&f->has_loss, false); }
 bool feed_is_stopping(const struct feed *f) { return f->is_stopping; }
+
+bool feed_loss_take(struct feed *f)
+{
+    if (!f->has_loss)
+        return false;
+    f->doubt_end = f->spool.end + f->batch.bytes;
+    f->has_loss = false;
+    return true;
+}
 
 const struct mapping *feed_mapping(struct feed *f, const char *name, char error[YAML_ERROR_BYTES])
 {
@@ -51,15 +60,37 @@ static bool cluster_await(struct feed *f)
     return !f->is_abandoned;
 }
 
+/* The names of types come only with a new connection. Returns true if it has begun one. */
+static bool names_renew(struct feed *f)
+{
+    struct sluice_options o = f->options;
+
+    if (!f->kind->can_wait || clock_monotonic_ns() < f->names_ns + NAMES_AGE_NS)
+        return false;
+    o.on_state = NULL;
+    sluice_close(f->names);
+    f->names = NULL;
+    f->names_ns = clock_monotonic_ns();
+    return sluice_open(&f->names, &o) == 0;
+}
+
 static int type_of(void *feed, const char *name)
 {
     struct feed *f = feed;
+    bool may_ask = true;
     int type;
 
+    if (f->options.arg == NULL) /* the keys are being checked */
+        return -ENOENT;
     do {
         pthread_mutex_lock(&f->client_lock);
-        type = f->client != NULL ? sluice_type(f->client, name) : -ENOENT;
+        type = sluice_type(f->names ?: f->client, name);
         pthread_mutex_unlock(&f->client_lock);
+        const bool is_refused = type == -ENOTCONN && f->names && sluice_failed(f->names) < 0;
+
+        if ((is_refused || (type == -ENOENT && may_ask)) && names_renew(f))
+            type = -ENOTCONN;
+        may_ask = false;
     } while (type == -ENOTCONN && cluster_await(f));
     f->added += f->is_abandoned; /* or the message would pass for an unreadable one */
     return type;
@@ -148,8 +179,11 @@ static struct buffer *batch_with_room(struct feed *f, size_t bytes_max)
 
 void feed_event(struct feed *f, const uint8_t *event, size_t bytes)
 {
+    /* A start within a message leaves a gap, so only a huge one is cut into records. */
+    struct buffer *batch = batch_with_room(f, f->is_in_message ? PIECE_BYTES_MAX : BATCH_BYTES);
+
     /* No node takes a piece of that length, so the cut one is refused like the whole. */
-    item_put(batch_with_room(f, BATCH_BYTES), ITEM_EVENT, event, MIN(bytes, PIECE_BYTES_MAX));
+    item_put(batch, ITEM_EVENT, event, MIN(bytes, PIECE_BYTES_MAX));
     f->is_in_message = true;
     f->added++;
 }

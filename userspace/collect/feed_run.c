@@ -6,16 +6,24 @@
 #include <sys/param.h>
 
 #include "base/text_fault.h"
+#include "proto/wire.pb.h"
+#include "store/gaps/streams.h"
 
 #define REPORT_MS_MAX 2000
 #define DRAIN_NS      (5 * NS_PER_S) /* how long a stop waits for a cluster that is there */
+/* Each range takes room in the log, so many are reported less often, but still in time to cover
+ * another collector's hole before that becomes a gap. */
+#define PAUSE_NS_OF_RANGE (30 * NS_PER_MS)
+#define PAUSE_NS_MAX      (STREAMS_WAIT_NS - NS_PER_S / 2)
 
 struct reporter {
     struct feed_report report;
     struct feed_progress progress;
     struct buffer ranges;
     size_t reported; /* bytes of them */
-    bool has_warned;
+    uint64_t pause_ns;
+    uint8_t cluster_id[sizeof((sluice_v1_Welcome *)0)->cluster_id.bytes];
+    bool has_cluster_id, has_warned;
 };
 
 void feed_wake(struct thread *t, bool *flag)
@@ -114,6 +122,17 @@ static int report_send(struct feed *f, struct reporter *r)
     return 0;
 }
 
+/* A cluster that is made anew lacks the earlier events, even if its epoch is the same. */
+static bool cluster_is_new(struct feed *f, struct reporter *r)
+{
+    const bool had_id = r->has_cluster_id;
+    uint8_t before[sizeof r->cluster_id];
+
+    memcpy(before, r->cluster_id, sizeof before);
+    r->has_cluster_id |= sluice_cluster_id(f->client, r->cluster_id) == 0;
+    return had_id && memcmp(before, r->cluster_id, sizeof before) != 0;
+}
+
 static void progress_report(struct feed *f, struct reporter *r)
 {
     int rc;
@@ -123,21 +142,33 @@ static void progress_report(struct feed *f, struct reporter *r)
     do
         rc = report_send(f, r);
     while (rc == 0 && r->reported < r->ranges.bytes);
-    if (rc == -EOPNOTSUPP && !r->has_warned)
-        feed_error(f, "the cluster records no gaps of feeds until its upgrade is finished");
-    r->has_warned |= rc == -EOPNOTSUPP;
-    if (rc == -ESTALE) {
+    if (cluster_is_new(f, r) || rc == -ESTALE) {
+        r->progress.position = 0;
+        f->has_loss = true;
         feed_wake(&f->sending, &f->must_rewind);
-    } else if (rc < 0 && rc != -EOPNOTSUPP) {
+    } else if (rc == -EOPNOTSUPP) {
+        if (!r->has_warned)
+            feed_error(f, "the cluster records no gaps of feeds until its upgrade is finished");
+        r->has_warned = true;
+        pthread_mutex_lock(&f->sending.lock);
+        coverage_forget(&f->coverage);
+        pthread_mutex_unlock(&f->sending.lock);
+    } else if (rc < 0) {
         if (rc != -EAGAIN)
             feed_error(f, "the cluster refuses reports about %s: %s", f->source, strerror(-rc));
-        return;
-    } else if (r->progress.position > 0) {
+        /* Stored events must not crowd out new ones. Their ranges are left as a hole. */
+        if (rc == -EAGAIN || f->kind->can_wait || !feed_is_behind(f))
+            return;
+    }
+    spool_doubt(&f->spool, f->has_loss || f->spool.released < f->doubt_end);
+    if (r->progress.position > 0) {
         spool_release(&f->spool, r->progress.position);
         f->settled = r->progress.items;
     }
+    r->pause_ns = MIN(r->reported / sizeof(struct feed_range) * PAUSE_NS_OF_RANGE, PAUSE_NS_MAX);
+    r->progress = (struct feed_progress){ 0 };
+    r->reported = 0;
     buffer_fini(&r->ranges);
-    *r = (struct reporter){ .has_warned = r->has_warned };
 }
 
 static void feed_report(void *feed)
@@ -156,6 +187,7 @@ static void feed_report(void *feed)
                        strerror(-disk_error));
         if (sluice_failed(f->client) < 0)
             (void)client_renew(f);
+        r.pause_ns = 0;
         if (!f->misses_cluster)
             progress_report(f, &r);
         if (is_ending || f->spool.released < earlier_end) /* else the cluster is as quick */
@@ -165,8 +197,8 @@ static void feed_report(void *feed)
             break;
         earlier_end = f->spool.end;
         pthread_mutex_lock(&f->reporting.lock);
-        while (!f->is_report_due &&
-               thread_wait(&f->reporting.changed, &f->reporting.lock, now_ns + NS_PER_S)) {
+        while (!f->is_report_due && thread_wait(&f->reporting.changed, &f->reporting.lock,
+                                                now_ns + MAX(r.pause_ns, NS_PER_S))) {
         }
         earlier_end = f->is_report_due ? 0 : earlier_end;
         f->is_report_due = false;
@@ -193,7 +225,11 @@ int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
                          : rc == -EPROTONOSUPPORT ? "a later release has written this spool"
                                                   : strerror(-rc));
     f->first_own_position = f->spool.end;
-    f->must_rewind = true;
+    f->progress.position = f->spool.released;
+    f->doubt_end = f->spool.is_doubtful ? f->spool.end : 0;
+    f->coverage.is_spoiled = true; /* the spool may begin within a message */
+    if (f->spool.released < f->doubt_end)
+        coverage_rewind(&f->coverage);
     f->heard_ns = clock_monotonic_ns();
     f->options.retry_ms_max = 0; /* the client's own retries would change the order */
     f->options.on_receipt = feed_on_receipt;
@@ -221,6 +257,7 @@ void feed_fini(struct feed *f)
     if (f->reader != NULL)
         f->kind->close(f->reader);
     sluice_close(f->client);
+    sluice_close(f->names);
     if (f->spool.bytes_max > 0)
         spool_close(&f->spool);
     for (size_t i = 0; i < f->mappings.bytes / sizeof(struct mapping *); i++)

@@ -37,6 +37,7 @@ struct feed {
     struct spool spool;
     _Atomic bool is_stopping, has_read_all, has_failed, has_loss, misses_cluster;
     _Atomic uint64_t added, settled, heard_ns, stored, duplicates, conflicts, lost, lag_ms;
+    _Atomic uint64_t doubt_end; /* books before this position of the spool may lack an event */
     struct report_limit log_limit[FEED_LOG_LINES], cluster_log_limit;
 
     /* The reader's. */
@@ -47,6 +48,8 @@ struct feed {
     uint64_t flushed;     /* how many events were added before the batch */
     size_t dropped_noted; /* the bytes of dropped.ranges when they were last spooled */
     bool is_in_message, is_dropping, is_abandoned, was_connected;
+    struct sluice_client *names; /* a younger client, which knows types that were added since */
+    uint64_t names_ns;
 
     pthread_mutex_t client_lock; /* only the reporter replaces the client */
     struct sluice_client *client;
@@ -58,6 +61,7 @@ struct feed {
     _Atomic unsigned in_flight;
     unsigned batch_events_max;
     uint64_t receipt_epoch, first_own_position;
+    _Atomic uint64_t limited_until_ns; /* so long a type is taken to have a rate limit */
     bool is_held_up, must_rewind;
 
     /* Under reporting.lock. */

@@ -3,7 +3,8 @@
  * refused for good, and only then its ranges count.
  *
  * A batch can overtake one that is refused for now. So only one batch with books is in flight, and
- * after such a refusal only one at all.
+ * after such a refusal only one at all. A type's rate limit also lets events overtake within a
+ * batch, which harms a book only if they have the same time. So under a limit these go apart.
  */
 #include "collect/feed_run.h"
 
@@ -11,22 +12,27 @@
 
 #include "collect/trade_check.h"
 #include "proto/wire.pb.h"
+#include "store/index/format/fields.h"
 
-#define REASON(name)     sluice_v1_Reason_##name
-#define UNSETTLED        UINT32_MAX
-#define ROUND_BYTES      (900u << 10)
-#define BATCH_EVENTS_MAX 1000u
-#define BATCH_BYTES_MAX  (160u << 10)
-#define IN_FLIGHT_MAX    32u
-#define RANGES_BYTES_MAX (4u << 20) /* that wait for a report */
-#define EARLY_ITEMS      512u       /* a broker limits the messages that are not acknowledged */
-#define FILE_AGE_MS      60000u     /* no daily file has a younger trade */
+#define REASON(name)      sluice_v1_Reason_##name
+#define UNSETTLED         UINT32_MAX
+#define BOOK              sluice_v1_EventType_ORDERBOOK
+#define LIMITED_NS        (3600 * NS_PER_S)
+#define ROUND_BYTES       (900u << 10)
+#define BATCH_EVENTS_MAX  1000u
+#define BATCH_BYTES_MAX   (160u << 10)
+#define IN_FLIGHT_MAX     32u
+#define RANGES_BYTES_MAX  (4u << 20) /* that wait for a report */
+#define EARLY_ITEMS       512u       /* a broker limits the messages that are not acknowledged */
+#define FILE_AGE_MS       60000u     /* no daily file has a younger trade */
+#define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S) /* --history admits no earlier time */
 
 struct parcel {
     const uint8_t *event;
     uint32_t bytes, reason;
     uint64_t type, time_ns, spooled_ns;
     bool is_alone; /* in its batch */
+    bool is_overtaken;
 };
 
 static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns)
@@ -44,14 +50,34 @@ static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns)
     return p;
 }
 
-/* An event that is too old is kept if it has spent most of its life in the spool. */
-static bool must_wait(const struct parcel *p, uint32_t reason)
+static bool must_wait(const struct feed *f, const struct parcel *p, uint32_t reason)
 {
+    struct index_fields e;
+
+    /* A broker's message may name any source, and must not stop the others by that. */
+    if (reason == REASON(SOURCE_NOT_PERMITTED)) {
+        index_fields_read(&e, p->event, p->bytes);
+        return !f->kind->can_wait || (e.source_bytes == strlen(f->source) &&
+                                      memcmp(e.source, f->source, e.source_bytes) == 0);
+    }
+    /* A broker's backlog is kept, and so is what has spent most of its life in the spool. */
+    if (reason == REASON(TIMESTAMP_PAST))
+        return f->kind->can_wait ? p->time_ns >= HISTORY_BEGINS_NS
+                                 : p->time_ns / 2 + clock_unix_ns() / 2 > p->spooled_ns;
     return sluice_reason_is_transient(reason) || reason == REASON(RATE_LIMITED) ||
-           reason == REASON(SOURCE_NOT_PERMITTED) ||
-           (reason == REASON(TIMESTAMP_PAST) &&
-            p->time_ns / 2 + clock_unix_ns() / 2 > p->spooled_ns) ||
            (reason == REASON(BATCH_TOO_LARGE) && !p->is_alone);
+}
+
+/* A node applies the changes of a book by time, then by number, and only then as they came. */
+static bool order_matters(const struct parcel *a, const struct parcel *b)
+{
+    struct index_fields x, y;
+
+    if (a->type != BOOK || b->type != BOOK || a->time_ns != b->time_ns)
+        return false;
+    index_fields_read(&x, a->event, a->bytes);
+    index_fields_read(&y, b->event, b->bytes);
+    return x.symbol_bytes == y.symbol_bytes && memcmp(x.symbol, y.symbol, x.symbol_bytes) == 0;
 }
 
 void feed_on_receipt(void *feed, const struct sluice_receipt *r)
@@ -63,11 +89,15 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
 
     pthread_mutex_lock(&f->sending.lock);
     for (size_t i = 0; i < r->outcomes; i++) {
-        if (must_wait(p[i], r->outcome[i].reason))
+        if (must_wait(f, p[i], r->outcome[i].reason))
             held = r->outcome[i].reason;
         else
             p[i]->reason = r->outcome[i].reason;
+        for (size_t k = 0; held != 0 && p[i]->reason == REASON(REASON_NONE) && k < i; k++)
+            p[k]->is_overtaken |= p[k]->reason == UNSETTLED && order_matters(p[k], p[i]);
     }
+    if (held == REASON(RATE_LIMITED))
+        f->limited_until_ns = clock_monotonic_ns() + LIMITED_NS;
     if (is_unfit && p[0]->is_alone)
         p[0]->reason = r->status == -EINVAL ? REASON(DECODE_MALFORMED) : REASON(DECODE_BOUNDS);
     else if (is_unfit || held == REASON(BATCH_TOO_LARGE) || held == REASON(SENDER_RATE_LIMITED))
@@ -99,6 +129,7 @@ static unsigned receipts_await(struct feed *f, unsigned n)
 /* Sends the parcels until one is held up. Returns true if none was. */
 static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is_wary)
 {
+    const bool is_limited = clock_monotonic_ns() < f->limited_until_ns;
     bool has_books = false;
 
     f->is_held_up = false;
@@ -110,11 +141,15 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         if ((n_max = receipts_await(f, is_wary || has_books ? 0 : IN_FLIGHT_MAX)) == 0)
             break;
         for (n = 0, has_books = false; n < MIN(left, n_max); n++) {
+            bool is_apart = false;
+
+            for (size_t k = 0; is_limited && p[n]->type == BOOK && k < n; k++)
+                is_apart |= order_matters(p[k], p[n]);
             event[n] = p[n]->event;
             bytes[n] = p[n]->bytes;
-            if ((sum += bytes[n]) > BATCH_BYTES_MAX && n > 0)
+            if (is_apart || ((sum += bytes[n]) > BATCH_BYTES_MAX && n > 0))
                 break;
-            has_books |= p[n]->type == sluice_v1_EventType_ORDERBOOK;
+            has_books |= p[n]->type == BOOK;
         }
         p[0]->is_alone = n == 1;
         f->in_flight++;
@@ -208,7 +243,6 @@ static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
             continue;
         feed_lose(f, "%ju bytes of the spool are torn or damaged", (uintmax_t)(*at - from));
         item_put(items, ITEM_LOSS, NULL, 0);
-        f->has_loss |= from >= f->first_own_position;
     }
     struct wire in = wire_init(items->at, items->bytes);
 
@@ -224,7 +258,8 @@ static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
     return buffer_room(&f->unsent, f->parcels.bytes) && !items->failed && !f->parcels.failed;
 }
 
-static void parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns)
+/* Returns false if its message becomes a gap. */
+static bool parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns)
 {
     struct wire in = wire_init(p->event, p->bytes);
     const uint8_t *id = p->event;
@@ -233,19 +268,17 @@ static void parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns
     if (p->reason == REASON(REASON_NONE) || p->reason == REASON(DUPLICATE)) {
         ++*(p->reason == REASON(DUPLICATE) ? &f->duplicates : &f->stored);
         f->lag_ms = (now_ns - MIN(p->time_ns, now_ns)) / NS_PER_MS;
-        return;
+        if (p->is_overtaken)
+            feed_error(f, "a rate limit has reordered the changes of a book, which leaves a gap");
+        return !p->is_overtaken;
     }
     while (field != sluice_v1_Event_id_tag && wire_next_bytes(&in, &field, &id, &bytes)) {
     }
     feed_error(f, "the cluster has refused the event %.*s as %s",
                field == sluice_v1_Event_id_tag ? (int)bytes : 0, id, sluice_reason_name(p->reason));
-    if (p->reason == REASON(ID_CONFLICT)) {
-        f->conflicts++; /* the log has an event with this id, so there is no gap */
-        return;
-    }
-    f->lost++;
-    f->has_loss |= p->type == sluice_v1_EventType_ORDERBOOK;
-    coverage_lose(&f->coverage, p->type);
+    ++*(p->reason == REASON(ID_CONFLICT) ? &f->conflicts : &f->lost);
+    /* An exchange's id names one event, but a broker's producer may have used it for two. */
+    return p->reason == REASON(ID_CONFLICT) && !f->kind->can_wait;
 }
 
 /* The caller has the lock. */
@@ -253,14 +286,21 @@ static void round_settle(struct feed *f, const struct buffer *items, uint64_t at
 {
     const struct parcel *p = (void *)f->parcels.at;
     struct wire in = wire_init(items->at, items->bytes);
-    const uint64_t now_ns = clock_unix_ns();
+    const uint64_t now_ns = clock_unix_ns(), book_losses = f->coverage.losses[BOOK];
 
     for (struct item i; item_next(&in, &i);) {
         coverage_add(&f->coverage, &i);
         f->progress.items += i.kind == ITEM_EVENT || i.kind == ITEM_RANGE;
+        if (i.kind == ITEM_EVENT && !parcel_count(f, p, now_ns))
+            coverage_lose(&f->coverage, p->type);
         if (i.kind == ITEM_EVENT)
-            parcel_count(f, p++, now_ns);
+            p++;
     }
+    /* Whatever leaves books missing asks for snapshots, unless later ones are on their way. */
+    if (f->coverage.losses[BOOK] != book_losses && at > MAX(f->doubt_end, f->first_own_position))
+        f->has_loss = true;
+    else if (f->coverage.losses[BOOK] != book_losses)
+        f->doubt_end = MAX(f->doubt_end, f->first_own_position);
     f->progress.position = at;
     f->progress.epoch = f->progress.epoch ?: f->receipt_epoch;
     if (f->is_stopping || at - f->spool.released > f->spool.bytes_max / 8 ||

@@ -14,6 +14,7 @@
 #include "base/file.h"
 #include "collect/spool/coverage.h"
 #include "collect/spool/spool.h"
+#include "proto/event.pb.h"
 
 #define FIRST        "0000000000000000.v1"
 #define RECORD_BYTES 13 /* with one letter */
@@ -153,6 +154,15 @@ static void memory_stands_in_for_a_full_disk_until_the_process_ends(void **state
     assert_string_equal(contents(), "a?f");
 }
 
+static void doubt_outlives_the_process(void **state)
+{
+    for (int is_doubtful = 1; is_doubtful >= 0; is_doubtful--) {
+        spool_doubt(&s, is_doubtful);
+        reopen(ROOM);
+        assert_int_equal(s.is_doubtful, is_doubtful);
+    }
+}
+
 static void a_second_user_and_a_later_version_are_refused(void **state)
 {
     struct spool second;
@@ -176,6 +186,8 @@ static const char *ranges_of(const struct buffer *items)
             coverage_lose(&c, 2);
         if (i.kind == ITEM_EVENT && i.data[0] == '<')
             coverage_rewind(&c);
+        if (i.kind == ITEM_EVENT && i.data[0] == '~')
+            coverage_forget(&c);
     }
     buffer_reset(&said);
     for (size_t at = 0; at < c.ranges.bytes; at += sizeof(struct feed_range)) {
@@ -189,9 +201,12 @@ static const char *ranges_of(const struct buffer *items)
 }
 
 /* e is an event, x a refused quote, ? a loss, < a failover and | a beginning.
+ * s is a snapshot, and ~ the answer of a cluster that records no ranges.
  * t1 is a number of trades, f1 fills a gap, and q1 and b1 are milliseconds of quotes and books. */
 static void covers(const char *story, const char *wanted)
 {
+    static const uint8_t snapshot[] = { sluice_v1_Event_orderbook_tag << 3 | WIRE_LENGTH, 2,
+                                        sluice_v1_OrderBook_is_snapshot_tag << 3, 1 };
     struct buffer items = { 0 };
 
     for (const char *p = story; *p != '\0'; p++) {
@@ -201,7 +216,9 @@ static void covers(const char *story, const char *wanted)
         strcpy(r.stream, *p == 'q' ? "s/quotes" : *p == 'b' ? "s/books" : "s/trades");
         if (strchr("tfqb", *p) != NULL)
             item_put_range(&items, &r);
-        else if (strchr("ex?|<", *p) != NULL)
+        else if (*p == 's')
+            item_put(&items, ITEM_EVENT, snapshot, sizeof snapshot);
+        else if (strchr("ex?|<~", *p) != NULL)
             item_put(&items, *p == '?' ? ITEM_LOSS : *p == '|' ? ITEM_BEGIN : ITEM_EVENT, p, 1);
     }
     assert_string_equal(ranges_of(&items), wanted);
@@ -218,7 +235,11 @@ static void no_range_covers_a_lost_event(void **state)
     covers("eq1 xq2 eq2 eq3", "q1-1[q2-2]q3-3");
     covers("et1 et2 et3 <|et3", "[t1-3]t3-3");
     covers("xf1 ef2 et3", "t2-2t3-3");
-    covers("eq1 eb1 ?|et1 |q2b2 |q3b3", "q1-1b1-1t1-1[q2-2][b2-2]q3-3b3-3");
+    covers("eq1 eb1 ?|et1 |q2b2 |q3b3", "q1-1b1-1t1-1[q2-2][b2-3]q3-3");
+    covers("sb1 ?|eb2 eb3 seb4 eb5", "b1-1[b2-4]b5-5");
+    covers("sb1 ?|st1b2 eb3 sxb4 eb5", "b1-1t1-1[b2-5]");
+    covers("sb1 <|eb2 eb3 sb4 eb5", "[b1-4]b5-5");
+    covers("et1 ~t2 et3 <", "[t2-3]");
     covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");
 }
 
@@ -243,6 +264,7 @@ int main(void)
         TEST(a_damaged_byte_costs_its_record),
         TEST(records_follow_a_torn_one),
         TEST(memory_stands_in_for_a_full_disk_until_the_process_ends),
+        TEST(doubt_outlives_the_process),
         TEST(a_second_user_and_a_later_version_are_refused),
         TEST(no_range_covers_a_lost_event),
         TEST(a_spool_of_version_1_opens),

@@ -338,7 +338,8 @@ static int feeds_run(struct collect *c, const sigset_t *signals)
     bool has_failed = false;
 
     if (c->metrics != NULL && listener < 0)
-        return cli_error(CLI_USAGE, "cannot listen at %s: %s", c->metrics, strerror(-listener));
+        return cli_error(listener == -EINVAL ? CLI_USAGE : CLI_REFUSED, "cannot listen at %s: %s",
+                         c->metrics, strerror(-listener));
     pthread_sigmask(SIG_BLOCK, signals, NULL);
     for (size_t i = 0; i < c->feeds && rc == 0; i++) {
         c->feed[i].stop_fd = stop_fd;

@@ -20,8 +20,10 @@ int collect_metrics_listen(const char *address)
     uint64_t number;
     int fd, rc;
 
-    if (!cli_number(port, UINT16_MAX, &number) || getaddrinfo(to.host, port, &hints, &a) != 0)
+    if (!cli_number(port, UINT16_MAX, &number))
         return -EINVAL;
+    if (getaddrinfo(to.host, port, &hints, &a) != 0)
+        return -EADDRNOTAVAIL;
     rc = fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int)) < 0 ||
         bind(fd, a->ai_addr, a->ai_addrlen) < 0 || listen(fd, 16) < 0)

@@ -8,7 +8,10 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "proto/event.pb.h"
+#include "store/index/format/fields.h"
 
+#define BOOK          sluice_v1_EventType_ORDERBOOK
 #define NUMBERS_BYTES (4 * sizeof(uint64_t))
 
 enum { IS_TIME = 1, ONLY_CLOSES = 2, IS_MISSING = 4 };
@@ -118,7 +121,8 @@ static void range_add(struct coverage *c, const struct item *i)
     if (r.first > r.last || (r.is_missing && r.only_closes))
         return;
     s->sound_ms = r.is_missing ? r.last + 1 : s->sound_ms;
-    s->losses = r.last > s->span.last ? c->losses[s->type] : s->losses;
+    if (s->type == BOOK ? c->has_snapshot : r.last > s->span.last)
+        s->losses = c->losses[s->type];
     s->span.is_time = r.is_time;
     if (!r.only_closes)
         range_widen(&s->span, &r);
@@ -126,6 +130,17 @@ static void range_add(struct coverage *c, const struct item *i)
         return;
     s->newest = c->ranges.bytes;
     buffer_put(&c->ranges, &r, sizeof r);
+}
+
+static bool is_snapshot(const struct item *event)
+{
+    uint64_t number[FIELDS_NUMBERS] = { 0 };
+    struct index_fields f;
+
+    index_fields_read(&f, event->data, event->bytes);
+    if (f.which == sluice_v1_Event_orderbook_tag)
+        (void)index_fields_numbers(number, f.detail, f.detail_bytes);
+    return number[sluice_v1_OrderBook_is_snapshot_tag] != 0;
 }
 
 void coverage_add(struct coverage *c, const struct item *i)
@@ -136,12 +151,16 @@ void coverage_add(struct coverage *c, const struct item *i)
         coverage_lose(c, 0);
     else if (i->kind == ITEM_RANGE)
         range_add(c, i);
+    if (i->kind == ITEM_RANGE)
+        c->has_snapshot = false;
+    else if (i->kind == ITEM_EVENT && c->losses[BOOK] > 0)
+        c->has_snapshot |= is_snapshot(i);
 }
 
 void coverage_lose(struct coverage *c, uint64_t type)
 {
     c->is_spoiled = true;
-    c->has_ranges = false;
+    c->has_ranges = c->has_snapshot = false;
     for (unsigned i = 0; i < 4; i++)
         c->losses[i] += i == 0 || i == type || type == 0 || type >= 4;
 }
@@ -159,9 +178,15 @@ void coverage_rewind(struct coverage *c)
 {
     buffer_reset(&c->ranges);
     twalk_r(c->streams, span_put, &c->ranges);
-    c->is_spoiled = true;
-    c->has_ranges = false;
+    coverage_lose(c, BOOK);
 }
+
+static void span_forget(const void *node, VISIT visit, int depth)
+{
+    (*(struct stream *const *)node)->span.first = UINT64_MAX;
+}
+
+void coverage_forget(struct coverage *c) { twalk(c->streams, span_forget); }
 
 void coverage_fini(struct coverage *c)
 {

@@ -3,7 +3,8 @@
  *
  * An item is | kind (1) | bytes (3) | data |. A message is a run of events, and then one of ranges.
  * If one of its events is lost, its ranges count as missing. So does the next range of each stream
- * of times that the event may belong to, since its millisecond may be covered already.
+ * of times that the event may belong to, since its millisecond may be covered already. A book
+ * stays missing up to its next snapshot, whose stream is that of the first range behind it.
  *
  * Thread:  its owner's. A zeroed struct coverage is empty.
  */
@@ -36,8 +37,8 @@ bool item_next(struct wire *in, struct item *ret);
 struct coverage {
     struct buffer ranges; /* of struct feed_range, joined; the owner may take them at any time */
     void *streams;
-    uint64_t losses[4];          /* of any type, and those that may be trades, quotes and books */
-    bool is_spoiled, has_ranges; /* the current message */
+    uint64_t losses[4]; /* of any type, and those that may be trades, quotes and books */
+    bool is_spoiled, has_ranges, has_snapshot; /* the current message */
 };
 
 /* Extends `to` by r, if one range can say the same as both. */
@@ -46,8 +47,11 @@ void coverage_add(struct coverage *c, const struct item *i);
 /* The event that was added last is lost. Its type is 0 if it is unknown. */
 void coverage_lose(struct coverage *c, uint64_t type);
 /* Items come again, perhaps from the middle of a message. A failover may have removed any report,
- * so the ranges become one for each stream, which is missing unless the cluster knows better. */
+ * so the ranges become one for each stream, which is missing unless the cluster knows better.
+ * Books stay missing up to their next snapshots. */
 void coverage_rewind(struct coverage *c);
+/* The cluster has recorded none of the ranges so far, so a rewind leaves them out. */
+void coverage_forget(struct coverage *c);
 void coverage_fini(struct coverage *c);
 
 #endif

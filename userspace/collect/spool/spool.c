@@ -20,6 +20,7 @@
 #define SEGMENTS    16u /* of a full spool */
 #define NAME_DIGITS 16
 #define NAME_ENDING ".v1"
+#define DOUBT       "doubt"
 
 struct head {
     uint32_t bytes, crc, data_crc;
@@ -112,6 +113,7 @@ int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
         return -errno;
     for (int i = 0; i < n; i++) {
         rc = rc < 0 ? rc : segment_load(s, entry[i]->d_name);
+        s->is_doubtful |= strcmp(entry[i]->d_name, DOUBT) == 0;
         free(entry[i]);
     }
     free(entry);
@@ -278,5 +280,15 @@ void spool_sync(struct spool *s)
         if (fdatasync(g.fd) < 0 || fsync(s->dir) < 0)
             s->disk_error = -errno;
         s->synced = g.end;
+    }
+}
+
+void spool_doubt(struct spool *s, bool is_doubtful)
+{
+    if (s->dir >= 0 && is_doubtful != s->is_doubtful &&
+        (is_doubtful ? mknodat(s->dir, DOUBT, S_IFREG | 0600, 0) : unlinkat(s->dir, DOUBT, 0)) ==
+            0) {
+        s->is_doubtful = is_doubtful;
+        (void)fsync(s->dir);
     }
 }

@@ -7,6 +7,7 @@
  *   POSITION.v1   a segment, named by 16 hexadecimal digits. Each of its records is
  *                 | bytes (4) | crc of the position and bytes (4) | crc of the data (4) | data |
  *   released      | position (8) | its complement (8) |: all records before it are done with
+ *   doubt         is empty, and exists while books in the spool may follow a lost event
  *
  * Thread:  one appends, one reads, and one syncs and releases.
  */
@@ -26,6 +27,7 @@ struct spool {
     _Atomic uint64_t released, end;
     _Atomic int disk_error; /* the last one, until somebody takes it */
     uint64_t synced;
+    bool is_doubtful;
     struct buffer record;
     pthread_mutex_t lock; /* for the segments */
     struct buffer segments;
@@ -45,5 +47,7 @@ int spool_read(struct spool *s, uint64_t *at, struct buffer *to);
 /* Forgets the records before a position. */
 void spool_release(struct spool *s, uint64_t position);
 void spool_sync(struct spool *s);
+/* Sets is_doubtful, also for the next process. */
+void spool_doubt(struct spool *s, bool is_doubtful);
 
 #endif
