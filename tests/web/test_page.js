@@ -27,6 +27,7 @@ const press = name => page.getByRole('button', { name, exact: true }).click()
 const VIEWS = ['overview', 'cluster', 'symbols', 'events', 'why', 'refusals', 'gaps', 'rules', 'deadletters', 'alarms', 'subscriptions', 'archive', 'audit', 'settings']
 
 async function open(view, query = {}) {
+  await page.mouse.move(0, 0) // a list stands still while the pointer rests on one of its links
   await page.evaluate(hash => new Promise(resolve => {
     addEventListener('hashchange', () => resolve(), { once: true })
     if (location.hash === hash) dispatchEvent(new Event('hashchange'))
