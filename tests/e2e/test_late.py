@@ -10,7 +10,7 @@ import time
 import pytest
 
 from sluice_cluster import Cluster
-from sluice_node import Node, Stream, event_key, expect, expect_equal, trade, wait_until
+from sluice_node import Node, Stream, ev, event_key, expect, expect_equal, stored, trade, wait_until
 
 SEIZE, INTERRUPT, DETACH, ANY_THREAD = 0x4206, 0x4207, 17, 0x40000000
 DAY_NS = 86400 * 10**9
@@ -107,3 +107,19 @@ def test_follower():
     forget(node, leader)
     load_beside_a_feed(node, leader)
     cluster.stop()
+
+
+def test_spooled_quotes():
+    """a second collector's quotes, with other times of arrival, are duplicates when the node has forgotten the first"""
+    def quotes(n, ns):
+        return [ev.Event(type=ev.QUOTE, source="feed", id=b"%d" % i, symbol="A", timestamp_ns=ns + i,
+                         quote=ev.Quote(bid_price=1 + i, bid_size=1), extra=ev.Extra(timestamp_assigned=True))
+                .SerializeToString() for i in range(n)]
+
+    arrival = time.time_ns() - 10**10
+    with Node("spooled", dedupe__memory_bytes_max="16MiB") as node:
+        stored(node.port, quotes(EACH, arrival))
+        node.cli("send", "--address", "127.0.0.1:%d" % node.port, "--generate", "300000")
+        for ns in arrival - 10**8, arrival + 10**8:
+            stored(node.port, quotes(2 * EACH, ns))
+        expect_equal(int(node.cli("query", "--source", "feed", "--count").stdout), 2 * EACH, "the quotes")

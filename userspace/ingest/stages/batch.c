@@ -13,9 +13,12 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_extra.h"
 #include "base/protobuf/event_known.h"
 #include "ingest/stages/stages.h"
 #include "store/dedupe/dedupe.h"
+
+#define SPOOLED_NS (2 * NS_PER_S) /* dedupe still has younger events in memory */
 
 /* Tag and length of field 3, which come before an id that we append. */
 static const uint8_t id_head[2] = { sluice_v1_Event_id_tag << 3 | 2, ASSIGNED_ID_BYTES };
@@ -96,6 +99,21 @@ static void exception_add(struct block *b, const struct event *ev)
     };
 }
 
+/* Each collector gives a quote without a time that of its own arrival. After a wait in a spool,
+ * only its id can find the other one's copy, as for a retry. It is the block's last event. */
+__attribute__((noinline)) static void mark_if_spooled(struct stages *s, const struct event *ev)
+{
+    struct event_extra x;
+
+    if (ev->type != sluice_v1_EventType_QUOTE || ev->id_assigned || ev->request == REQUEST_NONE ||
+        ev->timestamp_ns + SPOOLED_NS > ev->receive_time_ns ||
+        event_extra_read(&x, ev->extra.data, ev->extra.bytes) != NULL || !x.timestamp_assigned ||
+        x.json.at != NULL)
+        return;
+    s->open->desc[s->open->events - 1].session_flags |= DESC_RETRY;
+    s->late |= ev->timestamp_ns <= s->late_before_ns + DEDUPE_RETRY_NS;
+}
+
 size_t batch_run(struct stages *s, struct event *ev, size_t n)
 {
     bool late = false;
@@ -112,6 +130,8 @@ size_t batch_run(struct stages *s, struct event *ev, size_t n)
         if (ev[i].reason == REASON(REASON_NONE)) {
             event_add(s, b, &ev[i]);
             s->late |= ev[i].timestamp_ns - back_ns <= s->late_before_ns;
+            if (ev[i].extra.bytes > 0)
+                mark_if_spooled(s, &ev[i]);
             added++;
         } else if (ev[i].request != REQUEST_NONE) {
             exception_add(b, &ev[i]);
