@@ -180,9 +180,12 @@ const char *failover_check(const struct cluster *c, const struct failover_reques
 bool failover_is_done(const struct failover_request *r, struct member *m, unsigned n);
 
 /* reconcile.c */
+/* Sends a request to that epoch's leader, and gives its result to reconcile_asked(). */
+typedef void reconcile_ask(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request);
+void reconcile_asked(struct cluster *c, int status, uint64_t index);
 /* All files of this node that were not offered yet. done is called once, perhaps before this
  * returns; not when the node ends first. */
-void reconcile_begin(struct cluster *c,
+void reconcile_begin(struct cluster *c, reconcile_ask *ask,
                      void (*done)(void *arg, int result, const struct reconcile_report *report),
                      void *arg);
 int reconcile_turn(struct cluster *c, uint64_t now_ns); /* the work done or a negative errno */

@@ -8,7 +8,7 @@
  * the beginning. Entries that are no events, settings and audit, are counted and not offered: an
  * operator decides about those. The outputs of this cluster's flows are not offered either. Their
  * events run through the flow again, and an old output would name a place of the abandoned log, or
- * be in conflict with the new one.
+ * be in conflict with the new one. The reports of collectors follow the events before them.
  *
  * A file of which all was offered, and nothing was in conflict, gets another name, once both
  * regions have its events: until then a failover may take them out of the log again, and the file
@@ -28,6 +28,7 @@
 #include "base/clock.h"
 #include "base/protobuf/wire.h"
 #include "cluster/log/block_lean.h"
+#include "cluster/log/gaps_head.h"
 #include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
@@ -65,6 +66,11 @@ struct reconcile {
     uint64_t epoch, last;         /* in which it was opened; the last entry that has any of it */
     struct offer offer[BLOCKS];
     uint64_t content[BLOCK_EVENTS_MAX];
+    sluice_v1_NodeRequest feeds; /* a GAPS_RECONCILED, with the reports that were read */
+    const void *held;            /* further ones in the reader, for which that has no room */
+    size_t held_bytes;
+    reconcile_ask *ask;
+    uint64_t ask_ns; /* UINT64_MAX while the leader is asked */
     uint64_t progress_ns;
     struct reconcile_report report;
     void (*done)(void *arg, int result, const struct reconcile_report *report);
@@ -135,7 +141,7 @@ static bool is_idle(const struct reconcile *r)
     return true;
 }
 
-void reconcile_begin(struct cluster *c,
+void reconcile_begin(struct cluster *c, reconcile_ask *ask,
                      void (*done)(void *arg, int result, const struct reconcile_report *report),
                      void *arg)
 {
@@ -156,6 +162,7 @@ void reconcile_begin(struct cluster *c,
             e = -ENOMEM;
         else if (r->files < 0)
             e = r->files;
+        r->ask = ask;
         r->done = done;
         r->arg = arg;
         r->progress_ns = node_now_ns(c);
@@ -168,6 +175,59 @@ void reconcile_begin(struct cluster *c,
              : e == -EAGAIN ? "its log is not open: see sluice cluster status"
                             : strerror(-e));
     done(arg, e, &no);
+}
+
+/* --- the reports of collectors ---------------------------------------------------------------- */
+
+static void gather_reports(struct reconcile *r)
+{
+    const struct gaps_head head = { GAPS_VERSION, GAPS_RECONCILED, r->epoch, "" };
+    sluice_v1_NodeRequest_gaps_t *to = &r->feeds.body.gaps;
+    const size_t at = to->size ?: sizeof head;
+
+    assert(r->ask_ns != UINT64_MAX);
+    if (r->held == NULL || at + r->held_bytes > sizeof to->bytes)
+        return;
+    r->feeds.which_body = sluice_v1_NodeRequest_gaps_tag;
+    memcpy(to->bytes, &head, sizeof head);
+    memcpy(to->bytes + at, r->held, r->held_bytes);
+    to->size = (pb_size_t)(at + r->held_bytes);
+    r->held = NULL;
+}
+
+void reconcile_asked(struct cluster *c, int status, uint64_t index)
+{
+    struct reconcile *r = c->reconcile;
+
+    if (r == NULL)
+        return;
+    assert(r->ask_ns == UINT64_MAX);
+    r->ask_ns = status < 0 ? node_now_ns(c) + AGAIN_NS : 0;
+    if (status < 0 && status != -EOPNOTSUPP)
+        return;
+    if (index > r->last)
+        r->last = index;
+    r->progress_ns = node_now_ns(c);
+    r->feeds.body.gaps.size = 0;
+    gather_reports(r);
+}
+
+/* After a conflict or another failover, the log may lack their events, so they are left out. */
+static int offer_reports(struct cluster *c, uint64_t now_ns)
+{
+    struct reconcile *r = c->reconcile;
+
+    assert(is_idle(r) && r->ask != NULL);
+    if (now_ns < r->ask_ns)
+        return 0;
+    if (r->ask_ns != 0 && now_ns >= r->progress_ns + PATIENCE_NS)
+        return end(c, -ETIMEDOUT, "node %u: no report is accepted now; ask again", c->config.node);
+    r->ask_ns = UINT64_MAX;
+    if (r->conflicts > 0 || r->epoch != c->state.term >> CLUSTER_EPOCH_SHIFT)
+        reconcile_asked(c, 0, 0);
+    else
+        r->ask(c, r->epoch, &r->feeds);
+    return 1;
 }
 
 /* --- a file -------------------------------------------------------------------------------------
@@ -273,6 +333,12 @@ static int read_block(struct cluster *c, struct offer *o)
     if (e <= 0) {
         r->ended = e == 0;
         return e;
+    }
+    if (gaps_has_reports(&record, payload) &&
+        record.payload_bytes <= sizeof r->feeds.body.gaps.bytes) {
+        r->held = (const struct gaps_head *)payload + 1;
+        r->held_bytes = record.payload_bytes - sizeof(struct gaps_head);
+        gather_reports(r);
     }
     if (record.type != LOG_EVENTS) {
         r->report.others += record.type == LOG_SETTING || record.type == LOG_AUDIT;
@@ -449,7 +515,7 @@ static int offers_turn(struct cluster *c, uint64_t now_ns)
     for (unsigned i = 0; i < BLOCKS; i++) {
         struct offer *o = &r->offer[i];
 
-        if (o->state == OFFER_FREE && !r->ended) {
+        if (o->state == OFFER_FREE && !r->ended && r->held == NULL) {
             int e = read_block(c, o);
 
             if (e < 0) { /* what was sent is answered first */
@@ -487,6 +553,8 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
         return end(c, r->broken, "node %u: %s %s%s", c->config.node, r->file[r->at].name,
                    r->broken == -ENOKEY ? "needs its key: " : "is damaged",
                    r->broken == -ENOKEY ? tiers_error() : "");
+    if ((r->ended || r->held != NULL) && is_idle(r) && r->feeds.body.gaps.size > 0)
+        return offer_reports(c, now_ns);
     /* Where the other region was not there for one file, it is not waited for again. */
     if (r->ended && is_idle(r) && !is_safe(c) && r->report.kept == 0 &&
         now_ns < r->progress_ns + PATIENCE_NS)
@@ -503,7 +571,7 @@ uint64_t reconcile_deadline_ns(const struct cluster *c, uint64_t now_ns)
     const struct reconcile *r = c->reconcile;
     uint64_t at = r != NULL && is_idle(r) && !atomic_load(&c->drain_wanted) ? now_ns : UINT64_MAX;
 
-    if (at == now_ns && r->ended && r->reader != NULL)
+    if (at == now_ns && (r->ended || r->held != NULL) && r->reader != NULL)
         at = now_ns + SAFE_NS;
     for (unsigned i = 0; r != NULL && i < BLOCKS; i++) {
         if ((r->offer[i].state == OFFER_READY || r->offer[i].state == OFFER_DOUBTED) &&

@@ -15,6 +15,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "cluster/failover/failover.h"
 #include "cluster/node/node_call.h"
 #include "cluster/node/node.h"
 #include "cluster/node/upgrade.h"
@@ -34,6 +35,7 @@ struct ask {
     uint64_t timeout_ns;
     sluice_v1_NodeReply reply;
     int status;
+    bool is_for_reconcile;
     bool answered, left; /* under c->lock */
     struct ask *next;    /* of those that are under way here; the cluster thread's */
 };
@@ -49,6 +51,8 @@ static void ask_end(struct ask *a, int status)
     }
     assert(*at == a);
     *at = a->next;
+    if (a->is_for_reconcile)
+        reconcile_asked(c, status, a->reply.index);
     pthread_mutex_lock(&c->lock);
     a->status = status;
     a->answered = true;
@@ -114,6 +118,20 @@ static void ask_run(void *arg)
         node_refuse(&self, e == -ENOTCONN || e == -ENOENT ? -ENOTCONN : e,
                     "there is no connection to node %u%s%s", node, *said != '\0' ? ": " : "", said);
     }
+}
+
+/* On the cluster thread. */
+void ask_for_reconcile(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request)
+{
+    struct ask *a = malloc(sizeof *a);
+
+    if (a == NULL) {
+        reconcile_asked(c, -ENOMEM, 0);
+        return;
+    }
+    *a = (struct ask){ .c = c, .request = *request, .epoch = epoch, .timeout_ns = SETTING_NS_MAX };
+    a->is_for_reconcile = a->left = true;
+    ask_run(a);
 }
 
 /* Waits for the answer, with the lock. Returns false if it does not come in time; then the answer

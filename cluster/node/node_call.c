@@ -18,6 +18,7 @@
 
 #include "cluster/node/upgrade.h"
 #include "cluster/failover/orphan.h"
+#include "cluster/log/gaps_head.h"
 #include "cluster/peers/peer.h"
 #include "cluster/repair/repair.h"
 #include "cluster/failover/failover.h"
@@ -424,11 +425,16 @@ static void do_rules(const struct node_caller *to, const uint8_t *bytes, size_t 
  * read such an entry, so it need not wait for a member that does not answer. */
 static void do_gaps(const struct node_caller *to, const uint8_t *bytes, size_t n)
 {
+    struct gaps_head head = { 0 };
+
     assert(n <= sizeof(((sluice_v1_NodeRequest *)0)->body.gaps.bytes));
     if (!node_leads(to))
         return;
+    memcpy(&head, bytes, n < sizeof head ? n : sizeof head);
     if (n == 0)
         node_refuse(to, -EBADMSG, "the entry for the gaps is empty");
+    else if (head.kind >= GAPS_FORGET && !cluster_writes(to->c, PEER_VERSION_STREAMS))
+        node_refuse(to, -EOPNOTSUPP, "%s", cluster_lack(CLUSTER_UNFINISHED).text);
     else if (peers_met_older(to->c->peers, PEER_VERSION_GAPS))
         node_refuse(to, -EOPNOTSUPP, "node %u has an earlier release, which does not know gaps",
                     peers_lacking(to->c->peers, PEER_VERSION_GAPS));

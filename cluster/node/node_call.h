@@ -38,6 +38,7 @@ struct node_caller {
 
 /* Passes the answer to the thread in this process that has asked; node_ask.c. */
 void ask_answered(struct ask *a, int status, const sluice_v1_NodeReply *reply);
+void ask_for_reconcile(struct cluster *c, uint64_t epoch, const sluice_v1_NodeRequest *request);
 
 /* Answers the request, now or later. */
 void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request);

@@ -211,7 +211,7 @@ static void do_reconcile(const struct node_caller *to)
     struct node_caller *kept = node_keep_caller(to);
 
     if (kept != NULL)
-        reconcile_begin(to->c, on_reconciled, kept);
+        reconcile_begin(to->c, ask_for_reconcile, on_reconciled, kept);
 }
 
 /* Requests that change something must come from this process, or from a member, as leads()

@@ -1,41 +1,15 @@
 """test_feed_reports.py - what collectors report becomes gaps and rows of the status, on every node."""
-import json
 import os
-from typing import Any
 
 import pytest
 import requests
 
 from releases import earlier, has_history
-from sluice_cluster import Cluster
-from sluice_node import BIN, WAIT_S, WORK, Node, client_frame, expect, expect_equal, free_port, trade, wait_until, wire
+from report_rig import ANSWER, collected, commit, covered, frame, gaps, part, report
+from sluice_cluster import Cluster, Pki
+from sluice_node import BIN, WAIT_S, WORK, Node, expect, expect_equal, free_port, trade, wait_until
 
-ANSWER = wire.FeedAnswer
 NOON_MS = 1_704_110_400_000
-
-
-def part(stream: str, first: int, last: int, **more: Any) -> dict[str, Any]:
-    return {"stream": stream, "first": first, "last": last, **more}
-
-
-def frame(*ranges: dict[str, Any], source: str = "x", **more: Any) -> bytes:
-    return client_frame(6, wire.FeedReport(source=source, ranges=ranges, **more).SerializeToString())
-
-
-def report(node: Node, *ranges: dict[str, Any], **more: Any) -> Any:
-    with node.stream() as s:
-        expect(s.welcome.knows_feeds, "the welcome does not announce reports")
-        s.send(frame(*ranges, **more))
-        return s.next().feed_answer
-
-
-def commit(node: Node, *ranges: dict[str, Any], **more: Any) -> None:
-    wait_until(lambda: report(node, *ranges, **more).result == ANSWER.COMMITTED, "a leader commits the report")
-
-
-def gaps(node: Node, *options: str) -> list[tuple[str, int, int]]:
-    listed = json.loads(node.cli("gaps", "--json", *options, code=None).stdout)
-    return [(g["unit"], int(g["first"]), int(g["last"])) for g in listed["gaps"]]
 
 
 def test_leader_change() -> None:
@@ -83,13 +57,33 @@ def test_rows() -> None:
         expect('sluice_collector_lag_seconds{collector="one",feed="a\\"b",source="x"} 1.500\n' in metrics, metrics)
         node.cli("gaps", "forget", "one")
         expect("feeds" not in node.json("status"), "the row stays")
-        with node.stream() as s:
-            s.send(b"".join(frame(part("x/%d" % n, 1, 1), request=n) for n in range(300)))
-            answers = {a.request: a.result for a in (s.next().feed_answer for _ in range(300))}
-            expect_equal(len(answers), 300, "answers to more reports than a worker holds")
-            expect_equal(s.batch([trade("x", b"1")]).accepted, 1, "events after reports")
-        streams = {r["producer"] for r in node.json("gaps", "--runs")["runs"]}
-        expect(streams >= {"x/0"} | {"x/%d" % n for n in answers if answers[n] == ANSWER.COMMITTED}, streams)
+
+
+def test_many_reports() -> None:
+    """waiting reports share entries, and each has its own answer; one of a higher epoch is stale"""
+    with Node("many") as node, node.stream() as s:
+        before = node.status().last_index
+        s.send(b"".join(frame(*(part("x/%060d" % n, i, i) for i in range(20)), request=n,
+                              epoch=s.welcome.epoch + (n == 1)) for n in range(300)))
+        answers = {a.request: a.result for a in (s.next().feed_answer for _ in range(300))}
+        expect_equal((len(answers), answers[1]), (300, ANSWER.STALE), "answers to more reports than a worker holds")
+        committed = {n for n in answers if answers[n] == ANSWER.COMMITTED}
+        expect(node.status().last_index - before < max(len(committed), 30), "each report has an entry")
+        expect_equal(s.batch([trade("x", b"1")]).accepted, 1, "events after reports")
+        streams = {int(name[2:]) for name, n in covered(node).items() if n == 20}
+        expect(streams >= committed | {0} and 1 not in streams, streams)
+
+
+def test_tls() -> None:
+    """a collector's events and reports share a connection with TLS"""
+    pki = Pki("pki")
+    files = [word for key, path in pki.client("producer", "feed").items() for word in ("--" + key, path)]
+    node = Node("tls", ingest__tcp__tls="true", **{"tls__" + key: path for key, path in pki.node(1).items()})
+    with node, collected(node, WORK + "/state", *files) as x:
+        for _ in range(1000):
+            x.trade()
+        wait_until(lambda: covered(node) == {"binance/BTCUSDT/trades": 1000}, "all trades are covered")
+        expect_equal(len(node.json("status")["feeds"]), 1, "rows")
 
 
 def test_sources_of_others() -> None:
@@ -102,6 +96,10 @@ def test_sources_of_others() -> None:
             expect_equal(report(node, part(stream, 1, 1), source=source).result, ANSWER.FORBIDDEN, stream)
         expect_equal(report(node, source="owned", state={"name": "a"}).result, ANSWER.FORBIDDEN, "a row")
         commit(node, part("x/A", 1, 1))
+    with open(identities, "a", encoding="utf-8") as f:
+        f.write("127.0.0.1/32: { sources: [owned/A] }\n")
+    with node:
+        commit(node, part("owned/A/b", 1, 1), source="owned/A")
 
 
 @pytest.mark.skipif(not has_history(), reason="the repository's history is not here")

@@ -10,9 +10,10 @@ import pytest
 import requests
 
 from archive_rig import EAGER, archived, freed, send
+from report_rig import ANSWER, commit, covered, part, report
 from sluice_cluster import Cluster
 from sluice_node import (WAIT_S, WORK, Node, batch_bytes, client_frame, expect, expect_equal, field, free_port,
-                         number_field, stored, trade, wait_until, wire)
+                         number_field, stored, trade, wait_until)
 
 URL = "http://127.0.0.1:%d" % free_port()
 UDP = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -346,7 +347,7 @@ def test_three_nodes():
 
 
 def test_failover():
-    """batches that a failover has cut from the log are a gap, until their events are offered again"""
+    """batches and reports that a failover has cut from the log are a gap, until their events are offered again"""
     cluster = Cluster("six", 6, tls=False, second_region=4)
     one, two = [cluster[n] for n in (1, 2, 3)], [cluster[n] for n in (4, 5, 6)]
     cluster.start()
@@ -360,6 +361,9 @@ def test_failover():
     for m in two:
         m.kill()
     expect_equal(p.tcp(cluster[1], 2, 4, 5).accepted, 2, "events that only one region has")
+    stream = "x/" + "a" * 60
+    for first in range(0, 300, 100):  # more than one entry holds
+        commit(cluster[1], *(part(stream, n, n) for n in range(first, first + 100)), state={"name": "cut"})
     for m in one:
         m.kill()
     for m in two:
@@ -371,12 +375,12 @@ def test_failover():
         m.start()
     cluster[4].insist("cluster", "rejoin")
     cluster.together()
-    with cluster[1].stream() as s:
-        for epoch, result in (before, wire.FeedAnswer.STALE), (s.welcome.epoch, wire.FeedAnswer.COMMITTED):
-            s.send(client_frame(6, wire.FeedReport(source="x", epoch=epoch, state={"name": "x"}).SerializeToString()))
-            expect_equal(s.next().feed_answer.result, result, "a standby's answer to a collector")
+    expect_equal(report(cluster[1], epoch=before).result, ANSWER.STALE, "a standby's answer to a collector")
+    commit(cluster[1], part(stream, 0, 309, is_missing=True), state={"name": "x"})
     expect(any(m.status().events_set_aside for m in one), "no status counts the events that were set aside")
     cluster[4].insist("cluster", "reconcile")
+    wait_until(lambda: covered(cluster[4]).get(stream) == 300, "the old reports count")
+    expect_equal(len(cluster[4].json("status")["feeds"]), 1, "rows, without those of the old reports")
     for m in cluster:
         has(m, p)
     cluster.stop()

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from exchange_rig import Exchange
+from report_rig import commit
 from sluice_node import BIN, WAIT_S, WORK, Node, client_frame, wait_until, wire
 
 MS, AT = 1741098601000, "2025-03-04T14:30:01Z"
@@ -123,9 +124,7 @@ def test_a_file_finds_collected_trades_after_a_restart_and_reports_other_sizes(n
 def test_a_file_closes_the_gaps_that_it_fills(node: Node) -> None:
     node.set("gaps.wait_ms", "50")
     ranges = [{"stream": "binance-futures/G_PERP/trades", "first": i, "last": i} for i in (1, 9)]
-    with node.stream() as s:
-        s.send(client_frame(6, wire.FeedReport(source="binance-futures", ranges=ranges).SerializeToString()))
-        assert s.next().feed_answer.result == wire.FeedAnswer.COMMITTED
+    commit(node, *ranges, source="binance-futures")
     load(node, "G-trades-2025-03-04.csv", [f"{i},10.5,2,21,{MS + i},true" for i in (1, 2, 3, 4, 6, 7, 8, 20)])
     wait_until(lambda: [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]] == [(5, 5)],
                "only the trade that the file lacks is missing")

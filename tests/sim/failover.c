@@ -225,7 +225,7 @@ bool failover_reconciled(void)
             n->epoch != sim.newest->epoch || !n->c->have_genesis)
             continue;
         n->reconciles = RECONCILES;
-        reconcile_begin(n->c, reconciled, n);
+        reconcile_begin(n->c, NULL, reconciled, n);
         n->turn_ns = sim.now_ns;
     }
     return all;

@@ -9,8 +9,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
 #include "client/internal.h"
 
+#define AGAINS_MAX          3u       /* then another node is tried */
+#define LEAVE_NS            NS_PER_S /* for the receipts that are due */
 #define RANGE_BYTES         (sluice_v1_FeedRange_size + 2u)
 #define OTHER_BYTES         (sluice_v1_FeedReport_size - FEED_REPORT_RANGES * RANGE_BYTES + 8u)
 #define COPY_TEXT(to, from) snprintf(to, sizeof to, "%.*s", (int)sizeof to - 1, from)
@@ -56,6 +59,12 @@ int feed_report_answered(struct sluice_client *c, const struct frame *f)
 
     if (f != NULL && frame_get_feed_answer(&answer, f) < 0)
         return -EBADMSG;
+    if (f == NULL || answer.result != sluice_v1_FeedAnswer_Result_AGAIN) {
+        c->report_agains = 0;
+    } else if (++c->report_agains == AGAINS_MAX && address_has_others(c)) {
+        c->connection.leave_ns = clock_monotonic_ns() + LEAVE_NS;
+        client_say(c, 0, "%s: cannot commit reports", c->connection.peer);
+    }
     pthread_mutex_lock(&c->mutex);
     if (c->report_stage == REPORT_SENT && (f == NULL || answer.request == c->report.request)) {
         c->connection.useless = 0;

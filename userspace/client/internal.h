@@ -142,6 +142,7 @@ struct sluice_client {
     char *mapping;
     struct sluice_stats stats;
     _Atomic enum report_stage report_stage; /* only the thread ends REPORT_QUEUED */
+    unsigned report_agains; /* the thread's: such answers in a row, on this connection */
     sluice_v1_FeedReport report;
     sluice_v1_FeedAnswer answer;
 

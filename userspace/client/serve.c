@@ -358,6 +358,7 @@ static uint64_t serve_deadline(struct sluice_client *c, bool blocked, bool *ret_
         deadline_ns = conn->written_ns + patience_ns;
     if (conn->ping_waits && deadline_ns > conn->ping_ns + patience_ns)
         deadline_ns = conn->ping_ns + patience_ns;
+    due |= c->report_stage != REPORT_SETTLED;
     uint64_t ping_ms = due && c->options.ping_ms ? c->options.ping_ms : CLIENT_PING_IDLE_MS;
     uint64_t idle_ns = earlier(ping_ms * NS_PER_MS, patience_ns / 2);
 

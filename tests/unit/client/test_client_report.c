@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <poll.h>
 
 #include "client/feed_report.h"
 #include "tests/lib/client_rig.h"
@@ -53,20 +54,50 @@ static void answer(uint64_t request, sluice_v1_FeedAnswer_Result result)
     server_write(&server, buf, frame_put_feed_answer(buf, sizeof buf, &a));
 }
 
-static void reports_fit_their_node_and_get_their_own_answers(void **state)
+static void greet(void)
 {
     const sluice_v1_Welcome welcome = { .protocol = 1,
                                         .frame_bytes_max = SMALL_FRAME,
                                         .knows_feeds = true };
-    struct sluice_client *c = client_open_default();
-    const sluice_v1_FeedReport *got;
     uint8_t buf[128];
-    struct frame f;
 
-    assert_int_equal(sluice_feed_report(c, &report, 1, NULL), -EAGAIN);
     server_accept(&server);
     server_hello(&server);
     server_write(&server, buf, frame_put_welcome(buf, sizeof buf, &welcome));
+}
+
+static void a_node_that_commits_no_report_is_pinged_and_left(void **state)
+{
+    struct sluice_options o = options_make();
+    char both[2 * sizeof server.address];
+    struct frame f;
+
+    snprintf(both, sizeof both, "%s,%s", server.address, server.address);
+    o.addresses = both;
+    o.ping_ms = 50;
+    struct sluice_client *c = client_open(&o);
+
+    greet();
+    server.wants_pings = true;
+    for (unsigned n = 0; n == 0 || f.kind != CLIENT_PING; n++) {
+        assert_int_equal(sluice_feed_report(c, &report, 10, NULL), -EAGAIN);
+        assert_true(server_read(&server, &f) && n < 1000);
+    }
+    for (unsigned n = 0; n < 3; n++)
+        answer(0, sluice_v1_FeedAnswer_Result_AGAIN);
+    assert_int_equal(
+        poll(&(struct pollfd){ server.listen_fd, POLLIN, 0 }, 1, 1000 * PATIENCE_S / 2), 1);
+    sluice_close(c);
+}
+
+static void reports_fit_their_node_and_get_their_own_answers(void **state)
+{
+    struct sluice_client *c = client_open_default();
+    const sluice_v1_FeedReport *got;
+    struct frame f;
+
+    assert_int_equal(sluice_feed_report(c, &report, 1, NULL), -EAGAIN);
+    greet();
     (void)read_report();
     begin_call(c);
     got = read_report();
@@ -103,6 +134,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reports_fit_their_node_and_get_their_own_answers),
+        cmocka_unit_test(a_node_that_commits_no_report_is_pinged_and_left),
     };
 
     return cmocka_run_group_tests(tests, client_rig_setup, client_rig_teardown);

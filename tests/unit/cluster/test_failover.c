@@ -179,7 +179,7 @@ static struct reconcile_report reconcile(unsigned n)
 {
     struct reconcile_report report = { .files = 0 };
 
-    reconcile_begin(regions_node[n].c, reconciled, &report);
+    reconcile_begin(regions_node[n].c, NULL, reconciled, &report);
     for (unsigned ms = 0; ms < WAIT_MS && report.sentence[0] == '\0'; ms++)
         regions_turn();
     assert_true(report.sentence[0] != '\0');
@@ -446,7 +446,7 @@ static void the_old_region_comes_back_and_loses_nothing(void **state)
     for (unsigned i = 1; i <= 3; i += 2) {
         struct reconcile_report report = { .files = 0 };
 
-        reconcile_begin(regions_node[i].c, reconciled, &report);
+        reconcile_begin(regions_node[i].c, NULL, reconciled, &report);
         for (unsigned ms = 0; ms < WAIT_MS && report.sentence[0] == '\0'; ms++)
             regions_turn();
         assert_int_equal(report.files, 1);
@@ -456,7 +456,7 @@ static void the_old_region_comes_back_and_loses_nothing(void **state)
         assert_true(file[0].reconciled);
         report.files = 9;
         report.sentence[0] = '\0';
-        reconcile_begin(regions_node[i].c, reconciled, &report);
+        reconcile_begin(regions_node[i].c, NULL, reconciled, &report);
         regions_pass_ms(10);
         assert_int_equal(report.files, 0); /* there is nothing more to offer */
     }

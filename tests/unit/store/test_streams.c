@@ -133,6 +133,8 @@ static void a_loss_is_one_gap_unless_another_collector_follows(void **state)
         assert_int_equal(pass(NS_PER_S), 0);
     }
     assert_false(COVER("x/a", 0, 17));
+    assert_false(COVER("x/a", 20, 30, .only_closes = true));
+    assert_false(COVER("x/b", 1, 2, .only_closes = true));
     assert_int_equal(pass(STREAMS_WAIT_NS), 1);
     assert_true(g.gap[0].first == 18 && g.gap[0].last == 19 && g.counts.opened == 1);
 }
@@ -185,7 +187,13 @@ static void what_is_not_tracked_is_named(void **state)
         batch(name, 1);
     }
     assert_true(g.counts.streams == CLUSTER_STREAMS_MAX && g.counts.evicted == 1);
-    COVER("x/0000", 3, 3);
+    for (uint64_t n = 1; n < NUMBERS; n += 2)
+        COVER("x/0000", n, n);
+    for (unsigned i = 0; i < CLUSTER_RUNS_MAX; i++)
+        batch(g.run[g.runs - 1 - i].producer, 2);
+    batch("z", 1); /* the gaps of streams do not keep it out */
+    assert_true(g.counts.evicted == 2 && g.counts.untracked == 0);
+    COVER("x/0000", 3, NUMBERS);
     pass(STREAMS_IDLE_NS + 1);
     COVER("x/new", 1, 1);
     assert_string_equal(g.counts.untracked_name, "x/0001");
@@ -208,6 +216,7 @@ static void feeds_are_limited_and_survive_a_checkpoint(void **state)
         report.state.has_ended = i == 5;
         assert_true(commit());
     }
+    assert_false(commit());
     strcpy(report.state.name, "0");
     assert_false(commit());
     COVER("x/t", 1, 2, .is_time = true, .is_missing = true);

@@ -14,9 +14,11 @@
 #include "daemon/state/operate.h"
 #include "store/gaps/streams.h"
 
-#define TURN_NS    (50 * NS_PER_MS)
-#define ASK_NS     NS_PER_S
-#define MESSAGE_NS (10 * NS_PER_S)
+#define TURN_NS       (50 * NS_PER_MS)
+#define ASK_NS        NS_PER_S
+#define MESSAGE_NS    (10 * NS_PER_S)
+#define ROUND_REPORTS 256u
+#define RESULT(name)  sluice_v1_FeedAnswer_Result_##name
 
 struct reporter {
     struct pipeline *p;
@@ -29,8 +31,9 @@ struct reporter {
     bool has_looked, has_unopened; /* gaps, due or not */
     char error[ADMIN_ERROR_BYTES];
     sluice_v1_GapCounts counts;
-    struct worker_report *report; /* that is being answered */
-    bool has_news;
+    struct worker_report *report[ROUND_REPORTS]; /* that are being answered */
+    uint32_t reports_n, packed_n, answered_n;
+    size_t packed_bytes; /* in `received` */
 };
 
 /* On the cluster thread. Most ranges are second copies, whose first one the log has. */
@@ -162,57 +165,83 @@ static int turn(struct reporter *r, bool is_last)
     return e ?: more;
 }
 
-/* These two run on the cluster thread. */
-static void find_news(void *arg)
+/* These two run on the cluster thread. This one fills an entry with the next reports' news. */
+static void pack_news(void *arg)
 {
     struct reporter *r = arg;
 
-    r->has_news =
-        streams_keep_news(store_gaps(r->p->store), &r->report->report, job_unix_ns(&r->p->gaps));
+    for (r->packed_bytes = 0; r->packed_n < r->reports_n; r->packed_n++) {
+        struct worker_report *w = r->report[r->packed_n];
+
+        if (w->answer.result != RESULT(AGAIN) ||
+            !streams_keep_news(store_gaps(r->p->store), &w->report, job_unix_ns(&r->p->gaps)))
+            continue;
+        const size_t bytes = streams_entry(&w->report, r->packed_bytes, &r->received);
+
+        if (bytes == 0)
+            return;
+        r->packed_bytes = bytes;
+    }
 }
 
-static void find_gaps(void *arg)
+static void answer_packed(void *arg)
 {
-    const struct reporter *r = arg;
+    struct reporter *r = arg;
 
-    streams_gaps(store_gaps(r->p->store), r->report->report.source, job_random(&r->p->gaps),
-                 &r->report->answer);
+    while (r->answered_n < r->packed_n) {
+        struct worker_report *w = r->report[r->answered_n++];
+
+        if (w->answer.result != RESULT(AGAIN))
+            continue;
+        w->answer.result = RESULT(COMMITTED);
+        streams_gaps(store_gaps(r->p->store), w->report.source, job_random(&r->p->gaps),
+                     &w->answer);
+    }
 }
 
-static sluice_v1_FeedAnswer_Result commit_report(struct reporter *r)
+/* An answer is AGAIN until it is decided. A restored or new cluster may have a lower epoch than the
+ * report, and lack its events just as after a failover. */
+static void commit_reports(struct reporter *r)
 {
-    const sluice_v1_FeedReport *report = &r->report->report;
-    const uint64_t epoch = cluster_epoch(r->p->cluster, ASK_NS);
+    struct cluster *c = r->p->cluster;
+    const uint64_t epoch = cluster_epoch(c, ASK_NS);
 
-    if (epoch == 0 || report->epoch > epoch)
-        return sluice_v1_FeedAnswer_Result_AGAIN;
-    if (!cluster_writes(r->p->cluster, PEER_VERSION_STREAMS))
-        return sluice_v1_FeedAnswer_Result_UNSUPPORTED;
-    if (report->epoch != 0 && report->epoch < epoch)
-        return sluice_v1_FeedAnswer_Result_STALE;
-    if (cluster_call(r->p->cluster, find_news, r) < 0 ||
-        (r->has_news &&
-         pipeline_gaps_commit(r->p, &r->received, streams_entry(report, epoch, &r->received),
-                              ASK_NS, r->error) < 0))
-        return sluice_v1_FeedAnswer_Result_AGAIN;
-    (void)cluster_call(r->p->cluster, find_gaps, r);
-    return sluice_v1_FeedAnswer_Result_COMMITTED;
+    if (epoch == 0)
+        return;
+    for (uint32_t i = 0; i < r->reports_n; i++) {
+        struct worker_report *w = r->report[i];
+
+        if (w->report.epoch != 0 && w->report.epoch != epoch)
+            w->answer.result = RESULT(STALE);
+        else if (!cluster_writes(c, PEER_VERSION_STREAMS))
+            w->answer.result = RESULT(UNSUPPORTED);
+    }
+    while (r->packed_n < r->reports_n && !job_stops(&r->p->gaps) &&
+           cluster_call(c, pack_news, r) == 0) {
+        r->received.head.epoch = epoch;
+        if (r->packed_bytes > 0 &&
+            pipeline_gaps_commit(r->p, &r->received, r->packed_bytes, ASK_NS, r->error) < 0)
+            return;
+        (void)cluster_call(c, answer_packed, r);
+    }
 }
 
-/* Answers one report of each worker. Returns true if there was any. */
+/* Answers the reports that wait. Returns true if there was any. */
 static bool answer_reports(struct reporter *r)
 {
-    bool any = false;
+    r->reports_n = r->packed_n = r->answered_n = 0;
+    for (unsigned i = 0; i < r->p->workers && r->reports_n < ROUND_REPORTS; i++) {
+        struct worker *w = r->p->worker[r->next_worker++ % r->p->workers];
 
-    for (unsigned i = 0; i < r->p->workers && !job_stops(&r->p->gaps); i++) {
-        r->report = worker_report(r->p->worker[i]);
-        if (r->report == NULL)
-            continue;
-        r->report->answer.result = commit_report(r);
-        worker_report_done(r->p->worker[i]);
-        any = true;
+        while (r->reports_n < ROUND_REPORTS && (r->report[r->reports_n] = worker_report(w)) != NULL)
+            r->reports_n++;
     }
-    return any;
+    if (r->reports_n == 0)
+        return false;
+    commit_reports(r);
+    for (unsigned i = 0; i < r->p->workers; i++)
+        worker_report_done(r->p->worker[i]);
+    return true;
 }
 
 void pipeline_gaps_on_report(void *arg)

@@ -129,8 +129,8 @@ struct worker_report {
     sluice_v1_FeedAnswer answer;
     uint32_t connection, generation;
 };
-/* Lends the oldest report of a collector until its answer is filled in; NULL: there is none. Any
- * one thread. */
+/* Lends the next report of a collector; NULL: there is none. worker_report_done() takes all of them
+ * back, with their answers filled in. Any one thread. */
 struct worker_report *worker_report(struct worker *w);
 void worker_report_done(struct worker *w);
 

@@ -15,17 +15,19 @@ static struct worker_report *item_at(const struct worker *w, uint32_t n)
     return &w->reports->item[n % (REPORTS_MAX + 1)];
 }
 
-/* A source may have slashes, so no beginning of a stream's name may be the source of others. */
+/* A source may have slashes, so no beginning of a stream's name may be the source of others. A
+ * source that is listed itself overrides the shorter ones. */
 static bool is_permitted(const struct identities *i, uint32_t sender, const sluice_v1_FeedReport *r)
 {
     const size_t bytes = strlen(r->source);
+    const bool is_listed = i != NULL && !identities_permit(i, IDENTITY_NONE, r->source, bytes);
 
     for (pb_size_t k = 0; k < r->ranges_count; k++) {
         const char *name = r->ranges[k].stream;
 
         if (strncmp(name, r->source, bytes) != 0 || name[bytes] != '/')
             return false;
-        for (size_t n = 1; i != NULL && name[n] != '\0'; n++) {
+        for (size_t n = is_listed ? bytes : 1; i != NULL && name[n] != '\0'; n++) {
             if (name[n] == '/' && !identities_permit(i, sender, name, n) &&
                 !identities_permit(i, IDENTITY_NONE, name, n))
                 return false;
@@ -84,11 +86,11 @@ void reports_answer(struct worker *w)
 
 struct worker_report *worker_report(struct worker *w)
 {
-    return w->reports->done != w->reports->taken ? item_at(w, w->reports->done) : NULL;
+    return w->reports->lent != w->reports->taken ? item_at(w, w->reports->lent++) : NULL;
 }
 
 void worker_report_done(struct worker *w)
 {
-    w->reports->done++;
-    wake_up(&w->link->wake);
+    if (atomic_exchange(&w->reports->done, w->reports->lent) != w->reports->lent)
+        wake_up(&w->link->wake);
 }

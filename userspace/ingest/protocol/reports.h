@@ -14,8 +14,8 @@
 #define REPORTS_MAX 31u
 
 struct reports {
-    _Atomic uint32_t taken, done; /* these three follow each other through item[] */
-    uint32_t answered;
+    _Atomic uint32_t taken, done; /* taken, lent, done and answered follow each other in item[] */
+    uint32_t lent, answered;
     struct worker_report item[REPORTS_MAX + 1];
 };
 

@@ -159,13 +159,21 @@ static bool evict(struct cluster_gaps *g, struct runs among, uint64_t least_ns)
     return found < among.end;
 }
 
+static bool is_crowded(const struct cluster_gaps *g)
+{
+    uint32_t n = 0;
+
+    for (uint32_t at = 0; at < g->n && n < CROWDED_GAPS; at++)
+        n += g->gap[at].unit == GAPS_BATCHES;
+    return n == CROWDED_GAPS;
+}
+
 /* Runs with gaps stay, so a flood of them would push out all others. If there are many gaps, a new
  * run therefore displaces only one that has used up its credit, or one of its own producer. */
 static bool make_room(struct cluster_gaps *g, struct runs own, struct applying *a)
 {
-    const uint64_t least_ns = g->n < CROWDED_GAPS ? UINT64_MAX : a->time_ns + NS_PER_S + 1;
-
-    a->is_full = a->is_full || !evict(g, (struct runs){ 0, g->runs }, least_ns);
+    a->is_full = a->is_full || !evict(g, (struct runs){ 0, g->runs },
+                                      is_crowded(g) ? a->time_ns + NS_PER_S + 1 : UINT64_MAX);
     return !a->is_full || evict(g, own, UINT64_MAX);
 }
 
@@ -304,13 +312,6 @@ bool gaps_has(const struct cluster_gaps *g, const struct block_range *r)
 
 /* --- records ---------------------------------------------------------------------------------- */
 
-static bool has_head(const struct log_record *r, const struct gaps_head *head)
-{
-    return r->type == LOG_GAPS && r->payload_bytes >= sizeof *head &&
-           head->version == GAPS_VERSION && head->epoch == r->term >> CLUSTER_EPOCH_SHIFT &&
-           head->actor[sizeof head->actor - 1] == '\0';
-}
-
 uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum gaps_kind *ret_kind,
                         const struct block_range **ret)
 {
@@ -321,7 +322,7 @@ uint32_t gaps_ranges_of(const struct log_record *r, const void *payload, enum ga
         *ret = block_ranges(payload);
         return ((const struct block_header *)payload)->ranges;
     }
-    if (!has_head(r, head) || head->kind < GAPS_RECEIVED || head->kind > GAPS_FORGET)
+    if (!gaps_has_head(r, head) || head->kind < GAPS_RECEIVED || head->kind > GAPS_FORGET)
         return 0;
     *ret_kind = head->kind;
     *ret = (const struct block_range *)(head + 1);
@@ -376,11 +377,10 @@ void gaps_apply(struct cluster_gaps *g, struct feed_producers *feeds, const stru
     enum gaps_kind kind = GAPS_RECEIVED;
     const uint32_t n = gaps_ranges_of(r, payload, &kind, &range);
     struct applying applying = { .time_ns = r->time_ns };
-    const struct gaps_head *head = payload;
 
-    if (has_head(r, head) && head->kind == GAPS_REPORT) {
+    if (gaps_has_reports(r, payload)) {
         tell_feeds(feeds, "", false);
-        streams_apply(g, head + 1, r->payload_bytes - sizeof *head, r->time_ns);
+        streams_apply(g, payload, r->payload_bytes, r->time_ns);
     }
     for (uint32_t i = 0; i < n; i++) {
         if (!gaps_range_is_good(&range[i]))

@@ -6,7 +6,7 @@
  * LOG_GAPS if they brought no new event. docs/gaps.md#design gives the reasons for the rules.
  *
  *   LOG_GAPS:   0           80
- *               | gaps_head | block_range[], or a FeedReport with its length |
+ *               | gaps_head | block_range[], or FeedReports, each after its length |
  *
  * Thread:  one at a time.
  * Memory:  struct cluster_gaps.
@@ -18,32 +18,16 @@
 
 #include "cluster/gaps.h"
 #include "cluster/log/block.h"
+#include "cluster/log/gaps_head.h"
 #include "store/gaps/feed_producers.h"
 
-#define GAPS_VERSION      1u
 #define GAPS_BATCHES      sluice_v1_GapUnit_BATCHES
 #define GAPS_PRODUCER_MAX 64u
 #define GAPS_JUMP         (1ull << 31) /* numbers further apart belong to different runs */
 #define GAPS_ENTRY_RANGES 145u         /* fit into a NodeRequest */
 
-enum gaps_kind {
-    GAPS_RECEIVED = 1, /* the ranges count like those of a block */
-    GAPS_OPEN,         /* the gaps that touch a range are open from now on */
-    GAPS_ACCEPT,       /* the open ones among them are closed; producer "" and run 0 mean all */
-    GAPS_FORGET, /* these two are in streams.h, and are written from PEER_VERSION_STREAMS on */
-    GAPS_REPORT,
-};
-
 /* Further flags of a range, in a GAPS_OPEN. */
 enum { RANGE_STREAM = 4, RANGE_TIME = 8 };
-
-struct gaps_head {
-    uint32_t version;
-    uint32_t kind;
-    uint64_t epoch; /* in another one the entry changes nothing, because that has another log */
-    char actor[64]; /* GAPS_ACCEPT */
-};
-_Static_assert(sizeof(struct gaps_head) == 80, "stored");
 
 struct gaps_entry {
     struct gaps_head head;

@@ -114,14 +114,17 @@ static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t
     return true;
 }
 
-static bool is_covered(const struct cluster_gaps *g, const sluice_v1_FeedRange *r)
+/* follows_news: an earlier range of the report may open the gap that this one closes. */
+static bool is_news(const struct cluster_gaps *g, const sluice_v1_FeedRange *r, bool follows_news)
 {
     const uint32_t at = runs_find(g, r->stream);
     const sluice_v1_ProducerRun *run = &g->run[at];
+    const bool counts_outside = !r->only_closes || r->is_missing || follows_news;
 
-    return runs_is_stream(g, at, r->stream) && run->unit == unit_of(r) && run->lowest <= r->first &&
-           r->first <= r->last && r->last <= run->highest &&
-           !missing_has(g, run->id, r->first, r->last);
+    if (!runs_is_stream(g, at, r->stream) || run->unit != unit_of(r) || r->first > r->last)
+        return counts_outside;
+    return missing_has(g, run->id, r->first, r->last) ||
+           (counts_outside && (r->first < run->lowest || r->last > run->highest));
 }
 
 /* Returns the number of pages. */
@@ -174,15 +177,24 @@ static uint32_t find_feed(const struct cluster_gaps *g, const sluice_v1_FeedRepo
     return (uint32_t)(f - g->feed);
 }
 
+/* In a full table. Returns CLUSTER_FEEDS_MAX if every row is needed. */
+static uint32_t find_spare_feed(const struct cluster_gaps *g, uint64_t now_ns)
+{
+    uint32_t at = 0;
+
+    while (at < CLUSTER_FEEDS_MAX && !g->feed[at].state.has_ended &&
+           g->feed[at].heard_ns + STREAMS_IDLE_NS >= now_ns)
+        at++;
+    return at;
+}
+
 static void note_feed(struct cluster_gaps *g, const sluice_v1_FeedReport *r, uint64_t now_ns)
 {
     sluice_v1_CollectedFeed *f = g->feed + find_feed(g, r), *end = g->feed + CLUSTER_FEEDS_MAX;
     uint64_t changed_ns = now_ns;
 
     if (f == end) {
-        for (f = g->feed;
-             f < end && !f->state.has_ended && f->heard_ns + STREAMS_IDLE_NS >= now_ns;)
-            f++;
+        f = g->feed + find_spare_feed(g, now_ns);
         if (f == end || !f->state.has_ended)
             note_untracked(g, f == end ? r->state.name : f->state.name, now_ns);
         if (f == end)
@@ -232,43 +244,51 @@ bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *repor
     pb_size_t kept = 0;
 
     for (pb_size_t i = 0; i < report->ranges_count; i++) {
-        if (!is_covered(g, &report->ranges[i]))
-            report->ranges[kept++] = report->ranges[i];
+        sluice_v1_FeedRange *r = &report->ranges[i];
+
+        if (r->is_time)
+            r->from_ns = r->to_ns = 0;
+        if (is_news(g, r, kept > 0))
+            report->ranges[kept++] = *r;
     }
     report->ranges_count = kept;
     if (kept > 0 || s->name[0] == '\0')
         return kept > 0;
+    if (f == g->feed + CLUSTER_FEEDS_MAX && find_spare_feed(g, now_ns) == CLUSTER_FEEDS_MAX)
+        return now_ns - g->counts.untracked_ns >= REFRESH_NS;
     return f == g->feed + g->feeds || now_ns - f->heard_ns >= REFRESH_NS || s->has_ended ||
            f->state.has_ended || s->is_connected != f->state.is_connected ||
            s->reconnects != f->state.reconnects || s->error_ns != f->state.error_ns ||
            is_silent(s) != is_silent(&f->state);
 }
 
-size_t streams_entry(const sluice_v1_FeedReport *report, uint64_t epoch, struct gaps_entry *ret)
+size_t streams_entry(const sluice_v1_FeedReport *report, size_t bytes, struct gaps_entry *entry)
 {
-    pb_ostream_t out = pb_ostream_from_buffer((uint8_t *)ret->range, sizeof ret->range);
-    const bool fits = pb_encode_ex(&out, sluice_v1_FeedReport_fields, report, PB_ENCODE_DELIMITED);
+    const size_t at = bytes ?: sizeof entry->head;
+    pb_ostream_t out = pb_ostream_from_buffer((uint8_t *)entry + at, sizeof *entry - at);
 
-    _Static_assert(sluice_v1_FeedReport_size + 2 <= sizeof ret->range, "wire.options");
-    assert(fits);
-    ret->head = (struct gaps_head){ GAPS_VERSION, GAPS_REPORT, epoch, "" };
-    return sizeof ret->head + out.bytes_written;
+    _Static_assert(sluice_v1_FeedReport_size + 2 <= sizeof entry->range, "wire.options");
+    entry->head = (struct gaps_head){ .version = GAPS_VERSION, .kind = GAPS_REPORT };
+    if (!pb_encode_ex(&out, sluice_v1_FeedReport_fields, report, PB_ENCODE_DELIMITED))
+        return 0;
+    return at + out.bytes_written;
 }
 
-void streams_apply(struct cluster_gaps *g, const void *body, size_t bytes, uint64_t now_ns)
+void streams_apply(struct cluster_gaps *g, const struct gaps_head *head, size_t bytes,
+                   uint64_t now_ns)
 {
-    pb_istream_t in = pb_istream_from_buffer(body, bytes);
+    pb_istream_t in = pb_istream_from_buffer((const uint8_t *)(head + 1), bytes - sizeof *head);
     sluice_v1_FeedReport report;
     bool is_full = false;
 
-    if (!pb_decode_ex(&in, sluice_v1_FeedReport_fields, &report, PB_DECODE_DELIMITED))
-        return;
-    for (pb_size_t i = 0; i < report.ranges_count; i++) {
-        if (!cover(g, &report.ranges[i], now_ns, &is_full))
-            note_untracked(g, report.ranges[i].stream, now_ns);
+    while (pb_decode_ex(&in, sluice_v1_FeedReport_fields, &report, PB_DECODE_DELIMITED)) {
+        for (pb_size_t i = 0; i < report.ranges_count; i++) {
+            if (!cover(g, &report.ranges[i], now_ns, &is_full))
+                note_untracked(g, report.ranges[i].stream, now_ns);
+        }
+        if (head->kind == GAPS_REPORT && report.state.name[0] != '\0')
+            note_feed(g, &report, now_ns);
     }
-    if (report.state.name[0] != '\0')
-        note_feed(g, &report, now_ns);
 }
 
 void streams_forget(struct cluster_gaps *g, const char *name)

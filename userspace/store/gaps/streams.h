@@ -15,14 +15,16 @@
 #define STREAMS_WAIT_NS (3 * NS_PER_S)     /* beyond gaps.wait_ms, for another collector's report */
 #define STREAMS_IDLE_NS (86400 * NS_PER_S) /* then a stream or a feed may have to make room */
 
-/* Makes a GAPS_REPORT of that epoch. Returns its bytes. */
-size_t streams_entry(const sluice_v1_FeedReport *report, uint64_t epoch, struct gaps_entry *ret);
-/* Applies what follows the head of a GAPS_REPORT. */
-void streams_apply(struct cluster_gaps *g, const void *body, size_t bytes, uint64_t now_ns);
+/* Adds a report to a GAPS_REPORT that has so many bytes, or begins one if that is 0. Returns its
+ * size, or 0 if it has no room. The first report always fits. */
+size_t streams_entry(const sluice_v1_FeedReport *report, size_t bytes, struct gaps_entry *entry);
+/* Applies an entry with reports. */
+void streams_apply(struct cluster_gaps *g, const struct gaps_head *head, size_t bytes,
+                   uint64_t now_ns);
 /* GAPS_FORGET: the feeds of the collector with this name, and the stream unless it has gaps. */
 void streams_forget(struct cluster_gaps *g, const char *name);
 
-/* Removes the ranges that the log has. Returns whether the rest is worth an entry. */
+/* Removes what would change nothing. Returns whether the rest is worth an entry. */
 bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *report, uint64_t now_ns);
 /* Gives the open gaps of the source's streams with numbers. Successive turns give all of them. */
 void streams_gaps(const struct cluster_gaps *g, const char *source, uint64_t turn,
