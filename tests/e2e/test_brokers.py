@@ -1,5 +1,6 @@
 """test_brokers.py - `sluice collect` from nats-server and from librdkafka's mock cluster."""
 import json
+import select
 import socket
 import struct
 import time
@@ -124,6 +125,44 @@ def test_mappings(node: Node, kind: str, message: bytes) -> None:
             expect("refused" not in reader.log.read_text(), reader.log.read_text())
 
 
+def test_unreadable(node: Node) -> None:
+    """the first and the last message can be gaps, and a refusal in one does not spoil the next"""
+    with Nats() as nats:
+        publish(nats, tick(1, id="a") + tick(9, id="a") + b"nonsense", tick(2), b"nonsense")
+        with from_nats(node.port, nats, "edges"):
+            drained(nats)
+        expect_gaps(node, "edges", [(1, 1), (3, 3)])
+
+
+@pytest.mark.parametrize("ids", ["content", "rows"])
+def test_equal_messages(node: Node, ids: str) -> None:
+    """equal events of two messages are one only with a trade id or a sequence, however often they are read"""
+    mapping = Path(WORK, ids + ".yaml")
+    mapping.write_text("ids: %s\nfields: {type: {value: trade}, symbol: {value: A}, price: p, size: p,"
+                       " timestamp: {from: t, unit: ms},"
+                       " trade_id: {from: i, optional: true}, sequence: {from: s, optional: true}}\n" % ids)
+    with Nats() as nats:
+        publish(nats, *2 * [json.dumps({"p": p, "t": NOW_MS, **more}).encode()
+                            for p, more in enumerate(({}, {"i": "0"}, {"i": "a"}, {"s": 7}), 1)])
+        words = (node.port, nats, ids, "--format", str(mapping))
+        with from_nats(*words), from_nats(*words, "--consumer", "again"):
+            drained(nats)
+            drained(nats, "again")
+        expect_equal(sorted(e.trade.price for e in events_of(node, ids)), [1, 1, 2, 2, 3, 4], "the prices")
+
+
+def test_nats_order(node: Node) -> None:
+    """a message that a dead collector had is stored before the newer ones"""
+    with Nats() as nats:
+        publish(nats, tick(1), tick(2))
+        nats.ask([("CONSUMER.DURABLE.CREATE.events.sluice", {"stream_name": "events", "config": {
+            "durable_name": "sluice", "ack_policy": "explicit", "ack_wait": 1500 * 10**6}})])
+        nats.ask([("CONSUMER.MSG.NEXT.events.sluice", {"batch": 1})])
+        with from_nats(node.port, nats, "order"):
+            expect_prices(node, "order", [1, 2])
+        expect_equal([e.trade.price for e in events_of(node, "order")], [1, 2], "the order")
+
+
 def test_nats_login(node: Node) -> None:
     """it logs in over TLS, and shows a refusal"""
     files = Certificates()
@@ -143,6 +182,20 @@ def test_mistakes(node: Node, words: str, sentence: str) -> None:
     expect(sentence in said, said)
 
 
+@pytest.mark.parametrize("kind, scheme", [("kafka", ""), ("nats", "nats://")])
+def test_remote_needs_tls(node: Node, kind: str, scheme: str) -> None:
+    """--check refuses another machine without TLS; 0.0.0.0 counts as one, but leads to the test's own socket"""
+    with socket.create_server(("127.0.0.1", 0)) as own:
+        near, far = (f"{scheme}{host}:{own.getsockname()[1]}" for host in ("127.0.0.1", "0.0.0.0"))
+        words = ("collect", kind, "a", "--check", *([] if scheme else ["--tls=false"]), "--servers")
+        for servers in (far, f"{near},{far}"):
+            said = node.cli(*words, servers, code=2).stderr.decode()
+            expect("no TLS: that needs insecure" in said, said)
+        node.cli(*words, far, "--insecure")
+        node.cli("collect", kind, "a", "--check", "--servers", far.replace("nats", "tls"))  # Kafka's default is TLS
+        expect(not select.select([own], [], [], 0)[0], "--check has connected")
+
+
 # --- Kafka ---
 
 
@@ -156,8 +209,8 @@ def partition(n: int) -> bytes:
     return struct.pack(">ih5sii", 1, 5, b"ticks", 1, n)
 
 
-def committed(kafka: Kafka, n: int) -> int:
-    return struct.unpack_from(">q", request(kafka, 9, 1, b"\0\6sluice" + partition(n)), 4 + len(partition(n)))[0]
+def committed(kafka: Kafka, n: int, group: bytes = b"sluice") -> int:
+    return struct.unpack_from(">q", request(kafka, 9, 1, b"\0\6" + group + partition(n)), 4 + len(partition(n)))[0]
 
 
 def produce(kafka: Kafka, n: int, *values: bytes | None, marker: bool = False, padding: int = 0) -> None:
@@ -220,7 +273,24 @@ def skipped_offsets(node: Node) -> None:
         expect_gaps(node, "skips", [(1, 2), (6, 6)])
 
 
+def lost_offsets(node: Node) -> None:
+    """The second group stands for the first one after its offsets have expired, or a tool has set them."""
+    with Kafka() as kafka:
+        kafka.mock("topic_create", b"ticks", 2, 1)
+        produce(kafka, 0, tick(1))
+        with from_kafka(node.port, kafka.address, "expired", "--consumer", "before"):
+            wait_until(lambda: committed(kafka, 0, b"before") == 1, "the offset is committed")
+        request(kafka, 8, 0, b"\0\6sluice" + partition(1) + struct.pack(">qh", 0, 0))
+        for n in range(2):
+            produce(kafka, n, tick(98), padding=6 << 20)
+            produce(kafka, n, tick(99))
+            produce(kafka, n, tick(2))
+        with from_kafka(node.port, kafka.address, "expired"):
+            expect_prices(node, "expired", [1, 2, 2])
+            expect_gaps(node, "expired", [(0, 1), (1, 2)])
+
+
 def test_kafka(node: Node) -> None:
     """offsets wait for receipts; retention and bad messages are gaps, and compaction and markers are not"""
     with ThreadPoolExecutor() as pool:  # the mock takes three seconds for each rebalance
-        list(pool.map(lambda case: case(node), (take_over, skipped_offsets)))
+        list(pool.map(lambda case: case(node), (take_over, skipped_offsets, lost_offsets)))

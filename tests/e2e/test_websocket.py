@@ -81,6 +81,10 @@ def test_bad_servers(node: Node) -> None:
                "does not speak WebSocket"),
               (False, b"HTTP/1.1 418 Teapot\r\nContent-Length: 6\r\n\r\nbanned", "418 Teapot banned"),
               (True, b"\x81\x7f" + struct.pack(">Q", 10**8) + b"{", "a message has 100000000 bytes"),
+              (True, b"\1\1{\x80\x7f" + struct.pack(">Q", 2**63 - 1) + b"}", f"a message has {2**63} bytes"),
+              *((True, head + bytes(200), "WebSocket forbids")
+                for head in (b"\x89\x7e\0\x7e", b"\x88\x7e\xff\xff", b"\x81\x7f\x80",
+                             b"\1\1{\x80\x7f" + b"\xff" * 8)),
               *((True, frame, "WebSocket forbids")
                 for frame in (b"\x80\0", b"\1\0\x81\0", b"\xc1\0", b"\x83\0", b"\x81\x80mask", b"\x09\0"))]
 

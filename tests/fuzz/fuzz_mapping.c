@@ -1,6 +1,7 @@
 /*
  * fuzz_mapping.c - a mapping, and a body that it reads. The mapping compiles, or its error has a
  * place. The body is refused with a sentence, or becomes events that the workers' stages accept.
+ * As a broker's message, also without the mapping, it is either covered, or lost and missing.
  *
  * The input is a mapping or the name of a ready one, then a line "---", then the body.
  */
@@ -8,9 +9,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/json/json_check.h"
 #include "base/protobuf/event_extra.h"
+#include "collect/broker/broker.h"
 #include "ingest/core/core.h"
 #include "ingest/protocol/http_events.h"
 #include "net/known_trades.h"
@@ -108,6 +111,71 @@ static void body_check(const struct mapping *m, bool is_open, const char *body, 
     }
 }
 
+/* It stands in for the collector's feed. */
+struct feed {
+    uint64_t digest, ranges, missing, lost;
+};
+
+const char *feed_source(const struct feed *f) { return "fuzz"; }
+int feed_wait(struct feed *f, struct pollfd *fd, unsigned n, uint64_t until_ns) { return 0; }
+void feed_error(struct feed *f, const char *format, ...) {}
+void feed_lose(struct feed *f, const char *format, ...) { f->lost++; }
+static int no_type(void *arg, const char *name) { return -ENOENT; }
+
+const struct mapping *feed_mapping(struct feed *f, const char *name, char error[YAML_ERROR_BYTES])
+{
+    abort();
+}
+
+struct mapping_context feed_mapping_context(struct feed *f)
+{
+    return (struct mapping_context){ "fuzz", .symbol = "A", .type_of = no_type };
+}
+
+void feed_cover(struct feed *f, const struct feed_range *r)
+{
+    f->ranges += r->last - r->first + 1;
+    f->missing += r->is_missing;
+}
+
+void feed_event(struct feed *f, const uint8_t *event, size_t bytes)
+{
+    struct trade_fields fields;
+
+    (void)trade_fields_read(&fields, event, bytes);
+    assert(f->ranges == 0 && fields.event[sluice_v1_Event_id_tag].n > 0);
+    f->digest = XXH3_64bits_withSeed(event, bytes, f->digest);
+}
+
+/* A message that comes again gives the same events. Nothing connects to the server. */
+static void broker_check(const struct mapping *m, const char *body, size_t bytes)
+{
+    static struct yaml_node from = { YAML_SCALAR, .name = "from", .text = "nats" };
+    static struct yaml_node servers = { YAML_SCALAR, .name = "servers",
+                                        .text = "nats://127.0.0.1:1", .next = &from };
+    static struct yaml_node topics = { YAML_SEQUENCE, .name = "topics", .first = &from,
+                                       .next = &servers };
+    static struct library library = { .functions = &library, .is_loaded = true };
+    static struct broker b;
+    static struct feed f;
+    char error[YAML_ERROR_BYTES];
+    uint64_t digest[2];
+
+    if (b.feed == NULL &&
+        broker_init(&b, &library, &f, "fuzz", &(struct yaml_node){ YAML_MAPPING, .first = &topics },
+                    error) < 0)
+        abort();
+    b.mapping = m;
+    b.context.id_wins = bytes % 5 == 0;
+    for (unsigned i = 0; i < 2; i++) {
+        f = (struct feed){ 0 };
+        broker_take(&b, &(struct feed_range){ .to_ns = SAMPLE_TIME_NS }, "a", 0, body, bytes);
+        assert(f.ranges == 1 && f.missing == f.lost);
+        digest[i] = f.digest;
+    }
+    assert(digest[0] == digest[1]);
+}
+
 static void recognise(const struct mapping *m, const char *body, size_t bytes)
 {
     static struct mapper *x;
@@ -142,6 +210,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
                (size_t)(text + bytes - end));
     recognise(named != NULL ? named->mapping : m, end, (size_t)(text + bytes - end));
     recording_check(named != NULL ? named->mapping : m, end, text + bytes);
+    broker_check(named != NULL ? named->mapping : m, end, (size_t)(text + bytes - end));
+    broker_check(NULL, end, (size_t)(text + bytes - end));
     mapping_free(m);
     return 0;
 }

@@ -296,6 +296,7 @@ int websocket_next(struct websocket *w, const char **ret, size_t *ret_bytes,
         if (n == WSLAY_ERR_WANT_READ)
             return wait_or_end(w, fault);
         if (n < 0 || f.rsv != 0 || f.mask || (f.opcode & 7) > 2 ||
+            f.payload_length > (wslay_is_ctrl_frame(f.opcode) ? sizeof w->control : SIZE_MAX / 2) ||
             (!wslay_is_ctrl_frame(f.opcode) &&
              w->is_fragmented != (f.opcode == WSLAY_CONTINUATION_FRAME)))
             return fail(fault, -EPROTO, "the server has sent a frame that WebSocket forbids");

@@ -9,10 +9,35 @@
 #include "base/json/json_span.h"
 #include "import/json/json_event.h"
 #include "import/mapping/mapping_rows.h"
+#include "net/known_trades.h"
+#include "store/market/event_list.h"
 
 static void refuse(struct broker *b, const char *why)
 {
     snprintf(b->why, sizeof b->why, "%s", why);
+}
+
+/* Only a trade id or a sequence shows that equal events of two messages are one. Without both, it
+ * returns a copy whose id from the contents depends on the message, too. */
+static const uint8_t *event_set_apart(struct broker *b, const struct mapped *m)
+{
+    const struct event_out out = { .event = m->event, .event_bytes = (uint32_t)m->bytes };
+    struct trade_fields f = { 0 };
+    const struct trade_field *id = &f.event[sluice_v1_Event_id_tag];
+    const struct trade_field *trade_id = &f.trade[sluice_v1_Trade_trade_id_tag];
+    char hex[2 * sizeof(uint64_t) + 1];
+
+    (void)trade_fields_read(&f, m->event, m->bytes);
+    if (m->bytes > sizeof b->event || /* no node takes it */
+        trade_id->n > 1 || (trade_id->n == 1 && *trade_id->at != '0') ||
+        (f.event[sluice_v1_Event_bar_tag].at == NULL && event_sequence(&out) != 0))
+        return m->event;
+    assert(id->n >= sizeof hex - 1);
+    snprintf(hex, sizeof hex, "%016" PRIx64,
+             XXH3_64bits_withSeed(id->at, id->n, XXH3_64bits(b->id, b->context.id_bytes)));
+    memcpy(b->event, m->event, m->bytes);
+    memcpy(b->event + (id->at - m->event), hex, sizeof hex - 1);
+    return b->event;
 }
 
 static int on_result(void *arg, const struct mapped *result)
@@ -20,7 +45,8 @@ static int on_result(void *arg, const struct mapped *result)
     struct broker *b = arg;
 
     if (result->kind == MAPPED_EVENT)
-        feed_event(b->feed, result->event, result->bytes);
+        feed_event(b->feed, result->has_content_id ? event_set_apart(b, result) : result->event,
+                   result->bytes);
     else if (result->kind == MAPPED_REFUSED)
         refuse(b, result->why);
     else if (result->is_error)
@@ -119,14 +145,16 @@ void broker_take(struct broker *b, struct feed_range *r, const char *topic, int 
     id_set(b, r->first, digest, bytes);
     if (b->mapping != NULL)
         mapper_end(b->mapper);
-    if (b->why[0] == '\0')
-        broker_cover(b, r, r->first + 1);
-    else
-        feed_lose(b->feed, "message %" PRIu64 " of %s: %s", r->first++, r->stream, b->why);
+    broker_cover(b, r, r->first + 1, b->why[0] != '\0');
+    if (r->is_missing) {
+        feed_lose(b->feed, "message %" PRIu64 " of %s: %s", r->last, r->stream, b->why);
+        feed_wait(b->feed, NULL, 0, 0); /* ends the message, which a missing range does not */
+    }
 }
 
-void broker_cover(struct broker *b, struct feed_range *r, uint64_t end)
+void broker_cover(struct broker *b, struct feed_range *r, uint64_t end, bool is_missing)
 {
+    r->is_missing = is_missing;
     r->last = end - 1;
     r->from_ns = r->to_ns;
     if (r->first < end)

@@ -43,8 +43,8 @@ int broker_fail(struct broker *b, const char *words);
 /* Names a stream SOURCE/TOPIC and the ending. A digest replaces the end of a long name. */
 void broker_name(const struct broker *b, struct feed_range *r, const char *topic,
                  const char *ending);
-/* Covers the numbers from r->first to before `end`, and goes on there. */
-void broker_cover(struct broker *b, struct feed_range *r, uint64_t end);
+/* Reports the numbers from r->first to before `end`, and goes on there. */
+void broker_cover(struct broker *b, struct feed_range *r, uint64_t end, bool is_missing);
 /* Takes the message with the number r->first and the time r->to_ns, and goes on behind it. */
 void broker_take(struct broker *b, struct feed_range *r, const char *topic, int partition,
                  const char *text, size_t bytes);

@@ -3,7 +3,8 @@
  *
  * A topic that is made again repeats its offsets, and librdkafka 2.0 knows no ids of topics. So a
  * partition that is read from offset 0, or goes back, has the time of that message in the name of
- * its stream. The group keeps that ending as the metadata of its offset.
+ * its stream. The group keeps that ending as the metadata of its offset. It can lose both, so a
+ * second stream, whose name never changes, has the offsets that were passed.
  */
 #include <inttypes.h>
 #include <netdb.h>
@@ -27,13 +28,15 @@
 static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 static struct library library = { KAFKA_LIBRARY, FUNCTIONS(LIBRARY_NAME), .functions = &lib };
-#define LIST(verb) lib.rd_kafka_topic_partition_list_##verb
+#define LIST(verb)   lib.rd_kafka_topic_partition_list_##verb
+#define ENDING_BYTES 48
 
 struct reader {
     struct broker b;
     rd_kafka_t *consumer;
     /* The next offsets; and those to commit when the feed has settled up to `mark`, or NULL. */
     rd_kafka_topic_partition_list_t *read, *due;
+    rd_kafka_topic_partition_list_t *passed; /* as `read`, at the last passed_cover() */
     uint64_t mark;
     bool has_moved, is_up, is_broken;
 };
@@ -43,6 +46,24 @@ static void forget(rd_kafka_topic_partition_list_t **list)
     if (*list != NULL)
         LIST(destroy)(*list);
     *list = NULL;
+}
+
+static void passed_cover(struct reader *k)
+{
+    feed_wait(k->b.feed, NULL, 0, 0); /* or a refusal in the last message would spoil the ranges */
+    for (int i = 0; k->read != NULL && i < k->read->cnt; i++) {
+        rd_kafka_topic_partition_t *p = &k->passed->elems[i];
+        char ending[ENDING_BYTES];
+
+        if (p->offset == k->read->elems[i].offset)
+            continue;
+        struct feed_range r = { .first = (uint64_t)p->offset, .to_ns = clock_unix_ns() };
+
+        snprintf(ending, sizeof ending, "/%d/passed", p->partition);
+        broker_name(&k->b, &r, p->topic, ending);
+        p->offset = k->read->elems[i].offset;
+        broker_cover(&k->b, &r, (uint64_t)p->offset, false);
+    }
 }
 
 static void commit(struct reader *k)
@@ -93,6 +114,8 @@ static void on_rebalance(rd_kafka_t *consumer, rd_kafka_resp_err_t error,
         else
             k->read = LIST(copy)(list);
     }
+    forget(&k->passed);
+    k->passed = k->read != NULL ? LIST(copy)(k->read) : NULL;
     lib.rd_kafka_assign(consumer, k->read);
 }
 
@@ -118,7 +141,7 @@ static void take(struct reader *k, rd_kafka_topic_partition_t *p, const rd_kafka
     const int64_t ms = lib.rd_kafka_message_timestamp(m, NULL);
     struct feed_range r = { .to_ns = m->err ? clock_unix_ns() : (uint64_t)MAX(ms, 0) * NS_PER_MS };
     int64_t low = -1, high;
-    char ending[48];
+    char ending[ENDING_BYTES];
 
     if (m->offset == 0 || m->offset < p->offset) {
         snprintf(ending, sizeof ending, "@%" PRId64, ms);
@@ -130,10 +153,14 @@ static void take(struct reader *k, rd_kafka_topic_partition_t *p, const rd_kafka
     snprintf(ending, sizeof ending, "/%d%.*s", p->partition, (int)p->metadata_size,
              is_ours ? (char *)p->metadata : "");
     broker_name(&k->b, &r, p->topic, ending);
-    if (p->offset >= 0 && m->offset > p->offset && p->opaque == NULL)
+    if (p->offset < 0 || m->offset < p->offset)
+        p->offset = k->passed->elems[p - k->read->elems].offset = m->offset;
+    if (m->offset > p->offset && p->opaque == NULL)
         lib.rd_kafka_get_watermark_offsets(k->consumer, p->topic, p->partition, &low, &high);
-    r.first = (uint64_t)(low < 0 ? m->offset : MAX(low, p->offset));
-    broker_cover(&k->b, &r, (uint64_t)m->offset);
+    r.first = (uint64_t)p->offset;
+    low = low < 0 ? m->offset : MIN(MAX(low, p->offset), m->offset);
+    broker_cover(&k->b, &r, (uint64_t)low, true);
+    broker_cover(&k->b, &r, (uint64_t)m->offset, false);
     if (m->err == 0)
         broker_take(&k->b, &r, p->topic, p->partition, m->payload, m->len);
     p->offset = (int64_t)r.first;
@@ -205,6 +232,7 @@ static void leave(struct reader *k)
     lib.rd_kafka_consumer_close(k->consumer);
     forget(&k->read);
     forget(&k->due);
+    forget(&k->passed);
     lib.rd_kafka_destroy(k->consumer);
     k->consumer = NULL;
 }
@@ -223,6 +251,7 @@ static int reader_run(void *arg)
         }
         for (int i = 0; i < 1000 && poll_one(k, i == 0 ? BROKER_STEP_MS : 0); i++)
             continue;
+        passed_cover(k);
         commit(k);
         if (k->is_broken) {
             leave(k);

@@ -1,9 +1,8 @@
 /*
  * nats_reader.c - reads a stream of JetStream through a durable consumer, which collectors share.
  *
- * Each message covers its own number and gets its own acknowledgment, so their order does not
- * matter. Subjects are filtered here: behind a filter of the server, a message of another subject
- * could not be told from a lost one.
+ * Each message covers its own number and gets its own acknowledgment. Subjects are filtered here:
+ * behind a filter of the server, a message of another subject could not be told from a lost one.
  */
 #include <inttypes.h>
 #include <jansson.h>
@@ -13,6 +12,7 @@
 #include "collect/broker/broker.h"
 
 #define ANSWER_MS      5000
+#define PULL_NS        NS_PER_S
 #define BATCH          256
 #define ACKS_BYTES_MAX (1u << 20)
 #define JS_NO_CONSUMER 10014
@@ -109,7 +109,11 @@ static int join(struct reader *n)
         return broker_fail(&n->b, "the consumer needs explicit acks, whole messages and no filter");
     n->range.first = (uint64_t)NUMBER("ack_floor", "stream_seq") + 1;
     feed_connected(n->b.feed, true);
-    return 0;
+    if (NUMBER(NULL, "num_ack_pending") == 0)
+        return 0;
+    /* Newer messages would overtake those that the last reader has left, until these expire. */
+    return feed_wait(n->b.feed, NULL, 0,
+                     clock_monotonic_ns() + (uint64_t)NUMBER("config", "ack_wait") + PULL_NS);
 }
 
 static void acknowledge(struct reader *n)
@@ -151,7 +155,7 @@ static int deleted_cover(struct reader *n)
     if (NUMBER("config", "max_msgs_per_subject") <= 0 || NUMBER("config", "max_age") > 0 ||
         NUMBER("config", "max_msgs") > 0 || NUMBER("config", "max_bytes") > 0)
         n->range.first = MAX(n->range.first, (uint64_t)NUMBER("state", "first_seq"));
-    broker_cover(&n->b, &n->range, next);
+    broker_cover(&n->b, &n->range, next, false);
     return 0;
 }
 
@@ -205,7 +209,7 @@ static int pull(struct reader *n)
 
     snprintf(subject, sizeof subject, "$JS.API.CONSUMER.MSG.NEXT.%s.%s", n->b.topics->text,
              n->b.group);
-    snprintf(body, sizeof body, "{\"batch\":%d,\"expires\":%llu}", BATCH, NS_PER_S);
+    snprintf(body, sizeof body, "{\"batch\":%d,\"expires\":%llu}", BATCH, PULL_NS);
     lib.natsConnection_PublishRequestString(n->connection, subject, n->inbox, body);
     for (int taken = 0, idle = 0; taken < BATCH && e == 0;) {
         natsMsg *m;
