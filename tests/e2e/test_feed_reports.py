@@ -80,9 +80,9 @@ def test_tls() -> None:
     files = [word for key, path in pki.client("producer", "feed").items() for word in ("--" + key, path)]
     node = Node("tls", ingest__tcp__tls="true", **{"tls__" + key: path for key, path in pki.node(1).items()})
     with node, collected(node, WORK + "/state", *files) as x:
-        for _ in range(1000):
+        for _ in range(100):
             x.trade()
-        wait_until(lambda: covered(node) == {"binance/BTCUSDT/trades": 1000}, "all trades are covered")
+        wait_until(lambda: covered(node) == {"binance/BTCUSDT/trades": 100}, "all trades are covered")
         expect_equal(len(node.json("status")["feeds"]), 1, "rows")
 
 

@@ -21,6 +21,7 @@ import released_requests
 from flow_rig import execution
 from kept_node import (KeptCluster, answers_of, dedupe_versions, events_of, gaps_of, kept_node, market_of,
                        read_to_end, saved_answers_of, send_numbered, subscribed, with_bucket)
+from report_rig import collected, covered
 from rule_rig import ids, in_file, lines, reaches
 from sluice_node import (BIN, ROOT, WORK, Stream, client_frame, ev, expect, expect_equal, frames, nodes, places, stored,
                          trade, varint, wait_until, wire)
@@ -267,6 +268,22 @@ def test_gaps(commit):
         wait_until(lambda: gaps_of(node)["open"] == expected["gaps"]["open"] + [[13, 13]], "one more gap")
         node.stop()
         node.verify()
+
+
+@released("streams.tar.xz")
+@pytest.mark.parametrize("has_checkpoint", [True, False])
+def test_streams(commit: str, has_checkpoint: bool) -> None:
+    """streams and feeds come from a checkpoint or from the log alone, and a collector sends what its spool has"""
+    home, expected = unpacked(commit, "streams")
+    if not has_checkpoint:
+        shutil.rmtree(home + "/data/checkpoint")
+    with kept_node(home, 1) as node:
+        expect_equal((gaps_of(node), covered(node)), (expected["gaps"], expected["covered"]), "the streams")
+        expect_equal([f.state.name for f in node.status().feeds], ["early", "late"], "the feeds")
+        with collected(node, home + "/state", "--history"):
+            wait_until(lambda: covered(node).get("binance/BTCUSDT/trades"), "the spool is sent and reported")
+        events = (ev.Event.FromString(raw) for _, _, raw in node.tail())
+        expect_equal([e.trade.sequence for e in events if e.source == "binance"], expected["spooled"], "its trades")
 
 
 @released("table.tar.xz")

@@ -16,6 +16,7 @@ No event in them expires, and they have no certificates, so they do not age.
     subscriptions  named subscriptions, with positions in a checkpoint and after it
     flows          a mapping, events with further members, and a flow with an output, a dead letter and their traces
     gaps           open, recovered and accepted gaps, some of them in a checkpoint and a pack, and others after both
+    streams        gaps of streams and rows of feeds, before and after a checkpoint, and a collector's spool
     archived       a pruned node with encrypted packs and stubs, its bucket (a directory), its backup, and their key
     lost           a node that has accepted the loss of a pack, and its bucket
     table          bars, cancels, a long symbol and a deep book, some of them in a pack, and their Iceberg table
@@ -40,6 +41,7 @@ import glob
 import json
 import lzma
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -56,6 +58,7 @@ import flow_rig
 import proof_rig
 import released_commands
 import released_requests
+import report_rig
 import rule_rig
 from kept_node import (KeptCluster, acknowledge, answers_of, dedupe_versions, events_of, gaps_of, kept_node,
                        market_of, saved_answers_of, send_numbered, with_bucket)
@@ -309,6 +312,25 @@ def gaps(target: str) -> None:
     expected = {**contents(node), "gaps": gaps_of(node)}
     node.kill()
     pack("gaps", home, expected, target)
+
+
+def streams(target: str) -> None:
+    home, part = os.path.join(WORK, "streams"), report_rig.part
+    with kept_node(home, 1, {"node.id": 1}) as node:
+        keep_events(node)
+        report_rig.commit(node, part("x/n", 1, 2), part("x/n", 9, 9), part("x/forgotten", 1, 1),
+                          part("x/t", 1000, 1999, is_time=True, is_missing=True), state={"name": "early"})
+        fill_until_checkpoint(node)
+        with node.stream() as s:  # they share entries
+            s.send(b"".join(report_rig.frame(part("x/n", n, n, only_closes=True), state={"name": "late"})
+                            for n in (3, 4, 5, 6)))
+            wait_until(lambda: gaps_of(node)["open"] == [[7, 8], [1000, 1999]], "two gaps")
+        node.cli("gaps", "forget", "x/forgotten")
+        expected = {"gaps": gaps_of(node), "covered": report_rig.covered(node)}
+    with report_rig.collected(node, home + "/state") as x:
+        expected["spooled"] = [x.trade().number]
+        wait_until(lambda: any(b"/trades" in p.read_bytes() for p in pathlib.Path(home).glob("**/*.v1")), "a spool")
+    pack("streams", home, expected, target)
 
 
 def write_keys(*homes: str) -> None:
@@ -604,7 +626,7 @@ def make(target: str, *parts: str) -> None:
     os.makedirs(target, exist_ok=True)
     for write in (one, upgraded, pruned, restored, rules, subscriptions, flows, gaps, archived, lost, table, audit,
                   editions, saved, claims, three, regions, packed_regions, secret_regions, commands, cluster_commands,
-                  requests, protocol, configuration):
+                  requests, streams, protocol, configuration):
         if write.__name__ in parts or (not parts and write not in (upgraded, regions, packed_regions)):
             write(target)
 
