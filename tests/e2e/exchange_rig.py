@@ -60,6 +60,7 @@ class Exchange:
         self.book = [{f"{100 + sign * i}.0": "1.500" for i in range(1, 13)} for sign in (-1, 1)]
         self.ms, self.number = int(time.time() * 1000), 5000
         self.step_ms = 1
+        self.oldest = 0  # the first trade that REST still has
         self.refusals: list[tuple[int, dict[str, str]]] = []  # status and headers for the next requests
         self.requests: list[tuple[float, str]] = []  # also handshakes
         self.received: list[str] = []
@@ -216,7 +217,7 @@ class Exchange:
             return dict(more, lastUpdateId=self.number, bids=self.levels()[0], asks=self.levels()[1])
         if self.family == "binance":
             return [dict(id=t.number, price=t.price, qty=t.size, time=t.ms, isBuyerMaker=t.side == "sell")
-                    for t in self.trades if t.number >= int(query["fromId"])][:int(query["limit"])]
+                    for t in self.trades if t.number >= max(self.oldest, int(query["fromId"]))][:int(query["limit"])]
         if self.family == "deribit":
             wanted = range(int(query.get("start_seq", 0)), int(query.get("end_seq", 0)) + 1)
             return {"result": {"trades": [self._trade(t)[1][0] for t in self.trades[::-1] if t.number in wanted]}}

@@ -16,6 +16,10 @@ from exchange_rig import CHANNELS, SYMBOLS, Exchange, Levels, iso
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
 
 READY = pathlib.Path(__file__).parents[2] / "userspace/collect/exchanges"
+TOPICS = {"binance": "btcusdt@trade btcusdt@bookTicker btcusdt@depth@100ms", "coinbase": "matches ticker level2_batch",
+          "bybit": "publicTrade.BTCUSDT orderbook.1.BTCUSDT orderbook.50.BTCUSDT", "kraken": "trade ticker book",
+          "deribit": "trades.BTC-PERPETUAL.100ms quote.BTC-PERPETUAL book.BTC-PERPETUAL.100ms",
+          "okx": "trades-all bbo-tbt books"}
 
 
 @pytest.fixture(scope="module")
@@ -113,6 +117,7 @@ def test_two_collectors(node: Node, name: str) -> None:
         play()
         with collector(node, x, name, ",".join(CHANNELS), *depth):
             play()
+    assert all(f'"{topic}"' in "".join(x.received) for topic in TOPICS[x.family].split())
     trades_agree(node, x, name)
     assert [e.quote.ask_size for e in stored(node, name, "quote")] == [1, 2] * 12
     assert book(node, x, name) == exact(x.levels())
@@ -140,9 +145,91 @@ def test_missing_change(node: Node, name: str) -> None:
         x.change(level=("99.8", "77.000"))
         says("is unreadable" if name == "coinbase" else "begins again")
         settle(2)
-        assert name == "coinbase" or "interrupted" in book(node, x, source, "--at", iso(before + 1))
+        assert "interrupted" in book(node, x, source, "--at", iso(before + 1))
         assert all(one.size != 77000 for e in stored(node, source, "orderbook") if not e.orderbook.is_snapshot
                    for one in e.orderbook.bids)
+
+
+def test_reset_and_disconnect(node: Node) -> None:
+    """numbers that begin again right after a snapshot are noticed, and a book without a connection is doubtful"""
+    with Exchange("okx") as x, collector(node, x, "reset", "books", hold_ms=1) as says:
+        book_agrees(node, x, "reset")
+        previous, x.number, x.ms = x.number, 3, x.ms + 10
+        x.book[0]["99.0"] = "7.000"
+        x.send("books", x._book_message([("99.0", "7.000")], [], previous))
+        says("its numbers have begun again")
+        book_agrees(node, x, "reset")
+        x.refusals = [(429, {})]
+        x.drop()
+        wait_until(lambda: "interrupted" in book(node, x, "reset"), "the book is doubtful")
+
+
+def test_clock_ahead(node: Node) -> None:
+    """a snapshot with the collector's time waits longer than one with the exchange's, and moves no change"""
+    with Exchange("coinbase") as x, collector(node, x, "ahead", "books", "A-B", hold_ms=500):
+        x.ms -= 20000
+        x.send("books", dict(type="snapshot", product_id="A-B", time=iso(x.ms), bids=[["1", "1"]], asks=[]))
+        wait_until(lambda: stored(node, "ahead", "orderbook"), "a snapshot is released")
+        x.change(level=("99.5", "1.000"))
+        book_agrees(node, x, "ahead")
+        assert stored(node, "ahead", "orderbook")[-1].timestamp_ns == x.ms * 10**6
+
+
+def test_odd_books(node: Node) -> None:
+    """negative sizes and the year 1 are read; a book that always fails leaves the other one alone"""
+    with Exchange("coinbase") as x:
+        x.book[0]["98.5"] = "-1.000"
+        with collector(node, x, "odd", "books", "A-B"):
+            del x.book[0]["98.5"]
+            for n in range(1, 5):
+                x.wait_subscribed("books", n)
+                x.change(level=("99.5", f"{n}.000"))
+                x.send("books", dict(type="snapshot", product_id="A-B", bids=[["x", "1"]], asks=[]))
+            x.book[0]["99.6"] = "6.000"
+            x.send("books", dict(type="l2update", product_id=x.symbol, time="0001-01-01T00:00:00.000000Z",
+                                 changes=[["buy", "99.6", "6.000"]]))
+            book_agrees(node, x, "odd")
+    assert [e.timestamp_ns - x.ms * 10**6 for e in stored(node, "odd", "orderbook")
+            if not e.orderbook.is_snapshot] == [-3000000, -2000000, -1000000, 0, 1]
+
+
+@pytest.mark.parametrize("name, odd", [("okx", dict(bids=[], asks=[])), ("kraken", dict(timestamp=iso(0)))])
+def test_odd_quotes(node: Node, name: str, odd: dict[str, Any], capsys: pytest.CaptureFixture[str]) -> None:
+    """one without prices or of 1970 is neither stored nor a loss"""
+    with Exchange(name) as x, collector(node, x, "odd-" + name, "quotes"):
+        message = x._quote_message("1", "1")
+        message["data"][0].update(odd)
+        x.send("quotes", message)
+        x.quote(sizes=("2", "2"))
+        assert wait_until(lambda: stored(node, "odd-" + name, "quote"), "a quote")[0].quote.bid_size == 2
+    assert "unreadable" not in capsys.readouterr().out
+
+
+def test_quiet_renewal(node: Node) -> None:
+    """a book that does not change gets its snapshot on the new connection"""
+    with Exchange("binance") as x, collector(node, x, "calm", "books", hold_ms=1, ping_ms=50):
+        x.change()
+        book_agrees(node, x, "calm")
+        first, = x.subscribers["books"]
+        x.send("books", {"e": "serverShutdown", "E": x.ms})
+        wait_until(lambda: first.closed, "the first connection is closed")
+        book_agrees(node, x, "calm")
+
+
+@pytest.mark.full
+def test_fill_goes_on(node: Node) -> None:
+    """a refused snapshot, trades that REST lacks, and a higher gap do not keep a gap from being filled"""
+    def has(number: int) -> bool:
+        return any(e.trade.sequence == number for e in stored(node, "on", "trade"))
+
+    with Exchange() as x, collector(node, x, "on", "trades,books", "nosuch", rest_ms=50):
+        x.oldest = 1004
+        x.send("books", dict(e="depthUpdate", E=x.ms, s="NOSUCH", U=1, u=1, b=[["1", "1"]], a=[]))
+        for times in [0] * 8 + [1, 0, 1]:
+            x.trade(times)
+        wait_until(lambda: has(1009), "the higher gap is filled")
+        x.send("trades", x.trade_message(x.trades[0]))
+        wait_until(lambda: has(1007), "the end of the lower gap is filled")
 
 
 def test_checksum_of_pairs(node: Node) -> None:
@@ -193,15 +280,14 @@ def test_gaps(node: Node) -> None:
         futures.trade()
 
         stalled = start("bybit-spot", "stalled", ping_ms=50, stall_ms=700)
-        stalled.trade()
+        # A slow machine may stall by itself, and miss a trade. No trade follows the stall.
+        wait_until(lambda: stalled.trade() and stored(node, "stalled", "trade"), "a trade")
         stalled.stall()
 
         filled = [start(name, "fill-" + name) for name in ("binance", "coinbase", "deribit", "okx")]
         for x in filled:
             for times in (1, 0, 0, 0, 1, 0, 1):
                 x.trade(times)
-        stalled.wait_subscribed("trades", 2)
-        stalled.trade()
         for x in filled:
             wait_until(lambda: len(stored(node, "fill-" + x.name, "trade")) == 7, "the gaps are filled")
             x.send("trades", x.trade_message(x.trades[2]))

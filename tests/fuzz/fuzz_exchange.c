@@ -73,7 +73,7 @@ static void channel_play(struct exchange_channel *c, const char *at, const char 
         l->heard_unix_ms++;
         (void)exchange_message(l, at + is_answer, (size_t)(next - at - is_answer), is_answer);
     }
-    exchange_book_release(s);
+    exchange_book_release(s, true);
     exchange_book_fini(&s->book);
     buffer_fini(&s->moment);
     free(l);

@@ -40,7 +40,8 @@ struct exchange_keys {
 struct exchange_symbol {
     char name[FEED_NAME_BYTES]; /* as the exchange has it */
     const char *suffix;         /* that it is stored with */
-    uint64_t filled;            /* the trades up to this number were asked for */
+    bool has_events[CHANNELS];  /* on any connection so far */
+    unsigned failures;          /* of its book, since the last good change */
 };
 
 /* A snapshot or a change. */
@@ -65,7 +66,10 @@ struct depth {
 };
 
 struct exchange_book {
-    bool has_snapshot, has_changed;
+    bool has_snapshot, has_changed, has_failed;
+    bool is_by_clock; /* the snapshot has the collector's time */
+    char source[pb_membersize(sluice_v1_Event, source)];
+    char venue[pb_membersize(sluice_v1_OrderBook, venue)];
     uint64_t number, time_ns, hash; /* of the last update */
     struct book_update held;        /* a snapshot whose time depends on the next change */
     uint64_t held_ns;               /* monotonic: since when; 0: there is none */
@@ -79,7 +83,7 @@ struct exchange_stream {
     struct exchange_line *line;
     struct exchange_symbol *symbol;
     struct feed_range range;
-    bool is_live;     /* it has had events, and a book is in order */
+    bool is_live;     /* its subscription works, and a book is in order */
     uint64_t next_ms; /* Unix: the first one that is not covered; 0: it is not subscribed */
     uint64_t moment_ns;
     struct buffer moment; /* hashes of the events of that time */
@@ -94,6 +98,7 @@ struct exchange_line {
     bool is_faulty;              /* a book needs a new subscription */
     size_t subscribed, answered; /* symbols; the latter were followed by a message */
     uint64_t opened_ns, heard_ns, event_ns, sent_ns, pinged_ns, covered_ns, ready_ns, renew_ns;
+    uint64_t snapshot_ns; /* when the last one came */
     uint64_t events, heard_unix_ms;
     uint64_t sound_unix_ms;  /* it has worked until then, which a pong does not prove */
     uint64_t newest_unix_ns; /* of all changes of books */
@@ -115,9 +120,10 @@ struct exchange_rest {
     struct transfer_pool pool;
     struct transfer transfer;
     struct transfer_request request;
-    enum { REST_IDLE, REST_SNAPSHOT, REST_FILL, REST_PROBE } task;
+    enum { REST_IDLE, REST_SNAPSHOT, REST_FILL, REST_PROBE } task, last_task;
     size_t symbol, turn, probed;
     struct feed_gaps gaps;
+    struct buffer asked;                   /* the ranges of trades that have had their turn */
     uint64_t first, last, gap_last, found; /* trades */
     unsigned failures;
     uint64_t next_ns, retry_ns;
@@ -133,6 +139,7 @@ struct exchange {
     struct exchange_channel channel[CHANNELS];
     struct exchange_rest rest;
     struct mapper *mapper;
+    bool is_stopping;
     uint64_t now_ns, message_id[2];
     struct book_update update; /* that is being read */
     struct buffer text, event;
@@ -180,10 +187,11 @@ uint32_t depth_checksum(const struct depth *d, bool of_digits);
 
 /* Checks and stores an update. It may take its parts. */
 void exchange_book_take(struct exchange_stream *s, struct book_update *u);
-/* Stores the snapshot that is held, if no change has followed it. */
-void exchange_book_release(struct exchange_stream *s);
-/* Forgets the book, and asks for a new snapshot. */
-void exchange_book_restart(struct exchange_stream *s);
+/* Stores the snapshot that is held, if no change has followed it in time, or none will. */
+void exchange_book_release(struct exchange_stream *s, bool is_last);
+/* Marks the stored book as doubtful, forgets it, and asks for a new snapshot. `why` is NULL unless
+ * the fault is this book's own. */
+void exchange_book_restart(struct exchange_stream *s, const char *why);
 void exchange_book_fini(struct exchange_book *b);
 
 /* --- exchange_message.c ----------------------------------------------------------------------- */

@@ -18,6 +18,9 @@
 
 #define WAITING_BYTES_MAX (1u << 20)
 #define BACK_NS_MAX       (60 * NS_PER_S)
+#define OLD_CHANGE_NS_MAX (2 * NS_PER_S) /* so much later than a snapshot that has it */
+#define CLOCK_HOLDS       60u            /* times hold_ms: so far our clock may be ahead */
+#define FAILURES_MAX      3u             /* further ones of a book wait for EXCHANGE_RETRY_NS */
 
 static bool part_next(struct wire *parts, struct wire *ret)
 {
@@ -95,10 +98,14 @@ static void held_store(struct exchange_stream *s, uint64_t time_ns)
     s->book.held_ns = 0;
 }
 
-void exchange_book_release(struct exchange_stream *s)
+void exchange_book_release(struct exchange_stream *s, bool is_last)
 {
-    if (s->book.held_ns != 0)
-        held_store(s, s->book.held.time_ns);
+    const struct exchange *x = s->line->channel->exchange;
+    const struct exchange_book *b = &s->book;
+    const uint64_t holds = b->is_by_clock ? CLOCK_HOLDS : is_last ? 0 : 1;
+
+    if (b->held_ns != 0 && x->now_ns >= b->held_ns + holds * x->keys.hold_ms * NS_PER_MS)
+        held_store(s, b->held.time_ns);
 }
 
 static struct book_update *update_free(struct book_update *u)
@@ -120,28 +127,48 @@ void exchange_book_fini(struct exchange_book *b)
     *b = (struct exchange_book){ 0 };
 }
 
-void exchange_book_restart(struct exchange_stream *s)
+/* The stored book is doubtful from here on, unless another connection has what is missing. */
+static void interruption_store(struct exchange_stream *s)
 {
-    exchange_book_fini(&s->book);
-    s->is_live = false;
-    s->line->is_faulty |= s->line->channel->keys.snapshot == NULL;
+    const struct exchange_channel *c = s->line->channel;
+    const struct exchange_line *other = s->line == c->old ? c->line : c->old;
+    const struct exchange_stream *twin = other ? &other->stream[s - s->line->stream] : NULL;
+    sluice_v1_Event *e = &c->exchange->scratch;
+
+    exchange_book_release(s, true);
+    if (twin != NULL && twin->is_live &&
+        (other == c->line || twin->book.time_ns >= s->book.time_ns))
+        return;
+    *e = (sluice_v1_Event){ .type = sluice_v1_EventType_ORDERBOOK,
+                            .id.size = 1, /* it is replaced */
+                            .which_detail = sluice_v1_Event_orderbook_tag,
+                            .detail.orderbook.is_snapshot = false,
+                            .attributes_count = 1,
+                            .attributes = { { "interrupted", "1" } } };
+    strcpy(e->source, s->book.source);
+    strcpy(e->symbol, s->symbol->name); /* an event has had it */
+    strcpy(e->detail.orderbook.venue, s->book.venue);
+    scratch_store(s);
 }
 
-/* The stored book is doubtful from here on, unless another connection has what is missing. */
-static void book_fail(struct exchange_stream *s, const struct book_update *u, const char *why)
+void exchange_book_restart(struct exchange_stream *s, const char *why)
 {
-    struct exchange *x = s->line->channel->exchange;
-    struct wire parts = wire_init(u->parts.at, u->parts.bytes), part;
-    sluice_v1_Event *e = &x->scratch;
+    struct exchange_line *l = s->line;
+    const struct exchange *x = l->channel->exchange;
 
-    feed_error(x->feed, "the book of %s begins again, because %s", s->symbol->name, why);
-    if (s->is_live && s->book.time_ns != 0 && part_next(&parts, &part) && part_decode(x, part)) {
-        e->detail.orderbook.bids_count = e->detail.orderbook.asks_count = 0;
-        e->attributes_count = 1;
-        e->attributes[0] = (sluice_v1_Event_AttributesEntry){ "interrupted", "1" };
-        scratch_store(s);
+    if (why != NULL) {
+        feed_error(x->feed, "the book of %s begins again, because %s", s->symbol->name, why);
+        s->symbol->failures += !s->book.has_failed;
     }
-    exchange_book_restart(s);
+    if (s->is_live)
+        interruption_store(s);
+    exchange_book_fini(&s->book);
+    s->book.has_failed = true;
+    s->is_live = false;
+    if (l->channel->keys.snapshot == NULL) {
+        l->is_faulty |= s->symbol->failures <= FAILURES_MAX;
+        l->renew_ns = MIN(l->renew_ns, x->now_ns + EXCHANGE_RETRY_NS);
+    }
 }
 
 /* Keeps the newest changes until the snapshot comes. */
@@ -184,36 +211,54 @@ static const char *levels_check(struct exchange_stream *s, const struct book_upd
     return NULL;
 }
 
+/* A change whose number is not above the book's is in it already, unless the count is a new one. */
+static const char *old_change_take(struct exchange_book *b, const struct book_update *u)
+{
+    const bool is_later =
+        b->has_changed ? u->time_ns > b->time_ns
+                       : b->held.has_time && u->time_ns > b->held.time_ns + OLD_CHANGE_NS_MAX;
+
+    if (u->previous > u->number || (u->number < b->number && is_later))
+        return "its numbers have begun again";
+    if (b->held_ns != 0 && !b->held.has_time) {
+        b->held.time_ns = u->time_ns;
+        b->is_by_clock = !u->has_time;
+    }
+    return NULL;
+}
+
 static const char *change_take(struct exchange_stream *s, const struct book_update *u,
                                uint64_t hash)
 {
     struct exchange_line *l = s->line;
     struct exchange_book *b = &s->book;
     const uint64_t step_ns = u->number == 0;
+    /* The time of arrival counts only where the exchange has given none at all. */
+    const bool has_time = u->has_time || (b->is_by_clock && l->newest_unix_ns == 0);
     const char *why;
 
-    if (u->number != 0 && u->number <= b->number) {
-        if (b->held_ns != 0 && !b->held.has_time)
-            b->held.time_ns = u->time_ns;
-        return b->has_changed && u->number < b->number && u->time_ns > b->time_ns
-                   ? "its numbers have begun again"
-                   : NULL;
-    }
+    if (u->number != 0 && u->number <= b->number)
+        return old_change_take(b, u);
     if (u->number != 0 && u->previous > b->number)
         return "a change is missing";
-    if (b->has_changed && u->time_ns + BACK_NS_MAX < b->time_ns)
+    if (b->has_changed && has_time && u->time_ns + BACK_NS_MAX < b->time_ns)
         return "its time goes back";
     if ((why = levels_check(s, u)) != NULL)
         return why;
-    if (b->held_ns != 0)
+    if (b->held_ns != 0 && !has_time)
+        held_store(s, b->held.time_ns);
+    else if (b->held_ns != 0)
         held_store(s, MIN(b->held.has_time ? b->held.time_ns : UINT64_MAX, u->time_ns - step_ns));
+    else if (b->is_by_clock && !b->has_changed && u->time_ns < b->time_ns)
+        feed_error(l->channel->exchange->feed, "this machine's clock is ahead of the exchange's");
+    if (l != l->channel->old)
+        s->symbol->failures = 0;
     if (u->has_time)
         l->newest_unix_ns = MAX(l->newest_unix_ns, u->time_ns);
     b->hash = hash;
     b->number = u->number;
     b->has_changed = true;
-    update_store(s, u,
-                 MAX(u->has_time || l->newest_unix_ns == 0 ? u->time_ns : 0, b->time_ns + step_ns));
+    update_store(s, u, MAX(has_time ? u->time_ns : 0, b->time_ns + step_ns));
     while (depth_trim(&b->depth, l->channel->keys.depth,
                       &l->channel->exchange->scratch.detail.orderbook))
         scratch_store(s);
@@ -225,21 +270,31 @@ static const char *snapshot_take(struct exchange_stream *s, struct book_update *
 {
     struct exchange_book *b = &s->book;
     struct book_update *waiting = b->waiting;
+    struct exchange *x = s->line->channel->exchange;
+    struct wire parts = wire_init(u->parts.at, u->parts.bytes), part;
     const char *why;
 
-    exchange_book_release(s);
+    exchange_book_release(s, true);
     b->depth.side[0].levels = b->depth.side[1].levels = 0;
     b->depth.price_scale = b->depth.size_scale = 0;
     if ((why = levels_check(s, u)) != NULL)
         return why;
     if (!s->is_live)
         exchange_cover_skip(s);
+    buffer_fini(&b->held.parts);
+    s->line->snapshot_ns = x->now_ns;
     *b = (struct exchange_book){ .has_snapshot = true,
+                                 .is_by_clock = !u->has_time && s->line->newest_unix_ns == 0,
+                                 .time_ns = b->time_ns,
                                  .number = u->number,
                                  .hash = hash,
                                  .held = *u,
-                                 .held_ns = s->line->channel->exchange->now_ns,
+                                 .held_ns = x->now_ns,
                                  .depth = b->depth };
+    if (part_next(&parts, &part) && part_decode(x, part)) {
+        strcpy(b->source, x->scratch.source);
+        strcpy(b->venue, x->scratch.detail.orderbook.venue);
+    }
     u->parts = (struct buffer){ 0 };
     if (!u->has_time && s->line->newest_unix_ns != 0)
         b->held.time_ns = s->line->newest_unix_ns;
@@ -260,10 +315,10 @@ void exchange_book_take(struct exchange_stream *s, struct book_update *u)
         why = snapshot_take(s, u, hash);
     else if (b->has_snapshot)
         why = change_take(s, u, hash);
-    else if (s->line->channel->keys.snapshot == NULL && !s->line->is_faulty)
+    else if (s->line->channel->keys.snapshot == NULL && !b->has_failed)
         why = "a change has come before the snapshot";
     if (why != NULL)
-        book_fail(s, u, why);
+        exchange_book_restart(s, why);
     if (!u->is_snapshot && !b->has_snapshot && s->line->channel->keys.snapshot != NULL)
         change_keep(b, u);
 }

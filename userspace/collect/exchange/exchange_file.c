@@ -44,7 +44,7 @@ static const struct key {
     KEY(upper, OF_FILE),       KEY(suffix, OF_FILE),       KEY(suffix_for, OF_FILE),
     KEY(rest_url, OF_FILE),    KEY(rest_header, OF_FILE),  KEY(rest_ms, OF_FILE),
     KEY(probe, OF_FILE),       KEY(fill, OF_TRADES),       KEY(fill_mapping, OF_TRADES),
-    KEY(fill_max, OF_TRADES),  KEY(symbol, OF_TRADES),     KEY(snapshot, OF_BOOKS),
+    KEY(fill_max, OF_TRADES),  KEY(symbol, OF_ALL),        KEY(snapshot, OF_BOOKS),
     KEY(previous, OF_BOOKS),   KEY(first, OF_BOOKS),       KEY(depth, OF_BOOKS),
     KEY(checksum, OF_BOOKS),   KEY(checksum_of, OF_BOOKS), KEY(hold_ms, OF_FILE),
     KEY(numbered, OF_TRADES | OF_BOOKS), KEY(number, OF_TRADES | OF_BOOKS), { NULL, 0, 0, 0 },

@@ -36,6 +36,12 @@ static struct exchange_stream *stream_find(const struct reading *r, struct value
     return s != NULL ? &r->line->stream[s - x->symbol] : NULL;
 }
 
+/* For a record that has given no event. */
+static struct exchange_stream *record_stream(const struct reading *r)
+{
+    return stream_find(r, mapper_member(r->exchange->mapper, r->line->channel->keys.symbol));
+}
+
 /* Returns 0 if the record has no such number. */
 static uint64_t number_at(const struct reading *r, const char *path)
 {
@@ -45,8 +51,8 @@ static uint64_t number_at(const struct reading *r, const char *path)
     return text_uint64(v.text, v.bytes, &n) == 0 ? n : 0;
 }
 
-/* It may have been of any symbol. Numbers show by themselves which one it was. */
-static void message_lose(struct reading *r, const char *why)
+/* Without `only`, it may have been of any symbol. Numbers show by themselves which one it was. */
+static void message_lose(struct reading *r, const struct exchange_stream *only, const char *why)
 {
     const struct exchange_channel *c = r->line->channel;
 
@@ -55,9 +61,15 @@ static void message_lose(struct reading *r, const char *why)
     r->has_failed = true;
     buffer_reset(&r->exchange->update.parts);
     for (size_t i = 0; !r->is_answer && !c->keys.numbered && i < r->line->answered; i++) {
-        exchange_cover_skip(&r->line->stream[i]);
+        struct exchange_stream *s = &r->line->stream[i];
+
+        if (only != NULL && s != only)
+            continue;
+        if (s->next_ms < r->line->sound_unix_ms)
+            exchange_cover_time(s);
         if (c->kind == CHANNEL_BOOKS)
-            exchange_book_restart(&r->line->stream[i]);
+            exchange_book_restart(s, only != NULL ? "a message is unreadable" : NULL);
+        exchange_cover_skip(s);
     }
 }
 
@@ -75,8 +87,8 @@ static void skipped_take(struct reading *r, const struct mapped *m)
     struct exchange *x = r->exchange;
     struct exchange_line *l = r->line;
     const struct exchange_keys *k = &l->channel->keys;
-    struct exchange_stream *s = stream_find(r, mapper_member(x->mapper, k->symbol));
-    const uint64_t number = s != NULL ? number_at(r, k->number) : 0;
+    struct exchange_stream *s = record_stream(r);
+    const uint64_t number = s != NULL && !s->range.is_time ? number_at(r, k->number) : 0;
 
     if (m->is_error) {
         feed_error(x->feed, "the exchange says: %s", m->why);
@@ -157,6 +169,7 @@ static void tick_take(struct reading *r, struct exchange_stream *s, const struct
     exchange_store(s, m->event, m->bytes, &edit);
     rest->found += r->is_answer;
     s->is_live |= !r->is_answer;
+    s->symbol->has_events[r->line->channel->kind] = true;
     if (s->range.is_time)
         exchange_cover_time(s);
     else if (number != 0)
@@ -176,7 +189,7 @@ static int on_mapped(void *reading, const struct mapped *m)
     if (m->kind == MAPPED_SKIPPED)
         skipped_take(r, m);
     else if (m->why != NULL)
-        message_lose(r, m->why);
+        message_lose(r, record_stream(r), m->why);
     if (m->kind != MAPPED_EVENT || m->why != NULL)
         return 0;
     index_fields_read(&f, m->event, m->bytes);
@@ -192,7 +205,7 @@ static int on_mapped(void *reading, const struct mapped *m)
         feed_lose(r->exchange->feed, "the exchange sends \"%.*s\", which is none of the symbols",
                   (int)f.symbol_bytes, f.symbol);
     } else if (f.time == NULL || f.id_bytes == 0) {
-        message_lose(r, "it has no time or no id");
+        message_lose(r, s, "it has no time or no id");
     } else {
         memcpy(&time_ns, f.time, sizeof time_ns);
         if (kind == CHANNEL_BOOKS)
@@ -220,7 +233,7 @@ bool exchange_message(struct exchange_line *l, const char *text, size_t bytes, b
     context.take_arg = &r;
     if (mapper_begin(x->mapper, is_answer && c->fill_mapping ? c->fill_mapping : c->mapping,
                      &context, &fault) < 0)
-        message_lose(&r, fault.sentence);
+        message_lose(&r, NULL, fault.sentence);
     else if (mapper_object(x->mapper, text, bytes, NULL, 1) == 0)
         (void)mapper_end(x->mapper);
     return !r.has_failed;

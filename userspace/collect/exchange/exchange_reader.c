@@ -21,8 +21,10 @@ static void line_close(struct exchange_line **line)
     if (l == NULL)
         return;
     for (size_t i = 0; i < l->channel->exchange->symbols; i++) {
-        exchange_book_release(&l->stream[i]);
+        exchange_book_release(&l->stream[i], true);
         exchange_cover_time(&l->stream[i]);
+        if (l->stream[i].book.has_snapshot && !l->channel->exchange->is_stopping)
+            exchange_book_restart(&l->stream[i], NULL);
         exchange_book_fini(&l->stream[i].book);
         buffer_fini(&l->stream[i].moment);
     }
@@ -46,6 +48,21 @@ static void line_fail(struct exchange_line **line, const struct websocket_fault 
     line_close(line);
 }
 
+static size_t live_count(const struct exchange_line *l)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; l != NULL && i < l->channel->exchange->symbols; i++)
+        n += l->stream[i].is_live;
+    return n;
+}
+
+/* Has the old connection missed events? Each symbol's first state on the new one does not count. */
+static bool old_is_mute(const struct exchange_channel *c)
+{
+    return c->line->events > c->exchange->symbols && c->old->event_ns < c->line->opened_ns;
+}
+
 /* Returns an error only if no attempt can succeed. */
 static int line_open(struct exchange_channel *c)
 {
@@ -59,7 +76,9 @@ static int line_open(struct exchange_channel *c)
 
     if (l == NULL)
         return 0;
-    if (c->line != NULL) {
+    if (c->line != NULL && live_count(c->line) < live_count(c->old) && !old_is_mute(c)) {
+        line_close(&c->line);
+    } else if (c->line != NULL) {
         line_close(&c->old);
         c->old = c->line;
     }
@@ -153,10 +172,15 @@ static void streams_tend(struct exchange_line *l, bool has_loss)
 
     for (struct exchange_stream *s = l->stream; s < l->stream + x->symbols; s++) {
         if (has_loss && l->channel->kind == CHANNEL_BOOKS)
-            exchange_book_restart(s);
-        if (has_passed(x, s->book.held_ns, x->keys.hold_ms))
-            exchange_book_release(s);
-        if (covers && s->next_ms < l->sound_unix_ms)
+            exchange_book_restart(s, NULL);
+        exchange_book_release(s, false);
+        /* A quiet stream that has worked before does so again, if no refusal has come by now. */
+        const bool resumes = !s->is_live && s->symbol->has_events[l->channel->kind] &&
+                             !l->has_error && s->next_ms != 0 &&
+                             l->heard_unix_ms >= s->next_ms + l->channel->keys.overlap_ms;
+
+        s->is_live |= resumes;
+        if (resumes || (covers && s->next_ms < l->sound_unix_ms))
             exchange_cover_time(s);
     }
     l->covered_ns = covers ? x->now_ns : l->covered_ns;
@@ -169,17 +193,15 @@ static void channel_hand_over(struct exchange_channel *c)
     const struct exchange *x = c->exchange;
     struct exchange_line *l = c->line, *old = c->old;
     const bool trusts = c->kind != CHANNEL_BOOKS && !l->has_error;
+    const uint64_t limit_ns = MAX(l->opened_ns, l->snapshot_ns) + EXCHANGE_RETRY_NS;
     bool is_ready = l->answered == x->symbols;
 
-    for (size_t i = 0; i < x->symbols && x->now_ns < l->opened_ns + EXCHANGE_RETRY_NS; i++)
+    for (size_t i = 0; i < x->symbols && x->now_ns < limit_ns; i++)
         is_ready &= trusts || l->stream[i].is_live || !old->stream[i].is_live;
     l->ready_ns = is_ready ? l->ready_ns ?: x->now_ns : 0;
     if (!is_ready || !has_passed(x, l->ready_ns, c->keys.overlap_ms))
         return;
-    for (size_t i = 0; i < x->symbols; i++)
-        l->stream[i].is_live |= trusts && old->stream[i].is_live;
-    /* If the new one has had no more than each symbol's first state, the market was quiet. */
-    if (l->events <= x->symbols || old->event_ns >= l->opened_ns) {
+    if (!old_is_mute(c)) {
         if (old->heard_ns < l->ready_ns)
             return; /* its next pong shows that it is still there */
         old->sound_unix_ms = old->heard_unix_ms;
@@ -243,6 +265,7 @@ static int reader_run(void *reader)
         fd[2 * CHANNELS] =
             (struct pollfd){ x->rest.task != REST_IDLE ? x->rest.pool.epoll_fd : -1, POLLIN, 0 };
     } while (e == 0 && feed_wait(x->feed, fd, 2 * CHANNELS + 1, until_ns) >= 0);
+    x->is_stopping = true;
     for (size_t i = 0; i < CHANNELS; i++) {
         line_close(&x->channel[i].old);
         line_close(&x->channel[i].line);
@@ -266,6 +289,7 @@ static void reader_close(void *reader)
     mapper_close(x->mapper);
     yaml_fini(&x->doc);
     buffer_fini(&x->update.parts);
+    buffer_fini(&x->rest.asked);
     buffer_fini(&x->text);
     buffer_fini(&x->event);
     free(x->symbol);

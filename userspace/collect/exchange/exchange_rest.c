@@ -10,6 +10,11 @@
 #define RETRY_AFTER_MAX (3 * 86400u)
 #define SHOWN_BYTES_MAX 160u
 
+struct asked {
+    size_t symbol;
+    uint64_t first, last;
+};
+
 static bool is_ban(long status) { return status == 403 || status == 418 || status == 429; }
 
 uint64_t exchange_pause_ns(unsigned failures, long status, uint64_t retry_after_s)
@@ -20,17 +25,43 @@ uint64_t exchange_pause_ns(unsigned failures, long status, uint64_t retry_after_
            (MIN(retry_after_s, RETRY_AFTER_MAX) ?: is_ban(status) * BAN_S) * NS_PER_S;
 }
 
-/* A change has to be there first: it shows that the stream has begun before the snapshot. */
+/* A change has to be there first: it shows that the stream has begun before the snapshot. A renewal
+ * cannot wait for that of a quiet book, and relies on the numbers. */
 static bool snapshot_choose(struct exchange *x)
 {
-    const struct exchange_line *l = x->channel[CHANNEL_BOOKS].line;
+    const struct exchange_channel *c = &x->channel[CHANNEL_BOOKS];
 
-    for (size_t i = 0; l != NULL && i < x->symbols; i++) {
-        x->rest.symbol = x->rest.turn++ % x->symbols;
-        if (l->stream[x->rest.symbol].book.waiting != NULL)
+    for (size_t n = 0; c->keys.snapshot != NULL && c->line != NULL && n < c->line->answered; n++) {
+        const size_t i = x->rest.symbol = x->rest.turn++ % c->line->answered;
+        const struct exchange_book *b = &c->line->stream[i].book;
+
+        if (b->waiting != NULL || (!b->has_snapshot && c->old != NULL && c->old->stream[i].is_live))
             return true;
     }
     return false;
+}
+
+/* Returns NULL if this trade has not had its turn. */
+static struct asked *asked_find(const struct exchange_rest *r, size_t symbol, uint64_t number)
+{
+    struct asked *a = (void *)r->asked.at;
+
+    for (size_t i = 0; i < r->asked.bytes / sizeof *a; i++)
+        if (a[i].symbol == symbol && a[i].first <= number && number <= a[i].last)
+            return &a[i];
+    return NULL;
+}
+
+/* An exchange may lack only the older trades, so an empty answer gives up half of the rest. */
+static void asked_add(struct exchange_rest *r)
+{
+    const uint64_t last = r->last + (r->found > 0 ? 0 : (r->gap_last - r->last) / 2);
+    struct asked *before = asked_find(r, r->symbol, r->first - 1);
+
+    if (before != NULL)
+        before->last = last;
+    else
+        buffer_put(&r->asked, &(struct asked){ r->symbol, r->first, last }, sizeof *before);
 }
 
 /* Takes the lowest numbers that were not asked for. Gaps that stay open get a turn now and then. */
@@ -45,10 +76,14 @@ static bool fill_choose(struct exchange *x)
     r->first = UINT64_MAX;
     for (const struct feed_range *g = r->gaps.gap; g < r->gaps.gap + r->gaps.n; g++) {
         for (size_t i = 0; i < x->symbols; i++) {
-            const uint64_t filled = x->symbol[i].filled, first = MAX(g->first, filled + 1);
+            uint64_t first = g->first;
+            const struct asked *a;
 
-            if (filled >= g->last || first >= r->first ||
-                strcmp(g->stream, c->line->stream[i].range.stream) != 0)
+            if (strcmp(g->stream, c->line->stream[i].range.stream) != 0)
+                continue;
+            while ((a = asked_find(r, i, first)) != NULL && a->last < g->last)
+                first = a->last + 1;
+            if (a != NULL || first >= r->first)
                 continue;
             r->symbol = i;
             r->first = first;
@@ -58,8 +93,7 @@ static bool fill_choose(struct exchange *x)
     }
     if (r->first == UINT64_MAX && x->now_ns >= r->retry_ns) {
         r->retry_ns = x->now_ns + EXCHANGE_RETRY_NS;
-        for (size_t i = 0; i < x->symbols; i++)
-            x->symbol[i].filled = 0;
+        buffer_reset(&r->asked);
     }
     return r->first != UINT64_MAX;
 }
@@ -118,7 +152,7 @@ static void request_end(struct exchange *x, int result)
     static const char *const what[] = { "", "the book of", "missing trades of", "the symbol" };
     struct exchange_rest *r = &x->rest;
     const struct transfer_request *q = &r->request;
-    struct exchange_symbol *symbol = &x->symbol[r->symbol];
+    const struct exchange_symbol *symbol = &x->symbol[r->symbol];
     struct exchange_line *l =
         x->channel[r->task == REST_SNAPSHOT ? CHANNEL_BOOKS : CHANNEL_TRADES].line;
     const bool is_refused = q->status / 100 == 4 && !is_ban(q->status);
@@ -136,12 +170,13 @@ static void request_end(struct exchange *x, int result)
     else if (r->task != REST_PROBE && l != NULL)
         is_good = exchange_message(l, q->answer, q->answer_bytes, true);
     if (r->task == REST_FILL && l != NULL && (is_refused || (result == 0 && q->status == 200)))
-        symbol->filled = r->found > 0 ? r->last : r->gap_last;
+        asked_add(r);
     r->probed += r->task == REST_PROBE && (is_good || is_refused);
-    r->failures = is_good || (is_refused && r->task != REST_SNAPSHOT) ? 0 : r->failures + 1;
+    r->failures = is_good || is_refused ? 0 : r->failures + 1;
     r->next_ns = x->now_ns + x->keys.rest_ms * NS_PER_MS;
     if (r->failures > 0)
         r->next_ns += exchange_pause_ns(r->failures, q->status, (uint64_t)MAX(retry_after_s, 0));
+    r->last_task = r->task;
     r->task = REST_IDLE;
     transfer_close(&r->transfer);
 }
@@ -152,10 +187,11 @@ uint64_t exchange_rest_do_work(struct exchange *x)
     int result;
 
     if (r->task == REST_IDLE && x->keys.rest_url != NULL && x->now_ns >= r->next_ns) {
-        r->task = snapshot_choose(x) ? REST_SNAPSHOT
-                  : fill_choose(x)   ? REST_FILL
-                  : probe_choose(x)  ? REST_PROBE
-                                     : REST_IDLE;
+        r->task = r->last_task == REST_SNAPSHOT && fill_choose(x) ? REST_FILL
+                  : snapshot_choose(x)                            ? REST_SNAPSHOT
+                  : fill_choose(x)                                ? REST_FILL
+                  : probe_choose(x)                               ? REST_PROBE
+                                                                  : REST_IDLE;
         r->next_ns = x->now_ns + EXCHANGE_TURN_NS;
         if (r->task != REST_IDLE && (result = request_start(x)) < 0)
             request_end(x, result);

@@ -2,6 +2,7 @@
 url: wss://ws-feed.exchange.coinbase.com
 format: coinbase
 upper: true
+symbol: product_id
 subscribe: '{"type":"subscribe","product_ids":["{symbol}"],"channels":["{topics}"]}'
 send_ms: 500
 rest_url: https://api.exchange.coinbase.com
@@ -34,3 +35,23 @@ quotes:
 # It has neither numbers nor checksums.
 books:
   topic: level2_batch
+  # A sound message may have the year 1, and a snapshot may have levels with negative sizes.
+  mapping: |
+    ids: content
+    rest: drop
+    fields:
+      type: { value: orderbook }
+      timestamp: { from: time, none: ["0001-01-01T00:00:00.000000Z", "0001-01-01T00:00:00Z"], default: arrival }
+      symbol: product_id
+    cases:
+      - when: { type: error }
+        skip: an error message
+      - when: { type: snapshot }
+        fields:
+          is_snapshot: { value: true }
+          bids: { from: bids, optional: true, price: "[0]", size: { from: "[1]", none: ["<0"], default: 0 } }
+          asks: { from: asks, optional: true, price: "[0]", size: { from: "[1]", none: ["<0"], default: 0 } }
+      - when: { type: l2update }
+        fields: { levels: { from: changes, side: "[0]", price: "[1]", size: "[2]" } }
+      - when: { type: { exists: true } }
+        skip: a message that is no order book

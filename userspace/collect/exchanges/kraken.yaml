@@ -1,6 +1,7 @@
 # Kraken's spot market: https://docs.kraken.com/api/docs/websocket-v2/trade
 url: wss://ws.kraken.com/v2
 format: kraken
+symbol: symbol
 subscribe: '{"method":"subscribe","params":{"symbol":["{symbol}"],{topics}}}'
 ping: '{"method":"ping"}'
 
@@ -11,6 +12,25 @@ trades:
   numbered: true
 quotes:
   topic: '"channel":"ticker","event_trigger":"bbo"'
+  # The ready format gives a ticker of 1970 the time of arrival, so each connection would store it.
+  mapping: |
+    ids: content
+    rest: drop
+    precision: round
+    each: [data, $]
+    cases:
+      - when: { success: false }
+        skip: an error message
+      - when: { $.channel: ticker, timestamp: { not: { like: "1970-*" } } }
+        fields:
+          type: { value: quote }
+          timestamp: { from: timestamp, default: arrival }
+          symbol: symbol
+          bid_price: bid
+          bid_size: bid_qty
+          ask_price: ask
+          ask_size: ask_qty
+      - skip: a message that is no quote, or a ticker of 1970
 books:
   topic: '"channel":"book","depth":{depth}'
   depth: 1000

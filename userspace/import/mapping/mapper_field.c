@@ -192,7 +192,9 @@ static int value_change(struct mapper *x, const struct mapping_field *f, const c
 {
     struct text part = *v;
 
-    if (f->none.at != NULL && mapping_word_find(f->none, *v) != NULL)
+    if (f->none.at != NULL && (mapping_word_find(f->none, *v) != NULL ||
+                               (v->bytes > 0 && v->at[0] == '-' &&
+                                mapping_word_find(f->none, mapping_text("<0")) != NULL)))
         return 0;
     if (f->extract != NULL &&
         (!mapping_pattern_fits(f->extract, *v, NULL, &part) || !utf8_valid(part.at, part.bytes)))
