@@ -4,6 +4,7 @@ import glob
 import http.client
 import json
 import os
+import pathlib
 import shutil
 import time
 
@@ -205,6 +206,11 @@ def test_frozen_pack(s3):
         expect(first.index <= refused[0][1] < node.status().archive.first_local_index, "the record is archived")
         said = node.cli(*command, text=line, code=1)
         expect(b"ARCHIVE_UNREADABLE" in said.stdout and b"`sluice archive fetch " in said.stderr, "the advice")
+        feed = "".join(json.dumps({"e": "trade", "E": ms, "s": "A", "t": ms, "p": "1", "q": "1", "T": ms, "m": True})
+                       + "\n" for ms in (BEGUN_NS // 10**6 - 600000, BEGUN_NS // 10**6))
+        pathlib.Path(WORK, "feed").write_text(feed)
+        said = node.cli("send", WORK + "/feed", *command[3:], "--source", "text", "--json-summary", code=1)
+        expect_equal([json.loads(said.stdout)[k] for k in ("accepted", "refused")], [1, 1], "an exchange's trades")
         node.set("gaps.producers", "feed")
         send_numbered(node, 1)
         with node.stream() as s:

@@ -125,6 +125,10 @@ def test_one_standby_is_enough_to_lose():
         expect_equal(reason, "UNCONFIRMED", "in the receipts file")
         expect_equal(cluster[1].json("get", ident, "--source", "generate")["enrichment"]["ingestionId"].split("-")[1:],
                      [index, slot], "the place of an event that is not confirmed")
+        feed = "send", "-", "--source", "x", "--address", "127.0.0.1:%d" % cluster[1].port
+        line = b'{"e":"trade","E":1,"s":"A","t":1,"p":"1","q":"1","T":174109860100%d,"m":true}\n'
+        cluster[1].cli(*feed, text=line % 0)
+        cluster[1].cli(*feed, "--durability", "region", "--give-up", "1", text=line % 1, code=3)
         with Stream(cluster[1].port) as other:
             expect_equal(other.batch(events_of(b"quorum")).durability, wire.QUORUM, "durability")
         cluster[5].start()
@@ -133,6 +137,7 @@ def test_one_standby_is_enough_to_lose():
             r = s.batch(events)
             return r if r.durability == wire.REGION else None
         r = wait_until(durable, "it is durable in both regions")
+        cluster[1].cli(*feed, "--durability", "region", text=line % 1)
         expect_equal(r.duplicates, 3, "it was committed the first time")
     cluster[6].start()
     cluster.healthy()

@@ -1,6 +1,7 @@
 """test_send_feeds.py - `sluice send` with exchanges' streams: live in a pipe, and beside their daily files."""
 import json
 import os
+import socket
 import subprocess
 
 import pytest
@@ -36,7 +37,8 @@ def count(node: Node, *words: str) -> int:
 
 @pytest.fixture(scope="module")
 def node():
-    with Node("feeds") as n:
+    with Node("feeds") as n, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", WORK)
         yield n
 
 
@@ -112,6 +114,49 @@ def test_a_stream_and_its_file_count_each_trade_once(node: Node, kind: str, orde
     assert results[1][1:] == (702, 0) and sum(r[0] for r in results) == 3600
 
 
+def test_a_stored_trade_stands_for_only_one_equal_trade(node: Node) -> None:
+    rows = DAYS["rows"][2] + [f"{i},{MS},10.5,2,sell,0" for i in range(1, 6)]
+    stream = [bybit(0, "RUSDT", str(10**18 + i)) for i in range(3)]
+    assert load(node, "RUSDT_2025-03-04.csv", rows[:2]) == (1, 0, 0)
+    assert [load(node, name, stream) for name in ("first", "again")] == [(2, 1, 0), (0, 3, 0)]
+    assert load(node, "RUSDT_2025-03-04.csv", rows) == (2, 3, 0)
+
+
+def test_a_second_start_knows_which_trades_are_paired(node: Node) -> None:
+    load(node, "stream", [bybit(0, "PUSDT", str(10**18))])
+    path = os.path.join(WORK, "PUSDT_2025-03-04.csv")
+    with open(path, "wb") as f:
+        f.write(lines(*DAYS["rows"][2], *(f"{i},{MS},{px},2,sell,0" for i, px in enumerate([10.5, "x", 10.5], 1))))
+    command = "send", "--address", f"127.0.0.1:{node.port}", path
+    node.cli(*command, code=4)
+    assert b"earlier run" in node.cli(*command, "--skip-bad", code=None).stderr
+    assert count(node, "--symbol", "PUSDT") == 2
+
+
+def test_an_aggregate_is_no_conflict(node: Node) -> None:
+    load(node, "stream", [okx(2, "O")])
+    assert load(node, "O-trades-2025-03-04.csv", DAYS["okx"][2] + [f"O,2,buy,10.5,1,{MS + 2}"]) == (1, 0, 0)
+
+
+def test_a_pause_in_a_table_does_not_cut_a_book(node: Node) -> None:
+    rows = ["exchange,symbol,timestamp,local_timestamp,is_snapshot,side,price,amount",
+            *(f"x,T,{MS + i // 2}000,{MS + i // 2}000,false,bid,{i},1" for i in (1, 2, 3))]
+    with subprocess.Popen([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", "paused", "-"],
+                          stdin=subprocess.PIPE, bufsize=0) as p:
+        assert p.stdin
+        p.stdin.write(lines(*rows[:3]))
+        wait_until(lambda: count(node, "--source", "paused") > 0, "the first book")
+        p.communicate(lines(rows[3]), WAIT_S)
+    assert load(node, "books.csv", rows, "--source", "paused") == (0, 2, 0)
+
+
+@pytest.mark.skipif(os.environ.get("SLUICE_MODE") != "full", reason="it waits for two timeouts")
+def test_questions_stay_away_from_a_silent_node(node: Node) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        node.cli("send", "--address", f"127.0.0.1:{silent.getsockname()[1]},127.0.0.1:{node.port}", "--batch", "1",
+                 "--connect-timeout", "60", "-", text=lines(*(binance(i, "S") for i in range(1, 40))))
+
+
 def test_a_file_finds_collected_trades_after_a_restart_and_reports_other_sizes(node: Node) -> None:
     load(node, "stream", [binance(1, "C"), binance(2, "C", size=3)], "--source", "binance-futures")
     node.stop()
@@ -125,19 +170,33 @@ def test_a_file_closes_the_gaps_that_it_fills(node: Node) -> None:
     node.set("gaps.wait_ms", "50")
     ranges = [{"stream": "binance-futures/G_PERP/trades", "first": i, "last": i} for i in (1, 9)]
     commit(node, *ranges, source="binance-futures")
-    load(node, "G-trades-2025-03-04.csv", [f"{i},10.5,2,21,{MS + i},true" for i in (1, 2, 3, 4, 6, 7, 8, 20)])
+    load(node, "G-trades-2025-03-04.csv", [f"{i},{int(i != 3)},2,21,{MS + i},true" for i in (1, 2, 3, 4, 6, 7, 8, 20)])
     wait_until(lambda: [(int(g["first"]), int(g["last"])) for g in node.json("gaps", code=None)["gaps"]] == [(5, 5)],
                "only the trade that the file lacks is missing")
 
 
+def test_a_collector_finds_the_trades_of_a_file_in_the_only_source_that_it_may_use() -> None:
+    path, token = os.path.join(WORK, "collector.yaml"), os.path.join(WORK, "token")
+    for name, text in (path, f"a: {{token: {'a' * 16}, sources: [binance]}}\n"), (token, "a" * 16):
+        with open(os.open(name, os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
+            f.write(text)
+    with Node("own", auth__identities_file=path) as node:
+        collect_after_file(node, "binance", "--token-file", token)
+
+
 def test_a_collector_finds_the_trades_of_a_file(node: Node) -> None:
-    with Exchange("binance") as x, subprocess.Popen([BIN + "/sluice", "collect", *x.words("trades"), "--state", WORK,
-                                                     "--address", f"127.0.0.1:{node.port}"]) as p:
+    collect_after_file(node, "binance-trades")
+
+
+def collect_after_file(node: Node, source: str, *words: str) -> None:
+    flags = *words, "--state", os.path.join(WORK, source), "--address", f"127.0.0.1:{node.port}"
+    with Exchange("binance") as x, subprocess.Popen([BIN + "/sluice", "collect", *x.words("trades"), *flags]) as p:
         try:
             x.wait_subscribed("trades", 1)
             x.ms -= 70000
             t = x.trade(times=0)
-            load(node, x.symbol + "-trades-1.csv", [f"{t.number},{t.price},{t.size},1,{t.ms}417,True,True"])
+            load(node, x.symbol + "-trades-1.csv", [f"{t.number},{t.price},{t.size},1,{t.ms}417,True,True"],
+                 "--source", source, *words)
             x.send("trades", x.trade_message(t), 1)
             last = x.trade()
             wait_until(lambda: b'"%d"' % last.number in node.cli("query", "--json", "--source", "binance").stdout,

@@ -6,10 +6,12 @@
  * again it reads the same.
  */
 #include <assert.h>
+#include <pb_decode.h>
 #include <string.h>
 
 #include "ingest/stages/stages.h"
 #include "net/frame.h"
+#include "serve/subscribe/trade_search.h"
 
 #define FRAME_MAX 65536u
 #define LIST_MAX  8192u
@@ -128,6 +130,21 @@ static void server_body(const struct frame *f)
     }
 }
 
+static void question_check(const uint8_t *data, size_t bytes)
+{
+    static sluice_v1_TradesQuestion q;
+    pb_istream_t in = pb_istream_from_buffer(data, bytes);
+    struct trade_search *s =
+        pb_decode(&in, sluice_v1_TradesQuestion_fields, &q) ? trade_search_make(&q) : NULL;
+
+    if (s == NULL)
+        return;
+    assert(s->n > 0 && s->n <= KNOWN_TRADES_MAX && s->query.request.sources_count > 0);
+    for (size_t i = 1; i < s->n; i++)
+        assert(s->trade[i - 1].ms <= s->trade[i].ms);
+    s->task.free(&s->task);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
     bool server;
@@ -137,6 +154,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
         return 0;
     if (data[0] % 3 == 2) {
         receipt_check(data + 1, bytes - 1);
+        question_check(data + 1, bytes - 1);
         return 0;
     }
     server = data[0] % 3 == 1;

@@ -214,6 +214,8 @@ for message in stream:
     write("frame", "server-" + message.WhichOneof("body"), b"\1" + framed(message))
 write("frame", "server-stream", b"\1" + b"".join(framed(m) for m in stream))
 write("frame", "receipt", b"\2" + receipt.SerializeToString())
+write("frame", "question",
+      b"\2" + wire.TradesQuestion(sources=["a"], symbols=["A"], trades=bytes(64)).SerializeToString())
 late = wire.Receipt(request=receipt.request, refused=3, stored=receipt)
 late.exceptions.add(reason=wire.REGION_UNREACHABLE)
 write("frame", "receipt-stored", b"\2" + late.SerializeToString())

@@ -647,6 +647,13 @@ const char *sluice_format_mapping(struct sluice_client *c)
     return mapping;
 }
 
+void sluice_retry_on(struct sluice_client *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    c->options.retry_ms_max = UINT32_MAX;
+    pthread_mutex_unlock(&c->mutex);
+}
+
 uint64_t sluice_welcome_epoch(struct sluice_client *c)
 {
     uint64_t epoch;

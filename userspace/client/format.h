@@ -18,5 +18,7 @@ int sluice_ask_trades(struct sluice_client **ret, const struct sluice_options *o
 const char *sluice_format_mapping(struct sluice_client *c);
 /* As the last welcome said; 0: it did not. */
 uint64_t sluice_welcome_epoch(struct sluice_client *c);
+/* Lifts retry_ms_max. */
+void sluice_retry_on(struct sluice_client *c);
 
 #endif

@@ -88,12 +88,12 @@ bool retry_later(struct sluice_client *c, struct request *r, uint32_t durability
 {
     uint64_t now_ns = clock_monotonic_ns(),
              again_ns = now_ns + client_pause_ns(c, PAUSE_MS_MIN, r->retries);
-    uint64_t end_ns = r->first_sent_ns + c->options.retry_ms_max * NS_PER_MS;
     bool may;
     uint32_t n = merge(c, r, &may);
 
     assert(r->attempts > 0);
     pthread_mutex_lock(&c->mutex);
+    uint64_t end_ns = r->first_sent_ns + c->options.retry_ms_max * NS_PER_MS;
     bool late = c->no_retries || now_ns >= end_ns;
 
     pthread_mutex_unlock(&c->mutex);

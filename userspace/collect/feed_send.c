@@ -24,6 +24,7 @@
 #define IN_FLIGHT_MAX     32u
 #define RANGES_BYTES_MAX  (4u << 20) /* that wait for a report */
 #define EARLY_ITEMS       512u       /* a broker limits the messages that are not acknowledged */
+#define CHECK_MS_MAX      150000u    /* a node may search twice for a minute */
 #define FILE_AGE_MS       60000u     /* no daily file has a younger trade */
 #define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S) /* --history admits no earlier time */
 
@@ -182,7 +183,7 @@ static bool round_send(struct feed *f)
 
 static bool check_gives_up(void *feed, uint64_t waited_ms)
 {
-    return thread_stops(&((struct feed *)feed)->sending) || waited_ms > 30000;
+    return thread_stops(&((struct feed *)feed)->sending) || waited_ms > CHECK_MS_MAX;
 }
 
 /* It looks in the feed's source, and in the default one of the exchange's files. */
@@ -190,8 +191,8 @@ static void check_begin(struct feed *f, struct trade_check *c)
 {
     static const char *const files[] = { "binance-trades", "bybit-trades", "okx-trades" };
 
-    *c = (struct trade_check){ &f->options, check_gives_up, f, FILE_AGE_MS,
-                               .has_rows = strncmp(f->source, "bybit", 5) == 0 };
+    c->has_rows = strncmp(f->source, "bybit", 5) == 0;
+    c->question.sources_count = 0;
     if (!f->has_daily_files)
         return;
     trade_check_source(c, f->source);
@@ -210,6 +211,7 @@ static bool round_check(struct feed *f, struct trade_check *c)
     const void *event[KNOWN_TRADES_MAX];
     int rc = 0;
 
+    check_begin(f, c);
     while (left > 0 && rc == 0 && c->question.sources_count > 0) {
         for (n = 0; left > 0 && n < KNOWN_TRADES_MAX; left--, p++) {
             old[n] = p;
@@ -218,15 +220,20 @@ static bool round_check(struct feed *f, struct trade_check *c)
             n += p->type == sluice_v1_EventType_TRADE && p->time_ns < until_ns;
         }
         rc = trade_check(c, event, bytes, n, v);
+        if (rc == -EACCES && c->question.sources_count > 1) {
+            c->question.sources_count = 1;
+            if ((rc = trade_check(c, event, bytes, n, v)) == 0)
+                feed_error(
+                    f, "may not ask about the source %s, so late trades that it has count twice",
+                    c->question.sources[1]);
+        }
         for (size_t i = 0; i < n; i++)
-            if (v[i].likeness == TRADE_SAME || v[i].likeness == TRADE_DIFFERS)
-                old[i]->reason =
-                    v[i].likeness == TRADE_SAME ? REASON(DUPLICATE) : REASON(ID_CONFLICT);
+            old[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
     }
-    if (rc < 0 && (rc != -ETIMEDOUT || !f->misses_cluster))
+    if (rc < 0 && (rc == -EINVAL || !f->misses_cluster))
         feed_error(f, "cannot ask which late trades a daily file has stored, so %s: %s",
-                   rc == -ETIMEDOUT ? "events wait" : "those will count twice", c->error);
-    return rc != -ETIMEDOUT;
+                   rc != -EINVAL ? "events wait" : "those will count twice", c->error);
+    return rc == 0 || rc == -EINVAL;
 }
 
 /* Returns false without memory. */
@@ -310,11 +317,10 @@ static void round_settle(struct feed *f, const struct buffer *items, uint64_t at
 
 void feed_send(void *feed)
 {
-    struct trade_check check;
     struct buffer items = { 0 };
     struct feed *f = feed;
+    struct trade_check check = { &f->options, check_gives_up, f, .age_ms_min = FILE_AGE_MS };
 
-    check_begin(f, &check);
     pthread_mutex_lock(&f->sending.lock);
     f->batch_events_max = BATCH_EVENTS_MAX;
     while (!thread_stops(&f->sending)) {

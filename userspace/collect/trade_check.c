@@ -8,14 +8,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/format.h"
+
+#define POLL_MS       100u
+#define PATIENCE_MS   2000u /* with one node; it doubles with each timeout */
+#define DOUBLINGS_MAX 6u
 
 struct asking {
     struct trade_check *check;
     struct trades_known known;
     size_t bytes;
+    uint64_t waited_ms;
     int status;
     sem_t ended;
 };
@@ -42,36 +48,81 @@ static void on_state(void *arg, int connected, const char *sentence)
         snprintf(c->error, sizeof c->error, "%s", sentence);
 }
 
+/* -EAGAIN: the node takes too long. */
 static int answer_wait(struct trade_check *c, struct asking *a)
 {
     const struct sluice_subscription how = { .on_events = on_answer, .on_reading = on_end };
     struct sluice_options options = *c->options;
     struct sluice_client *client = NULL;
+    const uint64_t until_ms = a->waited_ms + (PATIENCE_MS << MIN(c->timeouts, DOUBLINGS_MAX));
+    char *addresses;
     int e;
 
+    if (asprintf(&addresses, "%s,%s", options.addresses + c->address_at, options.addresses) < 0)
+        return -ENOMEM;
+    addresses[strlen(options.addresses)] = '\0';
+    options.addresses = addresses;
     options.on_state = on_state;
     options.arg = a;
-    strcpy(c->error, "no answer");
     sem_init(&a->ended, 0, 0);
     e = sluice_ask_trades(&client, &options, &how, &c->question);
-    for (uint64_t ms = 100; e == 0; ms += 100) {
-        const uint64_t ns = clock_monotonic_ns() + 100 * NS_PER_MS;
+    while (e == 0) {
+        const uint64_t ns = clock_monotonic_ns() + POLL_MS * NS_PER_MS;
         const struct timespec until = { (time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S) };
 
         if (sem_clockwait(&a->ended, CLOCK_MONOTONIC, &until) == 0)
             break;
-        e = c->gives_up(c->arg, ms) ? -ETIMEDOUT : 0;
+        a->waited_ms += POLL_MS;
+        e = c->gives_up(c->arg, a->waited_ms) ? -ETIMEDOUT : a->waited_ms < until_ms ? 0 : -EAGAIN;
     }
     sluice_close(client);
     sem_destroy(&a->ended);
+    free(addresses);
     return e < 0 ? e : a->status;
+}
+
+/* Passes over the nodes that hang or take no questions, and stays with the one that answers. */
+static int nodes_ask(struct trade_check *c, struct asking *a)
+{
+    const size_t first_at = c->address_at;
+    int e;
+
+    strcpy(c->error, "no answer");
+    while ((e = answer_wait(c, a)) == -EAGAIN || e == -EINVAL) {
+        const char *comma = strchr(c->options->addresses + c->address_at, ',');
+
+        c->address_at = comma != NULL ? (size_t)(comma + 1 - c->options->addresses) : 0;
+        c->timeouts += e == -EAGAIN;
+        if (e == -EINVAL && c->address_at == first_at)
+            break;
+    }
+    return e;
+}
+
+/* Each of the alike trades in the log stands for only one of the input. */
+static bool pair_take(struct trade_check *c, const struct trade_digest *d, unsigned alike)
+{
+    unsigned taken = 0;
+
+    for (size_t i = 0; i < MIN(c->pairs, TRADE_PAIRS_MAX); i++) {
+        const struct trade_digest *p = &c->paired[i];
+
+        if (p->ms != d->ms || p->value != d->value || p->side != d->side)
+            continue;
+        if (p->key == d->key)
+            return true;
+        taken++;
+    }
+    if (taken < alike)
+        c->paired[c->pairs++ % TRADE_PAIRS_MAX] = *d;
+    return taken < alike;
 }
 
 static int by_time(const void *a, const void *b)
 {
     const struct trade_digest *x = a, *y = b;
 
-    return (x->ms > y->ms) - (x->ms < y->ms);
+    return (x->ms > y->ms) - (x->ms < y->ms) ?: x->place - y->place;
 }
 
 static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
@@ -83,15 +134,20 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
     qsort(trade, n, sizeof *trade, by_time);
     c->question.trades.size = (pb_size_t)(n * sizeof *trade);
     memcpy(c->question.trades.bytes, trade, c->question.trades.size);
-    e = answer_wait(c, &a);
+    e = nodes_ask(c, &a);
     if (e == 0 && a.bytes != sizeof a.known.next_ms + n * sizeof *ret)
         e = -EBADMSG;
     if (e == -EINVAL)
         strcpy(c->error, "the node is of an earlier release, or takes no readers");
-    if (e < 0 && e != -ETIMEDOUT)
-        c->question.sources_count = 0;
-    for (size_t i = 0; e == 0 && i < n; i++)
-        ret[trade[i].place] = a.known.verdict[i];
+    for (size_t i = 0; e == 0 && i < n; i++) {
+        struct trade_verdict v = a.known.verdict[i];
+
+        if (v.alike > 0 && pair_take(c, &trade[i], v.alike))
+            v.likeness = TRADE_SAME;
+        if (v.likeness == TRADE_DIFFERS && c->has_aggregates)
+            v.likeness = TRADE_NEW;
+        ret[trade[i].place] = v;
+    }
     c->empty_from_ms = trade[n - 1].ms + 2;
     c->empty_to_ms = a.known.next_ms;
     c->asked_ns = clock_monotonic_ns();
@@ -124,17 +180,12 @@ static void symbol_note(struct trade_check *c, struct trade_field symbol)
     }
 }
 
-static uint32_t rank_take(struct trade_check *c, const struct trade_digest *d)
+uint32_t trade_verdict_reason(const struct trade_verdict *v)
 {
-    if (c->row[0].ms != d->ms)
-        c->rows = 0;
-    for (size_t i = 0; i < c->rows; i++) {
-        if (c->row[i].value == d->value && c->row[i].side == d->side)
-            return ++c->row[i].rank;
-    }
-    if (c->rows < sizeof c->row / sizeof *c->row)
-        c->row[c->rows++] = *d;
-    return 0;
+    return v->likeness == TRADE_SAME         ? sluice_v1_Reason_DUPLICATE
+           : v->likeness == TRADE_DIFFERS    ? sluice_v1_Reason_ID_CONFLICT
+           : v->likeness == TRADE_UNREADABLE ? sluice_v1_Reason_ARCHIVE_UNREADABLE
+                                             : 0;
 }
 
 int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
@@ -163,7 +214,7 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
         *d = trade_digest_make(&f);
         d->place = (uint16_t)i;
         d->numbering = c->has_rows ? d->numbering : NUMBERING_OTHER;
-        d->rank = d->numbering == NUMBERING_ROW ? rank_take(c, d) : 0;
+        d->durability = (uint32_t)c->options->durability;
         if (++asked == KNOWN_TRADES_MAX) {
             e = ask(c, trade, asked, ret);
             asked = 0;

@@ -313,6 +313,20 @@ static int take_reader(void *arg, int fd, struct tls *tls, const struct identity
     return readers_take(readers, fd, tls, who, subscribe, subscribe_bytes);
 }
 
+static bool trade_is_durable(void *arg, uint64_t index, bool wants_region)
+{
+    struct pipeline *p = arg;
+    const struct cluster_common *c = &p->link[0].common;
+
+    pthread_mutex_lock(&p->policy_lock);
+    const struct settings *s = &p->policy->admission.settings;
+
+    wants_region |= s->durability[sluice_v1_EventType_TRADE] == SETTINGS_REGION;
+    wants_region &= c->region_reached || s->region_unreachable != SETTINGS_REGION_DEGRADE;
+    pthread_mutex_unlock(&p->policy_lock);
+    return !wants_region || index <= c->region_index;
+}
+
 static int start_readers(struct pipeline *p)
 {
     const unsigned cores = (unsigned)sysconf(_SC_NPROCESSORS_ONLN);
@@ -328,6 +342,7 @@ static int start_readers(struct pipeline *p)
         .auth = p->auth,
         .type_names = pipeline_type_names,
         .type_names_arg = p,
+        .trade_is_durable = trade_is_durable,
     };
     struct readers *readers;
     int e;

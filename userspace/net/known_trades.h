@@ -19,23 +19,26 @@
 #define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
 
 /* Bybit's spot files number their rows, and lack the long numbers of its stream. Trades of these
- * two kinds are compared by millisecond, symbol, side, price and size. */
+ * two kinds are alike if they agree in millisecond, symbol, side, price and size. The node counts
+ * those, and the client pairs each with one trade. */
 enum trade_numbering { NUMBERING_OTHER, NUMBERING_ROW, NUMBERING_LONG };
 
 struct trade_digest {
     uint64_t ms, key;     /* key: of symbol and trade id */
     uint32_t value, name; /* of symbol, price and size; of source and id */
-    uint32_t rank;        /* of a numbered row: how many equal ones came before it */
+    uint32_t durability;  /* that a stored copy must have, as in a request */
     uint16_t place;       /* the client's own */
     uint8_t numbering, side;
 };
 
-/* A later one wins. IDENTICAL has the same source and id, so sending it does no harm. */
-enum trade_likeness { TRADE_NEW, TRADE_DIFFERS, TRADE_SAME, TRADE_IDENTICAL };
+/* A later one wins. IDENTICAL has the same source and id, so sending it does no harm.
+ * UNREADABLE: a pack of its time is frozen, missing or damaged. */
+enum trade_likeness { TRADE_NEW, TRADE_UNREADABLE, TRADE_DIFFERS, TRADE_SAME, TRADE_IDENTICAL };
 
 struct trade_verdict {
     uint64_t index;
-    uint32_t slot, likeness;
+    uint32_t slot;
+    uint16_t likeness, alike;
 };
 
 struct trades_known {

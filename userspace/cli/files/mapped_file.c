@@ -172,8 +172,9 @@ static bool record_is_ready(struct mapped_file *f)
 
 static void record_read(struct mapped_file *f)
 {
-    /* A feed's joined rows do not wait for its next message. */
-    if (f->is_live && mapping_is_in_order(f->mapping) && !record_is_ready(f)) {
+    /* A feed's joined rows do not wait for its next message. In a table, a message has many
+     * lines, and a pause may come between them. */
+    if (f->is_live && !f->is_csv && mapping_is_in_order(f->mapping) && !record_is_ready(f)) {
         f->failure = mapper_end(f->mapper);
         if (has_result(f))
             return;

@@ -424,7 +424,6 @@ static int run_open(struct send_run *r)
     if (rc == 0 && o->rejects && (r->rejects = send_rejects_open(o)) == NULL)
         return SEND_USAGE;
     if (rc == 0 && r->tcp) {
-        send_tcp_input(r->tcp, &e->fd);
         send_tcp_rejects(r->tcp, r->rejects);
         send_resume_init(&r->resume, o);
     }

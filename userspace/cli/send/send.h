@@ -197,6 +197,8 @@ struct send_events {
     const char *covered_source; /* whose gaps the member closes, or NULL */
     struct feed_range *range;   /* its consecutive trades */
     size_t ranges, range_room;
+    uint64_t noted_filtered; /* `filtered` at the last of them */
+    uint64_t overlap;        /* stored events that a second start sends again, to pair them anew */
     bool covers_futures;
 
     const char *vendor;          /* --format names one, and each member gets the format that fits */
@@ -345,8 +347,8 @@ int send_table_check(struct send_options *o);
 int send_tcp_open(struct send_tcp **ret, const struct send_options *o);
 /* Refused events are written there from now on. */
 void send_tcp_rejects(struct send_tcp *t, FILE *rejects);
-/* Borrows the place of the descriptor that is being read. */
-void send_tcp_input(struct send_tcp *t, const int *fd);
+/* The input has proved to be a feed. Borrows the place of the descriptor that is being read. */
+void send_tcp_feed(struct send_tcp *t, const int *fd);
 /* Has the server allowed events of any year? */
 bool send_tcp_has_history(const struct send_tcp *t);
 /* Begins a file, of which so many events are stored already. No batch may be in flight. */

@@ -13,6 +13,8 @@
 
 #include "base/clock.h"
 
+#define FEED_PAUSE_NS NS_PER_S /* a program that unpacks a file does not pause so long */
+
 void send_run_totals(const struct send_run *r, struct send_totals *ret)
 {
     memset(ret, 0, sizeof(*ret));
@@ -82,9 +84,13 @@ static int event_read(struct send_run *r)
     bool there = r->batch->n > 0 || send_events_ready(&r->events);
     uint64_t begun_ns = there ? 0 : clock_monotonic_ns();
     int rc = send_events_next(&r->events, r->batch);
+    const uint64_t waited_ns = there ? 0 : clock_monotonic_ns() - begun_ns;
 
-    if (!there)
-        r->idle_ns += clock_monotonic_ns() - begun_ns;
+    r->idle_ns += waited_ns;
+    if (r->tcp && r->batch->n == 1 &&
+        (waited_ns >= FEED_PAUSE_NS ||
+         (r->events.mapped && r->events.is_json && !r->events.is_planned)))
+        send_tcp_feed(r->tcp, &r->events.fd);
     if (rc > 0 && r->batch->n == 1) {
         r->batch->place = r->events.place;
         r->batch->ordinal = r->ordinal;
@@ -97,7 +103,7 @@ static int event_read(struct send_run *r)
 static void event_count(struct send_run *r)
 {
     r->next_place = send_events_behind(&r->events);
-    if (r->ordinal++ >= r->resume.events) {
+    if (r->ordinal++ + r->events.overlap >= r->resume.events) {
         r->made++;
         if (r->rejects)
             send_rows_add(r->batch, &r->events);

@@ -162,7 +162,10 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
             continue;
         }
         if (reason == sluice_v1_Reason_ARCHIVE_UNREADABLE && t->totals.by_reason[reason] == 0)
-            fprintf(stderr, "sluice: %s\n", t->sentence); /* it names the pack */
+            fprintf(stderr, "sluice: %s\n",
+                    r->request != 0 ? t->sentence /* it names the pack */
+                                    : "a frozen or lost pack may have these trades; "
+                                      "a query of their time names it");
         t->totals.by_reason[reason < SEND_REASONS ? reason : SEND_REASONS - 1]++;
         if (reason == 0)
             t->totals.accepted++;
@@ -280,7 +283,7 @@ static int client_open(struct send_tcp *t)
     options.ca = o->tls.ca;
     options.cert = o->tls.cert;
     options.key = o->tls.key;
-    options.retry_ms_max = o->retries_on ? UINT32_MAX : (uint32_t)(o->retry_s * 1000);
+    options.retry_ms_max = (uint32_t)(o->retry_s * 1000);
     options.retry_transient = 1;
     options.ping_ms = PING_MS_MAX;
     if (o->give_up_s > 0 && o->give_up_s * 1000 / 3 < PING_MS_MAX)
@@ -348,7 +351,12 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
 
 void send_tcp_rejects(struct send_tcp *t, FILE *rejects) { t->rejects = rejects; }
 
-void send_tcp_input(struct send_tcp *t, const int *fd) { t->input_fd = fd; }
+void send_tcp_feed(struct send_tcp *t, const int *fd)
+{
+    if (t->input_fd == NULL && t->options->retries_on)
+        sluice_retry_on(t->client);
+    t->input_fd = fd;
+}
 
 bool send_tcp_has_history(const struct send_tcp *t) { return t->history; }
 
@@ -516,17 +524,17 @@ int send_tcp_check_end(struct send_tcp *t, struct send_events *e)
         error = sluice_feed_report(t->client, &report, FINISH_S_MAX * 1000, &gaps);
     }
     if (error < 0 && error != -EOPNOTSUPP)
-        send_error(0, "%s: gaps of %s that it has filled may still be open: %s", e->name,
-                   report.source, strerror(-error));
+        send_error(0,
+                   "%s: gaps of %s that it has filled may still be open: %s; "
+                   "--restart sends it again",
+                   e->name, report.source, strerror(-error));
     e->covered_source = NULL;
+    e->overlap = 0;
     e->ranges = t->check.asked_ns = t->check.question.sources_count = 0;
     return rc;
 }
 
-static bool is_known(const struct trade_verdict *v)
-{
-    return v->likeness == TRADE_SAME || v->likeness == TRADE_DIFFERS;
-}
+static bool is_known(const struct trade_verdict *v) { return trade_verdict_reason(v) != 0; }
 
 /* Counts these events as if they had a receipt. */
 static int part_answer(struct send_tcp *t, const struct send_batch *batch,
@@ -543,7 +551,7 @@ static int part_answer(struct send_tcp *t, const struct send_batch *batch,
         outcome[i] =
             v->likeness == TRADE_SAME
                 ? (struct sluice_outcome){ sluice_v1_Reason_DUPLICATE, v->slot, .index = v->index }
-                : (struct sluice_outcome){ .reason = sluice_v1_Reason_ID_CONFLICT };
+                : (struct sluice_outcome){ .reason = trade_verdict_reason(v) };
     p->keeps_old_ids = false;
     on_receipt(t, &(struct sluice_receipt){ .user = p, .outcomes = n, .outcome = outcome });
     pthread_mutex_lock(&t->mutex);
@@ -562,6 +570,8 @@ static int checked_send(struct send_tcp *t, const struct send_batch *batch)
     if (rc < 0)
         send_error(0, "cannot ask which of these trades a stream or daily file has stored%s: %s",
                    rc == -ETIMEDOUT ? "" : ", so those will count twice", t->check.error);
+    if (rc < 0 && rc != -ETIMEDOUT)
+        t->check.question.sources_count = 0;
     rc = rc == -ETIMEDOUT ? -EAGAIN : 0;
     for (size_t from = 0; from < batch->n && rc == 0; from = end) {
         while (end < batch->n && is_known(&v[end]) == is_known(&v[from]))

@@ -13,7 +13,8 @@
 #define RANGES_MAX  262144u
 #define LIVE_AGE_MS 5000u
 
-/* The default sources with the same trades. That of `sluice collect` is the first of a file's. */
+/* The default sources with the same trades. That of `sluice collect` is the first of a file's.
+ * Bybit's formats look in their own, too: a trade that is stored there needs no alike one. */
 static const struct kin {
     const char *format, *source[3];
     unsigned spot_columns; /* futures have fewer */
@@ -24,8 +25,8 @@ static const struct kin {
     { "binance-stream", { "binance-trades", "binance-aggtrades" }, 0, false },
     { "binance-rest", { "binance-trades" }, 0, false },
     { "binance-aggtrades-json", { "binance-aggtrades" }, 0, false },
-    { "bybit-trades", { "bybit", "bybit-spot" }, 0, false },
-    { "bybit", { "bybit-trades" }, 0, false },
+    { "bybit-trades", { "bybit", "bybit-spot", "bybit-trades" }, 0, false },
+    { "bybit", { "bybit-trades", "bybit" }, 0, false },
     { "okx-trades", { "okx" }, 0, true },
     { "okx", { "okx-trades" }, 0, false },
     { "kraken", { "kraken" }, 0, false },
@@ -46,6 +47,8 @@ static void member_begin(struct send_events *e, struct trade_check *c)
 
     e->covers_futures = is_futures;
     c->has_rows = strncmp(k->format, "bybit", 5) == 0;
+    c->has_aggregates = strncmp(k->format, "okx", 3) == 0;
+    e->overlap = c->has_rows ? TRADE_PAIRS_MAX : 0;
     c->age_ms_min = e->is_json && !e->unpack.is_file ? LIVE_AGE_MS : 0;
     trade_check_source(c, first);
     for (unsigned i = 1; source == NULL && i < 3 && k->source[i] != NULL; i++)
@@ -70,8 +73,10 @@ void send_trades_note(struct send_events *e, const void *event, size_t bytes)
                              : "/trades";
     struct feed_range *r = e->ranges > 0 ? &e->range[e->ranges - 1] : NULL;
     const char *last = r != NULL ? r->stream + strlen(e->covered_source) + 1 : NULL;
+    const uint64_t skipped = e->filtered - e->noted_filtered; /* placeholders have numbers, too */
 
-    if (r != NULL && number == r->last + 1 && strlen(last) == symbol.n + strlen(ending) &&
+    e->noted_filtered = e->filtered;
+    if (r != NULL && number == r->last + 1 + skipped && strlen(last) == symbol.n + strlen(ending) &&
         memcmp(last, symbol.at, symbol.n) == 0) {
         r->last = number;
         r->to_ns = ns;

@@ -71,11 +71,13 @@ int reader_open(struct reader **ret, int fd, struct tls *tls, const struct ident
     return 0;
 }
 
-void reader_search_in(struct reader *r, struct tasks *tasks, struct parts *parts)
+void reader_search_in(struct reader *r, struct tasks *tasks, const struct readers_config *c)
 {
     if (r->search != NULL) {
         r->search->task.all = tasks;
-        r->search->parts = parts;
+        r->search->parts = c->parts;
+        r->search->is_durable = c->trade_is_durable;
+        r->search->arg = c->type_names_arg;
     }
 }
 

@@ -10,6 +10,7 @@
 #include "net/auth/auth.h"
 #include "net/tls/tls.h"
 #include "serve/subscribe/holds.h"
+#include "serve/subscribe/readers.h"
 #include "serve/subscribe/subscription.h"
 #include "serve/subscribe/trade_search.h"
 
@@ -35,7 +36,7 @@ bool reader_work(struct reader *r, const struct record_source *log, struct auth_
 bool reader_is_due(const struct reader *r, const struct record_source *log, uint64_t now_ns);
 
 /* Lends it what a question about trades needs, before its first work. */
-void reader_search_in(struct reader *r, struct tasks *tasks, struct parts *parts);
+void reader_search_in(struct reader *r, struct tasks *tasks, const struct readers_config *c);
 int reader_fd(const struct reader *r);
 /* The events to wait for at its socket: POLLIN, POLLOUT. */
 short reader_events(const struct reader *r);

@@ -168,7 +168,7 @@ int readers_take(struct readers *r, int fd, struct tls *tls, const struct identi
     if (!loop_reserve(l))
         return -ENOSPC;
     if (reader_open(&reader, fd, tls, who, subscribe, subscribe_bytes, r->holds) == 0)
-        reader_search_in(reader, &s->tasks, r->config.parts);
+        reader_search_in(reader, &s->tasks, &r->config);
     e = loop_take(l, fd, reader);
     if (e == -ESHUTDOWN)
         reader_give_back(reader);

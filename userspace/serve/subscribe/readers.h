@@ -37,6 +37,8 @@ struct readers_config {
     /* As of struct record_source. */
     const char *(*(*type_names)(void *arg))(unsigned type);
     void *type_names_arg;
+    /* Would a trade of this committed record get its receipt now? It takes the same argument. */
+    bool (*trade_is_durable)(void *arg, uint64_t index, bool wants_region);
 };
 
 /* Starts the threads. Copies config. Returns 0 or a negative errno. */

@@ -6,24 +6,31 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
+#include "cluster/disk/tiers.h"
 
 #define PASSED_MAX 2000u /* then a new query is faster than reading on */
 #define AHEAD_MS   3600000u
+#define NEAR_MS    2u
+#define SHARED_MS  60000u /* trades so close together share the failure of a pack */
 #define TIMEOUT_MS 60000u
 
-static enum trade_likeness compare(struct trade_digest *asked, const struct trade_digest *stored)
+static enum trade_likeness compare(const struct trade_digest *asked,
+                                   const struct trade_digest *stored)
 {
     if (asked->key == stored->key)
         return asked->name == stored->name     ? TRADE_IDENTICAL
                : asked->value == stored->value ? TRADE_SAME
                                                : TRADE_DIFFERS;
-    return asked->numbering + stored->numbering == NUMBERING_ROW + NUMBERING_LONG &&
-                   asked->ms == stored->ms && asked->value == stored->value &&
-                   asked->side == stored->side && asked->rank-- == 0
-               ? TRADE_SAME
-               : TRADE_NEW;
+    return TRADE_NEW;
+}
+
+static bool is_alike(const struct trade_digest *a, const struct trade_digest *b)
+{
+    return a->numbering + b->numbering == NUMBERING_ROW + NUMBERING_LONG && a->ms == b->ms &&
+           a->value == b->value && a->side == b->side;
 }
 
 static int on_event(void *search, const struct event_out *event)
@@ -32,9 +39,9 @@ static int on_event(void *search, const struct event_out *event)
     const uint64_t ms = event->time_ns / NS_PER_MS;
     struct trade_fields f;
 
-    while (s->at < s->n && s->trade[s->at].ms + 1 < ms)
+    while (s->at < s->end && s->trade[s->at].ms + 1 < ms)
         s->at++;
-    if (s->at == s->n) {
+    if (s->at == s->end) {
         s->known.next_ms = ms - ms % 1000;
         return 1;
     }
@@ -43,34 +50,80 @@ static int on_event(void *search, const struct event_out *event)
         return s->passed > PASSED_MAX;
     const struct trade_digest stored = trade_digest_make(&f);
 
-    for (size_t i = s->at; i < s->n && s->trade[i].ms <= ms + 1; i++) {
+    for (size_t i = s->at; i < s->end && s->trade[i].ms <= ms + 1; i++) {
         const enum trade_likeness likeness = compare(&s->trade[i], &stored);
+        struct trade_verdict *v = &s->known.verdict[i];
 
-        if (likeness > s->known.verdict[i].likeness)
-            s->known.verdict[i] = (struct trade_verdict){ event->index, event->slot, likeness };
+        if (likeness > v->likeness)
+            *v = (struct trade_verdict){ event->index, event->slot, (uint16_t)likeness, 0 };
+        else if (v->likeness == TRADE_NEW && is_alike(&s->trade[i], &stored))
+            *v = (struct trade_verdict){ event->index, event->slot, TRADE_NEW,
+                                         (uint16_t)MIN(v->alike + 1, UINT16_MAX) };
     }
     return 0;
 }
 
-static void run(struct task *t)
+static int part_search(struct trade_search *s, size_t from, size_t end, uint64_t ahead_ms)
 {
-    struct trade_search *s = (struct trade_search *)t;
     const struct answer_sink sink = { .arg = s, .event = on_event, .on_cold = task_goes_cold };
     struct live_query *q = &s->query;
     char lost[ANSWER_ERROR_BYTES];
 
-    s->known.next_ms = s->trade[s->n - 1].ms + AHEAD_MS;
+    *q = (struct live_query){ .request = q->request };
+    q->request.timeout_ms = TIMEOUT_MS;
+    s->at = from;
+    s->end = end;
+    memset(s->known.verdict + from, 0, (end - from) * sizeof *s->known.verdict);
+    s->known.next_ms = s->trade[end - 1].ms + ahead_ms;
     q->request.to_ns = s->known.next_ms * NS_PER_MS;
     do {
         q->request.from_ns = (s->trade[s->at].ms - (s->trade[s->at].ms > 0)) * NS_PER_MS;
         q->request.after_index = q->request.after_epoch = s->passed = 0;
-        live_query_slice(q, s->log, s->parts, &t->stop, &sink);
-    } while (q->more && s->at < s->n);
+        live_query_slice(q, s->log, s->parts, &s->task.stop, &sink);
+    } while (q->more && s->at < end);
     if (q->hole != NULL && query_refuse_hole(q->hole, lost) == q->result &&
         strcmp(lost, q->error) == 0)
         q->result = 0; /* a file may bring back the trades of a lost pack */
     if (q->result == 0 && q->end.late)
         q->result = -ETIMEDOUT;
+    return q->result;
+}
+
+/* Searches ever smaller parts, so that a bad pack affects only the trades of its time. */
+static void narrow_search(struct trade_search *s)
+{
+    for (size_t from = 0, end = s->n; from < s->n;) {
+        const int e = part_search(s, from, end, NEAR_MS);
+
+        if (e < 0 && e != -EILSEQ && !(e == -EREMOTEIO && tiers_error_is_of_pack()))
+            return;
+        if (e < 0 && s->trade[end - 1].ms - s->trade[from].ms > SHARED_MS) {
+            end = (from + end) / 2;
+            continue;
+        }
+        for (size_t i = from; e < 0 && i < end; i++)
+            s->known.verdict[i].likeness = MAX(s->known.verdict[i].likeness, TRADE_UNREADABLE);
+        from = end;
+        end = s->n;
+    }
+    s->query.result = 0;
+}
+
+static void run(struct task *t)
+{
+    struct trade_search *s = (struct trade_search *)t;
+    const bool wants_region = s->trade[0].durability == sluice_v1_Durability_REGION;
+    uint64_t index = 0;
+
+    if (part_search(s, 0, s->n, AHEAD_MS) < 0)
+        narrow_search(s);
+    for (size_t i = 0; i < s->n; i++)
+        if (s->known.verdict[i].likeness != TRADE_IDENTICAL) /* that gets a receipt */
+            index = MAX(index, s->known.verdict[i].index);
+    if (s->query.result == 0 && index > 0 && !s->is_durable(s->arg, index, wants_region)) {
+        s->query.result = -EAGAIN;
+        strcpy(s->query.error, "the other region has not confirmed the stored trades");
+    }
 }
 
 static void search_free(struct task *t) { free(t); }
@@ -95,7 +148,6 @@ struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
     for (; r->symbols_count < q->symbols_count; r->symbols_count++)
         memcpy(r->symbols[r->symbols_count], q->symbols[r->symbols_count], sizeof *r->symbols - 1);
     r->types[r->types_count++] = sluice_v1_EventType_TRADE;
-    r->timeout_ms = TIMEOUT_MS;
     if (is_good)
         return s;
     free(s);

@@ -13,8 +13,11 @@ struct trade_search {
     struct task task;
     const struct record_source *log;
     struct parts *parts;
+    bool (*is_durable)(void *arg, uint64_t index, bool wants_region);
+    void *arg;
     struct live_query query; /* has the error */
     size_t n, at, passed;    /* trades; the first one still to come; events since one was near */
+    size_t end;              /* of the trades that the query is for */
     struct trade_digest trade[KNOWN_TRADES_MAX];
     struct trades_known known;
 };
