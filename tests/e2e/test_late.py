@@ -109,13 +109,14 @@ def test_follower():
     cluster.stop()
 
 
+def quotes(n, ns):
+    return [ev.Event(type=ev.QUOTE, source="feed", id=b"%d" % i, symbol="A", timestamp_ns=ns + i,
+                     quote=ev.Quote(bid_price=1 + i, bid_size=1), extra=ev.Extra(timestamp_assigned=True))
+            .SerializeToString() for i in range(n)]
+
+
 def test_spooled_quotes():
     """a second collector's quotes, with other times of arrival, are duplicates when the node has forgotten the first"""
-    def quotes(n, ns):
-        return [ev.Event(type=ev.QUOTE, source="feed", id=b"%d" % i, symbol="A", timestamp_ns=ns + i,
-                         quote=ev.Quote(bid_price=1 + i, bid_size=1), extra=ev.Extra(timestamp_assigned=True))
-                .SerializeToString() for i in range(n)]
-
     arrival = time.time_ns() - 10**10
     with Node("spooled", dedupe__memory_bytes_max="16MiB") as node:
         stored(node.port, quotes(EACH, arrival))
@@ -123,3 +124,33 @@ def test_spooled_quotes():
         for ns in arrival - 10**8, arrival + 10**8:
             stored(node.port, quotes(2 * EACH, ns))
         expect_equal(int(node.cli("query", "--source", "feed", "--count").stdout), 2 * EACH, "the quotes")
+
+
+@pytest.mark.full
+def test_reconciled_quotes():
+    """so are quotes that a failover has cut, if the other region has got them from a second collector"""
+    cluster = Cluster("quotes", 6, tls=False, second_region=4, dedupe__memory_bytes_max="16MiB")
+    one, two = [cluster[n] for n in (1, 2, 3)], [cluster[n] for n in (4, 5, 6)]
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    cluster.together()
+    for m in two:
+        m.kill()
+    arrival = time.time_ns() + 10**9  # so that they do not count as spooled
+    stored(one[0].port, quotes(2 * EACH, arrival))
+    for m in one:
+        m.kill()
+    for m in two:
+        m.start()
+    two[0].insist("cluster", "failover", "--to", "2", "--yes")
+    stored(two[0].port, quotes(EACH, arrival - 10**9))
+    two[0].cli("send", "--address", "%s:%d" % (two[0].host, two[0].port), "--generate", "300000")
+    for m in one:
+        m.start()
+    two[0].insist("cluster", "rejoin")
+    cluster.together()
+    two[0].insist("cluster", "reconcile")
+    cluster.together()
+    expect_equal(int(two[0].cli("query", "--source", "feed", "--count").stdout), 2 * EACH, "the quotes")
+    cluster.stop()
