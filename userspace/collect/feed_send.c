@@ -16,6 +16,7 @@
 
 #define REASON(name)      sluice_v1_Reason_##name
 #define UNSETTLED         UINT32_MAX
+#define MIXED_EPOCHS      UINT64_MAX /* every cluster answers that it is stale */
 #define BOOK              sluice_v1_EventType_ORDERBOOK
 #define LIMITED_NS        (3600 * NS_PER_S)
 #define ROUND_BYTES       (900u << 10)
@@ -95,7 +96,8 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
         else
             p[i]->reason = r->outcome[i].reason;
         for (size_t k = 0; held != 0 && p[i]->reason == REASON(REASON_NONE) && k < i; k++)
-            p[k]->is_overtaken |= p[k]->reason == UNSETTLED && order_matters(p[k], p[i]);
+            if (p[k]->reason == UNSETTLED && order_matters(p[k], p[i]))
+                f->has_loss = p[k]->is_overtaken = true; /* the feed may end before the round */
     }
     if (held == REASON(RATE_LIMITED))
         f->limited_until_ns = clock_monotonic_ns() + LIMITED_NS;
@@ -106,7 +108,7 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
     else if (held == 0)
         f->batch_events_max = MIN(f->batch_events_max * 9 / 8 + 1, BATCH_EVENTS_MAX);
     if (r->epoch != 0)
-        f->receipt_epoch = MIN(f->receipt_epoch ?: r->epoch, r->epoch);
+        f->receipt_epoch = (f->receipt_epoch ?: r->epoch) == r->epoch ? r->epoch : MIXED_EPOCHS;
     f->is_held_up |= held != 0 || r->status < 0;
     f->in_flight--;
     pthread_mutex_unlock(&f->sending.lock);
