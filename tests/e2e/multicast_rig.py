@@ -65,9 +65,9 @@ def iex(kind: bytes, flags: int, ns: int, *fields: int) -> bytes:
     return struct.pack("<cBQ8s" + "IqqI"[:len(fields)], kind, flags, OPEN_S * 10**9 + ns, stock(1), *fields)
 
 
-def segment(protocol: int, first: int, messages: list[bytes]) -> bytes:
+def segment(protocol: int, first: int, messages: list[bytes], session: int = 77) -> bytes:
     body = blocks(messages, "<")
-    return struct.pack("<BxHIIHHQQQ", 1, protocol, 1, 77, len(body), len(messages), 0, first, 0) + body
+    return struct.pack("<BxHIIHHQQQ", 1, protocol, 1, session, len(body), len(messages), 0, first, 0) + body
 
 
 def frame(datagram: bytes, tags: bytes = b"") -> bytes:

@@ -169,7 +169,7 @@ def test_numbers_that_begin_again_are_no_duplicates():
 
 
 @contextlib.contextmanager
-def collector(protocol, source, *args):
+def collector(protocol, source, *args, date="2024-07-03", kill=False):
     """Gives a function that sends datagrams on a line."""
     def members():
         with open("/proc/net/igmp", encoding="ascii") as f:
@@ -180,14 +180,14 @@ def collector(protocol, source, *args):
             [os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo",
              *("--group=%s:%d" % (group, port) for group in GROUPS), "--address", "127.0.0.1:%d" % node.port,
              "--state", os.path.join(WORK, str(port)), "--collector", str(port), "--history",
-             *(["--date", "2024-07-03"] if protocol == "itch" else [])]) as process:
+             *(["--date", date] if protocol == "itch" and date else [])]) as process:
         try:
             s.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
             wait_until(lambda: members() > before, "the collector has joined")
             yield lambda which, datagrams: [s.sendto(d, (GROUPS[which], port)) for d in datagrams]
         finally:
-            process.terminate()
-    assert process.returncode == 0
+            (process.kill if kill else process.terminate)()
+    assert kill or process.returncode == 0
 
 
 @contextlib.contextmanager
@@ -255,6 +255,40 @@ def test_moldudp64_may_end_a_session_by_itself():
         put(0, [mold(11, [])[:-2] + b"\xff\xff", LINE[0]])
         wait_until(lambda: events("ended"), "the session is stored")
     assert None not in books("ended").values()
+
+
+def quotes_of(day, protocol=TOPS):
+    """The datagrams of a session that is so many days after Wednesday, 2024-07-03: a quote, and the end."""
+    ns = day * 86400 * 10**9
+    return [segment(protocol, n + 1, [m], 100 + day)
+            for n, m in enumerate([iex(b"Q", 0, ns, 1, 2, 3, 4), iex(b"S", ord("C"), ns + 10**9)])]
+
+
+def midnight_ms(day):
+    return (OPEN_S - 34200 + day * 86400) * 1000
+
+
+def is_listed(text):
+    return text.encode() in node.cli("gaps", "--runs", "--json", code=None).stdout
+
+
+def test_the_rest_of_a_killed_session_and_unheard_ones_are_gaps_but_nights_and_weekends_are_not():
+    with collector("iex", "days", kill=True) as put:
+        put(0, quotes_of(0)[:1])
+        wait_until(lambda: is_listed("days/tops/sessions"), "the session is reported")
+    with collector("iex", "days") as put:
+        put(0, [*quotes_of(1), *quotes_of(2), *quotes_of(5), *quotes_of(6, DEEP), *quotes_of(7)])
+        wanted = [(OPEN_S * 1000, midnight_ms(1) - 1), (midnight_ms(6), midnight_ms(7) - 1)]
+        wait_until(lambda: sorted(gaps("days")) == wanted, "the gaps open")
+    with collector("iex", "days", "--date", "2024-07-03") as put:
+        put(0, [*quotes_of(-7), *quotes_of(0)])
+        wait_until(lambda: gaps("days") == wanted[1:], "a replay closes its gap")
+    assert not is_listed(str(midnight_ms(-7)))
+
+
+def test_a_collector_of_itch_reports_the_day_before_it_hears_a_session():
+    with collector("itch", "today", date=None):
+        wait_until(lambda: is_listed("today/itch/sessions"), "the day is reported")
 
 
 def test_a_full_spool_makes_the_books_doubtful_that_lack_a_change(capfd):

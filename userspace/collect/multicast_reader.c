@@ -12,7 +12,9 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/date.h"
 #include "base/hash.h"
+#include "collect/spool/coverage.h"
 #include "config/config_table.h"
 #include "import/csv/local_time.h"
 #include "import/multicast/sequencer.h"
@@ -30,6 +32,7 @@
 #define REPLAY_NS_MAX  (3600 * NS_PER_S)
 
 enum { LIVE, REPLAY, TRACKS };
+enum { SUNDAY, MONDAY };
 
 struct track {
     struct receiver *receiver;
@@ -39,6 +42,7 @@ struct track {
 
 struct receiver {
     struct feed *feed;
+    struct zone *new_york;
     bool is_iex, has_spool_loss;
     struct config_line line[LINES_MAX];
     uint32_t lines, ifindex[LINES_MAX], wait_ms;
@@ -129,6 +133,58 @@ static void losses_mark(struct receiver *r)
         r->range.from_ns = r->range.to_ns = s->decoder.time_ns;
         feed_cover(r->feed, &r->range);
     }
+}
+
+/* --- days ----------------------------------------------------------------------------------- */
+
+static int32_t day_of(const struct receiver *r, uint64_t unix_ns)
+{
+    const int64_t s = (int64_t)(unix_ns / NS_PER_S);
+
+    return (int32_t)((s + zone_offset_s(r->new_york, s)) / DAY_S);
+}
+
+static uint64_t day_begin_ns(const struct receiver *r, int32_t day)
+{
+    return (uint64_t)zone_reached_s(r->new_york, (int64_t)MAX(day, 0) * DAY_S) * NS_PER_S;
+}
+
+/* Covers from the day's beginning, or that of the weekend before it. A replay opens no gap. */
+static void day_cover(struct receiver *r, const char *protocol, int32_t day, uint64_t until_ns)
+{
+    struct feed_range range = { .is_time = true, .to_ns = until_ns };
+
+    while (date_weekday(day) == MONDAY || date_weekday(day) == SUNDAY)
+        day--;
+    snprintf(range.stream, sizeof range.stream, "%.31s/%.4s%.9s" COVERAGE_SESSIONS,
+             feed_source(r->feed), protocol, r->suffix);
+    range.only_closes = r->track[LIVE].sequencer.out.day != 0;
+    range.from_ns = day_begin_ns(r, day);
+    range.first = range.from_ns / NS_PER_MS;
+    range.last = MAX(until_ns / NS_PER_MS, range.first + 1) - 1;
+    feed_cover(r->feed, &range);
+}
+
+/* Covers the time that the numbers of sessions account for. Listening covers nothing, because a
+ * dead line is as quiet as a holiday. Only a session's name tells IEX's protocol. */
+static void days_cover(struct receiver *r)
+{
+    const struct sequencer *q = &r->track[LIVE].sequencer;
+    const int32_t today = day_of(r, clock_unix_ns());
+
+    for (unsigned i = 0; i < SEQUENCER_SESSIONS; i++) {
+        const struct sequencer_session *s = q->session[i];
+        const int32_t day = s != NULL ? day_of(r, s->decoder.time_ns) : 0;
+
+        if (day <= 0 || day > today)
+            continue;
+        const bool has_ended = s->decoder.has_ended || (s->has_ended && sequencer_hole(s) == 0);
+
+        day_cover(r, r->is_iex ? s->name : "itch", day,
+                  has_ended ? day_begin_ns(r, day + 1) : s->decoder.time_ns);
+    }
+    if (!r->is_iex && q->out.day == 0)
+        day_cover(r, "itch", today, day_begin_ns(r, today));
 }
 
 /* --- the server ----------------------------------------------------------------------------- */
@@ -324,6 +380,7 @@ static int receiver_run(void *receiver)
         }
         if (live->now_ns >= check_ns) {
             sockets_open(r, any.fd);
+            days_cover(r);
             check_ns = live->now_ns + NS_PER_S;
         }
         until_ns = holes_turn(r) ? live->now_ns + TICK_NS : check_ns;
@@ -331,6 +388,7 @@ static int receiver_run(void *receiver)
     live->now_ns = UINT64_MAX;
     sequencer_expire(live);
     losses_mark(r);
+    days_cover(r);
     sequencer_fini(live);
     sequencer_fini(replay);
     for (unsigned i = 0; i < TRACKS + r->lines; i++)
@@ -351,14 +409,14 @@ static int receiver_run(void *receiver)
                        n, file, error))
 
 /* One value needs no list. */
-static const struct yaml_node *item_first(const struct yaml_node *keys, const char *name)
+static const struct yaml_node *value_first(const struct yaml_node *keys, const char *name)
 {
     const struct yaml_node *n = yaml_child(keys, name);
 
     return n != NULL && n->type == YAML_SEQUENCE ? n->first : n;
 }
 
-static const struct yaml_node *item_next(const struct yaml_node *n)
+static const struct yaml_node *value_next(const struct yaml_node *n)
 {
     return n->name == NULL ? n->next : NULL;
 }
@@ -366,13 +424,13 @@ static const struct yaml_node *item_next(const struct yaml_node *n)
 static int lines_read(struct receiver *r, const char *file, const struct yaml_node *keys,
                       char *error)
 {
-    const struct yaml_node *group = item_first(keys, "group"),
-                           *interface = item_first(keys, "interface");
+    const struct yaml_node *group = value_first(keys, "group"),
+                           *interface = value_first(keys, "interface");
 
     if (group == NULL || interface == NULL)
         return REFUSE(keys, "the feed needs a group and an interface, as in --group 239.1.1.1:5000 "
                             "--interface eth1");
-    for (; group != NULL; group = item_next(group)) {
+    for (; group != NULL; group = value_next(group)) {
         if (r->lines == LINES_MAX)
             return REFUSE(group, "a feed has %u groups at most", LINES_MAX);
         struct config_line *l = &r->line[r->lines++];
@@ -383,9 +441,9 @@ static int lines_read(struct receiver *r, const char *file, const struct yaml_no
             return -EINVAL;
         if (config_line_fault(l) != NULL)
             return REFUSE(group, "line %c: %s", 'A' + r->lines - 1, config_line_fault(l));
-        if (item_next(interface) != NULL && item_next(group) == NULL)
+        if (value_next(interface) != NULL && value_next(group) == NULL)
             return REFUSE(interface, "there are more interfaces than groups");
-        interface = item_next(interface) != NULL ? item_next(interface) : interface;
+        interface = value_next(interface) != NULL ? value_next(interface) : interface;
     }
     return 0;
 }
@@ -401,14 +459,14 @@ static int keys_read(struct receiver *r, const char *file, const struct yaml_nod
 
     r->is_iex = strcmp(yaml_child(keys, "from")->text, "iex") == 0;
     r->wait_ms = server != NULL ? SERVER_WAIT_NS / NS_PER_MS : 500;
-    if (r->is_iex && (server != NULL || date != NULL))
-        return REFUSE(keys, "request_server and date are only for itch");
+    if (r->is_iex && server != NULL)
+        return REFUSE(keys, "request_server is only for itch");
     if (strlen(out.source) > 31)
         return REFUSE(keys, "the source of this feed has 31 bytes at most");
     if (date != NULL && local_day_read(DATE_ORDER_UNSAID, date->text, strlen(date->text), &out.day,
                                        &unsaid) != strlen(date->text))
         return REFUSE(date, "date must be YYYY-MM-DD");
-    for (const struct yaml_node *n = item_first(keys, "symbols"); n != NULL; n = item_next(n)) {
+    for (const struct yaml_node *n = value_first(keys, "symbols"); n != NULL; n = value_next(n)) {
         const size_t bytes = strlen(n->text);
 
         if (bytes == 0 || bytes > 8 || out.symbols == SYMBOLS_MAX)
@@ -436,7 +494,8 @@ static int receiver_open(void **ret, struct feed *f, const char *file, const str
     if (r == NULL)
         return REFUSE(keys, "%s", strerror(ENOMEM));
     r->feed = f;
-    if (keys_read(r, file, keys, error) < 0) {
+    if (keys_read(r, file, keys, error) < 0 ||
+        zone_open(&r->new_york, "America/New_York", error) < 0) {
         free(r);
         return -EINVAL;
     }
@@ -444,7 +503,14 @@ static int receiver_open(void **ret, struct feed *f, const char *file, const str
     return 0;
 }
 
+static void receiver_close(void *receiver)
+{
+    zone_close(((struct receiver *)receiver)->new_york);
+    free(receiver);
+}
+
 static const char *const key_names[] = { "symbols",        "group",   "interface", "sender",
                                          "request_server", "wait_ms", "date",      NULL };
 
-const struct feed_reader multicast_reader = { key_names, false, receiver_open, receiver_run, free };
+const struct feed_reader multicast_reader = { key_names, false, receiver_open, receiver_run,
+                                              receiver_close };

@@ -112,9 +112,12 @@ static void range_add(struct coverage *c, const struct item *i)
     c->has_ranges |= !(flags & IS_MISSING);
     if (r.first > r.last || (s = stream_of(c, r.stream)) == NULL)
         return;
-    r.is_missing =
-        flags & IS_MISSING || c->is_spoiled || (r.is_time && s->losses != c->losses[s->type]);
-    if (r.is_time && !r.is_missing && r.first < s->sound_ms) {
+    const bool has_timed_events =
+        r.is_time && strcmp(strrchr(r.stream, '/') ?: "", COVERAGE_SESSIONS) != 0;
+
+    r.is_missing = flags & IS_MISSING || c->is_spoiled ||
+                   (has_timed_events && s->losses != c->losses[s->type]);
+    if (has_timed_events && !r.is_missing && r.first < s->sound_ms) {
         r.first = s->sound_ms;
         r.from_ns = r.first * NS_PER_MS;
     }

@@ -15,6 +15,9 @@
 #include "base/protobuf/wire.h"
 #include "client/feed_report.h"
 
+/* Ends the name of a stream of times that has no events, since streams of numbers have them. */
+#define COVERAGE_SESSIONS "/sessions"
+
 enum item_kind {
     ITEM_STAMP = 1, /* begins a record: the Unix time in nanoseconds (8) */
     ITEM_BEGIN = 2, /* no message is unfinished here */
