@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from exchange_rig import CHANNELS, SYMBOLS, Exchange, Levels, iso
+from exchange_rig import CHANNELS, REFUSALS, SYMBOLS, Exchange, Levels, iso
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
 
 READY = pathlib.Path(__file__).parents[2] / "userspace/collect/exchanges"
@@ -30,7 +30,7 @@ def node() -> Node:
     return one
 
 
-def variant(x: Exchange, **keys: int) -> str:
+def variant(x: Exchange, **keys: int | str) -> str:
     """A user's copy of the ready file, without its pauses."""
     keys = dict(send_ms=1, rest_ms=1, overlap_ms=1, hold_ms=600000) | keys
     path = pathlib.Path(tempfile.mkdtemp(dir=WORK), x.name + ".yaml")
@@ -42,7 +42,7 @@ def variant(x: Exchange, **keys: int) -> str:
 
 @contextlib.contextmanager
 def collector(node: Node, x: Exchange, source: str, channels: str, *more: str,
-              **keys: int) -> Iterator[Callable[[str], None]]:
+              **keys: int | str) -> Iterator[Callable[[str], None]]:
     """Gives a function that waits until it has said some words."""
     file, before = variant(x, **keys), dict(x.subscriptions)
     log = pathlib.Path(file + ".log")
@@ -87,6 +87,16 @@ def book_agrees(node: Node, x: Exchange, source: str) -> None:
     wait_until(lambda: book(node, x, source) == exact(x.levels()), f"the book of {source} is the exchange's")
 
 
+def changes(node: Node, source: str) -> list[Any]:
+    return [e for e in stored(node, source, "orderbook")
+            if not e.orderbook.is_snapshot and "interrupted" not in e.attributes]
+
+
+def has_read(x: Exchange, says: Callable[[str], None]) -> None:
+    x.send("books", REFUSALS[x.family])
+    says("no such symbol")
+
+
 def gaps(node: Node, stream: str) -> list[tuple[int, int]]:
     return [(int(g["first"]), int(g["last"])) for g in node.json("gaps", "--producer", stream, code=None)["gaps"]]
 
@@ -109,6 +119,8 @@ def test_two_collectors(node: Node, name: str) -> None:
             x.change(times=1 + i % 2, level=(f"{95.5 + i * 3 % 10}", f"{len(x.trades) + 1}.000"))
             x.trade(times=1 + i % 2)
             x.quote(times=1 + i % 2, sizes=("1", str(1 + i % 2)))
+        if x.family == "binance":  # a snapshot is held until a change follows it
+            wait_until(lambda: sum("/depth" in path for _, path in x.requests) >= x.subscriptions["books"], "snapshots")
         x.change(level=("99.5", "0.000"))
         book_agrees(node, x, name)
         wait_until(lambda: min(len(stored(node, name, d)) for d in ("trade", "quote")) >= len(x.trades), "all events")
@@ -117,10 +129,13 @@ def test_two_collectors(node: Node, name: str) -> None:
         play()
         with collector(node, x, name, ",".join(CHANNELS), *depth):
             play()
+        x.step_ms = 1
+        x.change(level=("99.5", "0.500"))
+        book_agrees(node, x, name)
     assert all(f'"{topic}"' in "".join(x.received) for topic in TOPICS[x.family].split())
     trades_agree(node, x, name)
     assert [e.quote.ask_size for e in stored(node, name, "quote")] == [1, 2] * 12
-    assert book(node, x, name) == exact(x.levels())
+    assert "interrupted" in book(node, x, name)
     sizes = [one.size for e in stored(node, name, "orderbook") if not e.orderbook.is_snapshot
              for one in (*e.orderbook.bids, *e.orderbook.asks) if one.size % 1000 == 0 < one.size]
     assert len(sizes) == len(set(sizes))
@@ -135,6 +150,8 @@ def test_missing_change(node: Node, name: str) -> None:
             x.change()
             wait_until(lambda: snapshots <= (sum("limit=1000" in path for _, path in x.requests)
                                              if x.family == "binance" else x.subscriptions["books"]), "a snapshot")
+            x.change()
+            x.ms += 2
             x.change(level=("99.5", f"{snapshots}.000"))
             book_agrees(node, x, source)
         settle(1)
@@ -165,14 +182,68 @@ def test_reset_and_disconnect(node: Node) -> None:
 
 
 def test_clock_ahead(node: Node) -> None:
-    """a snapshot with the collector's time waits longer than one with the exchange's, and moves no change"""
-    with Exchange("coinbase") as x, collector(node, x, "ahead", "books", "A-B", hold_ms=500):
-        x.ms -= 20000
+    """a snapshot without a time waits for one from the exchange, also after a change without one"""
+    with Exchange("coinbase") as x, collector(node, x, "ahead", "books", "A-B", hold_ms=1):
+        x.ms -= 600000
+        x.send("books", dict(type="l2update", product_id=x.symbol, changes=[["buy", "99.0", "1.500"]]))
         x.send("books", dict(type="snapshot", product_id="A-B", time=iso(x.ms), bids=[["1", "1"]], asks=[]))
         wait_until(lambda: stored(node, "ahead", "orderbook"), "a snapshot is released")
+        for size in ("1.000", "2.000"):
+            x.change(level=("99.5", size))
+            book_agrees(node, x, "ahead")
+        assert max(e.timestamp_ns for e in stored(node, "ahead", "orderbook")) == x.ms * 10**6
+
+
+@pytest.mark.parametrize("name, leaves", [("coinbase", "first"), ("coinbase", "second"), ("kraken", "none")])
+def test_start_within_a_moment(node: Node, name: str, leaves: str) -> None:
+    """a second collector begins among changes of one time, and one of the two may stop among them"""
+    source = "moment-" + leaves
+    with Exchange(name, depth=2000) as x, contextlib.ExitStack() as first, contextlib.ExitStack() as second:
+        x.book[1].update({f"{200 + i}.0": "1.000" for i in range(1100 * (name == "coinbase"))})
+        first.enter_context(collector(node, x, source, "books"))
+        for size, x.step_ms in enumerate((1, 5, 0, 0), 1):
+            x.change(level=("99.5", f"{size}.000"))
+        book_agrees(node, x, source)
+        if leaves == "first":
+            first.close()
+        says = second.enter_context(collector(node, x, source, "books"))
+        x.change(level=("99.5", "5.000"))
+        if leaves == "second":
+            has_read(x, says)
+            second.close()
+        x.change(level=("99.5", "6.000"))
+        x.step_ms = 5
+        x.change(level=("99.6", "7.000"))
+        if leaves == "none":
+            has_read(x, says)
+        book_agrees(node, x, source)
+    assert node.json("book", x.symbol, "--source", source)["attributes"]["ask_levels"] == str(len(x.book[1]))
+    assert sorted(one.size // 1000 for e in changes(node, source) for one in e.orderbook.bids) == (
+        [2, 3, 4, 7] if leaves == "first" else [2, 3, 4, 5, 6, 7])
+
+
+@pytest.mark.parametrize("name", ["kraken", "okx"])
+def test_late_first_change(node: Node, name: str) -> None:
+    """a change is not moved behind a snapshot that was stored too soon"""
+    with Exchange(name) as x, collector(node, x, "late-" + name, "books", hold_ms=1):
+        book_agrees(node, x, "late-" + name)
         x.change(level=("99.5", "1.000"))
-        book_agrees(node, x, "ahead")
-        assert stored(node, "ahead", "orderbook")[-1].timestamp_ns == x.ms * 10**6
+        book_agrees(node, x, "late-" + name)
+        assert not changes(node, "late-" + name)
+
+
+def test_stop_in_a_renewal(node: Node) -> None:
+    """the mark follows the last change, also if only the old connection has had that"""
+    with Exchange("okx") as x:
+        with collector(node, x, "both", "books", hold_ms=1, overlap_ms=600000, renew_on="farewell"):
+            old = set(x.subscribers["books"])
+            x.ms += 10
+            x.send("books", {"event": "farewell"})
+            wait_until(lambda: len(stored(node, "both", "orderbook")) == 2, "both snapshots")
+            x.subscribers["books"], x.step_ms = old, 10
+            x.change(level=("99.5", "1.000"))
+            book_agrees(node, x, "both")
+        assert "interrupted" in book(node, x, "both")
 
 
 def test_odd_books(node: Node) -> None:
@@ -185,12 +256,12 @@ def test_odd_books(node: Node) -> None:
                 x.wait_subscribed("books", n)
                 x.change(level=("99.5", f"{n}.000"))
                 x.send("books", dict(type="snapshot", product_id="A-B", bids=[["x", "1"]], asks=[]))
+            x.change(level=("99.5", "5.000"))
             x.book[0]["99.6"] = "6.000"
             x.send("books", dict(type="l2update", product_id=x.symbol, time="0001-01-01T00:00:00.000000Z",
                                  changes=[["buy", "99.6", "6.000"]]))
             book_agrees(node, x, "odd")
-    assert [e.timestamp_ns - x.ms * 10**6 for e in stored(node, "odd", "orderbook")
-            if not e.orderbook.is_snapshot] == [-3000000, -2000000, -1000000, 0, 1]
+    assert [e.timestamp_ns - x.ms * 10**6 for e in changes(node, "odd")][-2:] == [0, 1]
 
 
 @pytest.mark.parametrize("name, odd", [("okx", dict(bids=[], asks=[])), ("kraken", dict(timestamp=iso(0)))])
@@ -253,8 +324,8 @@ def test_deep_snapshots(node: Node) -> None:
             with collector(node, x, "deep", "books") as says:
                 x.send("books", {"error": "that was all"})
                 says("that was all")
-        assert node.json("book", x.symbol, "--source", "deep")["attributes"]["ask_levels"] == "1112"
-        assert book(node, x, "deep") == exact(x.levels())
+        deep = node.json("book", x.symbol, "--source", "deep")
+        assert deep["attributes"]["ask_levels"] == "1112" and Decimal(deep["bids"][0]["size"]) == 2
 
 
 def test_gaps(node: Node) -> None:

@@ -34,7 +34,7 @@ struct exchange_keys {
     const char *symbol, *number, *previous, *first, *checksum, *checksum_of;
     uint64_t symbols_max, topics_max, fill_max, depth;
     uint64_t send_ms, ping_ms, stall_ms, quiet_ms, renew_ms, overlap_ms, rest_ms, hold_ms;
-    bool upper, numbered;
+    bool upper, numbered, timed;
 };
 
 struct exchange_symbol {
@@ -50,13 +50,14 @@ struct book_update {
     struct buffer parts; /* its events, as fields of protobuf */
     uint64_t number, previous, time_ns;
     uint32_t checksum;
-    bool is_snapshot, has_time, has_checksum, lacks_sequence;
+    bool is_snapshot, has_time, has_checksum, lacks_sequence, is_folded;
 };
 
 struct depth_side {
     struct depth_level {
         __int128 price, size; /* of 10^-18 */
-    } * level;                /* the best one first */
+        uint32_t orders;
+    } * level; /* the best one first */
     size_t levels, room;
 };
 
@@ -67,10 +68,11 @@ struct depth {
 
 struct exchange_book {
     bool has_snapshot, has_changed, has_failed;
-    bool is_by_clock; /* the snapshot has the collector's time */
+    bool is_by_clock; /* the exchange has given no time for the snapshot */
     char source[pb_membersize(sluice_v1_Event, source)];
     char venue[pb_membersize(sluice_v1_OrderBook, venue)];
     uint64_t number, time_ns, hash; /* of the last update */
+    uint64_t twin_number, twin_ns;  /* how far a connection came that left the book to this one */
     struct book_update held;        /* a snapshot whose time depends on the next change */
     uint64_t held_ns;               /* monotonic: since when; 0: there is none */
     struct book_update *waiting, *waiting_last;
@@ -139,7 +141,6 @@ struct exchange {
     struct exchange_channel channel[CHANNELS];
     struct exchange_rest rest;
     struct mapper *mapper;
-    bool is_stopping;
     uint64_t now_ns, message_id[2];
     struct book_update update; /* that is being read */
     struct buffer text, event;
@@ -181,6 +182,9 @@ void exchange_cover_skip(struct exchange_stream *s);
 bool depth_apply(struct depth *d, const sluice_v1_OrderBook *b);
 /* Removes levels beyond `most`, as many as one event holds. Returns false if there are none. */
 bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change);
+/* Gives the levels from `first` on that one event holds. Returns false if a number does not fit. */
+bool depth_part(const struct depth *d, size_t first, sluice_v1_OrderBook *ret);
+void depth_fini(struct depth *d);
 uint32_t depth_checksum(const struct depth *d, bool of_digits);
 
 /* --- exchange_book.c -------------------------------------------------------------------------- */

@@ -5,6 +5,10 @@
  * since two collectors write to it. So the times alone must put unnumbered updates in order, and a
  * snapshot must never be stamped after a change that follows it. Too early a stamp does no lasting
  * harm: changes have whole sizes, and give the same book when they are applied again.
+ *
+ * Unnumbered changes of one time, a moment, are stamped a nanosecond apart. A connection that may
+ * have begun within a moment cannot count them. It folds them into its snapshot, and stamps that
+ * after all that another connection may have stored of the moment.
  */
 #include "collect/exchange/exchange.h"
 
@@ -13,13 +17,14 @@
 #include <stdio.h>
 #include <xxhash.h>
 
+#include "base/protobuf/event_bounds.h"
 #include "base/protobuf/wire.h"
 #include "store/index/format/fields.h"
 
 #define WAITING_BYTES_MAX (1u << 20)
 #define BACK_NS_MAX       (60 * NS_PER_S)
 #define OLD_CHANGE_NS_MAX (2 * NS_PER_S) /* so much later than a snapshot that has it */
-#define CLOCK_HOLDS       60u            /* times hold_ms: so far our clock may be ahead */
+#define MOMENT_NS         999u           /* exchanges count in microseconds */
 #define FAILURES_MAX      3u             /* further ones of a book wait for EXCHANGE_RETRY_NS */
 
 static bool part_next(struct wire *parts, struct wire *ret)
@@ -60,7 +65,7 @@ static void update_store(struct exchange_stream *s, const struct book_update *u,
     };
 
     EACH_PART (part, u) {
-        if (edit.seed != 0 || wire_left(&all) > 0)
+        if (edit.seed != 0 || u->is_folded || wire_left(&all) > 0)
             edit.seed = (edit.seed ?: s->book.hash) + 1;
         exchange_store(s, part.at, wire_left(&part), &edit);
     }
@@ -73,6 +78,25 @@ static bool part_decode(struct exchange *x, struct wire part)
     pb_istream_t in = pb_istream_from_buffer(part.at, wire_left(&part));
 
     return pb_decode(&in, sluice_v1_Event_fields, &x->scratch);
+}
+
+static bool levels_apply(struct exchange *x, struct depth *d, const struct book_update *u)
+{
+    EACH_PART (part, u) {
+        if (!part_decode(x, part) || !depth_apply(d, &x->scratch.detail.orderbook))
+            return false;
+    }
+    return true;
+}
+
+/* The same book on the channel's other connection, if it is in order there. */
+static struct exchange_book *twin_find(const struct exchange_stream *s)
+{
+    const struct exchange_channel *c = s->line->channel;
+    struct exchange_line *other = s->line == c->old ? c->line : c->old;
+    struct exchange_stream *twin = other ? &other->stream[s - s->line->stream] : NULL;
+
+    return twin != NULL && twin->is_live ? &twin->book : NULL;
 }
 
 /* Stores x->scratch as a change of the collector's own, right after the last update. */
@@ -90,22 +114,44 @@ static void scratch_store(struct exchange_stream *s)
                        &(struct event_edit){ .seed = s->book.hash | 1 });
 }
 
-static void held_store(struct exchange_stream *s, uint64_t time_ns)
+static bool may_fold(const struct exchange_stream *s) { return !s->is_live && s->book.number == 0; }
+
+static void held_store(struct exchange_stream *s, uint64_t latest_ns)
 {
-    update_store(s, &s->book.held, time_ns);
+    const struct book_update *u = &s->book.held;
+
+    update_store(s, u, MIN(u->time_ns + (may_fold(s) ? MOMENT_NS : 0), latest_ns));
     exchange_cover_time(s);
     buffer_fini(&s->book.held.parts);
     s->book.held_ns = 0;
+}
+
+/* Our own clock may be ahead, and would put the snapshot over the changes that follow it. */
+static void held_time_borrow(struct exchange_stream *s)
+{
+    struct exchange_book *b = &s->book;
+    const struct exchange_book *twin = twin_find(s);
+    const bool is_same = twin != NULL && b->number != 0 && twin->number == b->number;
+    const uint64_t time_ns = s->line->newest_unix_ns ?: is_same ? twin->time_ns : 0;
+
+    if (b->held_ns == 0 || !b->is_by_clock || time_ns == 0)
+        return;
+    b->held.time_ns = time_ns;
+    b->held_ns = s->line->channel->exchange->now_ns;
+    b->is_by_clock = false;
 }
 
 void exchange_book_release(struct exchange_stream *s, bool is_last)
 {
     const struct exchange *x = s->line->channel->exchange;
     const struct exchange_book *b = &s->book;
-    const uint64_t holds = b->is_by_clock ? CLOCK_HOLDS : is_last ? 0 : 1;
 
-    if (b->held_ns != 0 && x->now_ns >= b->held_ns + holds * x->keys.hold_ms * NS_PER_MS)
-        held_store(s, b->held.time_ns);
+    held_time_borrow(s);
+    if (b->held_ns == 0 || b->is_by_clock)
+        return;
+    /* Cut off within a moment, it would hide the rest, which another connection stores. */
+    if (is_last ? !may_fold(s) : x->now_ns >= b->held_ns + x->keys.hold_ms * NS_PER_MS)
+        held_store(s, UINT64_MAX);
 }
 
 static struct book_update *update_free(struct book_update *u)
@@ -122,8 +168,7 @@ void exchange_book_fini(struct exchange_book *b)
     while (b->waiting != NULL)
         b->waiting = update_free(b->waiting);
     buffer_fini(&b->held.parts);
-    free(b->depth.side[0].level);
-    free(b->depth.side[1].level);
+    depth_fini(&b->depth);
     *b = (struct exchange_book){ 0 };
 }
 
@@ -131,14 +176,19 @@ void exchange_book_fini(struct exchange_book *b)
 static void interruption_store(struct exchange_stream *s)
 {
     const struct exchange_channel *c = s->line->channel;
-    const struct exchange_line *other = s->line == c->old ? c->line : c->old;
-    const struct exchange_stream *twin = other ? &other->stream[s - s->line->stream] : NULL;
+    struct exchange_book *b = &s->book, *twin = twin_find(s);
     sluice_v1_Event *e = &c->exchange->scratch;
 
     exchange_book_release(s, true);
-    if (twin != NULL && twin->is_live &&
-        (other == c->line || twin->book.time_ns >= s->book.time_ns))
+    if (b->twin_ns >= b->time_ns) {
+        b->time_ns = b->twin_ns;
+        b->number = MAX(b->number, b->twin_number);
+    }
+    if (twin != NULL && (s->line == c->old || twin->time_ns >= b->time_ns)) {
+        twin->twin_ns = b->time_ns;
+        twin->twin_number = b->number;
         return;
+    }
     *e = (sluice_v1_Event){ .type = sluice_v1_EventType_ORDERBOOK,
                             .id.size = 1, /* it is replaced */
                             .which_detail = sluice_v1_Event_orderbook_tag,
@@ -201,10 +251,8 @@ static const char *levels_check(struct exchange_stream *s, const struct book_upd
         return "there is no memory for it";
     if ((k->numbered || k->checksum != NULL) && u->number == 0 && !u->has_checksum)
         return "an update has neither a number nor a checksum";
-    EACH_PART (part, u) {
-        if (k->depth > 0 && !(part_decode(x, part) && depth_apply(d, &x->scratch.detail.orderbook)))
-            return "there is no memory for it";
-    }
+    if (k->depth > 0 && !levels_apply(x, d, u))
+        return "there is no memory for it";
     if (u->number == 0 && u->has_checksum &&
         depth_checksum(d, strcmp(k->checksum_of, "digits") == 0) != u->checksum)
         return "its checksum is wrong";
@@ -227,6 +275,43 @@ static const char *old_change_take(struct exchange_book *b, const struct book_up
     return NULL;
 }
 
+/* Writes the held snapshot anew, with the change in it. */
+static const char *change_fold(struct exchange_stream *s, const struct book_update *u)
+{
+    struct exchange *x = s->line->channel->exchange;
+    const size_t most = s->line->channel->keys.depth ?: SIZE_MAX;
+    struct exchange_book *b = &s->book;
+    sluice_v1_OrderBook *part = &x->scratch.detail.orderbook;
+    struct depth d = { 0 };
+    bool is_good = levels_apply(x, &d, &b->held) && levels_apply(x, &d, u);
+    uint8_t event[UINT16_MAX];
+    size_t first = 0;
+
+    while (depth_trim(&d, most, part) || depth_trim(&b->depth, most, part))
+        continue;
+    if (u->has_time && !b->held.has_time) {
+        b->held.time_ns = u->time_ns;
+        b->held.has_time = true;
+        b->is_by_clock = false;
+    }
+    x->scratch.timestamp_ns = b->held.time_ns;
+    buffer_reset(&b->held.parts);
+    do {
+        pb_ostream_t out = pb_ostream_from_buffer(event, sizeof event);
+
+        part->is_snapshot = first == 0;
+        is_good = is_good && depth_part(&d, first, part) &&
+                  pb_encode(&out, sluice_v1_Event_fields, &x->scratch);
+        buffer_put_field(&b->held.parts, 1, event, out.bytes_written);
+        first += EVENT_LEVELS_MAX;
+    } while (first < MAX(d.side[0].levels, d.side[1].levels));
+    depth_fini(&d);
+    b->held.is_folded = true;
+    b->held_ns = x->now_ns;
+    exchange_cover_skip(s);
+    return is_good && !b->held.parts.failed ? NULL : "a change does not fit into its snapshot";
+}
+
 static const char *change_take(struct exchange_stream *s, const struct book_update *u,
                                uint64_t hash)
 {
@@ -234,7 +319,10 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     struct exchange_book *b = &s->book;
     const uint64_t step_ns = u->number == 0;
     /* The time of arrival counts only where the exchange has given none at all. */
-    const bool has_time = u->has_time || (b->is_by_clock && l->newest_unix_ns == 0);
+    const bool has_time =
+        u->has_time || (b->is_by_clock && l->newest_unix_ns == 0 && !l->channel->keys.timed);
+    const bool is_early =
+        u->has_time ? !b->held.has_time || u->time_ns <= b->held.time_ns : !has_time;
     const char *why;
 
     if (u->number != 0 && u->number <= b->number)
@@ -245,16 +333,21 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
         return "its time goes back";
     if ((why = levels_check(s, u)) != NULL)
         return why;
-    if (b->held_ns != 0 && !has_time)
-        held_store(s, b->held.time_ns);
-    else if (b->held_ns != 0)
-        held_store(s, MIN(b->held.has_time ? b->held.time_ns : UINT64_MAX, u->time_ns - step_ns));
-    else if (b->is_by_clock && !b->has_changed && u->time_ns < b->time_ns)
-        feed_error(l->channel->exchange->feed, "this machine's clock is ahead of the exchange's");
-    if (l != l->channel->old)
-        s->symbol->failures = 0;
+    if (b->held_ns == 0 && !b->has_changed &&
+        (has_time ? u->time_ns < b->time_ns + step_ns : u->number == 0))
+        return "its first change is not later than the stored snapshot";
     if (u->has_time)
         l->newest_unix_ns = MAX(l->newest_unix_ns, u->time_ns);
+    if (may_fold(s) && is_early) {
+        b->hash = hash;
+        return change_fold(s, u);
+    }
+    if (b->held_ns != 0 && has_time && !b->held.has_time)
+        b->held.time_ns = u->time_ns;
+    if (b->held_ns != 0)
+        held_store(s, has_time ? u->time_ns - step_ns : UINT64_MAX);
+    if (l != l->channel->old)
+        s->symbol->failures = 0;
     b->hash = hash;
     b->number = u->number;
     b->has_changed = true;
@@ -274,7 +367,9 @@ static const char *snapshot_take(struct exchange_stream *s, struct book_update *
     struct wire parts = wire_init(u->parts.at, u->parts.bytes), part;
     const char *why;
 
-    exchange_book_release(s, true);
+    /* An exchange may send nothing but snapshots. */
+    if (b->held_ns != 0 && !(b->is_by_clock && s->line->channel->keys.timed))
+        held_store(s, b->held.time_ns);
     b->depth.side[0].levels = b->depth.side[1].levels = 0;
     b->depth.price_scale = b->depth.size_scale = 0;
     if ((why = levels_check(s, u)) != NULL)
@@ -284,7 +379,7 @@ static const char *snapshot_take(struct exchange_stream *s, struct book_update *
     buffer_fini(&b->held.parts);
     s->line->snapshot_ns = x->now_ns;
     *b = (struct exchange_book){ .has_snapshot = true,
-                                 .is_by_clock = !u->has_time && s->line->newest_unix_ns == 0,
+                                 .is_by_clock = !u->has_time,
                                  .time_ns = b->time_ns,
                                  .number = u->number,
                                  .hash = hash,
@@ -296,8 +391,7 @@ static const char *snapshot_take(struct exchange_stream *s, struct book_update *
         strcpy(b->venue, x->scratch.detail.orderbook.venue);
     }
     u->parts = (struct buffer){ 0 };
-    if (!u->has_time && s->line->newest_unix_ns != 0)
-        b->held.time_ns = s->line->newest_unix_ns;
+    held_time_borrow(s);
     for (; waiting != NULL; waiting = update_free(waiting))
         exchange_book_take(s, waiting);
     return NULL;

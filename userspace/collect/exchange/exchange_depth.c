@@ -46,7 +46,7 @@ bool depth_apply(struct depth *d, const sluice_v1_OrderBook *b)
         const bool is_ask = i >= b->bids_count;
         const sluice_v1_Level *l = is_ask ? &b->asks[i - b->bids_count] : &b->bids[i];
         const struct depth_level level = { decimal_of(l->price, b->price_scale),
-                                           decimal_of((int64_t)l->size, b->size_scale) };
+                                           decimal_of((int64_t)l->size, b->size_scale), l->orders };
 
         if (!level_set(&d->side[is_ask], is_ask, level))
             return false;
@@ -59,31 +59,65 @@ static int64_t digits_of(__int128 value, unsigned scale)
     return (int64_t)(value / decimal_power(DECIMAL_SCALE_MAX - scale));
 }
 
-/* The change has the smallest scale, so that it does not depend on when the book has begun. */
-bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change)
+static uint32_t scale_for(__int128 value, uint32_t scale)
 {
-    sluice_v1_OrderBook *b = ret_change;
-    pb_size_t *count[] = { &b->bids_count, &b->asks_count };
-    sluice_v1_Level *level[] = { b->bids, b->asks };
+    while (value % decimal_power(DECIMAL_SCALE_MAX - scale) != 0)
+        scale++;
+    return scale;
+}
 
-    b->price_scale = b->size_scale = 0;
-    for (unsigned side = 0; side < 2; side++) {
-        struct depth_side *s = &d->side[side];
+/* It has the smallest scales, so that it does not depend on when the book has begun. */
+bool depth_part(const struct depth *d, size_t first, sluice_v1_OrderBook *ret)
+{
+    pb_size_t *count[] = { &ret->bids_count, &ret->asks_count };
+    sluice_v1_Level *level[] = { ret->bids, ret->asks };
+    bool fits = true;
 
-        *count[side] = (pb_size_t)MIN(s->levels - MIN(s->levels, most), EVENT_LEVELS_MAX);
-        s->levels -= *count[side];
-        for (size_t i = s->levels; i < s->levels + *count[side]; i++)
-            while (s->level[i].price % decimal_power(DECIMAL_SCALE_MAX - b->price_scale) != 0)
-                b->price_scale++;
-    }
+    ret->price_scale = ret->size_scale = 0;
     for (unsigned side = 0; side < 2; side++) {
         const struct depth_side *s = &d->side[side];
 
-        for (size_t i = 0; i < *count[side]; i++)
-            level[side][i] = (sluice_v1_Level){ .price = digits_of(s->level[s->levels + i].price,
-                                                                   b->price_scale) };
+        *count[side] = (pb_size_t)MIN(s->levels - MIN(s->levels, first), EVENT_LEVELS_MAX);
+        for (size_t i = first; i < first + *count[side]; i++) {
+            ret->price_scale = scale_for(s->level[i].price, ret->price_scale);
+            ret->size_scale = scale_for(s->level[i].size, ret->size_scale);
+        }
     }
-    return b->bids_count + b->asks_count > 0;
+    for (unsigned side = 0; side < 2; side++) {
+        for (size_t i = 0; i < *count[side]; i++) {
+            const struct depth_level *l = &d->side[side].level[first + i];
+            const int64_t price = digits_of(l->price, ret->price_scale);
+            const int64_t size = digits_of(l->size, ret->size_scale);
+
+            level[side][i] =
+                (sluice_v1_Level){ .price = price, .size = (uint64_t)size, .orders = l->orders };
+            fits &= decimal_of(price, ret->price_scale) == l->price &&
+                    decimal_of(size, ret->size_scale) == l->size;
+        }
+    }
+    return fits;
+}
+
+bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change)
+{
+    struct depth cut = { 0 };
+
+    for (unsigned side = 0; side < 2; side++) {
+        struct depth_side *s = &d->side[side], *c = &cut.side[side];
+
+        for (; s->levels > most && c->levels < EVENT_LEVELS_MAX; c->levels++) {
+            c->level = &s->level[--s->levels];
+            c->level->size = c->level->orders = 0;
+        }
+    }
+    (void)depth_part(&cut, 0, ret_change);
+    return ret_change->bids_count + ret_change->asks_count > 0;
+}
+
+void depth_fini(struct depth *d)
+{
+    free(d->side[BID_SIDE].level);
+    free(d->side[ASK_SIDE].level);
 }
 
 uint32_t depth_checksum(const struct depth *d, bool of_digits)

@@ -47,7 +47,8 @@ static const struct key {
     KEY(fill_max, OF_TRADES),  KEY(symbol, OF_ALL),        KEY(snapshot, OF_BOOKS),
     KEY(previous, OF_BOOKS),   KEY(first, OF_BOOKS),       KEY(depth, OF_BOOKS),
     KEY(checksum, OF_BOOKS),   KEY(checksum_of, OF_BOOKS), KEY(hold_ms, OF_FILE),
-    KEY(numbered, OF_TRADES | OF_BOOKS), KEY(number, OF_TRADES | OF_BOOKS), { NULL, 0, 0, 0 },
+    KEY(numbered, OF_TRADES | OF_BOOKS), KEY(number, OF_TRADES | OF_BOOKS),
+    KEY(timed, OF_BOOKS), { NULL, 0, 0, 0 },
 };
 
 static const struct exchange_keys defaults = {

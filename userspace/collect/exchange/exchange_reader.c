@@ -23,7 +23,7 @@ static void line_close(struct exchange_line **line)
     for (size_t i = 0; i < l->channel->exchange->symbols; i++) {
         exchange_book_release(&l->stream[i], true);
         exchange_cover_time(&l->stream[i]);
-        if (l->stream[i].book.has_snapshot && !l->channel->exchange->is_stopping)
+        if (l->stream[i].book.has_snapshot)
             exchange_book_restart(&l->stream[i], NULL);
         exchange_book_fini(&l->stream[i].book);
         buffer_fini(&l->stream[i].moment);
@@ -265,7 +265,6 @@ static int reader_run(void *reader)
         fd[2 * CHANNELS] =
             (struct pollfd){ x->rest.task != REST_IDLE ? x->rest.pool.epoll_fd : -1, POLLIN, 0 };
     } while (e == 0 && feed_wait(x->feed, fd, 2 * CHANNELS + 1, until_ns) >= 0);
-    x->is_stopping = true;
     for (size_t i = 0; i < CHANNELS; i++) {
         line_close(&x->channel[i].old);
         line_close(&x->channel[i].line);

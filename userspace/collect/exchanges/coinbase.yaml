@@ -35,6 +35,7 @@ quotes:
 # It has neither numbers nor checksums.
 books:
   topic: level2_batch
+  timed: true
   # A sound message may have the year 1, and a snapshot may have levels with negative sizes.
   mapping: |
     ids: content

@@ -35,3 +35,4 @@ books:
   topic: '"channel":"book","depth":{depth}'
   depth: 1000
   checksum: checksum
+  timed: true
