@@ -185,6 +185,15 @@ def unreadable(node, events):
     return r.accepted, [(x.position, x.archived) for x in r.exceptions]
 
 
+def expect_file_stored(node, *words):
+    path = pathlib.Path(WORK, "SYM7-trades-%d.csv" % node.port)
+    path.write_text("".join("%d,1,1,1,%d,True,True\n" % (i, BEGUN_NS // 10**6 + 700 + i) for i in (1, 2, 3)))
+    said = node.cli("send", str(path), "--address", "127.0.0.1:%d" % node.port, "--source", "old", "--batch", "1",
+                    "--json-summary", *words)
+    expect_equal((json.loads(said.stdout)["accepted"], said.stderr.count(b"may count twice")), (3, 1),
+                 "an exchange's new trades, and warnings")
+
+
 def test_frozen_pack(s3):
     """only the events that a frozen pack may have are refused, and their sender is told what to thaw"""
     node = Node("frozen", **settings(s3, archive__cold__class="GLACIER"))
@@ -206,11 +215,7 @@ def test_frozen_pack(s3):
         expect(first.index <= refused[0][1] < node.status().archive.first_local_index, "the record is archived")
         said = node.cli(*command, text=line, code=1)
         expect(b"ARCHIVE_UNREADABLE" in said.stdout and b"`sluice archive fetch " in said.stderr, "the advice")
-        feed = "".join(json.dumps({"e": "trade", "E": ms, "s": "A", "t": ms, "p": "1", "q": "1", "T": ms, "m": True})
-                       + "\n" for ms in (BEGUN_NS // 10**6 - 600000, BEGUN_NS // 10**6))
-        pathlib.Path(WORK, "feed").write_text(feed)
-        said = node.cli("send", WORK + "/feed", *command[3:], "--source", "text", "--json-summary", code=1)
-        expect_equal([json.loads(said.stdout)[k] for k in ("accepted", "refused")], [1, 1], "an exchange's trades")
+        expect_file_stored(node)
         node.set("gaps.producers", "feed")
         send_numbered(node, 1)
         with node.stream() as s:
@@ -238,6 +243,19 @@ def test_directory_away():
         for _ in range(3):
             refusals = send(node, [OLD[7]]).exceptions
             expect_equal([(x.reason, x.archived) for x in refusals], [(wire.OVERLOADED, 0)], "the refusal")
+        expect_file_stored(node)
+
+
+@pytest.mark.skipif(os.environ.get("SLUICE_MODE") != "full", reason="it waits for the bucket's timeout")
+def test_file_beside_silent_bucket(s3):
+    """a node that waits for its bucket does not count as lost"""
+    with Node("unheard", **settings(s3)) as node:
+        node.set("skew.past_ms", "3600000")
+        freed(node, stored(node.port, OLD).index)
+    s3.awake.clear()
+    with node:
+        expect_file_stored(node, "--give-up", "10")
+        s3.awake.set()
 
 
 def test_lost_pack():

@@ -133,6 +133,15 @@ def test_a_second_start_knows_which_trades_are_paired(node: Node) -> None:
     assert count(node, "--symbol", "PUSDT") == 2
 
 
+def test_a_known_trade_is_degraded_as_its_receipt_would_be(node: Node) -> None:
+    node.set("region.unreachable", "degrade")
+    for ms in MS, MS + 1:
+        trade = {"e": "trade", "E": 1, "s": "D", "t": 1, "p": "1", "q": "1", "T": ms, "m": True}
+        said = node.cli("send", "-", "--address", f"127.0.0.1:{node.port}", "--source", "degraded", "--json-summary",
+                        "--durability", "region", text=lines(json.dumps(trade)))
+        assert [json.loads(said.stdout)[k] for k in ("duplicates", "degraded")] == [ms - MS, 1]
+
+
 def test_an_aggregate_is_no_conflict(node: Node) -> None:
     load(node, "stream", [okx(2, "O")])
     assert load(node, "O-trades-2025-03-04.csv", DAYS["okx"][2] + [f"O,2,buy,10.5,1,{MS + 2}"]) == (1, 0, 0)

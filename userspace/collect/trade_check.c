@@ -129,6 +129,7 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
                struct trade_verdict *ret)
 {
     struct asking a = { .check = c };
+    bool is_away = false;
     int e;
 
     qsort(trade, n, sizeof *trade, by_time);
@@ -146,7 +147,12 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
             v.likeness = TRADE_SAME;
         if (v.likeness == TRADE_DIFFERS && c->has_aggregates)
             v.likeness = TRADE_NEW;
+        is_away |= v.likeness == TRADE_AWAY;
         ret[trade[i].place] = v;
+    }
+    if (is_away) {
+        strcpy(c->error, "the node cannot read the archive");
+        e = -EREMOTEIO;
     }
     c->empty_from_ms = trade[n - 1].ms + 2;
     c->empty_to_ms = a.known.next_ms;

@@ -35,7 +35,7 @@ struct trade_check {
 /* Adds one of at most four sources to look in. */
 void trade_check_source(struct trade_check *c, const char *source);
 /* Gives each of at most 65,535 events a verdict. Errors come with c->error. -ETIMEDOUT: it has
- * given up. -EINVAL: no node takes such questions. */
+ * given up. -EINVAL: no node takes such questions. -EREMOTEIO: the bucket is away. */
 int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
                 struct trade_verdict *ret);
 /* Returns the reason that stands for the trade's receipt, or 0 if the trade has to be sent. */

@@ -313,7 +313,7 @@ static int take_reader(void *arg, int fd, struct tls *tls, const struct identity
     return readers_take(readers, fd, tls, who, subscribe, subscribe_bytes);
 }
 
-static bool trade_is_durable(void *arg, uint64_t index, bool wants_region)
+static bool trade_is_durable(void *arg, uint64_t index, bool wants_region, bool *ret_degraded)
 {
     struct pipeline *p = arg;
     const struct cluster_common *c = &p->link[0].common;
@@ -322,9 +322,12 @@ static bool trade_is_durable(void *arg, uint64_t index, bool wants_region)
     const struct settings *s = &p->policy->admission.settings;
 
     wants_region |= s->durability[sluice_v1_EventType_TRADE] == SETTINGS_REGION;
-    wants_region &= c->region_reached || s->region_unreachable != SETTINGS_REGION_DEGRADE;
+    const bool lacks_region = wants_region && index > c->region_index;
+
+    *ret_degraded =
+        lacks_region && !c->region_reached && s->region_unreachable == SETTINGS_REGION_DEGRADE;
     pthread_mutex_unlock(&p->policy_lock);
-    return !wants_region || index <= c->region_index;
+    return !lacks_region || *ret_degraded;
 }
 
 static int start_readers(struct pipeline *p)

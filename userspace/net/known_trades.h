@@ -18,6 +18,8 @@
 #define KNOWN_TRADES_MAX 500u
 #define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
 
+#define KNOWN_UNCONFIRMED "the other region has not confirmed the stored trades"
+
 /* Bybit's spot files number their rows, and lack the long numbers of its stream. Trades of these
  * two kinds are alike if they agree in millisecond, symbol, side, price and size. The node counts
  * those, and the client pairs each with one trade. */
@@ -32,13 +34,21 @@ struct trade_digest {
 };
 
 /* A later one wins. IDENTICAL has the same source and id, so sending it does no harm.
- * UNREADABLE: a pack of its time is frozen, missing or damaged. */
-enum trade_likeness { TRADE_NEW, TRADE_UNREADABLE, TRADE_DIFFERS, TRADE_SAME, TRADE_IDENTICAL };
+ * UNREADABLE: a pack of its time is frozen, missing or damaged. AWAY: the bucket is away. */
+enum trade_likeness {
+    TRADE_NEW,
+    TRADE_UNREADABLE,
+    TRADE_AWAY,
+    TRADE_DIFFERS,
+    TRADE_SAME,
+    TRADE_IDENTICAL
+};
 
 struct trade_verdict {
     uint64_t index;
     uint32_t slot;
-    uint16_t likeness, alike;
+    uint16_t alike;
+    uint8_t likeness, is_degraded;
 };
 
 struct trades_known {

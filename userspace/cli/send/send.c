@@ -254,7 +254,8 @@ static const struct flag flags[] = {
       "for the first connection (default 5, or --give-up if that is less)" },
     { "give-up", "S", FLAG_CALL(give_up_s, take_real, .takes = "seconds"),
       "over TCP: end after S seconds without an answer from any server\n"
-      "(default 30, but not while a pipe is open; 0: never)" },
+      "(0: never; default 30, but not while a feed is open: a pipe that\n"
+      "has JSON in a format, or has paused for a second before an event)" },
     { "retry", "S", FLAG_CALL(retry_s, take_retry, .takes = "seconds, at most 86400"),
       "over TCP: how long to send events again that the server cannot\n"
       "accept now (default as for --give-up; 0: they count as refused)" },

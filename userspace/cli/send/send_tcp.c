@@ -26,6 +26,7 @@
 #define SEND_WAIT_MS      100  /* how often a blocked sender checks whether to give up */
 #define FINISH_S_MAX      10   /* after an interrupt, */
 #define FINISH_SILENCE_MS 3000 /* of a server that says nothing */
+#define SEARCH_S_MAX      60   /* that a node may need to find its bucket silent */
 #define PING_MS_MAX       1000
 
 /* The data that a receipt needs about its batch. */
@@ -51,7 +52,7 @@ struct send_tcp {
     struct trade_check check;
     uint64_t missing_before, epoch_before; /* when the check began */
     FILE *receipts, *rejects;
-    bool history, lacks_type;
+    bool history, lacks_type, has_warned;
     int receipts_errno; /* the first one; used by the client's thread until that has ended */
     pthread_mutex_t mutex;
     bool connected, ever_connected, given_up;
@@ -162,10 +163,7 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
             continue;
         }
         if (reason == sluice_v1_Reason_ARCHIVE_UNREADABLE && t->totals.by_reason[reason] == 0)
-            fprintf(stderr, "sluice: %s\n",
-                    r->request != 0 ? t->sentence /* it names the pack */
-                                    : "a frozen or lost pack may have these trades; "
-                                      "a query of their time names it");
+            fprintf(stderr, "sluice: %s\n", t->sentence); /* it names the pack */
         t->totals.by_reason[reason < SEND_REASONS ? reason : SEND_REASONS - 1]++;
         if (reason == 0)
             t->totals.accepted++;
@@ -484,9 +482,11 @@ static bool check_gives_up(void *tcp, uint64_t waited_ms)
 {
     struct send_tcp *t = tcp;
     const double limit_s = t->options->give_up_s;
+    const bool may_search = !is_lost(t, NULL) && !strstr(t->check.error, KNOWN_UNCONFIRMED);
+    const double waited_s = (double)waited_ms / 1000 - (may_search ? SEARCH_S_MAX : 0);
 
     return (send_is_interrupted() && waited_ms > FINISH_SILENCE_MS) ||
-           (!is_outlasting(t) && limit_s > 0 && (double)waited_ms > limit_s * 1000);
+           (!is_outlasting(t) && limit_s > 0 && waited_s > limit_s);
 }
 
 static uint64_t missing_count(struct send_tcp *t)
@@ -534,7 +534,18 @@ int send_tcp_check_end(struct send_tcp *t, struct send_events *e)
     return rc;
 }
 
-static bool is_known(const struct trade_verdict *v) { return trade_verdict_reason(v) != 0; }
+static bool is_known(const struct trade_verdict *v)
+{
+    return v->likeness == TRADE_SAME || v->likeness == TRADE_DIFFERS;
+}
+
+static void unchecked_warn(struct send_tcp *t, const char *why)
+{
+    if (!t->has_warned)
+        send_error(0, "trades that a stream or daily file has stored already may count twice: %s",
+                   why);
+    t->has_warned = true;
+}
 
 /* Counts these events as if they had a receipt. */
 static int part_answer(struct send_tcp *t, const struct send_batch *batch,
@@ -542,18 +553,22 @@ static int part_answer(struct send_tcp *t, const struct send_batch *batch,
 {
     struct sluice_outcome outcome[SEND_BATCH_EVENTS_MAX];
     struct pending *p = pending_make(t, batch, from, n);
+    struct sluice_receipt receipt = { .user = p, .outcomes = n, .outcome = outcome };
 
     if (p == NULL)
         return -ENOMEM;
     if (t->receipts || t->rejects) /* the client's thread writes to these, too */
         (void)send_tcp_settle(t);
-    for (size_t i = 0; i < n; i++, v++)
+    for (size_t i = 0; i < n; i++, v++) {
+        if (v->is_degraded)
+            receipt.durability = SLUICE_DEGRADED;
         outcome[i] =
             v->likeness == TRADE_SAME
                 ? (struct sluice_outcome){ sluice_v1_Reason_DUPLICATE, v->slot, .index = v->index }
                 : (struct sluice_outcome){ .reason = trade_verdict_reason(v) };
+    }
     p->keeps_old_ids = false;
-    on_receipt(t, &(struct sluice_receipt){ .user = p, .outcomes = n, .outcome = outcome });
+    on_receipt(t, &receipt);
     pthread_mutex_lock(&t->mutex);
     t->handed = batch->ordinal + from + n;
     t->totals.events += n;
@@ -567,11 +582,16 @@ static int checked_send(struct send_tcp *t, const struct send_batch *batch)
     int rc = trade_check(&t->check, batch->event, batch->event_bytes, batch->n, v);
     size_t end = 0;
 
-    if (rc < 0)
-        send_error(0, "cannot ask which of these trades a stream or daily file has stored%s: %s",
-                   rc == -ETIMEDOUT ? "" : ", so those will count twice", t->check.error);
-    if (rc < 0 && rc != -ETIMEDOUT)
+    if (rc == -ETIMEDOUT) {
+        send_error(0, "cannot ask which of these trades a stream or daily file has stored: %s",
+                   t->check.error);
+    } else if (rc < 0) {
+        unchecked_warn(t, t->check.error);
         t->check.question.sources_count = 0;
+    }
+    for (size_t i = 0; i < batch->n; i++)
+        if (v[i].likeness == TRADE_UNREADABLE)
+            unchecked_warn(t, "a pack of their time is frozen, missing or damaged");
     rc = rc == -ETIMEDOUT ? -EAGAIN : 0;
     for (size_t from = 0; from < batch->n && rc == 0; from = end) {
         while (end < batch->n && is_known(&v[end]) == is_known(&v[from]))

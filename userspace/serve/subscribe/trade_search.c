@@ -55,10 +55,10 @@ static int on_event(void *search, const struct event_out *event)
         struct trade_verdict *v = &s->known.verdict[i];
 
         if (likeness > v->likeness)
-            *v = (struct trade_verdict){ event->index, event->slot, (uint16_t)likeness, 0 };
+            *v = (struct trade_verdict){ event->index, event->slot, .likeness = (uint8_t)likeness };
         else if (v->likeness == TRADE_NEW && is_alike(&s->trade[i], &stored))
-            *v = (struct trade_verdict){ event->index, event->slot, TRADE_NEW,
-                                         (uint16_t)MIN(v->alike + 1, UINT16_MAX) };
+            *v = (struct trade_verdict){ event->index, event->slot,
+                                         .alike = (uint16_t)MIN(v->alike + 1, UINT16_MAX) };
     }
     return 0;
 }
@@ -89,6 +89,11 @@ static int part_search(struct trade_search *s, size_t from, size_t end, uint64_t
     return q->result;
 }
 
+static bool is_away(int e)
+{
+    return e == -ENOKEY || (e == -EREMOTEIO && !tiers_error_is_of_pack());
+}
+
 /* Searches ever smaller parts, so that a bad pack affects only the trades of its time. */
 static void narrow_search(struct trade_search *s)
 {
@@ -113,17 +118,27 @@ static void run(struct task *t)
 {
     struct trade_search *s = (struct trade_search *)t;
     const bool wants_region = s->trade[0].durability == sluice_v1_Durability_REGION;
+    bool is_degraded = false;
     uint64_t index = 0;
 
-    if (part_search(s, 0, s->n, AHEAD_MS) < 0)
+    if (part_search(s, 0, s->n, AHEAD_MS) < 0 && !is_away(s->query.result))
         narrow_search(s);
+    if (is_away(s->query.result)) {
+        for (size_t i = 0; i < s->n; i++)
+            s->known.verdict[i].likeness = MAX(s->known.verdict[i].likeness, TRADE_AWAY);
+        s->known.next_ms = 0;
+        s->query.result = 0;
+    }
     for (size_t i = 0; i < s->n; i++)
         if (s->known.verdict[i].likeness != TRADE_IDENTICAL) /* that gets a receipt */
             index = MAX(index, s->known.verdict[i].index);
-    if (s->query.result == 0 && index > 0 && !s->is_durable(s->arg, index, wants_region)) {
+    if (s->query.result == 0 && index > 0 &&
+        !s->is_durable(s->arg, index, wants_region, &is_degraded)) {
         s->query.result = -EAGAIN;
-        strcpy(s->query.error, "the other region has not confirmed the stored trades");
+        strcpy(s->query.error, KNOWN_UNCONFIRMED);
     }
+    for (size_t i = 0; i < s->n; i++)
+        s->known.verdict[i].is_degraded = is_degraded;
 }
 
 static void search_free(struct task *t) { free(t); }

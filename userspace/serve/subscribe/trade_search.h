@@ -13,7 +13,7 @@ struct trade_search {
     struct task task;
     const struct record_source *log;
     struct parts *parts;
-    bool (*is_durable)(void *arg, uint64_t index, bool wants_region);
+    bool (*is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
     void *arg;
     struct live_query query; /* has the error */
     size_t n, at, passed;    /* trades; the first one still to come; events since one was near */
