@@ -44,6 +44,14 @@ def expect_gaps(node: Node, source: str, wanted: list[tuple[int, int]]) -> None:
     wait_until(lambda: gaps() == wanted, f"the gaps are {wanted}")
 
 
+def restored(node: Node, name: str) -> Node:
+    """A node that has the log as it is now, and can take the place of this one."""
+    copy, backup = Node(name, port=node.port), f"{WORK}/{name}-backup"
+    node.cli("backup", backup)
+    node.cli("restore", "--from", backup, "--to", copy.data)
+    return copy
+
+
 def login(files: Certificates, password: str = "hunter2") -> list[str]:
     Path(files.path(password)).write_text(password)
     return ["--secrets-dir", files.directory, "--server-ca", "ca.crt", "--client-cert", "client.crt",
@@ -288,6 +296,27 @@ def lost_offsets(node: Node) -> None:
         with from_kafka(node.port, kafka.address, "expired"):
             expect_prices(node, "expired", [1, 2, 2])
             expect_gaps(node, "expired", [(0, 1), (1, 2)])
+
+
+@pytest.mark.full
+def test_restore() -> None:
+    """what the brokers are done with and the log lacks is a gap without a further message"""
+    with Nats() as nats, Kafka() as kafka, Node("original") as old:
+        kafka.mock("topic_create", b"ticks", 1, 1)
+        copies = []
+        with from_nats(old.port, nats, "n"), from_kafka(old.port, kafka.address, "k"):
+            for n in (2, 4):
+                copies.append(restored(old, f"before-{n}"))
+                publish(nats, tick(1), tick(2))
+                produce(kafka, 0, tick(1), tick(2))
+                drained(nats)
+                wait_until(lambda n=n: committed(kafka, 0) == n, "the offset is committed")
+        old.stop()
+        with from_nats(old.port, nats, "n"), from_kafka(old.port, kafka.address, "k"):
+            for first in (2, 0):  # they have restarted before the first restore, and are idle in the second
+                with copies.pop() as new:
+                    expect_gaps(new, "n", [(first + 1, 4)])
+                    expect_gaps(new, "k", [(first, 3)])
 
 
 def test_kafka(node: Node) -> None:

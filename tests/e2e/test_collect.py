@@ -3,6 +3,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import time
 from collections.abc import Iterable, Iterator
@@ -15,7 +16,7 @@ from link_rig import Reader, events_of
 from sluice_cluster import Cluster
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, free_port, stored, trade, wait_until
 from target_servers import Nats
-from test_brokers import drained, expect_gaps, expect_prices, from_nats, publish, tick
+from test_brokers import drained, expect_gaps, expect_prices, from_nats, publish, restored, tick
 
 processes: list[subprocess.Popen[bytes]] = []
 
@@ -23,20 +24,20 @@ processes: list[subprocess.Popen[bytes]] = []
 class Collector:
     """Collects the trades of a made-up exchange. It cannot fill gaps, because nothing answers at its REST address."""
 
-    def __init__(self, x: Exchange, nodes: Iterable[Node], source: str, *more: str) -> None:
-        self.x, self.port = x, free_port()
-        self.words = ["collect", *x.words("trades"), "--rest-url", f"http://127.0.0.1:{free_port()}",
+    def __init__(self, x: Exchange, nodes: Iterable[Node], source: str, *more: str, channel: str = "trades") -> None:
+        self.x, self.port, self.channel = x, free_port(), channel
+        self.words = ["collect", *x.words(channel), "--rest-url", f"http://127.0.0.1:{free_port()}",
                       "--address", ",".join(f"127.0.0.1:{n.port}" for n in nodes), "--metrics", str(self.port),
                       "--state", f"{WORK}/state/{self.port}", "--collector", str(self.port), "--source", source, *more]
         self.log = pathlib.Path(WORK, f"collector-{self.port}")
         self.start()
 
     def start(self) -> None:
-        before = self.x.subscriptions["trades"]
+        before = self.x.subscriptions[self.channel]
         with self.log.open("a") as log:
             self.process = subprocess.Popen([os.path.join(BIN, "sluice"), *self.words], stderr=log)
         processes.append(self.process)
-        self.x.wait_subscribed("trades", before + 1)
+        self.x.wait_subscribed(self.channel, before + 1)
 
     def kill(self) -> None:
         self.process.kill()
@@ -229,6 +230,57 @@ def test_new_cluster() -> None:
         old.stop()
         with Node("new", port=old.port):
             x.wait_subscribed("books", 2)
+
+
+@pytest.mark.usefixtures("x")
+@pytest.mark.parametrize("kind", ["restored", pytest.param("empty", marks=pytest.mark.full)])
+def test_backlog_for_another_log(kind: str) -> None:
+    """after a restart, the changes in the spool are a gap, because the log lacks earlier ones"""
+    with Exchange("coinbase") as x, Node("before-" + kind) as old:
+        new = restored(old, kind) if kind == "restored" else Node(kind, port=old.port)
+        c = Collector(x, [old], kind, channel="books")
+        x.change()
+        c.has(2, "stored")
+        wait_until(lambda: any(pathlib.Path(WORK, f"state/{c.port}/{kind}/released").read_bytes()), "a release")
+        c.has(0, "spool_bytes")
+        old.stop()
+        times = []
+        for read in range(3, 11):
+            times.append(time.time() * 1000)
+            x.change()
+            c.has(read, "read")
+        c.stop()
+        with new:
+            c.start()
+            wait_until(lambda: any(int(g["first"]) <= times[3] <= int(g["last"])
+                                   for g in new.json("gaps", code=None)["gaps"]), "a gap has the spooled changes")
+            c.stop()
+
+
+def test_stop_with_events_in_memory(x: Exchange) -> None:
+    """it says that they are lost, and fails"""
+    c = Collector(x, [Node("absent")], "memory")
+    shutil.rmtree(f"{WORK}/state/{c.port}")  # so no segment can be made
+    x.trade()
+    c.has(1, "read")
+    c.process.terminate()
+    assert c.process.wait(WAIT_S) == 1
+    c.says("bytes of events are lost")
+
+
+def test_a_file_overtakes_a_young_spool(x: Exchange, node: Node, tmp_path: pathlib.Path) -> None:
+    """the trade counts once"""
+    c = Collector(x, [Node("away")], "binance")
+    t = x.trade()
+    c.has(1, "read")
+    c.stop()
+    path = tmp_path / "BTCUSDT-trades-1.csv"
+    path.write_text(f"{t.number},{t.price},{t.size},1,{t.ms}417,True,True\n")
+    node.cli("send", "--address", f"127.0.0.1:{node.port}", str(path))
+    c.words[c.words.index("--address") + 1] = f"127.0.0.1:{node.port}"
+    c.start()
+    c.has(1, "stored", "duplicates")
+    assert c.metric("stored") == 0
 
 
 def test_failed_feed(x: Exchange, node: Node, tmp_path: pathlib.Path) -> None:

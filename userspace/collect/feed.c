@@ -198,6 +198,8 @@ void feed_cover(struct feed *f, const struct feed_range *range)
         f->range = *range;
         f->ranges++;
     }
+    if (range->only_closes)
+        f->late_end = f->spool.end + 1;
     item_put_range(&f->batch, &f->range);
     f->is_in_message = false;
 }

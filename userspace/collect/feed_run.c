@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "base/text_fault.h"
-#include "proto/wire.pb.h"
+#include "client/format.h"
 #include "store/gaps/streams.h"
 
 #define REPORT_MS_MAX 2000
@@ -22,8 +22,8 @@ struct reporter {
     struct buffer ranges;
     size_t reported; /* bytes of them */
     uint64_t pause_ns;
-    uint8_t cluster_id[sizeof((sluice_v1_Welcome *)0)->cluster_id.bytes];
-    bool has_cluster_id, has_warned;
+    uint64_t stale_welcome_epoch; /* a connection can outlast a failover */
+    bool has_warned;
 };
 
 void feed_wake(struct thread *t, bool *flag)
@@ -102,7 +102,7 @@ static int report_send(struct feed *f, struct reporter *r)
     strcpy(q->source, f->source);
     q->state = feed_state_now(f);
     q->state.spool_bytes = f->spool.end - MAX(r->progress.position, f->spool.released);
-    q->epoch = r->progress.epoch;
+    q->epoch = f->spool.log.epoch;
     for (q->ranges = 0; at < r->ranges.bytes && q->ranges < FEED_REPORT_RANGES;) {
         const struct feed_range *range = (const void *)(r->ranges.at + at);
 
@@ -122,15 +122,21 @@ static int report_send(struct feed *f, struct reporter *r)
     return 0;
 }
 
-/* A cluster that is made anew lacks the earlier events, even if its epoch is the same. */
-static bool cluster_is_new(struct feed *f, struct reporter *r)
+/* May the log lack what was released, also by an earlier process? A cluster that is made anew can
+ * have the same epoch. The node checks the epoch that is noted here, also of an idle feed. */
+static bool log_is_new(struct feed *f, const struct reporter *r)
 {
-    const bool had_id = r->has_cluster_id;
-    uint8_t before[sizeof r->cluster_id];
+    const struct spool_log before = f->spool.log, unknown = { 0 };
+    const uint64_t welcome_epoch = sluice_welcome_epoch(f->client);
+    struct spool_log *now = &f->spool.log;
 
-    memcpy(before, r->cluster_id, sizeof before);
-    r->has_cluster_id |= sluice_cluster_id(f->client, r->cluster_id) == 0;
-    return had_id && memcmp(before, r->cluster_id, sizeof before) != 0;
+    (void)sluice_cluster_id(f->client, now->cluster_id);
+    now->epoch = r->progress.epoch ?: before.epoch;
+    if (now->epoch == 0 && welcome_epoch != r->stale_welcome_epoch)
+        now->epoch = welcome_epoch;
+    return (before.epoch != 0 && before.epoch != now->epoch) ||
+           (memcmp(before.cluster_id, unknown.cluster_id, sizeof now->cluster_id) != 0 &&
+            memcmp(before.cluster_id, now->cluster_id, sizeof now->cluster_id) != 0);
 }
 
 static void progress_report(struct feed *f, struct reporter *r)
@@ -140,9 +146,12 @@ static void progress_report(struct feed *f, struct reporter *r)
     if (r->progress.position == 0 && r->ranges.at == NULL)
         progress_take(f, r);
     do
-        rc = report_send(f, r);
+        rc = log_is_new(f, r) ? -EREMCHG : report_send(f, r);
     while (rc == 0 && r->reported < r->ranges.bytes);
-    if (cluster_is_new(f, r) || rc == -ESTALE) {
+    if (log_is_new(f, r) || rc == -EREMCHG || rc == -ESTALE) {
+        if (rc == -ESTALE && r->report.epoch == sluice_welcome_epoch(f->client))
+            r->stale_welcome_epoch = r->report.epoch;
+        f->spool.log.epoch = 0;
         r->progress.position = 0;
         f->has_loss = true;
         feed_wake(&f->sending, &f->must_rewind);
@@ -169,6 +178,21 @@ static void progress_report(struct feed *f, struct reporter *r)
     r->progress = (struct feed_progress){ 0 };
     r->reported = 0;
     buffer_fini(&r->ranges);
+}
+
+static void rest_tell(struct feed *f)
+{
+    const uintmax_t lost = spool_memory_bytes(&f->spool), kept = spool_bytes(&f->spool) - lost;
+
+    if (kept > 0)
+        report_warn("spool_left", "%s: %ju bytes wait in the spool for the next start",
+                    f->state.name, kept);
+    f->has_lost_rest = lost > 0;
+    if (f->has_lost_rest)
+        report_error("spool_lost",
+                     "%s: %ju bytes of events are lost: they were only in memory, "
+                     "because the spool's disk failed",
+                     f->state.name, lost);
 }
 
 static void feed_report(void *feed)
@@ -205,9 +229,8 @@ static void feed_report(void *feed)
         pthread_mutex_unlock(&f->reporting.lock);
     }
     buffer_fini(&r.ranges);
-    if (spool_bytes(&f->spool) > 0 && !f->kind->can_wait)
-        report_warn("spool_left", "%s: %ju bytes wait in the spool for the next start",
-                    f->state.name, (uintmax_t)spool_bytes(&f->spool));
+    if (!f->kind->can_wait)
+        rest_tell(f);
 }
 
 int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
@@ -224,7 +247,7 @@ int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
                              ? "another collector uses this spool: give this one another --name"
                          : rc == -EPROTONOSUPPORT ? "a later release has written this spool"
                                                   : strerror(-rc));
-    f->first_own_position = f->spool.end;
+    f->late_end = f->first_own_position = f->spool.end;
     f->progress.position = f->spool.released;
     f->doubt_end = f->spool.is_doubtful ? f->spool.end : 0;
     f->coverage.is_spoiled = true; /* the spool may begin within a message */

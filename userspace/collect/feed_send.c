@@ -26,7 +26,8 @@
 #define RANGES_BYTES_MAX  (4u << 20) /* that wait for a report */
 #define EARLY_ITEMS       512u       /* a broker limits the messages that are not acknowledged */
 #define CHECK_MS_MAX      150000u    /* a node may search twice for a minute */
-#define FILE_AGE_MS       60000u     /* no daily file has a younger trade */
+#define LIVE_AGE_NS       (60 * NS_PER_S)          /* by the exchange's clock, which may differ */
+#define LIVE_WAIT_NS      (3 * NS_PER_S)           /* in the spool */
 #define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S) /* --history admits no earlier time */
 
 struct parcel {
@@ -207,7 +208,8 @@ static void check_begin(struct feed *f, struct trade_check *c)
 static bool round_check(struct feed *f, struct trade_check *c)
 {
     struct parcel *p = (void *)f->parcels.at, *old[KNOWN_TRADES_MAX];
-    const uint64_t until_ns = clock_unix_ns() - FILE_AGE_MS * NS_PER_MS;
+    const uint64_t now_ns = clock_unix_ns();
+    const bool is_late = f->progress.position < f->late_end;
     size_t left = f->parcels.bytes / sizeof *p, bytes[KNOWN_TRADES_MAX], n;
     struct trade_verdict v[KNOWN_TRADES_MAX];
     const void *event[KNOWN_TRADES_MAX];
@@ -219,7 +221,9 @@ static bool round_check(struct feed *f, struct trade_check *c)
             old[n] = p;
             event[n] = p->event;
             bytes[n] = p->bytes;
-            n += p->type == sluice_v1_EventType_TRADE && p->time_ns < until_ns;
+            n += p->type == sluice_v1_EventType_TRADE &&
+                 (is_late || p->spooled_ns < now_ns - LIVE_WAIT_NS ||
+                  p->time_ns < now_ns - LIVE_AGE_NS);
         }
         rc = trade_check(c, event, bytes, n, v);
         if (rc == -EACCES && c->question.sources_count > 1) {
@@ -321,7 +325,7 @@ void feed_send(void *feed)
 {
     struct buffer items = { 0 };
     struct feed *f = feed;
-    struct trade_check check = { &f->options, check_gives_up, f, .age_ms_min = FILE_AGE_MS };
+    struct trade_check check = { &f->options, check_gives_up, .arg = f };
 
     pthread_mutex_lock(&f->sending.lock);
     f->batch_events_max = BATCH_EVENTS_MAX;

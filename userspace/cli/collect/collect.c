@@ -388,8 +388,10 @@ int collect_main(int argc, char **argv)
         printf("%zu %s valid\n", c.feeds, c.feeds == 1 ? "feed is" : "feeds are");
     else if (rc == CLI_OK && (rc = feeds_open(&c)) == CLI_OK)
         rc = feeds_run(&c, &signals);
-    for (size_t i = 0; i < c.feeds; i++)
+    for (size_t i = 0; i < c.feeds; i++) {
         feed_fini(&c.feed[i]);
+        rc = rc == CLI_OK && c.feed[i].has_lost_rest ? CLI_NEGATIVE : rc;
+    }
     yaml_fini(&c.doc);
     return cli_finish(rc);
 }

@@ -6,11 +6,14 @@
 #include <inttypes.h>
 #include <xxhash.h>
 
+#include "base/clock.h"
 #include "base/json/json_span.h"
 #include "import/json/json_event.h"
 #include "import/mapping/mapping_rows.h"
 #include "net/known_trades.h"
 #include "store/market/event_list.h"
+
+#define EARLIEST_NS 1 /* a node would take 0 for the present */
 
 static void refuse(struct broker *b, const char *why)
 {
@@ -160,6 +163,17 @@ void broker_cover(struct broker *b, struct feed_range *r, uint64_t end, bool is_
     if (r->first < end)
         feed_cover(b->feed, r);
     r->first = end;
+}
+
+void broker_expect(struct broker *b, const struct feed_range *r, uint64_t first, uint64_t end)
+{
+    struct feed_range done = {
+        .is_missing = true, .first = first, end - 1, EARLIEST_NS, clock_unix_ns()
+    };
+
+    strcpy(done.stream, r->stream);
+    if (first < end)
+        feed_cover(b->feed, &done);
 }
 
 void broker_name(const struct broker *b, struct feed_range *r, const char *topic,

@@ -45,6 +45,9 @@ void broker_name(const struct broker *b, struct feed_range *r, const char *topic
                  const char *ending);
 /* Reports the numbers from r->first to before `end`, and goes on there. */
 void broker_cover(struct broker *b, struct feed_range *r, uint64_t end, bool is_missing);
+/* The group is done with the numbers from `first` to before `end` of r's stream. Those that the log
+ * does not know, as after a restore, become a gap. */
+void broker_expect(struct broker *b, const struct feed_range *r, uint64_t first, uint64_t end);
 /* Takes the message with the number r->first and the time r->to_ns, and goes on behind it. */
 void broker_take(struct broker *b, struct feed_range *r, const char *topic, int partition,
                  const char *text, size_t bytes);

@@ -3,8 +3,9 @@
  *
  * A topic that is made again repeats its offsets, and librdkafka 2.0 knows no ids of topics. So a
  * partition that is read from offset 0, or goes back, has the time of that message in the name of
- * its stream. The group keeps that ending as the metadata of its offset. It can lose both, so a
- * second stream, whose name never changes, has the offsets that were passed.
+ * its stream. The group keeps that ending as the metadata of its offset, followed by BEGAN and the
+ * first offset that it has read. It can lose all that, so a second stream, whose name never
+ * changes, has the offsets that were passed.
  */
 #include <inttypes.h>
 #include <netdb.h>
@@ -29,7 +30,8 @@ static struct { FUNCTIONS(LIBRARY_POINTER) } lib;
 /* clang-format on */
 static struct library library = { KAFKA_LIBRARY, FUNCTIONS(LIBRARY_NAME), .functions = &lib };
 #define LIST(verb)   lib.rd_kafka_topic_partition_list_##verb
-#define ENDING_BYTES 48
+#define ENDING_BYTES 64
+#define BEGAN        " sluice-began="
 
 struct reader {
     struct broker b;
@@ -48,19 +50,47 @@ static void forget(rd_kafka_topic_partition_list_t **list)
     *list = NULL;
 }
 
+/* Returns the first offset that the group has read of the stream, or -1. */
+static int64_t metadata_read(const rd_kafka_topic_partition_t *p, char ending[ENDING_BYTES])
+{
+    snprintf(ending, ENDING_BYTES, "%.*s", (int)p->metadata_size, (char *)p->metadata ?: "");
+    const char *began = strstr(ending, BEGAN);
+
+    ending[*ending == '@' ? strcspn(ending, " ") : 0] = '\0';
+    return began != NULL ? strtoll(began + strlen(BEGAN), NULL, 10) : -1;
+}
+
+static void stream_name(const struct reader *k, struct feed_range *r,
+                        const rd_kafka_topic_partition_t *p, const char *ending)
+{
+    char text[2 * ENDING_BYTES];
+
+    snprintf(text, sizeof text, "/%d%s", p->partition, ending);
+    broker_name(&k->b, r, p->topic, text);
+}
+
+static void committed_expect(struct reader *k, const rd_kafka_topic_partition_t *p)
+{
+    char ending[ENDING_BYTES];
+    const int64_t first = metadata_read(p, ending);
+    struct feed_range r;
+
+    stream_name(k, &r, p, ending);
+    if (first >= 0 && p->offset >= 0)
+        broker_expect(&k->b, &r, (uint64_t)first, (uint64_t)p->offset);
+}
+
 static void passed_cover(struct reader *k)
 {
     feed_wait(k->b.feed, NULL, 0, 0); /* or a refusal in the last message would spoil the ranges */
     for (int i = 0; k->read != NULL && i < k->read->cnt; i++) {
         rd_kafka_topic_partition_t *p = &k->passed->elems[i];
-        char ending[ENDING_BYTES];
 
         if (p->offset == k->read->elems[i].offset)
             continue;
         struct feed_range r = { .first = (uint64_t)p->offset, .to_ns = clock_unix_ns() };
 
-        snprintf(ending, sizeof ending, "/%d/passed", p->partition);
-        broker_name(&k->b, &r, p->topic, ending);
+        stream_name(k, &r, p, "/passed");
         p->offset = k->read->elems[i].offset;
         broker_cover(&k->b, &r, (uint64_t)p->offset, false);
     }
@@ -116,6 +146,8 @@ static void on_rebalance(rd_kafka_t *consumer, rd_kafka_resp_err_t error,
     }
     forget(&k->passed);
     k->passed = k->read != NULL ? LIST(copy)(k->read) : NULL;
+    for (int i = 0; k->read != NULL && i < k->read->cnt; i++)
+        committed_expect(k, &k->read->elems[i]);
     lib.rd_kafka_assign(consumer, k->read);
 }
 
@@ -141,20 +173,20 @@ static void take(struct reader *k, rd_kafka_topic_partition_t *p, const rd_kafka
     const int64_t ms = lib.rd_kafka_message_timestamp(m, NULL);
     struct feed_range r = { .to_ns = m->err ? clock_unix_ns() : (uint64_t)MAX(ms, 0) * NS_PER_MS };
     int64_t low = -1, high;
-    char ending[ENDING_BYTES];
+    char ending[ENDING_BYTES], text[2 * ENDING_BYTES];
+    const bool is_new = m->offset == 0 || m->offset < p->offset;
+    const bool has_begun = metadata_read(p, ending) >= 0;
 
-    if (m->offset == 0 || m->offset < p->offset) {
+    if (is_new)
         snprintf(ending, sizeof ending, "@%" PRId64, ms);
-        free(p->metadata);
-        p->metadata_size = (p->metadata = strdup(ending)) != NULL ? strlen(ending) : 0;
-    }
-    const bool is_ours = p->metadata_size > 0 && *(char *)p->metadata == '@';
-
-    snprintf(ending, sizeof ending, "/%d%.*s", p->partition, (int)p->metadata_size,
-             is_ours ? (char *)p->metadata : "");
-    broker_name(&k->b, &r, p->topic, ending);
-    if (p->offset < 0 || m->offset < p->offset)
+    stream_name(k, &r, p, ending);
+    if (is_new || p->offset < 0)
         p->offset = k->passed->elems[p - k->read->elems].offset = m->offset;
+    if (is_new || !has_begun) {
+        snprintf(text, sizeof text, "%s" BEGAN "%" PRId64, ending, p->offset);
+        free(p->metadata);
+        p->metadata_size = (p->metadata = strdup(text)) != NULL ? strlen(text) : 0;
+    }
     if (m->offset > p->offset && p->opaque == NULL)
         lib.rd_kafka_get_watermark_offsets(k->consumer, p->topic, p->partition, &low, &high);
     r.first = (uint64_t)p->offset;

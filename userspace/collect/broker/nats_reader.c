@@ -40,6 +40,8 @@ struct reader {
     json_t *answer;          /* the last one of the API */
     struct feed_range range; /* `first` follows the last message */
     bool keeps_read;         /* an acknowledgment removes no message */
+    bool had_pending;        /* so later messages than the floor may be acknowledged */
+    uint64_t oldest;         /* the first message of the stream at the time of joining */
     /* Subjects with a NUL each. The first `due` bytes wait for the feed to settle up to `mark`. */
     struct buffer acks;
     uint64_t due, mark;
@@ -74,6 +76,17 @@ static int ask(struct reader *n, const char *verb, const char *body)
     return member(n, NULL, "error") != NULL ? broker_fail(&n->b, TEXT("error", "description")) : 0;
 }
 
+/* The answer is about the consumer. It does not tell which message was the first one. */
+static void acknowledged_expect(struct reader *n)
+{
+    const uint64_t last = (uint64_t)NUMBER("ack_floor", "stream_seq");
+    const bool reads_all = strcmp(TEXT("config", "deliver_policy"), "all") == 0;
+
+    n->had_pending = NUMBER(NULL, "num_ack_pending") > 0;
+    if (NUMBER("ack_floor", "consumer_seq") > 0)
+        broker_expect(&n->b, &n->range, reads_all ? MIN(n->oldest, last) : last, last + 1);
+}
+
 static int join(struct reader *n)
 {
     natsOptions *options = NULL;
@@ -93,6 +106,7 @@ static int join(struct reader *n)
         return -EIO;
     if (n->subjects != NULL && strcmp(TEXT("config", "retention"), "workqueue") == 0)
         return broker_fail(&n->b, "with subjects, a work queue would lose its other messages");
+    n->oldest = (uint64_t)NUMBER("state", "first_seq") ?: 1;
     n->keeps_read = strcmp(TEXT("config", "retention"), "limits") == 0;
     snprintf(text, sizeof text, "@%08x",
              crc32c(0, TEXT(NULL, "created"), strlen(TEXT(NULL, "created"))));
@@ -109,7 +123,8 @@ static int join(struct reader *n)
         return broker_fail(&n->b, "the consumer needs explicit acks, whole messages and no filter");
     n->range.first = (uint64_t)NUMBER("ack_floor", "stream_seq") + 1;
     feed_connected(n->b.feed, true);
-    if (NUMBER(NULL, "num_ack_pending") == 0)
+    acknowledged_expect(n);
+    if (!n->had_pending)
         return 0;
     /* Newer messages would overtake those that the last reader has left, until these expire. */
     return feed_wait(n->b.feed, NULL, 0,
@@ -227,6 +242,11 @@ static int pull(struct reader *n)
             e = feed_wait(n->b.feed, NULL, 0, 0);
             acknowledge(n);
         }
+    }
+    if (e > 0 && (n->had_pending || feed_loss_take(n->b.feed))) {
+        if (ask(n, "CONSUMER.INFO", "") != 0)
+            return -EIO;
+        acknowledged_expect(n);
     }
     return e > 0 ? deleted_cover(n) : e; /* the next message may have gone to another collector */
 }

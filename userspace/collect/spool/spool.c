@@ -119,6 +119,7 @@ int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
     free(entry);
     if (file_read(s->released_fd, mark, sizeof mark, 0) < 0 || mark[0] != ~mark[1])
         mark[0] = segments(s) > 0 ? segment_at(s, 0)->start : 0;
+    (void)file_read(s->released_fd, &s->log, sizeof s->log, sizeof mark);
     s->released = mark[0];
     s->end = MAX(s->end, mark[0]);
     return rc;
@@ -147,6 +148,17 @@ uint64_t spool_bytes(const struct spool *s)
     return s->end - released;
 }
 
+uint64_t spool_memory_bytes(const struct spool *s)
+{
+    const uint64_t released = s->released;
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < segments(s); i++)
+        if (segment_at(s, i)->name[0] == '\0' && segment_at(s, i)->end > released)
+            bytes += segment_at(s, i)->end - MAX(segment_at(s, i)->start, released);
+    return bytes;
+}
+
 /* Puts the record into the last segment, or into a new one. The caller has the lock. */
 static int record_write(struct spool *s, bool to_disk)
 {
@@ -154,7 +166,6 @@ static int record_write(struct spool *s, bool to_disk)
     struct segment *last = segments(s) > 0 ? segment_at(s, segments(s) - 1) : NULL;
     const bool was_in_memory = last != NULL && last->name[0] == '\0';
     const uint64_t room = was_in_memory ? MIN(s->bytes_max, SPOOL_MEMORY_BYTES_MAX) : s->bytes_max;
-    uint64_t memory_bytes = 0;
     int rc;
 
     if (last != NULL && last->end == s->end && last->end - last->start < room / SEGMENTS &&
@@ -163,10 +174,8 @@ static int record_write(struct spool *s, bool to_disk)
         last->end = rc == 0 ? g.end : last->end;
         return rc;
     }
-    for (size_t i = 0; i < segments(s) && !to_disk; i++)
-        if (segment_at(s, i)->name[0] == '\0')
-            memory_bytes += segment_at(s, i)->end - segment_at(s, i)->start;
-    if (memory_bytes >= SPOOL_MEMORY_BYTES_MAX || buffer_room(&s->segments, sizeof g) == NULL)
+    if ((!to_disk && spool_memory_bytes(s) >= SPOOL_MEMORY_BYTES_MAX) ||
+        buffer_room(&s->segments, sizeof g) == NULL)
         return -ENOMEM;
     if (to_disk)
         snprintf(g.name, sizeof g.name, "%016jx" NAME_ENDING, (uintmax_t)g.start);
@@ -250,11 +259,14 @@ int spool_read(struct spool *s, uint64_t *at, struct buffer *to)
 
 void spool_release(struct spool *s, uint64_t position)
 {
-    const uint64_t mark[2] = { position, ~position };
+    const struct {
+        uint64_t position, complement;
+        struct spool_log log;
+    } mark = { position, ~position, s->log };
 
     assert(position >= s->released && position <= s->end);
     if (s->dir >= 0 && position > s->released) /* if it is lost, events are only sent again */
-        (void)file_write(s->released_fd, mark, sizeof mark, 0);
+        (void)file_write(s->released_fd, &mark, sizeof mark, 0);
     s->released = position;
     pthread_mutex_lock(&s->lock);
     while (segments(s) > 0 && segment_at(s, 0)->end <= position &&

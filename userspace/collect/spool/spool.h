@@ -6,7 +6,8 @@
  *
  *   POSITION.v1   a segment, named by 16 hexadecimal digits. Each of its records is
  *                 | bytes (4) | crc of the position and bytes (4) | crc of the data (4) | data |
- *   released      | position (8) | its complement (8) |: all records before it are done with
+ *   released      | position (8) | its complement (8) |: all records before it are done with.
+ *                 | epoch (8) | cluster's id (16) | may follow: the log that has taken them
  *   doubt         is empty, and exists while books in the spool may follow a lost event
  *
  * Thread:  one appends, one reads, and one syncs and releases.
@@ -21,6 +22,12 @@
 #define SPOOL_RECORD_BYTES_MAX (2u << 20)
 #define SPOOL_MEMORY_BYTES_MAX (64u << 20)
 
+/* Zeros stand for what is not known. */
+struct spool_log {
+    uint64_t epoch;
+    uint8_t cluster_id[16];
+};
+
 struct spool {
     int dir, released_fd;
     uint64_t bytes_max;
@@ -28,6 +35,7 @@ struct spool {
     _Atomic int disk_error; /* the last one, until somebody takes it */
     uint64_t synced;
     bool is_doubtful;
+    struct spool_log log; /* spool_release() keeps it for the next process */
     struct buffer record;
     pthread_mutex_t lock; /* for the segments */
     struct buffer segments;
@@ -38,6 +46,8 @@ struct spool {
 int spool_open(struct spool *s, const char *path, uint64_t bytes_max);
 void spool_close(struct spool *s);
 uint64_t spool_bytes(const struct spool *s);
+/* The part of them that is only in memory. No other thread may change the spool meanwhile. */
+uint64_t spool_memory_bytes(const struct spool *s);
 
 /* Returns 0, or -ENOSPC. An empty spool takes a record beyond bytes_max, too. */
 int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed);
