@@ -149,9 +149,10 @@ def test_equal_messages(node: Node, ids: str) -> None:
     mapping.write_text("ids: %s\nfields: {type: {value: trade}, symbol: {value: A}, price: p, size: p,"
                        " timestamp: {from: t, unit: ms},"
                        " trade_id: {from: i, optional: true}, sequence: {from: s, optional: true}}\n" % ids)
+    keys: list[dict[str, Any]] = [{}, {"i": "0"}, {"i": "a"}, {"s": 7}]
     with Nats() as nats:
         publish(nats, *2 * [json.dumps({"p": p, "t": NOW_MS, **more}).encode()
-                            for p, more in enumerate(({}, {"i": "0"}, {"i": "a"}, {"s": 7}), 1)])
+                            for p, more in enumerate(keys, 1)])
         words = (node.port, nats, ids, "--format", str(mapping))
         with from_nats(*words), from_nats(*words, "--consumer", "again"):
             drained(nats)

@@ -239,6 +239,7 @@ def test_backlog_for_another_log(kind: str) -> None:
     with Exchange("coinbase") as x, Node("before-" + kind) as old:
         new = restored(old, kind) if kind == "restored" else Node(kind, port=old.port)
         c = Collector(x, [old], kind, channel="books")
+        x.change()  # it becomes part of the snapshot
         x.change()
         c.has(2, "stored")
         wait_until(lambda: any(pathlib.Path(WORK, f"state/{c.port}/{kind}/released").read_bytes()), "a release")
