@@ -58,8 +58,7 @@ def rate_of_send(node: Node) -> float:
     path = Path(WORK, "trades.json")
     path.write_bytes(b"\n".join(lines(TRADES)) + b"\n")
     began = time.monotonic()
-    node.cli("send", str(path), "--format", "binance-stream", "--source", "binance",
-             "--address", f"127.0.0.1:{node.port}")
+    node.cli("send", str(path), "--format", "binance-stream", "--address", f"127.0.0.1:{node.port}")
     seconds = time.monotonic() - began
     expect_equal(committed(node), TRADES, "the events")
     return TRADES / seconds

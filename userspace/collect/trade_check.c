@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "client/format.h"
 
+#define EDGE_MS       2u /* behind the last trade of a question, its answer says nothing */
 #define POLL_MS       100u
 #define PATIENCE_MS   2000u /* with one node; it doubles with each timeout */
 #define DOUBLINGS_MAX 6u
@@ -154,7 +155,11 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
         strcpy(c->error, "the node cannot read the archive");
         e = -EREMOTEIO;
     }
-    c->empty_from_ms = trade[n - 1].ms + 2;
+    /* If the empty time moved on with each question, a dense input would never get into it. */
+    if (e == 0 && c->empty_to_ms > c->empty_from_ms + EDGE_MS &&
+        c->empty_from_ms - trade[n - 1].ms <= EDGE_MS)
+        return 0;
+    c->empty_from_ms = trade[n - 1].ms + EDGE_MS;
     c->empty_to_ms = a.known.next_ms;
     c->asked_ns = clock_monotonic_ns();
     return e;
