@@ -221,6 +221,23 @@ def test_rate_limit_of_books(node: Node) -> None:
                 reader.heard("leaves a gap")
 
 
+def test_books_that_an_earlier_process_has_reordered(node: Node) -> None:
+    """they are a gap, unless they have numbers or are only repeated"""
+    now_ns = time.time_ns()
+
+    def message(symbol: str, *sizes: int) -> bytes:
+        return json.dumps([{"symbol": symbol, "id": f"text:{symbol}{n}", "timestamp": now_ns, "orderbook": {
+            "bids": [dict(price=1, size=n)], "sequence": n * (symbol == "NUMBERED")}} for n in sizes]).encode()
+
+    with Nats() as nats:
+        for messages in ([message("NUMBERED", 2), message("SWAPPED", 2)],
+                         [message("NUMBERED", 1, 2), message("REPEATED", 1, 2, 1), message("SWAPPED", 1, 2)]):
+            publish(nats, *messages)
+            with from_nats(node.port, nats, "swapped", "--timeout", "60s"):
+                drained(nats)
+    expect_gaps(node, "swapped", [(5, 5)])
+
+
 def test_new_cluster() -> None:
     """it gets a snapshot of each book, as after a failover"""
     with Exchange("coinbase") as x, Node("old") as old, Reader(old.port, *x.words("books"), "--source", "anew"):
@@ -282,6 +299,34 @@ def test_a_file_overtakes_a_young_spool(x: Exchange, node: Node, tmp_path: pathl
     c.start()
     c.has(1, "stored", "duplicates")
     assert c.metric("stored") == 0
+
+
+@pytest.mark.parametrize("kind", ["pause", pytest.param("outage", marks=pytest.mark.full)])
+def test_a_file_overtakes_a_trade_in_flight(x: Exchange, tmp_path: pathlib.Path, kind: str) -> None:
+    """the collector asks again; the file is loaded at a port that it does not know"""
+    with Node(kind) as node:
+        c = Collector(x, [node], "binance")
+        c.says("connected to")
+        if kind == "pause":
+            node.cli("cluster", "pause")
+        else:
+            node.pause()
+        t = x.trade()
+        c.has(1, "read")
+        if kind == "pause":
+            c.says("PAUSED")
+        node.kill()
+    late_s = time.time() + 3
+    other = Node(kind + "-other", data__dir=node.data)
+    path = tmp_path / "BTCUSDT-trades-1.csv"
+    path.write_text(f"{t.number},{t.price},{t.size},1,{t.ms}417,True,True\n")
+    with other:
+        other.cli("cluster", "resume")
+        other.cli("send", "--address", f"127.0.0.1:{other.port}", str(path))
+    wait_until(lambda: time.time() > late_s, "the trade is late")
+    with node:
+        c.has(1, "stored", "duplicates")
+        assert c.metric("stored") == 0
 
 
 def test_failed_feed(x: Exchange, node: Node, tmp_path: pathlib.Path) -> None:

@@ -299,7 +299,7 @@ def test_a_full_spool_makes_the_books_doubtful_that_lack_a_change(capfd):
         node.pause()
         try:
             put(0, [*line(day, 500), b"junk"])
-            wait_until(lambda: "of 4 bytes" in capfd.readouterr().err, "all is read")
+            wait_until(lambda: b"of 4 bytes" in os.pread(2, 1 << 20, 0), "all is read")  # readouterr() can drop it
         finally:
             node.resume()
         wait_until(lambda: len(events("full", "--symbol", "QUIET")) == 2 and gaps("full"), "the loss is known")

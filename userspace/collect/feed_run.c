@@ -64,11 +64,13 @@ static void on_state(void *feed, int is_connected, const char *sentence)
                      "%s: cannot send to the cluster: %s", f->state.name, sentence);
 }
 
-/* A client ends when it is refused. A new one reads the certificate and the token again. */
+/* A client ends when it is refused. A new one reads the certificate and the token again. The
+ * batches of the old one go back to the sender. */
 static int client_renew(struct feed *f)
 {
     struct sluice_client *old = f->client, *c;
     const int rc = sluice_open(&c, &f->options);
+    struct sluice_stats stats;
 
     if (rc < 0)
         return rc;
@@ -76,6 +78,9 @@ static int client_renew(struct feed *f)
     f->client = c;
     pthread_mutex_unlock(&f->client_lock);
     sluice_close(old);
+    sluice_stats(c, &stats);
+    if (stats.connects > 0) /* the old one may have had the last word */
+        f->misses_cluster = false;
     return 0;
 }
 
@@ -209,7 +214,8 @@ static void feed_report(void *feed)
         if (disk_error < 0)
             feed_error(f, "the spool's disk fails, so events wait in memory: %s",
                        strerror(-disk_error));
-        if (sluice_failed(f->client) < 0)
+        if (sluice_failed(f->client) < 0 ||
+            (f->misses_cluster && f->in_flight > 0 && atomic_exchange(&f->may_recall, false)))
             (void)client_renew(f);
         r.pause_ns = 0;
         if (!f->misses_cluster)

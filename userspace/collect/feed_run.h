@@ -55,6 +55,7 @@ struct feed {
 
     pthread_mutex_t client_lock; /* only the reporter replaces the client */
     struct sluice_client *client;
+    _Atomic bool may_recall; /* once in a round, because a new client begins at the first address */
 
     /* Under sending.lock. */
     struct coverage coverage;

@@ -4,7 +4,8 @@
  *
  * A batch can overtake one that is refused for now. So only one batch with books is in flight, and
  * after such a refusal only one at all. A type's rate limit also lets events overtake within a
- * batch, which harms a book only if they have the same time. So under a limit these go apart.
+ * batch, which harms a book only if they have the same time and number. So under a limit these go
+ * apart. Their places in the log show if that came too late, also when they are sent again.
  */
 #include "collect/feed_run.h"
 
@@ -18,6 +19,7 @@
 #define UNSETTLED         UINT32_MAX
 #define MIXED_EPOCHS      UINT64_MAX /* every cluster answers that it is stale */
 #define BOOK              sluice_v1_EventType_ORDERBOOK
+#define SEQUENCE          sluice_v1_OrderBook_sequence_tag
 #define LIMITED_NS        (3600 * NS_PER_S)
 #define ROUND_BYTES       (900u << 10)
 #define BATCH_EVENTS_MAX  1000u
@@ -28,14 +30,15 @@
 #define CHECK_MS_MAX      150000u    /* a node may search twice for a minute */
 #define LIVE_AGE_NS       (60 * NS_PER_S)          /* by the exchange's clock, which may differ */
 #define LIVE_WAIT_NS      (3 * NS_PER_S)           /* in the spool */
+#define RECHECK_NS        (250 * NS_PER_MS)        /* since the last attempt to send */
 #define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S) /* --history admits no earlier time */
 
 struct parcel {
     const uint8_t *event;
     uint32_t bytes, reason;
     uint64_t type, time_ns, spooled_ns;
-    bool is_alone; /* in its batch */
-    bool is_overtaken;
+    uint64_t place, place_max; /* in the log, or 0; the highest one of the round up to here */
+    bool is_alone;             /* in its batch */
 };
 
 static struct parcel parcel_of(const struct item *i, uint64_t spooled_ns)
@@ -74,13 +77,35 @@ static bool must_wait(const struct feed *f, const struct parcel *p, uint32_t rea
 /* A node applies the changes of a book by time, then by number, and only then as they came. */
 static bool order_matters(const struct parcel *a, const struct parcel *b)
 {
+    uint64_t m[FIELDS_NUMBERS], n[FIELDS_NUMBERS];
     struct index_fields x, y;
 
     if (a->type != BOOK || b->type != BOOK || a->time_ns != b->time_ns)
         return false;
     index_fields_read(&x, a->event, a->bytes);
     index_fields_read(&y, b->event, b->bytes);
-    return x.symbol_bytes == y.symbol_bytes && memcmp(x.symbol, y.symbol, x.symbol_bytes) == 0;
+    if (x.symbol_bytes != y.symbol_bytes || memcmp(x.symbol, y.symbol, x.symbol_bytes) != 0 ||
+        x.source_bytes != y.source_bytes || memcmp(x.source, y.source, x.source_bytes) != 0)
+        return false;
+    (void)index_fields_numbers(m, x.detail, x.detail_bytes);
+    (void)index_fields_numbers(n, y.detail, y.detail_bytes);
+    return m[SEQUENCE] == n[SEQUENCE] || m[SEQUENCE] == 0 || n[SEQUENCE] == 0;
+}
+
+/* Has the log got it before a change that it has to follow? It is asked of each parcel in turn. */
+static bool has_overtaken(const struct parcel *first, struct parcel *p)
+{
+    bool is_early = false;
+
+    p->place_max = MAX(p->place, p > first ? p[-1].place_max : 0);
+    if (p->type != BOOK || p->place == 0)
+        return false;
+    for (const struct parcel *q = p; q > first && (--q)->place_max >= p->place;) {
+        if (q->place == p->place)
+            return false; /* the feed has repeated it */
+        is_early = is_early || (q->place > p->place && order_matters(q, p));
+    }
+    return is_early;
 }
 
 void feed_on_receipt(void *feed, const struct sluice_receipt *r)
@@ -96,9 +121,7 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
             held = r->outcome[i].reason;
         else
             p[i]->reason = r->outcome[i].reason;
-        for (size_t k = 0; held != 0 && p[i]->reason == REASON(REASON_NONE) && k < i; k++)
-            if (p[k]->reason == UNSETTLED && order_matters(p[k], p[i]))
-                f->has_loss = p[k]->is_overtaken = true; /* the feed may end before the round */
+        p[i]->place = r->outcome[i].index * BLOCK_EVENTS_MAX + r->outcome[i].slot;
     }
     if (held == REASON(RATE_LIMITED))
         f->limited_until_ns = clock_monotonic_ns() + LIMITED_NS;
@@ -166,24 +189,6 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
     return receipts_await(f, 0) > 0;
 }
 
-/* Returns false if the feed ends first. */
-static bool round_send(struct feed *f)
-{
-    struct parcel *p = (void *)f->parcels.at, **unsent = (void *)f->unsent.at;
-
-    for (size_t before = SIZE_MAX, failures = 0, n;; before = n) {
-        n = 0;
-        for (size_t i = 0; i < f->parcels.bytes / sizeof *p; i++)
-            if (p[i].reason == UNSETTLED)
-                unsent[n++] = &p[i];
-        if (parcels_send(f, unsent, n, before != SIZE_MAX))
-            return true;
-        failures = n < before ? 1 : MIN(failures + 1, 9);
-        if (!thread_sleep_until(&f->sending, clock_monotonic_ns() + (NS_PER_MS << failures)))
-            return false;
-    }
-}
-
 static bool check_gives_up(void *feed, uint64_t waited_ms)
 {
     return thread_stops(&((struct feed *)feed)->sending) || waited_ms > CHECK_MS_MAX;
@@ -234,12 +239,38 @@ static bool round_check(struct feed *f, struct trade_check *c)
                     c->question.sources[1]);
         }
         for (size_t i = 0; i < n; i++)
-            old[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
+            if (old[i]->reason == UNSETTLED)
+                old[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
     }
     if (rc < 0 && (rc == -EINVAL || !f->misses_cluster))
         feed_error(f, "cannot ask which late trades a daily file has stored, so %s: %s",
                    rc != -EINVAL ? "events wait" : "those will count twice", c->error);
     return rc == 0 || rc == -EINVAL;
+}
+
+/* A daily file may come while trades wait, so they do that here, and not in the client. Returns
+ * false if the feed ends first. */
+static bool round_send(struct feed *f, struct trade_check *c)
+{
+    struct parcel *p = (void *)f->parcels.at, **unsent = (void *)f->unsent.at;
+    uint64_t check_ns = 0;
+
+    f->may_recall = f->has_daily_files;
+    for (size_t before = SIZE_MAX, failures = 0, n = before;; before = n) {
+        if (!(f->has_daily_files && f->misses_cluster) &&
+            (clock_monotonic_ns() < check_ns || round_check(f, c))) {
+            check_ns = clock_monotonic_ns() + RECHECK_NS;
+            n = 0;
+            for (size_t i = 0; i < f->parcels.bytes / sizeof *p; i++)
+                if (p[i].reason == UNSETTLED)
+                    unsent[n++] = &p[i];
+            if (parcels_send(f, unsent, n, before != SIZE_MAX))
+                return true;
+        }
+        failures = n < before ? 1 : MIN(failures + 1, 9);
+        if (!thread_sleep_until(&f->sending, clock_monotonic_ns() + (NS_PER_MS << failures)))
+            return false;
+    }
 }
 
 /* Returns false without memory. */
@@ -272,8 +303,9 @@ static bool round_load(struct feed *f, struct buffer *items, uint64_t *at)
 }
 
 /* Returns false if its message becomes a gap. */
-static bool parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns)
+static bool parcel_count(struct feed *f, struct parcel *p, uint64_t now_ns)
 {
+    const bool is_early = has_overtaken((const void *)f->parcels.at, p);
     struct wire in = wire_init(p->event, p->bytes);
     const uint8_t *id = p->event;
     uint32_t field = 0, bytes = 0;
@@ -281,9 +313,9 @@ static bool parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns
     if (p->reason == REASON(REASON_NONE) || p->reason == REASON(DUPLICATE)) {
         ++*(p->reason == REASON(DUPLICATE) ? &f->duplicates : &f->stored);
         f->lag_ms = (now_ns - MIN(p->time_ns, now_ns)) / NS_PER_MS;
-        if (p->is_overtaken)
-            feed_error(f, "a rate limit has reordered the changes of a book, which leaves a gap");
-        return !p->is_overtaken;
+        if (is_early)
+            feed_error(f, "the log has changes of a book in another order, which leaves a gap");
+        return !is_early;
     }
     while (field != sluice_v1_Event_id_tag && wire_next_bytes(&in, &field, &id, &bytes)) {
     }
@@ -297,7 +329,7 @@ static bool parcel_count(struct feed *f, const struct parcel *p, uint64_t now_ns
 /* The caller has the lock. */
 static void round_settle(struct feed *f, const struct buffer *items, uint64_t at)
 {
-    const struct parcel *p = (void *)f->parcels.at;
+    struct parcel *p = (void *)f->parcels.at;
     struct wire in = wire_init(items->at, items->bytes);
     const uint64_t now_ns = clock_unix_ns(), book_losses = f->coverage.losses[BOOK];
 
@@ -343,8 +375,7 @@ void feed_send(void *feed)
         }
         f->receipt_epoch = 0;
         pthread_mutex_unlock(&f->sending.lock);
-        const bool is_settled =
-            round_load(f, &items, &at) && round_check(f, &check) && round_send(f);
+        const bool is_settled = round_load(f, &items, &at) && round_send(f, &check);
 
         if (!is_settled)
             thread_sleep_until(&f->sending, clock_monotonic_ns() + NS_PER_S);
