@@ -341,7 +341,7 @@ static void round_settle(struct feed *f, const struct buffer *items, uint64_t at
         if (i.kind == ITEM_EVENT)
             p++;
     }
-    /* Whatever leaves books missing asks for snapshots, unless later ones are on their way. */
+    /* After a loss in a book, the reader fetches snapshots, unless some are on their way. */
     if (f->coverage.losses[BOOK] != book_losses && at > MAX(f->doubt_end, f->first_own_position))
         f->has_loss = true;
     else if (f->coverage.losses[BOOK] != book_losses)

@@ -160,7 +160,7 @@ void exchange_expand(struct buffer *to, const struct exchange_channel *c, const 
 
 /* --- exchange_stream.c ------------------------------------------------------------------------ */
 
-/* What changes in a mapper's event. Anything but zeros gives it a new id. */
+/* Changes to a mapper's event. The event gets a new id unless all of them are zero. */
 struct event_edit {
     uint64_t seed, time_ns, sequence, previous;
     bool keeps_time; /* the old one, as the venue's */

@@ -34,7 +34,7 @@ struct item {
 
 void item_put(struct buffer *to, enum item_kind kind, const void *data, size_t bytes);
 void item_put_range(struct buffer *to, const struct feed_range *r);
-/* Returns false at the end. What is malformed comes as ITEM_LOSS. */
+/* Returns false at the end. A malformed item comes as ITEM_LOSS. */
 bool item_next(struct wire *in, struct item *ret);
 
 struct coverage {
