@@ -22,7 +22,6 @@ const char *feed_source(const struct feed *f) { return f->source; }
 uint64_t feed_added(const struct feed *f) { return f->added + f->ranges; }
 uint64_t feed_settled(struct feed *f) { return f->settled; }
 bool feed_is_behind(struct feed *f) { return spool_bytes(&f->spool) > f->spool.bytes_max / 2; }
-bool feed_is_stopping(const struct feed *f) { return f->is_stopping; }
 
 bool feed_loss_take(struct feed *f)
 {

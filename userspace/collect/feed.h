@@ -57,7 +57,6 @@ bool feed_loss_take(struct feed *f);
 /* Sends what was added, and waits for at most 15 descriptors until a monotonic time, which may have
  * passed. Returns how many are ready, or -ECANCELED when the feed stops. */
 int feed_wait(struct feed *f, struct pollfd *fd, unsigned n, uint64_t until_ns);
-bool feed_is_stopping(const struct feed *f);
 /* Waits the longer, the more attempts have failed, and at least ms_min. Returns as feed_wait(). */
 int feed_back_off(struct feed *f, unsigned failures, uint64_t ms_min);
 
