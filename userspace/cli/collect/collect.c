@@ -152,7 +152,8 @@ static const struct command_line command = {
              "FROM is an exchange's name or file, itch, iex, kafka or nats. The words are\n"
              "symbols or topics. While the cluster is away, events wait on the disk.\n",
     .flags = { reader_flags, file_flags, flags, cli_profile_flags, cli_tls_flags, cli_help_flags },
-    .more = "\nExit codes: 0 stopped, 1 a feed has failed and none is left, 2 usage, 4 refused.\n"
+    .more = "\nExit codes: 0 stopped, 1 a feed has failed and none is left, or events that were\n"
+            "only in memory are lost, 2 usage, 4 refused.\n"
             "\nExamples:\n"
             "  sluice collect binance BTCUSDT ETHUSDT\n"
             "  sluice collect --config feeds.yaml --check\n",
