@@ -207,18 +207,14 @@ def test_refusals_of_a_broker(node: Node) -> None:
 
 
 def test_rate_limit_of_books(node: Node) -> None:
-    """changes with the same time keep their order under a known limit, and before that they do or are a gap"""
+    """changes with the same time keep their order, although the limit has room again within their batch"""
     sizes = list(range(1, 61))
     node.set("admit.orderbook", "rate 200000 burst 1")
-    with Nats() as nats, from_nats(node.port, nats, "limit") as reader:
-        for source in ("first", "second"):
-            is_known = "RATE_LIMITED" in reader.log.read_text()
-            publish(nats, json.dumps([{"source": source, "symbol": "A", "orderbook": {"bids": [dict(price=1, size=n)]}}
-                                      for n in sizes]).encode())
-            wait_until(lambda: len(events_of(node, source)) == len(sizes), "all changes")
-            if [e.orderbook.bids[0].size for e in events_of(node, source)] != sizes:
-                assert not is_known
-                reader.heard("leaves a gap")
+    with Nats() as nats, from_nats(node.port, nats, "limit"):
+        publish(nats, json.dumps([{"symbol": "A", "orderbook": {"bids": [dict(price=1, size=n)]}}
+                                  for n in sizes]).encode())
+        drained(nats)
+    assert [e.orderbook.bids[0].size for e in events_of(node, "limit")] == sizes
 
 
 def test_books_that_an_earlier_process_has_reordered(node: Node) -> None:

@@ -64,7 +64,6 @@ struct feed {
     _Atomic unsigned in_flight;
     unsigned batch_events_max;
     uint64_t receipt_epoch, first_own_position;
-    _Atomic uint64_t limited_until_ns; /* so long a type is taken to have a rate limit */
     bool is_held_up, must_rewind;
 
     /* Under reporting.lock. */

@@ -3,9 +3,8 @@
  * refused for good, and only then its ranges count.
  *
  * A batch can overtake one that is refused for now. So only one batch with books is in flight, and
- * after such a refusal only one at all. A type's rate limit also lets events overtake within a
- * batch, which harms a book only if they have the same time and number. So under a limit these go
- * apart. Their places in the log show if that came too late, also when they are sent again.
+ * after such a refusal only one at all. Within a batch, the node keeps the order of books, unless
+ * it is of an earlier release or needs an unreadable pack. Their places in the log show that.
  */
 #include "collect/feed_run.h"
 
@@ -20,7 +19,6 @@
 #define MIXED_EPOCHS      UINT64_MAX /* every cluster answers that it is stale */
 #define BOOK              sluice_v1_EventType_ORDERBOOK
 #define SEQUENCE          sluice_v1_OrderBook_sequence_tag
-#define LIMITED_NS        (3600 * NS_PER_S)
 #define ROUND_BYTES       (900u << 10)
 #define BATCH_EVENTS_MAX  1000u
 #define BATCH_BYTES_MAX   (160u << 10)
@@ -123,8 +121,6 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
             p[i]->reason = r->outcome[i].reason;
         p[i]->place = r->outcome[i].index * BLOCK_EVENTS_MAX + r->outcome[i].slot;
     }
-    if (held == REASON(RATE_LIMITED))
-        f->limited_until_ns = clock_monotonic_ns() + LIMITED_NS;
     if (is_unfit && p[0]->is_alone)
         p[0]->reason = r->status == -EINVAL ? REASON(DECODE_MALFORMED) : REASON(DECODE_BOUNDS);
     else if (is_unfit || held == REASON(BATCH_TOO_LARGE) || held == REASON(SENDER_RATE_LIMITED))
@@ -156,7 +152,6 @@ static unsigned receipts_await(struct feed *f, unsigned n)
 /* Sends the parcels until one is held up. Returns true if none was. */
 static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is_wary)
 {
-    const bool is_limited = clock_monotonic_ns() < f->limited_until_ns;
     bool has_books = false;
 
     f->is_held_up = false;
@@ -168,13 +163,9 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         if ((n_max = receipts_await(f, is_wary || has_books ? 0 : IN_FLIGHT_MAX)) == 0)
             break;
         for (n = 0, has_books = false; n < MIN(left, n_max); n++) {
-            bool is_apart = false;
-
-            for (size_t k = 0; is_limited && p[n]->type == BOOK && k < n; k++)
-                is_apart |= order_matters(p[k], p[n]);
             event[n] = p[n]->event;
             bytes[n] = p[n]->bytes;
-            if (is_apart || ((sum += bytes[n]) > BATCH_BYTES_MAX && n > 0))
+            if ((sum += bytes[n]) > BATCH_BYTES_MAX && n > 0)
                 break;
             has_books |= p[n]->type == BOOK;
         }

@@ -265,6 +265,8 @@ void admit_flush(struct worker *w)
     for (uint32_t i = 0; w->stages.open->events - first < s->run_n && i < s->run_n; i++) {
         if (s->run[i].reason != REASON(REASON_NONE))
             refused_event(w, &s->run_origin[i], &s->run[i]);
+        if (s->run[i].reason == REASON(STAGE_TIMEOUT)) /* so was the rest of this run */
+            event_hold_books(&w->stages, &s->run[i], REASON(STAGE_TIMEOUT));
     }
     s->run_n = 0;
     s->run_bytes = 0;
@@ -312,6 +314,7 @@ void admit_events(struct worker *w, const struct slice *slices, uint32_t n,
     }
     admit_flush(w);
     w->stages.region_wanted = false;
+    w->stages.book_refusal = REASON(REASON_NONE);
     if (!request)
         return;
     b->request[index].events = (uint16_t)(b->events - b->request[index].first);

@@ -95,6 +95,7 @@ struct stages {
     bool region_stops;            /* refuses all: the other region is out of reach for too long */
     bool region_fails;            /* events that need both regions are refused now ... */
     bool region_wanted;           /* ... and all these events need them, whatever their types */
+    uint8_t book_refusal;         /* for the request's further books, lest they overtake one */
     uint32_t old_member;          /* cluster_lacking(), for Event.extra */
     uint32_t member_without_bars; /* the same for event_recent_part() */
     bool extra_is_checked;        /* a mapper has written the events, and has checked their JSON */
@@ -113,6 +114,13 @@ enum stage { STAGE_DECODE, STAGE_VALIDATE, STAGE_ENRICH, STAGE_BATCH, STAGE_N };
  * STOPPING, REGION_UNREACHABLE and STAGE_TIMEOUT, as refused. decode has counted it as decoded
  * before. */
 void event_refuse(struct stages *s, struct event *ev, unsigned reason);
+
+/* If ev is a book whose sender may try again, the request's further books are refused with it. */
+static inline void event_hold_books(struct stages *s, const struct event *ev, unsigned reason)
+{
+    if (ev->type == sluice_v1_EventType_ORDERBOOK && ev->request != REQUEST_NONE)
+        s->book_refusal = (uint8_t)reason;
+}
 
 /* The part of a decoded event that nodes before PEER_VERSION_BARS do not know, or NULL. */
 const char *event_recent_part(const struct event *ev);

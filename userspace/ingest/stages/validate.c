@@ -344,7 +344,11 @@ static unsigned policy_check(struct stages *s, const struct event *ev)
 
     if (ev->decided)
         return REASON(REASON_NONE);
+    if (s->book_refusal != REASON(REASON_NONE) && ev->type == sluice_v1_EventType_ORDERBOOK)
+        return s->book_refusal;
     reason = policy_reason(s, POLICY_ACTIVE, ev->type);
+    if (reason == REASON(RATE_LIMITED))
+        event_hold_books(s, ev, reason);
     if (s->admission->shadow) {
         shadow = policy_reason(s, POLICY_SHADOW, ev->type);
         if (reason == REASON(REASON_NONE))
