@@ -26,7 +26,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "cluster/log/block_lean.h"
 #include "cluster/log/gaps_head.h"
@@ -356,15 +355,6 @@ static int read_block(struct cluster *c, struct offer *o)
     return 1;
 }
 
-/* Another collector's copy of such a quote has another time, so only the id can find it. */
-static bool is_timeless_quote(const struct block_desc *d, const uint8_t *event)
-{
-    struct event_extra x;
-
-    return d->type == sluice_v1_EventType_QUOTE && !(d->session_flags & DESC_ID_ASSIGNED) &&
-           event_extra_of(&x, event, d->bytes) && x.timestamp_assigned && x.json.at == NULL;
-}
-
 static void send_block(struct cluster *c, struct offer *o)
 {
     struct reconcile *r = c->reconcile;
@@ -382,7 +372,7 @@ static void send_block(struct cluster *c, struct offer *o)
         const uint8_t *event = v.payload + v.desc[i].offset;
 
         (void)block_describe(c->genesis_hash_key, event, v.desc[i].bytes, &b->desc[i]);
-        if (is_timeless_quote(&b->desc[i], event))
+        if (block_is_timeless_quote(&b->desc[i], event))
             b->desc[i].session_flags |= DESC_RETRY;
     }
     block_seal(b, 0, c->config.region);

@@ -8,9 +8,18 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "cluster/log/block.h"
 #include "proto/event.pb.h"
+
+bool block_is_timeless_quote(const struct block_desc *d, const uint8_t *event)
+{
+    struct event_extra x;
+
+    return d->type == sluice_v1_EventType_QUOTE && !(d->session_flags & DESC_ID_ASSIGNED) &&
+           event_extra_of(&x, event, d->bytes) && x.timestamp_assigned && x.json.at == NULL;
+}
 
 bool block_describe(const uint8_t *key, const uint8_t *event, uint32_t bytes,
                     struct block_desc *ret)

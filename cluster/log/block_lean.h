@@ -25,6 +25,10 @@ struct block_desc;
 bool block_describe(const uint8_t *key, const uint8_t *event, uint32_t bytes,
                     struct block_desc *ret);
 
+/* Each collector gives a quote without a time that of its own arrival, so only the id can find
+ * another one's copy. */
+bool block_is_timeless_quote(const struct block_desc *d, const uint8_t *event);
+
 /* ret has room for payload_bytes; payload and ret are aligned to 8. Returns
  * the bytes, fewer than payload_bytes, or 0: this is no block, or its descriptors say something
  * else than its events. */

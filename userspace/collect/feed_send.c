@@ -10,26 +10,26 @@
 
 #include <sys/param.h>
 
+#include "base/protobuf/event_bounds.h"
 #include "collect/trade_check.h"
 #include "proto/wire.pb.h"
 #include "store/index/format/fields.h"
 
-#define REASON(name)      sluice_v1_Reason_##name
-#define UNSETTLED         UINT32_MAX
-#define MIXED_EPOCHS      UINT64_MAX /* every cluster answers that it is stale */
-#define BOOK              sluice_v1_EventType_ORDERBOOK
-#define SEQUENCE          sluice_v1_OrderBook_sequence_tag
-#define ROUND_BYTES       (900u << 10)
-#define BATCH_EVENTS_MAX  1000u
-#define BATCH_BYTES_MAX   (160u << 10)
-#define IN_FLIGHT_MAX     32u
-#define RANGES_BYTES_MAX  (4u << 20) /* that wait for a report */
-#define EARLY_ITEMS       512u       /* a broker limits the messages that are not acknowledged */
-#define CHECK_MS_MAX      150000u    /* a node may search twice for a minute */
-#define LIVE_AGE_NS       (60 * NS_PER_S)          /* by the exchange's clock, which may differ */
-#define LIVE_WAIT_NS      (3 * NS_PER_S)           /* in the spool */
-#define RECHECK_NS        (250 * NS_PER_MS)        /* since the last attempt to send */
-#define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S) /* --history admits no earlier time */
+#define REASON(name)     sluice_v1_Reason_##name
+#define UNSETTLED        UINT32_MAX
+#define MIXED_EPOCHS     UINT64_MAX /* every cluster answers that it is stale */
+#define BOOK             sluice_v1_EventType_ORDERBOOK
+#define SEQUENCE         sluice_v1_OrderBook_sequence_tag
+#define ROUND_BYTES      (900u << 10)
+#define BATCH_EVENTS_MAX 1000u
+#define BATCH_BYTES_MAX  (160u << 10)
+#define IN_FLIGHT_MAX    32u
+#define RANGES_BYTES_MAX (4u << 20) /* that wait for a report */
+#define EARLY_ITEMS      512u       /* a broker limits the messages that are not acknowledged */
+#define CHECK_MS_MAX     150000u    /* a node may search twice for a minute */
+#define LIVE_AGE_NS      (60 * NS_PER_S)   /* by the exchange's clock, which may differ */
+#define LIVE_WAIT_NS     (3 * NS_PER_S)    /* in the spool */
+#define RECHECK_NS       (250 * NS_PER_MS) /* since the last attempt to send */
 
 struct parcel {
     const uint8_t *event;

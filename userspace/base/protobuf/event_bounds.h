@@ -5,11 +5,17 @@
 #ifndef SLUICE_BASE_PROTOBUF_EVENT_BOUNDS_H
 #define SLUICE_BASE_PROTOBUF_EVENT_BOUNDS_H
 
+#include "base/clock.h"
+
 #define EVENT_SYMBOL_BYTES_MAX   80u
 #define EVENT_TRADE_ID_BYTES_MAX 64u /* also of Trade.cancels and Trade.corrects */
 #define EVENT_VENUE_BYTES_MAX    32u
 #define EVENT_CURRENCY_BYTES_MAX 16u
 #define EVENT_LEVELS_MAX         1000u /* on each side of an order book */
+
+/* 1971-01-01. A time in seconds, milliseconds or microseconds that is taken for nanoseconds lies in
+ * 1970, so a wrong unit is refused even where events may be of any year. */
+#define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S)
 
 /* The limits before PEER_VERSION_BARS. A cluster keeps to them while it has such a member. */
 #define EVENT_OLD_SYMBOL_BYTES_MAX   32u

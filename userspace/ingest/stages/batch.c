@@ -13,8 +13,8 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/protobuf/event_extra.h"
 #include "base/protobuf/event_known.h"
+#include "cluster/log/block_lean.h"
 #include "ingest/stages/stages.h"
 #include "store/dedupe/dedupe.h"
 
@@ -99,18 +99,15 @@ static void exception_add(struct block *b, const struct event *ev)
     };
 }
 
-/* Each collector gives a quote without a time that of its own arrival. After a wait in a spool,
- * only its id can find the other one's copy, as for a retry. It is the block's last event. */
+/* After a wait in a spool, a quote without a time counts as a retry. It is the block's last one. */
 __attribute__((noinline)) static void mark_if_spooled(struct stages *s, const struct event *ev)
 {
-    struct event_extra x;
+    struct block_desc *d = &s->open->desc[s->open->events - 1];
 
-    if (ev->type != sluice_v1_EventType_QUOTE || ev->id_assigned || ev->request == REQUEST_NONE ||
-        ev->timestamp_ns + SPOOLED_NS > ev->receive_time_ns ||
-        event_extra_read(&x, ev->extra.data, ev->extra.bytes) != NULL || !x.timestamp_assigned ||
-        x.json.at != NULL)
+    if (ev->request == REQUEST_NONE || ev->timestamp_ns + SPOOLED_NS > ev->receive_time_ns ||
+        !block_is_timeless_quote(d, block_payload(s->open) + d->offset))
         return;
-    s->open->desc[s->open->events - 1].session_flags |= DESC_RETRY;
+    d->session_flags |= DESC_RETRY;
     s->late |= ev->timestamp_ns <= s->late_before_ns + DEDUPE_RETRY_NS;
 }
 

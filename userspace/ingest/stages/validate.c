@@ -249,10 +249,6 @@ static bool detail_valid(const struct event *ev)
     }
 }
 
-/* 1971-01-01. A time in seconds, milliseconds or microseconds that is taken for nanoseconds lies in
- * 1970, so a wrong unit is refused even where events may be of any year. */
-#define HISTORY_BEGINS_NS (365 * 86400 * NS_PER_S)
-
 static unsigned timestamp_check(const struct settings *c, const struct event *ev, bool history)
 {
     if (ev->timestamp_ns == 0)
