@@ -211,7 +211,7 @@ def request_server(answers, day=DAY):
 
 def wait_for_the_end(source):
     wait_until(lambda: events(source, "--symbol", "QUIET", "--from", "2024-07-03T13:30:00.000299Z"), "the day ends")
-    assert books(source) == BOOKS
+    wait_until(lambda: books(source) == BOOKS, "the books are right, and their gaps closed")
     assert "accepted    0 " in send(source, blocks(DAY))
 
 
@@ -291,7 +291,7 @@ def test_a_collector_of_itch_reports_the_day_before_it_hears_a_session():
         wait_until(lambda: is_listed("today/itch/sessions"), "the day is reported")
 
 
-def test_a_full_spool_makes_the_books_doubtful_that_lack_a_change(capfd):
+def test_a_full_spool_makes_the_books_doubtful_until_its_gap_closes(capfd):
     day = itch([*opening(), ("A", 2, 1, b"B", 1, stock(2), 1),
                 *(("A", 1, n, b"B", 1, stock(1), 1) for n in range(2, 3002)), ("A", 3, 3002, b"B", 7, stock(3), 1)])
     is_back = threading.Event()
@@ -303,7 +303,7 @@ def test_a_full_spool_makes_the_books_doubtful_that_lack_a_change(capfd):
         finally:
             node.resume()
         wait_until(lambda: len(events("full", "--symbol", "QUIET")) == 2 and gaps("full"), "the loss is known")
-        assert books("full") == {"AAA": None, "BB.B": {(False, 1): 1}, "QUIET": None}
+        assert books("full") == dict.fromkeys(BOOKS)
         is_back.set()
         wait_until(lambda: not gaps("full"), "the gap closes")
         assert books("full") == {"AAA": {(False, 1): 3000}, "BB.B": {(False, 1): 1}, "QUIET": {(False, 1): 7}}

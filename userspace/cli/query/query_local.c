@@ -31,22 +31,20 @@ static int on_count(void *arg, const sluice_v1_QueryCount *count)
 
 static int on_bar(void *arg, const sluice_v1_QueryBar *bar) { return query_print_bar(arg, bar); }
 
-/* A bucket's records would have to be downloaded for this. */
-static uint32_t count_gaps(const struct query_options *o, const char *log)
+static uint32_t count_gaps(void *gaps, const struct gaps_question *q)
 {
-    struct cluster_gaps *g;
-    uint32_t n;
-    int e;
+    return gaps_count(gaps, q);
+}
 
-    if (bucket_dir_is(o->dir))
-        return 0;
-    g = cli_alloc(sizeof *g);
-    e = gaps_dir_read(log, true, o->last, g);
+/* A bucket's records would have to be downloaded for this. */
+static struct cluster_gaps *read_gaps(const struct query_options *o, const char *log)
+{
+    struct cluster_gaps *g = cli_alloc(sizeof *g);
+    const int e = bucket_dir_is(o->dir) ? 0 : gaps_dir_read(log, true, o->last, g);
+
     if (e < 0 && g->runs > 0)
         fprintf(stderr, "sluice: not all gaps are known: %s\n", tiers_strerror(e));
-    n = gaps_during(g, o->request.from_ns, o->request.to_ns);
-    free(g);
-    return n;
+    return g;
 }
 
 int query_local(struct query_options *o)
@@ -78,7 +76,14 @@ int query_local(struct query_options *o)
     e = parts_find_time(from.parts, UINT64_MAX, UINT64_MAX, &o->last);
     if (e == 0)
         from.last = o->last;
+    if (o->request.market == sluice_v1_QueryRequest_Market_BOOK)
+        from.gaps = (struct query_gaps){ count_gaps, read_gaps(o, log) };
     e = query_answer(&from, &o->request, &sink, &result, error);
+    if (e >= 0 && from.gaps.arg == NULL) {
+        from.gaps.arg = read_gaps(o, log);
+        result.gaps = gaps_during(from.gaps.arg, o->request.from_ns, o->request.to_ns);
+    }
+    free(from.gaps.arg);
     parts_close(from.parts);
     if (e < 0) {
         rc = cli_error(e == -EIO ? CLI_REFUSED : CLI_NEGATIVE, "%s", query_print_error(o, error));
@@ -92,6 +97,6 @@ int query_local(struct query_options *o)
                                 .scanned = result.events_read,
                                 .late = result.late,
                                 .full = result.full,
-                                .gaps = count_gaps(o, log) };
+                                .gaps = result.gaps };
     return query_ended(o, &end);
 }

@@ -75,6 +75,9 @@ struct exchange_book {
     uint64_t twin_number, twin_ns;  /* how far a connection came that left the book to this one */
     struct book_update held;        /* a snapshot whose time depends on the next change */
     uint64_t held_ns;               /* monotonic: since when; 0: there is none */
+    uint64_t provisionals;          /* how often it was stored before that change */
+    uint64_t unsure_ns;             /* with a borrowed time: the latest that it may really have */
+    uint64_t venue_ns;              /* the last change's own time */
     struct book_update *waiting, *waiting_last;
     size_t waiting_bytes;
     struct depth depth;
@@ -104,6 +107,7 @@ struct exchange_line {
     uint64_t events, heard_unix_ms;
     uint64_t sound_unix_ms;  /* it has worked until then, which a pong does not prove */
     uint64_t newest_unix_ns; /* of all changes of books */
+    uint64_t newest_ns;      /* when that one came */
     struct exchange_stream stream[];
 };
 
@@ -162,7 +166,7 @@ void exchange_expand(struct buffer *to, const struct exchange_channel *c, const 
 
 /* Changes to a mapper's event. The event gets a new id unless all of them are zero. */
 struct event_edit {
-    uint64_t seed, time_ns, sequence, previous;
+    uint64_t seed, time_ns, sequence, previous, provisional;
     bool keeps_time; /* the old one, as the venue's */
 };
 

@@ -8,7 +8,8 @@
  *
  * Unnumbered changes of one time, a moment, are stamped a nanosecond apart. A connection that may
  * have begun within a moment cannot count them. It folds them into its snapshot, and stamps that
- * after all that another connection may have stored of the moment.
+ * after all that another connection may have stored of the moment. Until a later change shows that
+ * the moment is over, the snapshot is stored only as a provisional one (store/market/book.c).
  */
 #include "collect/exchange/exchange.h"
 
@@ -62,6 +63,7 @@ static void update_store(struct exchange_stream *s, const struct book_update *u,
         .keeps_time = time_ns != u->time_ns && u->has_time,
         .sequence = u->lacks_sequence ? u->number : 0,
         .previous = !u->is_snapshot && u->previous + 1 < u->number ? u->previous : 0,
+        .provisional = s->book.provisionals,
     };
 
     EACH_PART (part, u) {
@@ -114,16 +116,28 @@ static void scratch_store(struct exchange_stream *s)
                        &(struct event_edit){ .seed = s->book.hash | 1 });
 }
 
-static bool may_fold(const struct exchange_stream *s) { return !s->is_live && s->book.number == 0; }
-
-static void held_store(struct exchange_stream *s, uint64_t latest_ns)
+static bool may_fold(const struct exchange_stream *s)
 {
-    const struct book_update *u = &s->book.held;
+    return (!s->is_live || s->book.provisionals > 0) && s->book.number == 0;
+}
 
-    update_store(s, u, MIN(u->time_ns + (may_fold(s) ? MOMENT_NS : 0), latest_ns));
+/* A connection that began after the times went back places the next changes elsewhere. */
+static bool has_gone_back(const struct exchange_book *b)
+{
+    return b->number == 0 && b->venue_ns != 0 && b->venue_ns + MOMENT_NS < b->time_ns;
+}
+
+static void held_store(struct exchange_stream *s, uint64_t latest_ns, bool is_provisional)
+{
+    struct exchange_book *b = &s->book;
+    const uint64_t time_ns = MIN(b->held.time_ns + (may_fold(s) ? MOMENT_NS : 0), latest_ns);
+
+    b->provisionals = is_provisional ? b->provisionals + 1 : 0;
+    b->held_ns = 0;
+    update_store(s, &b->held, time_ns);
     exchange_cover_time(s);
-    buffer_fini(&s->book.held.parts);
-    s->book.held_ns = 0;
+    if (!is_provisional)
+        buffer_fini(&b->held.parts);
 }
 
 /* Our own clock may be ahead, and would put the snapshot over the changes that follow it. */
@@ -138,6 +152,7 @@ static void held_time_borrow(struct exchange_stream *s)
         return;
     b->held.time_ns = time_ns;
     b->held_ns = s->line->channel->exchange->now_ns;
+    b->unsure_ns = time_ns + (b->held_ns - s->line->newest_ns) + OLD_CHANGE_NS_MAX;
     b->is_by_clock = false;
 }
 
@@ -151,7 +166,7 @@ void exchange_book_release(struct exchange_stream *s, bool is_last)
         return;
     /* Cut off within a moment, it would hide the rest, which another connection stores. */
     if (is_last ? !may_fold(s) : x->now_ns >= b->held_ns + x->keys.hold_ms * NS_PER_MS)
-        held_store(s, UINT64_MAX);
+        held_store(s, UINT64_MAX, may_fold(s));
 }
 
 static struct book_update *update_free(struct book_update *u)
@@ -178,13 +193,16 @@ static void interruption_store(struct exchange_stream *s)
     const struct exchange_channel *c = s->line->channel;
     struct exchange_book *b = &s->book, *twin = twin_find(s);
     sluice_v1_Event *e = &c->exchange->scratch;
+    const bool needs_snapshot = has_gone_back(b);
 
     exchange_book_release(s, true);
     if (b->twin_ns >= b->time_ns) {
         b->time_ns = b->twin_ns;
         b->number = MAX(b->number, b->twin_number);
     }
-    if (twin != NULL && (s->line == c->old || twin->time_ns >= b->time_ns)) {
+    if (twin != NULL && needs_snapshot) {
+        c->line->is_faulty = true;
+    } else if (twin != NULL && (s->line == c->old || twin->time_ns >= b->time_ns)) {
         twin->twin_ns = b->time_ns;
         twin->twin_number = b->number;
         return;
@@ -194,7 +212,7 @@ static void interruption_store(struct exchange_stream *s)
                             .which_detail = sluice_v1_Event_orderbook_tag,
                             .detail.orderbook.is_snapshot = false,
                             .attributes_count = 1,
-                            .attributes = { { "interrupted", "1" } } };
+                            .attributes = { { "interrupted", { needs_snapshot ? '2' : '1' } } } };
     strcpy(e->source, s->book.source);
     strcpy(e->symbol, s->symbol->name); /* an event has had it */
     strcpy(e->detail.orderbook.venue, s->book.venue);
@@ -290,7 +308,7 @@ static const char *change_fold(struct exchange_stream *s, const struct book_upda
     while (depth_trim(&d, most, part) || depth_trim(&b->depth, most, part))
         continue;
     if (u->has_time && !b->held.has_time) {
-        b->held.time_ns = u->time_ns;
+        b->held.time_ns = MAX(u->time_ns, b->provisionals > 0 ? b->held.time_ns : 0);
         b->held.has_time = true;
         b->is_by_clock = false;
     }
@@ -321,8 +339,11 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     /* The time of arrival counts only where the exchange has given none at all. */
     const bool has_time =
         u->has_time || (b->is_by_clock && l->newest_unix_ns == 0 && !l->channel->keys.timed);
-    const bool is_early =
-        u->has_time ? !b->held.has_time || u->time_ns <= b->held.time_ns : !has_time;
+    const uint64_t early_ns = b->held.has_time      ? b->held.time_ns
+                              : b->provisionals > 0 ? b->unsure_ns
+                                                    : UINT64_MAX;
+    const bool is_early = u->has_time ? u->time_ns <= early_ns : !has_time;
+    const bool is_held = b->held_ns != 0 || b->provisionals > 0;
     const char *why;
 
     if (u->number != 0 && u->number <= b->number)
@@ -331,26 +352,31 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
         return "a change is missing";
     if (b->has_changed && has_time && u->time_ns + BACK_NS_MAX < b->time_ns)
         return "its time goes back";
+    if (has_gone_back(b) && u->has_time && u->time_ns > b->venue_ns && u->time_ns <= b->time_ns)
+        return "its times have gone back, and go on from there";
     if ((why = levels_check(s, u)) != NULL)
         return why;
-    if (b->held_ns == 0 && !b->has_changed &&
+    if (!is_held && !b->has_changed &&
         (has_time ? u->time_ns < b->time_ns + step_ns : u->number == 0))
         return "its first change is not later than the stored snapshot";
-    if (u->has_time)
-        l->newest_unix_ns = MAX(l->newest_unix_ns, u->time_ns);
+    if (u->has_time && u->time_ns > l->newest_unix_ns) {
+        l->newest_unix_ns = u->time_ns;
+        l->newest_ns = l->channel->exchange->now_ns;
+    }
     if (may_fold(s) && is_early) {
         b->hash = hash;
         return change_fold(s, u);
     }
     if (b->held_ns != 0 && has_time && !b->held.has_time)
         b->held.time_ns = u->time_ns;
-    if (b->held_ns != 0)
-        held_store(s, has_time ? u->time_ns - step_ns : UINT64_MAX);
+    if (is_held)
+        held_store(s, has_time ? u->time_ns - step_ns : UINT64_MAX, false);
     if (l != l->channel->old)
         s->symbol->failures = 0;
     b->hash = hash;
     b->number = u->number;
     b->has_changed = true;
+    b->venue_ns = u->has_time ? u->time_ns : b->venue_ns;
     update_store(s, u, MAX(has_time ? u->time_ns : 0, b->time_ns + step_ns));
     while (depth_trim(&b->depth, l->channel->keys.depth,
                       &l->channel->exchange->scratch.detail.orderbook))
@@ -369,7 +395,7 @@ static const char *snapshot_take(struct exchange_stream *s, struct book_update *
 
     /* An exchange may send nothing but snapshots. */
     if (b->held_ns != 0 && !(b->is_by_clock && s->line->channel->keys.timed))
-        held_store(s, b->held.time_ns);
+        held_store(s, MAX(b->held.time_ns, b->provisionals > 0 ? b->time_ns : 0), false);
     b->depth.side[0].levels = b->depth.side[1].levels = 0;
     b->depth.price_scale = b->depth.size_scale = 0;
     if ((why = levels_check(s, u)) != NULL)

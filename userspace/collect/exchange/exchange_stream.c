@@ -28,28 +28,32 @@ static bool has_field(struct wire w, uint32_t wanted)
     return field == wanted;
 }
 
+static void attribute_put(struct buffer *to, const char *key, uint64_t value)
+{
+    char number[20];
+    const size_t digits = (size_t)(text_uint64_put(number, value) - number);
+
+    buffer_put_field(to, sluice_v1_Event_attributes_tag, NULL, 2 + strlen(key) + 2 + digits);
+    buffer_put_field(to, sluice_v1_Event_AttributesEntry_key_tag, key, strlen(key));
+    buffer_put_field(to, sluice_v1_Event_AttributesEntry_value_tag, number, digits);
+}
+
 static void detail_put(struct buffer *to, const struct index_fields *f, uint64_t time_ns,
                        const struct event_edit *edit)
 {
     const unsigned venue_time = sluice_v1_OrderBook_venue_timestamp_ns_tag;
     uint8_t more[32],
         *end = wire_put_number(more, sluice_v1_OrderBook_sequence_tag, edit->sequence);
-    char number[20];
 
     if (edit->keeps_time && !has_field(wire_init(f->detail, f->detail_bytes), venue_time))
         end = wire_put_fixed64(end, venue_time, time_ns);
     buffer_put_field(to, f->which, NULL, f->detail_bytes + (size_t)(end - more));
     buffer_put(to, f->detail, f->detail_bytes);
     buffer_put(to, more, (size_t)(end - more));
-    if (edit->previous == 0)
-        return;
-    const size_t digits = (size_t)(text_uint64_put(number, edit->previous) - number);
-
-    buffer_put_field(to, sluice_v1_Event_attributes_tag, NULL,
-                     2 + strlen("previous_sequence") + 2 + digits);
-    buffer_put_field(to, sluice_v1_Event_AttributesEntry_key_tag, "previous_sequence",
-                     strlen("previous_sequence"));
-    buffer_put_field(to, sluice_v1_Event_AttributesEntry_value_tag, number, digits);
+    if (edit->previous != 0)
+        attribute_put(to, "previous_sequence", edit->previous);
+    if (edit->provisional != 0)
+        attribute_put(to, "provisional_snapshot", edit->provisional);
 }
 
 /* A mapper writes the id, the time, the symbol and the detail in this order. A suffix alone leaves
@@ -59,7 +63,8 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
                     const struct event_edit *edit)
 {
     struct exchange *x = s->line->channel->exchange;
-    const bool is_edited = (edit->seed | edit->time_ns | edit->sequence | edit->previous) != 0;
+    const bool is_edited =
+        (edit->seed | edit->time_ns | edit->sequence | edit->previous | edit->provisional) != 0;
     struct buffer *to = &x->event;
     struct index_fields f;
     XXH128_canonical_t digest;
@@ -100,18 +105,20 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
 void exchange_cover_time(struct exchange_stream *s)
 {
     struct feed_range *r = &s->range;
+    const bool is_folding = s->book.provisionals > 0 && s->book.held_ns != 0;
 
-    if (!r->is_time || !s->is_live || s->next_ms == 0)
+    if (!r->is_time || !s->is_live || s->next_ms == 0 || is_folding)
         return;
     /* The last millisecond may get further events, so the next range has it again. */
     r->first = s->next_ms;
     r->last = s->next_ms = MAX(s->next_ms, s->line->sound_unix_ms);
-    r->from_ns = r->first * NS_PER_MS;
-    r->to_ns = r->last * NS_PER_MS;
+    r->from_ns = r->to_ns ?: s->book.time_ns;
+    r->to_ns = s->book.time_ns;
     feed_cover(s->line->channel->exchange->feed, r);
 }
 
 void exchange_cover_skip(struct exchange_stream *s)
 {
     s->next_ms = MAX(s->range.last + 2, s->line->heard_unix_ms);
+    s->range.to_ns = 0;
 }

@@ -83,7 +83,7 @@ static struct stream *stream_of(struct coverage *c, const char *name)
 static void range_widen(struct feed_range *to, const struct feed_range *r)
 {
     to->from_ns = r->first < to->first ? r->from_ns : to->from_ns;
-    to->to_ns = r->last > to->last ? r->to_ns : to->to_ns;
+    to->to_ns = r->last >= to->last ? r->to_ns : to->to_ns;
     to->first = MIN(to->first, r->first);
     to->last = MAX(to->last, r->last);
 }
@@ -117,10 +117,8 @@ static void range_add(struct coverage *c, const struct item *i)
 
     r.is_missing = flags & IS_MISSING || c->is_spoiled ||
                    (has_timed_events && s->losses != c->losses[s->type]);
-    if (has_timed_events && !r.is_missing && r.first < s->sound_ms) {
+    if (has_timed_events && !r.is_missing && r.first < s->sound_ms)
         r.first = s->sound_ms;
-        r.from_ns = r.first * NS_PER_MS;
-    }
     if (r.first > r.last || (r.is_missing && r.only_closes))
         return;
     s->sound_ms = r.is_missing ? r.last + 1 : s->sound_ms;

@@ -18,7 +18,7 @@ _Static_assert(sizeof(struct gaps_entry) <= sizeof((sluice_v1_NodeRequest *)0)->
 /* A question for the cluster thread. */
 struct question {
     const struct pipeline *p;
-    const sluice_v1_GapsRequest *request;
+    const void *request;
     void *ret;
 };
 
@@ -36,12 +36,11 @@ static void list_run(void *arg)
     gaps_list(store_gaps(q->p->store), q->request, q->ret);
 }
 
-static void during_run(void *arg)
+static void count_run(void *arg)
 {
     const struct question *q = arg;
 
-    *(uint32_t *)q->ret =
-        gaps_during(store_gaps(q->p->store), q->request->from_ns, q->request->to_ns);
+    *(uint32_t *)q->ret = gaps_count(store_gaps(q->p->store), q->request);
 }
 
 static void feeds_run(void *arg)
@@ -78,14 +77,13 @@ bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret)
     return true;
 }
 
-uint32_t pipeline_gaps_during(void *arg, uint64_t from_ns, uint64_t to_ns)
+uint32_t pipeline_gaps_count(void *arg, const struct gaps_question *q)
 {
-    const sluice_v1_GapsRequest request = { .from_ns = from_ns, .to_ns = to_ns };
     struct pipeline *p = arg;
     uint32_t n = 0;
 
     if (atomic_load(&p->feed_producers.log_has_ranges))
-        (void)cluster_call(p->cluster, during_run, &(struct question){ p, &request, &n });
+        (void)cluster_call(p->cluster, count_run, &(struct question){ p, q, &n });
     return n;
 }
 

@@ -104,7 +104,7 @@ bool pipeline_note_frontier(struct pipeline *p, const struct record_source *log,
  * false if the cluster has never tracked a producer. */
 bool pipeline_gaps_status(struct pipeline *p, sluice_v1_GapsStatus *ret);
 void pipeline_gaps_feeds(struct pipeline *p, sluice_v1_StatusResponse *ret);
-uint32_t pipeline_gaps_during(void *arg, uint64_t from_ns, uint64_t to_ns);
+uint32_t pipeline_gaps_count(void *arg, const struct gaps_question *q);
 /* Writes a LOG_GAPS, and waits until this node has applied it. */
 int pipeline_gaps_commit(struct pipeline *p, struct gaps_entry *entry, size_t bytes,
                          uint64_t timeout_ns, char error[ADMIN_ERROR_BYTES]);

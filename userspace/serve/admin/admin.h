@@ -38,6 +38,7 @@
 #include "net/tls/tls.h"
 #include "proto/admin.pb.h"
 #include "store/follow/source.h"
+#include "store/query/query.h"
 #include "store/answer/live.h"
 
 #define ADMIN_OPEN_ERROR_BYTES 256u
@@ -154,8 +155,7 @@ struct admin_source {
 
     /* The most that this node may be behind, for QueryEnd. Any thread. */
     uint64_t (*lag_ns)(void *arg);
-    /* As gaps_during() of store/gaps/list.h, for QueryEnd. Any thread; may be NULL. */
-    uint32_t (*gaps_during)(void *arg, uint64_t from_ns, uint64_t to_ns);
+    struct query_gaps gaps; /* any thread */
 
     /* Answers the requests that may wait, because other nodes are asked. On a thread of its own,
      * several at a time. Fills in the request's member of a zeroed answer. Returns 0, or a negative

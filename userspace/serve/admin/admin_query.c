@@ -98,12 +98,12 @@ static void slice_run(struct task *t)
         step_back();
         pool_work_alone();
     }
+    q->query.gaps = q->source->gaps;
     live_query_slice(&q->query, &q->source->log, q->source->parts, &t->stop, &sink);
     if (!q->query.more)
         q->query.end.lag_ns = q->source->lag_ns(q->source->arg);
-    if (!q->query.more && !q->query.is_get && q->source->gaps_during != NULL)
-        q->query.end.gaps = q->source->gaps_during(q->source->arg, q->query.request.from_ns,
-                                                   q->query.request.to_ns);
+    if (!q->query.more)
+        q->query.end.gaps = live_query_gaps(&q->query);
 }
 
 static void query_free(struct task *t)

@@ -168,7 +168,6 @@ static void slice_run(struct task *t)
     struct query_stream *q = (struct query_stream *)t;
     const struct answer_sink sink = { q, on_event, on_count, on_bar, task_goes_cold };
     const struct admin_source *ask = q->source;
-    const uint64_t from_ns = q->query.request.from_ns, to_ns = q->query.request.to_ns;
     int e;
 
     if (!q->begun && reach_read_point(q) < 0) {
@@ -179,6 +178,7 @@ static void slice_run(struct task *t)
         return;
     e = q->begun ? 0 : export_begin(q->export);
     q->type_name = ask->log.type_names(ask->log.arg);
+    q->query.gaps = ask->gaps;
     if (e == 0)
         live_query_slice(&q->query, &ask->log, ask->parts, &t->stop, &sink);
     pass_hole(q);
@@ -188,8 +188,8 @@ static void slice_run(struct task *t)
         q->query.result = -ENOMEM;
     if (export_error(q->export)[0] != '\0')
         snprintf(q->query.error, sizeof q->query.error, "%s", export_error(q->export));
-    if (!q->begun && !q->query.is_get && ask->gaps_during != NULL)
-        q->gaps = ask->gaps_during(ask->arg, from_ns, to_ns);
+    if (!q->begun)
+        q->gaps = live_query_gaps(&q->query);
 }
 
 static void slice_free(struct task *t)

@@ -35,6 +35,7 @@ struct answer_from {
     struct market **market; /* as of market_give(); NULL: the answer is made in one piece */
     const struct calendar_set *calendars; /* for bars; NULL: only the built-in one */
     const struct tiers_hole **hole; /* as of struct query, for all slices; NULL: there is one */
+    struct query_gaps gaps;
 };
 
 /* Returns 0, or a negative errno with a sentence that says why. */

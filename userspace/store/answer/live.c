@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "store/dedupe/archived.h"
+#include "store/gaps/list.h"
 #include "store/market/market.h"
 
 static void refuse(struct live_query *q, int e, const char *sentence)
@@ -28,6 +29,7 @@ static void run(struct live_query *q, const struct record_source *log, struct pa
                                 .history = q->history,
                                 .market = &q->market,
                                 .calendars = q->calendars,
+                                .gaps = q->gaps,
                                 .hole = &q->hole };
 
     if (q->end.last_index == 0)
@@ -58,6 +60,7 @@ static void account(struct live_query *q, const struct query_result *done, uint6
     q->end.events += done->events;
     q->end.scanned += done->events_read;
     q->end.expired += done->expired;
+    q->end.gaps += done->gaps;
     q->end.late = done->late;
     q->end.full = done->full;
     if (done->last.index != 0) {
@@ -150,6 +153,16 @@ void live_query_slice(struct live_query *q, const struct record_source *log, str
     account(q, &done, (clock_monotonic_ns() - start_ns) / NS_PER_MS);
     if (q->result == 0 && !q->more && q->hole != NULL)
         q->result = query_refuse_hole(q->hole, q->error);
+}
+
+uint32_t live_query_gaps(const struct live_query *q)
+{
+    const struct gaps_question all = { .from_ns = q->request.from_ns, .to_ns = q->request.to_ns };
+
+    if (q->is_get || q->gaps.count == NULL ||
+        q->request.market == sluice_v1_QueryRequest_Market_BOOK)
+        return q->end.gaps;
+    return q->gaps.count(q->gaps.arg, &all);
 }
 
 void live_query_fini(struct live_query *q) { market_free(q->market); }

@@ -5,8 +5,8 @@
  * continues after the last event. Counts and bars cannot be continued, so they are one slice. All
  * slices of a query see the log as it was when the first one began.
  *
- * Thread:  live_query_slice() on any, without the cluster thread; live_event() on that of the log's
- *          source.
+ * Thread:  live_query_slice() on any, and only `gaps` may need the cluster thread; live_event() on
+ *          that of the log's source.
  * Errors:  -ESTALE: a failover or retention has removed records while they were read.
  */
 #ifndef SLUICE_STORE_ANSWER_LIVE_H
@@ -29,6 +29,7 @@ struct live_query {
     bool is_get; /* of an archived event, for which a server's thread may not wait */
     struct live_get get;
     const struct calendar_set *calendars; /* as of struct answer_from */
+    struct query_gaps gaps;
     sluice_v1_QueryRequest
         request;            /* the part that is not answered yet, with the rest of the limits */
     sluice_v1_QueryEnd end; /* of all slices so far; its lag is the caller's */
@@ -45,6 +46,9 @@ struct live_query {
  * nobody waits any more. */
 void live_query_slice(struct live_query *q, const struct record_source *log, struct parts *parts,
                       const _Atomic bool *stop, const struct answer_sink *sink);
+
+/* The open gaps that the answer warns of, after its first slice. */
+uint32_t live_query_gaps(const struct live_query *q);
 
 void live_query_fini(struct live_query *q);
 

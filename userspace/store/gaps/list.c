@@ -3,9 +3,11 @@
  */
 #include "store/gaps/list.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "store/gaps/missing.h"
+#include "store/gaps/runs.h"
 
 #define PAGE (sizeof((sluice_v1_GapsResponse *)0)->gaps / sizeof(sluice_v1_GapEntry))
 
@@ -40,6 +42,44 @@ uint32_t gaps_during(const struct cluster_gaps *g, uint64_t from_ns, uint64_t to
 
     for (uint32_t i = 0; i < g->n; i++)
         n += g->gap[i].is_open && is_during(&g->gap[i], from_ns, to_ns);
+    return n;
+}
+
+/* A session or a topic may have any book of its source, but IEX's TOPS has none. */
+static bool has_any_book(const char *stream, const char *source)
+{
+    const size_t n = strlen(source);
+
+    return strncmp(stream, source, n) == 0 && stream[n] == '/' &&
+           strncmp(stream + n, "/tops-", 6) != 0 && strncmp(stream + n, "/tops/", 6) != 0 &&
+           !runs_is_channel(stream, "/trades") && !runs_is_channel(stream, "/quotes") &&
+           !runs_is_channel(stream, "/books");
+}
+
+/* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. It also
+ * counts when it is accepted, which does not mend the book. */
+uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
+{
+    char own[sizeof g->run->producer + 1] = "";
+    uint32_t n = 0;
+
+    if (q->symbol == NULL)
+        return gaps_during(g, q->from_ns, q->to_ns);
+    if (q->source != NULL)
+        snprintf(own, sizeof own, "%s/%s/books", q->source, q->symbol);
+    for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
+        const bool is_own = strcmp(run->producer, own) == 0;
+
+        if ((run->unit == GAPS_BATCHES) != (q->source == NULL) ||
+            (q->source != NULL && !is_own && !has_any_book(run->producer, q->source)))
+            continue;
+        for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
+             i++)
+            n += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns + is_own, q->to_ns);
+    }
+    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
+        n += e->accepted_by[0] != '\0' && strcmp(e->producer, own) == 0 &&
+             is_during(&e->gap, q->from_ns + 1, q->to_ns);
     return n;
 }
 

@@ -22,4 +22,13 @@ void gaps_list(const struct cluster_gaps *g, const sluice_v1_GapsRequest *reques
 /* Counts the open gaps that may lack events from from_ns on and before to_ns (0: no end). */
 uint32_t gaps_during(const struct cluster_gaps *g, uint64_t from_ns, uint64_t to_ns);
 
+struct gaps_question {
+    uint64_t from_ns, to_ns;
+    /* With a symbol, from_ns is the time of a book's snapshot. Only the streams that may feed that
+     * book count then, or without a source only producers' batches. */
+    const char *symbol, *source;
+};
+
+uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);
+
 #endif

@@ -30,6 +30,11 @@ static inline bool runs_is_stream(const struct cluster_gaps *g, uint32_t at, con
            strcmp(g->run[at].producer, name) == 0;
 }
 
+static inline bool runs_is_channel(const char *stream, const char *ending)
+{
+    return strcmp(strrchr(stream, '/') ?: "", ending) == 0;
+}
+
 static inline void runs_insert(struct cluster_gaps *g, uint32_t at,
                                const sluice_v1_ProducerRun *run)
 {

@@ -28,10 +28,16 @@ static sluice_v1_GapUnit unit_of(const sluice_v1_FeedRange *r)
     return r->is_time ? sluice_v1_GapUnit_MILLISECONDS : sluice_v1_GapUnit_NUMBERS;
 }
 
+/* A book covers time by the collector's clock, but its gaps are compared with its events. */
+static bool has_event_times(const sluice_v1_FeedRange *r)
+{
+    return !r->is_time || (r->to_ns != 0 && runs_is_channel(r->stream, "/books"));
+}
+
 static struct block_range range_of(const sluice_v1_FeedRange *r, uint64_t now_ns)
 {
-    const uint64_t from_ns = r->is_time ? r->first * NS_PER_MS : r->from_ns;
-    const uint64_t to_ns = r->is_time ? (r->last + 1) * NS_PER_MS : r->to_ns;
+    const uint64_t from_ns = has_event_times(r) ? r->from_ns : r->first * NS_PER_MS;
+    const uint64_t to_ns = has_event_times(r) ? r->to_ns : (r->last + 1) * NS_PER_MS;
 
     return (struct block_range){ r->first, r->last, MIN(from_ns ?: to_ns, to_ns ?: from_ns),
                                  MAX(from_ns, to_ns), .received_ns = now_ns };
@@ -246,7 +252,7 @@ bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *repor
     for (pb_size_t i = 0; i < report->ranges_count; i++) {
         sluice_v1_FeedRange *r = &report->ranges[i];
 
-        if (r->is_time)
+        if (!has_event_times(r))
             r->from_ns = r->to_ns = 0;
         if (is_news(g, r, kept > 0))
             report->ranges[kept++] = *r;

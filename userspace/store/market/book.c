@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "store/gaps/list.h"
 #include "store/market/book_memo.h"
 #include "store/market/book_write.h"
 
@@ -30,6 +31,7 @@ struct rebuilding {
     uint64_t begin_ns;        /* of the first event that the book needs */
     struct event_list moment; /* events with one timestamp, or all up to the snapshot's */
     uint64_t work;
+    bool has_change, is_provisional; /* after the snapshot; the snapshot */
 };
 
 static const struct query_place from_the_start;
@@ -70,6 +72,11 @@ static bool belongs(struct rebuilding *r, const struct event_out *event, struct 
         book_facts_note(&r->state.facts, event);
     }
     return false;
+}
+
+static bool is_change(const struct book_event *e)
+{
+    return !e->is_snapshot && !book_event_interrupts(e) && !book_event_is_provisional(e);
 }
 
 static void name_book(struct rebuilding *r)
@@ -137,13 +144,19 @@ static int recall(struct rebuilding *r)
     }
 }
 
+/* A producer repeats a provisional snapshot before its first change. So a change that follows one
+ * is from another producer, and belongs to an earlier snapshot. */
 static int on_earlier(void *arg, const struct event_out *event)
 {
     struct rebuilding *r = arg;
     struct book_event e;
 
-    if (!belongs(r, event, &e) || !e.is_snapshot)
+    if (!belongs(r, event, &e))
         return 0;
+    r->has_change = r->has_change || is_change(&e);
+    if (!e.is_snapshot || (r->has_change && book_event_is_provisional(&e)))
+        return 0;
+    r->is_provisional = book_event_is_provisional(&e);
     r->snapshot_ns = r->begin_ns = event->time_ns;
     r->snapshot_sequence = e.sequence;
     return 1;
@@ -226,7 +239,7 @@ static void remember(struct rebuilding *r, uint64_t to_ns)
     const size_t levels = r->state.side[BOOK_BIDS].used + r->state.side[BOOK_ASKS].used;
     struct book_mark mark = r->mark;
 
-    if (r->work < WORK_MIN || r->work < WORK_FOR_LEVEL * levels)
+    if (r->is_provisional || r->work < WORK_MIN || r->work < WORK_FOR_LEVEL * levels)
         return;
     mark.to_ns = to_ns;
     book_memo_add(r->market->parts, &mark, &r->state);
@@ -249,6 +262,10 @@ static int on_change(void *arg, const struct event_out *event)
     }
     if (!belongs(r, event, &book))
         return 0;
+    if (!r->is_provisional && book_event_is_provisional(&book)) {
+        r->work = 0; /* no state is remembered for the time in which it counts */
+        return 0;
+    }
     if (r->moment.used + r->moment.n * sizeof *r->moment.event > MOMENT_BYTES_MAX)
         return -EOVERFLOW;
     return event_list_add(&r->moment, event);
@@ -281,6 +298,48 @@ static int check_interruption(struct rebuilding *r)
     return market_read(r->market, &later, false, 0, from_the_start, on_later, r);
 }
 
+static int on_hidden(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    struct book_event e;
+
+    if (belongs(r, event, &e) && is_change(&e))
+        r->state.facts.outdated = BOOK_UNORDERED;
+    return r->state.facts.outdated != 0;
+}
+
+/* A provisional snapshot may lack an earlier change that was stored after it. */
+static int check_provisional(struct rebuilding *r)
+{
+    struct query late = r->query;
+
+    late.first = r->state.facts.snapshot.index + 1;
+    late.from_ns = 0;
+    if (!r->is_provisional || r->state.facts.outdated != 0 || late.first > late.last)
+        return 0;
+    return market_read(r->market, &late, true, 0, from_the_start, on_hidden, r);
+}
+
+static void check_gaps(struct rebuilding *r)
+{
+    const sluice_v1_QueryRequest *asked = r->market->request;
+    const struct query *q = r->market->query;
+    struct book_facts *f = &r->state.facts;
+    struct gaps_question since = { f->from_ns, q->to_ns, q->symbol[0].text, NULL };
+    struct query_name chosen = { 0 };
+
+    if (asked->as_of_ns != 0 || asked->as_of_index != 0)
+        since.to_ns = MIN(q->to_ns - 1, MAX(asked->as_of_ns, r->newest.out.time_ns)) + 1;
+    r->market->result->gaps = q->gaps.count(q->gaps.arg, &since);
+    for (unsigned i = 0; f->snapshot.index != 0 && i < MAX(q->sources, 1); i++) {
+        since.source = q->sources > 0
+                           ? q->source[i].text
+                           : memcpy(chosen.text, r->chosen.source.at, wire_left(&r->chosen.source));
+        if (f->outdated == 0 && q->gaps.count(q->gaps.arg, &since) > 0)
+            f->outdated = BOOK_IN_GAP;
+    }
+}
+
 static int rebuild(struct rebuilding *r)
 {
     struct market *m = r->market;
@@ -305,7 +364,7 @@ static int rebuild(struct rebuilding *r)
         e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
     if (e == 0)
         e = apply_moment(r);
-    return e ?: check_interruption(r);
+    return e ?: check_interruption(r) ?: check_provisional(r);
 }
 
 int book_prepare(struct market *m)
@@ -318,7 +377,11 @@ int book_prepare(struct market *m)
     int e = market_read(m, &r.query, true, 0, from_the_start, on_newest, &r);
 
     if (e == 0 && r.newest.out.index != 0)
-        e = rebuild(&r) ?: book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth);
+        e = rebuild(&r);
+    if (e == 0 && m->query->gaps.count != NULL)
+        check_gaps(&r);
+    if (e == 0 && r.newest.out.index != 0)
+        e = book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth);
     event_copy_fini(&r.newest);
     event_list_fini(&r.moment);
     book_state_fini(&r.state);

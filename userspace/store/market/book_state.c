@@ -91,6 +91,11 @@ bool book_event_interrupts(const struct book_event *e)
     return !e->is_snapshot && attribute_number(e->whole, "interrupted") != 0;
 }
 
+bool book_event_is_provisional(const struct book_event *e)
+{
+    return e->sequence == 0 && attribute_number(e->whole, "provisional_snapshot") != 0;
+}
+
 bool book_event_follows(const struct book_event *e, uint64_t sequence)
 {
     if (e->sequence == sequence + 1)
@@ -113,11 +118,13 @@ void book_state_fini(struct book_state *b)
 static bool follow_sequence(struct book_facts *f, const struct book_event *e, uint64_t time_ns)
 {
     if (book_event_interrupts(e)) {
-        if (e->sequence == 0 || e->sequence >= f->sequence)
+        if (f->outdated == BOOK_UNORDERED || attribute_number(e->whole, "interrupted") == 2)
+            f->outdated = BOOK_UNORDERED;
+        else if (e->sequence == 0 || e->sequence >= f->sequence)
             f->outdated = BOOK_INTERRUPTED;
         return false;
     }
-    if (e->sequence == 0 && f->sequence == 0)
+    if (e->sequence == 0 && f->sequence == 0 && f->outdated != BOOK_UNORDERED)
         f->outdated = 0;
     if (e->sequence == 0 || e->sequence == f->sequence)
         return true;

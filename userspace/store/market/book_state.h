@@ -30,10 +30,14 @@ bool book_event_read(struct book_event *ret, const struct event_out *event);
 
 /* Is it an empty change by which its producer says that it has lost track of the book? */
 bool book_event_interrupts(const struct book_event *e);
+/* Is it part of a snapshot that may lack a change with an earlier time? */
+bool book_event_is_provisional(const struct book_event *e);
 /* Is it the next change after the one with this number? */
 bool book_event_follows(const struct book_event *e, uint64_t sequence);
 
 #define BOOK_INTERRUPTED UINT64_MAX /* as `outdated`: no change has followed an interruption */
+#define BOOK_UNORDERED   (UINT64_MAX - 1) /* times do not tell the order of its events */
+#define BOOK_IN_GAP      (UINT64_MAX - 2) /* never remembered, because gaps close */
 
 /* All that is known about a book since its last snapshot, except for its levels. */
 struct book_facts {

@@ -120,6 +120,10 @@ static uint8_t *put_doubt(uint8_t *to, const struct book_facts *f)
     }
     if (f->outdated == BOOK_INTERRUPTED)
         return put_attribute(to, "doubtful", "its feed was interrupted, so changes may be missing");
+    if (f->outdated == BOOK_UNORDERED)
+        return put_attribute(to, "doubtful", "the order of its snapshot and changes is uncertain");
+    if (f->outdated == BOOK_IN_GAP)
+        return put_attribute(to, "doubtful", "its feed has a gap after the snapshot");
     if (f->outdated != 0)
         return put_attribute(to, "doubtful",
                              "the last change was left out: its sequence %" PRIu64

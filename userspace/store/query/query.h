@@ -35,6 +35,14 @@ struct query_place {
     uint64_t epoch; /* only of this source; 0: of any */
 };
 
+struct gaps_question;
+
+/* As gaps_count() of store/gaps/list.h. Without the function, no gaps are known. */
+struct query_gaps {
+    uint32_t (*count)(void *arg, const struct gaps_question *q);
+    void *arg;
+};
+
 struct query {
     /* An event has to fit one of each kind. An empty list fits all events. */
     struct query_name symbol[QUERY_NAMES_MAX], source[QUERY_NAMES_MAX];
@@ -65,6 +73,7 @@ struct query {
     /* If not NULL, the query leaves out lost packs, and notes here the first one that it needed.
      * Otherwise it fails there. */
     const struct tiers_hole **hole;
+    struct query_gaps gaps;
 };
 
 struct query_result {
@@ -74,6 +83,7 @@ struct query_result {
     /* By query_answer(): the last event that was given, and whether its receiver ended there. */
     struct query_place last;
     bool cut;
+    uint32_t gaps; /* for a book: those of producers since its snapshot */
     /* In the order of the log: the wanted events that have expired, and the reason for an error. */
     uint64_t expired;
     struct follow_fault fault;

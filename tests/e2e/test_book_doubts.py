@@ -1,0 +1,159 @@
+"""test_book_doubts.py - a book is right or doubtful: after gaps, and where only times place its changes."""
+import json
+import subprocess
+from typing import Any
+
+import pytest
+import requests
+
+from exchange_rig import Exchange, iso
+from report_rig import commit, part
+from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
+from test_exchanges import book, book_agrees, changes, collector, gaps, stored, variant
+
+HTTP = f"127.0.0.1:{free_port()}"
+NOON_MS = 1_704_110_400_000
+
+
+@pytest.fixture(scope="module")
+def node() -> Node:
+    one = Node("doubts", http__listen=HTTP)
+    one.start()
+    one.set("gaps.wait_ms", "10")
+    return one
+
+
+def send(node: Node, source: str, ms: int, **more: Any) -> None:
+    row = dict(type="orderbook", id=str(ms), symbol="A", timestamp=iso(NOON_MS + ms), bids=[dict(price=1, size=ms)])
+    subprocess.run([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", source, "--history",
+                    "-"], input=json.dumps(row | more).encode(), check=True, timeout=WAIT_S)
+
+
+def is_doubtful(node: Node, source: str, *more: str) -> bool:
+    done = node.cli("book", "A", "--source", source, "--json", *more)
+    assert (b"doubtful" in done.stdout) == bool(done.stderr), done
+    return bool(done.stderr)
+
+
+def test_which_gaps_count(node: Node) -> None:
+    """those of the book's stream or session between its snapshot and the asked time"""
+    streams = {"own/A/books": True, "itch/DAY1": True, "iex/deep/sessions": True, "tops/tops-1": False,
+               "other/B/books": False, "other/A/trades": False}
+    for stream in streams:
+        source = stream.split("/")[0]
+        for ms in (10, 40):
+            send(node, source, ms, isSnapshot=True)
+        commit(node, part(stream, NOON_MS + 20, NOON_MS + 29, is_missing=True, from_ns=(NOON_MS + 20) * 10**6,
+                          to_ns=(NOON_MS + 30) * 10**6, is_time=stream.endswith(("books", "sessions"))), source=source)
+    for stream, counts in streams.items():
+        wait_until(lambda: gaps(node, stream), "the gap opens")
+        assert [is_doubtful(node, stream.split("/")[0], "--at", iso(NOON_MS + ms))
+                for ms in (19, 39, 40)] == [False, counts, False], stream
+    at = iso(NOON_MS + 25)
+    assert is_doubtful(node, "own", "--at", at, "--dir", node.data) and not is_doubtful(node, "own", "--dir", node.data)
+    assert "doubtful" in requests.get(f"http://{HTTP}/book?symbol=A&source=own&at={at}", timeout=WAIT_S).text
+    assert "Sluice-Gaps" not in requests.get(f"http://{HTTP}/book?symbol=A", timeout=WAIT_S).headers
+    node.cli("gaps", "accept", "--all")
+    assert is_doubtful(node, "own", "--at", at) and not is_doubtful(node, "itch", "--at", at)
+
+
+def test_kill(node: Node) -> None:
+    """the doubt lasts until the next snapshot, although the collector's clock is ahead of the exchange's"""
+    with Exchange("kraken") as x:
+        x.ms, x.step_ms = x.ms - 600000, 10
+        with subprocess.Popen([BIN + "/sluice", "collect", variant(x), *x.words("books")[1:], "--source", "killed",
+                               "--address", f"127.0.0.1:{node.port}", "--state", WORK + "/killed"]) as process:
+            try:
+                x.wait_subscribed("books")
+                x.change(level=("99.5", "1.000"))
+                wait_until(lambda: "killed/" in str(node.json("gaps", "--runs", code=None)), "a report")
+            finally:
+                process.kill()
+        x.change(level=("99.5", "2.000"))
+        with collector(node, x, "killed", "books"):
+            x.change(level=("99.5", "3.000"))
+            wait_until(lambda: gaps(node, "killed/BTC/USD/books"), "the gap opens")
+            assert "gap" in book(node, x, "killed", "--at", iso(x.ms - 10))
+            book_agrees(node, x, "killed")
+
+
+def test_hidden_change(node: Node) -> None:
+    """the snapshot of a collector that has left hides no change of the one that goes on"""
+    with Exchange("kraken") as x, collector(node, x, "hidden", "books"):
+        x.step_ms = 10
+        x.change(level=("99.5", "1.000"))
+        with collector(node, x, "hidden", "books", hold_ms=1):
+            wait_until(lambda: len(stored(node, "hidden", "orderbook")) == 3, "the second snapshot")
+        for price, x.step_ms in (("99.6", 1), ("99.7", 10)):
+            x.change(level=(price, "1.000"))
+        book_agrees(node, x, "hidden")
+
+
+def test_hidden_change_without_a_mark(node: Node) -> None:
+    """the book is doubtful until the next change"""
+    send(node, "unmarked", 1, isSnapshot=True)
+    send(node, "unmarked", 3, isSnapshot=True, attributes={"provisional_snapshot": "1"})
+    assert not is_doubtful(node, "unmarked")
+    for ms in (2, 4):
+        send(node, "unmarked", ms)
+        assert is_doubtful(node, "unmarked") == (ms == 2)
+
+
+@pytest.mark.parametrize("step_ms", [0, 3600000])
+def test_slow_moment(node: Node, step_ms: int) -> None:
+    """a change is stored once if it comes after a snapshot with a borrowed time was stored"""
+    source = f"slow{step_ms}"
+    with Exchange("coinbase") as x, collector(node, x, source, "books"):
+        x.ms, x.step_ms = x.ms - step_ms, 10
+        for size in ("1.000", "2.000"):
+            x.change(level=("99.5", size))
+        with collector(node, x, source, "books", "A-B", hold_ms=1):
+            def snapshots() -> int:
+                return sum(e.orderbook.is_snapshot and e.symbol == x.symbol for e in stored(node, source, "orderbook"))
+            x.send("books", dict(type="snapshot", product_id="A-B", bids=[["1", "1"]], asks=[]))
+            x.send("books", dict(type="l2update", product_id="A-B", time=iso(x.ms - 5), changes=[["buy", "1", "2"]]))
+            wait_until(lambda: snapshots() == 2, "the second snapshot")
+            for size, x.step_ms in (("3.000", step_ms), ("4.000", 10)):
+                x.change(level=("99.5", size))
+            wait_until(lambda: snapshots() > 2, "it is stored again")
+            book_agrees(node, x, source)
+    assert sorted(e.orderbook.bids[0].size for e in changes(node, source)) == [2000, 3000, 4000]
+
+
+def test_times_go_back(node: Node) -> None:
+    """a collector that began after they went back doubles no change, and its changes do not end the doubt"""
+    with Exchange("coinbase") as x, collector(node, x, "back", "books") as says:
+        x.step_ms = 10
+        for size in ("1.000", "2.000"):
+            x.change(level=("99.5", size))
+        with collector(node, x, "back", "books"):
+            x.refusals = [(429, {})]
+            for size, x.step_ms in (("3.000", -5), ("4.000", 2), ("5.000", 10)):
+                x.change(level=("99.5", size))
+            says("its times have gone back")
+            wait_until(lambda: len(changes(node, "back")) == 4 and "uncertain" in book(node, x, "back"), "the doubt")
+    assert sorted(e.orderbook.bids[0].size for e in changes(node, "back")) == [2000, 3000, 4000, 5000]
+
+
+def test_full_spool(node: Node) -> None:
+    """the book is doubtful where changes were dropped, until the next snapshot"""
+    with Exchange("coinbase") as x, collector(node, x, "full", "books", "--spool-size=192KiB") as says:
+        x.ms -= 600000
+        for size in ("1.000", "2.000"):
+            x.change(level=("99.5", size))
+        book_agrees(node, x, "full")
+        node.pause()
+        try:
+            for x.ms in range(x.ms + 1, x.ms + 100):
+                x.send("books", dict(type="l2update", product_id=x.symbol, time=iso(x.ms),
+                                     changes=[["sell", str(200 + n), "1"] for n in range(500)]))
+            says("the spool is full")
+        finally:
+            node.resume()
+        dropped = iso(x.ms - 1)
+
+        def is_sound() -> bool:
+            x.change()  # a snapshot waits for changes
+            return isinstance(book(node, x, "full"), list)
+        wait_until(lambda: "gap" in book(node, x, "full", "--at", dropped), "the doubt")
+        wait_until(is_sound, "the doubt ends")
