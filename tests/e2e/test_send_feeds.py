@@ -76,6 +76,30 @@ def test_nothing_in_a_pipe_waits_for_the_next_message(node: Node, name: str) -> 
         assert (p.communicate(timeout=WAIT_S)[1], p.returncode) == (b"", 0)
 
 
+@pytest.mark.full
+def test_a_feed_outlasts_a_cluster_that_is_away_for_longer_than_the_default_of_give_up() -> None:
+    """a second pipe, whose limit is a little longer, shows that the time has passed"""
+    def pipe(source: str, *words: str) -> subprocess.Popen[bytes]:
+        return subprocess.Popen([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", source,
+                                 "--batch", "1", *words, "-"], stdin=subprocess.PIPE, bufsize=0)
+
+    def write(*numbers: int) -> None:
+        for p in feed, limited:
+            assert p.stdin
+            p.stdin.write(lines(*map(change, numbers)))
+
+    change = STREAMS["kraken-futures"][2]
+    with Node("away") as node, pipe("feed") as feed, pipe("limited", "--give-up", "33") as limited:
+        write(1)
+        wait_until(lambda: count(node) == 2, "the first events")
+        node.kill()
+        write(*range(2, 200))  # more batches than may wait
+        assert limited.wait(33 + WAIT_S) != 0
+        node.start()
+        feed.communicate(lines(change(200)), WAIT_S)
+        assert (feed.returncode, count(node, "--source", "feed")) == (0, 200)
+
+
 def test_lines_that_no_format_confirms_as_greetings_are_not_dropped(node: Node) -> None:
     text = lines(*[{"type": "fill", "order": {"px": 1}}] * 2)
     assert b"no known format" in node.cli("send", "--address", f"127.0.0.1:{node.port}", "-", text=text, code=4).stderr
