@@ -7,12 +7,14 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 
 import pytest
 
 from multicast_rig import (OPEN_S, blocks, frame, iex, ipv6, itch, line, made_up_day, mold, opening, pcap, pcapng,
                            segment, stock)
 from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
+from wrong_clock import wrong_clock
 
 DAY, BOOKS = made_up_day(1, 600)
 LINE = line(DAY)
@@ -169,15 +171,16 @@ def test_numbers_that_begin_again_are_no_duplicates():
 
 
 @contextlib.contextmanager
-def collector(protocol, source, *args, date="2024-07-03", kill=False):
+def collector(protocol, source, *args, date="2024-07-03", kill=False, at_ms=None):
     """Gives a function that sends datagrams on a line."""
     def members():
         with open("/proc/net/igmp", encoding="ascii") as f:
             return sum(int(row.split()[1]) for row in f if socket.inet_aton(GROUPS[1])[::-1].hex().upper() in row)
 
     port, before = free_port(), members()
+    clock = wrong_clock(at_ms // 1000 - int(time.time())) if at_ms else []
     with socket.socket(type=socket.SOCK_DGRAM) as s, subprocess.Popen(
-            [os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo",
+            [*clock, os.path.join(BIN, "sluice"), "collect", protocol, *args, "--source", source, "--interface", "lo",
              *("--group=%s:%d" % (group, port) for group in GROUPS), "--address", "127.0.0.1:%d" % node.port,
              "--state", os.path.join(WORK, str(port)), "--collector", str(port), "--history",
              *(["--date", date] if protocol == "itch" and date else [])]) as process:
@@ -272,23 +275,40 @@ def is_listed(text):
     return text.encode() in node.cli("gaps", "--runs", "--json", code=None).stdout
 
 
-def test_the_rest_of_a_killed_session_and_unheard_ones_are_gaps_but_nights_and_weekends_are_not():
+def open_ms(day):
+    return (OPEN_S + day * 86400) * 1000
+
+
+def test_the_rest_of_a_killed_session_and_all_time_without_a_listener_are_gaps():
     with collector("iex", "days", kill=True) as put:
         put(0, quotes_of(0)[:1])
         wait_until(lambda: is_listed("days/tops/sessions"), "the session is reported")
     with collector("iex", "days") as put:
-        put(0, [*quotes_of(1), *quotes_of(2), *quotes_of(5), *quotes_of(6, DEEP), *quotes_of(7)])
-        wanted = [(OPEN_S * 1000, midnight_ms(1) - 1), (midnight_ms(6), midnight_ms(7) - 1)]
-        wait_until(lambda: sorted(gaps("days")) == wanted, "the gaps open")
+        put(0, [*quotes_of(2), *quotes_of(3, DEEP), *quotes_of(5)])
+        weekend = open_ms(2) + 1000, open_ms(5) - 1
+        wait_until(lambda: sorted(gaps("days")) == [(open_ms(0) + 1, open_ms(2) - 1), weekend], "the gaps open")
     with collector("iex", "days", "--date", "2024-07-03") as put:
         put(0, [*quotes_of(-7), *quotes_of(0)])
-        wait_until(lambda: gaps("days") == wanted[1:], "a replay closes its gap")
-    assert not is_listed(str(midnight_ms(-7)))
+        wait_until(lambda: sorted(gaps("days")) == [(open_ms(0) + 1000, open_ms(2) - 1), weekend], "a replay counts")
+    assert not is_listed(str(open_ms(-7)))
 
 
-def test_a_collector_of_itch_reports_the_day_before_it_hears_a_session():
-    with collector("itch", "today", date=None):
-        wait_until(lambda: is_listed("today/itch/sessions"), "the day is reported")
+def covered_ms(source):
+    """From the first to the last millisecond of its sessions' stream."""
+    return next((range(int(r["first"]), int(r["last"]) + 1) for r in node.json("gaps", "--runs", code=None)["runs"]
+                 if r["producer"].startswith(source + "/") and r["producer"].endswith("/sessions")), range(0))
+
+
+def test_silence_counts_on_a_holiday_and_after_a_session_but_not_on_a_trading_day_without_one():
+    with collector("itch", "dead", date=None, at_ms=open_ms(2)), \
+            collector("itch", "holiday", date=None, at_ms=open_ms(1)), \
+            collector("iex", "evening", at_ms=midnight_ms(1) - 2000) as put:
+        put(0, quotes_of(0))
+        wait_until(lambda: midnight_ms(1) + 1000 in covered_ms("evening"), "the night is covered")
+        wait_until(lambda: len(covered_ms("holiday")) > 2000 and covered_ms("dead"), "the holiday is covered")
+        (first, last), = wait_until(lambda: gaps("evening"), "a second session may have passed")
+        assert first == open_ms(0) + 1000 and last >= midnight_ms(1) - 2001
+        assert len(covered_ms("dead")) == 1 and not gaps("holiday")
 
 
 def test_a_full_spool_makes_the_books_doubtful_until_its_gap_closes(capfd):

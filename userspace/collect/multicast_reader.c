@@ -11,6 +11,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/calendar/calendar.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/hash.h"
@@ -32,7 +33,6 @@
 #define REPLAY_NS_MAX  (3600 * NS_PER_S)
 
 enum { LIVE, REPLAY, TRACKS };
-enum { SUNDAY, MONDAY };
 
 struct track {
     struct receiver *receiver;
@@ -42,8 +42,9 @@ struct track {
 
 struct receiver {
     struct feed *feed;
-    struct zone *new_york;
-    bool is_iex, has_spool_loss;
+    struct calendar_set calendars;
+    uint64_t joined_ns, checked_ns; /* Unix times between which it has listened without a break */
+    bool is_iex, has_spool_loss, was_deaf;
     struct config_line line[LINES_MAX];
     uint32_t lines, ifindex[LINES_MAX], wait_ms;
     struct config_endpoint server;
@@ -97,6 +98,7 @@ static void on_messages(void *track, struct sequencer_session *s, uint64_t first
     if (fate == SEQUENCER_LOST)
         feed_lose(r->feed, "messages %ju to %ju of session %s are missing", (uintmax_t)first,
                   (uintmax_t)d->number, s->name);
+    s->first_ns = s->first_ns ?: d->time_ns;
     s->accounted = fate == SEQUENCER_LOST ? d->number : 0;
     if (fate == SEQUENCER_UNMADE)
         s->unmade_ns = d->time_ns + UNMADE_NS;
@@ -141,50 +143,78 @@ static int32_t day_of(const struct receiver *r, uint64_t unix_ns)
 {
     const int64_t s = (int64_t)(unix_ns / NS_PER_S);
 
-    return (int32_t)((s + zone_offset_s(r->new_york, s)) / DAY_S);
+    return (int32_t)((s + zone_offset_s(r->calendars.calendar[0]->zone, s)) / DAY_S);
 }
 
 static uint64_t day_begin_ns(const struct receiver *r, int32_t day)
 {
-    return (uint64_t)zone_reached_s(r->new_york, (int64_t)MAX(day, 0) * DAY_S) * NS_PER_S;
+    return (uint64_t)zone_reached_s(r->calendars.calendar[0]->zone, (int64_t)MAX(day, 0) * DAY_S) *
+           NS_PER_S;
 }
 
-/* Covers from the day's beginning, or that of the weekend before it. A replay opens no gap. */
-static void day_cover(struct receiver *r, const char *protocol, int32_t day, uint64_t until_ns)
+/* The first day from this one on, in steps of 1 or -1, on which the market opens. */
+static int32_t trading_day(const struct receiver *r, int32_t day, int step)
 {
-    struct feed_range range = { .is_time = true, .to_ns = until_ns };
+    while (day > 0 &&
+           calendar_session(r->calendars.calendar[0],
+                            day_begin_ns(r, day) + DAY_S / 2 * NS_PER_S) == SESSION_CLOSED)
+        day += step;
+    return day;
+}
 
-    while (date_weekday(day) == MONDAY || date_weekday(day) == SUNDAY)
-        day--;
+/* Covers at least a millisecond. A replay opens no gap. */
+static void time_cover(struct receiver *r, const char *protocol, uint64_t from_ns, uint64_t to_ns)
+{
+    struct feed_range range = { .is_time = true, .from_ns = from_ns, .to_ns = to_ns };
+
     snprintf(range.stream, sizeof range.stream, "%.31s/%.4s%.9s" COVERAGE_SESSIONS,
              feed_source(r->feed), protocol, r->suffix);
     range.only_closes = r->track[LIVE].sequencer.out.day != 0;
-    range.from_ns = day_begin_ns(r, day);
-    range.first = range.from_ns / NS_PER_MS;
-    range.last = MAX(until_ns / NS_PER_MS, range.first + 1) - 1;
-    feed_cover(r->feed, &range);
+    range.first = from_ns / NS_PER_MS;
+    range.last = MAX(to_ns / NS_PER_MS, range.first + 1) - 1;
+    if (from_ns <= to_ns)
+        feed_cover(r->feed, &range);
 }
 
-/* Covers the time that the numbers of sessions account for. Listening covers nothing, because a
- * dead line is as quiet as a holiday. Only a session's name tells IEX's protocol. */
-static void days_cover(struct receiver *r)
+/* Covers the time that it has listened since the end of the trading day before `day`. */
+static void silence_cover(struct receiver *r, const char *protocol, int32_t day, uint64_t to_ns)
 {
-    const struct sequencer *q = &r->track[LIVE].sequencer;
-    const int32_t today = day_of(r, clock_unix_ns());
+    const uint64_t from_ns = day_begin_ns(r, trading_day(r, day - 1, -1) + 1);
 
+    if (r->track[LIVE].sequencer.out.day == 0)
+        time_cover(r, protocol, MAX(from_ns, r->joined_ns), MIN(to_ns, r->checked_ns));
+}
+
+/* Covers the time of each session, and the silence around it. On a trading day without a session,
+ * silence is taken for a dead line. Only a session's name tells IEX's protocol. */
+static void days_cover(struct receiver *r, bool has_line)
+{
+    const uint64_t now_ns = clock_unix_ns();
+    const int32_t today = day_of(r, now_ns);
+
+    /* The machine may have slept. The first start counts even without a line. */
+    if (has_line || r->checked_ns == 0) {
+        if (r->was_deaf || now_ns - r->checked_ns > SILENT_NS)
+            r->joined_ns = now_ns;
+        r->checked_ns = now_ns;
+    }
+    r->was_deaf = !has_line;
     for (unsigned i = 0; i < SEQUENCER_SESSIONS; i++) {
-        const struct sequencer_session *s = q->session[i];
+        const struct sequencer_session *s = r->track[LIVE].sequencer.session[i];
         const int32_t day = s != NULL ? day_of(r, s->decoder.time_ns) : 0;
 
         if (day <= 0 || day > today)
             continue;
         const bool has_ended = s->decoder.has_ended || (s->has_ended && sequencer_hole(s) == 0);
+        const char *protocol = r->is_iex ? s->name : "itch";
 
-        day_cover(r, r->is_iex ? s->name : "itch", day,
-                  has_ended ? day_begin_ns(r, day + 1) : s->decoder.time_ns);
+        time_cover(r, protocol, MAX(s->first_ns, day_begin_ns(r, day)), s->decoder.time_ns);
+        silence_cover(r, protocol, day,
+                      has_ended ? day_begin_ns(r, trading_day(r, day + 1, 1)) : s->decoder.time_ns);
     }
-    if (!r->is_iex && q->out.day == 0)
-        day_cover(r, "itch", today, day_begin_ns(r, today));
+    if (!r->is_iex)
+        silence_cover(r, "itch", today,
+                      MAX(day_begin_ns(r, trading_day(r, today, 1)), r->joined_ns));
 }
 
 /* --- the server ----------------------------------------------------------------------------- */
@@ -252,6 +282,7 @@ static void replay_turn(struct receiver *r, struct sequencer_session *live)
         live->decoder = s->decoder;
         live->decoder.out = damaged.out;
         live->unmade_ns = s->unmade_ns;
+        live->first_ns = s->first_ns;
         live->first_lost = live->accounted = 0;
         s->decoder = damaged;
     } else if (is_same && q->now_ns < s->patient_ns) {
@@ -328,8 +359,9 @@ static void socket_close(struct pollfd *p)
     p->fd = -1;
 }
 
-/* Opens what is not open. An interface that was made anew has lost its memberships. */
-static void sockets_open(struct receiver *r, int any_fd)
+/* Opens what is not open. An interface that was made anew has lost its memberships. Returns
+ * true if a line is up. */
+static bool sockets_open(struct receiver *r, int any_fd)
 {
     struct sockaddr_storage to;
     const socklen_t to_bytes = config_socket_address(&r->server.ip, (uint16_t)r->server.port, &to);
@@ -360,6 +392,7 @@ static void sockets_open(struct receiver *r, int any_fd)
         has_line |= p->fd >= 0 && is_up;
     }
     feed_connected(r->feed, has_line);
+    return has_line;
 }
 
 static int receiver_run(void *receiver)
@@ -379,8 +412,7 @@ static int receiver_run(void *receiver)
                 receive(r, i);
         }
         if (live->now_ns >= check_ns) {
-            sockets_open(r, any.fd);
-            days_cover(r);
+            days_cover(r, sockets_open(r, any.fd));
             check_ns = live->now_ns + NS_PER_S;
         }
         until_ns = holes_turn(r) ? live->now_ns + TICK_NS : check_ns;
@@ -388,7 +420,7 @@ static int receiver_run(void *receiver)
     live->now_ns = UINT64_MAX;
     sequencer_expire(live);
     losses_mark(r);
-    days_cover(r);
+    days_cover(r, false);
     sequencer_fini(live);
     sequencer_fini(replay);
     for (unsigned i = 0; i < TRACKS + r->lines; i++)
@@ -495,7 +527,7 @@ static int receiver_open(void **ret, struct feed *f, const char *file, const str
         return REFUSE(keys, "%s", strerror(ENOMEM));
     r->feed = f;
     if (keys_read(r, file, keys, error) < 0 ||
-        zone_open(&r->new_york, "America/New_York", error) < 0) {
+        (calendar_set_init(&r->calendars) < 0 && REFUSE(keys, "%s", strerror(ENOMEM)) < 0)) {
         free(r);
         return -EINVAL;
     }
@@ -505,7 +537,7 @@ static int receiver_open(void **ret, struct feed *f, const char *file, const str
 
 static void receiver_close(void *receiver)
 {
-    zone_close(((struct receiver *)receiver)->new_york);
+    calendar_set_fini(&((struct receiver *)receiver)->calendars);
     free(receiver);
 }
 
