@@ -345,6 +345,7 @@ def test_gaps(node: Node) -> None:
         wait_until(lambda: first.closed, "the first connection is closed")
 
         futures = start("binance-futures", "placeholder")
+        futures.oldest = 1003
         futures.trade()
         futures.send("trades", futures.trade_message(futures.trade(times=0)._replace(price="0")))
         futures.trade(times=0)
@@ -355,7 +356,8 @@ def test_gaps(node: Node) -> None:
         wait_until(lambda: stalled.trade() and stored(node, "stalled", "trade"), "a trade")
         stalled.stall()
 
-        filled = [start(name, "fill-" + name) for name in ("binance", "coinbase", "deribit", "okx")]
+        filled = [start(name, "fill-" + name)
+                  for name in ("binance", "binance-futures", "coinbase", "deribit", "okx")]
         for x in filled:
             for times in (1, 0, 0, 0, 1, 0, 1):
                 x.trade(times)
@@ -365,12 +367,29 @@ def test_gaps(node: Node) -> None:
             x.trade()
         for x in filled:
             wait_until(lambda: stored(node, "fill-" + x.name, "trade")[-1].trade.sequence == 1007, "the last trade")
-            wait_until(lambda: not gaps(node, f"fill-{x.name}/{x.symbol}/trades"), "the gaps are closed")
+            wait_until(lambda: not gaps(node, f"fill-{x.name}/{symbol_of(x)}/trades"), "the gaps are closed")
             trades_agree(node, x, "fill-" + x.name)
         wait_until(lambda: gaps(node, "stalled/BTCUSDT/trades"), "the stall is a gap")
         assert '{"op":"ping"}' in stalled.received
         assert wait_until(lambda: gaps(node, "placeholder/BTCUSDT_PERP/trades"), "a gap") == [(1002, 1002)]
         assert not gaps(node, "renewed/BTC-USDT/quotes") and len(stored(node, "renewed", "quote")) == 2
+
+
+def test_fill_by_time(node: Node) -> None:
+    """it takes several answers, leaves a young gap for later, and the stream's copy of a trade is a duplicate"""
+    with Exchange("kraken") as x, collector(node, x, "since", "trades"):
+        x.ms -= 150000
+        for times in (1, *[0] * 1100, 1):
+            x.trade(times)
+        x.ms += 148000
+        young = x.trade(times=0).number
+        x.trade()
+        wait_until(lambda: gaps(node, "since/BTC/USD/trades") == [(young, young)], "the old gap is filled")
+        for t in x.trades[5], x.trades[-2]:
+            x.send("trades", x.trade_message(t))
+        wait_until(lambda: not gaps(node, "since/BTC/USD/trades"), "the stream has repeated both")
+    assert sorted((e.trade.sequence, e.timestamp_ns // 10**6) for e in stored(node, "since", "trade")) == [
+        (t.number, t.ms) for t in x.trades]
 
 
 def test_bans(node: Node) -> None:

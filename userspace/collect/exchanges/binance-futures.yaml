@@ -10,12 +10,29 @@ topics_max: 50
 rest_url: https://fapi.binance.com
 probe: /fapi/v1/depth?symbol={symbol}&limit=5
 
-# Older trades need an API key, so gaps are left to the daily files.
+# Trades before the last 1,000 need an API key, so they are left to the daily files.
 trades:
   topic: '"{lower}@trade"'
   numbered: true
   symbol: s
   number: t
+  fill: /fapi/v1/trades?symbol={symbol}&limit=1000
+  fill_max: 5000000 # one request for a gap of any size
+  fill_mapping: |
+    ids: content
+    rest: drop
+    fields:
+      type: { value: trade }
+      timestamp: { from: time, unit: auto }
+      price: price
+      size: qty
+      trade_id: id
+      sequence: id
+      aggressor: { from: isBuyerMaker, values: { true: sell, false: buy } }
+    cases:
+      - when: { price: 0 }
+        skip: a placeholder without a price
+      - {}
 quotes:
   topic: '"{lower}@bookTicker"'
 books:
