@@ -273,6 +273,7 @@ struct cluster_config {
     /* The same from its audit trail. Returns 0 or a negative errno. */
     int (*trail)(void *arg, const sluice_v1_TrailRequest *request, sluice_v1_TrailPage *ret);
     void *trail_arg;
+    struct trade_leases *leases; /* zeroed memory for net/trade_lease.h; NULL: none is denied */
 };
 
 /* The changes that an operator may ask of the leader, one at a time. If a change ends early, its

@@ -21,6 +21,7 @@
 #include "cluster/peers/peer.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/repair/repair.h"
+#include "net/trade_lease.h"
 
 #define RETENTION_DAYS  365u            /* in a new cluster, until an operator says otherwise */
 #define RETRY_NS        (1 * NS_PER_MS) /* until work without room is tried again */
@@ -87,6 +88,7 @@ static int lead_append(struct cluster *c, struct proposal *p)
 /* Takes one step towards accepting blocks. Returns the work done or a negative errno. */
 static int lead_turn(struct cluster *c, uint64_t now_ns)
 {
+    struct trade_leases *leases = c->config.leases;
     int e;
 
     if (!consensus_leads(c) || c->lead == LEAD_READY)
@@ -101,8 +103,14 @@ static int lead_turn(struct cluster *c, uint64_t now_ns)
         return 0;
     if (c->lead == LEAD_BEGUN && c->have_genesis) {
         c->lead = LEAD_READY;
+        if (leases != NULL && leases->genesis_term != c->state.term) {
+            memset(leases, 0, sizeof *leases);
+            leases->opens_ns = now_ns + LEASE_SEND_NS + (c->peers != NULL ? LEASE_DRAIN_NS : 0);
+        }
         return 1;
     }
+    if (leases != NULL && c->lead != LEAD_NONE)
+        leases->genesis_term = c->state.term;
     e = lead_append(c, c->lead == LEAD_NONE ? proposal_new(LOG_BARRIER, NULL, 0) : genesis_new(c));
     if (e == 1)
         c->lead = LEAD_BEGUN;

@@ -25,6 +25,7 @@
 #include "cluster/node/digests.h"
 #include "cluster/node/stub_loan.h"
 #include "cluster/node/node.h"
+#include "net/trade_lease.h"
 
 /* --- answers ------------------------------------------------------------------------------------
  */
@@ -495,12 +496,23 @@ static void do_begins(const struct node_caller *to, const sluice_v1_Begins *b)
     (void)propose(to, LOG_BEGINS, bytes, n);
 }
 
-static void do_barrier(const struct node_caller *to)
+static void do_barrier(const struct node_caller *to, const sluice_v1_BarrierRequest *request)
 {
-    struct node_caller *kept = node_keep_caller(to);
+    struct cluster *c = to->c;
+    const uint64_t now_ns = c->environment.monotonic_ns(c->environment.arg);
+    const bool has_lease = request->lease.size > 0 && c->config.leases != NULL;
+    const sluice_v1_NodeReply denied = { 0 }, alone = { .index = log_last_index(c->log) };
+    struct trade_lease lease = { 0 };
+    struct node_caller *kept;
 
-    if (kept != NULL)
-        read_index_ask(to->c, answer_index, kept);
+    _Static_assert(sizeof lease == sizeof request->lease.bytes, "node.options");
+    memcpy(&lease, request->lease.bytes, request->lease.size);
+    if (has_lease && lease.holder != 0 && !trade_lease_decide(c->config.leases, &lease, now_ns))
+        node_answer(to, 0, &denied);
+    else if (has_lease && c->peers == NULL) /* no other node can lead */
+        node_answer(to, 0, &alone);
+    else if ((kept = node_keep_caller(to)) != NULL)
+        read_index_ask(c, answer_index, kept);
 }
 
 /* Refused bytes may be anybody's data, so only members get them. */
@@ -596,7 +608,7 @@ void node_do(const struct node_caller *to, const sluice_v1_NodeRequest *request)
         break;
     case sluice_v1_NodeRequest_barrier_tag:
         if (node_leads(to))
-            do_barrier(to);
+            do_barrier(to, &request->body.barrier);
         break;
     case sluice_v1_NodeRequest_failover_tag:
     case sluice_v1_NodeRequest_orphans_tag:

@@ -12,6 +12,7 @@ import pytest
 
 from archive_rig import EAGER, freed, in_store
 from kept_node import gaps_of, read_to_end, send_numbered, subscribed
+from report_rig import commit
 from rule_rig import ids, put, reaches
 from s3_server import KEY, REGION, SECRET, S3Server
 from sluice_cluster import Cluster
@@ -194,6 +195,15 @@ def expect_file_stored(node, *words):
                  "an exchange's new trades, and warnings")
 
 
+def expect_file_refused_beside_a_collector(node, code, words):
+    commit(node, {"stream": "old/SYM7/trades", "first": 1, "last": 1}, source="old")
+    path = pathlib.Path(WORK, "SYM7-trades-%d.csv" % node.port)
+    path.write_text("4,1,1,1,%d,True,True\n" % (BEGUN_NS // 10**6 + 700))
+    said = node.cli("send", str(path), "--address", "127.0.0.1:%d" % node.port, "--source", "old", "--json-summary",
+                    code=code)
+    expect(json.loads(said.stdout)["accepted"] == 0 and words in said.stderr, "the refusal", said)
+
+
 def test_frozen_pack(s3):
     """only the events that a frozen pack may have are refused, and their sender is told what to thaw"""
     node = Node("frozen", **settings(s3, archive__cold__class="GLACIER"))
@@ -226,6 +236,7 @@ def test_frozen_pack(s3):
             expect_equal({(r.accepted, r.index) for r in receipts}, {(1, receipts[0].index)}, "accepted in one block")
         send_numbered(node, 5)
         wait_until(lambda: gaps_of(node)["open"] == [[3, 3]], "only the batch with the refused event is a gap")
+        expect_file_refused_beside_a_collector(node, 1, b"a collector may have stored")
         for pack in packs:
             pack.thaw = "thawed"
         expect_duplicates(node, first)
@@ -244,6 +255,7 @@ def test_directory_away():
             refusals = send(node, [OLD[7]]).exceptions
             expect_equal([(x.reason, x.archived) for x in refusals], [(wire.OVERLOADED, 0)], "the refusal")
         expect_file_stored(node)
+        expect_file_refused_beside_a_collector(node, 3, b"cannot read the archive")
 
 
 @pytest.mark.skipif(os.environ.get("SLUICE_MODE") != "full", reason="it waits for the bucket's timeout")

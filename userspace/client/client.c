@@ -647,6 +647,11 @@ const char *sluice_format_mapping(struct sluice_client *c)
     return mapping;
 }
 
+void sluice_recall_if(struct sluice_client *c, bool (*is_stale)(void *arg, void *user))
+{
+    c->is_stale = is_stale;
+}
+
 void sluice_retry_on(struct sluice_client *c)
 {
     pthread_mutex_lock(&c->mutex);

@@ -151,19 +151,22 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
 {
     const struct connection *conn = &c->connection;
     const bool goes_on = conn->leave_ns == 0 && c->report_stage != REPORT_QUEUED;
-    size_t left = goes_on ? SIZE_MAX : conn->tls ? tls_writing(conn->tls) : 0;
+    size_t left = conn->tls ? tls_writing(conn->tls) : 0;
     struct request *held = NULL;
-    bool too_large = false;
+    int status = 0;
     int n = 0;
 
     pthread_mutex_lock(&c->mutex);
     for (struct request *r = c->unsent; r && n < WRITE_REQUESTS_MAX; r = r->next) {
         size_t offset = n == 0 ? conn->offset : 0;
 
-        if (left == 0 && offset == 0)
+        if (left == 0 && offset == 0 && !goes_on)
             break;
-        too_large = r->bytes > c->frame_bytes_max || r->events > c->batch_events_max;
-        if (too_large || (!conn->knows_cancels && offset == 0 && amends_trades(r))) {
+        if (r->bytes > c->frame_bytes_max || r->events > c->batch_events_max)
+            status = -EMSGSIZE;
+        else if (left == 0 && offset == 0 && c->is_stale && c->is_stale(c->options.arg, r->user))
+            status = -ETIME;
+        if (status < 0 || (!conn->knows_cancels && offset == 0 && amends_trades(r))) {
             if (n == 0)
                 held = r;
             break;
@@ -172,15 +175,15 @@ static int requests_gather(struct sluice_client *c, struct iovec *iov)
                                    .iov_len = r->bytes - offset };
         left -= left < r->bytes - offset ? left : r->bytes - offset;
     }
-    if (held && !too_large)
+    if (held && status == 0)
         c->unsent = held->next;
     c->asleep = n == 0 && !held;
     pthread_mutex_unlock(&c->mutex);
     if (held) {
-        struct sluice_receipt receipt = { .status = -EMSGSIZE };
+        struct sluice_receipt receipt = { .status = status };
 
         assert(c->connection.offset == 0);
-        if (too_large)
+        if (status < 0)
             client_complete(c, held, &receipt);
         else
             reply_refuse(c, held, sluice_v1_Reason_UPGRADE_UNFINISHED);

@@ -74,6 +74,8 @@ static int client_renew(struct feed *f)
 
     if (rc < 0)
         return rc;
+    if (f->has_daily_files)
+        sluice_recall_if(c, feed_is_stale);
     pthread_mutex_lock(&f->client_lock);
     f->client = c;
     pthread_mutex_unlock(&f->client_lock);
@@ -214,8 +216,7 @@ static void feed_report(void *feed)
         if (disk_error < 0)
             feed_error(f, "the spool's disk fails, so events wait in memory: %s",
                        strerror(-disk_error));
-        if (sluice_failed(f->client) < 0 ||
-            (f->misses_cluster && f->in_flight > 0 && atomic_exchange(&f->may_recall, false)))
+        if (sluice_failed(f->client) < 0)
             (void)client_renew(f);
         r.pause_ns = 0;
         if (!f->misses_cluster)

@@ -14,6 +14,7 @@
 #include "collect/feed.h"
 #include "collect/spool/coverage.h"
 #include "collect/spool/spool.h"
+#include "collect/trade_check.h"
 
 #define FEED_LOG_LINES 16u /* errors that are printed in half a minute */
 
@@ -55,7 +56,7 @@ struct feed {
 
     pthread_mutex_t client_lock; /* only the reporter replaces the client */
     struct sluice_client *client;
-    _Atomic bool may_recall; /* once in a round, because a new client begins at the first address */
+    struct trade_check check; /* the sender's */
 
     /* Under sending.lock. */
     struct coverage coverage;
@@ -83,6 +84,7 @@ struct feed_state feed_state_now(struct feed *f);
 void feed_read(void *feed);
 void feed_send(void *feed);
 void feed_on_receipt(void *feed, const struct sluice_receipt *r);
+bool feed_is_stale(void *feed, void *parcels);
 /* Sets a flag under the thread's lock, unless it is NULL, and wakes the thread. */
 void feed_wake(struct thread *t, bool *flag);
 

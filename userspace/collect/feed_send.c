@@ -11,7 +11,6 @@
 #include <sys/param.h>
 
 #include "base/protobuf/event_bounds.h"
-#include "collect/trade_check.h"
 #include "proto/wire.pb.h"
 #include "store/index/format/fields.h"
 
@@ -106,6 +105,13 @@ static bool has_overtaken(const struct parcel *first, struct parcel *p)
     return is_early;
 }
 
+bool feed_is_stale(void *feed, void *parcels)
+{
+    struct trade_check *c = &((struct feed *)feed)->check;
+
+    return trade_check_is_stale(c, c->due_ns);
+}
+
 void feed_on_receipt(void *feed, const struct sluice_receipt *r)
 {
     struct parcel **p = r->user;
@@ -113,6 +119,7 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
     const bool is_unfit = r->status == -EMSGSIZE || r->status == -EINVAL;
     uint32_t held = 0;
 
+    trade_check_receipt(&f->check, f->check.due_ns, r);
     pthread_mutex_lock(&f->sending.lock);
     for (size_t i = 0; i < r->outcomes; i++) {
         if (must_wait(f, p[i], r->outcome[i].reason))
@@ -138,12 +145,23 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
                    held == REASON(TIMESTAMP_PAST) ? ": raise skew.past_ms, or give --history" : "");
 }
 
+/* Waits for a change, and looks after the lease meanwhile. The caller has the lock. */
+static void change_wait(struct feed *f)
+{
+    if (thread_wait(&f->sending.changed, &f->sending.lock,
+                    f->check.held_until_ns != 0 ? f->check.tended_ns + NS_PER_S : THREAD_FOREVER))
+        return;
+    pthread_mutex_unlock(&f->sending.lock);
+    trade_check_tend(&f->check, false);
+    pthread_mutex_lock(&f->sending.lock);
+}
+
 /* Waits until at most n batches are in flight. Returns the size of the next one, or 0 for none. */
 static unsigned receipts_await(struct feed *f, unsigned n)
 {
     pthread_mutex_lock(&f->sending.lock);
     while (f->in_flight > n && !thread_stops(&f->sending))
-        thread_wait(&f->sending.changed, &f->sending.lock, THREAD_FOREVER);
+        change_wait(f);
     n = f->is_held_up || thread_stops(&f->sending) ? 0 : f->batch_events_max;
     pthread_mutex_unlock(&f->sending.lock);
     return n;
@@ -171,6 +189,7 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         }
         p[0]->is_alone = n == 1;
         f->in_flight++;
+        f->check.in_flight += f->check.due_ns == TRADE_LEASED;
         pthread_mutex_lock(&f->client_lock);
         rc = sluice_send(f->client, event, bytes, n, p, 0, NULL);
         pthread_mutex_unlock(&f->client_lock);
@@ -203,36 +222,42 @@ static void check_begin(struct feed *f, struct trade_check *c)
 /* Settles the trades that a daily file has brought first. Returns false if that is not known. */
 static bool round_check(struct feed *f, struct trade_check *c)
 {
-    struct parcel *p = (void *)f->parcels.at, *old[KNOWN_TRADES_MAX];
+    struct parcel *p = (void *)f->parcels.at, **old = (void *)f->unsent.at;
     const uint64_t now_ns = clock_unix_ns();
     const bool is_late = f->progress.position < f->late_end;
-    size_t left = f->parcels.bytes / sizeof *p, bytes[KNOWN_TRADES_MAX], n;
-    struct trade_verdict v[KNOWN_TRADES_MAX];
-    const void *event[KNOWN_TRADES_MAX];
-    int rc = 0;
+    size_t n = 0;
 
     check_begin(f, c);
-    while (left > 0 && rc == 0 && c->question.sources_count > 0) {
-        for (n = 0; left > 0 && n < KNOWN_TRADES_MAX; left--, p++) {
-            old[n] = p;
-            event[n] = p->event;
-            bytes[n] = p->bytes;
-            n += p->type == sluice_v1_EventType_TRADE &&
-                 (is_late || p->spooled_ns < now_ns - LIVE_WAIT_NS ||
-                  p->time_ns < now_ns - LIVE_AGE_NS);
-        }
-        rc = trade_check(c, event, bytes, n, v);
-        if (rc == -EACCES && c->question.sources_count > 1) {
-            c->question.sources_count = 1;
-            if ((rc = trade_check(c, event, bytes, n, v)) == 0)
-                feed_error(
-                    f, "may not ask about the source %s, so late trades that it has count twice",
-                    c->question.sources[1]);
-        }
-        for (size_t i = 0; i < n; i++)
-            if (old[i]->reason == UNSETTLED)
-                old[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
+    c->is_recalled = false;
+    c->due_ns = clock_monotonic_ns() + LIVE_WAIT_NS;
+    for (size_t i = 0; c->question.sources_count > 0 && i < f->parcels.bytes / sizeof *p; i++)
+        if (p[i].type == sluice_v1_EventType_TRADE &&
+            (is_late || p[i].spooled_ns < now_ns - LIVE_WAIT_NS ||
+             p[i].time_ns < now_ns - LIVE_AGE_NS))
+            old[n++] = &p[i];
+    struct trade_verdict *v = n > 0 ? calloc(n, sizeof *v + sizeof(void *) + sizeof(size_t)) : NULL;
+
+    if (v == NULL)
+        return n == 0;
+    const void **event = (void *)(v + n);
+    size_t *bytes = (void *)(event + n);
+
+    for (size_t i = 0; i < n; i++) {
+        event[i] = old[i]->event;
+        bytes[i] = old[i]->bytes;
     }
+    int rc = trade_check(c, event, bytes, n, v);
+
+    if (rc == -EACCES && c->question.sources_count > 1) {
+        c->question.sources_count = 1;
+        if ((rc = trade_check(c, event, bytes, n, v)) == 0)
+            feed_error(f, "may not ask about the source %s, so late trades that it has count twice",
+                       c->question.sources[1]);
+    }
+    for (size_t i = 0; i < n; i++)
+        if (old[i]->reason == UNSETTLED)
+            old[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
+    free(v);
     if (rc < 0 && (rc == -EINVAL || !f->misses_cluster))
         feed_error(f, "cannot ask which late trades a daily file has stored, so %s: %s",
                    rc != -EINVAL ? "events wait" : "those will count twice", c->error);
@@ -246,7 +271,6 @@ static bool round_send(struct feed *f, struct trade_check *c)
     struct parcel *p = (void *)f->parcels.at, **unsent = (void *)f->unsent.at;
     uint64_t check_ns = 0;
 
-    f->may_recall = f->has_daily_files;
     for (size_t before = SIZE_MAX, failures = 0, n = before;; before = n) {
         if (!(f->has_daily_files && f->misses_cluster) &&
             (clock_monotonic_ns() < check_ns || round_check(f, c))) {
@@ -257,6 +281,7 @@ static bool round_send(struct feed *f, struct trade_check *c)
                     unsent[n++] = &p[i];
             if (parcels_send(f, unsent, n, before != SIZE_MAX))
                 return true;
+            check_ns = c->is_recalled ? 0 : check_ns;
         }
         failures = n < before ? 1 : MIN(failures + 1, 9);
         if (!thread_sleep_until(&f->sending, clock_monotonic_ns() + (NS_PER_MS << failures)))
@@ -348,8 +373,8 @@ void feed_send(void *feed)
 {
     struct buffer items = { 0 };
     struct feed *f = feed;
-    struct trade_check check = { &f->options, check_gives_up, .arg = f };
 
+    f->check = (struct trade_check){ &f->options, check_gives_up, f, .lease.ids = UINT32_MAX };
     pthread_mutex_lock(&f->sending.lock);
     f->batch_events_max = BATCH_EVENTS_MAX;
     while (!thread_stops(&f->sending)) {
@@ -361,12 +386,12 @@ void feed_send(void *feed)
         uint64_t at = f->progress.position;
 
         if (at == f->spool.end || f->coverage.ranges.bytes > RANGES_BYTES_MAX) {
-            thread_wait(&f->sending.changed, &f->sending.lock, THREAD_FOREVER);
+            change_wait(f);
             continue;
         }
         f->receipt_epoch = 0;
         pthread_mutex_unlock(&f->sending.lock);
-        const bool is_settled = round_load(f, &items, &at) && round_send(f, &check);
+        const bool is_settled = round_load(f, &items, &at) && round_send(f, &f->check);
 
         if (!is_settled)
             thread_sleep_until(&f->sending, clock_monotonic_ns() + NS_PER_S);
@@ -375,5 +400,6 @@ void feed_send(void *feed)
             round_settle(f, &items, at);
     }
     pthread_mutex_unlock(&f->sending.lock);
+    trade_check_tend(&f->check, true);
     buffer_fini(&items);
 }

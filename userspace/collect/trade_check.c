@@ -9,6 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/random.h>
+#include <unistd.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "client/format.h"
@@ -17,12 +20,14 @@
 #define POLL_MS       100u
 #define PATIENCE_MS   2000u /* with one node; it doubles with each timeout */
 #define DOUBLINGS_MAX 6u
+#define DAY_MS        86400000u
 
 struct asking {
     struct trade_check *check;
     struct trades_known known;
     size_t bytes;
-    uint64_t waited_ms;
+    uint64_t waited_ms, sent_ns;
+    bool is_once;
     int status;
     sem_t ended;
 };
@@ -45,7 +50,9 @@ static void on_state(void *arg, int connected, const char *sentence)
 {
     struct trade_check *c = ((struct asking *)arg)->check;
 
-    if (!connected)
+    if (connected)
+        ((struct asking *)arg)->sent_ns = clock_monotonic_ns();
+    else
         snprintf(c->error, sizeof c->error, "%s", sentence);
 }
 
@@ -55,7 +62,8 @@ static int answer_wait(struct trade_check *c, struct asking *a)
     const struct sluice_subscription how = { .on_events = on_answer, .on_reading = on_end };
     struct sluice_options options = *c->options;
     struct sluice_client *client = NULL;
-    const uint64_t until_ms = a->waited_ms + (PATIENCE_MS << MIN(c->timeouts, DOUBLINGS_MAX));
+    const uint64_t until_ms =
+        a->waited_ms + (PATIENCE_MS << MIN(c->timeouts, a->is_once ? 0 : DOUBLINGS_MAX));
     char *addresses;
     int e;
 
@@ -93,11 +101,94 @@ static int nodes_ask(struct trade_check *c, struct asking *a)
         const char *comma = strchr(c->options->addresses + c->address_at, ',');
 
         c->address_at = comma != NULL ? (size_t)(comma + 1 - c->options->addresses) : 0;
-        c->timeouts += e == -EAGAIN;
-        if (e == -EINVAL && c->address_at == first_at)
+        c->timeouts += e == -EAGAIN && !a->is_once;
+        if (a->is_once || (e == -EINVAL && c->address_at == first_at))
             break;
     }
+    if (e == -EINVAL)
+        strcpy(c->error, "the node is of an earlier release, or takes no readers");
     return e;
+}
+
+static bool is_busy(const struct trade_check *c)
+{
+    return c->in_flight > 0 || clock_monotonic_ns() < c->doubt_until_ns;
+}
+
+/* Returns -EBUSY if it is denied. */
+static int lease_ask(struct trade_check *c, struct asking *a)
+{
+    sluice_v1_TradesQuestion *q = &c->question;
+    const pb_size_t sources = q->sources_count;
+
+    c->lease.serial++;
+    c->lease.takes = !a->is_once;
+    c->lease.is_busy = is_busy(c);
+    memcpy(q->lease.bytes, &c->lease, q->lease.size = sizeof c->lease);
+    q->trades.size = 0;
+    q->sources_count = c->lease.takes ? sources : 1; /* the others may be forbidden */
+    const int e = nodes_ask(c, a) ?: a->known.index == 0 ? -EBUSY : 0;
+
+    q->sources_count = sources;
+    q->lease.size = 0;
+    c->tended_ns = clock_monotonic_ns();
+    if (e == 0)
+        c->held_until_ns = a->sent_ns + LEASE_SEND_NS;
+    else if (!c->lease.is_busy || (e == -EBUSY && !c->lease.takes))
+        c->held_until_ns = c->taken_ns = 0;
+    return e;
+}
+
+/* It takes the lease anew each second, which lets a waiting rival in. */
+static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms)
+{
+    const bool is_fresh = clock_monotonic_ns() - c->taken_ns < NS_PER_S;
+    const bool grows = is_fresh || is_busy(c);
+    struct trade_lease *l = &c->lease;
+    struct asking a = { .check = c };
+    int e;
+
+    if (is_fresh && first_ms / DAY_MS >= l->first_day && last_ms / DAY_MS <= l->last_day)
+        return 0;
+    if (l->holder == 0 && getrandom(&l->holder, sizeof l->holder, 0) < 0)
+        l->holder = clock_unix_ns();
+    l->first_day = (uint16_t)MIN(first_ms / DAY_MS, grows ? l->first_day : UINT16_MAX);
+    l->last_day = (uint16_t)MAX(last_ms / DAY_MS, grows ? l->last_day : 0);
+    while ((e = lease_ask(c, &a)) == -EBUSY && !c->gives_up(c->arg, a.waited_ms += POLL_MS))
+        usleep(POLL_MS * 1000);
+    if (e == -EBUSY)
+        strcpy(c->error, "another sender of these trades still waits for its receipts");
+    c->question.index = a.known.index;
+    c->empty_to_ms = 0;
+    c->taken_ns = e == 0 ? c->tended_ns : 0;
+    return e == -EBUSY ? -ETIMEDOUT : e;
+}
+
+void trade_check_tend(struct trade_check *c, bool ends)
+{
+    if (c->held_until_ns != 0 &&
+        (ends ? !is_busy(c) : clock_monotonic_ns() - c->tended_ns >= NS_PER_S))
+        (void)lease_ask(c, &(struct asking){ .check = c, .is_once = true });
+}
+
+bool trade_check_is_stale(struct trade_check *c, uint64_t due_ns)
+{
+    if (clock_monotonic_ns() >= (due_ns == TRADE_LEASED ? c->held_until_ns : due_ns))
+        c->is_recalled = true;
+    return c->is_recalled;
+}
+
+void trade_check_receipt(struct trade_check *c, uint64_t due_ns, const struct sluice_receipt *r)
+{
+    bool may_be_stored = r->status < 0 && r->attempts > 0;
+
+    if (due_ns != TRADE_LEASED)
+        return;
+    for (size_t i = 0; i < r->outcomes; i++)
+        may_be_stored |= r->outcome[i].reason == sluice_v1_Reason_NOT_LEADER;
+    if (may_be_stored)
+        c->doubt_until_ns = clock_monotonic_ns() + LEASE_DRAIN_NS;
+    c->in_flight--;
 }
 
 /* Each of the alike trades in the log stands for only one of the input. */
@@ -137,10 +228,8 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
     c->question.trades.size = (pb_size_t)(n * sizeof *trade);
     memcpy(c->question.trades.bytes, trade, c->question.trades.size);
     e = nodes_ask(c, &a);
-    if (e == 0 && a.bytes != sizeof a.known.next_ms + n * sizeof *ret)
+    if (e == 0 && a.bytes != offsetof(struct trades_known, verdict) + n * sizeof *ret)
         e = -EBADMSG;
-    if (e == -EINVAL)
-        strcpy(c->error, "the node is of an earlier release, or takes no readers");
     for (size_t i = 0; e == 0 && i < n; i++) {
         struct trade_verdict v = a.known.verdict[i];
 
@@ -151,6 +240,11 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
         is_away |= v.likeness == TRADE_AWAY;
         ret[trade[i].place] = v;
     }
+    c->is_collected |= a.known.is_collected != 0;
+    c->in_flight++; /* the answer needs the lease, too */
+    if (e == 0)
+        trade_check_tend(c, false);
+    c->in_flight--;
     if (is_away) {
         strcpy(c->error, "the node cannot read the archive");
         e = -EREMOTEIO;
@@ -161,7 +255,6 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
         return 0;
     c->empty_from_ms = trade[n - 1].ms + EDGE_MS;
     c->empty_to_ms = a.known.next_ms;
-    c->asked_ns = clock_monotonic_ns();
     return e;
 }
 
@@ -185,9 +278,10 @@ static void symbol_note(struct trade_check *c, struct trade_field symbol)
         snprintf(q->symbols[1], sizeof *q->symbols, "%.*s%s", is_perpetual ? stem : n, symbol.at,
                  is_perpetual ? "" : KNOWN_PERPETUAL);
         q->symbols_count = 2;
+        c->lease.symbol = (uint32_t)XXH3_64bits(symbol.at, (size_t)(is_perpetual ? stem : n));
     } else if (strlen(q->symbols[0]) != symbol.n || memcmp(q->symbols[0], symbol.at, symbol.n)) {
         c->has_many_symbols = true;
-        c->empty_to_ms = q->symbols_count = 0;
+        c->taken_ns = c->lease.symbol = q->symbols_count = 0;
     }
 }
 
@@ -206,30 +300,51 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
     const uint64_t ms_max = c->age_ms_min > 0 ? now_ms - c->age_ms_min : 2 * now_ms;
     struct trade_digest trade[KNOWN_TRADES_MAX] = { 0 };
     struct trade_fields f;
-    size_t asked = 0;
+    uint64_t first_ms = UINT64_MAX, last_ms = 0;
+    size_t asked = 0, base = 0;
     int e = 0;
 
     memset(ret, 0, n * sizeof *ret);
-    if (clock_monotonic_ns() - c->asked_ns > NS_PER_S)
-        c->empty_to_ms = 0;
-    for (size_t i = 0; i < n && e == 0 && c->question.sources_count > 0; i++) {
+    c->due_ns = UINT64_MAX;
+    for (size_t i = 0; i < n && c->question.sources_count > 0; i++) {
         if (!trade_fields_read(&f, event[i], bytes[i]))
             continue;
         const uint64_t ms = f.event[sluice_v1_Event_timestamp_ns_tag].n / NS_PER_MS;
-        struct trade_digest *d = &trade[asked];
+        const struct trade_field source = f.event[sluice_v1_Event_source_tag];
 
         if (!c->has_many_symbols)
             symbol_note(c, f.event[sluice_v1_Event_symbol_tag]);
-        if (ms > ms_max || (ms > c->empty_from_ms && ms + 1 < c->empty_to_ms))
+        if (c->due_ns == UINT64_MAX) {
+            c->due_ns = clock_monotonic_ns() + LEASE_SEND_NS;
+            c->lease.writes = (uint32_t)XXH3_64bits(source.at, source.n);
+        }
+        if (ms > ms_max)
             continue;
-        *d = trade_digest_make(&f);
-        d->place = (uint16_t)i;
-        d->numbering = c->has_rows ? d->numbering : NUMBERING_OTHER;
-        d->durability = (uint32_t)c->options->durability;
-        if (++asked == KNOWN_TRADES_MAX) {
-            e = ask(c, trade, asked, ret);
+        ret[i].index = ms; /* a new trade has no other use for it */
+        first_ms = MIN(first_ms, ms);
+        last_ms = MAX(last_ms, ms + 1);
+    }
+    if (last_ms == 0 || (e = lease_take(c, first_ms, last_ms)) < 0)
+        return e;
+    c->due_ns = TRADE_LEASED;
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t ms = ret[i].index;
+
+        if (asked == KNOWN_TRADES_MAX || (asked > 0 && i - base > UINT16_MAX)) {
+            if ((e = ask(c, trade, asked, ret + base)) < 0)
+                return e;
             asked = 0;
         }
+        if (ms == 0 || (ms > c->empty_from_ms && ms + 1 < c->empty_to_ms) ||
+            !trade_fields_read(&f, event[i], bytes[i]))
+            continue;
+        base = asked == 0 ? i : base;
+        struct trade_digest *d = &trade[asked++];
+
+        *d = trade_digest_make(&f);
+        d->place = (uint16_t)(i - base);
+        d->numbering = c->has_rows ? d->numbering : NUMBERING_OTHER;
+        d->durability = (uint32_t)c->options->durability;
     }
-    return asked > 0 ? ask(c, trade, asked, ret) : e;
+    return asked > 0 ? ask(c, trade, asked, ret + base) : e;
 }

@@ -1,6 +1,7 @@
 /*
  * trade_check.h - asks the cluster which trades of a batch it has from the exchange's stream, or
  * from its daily file (net/known_trades.h). It leaves out a time that has just proved empty.
+ * It asks under a lease (net/trade_lease.h), and says when the answers are too old to act on.
  *
  * Thread:  one at a time. Each question has its own connection.
  */
@@ -9,11 +10,13 @@
 
 #include "client/sluice.h"
 #include "net/known_trades.h"
+#include "net/trade_lease.h"
 #include "proto/wire.pb.h"
 
 #define TRADE_PAIRS_MAX 2048u
+#define TRADE_LEASED    0u /* as due_ns: for as long as the lease holds */
 
-/* It begins as zeros and the first six members. */
+/* It begins as zeros and the first six members, and perhaps lease.ids. */
 struct trade_check {
     const struct sluice_options *options;
     bool (*gives_up)(void *arg, uint64_t waited_ms);
@@ -24,20 +27,34 @@ struct trade_check {
 
     sluice_v1_TradesQuestion question;
     bool has_many_symbols;
-    uint64_t empty_from_ms, empty_to_ms, asked_ns;
+    uint64_t empty_from_ms, empty_to_ms;
     struct trade_digest paired[TRADE_PAIRS_MAX]; /* the last ones that have used an alike trade */
     size_t pairs;
     size_t address_at; /* where in options->addresses the node is that it asks first */
     unsigned timeouts;
     char error[512];
+    bool is_collected; /* as in struct trades_known */
+
+    struct trade_lease lease;
+    uint64_t taken_ns, tended_ns;
+    uint64_t due_ns; /* until when the events of the last check may be sent */
+    _Atomic uint64_t held_until_ns, doubt_until_ns;
+    _Atomic unsigned in_flight; /* the sender adds each batch that is TRADE_LEASED */
+    _Atomic bool is_recalled;   /* the sender clears it when all batches are back */
 };
 
 /* Adds one of at most four sources to look in. */
 void trade_check_source(struct trade_check *c, const char *source);
-/* Gives each of at most 65,535 events a verdict. Errors come with c->error. -ETIMEDOUT: it has
+/* Gives each event a verdict. Errors come with c->error. -ETIMEDOUT: it has
  * given up. -EINVAL: no node takes such questions. -EREMOTEIO: the bucket is away. */
 int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
                 struct trade_verdict *ret);
+/* Renews the lease or gives it back, once a second or if it `ends`. To be called while waiting. */
+void trade_check_tend(struct trade_check *c, bool ends);
+/* These two are for the client's thread. A stale batch has to be checked again, and to keep their
+ * order, so have all behind it. */
+bool trade_check_is_stale(struct trade_check *c, uint64_t due_ns);
+void trade_check_receipt(struct trade_check *c, uint64_t due_ns, const struct sluice_receipt *r);
 /* Returns the reason that stands for the trade's receipt, or 0 if the trade has to be sent. */
 uint32_t trade_verdict_reason(const struct trade_verdict *v);
 

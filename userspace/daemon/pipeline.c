@@ -284,6 +284,7 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
         .refused_arg = &p->refused,
         .trail = trail_share_answer,
         .trail_arg = &p->trail_share,
+        .leases = &p->leases,
     };
     struct cluster_app app;
     char sentence[LOG_ERROR_BYTES] = "";

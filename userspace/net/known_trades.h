@@ -18,6 +18,7 @@
 #define KNOWN_TRADES_MAX 500u
 #define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
 
+#define KNOWN_BEHIND      "the node may lack committed trades"
 #define KNOWN_UNCONFIRMED "the other region has not confirmed the stored trades"
 
 /* Bybit's spot files number their rows, and lack the long numbers of its stream. Trades of these
@@ -53,6 +54,8 @@ struct trade_verdict {
 
 struct trades_known {
     uint64_t next_ms; /* the log has no trade between those near the question's and this time */
+    uint64_t index;   /* for the questions under the lease that was asked for; 0: it is denied */
+    uint64_t is_collected; /* with UNREADABLE or AWAY: a collector has written one of the sources */
     struct trade_verdict verdict[KNOWN_TRADES_MAX];
 };
 

@@ -364,6 +364,8 @@ uint64_t send_tcp_epoch(struct send_tcp *t);
 /* The YAML of options.format_name, or NULL if the server has none. */
 const char *send_tcp_format(struct send_tcp *t);
 int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch);
+/* Looks after the checked batches until they have their receipts, or the input has more. */
+void send_tcp_tend(struct send_tcp *t, struct send_events *e);
 /* The check of the member's batches, which has no sources yet. */
 struct trade_check *send_tcp_check_begin(struct send_tcp *t);
 /* After its last batch. If nothing was refused, it reports e->range. */

@@ -83,6 +83,9 @@ static int event_read(struct send_run *r)
 {
     bool there = r->batch->n > 0 || send_events_ready(&r->events);
     uint64_t begun_ns = there ? 0 : clock_monotonic_ns();
+
+    if (!there && r->tcp)
+        send_tcp_tend(r->tcp, &r->events);
     int rc = send_events_next(&r->events, r->batch);
     const uint64_t waited_ns = there ? 0 : clock_monotonic_ns() - begun_ns;
 

@@ -3,7 +3,7 @@
  * them to a file.
  *
  * Thread:  batches come from the caller's, receipts on the client's; totals are under a mutex.
- * Memory:  one small allocation for each batch in flight.
+ * Memory:  one small allocation for each batch in flight, and a copy of one with checked trades.
  */
 #include "cli/send/send.h"
 
@@ -28,6 +28,18 @@
 #define FINISH_SILENCE_MS 3000 /* of a server that says nothing */
 #define SEARCH_S_MAX      60   /* that a node may need to find its bucket silent */
 #define PING_MS_MAX       1000
+#define UNREADABLE        "a pack of their time is frozen, missing or damaged"
+
+/* A batch whose trades the log may have under other ids. Only the unknown ones are sent. */
+struct checked {
+    uint64_t due_ns; /* as in struct trade_check */
+    bool is_back;    /* it has to be checked again; under the mutex */
+    struct {
+        struct trade_verdict known; /* TRADE_NEW: it is sent */
+        const void *data;           /* behind this array */
+        size_t bytes;
+    } event[];
+};
 
 /* The data that a receipt needs about its batch. */
 struct pending {
@@ -36,6 +48,7 @@ struct pending {
     uint64_t ordinal; /* of its first event */
     TAILQ_ENTRY(pending) link;
     struct send_rows *rows;
+    struct checked *checked;
     size_t n;
     bool keeps_old_ids;
     bool scaled[SEND_BATCH_EVENTS_MAX];
@@ -52,9 +65,10 @@ struct send_tcp {
     struct trade_check check;
     uint64_t missing_before, epoch_before; /* when the check began */
     FILE *receipts, *rejects;
-    bool history, lacks_type, has_warned;
-    int receipts_errno; /* the first one; used by the client's thread until that has ended */
-    pthread_mutex_t mutex;
+    bool history, lacks_type, has_warned, is_checked;
+    size_t settled_pairs;
+    int receipts_errno; /* the first one; under files_mutex */
+    pthread_mutex_t mutex, files_mutex;
     bool connected, ever_connected, given_up;
     uint64_t begun_ns;
     const int *input_fd;
@@ -73,9 +87,10 @@ static bool is_stored_only(const struct sluice_outcome *o)
     return o->reason == sluice_v1_Reason_REGION_UNREACHABLE && o->index > 0;
 }
 
-static uint32_t reason_of(const struct pending *p, const struct sluice_outcome *o)
+static uint32_t reason_of(const struct pending *p, size_t i, const struct sluice_outcome *o)
 {
-    return p->keeps_old_ids && o->reason == sluice_v1_Reason_ID_CONFLICT
+    return p->keeps_old_ids && (!p->checked || p->checked->event[i].known.likeness == TRADE_NEW) &&
+                   o->reason == sluice_v1_Reason_ID_CONFLICT
                ? sluice_v1_Reason_DUPLICATE
                : o->reason;
 }
@@ -96,7 +111,7 @@ static void receipts_write(struct send_tcp *t, const struct pending *p,
         fprintf(t->receipts, " %llu %u %s\n", (unsigned long long)o->index, o->slot,
                 r->status != 0      ? "NO_RECEIPT"
                 : is_stored_only(o) ? "UNCONFIRMED"
-                                    : sluice_reason_name(reason_of(p, o)));
+                                    : sluice_reason_name(reason_of(p, i, o)));
     }
     if (fflush(t->receipts) == 0 || t->receipts_errno != 0)
         return;
@@ -125,14 +140,14 @@ static void rejects_write(struct send_tcp *t, const struct pending *p,
     for (size_t i = 0; i < r->outcomes; i++) {
         const struct sluice_outcome *o = &r->outcome[i];
 
-        if (o->reason != 0 && reason_of(p, o) != sluice_v1_Reason_DUPLICATE && !is_stored_only(o))
+        if (o->reason != 0 && reason_of(p, i, o) != sluice_v1_Reason_DUPLICATE &&
+            !is_stored_only(o))
             send_rows_reject(t->rejects, p->rows, i, sluice_reason_name(o->reason));
     }
 }
 
-static void on_receipt(void *arg, const struct sluice_receipt *r)
+static void receipt_count(struct send_tcp *t, const struct sluice_receipt *r)
 {
-    struct send_tcp *t = arg;
     struct pending *p = r->user;
     uint64_t now_ns = clock_monotonic_ns();
 
@@ -149,7 +164,7 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
         is_missing(t, p->ordinal);
     }
     for (size_t i = 0; i < r->outcomes; i++) {
-        uint32_t reason = reason_of(p, &r->outcome[i]);
+        uint32_t reason = reason_of(p, i, &r->outcome[i]);
 
         t->totals.read_otherwise += reason != r->outcome[i].reason;
         if (reason == 0 || reason == sluice_v1_Reason_DUPLICATE) {
@@ -163,7 +178,10 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
             continue;
         }
         if (reason == sluice_v1_Reason_ARCHIVE_UNREADABLE && t->totals.by_reason[reason] == 0)
-            fprintf(stderr, "sluice: %s\n", t->sentence); /* it names the pack */
+            fprintf(stderr, "sluice: %s\n",
+                    p->checked && p->checked->event[i].known.likeness != TRADE_NEW
+                        ? "a collector may have stored these trades, and " UNREADABLE
+                        : t->sentence); /* it names the pack */
         t->totals.by_reason[reason < SEND_REASONS ? reason : SEND_REASONS - 1]++;
         if (reason == 0)
             t->totals.accepted++;
@@ -175,12 +193,53 @@ static void on_receipt(void *arg, const struct sluice_receipt *r)
             is_lost_from(t, p->place);
     }
     pthread_mutex_unlock(&t->mutex);
+    pthread_mutex_lock(&t->files_mutex);
     if (t->receipts)
         receipts_write(t, p, r);
     if (p->rows)
         rejects_write(t, p, r);
+    pthread_mutex_unlock(&t->files_mutex);
+    free(p->checked);
     free(p->rows);
     free(p);
+}
+
+/* Counts the known trades as if they had a receipt. */
+static void on_receipt(void *arg, const struct sluice_receipt *r)
+{
+    struct sluice_outcome outcome[SEND_BATCH_EVENTS_MAX];
+    struct sluice_receipt whole = *r;
+    struct pending *p = r->user;
+    struct send_tcp *t = arg;
+
+    if (p->checked)
+        trade_check_receipt(&t->check, p->checked->due_ns, r);
+    if (p->checked && r->status == -ETIME) {
+        pthread_mutex_lock(&t->mutex);
+        p->checked->is_back = true;
+        pthread_mutex_unlock(&t->mutex);
+        return;
+    }
+    for (size_t i = 0, sent = 0; p->checked && r->status == 0 && i < p->n; i++) {
+        const struct trade_verdict *v = &p->checked->event[i].known;
+
+        outcome[i] =
+            v->likeness == TRADE_NEW ? r->outcome[sent++]
+            : v->likeness == TRADE_SAME
+                ? (struct sluice_outcome){ sluice_v1_Reason_DUPLICATE, v->slot, .index = v->index }
+                : (struct sluice_outcome){ .reason = trade_verdict_reason(v) };
+        whole.durability = v->is_degraded ? SLUICE_DEGRADED : whole.durability;
+        whole.outcome = outcome;
+        whole.outcomes = p->n;
+    }
+    receipt_count(t, &whole);
+}
+
+static bool is_stale(void *tcp, void *pending)
+{
+    const struct checked *c = ((struct pending *)pending)->checked;
+
+    return c != NULL && trade_check_is_stale(&((struct send_tcp *)tcp)->check, c->due_ns);
 }
 
 static void on_state(void *arg, int connected, const char *sentence)
@@ -299,8 +358,10 @@ static int client_open(struct send_tcp *t)
     t->begun_ns = clock_monotonic_ns();
     int rc = sluice_open_for_format(&t->client, &options, o->format_name);
 
-    if (rc == 0)
+    if (rc == 0) {
+        sluice_recall_if(t->client, is_stale);
         return 0;
+    }
     if (t->sentence[0]) { /* from the files for TLS, or that with the token */
         fprintf(stderr, "sluice: %s\n", t->sentence);
         return SEND_USAGE;
@@ -327,6 +388,7 @@ int send_tcp_open(struct send_tcp **ret, const struct send_options *o)
     t->first_missing = UINT64_MAX;
     TAILQ_INIT(&t->in_flight);
     pthread_mutex_init(&t->mutex, NULL);
+    pthread_mutex_init(&t->files_mutex, NULL);
     if (o->receipts_file) {
         t->receipts = strcmp(o->receipts_file, "-") == 0 ? stdout : fopen(o->receipts_file, "ae");
         if (!t->receipts) {
@@ -403,9 +465,20 @@ static struct pending *pending_make(struct send_tcp *t, const struct send_batch 
 {
     size_t ids = t->receipts ? n : 0;
     struct pending *p = malloc(sizeof(*p) + ids * sizeof(p->id[0]));
+    struct checked *c =
+        t->is_checked ? calloc(1, sizeof *c + n * sizeof *c->event + batch->bytes) : NULL;
 
-    if (!p)
+    if (!p || (t->is_checked && !c)) {
+        free(p);
+        free(c);
         return NULL;
+    }
+    for (size_t i = 0, at = 0; c && i < n; at += c->event[i++].bytes) {
+        c->event[i].bytes = batch->event_bytes[from + i];
+        c->event[i].data =
+            memcpy((char *)(c->event + n) + at, batch->event[from + i], c->event[i].bytes);
+    }
+    p->checked = c;
     p->due_ns = batch->due_ns;
     p->place = batch->place;
     p->ordinal = batch->ordinal + from;
@@ -428,22 +501,104 @@ static void pending_drop(struct send_tcp *t, struct pending *p)
     pthread_mutex_lock(&t->mutex);
     TAILQ_REMOVE(&t->in_flight, p, link);
     pthread_mutex_unlock(&t->mutex);
+    free(p->checked);
     free(p->rows);
     free(p);
+}
+
+/* Tries at least once, because events that were read from a pipe cannot be read again. */
+static int pending_send(struct send_tcp *t, struct pending *p, const void *const *event,
+                        const size_t *bytes, size_t n)
+{
+    int rc;
+
+    while ((rc = sluice_send(t->client, event, bytes, n, p, SEND_WAIT_MS, NULL)) == -EAGAIN &&
+           !is_lost(t, NULL) && !send_is_interrupted())
+        trade_check_tend(&t->check, false);
+    return rc;
+}
+
+static void unchecked_warn(struct send_tcp *t, const char *why)
+{
+    if (!t->has_warned)
+        send_error(0, "trades that a stream or daily file has stored already may count twice: %s",
+                   why);
+    t->has_warned = true;
+}
+
+/* Release 0.3 loaded files without the archive, so only a collector's trades make it necessary. */
+static int checked_send(struct send_tcp *t, struct pending *p, bool is_new)
+{
+    struct trade_verdict v[SEND_BATCH_EVENTS_MAX];
+    const void *event[SEND_BATCH_EVENTS_MAX] = { 0 };
+    size_t bytes[SEND_BATCH_EVENTS_MAX] = { 0 }, n = 0;
+    struct checked *c = p->checked;
+
+    for (size_t i = 0; i < p->n; i++) {
+        event[i] = c->event[i].data;
+        bytes[i] = c->event[i].bytes;
+    }
+    int rc = trade_check(&t->check, event, bytes, p->n, v);
+
+    if (rc == -ETIMEDOUT || (rc == -EREMOTEIO && t->check.is_collected)) {
+        t->given_up |= rc == -EREMOTEIO;
+        send_error(0, "cannot ask which of these trades a stream or daily file has stored: %s",
+                   t->check.error);
+        return -EAGAIN;
+    }
+    if (rc < 0) {
+        unchecked_warn(t, t->check.error);
+        t->check.question.sources_count = 0;
+    }
+    for (size_t i = 0; i < p->n; i++) {
+        if (v[i].likeness == TRADE_UNREADABLE && !t->check.is_collected)
+            unchecked_warn(t, UNREADABLE);
+        else if (trade_verdict_reason(&v[i]) != 0)
+            c->event[i].known = v[i];
+        event[n] = event[i];
+        bytes[n] = bytes[i];
+        n += c->event[i].known.likeness == TRADE_NEW;
+    }
+    c->due_ns = n > 0 && rc == 0 ? t->check.due_ns : UINT64_MAX;
+    if (n == 0) {
+        if (is_new && (t->receipts || t->rejects)) /* their lines keep the order of the input */
+            (void)send_tcp_settle(t);
+        on_receipt(t, &(struct sluice_receipt){ .user = p });
+        return 0;
+    }
+    t->check.in_flight += c->due_ns == TRADE_LEASED;
+    if ((rc = pending_send(t, p, event, bytes, n)) < 0)
+        t->check.in_flight -= c->due_ns == TRADE_LEASED;
+    return rc;
+}
+
+/* Checks and sends the batches that have come back. After an error they end without receipts. */
+static int recalled_send(struct send_tcp *t, int rc)
+{
+    struct pending *p;
+
+    for (t->check.is_recalled = false; !t->check.is_recalled;) {
+        pthread_mutex_lock(&t->mutex);
+        for (p = TAILQ_FIRST(&t->in_flight); p && !(p->checked && p->checked->is_back);)
+            p = TAILQ_NEXT(p, link);
+        pthread_mutex_unlock(&t->mutex);
+        if (p == NULL)
+            break;
+        p->checked->is_back = false;
+        if (rc < 0 || (rc = checked_send(t, p, false)) < 0)
+            receipt_count(t, &(struct sluice_receipt){ .user = p, .status = rc });
+    }
+    return rc;
 }
 
 /* Sends events from .. from + n of the batch, in halves if this server takes no more at once. */
 static int part_send(struct send_tcp *t, const struct send_batch *batch, size_t from, size_t n)
 {
     struct pending *p = pending_make(t, batch, from, n);
-    int rc = p ? 0 : -ENOMEM;
+    int rc = !p           ? -ENOMEM
+             : p->checked ? checked_send(t, p, true)
+                          : pending_send(t, p, batch->event + from, batch->event_bytes + from, n);
 
-    /* Tries this at least once, because events that were read from a pipe cannot be read again. */
-    while (p && (rc = sluice_send(t->client, batch->event + from, batch->event_bytes + from, n, p,
-                                  SEND_WAIT_MS, NULL)) == -EAGAIN) {
-        if (is_lost(t, NULL) || send_is_interrupted())
-            break;
-    }
     if (rc < 0 && p)
         pending_drop(t, p);
     if (rc == -EMSGSIZE && n > 1) {
@@ -482,7 +637,8 @@ static bool check_gives_up(void *tcp, uint64_t waited_ms)
 {
     struct send_tcp *t = tcp;
     const double limit_s = t->options->give_up_s;
-    const bool may_search = !is_lost(t, NULL) && !strstr(t->check.error, KNOWN_UNCONFIRMED);
+    const bool may_search = !is_lost(t, NULL) && !strstr(t->check.error, KNOWN_UNCONFIRMED) &&
+                            !strstr(t->check.error, KNOWN_BEHIND);
     const double waited_s = (double)waited_ms / 1000 - (may_search ? SEARCH_S_MAX : 0);
 
     return (send_is_interrupted() && waited_ms > FINISH_SILENCE_MS) ||
@@ -510,7 +666,7 @@ struct trade_check *send_tcp_check_begin(struct send_tcp *t)
 /* It waits for the receipts, so that the next member's questions find these trades. */
 int send_tcp_check_end(struct send_tcp *t, struct send_events *e)
 {
-    const int rc = t->check.asked_ns > 0 ? send_tcp_settle(t) : 0;
+    const int rc = t->is_checked ? send_tcp_settle(t) : 0;
     struct feed_report report = { .epoch = t->epoch_before };
     struct feed_gaps gaps;
     int error = 0;
@@ -530,80 +686,9 @@ int send_tcp_check_end(struct send_tcp *t, struct send_events *e)
                    e->name, report.source, strerror(-error));
     e->covered_source = NULL;
     e->overlap = 0;
-    e->ranges = t->check.asked_ns = t->check.question.sources_count = 0;
-    return rc;
-}
-
-static bool is_known(const struct trade_verdict *v)
-{
-    return v->likeness == TRADE_SAME || v->likeness == TRADE_DIFFERS;
-}
-
-static void unchecked_warn(struct send_tcp *t, const char *why)
-{
-    if (!t->has_warned)
-        send_error(0, "trades that a stream or daily file has stored already may count twice: %s",
-                   why);
-    t->has_warned = true;
-}
-
-/* Counts these events as if they had a receipt. */
-static int part_answer(struct send_tcp *t, const struct send_batch *batch,
-                       const struct trade_verdict *v, size_t from, size_t n)
-{
-    struct sluice_outcome outcome[SEND_BATCH_EVENTS_MAX];
-    struct pending *p = pending_make(t, batch, from, n);
-    struct sluice_receipt receipt = { .user = p, .outcomes = n, .outcome = outcome };
-
-    if (p == NULL)
-        return -ENOMEM;
-    if (t->receipts || t->rejects) /* the client's thread writes to these, too */
-        (void)send_tcp_settle(t);
-    for (size_t i = 0; i < n; i++, v++) {
-        if (v->is_degraded)
-            receipt.durability = SLUICE_DEGRADED;
-        outcome[i] =
-            v->likeness == TRADE_SAME
-                ? (struct sluice_outcome){ sluice_v1_Reason_DUPLICATE, v->slot, .index = v->index }
-                : (struct sluice_outcome){ .reason = trade_verdict_reason(v) };
-    }
-    p->keeps_old_ids = false;
-    on_receipt(t, &receipt);
-    pthread_mutex_lock(&t->mutex);
-    t->handed = batch->ordinal + from + n;
-    t->totals.events += n;
-    pthread_mutex_unlock(&t->mutex);
-    return 0;
-}
-
-static int checked_send(struct send_tcp *t, const struct send_batch *batch)
-{
-    struct trade_verdict v[SEND_BATCH_EVENTS_MAX];
-    int rc = trade_check(&t->check, batch->event, batch->event_bytes, batch->n, v);
-    size_t end = 0;
-
-    if (rc == -ETIMEDOUT) {
-        send_error(0, "cannot ask which of these trades a stream or daily file has stored: %s",
-                   t->check.error);
-    } else if (rc < 0) {
-        unchecked_warn(t, t->check.error);
-        t->check.question.sources_count = 0;
-    }
-    for (size_t i = 0; i < batch->n; i++)
-        if (v[i].likeness == TRADE_UNREADABLE)
-            unchecked_warn(t, "a pack of their time is frozen, missing or damaged");
-    rc = rc == -ETIMEDOUT ? -EAGAIN : 0;
-    for (size_t from = 0; from < batch->n && rc == 0; from = end) {
-        while (end < batch->n && is_known(&v[end]) == is_known(&v[from]))
-            end++;
-        rc = is_known(&v[from]) ? part_answer(t, batch, v + from, from, end - from)
-                                : part_send(t, batch, from, end - from);
-    }
-    pthread_mutex_lock(&t->mutex);
-    t->totals.unsent += batch->n - end;
-    if (rc < 0)
-        is_lost_from(t, batch->place);
-    pthread_mutex_unlock(&t->mutex);
+    trade_check_tend(&t->check, true);
+    t->is_checked = false;
+    e->ranges = t->settled_pairs = t->check.question.sources_count = 0;
     return rc;
 }
 
@@ -611,12 +696,18 @@ static int checked_send(struct send_tcp *t, const struct send_batch *batch)
 
 int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
 {
-    int rc = t->check.question.sources_count > 0 ? checked_send(t, batch)
-                                                 : part_send(t, batch, 0, batch->n);
+    t->is_checked |= t->check.question.sources_count > 0;
+    int rc = part_send(t, batch, 0, batch->n);
 
+    /* A batch that comes back must still find the pairs that were made around it. */
+    if (rc == 0 &&
+        (t->check.is_recalled || t->check.pairs - t->settled_pairs > TRADE_PAIRS_MAX / 4)) {
+        t->settled_pairs = t->check.pairs;
+        return send_tcp_settle(t);
+    }
     if (rc == -EAGAIN && send_is_interrupted())
         return 0;
-    if (rc == 0 && !is_lost(t, NULL))
+    if (rc == 0 && !t->given_up && !is_lost(t, NULL))
         return 0;
     if (rc == 0 || rc == -EAGAIN)
         return unreachable(t, "the connection is lost");
@@ -627,14 +718,28 @@ int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
     return SEND_SOME_REFUSED;
 }
 
+void send_tcp_tend(struct send_tcp *t, struct send_events *e)
+{
+    while (t->is_checked && !send_is_interrupted() && !send_events_ready(e)) {
+        const bool is_idle = sluice_flush(t->client, 0) == 0;
+
+        if (t->check.is_recalled ? send_tcp_settle(t) != 0 : is_idle && t->check.held_until_ns == 0)
+            break;
+        if (!send_wait(e->fd, POLLIN, clock_monotonic_ns() + SEND_WAIT_MS * NS_PER_MS))
+            trade_check_tend(&t->check, false);
+    }
+}
+
 /* Waits for the receipts as long as a server answers, and for a shorter time after a signal. */
 int send_tcp_settle(struct send_tcp *t)
 {
     uint64_t until_ns = 0;
 
-    while (sluice_flush(t->client, SEND_WAIT_MS) == -ETIMEDOUT) {
-        if (t->given_up || is_lost(t, NULL))
+    for (int rc;
+         (rc = sluice_flush(t->client, SEND_WAIT_MS)) == -ETIMEDOUT || t->check.is_recalled;) {
+        if (t->given_up || is_lost(t, NULL) || (rc == 0 && recalled_send(t, 0) < 0))
             return unreachable(t, "the connection is lost");
+        trade_check_tend(&t->check, false);
         if (!send_is_interrupted())
             continue;
         if (until_ns == 0) {
@@ -651,8 +756,10 @@ int send_tcp_finish(struct send_tcp *t)
 {
     int rc = send_tcp_settle(t);
 
+    trade_check_tend(&t->check, true);
     sluice_close(t->client);
     t->client = NULL;
+    (void)recalled_send(t, -ECANCELED);
     if (t->receipts_errno != 0) {
         fprintf(stderr, "sluice: %s lacks receipts: %s\n", t->options->receipts_file,
                 strerror(t->receipts_errno));

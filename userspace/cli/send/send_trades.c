@@ -50,6 +50,7 @@ static void member_begin(struct send_events *e, struct trade_check *c)
     c->has_aggregates = strncmp(k->format, "okx", 3) == 0;
     e->overlap = c->has_rows ? TRADE_PAIRS_MAX : 0;
     c->age_ms_min = e->is_json && !e->unpack.is_file ? LIVE_AGE_MS : 0;
+    c->lease.ids = e->is_json ? 0 : (uint32_t)(k - kins) + 1; /* streams differ in precision */
     trade_check_source(c, first);
     for (unsigned i = 1; source == NULL && i < 3 && k->source[i] != NULL; i++)
         trade_check_source(c, k->source[i]);

@@ -7,6 +7,7 @@
 #include "archiver/archiver.h"
 #include "archive/forecast.h"
 #include "net/auth/auth.h"
+#include "net/trade_lease.h"
 #include "telemetry/ledger_file.h"
 #include "telemetry/timeline.h"
 #include "base/job/job.h"
@@ -75,6 +76,7 @@ struct pipeline {
     _Atomic unsigned tree_setting, tree_default; /* audit.tree, and what auto means once known */
     struct trail *trail;
     struct trail_share trail_share;
+    struct trade_leases leases;
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
     struct cluster_peering peering;

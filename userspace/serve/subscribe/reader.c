@@ -75,6 +75,8 @@ void reader_search_in(struct reader *r, struct tasks *tasks, const struct reader
 {
     if (r->search != NULL) {
         r->search->task.all = tasks;
+        r->search->cluster = c->cluster;
+        r->search->store = c->store;
         r->search->parts = c->parts;
         r->search->is_durable = c->trade_is_durable;
         r->search->arg = c->type_names_arg;
@@ -274,7 +276,7 @@ static bool search_is_due(const struct reader *r)
 static void search_work(struct reader *r, const struct record_source *log)
 {
     struct trade_search *s = r->search;
-    const size_t bytes = sizeof s->known.next_ms + s->n * sizeof *s->known.verdict;
+    const size_t bytes = offsetof(struct trades_known, verdict) + s->n * sizeof *s->known.verdict;
     uint8_t *const body = r->out + HEAD_ROOM;
 
     if (!r->has_searched) {

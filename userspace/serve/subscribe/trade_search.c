@@ -7,9 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "cluster/disk/tiers.h"
+#include "store/gaps/gaps.h"
+#include "store/state/apply.h"
 
 #define PASSED_MAX 2000u /* then a new query is faster than reading on */
 #define AHEAD_MS   3600000u
@@ -114,6 +117,43 @@ static void narrow_search(struct trade_search *s)
     s->query.result = 0;
 }
 
+/* Passes the lease on to the leader, or catches up with it. */
+static int barrier_pass(struct trade_search *s)
+{
+    sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_barrier_tag };
+    sluice_v1_NodeReply reply;
+    int e;
+
+    if (s->n > 0 && s->known.index > 0 && s->known.index <= cluster_commit_index(s->cluster))
+        return 0;
+    request.body.barrier.lease.size = sizeof s->lease;
+    memcpy(request.body.barrier.lease.bytes, &s->lease, sizeof s->lease);
+    e = cluster_ask(s->cluster, &request, LEASE_SEND_NS, &reply);
+    s->known.index = reply.index;
+    if (e == 0 && s->n > 0)
+        e = cluster_wait(s->cluster, reply.index, LEASE_SEND_NS);
+    if (e < 0)
+        snprintf(s->query.error, sizeof s->query.error, KNOWN_BEHIND ": %.150s",
+                 reply.sentence[0] != '\0' ? reply.sentence : strerror(-e));
+    return e;
+}
+
+/* On the cluster thread. A stream's name begins with its source. */
+static void collector_find(void *search)
+{
+    struct trade_search *s = search;
+    const struct cluster_gaps *g = store_gaps(s->store);
+
+    for (size_t i = 0; i < s->query.request.sources_count; i++) {
+        const char *source = s->query.request.sources[i];
+        const size_t n = strlen(source);
+
+        for (const sluice_v1_ProducerRun *r = g->run; r < g->run + g->runs; r++)
+            s->known.is_collected |= r->unit != GAPS_BATCHES &&
+                                     strncmp(r->producer, source, n) == 0 && r->producer[n] == '/';
+    }
+}
+
 static void run(struct task *t)
 {
     struct trade_search *s = (struct trade_search *)t;
@@ -121,8 +161,14 @@ static void run(struct task *t)
     bool is_degraded = false;
     uint64_t index = 0;
 
-    if (part_search(s, 0, s->n, AHEAD_MS) < 0 && !is_away(s->query.result))
-        narrow_search(s);
+    if ((s->query.result = barrier_pass(s)) < 0 || s->n == 0)
+        return;
+    if (part_search(s, 0, s->n, AHEAD_MS) < 0) {
+        if (cluster_call(s->cluster, collector_find, s) < 0)
+            return;
+        if (!is_away(s->query.result))
+            narrow_search(s);
+    }
     if (is_away(s->query.result)) {
         for (size_t i = 0; i < s->n; i++)
             s->known.verdict[i].likeness = MAX(s->known.verdict[i].likeness, TRADE_AWAY);
@@ -146,7 +192,8 @@ static void search_free(struct task *t) { free(t); }
 struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
 {
     struct trade_search *s = calloc(1, sizeof *s);
-    bool is_good = q->sources_count > 0 && q->trades.size >= sizeof *s->trade;
+    bool is_good =
+        q->sources_count > 0 && (q->trades.size >= sizeof *s->trade) != (q->lease.size > 0);
 
     if (s == NULL)
         return NULL;
@@ -158,6 +205,10 @@ struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
     memcpy(s->trade, q->trades.bytes, q->trades.size);
     for (size_t i = 0; i < s->n; i++)
         is_good &= s->trade[i].ms <= (i + 1 < s->n ? s->trade[i + 1].ms : INT64_MAX / NS_PER_MS);
+    s->known.index = q->index;
+    memcpy(&s->lease, q->lease.bytes, q->lease.size);
+    for (size_t i = 0; i < sizeof q->sources / sizeof *q->sources; i++)
+        s->lease.looks[i] = (uint32_t)XXH3_64bits(q->sources[i], strlen(q->sources[i]));
     for (; r->sources_count < q->sources_count; r->sources_count++)
         strcpy(r->sources[r->sources_count], q->sources[r->sources_count]);
     for (; r->symbols_count < q->symbols_count; r->symbols_count++)

@@ -5,6 +5,7 @@
 #define SLUICE_SERVE_SUBSCRIBE_TRADE_SEARCH_H
 
 #include "net/known_trades.h"
+#include "net/trade_lease.h"
 #include "proto/wire.pb.h"
 #include "serve/task.h"
 #include "store/answer/live.h"
@@ -13,6 +14,9 @@ struct trade_search {
     struct task task;
     const struct record_source *log;
     struct parts *parts;
+    struct cluster *cluster;
+    struct store *store;
+    struct trade_lease lease;
     bool (*is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
     void *arg;
     struct live_query query; /* has the error */
