@@ -77,7 +77,8 @@ def test_nothing_in_a_pipe_waits_for_the_next_message(node: Node, name: str) -> 
 
 
 @pytest.mark.full
-def test_a_feed_outlasts_a_cluster_that_is_away_for_longer_than_the_default_of_give_up() -> None:
+@pytest.mark.parametrize("name", ["kraken-futures", "binance"])  # old trades wait in their question
+def test_a_feed_outlasts_a_cluster_that_is_away_for_longer_than_the_default_of_give_up(name: str) -> None:
     """a second pipe, whose limit is a little longer, shows that the time has passed"""
     def pipe(source: str, *words: str) -> subprocess.Popen[bytes]:
         return subprocess.Popen([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", source,
@@ -86,17 +87,17 @@ def test_a_feed_outlasts_a_cluster_that_is_away_for_longer_than_the_default_of_g
     def write(*numbers: int) -> None:
         for p in feed, limited:
             assert p.stdin
-            p.stdin.write(lines(*map(change, numbers)))
+            p.stdin.write(lines(*map(event, numbers)))
 
-    change = STREAMS["kraken-futures"][2]
-    with Node("away") as node, pipe("feed") as feed, pipe("limited", "--give-up", "33") as limited:
+    event = STREAMS[name][2]
+    with Node("away-" + name) as node, pipe("feed") as feed, pipe("limited", "--give-up", "33") as limited:
         write(1)
         wait_until(lambda: count(node) == 2, "the first events")
         node.kill()
         write(*range(2, 200))  # more batches than may wait
         assert limited.wait(33 + WAIT_S) != 0
         node.start()
-        feed.communicate(lines(change(200)), WAIT_S)
+        feed.communicate(lines(event(200)), WAIT_S)
         assert (feed.returncode, count(node, "--source", "feed")) == (0, 200)
 
 

@@ -637,7 +637,9 @@ static bool check_gives_up(void *tcp, uint64_t waited_ms)
 {
     struct send_tcp *t = tcp;
     const double limit_s = t->options->give_up_s;
-    const bool may_search = !is_lost(t, NULL) && !strstr(t->check.error, KNOWN_UNCONFIRMED) &&
+    bool connected; /* is_lost() sees no silence while no batch waits */
+    const bool may_search = !is_lost(t, &connected) && connected &&
+                            !strstr(t->check.error, KNOWN_UNCONFIRMED) &&
                             !strstr(t->check.error, KNOWN_BEHIND);
     const double waited_s = (double)waited_ms / 1000 - (may_search ? SEARCH_S_MAX : 0);
 
