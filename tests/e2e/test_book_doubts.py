@@ -54,7 +54,24 @@ def test_which_gaps_count(node: Node) -> None:
     assert "doubtful" in requests.get(f"http://{HTTP}/book?symbol=A&source=own&at={at}", timeout=WAIT_S).text
     assert "Sluice-Gaps" not in requests.get(f"http://{HTTP}/book?symbol=A", timeout=WAIT_S).headers
     node.cli("gaps", "accept", "--all")
-    assert is_doubtful(node, "own", "--at", at) and not is_doubtful(node, "itch", "--at", at)
+    assert is_doubtful(node, "own", "--at", at) and is_doubtful(node, "itch", "--at", at)
+
+
+def test_accepted_gap(node: Node) -> None:
+    """it counts until the book's numbers show that it lacks nothing, also after many other gaps have closed"""
+    send(node, "quiet", 10, isSnapshot=True, sequence=1)
+    commit(node, part("quiet/DAY1", 20, 29, is_missing=True, from_ns=(NOON_MS + 20) * 10**6,
+                      to_ns=(NOON_MS + 30) * 10**6), part("quiet/A/trades", 1, 1200, is_missing=True), source="quiet")
+    wait_until(lambda: gaps(node, "quiet/DAY1") and gaps(node, "quiet/A/trades"), "the gaps open")
+    node.cli("gaps", "accept", "quiet/DAY1", "20")
+    for first in range(1, 1200, 60):
+        commit(node, *(part("quiet/A/trades", n, n) for n in range(first, first + 60, 2)), source="quiet")
+    assert is_doubtful(node, "quiet")
+    send(node, "quiet", 25, sequence=2)
+    assert is_doubtful(node, "quiet") and not is_doubtful(node, "quiet", "--at", iso(NOON_MS + 24))
+    send(node, "quiet", 40, sequence=3)
+    assert not is_doubtful(node, "quiet")
+    commit(node, part("quiet/A/trades", 1, 1200), source="quiet")
 
 
 def test_kill(node: Node) -> None:

@@ -56,8 +56,8 @@ static bool has_any_book(const char *stream, const char *source)
            !runs_is_channel(stream, "/books");
 }
 
-/* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. It also
- * counts when it is accepted, which does not mend the book. */
+/* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. Accepted
+ * gaps count too, because accepting mends no book. */
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
 {
     char own[sizeof g->run->producer + 1] = "";
@@ -77,9 +77,14 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
              i++)
             n += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns + is_own, q->to_ns);
     }
-    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++)
-        n += e->accepted_by[0] != '\0' && strcmp(e->producer, own) == 0 &&
-             is_during(&e->gap, q->from_ns + 1, q->to_ns);
+    for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++) {
+        if (q->source == NULL || e->accepted_by[0] == '\0' || e->gap.unit == GAPS_BATCHES)
+            continue;
+        if (strcmp(e->producer, own) == 0)
+            n += is_during(&e->gap, q->from_ns + 1, q->to_ns);
+        else if (has_any_book(e->producer, q->source))
+            n += is_during(&e->gap, q->whole_ns ?: q->from_ns, q->to_ns);
+    }
     return n;
 }
 

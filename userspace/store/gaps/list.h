@@ -27,6 +27,7 @@ struct gaps_question {
     /* With a symbol, from_ns is the time of a book's snapshot. Only the streams that may feed that
      * book count then, or without a source only producers' batches. */
     const char *symbol, *source;
+    uint64_t whole_ns; /* the book's numbers show that it lacks no earlier change */
 };
 
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);

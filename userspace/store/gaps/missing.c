@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "store/gaps/runs.h"
+
 _Static_assert(CLUSTER_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX,
                "a full table has gaps to join");
 
@@ -81,6 +83,27 @@ void missing_add(struct cluster_gaps *g, const sluice_v1_Gap *gap)
     insert(g, missing_find(g, gap->run_id, gap->first), gap);
 }
 
+static bool may_doubt_books(const sluice_v1_GapEntry *e)
+{
+    return e->accepted_by[0] != '\0' && e->gap.unit != GAPS_BATCHES &&
+           !runs_is_channel(e->producer, "/trades") && !runs_is_channel(e->producer, "/quotes");
+}
+
+/* Drops the oldest eighth of the closed gaps. Those that keep books doubtful go last. */
+static void forget_closed(struct cluster_gaps *g)
+{
+    uint32_t due = CLUSTER_CLOSED_GAPS_MAX / 8, kept = 0;
+
+    for (uint32_t i = 0; i < g->closed_n; i++) {
+        if (due > 0 && !may_doubt_books(&g->closed[i]))
+            due--;
+        else
+            g->closed[kept++] = g->closed[i];
+    }
+    g->closed_n = kept - due;
+    memmove(g->closed, g->closed + due, g->closed_n * sizeof g->closed[0]);
+}
+
 /* A gap that is sent again batch by batch gets one entry. */
 static void note_closed(struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
                         const sluice_v1_Gap *gap, const char *actor, uint64_t now_ns)
@@ -94,12 +117,8 @@ static void note_closed(struct cluster_gaps *g, const sluice_v1_ProducerRun *run
         e->closed_ns = now_ns;
         return;
     }
-    if (g->closed_n == CLUSTER_CLOSED_GAPS_MAX) {
-        const uint32_t gone = CLUSTER_CLOSED_GAPS_MAX / 8;
-
-        g->closed_n -= gone;
-        memmove(g->closed, g->closed + gone, g->closed_n * sizeof *e);
-    }
+    if (g->closed_n == CLUSTER_CLOSED_GAPS_MAX)
+        forget_closed(g);
     e = &g->closed[g->closed_n++];
     *e = (sluice_v1_GapEntry){
         .run = run->number, .has_gap = true, .gap = *gap, .closed_ns = now_ns

@@ -31,6 +31,7 @@ struct rebuilding {
     uint64_t begin_ns;        /* of the first event that the book needs */
     struct event_list moment; /* events with one timestamp, or all up to the snapshot's */
     uint64_t work;
+    uint64_t whole_ns;               /* as in struct gaps_question */
     bool has_change, is_provisional; /* after the snapshot; the snapshot */
 };
 
@@ -281,21 +282,49 @@ static int on_later(void *arg, const struct event_out *event)
 
     f->has_others = has_others;
     if (is_next && !e.is_snapshot && book_event_follows(&e, f->sequence))
-        f->outdated = 0;
+        r->whole_ns = UINT64_MAX;
     return is_next;
 }
 
-/* The next change, from a second producer, may prove that an interrupted book lacks nothing. */
-static int check_interruption(struct rebuilding *r)
+/* The next change, perhaps from a second producer, may prove that the book lacks nothing. */
+static int check_next(struct rebuilding *r)
 {
     struct query later = r->query;
 
-    if (r->state.facts.outdated != BOOK_INTERRUPTED || r->state.facts.sequence == 0 ||
-        later.to_ns == UINT64_MAX)
+    if (r->state.facts.sequence == 0 || later.to_ns == UINT64_MAX)
         return 0;
     later.from_ns = later.to_ns;
     later.to_ns = UINT64_MAX;
     return market_read(r->market, &later, false, 0, from_the_start, on_later, r);
+}
+
+static int check_interruption(struct rebuilding *r)
+{
+    const int e = r->state.facts.outdated == BOOK_INTERRUPTED ? check_next(r) : 0;
+
+    if (r->whole_ns == UINT64_MAX)
+        r->state.facts.outdated = 0;
+    return e;
+}
+
+static int on_last(void *arg, const struct event_out *event)
+{
+    struct rebuilding *r = arg;
+    struct book_event e;
+
+    if (!belongs(r, event, &e) || book_event_interrupts(&e))
+        return 0;
+    r->whole_ns = e.sequence != 0 ? event->time_ns : 0;
+    return 1;
+}
+
+/* Sets whole_ns. A break in the numbers makes the book doubtful by itself. */
+static int check_numbers(struct rebuilding *r)
+{
+    struct query all = r->query;
+
+    all.from_ns = r->state.facts.from_ns;
+    return market_read(r->market, &all, true, 0, from_the_start, on_last, r) ?: check_next(r);
 }
 
 static int on_hidden(void *arg, const struct event_out *event)
@@ -320,12 +349,12 @@ static int check_provisional(struct rebuilding *r)
     return market_read(r->market, &late, true, 0, from_the_start, on_hidden, r);
 }
 
-static void check_gaps(struct rebuilding *r)
+static int check_gaps(struct rebuilding *r)
 {
     const sluice_v1_QueryRequest *asked = r->market->request;
     const struct query *q = r->market->query;
     struct book_facts *f = &r->state.facts;
-    struct gaps_question since = { f->from_ns, q->to_ns, q->symbol[0].text, NULL };
+    struct gaps_question since = { f->from_ns, q->to_ns, q->symbol[0].text, NULL, 0 };
     struct query_name chosen = { 0 };
 
     if (asked->as_of_ns != 0 || asked->as_of_index != 0)
@@ -335,9 +364,17 @@ static void check_gaps(struct rebuilding *r)
         since.source = q->sources > 0
                            ? q->source[i].text
                            : memcpy(chosen.text, r->chosen.source.at, wire_left(&r->chosen.source));
-        if (f->outdated == 0 && q->gaps.count(q->gaps.arg, &since) > 0)
+        if (f->outdated != 0 || q->gaps.count(q->gaps.arg, &since) == 0)
+            continue;
+        const int e = check_numbers(r);
+
+        if (e != 0)
+            return e;
+        since.whole_ns = r->whole_ns;
+        if (q->gaps.count(q->gaps.arg, &since) > 0)
             f->outdated = BOOK_IN_GAP;
     }
+    return 0;
 }
 
 static int rebuild(struct rebuilding *r)
@@ -379,7 +416,7 @@ int book_prepare(struct market *m)
     if (e == 0 && r.newest.out.index != 0)
         e = rebuild(&r);
     if (e == 0 && m->query->gaps.count != NULL)
-        check_gaps(&r);
+        e = check_gaps(&r);
     if (e == 0 && r.newest.out.index != 0)
         e = book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth);
     event_copy_fini(&r.newest);
