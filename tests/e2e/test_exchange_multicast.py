@@ -253,6 +253,21 @@ def test_two_collectors_at_once_and_a_stop_before_the_end_is_a_gap():
     assert len(ids) == len(set(ids))
 
 
+def test_a_handover_of_deep_leaves_no_gap():
+    day = [segment(DEEP, n, [iex(b"8", 1, n * 10**9, n, 99) if n < 9 else iex(b"S", ord("C"), n * 10**9)])
+           for n in range(1, 10)]
+    with collector("iex", "handover") as put:
+        put(0, day[:5])
+        wait_until(lambda: len(events("handover")) == 5, "the first part is stored")
+    wait_until(lambda: gaps("handover") == [(6, 6)], "the gap opens")
+    with collector("iex", "handover") as put:
+        put(0, day[2:])
+        wait_until(lambda: any(r["producer"] == "handover/deep-77" and int(r["received"]) == 9
+                               for r in node.json("gaps", "--runs", code=None)["runs"]), "all is covered")
+    assert book("handover", "AAA") == {(False, 99): 8}
+    assert "accepted    0 " in send("handover", pcap(day))
+
+
 def test_moldudp64_may_end_a_session_by_itself():
     with collector("itch", "ended", "--wait-ms", "60000") as put:
         put(0, [mold(11, [])[:-2] + b"\xff\xff", LINE[0]])

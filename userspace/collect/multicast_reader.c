@@ -28,6 +28,7 @@
 #define TICK_NS        (50 * NS_PER_MS)
 #define SERVER_WAIT_NS (3 * NS_PER_S)
 #define UNMADE_NS      (60 * NS_PER_S)
+#define SHORT_GAPS_MAX 256u            /* in a session of IEX */
 #define SILENT_NS      (60 * NS_PER_S) /* without even a heartbeat */
 #define LOSS_PAUSE_NS  (10 * NS_PER_S) /* the marks of a loss may be lost themselves */
 #define REPLAY_NS_MAX  (3600 * NS_PER_S)
@@ -87,7 +88,8 @@ static const char *stream_name(struct receiver *r, const struct sequencer_sessio
 }
 
 /* An interrupted book would leave millions of small gaps. They are joined: after a message that
- * lacks an event, nothing is covered for a minute. */
+ * lacks an event, nothing is covered for a minute. DEEP's books go on, so a second is enough there,
+ * which the overlap of two collectors can cover. */
 static void on_messages(void *track, struct sequencer_session *s, uint64_t first,
                         enum sequencer_fate fate)
 {
@@ -100,8 +102,11 @@ static void on_messages(void *track, struct sequencer_session *s, uint64_t first
                   (uintmax_t)d->number, s->name);
     s->first_ns = s->first_ns ?: d->time_ns;
     s->accounted = fate == SEQUENCER_LOST ? d->number : 0;
-    if (fate == SEQUENCER_UNMADE)
-        s->unmade_ns = d->time_ns + UNMADE_NS;
+    if (fate == SEQUENCER_UNMADE) {
+        s->unmade_gaps += d->time_ns >= s->unmade_ns;
+        s->unmade_ns =
+            d->time_ns + (r->is_iex && s->unmade_gaps <= SHORT_GAPS_MAX ? NS_PER_S : UNMADE_NS);
+    }
     stream_name(r, s);
     r->range.is_missing = fate != SEQUENCER_MADE || d->time_ns < s->unmade_ns;
     r->range.first = first;

@@ -150,15 +150,16 @@ bool decoder_change(struct decoder *d, struct decoder_book *b, bool is_ask,
     return true;
 }
 
-/* A last, empty change proves that a quiet book is whole, in spite of another collector's mark. */
+/* A last, empty change proves that a quiet book is whole, in spite of another collector's mark.
+ * A book that this decoder has never seen gets none, which loses no level. */
 bool decoder_end_books(struct decoder *d)
 {
-    bool is_whole = !d->has_missed;
+    bool is_whole = true;
 
     d->has_ended = true;
     for (struct decoder_book *b = d->book; b < d->book + d->books; b++)
         is_whole &= !b->is_kept || decoder_change(d, b, false, NULL, 0);
-    return is_whole || d->books == 0;
+    return is_whole;
 }
 
 void decoder_interrupt(struct decoder *d, struct decoder_book *b)

@@ -40,7 +40,7 @@ struct sequencer_session {
     uint64_t begun_ns;          /* earlier datagrams are from before its numbers began again */
     uint64_t patient_ns;        /* until then it gives up no hole, because a server is filling it */
     uint64_t first_lost;        /* 0: none */
-    uint64_t asked, asked_ns, unmade_ns, accounted, first_ns; /* the caller's */
+    uint64_t asked, asked_ns, unmade_ns, unmade_gaps, accounted, first_ns; /* the caller's */
     size_t held_first, held_n, held_bytes;
     struct sequencer_datagram *held[SEQUENCER_HELD_MAX]; /* a ring, sorted by `first` */
 };
