@@ -25,11 +25,11 @@ def day(numbers: range) -> str:
 
 
 @contextlib.contextmanager
-def sending(node: Node, name: str, text: str) -> Iterator[subprocess.Popen]:
+def sending(node: Node, name: str, text: str, *words: str) -> Iterator[subprocess.Popen]:
     path = pathlib.Path(WORK, name)
     path.write_text(text)
     with subprocess.Popen([BIN + "/sluice", "send", path, "--address", f"127.0.0.1:{node.port}", "--json-summary",
-                           "--retry", "600", "--give-up", "600"], stdout=subprocess.PIPE,
+                           "--retry", "600", "--give-up", "600", *words], stdout=subprocess.PIPE,
                           env={**os.environ, "XDG_STATE_HOME": WORK}) as p:
         try:
             yield p
@@ -100,4 +100,6 @@ def test_senders_at_two_nodes_outlast_the_leader_and_a_lone_node_does_not_answer
     with a.stream() as s:
         s.send(client_frame(4, wire.Subscribe(known={"sources": ["a"], "trades": bytes(32)}).SerializeToString()))
         assert "may lack committed trades" in s.next().error.message
+    with sending(a, "A-trades-2.csv", day(range(3000, 3001)), "--give-up", "0", "--retry", "1") as p:
+        assert p.wait(WAIT_S) == 3
     cluster.stop()

@@ -4,6 +4,7 @@
 #include "collect/trade_check.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,6 +31,7 @@ struct asking {
     bool is_once;
     int status;
     sem_t ended;
+    pthread_mutex_t lock; /* of check->error, which gives_up() may read */
 };
 
 static void on_answer(void *arg, const struct sluice_event *answer, size_t n, const char *position)
@@ -48,12 +50,14 @@ static void on_end(void *arg, int status, const char *position)
 
 static void on_state(void *arg, int connected, const char *sentence)
 {
-    struct trade_check *c = ((struct asking *)arg)->check;
+    struct asking *a = arg;
 
+    pthread_mutex_lock(&a->lock);
     if (connected)
-        ((struct asking *)arg)->sent_ns = clock_monotonic_ns();
+        a->sent_ns = clock_monotonic_ns();
     else
-        snprintf(c->error, sizeof c->error, "%s", sentence);
+        snprintf(a->check->error, sizeof a->check->error, "%s", sentence);
+    pthread_mutex_unlock(&a->lock);
 }
 
 /* -EAGAIN: the node takes too long. */
@@ -82,7 +86,9 @@ static int answer_wait(struct trade_check *c, struct asking *a)
         if (sem_clockwait(&a->ended, CLOCK_MONOTONIC, &until) == 0)
             break;
         a->waited_ms += POLL_MS;
+        pthread_mutex_lock(&a->lock);
         e = c->gives_up(c->arg, a->waited_ms) ? -ETIMEDOUT : a->waited_ms < until_ms ? 0 : -EAGAIN;
+        pthread_mutex_unlock(&a->lock);
     }
     sluice_close(client);
     sem_destroy(&a->ended);
@@ -157,7 +163,7 @@ static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms
     while ((e = lease_ask(c, &a)) == -EBUSY && !c->gives_up(c->arg, a.waited_ms += POLL_MS))
         usleep(POLL_MS * 1000);
     if (e == -EBUSY)
-        strcpy(c->error, "another sender of these trades still waits for its receipts");
+        strcpy(c->error, "the leader is new, or another sender of these trades awaits receipts");
     c->question.index = a.known.index;
     c->empty_to_ms = 0;
     c->taken_ns = e == 0 ? c->tended_ns : 0;

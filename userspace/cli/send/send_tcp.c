@@ -633,18 +633,23 @@ int send_tcp_cluster_id(struct send_tcp *t, uint8_t *ret_id)
 
 /* --- trades that the log has under other ids ------------------------------------------------ */
 
+/* A wait for a leader or a lease stands for a refusal of the batch, so --retry counts, too. */
 static bool check_gives_up(void *tcp, uint64_t waited_ms)
 {
     struct send_tcp *t = tcp;
-    const double limit_s = t->options->give_up_s;
+    const struct send_options *o = t->options;
     bool connected; /* is_lost() sees no silence while no batch waits */
-    const bool may_search = !is_lost(t, &connected) && connected &&
-                            !strstr(t->check.error, KNOWN_UNCONFIRMED) &&
-                            !strstr(t->check.error, KNOWN_BEHIND);
-    const double waited_s = (double)waited_ms / 1000 - (may_search ? SEARCH_S_MAX : 0);
+    const bool answers =
+        !is_lost(t, &connected) && connected && !strstr(t->check.error, KNOWN_UNCONFIRMED);
+    const bool is_behind = answers && strstr(t->check.error, KNOWN_BEHIND);
+    const bool may_search = answers && !is_behind;
+    const double waited_s = (double)waited_ms / 1000;
 
-    return (send_is_interrupted() && waited_ms > FINISH_SILENCE_MS) ||
-           (!is_outlasting(t) && limit_s > 0 && waited_s > limit_s);
+    if (send_is_interrupted() && waited_ms > (may_search ? FINISH_S_MAX * 1000 : FINISH_SILENCE_MS))
+        return true;
+    return !is_outlasting(t) && (o->give_up_s > 0 || (is_behind && t->input_fd == NULL)) &&
+           waited_s > o->give_up_s + (may_search ? SEARCH_S_MAX : 0) &&
+           (!answers || waited_s > o->retry_s);
 }
 
 static uint64_t missing_count(struct send_tcp *t)
