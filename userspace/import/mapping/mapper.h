@@ -40,8 +40,9 @@ struct mapped {
     size_t bytes;
     bool has_arrival_time;
     bool has_content_id;
-    bool has_more; /* the next event has further levels of this book */
-    bool is_error; /* it is skipped as an error of the other side; `why` has it as plain text */
+    bool has_more;   /* the next event has further levels of this book */
+    bool is_rounded; /* `precision: round` has changed a price or size */
+    bool is_error;   /* it is skipped as an error of the other side; `why` has it as plain text */
     /* Why it is no event. With an event: why `invalid: store` took it without its detail, or
      * NULL. */
     const char *why;

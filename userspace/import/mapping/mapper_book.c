@@ -328,6 +328,7 @@ int mapper_book_join(struct mapper *x)
                    "all texts of a book fit");
     if (x->holds && x->held->key == d->key) {
         x->held->may_not_fit |= d->may_not_fit;
+        x->held->is_rounded |= d->is_rounded;
         for (unsigned side = 0; side < 2; side++) {
             for (size_t i = 0; i < d->side[side].levels; i++) {
                 if (level_add(x, x->held, &d->side[side].at[i]) < 0)

@@ -46,7 +46,7 @@ int mapper_detail_finish(struct mapper *x, struct draft *d)
     if (q->detail == sluice_v1_Event_orderbook_tag && (q->seen & (BIT(BIDS) | BIT(ASKS))) == 0)
         return mapper_refuse(x, "", "the order book has neither bids nor asks");
     if ((d->may_not_fit && x->mapping->rounds &&
-         !(mapper_decimals_fit(q, true) && mapper_decimals_fit(q, false))) ||
+         !(mapper_decimals_fit(d, true) && mapper_decimals_fit(d, false))) ||
         !quick_json_scale(q))
         return mapper_refuse(
             x, "", "a price or size is too large for the decimals of the numbers beside it%s",
@@ -344,7 +344,7 @@ void mapper_event_give(struct mapper *x, struct draft *d, size_t bytes)
         content_id_put(x, &d->event);
     x->events++;
     mapper_give(x, &(struct mapped){ MAPPED_EVENT, d->line, x->written, bytes, d->has_arrival_time,
-                                     is_digest, d->has_more,
+                                     is_digest, d->has_more, d->is_rounded,
                                      .why = d->is_bare ? x->left_out.sentence : NULL,
                                      .notices = notices });
 }
@@ -436,7 +436,8 @@ void mapper_event_make(struct mapper *x, const struct mapping_case *k)
     struct draft *d = x->draft;
     struct quick_json *q = &d->event;
 
-    d->may_not_fit = d->needs_order = d->joins = d->is_bare = d->has_default_volume = false;
+    d->may_not_fit = d->is_rounded = false;
+    d->needs_order = d->joins = d->is_bare = d->has_default_volume = false;
     d->side[0].levels = d->side[1].levels = d->part = 0;
     d->line = x->line;
     d->extra = (struct event_extra){ .envelope = x->context->envelope };

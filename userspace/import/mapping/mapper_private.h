@@ -30,6 +30,7 @@ struct book_side {
 struct draft {
     struct book_side side[2];
     bool may_not_fit; /* a price or size has many digits or decimals */
+    bool is_rounded;  /* so that it fits */
     bool needs_order; /* its levels come in any order, and may be empty */
     bool has_more;    /* another part follows */
     bool joins;       /* the next rows may have more of its levels */
@@ -224,7 +225,7 @@ int mapper_value_set(struct mapper *x, const struct mapping_field *f, const char
                      struct text value, struct book_level *level);
 /* Rounds the prices or the sizes, so that they fit at one scale. Returns false if a price would
  * become 0. */
-bool mapper_decimals_fit(struct quick_json *q, bool are_prices);
+bool mapper_decimals_fit(struct draft *d, bool are_prices);
 
 /* A value on its way into a field. */
 struct field_value {

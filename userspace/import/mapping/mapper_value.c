@@ -83,6 +83,7 @@ static int written_read(const struct field_value *r, struct text_decimal *ret, b
         decimals = decimals == TEXT_EXACT ? (int)DECIMAL_SCALE_MAX : decimals - 1;
         e = text_decimal_round(r->v.at, r->v.bytes, decimals, ret);
     }
+    r->x->draft->is_rounded |= decimals != r->f->round;
     *ret_rounded = decimals != TEXT_EXACT;
     return e;
 }
@@ -153,8 +154,8 @@ static int number_read(const struct field_value *r, struct decimal *ret)
     return decimal_read(&respelled, ret);
 }
 
-/* Half to even. */
-static void decimal_round(struct decimal *d, unsigned scale)
+/* Half to even. Returns whether its value has changed. */
+static bool decimal_round(struct decimal *d, unsigned scale)
 {
     uint64_t divisor = 1, rest;
 
@@ -163,12 +164,13 @@ static void decimal_round(struct decimal *d, unsigned scale)
     rest = d->digits % divisor;
     d->digits /= divisor;
     d->digits += 2 * rest + (d->digits & 1) > divisor;
+    return rest != 0;
 }
 
-bool mapper_decimals_fit(struct quick_json *q, bool are_prices)
+bool mapper_decimals_fit(struct draft *d, bool are_prices)
 {
     struct decimal *all[QUICK_DECIMALS_MAX];
-    const unsigned n = quick_json_decimals(q, are_prices, all);
+    const unsigned n = quick_json_decimals(&d->event, are_prices, all);
     unsigned scale = DECIMAL_SCALE_MAX;
 
     for (unsigned i = 0; i < n; i++) {
@@ -181,7 +183,7 @@ bool mapper_decimals_fit(struct quick_json *q, bool are_prices)
     for (unsigned i = 0; i < n; i++) {
         const bool was_zero = all[i]->digits == 0;
 
-        decimal_round(all[i], scale);
+        d->is_rounded |= decimal_round(all[i], scale);
         if (are_prices && !was_zero && all[i]->digits == 0)
             return false;
     }

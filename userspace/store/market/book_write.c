@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/decimal.h"
 #include "base/format_rest.h"
@@ -23,6 +24,7 @@ struct writing {
     struct level *level[BOOK_SIDES];
     size_t levels[BOOK_SIDES], written[BOOK_SIDES];
     unsigned price_scale, size_scale;
+    bool is_rounded;
     uint8_t detail[UINT16_MAX], event[UINT16_MAX];
 };
 
@@ -31,8 +33,16 @@ static unsigned __int128 size_of(const struct level *l)
     return (unsigned __int128)l->size * decimal_power(DECIMAL_SCALE_MAX - l->size_scale);
 }
 
+/* Rounded up, because the size 0 would remove the level. */
+static unsigned __int128 size_digits(unsigned __int128 size, unsigned scale)
+{
+    return howmany(size, decimal_power(DECIMAL_SCALE_MAX - scale));
+}
+
 static void choose_scales(struct writing *w)
 {
+    unsigned __int128 largest = 0;
+
     for (unsigned side = 0; side < BOOK_SIDES; side++) {
         for (size_t i = 0; i < w->written[side]; i++) {
             const struct level *l = &w->level[side][i];
@@ -41,8 +51,11 @@ static void choose_scales(struct writing *w)
                 w->price_scale++;
             while (size_of(l) % decimal_power(DECIMAL_SCALE_MAX - w->size_scale) != 0)
                 w->size_scale++;
+            largest = MAX(largest, size_of(l));
         }
     }
+    for (; w->size_scale > 0 && size_digits(largest, w->size_scale) > INT64_MAX; w->size_scale--)
+        w->is_rounded = true;
 }
 
 static uint8_t *put_bytes(uint8_t *to, unsigned field, const void *data, size_t bytes)
@@ -63,7 +76,7 @@ static uint8_t *put_level(uint8_t *to, unsigned field, const struct level *l,
                           const struct writing *w)
 {
     const __int128 price = l->price / decimal_power(DECIMAL_SCALE_MAX - w->price_scale);
-    const unsigned __int128 size = size_of(l) / decimal_power(DECIMAL_SCALE_MAX - w->size_scale);
+    const unsigned __int128 size = size_digits(size_of(l), w->size_scale);
     uint8_t level[LEVEL_BYTES_MAX], *end;
 
     if (price > INT64_MAX || price < -INT64_MAX || size > INT64_MAX)
@@ -106,7 +119,7 @@ __attribute__((format(printf, 3, 4))) static uint8_t *put_attribute(uint8_t *to,
     return put_bytes(to, sluice_v1_Event_attributes_tag, entry, (size_t)(end - entry));
 }
 
-static uint8_t *put_doubt(uint8_t *to, const struct book_facts *f)
+static uint8_t *put_doubt(uint8_t *to, const struct writing *w, const struct book_facts *f)
 {
     char time[TEXT_TIME_BYTES_MAX];
 
@@ -129,6 +142,10 @@ static uint8_t *put_doubt(uint8_t *to, const struct book_facts *f)
                              "the last change was left out: its sequence %" PRIu64
                              " is below the snapshot's",
                              f->outdated);
+    if (w->is_rounded)
+        return put_attribute(to, "doubtful",
+                             "its sizes are rounded up to %u decimals, to fit 18 digits",
+                             w->size_scale);
     return to;
 }
 
@@ -142,7 +159,7 @@ static uint8_t *put_attributes(uint8_t *to, const struct writing *w, const struc
     to = put_attribute(to, "ask_levels", "%zu", w->levels[BOOK_ASKS]);
     if (f->has_others)
         to = put_attribute(to, "note", "other sources or venues have books of this symbol, too");
-    return put_doubt(to, f);
+    return put_doubt(to, w, f);
 }
 
 static int write_event(struct event_list *list, struct writing *w, const struct book_facts *f,

@@ -3,7 +3,7 @@
  * comes from, and why it is doubtful: docs/market-state.md lists them.
  *
  * Thread:  any.
- * Errors:  -ENOMEM; -ERANGE: its prices, or its sizes, have more than 18 digits at one scale.
+ * Errors:  -ENOMEM; -ERANGE: its prices have more than 18 digits at one scale.
  */
 #ifndef SLUICE_STORE_MARKET_BOOK_WRITE_H
 #define SLUICE_STORE_MARKET_BOOK_WRITE_H
