@@ -18,18 +18,20 @@ quotes:
         skip: an error message
       - when: { topic: { not: { like: "orderbook.1.*" } } }
         skip: a message that is no quote
-      - when: { "data.b[0]": { exists: false }, "data.a[0]": { exists: false } }
-        skip: a quote with neither bid nor ask
       - when: { type: snapshot }
         fields:
           type: { value: quote }
           timestamp: { from: ts, unit: ms }
           symbol: data.s
           sequence: data.u
-          bid_price: "data.b[0][0]"
-          bid_size: "data.b[0][1]"
-          ask_price: "data.a[0][0]"
-          ask_size: "data.a[0][1]"
+        cases:
+          - when: { "data.b[0]": { exists: false }, "data.a[0]": { exists: false } }
+            fields: { bid_price: { value: 0 }, ask_price: { value: 0 } }
+          - fields:
+              bid_price: "data.b[0][0]"
+              bid_size: "data.b[0][1]"
+              ask_price: "data.a[0][0]"
+              ask_size: "data.a[0][1]"
 books:
   topic: orderbook.{depth}
   depth: 50

@@ -15,6 +15,25 @@ trades:
   fill_max: 1000
 quotes:
   topic: '"quote.{symbol}"'
+  # The ready format skips a quote with neither bid nor ask, which would leave the last prices standing.
+  mapping: |
+    ids: content
+    rest: drop
+    precision: round
+    each: [params.data, $]
+    fields: { type: { value: quote }, timestamp: { from: timestamp, unit: ms }, symbol: instrument_name }
+    cases:
+      - when: { $.error: { exists: true } }
+        skip: an error message
+      - when: { instrument_name: { exists: false } }
+        skip: a message that is no quote
+      - when: { best_bid_amount: [0, ""], best_ask_amount: [0, ""] }
+        fields: { bid_price: { value: 0 }, ask_price: { value: 0 } }
+      - fields:
+          bid_price: best_bid_price
+          bid_size: best_bid_amount
+          ask_price: best_ask_price
+          ask_size: best_ask_amount
 books:
   topic: '"book.{symbol}.100ms"'
   numbered: true

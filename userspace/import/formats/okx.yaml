@@ -23,7 +23,7 @@ cases:
       - when: { tradeId: { exists: true }, px: { exists: true } }
         fields: { type: { value: trade }, price: px, size: sz, trade_id: tradeId, sequence: tradeId, aggressor: side }
       - when: { $.arg.channel: bbo-tbt, "bids[0]": { exists: false }, "asks[0]": { exists: false } }
-        skip: a quote with neither bid nor ask
+        fields: { type: { value: quote }, sequence: seqId, bid_price: { value: 0 }, ask_price: { value: 0 } }
       - when: { $.arg.channel: bbo-tbt }
         fields:
           type: { value: quote }
