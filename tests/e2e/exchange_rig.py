@@ -100,6 +100,10 @@ class Exchange:
             assert time.monotonic() < deadline, (channel, self.subscriptions, self.received)
             time.sleep(0.01)
 
+    def snapshots(self) -> int:
+        """How many REST has given. The probe for an unknown symbol has the same path."""
+        return sum("/depth" in path and "limit=1000" in path for _, path in self.requests)
+
     def send(self, channel: str, message: Any, times: int = 1) -> None:
         self._call(lambda: self._send(channel, message, times))
 

@@ -258,15 +258,13 @@ def test_backlog_for_another_log(kind: str) -> None:
         wait_until(lambda: any(pathlib.Path(WORK, f"state/{c.port}/{kind}/released").read_bytes()), "a release")
         c.has(0, "spool_bytes")
         old.stop()
-        times = []
         for read in range(3, 11):
-            times.append(time.time() * 1000)
             x.change()
             c.has(read, "read")
         c.stop()
         with new:
             c.start()
-            wait_until(lambda: any(int(g["first"]) <= times[3] <= int(g["last"])
+            wait_until(lambda: any(int(g["first"]) <= x.ms - 4 <= int(g["last"])
                                    for g in new.json("gaps", code=None)["gaps"]), "a gap has the spooled changes")
             c.stop()
 

@@ -3,8 +3,10 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
+import time
 import zlib
 from collections.abc import Callable, Iterator
 from decimal import Decimal
@@ -120,7 +122,7 @@ def test_two_collectors(node: Node, name: str) -> None:
             x.trade(times=1 + i % 2)
             x.quote(times=1 + i % 2, sizes=("1", str(1 + i % 2)))
         if x.family == "binance":  # a snapshot is held until a change follows it
-            wait_until(lambda: sum("/depth" in path for _, path in x.requests) >= x.subscriptions["books"], "snapshots")
+            wait_until(lambda: x.snapshots() >= x.subscriptions["books"], "snapshots")
         x.change(level=("99.5", "0.000"))
         book_agrees(node, x, name)
         wait_until(lambda: min(len(stored(node, name, d)) for d in ("trade", "quote")) >= len(x.trades), "all events")
@@ -148,8 +150,8 @@ def test_missing_change(node: Node, name: str) -> None:
     with Exchange(name) as x, collector(node, x, source, "books") as says:
         def settle(snapshots: int) -> None:
             x.change()
-            wait_until(lambda: snapshots <= (sum("limit=1000" in path for _, path in x.requests)
-                                             if x.family == "binance" else x.subscriptions["books"]), "a snapshot")
+            wait_until(lambda: snapshots <= (x.snapshots() if x.family == "binance" else x.subscriptions["books"]),
+                       "a snapshot")
             x.change()
             x.ms += 2
             x.change(level=("99.5", f"{snapshots}.000"))
@@ -264,15 +266,40 @@ def test_odd_books(node: Node) -> None:
     assert [e.timestamp_ns - x.ms * 10**6 for e in changes(node, "odd")][-2:] == [0, 1]
 
 
-@pytest.mark.parametrize("name, odd", [("okx", dict(bids=[], asks=[])), ("kraken", dict(timestamp=iso(0)))])
-def test_odd_quotes(node: Node, name: str, odd: dict[str, Any], capsys: pytest.CaptureFixture[str]) -> None:
-    """one without prices or of 1970 is neither stored nor a loss"""
-    with Exchange(name) as x, collector(node, x, "odd-" + name, "quotes"):
+@pytest.mark.parametrize("name", ["okx", "bybit", "bybit-spot", "deribit"])
+def test_empty_quote(node: Node, name: str) -> None:
+    """it withdraws the last prices"""
+    source = "empty-" + name
+    with Exchange(name) as x, collector(node, x, source, "quotes"):
+        x.quote()
+        x.quote(times=0)
+        x.send("quotes", re.sub(r"\[\[.*?]]", "[]", json.dumps(x._quote_message("0", "0"))))
+        wait_until(lambda: len(stored(node, source, "quote")) == 2, "both quotes")
+    latest = node.json("query", "--latest", "--source", source)
+    assert not latest.get("bidPrice") and not latest.get("askPrice")
+
+
+@pytest.mark.parametrize("sizes", [["123456789012.12345678"], ["123456789012", "0.12345678"]])
+def test_too_many_digits(node: Node, sizes: list[str]) -> None:
+    """the collector and the book say that they round"""
+    source = f"digits{len(sizes)}"
+    with Exchange("deribit") as x:
+        x.book[0].update(zip(("99.0", "98.0"), sizes))
+        with collector(node, x, source, "books") as says:
+            x.change(level=("99.5", "0.00000001"))
+            says("is rounded")
+            wait_until(lambda: "rounded up to 7" in book(node, x, source), "the book is shown")
+    assert node.json("book", x.symbol, "--source", source)["bids"][0]["size"] == 1e-7
+
+
+def test_quote_of_1970(node: Node, capsys: pytest.CaptureFixture[str]) -> None:
+    """it is neither stored nor a loss"""
+    with Exchange("kraken") as x, collector(node, x, "epoch", "quotes"):
         message = x._quote_message("1", "1")
-        message["data"][0].update(odd)
+        message["data"][0].update(timestamp=iso(0))
         x.send("quotes", message)
         x.quote(sizes=("2", "2"))
-        assert wait_until(lambda: stored(node, "odd-" + name, "quote"), "a quote")[0].quote.bid_size == 2
+        assert wait_until(lambda: stored(node, "epoch", "quote"), "a quote")[0].quote.bid_size == 2
     assert "unreadable" not in capsys.readouterr().out
 
 
@@ -341,8 +368,9 @@ def test_gaps(node: Node) -> None:
         first, = renewed.subscribers["quotes"]
         renewed.send("quotes", {"event": "notice", "code": "64008"})
         renewed.wait_subscribed("quotes", 2)
-        renewed.quote()
         wait_until(lambda: first.closed, "the first connection is closed")
+        renewed.step_ms = 100
+        renewed.quote()
 
         futures = start("binance-futures", "placeholder")
         futures.oldest = 1003
@@ -373,6 +401,36 @@ def test_gaps(node: Node) -> None:
         assert '{"op":"ping"}' in stalled.received
         assert wait_until(lambda: gaps(node, "placeholder/BTCUSDT_PERP/trades"), "a gap") == [(1002, 1002)]
         assert not gaps(node, "renewed/BTC-USDT/quotes") and len(stored(node, "renewed", "quote")) == 2
+
+
+def test_late_connection(node: Node) -> None:
+    """what it has not delivered is a gap, although it still had messages after a second collector began"""
+    lost = {}
+    for name, channel, skew_ms in (("bybit", "trades", -60000), ("okx", "books", -60000), ("okx", "quotes", 3000),
+                                   ("binance", "quotes", 0)):
+        source, detail = f"lag-{name}-{channel}", channel[:-1].replace("book", "orderbook")
+
+        def deliver(ms: int) -> None:
+            x.ms, x.step_ms = ms, 0
+            getattr(x, detail.replace("orderbook", "change"))()
+            wait_until(lambda: len(changes(node, source) if channel == "books" else stored(node, source, detail))
+                       == len(sent) + 1, "the event")
+            sent.append(ms)
+
+        with Exchange(name) as x, collector(node, x, source, channel):
+            late, start, sent = set(x.subscribers[channel]), x.ms + skew_ms, list[int]()
+            x.stall()
+            x.subscribers[channel] = late
+            deliver(start)
+            x.subscribers[channel], x.ms, number = set(), start + 30, x.number
+            x.number += 30
+            lost[f"{source}/{symbol_of(x)}/{channel}"] = start + 20 if skew_ms else time.time_ns() // 10**6 + 1
+            with collector(node, x, source, channel):
+                deliver(start + 40)
+                x.subscribers[channel], x.number = late, number
+                deliver(start + 10)
+    for stream, ms in lost.items():
+        wait_until(lambda: any(first <= ms <= last for first, last in gaps(node, stream)), "the gap of " + stream)
 
 
 def test_fill_by_time(node: Node) -> None:

@@ -45,6 +45,7 @@ struct websocket {
     char *message;
     size_t message_bytes, message_room, message_bytes_max, frame_bytes;
     uint8_t control[125];
+    uint64_t pinged_ns, answered_ns; /* a ping carries its time, and its pong repeats that */
 
     size_t in_at, in_end, out_at, out_end;
     char in[64 << 10], out[256 << 10]; /* TLS repeats a write from the same address */
@@ -240,6 +241,12 @@ static int control(struct websocket *w, uint8_t opcode, size_t bytes, struct web
                     (const char *)w->control + 2);
     if (opcode == WSLAY_PING && queue(w, WSLAY_PONG, w->control, bytes) < 0)
         return fail(fault, -ENOBUFS, "the server does not read");
+    if (opcode == WSLAY_PONG && bytes == sizeof w->pinged_ns) {
+        uint64_t ns;
+
+        memcpy(&ns, w->control, sizeof ns);
+        w->answered_ns = ns <= w->pinged_ns ? ns : w->answered_ns;
+    }
     return WEBSOCKET_ALIVE;
 }
 
@@ -322,8 +329,13 @@ struct pollfd websocket_poll(struct websocket *w, uint64_t *until_ns)
 
 int websocket_send(struct websocket *w, const char *text, size_t bytes)
 {
-    return text != NULL ? queue(w, WSLAY_TEXT_FRAME, text, bytes) : queue(w, WSLAY_PING, "", 0);
+    if (text != NULL)
+        return queue(w, WSLAY_TEXT_FRAME, text, bytes);
+    w->pinged_ns = clock_monotonic_ns();
+    return queue(w, WSLAY_PING, &w->pinged_ns, sizeof w->pinged_ns);
 }
+
+uint64_t websocket_answered_ns(const struct websocket *w) { return w->answered_ns; }
 
 int websocket_open(struct websocket **ret, const struct websocket_options *o,
                    struct websocket_fault *fault)

@@ -40,5 +40,7 @@ int websocket_next(struct websocket *w, const char **ret, size_t *ret_bytes,
 struct pollfd websocket_poll(struct websocket *w, uint64_t *until_ns);
 /* Queues a text, or with NULL a ping. Returns 0 or a negative errno. */
 int websocket_send(struct websocket *w, const char *text, size_t bytes);
+/* The monotonic time at which the last answered ping was queued, or 0. */
+uint64_t websocket_answered_ns(const struct websocket *w);
 
 #endif

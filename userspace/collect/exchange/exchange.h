@@ -40,8 +40,9 @@ struct exchange_keys {
 struct exchange_symbol {
     char name[FEED_NAME_BYTES]; /* as the exchange has it */
     const char *suffix;         /* that it is stored with */
-    bool has_events[CHANNELS];  /* on any connection so far */
-    unsigned failures;          /* of its book, since the last good change */
+    /* On any connection: the Unix time that its last event has covered, and when that came. */
+    uint64_t covered_ms[CHANNELS], event_ns[CHANNELS];
+    unsigned failures; /* of its book, since the last good change */
 };
 
 /* A snapshot or a change. */
@@ -88,8 +89,9 @@ struct exchange_stream {
     struct exchange_line *line;
     struct exchange_symbol *symbol;
     struct feed_range range;
-    bool is_live;     /* its subscription works, and a book is in order */
-    uint64_t next_ms; /* Unix: the first one that is not covered; 0: it is not subscribed */
+    bool is_live;               /* its subscription works, and a book is in order */
+    uint64_t first_ms, next_ms; /* Unix: where its first and its next range begin; 0: unknown */
+    uint64_t event_ms;          /* the exchange's time of the last event */
     uint64_t moment_ns;
     struct buffer moment; /* hashes of the events of that time */
     struct exchange_book book;
@@ -99,13 +101,13 @@ struct exchange_stream {
 struct exchange_line {
     struct exchange_channel *channel;
     struct websocket *socket;
-    bool is_open, has_error;
+    bool is_open, has_error, has_lost, has_times;
     bool is_faulty;              /* a book needs a new subscription */
     size_t subscribed, answered; /* symbols; the latter were followed by a message */
     uint64_t opened_ns, heard_ns, event_ns, sent_ns, pinged_ns, covered_ns, ready_ns, renew_ns;
-    uint64_t snapshot_ns; /* when the last one came */
-    uint64_t events, heard_unix_ms;
-    uint64_t sound_unix_ms;  /* it has worked until then, which a pong does not prove */
+    uint64_t snapshot_ns, subscription_ns; /* of the last ones */
+    uint64_t events;
+    uint64_t sound_unix_ms;  /* all its streams have arrived up to then */
     uint64_t newest_unix_ns; /* of all changes of books */
     uint64_t newest_ns;      /* when that one came */
     struct exchange_stream stream[];
@@ -176,8 +178,12 @@ int exchange_stream_name(char ret[FEED_NAME_BYTES], const struct exchange_channe
                          const struct exchange_symbol *symbol);
 void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t bytes,
                     const struct event_edit *edit);
-/* Covers the time until sound_unix_ms. */
-void exchange_cover_time(struct exchange_stream *s);
+/* Covers the time up to an event that was just stored. has_time: the exchange has given it. */
+void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_time);
+/* Goes on to cover a time without events. */
+void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms);
+/* Reports the time since the symbol's last event as missing. */
+void exchange_cover_miss(const struct exchange_stream *s);
 /* Leaves a hole in the time that is covered. */
 void exchange_cover_skip(struct exchange_stream *s);
 

@@ -135,7 +135,7 @@ static void held_store(struct exchange_stream *s, uint64_t latest_ns, bool is_pr
     b->provisionals = is_provisional ? b->provisionals + 1 : 0;
     b->held_ns = 0;
     update_store(s, &b->held, time_ns);
-    exchange_cover_time(s);
+    exchange_cover_event(s, time_ns, !b->is_by_clock || s->line->newest_unix_ns != 0);
     if (!is_provisional)
         buffer_fini(&b->held.parts);
 }
@@ -381,7 +381,7 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     while (depth_trim(&b->depth, l->channel->keys.depth,
                       &l->channel->exchange->scratch.detail.orderbook))
         scratch_store(s);
-    exchange_cover_time(s);
+    exchange_cover_event(s, u->time_ns, u->has_time);
     return NULL;
 }
 

@@ -66,10 +66,13 @@ static void message_lose(struct reading *r, const struct exchange_stream *only, 
         if (only != NULL && s != only)
             continue;
         if (s->next_ms < r->line->sound_unix_ms)
-            exchange_cover_time(s);
+            exchange_cover_time(s, r->line->sound_unix_ms);
         if (c->kind == CHANNEL_BOOKS)
             exchange_book_restart(s, only != NULL ? "a message is unreadable" : NULL);
+        else
+            exchange_cover_miss(s);
         exchange_cover_skip(s);
+        r->line->has_lost = true;
     }
 }
 
@@ -169,9 +172,9 @@ static void tick_take(struct reading *r, struct exchange_stream *s, const struct
     exchange_store(s, m->event, m->bytes, &edit);
     rest->found += r->is_answer;
     s->is_live |= !r->is_answer;
-    s->symbol->has_events[r->line->channel->kind] = true;
+    s->symbol->event_ns[r->line->channel->kind] = r->exchange->now_ns;
     if (s->range.is_time)
-        exchange_cover_time(s);
+        exchange_cover_event(s, time_ns, !m->has_arrival_time);
     else if (number != 0)
         number_cover(r, s, number, time_ns);
     else
@@ -198,7 +201,6 @@ static int on_mapped(void *reading, const struct mapped *m)
     if (!r->is_answer && !m->has_more) {
         r->line->events++;
         r->line->event_ns = r->exchange->now_ns;
-        r->line->sound_unix_ms = r->line->heard_unix_ms;
     }
     s = stream_find(r, (struct value){ VALUE_TEXT, f.symbol_bytes, (const char *)f.symbol });
     if (s == NULL) {
@@ -208,6 +210,9 @@ static int on_mapped(void *reading, const struct mapped *m)
         message_lose(r, s, "it has no time or no id");
     } else {
         memcpy(&time_ns, f.time, sizeof time_ns);
+        if (m->is_rounded)
+            feed_error(r->exchange->feed, "a price or size in %s is rounded to fit 18 digits",
+                       s->range.stream);
         if (kind == CHANNEL_BOOKS)
             book_part_take(r, s, m, time_ns);
         else

@@ -22,7 +22,7 @@ static void line_close(struct exchange_line **line)
         return;
     for (size_t i = 0; i < l->channel->exchange->symbols; i++) {
         exchange_book_release(&l->stream[i], true);
-        exchange_cover_time(&l->stream[i]);
+        exchange_cover_time(&l->stream[i], l->sound_unix_ms);
         if (l->stream[i].book.has_snapshot)
             exchange_book_restart(&l->stream[i], NULL);
         exchange_book_fini(&l->stream[i].book);
@@ -97,6 +97,11 @@ static int line_open(struct exchange_channel *c)
     return e == -ELIBACC || e == -EINVAL ? e : 0;
 }
 
+static bool is_timeless(const struct exchange_line *l)
+{
+    return l->stream->range.is_time && l->events > 0 && !l->has_times;
+}
+
 static int line_send(struct exchange_line *l)
 {
     const struct exchange_keys *k = &l->channel->keys;
@@ -106,8 +111,12 @@ static int line_send(struct exchange_line *l)
 
     if (!has_passed(x, l->sent_ns, k->send_ms))
         return 0;
-    if (has_passed(x, l->pinged_ns, k->ping_ms) && (n == 0 || l->pinged_ns < l->sent_ns)) {
+    if ((l->pinged_ns == 0 || has_passed(x, l->pinged_ns, k->ping_ms)) &&
+        (n == 0 || l->pinged_ns < l->sent_ns)) {
         l->sent_ns = l->pinged_ns = x->now_ns;
+        /* Only the answer to a frame says which ping it is for. */
+        if (k->ping != NULL && (l->channel->old != NULL || is_timeless(l)))
+            (void)websocket_send(l->socket, NULL, 0);
         return websocket_send(l->socket, k->ping, strlen(k->ping ?: ""));
     }
     if (n == 0)
@@ -115,7 +124,9 @@ static int line_send(struct exchange_line *l)
     buffer_reset(&x->text);
     exchange_expand(&x->text, l->channel, k->subscribe, &x->symbol[l->subscribed], n);
     l->subscribed += n;
-    l->sent_ns = x->now_ns;
+    l->sent_ns = l->subscription_ns = x->now_ns;
+    if (l->subscribed == x->symbols && l->channel->old != NULL)
+        l->pinged_ns = 0; /* it pings at once */
     return x->text.failed ? -ENOMEM : websocket_send(l->socket, x->text.at, x->text.bytes);
 }
 
@@ -131,7 +142,10 @@ static int line_read(struct exchange_line *l, struct websocket_fault *fault)
         if ((step = websocket_next(l->socket, &text, &bytes, fault)) <= WEBSOCKET_WAIT)
             break;
         l->heard_ns = x->now_ns;
-        l->heard_unix_ms = clock_unix_ns() / NS_PER_MS;
+        if (step == WEBSOCKET_ALIVE && is_timeless(l))
+            l->sound_unix_ms =
+                (clock_unix_ns() - clock_monotonic_ns() + websocket_answered_ns(l->socket)) /
+                NS_PER_MS;
         if (step == WEBSOCKET_OPENED) {
             l->is_open = true;
             l->opened_ns = l->event_ns = l->pinged_ns = x->now_ns;
@@ -139,8 +153,7 @@ static int line_read(struct exchange_line *l, struct websocket_fault *fault)
         }
         if (step != WEBSOCKET_MESSAGE)
             continue;
-        for (; l->answered < l->subscribed; l->answered++)
-            l->stream[l->answered].next_ms = l->heard_unix_ms;
+        l->answered = l->subscribed;
         (void)exchange_message(l, text, bytes, false);
     }
     if (step == WEBSOCKET_WAIT && l->is_open &&
@@ -167,32 +180,51 @@ static struct pollfd line_do_work(struct exchange_line **line, uint64_t *until_n
 
 static void streams_tend(struct exchange_line *l, bool has_loss)
 {
-    const struct exchange *x = l->channel->exchange;
+    const struct exchange_channel *c = l->channel;
+    const struct exchange *x = c->exchange;
     const bool covers = x->now_ns >= l->covered_ns + IDLE_COVER_NS;
+    const bool resumes = c->kind != CHANNEL_BOOKS && c->old == NULL && !l->has_error &&
+                         l->answered == x->symbols &&
+                         has_passed(x, l->opened_ns, c->keys.overlap_ms);
 
     for (struct exchange_stream *s = l->stream; s < l->stream + x->symbols; s++) {
         if (has_loss && l->channel->kind == CHANNEL_BOOKS)
             exchange_book_restart(s, NULL);
         exchange_book_release(s, false);
-        /* A quiet stream that has worked before does so again, if no refusal has come by now. */
-        const bool resumes = !s->is_live && s->symbol->has_events[l->channel->kind] &&
-                             !l->has_error && s->next_ms != 0 &&
-                             l->heard_unix_ms >= s->next_ms + l->channel->keys.overlap_ms;
-
-        s->is_live |= resumes;
-        if (resumes || (covers && s->next_ms < l->sound_unix_ms))
-            exchange_cover_time(s);
+        /* The gap of a quiet stream does not wait for its next event. */
+        if (resumes && !s->is_live && s->symbol->event_ns[c->kind] != 0) {
+            s->is_live = true;
+            exchange_cover_miss(s);
+        }
+        if (covers && s->next_ms < l->sound_unix_ms)
+            exchange_cover_time(s, l->sound_unix_ms);
     }
     l->covered_ns = covers ? x->now_ns : l->covered_ns;
 }
 
+/* The old connection has delivered all that came before the new one, so nothing lies between. */
+static void streams_join(struct exchange_channel *c, bool trusts)
+{
+    for (size_t i = 0; !c->line->has_lost && i < c->exchange->symbols; i++) {
+        struct exchange_stream *s = &c->line->stream[i], *old = &c->old->stream[i];
+
+        if (s->is_live) {
+            exchange_cover_time(old, s->first_ms);
+        } else if (trusts) {
+            s->is_live = old->is_live;
+            s->next_ms = old->next_ms;
+        }
+    }
+}
+
 /* Closes the old connection once the new one has all its streams. A quiet stream of trades or
- * quotes cannot show that, so it is enough that the exchange has refused nothing. */
+ * quotes cannot show that, so it is enough that the exchange has read all and refused nothing. */
 static void channel_hand_over(struct exchange_channel *c)
 {
     const struct exchange *x = c->exchange;
     struct exchange_line *l = c->line, *old = c->old;
-    const bool trusts = c->kind != CHANNEL_BOOKS && !l->has_error;
+    const bool trusts = c->kind != CHANNEL_BOOKS && !l->has_error &&
+                        websocket_answered_ns(l->socket) > l->subscription_ns;
     const uint64_t limit_ns = MAX(l->opened_ns, l->snapshot_ns) + EXCHANGE_RETRY_NS;
     bool is_ready = l->answered == x->symbols;
 
@@ -201,10 +233,15 @@ static void channel_hand_over(struct exchange_channel *c)
     l->ready_ns = is_ready ? l->ready_ns ?: x->now_ns : 0;
     if (!is_ready || !has_passed(x, l->ready_ns, c->keys.overlap_ms))
         return;
+    const uint64_t due_ns = l->ready_ns + c->keys.overlap_ms * NS_PER_MS;
+
+    if (old->pinged_ns < due_ns)
+        old->pinged_ns = 0; /* it pings at once */
     if (!old_is_mute(c)) {
-        if (old->heard_ns < l->ready_ns)
-            return; /* its next pong shows that it is still there */
-        old->sound_unix_ms = old->heard_unix_ms;
+        if (websocket_answered_ns(old->socket) >= due_ns)
+            streams_join(c, trusts);
+        else if (!has_passed(x, due_ns, c->keys.stall_ms))
+            return;
     }
     line_close(&c->old);
 }

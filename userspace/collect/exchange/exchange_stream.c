@@ -1,5 +1,9 @@
 /*
  * exchange_stream.c - gives the events and the coverage of one symbol to the feed.
+ *
+ * A connection may be any time behind, and our clock may be wrong. So a stream without numbers is
+ * covered by the exchange's times. If it has none, it is covered from the arrival of its first event
+ * to the sending of the last ping that was answered.
  */
 #include "collect/exchange/exchange.h"
 
@@ -9,7 +13,10 @@
 #include "base/text.h"
 #include "store/index/format/fields.h"
 
-#define ID_BYTES 24u
+#define ID_BYTES    24u
+#define AHEAD_MS    1000u /* a time further ahead of our clock needs the next one to confirm it */
+#define ABSURD_MS   (30 * 86400000ull) /* a time so far from our clock proves nothing */
+#define DISORDER_MS 5000u /* that one symbol may be behind the others of its connection */
 
 int exchange_stream_name(char ret[FEED_NAME_BYTES], const struct exchange_channel *c,
                          const struct exchange_symbol *symbol)
@@ -102,7 +109,7 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
     feed_event(x->feed, to->failed ? event : to->data, to->failed ? 2 : to->bytes);
 }
 
-void exchange_cover_time(struct exchange_stream *s)
+void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms)
 {
     struct feed_range *r = &s->range;
     const bool is_folding = s->book.provisionals > 0 && s->book.held_ns != 0;
@@ -111,14 +118,49 @@ void exchange_cover_time(struct exchange_stream *s)
         return;
     /* The last millisecond may get further events, so the next range has it again. */
     r->first = s->next_ms;
-    r->last = s->next_ms = MAX(s->next_ms, s->line->sound_unix_ms);
+    r->last = s->next_ms = MAX(s->next_ms, until_ms);
     r->from_ns = r->to_ns ?: s->book.time_ns;
     r->to_ns = s->book.time_ns;
     feed_cover(s->line->channel->exchange->feed, r);
 }
 
+void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_time)
+{
+    struct exchange_line *l = s->line;
+    const uint64_t ms = time_ns / NS_PER_MS, clock_ms = clock_unix_ns() / NS_PER_MS;
+    const bool is_sane = ms + ABSURD_MS > clock_ms && ms < clock_ms + ABSURD_MS;
+    uint64_t until_ms = l->sound_unix_ms;
+
+    if (has_time && is_sane) {
+        until_ms = ms <= clock_ms + AHEAD_MS ? ms : MIN(ms, s->event_ms);
+        /* A first snapshot may have overtaken the stream. */
+        if (s->next_ms != 0 || !l->has_times)
+            l->sound_unix_ms = s->next_ms != 0 ? until_ms - MIN(until_ms, DISORDER_MS) : 0;
+        l->has_times = true;
+        s->event_ms = ms;
+    }
+    if (s->next_ms == 0 && is_sane)
+        s->next_ms = MAX(s->range.last + 2, ms);
+    s->first_ms = s->first_ms != 0 ? s->first_ms : s->next_ms;
+    exchange_cover_time(s, until_ms);
+    s->symbol->covered_ms[l->channel->kind] = s->next_ms;
+    s->symbol->event_ns[l->channel->kind] = l->channel->exchange->now_ns;
+}
+
+void exchange_cover_miss(const struct exchange_stream *s)
+{
+    const struct exchange_channel *c = s->line->channel;
+    struct feed_range r = s->range;
+
+    r.is_missing = true;
+    r.first = s->symbol->covered_ms[c->kind] + 1;
+    r.last = r.first + (c->exchange->now_ns - s->symbol->event_ns[c->kind]) / NS_PER_MS;
+    if (r.first > 1)
+        feed_cover(c->exchange->feed, &r);
+}
+
 void exchange_cover_skip(struct exchange_stream *s)
 {
-    s->next_ms = MAX(s->range.last + 2, s->line->heard_unix_ms);
+    s->next_ms = 0;
     s->range.to_ns = 0;
 }

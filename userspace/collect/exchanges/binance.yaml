@@ -38,6 +38,7 @@ trades:
       - {}
 quotes:
   topic: '"{lower}@bookTicker"'
+  ping_ms: 2000 # they have no times, so only pongs show how far they have arrived
 books:
   topic: '"{lower}@depth@100ms"'
   snapshot: /api/v3/depth?symbol={symbol}&limit=1000

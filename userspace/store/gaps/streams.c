@@ -28,7 +28,7 @@ static sluice_v1_GapUnit unit_of(const sluice_v1_FeedRange *r)
     return r->is_time ? sluice_v1_GapUnit_MILLISECONDS : sluice_v1_GapUnit_NUMBERS;
 }
 
-/* A book covers time by the collector's clock, but its gaps are compared with its events. */
+/* A book's gaps are compared with its events, for which milliseconds are too coarse. */
 static bool has_event_times(const sluice_v1_FeedRange *r)
 {
     return !r->is_time || (r->to_ns != 0 && runs_is_channel(r->stream, "/books"));
