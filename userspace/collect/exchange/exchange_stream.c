@@ -2,8 +2,8 @@
  * exchange_stream.c - gives the events and the coverage of one symbol to the feed.
  *
  * A connection may be any time behind, and our clock may be wrong. So a stream without numbers is
- * covered by the exchange's times. If it has none, it is covered from the arrival of its first event
- * to the sending of the last ping that was answered.
+ * covered by the exchange's times. If it has none, it is covered from the arrival of its first
+ * event to the sending of the last ping that was answered.
  */
 #include "collect/exchange/exchange.h"
 
