@@ -223,10 +223,6 @@ class Exchange:
             first = max(self.oldest, int(query.get("fromId", self.trades[-1].number + 1 - int(query["limit"]))))
             return [dict(id=t.number, price=t.price, qty=t.size, time=t.ms, isBuyerMaker=t.side == "sell")
                     for t in self.trades if t.number >= first][:int(query["limit"])]
-        if self.family == "kraken":
-            rows = [[t.price + "000", t.size, t.ms / 1000 + 3e-7, t.side[0], "l", "", t.number]
-                    for t in self.trades if t.ms * 10**6 > int(query["since"])]
-            return {"error": [], "result": {"XXBTZUSD": rows[:1000], "last": str(self.ms * 10**6)}}
         if self.family == "deribit":
             wanted = range(int(query.get("start_seq", 0)), int(query.get("end_seq", 0)) + 1)
             return {"result": {"trades": [self._trade(t)[1][0] for t in self.trades[::-1] if t.number in wanted]}}

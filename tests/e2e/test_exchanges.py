@@ -433,23 +433,6 @@ def test_late_connection(node: Node) -> None:
         wait_until(lambda: any(first <= ms <= last for first, last in gaps(node, stream)), "the gap of " + stream)
 
 
-def test_fill_by_time(node: Node) -> None:
-    """it takes several answers, leaves a young gap for later, and the stream's copy of a trade is a duplicate"""
-    with Exchange("kraken") as x, collector(node, x, "since", "trades"):
-        x.ms -= 150000
-        for times in (1, *[0] * 1100, 1):
-            x.trade(times)
-        x.ms += 148000
-        young = x.trade(times=0).number
-        x.trade()
-        wait_until(lambda: gaps(node, "since/BTC/USD/trades") == [(young, young)], "the old gap is filled")
-        for t in x.trades[5], x.trades[-2]:
-            x.send("trades", x.trade_message(t))
-        wait_until(lambda: not gaps(node, "since/BTC/USD/trades"), "the stream has repeated both")
-    assert sorted((e.trade.sequence, e.timestamp_ns // 10**6) for e in stored(node, "since", "trade")) == [
-        (t.number, t.ms) for t in x.trades]
-
-
 def test_bans(node: Node) -> None:
     """Retry-After is obeyed, by the stream and by REST; an unknown symbol is named, and the others go on"""
     with Exchange() as x:

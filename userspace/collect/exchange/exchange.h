@@ -135,7 +135,6 @@ struct exchange_rest {
     uint64_t first, last, gap_last, found; /* trades */
     unsigned failures;
     uint64_t next_ns, retry_ns;
-    uint64_t since_ns; /* a Unix time just before the trade `first` */
 };
 
 struct exchange {

@@ -315,7 +315,6 @@ void exchange_expand(struct buffer *to, const struct exchange_channel *c, const 
             const char *before = at;
             const uint64_t number = word_take(&at, "{depth}")   ? c->keys.depth
                                     : word_take(&at, "{first}") ? r->first
-                                    : word_take(&at, "{since}") ? r->since_ns
                                     : word_take(&at, "{last}")  ? r->last
                                     : word_take(&at, "{next}")  ? r->last + 1
                                     : word_take(&at, "{count}") ? r->last + 1 - r->first

@@ -5,8 +5,7 @@
 #include "collect/exchange/exchange.h"
 
 #define REQUEST_NS      (20 * NS_PER_S)
-#define SETTLED_NS      (120 * NS_PER_S) /* above LIVE_AGE_NS of feed_send.c */
-#define PAUSE_MS_MIN    125u             /* it doubles nine times */
+#define PAUSE_MS_MIN    125u /* it doubles nine times */
 #define BAN_S           120u
 #define RETRY_AFTER_MAX (3 * 86400u)
 #define SHOWN_BYTES_MAX 160u
@@ -86,12 +85,6 @@ static bool fill_choose(struct exchange *x)
                 first = a->last + 1;
             if (a != NULL || first >= r->first)
                 continue;
-            /* Only the time of a gap's beginning is known. And such an answer may have other times
-             * than the stream, whose repeated trades are looked up only if they are old. */
-            if (strstr(c->keys.fill, "{since}") != NULL &&
-                (first != g->first || g->to_ns + SETTLED_NS > clock_unix_ns()))
-                continue;
-            r->since_ns = g->from_ns - NS_PER_MS;
             r->symbol = i;
             r->first = first;
             r->last = first + MIN(g->last - first, c->keys.fill_max - 1);

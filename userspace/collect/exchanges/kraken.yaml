@@ -5,33 +5,11 @@ symbol: symbol
 subscribe: '{"method":"subscribe","params":{"symbol":["{symbol}"],{topics}}}'
 ping: '{"method":"ping"}'
 
-# https://docs.kraken.com/api/docs/rest-api/get-recent-trades
-rest_url: https://api.kraken.com
-rest_ms: 3000
-
+# REST has the times in floating point, so its trades would not be duplicates of the stream's.
 # The snapshot has the last 50 trades, which closes short gaps.
 trades:
   topic: '"channel":"trade","snapshot":true'
   numbered: true
-  fill: /0/public/Trades?pair={symbol}&since={since}
-  fill_max: 800 # an answer has 1,000, and begins before the gap
-  # The answer may have another name for the symbol.
-  fill_mapping: |
-    ids: content
-    rest: drop
-    precision: round
-    cases:
-      - when: { "error[0]": { exists: true } }
-        skip: an error message
-      - each: "result.*"
-        fields:
-          type: { value: trade }
-          timestamp: { from: "[2]", unit: s }
-          price: "[0]"
-          size: "[1]"
-          aggressor: { from: "[3]", values: { b: buy, s: sell } }
-          trade_id: "[6]"
-          sequence: "[6]"
 quotes:
   topic: '"channel":"ticker","event_trigger":"bbo"'
   # The ready format gives a ticker of 1970 the time of arrival, so each connection would store it.
