@@ -19,6 +19,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,6 +28,9 @@
 
 #define START_S_MAX 120u
 #define DAEMONS_MAX 8u
+#define PORTS_FIRST 12000u
+#define PORTS_END   32000u /* the kernel gives out higher ones */
+#define PORTS_EACH  500u
 
 static struct daemon *closed_at_exit[DAEMONS_MAX];
 
@@ -56,17 +60,37 @@ static struct sockaddr_in loopback(uint16_t port)
 }
 
 /* Finds a free port. If another process takes it meanwhile, the daemon reports that and ends. */
+/* Claims a block of ports until the process ends, by the name of an abstract socket. */
+static unsigned ports_claim(void)
+{
+    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    for (unsigned first = PORTS_FIRST; first < PORTS_END; first += PORTS_EACH) {
+        struct sockaddr_un name = { .sun_family = AF_UNIX };
+
+        snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "sluice-test-ports-%u", first);
+        if (bind(fd, (struct sockaddr *)&name, sizeof name) == 0)
+            return first;
+    }
+    die("no free block of ports: %s", strerror(errno));
+}
+
 uint16_t daemon_port_free(void)
 {
-    struct sockaddr_in a = loopback(0);
-    socklen_t n = sizeof a;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    static unsigned first, given;
 
-    if (fd < 0 || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 ||
-        getsockname(fd, (struct sockaddr *)&a, &n) < 0)
-        die("no free port: %s", strerror(errno));
-    close(fd);
-    return ntohs(a.sin_port);
+    if (first == 0)
+        first = ports_claim();
+    for (unsigned i = 0; i < PORTS_EACH; i++) {
+        const struct sockaddr_in a = loopback((uint16_t)(first + given++ % PORTS_EACH));
+        const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        const int e = bind(fd, (const struct sockaddr *)&a, sizeof a);
+
+        close(fd);
+        if (e == 0)
+            return ntohs(a.sin_port);
+    }
+    die("no free port: %s", strerror(errno));
 }
 
 static void write_config(struct daemon *d)

@@ -47,6 +47,7 @@ void daemon_close(struct daemon *d);
 /* Closes d when the program ends, also by a signal. */
 void daemon_close_at_exit(struct daemon *d);
 
+/* A port that neither the kernel nor another test program gives out while this one runs. */
 uint16_t daemon_port_free(void);
 /* Runs a program of the build, the first one in argv, and waits. It must succeed. */
 void daemon_call(const char *const argv[]);

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <pb_decode.h>
 #include <pb_encode.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -22,10 +23,16 @@
 #include "cluster/peers/peer.h"
 #include "tests/lib/peers_rig.h"
 
+/* The end of a stopped node's io_uring interrupts this thread. The kernel restarts poll() then, but
+ * not a recv() with a timeout. */
 static void receive(int fd, void *ret, size_t n)
 {
-    if (recv(fd, ret, n, MSG_WAITALL) != (ssize_t)n)
-        fail_msg("the connection ends, or is silent");
+    for (ssize_t at = 0, got; (size_t)at < n; at += got) {
+        assert_int_equal(poll(&(struct pollfd){ fd, POLLIN, 0 }, 1, WAIT_NS / NS_PER_MS), 1);
+        got = recv(fd, (char *)ret + at, n - (size_t)at, MSG_DONTWAIT);
+        if (got <= 0)
+            fail_msg("the connection ends: %s", got < 0 ? strerror(errno) : "it is closed");
+    }
 }
 
 static struct sockaddr_in place_of(int i)
@@ -52,13 +59,11 @@ static void node_says(int fd, int i, uint16_t n, const uint8_t cluster_id[16], u
                        .region = 1,
                        .unix_s = clock_unix_ns() / NS_PER_S };
     const struct sockaddr_in a = place_of(i);
-    const struct timeval patience = { .tv_sec = 20 };
     uint8_t frame[HANDSHAKE_FRAME_MAX] __attribute__((aligned(8)));
     int bytes;
 
     if (cluster_id != NULL)
         memcpy(h.cluster_id, cluster_id, sizeof h.cluster_id);
-    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     assert_int_equal(connect(fd, (struct sockaddr *)&a, sizeof a), 0);
     bytes = handshake_put_hello(frame, sizeof frame, &h);
     assert_int_equal(send(fd, frame, (size_t)bytes, 0), bytes);
@@ -355,7 +360,6 @@ static void who_leads_lets_in_a_stranger_of_an_earlier_epoch(void **state)
 static void who_has_nothing_to_say_tells_its_epoch(void **state)
 {
     const struct sockaddr_in a = place_of(2);
-    const struct timeval patience = { .tv_sec = 20 };
     struct welcome w = { .magic = HANDSHAKE_MAGIC, .version = PEER_VERSION_MAX, .node = 3 };
     uint8_t frame[HANDSHAKE_FRAME_MAX] __attribute__((aligned(8)));
     sluice_v1_NodeStatus self;
@@ -373,7 +377,6 @@ static void who_has_nothing_to_say_tells_its_epoch(void **state)
     assert_int_equal(bind(fd, (struct sockaddr *)&a, sizeof a), 0);
     assert_int_equal(listen(fd, 8), 0);
     c = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
-    assert_int_equal(setsockopt(c, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience), 0);
     for (int i = 0, pings = 0; pings < 2; i++) {
         assert_true(i < 100);
         const struct peer_header *head = receive_frame(c);
@@ -413,7 +416,6 @@ static void a_beginning_is_known_before_anybody_leads(void **state)
     close(fd);
 }
 
-/* A call to a node at its address takes nothing from the connection that there is. */
 #define TEST(name) cmocka_unit_test_setup_teardown(name, peers_rig_setup, peers_rig_teardown)
 
 int main(void)
