@@ -78,7 +78,7 @@ attempt() {
 # gist LOG: why a test failed, in few lines: the beginning of a sanitizer's report, the first case that failed, or the end.
 gist() {
   grep -a -m 1 -A 24 -E '(ERROR|WARNING): \w+Sanitizer|: runtime error: ' "$1" ||
-    grep -a -m 1 -A 24 -E '^FAIL |^\[  ERROR|^_+ (test_|ERROR )' "$1" || tail -n 12 "$1"
+    grep -a -m 1 -A 24 -E '^FAIL |^ERROR: |^\[  ERROR|^_+ (test_|ERROR )' "$1" || tail -n 12 "$1"
 }
 
 # skips LOG: where pytest has skipped cases, and why.
@@ -270,9 +270,9 @@ all_planted() { # tests/planted.txt: name, build, test
 
 summary() { # what failed is said again: the output is long, and often only its end is kept
   local p
-  [ ! -e "$side/failed" ] || cat "$side/failed"
-  printf 'processor time, in seconds:\n'
+  printf '== summary\nprocessor time, in seconds:\n'
   for p in "${parts[@]}"; do [ "${cpu[$p]}" = 0 ] || printf '%6d  %s\n' "${cpu[$p]}" "$p"; done
+  [ ! -e "$side/failed" ] || cat "$side/failed"
   [ ${#failures[@]} -eq 0 ] || printf 'failed: %s\n' "${failures[*]}"
   printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
   [ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
