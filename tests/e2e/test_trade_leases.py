@@ -101,5 +101,5 @@ def test_senders_at_two_nodes_outlast_the_leader_and_a_lone_node_does_not_answer
         s.send(client_frame(4, wire.Subscribe(known={"sources": ["a"], "trades": bytes(32)}).SerializeToString()))
         assert "may lack committed trades" in s.next().error.message
     with sending(a, "A-trades-2.csv", day(range(3000, 3001)), "--give-up", "0", "--retry", "1") as p:
-        assert p.wait(WAIT_S) == 3
+        assert p.wait(WAIT_S) == 1
     cluster.stop()

@@ -66,6 +66,7 @@ struct send_tcp {
     uint64_t missing_before, epoch_before; /* when the check began */
     FILE *receipts, *rejects;
     bool history, lacks_type, has_warned, is_checked;
+    bool lacks_leader; /* it has given up for that, which other input meets as NOT_LEADER */
     size_t settled_pairs;
     int receipts_errno; /* the first one; under files_mutex */
     pthread_mutex_t mutex, files_mutex;
@@ -262,7 +263,7 @@ static void on_state(void *arg, int connected, const char *sentence)
 static int unreachable(struct send_tcp *t, const char *what)
 {
     if (t->given_up) /* that was reported before */
-        return SEND_UNREACHABLE;
+        return t->lacks_leader ? SEND_SOME_REFUSED : SEND_UNREACHABLE;
     t->given_up = true;
     pthread_mutex_lock(&t->mutex);
     fprintf(stderr, "sluice: %s%s%s\n", t->connected ? "no answer in time" : what,
@@ -541,7 +542,8 @@ static int checked_send(struct send_tcp *t, struct pending *p, bool is_new)
     int rc = trade_check(&t->check, event, bytes, p->n, v);
 
     if (rc == -ETIMEDOUT || (rc == -EREMOTEIO && t->check.is_collected)) {
-        t->given_up |= rc == -EREMOTEIO;
+        t->lacks_leader = strstr(t->check.error, KNOWN_BEHIND) != NULL;
+        t->given_up |= rc == -EREMOTEIO || t->lacks_leader;
         send_error(0, "cannot ask which of these trades a stream or daily file has stored: %s",
                    t->check.error);
         return -EAGAIN;
