@@ -9,7 +9,7 @@ import requests
 from exchange_rig import Exchange, iso
 from report_rig import commit, part
 from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
-from test_exchanges import book, book_agrees, changes, collector, gaps, stored, variant
+from test_exchanges import book, book_agrees, changes, collector, gaps, has_read, stored, variant
 
 HTTP = f"127.0.0.1:{free_port()}"
 NOON_MS = 1_704_110_400_000
@@ -74,6 +74,21 @@ def test_accepted_gap(node: Node) -> None:
     commit(node, part("quiet/A/trades", 1, 1200), source="quiet")
 
 
+def test_shared_numbers(node: Node) -> None:
+    """a broker's lost message may have had the number of a stored one, so the next number proves nothing"""
+    streams = {"kafka/ticks/0": True, "topic/tops/0": True, "nats/TICKS@0123abcd": True, "some/DAY1/0123abcd": False}
+    for stream in streams:
+        source = stream.split("/")[0]
+        send(node, source, 10, isSnapshot=True, sequence=1)
+        send(node, source, 40, sequence=2)
+        commit(node, part(stream, 20, 29, is_missing=True, from_ns=(NOON_MS + 20) * 10**6,
+                          to_ns=(NOON_MS + 30) * 10**6), source=source)
+    for stream, counts in streams.items():
+        wait_until(lambda: gaps(node, stream), "the gap opens")
+        node.cli("gaps", "accept", stream, "20")
+        assert is_doubtful(node, stream.split("/")[0]) == counts, stream
+
+
 def test_kill(node: Node) -> None:
     """the doubt lasts until the next snapshot, although the collector's clock is ahead of the exchange's"""
     with Exchange("kraken") as x:
@@ -132,7 +147,7 @@ def test_slow_moment(node: Node, step_ms: int) -> None:
             wait_until(lambda: snapshots() == 2, "the second snapshot")
             for size, x.step_ms in (("3.000", step_ms), ("4.000", 10)):
                 x.change(level=("99.5", size))
-            wait_until(lambda: snapshots() > 2, "it is stored again")
+            wait_until(lambda: snapshots() > 2 and len(changes(node, source)) >= 3, "both have stored all")
             book_agrees(node, x, source)
     assert sorted(e.orderbook.bids[0].size for e in changes(node, source)) == [2000, 3000, 4000]
 
@@ -165,6 +180,7 @@ def test_full_spool(node: Node) -> None:
                 x.send("books", dict(type="l2update", product_id=x.symbol, time=iso(x.ms),
                                      changes=[["sell", str(200 + n), "1"] for n in range(500)]))
             says("the spool is full")
+            has_read(x, says)  # or the mark of the interruption may come before the asked time
         finally:
             node.resume()
         dropped = iso(x.ms - 1)

@@ -82,8 +82,9 @@ uint32_t pipeline_gaps_count(void *arg, const struct gaps_question *q)
     struct pipeline *p = arg;
     uint32_t n = 0;
 
-    if (atomic_load(&p->feed_producers.log_has_ranges))
-        (void)cluster_call(p->cluster, count_run, &(struct question){ p, q, &n });
+    if (atomic_load(&p->feed_producers.log_has_ranges) &&
+        cluster_call(p->cluster, count_run, &(struct question){ p, q, &n }) < 0)
+        return 1; /* the node is stopping, and cannot rule out a gap */
     return n;
 }
 

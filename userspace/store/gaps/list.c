@@ -45,19 +45,28 @@ uint32_t gaps_during(const struct cluster_gaps *g, uint64_t from_ns, uint64_t to
     return n;
 }
 
+/* Takes a stream's name without its source. After a slash, a session has only "sessions" or a
+ * digest of that length, and a topic has its partition. See broker_name() for the two signs. */
+static bool is_brokers(const char *name)
+{
+    return strpbrk(name, "@~") != NULL ||
+           strlen(strrchr(name, '/') ?: "/sessions") != strlen("/sessions");
+}
+
 /* A session or a topic may have any book of its source, but IEX's TOPS has none. */
 static bool has_any_book(const char *stream, const char *source)
 {
     const size_t n = strlen(source);
 
     return strncmp(stream, source, n) == 0 && stream[n] == '/' &&
-           strncmp(stream + n, "/tops-", 6) != 0 && strncmp(stream + n, "/tops/", 6) != 0 &&
+           (strncmp(stream + n, "/tops", 5) != 0 || is_brokers(stream + n + 1)) &&
            !runs_is_channel(stream, "/trades") && !runs_is_channel(stream, "/quotes") &&
            !runs_is_channel(stream, "/books");
 }
 
 /* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. Accepted
- * gaps count too, because accepting mends no book. */
+ * gaps count too, because accepting mends no book. Its numbers prove nothing with a broker, whose
+ * lost message may share its number with a stored one. */
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
 {
     char own[sizeof g->run->producer + 1] = "";
@@ -82,8 +91,8 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
             continue;
         if (strcmp(e->producer, own) == 0)
             n += is_during(&e->gap, q->from_ns + 1, q->to_ns);
-        else if (has_any_book(e->producer, q->source))
-            n += is_during(&e->gap, q->whole_ns ?: q->from_ns, q->to_ns);
+        else if (has_any_book(e->producer, q->source) && is_during(&e->gap, q->from_ns, q->to_ns))
+            n += e->gap.to_ns >= q->whole_ns || is_brokers(e->producer + strlen(q->source) + 1);
     }
     return n;
 }
