@@ -433,6 +433,33 @@ def test_late_connection(node: Node) -> None:
         wait_until(lambda: any(first <= ms <= last for first, last in gaps(node, stream)), "the gap of " + stream)
 
 
+def test_wrong_clock(node: Node) -> None:
+    """times that cover nothing are the feed's error"""
+    with Exchange("okx") as x, collector(node, x, "clock", "quotes") as says:
+        x.ms -= 31 * 86400000
+        x.quote()
+        says("check this machine's clock")
+
+
+def test_mute_trades(node: Node) -> None:
+    """a connection that answers pings, but has missed the next one's only trade, does not cover the time between"""
+    with Exchange("bybit-spot") as x, collector(node, x, "muted", "trades", renew_on="farewell"):
+        x.ms, x.step_ms = x.ms - 60000, 100
+        x.trade()
+        old, = x.subscribers["trades"]
+        x._call(old.transport.pause_reading)
+        wait_until(lambda: stored(node, "muted", "trade"), "the first trade")
+        x.send("trades", {"op": "farewell", "success": True})
+        x.wait_subscribed("trades", 2)
+        x.subscribers["trades"].discard(old)
+        lost = x.trade(times=0)
+        x.trade()
+        wait_until(lambda: len(stored(node, "muted", "trade")) == 2, "the last trade")
+        x._call(old.transport.resume_reading)
+        wait_until(lambda: old.closed, "the first connection is closed")
+    wait_until(lambda: any(first <= lost.ms <= last for first, last in gaps(node, "muted/BTCUSDT/trades")), "the gap")
+
+
 def test_bans(node: Node) -> None:
     """Retry-After is obeyed, by the stream and by REST; an unknown symbol is named, and the others go on"""
     with Exchange() as x:

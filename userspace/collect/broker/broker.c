@@ -235,6 +235,8 @@ static int keys_read(struct broker *b, const struct yaml_node *keys, const char 
     b->timeout_ms = 15000;
     if (topics == NULL || (b->topics = topics->first) == NULL || !yaml_child(keys, "servers"))
         return spec_fault(f, keys, "a broker's feed needs servers, and a list of topics");
+    if (strlen(feed_source(b->feed)) > 54) /* broker_name() would cut into it */
+        return spec_fault(f, keys, "the source of this feed has 54 bytes at most");
     if (spec_text(keys, "consumer", 128, &b->group, f) < 0 ||
         spec_time(keys, "timeout", 100, 300000, &b->timeout_ms, f) < 0 ||
         spec_text(keys, "format", CONFIG_PATH_BYTES, format, f) < 0 ||

@@ -57,10 +57,13 @@ static size_t live_count(const struct exchange_line *l)
     return n;
 }
 
-/* Has the old connection missed events? Each symbol's first state on the new one does not count. */
+/* Has the old connection missed events? Each symbol's first state on the new one does not count.
+ * Trades without numbers have no such state, and nothing else would show their loss. */
 static bool old_is_mute(const struct exchange_channel *c)
 {
-    return c->line->events > c->exchange->symbols && c->old->event_ns < c->line->opened_ns;
+    const size_t states = c->kind == CHANNEL_TRADES && !c->keys.numbered ? 0 : c->exchange->symbols;
+
+    return c->line->events > states && c->old->event_ns < c->line->opened_ns;
 }
 
 /* Returns an error only if no attempt can succeed. */

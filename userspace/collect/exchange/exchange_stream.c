@@ -131,6 +131,9 @@ void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_
     const bool is_sane = ms + ABSURD_MS > clock_ms && ms < clock_ms + ABSURD_MS;
     uint64_t until_ms = l->sound_unix_ms;
 
+    if (!is_sane)
+        feed_error(l->channel->exchange->feed,
+                   "times that are 30 days off cannot show gaps: check this machine's clock");
     if (has_time && is_sane) {
         until_ms = ms <= clock_ms + AHEAD_MS ? ms : MIN(ms, s->event_ms);
         /* A first snapshot may have overtaken the stream. */
