@@ -83,9 +83,13 @@ def test_shared_numbers(node: Node) -> None:
         send(node, source, 40, sequence=2)
         commit(node, part(stream, 20, 29, is_missing=True, from_ns=(NOON_MS + 20) * 10**6,
                           to_ns=(NOON_MS + 30) * 10**6), source=source)
-    for stream, counts in streams.items():
+    for stream in streams:
         wait_until(lambda: gaps(node, stream), "the gap opens")
+    send(node, "named", 10, isSnapshot=True)
+    assert requests.get(f"http://{HTTP}/book?symbol=A&source=named", timeout=WAIT_S).headers["Sluice-Gaps"] == "3"
+    for stream in streams:
         node.cli("gaps", "accept", stream, "20")
+    for stream, counts in streams.items():
         assert is_doubtful(node, stream.split("/")[0]) == counts, stream
 
 

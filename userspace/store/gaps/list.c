@@ -53,6 +53,21 @@ static bool is_brokers(const char *name)
            strlen(strrchr(name, '/') ?: "/sessions") != strlen("/sessions");
 }
 
+static bool is_channel(const char *stream)
+{
+    return runs_is_channel(stream, "/trades") || runs_is_channel(stream, "/quotes") ||
+           runs_is_channel(stream, "/books");
+}
+
+/* A broker's message may name another source than its feed's. */
+static bool has_any_source(const sluice_v1_ProducerRun *run)
+{
+    const char *slash = strchr(run->producer, '/');
+
+    return run->unit == GAPS_BATCHES ||
+           (slash != NULL && is_brokers(slash + 1) && !is_channel(run->producer));
+}
+
 /* A session or a topic may have any book of its source, but IEX's TOPS has none. */
 static bool has_any_book(const char *stream, const char *source)
 {
@@ -60,8 +75,7 @@ static bool has_any_book(const char *stream, const char *source)
 
     return strncmp(stream, source, n) == 0 && stream[n] == '/' &&
            (strncmp(stream + n, "/tops", 5) != 0 || is_brokers(stream + n + 1)) &&
-           !runs_is_channel(stream, "/trades") && !runs_is_channel(stream, "/quotes") &&
-           !runs_is_channel(stream, "/books");
+           !is_channel(stream);
 }
 
 /* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. Accepted
@@ -79,8 +93,9 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
     for (const sluice_v1_ProducerRun *run = g->run; run < g->run + g->runs; run++) {
         const bool is_own = strcmp(run->producer, own) == 0;
 
-        if ((run->unit == GAPS_BATCHES) != (q->source == NULL) ||
-            (q->source != NULL && !is_own && !has_any_book(run->producer, q->source)))
+        if (q->source == NULL
+                ? !has_any_source(run)
+                : run->unit == GAPS_BATCHES || (!is_own && !has_any_book(run->producer, q->source)))
             continue;
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)

@@ -25,7 +25,7 @@ uint32_t gaps_during(const struct cluster_gaps *g, uint64_t from_ns, uint64_t to
 struct gaps_question {
     uint64_t from_ns, to_ns;
     /* With a symbol, from_ns is the time of a book's snapshot. Only the streams that may feed that
-     * book count then, or without a source only producers' batches. */
+     * book count then, or without a source only producers' batches and brokers' streams. */
     const char *symbol, *source;
     uint64_t whole_ns; /* the book's numbers show that it lacks no earlier change */
 };
