@@ -212,6 +212,8 @@ struct cluster {
     struct compare_link compare;                 /* to the comparer, for reconcile.c */
     _Atomic uint64_t scrub_wanted, scrub_passes; /* to be read next, 0: nothing; that have ended */
     struct job scrub_job;
+    _Atomic(struct sieve *) sieve;
+    struct thread sifter; /* runs that for one block of reconcile.c */
 
     /* Other threads see these, and reach the cluster thread by them: core.c. */
     _Atomic uint64_t commit_public, history_public, first_public;

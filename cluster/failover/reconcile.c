@@ -9,6 +9,7 @@
  * operator decides about those. The outputs of this cluster's flows are not offered either. Their
  * events run through the flow again, and an old output would name a place of the abandoned log, or
  * be in conflict with the new one. The reports of collectors follow the events before them.
+ * Trades that the log has under other ids are left out first (sieve.h).
  *
  * A file of which all was offered, and nothing was in conflict, gets another name, once both
  * regions have its events: until then a failover may take them out of the log again, and the file
@@ -20,6 +21,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <search.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,6 +34,7 @@
 #include "cluster/disk/tiers.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/failover/failover.h"
+#include "cluster/sieve.h"
 #include "proto/event.pb.h"
 
 #define BLOCKS      RECONCILE_BLOCKS
@@ -47,6 +50,7 @@ struct offer {
         OFFER_SENT,
         OFFER_DOUBTED, /* what is in conflict is to be compared */
         OFFER_ASKED,
+        OFFER_SIFTED, /* the sifter has its block */
     } state;
     uint64_t retry_ns;
     uint32_t taken; /* of its events, while others were refused: they come back as duplicates */
@@ -69,6 +73,9 @@ struct reconcile {
     sluice_v1_NodeRequest feeds; /* a GAPS_RECONCILED, with the reports that were read */
     const void *held;            /* further ones in the reader, for which that has no room */
     size_t held_bytes;
+    struct sifting sifting;
+    struct offer *sifted; /* no block is read meanwhile, so they keep their order */
+    _Atomic bool has_sifted;
     reconcile_ask *ask;
     uint64_t ask_ns; /* UINT64_MAX while the leader is asked */
     uint64_t progress_ns;
@@ -106,6 +113,7 @@ void reconcile_close(struct cluster *c)
         free(r->offer[i].payload);
         free(r->offer[i].doubts);
     }
+    tdestroy(r->sifting.taken, free);
     free(r);
     c->reconcile = NULL;
 }
@@ -151,7 +159,8 @@ void reconcile_begin(struct cluster *c, reconcile_ask *ask,
 
     if (c->reconcile != NULL)
         e = -EBUSY;
-    else if (c->log == NULL || c->repairing || c->fenced || !c->have_genesis)
+    else if (c->log == NULL || c->repairing || c->fenced || !c->have_genesis ||
+             (c->config.leases != NULL && c->sieve == NULL))
         e = -EAGAIN;
     else if ((c->reconcile = reconcile_new()) == NULL)
         e = -ENOMEM;
@@ -251,6 +260,8 @@ static int open_next(struct cluster *c)
     if (e < 0)
         return end(c, e, "node %u: %s cannot be read: %s", c->config.node, f->name,
                    e == -EILSEQ ? "it is damaged" : strerror(-e));
+    tdestroy(r->sifting.taken, free);
+    r->sifting = (struct sifting){ .first = f->head.first };
     r->ended = false;
     r->conflicts = 0;
     r->epoch = c->state.term >> CLUSTER_EPOCH_SHIFT;
@@ -318,6 +329,56 @@ static bool has_only_own_outputs(const struct block_view *v)
     return all;
 }
 
+void cluster_set_sieve(struct cluster *c, struct sieve *s) { c->sieve = s; }
+
+static void sifter_main(void *cluster)
+{
+    struct cluster *c = cluster;
+    struct reconcile *r = c->reconcile;
+    struct sieve *s = c->sieve;
+
+    s->sift(s, &r->sifting, &r->sifted->block);
+    r->has_sifted = true;
+    cluster_wake(c);
+}
+
+static void sift_begin(struct cluster *c, struct offer *o, const struct block_view *v)
+{
+    struct reconcile *r = c->reconcile;
+
+    assert(r->sifted == NULL && !r->has_sifted);
+    block_fill(&o->block, v, r->content);
+    if (memchr(o->block.type, sluice_v1_EventType_TRADE, o->block.events) == NULL)
+        return;
+    r->sifted = o;
+    o->state = OFFER_SIFTED;
+    if (thread_start(&c->sifter, "sluice-sift", sifter_main, c) < 0) {
+        memset(o->block.verdict, VERDICT_CONFLICT, o->block.events);
+        r->has_sifted = r->sifting.has_failed = true;
+    }
+}
+
+static void sift_end(struct cluster *c, struct offer *o)
+{
+    struct reconcile *r = c->reconcile;
+    struct block *b = &o->block;
+
+    assert(o == r->sifted);
+    thread_join(&c->sifter);
+    for (uint32_t i = 0; i < b->events; i++) {
+        r->report.duplicates += b->verdict[i] == VERDICT_DUPLICATE;
+        r->report.conflicts += b->verdict[i] == VERDICT_CONFLICT;
+        r->conflicts += b->verdict[i] == VERDICT_CONFLICT;
+    }
+    block_seal(b, 0, c->config.region);
+    if (b->accepted < b->events && r->last < cluster_commit_index(c))
+        r->last = cluster_commit_index(c); /* both regions need the other copies */
+    memcpy(o->payload, block_payload(b), o->payload_bytes = b->write.record.payload_bytes);
+    o->state = b->accepted > 0 ? OFFER_READY : OFFER_FREE;
+    r->sifted = NULL;
+    r->progress_ns = node_now_ns(c);
+}
+
 /* The next block into a free place. Returns 1; 0: it was no block, or there is none; or -EILSEQ. */
 static int read_block(struct cluster *c, struct offer *o)
 {
@@ -352,6 +413,8 @@ static int read_block(struct cluster *c, struct offer *o)
     o->payload_bytes = record.payload_bytes;
     o->state = OFFER_READY;
     o->retry_ns = 0;
+    if (c->sieve != NULL)
+        sift_begin(c, o, &v);
     return 1;
 }
 
@@ -519,7 +582,11 @@ static int offers_turn(struct cluster *c, uint64_t now_ns)
     for (unsigned i = 0; i < BLOCKS; i++) {
         struct offer *o = &r->offer[i];
 
-        if (o->state == OFFER_FREE && !r->ended && r->held == NULL) {
+        if (o->state == OFFER_SIFTED && atomic_exchange(&r->has_sifted, false)) {
+            sift_end(c, o);
+            done++;
+        }
+        if (o->state == OFFER_FREE && !r->ended && r->held == NULL && r->sifted == NULL) {
             int e = read_block(c, o);
 
             if (e < 0) { /* what was sent is answered first */
@@ -577,6 +644,8 @@ uint64_t reconcile_deadline_ns(const struct cluster *c, uint64_t now_ns)
 
     if (at == now_ns && (r->ended || r->held != NULL) && r->reader != NULL)
         at = now_ns + SAFE_NS;
+    if (r != NULL && r->has_sifted && !atomic_load(&c->drain_wanted))
+        return now_ns;
     for (unsigned i = 0; r != NULL && i < BLOCKS; i++) {
         if ((r->offer[i].state == OFFER_READY || r->offer[i].state == OFFER_DOUBTED) &&
             r->offer[i].retry_ns < at)

@@ -554,6 +554,7 @@ void cluster_halt(struct cluster *c)
     atomic_store(&c->stop_wanted, true);
     cluster_wake(c);
     thread_join(&c->thread);
+    thread_join(&c->sifter);
     compare_stop(c->comparer);
     packer_stop(c->packer);
     c->packer = NULL;

@@ -207,16 +207,13 @@ static bool check_gives_up(void *feed, uint64_t waited_ms)
 /* It looks in the feed's source, and in the default one of the exchange's files. */
 static void check_begin(struct feed *f, struct trade_check *c)
 {
-    static const char *const files[] = { "binance-trades", "bybit-trades", "okx-trades" };
-
     c->has_rows = strncmp(f->source, "bybit", 5) == 0;
     c->question.sources_count = 0;
     if (!f->has_daily_files)
         return;
     trade_check_source(c, f->source);
-    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
-        if (strncmp(f->source, files[i], strcspn(files[i], "-")) == 0)
-            trade_check_source(c, files[i]);
+    if (trade_files_source(f->source) != NULL)
+        trade_check_source(c, trade_files_source(f->source));
 }
 
 /* Settles the trades that a daily file has brought first. Returns false if that is not known. */
@@ -269,11 +266,20 @@ static bool round_check(struct feed *f, struct trade_check *c)
 static bool round_send(struct feed *f, struct trade_check *c)
 {
     struct parcel *p = (void *)f->parcels.at, **unsent = (void *)f->unsent.at;
+    const size_t pairs = c->pairs, paired_bytes = MIN(pairs, TRADE_PAIRS_MAX) * sizeof *c->paired;
+    struct trade_digest paired[TRADE_PAIRS_MAX];
     uint64_t check_ns = 0;
 
+    memcpy(paired, c->paired, paired_bytes);
     for (size_t before = SIZE_MAX, failures = 0, n = before;; before = n) {
-        if (!(f->has_daily_files && f->misses_cluster) &&
-            (clock_monotonic_ns() < check_ns || round_check(f, c))) {
+        const bool is_checked = clock_monotonic_ns() < check_ns;
+
+        /* Each check pairs the whole round, which may displace the pairs of the round before. */
+        if (!is_checked) {
+            memcpy(c->paired, paired, paired_bytes);
+            c->pairs = pairs;
+        }
+        if (!(f->has_daily_files && f->misses_cluster) && (is_checked || round_check(f, c))) {
             check_ns = clock_monotonic_ns() + RECHECK_NS;
             n = 0;
             for (size_t i = 0; i < f->parcels.bytes / sizeof *p; i++)

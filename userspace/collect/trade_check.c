@@ -28,7 +28,7 @@ struct asking {
     struct trades_known known;
     size_t bytes;
     uint64_t waited_ms, sent_ns;
-    bool is_once;
+    bool is_once, is_connected;
     int status;
     sem_t ended;
     pthread_mutex_t lock; /* of check->error, which gives_up() may read */
@@ -53,11 +53,29 @@ static void on_state(void *arg, int connected, const char *sentence)
     struct asking *a = arg;
 
     pthread_mutex_lock(&a->lock);
+    a->is_connected = connected;
     if (connected)
         a->sent_ns = clock_monotonic_ns();
     else
         snprintf(a->check->error, sizeof a->check->error, "%s", sentence);
     pthread_mutex_unlock(&a->lock);
+}
+
+/* Otherwise two rivals with long searches would take the lease from each other for ever. */
+static void search_tend(struct trade_check *c, struct asking *a)
+{
+    const uint64_t now_ns = clock_monotonic_ns();
+    const size_t address_at = c->address_at;
+    const pb_size_t bytes = c->question.trades.size;
+
+    if (bytes == 0 || !a->is_connected || now_ns - a->sent_ns < NS_PER_S)
+        return;
+    c->in_flight++;
+    trade_check_tend(c, false);
+    c->in_flight--;
+    c->question.trades.size = bytes;
+    c->address_at = address_at;
+    a->waited_ms += (clock_monotonic_ns() - now_ns) / NS_PER_MS;
 }
 
 /* -EAGAIN: the node takes too long. */
@@ -77,6 +95,7 @@ static int answer_wait(struct trade_check *c, struct asking *a)
     options.addresses = addresses;
     options.on_state = on_state;
     options.arg = a;
+    a->is_connected = false;
     sem_init(&a->ended, 0, 0);
     e = sluice_ask_trades(&client, &options, &how, &c->question);
     while (e == 0) {
@@ -88,6 +107,8 @@ static int answer_wait(struct trade_check *c, struct asking *a)
         a->waited_ms += POLL_MS;
         pthread_mutex_lock(&a->lock);
         e = c->gives_up(c->arg, a->waited_ms) ? -ETIMEDOUT : a->waited_ms < until_ms ? 0 : -EAGAIN;
+        if (e == 0)
+            search_tend(c, a);
         pthread_mutex_unlock(&a->lock);
     }
     sluice_close(client);
@@ -216,13 +237,6 @@ static bool pair_take(struct trade_check *c, const struct trade_digest *d, unsig
     return taken < alike;
 }
 
-static int by_time(const void *a, const void *b)
-{
-    const struct trade_digest *x = a, *y = b;
-
-    return (x->ms > y->ms) - (x->ms < y->ms) ?: x->place - y->place;
-}
-
 static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
                struct trade_verdict *ret)
 {
@@ -230,7 +244,7 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
     bool is_away = false;
     int e;
 
-    qsort(trade, n, sizeof *trade, by_time);
+    qsort(trade, n, sizeof *trade, trade_digest_compare);
     c->question.trades.size = (pb_size_t)(n * sizeof *trade);
     memcpy(c->question.trades.bytes, trade, c->question.trades.size);
     e = nodes_ask(c, &a);

@@ -331,6 +331,16 @@ static bool trade_is_durable(void *arg, uint64_t index, bool wants_region, bool 
     return !lacks_region || *ret_degraded;
 }
 
+static void set_sieve(struct pipeline *p)
+{
+    struct trade_sieve *s = &p->sieve;
+
+    s->sieve.sift = trade_sieve_sift;
+    s->log = committed_source(p->committed, pipeline_type_names, p);
+    s->search = (struct trade_search){ .log = &s->log, p->parts, p->cluster, p->store };
+    cluster_set_sieve(p->cluster, &s->sieve);
+}
+
 static int start_readers(struct pipeline *p)
 {
     const unsigned cores = (unsigned)sysconf(_SC_NPROCESSORS_ONLN);
@@ -351,6 +361,7 @@ static int start_readers(struct pipeline *p)
     struct readers *readers;
     int e;
 
+    set_sieve(p);
     if (config.connections_max == 0)
         return 0;
     e = readers_open(&readers, &config);
@@ -640,6 +651,7 @@ static void drain_workers(struct pipeline *p)
 /* Ends the threads that ask the node something, or act by themselves. */
 static void end_askers(struct pipeline *p)
 {
+    p->sieve.search.task.stop = true;
     archive_access_stop(p->access);
     bus_stop(p->bus);
     readers_stop(atomic_load(&p->readers));

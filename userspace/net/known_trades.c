@@ -14,6 +14,37 @@
 #define TRADE(name)    f->trade[sluice_v1_Trade_##name##_tag]
 #define ROW_DIGITS_MAX 10u
 
+const struct trade_kin trade_kins[] = {
+    { "binance-trades", { "binance", "binance-stream", "binance-rest" }, 7, true },
+    { "binance-aggtrades", { "binance", "binance-stream", "binance-aggtrades-json" }, 8, false },
+    { "binance-stream", { "binance-trades", "binance-aggtrades" }, 0, false },
+    { "binance-rest", { "binance-trades" }, 0, false },
+    { "binance-aggtrades-json", { "binance-aggtrades" }, 0, false },
+    { "bybit-trades", { "bybit", "bybit-spot", "bybit-trades" }, 0, false },
+    { "bybit", { "bybit-trades", "bybit" }, 0, false },
+    { "okx-trades", { "okx" }, 0, true },
+    { "okx", { "okx-trades" }, 0, false },
+    { "kraken", { "kraken" }, 0, false },
+    { 0 },
+};
+
+const char *trade_files_source(const char *source)
+{
+    static const char *const files[] = { "binance-trades", "bybit-trades", "okx-trades" };
+
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
+        if (strncmp(source, files[i], strcspn(files[i], "-")) == 0)
+            return files[i];
+    return NULL;
+}
+
+int trade_digest_compare(const void *a, const void *b)
+{
+    const struct trade_digest *x = a, *y = b;
+
+    return (x->ms > y->ms) - (x->ms < y->ms) ?: x->place - y->place;
+}
+
 static void fields_read(struct trade_field ret[16], const void *message, size_t bytes)
 {
     struct wire w = wire_init(message, bytes);

@@ -17,6 +17,7 @@
 
 #define KNOWN_TRADES_MAX 500u
 #define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
+#define KNOWN_FUTURES    "binance-futures"
 
 #define KNOWN_BEHIND      "the node may lack committed trades"
 #define KNOWN_UNCONFIRMED "the other region has not confirmed the stored trades"
@@ -72,5 +73,19 @@ struct trade_fields {
 /* Returns false unless it is a trade with a symbol and a trade id, and amends no other one. */
 bool trade_fields_read(struct trade_fields *f, const void *event, size_t bytes);
 struct trade_digest trade_digest_make(const struct trade_fields *f);
+/* By time and then by place, for qsort(). */
+int trade_digest_compare(const void *a, const void *b);
+
+/* The default sources with the same trades. That of `sluice collect` is the first of a file's.
+ * Bybit's formats look in their own, too: a trade that is stored there needs no alike one. */
+struct trade_kin {
+    const char *format, *source[3];
+    unsigned spot_columns; /* futures have fewer */
+    bool is_numbered;      /* as the collector's stream is */
+};
+extern const struct trade_kin trade_kins[]; /* the last one has no format */
+
+/* Returns the default source of the daily files for a collector's source, or NULL. */
+const char *trade_files_source(const char *source);
 
 #endif

@@ -13,44 +13,27 @@
 #define RANGES_MAX  262144u
 #define LIVE_AGE_MS 5000u
 
-/* The default sources with the same trades. That of `sluice collect` is the first of a file's.
- * Bybit's formats look in their own, too: a trade that is stored there needs no alike one. */
-static const struct kin {
-    const char *format, *source[3];
-    unsigned spot_columns; /* futures have fewer */
-    bool is_numbered;      /* as the collector's stream is */
-} kins[] = {
-    { "binance-trades", { "binance", "binance-stream", "binance-rest" }, 7, true },
-    { "binance-aggtrades", { "binance", "binance-stream", "binance-aggtrades-json" }, 8, false },
-    { "binance-stream", { "binance-trades", "binance-aggtrades" }, 0, false },
-    { "binance-rest", { "binance-trades" }, 0, false },
-    { "binance-aggtrades-json", { "binance-aggtrades" }, 0, false },
-    { "bybit-trades", { "bybit", "bybit-spot", "bybit-trades" }, 0, false },
-    { "bybit", { "bybit-trades", "bybit" }, 0, false },
-    { "okx-trades", { "okx" }, 0, true },
-    { "okx", { "okx-trades" }, 0, false },
-    { "kraken", { "kraken" }, 0, false },
-};
-
 /* The columns are known with the member's first event. */
 static void member_begin(struct send_events *e, struct trade_check *c)
 {
-    const struct kin *k = kins, *const end = kins + sizeof kins / sizeof *kins;
+    const struct trade_kin *k = trade_kins;
     const char *source = e->options->source;
 
-    while (k < end && (e->mapping_name == NULL || strcmp(k->format, e->mapping_name) != 0))
+    while (k->format != NULL &&
+           (e->mapping_name == NULL || strcmp(k->format, e->mapping_name) != 0))
         k++;
-    if (k == end)
+    if (k->format == NULL)
         return;
     const bool is_futures = mapper_columns(e->mapped->mapper) < k->spot_columns;
-    const char *first = source != NULL ? source : is_futures ? "binance-futures" : k->source[0];
+    const char *first = source != NULL ? source : is_futures ? KNOWN_FUTURES : k->source[0];
 
     e->covers_futures = is_futures;
     c->has_rows = strncmp(k->format, "bybit", 5) == 0;
     c->has_aggregates = strncmp(k->format, "okx", 3) == 0;
     e->overlap = c->has_rows ? TRADE_PAIRS_MAX : 0;
     c->age_ms_min = e->is_json && !e->unpack.is_file ? LIVE_AGE_MS : 0;
-    c->lease.ids = e->is_json ? 0 : (uint32_t)(k - kins) + 1; /* streams differ in precision */
+    c->lease.ids =
+        e->is_json ? 0 : (uint32_t)(k - trade_kins) + 1; /* streams differ in precision */
     trade_check_source(c, first);
     for (unsigned i = 1; source == NULL && i < 3 && k->source[i] != NULL; i++)
         trade_check_source(c, k->source[i]);

@@ -22,6 +22,7 @@
 #include "daemon/state/pipeline.h"
 #include "serve/admin/admin.h"
 #include "serve/subscribe/readers.h"
+#include "serve/subscribe/trade_search.h"
 #include "audit/sign/signer.h"
 #include "store/state/apply.h"
 #include "store/index/indexer.h"
@@ -77,6 +78,7 @@ struct pipeline {
     struct trail *trail;
     struct trail_share trail_share;
     struct trade_leases leases;
+    struct trade_sieve sieve;
     struct forecast forecast;
     struct parts *parts; /* of the log, for queries */
     struct cluster_peering peering;

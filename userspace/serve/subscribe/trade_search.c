@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "cluster/disk/tiers.h"
 #include "store/gaps/gaps.h"
+#include "store/gaps/runs.h"
 #include "store/state/apply.h"
 
 #define PASSED_MAX 2000u /* then a new query is faster than reading on */
@@ -59,7 +60,8 @@ static int on_event(void *search, const struct event_out *event)
 
         if (likeness > v->likeness)
             *v = (struct trade_verdict){ event->index, event->slot, .likeness = (uint8_t)likeness };
-        else if (v->likeness == TRADE_NEW && is_alike(&s->trade[i], &stored))
+        else if (v->likeness == TRADE_NEW && event->index >= s->alike_first &&
+                 is_alike(&s->trade[i], &stored))
             *v = (struct trade_verdict){ event->index, event->slot,
                                          .alike = (uint16_t)MIN(v->alike + 1, UINT16_MAX) };
     }
@@ -68,7 +70,9 @@ static int on_event(void *search, const struct event_out *event)
 
 static int part_search(struct trade_search *s, size_t from, size_t end, uint64_t ahead_ms)
 {
-    const struct answer_sink sink = { .arg = s, .event = on_event, .on_cold = task_goes_cold };
+    const struct answer_sink sink = { .arg = s,
+                                      .event = on_event,
+                                      .on_cold = s->task.all != NULL ? task_goes_cold : NULL };
     struct live_query *q = &s->query;
     char lost[ANSWER_ERROR_BYTES];
 
@@ -138,7 +142,8 @@ static int barrier_pass(struct trade_search *s)
     return e;
 }
 
-/* On the cluster thread. A stream's name begins with its source. */
+/* On the cluster thread. A stream's name begins with its source. A sieve, which is no task of a
+ * server, leaves the trades of brokers alone. */
 static void collector_find(void *search)
 {
     struct trade_search *s = search;
@@ -149,12 +154,20 @@ static void collector_find(void *search)
         const size_t n = strlen(source);
 
         for (const sluice_v1_ProducerRun *r = g->run; r < g->run + g->runs; r++)
-            s->known.is_collected |= r->unit != GAPS_BATCHES &&
-                                     strncmp(r->producer, source, n) == 0 && r->producer[n] == '/';
+            s->known.is_collected |=
+                r->unit != GAPS_BATCHES &&
+                (s->task.all != NULL || runs_is_channel(r->producer, "/trades")) &&
+                strncmp(r->producer, source, n) == 0 && r->producer[n] == '/';
     }
 }
 
-static void run(struct task *t)
+bool trade_search_has_collector(struct trade_search *s)
+{
+    s->known.is_collected = false;
+    return cluster_call(s->cluster, collector_find, s) == 0 && s->known.is_collected;
+}
+
+void trade_search_run(struct task *t)
 {
     struct trade_search *s = (struct trade_search *)t;
     const bool wants_region = s->trade[0].durability == sluice_v1_Durability_REGION;
@@ -178,7 +191,7 @@ static void run(struct task *t)
     for (size_t i = 0; i < s->n; i++)
         if (s->known.verdict[i].likeness != TRADE_IDENTICAL) /* that gets a receipt */
             index = MAX(index, s->known.verdict[i].index);
-    if (s->query.result == 0 && index > 0 &&
+    if (s->query.result == 0 && index > 0 && s->is_durable != NULL &&
         !s->is_durable(s->arg, index, wants_region, &is_degraded)) {
         s->query.result = -EAGAIN;
         strcpy(s->query.error, KNOWN_UNCONFIRMED);
@@ -200,7 +213,7 @@ struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
     sluice_v1_QueryRequest *r = &s->query.request;
 
     _Static_assert(sizeof s->trade == sizeof q->trades.bytes, "a question fits");
-    s->task = (struct task){ .run = run, .free = search_free };
+    s->task = (struct task){ .run = trade_search_run, .free = search_free };
     s->n = q->trades.size / sizeof *s->trade;
     memcpy(s->trade, q->trades.bytes, q->trades.size);
     for (size_t i = 0; i < s->n; i++)

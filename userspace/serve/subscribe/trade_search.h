@@ -4,6 +4,7 @@
 #ifndef SLUICE_SERVE_SUBSCRIBE_TRADE_SEARCH_H
 #define SLUICE_SERVE_SUBSCRIBE_TRADE_SEARCH_H
 
+#include "cluster/sieve.h"
 #include "net/known_trades.h"
 #include "net/trade_lease.h"
 #include "proto/wire.pb.h"
@@ -22,11 +23,24 @@ struct trade_search {
     struct live_query query; /* has the error */
     size_t n, at, passed;    /* trades; the first one still to come; events since one was near */
     size_t end;              /* of the trades that the query is for */
+    uint64_t alike_first;    /* no trade before this index is alike */
     struct trade_digest trade[KNOWN_TRADES_MAX];
     struct trades_known known;
 };
 
 /* Returns NULL if the question is malformed, or without memory. task_leave() frees it. */
 struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q);
+void trade_search_run(struct task *t);
+/* Does a collector write an exchange's trades to one of the query's sources? */
+bool trade_search_has_collector(struct trade_search *s);
+
+/* Its owner sets sieve.sift, `log`, and the four pointers after search.task. */
+struct trade_sieve {
+    struct sieve sieve;
+    struct record_source log;
+    struct trade_search search;
+};
+
+void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b);
 
 #endif

@@ -1,0 +1,148 @@
+"""test_trade_twins.py - an exchange's trade counts once after a failover, a repeated question and a long search."""
+import re
+import select
+import signal
+import socket
+import socketserver
+import subprocess
+import threading
+
+import pytest
+
+from exchange_rig import Exchange
+from report_rig import commit, part
+from sluice_cluster import Cluster
+from sluice_node import BIN, WORK, Node, wait_until
+from test_send_feeds import AT, DAYS, MS, binance, bybit, count, lines, load
+
+LONG = 10**18
+
+
+@pytest.fixture(autouse=True)
+def state(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", WORK)
+
+
+def day(node: Node, symbol: str, numbers: range, *words: str) -> None:
+    load(node, f"{symbol}-trades-1.csv", [f"{i},10.5,2,21,{MS + i}417,True,True" for i in numbers], *words)
+
+
+def stream(node: Node, symbol: str, numbers: range, source: str) -> None:
+    load(node, symbol, [binance(i, symbol) for i in numbers], "--source", source)
+
+
+def rows(node: Node, symbol: str, times: list[int]) -> None:
+    load(node, f"{symbol}_2025-03-04.csv", DAYS["rows"][2] + [f"{i},{t},10.5,2,sell,0" for i, t in enumerate(times, 1)])
+
+
+def spot(node: Node, symbol: str, n: int) -> None:
+    load(node, symbol, [bybit(0, symbol, str(LONG + i)) for i in range(n)], "--restart")
+
+
+def strangers(node: Node, digit: str) -> None:
+    trade = dict(type="trade", symbol="OWN", timestamp=AT, price=1, size=1, tradeId="7")
+    load(node, "own" + digit, [dict(trade, source="desk", id=digit * 24), dict(trade, source="binance", id=digit)],
+         "--history")
+
+
+def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
+    cluster = Cluster("twins", 6, tls=False, second_region=4)
+    one, two = [cluster[n] for n in (1, 2, 3)], [cluster[n] for n in (4, 5, 6)]
+    old, new = one[0], two[0]
+    cluster.start()
+    cluster.init()
+    cluster.healthy()
+    spot(old, "BEFOREUSDT", 1)
+    commit(old, part("x/NAMED/trades", 1, 1))
+    cluster.together()
+    for m in two:
+        m.kill()
+    stream(old, "STREAM", range(1, 1201), "binance")
+    stream(old, "NAMED", range(1, 4), "x")
+    day(old, "FILE", range(1, 11))
+    spot(old, "SPOTUSDT", 3)
+    spot(old, "BOTHUSDT", 1)
+    for symbol in "BEFOREUSDT", "BOTHUSDT", "ROWSUSDT":
+        rows(old, symbol, [MS] * 3)
+    strangers(old, "a")
+    for m in one:
+        m.kill()
+    for m in two:
+        m.start()
+    new.insist("cluster", "failover", "--to", "2", "--yes")
+    day(new, "STREAM", range(1, 1201, 2))
+    day(new, "NAMED", range(1, 4), "--source", "x")
+    stream(new, "FILE", range(3, 6), "binance")
+    rows(new, "SPOTUSDT", [MS] * 2)
+    spot(new, "BOTHUSDT", 1)
+    spot(new, "ROWSUSDT", 2)
+    strangers(new, "b")
+    for m in one:
+        m.start()
+    new.insist("cluster", "rejoin")
+    cluster.together()
+    assert b" 0 conflict" in new.insist("cluster", "reconcile").stdout
+    wanted = dict(STREAM=1200, NAMED=3, FILE=10, SPOTUSDT=3, BEFOREUSDT=3, BOTHUSDT=3, ROWSUSDT=3, OWN=4)
+    assert {symbol: count(new, "--symbol", symbol, "--barrier") for symbol in wanted} == wanted
+    cluster.stop()
+
+
+def is_spooled(text: str) -> bool:
+    return subprocess.run(["grep", "-rqs", text, WORK + "/pairs-state"], check=False).returncode == 0
+
+
+def test_a_round_with_many_pairs_hides_no_trade_when_it_is_checked_again() -> None:
+    with Node("pairs") as node, Exchange("bybit-spot") as x, subprocess.Popen(
+            [BIN + "/sluice", "collect", *x.words("trades"), "--state", WORK + "/pairs-state",
+             "--address", f"127.0.0.1:{node.port}"]) as p:
+        ms = x.ms - 70000
+
+        def publish(first: int, times: list[int]) -> None:
+            data = [bybit(t - MS, x.symbol, str(LONG + i))["data"][0] for i, t in enumerate(times, first)]
+            x.send("trades", bybit(ms - MS, x.symbol) | {"data": data})
+            wait_until(lambda: first == 0 or is_spooled(data[-1]["i"]), "they are in the spool")
+        try:
+            times = list(range(ms, ms + 2100))
+            rows(node, x.symbol, times + [ms + 3000])
+            x.wait_subscribed("trades")
+            publish(0, [ms - 1, ms])
+            wait_until(lambda: count(node, "--source", "bybit-spot") == 1, "the first round")
+            node.cli("cluster", "pause")
+            node.process.send_signal(signal.SIGSTOP)
+            publish(9000, [ms + 3000])  # the sender waits with this, so the next ones make one round
+            publish(2, times + [ms + 2100])
+            node.process.send_signal(signal.SIGCONT)
+            wait_until(lambda: any(int(n) > 20 for n in re.findall(
+                rb'"paused": *"?(\d+)', node.cli("ledger", "--json", code=None).stdout)), "the pauses grow long")
+            node.cli("cluster", "resume")
+            wait_until(lambda: b"%d" % (LONG + 2102) in node.cli("query", "--json", "--source", "bybit-spot").stdout,
+                       "the last trade")
+            assert count(node, "--source", "bybit-spot") == 3
+        finally:
+            p.kill()
+
+
+def test_a_sender_renews_its_lease_during_a_search() -> None:
+    searches, renews = threading.Event(), threading.Event()
+
+    class Relay(socketserver.BaseRequestHandler):
+        """Holds back the questions about trades until one about the lease follows."""
+
+        def handle(self) -> None:
+            with socket.create_connection(("127.0.0.1", node.port)) as to:
+                while data := (s := select.select([self.request, to], [], [])[0][0]).recv(65536):
+                    if (MS + 1).to_bytes(8, "little") in data:
+                        searches.set()
+                        renews.wait()
+                    elif searches.is_set() and b"binance" in data:
+                        renews.set()
+                    (self.request if s is to else to).sendall(data)
+
+    with Node("slow") as node, socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        try:
+            node.cli("send", "-", "--address", f"127.0.0.1:{relay.server_address[1]}", text=lines(binance(1)))
+            assert renews.is_set() and count(node) == 1
+        finally:
+            renews.set()
+            relay.shutdown()

@@ -1,0 +1,140 @@
+/*
+ * trade_sieve.c - finds the trades that a failover has set aside, and that an exchange's file or
+ * stream has brought since (cluster/sieve.h). It takes no lease.
+ *
+ * Memory:  64 bytes for each spot trade of Bybit in a file.
+ */
+#include "serve/subscribe/trade_search.h"
+
+#include <search.h>
+#include <string.h>
+
+#include "base/report.h"
+
+#define CONTENT_ID_BYTES 24u
+#define BARRIERS_MAX     10u
+
+/* The ready formats give each trade a digest as its id. */
+static bool candidate_read(struct trade_fields *f, const struct block *b, uint32_t i)
+{
+    const struct trade_field *id = &f->event[sluice_v1_Event_id_tag];
+    bool is = (b->desc[i].session_flags & DESC_ARRIVAL) <= DESC_NATIVE &&
+              trade_fields_read(f, block_payload(b) + b->desc[i].offset, b->desc[i].bytes) &&
+              id->n == CONTENT_ID_BYTES;
+
+    for (size_t k = 0; is && k < id->n; k++)
+        is = memchr("0123456789abcdef", id->at[k], 16) != NULL;
+    return is;
+}
+
+static void source_add(sluice_v1_QueryRequest *r, const char *source)
+{
+    for (size_t i = 0; source != NULL && i < r->sources_count; i++)
+        source = strcmp(r->sources[i], source) != 0 ? source : NULL;
+    if (source != NULL)
+        strcpy(r->sources[r->sources_count++], source);
+}
+
+/* Adds the sources that the sender of the first one looks in. Returns false if it is a stranger. */
+static bool sources_find(struct trade_search *s)
+{
+    sluice_v1_QueryRequest *r = &s->query.request;
+    const char *own = r->sources[0];
+    bool is_known = false;
+
+    for (const struct trade_kin *k = trade_kins; k->format != NULL; k++) {
+        for (size_t i = 0; i < 4; i++) {
+            const char *other = i < 3 ? k->source[i] : k->spot_columns > 0 ? KNOWN_FUTURES : NULL;
+
+            is_known |= other != NULL && strcmp(own, other) == 0;
+            source_add(r, strcmp(own, k->format) == 0 ? other : NULL);
+        }
+    }
+    if (!is_known && !trade_search_has_collector(s))
+        return false;
+    source_add(r, r->sources_count == 1 ? trade_files_source(own) : NULL);
+    return true;
+}
+
+static int by_kind(const void *a, const void *b) { return memcmp(a, b, 2 * sizeof(uint64_t)); }
+
+/* Counts one more stored trade of this kind as taken, unless `max` are. */
+static bool alike_take(struct sifting *file, const struct trade_digest *d, unsigned numbering,
+                       uint64_t max)
+{
+    const uint64_t kind[3] = { d->ms, (uint64_t)d->value << 16 | d->side * 256u | numbering };
+    uint64_t *fresh = malloc(sizeof kind), **found = NULL;
+
+    if (fresh != NULL)
+        found = tsearch(memcpy(fresh, kind, sizeof kind), &file->taken, by_kind);
+    const bool takes = found != NULL && (*found)[2] < max && ++(*found)[2] > 0;
+
+    if (found == NULL || *found != fresh)
+        free(fresh);
+    file->has_failed |= found == NULL;
+    return takes;
+}
+
+/* The file's trades differ from each other, so each takes a stored one: an alike one, or itself. */
+static enum verdict decide(struct sifting *file, const struct trade_digest *d,
+                           const struct trade_verdict *v)
+{
+    if (file->has_failed)
+        return VERDICT_CONFLICT;
+    if (v->alike > 0 &&
+        alike_take(file, d, NUMBERING_ROW + NUMBERING_LONG - d->numbering, v->alike))
+        return VERDICT_DUPLICATE;
+    if (d->numbering != NUMBERING_OTHER)
+        (void)alike_take(file, d, d->numbering, UINT64_MAX);
+    return v->likeness == TRADE_SAME ? VERDICT_DUPLICATE : VERDICT_COMMITTED;
+}
+
+static void search(struct trade_search *s, struct sifting *file)
+{
+    unsigned tries = 0;
+
+    qsort(s->trade, s->n, sizeof *s->trade, trade_digest_compare);
+    s->alike_first = file->first; /* the sender has paired the earlier ones */
+    s->known.index = file->barrier;
+    do
+        trade_search_run(&s->task);
+    while (strstr(s->query.error, KNOWN_BEHIND) && !s->task.stop && ++tries < BARRIERS_MAX);
+    file->barrier = s->known.index;
+    file->has_failed = s->query.result < 0 || s->known.next_ms == 0 || s->task.stop;
+    if (file->has_failed)
+        report_warn("reconcile", "trades stay set aside, because the search has failed: %s",
+                    s->query.error);
+}
+
+void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b)
+{
+    struct trade_search *s = &((struct trade_sieve *)sieve)->search;
+    char *const own = s->query.request.sources[0];
+    struct trade_fields f;
+    const struct trade_field *source = &f.event[sluice_v1_Event_source_tag];
+
+    for (uint32_t i = 0; i < b->events;) {
+        s->query.request = (sluice_v1_QueryRequest){ .sources_count = 1,
+                                                     .types_count = 1,
+                                                     .types = { sluice_v1_EventType_TRADE } };
+        for (s->n = 0; i < b->events && s->n < KNOWN_TRADES_MAX; i++) {
+            if (!candidate_read(&f, b, i) || source->n - 1 >= sizeof *s->query.request.sources - 1)
+                continue;
+            if (s->n > 0 && (strlen(own) != source->n || memcmp(own, source->at, source->n) != 0))
+                break;
+            memcpy(own, source->at, source->n);
+            struct trade_digest *d = &s->trade[s->n++];
+
+            *d = trade_digest_make(&f);
+            d->place = (uint16_t)i;
+            d->numbering = strncmp(own, "bybit", 5) == 0 ? d->numbering : NUMBERING_OTHER;
+        }
+        if (s->n == 0 || !sources_find(s))
+            continue;
+        if (!file->has_failed)
+            search(s, file);
+        for (size_t k = 0; k < s->n; k++)
+            b->verdict[s->trade[k].place] =
+                (uint8_t)decide(file, &s->trade[k], &s->known.verdict[k]);
+    }
+}
