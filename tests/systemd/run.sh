@@ -56,7 +56,7 @@ power_off() {
 finish() {
   local rc=$?
   if [ -n "$leader" ] && [ -d "/proc/$leader" ]; then
-    [ $rc = 0 ] || inside journalctl -u sluiced --no-pager -n 15 >"$work/log" 2>&1 || true
+    [ $rc = 0 ] || inside journalctl -u sluiced -u sluice-collect --no-pager -n 15 >"$work/log" 2>&1 || true
     kill -9 "$leader" # and with it all others of the machine
     wait "$node" || true
     node=
@@ -156,6 +156,15 @@ for name in "${!target[@]}"; do
   exits 0 sluice rule delete "$name" --force
 done
 done_with "without the recommended packages, rules wait; once they are installed, the running service loads them"
+
+# --- the collector ---------------------------------------------------------------------------------
+
+exits 0 nsenter -t "$leader" -n env PYTHONPATH="$root/tests/e2e" /usr/bin/python3 -B "$root/tests/systemd/feeds.py" "$leader"
+sent=$((sent + 4))
+exits 0 inside systemctl disable --now sluice-collect
+expect "$(inside systemctl show -P Result sluice-collect)" success 'result of the stopped collector'
+expect "$(inside stat -c %U /var/lib/sluice-collect)" sluice-collect 'owner of the spools'
+done_with "the collector's service reads a WebSocket, a REST API and multicast"
 
 # --- stopped, killed, failed -----------------------------------------------------------------------
 
