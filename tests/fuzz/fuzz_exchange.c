@@ -70,7 +70,6 @@ static void channel_play(struct exchange_channel *c, const char *at, const char 
     for (const char *next; (next = memchr(at, '\n', (size_t)(end - at))) != NULL; at = next + 1) {
         const bool is_answer = *at == '>';
 
-        l->heard_unix_ms++;
         (void)exchange_message(l, at + is_answer, (size_t)(next - at - is_answer), is_answer);
     }
     exchange_book_release(s, true);
