@@ -194,8 +194,11 @@ def test_lost_by_kill():
                  (3, 28, 62, 0, 3 * 21), "reconciled")
     expect_equal(as_json(4, "reconcile")["files"], 0, "a second time")
     wait_until(lambda: "set aside" not in str(cluster[4].json("status")["problems"]), "they are no problem any more")
-    audit = cluster[3].cli("log", "audit", cluster[3].data, "--json").stdout
-    audit = [json.loads(line) for line in audit.splitlines()]
+
+    def audited():  # a standby's files get the entries after the command has ended
+        text = cluster[3].cli("log", "audit", cluster[3].data, "--json").stdout
+        return b"0 files: 0 events" in text and text
+    audit = [json.loads(line) for line in wait_until(audited, "the last result is on its disk").splitlines()]
     expect([a["what"] for a in audit if "error" in a][-3:] ==
            ["fail over to region 2"] + 2 * ["offer again what was set aside"], "who did what:", audit)
     expect("28 events were missing and are in the log now" in audit[-3]["result"], audit[-3])
