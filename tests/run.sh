@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh - builds and runs the tests. `make test` runs `tests/run.sh quick`, `make check-full` `... full`.
 #
-#   quick  all unit tests under ASan+UBSan, and all end-to-end tests, also those between network namespaces: an eighth of
+#   quick  all unit tests under ASan+UBSan, and all end-to-end tests, also those between network namespaces: a quarter of
 #          them under ASan+UBSan, and the others in the release build. The fuzz corpora replayed, the proof that
 #          nothing is allocated (sanitizers bring an allocator of their own), runs of the simulator, some tests with
 #          threads under TSan, and some planted bugs. Each of these samples changes from run to run.
@@ -223,11 +223,11 @@ daemons() { # daemons BUILD:FILE...
 # Those in namespaces are among the longest, and begin first, so that none of them runs alone at the end.
 end_to_end=(tests/netns/test_*.py tests/e2e/test_*.py tests/e2e/test_*.sh)
 
-# Each test once: an eighth of them under ASan+UBSan, which the sample's number picks, and the others in the release build.
+# Each test once: a quarter of them under ASan+UBSan, which the sample's number picks, and the others in the release build.
 daemons_sampled() {
   local t
   local -A sanitized=([tests/e2e/test_stopping.py]=1) # it is there for the sanitizers
-  while read -r t; do sanitized[$t]=1; done < <(printf '%s\n' "${end_to_end[@]}" | sampled $((${#end_to_end[@]} / 8)))
+  while read -r t; do sanitized[$t]=1; done < <(printf '%s\n' "${end_to_end[@]}" | sampled $((${#end_to_end[@]} / 4)))
   local -a all=()
   for t in "${end_to_end[@]}"; do all+=("$([ -n "${sanitized[$t]-}" ] && echo asan || echo release):$t"); done
   daemons "${all[@]}"
