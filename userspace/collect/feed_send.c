@@ -275,7 +275,7 @@ static bool round_send(struct feed *f, struct trade_check *c)
         const bool is_checked = clock_monotonic_ns() < check_ns;
 
         /* Each check pairs the whole round, which may displace the pairs of the round before. */
-        if (!is_checked) {
+        if (!is_checked && c->pairs != pairs) {
             memcpy(c->paired, paired, paired_bytes);
             c->pairs = pairs;
         }
