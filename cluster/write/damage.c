@@ -280,6 +280,22 @@ struct check {
 #define PACE_BYTES   (256u << 10)
 #define PACKED_SHARE 16u /* few of a packed segment's bytes come from the disk */
 
+/* A file that was removed or packed takes its room on the disk as long as it is open. */
+static bool is_removed(const struct scan *s)
+{
+    char name[SEGMENT_NAME_BYTES];
+    int file;
+
+    if (tiers_is_packed(s->file))
+        return false;
+    segment_name(&s->segment, name);
+    file = s->disk->ops->open(s->disk, name, false);
+    if (file < 0)
+        return file == -ENOENT;
+    s->disk->ops->close(s->disk, file);
+    return tiers_is_packed(file);
+}
+
 /* Reads up to the bad part, or to the end. */
 static int read_on(const struct check *c, struct scan *s, enum scan_result *ret)
 {
@@ -293,6 +309,8 @@ static int read_on(const struct check *c, struct scan *s, enum scan_result *ret)
             continue;
         if (!c->pace(c->arg, (s->offset - told) / (tiers_is_packed(s->file) ? PACKED_SHARE : 1)))
             return -ECANCELED;
+        if (is_removed(s))
+            return -ENOENT;
         told = s->offset;
     }
     return 0;

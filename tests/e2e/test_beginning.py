@@ -113,6 +113,16 @@ def removed_and_open(member):
     return [name for name in names if name.endswith((".seg (deleted)", ".idx (deleted)"))]
 
 
+def test_scrub_lets_go():
+    """the scrub closes a segment that is removed while it reads it, which would take two minutes"""
+    with Node("scrub", log__segment_bytes="8MiB", log__scrub_bytes_per_s="64KiB") as node:
+        send(node, "old", 100000)
+    with node:  # the scrub begins with the first segment
+        prune(node, [node])
+        wait_until(lambda: not removed_and_open(node), "the node has closed it")
+        expect('"event":"scrub"' not in node.stderr(1000), "the scrub complains")
+
+
 def test_space_comes_back():
     """nobody who has read old segments once keeps them open"""
     http = free_port()

@@ -113,6 +113,7 @@ def test_defaults():
     expect(load.batch(node) and node.status().disk_full, "it is still full")
     node.cli("config", "set", "retention.days", "30")
     load.prune(node)
+    wait_until(lambda: shutil.disk_usage(node.data).free > 140 * MIB, "the prune frees half of the disk")
     load.goes_on(node)
     load.fill(node)
     first = node.status().first_index
