@@ -276,6 +276,20 @@ def yaml_of(tree, depth=0):
     return "".join(lines)
 
 
+def read_proc(name):
+    """It is empty if the process has ended."""
+    try:
+        with open("/proc/" + name, encoding="ascii", errors="replace") as f:
+            return f.read()
+    except (FileNotFoundError, ProcessLookupError):
+        return ""
+
+
+def relay_is_busy(pid):
+    """One that has not run yet still has the daemon's name."""
+    return re.match(r"\d+ \(sluice(d|-relay)\) [RD]", read_proc(pid + "/stat")) is not None
+
+
 class Node:
     """sluiced with a directory and a port of its own. Settings have two underscores for a dot: ingest__workers=2.
 
@@ -295,7 +309,7 @@ class Node:
         self.port = port or free_port()
         self.process = None
         self.socket = os.path.join(self.home, "admin.sock")
-        self.log = os.path.join(self.home, "stderr")
+        self.relays = []
         self.config = os.path.join(self.home, "sluiced.yaml")
         os.makedirs(self.home, exist_ok=True)
         if not kept:
@@ -315,6 +329,17 @@ class Node:
     @property
     def place(self):
         return "%d=%s" % (self.number, self.peer)
+
+    @property
+    def log(self):
+        """The path of its stderr, once the relay process has written all that the node has said."""
+        self.find_relays()
+        wait_until(lambda: not any(map(relay_is_busy, self.relays)), "the relay has written its lines")
+        return os.path.join(self.home, "stderr")
+
+    def find_relays(self):
+        if self.process:
+            self.relays = read_proc("{0}/task/{0}/children".format(self.process.pid)).split() or self.relays
 
     @property
     def process(self):
@@ -414,6 +439,7 @@ class Node:
         expect_equal(self.ended(), 0, "exit code after SIGTERM; last words:\n" + self.stderr())
 
     def kill(self):
+        self.find_relays()
         self.process.kill()
         self.process.wait()
 
