@@ -73,6 +73,10 @@ def gaps(source):
             if g["producer"].startswith(source + "/") and g["state"] == "open"]
 
 
+def received(stream):
+    return sum(int(r["received"]) for r in node.json("gaps", "--runs", code=None)["runs"] if r["producer"] == stream)
+
+
 def test_orders_become_trades_and_each_share_counts_once():
     day = blocks(itch([
         *opening(), ("A", 1, 1, b"S", 500, stock(1), 1875000), ("F", 1, 2, b"S", 50, stock(1), 1875000),
@@ -262,8 +266,7 @@ def test_a_handover_of_deep_leaves_no_gap():
     wait_until(lambda: gaps("handover") == [(6, 6)], "the gap opens")
     with collector("iex", "handover") as put:
         put(0, day[2:])
-        wait_until(lambda: any(r["producer"] == "handover/deep-77" and int(r["received"]) == 9
-                               for r in node.json("gaps", "--runs", code=None)["runs"]), "all is covered")
+        wait_until(lambda: received("handover/deep-77") == 9, "all is covered")
     assert book("handover", "AAA") == {(False, 99): 8}
     assert "accepted    0 " in send("handover", pcap(day))
 
@@ -340,7 +343,9 @@ def test_a_full_spool_makes_the_books_doubtful_until_its_gap_closes(capfd):
         wait_until(lambda: len(events("full", "--symbol", "QUIET")) == 2 and gaps("full"), "the loss is known")
         assert books("full") == dict.fromkeys(BOOKS)
         is_back.set()
-        wait_until(lambda: not gaps("full"), "the gap closes")
+        # The loss may be reported in parts, of which the later ones are not open yet.
+        wait_until(lambda: received("full/DAY1") == len(day), "all is covered")
+        assert not gaps("full")
         assert books("full") == {"AAA": {(False, 1): 3000}, "BB.B": {(False, 1): 1}, "QUIET": {(False, 1): 7}}
 
 
