@@ -263,7 +263,8 @@ def test_odd_books(node: Node) -> None:
             x.send("books", dict(type="l2update", product_id=x.symbol, time="0001-01-01T00:00:00.000000Z",
                                  changes=[["buy", "99.6", "6.000"]]))
             book_agrees(node, x, "odd")
-    assert [e.timestamp_ns - x.ms * 10**6 for e in changes(node, "odd")][-2:] == [0, 1]
+    # A connection that is being replaced may bring its last change after the first ones of the next.
+    assert sorted(e.timestamp_ns - x.ms * 10**6 for e in changes(node, "odd"))[-2:] == [0, 1]
 
 
 @pytest.mark.parametrize("name", ["okx", "bybit", "bybit-spot", "deribit"])
