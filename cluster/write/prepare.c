@@ -8,8 +8,8 @@
  * file is removed again, and the next try comes when the disk has room.
  *
  * Where the disk can, the file gets all its space at once, and zeros only for as much as the tail
- * has used, and some more. An append behind them is as safe, but slower. No zeros are ever in
- * flight to a file that takes records.
+ * has used for small records, and some more. An append behind them is as safe, but slower. No zeros
+ * are ever in flight to a file that takes records.
  *
  * A full disk must still take the entries that free it. So if the tail has ended and there is no
  * room for a whole segment, the next one begins as a sparse file, and gets its zeros piece by piece
@@ -26,7 +26,8 @@
 #define NAMES_RESERVED  256u
 #define PACED_BYTES     (256u << 10) /* zeros in one write, which a record may wait behind */
 #define AHEAD_BYTES_MAX (2u << 20)
-#define AHEAD_PARTS     32u /* of a small segment */
+#define BULK_BYTES      (128u << 10) /* of a record */
+#define AHEAD_PARTS     32u          /* of a small segment */
 
 static bool has_room(const struct log *l)
 {
@@ -84,6 +85,14 @@ static void on_filled(struct disk_write *w, int result)
     }
 }
 
+/* Large records gain little from zeros, which would take half of the disk's throughput. */
+static bool takes_bulk(const struct log *l)
+{
+    const uint64_t records = l->last_index + 1 - l->segments.at[l->segments.n - 1].first;
+
+    return l->tail.offset - LOG_ALIGN > records * BULK_BYTES;
+}
+
 /* Under a steady load, the zeros are complete when the tail is four fifths full. */
 static bool wants_zeros(const struct log *l)
 {
@@ -91,7 +100,8 @@ static bool wants_zeros(const struct log *l)
 
     if (l->next_writing || !l->next_allocated)
         return !l->next_writing && l->prepare == PREPARE_FILLING;
-    return !l->tail.ended && l->next_offset < MIN(all, l->tail.offset / 4 * 5 + ahead);
+    return !l->tail.ended &&
+           l->next_offset < MIN(all, (takes_bulk(l) ? 0 : l->tail.offset / 4 * 5) + ahead);
 }
 
 static void fill(struct log *l)

@@ -130,6 +130,22 @@ static void a_quiet_log_writes_few_zeros_and_a_busy_one_all(void **state)
     assert_int_equal(l->next_offset, bytes);
 }
 
+static void large_records_get_few_zeros_and_small_ones_all_again(void **state)
+{
+    const uint64_t bytes = fixture_config().segment_bytes;
+
+    fill_segment();
+    watch.zero_bytes = 0;
+    for (int i = 0; i < 4; i++) {
+        do
+            append(LOG_EVENTS, 200000);
+        while (!log_at_segment_end(l));
+    }
+    assert_in_range(watch.zero_bytes, 1, 4 * bytes / 4);
+    fill_segment();
+    assert_int_equal(l->next_offset, bytes);
+}
+
 static void marks_and_new_segments_do_not_block(void **state)
 {
     for (int i = 0; i < 4; i++)
@@ -169,6 +185,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_quiet_log_writes_few_zeros_and_a_busy_one_all, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(large_records_get_few_zeros_and_small_ones_all_again, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(marks_and_new_segments_do_not_block, setup, teardown),
         cmocka_unit_test_setup_teardown(no_record_is_reported_before_its_segments_name_is_durable,
