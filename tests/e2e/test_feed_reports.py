@@ -18,6 +18,7 @@ def test_leader_change() -> None:
     cluster.start()
     cluster.init()
     cluster.healthy()
+    cluster.leader().insist("config", "set", "gaps.wait_ms", "60000")  # so the first leader opens none
     old = cluster.leader()
     a, b = (m for m in cluster if m is not old)
     commit(a, part("x/A/trades", 20, 29), part("x/A/books", NOON_MS - 9, NOON_MS - 1, is_time=True),
@@ -25,6 +26,7 @@ def test_leader_change() -> None:
     commit(b, part("x/A/trades", 1, 9), part("x/A/books", NOON_MS + 2500, NOON_MS + 3000, is_time=True))
     old.kill()
     commit(b, part("x/A/trades", 15, 99, only_closes=True))
+    b.insist("config", "set", "gaps.wait_ms", "10")
     old.start()
     wanted = [("ms", NOON_MS, NOON_MS + 2499), ("numbers", 10, 14)]
     wait_until(lambda: all(gaps(m) == wanted for m in cluster), "all nodes have the gaps")
