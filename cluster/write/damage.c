@@ -280,20 +280,14 @@ struct check {
 #define PACE_BYTES   (256u << 10)
 #define PACKED_SHARE 16u /* few of a packed segment's bytes come from the disk */
 
-/* A file that was removed or packed takes its room on the disk as long as it is open. */
+/* A file that was removed or packed takes its room on the disk as long as it is open. Only
+ * for a check with a pace, which needs the real disk. */
 static bool is_removed(const struct scan *s)
 {
     char name[SEGMENT_NAME_BYTES];
-    int file;
 
-    if (tiers_is_packed(s->file))
-        return false;
     segment_name(&s->segment, name);
-    file = s->disk->ops->open(s->disk, name, false);
-    if (file < 0)
-        return file == -ENOENT;
-    s->disk->ops->close(s->disk, file);
-    return tiers_is_packed(file);
+    return !tiers_is_packed(s->file) && !tiers_is_named(s->disk, s->file, name);
 }
 
 /* Reads up to the bad part, or to the end. */
