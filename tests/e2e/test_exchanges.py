@@ -264,7 +264,8 @@ def test_odd_books(node: Node) -> None:
                                  changes=[["buy", "99.6", "6.000"]]))
             book_agrees(node, x, "odd")
     # A connection that is being replaced may bring its last change after the first ones of the next.
-    assert sorted(e.timestamp_ns - x.ms * 10**6 for e in changes(node, "odd"))[-2:] == [0, 1]
+    times = [e.timestamp_ns - x.ms * 10**6 for e in changes(node, "odd")]
+    assert [ns for ns in times if ns >= 0][-2:] == [0, 1]
 
 
 @pytest.mark.parametrize("name", ["okx", "bybit", "bybit-spot", "deribit"])
