@@ -24,7 +24,7 @@
 #include "cluster/write/place.h"
 
 #define NAMES_RESERVED  256u
-#define PACED_BYTES     (256u << 10) /* zeros in one write, which a record may wait behind */
+#define PACED_BYTES     (64u << 10)
 #define AHEAD_BYTES_MAX (2u << 20)
 #define BULK_BYTES      (128u << 10) /* of a record */
 #define AHEAD_PARTS     32u          /* of a small segment */
@@ -85,12 +85,24 @@ static void on_filled(struct disk_write *w, int result)
     }
 }
 
-/* Large records gain little from zeros, which would take half of the disk's throughput. */
-static bool takes_bulk(const struct log *l)
+static uint64_t mean_record_bytes(const struct log *l)
 {
     const uint64_t records = l->last_index + 1 - l->segments.at[l->segments.n - 1].first;
 
-    return l->tail.offset - LOG_ALIGN > records * BULK_BYTES;
+    return records > 0 ? (l->tail.offset - LOG_ALIGN) / records : 0;
+}
+
+/* Large records gain little from zeros, which would take half of the disk's throughput. */
+static bool takes_bulk(const struct log *l) { return mean_record_bytes(l) > BULK_BYTES; }
+
+/* A record may wait behind one write of zeros. But those have to keep up with the records. */
+static uint64_t paced_bytes(const struct log *l)
+{
+    uint64_t bytes = PACED_BYTES;
+
+    while (bytes < 2 * MIN(mean_record_bytes(l), BULK_BYTES))
+        bytes *= 2;
+    return bytes - l->next_offset % bytes;
 }
 
 /* Under a steady load, the zeros are complete when the tail is four fifths full. */
@@ -112,7 +124,7 @@ static void fill(struct log *l)
     l->next_io = (struct disk_write){
         .file = l->next_file,
         .buf = l->zeros,
-        .bytes = MIN(left, l->next_allocated ? PACED_BYTES : PREPARE_BYTES),
+        .bytes = MIN(left, l->next_allocated ? paced_bytes(l) : PREPARE_BYTES),
         .offset = l->next_offset,
         .done = on_filled,
         .owner = l,
