@@ -18,6 +18,9 @@ struct finished {
     uint8_t version;
 };
 _Static_assert(sizeof(struct finished) == 17 && PEER_VERSION_MAX <= UINT8_MAX, "as it is stored");
+_Static_assert(PEER_VERSION_FLOWS < PEER_VERSION_AUDIT && PEER_VERSION_GAPS < PEER_VERSION_AUDIT &&
+                   PEER_VERSION_BARS < PEER_VERSION_AUDIT,
+               "upgrade_turn() asks for the highest first");
 
 /* The log has the version, too, so errors are ignored. */
 static void save(struct cluster *c)
@@ -81,14 +84,17 @@ static void tell(_Atomic uint32_t *to, uint32_t lacking)
 void upgrade_turn(struct cluster *c)
 {
     struct cluster_common *to;
+    uint32_t any;
 
     if (atomic_load_explicit(&c->writes, memory_order_relaxed) > c->writes_saved)
         save(c);
     if (c->config.links == 0)
         return;
     to = cluster_common(c->config.link);
-    tell(&to->old_member, upgrade_lacking(c, PEER_VERSION_FLOWS));
-    tell(&to->member_without_gaps, upgrade_lacking(c, PEER_VERSION_GAPS));
-    tell(&to->member_without_bars, upgrade_lacking(c, PEER_VERSION_BARS));
-    tell(&to->member_without_audit, upgrade_lacking(c, PEER_VERSION_AUDIT));
+    /* This runs in every turn. If nobody lacks the highest version, nobody lacks a lower one. */
+    any = upgrade_lacking(c, PEER_VERSION_AUDIT);
+    tell(&to->old_member, any != 0 ? upgrade_lacking(c, PEER_VERSION_FLOWS) : 0);
+    tell(&to->member_without_gaps, any != 0 ? upgrade_lacking(c, PEER_VERSION_GAPS) : 0);
+    tell(&to->member_without_bars, any != 0 ? upgrade_lacking(c, PEER_VERSION_BARS) : 0);
+    tell(&to->member_without_audit, any);
 }
