@@ -22,7 +22,8 @@
  *   class      UDP batches of 10 trades (class 0) that want receipts, LATENCY_RATE a second, under
  *              as many events of class 3 as can be sent: from when due to the receipt. First in
  *              batches, which is more than a node can store; then singly, which may not be. Before
- *              both, singly at NEAR_PART of the highest pace that loses none (_near).
+ *              both, singly at NEAR_PART of the highest pace that loses none (_near). _running
+ *              leaves out the batches that met a stop of the daemon's processors (tests/lib/stops.h).
  *
  * The same for peers that are installed (tests/lib/peer.h): lines `peer NAME FIGURE VALUE UNIT` and
  * `ratio FIGURE OURS/THEIRS`. rsyslogd has taken a datagram when its line is in the file.
@@ -54,6 +55,7 @@
 #include "tests/lib/load.h"
 #include "tests/lib/median.h"
 #include "tests/lib/peer.h"
+#include "tests/lib/stops.h"
 #include "ingest/core/worker.h"
 
 #define INGEST_S     2.0
@@ -530,6 +532,9 @@ struct prober {
     int fd;
     uint64_t start_ns;
     double us[LATENCY_WARM + LATENCY_RATE * LATENCY_S];
+    cpu_set_t senders, others; /* processors */
+    struct stops stops;
+    double running_p99_us; /* of the last run */
 };
 
 static struct prober prober;
@@ -595,6 +600,23 @@ static uint32_t prober_take(struct prober *p, uint32_t sent)
     return taken_n;
 }
 
+static double running_p99_us(const struct prober *p)
+{
+    static double us[LATENCY_RATE * LATENCY_S];
+    uint32_t n = 0;
+
+    for (uint32_t i = LATENCY_WARM; i < LATENCY_WARM + LATENCY_RATE * LATENCY_S; i++) {
+        if (!stops_between(&p->stops, due_ns(p, i), due_ns(p, i) + (uint64_t)(p->us[i] * 1e3)))
+            us[n++] = p->us[i];
+    }
+    fprintf(stderr, "# the machine stood still for %.1f %% of the time; %u batches met no stop\n",
+            100 * stops_part(&p->stops, &p->stops.clock), n);
+    if (n == 0)
+        return GIVE_UP_MS * 1e3;
+    (void)median(us, n); /* sorts */
+    return us[n * 99 / 100];
+}
+
 /* The 99th percentile; a batch without a receipt took GIVE_UP_MS. */
 static double latency_p99_us(struct prober *p)
 {
@@ -605,6 +627,9 @@ static double latency_p99_us(struct prober *p)
 
     for (uint32_t i = 0; i < all; i++)
         p->us[i] = GIVE_UP_MS * 1e3;
+    (void)sched_setaffinity(0, sizeof p->others, &p->others); /* for the threads that watch */
+    stops_start(&p->stops, -1);
+    (void)sched_setaffinity(0, sizeof p->senders, &p->senders);
     p->start_ns = clock_monotonic_ns();
     end = due_ns(p, all) + GIVE_UP_MS * NS_PER_MS;
     while (answered < all && clock_monotonic_ns() < end) {
@@ -617,6 +642,8 @@ static double latency_p99_us(struct prober *p)
         while (sent < all && clock_monotonic_ns() >= due_ns(p, sent))
             prober_send(p, sent++);
     }
+    stops_end(&p->stops);
+    p->running_p99_us = running_p99_us(p);
     fprintf(stderr, "# %u of %u batches of class 0 have a receipt\n", answered, all);
     p50 = median(p->us + LATENCY_WARM, all - LATENCY_WARM); /* sorts */
     fprintf(stderr, "# p50 %.0f us, p90 %.0f us\n", p50,
@@ -653,8 +680,8 @@ static void measure_class(void)
     static uint8_t bytes[1500];
     struct load_kind batches, paced = dropped;
     uint64_t lost = 0;
-    cpu_set_t senders, all, others;
-    double quiet, near, overload, flood;
+    cpu_set_t all;
+    double quiet, quiet_running, near, near_running, overload, flood;
 
     (void)taker_open(AFXDP);
     setting("admit.noise", "accept");
@@ -664,16 +691,18 @@ static void measure_class(void)
     /* What is measured is the daemon's time, and not the wait for a processor that the sender,
      * which does not leave the kernel, gives up only at a tick. This program is on the sender's, so
      * that the driver's softirq stays there, but goes first; the daemon is on the others. */
-    CPU_ZERO(&senders);
-    CPU_SET(load_processor(), &senders);
+    CPU_ZERO(&prober.senders);
+    CPU_SET(load_processor(), &prober.senders);
     (void)sched_getaffinity(0, sizeof all, &all);
-    (void)sched_setaffinity(0, sizeof senders, &senders);
-    CPU_XOR(&others, &all, &senders);
-    if (CPU_COUNT(&others) > 0)
-        daemon_run_on(&sluiced, &others);
+    CPU_XOR(&prober.others, &all, &prober.senders);
+    if (CPU_COUNT(&prober.others) > 0)
+        daemon_run_on(&sluiced, &prober.others);
     quiet = class_p99_us(NULL, NULL);
+    quiet_running = prober.running_p99_us;
     paced.per_s = (uint64_t)(NEAR_PART * loss_free(AFXDP));
+    paced.naps = true;
     near = class_p99_us(&paced, &lost);
+    near_running = prober.running_p99_us;
     overload = class_p99_us(&batches, NULL);
     flood = class_p99_us(&dropped, NULL);
     (void)sched_setaffinity(0, sizeof all, &all);
@@ -685,6 +714,9 @@ static void measure_class(void)
     printf("bench class_near_pps %ju pps\n", (uintmax_t)paced.per_s);
     printf("bench class_near_lost %ju events\n", (uintmax_t)lost);
     printf("bench class_latency_ratio_near %.2f ratio\n", near / quiet);
+    printf("bench class_running_us_p99_quiet %.0f us\n", quiet_running);
+    printf("bench class_running_us_p99_near %.0f us\n", near_running);
+    printf("bench class_latency_ratio_near_running %.2f ratio\n", near_running / quiet_running);
     printf("bench class_latency_ratio %.2f ratio\n", flood / quiet);
     printf("bench class_latency_ratio_overload %.2f ratio\n", overload / quiet);
 }

@@ -212,6 +212,7 @@ void load_start(struct load *l, const struct load_kind *first, const struct load
         errno = EINVAL;
         die("streams of different frames");
     }
+    s->naps = first->naps;
     s->stop_ns = UINT64_MAX;
     s->stream[0].due_ns = s->stream[1].due_ns = clock_monotonic_ns() + LEAD_NS;
     l->began = l->ended = 0;

@@ -20,6 +20,7 @@
 #define SLUICE_TESTS_LOAD_H
 
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/lib/veth.h"
@@ -34,6 +35,7 @@ struct load_kind {
     uint32_t ids, id_at, time_at, stride; /* where in the payload these eight bytes are */
     uint16_t source_port, port;
     uint64_t per_s; /* 0: as many as possible */
+    bool naps; /* bursts leave the processor idle, which keeps a virtual machine in its quota */
 };
 
 struct load {

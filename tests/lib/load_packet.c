@@ -16,6 +16,7 @@
 #include "base/clock.h"
 
 #define BATCH   16u
+#define NAP_NS  400000u
 #define LATE_NS 1000000u /* what was due longer ago is left out: no burst follows a pause */
 
 struct batch {
@@ -132,6 +133,8 @@ int load_packet_run(struct sender_state *state)
             add(&b, state, &state->stream[1], now_ns);
         } else if (b.n > 0) {
             flush(&b);
+        } else if (state->naps) {
+            (void)nanosleep(&(struct timespec){ .tv_nsec = NAP_NS }, NULL);
         } else {
             spin(state, told);
         }

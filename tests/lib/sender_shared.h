@@ -25,6 +25,7 @@ struct sender_state {
     __u64 unix_ns; /* at which CLOCK_MONOTONIC was 0 */
     __u64 spun_ns; /* time without a frame to send, in which the sender kept its processor */
     __u32 ifindex;
+    __u32 naps; /* the sender in user space sleeps between bursts */
     struct sender_stream stream[2];
 };
 

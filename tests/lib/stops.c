@@ -65,7 +65,7 @@ static void *watch_disk(void *arg)
     void *block = aligned_alloc(BLOCK_BYTES, BLOCK_BYTES);
 
     assert(block != NULL);
-    while (is_real_time() && !atomic_load(&s->ends)) {
+    while (s->file >= 0 && is_real_time() && !atomic_load(&s->ends)) {
         uint64_t now = clock_monotonic_ns();
 
         if (pread(s->file, block, BLOCK_BYTES, 0) != BLOCK_BYTES) {

@@ -39,7 +39,7 @@ struct stops {
     struct stop_list clock, disk;
 };
 
-/* file: open for direct reads, with at least a block. */
+/* file: open for direct reads, with at least a block; or -1, and the disk is not watched. */
 void stops_start(struct stops *s, int file);
 void stops_end(struct stops *s);
 /* Was there a stop between the two times? To be called after stops_end(). */
