@@ -7,7 +7,14 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
+
+#include "base/clock.h"
+
+#define PIECE_BYTES_MIN  (64u << 10)
+#define PIECE_BYTES_MAX  (8u << 20)
+#define PACE_NS_PER_BYTE 8u /* pieces grow until the file gets 125 MB/s */
 
 file_fault_fn file_fault;
 
@@ -48,13 +55,8 @@ int file_allocate(int fd, uint64_t bytes)
     return error_of(errno);
 }
 
-int file_write(int fd, const void *buf, size_t bytes, uint64_t offset)
+static int write_all(int fd, const char *p, size_t bytes, uint64_t offset)
 {
-    const char *p = buf;
-    int r = fault(FILE_WRITE, fd);
-
-    if (r != 0)
-        return r < 0 ? r : 0;
     while (bytes > 0) {
         ssize_t n = pwrite(fd, p, bytes, (off_t)offset);
 
@@ -69,6 +71,47 @@ int file_write(int fd, const void *buf, size_t bytes, uint64_t offset)
         bytes -= (size_t)n;
     }
     return 0;
+}
+
+int file_write(int fd, const void *buf, size_t bytes, uint64_t offset)
+{
+    int r = fault(FILE_WRITE, fd);
+
+    if (r != 0)
+        return r < 0 ? r : 0;
+    return write_all(fd, buf, bytes, offset);
+}
+
+/* Waits for the piece before, and starts this one. The wait takes the error that fsync() would
+ * report. Pieces grow slowly, so that one long wait causes no burst. */
+static int write_piece(struct file_pace *p, int fd)
+{
+    const uint64_t begun_ns = clock_monotonic_ns();
+    const size_t most = MIN(p->dirty_bytes + p->dirty_bytes / 2, PIECE_BYTES_MAX);
+
+    if (sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) < 0 &&
+        errno != ENOSYS && errno != EPERM)
+        return error_of(errno);
+    p->piece_bytes = MIN((clock_monotonic_ns() - begun_ns) / PACE_NS_PER_BYTE, most);
+    p->dirty_bytes = 0;
+    return 0;
+}
+
+int file_write_paced(struct file_pace *p, int fd, const void *buf, size_t bytes, uint64_t offset)
+{
+    int e = fault(FILE_WRITE, fd);
+
+    for (size_t at = 0, n; e == 0 && at < bytes; at += n) {
+        const size_t piece = roundup(p->piece_bytes + 1, PIECE_BYTES_MIN);
+
+        assert(p->dirty_bytes < piece);
+        n = MIN(bytes - at, piece - p->dirty_bytes);
+        e = write_all(fd, (const char *)buf + at, n, offset + at);
+        p->dirty_bytes += n;
+        if (e == 0 && p->dirty_bytes == piece)
+            e = write_piece(p, fd);
+    }
+    return e < 0 ? e : 0;
 }
 
 int file_truncate(int fd, uint64_t bytes)
@@ -149,7 +192,7 @@ int file_replace(int dirfd, const char *temporary, const char *name, const void 
     assert(strcmp(temporary, name) != 0);
     if (fd < 0)
         return fd;
-    e = file_write(fd, buf, bytes, 0);
+    e = file_write_paced(&(struct file_pace){ 0 }, fd, buf, bytes, 0);
     /* Nothing rests on this file yet, so a sync that finds no room is not final. */
     if (e == 0 && fsync(fd) < 0)
         e = error_of(errno);

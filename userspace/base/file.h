@@ -46,6 +46,15 @@ int file_remove(int dirfd, const char *name); /* 0 also if there is no such file
 int file_sync_dir(int dirfd);
 int file_sync_path(int dirfd, const char *directory); /* returns the error as it is */
 
+/* Hands a large file to the disk in small pieces, one at a time, so that no append to the log waits
+ * behind all of it. The pieces grow if the disk is slow or busy. It begins as zeros. */
+struct file_pace {
+    size_t piece_bytes, dirty_bytes;
+};
+
+/* After an error, all that was written since the last sync may be lost: give the file up. */
+int file_write_paced(struct file_pace *p, int fd, const void *buf, size_t bytes, uint64_t offset);
+
 /* Renames a file within its directory, and syncs the directory. */
 int file_rename_durably(int dirfd, const char *from, const char *to);
 /* Writes the file `temporary` in the same directory, and renames it to `name`. After a power cut,

@@ -111,7 +111,7 @@ static int directory_write(struct bucket *b, struct bucket_call *c, struct bucke
         return fail(c, fd == -ENOENT ? -ENODEV : fd, "write to", folder);
     if (inherited != 0)
         (void)fchmod(fd, 0600 | (inherited & 0044));
-    e = file_write(fd, data, o->bytes, 0) ?: file_sync(fd);
+    e = file_write_paced(&(struct file_pace){ 0 }, fd, data, o->bytes, 0) ?: file_sync(fd);
     /* A check of the object is to read the disk, and not our own pages. */
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     close(fd);

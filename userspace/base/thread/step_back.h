@@ -4,6 +4,7 @@
 #ifndef SLUICE_BASE_THREAD_STEP_BACK_H
 #define SLUICE_BASE_THREAD_STEP_BACK_H
 
+#include <sched.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -12,14 +13,22 @@
 #define IOPRIO_WHO_PROCESS 1
 #define IOPRIO_IDLE        (3 << 13)
 
-/* The calling thread, for good. Where the system refuses, it is as well without. */
+/* The calling thread, for good. Where the system refuses, it is as well without. Under SCHED_BATCH,
+ * it does not take the processor from the thread that wakes it, which may have receipts to send. */
+static inline void step_back_to(int niceness)
+{
+    if (sched_getscheduler(0) != SCHED_IDLE)
+        (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
+    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), niceness);
+}
+
 static inline void step_back(void)
 {
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), 19);
+    step_back_to(19);
     (void)syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, gettid(), IOPRIO_IDLE);
 }
 
 /* For work that a busy machine must still get done. */
-static inline void step_back_a_little(void) { (void)setpriority(PRIO_PROCESS, (id_t)gettid(), 10); }
+static inline void step_back_a_little(void) { step_back_to(10); }
 
 #endif

@@ -19,6 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/file.h"
 #include "store/dedupe/entry.h"
 #include "store/dedupe/filter.h"
 
@@ -136,6 +137,7 @@ struct run_writer {
     uint32_t page_fill, page_at;            /* entries in the page; page in the buffer */
     uint32_t directory_next;
     struct entry before;
+    struct file_pace pace;
     _Alignas(64) uint8_t pages[RUN_WRITER_PAGES * RUN_PAGE_BYTES];
     _Alignas(64) struct filter_page filter[RUN_FILTER_PAGES];
 };

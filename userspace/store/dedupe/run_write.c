@@ -10,16 +10,6 @@
 #include "base/file.h"
 #include "store/dedupe/run_format.h"
 
-/* Starts writing the new pages to the disk, so that the sync at the end has little left to do. */
-static int write_behind(int fd, const void *buf, size_t bytes, uint64_t offset)
-{
-    int e = file_write(fd, buf, bytes, offset);
-
-    if (e == 0)
-        (void)sync_file_range(fd, (off_t)offset, (off_t)bytes, SYNC_FILE_RANGE_WRITE);
-    return e;
-}
-
 int run_writer_start(struct run_writer *w, struct run *r, int dirfd, uint64_t count_max,
                      const struct run_info *info, const struct run_times *times)
 {
@@ -55,7 +45,7 @@ static int flush_pages(struct run_writer *w)
 
     if (w->page_at == 0)
         return 0;
-    e = write_behind(w->fd, w->pages, (size_t)w->page_at * RUN_PAGE_BYTES, offset);
+    e = file_write_paced(&w->pace, w->fd, w->pages, (size_t)w->page_at * RUN_PAGE_BYTES, offset);
     w->pages_written += w->page_at;
     w->page_at = 0;
     return e;
@@ -94,7 +84,7 @@ static int flush_filter(struct run_writer *w)
         p->crc = crc32c(0, p, RUN_CRC_OFFSET);
         i->filter_crc = crc32c(i->filter_crc, &p->crc, sizeof p->crc);
     }
-    e = write_behind(w->fd, w->filter, pages * FILTER_PAGE_BYTES, offset);
+    e = file_write_paced(&w->pace, w->fd, w->filter, pages * FILTER_PAGE_BYTES, offset);
     w->filter_written += pages;
     memset(w->filter, 0, sizeof w->filter);
     return e;

@@ -147,7 +147,7 @@ int index_write(int dir, const struct sealed_segment *s, const void *image, size
     file = leaves_room(dir, s, bytes) ? file_create(dir, temporary) : -ENOSPC;
     e = file < 0 ? file : file_allocate(file, bytes);
     if (e == 0)
-        e = file_write(file, image, bytes, 0);
+        e = file_write_paced(&(struct file_pace){ 0 }, file, image, bytes, 0);
     if (e == 0)
         e = file_sync(file);
     if (file >= 0) {

@@ -4,8 +4,8 @@
  */
 #include <poll.h>
 #include <string.h>
-#include <sys/resource.h>
 
+#include "base/thread/step_back.h"
 #include "store/state/apply_private.h"
 #include "store/state/share.h"
 
@@ -95,7 +95,7 @@ static void store_main(void *arg)
     struct share merges = { 0 };
     int rest_ms = STORE_RETRY_MS;
 
-    (void)setpriority(PRIO_PROCESS, (id_t)gettid(), STORE_NICE);
+    step_back_to(STORE_NICE);
     while (!thread_stops(&s->thread)) {
         int e = store_turn(s, &merges);
         uint64_t now_ns = clock_monotonic_ns();
