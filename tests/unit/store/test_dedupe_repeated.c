@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <setjmp.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <cmocka.h>
 
 #include "tests/lib/dedupe_rig.h"
@@ -117,6 +118,16 @@ static void later_both_are_kept_and_told_of_once(void **state)
     dedupe_rig_fini(&g);
 }
 
+static void open_with_small_runs(struct rig *g)
+{
+    dedupe_rig_make(g);
+    told.n = 0;
+    g->config.table_keys_max = 400;
+    g->config.run_keys_max = 500;
+    g->config.repeated = on_repeated;
+    dedupe_rig_open(g);
+}
+
 /* The two are in runs that are never merged. */
 static void it_is_found_between_the_largest_runs_too(void **state)
 {
@@ -124,12 +135,7 @@ static void it_is_found_between_the_largest_runs_too(void **state)
     struct rig g;
 
     (void)state;
-    dedupe_rig_make(&g);
-    told.n = 0;
-    g.config.table_keys_max = 400;
-    g.config.run_keys_max = 500;
-    g.config.repeated = on_repeated;
-    dedupe_rig_open(&g);
+    open_with_small_runs(&g);
     assert_int_equal(dedupe_rig_admit_at(&g, key, g.now_ns, 5), DEDUPE_NEW);
     fill(&g, 1, 5000);
     assert_int_equal(dedupe_rig_admit_at(&g, key, g.now_ns += 1000, 6), DEDUPE_NEW);
@@ -141,6 +147,49 @@ static void it_is_found_between_the_largest_runs_too(void **state)
     dedupe_rig_restart(&g);
     dedupe_rig_settle(&g);
     assert_int_equal(told.n, 1); /* it is not looked for again */
+    dedupe_rig_fini(&g);
+}
+
+static uint64_t bytes_read(void)
+{
+    FILE *f = fopen("/proc/self/io", "re");
+    unsigned long long bytes;
+
+    if (f == NULL)
+        skip();
+    assert_int_equal(fscanf(f, "rchar: %llu", &bytes), 1);
+    fclose(f);
+    return bytes;
+}
+
+/* Each round uses an id of the first runs again. */
+static void the_work_for_an_event_does_not_grow_with_the_runs(void **state)
+{
+    enum { ROUNDS = 40, EVENTS = 1000 };
+    uint64_t worked = 0;
+    struct rig g;
+
+    (void)state;
+    open_with_small_runs(&g);
+    for (uint64_t round = 0; round < ROUNDS; round++) {
+        for (uint64_t i = 0; i < EVENTS; i++) {
+            const bool again = i == 0 && round > 1 && round < ROUNDS * 3 / 4;
+            const uint64_t id = again ? round : round * EVENTS + i;
+
+            assert_int_equal(dedupe_rig_admit_at(&g, dedupe_rig_key(id), g.now_ns += 1000, id),
+                             DEDUPE_NEW);
+            if (i % 50 == 0) {
+                const uint64_t before = bytes_read();
+
+                dedupe_rig_settle(&g);
+                worked += bytes_read() - before;
+            }
+        }
+        /* A merge reads a key once, and the passes five times. The pages are not full. */
+        assert_in_range(worked / g.count, 0, 10 * 40);
+    }
+    assert_true(dedupe_rig_stats(&g).runs >= 80);
+    assert_int_equal(told.n, ROUNDS * 3 / 4 - 2);
     dedupe_rig_fini(&g);
 }
 
@@ -178,6 +227,7 @@ int main(void)
         cmocka_unit_test(a_start_forgets_none_of_the_latest),
         cmocka_unit_test(later_both_are_kept_and_told_of_once),
         cmocka_unit_test(it_is_found_between_the_largest_runs_too),
+        cmocka_unit_test(the_work_for_an_event_does_not_grow_with_the_runs),
         cmocka_unit_test(an_id_may_come_again_any_number_of_times),
     };
 

@@ -71,13 +71,17 @@ struct merge_job {
     uint32_t before_of; /* the input that the writer's last entry is from */
 };
 
-/* The comparison of the run `at` of the set with those before it. */
+/* A pass over the first runs of a set. */
 struct join_job {
-    struct run_set *set; /* NULL: no run is being compared */
-    uint32_t at;
-    struct join_page *page; /* of each older run's filter */
-    struct run_cursor cursor;
-    _Alignas(CACHE_LINE) uint8_t found[RUN_PAGE_BYTES];
+    struct run_set *set;       /* NULL: there is no pass */
+    struct run_cursor *cursor; /* of each run */
+    uint32_t runs, opened, left;
+    uint32_t before_of; /* the run that the last entry is from */
+    struct entry before;
+    struct join_head {
+        uint64_t lo; /* of its cursor's key */
+        uint32_t run;
+    } heap[MANIFEST_RUNS_MAX]; /* the runs with entries left */
 };
 
 enum lookup_state { LOOKUP_FREE, LOOKUP_ASKED, LOOKUP_ANSWERED, LOOKUP_USED };

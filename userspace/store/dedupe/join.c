@@ -2,114 +2,141 @@
  * join.c - finds ids that came again with another timestamp, in runs that are too large to be
  * merged with each other (B).
  *
- * A run that will not grow any more is walked once. Its entries are in the order of the older
- * runs' filters, so each filter is read page by page, and no page twice. MANIFEST says for which
- * runs this is done.
+ * A pass walks all runs up to the last full one side by side, in the order of their keys. It begins
+ * once the runs that no pass has seen have 1 / JOIN_SHARE of all those keys. So at most JOIN_SHARE
+ * keys are read for each new one, however many runs there are. MANIFEST says which runs were seen.
+ *
+ * Memory:  a cursor for each run during a pass.
  */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "store/dedupe/internal.h"
 
-#define STEP_ENTRIES 8192u /* of one call */
+#define STEP_ENTRIES 32768u /* of one call, as for a merge */
+#define JOIN_SHARE   5u
 
-/* The last page that was read from the filter of an older run. */
-struct join_page {
-    uint64_t number; /* UINT64_MAX: nothing */
-    _Alignas(8) uint8_t bytes[FILTER_PAGE_BYTES];
-};
-
-/* The oldest run that has to be compared with those before it; s->count when there is none. */
+/* The number of runs for a pass; 0: none is due. The oldest run has nothing to be compared with. */
 static uint32_t join_pick(const struct dedupe *d, const struct run_set *s)
 {
-    for (uint32_t i = 1; i < s->count; i++) {
-        struct run *r = s->run[i];
+    uint64_t all = 0, unseen = 0;
+    uint32_t n = 0;
 
-        if (!r->joined && !r->busy && r->version > 1 && run_is_full(d, r))
-            return i;
+    for (uint32_t i = 0; i < s->count && s->run[i]->version > 1; i++) {
+        all += s->run[i]->info.count;
+        unseen += i > 0 && !s->run[i]->joined ? s->run[i]->info.count : 0;
+        if (run_is_full(d, s->run[i]) && unseen * JOIN_SHARE >= all)
+            n = i + 1;
     }
-    return s->count;
+    return n;
 }
 
 static int join_start(struct dedupe *d)
 {
     struct join_job *j = &d->join;
-    uint32_t at = join_pick(d, d->runs);
-    int e;
+    const uint32_t n = join_pick(d, d->runs);
 
-    if (at == d->runs->count)
+    if (n == 0)
         return 0;
-    j->page = malloc(at * sizeof *j->page);
-    if (j->page == NULL)
+    j->cursor = aligned_alloc(CACHE_LINE, n * sizeof *j->cursor);
+    if (j->cursor == NULL)
         return -ENOMEM;
-    for (uint32_t i = 0; i < at; i++)
-        j->page[i].number = UINT64_MAX;
+    atomic_fetch_add_explicit(&d->run_bytes, n * sizeof *j->cursor, memory_order_relaxed);
     j->set = runs_hold(d);
-    j->at = at;
-    e = run_cursor_init(&j->cursor, j->set->run[at]);
-    if (e < 0)
-        return dedupe_condemn(d, j->set->run[at], e);
+    j->runs = n;
+    j->opened = j->left = 0;
+    j->before.place = 0;
     return 1;
 }
 
-/* Two events of the same key, one of them in an older run. */
-static int join_found(struct dedupe *d, const struct run *older, const struct entry *e)
+/* Of equal keys, that of the older run comes first. */
+static bool is_before(const struct join_job *j, struct join_head a, struct join_head b)
 {
-    uint64_t held = atomic_load_explicit(&d->first, memory_order_relaxed);
-    struct entry first;
-    int r = run_find_held(older, e->key, held, d->join.found, &first);
+    int order;
 
-    if (r > 0 && first.place != e->place && first.timestamp_ns != e->timestamp_ns)
-        dedupe_tell_repeated(d, &first, e);
-    return r;
+    if (a.lo != b.lo)
+        return a.lo < b.lo;
+    order = key_compare(&j->cursor[a.run].entry.key, &j->cursor[b.run].entry.key);
+    return order != 0 ? order < 0 : a.run < b.run;
 }
 
-static int join_one(struct dedupe *d, const struct entry *e)
+static void sift_down(struct join_job *j, uint32_t at)
 {
-    struct join_job *j = &d->join;
-    int r = 0;
+    const struct join_head moved = j->heap[at];
 
-    for (uint32_t i = 0; i < j->at && r >= 0; i++) {
-        const struct run *older = j->set->run[i];
-
-        r = run_may_have_next(older, e->key, j->page[i].bytes, &j->page[i].number);
-        if (r > 0)
-            r = join_found(d, older, e);
-        if (r < 0)
-            return dedupe_condemn(d, older, r);
+    for (uint32_t child; (child = 2 * at + 1) < j->left; at = child) {
+        child += child + 1 < j->left && is_before(j, j->heap[child + 1], j->heap[child]);
+        if (!is_before(j, j->heap[child], moved))
+            break;
+        j->heap[at] = j->heap[child];
     }
-    return 0;
+    j->heap[at] = moved;
 }
 
-static int join_end(struct dedupe *d)
+/* One run for each call, so that no flush waits for a read of each. */
+static int join_open(struct dedupe *d, struct join_job *j)
 {
-    d->join.set->run[d->join.at]->joined = true;
-    join_fini(d);
-    return runs_write_manifest(d, d->runs);
+    const uint32_t run = j->opened++;
+    int e = run_cursor_init(&j->cursor[run], j->set->run[run]);
+
+    if (e < 0)
+        return dedupe_condemn(d, j->set->run[run], e);
+    j->heap[j->left++] = (struct join_head){ j->cursor[run].entry.key.lo, run };
+    for (uint32_t at = j->left / 2; j->opened == j->runs && at > 0; at--)
+        sift_down(j, at - 1);
+    return 1;
+}
+
+static int join_one(struct dedupe *d, struct join_job *j, uint64_t first)
+{
+    const uint32_t run = j->heap[0].run;
+    struct run_cursor *c = &j->cursor[run];
+    int e;
+
+    if (entry_index(&c->entry) >= first) {
+        if (j->before.place != 0 && key_equal(&j->before.key, &c->entry.key) &&
+            j->before_of != run && !c->run->joined &&
+            j->before.timestamp_ns != c->entry.timestamp_ns)
+            dedupe_tell_repeated(d, &j->before, &c->entry);
+        j->before = c->entry;
+        j->before_of = run;
+    }
+    e = run_cursor_next(c);
+    if (e < 0)
+        return dedupe_condemn(d, c->run, e);
+    j->heap[0] = c->ended ? j->heap[--j->left] : (struct join_head){ c->entry.key.lo, run };
+    sift_down(j, 0);
+    return 0;
 }
 
 int join_do_work(struct dedupe *d)
 {
+    const uint64_t first = atomic_load_explicit(&d->first, memory_order_relaxed);
     struct join_job *j = &d->join;
-    int r = 1;
+    int e = 0;
 
     if (j->set == NULL)
         return join_start(d);
-    for (uint32_t i = 0; i < STEP_ENTRIES && !j->cursor.ended && r >= 0; i++) {
-        r = join_one(d, &j->cursor.entry);
-        if (r == 0)
-            r = run_cursor_next(&j->cursor);
-    }
-    if (r == 0 && j->cursor.ended)
-        r = join_end(d);
-    return r < 0 ? r : 1;
+    if (j->opened < j->runs)
+        return join_open(d, j);
+    for (uint32_t i = 0; i < STEP_ENTRIES && j->left > 0 && e == 0; i++)
+        e = join_one(d, j, first);
+    if (e < 0 || j->left > 0)
+        return e ?: 1;
+    for (uint32_t i = 0; i < j->runs; i++)
+        j->set->run[i]->joined = true;
+    join_fini(d);
+    return runs_write_manifest(d, d->runs) ?: 1;
 }
 
 void join_fini(struct dedupe *d)
 {
-    if (d->join.set != NULL)
-        runs_let_go(d, d->join.set);
-    free(d->join.page);
-    d->join.set = NULL;
-    d->join.page = NULL;
+    struct join_job *j = &d->join;
+
+    if (j->set == NULL)
+        return;
+    runs_let_go(d, j->set);
+    atomic_fetch_sub_explicit(&d->run_bytes, j->runs * sizeof *j->cursor, memory_order_relaxed);
+    free(j->cursor);
+    j->set = NULL;
 }

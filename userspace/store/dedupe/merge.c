@@ -207,7 +207,8 @@ static int merge_one(struct dedupe *d, struct merge_job *m)
     if (entry_index(&least->entry) >= m->first &&
         (before->place == 0 || !key_equal(&before->key, &least->entry.key) ||
          (before->place != least->entry.place && entry_compare(before, &least->entry) != 0))) {
-        if (before->place != 0 && key_equal(&before->key, &least->entry.key) && of != m->before_of)
+        if (before->place != 0 && key_equal(&before->key, &least->entry.key) &&
+            of != m->before_of && !m->input[of > m->before_of ? of : m->before_of]->joined)
             dedupe_tell_repeated(d, before, &least->entry);
         e = run_writer_add(&m->job.writer, &least->entry);
         m->before_of = of;
@@ -247,6 +248,9 @@ static int merge_install(struct dedupe *d, struct merge_job *m)
     while (s->run[at] != m->input[0])
         at++;
     assert(at + m->inputs <= s->count && s->run[at + m->inputs - 1] == m->input[m->inputs - 1]);
+    m->job.out->joined = true;
+    for (uint32_t i = 0; i < m->inputs; i++)
+        m->job.out->joined &= m->input[i]->joined;
     r = run_job_install(d, &m->job, at, m->inputs);
     merge_release(m);
     runs_let_go(d, s);

@@ -196,30 +196,21 @@ int run_read_filter(const struct run *r, void *ret)
     return crc == r->info.filter_crc ? 0 : -EILSEQ;
 }
 
-int run_may_have_next(const struct run *r, struct key128 key, void *page, uint64_t *number)
+int run_may_have(const struct run *r, struct key128 key, void *page)
 {
     uint64_t block = filter_block(key, r->info.filter_blocks), want = block / FILTER_PAGE_BLOCKS;
     struct filter_bits bits = filter_bits(key);
     const struct filter_page *p = page;
-    int e = 0;
+    int e;
 
     if (r->version == 1)
         return 1;
-    if (want != *number)
-        e = file_read(r->fd, page, FILTER_PAGE_BYTES, RUN_FILTER_OFFSET + want * FILTER_PAGE_BYTES);
+    e = file_read(r->fd, page, FILTER_PAGE_BYTES, RUN_FILTER_OFFSET + want * FILTER_PAGE_BYTES);
     if (e < 0)
         return e;
-    if (want != *number && !filter_page_is_sound(r, p, want))
+    if (!filter_page_is_sound(r, p, want))
         return -EILSEQ;
-    *number = want;
     return filter_may_have(p->block[block % FILTER_PAGE_BLOCKS], &bits);
-}
-
-int run_may_have(const struct run *r, struct key128 key, void *page)
-{
-    uint64_t none = UINT64_MAX;
-
-    return run_may_have_next(r, key, page, &none);
 }
 
 /* --- pages --------------------------------------------------------------------------------------

@@ -97,8 +97,6 @@ static inline const uint64_t *run_filter_at(const struct run *r, const uint64_t 
 /* Asks the filter in the file. Returns true also where only a check of the whole filter could tell
  * (format 1). page: room for one page. Returns 1, 0 or a negative errno. */
 int run_may_have(const struct run *r, struct key128 key, void *page);
-/* The same, for keys that come in order: *number says which page of the filter is in `page`. */
-int run_may_have_next(const struct run *r, struct key128 key, void *page, uint64_t *number);
 
 /* Reads the whole file, and checks the pages, their order, directory and filter. page: room for two
  * pages. */
