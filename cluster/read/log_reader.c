@@ -132,12 +132,28 @@ void log_reader_close(struct log_reader *r)
     free(r);
 }
 
+/* There may be many readers and many stubs. So only the disk keeps the names of packs, and those of
+ * stubs only while the archive is read. */
 static int read_list_with(struct log_reader *r, enum tiers_reach reach)
 {
-    segment_list_fini(&r->list);
+    struct segment_list *l = &r->list;
+    size_t local = 0;
+    int e;
+
+    segment_list_fini(l);
     if (r->disk_is_ours)
         tiers_set_reach(r->disk, reach);
-    return segment_list_read_brief(&r->list, r->disk, 0, 0);
+    e = segment_list_read_brief(l, r->disk, 0, 0);
+    if (e == 0 && r->disk_is_ours && reach == TIERS_READER) {
+        for (size_t i = 0; i < l->packs; i++)
+            if (!l->pack[i].stub)
+                l->pack[local++] = l->pack[i];
+        e = tiers_expect(r->disk, l->pack, local);
+    }
+    free(l->pack);
+    l->pack = NULL;
+    l->packs = l->packs_room = 0;
+    return e;
 }
 
 /* On the owner's disk, this saves reading the directory, which may have a year of stubs. */

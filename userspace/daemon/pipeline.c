@@ -299,8 +299,8 @@ static int start_store_and_cluster(struct pipeline *p, char error[PIPELINE_ERROR
     e = cluster_start(&p->cluster, &cluster, &app, sentence);
     if (e < 0)
         return text_fail(error, PIPELINE_ERROR_BYTES, e, "%s", sentence);
-    e = store_start(p->store) ?: start_jobs(p, &app, error);
-    return e ?: parts_open(&p->parts, p->log_dir, true);
+    e = store_start(p->store) ?: parts_open(&p->parts, p->log_dir, true);
+    return e ?: start_jobs(p, &app, error);
 }
 
 /* On a worker's thread. */

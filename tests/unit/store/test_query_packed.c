@@ -3,12 +3,14 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -181,6 +183,74 @@ static void few_frames_are_open_however_many_overlap(void **state)
                      0);
     assert_int_equal(r->at, r->n);
     assert_true(r->cached_max > 0 && r->cached_max < all / 2);
+}
+
+static size_t heap_bytes(void)
+{
+    const struct mallinfo2 m = mallinfo2();
+
+    return m.uordblks + m.hblkhd;
+}
+
+/* What a reader keeps after it has read the newest record. */
+static size_t bytes_of_reader(struct rig *r)
+{
+    static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];
+    const size_t before = heap_bytes();
+    struct log_record record;
+    struct log_reader *reader;
+    const void *payload;
+    size_t bytes;
+
+    assert_int_equal(log_reader_open(&reader, r->h->dir), 0);
+    assert_int_equal(
+        log_reader_get(reader, r->h->at[r->h->n - 1].index, buf, sizeof buf, &record, &payload), 0);
+    bytes = heap_bytes() - before;
+    log_reader_close(reader);
+    return bytes;
+}
+
+static void a_reader_of_new_records_keeps_nothing_for_a_stub(void **state)
+{
+    enum { STUBS = 5000 };
+    char name[PACK_FILE_NAME_BYTES];
+    struct rig *r = *state;
+    size_t few;
+
+    model_write_history(r, 5);
+    pack(r, 0, 0, SEALED_COLD);
+    few = bytes_of_reader(r);
+    for (uint64_t id = 0; id < STUBS; id++) {
+        pack_name_format(&(struct pack_name){ 1, 1, id, true }, name);
+        assert_int_equal(mknodat(r->h->fd, name, S_IFREG | 0600, 0), 0);
+    }
+    assert_true(bytes_of_reader(r) < few + 4 * STUBS);
+}
+
+static void a_job_uses_the_parts_of_packs_that_queries_have(void **state)
+{
+    struct rig *r = *state;
+    struct part_list ours, theirs;
+    struct parts *job;
+
+    r->h->per_block = 6;
+    model_write_history(r, 1);
+    for (size_t i = 0; i < r->h->list.n; i++)
+        pack(r, i, i, SEALED_COLD);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
+    assert_int_equal(parts_open(&job, r->h->dir, false), 0);
+    parts_borrow(job, r->parts);
+    for (unsigned step = 0; step < 2; step++) { /* the first one comes before any query */
+        parts_only_sealed(job, UINT64_MAX);
+        assert_int_equal(parts_get(job, UINT64_MAX, &ours), 0);
+        assert_int_equal(parts_get(r->parts, UINT64_MAX, &theirs), 0);
+        assert_int_equal(ours.n, r->h->list.n);
+        for (size_t i = 0; i < ours.n; i++)
+            assert_int_equal(ours.at[i] == theirs.at[i], step);
+        parts_put(&ours);
+        parts_put(&theirs);
+    }
+    parts_close(job);
 }
 
 static void totals_need_no_bucket_and_events_say_that_it_is_away(void **state)
@@ -591,6 +661,8 @@ int main(void)
         QUERY_TEST(a_segment_of_several_frames_is_like_one),
         QUERY_TEST(the_open_end_is_kept_after_an_error_before_it),
         QUERY_TEST(few_frames_are_open_however_many_overlap),
+        QUERY_TEST(a_reader_of_new_records_keeps_nothing_for_a_stub),
+        QUERY_TEST(a_job_uses_the_parts_of_packs_that_queries_have),
         QUERY_TEST(totals_need_no_bucket_and_events_say_that_it_is_away),
         QUERY_TEST(a_packed_event_without_a_copy_is_found_by_its_symbol),
         QUERY_TEST(packs_without_summaries_are_read_and_missing_ones_are_an_error),

@@ -126,8 +126,10 @@ int pipeline_latest_start(struct pipeline *p)
     e = parts_open(&p->saving->saver.parts, p->log_dir, false);
     p->saving->books =
         (struct book_saver){ p->saving->saver.parts, note_progress, .arg = &p->latest };
-    if (e == 0)
+    if (e == 0) {
+        parts_borrow(p->saving->saver.parts, p->parts);
         (void)saved_remove(parts_dir(p->saving->saver.parts), SAVED_TEMPORARY);
+    }
     return e ?: job_start(&p->latest, &kind, p);
 }
 

@@ -34,7 +34,8 @@ struct parts {
     struct risk *risk;     /* the state of the risk score at tail's place; NULL: not known */
     uint64_t origin_tried; /* the origin of indexes for whose sake that state was dropped last */
     bool torn;
-    uint64_t sealed_max; /* of parts_only_sealed(); 0: it was not called */
+    uint64_t sealed_max;  /* of parts_only_sealed(); 0: it was not called */
+    struct parts *lender; /* of parts_borrow(), or NULL */
     struct parts_memo memo[PARTS_MEMOS];
 };
 
@@ -70,6 +71,8 @@ void parts_only_sealed(struct parts *p, uint64_t committed)
     p->sealed_max = committed;
     p->stale = true;
 }
+
+void parts_borrow(struct parts *p, struct parts *other) { p->lender = other; }
 
 struct parts_memo *parts_memo(struct parts *p, enum parts_memo_kind kind) { return &p->memo[kind]; }
 
@@ -244,6 +247,20 @@ static int read_packed(struct parts *p, const struct sealed_segment *s)
     return part != NULL ? push(p, part) : -ENOMEM;
 }
 
+/* Returns 1 if the lender has this part. A pack's name stands for its content. */
+static int take_lent(struct parts *p, const struct sealed_segment *s)
+{
+    struct part *part =
+        p->lender != NULL && s->tier != SEALED_PLAIN ? parts_find(p->lender, s->first) : NULL;
+
+    if (part != NULL && is_of(part, s) && is_in_place(part, s, false) &&
+        part->segment.next == s->next && part->segment.next_epoch == s->next_epoch)
+        return push(p, part) ?: 1;
+    if (part != NULL)
+        parts_put_one(part);
+    return 0;
+}
+
 /* Segment *i, together with the following ones of the same pack. Moves *i to the last of them. */
 static struct sealed_segment join_packed(const struct sealed_list *list, size_t *i)
 {
@@ -292,8 +309,9 @@ static int read_segments(struct parts *p)
         if (list.at[i].next <= p->first)
             continue;
         s = join_packed(&list, &i);
-        e = p->sealed_max == 0 || s.next - 1 <= p->sealed_max ? take_former(p, &former, &s, false)
-                                                              : -EAGAIN;
+        e = p->sealed_max == 0 || s.next - 1 <= p->sealed_max ? take_lent(p, &s) : -EAGAIN;
+        if (e == 0)
+            e = take_former(p, &former, &s, false);
         if (e == 0)
             e = s.tier == SEALED_PLAIN ? read_segment(p, &s, &maker, &without) : read_packed(p, &s);
     }

@@ -87,6 +87,9 @@ bool parts_is_owner(const struct parts *p);
 /* For a job, which must not make indexes: from now on, parts_get() leaves out the open end. It
  * returns -EAGAIN while a sealed segment has no index, or has records after this one. */
 void parts_only_sealed(struct parts *p, uint64_t committed);
+/* From now on, it uses the parts of packs that `other` has, too, and not copies of them. `other` is
+ * of the same directory, and is closed later. */
+void parts_borrow(struct parts *p, struct parts *other);
 /* Is there no segment in the directory? */
 bool parts_is_empty(const struct parts *p);
 
