@@ -173,16 +173,21 @@ static void few_frames_are_open_however_many_overlap(void **state)
     assert_true(r->h->list.n > 3 * QUERY_FRAMES_MAX);
     pack(r, 0, r->h->list.n - 1, SEALED_PACKED);
     assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
-    model_select_events(r, &q);
-    model_expect_events(r, &q, &s);
-    all = unpacked_bytes();
-    unpacked_set_limit(0);
-    r->at = 0;
-    assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 },
-                                  each_within_the_limit, r, &result),
-                     0);
-    assert_int_equal(r->at, r->n);
-    assert_true(r->cached_max > 0 && r->cached_max < all / 2);
+    for (unsigned lists = 0; lists < 2; lists++) {
+        q.amendments = lists ? AMENDMENTS_TOO : AMENDMENTS_NONE; /* that needs indexes */
+        unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
+        model_select_events(r, &q);
+        model_expect_events(r, &q, &s);
+        all = unpacked_bytes();
+        unpacked_set_limit(0);
+        r->at = r->cached_max = 0;
+        assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 },
+                                      each_within_the_limit, r, &result),
+                         0);
+        assert_int_equal(r->at, r->n);
+        /* The open frames are the large ones. The pages of indexes make the sizes more alike. */
+        assert_in_range(r->cached_max, 1, lists ? all * 3 / 5 : all / 2 - 1);
+    }
 }
 
 static size_t heap_bytes(void)
@@ -251,6 +256,76 @@ static void a_job_uses_the_parts_of_packs_that_queries_have(void **state)
         parts_put(&theirs);
     }
     parts_close(job);
+}
+
+static int each_of_symbol(void *arg, const struct event_out *event)
+{
+    struct index_fields f;
+
+    index_fields_read(&f, event->event, event->event_bytes);
+    assert_int_equal(f.symbol_bytes, strlen(arg));
+    assert_memory_equal(f.symbol, arg, f.symbol_bytes);
+    return 0;
+}
+
+static uint64_t next_tenth_ns(void *arg, uint64_t time_ns)
+{
+    return time_ns + 9 - (time_ns - START) % 10;
+}
+
+static int each_tenth(void *count, const struct event_out *event)
+{
+    *(unsigned *)count += event->time_ns == next_tenth_ns(NULL, event->time_ns);
+    return 0;
+}
+
+/* A scan that wants most events of many frames gets lists in place of indexes. */
+static void a_long_scan_tells_symbols_with_the_same_hash_apart(void **state)
+{
+    enum { FRAMES = 24, EACH = 8 };
+    static char symbol[2][8] = { "S053056", "S112010" };
+    struct query q = { .symbols = 1, .to_ns = UINT64_MAX, .last = UINT64_MAX };
+    struct rig *r = *state;
+    struct query_result result;
+    struct event_log l;
+    unsigned tenths = 0;
+    uint64_t last;
+    char id[8];
+
+    assert_int_equal(hash_symbol(symbol[0], strlen(symbol[0])),
+                     hash_symbol(symbol[1], strlen(symbol[1])));
+    event_log_open(&l, r->h->dir, 1u << 20);
+    for (unsigned i = 0; i < FRAMES * EACH; i++) {
+        snprintf(id, sizeof id, "%u", i);
+        event_log_add(&l, &(struct event_log_event){ .type = 2,
+                                                     .source = "a",
+                                                     .id = id,
+                                                     .symbol = symbol[i % 4 == 0],
+                                                     .time_ns = START + i });
+        if (i % EACH == EACH - 1)
+            event_log_seal(&l);
+    }
+    last = event_log_index(&l) - 1;
+    event_log_add(
+        &l, &(struct event_log_event){ .type = 2, .source = "a", .id = "x", .symbol = "other" });
+    event_log_close(&l);
+    archive_rig_pack(r->h->dir, 1, last, SEALED_PACKED);
+    assert_int_equal(parts_open(&r->parts, r->h->dir, true), 0);
+    unpacked_set_limit(UNPACKED_BYTES_DEFAULT);
+    for (unsigned i = 0; i < 4; i++) { /* then backwards, from the cache */
+        strcpy(q.symbol[0].text, symbol[i % 2]);
+        assert_int_equal(query_events(r->parts, &q, i >= 2, 0, (struct query_place){ 0 },
+                                      each_of_symbol, symbol[i % 2], &result),
+                         0);
+        assert_int_equal(result.events, FRAMES * EACH / 4 * (i % 2 ? 1 : 3));
+    }
+    strcpy(q.symbol[0].text, symbol[0]);
+    q.needed_at = next_tenth_ns; /* most others are skipped */
+    assert_int_equal(query_events(r->parts, &q, false, 0, (struct query_place){ 0 }, each_tenth,
+                                  &tenths, &result),
+                     0);
+    assert_int_equal(tenths, FRAMES * EACH / 10);
+    assert_true(result.events < FRAMES * EACH / 4);
 }
 
 static void totals_need_no_bucket_and_events_say_that_it_is_away(void **state)
@@ -663,6 +738,7 @@ int main(void)
         QUERY_TEST(few_frames_are_open_however_many_overlap),
         QUERY_TEST(a_reader_of_new_records_keeps_nothing_for_a_stub),
         QUERY_TEST(a_job_uses_the_parts_of_packs_that_queries_have),
+        QUERY_TEST(a_long_scan_tells_symbols_with_the_same_hash_apart),
         QUERY_TEST(totals_need_no_bucket_and_events_say_that_it_is_away),
         QUERY_TEST(a_packed_event_without_a_copy_is_found_by_its_symbol),
         QUERY_TEST(packs_without_summaries_are_read_and_missing_ones_are_an_error),

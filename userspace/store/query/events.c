@@ -14,7 +14,8 @@
 #include "base/alloc.h"
 #include "store/query/selection.h"
 
-#define ROW_NONE UINT32_MAX
+#define ROW_NONE   UINT32_MAX
+#define ROW_LISTED (UINT32_MAX - 1) /* the symbol of a frame that has a list and no index */
 
 /* The events of a row of an index, or a whole part that is not opened yet. */
 struct stream {
@@ -173,9 +174,10 @@ static int open_part(struct merge *m, const struct stream *whole)
         return open_row(m, whole, NULL, INDEX_ALL);
     e = opened_init(&o, &m->run, whole->part);
     for (unsigned i = 0; e == 0 && i < q->symbols; i++) {
-        uint32_t row;
+        const char *symbol = q->symbol[i].text;
+        uint32_t row = ROW_LISTED;
 
-        e = index_find_symbol(o.index, q->symbol[i].text, strlen(q->symbol[i].text), &row);
+        e = o.index == NULL ? 1 : index_find_symbol(o.index, symbol, strlen(symbol), &row);
         if (e == 1)
             e = open_row(m, whole, i + 1 == q->symbols ? &o : NULL, row);
         else if (e < 0)
@@ -242,7 +244,8 @@ static int open_parts(struct merge *m)
     while (e == 0 && m->n > 0 && m->heap[0].selection == NULL) {
         const struct stream s = pop(m);
 
-        if (s.row != ROW_NONE)
+        /* A frame that was closed may have a list now, or none any more. */
+        if (s.row != ROW_NONE && m->run.query->symbols != 1)
             e = open_row(m, &s, NULL, s.row);
         else
             e = part_has_frames(s.part) ? push_frames(m, s.part) : open_part(m, &s);
@@ -321,6 +324,7 @@ int query_events(struct parts *p, const struct query *q, bool newest_first, uint
         };
 
         e = run_begin(&m.run, p, q, ret);
+        run_take_lists(&m.run);
         if (e == 0)
             e = run_merge(&m, limit, each, arg);
         merge_fini(&m);

@@ -9,7 +9,9 @@
 #include <sys/param.h>
 
 #include "base/job/pool.h"
+#include "base/protobuf/wire.h"
 #include "cluster/disk/packed.h"
+#include "proto/event.pb.h"
 #include "store/index/build.h"
 #include "store/index/summary.h"
 #include "store/index/risk/risk.h"
@@ -17,6 +19,10 @@
 #define AHEAD_AFTER 3u /* frames in a row */
 #define SCAN_AFTER  16u
 #define AHEAD_MAX   8u
+
+#define SPARE_BYTES_MIN (256u << 10)
+
+_Static_assert(BLOCK_EVENTS_MAX <= UINT16_MAX, "struct frame_event");
 
 /* The tasks only fill the cache, so no answer depends on them. */
 struct frames_ahead {
@@ -178,12 +184,32 @@ int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t
     return e;
 }
 
+/* In a scan, each frame pushes another one out of the cache. It takes that one's memory, which
+ * malloc() would often return to the kernel and fault in again. */
+static struct indexed_frame *_Atomic spare;
+
+static struct indexed_frame *alloc_frame(size_t *bytes)
+{
+    struct indexed_frame *f;
+
+    if (*bytes < SPARE_BYTES_MIN)
+        return malloc(*bytes);
+    f = atomic_exchange(&spare, NULL);
+    if (f != NULL && f->bytes >= *bytes && f->bytes <= *bytes + *bytes / 4) {
+        *bytes = f->bytes;
+        return f;
+    }
+    free(f);
+    return malloc(*bytes += *bytes / 32);
+}
+
 static void free_frame(void *data)
 {
     struct indexed_frame *f = data;
 
     index_close(f->index);
-    free(f);
+    free(f->listed);
+    free(f->bytes >= SPARE_BYTES_MIN ? atomic_exchange(&spare, f) : f);
 }
 
 /* scores may be NULL. */
@@ -215,42 +241,112 @@ static int index_frame(struct index **ret, struct index_build *b, const struct p
     return e == -EBADMSG ? -EILSEQ : e;
 }
 
-/* Copies the records out of the unpacker, unless r is NULL. Takes x. */
-static struct unpacked *add_frame(struct unpacked_key key, struct index *x,
-                                  const struct pack_record *r)
+static bool has_symbol(const uint8_t *event, uint32_t bytes, const char *symbol, size_t length)
 {
-    const size_t n = r != NULL ? x->header.next - x->header.first : 0;
-    size_t bytes = sizeof(struct indexed_frame) + n * sizeof *r;
+    struct wire w = wire_init(event, bytes);
+    const uint8_t *text;
+    uint32_t field, n;
+
+    while (wire_next_bytes(&w, &field, &text, &n))
+        if (field == sluice_v1_Event_symbol_tag)
+            return n == length && memcmp(text, symbol, n) == 0;
+    return length == 0;
+}
+
+static int by_time(const void *left, const void *right)
+{
+    const struct frame_event *a = left, *b = right;
+
+    if (a->time_ns != b->time_ns)
+        return a->time_ns < b->time_ns ? -1 : 1;
+    return a->record != b->record ? a->record - b->record : a->slot - b->slot;
+}
+
+/* As index_frame(). The unpacker has checked that the frame has part->events. */
+static int list_frame(struct indexed_frame *f, const struct frame_reader *r,
+                      const struct part *part, const struct pack_record *record,
+                      const struct summary_scores *scores)
+{
+    struct frame_event *to = f->listed = malloc((part->events + 1) * sizeof *to);
+    const size_t length = strlen(r->symbol);
+    bool is_sorted = true;
+    struct block_view v;
+
+    for (uint16_t i = 0; to != NULL && i < part->next - part->first; i++, record++) {
+        const uint32_t *at =
+            scores != NULL ? &scores->first_event[part->first + i - part->segment.first] : NULL;
+
+        if (record->record.type != LOG_EVENTS)
+            continue;
+        if (block_view(&v, record->payload, record->record.payload_bytes) < 0 ||
+            (at != NULL && v.header->events != at[1] - at[0]) ||
+            (size_t)(to - f->listed) + v.header->events > part->events)
+            return -EILSEQ;
+        for (uint16_t slot = 0; slot < v.header->events; slot++) {
+            const struct block_desc *d = &v.desc[slot];
+
+            if (r->symbols > 0 && (d->symbol_hash != r->symbol_hash[0] ||
+                                   !has_symbol(v.payload + d->offset, d->bytes, r->symbol, length)))
+                continue;
+            is_sorted &= to == f->listed || to[-1].time_ns <= d->timestamp_ns;
+            *to++ = (struct frame_event){ d->timestamp_ns, i, slot, d->type,
+                                          at != NULL ? scores->score[at[0] + slot] : RISK_UNKNOWN };
+        }
+    }
+    f->listed_n = (uint32_t)(to - f->listed);
+    if (!is_sorted)
+        qsort(f->listed, f->listed_n, sizeof *to, by_time);
+    return to != NULL ? 0 : -ENOMEM;
+}
+
+/* A frame that is indexed or listed for some symbols is another item than the whole one. */
+static struct unpacked_key key_of(const struct frame_reader *r, const struct part *part,
+                                  bool is_list)
+{
+    struct unpacked_key key =
+        unpacked_key(part->first, part->digest, UNPACKED_FRAME,
+                     (uint32_t)(part->next - part->first) | (uint32_t)is_list << 31);
+
+    sha256(key.digest, part->digest, sizeof part->digest,
+           is_list ? (const void *)r->symbol : r->symbol_hash,
+           r->symbols * (is_list ? strlen(r->symbol) + 1 : sizeof *r->symbol_hash));
+    return key;
+}
+
+static struct unpacked *get_frame(const struct frame_reader *r, const struct part *part)
+{
+    return (r->takes_list ? unpacked_get(key_of(r, part, true)) : NULL)
+               ?: unpacked_get(key_of(r, part, false));
+}
+
+/* Copies the records out of the unpacker if the frame is to have them. Takes what `made` has. */
+static struct unpacked *add_frame(struct unpacked_key key, const struct indexed_frame *made,
+                                  const struct part *part, const struct pack_record *r)
+{
+    const size_t n = made->has_records ? part->next - part->first : 0;
+    size_t bytes = sizeof *made + n * sizeof *r;
     struct indexed_frame *f;
     uint8_t *to;
 
     for (size_t i = 0; i < n; i++)
         bytes += roundup(r[i].record.payload_bytes, 8);
-    f = malloc(bytes);
+    f = alloc_frame(&bytes);
     if (f == NULL) {
-        index_close(x);
+        index_close(made->index);
+        free(made->listed);
         return NULL;
     }
-    f->index = x;
-    f->has_records = r != NULL;
+    *f = *made;
+    f->bytes = bytes;
     to = (uint8_t *)(f->record + n);
     for (size_t i = 0; i < n; i++) {
         f->record[i] = r[i];
         f->record[i].payload = memcpy(to, r[i].payload, r[i].record.payload_bytes);
         to += roundup(r[i].record.payload_bytes, 8);
     }
-    return unpacked_add(key, f, bytes + x->header.pages * (size_t)INDEX_PAGE_BYTES, free_frame);
-}
-
-/* A frame that is indexed for some symbols is another item than the whole one. */
-static struct unpacked_key key_of(const struct frame_reader *r, const struct part *part)
-{
-    struct unpacked_key key = unpacked_key(part->first, part->digest, UNPACKED_FRAME,
-                                           (uint32_t)(part->next - part->first));
-
-    sha256(key.digest, part->digest, sizeof part->digest, r->symbol_hash,
-           r->symbols * sizeof *r->symbol_hash);
-    return key;
+    bytes += f->index != NULL ? f->index->header.pages * (size_t)INDEX_PAGE_BYTES
+                              : part->events * sizeof *f->listed;
+    return unpacked_add(key, f, bytes, free_frame);
 }
 
 /* A frame from the bucket is checked against the chain. */
@@ -298,29 +394,45 @@ static bool is_dense_scan(const struct frame_reader *r, const struct part *part,
     return wanted > part->events / 2;
 }
 
+static int make_frame(struct indexed_frame *f, struct frame_reader *r, const struct part *part,
+                      const struct pack_record *records, const struct summary_scores *scores)
+{
+    const bool wants_most = r->symbols == 0 || is_dense_scan(r, part, records);
+    int e;
+
+    if (wants_most && r->takes_list) {
+        f->has_records = true;
+        return list_frame(f, r, part, records, scores);
+    }
+    e = r->build == NULL ? index_build_open(&r->build, part->segment.epoch, part->first) : 0;
+    if (e < 0)
+        return e;
+    index_build_again(r->build, part->segment.epoch, part->first);
+    index_build_for_frame(r->build, r->symbol_hash, wants_most ? 0 : r->symbols);
+    e = index_frame(&f->index, r->build, part, records, scores);
+    f->has_records = index_build_needs_records(r->build);
+    return e;
+}
+
 static int read_frame(struct unpacked **ret, struct frame_reader *r, const struct sealed_pack *p,
                       const struct part *part, const struct summary_scores *scores)
 {
     const struct pack_frame *f = pack_frame_of(p->pack, part->first);
+    struct indexed_frame made = { 0 };
     struct cached_frame *frame = NULL;
     const struct pack_record *records;
-    struct index *x;
-    int e = r->build == NULL ? index_build_open(&r->build, part->segment.epoch, part->first) : 0;
+    int e;
 
-    if (e < 0)
-        return e;
     if (f == NULL || f->range.first != part->first || f->range.last + 1 < part->next ||
         memcmp(f->range.after, part->digest, sizeof part->digest) != 0)
         return -ENOENT;
     e = sealed_pack_is_cold(p) ? fetch_cold(r, p, f, &frame, &records) : skim(r, p, f, &records);
     if (e < 0)
         return e;
-    index_build_again(r->build, part->segment.epoch, part->first);
-    index_build_for_frame(r->build, r->symbol_hash,
-                          is_dense_scan(r, part, records) ? 0 : r->symbols);
-    e = index_frame(&x, r->build, part, records, scores);
-    if (e == 0 && (*ret = add_frame(key_of(r, part), x,
-                                    index_build_needs_records(r->build) ? records : NULL)) == NULL)
+    e = make_frame(&made, r, part, records, scores);
+    if (e < 0)
+        free(made.listed);
+    else if ((*ret = add_frame(key_of(r, part, made.index == NULL), &made, part, records)) == NULL)
         e = -ENOMEM;
     if (frame != NULL)
         sealed_pack_give(p, frame);
@@ -352,7 +464,7 @@ static void prepare_frame(void *arg, unsigned slot)
     struct frame_task *t = &((struct frames_ahead *)arg)->slot[slot];
 
     unpacked_put(t->frame);
-    if ((t->frame = unpacked_get(key_of(&t->reader, t->part))) == NULL)
+    if ((t->frame = get_frame(&t->reader, t->part)) == NULL)
         (void)frame_make(&t->frame, &t->reader, t->part, false);
 }
 
@@ -385,6 +497,8 @@ static void read_ahead(struct frame_reader *r, const struct part *part)
         t->reader.dir = r->dir;
         t->reader.in_row = r->in_row;
         t->reader.symbols = r->symbols;
+        t->reader.takes_list = r->takes_list;
+        memcpy(t->reader.symbol, r->symbol, sizeof r->symbol);
         memcpy(t->reader.symbol_hash, r->symbol_hash, sizeof r->symbol_hash);
         pool_give(&a->queue);
     }
@@ -398,7 +512,7 @@ static int frame_open(struct unpacked **ret, struct frame_reader *r, const struc
         return tiers_refuse_hole(part_hole(part));
     if (is_awaited)
         (void)pool_take(&r->ahead->queue);
-    *ret = unpacked_get(key_of(r, part));
+    *ret = get_frame(r, part);
     if (*ret == NULL ? part->next != r->next : part->first == r->next && r->in_row >= AHEAD_AFTER)
         read_ahead(r, part);
     return *ret != NULL ? 0 : frame_make(ret, r, part, true);
@@ -407,7 +521,7 @@ static int frame_open(struct unpacked **ret, struct frame_reader *r, const struc
 bool frames_has_records(const struct frame_reader *r, const struct part *part,
                         struct unpacked **ret)
 {
-    *ret = part->form == PART_FRAME ? unpacked_get(key_of(r, part)) : NULL;
+    *ret = part->form == PART_FRAME ? get_frame(r, part) : NULL;
     return *ret != NULL && ((const struct indexed_frame *)(*ret)->data)->has_records;
 }
 
@@ -427,7 +541,7 @@ int part_index_open(struct part_index *ret, struct frame_reader *r, const struct
                summary_open(&ret->cached, r->dir, &part->segment, part->digest) == 0) {
         ret->index = ret->cached->data;
     }
-    return e == 0 && ret->index == NULL ? -ENODATA : e;
+    return e == 0 && ret->index == NULL && ret->frame == NULL ? -ENODATA : e;
 }
 
 void part_index_close(struct part_index *x)

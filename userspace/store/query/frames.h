@@ -27,6 +27,10 @@ struct frame_reader {
      * only the lists of these symbols can be read. */
     unsigned symbols;
     uint32_t symbol_hash[FRAMES_SYMBOLS_MAX];
+    /* The caller can do with a list of the frame's events in place of its index: of all, or of
+     * this symbol if there is one. That is quicker to make and to read. */
+    bool takes_list;
+    char symbol[INDEX_SYMBOL_BYTES + 1];
     bool moved; /* a segment has a file of its own again, after a repair */
     struct unpacker *unpacker;
     struct index_build *build;
@@ -53,15 +57,24 @@ int frames_list(struct frame_reader *r, const struct sealed_segment *s, uint64_t
 bool frames_has_records(const struct frame_reader *r, const struct part *part,
                         struct unpacked **ret);
 
+struct frame_event {
+    uint64_t time_ns;
+    uint16_t record, slot;
+    uint8_t type, score;
+};
+
 struct indexed_frame {
-    struct index *index;
+    struct index *index;        /* NULL: it has a list, and its records */
+    struct frame_event *listed; /* by time, and then in the order of the log */
+    uint32_t listed_n;
     bool has_records;
+    size_t bytes;                /* of this memory */
     struct pack_record record[]; /* their payloads follow */
 };
 
 /* The index of a part, wherever it is. */
 struct part_index {
-    struct index *index;               /* of a packed segment: its summary */
+    struct index *index;               /* a packed segment's summary; NULL: the frame has a list */
     const struct indexed_frame *frame; /* NULL: no records are in memory */
     struct unpacked *cached;
     bool is_file;

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "store/index/risk/risk.h"
 
 #define LOOK_EVERY 1024u /* events between two looks at the clock */
 
@@ -35,7 +36,7 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
     r->frames.dir = parts_dir(p);
     r->frames.on_cold = q->on_cold;
     r->frames.arg = q->on_cold_arg;
-    r->frames.moved = false;
+    r->frames.moved = r->takes_lists = false;
     r->frames.symbols = 0;
     for (unsigned i = 0; q->symbols <= FRAMES_SYMBOLS_MAX && i < q->symbols; i++)
         r->frames.symbol_hash[r->frames.symbols++] =
@@ -45,6 +46,14 @@ int run_begin(struct run *r, struct parts *p, const struct query *q, struct quer
     r->first = r->list.n > 0 ? r->list.at[0]->first : 0;
     r->stubs = sum_stubs(&r->list);
     return e;
+}
+
+void run_take_lists(struct run *r)
+{
+    const struct query *q = r->query;
+
+    r->takes_lists = q->symbols <= 1 && q->sources == 0 && q->amendments == AMENDMENTS_TOO;
+    strcpy(r->frames.symbol, q->symbols == 1 ? q->symbol[0].text : "");
 }
 
 void run_end(struct run *r)
@@ -247,14 +256,24 @@ int opened_error(const struct opened *o, struct run *r, int e)
     return e;
 }
 
+/* Only an index tells which events have expired. */
+static void allow_list(struct run *r, struct part *part)
+{
+    r->frames.takes_list = r->takes_lists && part->form == PART_FRAME &&
+                           has_expired(&(struct opened){ .part = part }, r->query->expiry) == 0;
+}
+
 int opened_init(struct opened *o, struct run *r, struct part *part)
 {
     int e = part->form != PART_INDEXED ? look_at_clock(r) : 0;
 
     *o = (struct opened){ .part = part };
+    allow_list(r, part);
     if (e == 0)
         e = part_index_open(&o->of, &r->frames, part);
     o->index = o->of.index;
+    if (e == 0 && o->index == NULL)
+        return 0;
     if (e == 0 && memcmp(o->index->header.digest, part->digest, sizeof part->digest) != 0)
         e = -EILSEQ;
     if (e == 0)
@@ -351,13 +370,18 @@ int run_event_at(struct run *r, struct query_place place,
 
     if (e < 0)
         return e;
+    allow_list(r, part);
     if (!frames_has_records(&r->frames, part, &cached))
         r->frames.symbols = 0; /* the event may have any */
     e = opened_init(&o, r, part);
     unpacked_put(cached);
     r->frames.symbols = symbols;
     fetch_init(&f, part, &o.of, &r->buffer);
-    if (e == 0) {
+    if (e == 0 && o.index == NULL) {
+        const struct pack_record *at = &o.of.frame->record[place.index - part->first];
+
+        e = event_out_find(&event, &at->record, at->payload, place.slot);
+    } else if (e == 0) {
         e = fetch_without_score(&f, parts_dir(r->parts), (uint32_t)(place.index - part->first),
                                 place.slot, 0, &event);
         if (e < 0 && f.index_is_bad)
@@ -371,6 +395,89 @@ int run_event_at(struct run *r, struct query_place place,
     opened_fini(&o);
     parts_put_one(part);
     return e;
+}
+
+/* --- the events of a frame with a list: cursor.at is as in an index --------------------------- */
+
+static void listed_open(struct selection *s, bool newest_first)
+{
+    const struct indexed_frame *f = s->in->of.frame;
+    const uint64_t time_ns = newest_first ? s->to_ns : s->from_ns;
+    uint32_t low = 0, high = f->listed_n;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+
+        if (f->listed[middle].time_ns < time_ns)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    s->cursor.at = low;
+    s->cursor.newest_first = newest_first;
+}
+
+static inline bool listed_is_selected(const struct selection *s, const struct query *q,
+                                      const struct frame_event *event)
+{
+    const uint64_t index = s->in->part->first + event->record;
+    bool type = q->types == 0;
+
+    for (unsigned i = 0; i < q->types; i++)
+        type |= q->type[i] == event->type;
+    return type && index >= q->first && index <= q->last;
+}
+
+static bool listed_skip(struct selection *s, const struct query *q, uint64_t until_ns)
+{
+    const struct indexed_frame *f = s->in->of.frame;
+    uint64_t last_ns = s->at.time_ns;
+
+    for (uint32_t i = s->cursor.at; i < f->listed_n && f->listed[i].time_ns <= until_ns; i++) {
+        if (f->listed[i].time_ns > last_ns && listed_is_selected(s, q, &f->listed[i])) {
+            last_ns = f->listed[i].time_ns;
+            s->cursor.at = i;
+        }
+    }
+    return last_ns > s->at.time_ns;
+}
+
+static int listed_next(struct selection *s, struct run *r)
+{
+    const struct indexed_frame *f = s->in->of.frame;
+    struct index_cursor *c = &s->cursor;
+
+    while (c->at != (c->newest_first ? 0 : f->listed_n)) {
+        const struct frame_event *event = &f->listed[c->newest_first ? --c->at : c->at++];
+        int e;
+
+        if (event->time_ns < s->from_ns || event->time_ns >= s->to_ns)
+            return 0;
+        e = run_count(r);
+        if (e != 0)
+            return e < 0 ? e : 2;
+        if (listed_is_selected(s, r->query, event)) {
+            s->at = (struct index_event){ .time_ns = event->time_ns,
+                                          .record = event->record,
+                                          .slot = event->slot };
+            s->score = event->score;
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* The block was checked for the list. */
+static void listed_read(const struct selection *s, struct event_out *ret)
+{
+    const struct pack_record *at = &s->in->of.frame->record[s->at.record];
+    const struct block_header *h = at->payload;
+    const uint8_t *payload = at->payload;
+    const struct block_desc *d = (const struct block_desc *)(payload + h->desc_offset) + s->at.slot;
+
+    event_out_make(ret, &at->record, h, d, s->at.slot, payload + d->offset);
+    if (s->score != RISK_UNKNOWN)
+        event_out_add_risk(ret, s->score);
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
@@ -388,7 +495,9 @@ int selection_open(struct selection *s, struct run *r, struct part *part, struct
     s->from_ns = from_ns;
     s->to_ns = to_ns;
     fetch_init(&s->fetch, part, &s->in->of, &r->buffer);
-    if (e == 0)
+    if (e == 0 && s->in->index == NULL)
+        listed_open(s, newest_first);
+    else if (e == 0)
         e = opened_error(s->in, r,
                          index_cursor_open(&s->cursor, s->in->index, row,
                                            newest_first ? to_ns - 1 : from_ns, newest_first));
@@ -418,6 +527,8 @@ bool selection_skip(struct selection *s, const struct run *r, uint64_t until_ns)
 
     assert(!c->newest_first);
     until_ns = until_ns < s->to_ns ? until_ns : s->to_ns - 1;
+    if (s->in->index == NULL)
+        return listed_skip(s, r->query, until_ns);
     for (uint32_t i = c->at; last_ns < until_ns && i < c->n && c->event[i].time_ns <= until_ns;
          i++) {
         if (c->event[i].time_ns > last_ns && is_selected(s, r, &c->event[i])) {
@@ -433,6 +544,8 @@ int selection_next(struct selection *s, struct run *r)
     const struct index_event *event;
     int e;
 
+    if (s->in->index == NULL)
+        return listed_next(s, r);
     while ((e = index_cursor_next(&s->cursor, &event)) == 1) {
         if (s->cursor.newest_first ? event->time_ns < s->from_ns : event->time_ns >= s->to_ns)
             return 0;
@@ -466,9 +579,11 @@ static uint32_t count_near(const struct index_cursor *c, uint32_t record)
 int selection_read(struct selection *s, struct run *r, struct event_out *ret)
 {
     bool next = !s->fetch.known || s->fetch.number != s->at.record;
-    int e;
+    int e = 0;
 
-    if (s->at.copy != NULL)
+    if (s->in->index == NULL)
+        listed_read(s, ret);
+    else if (s->at.copy != NULL)
         e = fetch_copy(&s->fetch, &s->at, ret);
     else
         e = fetch_event(&s->fetch, parts_dir(r->parts), s->at.record, s->at.slot,

@@ -16,12 +16,16 @@ struct run {
     struct fetch_buffer buffer;
     struct frame_reader frames;
     struct query_result *result;
+    bool takes_lists;      /* of frames, in place of indexes: see run_take_lists() */
     struct part *rotten;   /* the part whose index is damaged */
     uint64_t first, stubs; /* of the list: its first record, and a checksum of its stubs */
 };
 
 int run_begin(struct run *r, struct parts *p, const struct query *q, struct query_result *result);
 void run_end(struct run *r);
+/* From now on, an opened frame may have no index. Only a selection and run_event_at() can read such
+ * a frame, and the selection gives the query's symbol, whatever its row. */
+void run_take_lists(struct run *r);
 /* Is it worth another try after run_end()? Repairs the damaged index. */
 bool run_again(struct run *r, int e);
 
@@ -90,6 +94,7 @@ struct selection {
     uint64_t from_ns, to_ns;
     struct index_cursor cursor;
     struct index_event at;
+    uint8_t score; /* its score, in a frame with a list */
 };
 
 /* Selects the row's events in [from_ns, to_ns). in: the part if it is open already, else NULL;
