@@ -232,6 +232,37 @@ static void feeds_are_limited_and_survive_a_checkpoint(void **state)
     assert_int_equal(again.gaps.gap[0].unit, sluice_v1_GapUnit_MILLISECONDS);
 }
 
+static uint32_t book_gaps(const char *source, const char *symbol, uint64_t from_ms, uint64_t to_ms)
+{
+    return gaps_count(&g, &(struct gaps_question){ from_ms * NS_PER_MS, to_ms * NS_PER_MS,
+                                                   .symbol = symbol, .source = source });
+}
+
+/* Each of 20 outages leaves a gap in 100 books. */
+static void no_accepted_gap_of_a_book_is_forgotten(void **state)
+{
+    char stream[32], symbol[8];
+
+    for (unsigned i = 0; i < 100; i++) {
+        snprintf(stream, sizeof stream, "x/S%u/books", i);
+        for (uint64_t ms = 1000; ms <= 21000; ms += 1000)
+            COVER(stream, ms + 10, ms + 999, .is_time = true);
+    }
+    assert_int_equal(pass(STREAMS_WAIT_NS), 2000);
+    entry.head = (struct gaps_head){ GAPS_VERSION, GAPS_ACCEPT, 0, "ada" };
+    entry.range[0] = (struct block_range){ .last = UINT64_MAX };
+    apply(gaps_entry_bytes(1));
+    assert_int_equal(pass(0), 0);
+    for (unsigned i = 0; i < 100; i++) {
+        snprintf(symbol, sizeof symbol, "S%u", i);
+        for (uint64_t ms = 2000; ms <= 21000; ms += 1000) {
+            assert_int_not_equal(book_gaps("x", symbol, ms - 100, ms + 100), 0);
+            assert_int_equal(book_gaps("x", symbol, ms + 100, ms + 900), 0);
+            assert_int_equal(book_gaps("y", symbol, ms - 100, ms + 100), 0);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -239,6 +270,7 @@ int main(void)
         cmocka_unit_test_setup(a_loss_is_one_gap_unless_another_collector_follows, set_up),
         cmocka_unit_test_setup(a_producer_of_the_same_name_stays_apart, set_up),
         cmocka_unit_test_setup(answers_take_turns, set_up),
+        cmocka_unit_test_setup(no_accepted_gap_of_a_book_is_forgotten, set_up),
         cmocka_unit_test_setup(what_is_not_tracked_is_named, set_up),
         cmocka_unit_test_setup(feeds_are_limited_and_survive_a_checkpoint, set_up),
     };

@@ -8,6 +8,7 @@
 
 #include "store/gaps/missing.h"
 #include "store/gaps/runs.h"
+#include "store/gaps/streams.h"
 
 #define PAGE (sizeof((sluice_v1_GapsResponse *)0)->gaps / sizeof(sluice_v1_GapEntry))
 
@@ -78,9 +79,22 @@ static bool has_any_book(const char *stream, const char *source)
            !is_channel(stream);
 }
 
+/* Does the book reach beyond a stream of times that nobody has advanced lately? A stream of
+ * sessions that stopped well before its snapshot was not its feed. */
+static bool has_stopped(const sluice_v1_ProducerRun *run, const struct gaps_question *q,
+                        bool is_own)
+{
+    const uint64_t end_ns = (run->highest + 1) * NS_PER_MS;
+
+    return run->unit == sluice_v1_GapUnit_MILLISECONDS && q->whole_ns != UINT64_MAX &&
+           run->heard_ns + STREAMS_UNHEARD_NS < q->now_ns && q->to_ns > end_ns &&
+           (is_own || q->from_ns < end_ns + STREAMS_UNHEARD_NS);
+}
+
 /* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. Accepted
  * gaps count too, because accepting mends no book. Its numbers prove nothing with a broker, whose
- * lost message may share its number with a stored one. */
+ * lost message may share its number with a stored one. A gap in time counts before it opens, or
+ * a restart would suspend the doubt of a stream that had stopped. */
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
 {
     char own[sizeof g->run->producer + 1] = "";
@@ -99,12 +113,17 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
             continue;
         for (uint32_t i = missing_find(g, run->id, 0); missing_is_at(g, i, run->id, UINT64_MAX);
              i++)
-            n += g->gap[i].is_open && is_during(&g->gap[i], q->from_ns + is_own, q->to_ns);
+            n += (g->gap[i].is_open || run->unit == sluice_v1_GapUnit_MILLISECONDS) &&
+                 is_during(&g->gap[i], q->from_ns + is_own, q->to_ns);
+        n += q->source != NULL && has_stopped(run, q, is_own);
     }
     for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++) {
         if (q->source == NULL || e->accepted_by[0] == '\0' || e->gap.unit == GAPS_BATCHES)
             continue;
-        if (strcmp(e->producer, own) == 0)
+        if (e->gap.run_id == 0) /* of several streams */
+            n += strncmp(e->producer, own, strcspn(e->producer, "*")) == 0 &&
+                 is_during(&e->gap, q->from_ns, q->to_ns);
+        else if (strcmp(e->producer, own) == 0)
             n += is_during(&e->gap, q->from_ns + 1, q->to_ns);
         else if (has_any_book(e->producer, q->source) && is_during(&e->gap, q->from_ns, q->to_ns))
             n += e->gap.to_ns >= q->whole_ns || is_brokers(e->producer + strlen(q->source) + 1);

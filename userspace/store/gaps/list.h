@@ -28,6 +28,7 @@ struct gaps_question {
      * book count then, or without a source only producers' batches and brokers' streams. */
     const char *symbol, *source;
     uint64_t whole_ns; /* the book's numbers show that it lacks no earlier change */
+    uint64_t now_ns;   /* if set, the time beyond a stream that has stopped is a gap, too */
 };
 
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);

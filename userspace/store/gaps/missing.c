@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
 #include "store/gaps/runs.h"
 
 _Static_assert(CLUSTER_GAPS_MAX > CLUSTER_RUNS_MAX + CLUSTER_STREAMS_MAX,
@@ -89,19 +90,64 @@ static bool may_doubt_books(const sluice_v1_GapEntry *e)
            !runs_is_channel(e->producer, "/trades") && !runs_is_channel(e->producer, "/quotes");
 }
 
-/* Drops the oldest eighth of the closed gaps. Those that keep books doubtful go last. */
+/* The gap of several streams is named SOURCE/ and a star, or only a star. */
+static void closed_join(sluice_v1_GapEntry *to, const sluice_v1_GapEntry *e)
+{
+    const size_t n = strcspn(to->producer, "/") + 1;
+    const bool has_source = n + 1 < sizeof e->producer && to->producer[n - 1] == '/' &&
+                            strncmp(to->producer, e->producer, n) == 0;
+
+    to->gap.from_ns = MIN(to->gap.from_ns, e->gap.from_ns);
+    to->gap.to_ns = MAX(to->gap.to_ns, e->gap.to_ns);
+    to->closed_ns = MAX(to->closed_ns, e->closed_ns);
+    if (strcmp(to->producer, e->producer) != 0) {
+        strcpy(to->producer + (has_source ? n : 0), "*");
+        to->gap.run_id = 0;
+        to->gap.unit = sluice_v1_GapUnit_MILLISECONDS;
+        to->gap.first = to->gap.from_ns / NS_PER_MS;
+        to->gap.last = to->gap.to_ns / NS_PER_MS;
+    } else {
+        to->gap.first = MIN(to->gap.first, e->gap.first);
+        to->gap.last = MAX(to->gap.last, e->gap.last);
+    }
+    to->gap.missing = to->gap.last - to->gap.first + 1;
+}
+
+static uint64_t time_between(const sluice_v1_GapEntry *e)
+{
+    return MAX(e[1].gap.from_ns, e[0].gap.to_ns) - e[0].gap.to_ns;
+}
+
+/* Frees an eighth of the closed gaps' places. Those that keep books doubtful are never dropped:
+ * among the oldest quarter, the nearest in time are joined. */
 static void forget_closed(struct cluster_gaps *g)
 {
-    uint32_t due = CLUSTER_CLOSED_GAPS_MAX / 8, kept = 0;
+    uint32_t due = CLUSTER_CLOSED_GAPS_MAX / 8, old = 2 * due, kept = 0;
+    sluice_v1_GapEntry *e = g->closed;
 
     for (uint32_t i = 0; i < g->closed_n; i++) {
-        if (due > 0 && !may_doubt_books(&g->closed[i]))
+        if (due > 0 && !may_doubt_books(&e[i]))
             due--;
         else
-            g->closed[kept++] = g->closed[i];
+            e[kept++] = e[i];
     }
-    g->closed_n = kept - due;
-    memmove(g->closed, g->closed + due, g->closed_n * sizeof g->closed[0]);
+    for (uint32_t i = 1; due > 0 && i < old; i++) { /* qsort() may differ between nodes */
+        const sluice_v1_GapEntry one = e[i];
+        uint32_t at = i;
+
+        for (; at > 0 && e[at - 1].gap.from_ns > one.gap.from_ns; at--)
+            e[at] = e[at - 1];
+        e[at] = one;
+    }
+    for (; due > 0; due--, old--) {
+        uint32_t at = 0;
+
+        for (uint32_t i = 1; i + 1 < old; i++)
+            at = time_between(&e[i]) < time_between(&e[at]) ? i : at;
+        closed_join(&e[at], &e[at + 1]);
+        memmove(&e[at + 1], &e[at + 2], (--kept - at - 1) * sizeof *e);
+    }
+    g->closed_n = kept;
 }
 
 /* A gap that is sent again batch by batch gets one entry. */

@@ -12,7 +12,6 @@
 
 #define REFRESH_NS    (10 * NS_PER_S) /* of a state in which only figures change */
 #define CONNECTING_NS (10 * NS_PER_S)
-#define UNHEARD_NS    (60 * NS_PER_S)
 
 static void note_untracked(struct cluster_gaps *g, const char *name, uint64_t now_ns)
 {
@@ -225,7 +224,7 @@ enum feed_condition streams_condition(const sluice_v1_CollectedFeed *f, uint64_t
 {
     if (f->state.has_ended)
         return FEED_ENDED;
-    if (f->heard_ns + UNHEARD_NS < now_ns)
+    if (f->heard_ns + STREAMS_UNHEARD_NS < now_ns)
         return FEED_UNHEARD;
     if (f->state.is_connected)
         return is_silent(&f->state) ? FEED_SILENT : FEED_LIVE;

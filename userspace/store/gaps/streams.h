@@ -12,8 +12,9 @@
 #include "base/clock.h"
 #include "store/gaps/gaps.h"
 
-#define STREAMS_WAIT_NS (3 * NS_PER_S)     /* beyond gaps.wait_ms, for another collector's report */
-#define STREAMS_IDLE_NS (86400 * NS_PER_S) /* then a stream or a feed may have to make room */
+#define STREAMS_WAIT_NS    (3 * NS_PER_S) /* beyond gaps.wait_ms, for another collector's report */
+#define STREAMS_UNHEARD_NS (60 * NS_PER_S)
+#define STREAMS_IDLE_NS    (86400 * NS_PER_S) /* then a stream or a feed may have to make room */
 
 /* Adds a report to a GAPS_REPORT that has so many bytes, or begins one if that is 0. Returns its
  * size, or 0 if it has no room. The first report always fits. */
