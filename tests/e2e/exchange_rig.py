@@ -60,6 +60,7 @@ class Exchange:
         self.book = [{f"{100 + sign * i}.0": "1.500" for i in range(1, 13)} for sign in (-1, 1)]
         self.ms, self.number = int(time.time() * 1000), 5000
         self.step_ms = 1
+        self.pings = 0  # frames and texts
         self.oldest = 0  # the first trade that REST still has
         self.refusals: list[tuple[int, dict[str, str]]] = []  # status and headers for the next requests
         self.requests: list[tuple[float, str]] = []  # also handshakes
@@ -106,6 +107,9 @@ class Exchange:
 
     def send(self, channel: str, message: Any, times: int = 1) -> None:
         self._call(lambda: self._send(channel, message, times))
+
+    def send_to(self, ws: Any, message: Any) -> None:
+        self._call(lambda: broadcast([ws], json.dumps(message)))
 
     def drop(self) -> None:
         self._call(lambda: [ws.transport.abort() for ws in self.server.websockets])
@@ -261,11 +265,16 @@ class Exchange:
         return http.HTTPStatus.OK, {}, json.dumps(self._rest(path, dict(urllib.parse.parse_qsl(query)))).encode()
 
     async def _serve(self, ws: Any) -> None:
+        async def counted_pong(data: bytes) -> None:
+            self.pings += 1
+            await pong(data)
+        pong, ws.pong = ws.pong, counted_pong
         try:
             async for text in ws:
                 self.received.append(text)
                 channel = next((name for name, words in CHANNELS.items() if re.search(words, text)), None)
                 if channel is None:
+                    self.pings += 1
                     await ws.send("pong")
                     continue
                 json.loads(text)

@@ -1,6 +1,8 @@
 """test_book_doubts.py - a book is right or doubtful: after gaps, and where only times place its changes."""
+import contextlib
 import json
 import subprocess
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -10,6 +12,7 @@ from exchange_rig import Exchange, iso
 from report_rig import commit, part
 from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
 from test_exchanges import book, book_agrees, changes, collector, gaps, has_read, stored, variant
+from wrong_clock import wrong_clock
 
 HTTP = f"127.0.0.1:{free_port()}"
 NOON_MS = 1_704_110_400_000
@@ -27,6 +30,21 @@ def send(node: Node, source: str, ms: int, **more: Any) -> None:
     row = dict(type="orderbook", id=str(ms), symbol="A", timestamp=iso(NOON_MS + ms), bids=[dict(price=1, size=ms)])
     subprocess.run([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", source, "--history",
                     "-"], input=json.dumps(row | more).encode(), check=True, timeout=WAIT_S)
+
+
+def names(ms: int) -> dict[str, str]:
+    return {"previous_timestamp": str((NOON_MS + ms) * 10**6)}
+
+
+@contextlib.contextmanager
+def killed_collector(node: Node, x: Exchange, source: str) -> Iterator[None]:
+    with subprocess.Popen([BIN + "/sluice", "collect", variant(x), *x.words("books")[1:], "--source", source,
+                           "--address", f"127.0.0.1:{node.port}", "--state", f"{WORK}/{source}"]) as process:
+        try:
+            x.wait_subscribed("books")
+            yield
+        finally:
+            process.kill()
 
 
 def is_doubtful(node: Node, source: str, *more: str) -> bool:
@@ -97,16 +115,12 @@ def test_kill(node: Node) -> None:
     """the doubt lasts until the next snapshot, although the collector's clock is ahead of the exchange's"""
     with Exchange("kraken") as x:
         x.ms, x.step_ms = x.ms - 600000, 10
-        with subprocess.Popen([BIN + "/sluice", "collect", variant(x), *x.words("books")[1:], "--source", "killed",
-                               "--address", f"127.0.0.1:{node.port}", "--state", WORK + "/killed"]) as process:
-            try:
-                x.wait_subscribed("books")
-                x.change(level=("99.5", "1.000"))
-                wait_until(lambda: "killed/" in str(node.json("gaps", "--runs", code=None)), "a report")
-            finally:
-                process.kill()
+        with killed_collector(node, x, "killed"):
+            x.change(level=("99.5", "1.000"))
+            x.change(level=("99.6", "1.000"))
+            wait_until(lambda: "killed/" in str(node.json("gaps", "--runs", code=None)), "a report")
         x.change(level=("99.5", "2.000"))
-        with collector(node, x, "killed", "books"):
+        with collector(node, x, "killed", "books", hold_ms=1):
             x.change(level=("99.5", "3.000"))
             wait_until(lambda: gaps(node, "killed/BTC/USD/books"), "the gap opens")
             assert "gap" in book(node, x, "killed", "--at", iso(x.ms - 10))
@@ -118,6 +132,7 @@ def test_hidden_change(node: Node) -> None:
     with Exchange("kraken") as x, collector(node, x, "hidden", "books"):
         x.step_ms = 10
         x.change(level=("99.5", "1.000"))
+        x.change(level=("99.5", "2.000"))
         with collector(node, x, "hidden", "books", hold_ms=1):
             wait_until(lambda: len(stored(node, "hidden", "orderbook")) == 3, "the second snapshot")
         for price, x.step_ms in (("99.6", 1), ("99.7", 10)):
@@ -125,20 +140,62 @@ def test_hidden_change(node: Node) -> None:
         book_agrees(node, x, "hidden")
 
 
-def test_hidden_change_without_a_mark(node: Node) -> None:
-    """the book is doubtful until the next change"""
-    send(node, "unmarked", 1, isSnapshot=True)
-    send(node, "unmarked", 3, isSnapshot=True, attributes={"provisional_snapshot": "1"})
-    assert not is_doubtful(node, "unmarked")
-    for ms in (2, 4):
-        send(node, "unmarked", ms)
-        assert is_doubtful(node, "unmarked") == (ms == 2)
+@pytest.mark.parametrize("order", ["snapshot-first", "change-first"])
+def test_hidden_change_without_a_mark(node: Node, order: str) -> None:
+    """a provisional snapshot yields to a book that goes on, which must have the change that the snapshot names"""
+    def size() -> Any:
+        assert not is_doubtful(node, order)
+        return node.json("book", "A", "--source", order)["bids"][0]["size"]
+
+    def provisional(ms: int, **more: str) -> None:
+        send(node, order, ms, isSnapshot=True, attributes=dict(more, provisional_snapshot="1"))
+
+    send(node, order, 1, isSnapshot=True)
+    for ms in (4, 3) if order == "snapshot-first" else (3, 4):
+        provisional(4) if ms == 4 else send(node, order, 3, attributes=names(1))
+    assert size() == 3
+    provisional(5, **names(2))
+    assert is_doubtful(node, order)
+    provisional(7, **names(6))
+    assert size() == 7
 
 
-@pytest.mark.parametrize("step_ms", [0, 3600000])
-def test_slow_moment(node: Node, step_ms: int) -> None:
-    """a change is stored once if it comes after a snapshot with a borrowed time was stored"""
-    source = f"slow{step_ms}"
+def test_times_go_back_and_a_kill(node: Node) -> None:
+    """the last change of a killed collector is applied after newer ones of another, and that is noticed"""
+    with Exchange("coinbase") as x:
+        x.step_ms = 10
+        with killed_collector(node, x, "older"):
+            for size in ("1.000", "2.000"):
+                x.change(level=("99.5", size))
+            book_agrees(node, x, "older")
+        with collector(node, x, "older", "books"):
+            for level, x.step_ms in ((("99.5", "3.000"), -5), (("99.5", "4.000"), 2), (("99.6", "5.000"), 10)):
+                x.change(level=level)
+            wait_until(lambda: len(changes(node, "older")) == 3, "all changes")
+            assert "uncertain" in book(node, x, "older")
+
+
+def test_unheard(node: Node) -> None:
+    """a minute after its stream has stopped, a book is doubtful beyond it"""
+    def is_unheard(source: str, *more: str) -> bool:
+        return b"no longer heard" in subprocess.check_output(
+            [*wrong_clock(61), BIN + "/sluice", "book", "A", "--source", source, "--json", "--dir", node.data, *more],
+            timeout=WAIT_S)
+
+    streams = {"dead/A/books": True, "deaf/itch/sessions": True, "former/itch/sessions": False, "else/B/books": False}
+    for stream, counts in streams.items():
+        source = stream.split("/")[0]
+        send(node, source, 100000 if source == "former" else 10, isSnapshot=True)
+        commit(node, part(stream, NOON_MS, NOON_MS + 20, is_time=True), source=source)
+        assert not is_doubtful(node, source)
+        assert is_unheard(source) == counts, stream
+    assert not is_unheard("dead", "--at", iso(NOON_MS + 20))
+
+
+@pytest.mark.parametrize("step_ms, apart_ms", [(0, 5), (3600000, 5), (0, 3600000)])
+def test_slow_moment(node: Node, step_ms: int, apart_ms: int) -> None:
+    """a change is stored once if it comes after a snapshot with a borrowed time was stored, however wrong that is"""
+    source = f"slow{step_ms}-{apart_ms}"
     with Exchange("coinbase") as x, collector(node, x, source, "books"):
         x.ms, x.step_ms = x.ms - step_ms, 10
         for size in ("1.000", "2.000"):
@@ -147,7 +204,8 @@ def test_slow_moment(node: Node, step_ms: int) -> None:
             def snapshots() -> int:
                 return sum(e.orderbook.is_snapshot and e.symbol == x.symbol for e in stored(node, source, "orderbook"))
             x.send("books", dict(type="snapshot", product_id="A-B", bids=[["1", "1"]], asks=[]))
-            x.send("books", dict(type="l2update", product_id="A-B", time=iso(x.ms - 5), changes=[["buy", "1", "2"]]))
+            x.send("books", dict(type="l2update", product_id="A-B", time=iso(x.ms - apart_ms),
+                                 changes=[["buy", "1", "2"]]))
             wait_until(lambda: snapshots() == 2, "the second snapshot")
             for size, x.step_ms in (("3.000", step_ms), ("4.000", 10)):
                 x.change(level=("99.5", size))

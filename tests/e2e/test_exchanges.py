@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from exchange_rig import CHANNELS, REFUSALS, SYMBOLS, Exchange, Levels, iso
+from exchange_rig import ANSWERS, CHANNELS, REFUSALS, SYMBOLS, Exchange, Levels, iso
 from sluice_node import BIN, WAIT_S, WORK, Node, ev, wait_until
 
 READY = pathlib.Path(__file__).parents[2] / "userspace/collect/exchanges"
@@ -37,7 +37,7 @@ def variant(x: Exchange, **keys: int | str) -> str:
     keys = dict(send_ms=1, rest_ms=1, overlap_ms=1, hold_ms=600000) | keys
     path = pathlib.Path(tempfile.mkdtemp(dir=WORK), x.name + ".yaml")
     lines = [line for line in (READY / path.name).read_text().replace("fill_max: 1000", "fill_max: 2").splitlines()
-             if line.split(":")[0] not in keys]
+             if line.split(":")[0].strip() not in keys]
     path.write_text("\n".join(lines + [f"{key}: {value}" for key, value in keys.items()]))
     return str(path)
 
@@ -370,8 +370,9 @@ def test_gaps(node: Node) -> None:
         first, = renewed.subscribers["quotes"]
         renewed.send("quotes", {"event": "notice", "code": "64008"})
         renewed.wait_subscribed("quotes", 2)
-        wait_until(lambda: first.closed, "the first connection is closed")
         renewed.step_ms = 100
+        renewed.quote()
+        wait_until(lambda: first.closed, "the first connection is closed")
         renewed.quote()
 
         futures = start("binance-futures", "placeholder")
@@ -402,7 +403,7 @@ def test_gaps(node: Node) -> None:
         wait_until(lambda: gaps(node, "stalled/BTCUSDT/trades"), "the stall is a gap")
         assert '{"op":"ping"}' in stalled.received
         assert wait_until(lambda: gaps(node, "placeholder/BTCUSDT_PERP/trades"), "a gap") == [(1002, 1002)]
-        assert not gaps(node, "renewed/BTC-USDT/quotes") and len(stored(node, "renewed", "quote")) == 2
+        assert not gaps(node, "renewed/BTC-USDT/quotes") and len(stored(node, "renewed", "quote")) == 3
 
 
 def test_late_connection(node: Node) -> None:
@@ -460,6 +461,70 @@ def test_mute_trades(node: Node) -> None:
         x._call(old.transport.resume_reading)
         wait_until(lambda: old.closed, "the first connection is closed")
     wait_until(lambda: any(first <= lost.ms <= last for first, last in gaps(node, "muted/BTCUSDT/trades")), "the gap")
+
+
+@pytest.mark.parametrize("name, channel", [("bybit-spot", "trades"), ("kraken", "books"), ("binance", "quotes")])
+@pytest.mark.parametrize("is_mute", [True, False])
+def test_quiet_or_mute(node: Node, name: str, channel: str, is_mute: bool) -> None:
+    """the time in which a connection answers pings is covered only by its next event, for which a renewal waits"""
+    source = f"{name}-{is_mute}"
+    x = Exchange(name)
+    x.ms, x.step_ms = x.ms - 60000, 100
+    with x, collector(node, x, source, channel, renew_on="farewell", ping_ms=20, hold_ms=1):
+        def run() -> Any:
+            return next((r for r in node.json("gaps", "--runs", code=None)["runs"] if r["producer"] == stream), None)
+
+        def has_pongs() -> None:
+            """The collector has had many turns."""
+            n = x.pings
+            wait_until(lambda: x.pings > n + 6, "pings")
+
+        stream, event = f"{source}/{x.symbol}/{channel}", getattr(x, channel[:-1].replace("book", "change"))
+        event()
+        event()
+        wait_until(run, "a report")
+        old, = x.subscribers[channel]
+        if is_mute:
+            x.subscribers[channel].clear()
+        has_pongs()
+        if is_mute:
+            event()
+        lost_ms = time.time_ns() // 10**6 if name == "binance" else x.ms + 1 - is_mute
+        has_pongs()
+        x.ms += 100
+        for n in (2, 3):  # the first successor is replaced in its turn
+            for ws in x.subscribers[channel] - {old} or {old}:
+                x.send_to(ws, ANSWERS[x.family] | {"op": "farewell"})
+            x.wait_subscribed(channel, n)
+            has_pongs()
+        assert not old.closed
+        for _ in range(3):
+            event()
+        wait_until(lambda: old.closed, "the first connection is closed")
+        event()
+    assert int(run()["last"]) > lost_ms
+    if is_mute:
+        wait_until(lambda: any(first <= lost_ms <= last for first, last in gaps(node, stream)), "the gap")
+    else:
+        assert int(run()["received"]) == int(run()["last"]) - int(run()["first"]) + 1
+
+
+def test_quiet_book_in_a_renewal(node: Node) -> None:
+    """its first change on the new connection is stored as a change, although the old one has gone"""
+    with Exchange("coinbase") as x, collector(node, x, "still", "books", "A-B", renew_on="farewell", hold_ms=1):
+        x.step_ms = 10
+        for size in ("1.000", "2.000"):
+            x.change(level=("99.5", size))
+        old, = x.subscribers["books"]
+        x.send("books", {"type": "farewell"})
+        x.wait_subscribed("books", 2)
+        x.ms += 10
+        x.send("books", dict(type="snapshot", product_id="A-B", bids=[["1", "1"]], asks=[]))
+        x.send("books", dict(type="l2update", product_id="A-B", time=iso(x.ms), changes=[["buy", "1", "2"]]))
+        wait_until(lambda: old.closed, "the first connection is closed")
+        x.change(level=("99.5", "3.000"))
+        book_agrees(node, x, "still")
+    assert [e.orderbook.bids[0].size for e in changes(node, "still") if e.symbol == x.symbol] == [2000, 3000]
 
 
 def test_bans(node: Node) -> None:

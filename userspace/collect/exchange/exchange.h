@@ -49,7 +49,7 @@ struct exchange_symbol {
 struct book_update {
     struct book_update *next;
     struct buffer parts; /* its events, as fields of protobuf */
-    uint64_t number, previous, time_ns;
+    uint64_t number, previous, time_ns, link_ns;
     uint32_t checksum;
     bool is_snapshot, has_time, has_checksum, lacks_sequence, is_folded;
 };
@@ -77,8 +77,8 @@ struct exchange_book {
     struct book_update held;        /* a snapshot whose time depends on the next change */
     uint64_t held_ns;               /* monotonic: since when; 0: there is none */
     uint64_t provisionals;          /* how often it was stored before that change */
-    uint64_t unsure_ns;             /* with a borrowed time: the latest that it may really have */
     uint64_t venue_ns;              /* the last change's own time */
+    uint64_t link_ns;               /* by which the next change without a number names that one */
     struct book_update *waiting, *waiting_last;
     size_t waiting_bytes;
     struct depth depth;
@@ -105,11 +105,11 @@ struct exchange_line {
     bool is_faulty;              /* a book needs a new subscription */
     size_t subscribed, answered; /* symbols; the latter were followed by a message */
     uint64_t opened_ns, heard_ns, event_ns, sent_ns, pinged_ns, covered_ns, ready_ns, renew_ns;
-    uint64_t snapshot_ns, subscription_ns; /* of the last ones */
+    uint64_t snapshot_ns, subscription_ns, answered_ns; /* of the last ones */
     uint64_t events;
     uint64_t sound_unix_ms;  /* all its streams have arrived up to then */
     uint64_t newest_unix_ns; /* of all changes of books */
-    uint64_t newest_ns;      /* when that one came */
+    uint64_t pong_unix_ms;   /* when the last ping was sent that has been answered */
     struct exchange_stream stream[];
 };
 
@@ -168,7 +168,7 @@ void exchange_expand(struct buffer *to, const struct exchange_channel *c, const 
 
 /* Changes to a mapper's event. The event gets a new id unless all of them are zero. */
 struct event_edit {
-    uint64_t seed, time_ns, sequence, previous, provisional;
+    uint64_t seed, time_ns, sequence, previous, previous_ns, provisional;
     bool keeps_time; /* the old one, as the venue's */
 };
 
@@ -179,6 +179,8 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
                     const struct event_edit *edit);
 /* Covers the time up to an event that was just stored. has_time: the exchange has given it. */
 void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_time);
+/* Has it had an event that cannot be a symbol's first state? */
+bool exchange_has_news(const struct exchange_line *l);
 /* Goes on to cover a time without events. */
 void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms);
 /* Reports the time since the symbol's last event as missing. */

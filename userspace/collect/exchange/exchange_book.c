@@ -6,10 +6,11 @@
  * snapshot must never be stamped after a change that follows it. Too early a stamp does no lasting
  * harm: changes have whole sizes, and give the same book when they are applied again.
  *
- * Unnumbered changes of one time, a moment, are stamped a nanosecond apart. A connection that may
- * have begun within a moment cannot count them. It folds them into its snapshot, and stamps that
- * after all that another connection may have stored of the moment. Until a later change shows that
- * the moment is over, the snapshot is stored only as a provisional one (store/market/book.c).
+ * Unnumbered changes of one time, a moment, are stamped a nanosecond apart, and each names the time
+ * of the one before it, so that a node notices a wrong order. A new connection can do neither for
+ * its first moment. It folds that into its snapshot, and stamps this after all that another
+ * connection may have stored of the moment. Until a later change shows that the moment is over, the
+ * snapshot is stored only as a provisional one (store/market/book.c).
  */
 #include "collect/exchange/exchange.h"
 
@@ -63,6 +64,7 @@ static void update_store(struct exchange_stream *s, const struct book_update *u,
         .keeps_time = time_ns != u->time_ns && u->has_time,
         .sequence = u->lacks_sequence ? u->number : 0,
         .previous = !u->is_snapshot && u->previous + 1 < u->number ? u->previous : 0,
+        .previous_ns = u->number == 0 && (u->is_snapshot || u->has_time) ? s->book.link_ns : 0,
         .provisional = s->book.provisionals,
     };
 
@@ -70,6 +72,7 @@ static void update_store(struct exchange_stream *s, const struct book_update *u,
         if (edit.seed != 0 || u->is_folded || wire_left(&all) > 0)
             edit.seed = (edit.seed ?: s->book.hash) + 1;
         exchange_store(s, part.at, wire_left(&part), &edit);
+        edit.previous_ns = 0;
     }
     s->book.time_ns = time_ns;
     s->is_live = true;
@@ -152,7 +155,6 @@ static void held_time_borrow(struct exchange_stream *s)
         return;
     b->held.time_ns = time_ns;
     b->held_ns = s->line->channel->exchange->now_ns;
-    b->unsure_ns = time_ns + (b->held_ns - s->line->newest_ns) + OLD_CHANGE_NS_MAX;
     b->is_by_clock = false;
 }
 
@@ -193,16 +195,16 @@ static void interruption_store(struct exchange_stream *s)
     const struct exchange_channel *c = s->line->channel;
     struct exchange_book *b = &s->book, *twin = twin_find(s);
     sluice_v1_Event *e = &c->exchange->scratch;
-    const bool needs_snapshot = has_gone_back(b);
 
     exchange_book_release(s, true);
     if (b->twin_ns >= b->time_ns) {
         b->time_ns = b->twin_ns;
         b->number = MAX(b->number, b->twin_number);
     }
-    if (twin != NULL && needs_snapshot) {
+    if (twin != NULL && has_gone_back(b)) {
         c->line->is_faulty = true;
-    } else if (twin != NULL && (s->line == c->old || twin->time_ns >= b->time_ns)) {
+    } else if (twin != NULL &&
+               (s->line == c->old || !b->has_changed || twin->time_ns >= b->time_ns)) {
         twin->twin_ns = b->time_ns;
         twin->twin_number = b->number;
         return;
@@ -212,7 +214,7 @@ static void interruption_store(struct exchange_stream *s)
                             .which_detail = sluice_v1_Event_orderbook_tag,
                             .detail.orderbook.is_snapshot = false,
                             .attributes_count = 1,
-                            .attributes = { { "interrupted", { needs_snapshot ? '2' : '1' } } } };
+                            .attributes = { { "interrupted", "1" } } };
     strcpy(e->source, s->book.source);
     strcpy(e->symbol, s->symbol->name); /* an event has had it */
     strcpy(e->detail.orderbook.venue, s->book.venue);
@@ -307,10 +309,15 @@ static const char *change_fold(struct exchange_stream *s, const struct book_upda
 
     while (depth_trim(&d, most, part) || depth_trim(&b->depth, most, part))
         continue;
-    if (u->has_time && !b->held.has_time) {
-        b->held.time_ns = MAX(u->time_ns, b->provisionals > 0 ? b->held.time_ns : 0);
+    /* Between two stored snapshots, a single change is not lost. */
+    if (b->provisionals == 0 || !u->has_time || u->time_ns <= b->held.time_ns)
+        exchange_cover_skip(s);
+    if (u->has_time) {
+        b->held.time_ns =
+            MAX(u->time_ns, b->held.has_time || b->provisionals > 0 ? b->held.time_ns : 0);
         b->held.has_time = true;
         b->is_by_clock = false;
+        b->link_ns = u->link_ns;
     }
     x->scratch.timestamp_ns = b->held.time_ns;
     buffer_reset(&b->held.parts);
@@ -326,7 +333,6 @@ static const char *change_fold(struct exchange_stream *s, const struct book_upda
     depth_fini(&d);
     b->held.is_folded = true;
     b->held_ns = x->now_ns;
-    exchange_cover_skip(s);
     return is_good && !b->held.parts.failed ? NULL : "a change does not fit into its snapshot";
 }
 
@@ -339,10 +345,8 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     /* The time of arrival counts only where the exchange has given none at all. */
     const bool has_time =
         u->has_time || (b->is_by_clock && l->newest_unix_ns == 0 && !l->channel->keys.timed);
-    const uint64_t early_ns = b->held.has_time      ? b->held.time_ns
-                              : b->provisionals > 0 ? b->unsure_ns
-                                                    : UINT64_MAX;
-    const bool is_early = u->has_time ? u->time_ns <= early_ns : !has_time;
+    const bool is_early =
+        u->has_time ? b->link_ns == 0 || u->time_ns <= b->held.time_ns : !has_time;
     const bool is_held = b->held_ns != 0 || b->provisionals > 0;
     const char *why;
 
@@ -359,10 +363,8 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     if (!is_held && !b->has_changed &&
         (has_time ? u->time_ns < b->time_ns + step_ns : u->number == 0))
         return "its first change is not later than the stored snapshot";
-    if (u->has_time && u->time_ns > l->newest_unix_ns) {
-        l->newest_unix_ns = u->time_ns;
-        l->newest_ns = l->channel->exchange->now_ns;
-    }
+    if (u->has_time)
+        l->newest_unix_ns = MAX(l->newest_unix_ns, u->time_ns);
     if (may_fold(s) && is_early) {
         b->hash = hash;
         return change_fold(s, u);
@@ -378,6 +380,7 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     b->has_changed = true;
     b->venue_ns = u->has_time ? u->time_ns : b->venue_ns;
     update_store(s, u, MAX(has_time ? u->time_ns : 0, b->time_ns + step_ns));
+    b->link_ns = u->has_time ? u->link_ns : b->link_ns;
     while (depth_trim(&b->depth, l->channel->keys.depth,
                       &l->channel->exchange->scratch.detail.orderbook))
         scratch_store(s);

@@ -122,6 +122,7 @@ static void book_part_take(struct reading *r, struct exchange_stream *s, const s
         u->lacks_sequence = e.sequence == 0;
         u->is_snapshot = e.is_snapshot;
         u->time_ns = time_ns;
+        u->link_ns = e.venue_ns ?: time_ns;
         u->has_time = !m->has_arrival_time;
         u->has_checksum = checksum.bytes > 0;
         u->checksum = (uint32_t)strtoll(checksum.text, NULL, 10);

@@ -57,13 +57,35 @@ static size_t live_count(const struct exchange_line *l)
     return n;
 }
 
-/* Has the old connection missed events? Each symbol's first state on the new one does not count.
- * Trades without numbers have no such state, and nothing else would show their loss. */
+/* An event since its successor subscribed shows that the old connection has missed nothing. */
+static bool old_is_alive(const struct exchange_channel *c)
+{
+    return c->line->answered == c->exchange->symbols && c->old->event_ns >= c->line->answered_ns;
+}
+
 static bool old_is_mute(const struct exchange_channel *c)
 {
-    const size_t states = c->kind == CHANNEL_TRADES && !c->keys.numbered ? 0 : c->exchange->symbols;
+    return exchange_has_news(c->line) && !old_is_alive(c);
+}
 
-    return c->line->events > states && c->old->event_ns < c->line->opened_ns;
+/* So does a snapshot that has the number of the book's last change. */
+static bool old_is_whole(const struct exchange_channel *c, size_t i)
+{
+    const uint64_t number = c->line->stream[i].book.number;
+
+    return old_is_alive(c) || (number != 0 && number == c->old->stream[i].book.number);
+}
+
+/* While both are quiet, only the old one's next event can tell whether it has missed any. */
+static bool old_is_needed(const struct exchange_channel *c)
+{
+    bool is_needed = false;
+
+    for (size_t i = 0; i < c->exchange->symbols; i++)
+        is_needed |=
+            c->old->stream[i].is_live && c->old->stream[i].next_ms != 0 && !old_is_whole(c, i);
+    return is_needed && !old_is_mute(c) &&
+           !has_passed(c->exchange, c->old->event_ns, MAX(c->keys.renew_ms, c->keys.quiet_ms));
 }
 
 /* Returns an error only if no attempt can succeed. */
@@ -79,7 +101,8 @@ static int line_open(struct exchange_channel *c)
 
     if (l == NULL)
         return 0;
-    if (c->line != NULL && live_count(c->line) < live_count(c->old) && !old_is_mute(c)) {
+    if (c->line != NULL && c->old != NULL &&
+        (old_is_needed(c) || (live_count(c->line) < live_count(c->old) && !old_is_mute(c)))) {
         line_close(&c->line);
     } else if (c->line != NULL) {
         line_close(&c->old);
@@ -146,7 +169,7 @@ static int line_read(struct exchange_line *l, struct websocket_fault *fault)
             break;
         l->heard_ns = x->now_ns;
         if (step == WEBSOCKET_ALIVE && is_timeless(l))
-            l->sound_unix_ms =
+            l->pong_unix_ms =
                 (clock_unix_ns() - clock_monotonic_ns() + websocket_answered_ns(l->socket)) /
                 NS_PER_MS;
         if (step == WEBSOCKET_OPENED) {
@@ -156,6 +179,7 @@ static int line_read(struct exchange_line *l, struct websocket_fault *fault)
         }
         if (step != WEBSOCKET_MESSAGE)
             continue;
+        l->answered_ns = l->answered < l->subscribed ? x->now_ns : l->answered_ns;
         l->answered = l->subscribed;
         (void)exchange_message(l, text, bytes, false);
     }
@@ -199,7 +223,7 @@ static void streams_tend(struct exchange_line *l, bool has_loss)
             s->is_live = true;
             exchange_cover_miss(s);
         }
-        if (covers && s->next_ms < l->sound_unix_ms)
+        if ((covers && s->next_ms < l->sound_unix_ms) || (s->range.only_closes && c->old == NULL))
             exchange_cover_time(s, l->sound_unix_ms);
     }
     l->covered_ns = covers ? x->now_ns : l->covered_ns;
@@ -211,8 +235,12 @@ static void streams_join(struct exchange_channel *c, bool trusts)
     for (size_t i = 0; !c->line->has_lost && i < c->exchange->symbols; i++) {
         struct exchange_stream *s = &c->line->stream[i], *old = &c->old->stream[i];
 
+        if (!old_is_whole(c, i))
+            continue;
         if (s->is_live) {
             exchange_cover_time(old, s->first_ms);
+            if (s->book.link_ns == 0 && old->book.time_ns <= s->book.time_ns)
+                s->book.link_ns = old->book.link_ns; /* so its first change needs no folding */
         } else if (trusts) {
             s->is_live = old->is_live;
             s->next_ms = old->next_ms;
@@ -233,6 +261,7 @@ static void channel_hand_over(struct exchange_channel *c)
 
     for (size_t i = 0; i < x->symbols && x->now_ns < limit_ns; i++)
         is_ready &= trusts || l->stream[i].is_live || !old->stream[i].is_live;
+    is_ready = is_ready && !old_is_needed(c);
     l->ready_ns = is_ready ? l->ready_ns ?: x->now_ns : 0;
     if (!is_ready || !has_passed(x, l->ready_ns, c->keys.overlap_ms))
         return;
@@ -240,12 +269,10 @@ static void channel_hand_over(struct exchange_channel *c)
 
     if (old->pinged_ns < due_ns)
         old->pinged_ns = 0; /* it pings at once */
-    if (!old_is_mute(c)) {
-        if (websocket_answered_ns(old->socket) >= due_ns)
-            streams_join(c, trusts);
-        else if (!has_passed(x, due_ns, c->keys.stall_ms))
-            return;
-    }
+    if (websocket_answered_ns(old->socket) >= due_ns)
+        streams_join(c, trusts);
+    else if (!has_passed(x, due_ns, c->keys.stall_ms))
+        return;
     line_close(&c->old);
 }
 

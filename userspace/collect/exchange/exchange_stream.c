@@ -3,7 +3,8 @@
  *
  * A connection may be any time behind, and our clock may be wrong. So a stream without numbers is
  * covered by the exchange's times. If it has none, it is covered from the arrival of its first
- * event to the sending of the last ping that was answered.
+ * event to the sending of the last ping whose answer an event has followed. The answer alone does
+ * not show that the subscription is alive.
  */
 #include "collect/exchange/exchange.h"
 
@@ -59,6 +60,8 @@ static void detail_put(struct buffer *to, const struct index_fields *f, uint64_t
     buffer_put(to, more, (size_t)(end - more));
     if (edit->previous != 0)
         attribute_put(to, "previous_sequence", edit->previous);
+    if (edit->previous_ns != 0)
+        attribute_put(to, "previous_timestamp", edit->previous_ns);
     if (edit->provisional != 0)
         attribute_put(to, "provisional_snapshot", edit->provisional);
 }
@@ -70,8 +73,8 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
                     const struct event_edit *edit)
 {
     struct exchange *x = s->line->channel->exchange;
-    const bool is_edited =
-        (edit->seed | edit->time_ns | edit->sequence | edit->previous | edit->provisional) != 0;
+    const bool is_edited = (edit->seed | edit->time_ns | edit->sequence | edit->previous |
+                            edit->previous_ns | edit->provisional) != 0;
     struct buffer *to = &x->event;
     struct index_fields f;
     XXH128_canonical_t digest;
@@ -109,19 +112,31 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
     feed_event(x->feed, to->failed ? event : to->data, to->failed ? 2 : to->bytes);
 }
 
+bool exchange_has_news(const struct exchange_line *l)
+{
+    const struct exchange_channel *c = l->channel;
+    const size_t states = c->kind == CHANNEL_TRADES && !c->keys.numbered ? 0 : c->exchange->symbols;
+
+    return l->events > states ||
+           (l->events > 0 && l->event_ns > l->subscription_ns + c->keys.stall_ms * NS_PER_MS);
+}
+
 void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms)
 {
+    const struct exchange_channel *c = s->line->channel;
     struct feed_range *r = &s->range;
     const bool is_folding = s->book.provisionals > 0 && s->book.held_ns != 0;
 
     if (!r->is_time || !s->is_live || s->next_ms == 0 || is_folding)
         return;
+    /* A quiet successor opens no gap, as the old connection may yet show that there is none. */
+    r->only_closes = c->old != NULL && s->line != c->old && !exchange_has_news(s->line);
     /* The last millisecond may get further events, so the next range has it again. */
     r->first = s->next_ms;
-    r->last = s->next_ms = MAX(s->next_ms, until_ms);
+    r->last = s->next_ms = MAX(s->next_ms, r->only_closes ? 0 : until_ms);
     r->from_ns = r->to_ns ?: s->book.time_ns;
     r->to_ns = s->book.time_ns;
-    feed_cover(s->line->channel->exchange->feed, r);
+    feed_cover(c->exchange->feed, r);
 }
 
 void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_time)
@@ -129,8 +144,9 @@ void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_
     struct exchange_line *l = s->line;
     const uint64_t ms = time_ns / NS_PER_MS, clock_ms = clock_unix_ns() / NS_PER_MS;
     const bool is_sane = ms + ABSURD_MS > clock_ms && ms < clock_ms + ABSURD_MS;
-    uint64_t until_ms = l->sound_unix_ms;
+    uint64_t until_ms;
 
+    until_ms = l->sound_unix_ms = l->has_times ? l->sound_unix_ms : l->pong_unix_ms;
     if (!is_sane)
         feed_error(l->channel->exchange->feed,
                    "times that are 30 days off cannot show gaps: check this machine's clock");
@@ -156,6 +172,7 @@ void exchange_cover_miss(const struct exchange_stream *s)
     struct feed_range r = s->range;
 
     r.is_missing = true;
+    r.only_closes = false;
     r.first = s->symbol->covered_ms[c->kind] + 1;
     r.last = r.first + (c->exchange->now_ns - s->symbol->event_ns[c->kind]) / NS_PER_MS;
     if (r.first > 1)

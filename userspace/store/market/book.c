@@ -32,6 +32,7 @@ struct rebuilding {
     struct event_list moment; /* events with one timestamp, or all up to the snapshot's */
     uint64_t work;
     uint64_t whole_ns;               /* as in struct gaps_question */
+    uint64_t link_ns;                /* that a provisional snapshot names; UINT64_MAX: it counts */
     bool has_change, is_provisional; /* after the snapshot; the snapshot */
 };
 
@@ -145,8 +146,15 @@ static int recall(struct rebuilding *r)
     }
 }
 
+static void provisional_pass(struct rebuilding *r)
+{
+    r->is_provisional = false;
+    r->snapshot_ns = r->begin_ns = 0;
+}
+
 /* A producer repeats a provisional snapshot before its first change. So a change that follows one
- * is from another producer, and belongs to an earlier snapshot. */
+ * is from another producer, and belongs to an earlier snapshot. It may lack the change before it,
+ * too, unless it names a later one. So it yields to a book that was not interrupted. */
 static int on_earlier(void *arg, const struct event_out *event)
 {
     struct rebuilding *r = arg;
@@ -154,13 +162,24 @@ static int on_earlier(void *arg, const struct event_out *event)
 
     if (!belongs(r, event, &e))
         return 0;
+    const bool is_provisional = book_event_is_provisional(&e);
+
+    if (r->is_provisional && !is_provisional) {
+        if (book_event_interrupts(&e) || r->link_ns > event->time_ns) {
+            r->link_ns = UINT64_MAX;
+            return 1;
+        }
+        provisional_pass(r);
+        r->has_change = true;
+    }
     r->has_change = r->has_change || is_change(&e);
-    if (!e.is_snapshot || (r->has_change && book_event_is_provisional(&e)))
+    if (!e.is_snapshot || (is_provisional && (r->has_change || r->is_provisional)))
         return 0;
-    r->is_provisional = book_event_is_provisional(&e);
+    r->is_provisional = is_provisional;
+    r->link_ns = book_event_previous_ns(&e);
     r->snapshot_ns = r->begin_ns = event->time_ns;
     r->snapshot_sequence = e.sequence;
-    return 1;
+    return !is_provisional;
 }
 
 /* Looks for the change that follows the snapshot by its number, but has an earlier time. If a
@@ -265,6 +284,9 @@ static int on_change(void *arg, const struct event_out *event)
         return 0;
     if (!r->is_provisional && book_event_is_provisional(&book)) {
         r->work = 0; /* no state is remembered for the time in which it counts */
+        book_facts_note(&r->state.facts, event);
+        if (event->time_ns > r->snapshot_ns)
+            book_facts_check_link(&r->state.facts, book_event_previous_ns(&book));
         return 0;
     }
     if (r->moment.used + r->moment.n * sizeof *r->moment.event > MOMENT_BYTES_MAX)
@@ -327,34 +349,12 @@ static int check_numbers(struct rebuilding *r)
     return market_read(r->market, &all, true, 0, from_the_start, on_last, r) ?: check_next(r);
 }
 
-static int on_hidden(void *arg, const struct event_out *event)
-{
-    struct rebuilding *r = arg;
-    struct book_event e;
-
-    if (belongs(r, event, &e) && is_change(&e))
-        r->state.facts.outdated = BOOK_UNORDERED;
-    return r->state.facts.outdated != 0;
-}
-
-/* A provisional snapshot may lack an earlier change that was stored after it. */
-static int check_provisional(struct rebuilding *r)
-{
-    struct query late = r->query;
-
-    late.first = r->state.facts.snapshot.index + 1;
-    late.from_ns = 0;
-    if (!r->is_provisional || r->state.facts.outdated != 0 || late.first > late.last)
-        return 0;
-    return market_read(r->market, &late, true, 0, from_the_start, on_hidden, r);
-}
-
 static int check_gaps(struct rebuilding *r)
 {
     const sluice_v1_QueryRequest *asked = r->market->request;
     const struct query *q = r->market->query;
     struct book_facts *f = &r->state.facts;
-    struct gaps_question since = { f->from_ns, q->to_ns, q->symbol[0].text, NULL, 0 };
+    struct gaps_question since = { f->from_ns, q->to_ns, .symbol = q->symbol[0].text };
     struct query_name chosen = { 0 };
 
     if (asked->as_of_ns != 0 || asked->as_of_index != 0)
@@ -364,6 +364,7 @@ static int check_gaps(struct rebuilding *r)
         since.source = q->sources > 0
                            ? q->source[i].text
                            : memcpy(chosen.text, r->chosen.source.at, wire_left(&r->chosen.source));
+        since.now_ns = clock_unix_ns();
         if (f->outdated != 0 || q->gaps.count(q->gaps.arg, &since) == 0)
             continue;
         const int e = check_numbers(r);
@@ -371,8 +372,10 @@ static int check_gaps(struct rebuilding *r)
         if (e != 0)
             return e;
         since.whole_ns = r->whole_ns;
-        if (q->gaps.count(q->gaps.arg, &since) > 0)
-            f->outdated = BOOK_IN_GAP;
+        if (q->gaps.count(q->gaps.arg, &since) == 0)
+            continue;
+        since.now_ns = 0;
+        f->outdated = q->gaps.count(q->gaps.arg, &since) > 0 ? BOOK_IN_GAP : BOOK_UNHEARD;
     }
     return 0;
 }
@@ -395,13 +398,17 @@ static int rebuild(struct rebuilding *r)
     if (e == 0)
         e = market_read(m, &r->query, true, 0, from_the_start, on_earlier, r);
     r->state.facts = facts; /* the states on the way must not know of later events */
+    /* The event before a provisional snapshot may be in the remembered state. */
+    if (r->is_provisional && r->link_ns < r->query.from_ns && facts.outdated != BOOK_INTERRUPTED &&
+        facts.index_max != 0)
+        provisional_pass(r);
     if (e == 0 && r->snapshot_ns != 0)
         e = start_at_snapshot(r);
     if (e == 0)
         e = market_read(m, &r->query, false, 0, from_the_start, on_change, r);
     if (e == 0)
         e = apply_moment(r);
-    return e ?: check_interruption(r) ?: check_provisional(r);
+    return e ?: check_interruption(r);
 }
 
 int book_prepare(struct market *m)

@@ -48,6 +48,8 @@ bool book_event_read(struct book_event *ret, const struct event_out *event)
                 ret->currency = wire_init(data, bytes);
         } else if (type == WIRE_VARINT && wire_varint(&w, &value)) {
             take_number(ret, field, value);
+        } else if (type == WIRE_FIXED64 && field == sluice_v1_OrderBook_venue_timestamp_ns_tag) {
+            (void)wire_fixed64(&w, &ret->venue_ns);
         } else if (type == WIRE_LENGTH || type == WIRE_VARINT || !wire_skip(&w, type)) {
             break;
         }
@@ -96,6 +98,17 @@ bool book_event_is_provisional(const struct book_event *e)
     return e->sequence == 0 && attribute_number(e->whole, "provisional_snapshot") != 0;
 }
 
+uint64_t book_event_previous_ns(const struct book_event *e)
+{
+    return e->sequence == 0 ? attribute_number(e->whole, "previous_timestamp") : 0;
+}
+
+void book_facts_check_link(struct book_facts *f, uint64_t previous_ns)
+{
+    if (previous_ns != 0 && f->link_ns != 0 && previous_ns != f->link_ns)
+        f->outdated = BOOK_UNORDERED;
+}
+
 bool book_event_follows(const struct book_event *e, uint64_t sequence)
 {
     if (e->sequence == sequence + 1)
@@ -117,10 +130,14 @@ void book_state_fini(struct book_state *b)
  * events may share a number, as when a message of the feed has become one event for each level. */
 static bool follow_sequence(struct book_facts *f, const struct book_event *e, uint64_t time_ns)
 {
+    const uint64_t previous_ns = book_event_previous_ns(e);
+
+    if (previous_ns != 0 && f->gaps == 0) {
+        book_facts_check_link(f, previous_ns);
+        f->link_ns = e->is_snapshot ? previous_ns : e->venue_ns ?: time_ns;
+    }
     if (book_event_interrupts(e)) {
-        if (f->outdated == BOOK_UNORDERED || attribute_number(e->whole, "interrupted") == 2)
-            f->outdated = BOOK_UNORDERED;
-        else if (e->sequence == 0 || e->sequence >= f->sequence)
+        if (f->outdated != BOOK_UNORDERED && (e->sequence == 0 || e->sequence >= f->sequence))
             f->outdated = BOOK_INTERRUPTED;
         return false;
     }
