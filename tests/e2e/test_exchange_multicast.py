@@ -320,6 +320,7 @@ def covered_ms(source):
 def test_silence_counts_on_a_holiday_and_after_a_session_but_not_on_a_trading_day_without_one():
     with collector("itch", "dead", date=None, at_ms=open_ms(2)), \
             collector("itch", "holiday", date=None, at_ms=open_ms(1)), \
+            collector("itch", "unproved", "--calendar", "none", date=None, at_ms=open_ms(1)), \
             collector("iex", "evening", at_ms=midnight_ms(1) - 2000) as put:
         put(0, quotes_of(0))
         wait_until(lambda: midnight_ms(1) + 1000 in covered_ms("evening"), "the night is covered")
@@ -327,6 +328,7 @@ def test_silence_counts_on_a_holiday_and_after_a_session_but_not_on_a_trading_da
         (first, last), = wait_until(lambda: gaps("evening"), "a second session may have passed")
         assert first == open_ms(0) + 1000 and last >= midnight_ms(1) - 2001
         assert len(covered_ms("dead")) == 1 and not gaps("holiday")
+    assert len(covered_ms("unproved")) == 1
 
 
 def test_a_full_spool_makes_the_books_doubtful_until_its_gap_closes(capfd):

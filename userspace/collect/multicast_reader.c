@@ -45,7 +45,7 @@ struct receiver {
     struct feed *feed;
     struct calendar_set calendars;
     uint64_t joined_ns, checked_ns; /* Unix times between which it has listened without a break */
-    bool is_iex, has_spool_loss, was_deaf;
+    bool is_iex, has_spool_loss, was_deaf, has_calendar;
     struct config_line line[LINES_MAX];
     uint32_t lines, ifindex[LINES_MAX], wait_ms;
     struct config_endpoint server;
@@ -181,13 +181,16 @@ static void time_cover(struct receiver *r, const char *protocol, uint64_t from_n
         feed_cover(r->feed, &range);
 }
 
-/* Covers the time that it has listened since the end of the trading day before `day`. */
+/* Covers the time that it has listened since the end of the trading day before `day`. The protocols
+ * say nothing between sessions, so only the calendar tells that from a dead line. Without it, only
+ * the moment of joining is covered, from which a gap can begin. */
 static void silence_cover(struct receiver *r, const char *protocol, int32_t day, uint64_t to_ns)
 {
     const uint64_t from_ns = day_begin_ns(r, trading_day(r, day - 1, -1) + 1);
 
     if (r->track[LIVE].sequencer.out.day == 0)
-        time_cover(r, protocol, MAX(from_ns, r->joined_ns), MIN(to_ns, r->checked_ns));
+        time_cover(r, protocol, MAX(from_ns, r->joined_ns),
+                   MIN(to_ns, r->has_calendar ? r->checked_ns : r->joined_ns));
 }
 
 /* Covers the time of each session, and the silence around it. On a trading day without a session,
@@ -489,7 +492,8 @@ static int keys_read(struct receiver *r, const char *file, const struct yaml_nod
                      char *error)
 {
     const struct yaml_node *date = yaml_child(keys, "date"),
-                           *server = yaml_child(keys, "request_server");
+                           *server = yaml_child(keys, "request_server"),
+                           *calendar = yaml_child(keys, "calendar");
     struct decoder_output out = { feed_source(r->feed), r->symbol, 0, 0, on_event, on_fault, NULL };
     uint32_t digest = 0;
     bool unsaid;
@@ -498,6 +502,9 @@ static int keys_read(struct receiver *r, const char *file, const struct yaml_nod
     r->wait_ms = server != NULL ? SERVER_WAIT_NS / NS_PER_MS : 500;
     if (r->is_iex && server != NULL)
         return REFUSE(keys, "request_server is only for itch");
+    r->has_calendar = calendar == NULL || strcmp(calendar->text, "us_equities") == 0;
+    if (!r->has_calendar && strcmp(calendar->text, "none") != 0)
+        return REFUSE(calendar, "calendar must be us_equities or none");
     if (strlen(out.source) > 31)
         return REFUSE(keys, "the source of this feed has 31 bytes at most");
     if (date != NULL && local_day_read(DATE_ORDER_UNSAID, date->text, strlen(date->text), &out.day,
@@ -546,8 +553,9 @@ static void receiver_close(void *receiver)
     free(receiver);
 }
 
-static const char *const key_names[] = { "symbols",        "group",   "interface", "sender",
-                                         "request_server", "wait_ms", "date",      NULL };
+static const char *const key_names[] = { "symbols", "group",          "interface",
+                                         "sender",  "request_server", "wait_ms",
+                                         "date",    "calendar",       NULL };
 
 const struct feed_reader multicast_reader = { key_names, false, receiver_open, receiver_run,
                                               receiver_close };

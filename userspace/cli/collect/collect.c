@@ -103,6 +103,7 @@ static const struct flag reader_flags[] = {
     { "request-server", "IP:PORT", KEY, "sends ITCH's missing messages again" },
     { "wait-ms", "N", KEY, "for a hole's messages (default 500; with a server 3000)" },
     { "date", "YYYY-MM-DD", KEY, "of ITCH's times (default: by the clock)" },
+    { "calendar", "NAME", KEY, "none: silence between sessions is a gap (default us_equities)" },
     { .help = "Options of kafka and nats:" },
     { "servers", "LIST", KEY, "Kafka's HOST:PORT, or nats://HOST or tls://HOST" },
     { "consumer", "NAME", KEY, "the consumer group or durable consumer (default sluice)" },
