@@ -35,9 +35,10 @@ REFUSALS = {"coinbase": {"type": "error", "message": "no such symbol"},
             "kraken": {"method": "subscribe", "success": False, "error": "no such symbol"},
             "okx": {"event": "error", "code": "60018", "msg": "no such symbol"},
             "bybit": {"op": "subscribe", "success": False, "ret_msg": "no such symbol"}}
-ANSWERS = {"binance": {"result": None, "id": 1}, "coinbase": {"type": "subscriptions"},
-           "kraken": {"method": "subscribe", "success": True}, "okx": {"event": "subscribe"},
-           "bybit": {"op": "subscribe", "success": True}, "deribit": {"jsonrpc": "2.0", "id": 1, "result": ["a"]}}
+ANSWERS: dict[str, dict[str, Any]] = {
+    "binance": {"result": None, "id": 1}, "coinbase": {"type": "subscriptions"},
+    "kraken": {"method": "subscribe", "success": True}, "okx": {"event": "subscribe"},
+    "bybit": {"op": "subscribe", "success": True}, "deribit": {"jsonrpc": "2.0", "id": 1, "result": ["a"]}}
 
 
 class Trade(NamedTuple):
