@@ -202,6 +202,9 @@ size_t rig_event(uint8_t *buf, size_t cap, unsigned type, uint32_t source, uint6
         e.detail.quote.bid_price = 1000;
         e.detail.quote.ask_price = 1001;
         e.detail.quote.bid_size = e.detail.quote.ask_size = 5;
+    } else if (type == sluice_v1_EventType_ORDERBOOK) {
+        e.which_detail = sluice_v1_Event_orderbook_tag;
+        e.detail.orderbook.is_snapshot = true;
     } else if (type < 64) { /* from there on, types are the users' */
         e.which_detail = sluice_v1_Event_trade_tag;
         e.detail.trade.price = 1875000;

@@ -20,6 +20,7 @@
 
 #include "net/frame.h"
 #include "base/clock.h"
+#include "ingest/stages/event.h"
 #include "tests/lib/alloc_guard.h"
 #include "tests/lib/ingest_rig.h"
 
@@ -54,6 +55,34 @@ static void a_batch_gets_its_receipt_over_both_families(void **state)
     RIG_WAIT(&r, l->connections_closed == 2);
     assert_int_equal(r.snap.ledger.committed[1], 200);
     rig_close(&r);
+}
+
+/* With a limit of 0, a stage takes only the first event of each run. */
+static void no_book_overtakes_one_that_a_stage_had_no_time_for(void **state)
+{
+    struct rig r;
+    struct config_stage_ms_max *ms = &r.config.pipeline.stage_ms_max;
+    uint32_t *limit[] = { &ms->decode, &ms->validate, &ms->enrich, &ms->batch };
+
+    for (unsigned stage = 0; stage < 4; stage++) {
+        rig_init(&r);
+        *limit[stage] = 0;
+        rig_open(&r);
+        rig_start(&r);
+        rig_stream_open(&stream, &r, false);
+        for (uint64_t i = 0; i < 3; i++) {
+            const unsigned type = i < 2 ? sluice_v1_EventType_ORDERBOOK : sluice_v1_EventType_TRADE;
+            const size_t bytes =
+                rig_batch(batch, sizeof batch, type, EVENTS_RUN_MAX + 1, 1 + 100 * i, 0, false);
+
+            rig_send(stream.fd, frame, rig_batch_frame(frame, sizeof frame, i, batch, bytes));
+            next_receipt(i);
+            assert_int_equal(receipt.r.accepted, i < 2 ? 1 : 2);
+            assert_int_equal(receipt.exception[0].reason, sluice_v1_Reason_STAGE_TIMEOUT);
+        }
+        close(stream.fd);
+        rig_close(&r);
+    }
 }
 
 static void next_error(unsigned code)
@@ -651,6 +680,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_batch_gets_its_receipt_over_both_families),
+        cmocka_unit_test(no_book_overtakes_one_that_a_stage_had_no_time_for),
         cmocka_unit_test(the_welcome_says_the_limits),
         cmocka_unit_test(the_welcome_names_the_users_types_to_those_who_ask),
         cmocka_unit_test(a_stream_may_be_cut_at_every_byte),
