@@ -36,6 +36,7 @@
 #include "cluster/failover/failover.h"
 #include "cluster/sieve.h"
 #include "proto/event.pb.h"
+#include "proto/wire.pb.h"
 
 #define BLOCKS      RECONCILE_BLOCKS
 #define AGAIN_NS    (100 * NS_PER_MS) /* to one that was refused */
@@ -52,7 +53,7 @@ struct offer {
         OFFER_ASKED,
         OFFER_SIFTED, /* the sifter has its block */
     } state;
-    uint64_t retry_ns;
+    uint64_t retry_ns, fence;
     uint32_t taken; /* of its events, while others were refused: they come back as duplicates */
     struct comparison *doubts; /* NULL: there were none yet */
     uint8_t *payload;          /* as it is in the file: the block's may have been closed up */
@@ -74,7 +75,7 @@ struct reconcile {
     const void *held;            /* further ones in the reader, for which that has no room */
     size_t held_bytes;
     struct sifting sifting;
-    struct offer *sifted; /* no block is read meanwhile, so they keep their order */
+    struct offer *sifted; /* with a fence, until it is answered; no block is read meanwhile */
     _Atomic bool has_sifted;
     reconcile_ask *ask;
     uint64_t ask_ns; /* UINT64_MAX while the leader is asked */
@@ -351,6 +352,7 @@ static void sift_begin(struct cluster *c, struct offer *o, const struct block_vi
     if (memchr(o->block.type, sluice_v1_EventType_TRADE, o->block.events) == NULL)
         return;
     r->sifted = o;
+    r->sifting.last = r->last;
     o->state = OFFER_SIFTED;
     if (thread_start(&c->sifter, "sluice-sift", sifter_main, c) < 0) {
         memset(o->block.verdict, VERDICT_CONFLICT, o->block.events);
@@ -375,7 +377,8 @@ static void sift_end(struct cluster *c, struct offer *o)
         r->last = cluster_commit_index(c); /* both regions need the other copies */
     memcpy(o->payload, block_payload(b), o->payload_bytes = b->write.record.payload_bytes);
     o->state = b->accepted > 0 ? OFFER_READY : OFFER_FREE;
-    r->sifted = NULL;
+    o->fence = b->fence;
+    r->sifted = o->fence != 0 && b->accepted > 0 ? o : NULL;
     r->progress_ns = node_now_ns(c);
 }
 
@@ -412,7 +415,7 @@ static int read_block(struct cluster *c, struct offer *o)
     memcpy(o->payload, payload, record.payload_bytes);
     o->payload_bytes = record.payload_bytes;
     o->state = OFFER_READY;
-    o->retry_ns = 0;
+    o->retry_ns = o->fence = 0;
     if (c->sieve != NULL)
         sift_begin(c, o, &v);
     return 1;
@@ -439,6 +442,7 @@ static void send_block(struct cluster *c, struct offer *o)
             b->desc[i].session_flags |= DESC_RETRY;
     }
     block_seal(b, 0, c->config.region);
+    b->fence = o->fence;
     b->next = NULL;
     b->wait_index = 0;
     b->refuse_reason = 0;
@@ -458,6 +462,8 @@ static void close_offer(struct cluster *c, struct offer *o, uint64_t conflicts)
     r->conflicts += conflicts;
     assert(r->report.conflicts >= r->conflicts);
     o->state = OFFER_FREE;
+    if (r->sifted == o)
+        r->sifted = NULL;
     r->progress_ns = node_now_ns(c);
 }
 
@@ -548,6 +554,12 @@ void reconcile_answered(struct cluster *c, struct block *b)
     assert(r != NULL && b->worker == RECONCILE_WORKER && o->state == OFFER_SENT);
     if (b->index > r->last)
         r->last = b->index;
+    if (b->refuse_reason == sluice_v1_Reason_TRADES_UNCHECKED) {
+        r->broken = -ETIMEDOUT; /* the sieve has counted on these trades */
+        r->ended = true;
+        close_offer(c, o, 0);
+        return;
+    }
     if (memchr(b->verdict, VERDICT_REFUSED, b->events) != NULL) {
         o->taken += b->accepted;
         o->state = OFFER_READY;
@@ -620,6 +632,9 @@ int reconcile_turn(struct cluster *c, uint64_t now_ns)
                    "log now, %" PRIu64 " were in it, %" PRIu64 " conflict with others of their id",
                    c->config.node, r->report.files, r->report.accepted, r->report.duplicates,
                    r->report.conflicts);
+    if (r->ended && is_idle(r) && r->broken == -ETIMEDOUT)
+        return end(c, r->broken, "node %u: a new leader or a sender has ended its lease; ask again",
+                   c->config.node);
     if (r->ended && is_idle(r) && r->broken < 0)
         return end(c, r->broken, "node %u: %s %s%s", c->config.node, r->file[r->at].name,
                    r->broken == -ENOKEY ? "needs its key: " : "is damaged",

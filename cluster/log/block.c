@@ -41,7 +41,7 @@ void block_reset(struct block *b)
 {
     b->events = b->requests = b->exceptions = b->ranges = b->accepted = 0;
     b->bytes = sizeof(struct block_header);
-    b->opened_ns = b->receive_time_ns = 0;
+    b->opened_ns = b->receive_time_ns = b->fence = 0;
     b->refuse_reason = 0;
     b->index = b->term = b->wait_index = 0;
     b->at_app = false;

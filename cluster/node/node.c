@@ -103,14 +103,12 @@ static int lead_turn(struct cluster *c, uint64_t now_ns)
         return 0;
     if (c->lead == LEAD_BEGUN && c->have_genesis) {
         c->lead = LEAD_READY;
-        if (leases != NULL && leases->genesis_term != c->state.term) {
+        if (leases != NULL) {
             memset(leases, 0, sizeof *leases);
-            leases->opens_ns = now_ns + LEASE_SEND_NS + (c->peers != NULL ? LEASE_DRAIN_NS : 0);
+            node_random(c, &leases->last_fence, sizeof leases->last_fence);
         }
         return 1;
     }
-    if (leases != NULL && c->lead != LEAD_NONE)
-        leases->genesis_term = c->state.term;
     e = lead_append(c, c->lead == LEAD_NONE ? proposal_new(LOG_BARRIER, NULL, 0) : genesis_new(c));
     if (e == 1)
         c->lead = LEAD_BEGUN;

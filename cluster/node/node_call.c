@@ -271,6 +271,7 @@ static void answer_index(void *arg, int64_t index_or_error, const char *sentence
 
     if (index_or_error > 0)
         reply.index = (uint64_t)index_or_error;
+    reply.fence = to->fence;
     snprintf(reply.sentence, sizeof reply.sentence, "%s", sentence);
     node_answer(to, index_or_error > 0 ? 0 : (int)index_or_error, &reply);
     free(to);
@@ -501,18 +502,22 @@ static void do_barrier(const struct node_caller *to, const sluice_v1_BarrierRequ
     struct cluster *c = to->c;
     const uint64_t now_ns = c->environment.monotonic_ns(c->environment.arg);
     const bool has_lease = request->lease.size > 0 && c->config.leases != NULL;
-    const sluice_v1_NodeReply denied = { 0 }, alone = { .index = log_last_index(c->log) };
+    sluice_v1_NodeReply reply = { 0 };
     struct trade_lease lease = { 0 };
     struct node_caller *kept;
 
     _Static_assert(sizeof lease == sizeof request->lease.bytes, "node.options");
     memcpy(&lease, request->lease.bytes, request->lease.size);
-    if (has_lease && lease.holder != 0 && !trade_lease_decide(c->config.leases, &lease, now_ns))
-        node_answer(to, 0, &denied);
-    else if (has_lease && c->peers == NULL) /* no other node can lead */
-        node_answer(to, 0, &alone);
-    else if ((kept = node_keep_caller(to)) != NULL)
+    if (has_lease && lease.holder != 0 &&
+        (reply.fence = trade_lease_decide(c->config.leases, &lease, now_ns)) == 0) {
+        node_answer(to, 0, &reply);
+    } else if (has_lease && c->peers == NULL) { /* no other node can lead */
+        reply.index = log_last_index(c->log);
+        node_answer(to, 0, &reply);
+    } else if ((kept = node_keep_caller(to)) != NULL) {
+        kept->fence = reply.fence;
         read_index_ask(c, answer_index, kept);
+    }
 }
 
 /* Refused bytes may be anybody's data, so only members get them. */

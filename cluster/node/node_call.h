@@ -34,6 +34,7 @@ struct node_caller {
     struct ask *ask; /* NULL: remote */
     struct peer_caller remote;
     uint64_t epoch; /* to which the request is bound; 0: to none */
+    uint64_t fence; /* for the reply to a barrier */
 };
 
 /* Passes the answer to the thread in this process that has asked; node_ask.c. */

@@ -523,11 +523,13 @@ static const struct node_post *peers_plain(uint16_t version, const struct node_p
         plain->iov[0] = (struct iovec){ plain->fetch, sizeof plain->fetch };
         return &plain->post;
     }
-    if (post->type == PEER_FORWARD && version < PEER_VERSION_CONFIRMED) {
+    if (post->type == PEER_FORWARD && version < PEER_VERSION_FENCE) {
         assert(post->iovs == PEER_FORWARD_IOVS && post->iov->iov_len == sizeof plain->forward);
         memcpy(plain->iov, post->iov, sizeof plain->iov);
         memcpy(&plain->forward, post->iov->iov_base, sizeof plain->forward);
-        plain->forward.place = 0;
+        if (version < PEER_VERSION_CONFIRMED)
+            plain->forward.place = 0;
+        plain->post.iovs--; /* the fence */
         plain->iov[0].iov_base = &plain->forward;
         return &plain->post;
     }

@@ -464,8 +464,10 @@ int forward_receive_answer(struct cluster *c, uint16_t from, const void *body, s
     if (h->outcome == PEER_DECIDED) {
         set_decided(c, b, h, x);
         forward_end(c, b);
-    } else if (from == b->forward.to && h->outcome == PEER_DISK_FULL) {
-        propose_refuse(b, sluice_v1_Reason_DISK_FULL);
+    } else if (from == b->forward.to &&
+               (h->outcome == PEER_DISK_FULL || h->outcome == PEER_UNCHECKED)) {
+        propose_refuse(b, h->outcome == PEER_DISK_FULL ? sluice_v1_Reason_DISK_FULL
+                                                       : sluice_v1_Reason_TRADES_UNCHECKED);
         forward_end(c, b);
     } else if (from == b->forward.to && h->outcome == PEER_OVERLOADED) {
         /* OVERLOADED says that it is not in the log, but another sending may be committed. */

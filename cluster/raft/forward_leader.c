@@ -109,6 +109,8 @@ static enum peer_outcome outcome_of_refusal(const struct cluster *c, uint32_t re
 {
     if (reason == sluice_v1_Reason_OVERLOADED && cluster_writes(c, PEER_VERSION_FINISH))
         return PEER_OVERLOADED;
+    if (reason == sluice_v1_Reason_TRADES_UNCHECKED)
+        return PEER_UNCHECKED;
     return reason == sluice_v1_Reason_DISK_FULL ? PEER_DISK_FULL : PEER_AGAIN;
 }
 
@@ -274,6 +276,7 @@ static void fill_block(struct block *b, const struct peer_forward_view *v)
 {
     assert(b->worker == FORWARDED_WORKER && v->block.header->events == v->head->events);
     block_fill(b, &v->block, v->content);
+    b->fence = v->fence;
     b->write.record.payload_bytes = v->head->payload_bytes;
     b->write.payload_crc = v->head->payload_crc;
     memcpy(b->write.record.payload_sha256, v->head->payload_sha256, SHA256_BYTES);

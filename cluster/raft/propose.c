@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "cluster/raft/consensus.h"
 #include "cluster/wire/peer_decoder.h"
+#include "net/trade_lease.h"
 #include "proto/wire.pb.h"
 
 #define SEAL_RETRY_NS (100 * NS_PER_MS)
@@ -464,6 +465,13 @@ static bool takes_back_whole(struct cluster *c, struct block *b, uint32_t admitt
     return true;
 }
 
+static bool passes_fence(const struct cluster *c, uint64_t fence)
+{
+    return fence == 0 || c->config.leases == NULL ||
+           (trade_lease_admits(c->config.leases, fence) &&
+            (fence >= FENCE_LEASED || !c->app.is_collected(c->app.arg, fence)));
+}
+
 int propose_block(struct cluster *c, struct block *b)
 {
     int64_t left;
@@ -495,6 +503,10 @@ int propose_block(struct cluster *c, struct block *b)
     if (e < 0)
         return cluster_fail(c, e, "before an append: %s", strerror(-e));
     b->exceptions_before = b->exceptions;
+    if (!passes_fence(c, b->fence)) { /* nor will it later, so others may overtake it */
+        propose_refuse(b, sluice_v1_Reason_TRADES_UNCHECKED);
+        return 1;
+    }
     left = c->app.admit(c->app.arg, b, log_last_index(c->log) + 1);
     if (left == -EINPROGRESS) {
         aside_look_up(c, b);

@@ -24,6 +24,7 @@ void peer_forward_put(struct peer_forward *head, const struct block *b, uint64_t
     iov[0] = (struct iovec){ head, sizeof *head };
     iov[1] = (struct iovec){ block_payload(b), r->payload_bytes };
     iov[2] = (struct iovec){ (void *)(uintptr_t)b->content, b->events * sizeof b->content[0] };
+    iov[3] = (struct iovec){ (void *)(uintptr_t)&b->fence, b->fence != 0 ? sizeof b->fence : 0 };
 }
 
 int peer_forward_get(struct peer_forward_view *ret, uint16_t from, const void *body, size_t bytes)
@@ -31,6 +32,7 @@ int peer_forward_get(struct peer_forward_view *ret, uint16_t from, const void *b
     const struct peer_forward *h = body;
     const uint8_t *payload = (const uint8_t *)(h + 1);
     struct block_view v;
+    uint64_t fence = 0;
 
     assert(((uintptr_t)body & 7) == 0);
     if (bytes < sizeof *h)
@@ -38,7 +40,11 @@ int peer_forward_get(struct peer_forward_view *ret, uint16_t from, const void *b
     if (h->id == 0 || h->events == 0 || h->events > BLOCK_EVENTS_MAX || h->payload_bytes % 8 != 0 ||
         h->payload_bytes > BLOCK_PAYLOAD_MAX)
         return -EBADMSG;
-    if (bytes != sizeof *h + h->payload_bytes + h->events * sizeof(uint64_t))
+    const size_t end = sizeof *h + h->payload_bytes + h->events * sizeof(uint64_t);
+
+    if (bytes == end + sizeof fence)
+        memcpy(&fence, (const uint8_t *)body + end, sizeof fence);
+    if (bytes != end && fence == 0)
         return -EBADMSG;
     if (block_view(&v, payload, h->payload_bytes) < 0 || v.header->events != h->events)
         return -EBADMSG;
@@ -49,7 +55,8 @@ int peer_forward_get(struct peer_forward_view *ret, uint16_t from, const void *b
         return -EBADMSG;
     *ret = (struct peer_forward_view){ .head = h,
                                        .block = v,
-                                       .content = (const uint64_t *)(payload + h->payload_bytes) };
+                                       .content = (const uint64_t *)(payload + h->payload_bytes),
+                                       .fence = fence };
     return 0;
 }
 

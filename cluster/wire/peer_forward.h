@@ -5,7 +5,7 @@
  *   FORWARD     0         8    16       20              24            28     32        64
  *               | process | id | events | payload bytes | payload crc | place | sha-256 | payload |
  *
- *               | content hash of each event, 8 bytes each |
+ *               | content hash of each event, 8 bytes each | the block's fence, unless it is 0 |
  *
  *   FORWARDED   0         8    16      24     32       36         40        44           48
  *               | process | id | index | term | events | accepted | outcome | exceptions |
@@ -56,6 +56,7 @@ enum peer_outcome {
     PEER_AGAIN = 2,      /* not taken, or cut again: by whoever leads, later */
     PEER_DISK_FULL = 3,  /* refused */
     PEER_OVERLOADED = 4, /* refused: the archive cannot be asked; from PEER_VERSION_FINISH on */
+    PEER_UNCHECKED = 5,  /* refused for its fence */
     PEER_OUTCOME_END
 };
 
@@ -77,9 +78,9 @@ struct peer_exception {
 };
 _Static_assert(sizeof(struct peer_exception) == 16, "sent");
 
-#define PEER_FORWARD_IOVS 3u
+#define PEER_FORWARD_IOVS 4u
 #define PEER_FORWARD_MAX                                                                           \
-    (sizeof(struct peer_forward) + BLOCK_PAYLOAD_MAX + BLOCK_EVENTS_MAX * sizeof(uint64_t))
+    (sizeof(struct peer_forward) + BLOCK_PAYLOAD_MAX + (BLOCK_EVENTS_MAX + 1) * sizeof(uint64_t))
 _Static_assert(PEER_FORWARD_MAX <= PEER_POST_MAX, "every block can be forwarded");
 _Static_assert(sizeof(struct peer_forwarded) + BLOCK_EVENTS_MAX * sizeof(struct peer_exception) <=
                    PEER_POST_MAX,
@@ -96,6 +97,7 @@ struct peer_forward_view {
     const struct peer_forward *head;
     struct block_view block;
     const uint64_t *content;
+    uint64_t fence;
 };
 int peer_forward_get(struct peer_forward_view *ret, uint16_t from, const void *body, size_t bytes);
 

@@ -51,6 +51,7 @@
 #define PEER_VERSION_AUDIT     10u /* knows LOG_SIGNED, and all else of `sluice audit` */
 #define PEER_VERSION_FINISH    11u /* release 0.4: knows `sluice cluster upgrade finish` */
 #define PEER_VERSION_STREAMS   11u /* knows the reports of collectors in a LOG_GAPS */
+#define PEER_VERSION_FENCE     11u /* knows the fence of a FORWARD */
 /* Formats up to this version, that of release 0.2, need no finished upgrade. */
 #define PEER_VERSION_UNASKED 5u
 

@@ -1,16 +1,25 @@
 """test_trade_leases.py - an exchange's stream and its daily file are sent at the same time."""
 import contextlib
+import http.client
 import json
 import os
 import pathlib
 import re
+import select
 import signal
+import socket
+import socketserver
 import subprocess
+import threading
+import time
 from collections.abc import Iterator
 
-from report_rig import collected, covered
-from sluice_cluster import Cluster
-from sluice_node import BIN, WAIT_S, WORK, Node, client_frame, wait_until, wire
+import pytest
+
+from report_rig import collected, commit, covered, part
+from sluice_cluster import PATIENT, Cluster
+from sluice_node import (BIN, WAIT_S, WORK, Node, batch_bytes, client_frame, field, free_port, number_field, trade,
+                         wait_until, wire)
 
 MS = 1741098601000
 
@@ -50,6 +59,103 @@ def count(node: Node) -> int:
 def wait_refused(node: Node) -> None:
     wait_until(lambda: re.search(rb'"paused": *"?[1-9]', node.cli("ledger", "--json", code=None).stdout),
                "the sender has asked, and sent")
+
+
+@contextlib.contextmanager
+def stalled(node: Node, name: str, text: str, *words: str) -> Iterator[None]:
+    """A sender has asked and stands still, and the network delivers its batch only afterwards."""
+    holds, delivers = threading.Event(), threading.Event()
+
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with socket.create_connection(("127.0.0.1", node.port)) as to, contextlib.suppress(ConnectionError):
+                while data := (s := select.select([self.request, to], [], [])[0][0]).recv(65536):
+                    if s is not to and re.search(rb"\x1a\x18[0-9a-f]{24}", data):  # an event's id
+                        holds.set()
+                        delivers.wait()
+                    (self.request if s is to else to).sendall(data)
+
+    def decided() -> int:
+        total = json.loads(node.cli("ledger", "--json", code=None).stdout)["events"]["total"]
+        return int(total["committed"] + total["refused"])
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        try:
+            with sending(node, name, text, "--address", f"127.0.0.1:{relay.server_address[1]}", *words) as p:
+                assert holds.wait(WAIT_S)
+                p.send_signal(signal.SIGSTOP)
+                yield
+                before = decided()
+                delivers.set()
+                wait_until(lambda: decided() > before, "the node has decided about the batch")
+                p.send_signal(signal.SIGCONT)
+                assert answered(p) == text.count("\n")
+        finally:
+            delivers.set()
+            relay.shutdown()
+
+
+@pytest.fixture(scope="module")
+def follower() -> Iterator[Node]:
+    cluster = Cluster("fence", tls=False, **PATIENT)
+    for node in cluster:
+        node.configure(node.keys | {"http.listen": f"127.0.0.1:{free_port()}"})
+    cluster.start()
+    cluster.init()
+    cluster.together()
+    yield next(node for node in cluster if node is not cluster.leader())
+    cluster.stop()
+
+
+def test_a_batch_that_comes_after_its_lease_is_checked_again(follower: Node) -> None:
+    with stalled(follower, "late", stream(range(1, 21))), sending(follower, "A-trades-0.csv", day(range(1, 11))) as p:
+        assert answered(p) == 10
+    assert count(follower) == 20
+
+
+@pytest.mark.parametrize("age_s", [0, 20 * 3600])  # late events have other blocks
+def test_a_fence_stops_only_its_own_batch(follower: Node, age_s: int) -> None:
+    def frame(n: int, fence: int) -> bytes:
+        event = trade("fenced", b"%d-%d" % (age_s, n), when=time.time_ns() - age_s * 10**9)
+        return client_frame(2, number_field(1, n) + field(2, batch_bytes([event])) + number_field(4, fence))
+
+    fences = [0, 2**63 + 1, 0, 0, 2**63 + 1, 0]
+    with follower.stream() as s:
+        s.send(b"".join(frame(n, fence) for n, fence in enumerate(fences, 1)))
+        assert [[e.reason for e in s.receipt().exceptions] for _ in fences] == [
+            [wire.TRADES_UNCHECKED] if fence else [] for fence in fences]
+
+
+def test_a_node_does_not_answer_under_the_lease_of_a_later_epoch(follower: Node) -> None:
+    for later, said in (0, ""), (1, "the node may lack committed trades: it has missed a failover"):
+        with follower.stream() as s:
+            known = {"sources": ["a"], "trades": bytes(32), "index": (s.welcome.epoch + later << 48) + 1}
+            s.send(client_frame(4, wire.Subscribe(known=known).SerializeToString()))
+            assert s.next().error.message == said
+
+
+def post(node: Node, query: str, age_s: int) -> tuple[int, str]:
+    ms = time.time_ns() // 10**6 - age_s * 1000
+    with contextlib.closing(http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)) as c:
+        c.request("POST", "/ingest?format=binance-trades&symbol=H" + query, f"1,1,2,2,{ms}417,True,True\n")
+        r = c.getresponse()
+        return r.status, json.load(r).get("message", "")
+
+
+def test_http_refuses_a_daily_file_that_a_collector_may_have_stored(follower: Node) -> None:
+    def statuses() -> list[int]:
+        return [post(follower, query, 70)[0] for query in ("", "&source=binance-trades", "&source=a/b", "&source=c")]
+
+    commit(follower, part("okx/H/trades", 1, 1), source="okx")
+    commit(follower, part("c/H/book", 1, 1), source="c")
+    assert statuses() == [200] * 4
+    commit(follower, part("a/b/H/trades", 1, 1), source="a/b")
+    assert statuses() == [200, 200, 409, 200]
+    commit(follower, part("binance-futures/H/trades", 1, 1), source="binance-futures")
+    assert statuses() == [409, 409, 409, 200]
+    assert "sluice send FILE" in post(follower, "", 70)[1]
+    assert post(follower, "", 0)[0] == 200, "a live trade"
 
 
 def test_a_sender_that_has_lost_its_lease_asks_again() -> None:

@@ -14,6 +14,7 @@ from report_rig import commit, part
 from sluice_cluster import Cluster
 from sluice_node import BIN, WORK, Node, wait_until
 from test_send_feeds import AT, DAYS, MS, binance, bybit, count, lines, load
+from test_trade_leases import answered, sending, stalled, wait_refused
 
 LONG = 10**18
 
@@ -31,12 +32,16 @@ def stream(node: Node, symbol: str, numbers: range, source: str) -> None:
     load(node, symbol, [binance(i, symbol) for i in numbers], "--source", source)
 
 
-def rows(node: Node, symbol: str, times: list[int]) -> None:
-    load(node, f"{symbol}_2025-03-04.csv", DAYS["rows"][2] + [f"{i},{t},10.5,2,sell,0" for i, t in enumerate(times, 1)])
+def table(times: list[int]) -> list[str]:
+    return [*DAYS["rows"][2], *(f"{i},{t},10.5,2,sell,0" for i, t in enumerate(times, 1))]
 
 
-def spot(node: Node, symbol: str, n: int) -> None:
-    load(node, symbol, [bybit(0, symbol, str(LONG + i)) for i in range(n)], "--restart")
+def rows(node: Node, symbol: str, times: list[int], *words: str) -> None:
+    load(node, f"{symbol}_2025-03-04.csv", table(times), *words)
+
+
+def spot(node: Node, symbol: str, n: int, *words: str) -> None:
+    load(node, symbol, [bybit(0, symbol, str(LONG + i)) for i in range(n)], "--restart", *words)
 
 
 def strangers(node: Node, digit: str) -> None:
@@ -62,6 +67,8 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
     day(old, "FILE", range(1, 11))
     spot(old, "SPOTUSDT", 3)
     spot(old, "BOTHUSDT", 1)
+    spot(old, "XUSDT", 3, "--source", "x")
+    stream(old, "BESIDE", range(1, 4), "binance")
     for symbol in "BEFOREUSDT", "BOTHUSDT", "ROWSUSDT":
         rows(old, symbol, [MS] * 3)
     strangers(old, "a")
@@ -75,16 +82,44 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
     stream(new, "FILE", range(3, 6), "binance")
     rows(new, "SPOTUSDT", [MS] * 2)
     spot(new, "BOTHUSDT", 1)
+    rows(new, "XUSDT", [MS] * 2, "--source", "x")
     spot(new, "ROWSUSDT", 2)
     strangers(new, "b")
     for m in one:
         m.start()
     new.insist("cluster", "rejoin")
     cluster.together()
-    assert b" 0 conflict" in new.insist("cluster", "reconcile").stdout
-    wanted = dict(STREAM=1200, NAMED=3, FILE=10, SPOTUSDT=3, BEFOREUSDT=3, BOTHUSDT=3, ROWSUSDT=3, OWN=4)
+    with stalled(new, "BESIDE-trades-1.csv", "".join(f"{i},10.5,2,21,{MS + i}417,True,True\n" for i in (1, 2))):
+        assert b" 0 conflict" in new.insist("cluster", "reconcile").stdout
+    wanted = dict(STREAM=1200, NAMED=3, FILE=10, SPOTUSDT=3, BEFOREUSDT=3, BOTHUSDT=3, ROWSUSDT=3, OWN=4,
+                  XUSDT=3, BESIDE=3)
     assert {symbol: count(new, "--symbol", symbol, "--barrier") for symbol in wanted} == wanted
     cluster.stop()
+
+
+def test_an_interrupted_file_hides_no_equal_trade() -> None:
+    with Node("part") as node:
+        with sending(node, "PUSDT_2025-03-04.csv", lines(*table([MS] * 3 + [MS + 1])).decode(), "--batch", "2",
+                     "--rate", "0.001"):
+            wait_until(lambda: count(node) > 0, "the first batch")
+        for i in range(3):
+            load(node, f"run{i}", [bybit(0, "PUSDT", str(LONG + i))])
+        assert count(node) == 3
+
+
+def test_rows_are_paired_anew_if_the_log_has_lost_their_twins() -> None:
+    old = Node("old")
+    old.start()
+    spot(old, "LUSDT", 2)
+    old.cli("cluster", "pause")
+    with sending(old, "LUSDT_2025-03-04.csv", lines(*table([MS] * 3)).decode()) as p:
+        wait_refused(old)
+        p.send_signal(signal.SIGSTOP)
+        old.kill()
+        with Node("new", port=old.port) as new:
+            spot(new, "LUSDT", 1)
+            p.send_signal(signal.SIGCONT)
+            assert answered(p) == count(new) == 3
 
 
 def is_spooled(text: str) -> bool:

@@ -40,7 +40,7 @@ static void on_forward(size_t bytes, bool with_crc)
         crc = crc32c(crc, v.block.payload + v.block.desc[i].offset, v.block.desc[i].bytes);
         crc = crc32c(crc, &v.content[i], sizeof v.content[i]);
     }
-    assert((const uint8_t *)(v.content + h->events) == in + bytes);
+    assert((const uint8_t *)(v.content + h->events + (v.fence != 0)) == in + bytes);
     (void)crc;
 }
 

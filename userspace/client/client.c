@@ -345,12 +345,13 @@ static int request_make(struct request **ret, struct sluice_client *c, const voi
 }
 
 /* Puts the header in front of the events that are there already. */
-static void request_head(struct request *r, uint64_t number, int durability)
+static void request_head(struct request *r, uint64_t number, int durability, uint64_t fence)
 {
     uint8_t head[FRAME_BATCH_HEAD_MAX];
     struct frame_batch batch = { .request = number,
                                  .batch_bytes = (uint32_t)r->bytes,
-                                 .durability = (uint32_t)durability };
+                                 .durability = (uint32_t)durability,
+                                 .fence = fence };
     ssize_t bytes = frame_put_batch_head(head, sizeof(head), &batch);
 
     assert(bytes > 0 && r->frame == r->data + FRAME_BATCH_HEAD_MAX);
@@ -403,8 +404,8 @@ static int room_get(struct sluice_client *c, uint32_t events, size_t body, int t
     }
 }
 
-int sluice_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
-                size_t n, void *user, int timeout_ms, uint64_t *ret_request)
+static int batch_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
+                      size_t n, void *user, int timeout_ms, uint64_t fence, uint64_t *ret_request)
 {
     struct request *r;
     int rc;
@@ -421,7 +422,7 @@ int sluice_send(struct sluice_client *c, const void *const *event, const size_t 
     pthread_mutex_lock(&c->mutex);
     rc = room_get(c, r->events, r->bytes, timeout_ms);
     if (rc == 0) {
-        request_head(r, ++c->request_last, c->options.durability);
+        request_head(r, ++c->request_last, c->options.durability, fence);
         if (ret_request)
             *ret_request = r->number;
         request_link(c, r);
@@ -435,6 +436,18 @@ int sluice_send(struct sluice_client *c, const void *const *event, const size_t 
     if (rc < 0)
         free(r);
     return rc;
+}
+
+int sluice_send(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
+                size_t n, void *user, int timeout_ms, uint64_t *ret_request)
+{
+    return batch_send(c, event, event_bytes, n, user, timeout_ms, 0, ret_request);
+}
+
+int sluice_send_fenced(struct sluice_client *c, const void *const *event, const size_t *event_bytes,
+                       size_t n, void *user, int timeout_ms, uint64_t fence)
+{
+    return batch_send(c, event, event_bytes, n, user, timeout_ms, fence, NULL);
 }
 
 int sluice_flush(struct sluice_client *c, int timeout_ms)
@@ -737,6 +750,7 @@ const char *sluice_reason_name(uint32_t reason)
         NAME(EXTRA_INVALID),
         NAME(UPGRADE_UNFINISHED),
         NAME(ARCHIVE_UNREADABLE),
+        NAME(TRADES_UNCHECKED),
         NAME(DUPLICATE),
     };
 #undef NAME

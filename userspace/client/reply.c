@@ -188,6 +188,13 @@ static int receipt_take(struct sluice_client *c, const struct frame *f)
         return nonsense(c, "a receipt");
 
     retry_stray(c, r);
+    for (uint32_t i = 0; receipt.refused > 0 && i < r->events; i++) {
+        if (c->outcome[i].reason != sluice_v1_Reason_TRADES_UNCHECKED)
+            continue;
+        client_complete(c, r, &(struct sluice_receipt){ .status = -ETIME });
+        c->connection.answered_ns = clock_monotonic_ns();
+        return 0;
+    }
     if (retry_later(c, r, receipt.durability)) {
         c->connection.answered_ns = clock_monotonic_ns();
         return 0;

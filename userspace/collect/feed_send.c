@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "base/protobuf/event_bounds.h"
+#include "client/format.h"
 #include "proto/wire.pb.h"
 #include "store/index/format/fields.h"
 
@@ -26,8 +27,6 @@
 #define RANGES_BYTES_MAX (4u << 20) /* that wait for a report */
 #define EARLY_ITEMS      512u       /* a broker limits the messages that are not acknowledged */
 #define CHECK_MS_MAX     150000u    /* a node may search twice for a minute */
-#define LIVE_AGE_NS      (60 * NS_PER_S)   /* by the exchange's clock, which may differ */
-#define LIVE_WAIT_NS     (3 * NS_PER_S)    /* in the spool */
 #define RECHECK_NS       (250 * NS_PER_MS) /* since the last attempt to send */
 
 struct parcel {
@@ -149,7 +148,7 @@ void feed_on_receipt(void *feed, const struct sluice_receipt *r)
 static void change_wait(struct feed *f)
 {
     if (thread_wait(&f->sending.changed, &f->sending.lock,
-                    f->check.held_until_ns != 0 ? f->check.tended_ns + NS_PER_S : THREAD_FOREVER))
+                    f->check.holds ? f->check.tended_ns + NS_PER_S : THREAD_FOREVER))
         return;
     pthread_mutex_unlock(&f->sending.lock);
     trade_check_tend(&f->check, false);
@@ -191,7 +190,8 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         f->in_flight++;
         f->check.in_flight += f->check.due_ns == TRADE_LEASED;
         pthread_mutex_lock(&f->client_lock);
-        rc = sluice_send(f->client, event, bytes, n, p, 0, NULL);
+        rc = sluice_send_fenced(f->client, event, bytes, n, p, 0,
+                                f->check.due_ns == TRADE_LEASED ? f->check.fence : 0);
         pthread_mutex_unlock(&f->client_lock);
         if (rc < 0)
             feed_on_receipt(f, &(struct sluice_receipt){ .user = p, .status = rc });
@@ -207,7 +207,6 @@ static bool check_gives_up(void *feed, uint64_t waited_ms)
 /* It looks in the feed's source, and in the default one of the exchange's files. */
 static void check_begin(struct feed *f, struct trade_check *c)
 {
-    c->has_rows = strncmp(f->source, "bybit", 5) == 0;
     c->question.sources_count = 0;
     if (!f->has_daily_files)
         return;
@@ -226,11 +225,11 @@ static bool round_check(struct feed *f, struct trade_check *c)
 
     check_begin(f, c);
     c->is_recalled = false;
-    c->due_ns = clock_monotonic_ns() + LIVE_WAIT_NS;
+    c->due_ns = clock_monotonic_ns() + TRADE_LIVE_NS;
     for (size_t i = 0; c->question.sources_count > 0 && i < f->parcels.bytes / sizeof *p; i++)
         if (p[i].type == sluice_v1_EventType_TRADE &&
-            (is_late || p[i].spooled_ns < now_ns - LIVE_WAIT_NS ||
-             p[i].time_ns < now_ns - LIVE_AGE_NS))
+            (is_late || p[i].spooled_ns < now_ns - TRADE_LIVE_NS ||
+             p[i].time_ns < now_ns - KNOWN_LIVE_MS * NS_PER_MS))
             old[n++] = &p[i];
     struct trade_verdict *v = n > 0 ? calloc(n, sizeof *v + sizeof(void *) + sizeof(size_t)) : NULL;
 
@@ -380,7 +379,7 @@ void feed_send(void *feed)
     struct buffer items = { 0 };
     struct feed *f = feed;
 
-    f->check = (struct trade_check){ &f->options, check_gives_up, f, .lease.ids = UINT32_MAX };
+    f->check = (struct trade_check){ &f->options, check_gives_up, f, .lease.ids = LEASE_COLLECTOR };
     pthread_mutex_lock(&f->sending.lock);
     f->batch_events_max = BATCH_EVENTS_MAX;
     while (!thread_stops(&f->sending)) {

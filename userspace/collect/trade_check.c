@@ -137,11 +137,6 @@ static int nodes_ask(struct trade_check *c, struct asking *a)
     return e;
 }
 
-static bool is_busy(const struct trade_check *c)
-{
-    return c->in_flight > 0 || clock_monotonic_ns() < c->doubt_until_ns;
-}
-
 /* Returns -EBUSY if it is denied. */
 static int lease_ask(struct trade_check *c, struct asking *a)
 {
@@ -150,7 +145,7 @@ static int lease_ask(struct trade_check *c, struct asking *a)
 
     c->lease.serial++;
     c->lease.takes = !a->is_once;
-    c->lease.is_busy = is_busy(c);
+    c->lease.is_busy = c->in_flight > 0;
     memcpy(q->lease.bytes, &c->lease, q->lease.size = sizeof c->lease);
     q->trades.size = 0;
     q->sources_count = c->lease.takes ? sources : 1; /* the others may be forbidden */
@@ -160,9 +155,9 @@ static int lease_ask(struct trade_check *c, struct asking *a)
     q->lease.size = 0;
     c->tended_ns = clock_monotonic_ns();
     if (e == 0)
-        c->held_until_ns = a->sent_ns + LEASE_SEND_NS;
+        c->holds = true;
     else if (!c->lease.is_busy || (e == -EBUSY && !c->lease.takes))
-        c->held_until_ns = c->taken_ns = 0;
+        c->taken_ns = c->holds = false;
     return e;
 }
 
@@ -170,7 +165,7 @@ static int lease_ask(struct trade_check *c, struct asking *a)
 static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms)
 {
     const bool is_fresh = clock_monotonic_ns() - c->taken_ns < NS_PER_S;
-    const bool grows = is_fresh || is_busy(c);
+    const bool grows = is_fresh || c->in_flight > 0;
     struct trade_lease *l = &c->lease;
     struct asking a = { .check = c };
     int e;
@@ -184,8 +179,9 @@ static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms
     while ((e = lease_ask(c, &a)) == -EBUSY && !c->gives_up(c->arg, a.waited_ms += POLL_MS))
         usleep(POLL_MS * 1000);
     if (e == -EBUSY)
-        strcpy(c->error, "the leader is new, or another sender of these trades awaits receipts");
+        strcpy(c->error, "another sender of these trades awaits receipts");
     c->question.index = a.known.index;
+    c->fence = a.known.fence;
     c->empty_to_ms = 0;
     c->taken_ns = e == 0 ? c->tended_ns : 0;
     return e == -EBUSY ? -ETIMEDOUT : e;
@@ -193,43 +189,40 @@ static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms
 
 void trade_check_tend(struct trade_check *c, bool ends)
 {
-    if (c->held_until_ns != 0 &&
-        (ends ? !is_busy(c) : clock_monotonic_ns() - c->tended_ns >= NS_PER_S))
+    if (c->holds && (ends ? c->in_flight == 0 : clock_monotonic_ns() - c->tended_ns >= NS_PER_S))
         (void)lease_ask(c, &(struct asking){ .check = c, .is_once = true });
 }
 
 bool trade_check_is_stale(struct trade_check *c, uint64_t due_ns)
 {
-    if (clock_monotonic_ns() >= (due_ns == TRADE_LEASED ? c->held_until_ns : due_ns))
+    if (due_ns != TRADE_LEASED && clock_monotonic_ns() >= due_ns)
         c->is_recalled = true;
     return c->is_recalled;
 }
 
 void trade_check_receipt(struct trade_check *c, uint64_t due_ns, const struct sluice_receipt *r)
 {
-    bool may_be_stored = r->status < 0 && r->attempts > 0;
-
     if (due_ns != TRADE_LEASED)
         return;
-    for (size_t i = 0; i < r->outcomes; i++)
-        may_be_stored |= r->outcome[i].reason == sluice_v1_Reason_NOT_LEADER;
-    if (may_be_stored)
-        c->doubt_until_ns = clock_monotonic_ns() + LEASE_DRAIN_NS;
+    if (r->status == -ETIME) {
+        c->is_recalled = true;
+        c->taken_ns = 0;
+    }
     c->in_flight--;
 }
 
-/* Each of the alike trades in the log stands for only one of the input. */
+/* The n-th equal trade of the input is a duplicate only if the log has n alike ones. */
 static bool pair_take(struct trade_check *c, const struct trade_digest *d, unsigned alike)
 {
     unsigned taken = 0;
 
-    for (size_t i = 0; i < MIN(c->pairs, TRADE_PAIRS_MAX); i++) {
-        const struct trade_digest *p = &c->paired[i];
+    for (size_t i = c->pairs - MIN(c->pairs, TRADE_PAIRS_MAX); i < c->pairs; i++) {
+        const struct trade_digest *p = &c->paired[i % TRADE_PAIRS_MAX];
 
         if (p->ms != d->ms || p->value != d->value || p->side != d->side)
             continue;
         if (p->key == d->key)
-            return true;
+            return taken < alike; /* a failover may have removed some */
         taken++;
     }
     if (taken < alike)
@@ -335,8 +328,8 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
         if (!c->has_many_symbols)
             symbol_note(c, f.event[sluice_v1_Event_symbol_tag]);
         if (c->due_ns == UINT64_MAX) {
-            c->due_ns = clock_monotonic_ns() + LEASE_SEND_NS;
-            c->lease.writes = (uint32_t)XXH3_64bits(source.at, source.n);
+            c->due_ns = clock_monotonic_ns() + TRADE_LIVE_NS;
+            c->lease.writes = trade_source_hash(source.at, source.n);
         }
         if (ms > ms_max)
             continue;
@@ -363,7 +356,6 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
 
         *d = trade_digest_make(&f);
         d->place = (uint16_t)(i - base);
-        d->numbering = c->has_rows ? d->numbering : NUMBERING_OTHER;
         d->durability = (uint32_t)c->options->durability;
     }
     return asked > 0 ? ask(c, trade, asked, ret + base) : e;

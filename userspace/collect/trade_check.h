@@ -1,7 +1,7 @@
 /*
  * trade_check.h - asks the cluster which trades of a batch it has from the exchange's stream, or
  * from its daily file (net/known_trades.h). It leaves out a time that has just proved empty.
- * It asks under a lease (net/trade_lease.h), and says when the answers are too old to act on.
+ * It asks under a lease (net/trade_lease.h), whose fence goes with the batches.
  *
  * Thread:  one at a time. Each question has its own connection.
  */
@@ -14,15 +14,15 @@
 #include "proto/wire.pb.h"
 
 #define TRADE_PAIRS_MAX 2048u
-#define TRADE_LEASED    0u /* as due_ns: for as long as the lease holds */
+#define TRADE_LEASED    0u             /* as due_ns: the leader decides, by the fence */
+#define TRADE_LIVE_NS   (3 * NS_PER_S) /* a live trade that waits longer is checked again */
 
-/* It begins as zeros and the first six members, and perhaps lease.ids. */
+/* It begins as zeros and the first five members, and perhaps lease.ids. */
 struct trade_check {
     const struct sluice_options *options;
     bool (*gives_up)(void *arg, uint64_t waited_ms);
     void *arg;
     uint64_t age_ms_min; /* younger trades are in no file yet */
-    bool has_rows;       /* see enum trade_numbering */
     bool has_aggregates; /* which have the id of their last trade, and another size */
 
     sluice_v1_TradesQuestion question;
@@ -36,9 +36,10 @@ struct trade_check {
     bool is_collected; /* as in struct trades_known */
 
     struct trade_lease lease;
-    uint64_t taken_ns, tended_ns;
+    uint64_t fence, tended_ns;
+    bool holds;
     uint64_t due_ns; /* until when the events of the last check may be sent */
-    _Atomic uint64_t held_until_ns, doubt_until_ns;
+    _Atomic uint64_t taken_ns;
     _Atomic unsigned in_flight; /* the sender adds each batch that is TRADE_LEASED */
     _Atomic bool is_recalled;   /* the sender clears it when all batches are back */
 };

@@ -227,6 +227,7 @@ int frame_get_batch(struct frame_batch *ret, const struct frame *f)
         [sluice_v1_Batch_request_tag] = NUMBER(frame_batch, request),
         [sluice_v1_Batch_batch_tag] = BYTES(batch_take),
         [sluice_v1_Batch_durability_tag] = NUMBER(frame_batch, durability),
+        [sluice_v1_Batch_fence_tag] = NUMBER(frame_batch, fence),
     };
     struct frame_batch b = { 0 };
 
@@ -472,6 +473,7 @@ static bool batch_body(pb_ostream_t *s, const void *arg)
 
     return put_number(s, sluice_v1_Batch_request_tag, b->request) &&
            put_number(s, sluice_v1_Batch_durability_tag, b->durability) &&
+           put_number(s, sluice_v1_Batch_fence_tag, b->fence) &&
            pb_encode_tag(s, PB_WT_STRING, sluice_v1_Batch_batch_tag) &&
            pb_encode_varint(s, b->batch_bytes);
 }

@@ -21,7 +21,7 @@
 #include "proto/wire.pb.h"
 
 #define FRAME_LENGTH_BYTES_MAX 5u  /* of the varint in front */
-#define FRAME_BATCH_HEAD_MAX   40u /* what frame_put_batch_head() writes at most */
+#define FRAME_BATCH_HEAD_MAX   48u /* what frame_put_batch_head() writes at most */
 #define FRAME_EVENT_HEAD_MAX   6u
 #define FRAME_RECEIPT_IDS_MAX  16u /* bytes of an assigned id */
 
@@ -71,6 +71,7 @@ struct frame_batch {
     uint32_t durability;  /* enum Durability, not checked */
     uint32_t batch_bytes; /* a serialized EventBatch; 0 if there is none */
     const uint8_t *batch;
+    uint64_t fence;
 };
 /* The batch itself is not looked at. */
 int frame_get_batch(struct frame_batch *ret, const struct frame *f);

@@ -10,23 +10,36 @@
 #include "base/protobuf/wire.h"
 #include "proto/event.pb.h"
 
-#define EVENT(name)    f->event[sluice_v1_Event_##name##_tag]
-#define TRADE(name)    f->trade[sluice_v1_Trade_##name##_tag]
-#define ROW_DIGITS_MAX 10u
+#define EVENT(name)     f->event[sluice_v1_Event_##name##_tag]
+#define TRADE(name)     f->trade[sluice_v1_Trade_##name##_tag]
+#define ROW_DIGITS_MAX  10u
+#define LONG_DIGITS_MIN 16u
 
 const struct trade_kin trade_kins[] = {
-    { "binance-trades", { "binance", "binance-stream", "binance-rest" }, 7, true },
-    { "binance-aggtrades", { "binance", "binance-stream", "binance-aggtrades-json" }, 8, false },
-    { "binance-stream", { "binance-trades", "binance-aggtrades" }, 0, false },
-    { "binance-rest", { "binance-trades" }, 0, false },
-    { "binance-aggtrades-json", { "binance-aggtrades" }, 0, false },
-    { "bybit-trades", { "bybit", "bybit-spot", "bybit-trades" }, 0, false },
-    { "bybit", { "bybit-trades", "bybit" }, 0, false },
-    { "okx-trades", { "okx" }, 0, true },
-    { "okx", { "okx-trades" }, 0, false },
-    { "kraken", { "kraken" }, 0, false },
+    { "binance-trades", { "binance", "binance-stream", "binance-rest" }, 7, true, true },
+    { "binance-aggtrades",
+      { "binance", "binance-stream", "binance-aggtrades-json" },
+      8,
+      false,
+      true },
+    { "binance-stream", { "binance-trades", "binance-aggtrades" }, .is_file = false },
+    { "binance-rest", { "binance-trades" }, .is_file = false },
+    { "binance-aggtrades-json", { "binance-aggtrades" }, .is_file = false },
+    { "bybit-trades", { "bybit", "bybit-spot", "bybit-trades" }, 0, false, true },
+    { "bybit", { "bybit-trades", "bybit" }, .is_file = false },
+    { "okx-trades", { "okx" }, 0, true, true },
+    { "okx", { "okx-trades" }, .is_file = false },
+    { "kraken", { "kraken" }, .is_file = false },
     { 0 },
 };
+
+const struct trade_kin *trade_kin_find(const char *format)
+{
+    for (const struct trade_kin *k = trade_kins; format != NULL && k->format != NULL; k++)
+        if (strcmp(k->format, format) == 0)
+            return k;
+    return NULL;
+}
 
 const char *trade_files_source(const char *source)
 {
@@ -99,7 +112,10 @@ struct trade_digest trade_digest_make(const struct trade_fields *f)
         .key = hash(id, hash(symbol, 0)),
         .value = (uint32_t)XXH3_64bits_withSeed(value, sizeof value, hash(symbol, 0)),
         .name = (uint32_t)hash(EVENT(id), hash(EVENT(source), 0)),
-        .numbering = digits < id.n ? NUMBERING_OTHER : NUMBERING_ROW + (digits > ROW_DIGITS_MAX),
+        .numbering = digits < id.n               ? NUMBERING_OTHER
+                     : digits <= ROW_DIGITS_MAX  ? NUMBERING_ROW
+                     : digits >= LONG_DIGITS_MIN ? NUMBERING_LONG
+                                                 : NUMBERING_OTHER,
         .side = (uint8_t)TRADE(aggressor).n,
     };
 }

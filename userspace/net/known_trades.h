@@ -17,14 +17,15 @@
 
 #define KNOWN_TRADES_MAX 500u
 #define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
+#define KNOWN_LIVE_MS    60000u  /* younger trades are in no daily file, by any clock */
 #define KNOWN_FUTURES    "binance-futures"
 
 #define KNOWN_BEHIND      "the node may lack committed trades"
 #define KNOWN_UNCONFIRMED "the other region has not confirmed the stored trades"
 
-/* Bybit's spot files number their rows, and lack the long numbers of its stream. Trades of these
- * two kinds are alike if they agree in millisecond, symbol, side, price and size. The node counts
- * those, and the client pairs each with one trade. */
+/* Bybit's spot files number their rows, and lack the 19 digits of its stream's ids. No counter gets
+ * from one to the other. Trades of these two kinds are alike if they agree in millisecond, symbol,
+ * side, price and size. The node counts those, and the client pairs each with one trade. */
 enum trade_numbering { NUMBERING_OTHER, NUMBERING_ROW, NUMBERING_LONG };
 
 struct trade_digest {
@@ -56,6 +57,7 @@ struct trade_verdict {
 struct trades_known {
     uint64_t next_ms; /* the log has no trade between those near the question's and this time */
     uint64_t index;   /* for the questions under the lease that was asked for; 0: it is denied */
+    uint64_t fence;   /* for the batches under it; 0: the leader is of an earlier release */
     uint64_t is_collected; /* with UNREADABLE or AWAY: a collector has written one of the sources */
     struct trade_verdict verdict[KNOWN_TRADES_MAX];
 };
@@ -82,8 +84,11 @@ struct trade_kin {
     const char *format, *source[3];
     unsigned spot_columns; /* futures have fewer */
     bool is_numbered;      /* as the collector's stream is */
+    bool is_file;
 };
 extern const struct trade_kin trade_kins[]; /* the last one has no format */
+/* Returns NULL for any other format, and for NULL. */
+const struct trade_kin *trade_kin_find(const char *format);
 
 /* Returns the default source of the daily files for a collector's source, or NULL. */
 const char *trade_files_source(const char *source);

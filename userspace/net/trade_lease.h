@@ -2,9 +2,14 @@
  * trade_lease.h - keeps two senders from storing one trade between their questions (known_trades.h)
  * and their receipts.
  *
- * A sender writes batches only for LEASE_SEND_NS after it has asked for its lease. The leader keeps
- * rivals out for LEASE_DRAIN_NS longer, and serves them in the order of their asking. It has the
- * leases only in memory, so a new leader first lets those of the last one run out.
+ * The leader grants a lease with a barrier for the questions, and with a new number, its fence.
+ * Batches carry the fence into their block. When the leader admits the block, it refuses it as
+ * TRADES_UNCHECKED if that lease has ended. A rival's lease ends it, and a new leader knows none.
+ * So the barrier covers all that earlier holders will ever store. Times only decide whose turn it
+ * is: rivals are served in the order of their asking.
+ *
+ * Old trades that come over HTTP were never asked about. Their fence names their sources, and the
+ * leader refuses them if a collector looks in one of these.
  *
  * Thread:  the cluster's.
  */
@@ -12,36 +17,49 @@
 #define SLUICE_NET_TRADE_LEASE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "base/clock.h"
 
-#define LEASE_SEND_NS  (3 * NS_PER_S)
-#define LEASE_DRAIN_NS (6 * NS_PER_S) /* a follower may try for 5 s to forward a block */
-#define LEASES_MAX     256u           /* further senders wait */
+#define LEASE_NS        (3 * NS_PER_S) /* rivals wait so long for a silent holder */
+#define LEASES_MAX      256u           /* further senders wait */
+#define LEASE_COLLECTOR UINT32_MAX     /* as `ids` */
+#define FENCE_LEASED    (1ull << 63)   /* lower fences are two hashes of sources */
 
 /* A request, little-endian. Without `takes` it extends a busy lease, and ends an idle one. */
 struct trade_lease {
     uint64_t holder;           /* random; 0 asks only for a barrier */
     uint32_t serial;           /* an overtaken request changes nothing */
-    uint32_t writes, looks[4]; /* hashes of sources; the node fills in those of the question */
+    uint32_t writes, looks[4]; /* trade_source_hash(); a node's own lease has 0, for all */
     uint32_t symbol;           /* a hash, or 0 for all */
     uint32_t ids;              /* senders that agree in it make the same ids, unless it is 0 */
     uint16_t first_day, last_day;
-    uint16_t takes, is_busy; /* busy: trades of this lease may still be stored */
+    uint16_t takes, is_busy; /* busy: it keeps its fence for batches in flight, and may only grow */
 };
 
 _Static_assert(sizeof(struct trade_lease) == 48, "is sent");
 
+/* It begins as zeros and a random last_fence. */
 struct trade_leases {
-    uint64_t genesis_term, opens_ns;
+    uint64_t last_fence;
     struct lease_entry {
         struct trade_lease held, asked;
-        uint64_t held_until_ns; /* after it, the lease lasts until a rival comes; 0: none is held */
+        uint64_t fence;         /* 0: none is held */
+        uint64_t held_until_ns; /* after it, the lease lasts until a rival comes */
         uint64_t waits_since_ns, waits_until_ns;
     } entry[LEASES_MAX];
 };
 
-/* Returns true if the asker holds the lease now; if it is busy, also that it never lost it. */
-bool trade_lease_decide(struct trade_leases *all, const struct trade_lease *asked, uint64_t now_ns);
+/* Returns the lease's fence, or 0 if it is denied. A busy one is denied if it has ever ended. */
+uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *asked,
+                            uint64_t now_ns);
+bool trade_lease_admits(const struct trade_leases *all, uint64_t fence);
+
+/* It has 31 bits, and is odd. */
+uint32_t trade_source_hash(const void *source, size_t bytes);
+/* The fence of trades that were not asked about. `files` is a second source for them, or NULL. */
+uint64_t trade_fence_unasked(const void *source, size_t bytes, const char *files);
+/* Does a collector look in one of that fence's sources? Its own is the beginning of a string. */
+bool trade_fence_meets(uint64_t fence, const char *source, size_t bytes);
 
 #endif

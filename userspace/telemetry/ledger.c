@@ -153,6 +153,7 @@ const char *reason_name(unsigned reason)
         [sluice_v1_Reason_EXTRA_INVALID] = "extra_invalid",
         [sluice_v1_Reason_UPGRADE_UNFINISHED] = "upgrade_unfinished",
         [sluice_v1_Reason_ARCHIVE_UNREADABLE] = "archive_unreadable",
+        [sluice_v1_Reason_TRADES_UNCHECKED] = "trades_unchecked",
     };
 
     if (reason == sluice_v1_Reason_DUPLICATE)

@@ -13,7 +13,7 @@ static struct trade_leases all;
 static struct trade_lease a, b;
 static uint64_t now_ns;
 
-static bool holds(const struct trade_lease *l) { return trade_lease_decide(&all, l, ++now_ns); }
+static uint64_t holds(const struct trade_lease *l) { return trade_lease_decide(&all, l, ++now_ns); }
 
 /* a has the lease, and b is its rival. */
 static int begin(void **state)
@@ -52,9 +52,9 @@ static void a_holder_gives_way_after_its_receipts(void **state)
 static void a_silent_holder_loses_its_lease_only_to_a_rival(void **state)
 {
     a.is_busy = true;
-    now_ns += LEASE_SEND_NS + LEASE_DRAIN_NS;
+    now_ns += LEASE_NS;
     assert_true(holds(&a));
-    now_ns += LEASE_SEND_NS + LEASE_DRAIN_NS - 2;
+    now_ns += LEASE_NS - 2;
     assert_false(holds(&b));
     assert_true(holds(&b));
     b.takes = false;
@@ -69,6 +69,32 @@ static void an_overtaken_request_ends_no_lease(void **state)
     assert_false(holds(&a) || holds(&b));
 }
 
+static void a_fence_ends_with_its_lease(void **state)
+{
+    const uint64_t first = holds(&a), second = holds(&a);
+
+    assert_false(trade_lease_admits(&all, first));
+    a.is_busy = true;
+    assert_int_equal(holds(&a), second);
+    now_ns += LEASE_NS;
+    assert_true(trade_lease_admits(&all, second));
+    b.writes = b.looks[0] = 0; /* of a sieve */
+    assert_true(trade_lease_admits(&all, holds(&b)));
+    assert_false(trade_lease_admits(&all, second));
+}
+
+static void a_collector_that_has_asked_keeps_unasked_trades_out(void **state)
+{
+    const uint64_t own = trade_fence_unasked("x", 1, NULL), file = trade_fence_unasked("y", 1, "x");
+
+    a.looks[1] = trade_source_hash("x", 1);
+    assert_true(holds(&a) && trade_lease_admits(&all, own));
+    a.ids = LEASE_COLLECTOR;
+    assert_true(holds(&a) && trade_lease_admits(&all, trade_fence_unasked("y", 1, NULL)));
+    a.takes = false;
+    assert_false(holds(&a) || trade_lease_admits(&all, own) || trade_lease_admits(&all, file));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -76,6 +102,8 @@ int main(void)
         cmocka_unit_test_setup(a_holder_gives_way_after_its_receipts, begin),
         cmocka_unit_test_setup(a_silent_holder_loses_its_lease_only_to_a_rival, begin),
         cmocka_unit_test_setup(an_overtaken_request_ends_no_lease, begin),
+        cmocka_unit_test_setup(a_fence_ends_with_its_lease, begin),
+        cmocka_unit_test_setup(a_collector_that_has_asked_keeps_unasked_trades_out, begin),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

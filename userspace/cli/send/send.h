@@ -199,6 +199,7 @@ struct send_events {
     size_t ranges, range_room;
     uint64_t noted_filtered; /* `filtered` at the last of them */
     uint64_t overlap;        /* stored events that a second start sends again, to pair them anew */
+    uint64_t row_ms;         /* of the last event, if it is a spot trade of Bybit's files; else 0 */
     bool covers_futures;
 
     const char *vendor;          /* --format names one, and each member gets the format that fits */
@@ -444,6 +445,7 @@ bool send_wait(int fd, short events, uint64_t until_ns);
 
 /* --- send_run.c --- */
 struct send_run {
+    size_t held; /* the place of an event behind the batch, which begins the next one; 0: none */
     const struct send_options *options;
     struct send_events events;
     struct send_tcp *tcp;

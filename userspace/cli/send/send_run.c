@@ -146,17 +146,44 @@ static int error_take(struct send_run *r, int rc)
     return goes_on ? 0 : e->generate ? SEND_USAGE : SEND_BAD_INPUT;
 }
 
+/* Empties the batch, except for the event that was held back. */
+static void batch_begin(struct send_run *r)
+{
+    struct send_batch *b = r->batch;
+    const size_t i = r->held;
+
+    b->n = b->bytes = r->held = 0;
+    if (i == 0)
+        return;
+    b->event[0] = memmove(b->data, b->event[i], b->event_bytes[i]);
+    b->bytes = b->event_bytes[0] = b->event_bytes[i];
+    memcpy(b->id[0], b->id[i], b->id_bytes[0] = b->id_bytes[i]);
+    b->scaled[0] = b->scaled[i];
+    b->place = r->events.place;
+    b->ordinal = r->ordinal;
+    b->n = 1;
+    event_count(r);
+}
+
 /* Fills the batch. Returns 0, or the exit code for the reason that ended the input early. The
- * events in the batch are sent in any case. */
+ * events in the batch are sent in any case.
+ *
+ * Equal spot trades of Bybit can only be counted (net/known_trades.h). That is exact if the log has
+ * all rows of a millisecond or none, so a batch ends between two milliseconds if it can. */
 static int batch_fill(struct send_run *r)
 {
     const struct send_options *o = r->options;
+    struct send_batch *b = r->batch;
 
-    r->batch->n = r->batch->bytes = 0;
-    while (r->batch->n < o->batch && r->batch->bytes < SEND_BATCH_BYTES_FULL) {
+    batch_begin(r);
+    while (b->n < SEND_BATCH_EVENTS_MAX && b->bytes < SEND_BATCH_BYTES_FULL) {
+        const uint64_t ms = b->n > 0 && r->events.overlap > 0 ? r->events.row_ms : 0;
+        const bool is_last = b->n >= o->batch ||
+                             (ms != 0 && b->bytes >= SEND_BATCH_BYTES_FULL / 2) ||
+                             send_is_interrupted() || (b->n > 0 && !send_events_ready(&r->events));
+
         r->ended = o->count && r->made == o->count;
-        if (r->ended || send_is_interrupted() ||
-            (r->batch->n > 0 && !send_events_ready(&r->events)))
+        if (r->ended || (is_last && ms == 0))
             break;
         int rc = event_read(r);
 
@@ -165,6 +192,11 @@ static int batch_fill(struct send_run *r)
         r->member_ended = rc == 0;
         if (rc == 0)
             break;
+        if (rc > 0 && is_last && r->events.row_ms != ms) {
+            r->held = --b->n;
+            b->bytes -= b->event_bytes[b->n];
+            break;
+        }
         if (rc > 0)
             event_count(r);
         else if ((rc = error_take(r, rc)) != 0)

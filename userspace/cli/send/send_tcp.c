@@ -511,9 +511,11 @@ static void pending_drop(struct send_tcp *t, struct pending *p)
 static int pending_send(struct send_tcp *t, struct pending *p, const void *const *event,
                         const size_t *bytes, size_t n)
 {
+    const uint64_t fence = p->checked && p->checked->due_ns == TRADE_LEASED ? t->check.fence : 0;
     int rc;
 
-    while ((rc = sluice_send(t->client, event, bytes, n, p, SEND_WAIT_MS, NULL)) == -EAGAIN &&
+    while ((rc = sluice_send_fenced(t->client, event, bytes, n, p, SEND_WAIT_MS, fence)) ==
+               -EAGAIN &&
            !is_lost(t, NULL) && !send_is_interrupted())
         trade_check_tend(&t->check, false);
     return rc;
@@ -555,8 +557,8 @@ static int checked_send(struct send_tcp *t, struct pending *p, bool is_new)
     for (size_t i = 0; i < p->n; i++) {
         if (v[i].likeness == TRADE_UNREADABLE && !t->check.is_collected)
             unchecked_warn(t, UNREADABLE);
-        else if (trade_verdict_reason(&v[i]) != 0)
-            c->event[i].known = v[i];
+        else if (trade_verdict_reason(&v[i]) != 0 || rc == 0) /* a failover may change it */
+            c->event[i].known = trade_verdict_reason(&v[i]) ? v[i] : (struct trade_verdict){ 0 };
         event[n] = event[i];
         bytes[n] = bytes[i];
         n += c->event[i].known.likeness == TRADE_NEW;
@@ -732,7 +734,7 @@ void send_tcp_tend(struct send_tcp *t, struct send_events *e)
     while (t->is_checked && !send_is_interrupted() && !send_events_ready(e)) {
         const bool is_idle = sluice_flush(t->client, 0) == 0;
 
-        if (t->check.is_recalled ? send_tcp_settle(t) != 0 : is_idle && t->check.held_until_ns == 0)
+        if (t->check.is_recalled ? send_tcp_settle(t) != 0 : is_idle && !t->check.holds)
             break;
         if (!send_wait(e->fd, POLLIN, clock_monotonic_ns() + SEND_WAIT_MS * NS_PER_MS))
             trade_check_tend(&t->check, false);

@@ -16,21 +16,17 @@
 /* The columns are known with the member's first event. */
 static void member_begin(struct send_events *e, struct trade_check *c)
 {
-    const struct trade_kin *k = trade_kins;
+    const struct trade_kin *k = trade_kin_find(e->mapping_name);
     const char *source = e->options->source;
 
-    while (k->format != NULL &&
-           (e->mapping_name == NULL || strcmp(k->format, e->mapping_name) != 0))
-        k++;
-    if (k->format == NULL)
+    if (k == NULL)
         return;
     const bool is_futures = mapper_columns(e->mapped->mapper) < k->spot_columns;
     const char *first = source != NULL ? source : is_futures ? KNOWN_FUTURES : k->source[0];
 
     e->covers_futures = is_futures;
-    c->has_rows = strncmp(k->format, "bybit", 5) == 0;
     c->has_aggregates = strncmp(k->format, "okx", 3) == 0;
-    e->overlap = c->has_rows ? TRADE_PAIRS_MAX : 0;
+    e->overlap = strncmp(k->format, "bybit", 5) == 0 ? TRADE_PAIRS_MAX : 0;
     c->age_ms_min = e->is_json && !e->unpack.is_file ? LIVE_AGE_MS : 0;
     c->lease.ids =
         e->is_json ? 0 : (uint32_t)(k - trade_kins) + 1; /* streams differ in precision */
@@ -47,8 +43,15 @@ void send_trades_note(struct send_events *e, const void *event, size_t bytes)
     if (e->checked_member != e->members)
         member_begin(e, send_tcp_check_begin(e->tcp));
     e->checked_member = e->members;
-    if (e->covered_source == NULL || !trade_fields_read(&f, event, bytes))
+    e->row_ms = 0;
+    if ((e->covered_source == NULL && e->overlap == 0) || !trade_fields_read(&f, event, bytes))
         return;
+    if (e->covered_source == NULL) {
+        const struct trade_digest d = trade_digest_make(&f);
+
+        e->row_ms = d.numbering == NUMBERING_ROW && !e->is_json ? d.ms : 0;
+        return;
+    }
     const struct trade_field symbol = f.event[sluice_v1_Event_symbol_tag];
     const uint64_t number = f.trade[sluice_v1_Trade_sequence_tag].n;
     const uint64_t ns = f.event[sluice_v1_Event_timestamp_ns_tag].n;

@@ -212,7 +212,7 @@ static void hand_over(struct worker *w)
 
 enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, bool answered)
 {
-    if (w->stages.open) {
+    if (w->stages.open && w->stages.open->fence == w->blocks->fence) {
         struct fill f = fill_of(w->stages.open);
 
         f.events += w->blocks->run_n;
@@ -224,9 +224,10 @@ enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, boo
         return ADMIT_TOO_LARGE;
     hand_over(w);
     /* The block is still open because all its events were refused, so it is as good as empty. */
-    if (w->stages.open || open_take(w))
-        return ADMIT_OK;
-    return ADMIT_WAIT;
+    if (!w->stages.open && !open_take(w))
+        return ADMIT_WAIT;
+    w->stages.open->fence = w->blocks->fence;
+    return ADMIT_OK;
 }
 
 /* Returns how many events are in the run then. */

@@ -34,6 +34,7 @@ struct blocks {
     struct event run[EVENTS_RUN_MAX]; /* single events, which run together */
     struct origin run_origin[EVENTS_RUN_MAX];
     uint32_t run_n, run_bytes;
+    uint64_t fence; /* of the request that asks for room: a block has requests with one fence */
     struct slice slices[BATCH_EVENTS_MAX]; /* of the current request */
 };
 

@@ -29,6 +29,7 @@
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "ingest/blocks/ack.h"
+#include "ingest/blocks/blocks.h"
 #include "ingest/blocks/fill.h"
 #include "ingest/blocks/late.h"
 #include "ingest/core/core.h"
@@ -81,16 +82,21 @@ static void close_open(struct late *l)
 }
 
 /* Takes an empty block as the open one, unless no more than `kept` are free. */
-static bool open_next(struct worker *w, uint32_t kept)
+static bool open_next(struct worker *w, uint32_t kept, uint64_t fence)
 {
     struct late *l = w->late;
 
+    if (l->open != NULL && !is_used(l->open)) {
+        l->open->fence = fence;
+        return true;
+    }
     if (l->free_n <= kept)
         return false;
     if (l->open != NULL)
         close_open(l);
     l->open = l->free[--l->free_n];
     block_reset(l->open);
+    l->open->fence = fence;
     late_batches_of(l, l->open)->n = 0;
     return true;
 }
@@ -99,28 +105,31 @@ enum admit late_admit(struct worker *w, uint32_t n, uint32_t event_bytes)
 {
     const struct block *b = w->late->open;
 
-    if (b != NULL && fill_fits(w, fill_of(b), n, event_bytes, true))
+    if (b != NULL && b->fence == w->blocks->fence && fill_fits(w, fill_of(b), n, event_bytes, true))
         return ADMIT_OK;
     if (!fill_fits(w, fill_none(), n, event_bytes, true))
         return ADMIT_TOO_LARGE;
-    return open_next(w, 1) ? ADMIT_OK : ADMIT_WAIT;
+    return open_next(w, 1, w->blocks->fence) ? ADMIT_OK : ADMIT_WAIT;
 }
 
 bool late_ready(const struct worker *w) { return w->late->free_n > 1; }
 
-/* Returns the open block, if it has so much room, or an empty one. */
+/* Returns the open block, if it has so much room and the fence of the stages' block, or an empty
+ * one. */
 static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes,
                                uint32_t exceptions, uint32_t kept)
 {
+    const uint64_t fence = w->stages.open->fence;
     struct block *b = w->late->open;
 
-    if (b != NULL && b->events + events <= BLOCK_EVENTS_MAX && b->requests < BLOCK_REQUESTS_MAX &&
+    if (b != NULL && b->fence == fence && b->events + events <= BLOCK_EVENTS_MAX &&
+        b->requests < BLOCK_REQUESTS_MAX &&
         b->exceptions + exceptions + b->events + events < BLOCK_EXCEPTIONS_MAX &&
         fill_of(b).bytes + bytes + LATE_RANGE_ROOM +
                 (b->events + events + 1) * sizeof(struct block_desc) <=
             w->block_bytes_max)
         return b;
-    return open_next(w, kept) ? w->late->open : NULL;
+    return open_next(w, kept, fence) ? w->late->open : NULL;
 }
 
 /* --- events that turn out to be late ------------------------------------------------------------

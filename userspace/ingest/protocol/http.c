@@ -282,7 +282,8 @@ static void long_event_find(const struct worker *w, struct http_exchange *x, uin
 /* For form.type_of. */
 static int type_of(void *arg, const char *name) { return settings_type(arg, name); }
 
-static void body_parse(struct worker *w, const struct connection *c, struct http_exchange *x)
+/* Returns the fence of the events. */
+static uint64_t body_parse(struct worker *w, const struct connection *c, struct http_exchange *x)
 {
     const uint8_t *in = connection_in(w, c);
     const struct http_text key = { (const char *)in + x->key_at, x->key_bytes };
@@ -294,7 +295,7 @@ static void body_parse(struct worker *w, const struct connection *c, struct http
     if (form.format[0] != '\0') {
         form.mapping = http_format_find(w, form.format, &w->http->events);
         if (form.mapping == NULL)
-            return;
+            return 0;
         http_format_source(w, c, source);
         form.source = source;
         form.now_ns = w->now_unix_ns;
@@ -308,11 +309,14 @@ static void body_parse(struct worker *w, const struct connection *c, struct http
     if (error != NULL) {
         w->http->events = (struct http_events){ .status = 400 };
         snprintf(w->http->events.error, sizeof w->http->events.error, "%s", error);
-        return;
+        return 0;
     }
     http_events_read(w->http->reader, &form, in + x->body_at, x->body_end - x->body_at, key,
                      type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,
                      BATCH_EVENTS_MAX, &w->http->events);
+    return form.mapping != NULL && w->http->events.status == 0
+               ? http_format_fence(w, &form, form.source != source, w->http->events.n)
+               : 0;
 }
 
 /* Puts the events of a complete request into a block. A body may take as long as thousands of
@@ -338,7 +342,7 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     if (x->is_put_events)
         http_put_events_read(w, c, x, &call);
     else
-        body_parse(w, c, x);
+        request.fence = body_parse(w, c, x);
     ns = clock_monotonic_ns() - ns;
     x->spent_ns += ns;
     w->tcp->turn_events += (uint32_t)(ns / NS_PER_US);

@@ -8,11 +8,14 @@
 #include <xxhash.h>
 
 #include "base/utf8.h"
+#include "ingest/blocks/blocks.h"
 #include "ingest/core/core.h"
 #include "ingest/transport/connection.h"
 #include "net/auth/auth.h"
 #include "net/auth/identities.h"
 #include "net/http/http_cors.h"
+#include "net/known_trades.h"
+#include "net/trade_lease.h"
 
 #define ANONYMOUS "anonymous"
 
@@ -73,6 +76,27 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
         snprintf(ret->error, sizeof ret->error, "%s: formats need all nodes, with this release",
                  cluster_lack(w->stages.old_member).text);
     return NULL;
+}
+
+/* Without a source of its own, a daily file is in the way of every collector of its exchange. */
+uint64_t http_format_fence(const struct worker *w, const struct http_form *form, bool names_source,
+                           uint32_t n)
+{
+    const struct trade_kin *k = trade_kin_find(form->format);
+    struct trade_fields f;
+    const struct trade_field *source = &f.event[sluice_v1_Event_source_tag];
+
+    for (const struct slice *e = w->blocks->slices; k != NULL && e < w->blocks->slices + n; e++) {
+        if (!trade_fields_read(&f, e->data, e->bytes) ||
+            f.event[sluice_v1_Event_timestamp_ns_tag].n >
+                w->now_unix_ns - KNOWN_LIVE_MS * NS_PER_MS)
+            continue;
+        const bool is_usual = !names_source || strcmp(form->source, k->format) == 0;
+
+        return trade_fence_unasked(source->at, source->n,
+                                   k->is_file && is_usual ? trade_files_source(k->format) : NULL);
+    }
+    return 0;
 }
 
 /* The first one in the alphabet, so that all nodes choose the same. */

@@ -27,6 +27,10 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
 void http_format_source(const struct worker *w, const struct connection *c,
                         char ret[HTTP_SOURCE_BYTES]);
 
+/* The fence (net/trade_lease.h) for n events in the worker's slices, which this form has read. */
+uint64_t http_format_fence(const struct worker *w, const struct http_form *form, bool names_source,
+                           uint32_t n);
+
 /* A node with http.format stands in for a gateway, so it takes the URLs and headers of that one's
  * producers. */
 bool http_format_is_default(const struct worker *w);

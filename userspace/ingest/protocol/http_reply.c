@@ -118,6 +118,7 @@ unsigned http_reply_status(unsigned reason)
     case REASON(REGION_UNREACHABLE):
         return 504;
     case REASON(ID_CONFLICT):
+    case REASON(TRADES_UNCHECKED):
         return 409;
     case REASON(TYPE_NOT_ADMITTED):
     case REASON(SAMPLED_OUT):
@@ -236,7 +237,10 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
 #define UPGRADE_MESSAGE "such events wait for the end of an upgrade; sluice ledger says why"
 #define ARCHIVE_MESSAGE                                                                            \
     "the pack with the record in `archived` is frozen or lost: run sluice archive fetch"
+#define TRADES_MESSAGE                                                                             \
+    "a collector may have stored these trades under other ids: use sluice send FILE"
 _Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES &&
+                   sizeof TRADES_MESSAGE <= HTTP_MESSAGE_BYTES &&
                    sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
                "a reply has room for it");
 
@@ -248,6 +252,8 @@ static const char *message_of(const struct http_ids *ids, const struct receipt *
          r->refused > 0 && ids->message == NULL && receipt_next_exception(r, &at, &e);) {
         if (e.reason == REASON(UPGRADE_UNFINISHED))
             return UPGRADE_MESSAGE;
+        if (e.reason == REASON(TRADES_UNCHECKED))
+            return TRADES_MESSAGE;
         if (e.archived != 0)
             return ARCHIVE_MESSAGE;
     }

@@ -174,6 +174,7 @@ static int take_batch(struct worker *w, struct connection *c, const struct frame
         .answer_bytes = receipt_bytes_max(rc == -E2BIG ? 1 : walk.events),
         .durability = (uint8_t)batch.durability,
         .too_large = rc == -E2BIG,
+        .fence = batch.fence,
         .batch = sequence_of(w, (struct slice){ batch.batch, (uint32_t)batch.batch_bytes },
                              walk.producer, walk.seq, false),
     };

@@ -138,12 +138,14 @@ bool tcp_admit(struct worker *w, struct connection *c, const struct tcp_request 
         connection_pause(w, c, PAUSE_OUTPUT);
         return false;
     }
+    w->blocks->fence = r->fence;
     a = too_large ? ADMIT_TOO_LARGE
                   : find_block(w, r->events, r->event_bytes + sequence_bytes(&r->batch), late);
     if (a == ADMIT_TOO_LARGE) {
         too_large = true;
         a = find_block(w, 0, 0, late);
     }
+    w->blocks->fence = 0;
     if (a == ADMIT_WAIT) {
         connection_pause(w, c, late ? PAUSE_LATE : PAUSE_BLOCK);
         return false;

@@ -26,6 +26,7 @@ struct tcp_request {
     bool too_large;        /* there are more events than a request may have: it is refused */
     bool is_retry;         /* its events may be stored already, with other times of arrival */
     const uint8_t *parent; /* the span that it belongs to, of TRACE_PARENT_BYTES; NULL: none */
+    uint64_t fence;        /* as in struct block */
     struct numbered batch;
 };
 

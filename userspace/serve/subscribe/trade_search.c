@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <xxhash.h>
 
 #include "base/clock.h"
 #include "cluster/disk/tiers.h"
@@ -15,11 +14,13 @@
 #include "store/gaps/runs.h"
 #include "store/state/apply.h"
 
-#define PASSED_MAX 2000u /* then a new query is faster than reading on */
-#define AHEAD_MS   3600000u
-#define NEAR_MS    2u
-#define SHARED_MS  60000u /* trades so close together share the failure of a pack */
-#define TIMEOUT_MS 60000u
+#define PASSED_MAX  2000u /* then a new query is faster than reading on */
+#define AHEAD_MS    3600000u
+#define NEAR_MS     2u
+#define SHARED_MS   60000u /* trades so close together share the failure of a pack */
+#define TIMEOUT_MS  60000u
+#define CATCH_UP_NS (50 * NS_PER_MS) /* a new barrier may take as long */
+#define BARRIER_NS  (3 * NS_PER_S)
 
 static enum trade_likeness compare(const struct trade_digest *asked,
                                    const struct trade_digest *stored)
@@ -121,21 +122,31 @@ static void narrow_search(struct trade_search *s)
     s->query.result = 0;
 }
 
-/* Passes the lease on to the leader, or catches up with it. */
+/* Passes the lease on to the leader, or catches up with it. In a region that has missed a failover,
+ * the lease's index means other entries. */
 static int barrier_pass(struct trade_search *s)
 {
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_barrier_tag };
-    sluice_v1_NodeReply reply;
-    int e;
+    const uint64_t epoch = cluster_epoch(s->cluster, BARRIER_NS);
+    const uint64_t base = epoch << KNOWN_EPOCH_SHIFT, index = s->known.index - base;
+    sluice_v1_NodeReply reply = { 0 };
+    int e = -ESTALE;
 
-    if (s->n > 0 && s->known.index > 0 && s->known.index <= cluster_commit_index(s->cluster))
+    if (s->n > 0 && s->known.index > base && index >> KNOWN_EPOCH_SHIFT == 0 &&
+        (index <= cluster_commit_index(s->cluster) ||
+         cluster_wait(s->cluster, index, CATCH_UP_NS) == 0))
         return 0;
     request.body.barrier.lease.size = sizeof s->lease;
-    memcpy(request.body.barrier.lease.bytes, &s->lease, sizeof s->lease);
-    e = cluster_ask(s->cluster, &request, LEASE_SEND_NS, &reply);
-    s->known.index = reply.index;
+    if (s->n == 0)
+        memcpy(request.body.barrier.lease.bytes, &s->lease, sizeof s->lease);
+    if (s->n == 0 || s->known.index >> KNOWN_EPOCH_SHIFT <= epoch)
+        e = cluster_ask_in(s->cluster, epoch, &request, BARRIER_NS, &reply);
+    else
+        strcpy(reply.sentence, "it has missed a failover");
+    s->known.index = reply.index != 0 ? base + reply.index : 0;
+    s->known.fence = reply.fence;
     if (e == 0 && s->n > 0)
-        e = cluster_wait(s->cluster, reply.index, LEASE_SEND_NS);
+        e = cluster_wait(s->cluster, reply.index, BARRIER_NS);
     if (e < 0)
         snprintf(s->query.error, sizeof s->query.error, KNOWN_BEHIND ": %.150s",
                  reply.sentence[0] != '\0' ? reply.sentence : strerror(-e));
@@ -220,8 +231,9 @@ struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
         is_good &= s->trade[i].ms <= (i + 1 < s->n ? s->trade[i + 1].ms : INT64_MAX / NS_PER_MS);
     s->known.index = q->index;
     memcpy(&s->lease, q->lease.bytes, q->lease.size);
+    s->lease.writes |= 1; /* never 0 */
     for (size_t i = 0; i < sizeof q->sources / sizeof *q->sources; i++)
-        s->lease.looks[i] = (uint32_t)XXH3_64bits(q->sources[i], strlen(q->sources[i]));
+        s->lease.looks[i] = trade_source_hash(q->sources[i], strlen(q->sources[i]));
     for (; r->sources_count < q->sources_count; r->sources_count++)
         strcpy(r->sources[r->sources_count], q->sources[r->sources_count]);
     for (; r->symbols_count < q->symbols_count; r->symbols_count++)

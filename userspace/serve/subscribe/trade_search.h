@@ -11,6 +11,8 @@
 #include "serve/task.h"
 #include "store/answer/live.h"
 
+#define KNOWN_EPOCH_SHIFT 48 /* trades_known.index has the epoch in its high bits */
+
 struct trade_search {
     struct task task;
     const struct record_source *log;

@@ -1,6 +1,6 @@
 /*
  * trade_sieve.c - finds the trades that a failover has set aside, and that an exchange's file or
- * stream has brought since (cluster/sieve.h). It takes no lease.
+ * stream has brought since (cluster/sieve.h). Its lease is a rival of all others.
  *
  * Memory:  64 bytes for each spot trade of Bybit in a file.
  */
@@ -8,11 +8,16 @@
 
 #include <search.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/random.h>
+#include <unistd.h>
 
 #include "base/report.h"
 
 #define CONTENT_ID_BYTES 24u
 #define BARRIERS_MAX     10u
+#define POLL_US          100000u
+#define POLLS_MAX        200u /* for the lease */
 
 /* The ready formats give each trade a digest as its id. */
 static bool candidate_read(struct trade_fields *f, const struct block *b, uint32_t i)
@@ -75,31 +80,71 @@ static bool alike_take(struct sifting *file, const struct trade_digest *d, unsig
     return takes;
 }
 
-/* The file's trades differ from each other, so each takes a stored one: an alike one, or itself. */
+/* The file's trades differ from each other, so each takes a stored one: an alike one, or itself.
+ * Other exchanges have short numbers, too, but no long ones that could ask for them. */
 static enum verdict decide(struct sifting *file, const struct trade_digest *d,
-                           const struct trade_verdict *v)
+                           const struct trade_verdict *v, bool is_bybit)
 {
     if (file->has_failed)
         return VERDICT_CONFLICT;
     if (v->alike > 0 &&
         alike_take(file, d, NUMBERING_ROW + NUMBERING_LONG - d->numbering, v->alike))
         return VERDICT_DUPLICATE;
-    if (d->numbering != NUMBERING_OTHER)
+    if (d->numbering == NUMBERING_LONG || (d->numbering == NUMBERING_ROW && is_bybit))
         (void)alike_take(file, d, d->numbering, UINT64_MAX);
     return v->likeness == TRADE_SAME ? VERDICT_DUPLICATE : VERDICT_COMMITTED;
 }
 
-static void search(struct trade_search *s, struct sifting *file)
+static void search_run(struct trade_search *s)
 {
     unsigned tries = 0;
 
-    qsort(s->trade, s->n, sizeof *s->trade, trade_digest_compare);
-    s->alike_first = file->first; /* the sender has paired the earlier ones */
-    s->known.index = file->barrier;
     do
         trade_search_run(&s->task);
-    while (strstr(s->query.error, KNOWN_BEHIND) && !s->task.stop && ++tries < BARRIERS_MAX);
+    while (s->query.result < 0 && strstr(s->query.error, KNOWN_BEHIND) && !s->task.stop &&
+           ++tries < BARRIERS_MAX);
+}
+
+/* It takes the lease anew each second, which lets a waiting rival in. */
+static int lease_take(struct trade_search *s, struct sifting *file)
+{
+    const size_t n = s->n;
+
+    if (file->taken_ns != 0 && clock_monotonic_ns() - file->taken_ns < NS_PER_S)
+        return 0;
+    if (s->lease.holder == 0 && getrandom(&s->lease.holder, sizeof s->lease.holder, 0) < 0)
+        s->lease.holder = clock_unix_ns();
+    s->lease.last_day = UINT16_MAX;
+    s->lease.takes = true;
+    s->n = 0;
+    for (unsigned polls = 0; polls < POLLS_MAX && !s->task.stop; polls++) {
+        s->lease.serial++;
+        search_run(s);
+        if (s->query.result < 0 || s->known.index != 0)
+            break;
+        usleep(POLL_US);
+    }
+    s->n = n;
+    if (s->query.result == 0 && s->known.index == 0) {
+        strcpy(s->query.error, "a sender of trades awaits receipts");
+        s->query.result = -EBUSY;
+    }
     file->barrier = s->known.index;
+    file->fence = s->known.fence;
+    file->taken_ns = clock_monotonic_ns();
+    return s->query.result;
+}
+
+static void search(struct trade_search *s, struct sifting *file, struct block *b)
+{
+    qsort(s->trade, s->n, sizeof *s->trade, trade_digest_compare);
+    s->alike_first = file->first; /* the sender has paired the earlier ones */
+    if (b->fence != 0 || lease_take(s, file) == 0) {
+        b->fence = file->fence;
+        s->known.index = MAX(
+            file->barrier, (file->barrier >> KNOWN_EPOCH_SHIFT << KNOWN_EPOCH_SHIFT) + file->last);
+        search_run(s);
+    }
     file->has_failed = s->query.result < 0 || s->known.next_ms == 0 || s->task.stop;
     if (file->has_failed)
         report_warn("reconcile", "trades stay set aside, because the search has failed: %s",
@@ -127,14 +172,13 @@ void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b
 
             *d = trade_digest_make(&f);
             d->place = (uint16_t)i;
-            d->numbering = strncmp(own, "bybit", 5) == 0 ? d->numbering : NUMBERING_OTHER;
         }
         if (s->n == 0 || !sources_find(s))
             continue;
         if (!file->has_failed)
-            search(s, file);
+            search(s, file, b);
         for (size_t k = 0; k < s->n; k++)
-            b->verdict[s->trade[k].place] =
-                (uint8_t)decide(file, &s->trade[k], &s->known.verdict[k]);
+            b->verdict[s->trade[k].place] = (uint8_t)decide(
+                file, &s->trade[k], &s->known.verdict[k], strncmp(own, "bybit", 5) == 0);
     }
 }
