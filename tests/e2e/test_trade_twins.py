@@ -107,6 +107,17 @@ def test_an_interrupted_file_hides_no_equal_trade() -> None:
         assert count(node) == 3
 
 
+def test_a_row_in_a_quiet_pipe_does_not_wait_for_the_next() -> None:
+    with Node("pipe") as node, subprocess.Popen(
+            [BIN + "/sluice", "send", "-", "--format", "bybit-trades", "--symbol", "QUSDT", "--json-summary",
+             "--address", f"127.0.0.1:{node.port}"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as p:
+        assert p.stdin is not None
+        p.stdin.write(lines(*table([MS] * 3 + [MS + 1])))
+        p.stdin.flush()
+        wait_until(lambda: count(node) == 4, "all rows")
+        assert answered(p) == 4
+
+
 def test_rows_are_paired_anew_if_the_log_has_lost_their_twins() -> None:
     old = Node("old")
     old.start()

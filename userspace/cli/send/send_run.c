@@ -7,12 +7,14 @@
  */
 #include "cli/send/send.h"
 
+#include <poll.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/clock.h"
 
+#define ROWS_PAUSE_NS (50 * NS_PER_MS)
 #define FEED_PAUSE_NS NS_PER_S /* a program that unpacks a file does not pause so long */
 
 void send_run_totals(const struct send_run *r, struct send_totals *ret)
@@ -165,6 +167,18 @@ static void batch_begin(struct send_run *r)
     event_count(r);
 }
 
+/* Is there more input? Within a millisecond's rows, a pipe from a program gets a moment for it. */
+static bool input_follows(struct send_events *e, bool is_awaited)
+{
+    const uint64_t until_ns = is_awaited ? clock_monotonic_ns() + ROWS_PAUSE_NS : 0;
+
+    while (!send_events_ready(e)) {
+        if (clock_monotonic_ns() >= until_ns || !send_wait(e->fd, POLLIN, until_ns))
+            return false;
+    }
+    return true;
+}
+
 /* Fills the batch. Returns 0, or the exit code for the reason that ended the input early. The
  * events in the batch are sent in any case.
  *
@@ -180,10 +194,10 @@ static int batch_fill(struct send_run *r)
         const uint64_t ms = b->n > 0 && r->events.overlap > 0 ? r->events.row_ms : 0;
         const bool is_last = b->n >= o->batch ||
                              (ms != 0 && b->bytes >= SEND_BATCH_BYTES_FULL / 2) ||
-                             send_is_interrupted() || (b->n > 0 && !send_events_ready(&r->events));
+                             send_is_interrupted();
 
         r->ended = o->count && r->made == o->count;
-        if (r->ended || (is_last && ms == 0))
+        if (r->ended || (is_last && ms == 0) || (b->n > 0 && !input_follows(&r->events, ms != 0)))
             break;
         int rc = event_read(r);
 
