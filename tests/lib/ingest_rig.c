@@ -280,6 +280,8 @@ size_t rig_hello(uint8_t *buf, uint32_t protocol, const char *token)
     return rig_frame(buf, 1, body, stream.bytes_written);
 }
 
+uint64_t rig_fence;
+
 size_t rig_batch_frame(uint8_t *buf, size_t cap, uint64_t request, const uint8_t *batch,
                        size_t bytes)
 {
@@ -289,6 +291,10 @@ size_t rig_batch_frame(uint8_t *buf, size_t cap, uint64_t request, const uint8_t
     assert_true(bytes + 64 < sizeof body && bytes + 64 < cap);
     body[at++] = sluice_v1_Batch_request_tag << 3;
     at += put_varint(body + at, request);
+    if (rig_fence != 0) {
+        body[at++] = sluice_v1_Batch_fence_tag << 3;
+        at += put_varint(body + at, rig_fence);
+    }
     body[at++] = sluice_v1_Batch_batch_tag << 3 | 2;
     at += put_varint(body + at, bytes);
     memcpy(body + at, batch, bytes);

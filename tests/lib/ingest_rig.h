@@ -73,6 +73,7 @@ size_t rig_batch(uint8_t *buf, size_t cap, unsigned type, uint32_t n, uint64_t i
 /* Frames. */
 size_t rig_frame(uint8_t *buf, unsigned body_tag, const uint8_t *body, size_t bytes);
 size_t rig_hello(uint8_t *buf, uint32_t protocol, const char *token);
+extern uint64_t rig_fence; /* of the next frames; 0: none */
 size_t rig_batch_frame(uint8_t *buf, size_t cap, uint64_t request, const uint8_t *batch,
                        size_t bytes);
 size_t rig_ping(uint8_t *buf, uint64_t nonce);

@@ -230,6 +230,32 @@ static void late_datagrams_are_refused_when_too_many_wait(void **state)
     end();
 }
 
+static void late_datagrams_have_room_beside_batches_with_a_fence(void **state)
+{
+    int udp;
+
+    (void)state;
+    begin();
+    udp = rig_udp(&r, false);
+    fake_cluster_hold_late(&r.cluster, true);
+    rig_fence = 7;
+    for (uint64_t i = 1; i <= 2; i++) { /* one block is with the cluster, and one is open */
+        send_one(0, i, i, true);
+        RIG_WAIT(&r, l->decoded[1] == i && r.cluster.held == 1);
+    }
+    rig_fence = 0;
+    rig_timestamp_ns = clock_unix_ns() - 2 * HOUR_NS;
+    rig_send(udp, frame, rig_event(frame, sizeof frame, 1, 1, 3));
+    rig_timestamp_ns = 0;
+    RIG_WAIT(&r, l->decoded[1] == 3);
+    assert_int_equal(r.snap.ledger.late_refused, 0);
+    fake_cluster_hold_late(&r.cluster, false);
+    RIG_WAIT(&r, l->committed[1] == 3);
+    assert_true(placed[3].index != placed[2].index);
+    close(udp);
+    end();
+}
+
 /* --- random sequences, and a plain model of them ------------------------------------------------
  */
 
@@ -335,6 +361,7 @@ int main(void)
         cmocka_unit_test(only_the_connection_of_a_late_event_waits),
         cmocka_unit_test(a_request_moves_as_a_whole),
         cmocka_unit_test(past_the_bound_late_connections_wait_and_they_alone),
+        cmocka_unit_test(late_datagrams_have_room_beside_batches_with_a_fence),
         cmocka_unit_test(late_datagrams_are_refused_when_too_many_wait),
         cmocka_unit_test(order_is_kept_over_random_sequences),
     };

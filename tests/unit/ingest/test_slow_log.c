@@ -254,6 +254,34 @@ static void connections_leave_blocks_to_datagrams_while_the_log_stalls(void **st
     run_close(&u);
 }
 
+/* Each request closes a nearly empty block of datagrams, and gets one of its own. */
+static void batches_with_a_fence_leave_blocks_to_datagrams_too(void **state)
+{
+    static struct run u = { .stall_ms = UINT32_MAX, .block_bytes_max = 16 * 1024 };
+    static uint8_t frame[1024];
+    static struct rig_receipt receipt;
+    static struct rig_stream s;
+
+    (void)state;
+    u.per_ms[0] = 1;
+    run_open(&u);
+    rig_stream_open(&s, &u.rig, false);
+    rig_fence = 7;
+    for (unsigned i = 1; i <= BLOCKS; i++) {
+        run_for(&u, 1);
+        rig_send(s.fd, frame, rig_request(frame, sizeof frame, i, 1, 1000000 + i));
+    }
+    rig_fence = 0;
+    run_for(&u, 10);
+    RIG_WAIT(&u.rig, l->datagrams_delivered == u.sent);
+    assert_true(u.rig.snap.blocks_free > BLOCKS / 4);
+    fake_cluster_answer_first(&u.rig.cluster, UINT64_MAX);
+    for (unsigned i = 1; i <= BLOCKS; i++)
+        rig_next_receipt(&s, &receipt, i);
+    close(s.fd);
+    run_close(&u);
+}
+
 /* Blocks and buffers take about 1,000 datagrams, and the kernel 5,000 or more. */
 static void a_stall_waits_in_the_kernel_and_an_overload_still_loses_by_class(void **state)
 {
@@ -427,6 +455,7 @@ int main(void)
         cmocka_unit_test(no_class_loses_datagrams_to_slow_writes_or_a_stall),
         cmocka_unit_test(beyond_what_the_disk_stores_the_lowest_classes_lose),
         cmocka_unit_test(a_flood_leaves_blocks_to_higher_classes_while_the_log_stalls),
+        cmocka_unit_test(batches_with_a_fence_leave_blocks_to_datagrams_too),
         cmocka_unit_test(connections_leave_blocks_to_datagrams_while_the_log_stalls),
         cmocka_unit_test(a_stall_waits_in_the_kernel_and_an_overload_still_loses_by_class),
         cmocka_unit_test(small_blocks_that_overlap_are_200_us_apart),

@@ -222,6 +222,9 @@ enum admit admit_request(struct worker *w, uint32_t n, uint32_t event_bytes, boo
     }
     if (!fill_fits(w, fill_none(), n, event_bytes, answered))
         return ADMIT_TOO_LARGE;
+    /* A block that a fence closes early is one of the connections' half. */
+    if (w->blocks->fence != 0 && w->stages.open && w->stages.open->events + w->blocks->run_n > 0)
+        w->blocks->open_streamed = BLOCK_EVENTS_MAX;
     hand_over(w);
     /* The block is still open because all its events were refused, so it is as good as empty. */
     if (!w->stages.open && !open_take(w))

@@ -17,7 +17,7 @@
  * Limits:  one of them is with the cluster at a time. Only connections with late requests wait for
  *          room. One block is kept for connections that have just become late. If that has no room
  *          either, their requests are refused as OVERLOADED, and so are late datagrams without
- *          room.
+ *          room. Another one is kept for datagrams, which cannot join a block with a fence.
  * Counts:  late_events, late_refused.
  */
 #include <assert.h>
@@ -36,7 +36,8 @@
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
 
-#define NOT_YET UINT64_MAX /* late_closed.after: the turn is not over */
+#define KEPT_BLOCKS 2u
+#define NOT_YET     UINT64_MAX /* late_closed.after: the turn is not over */
 /* For the number of a batch whose events move here (sequence.c). */
 #define LATE_RANGE_ROOM (sizeof(struct block_range) + BLOCK_PADDING_ROOM)
 #define RECENT_NS       (60 * NS_PER_S)
@@ -109,10 +110,10 @@ enum admit late_admit(struct worker *w, uint32_t n, uint32_t event_bytes)
         return ADMIT_OK;
     if (!fill_fits(w, fill_none(), n, event_bytes, true))
         return ADMIT_TOO_LARGE;
-    return open_next(w, 1, w->blocks->fence) ? ADMIT_OK : ADMIT_WAIT;
+    return open_next(w, KEPT_BLOCKS, w->blocks->fence) ? ADMIT_OK : ADMIT_WAIT;
 }
 
-bool late_ready(const struct worker *w) { return w->late->free_n > 1; }
+bool late_ready(const struct worker *w) { return w->late->free_n > KEPT_BLOCKS; }
 
 /* Returns the open block, if it has so much room and the fence of the stages' block, or an empty
  * one. */
@@ -129,7 +130,7 @@ static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes
                 (b->events + events + 1) * sizeof(struct block_desc) <=
             w->block_bytes_max)
         return b;
-    return open_next(w, kept, fence) ? w->late->open : NULL;
+    return open_next(w, fence != 0 ? KEPT_BLOCKS : kept, fence) ? w->late->open : NULL;
 }
 
 /* --- events that turn out to be late ------------------------------------------------------------
