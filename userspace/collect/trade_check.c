@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -144,7 +145,7 @@ static int lease_ask(struct trade_check *c, struct asking *a)
     const pb_size_t sources = q->sources_count;
 
     c->lease.serial++;
-    c->lease.takes = !a->is_once;
+    c->lease.takes = a->is_once ? 0 : (uint16_t)(1 + MIN(c->losses, LEASE_TIMES_MAX));
     c->lease.is_busy = c->in_flight > 0;
     memcpy(q->lease.bytes, &c->lease, q->lease.size = sizeof c->lease);
     q->trades.size = 0;
@@ -205,7 +206,7 @@ void trade_check_receipt(struct trade_check *c, uint64_t due_ns, const struct sl
     if (due_ns != TRADE_LEASED)
         return;
     if (r->status == -ETIME) {
-        c->is_recalled = true;
+        c->losses += !atomic_exchange(&c->is_recalled, true);
         c->taken_ns = 0;
     }
     c->in_flight--;

@@ -40,6 +40,7 @@ struct trade_check {
     bool holds;
     uint64_t due_ns; /* until when the events of the last check may be sent */
     _Atomic uint64_t taken_ns;
+    _Atomic unsigned losses;    /* of its lease; each makes the next ones longer */
     _Atomic unsigned in_flight; /* the sender adds each batch that is TRADE_LEASED */
     _Atomic bool is_recalled;   /* the sender clears it when all batches are back */
 };

@@ -57,7 +57,8 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
     own->held = gets ? *asked : own->held;
     if (!keeps)
         own->fence = gets ? ++all->last_fence | FENCE_LEASED : 0;
-    own->held_until_ns = own->fence != 0 ? now_ns + LEASE_NS : 0;
+    own->held_until_ns =
+        own->fence != 0 ? now_ns + MIN(own->held.takes, LEASE_TIMES_MAX) * LEASE_NS : 0;
     own->waits_until_ns = asked->takes && !gets ? now_ns + LEASE_NS : 0;
     return asked->takes && !gets ? 0 : own->fence;
 }

@@ -22,6 +22,7 @@
 #include "base/clock.h"
 
 #define LEASE_NS        (3 * NS_PER_S) /* rivals wait so long for a silent holder */
+#define LEASE_TIMES_MAX 32u            /* for one whose searches take long */
 #define LEASES_MAX      256u           /* further senders wait */
 #define LEASE_COLLECTOR UINT32_MAX     /* as `ids` */
 #define FENCE_LEASED    (1ull << 63)   /* lower fences are two hashes of sources */
@@ -34,7 +35,8 @@ struct trade_lease {
     uint32_t symbol;           /* a hash, or 0 for all */
     uint32_t ids;              /* senders that agree in it make the same ids, unless it is 0 */
     uint16_t first_day, last_day;
-    uint16_t takes, is_busy; /* busy: it keeps its fence for batches in flight, and may only grow */
+    uint16_t takes;   /* for so many times LEASE_NS */
+    uint16_t is_busy; /* it keeps its fence for batches in flight, and may only grow */
 };
 
 _Static_assert(sizeof(struct trade_lease) == 48, "is sent");

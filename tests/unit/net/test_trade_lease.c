@@ -61,6 +61,15 @@ static void a_silent_holder_loses_its_lease_only_to_a_rival(void **state)
     assert_false(holds(&b) || holds(&a));
 }
 
+static void a_slow_holder_may_ask_for_a_longer_lease(void **state)
+{
+    a.takes = UINT16_MAX;
+    assert_true(holds(&a));
+    now_ns += LEASE_TIMES_MAX * LEASE_NS - 2;
+    assert_false(holds(&b));
+    assert_true(holds(&b));
+}
+
 static void an_overtaken_request_ends_no_lease(void **state)
 {
     a.serial = 1;
@@ -101,6 +110,7 @@ int main(void)
         cmocka_unit_test_setup(unrelated_senders_do_not_wait, begin),
         cmocka_unit_test_setup(a_holder_gives_way_after_its_receipts, begin),
         cmocka_unit_test_setup(a_silent_holder_loses_its_lease_only_to_a_rival, begin),
+        cmocka_unit_test_setup(a_slow_holder_may_ask_for_a_longer_lease, begin),
         cmocka_unit_test_setup(an_overtaken_request_ends_no_lease, begin),
         cmocka_unit_test_setup(a_fence_ends_with_its_lease, begin),
         cmocka_unit_test_setup(a_collector_that_has_asked_keeps_unasked_trades_out, begin),

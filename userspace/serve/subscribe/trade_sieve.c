@@ -115,7 +115,7 @@ static int lease_take(struct trade_search *s, struct sifting *file)
     if (s->lease.holder == 0 && getrandom(&s->lease.holder, sizeof s->lease.holder, 0) < 0)
         s->lease.holder = clock_unix_ns();
     s->lease.last_day = UINT16_MAX;
-    s->lease.takes = true;
+    s->lease.takes = MAX(s->lease.takes, 1);
     s->n = 0;
     for (unsigned polls = 0; polls < POLLS_MAX && !s->task.stop; polls++) {
         s->lease.serial++;
@@ -144,6 +144,10 @@ static void search(struct trade_search *s, struct sifting *file, struct block *b
         s->known.index = MAX(
             file->barrier, (file->barrier >> KNOWN_EPOCH_SHIFT << KNOWN_EPOCH_SHIFT) + file->last);
         search_run(s);
+        /* The next lease, or that of the next attempt, lasts for twice such a search. */
+        const uint64_t times = 1 + 2 * (clock_monotonic_ns() - file->taken_ns) / LEASE_NS;
+
+        s->lease.takes = (uint16_t)MIN(MAX(s->lease.takes, times), LEASE_TIMES_MAX);
     }
     file->has_failed = s->query.result < 0 || s->known.next_ms == 0 || s->task.stop;
     if (file->has_failed)
