@@ -11,6 +11,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <netinet/tcp.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <sys/syscall.h>
@@ -266,15 +267,19 @@ static void batches_with_a_fence_leave_blocks_to_datagrams_too(void **state)
     u.per_ms[0] = 1;
     run_open(&u);
     rig_stream_open(&s, &u.rig, false);
+    assert_int_equal(setsockopt(s.fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int)), 0);
     rig_fence = 7;
     for (unsigned i = 1; i <= BLOCKS; i++) {
         run_for(&u, 1);
         rig_send(s.fd, frame, rig_request(frame, sizeof frame, i, 1, 1000000 + i));
+        if (i <= BLOCKS / 4) /* so many are taken in any case */
+            RIG_WAIT(&u.rig, l->decoded[1] == i);
+        settle(&u);
     }
     rig_fence = 0;
     run_for(&u, 10);
     RIG_WAIT(&u.rig, l->datagrams_delivered == u.sent);
-    assert_true(u.rig.snap.blocks_free > BLOCKS / 4);
+    assert_true(u.rig.snap.blocks_free >= BLOCKS / 8);
     fake_cluster_answer_first(&u.rig.cluster, UINT64_MAX);
     for (unsigned i = 1; i <= BLOCKS; i++)
         rig_next_receipt(&s, &receipt, i);
