@@ -202,7 +202,8 @@ static const char *ranges_of(const struct buffer *items)
 
 /* e is an event, x a refused quote, ? a loss, < a failover and | a beginning.
  * s is a snapshot, and ~ the answer of a cluster that records no ranges.
- * t1 is a number of trades, f1 fills a gap, and q1 and b1 are milliseconds of quotes and books. */
+ * t1 is a number of trades, f1 fills a gap, and q1 and b1 are milliseconds of quotes and books.
+ * c1 is b1 from a connection that is quiet, so it only closes gaps. */
 static void covers(const char *story, const char *wanted)
 {
     static const uint8_t snapshot[] = { sluice_v1_Event_orderbook_tag << 3 | WIRE_LENGTH, 2,
@@ -210,11 +211,13 @@ static void covers(const char *story, const char *wanted)
     struct buffer items = { 0 };
 
     for (const char *p = story; *p != '\0'; p++) {
-        struct feed_range r = { .is_time = *p == 'q' || *p == 'b', .only_closes = *p == 'f' };
+        const bool is_book = *p == 'b' || *p == 'c';
+        struct feed_range r = { .is_time = *p == 'q' || is_book,
+                                .only_closes = *p == 'f' || *p == 'c' };
 
         r.first = r.last = (uint64_t)(p[1] - '0');
-        strcpy(r.stream, *p == 'q' ? "s/quotes" : *p == 'b' ? "s/books" : "s/trades");
-        if (strchr("tfqb", *p) != NULL)
+        strcpy(r.stream, *p == 'q' ? "s/quotes" : is_book ? "s/books" : "s/trades");
+        if (strchr("tfqbc", *p) != NULL)
             item_put_range(&items, &r);
         else if (*p == 's')
             item_put(&items, ITEM_EVENT, snapshot, sizeof snapshot);
@@ -239,6 +242,8 @@ static void no_range_covers_a_lost_event(void **state)
     covers("sb1 ?|eb2 eb3 seb4 eb5", "b1-1[b2-4]b5-5");
     covers("sb1 ?|st1b2 eb3 sxb4 eb5", "b1-1t1-1[b2-5]");
     covers("sb1 <|eb2 eb3 sb4 eb5", "[b1-4]b5-5");
+    covers("sb1 ?|ec2 eb3", "b1-1[b3-3]");
+    covers("sb1 ?|sc4 eb4 eb5", "b1-1[b4-4]b5-5");
     covers("et1 ~t2 et3 <", "[t2-3]");
     covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");
 }

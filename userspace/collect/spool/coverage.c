@@ -119,6 +119,8 @@ static void range_add(struct coverage *c, const struct item *i)
                    (has_timed_events && s->losses != c->losses[s->type]);
     if (has_timed_events && !r.is_missing && r.first < s->sound_ms)
         r.first = s->sound_ms;
+    if (r.is_missing && s->type == BOOK && c->has_snapshot)
+        r.only_closes = false; /* the loss ends here, and no later range would say so */
     if (r.first > r.last || (r.is_missing && r.only_closes))
         return;
     s->sound_ms = r.is_missing ? r.last + 1 : s->sound_ms;
