@@ -2,13 +2,16 @@
  * test_dedupe_repeated.c - an id that comes again with another timestamp: refused while the first
  * event is remembered, accepted and told of later, and each of the two is a duplicate of itself.
  */
+#include <errno.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <cmocka.h>
 
+#include "store/dedupe/internal.h"
 #include "tests/lib/dedupe_rig.h"
 
 static struct {
@@ -150,6 +153,87 @@ static void it_is_found_between_the_largest_runs_too(void **state)
     dedupe_rig_fini(&g);
 }
 
+/* The events from 2000 on use the ids of the events 2000 before them, but each only once. */
+static void admit_pair_half(struct rig *g)
+{
+    const uint64_t id = g->count / 4000 * 2000 + g->count % 2000;
+
+    assert_int_equal(dedupe_rig_admit_at(g, dedupe_rig_key(id), g->now_ns += 1000, id), DEDUPE_NEW);
+    dedupe_rig_commit(g, g->index);
+}
+
+static void write_all(struct rig *g)
+{
+    while (dedupe_write(g->d) > 0)
+        continue;
+}
+
+/* Runs have many sizes here, and merges become due during passes and after them. */
+static void each_pair_counts_once(void **state)
+{
+    struct rig g;
+
+    (void)state;
+    open_with_small_runs(&g);
+    while (g.count < 12000) {
+        for (uint64_t n = dedupe_rig_random(&g) % 45; n > 0 && g.count < 12000; n--)
+            admit_pair_half(&g);
+        write_all(&g);
+        if (g.d->join.left > 0 && g.count / 1000 % 2 == 1 && g.count % 1000 < 900)
+            continue; /* the pass rests */
+        for (uint64_t n = dedupe_rig_random(&g) % 8; n > 0; n--)
+            dedupe_rig_work(&g);
+    }
+    for (uint64_t i = 0; i < 60; i++)
+        fill(&g, 100000 + i * 100, 100);
+    assert_int_equal(told.n, 6000);
+    dedupe_rig_fini(&g);
+}
+
+static int no_room_for_runs(enum file_op op, int fd)
+{
+    return op == FILE_ALLOCATE ? -ENOSPC : dedupe_rig_skip_syncs(op, fd);
+}
+
+static void a_pass_holds_no_removed_run_and_ends_on_a_full_disk(void **state)
+{
+    uint64_t first, seen = 0, end, pairs = 0;
+    struct stat file;
+    struct rig g;
+    int fd, r;
+
+    (void)state;
+    open_with_small_runs(&g);
+    while (g.count < 4000 || g.d->join.left < 3 || g.d->join.opened < g.d->join.runs) {
+        admit_pair_half(&g);
+        dedupe_rig_work(&g);
+    }
+    for (unsigned i = 0; i < 1000; i++) { /* a merge becomes due */
+        admit_pair_half(&g);
+        write_all(&g);
+    }
+    fd = g.d->runs->run[0]->fd;
+    for (uint32_t i = 0; g.d->runs->run[i]->joined; i++)
+        seen = g.d->runs->run[i]->info.to;
+    end = g.d->runs->run[g.d->join.runs - 1]->info.to;
+    first = g.d->runs->run[0]->info.to + 1;
+    for (uint64_t index = seen + 1; index <= end; index++)
+        pairs += (index - 1) % 4000 >= 2000 && index - 2000 >= first;
+    dedupe_forget(g.d, first);
+    file_fault = no_room_for_runs;
+    assert_int_equal(dedupe_merge(g.d), 1);
+    assert_int_equal(fstat(fd, &file), -1);
+    told.n = 0;
+    while ((r = dedupe_merge(g.d)) > 0)
+        continue;
+    assert_int_equal(r, -ENOSPC);
+    assert_int_equal(g.d->join.left, 0);
+    assert_true(pairs > 0);
+    assert_int_equal(told.n, pairs);
+    file_fault = dedupe_rig_skip_syncs;
+    dedupe_rig_fini(&g);
+}
+
 static uint64_t bytes_read(void)
 {
     FILE *f = fopen("/proc/self/io", "re");
@@ -227,6 +311,8 @@ int main(void)
         cmocka_unit_test(a_start_forgets_none_of_the_latest),
         cmocka_unit_test(later_both_are_kept_and_told_of_once),
         cmocka_unit_test(it_is_found_between_the_largest_runs_too),
+        cmocka_unit_test(each_pair_counts_once),
+        cmocka_unit_test(a_pass_holds_no_removed_run_and_ends_on_a_full_disk),
         cmocka_unit_test(the_work_for_an_event_does_not_grow_with_the_runs),
         cmocka_unit_test(an_id_may_come_again_any_number_of_times),
     };

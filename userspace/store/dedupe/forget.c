@@ -21,8 +21,10 @@ int forget_do_work(struct dedupe *d)
         n++;
     if (n > 0)
         e = runs_replace(d, 0, n, NULL);
-    if (n > 0 && e == 0)
+    if (n > 0 && e == 0) {
+        join_forget(d, n);
         e = runs_remove(d, s, 0, n);
+    }
     runs_let_go(d, s);
     return e < 0 ? e : n > 0;
 }

@@ -71,11 +71,11 @@ struct merge_job {
     uint32_t before_of; /* the input that the writer's last entry is from */
 };
 
-/* A pass over the first runs of a set. */
+/* A pass over the first runs. */
 struct join_job {
-    struct run_set *set;       /* NULL: there is no pass */
-    struct run_cursor *cursor; /* of each run */
+    struct run_cursor *cursor; /* of each run; NULL: there is no pass */
     uint32_t runs, opened, left;
+    uint32_t gone;      /* so many of the first runs were removed meanwhile */
     uint32_t before_of; /* the run that the last entry is from */
     struct entry before;
     struct join_head {
@@ -248,6 +248,10 @@ bool run_is_free(struct run *r);
 bool run_is_full(const struct dedupe *d, const struct run *r);
 void dedupe_tell_repeated(struct dedupe *d, const struct entry *a, const struct entry *b);
 int join_do_work(struct dedupe *d);
+/* The number of first runs that are in a pass. They are not merged until it ends. */
+uint32_t join_runs(const struct dedupe *d);
+/* The first n runs were removed. */
+void join_forget(struct dedupe *d, uint32_t n);
 int forget_do_work(struct dedupe *d);
 
 /* B's part of dedupe_close(). */

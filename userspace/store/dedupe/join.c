@@ -6,6 +6,9 @@
  * once the runs that no pass has seen have 1 / JOIN_SHARE of all those keys. So at most JOIN_SHARE
  * keys are read for each new one, however many runs there are. MANIFEST says which runs were seen.
  *
+ * A pass keeps no removed file open: its runs are not merged meanwhile, which would also count
+ * their pairs twice, and it goes on without those that are forgotten.
+ *
  * Memory:  a cursor for each run during a pass.
  */
 #include <errno.h>
@@ -42,9 +45,8 @@ static int join_start(struct dedupe *d)
     if (j->cursor == NULL)
         return -ENOMEM;
     atomic_fetch_add_explicit(&d->run_bytes, n * sizeof *j->cursor, memory_order_relaxed);
-    j->set = runs_hold(d);
     j->runs = n;
-    j->opened = j->left = 0;
+    j->opened = j->left = j->gone = 0;
     j->before.place = 0;
     return 1;
 }
@@ -73,17 +75,40 @@ static void sift_down(struct join_job *j, uint32_t at)
     j->heap[at] = moved;
 }
 
+static void heap_make(struct join_job *j)
+{
+    for (uint32_t at = j->left / 2; j->opened == j->runs && at > 0; at--)
+        sift_down(j, at - 1);
+}
+
+uint32_t join_runs(const struct dedupe *d) { return d->join.runs - d->join.gone; }
+
+void join_forget(struct dedupe *d, uint32_t n)
+{
+    struct join_job *j = &d->join;
+
+    if (n >= join_runs(d)) {
+        join_fini(d);
+        return;
+    }
+    j->gone += n;
+    j->opened = j->opened > j->gone ? j->opened : j->gone;
+    for (uint32_t at = j->left; at > 0; at--)
+        if (j->heap[at - 1].run < j->gone)
+            j->heap[at - 1] = j->heap[--j->left];
+    heap_make(j);
+}
+
 /* One run for each call, so that no flush waits for a read of each. */
 static int join_open(struct dedupe *d, struct join_job *j)
 {
     const uint32_t run = j->opened++;
-    int e = run_cursor_init(&j->cursor[run], j->set->run[run]);
+    int e = run_cursor_init(&j->cursor[run], d->runs->run[run - j->gone]);
 
     if (e < 0)
-        return dedupe_condemn(d, j->set->run[run], e);
+        return dedupe_condemn(d, d->runs->run[run - j->gone], e);
     j->heap[j->left++] = (struct join_head){ j->cursor[run].entry.key.lo, run };
-    for (uint32_t at = j->left / 2; j->opened == j->runs && at > 0; at--)
-        sift_down(j, at - 1);
+    heap_make(j);
     return 1;
 }
 
@@ -115,7 +140,7 @@ int join_do_work(struct dedupe *d)
     struct join_job *j = &d->join;
     int e = 0;
 
-    if (j->set == NULL)
+    if (j->cursor == NULL)
         return join_start(d);
     if (j->opened < j->runs)
         return join_open(d, j);
@@ -123,8 +148,8 @@ int join_do_work(struct dedupe *d)
         e = join_one(d, j, first);
     if (e < 0 || j->left > 0)
         return e ?: 1;
-    for (uint32_t i = 0; i < j->runs; i++)
-        j->set->run[i]->joined = true;
+    for (uint32_t i = 0; i < join_runs(d); i++)
+        d->runs->run[i]->joined = true;
     join_fini(d);
     return runs_write_manifest(d, d->runs) ?: 1;
 }
@@ -133,10 +158,8 @@ void join_fini(struct dedupe *d)
 {
     struct join_job *j = &d->join;
 
-    if (j->set == NULL)
-        return;
-    runs_let_go(d, j->set);
     atomic_fetch_sub_explicit(&d->run_bytes, j->runs * sizeof *j->cursor, memory_order_relaxed);
     free(j->cursor);
-    j->set = NULL;
+    j->cursor = NULL;
+    j->runs = j->gone = 0;
 }

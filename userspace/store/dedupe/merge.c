@@ -57,6 +57,8 @@ static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, ui
         keys += s->run[i]->info.count;
         if (!run_is_free(s->run[i]) || l > level || keys > d->run_keys_max)
             break;
+        if (s->run[i]->joined != s->run[at]->joined) /* a pass would count some pairs again */
+            break;
         if (l == level) {
             same++;
             end = i + 1;
@@ -66,11 +68,11 @@ static uint32_t merge_window(const struct dedupe *d, const struct run_set *s, ui
 }
 
 /* The cheapest pair of free neighbours. */
-static uint32_t merge_pair(const struct run_set *s, uint32_t *ret_at)
+static uint32_t merge_pair(const struct run_set *s, uint32_t from, uint32_t *ret_at)
 {
     uint64_t least = UINT64_MAX;
 
-    for (uint32_t i = 0; i + 1 < s->count; i++) {
+    for (uint32_t i = from; i + 1 < s->count; i++) {
         uint64_t keys = s->run[i]->info.count + s->run[i + 1]->info.count;
 
         if (run_is_free(s->run[i]) && run_is_free(s->run[i + 1]) && keys < least) {
@@ -101,8 +103,10 @@ static bool is_much_archived(const struct dedupe *d, struct run *r)
 static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool idle,
                            uint32_t *ret_at)
 {
+    const uint32_t from = join_runs(d);
+
     for (uint32_t level = 0; level < 20; level++) {
-        for (uint32_t at = 0; at < s->count; at++) {
+        for (uint32_t at = from; at < s->count; at++) {
             uint32_t n = level_of(d, s->run[at]) == level ? merge_window(d, s, at, level) : 0;
 
             *ret_at = at;
@@ -110,13 +114,13 @@ static uint32_t merge_pick(const struct dedupe *d, const struct run_set *s, bool
                 return n;
         }
     }
-    for (uint32_t at = 0; at < s->count; at++) {
+    for (uint32_t at = from; at < s->count; at++) {
         *ret_at = at;
         if ((s->run[at]->version == 1 && run_is_free(s->run[at])) ||
             (at == 0 && is_much_archived(d, s->run[0])))
             return 1;
     }
-    return idle && s->count >= RUNS_MANY ? merge_pair(s, ret_at) : 0;
+    return idle && s->count >= RUNS_MANY ? merge_pair(s, from, ret_at) : 0;
 }
 
 /* --- one merge ----------------------------------------------------------------------------------
@@ -298,7 +302,7 @@ int dedupe_merge(struct dedupe *d)
     r = forget_do_work(d);
     if (r == 0)
         r = merge_do_work(d);
-    if (r == 0)
+    if (r == 0 || (r == -ENOSPC && join_runs(d) > 0))
         r = join_do_work(d);
     return r < 0 && r != -ENOSPC ? dedupe_fail(d, r) : r;
 }
