@@ -23,7 +23,7 @@
  *              as many events of class 3 as can be sent: from when due to the receipt. First in
  *              batches, which is more than a node can store; then singly, which may not be. Before
  *              both, singly at NEAR_PART of the highest pace that loses none (_near). _running
- *              leaves out the batches that met a stop of the daemon's processors (tests/lib/stops.h).
+ *              leaves out batches that met a stop of the daemon's processors (tests/lib/stops.h).
  *
  * The same for peers that are installed (tests/lib/peer.h): lines `peer NAME FIGURE VALUE UNIT` and
  * `ratio FIGURE OURS/THEIRS`. rsyslogd has taken a datagram when its line is in the file.

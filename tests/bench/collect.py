@@ -4,7 +4,7 @@
 The rate: the server writes frames that it has made beforehand, and the time ends when the node has committed all.
 The latency, at 1,000 trades a second: this program is the exchange or the producer, and reads the node's receipts.
 To see those of the collector it relays its connection, and that hop counts against the collector.
-Each case runs three times, in turn.
+Each case runs three times, in turn. The latency comes first, while the disk is still idle.
 """
 import os
 import select
@@ -116,8 +116,8 @@ def latency_of_collect(node: Node) -> float:
 
 def main() -> None:
     socket.setdefaulttimeout(WAIT_S)
-    for name, unit, cases in (("rate", "events/s", (rate_of_collect, rate_of_send)),
-                              ("p99", "us", (latency_of_collect, latency_of_producer))):
+    for name, unit, cases in (("p99", "us", (latency_of_collect, latency_of_producer)),
+                              ("rate", "events/s", (rate_of_collect, rate_of_send))):
         runs = []
         for i, case in enumerate(cases * 3):
             with Node(f"{name}-{i}") as node:
