@@ -158,6 +158,13 @@ def test_http_refuses_a_daily_file_that_a_collector_may_have_stored(follower: No
     assert post(follower, "", 0)[0] == 200, "a live trade"
 
 
+def test_http_takes_the_symbols_and_days_that_no_collector_has(follower: Node) -> None:
+    for source, symbol, days, status in ("other", "G", 0, 200), ("same", "H_PERP", 0, 409), ("later", "H", 2, 200):
+        ns = time.time_ns() + days * 86400 * 10**9
+        commit(follower, part(f"{source}/{symbol}/trades", 1, 1, from_ns=ns, to_ns=ns), source=source)
+        assert post(follower, "&source=" + source, 70)[0] == status, source
+
+
 def test_a_sender_that_has_lost_its_lease_asks_again() -> None:
     with Node("lost") as node:
         node.cli("cluster", "pause")

@@ -13,7 +13,6 @@
 #include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include "base/clock.h"
 #include "client/format.h"
@@ -292,7 +291,7 @@ static void symbol_note(struct trade_check *c, struct trade_field symbol)
         snprintf(q->symbols[1], sizeof *q->symbols, "%.*s%s", is_perpetual ? stem : n, symbol.at,
                  is_perpetual ? "" : KNOWN_PERPETUAL);
         q->symbols_count = 2;
-        c->lease.symbol = (uint32_t)XXH3_64bits(symbol.at, (size_t)(is_perpetual ? stem : n));
+        c->lease.symbol = trade_symbol_hash(symbol.at, symbol.n);
     } else if (strlen(q->symbols[0]) != symbol.n || memcmp(q->symbols[0], symbol.at, symbol.n)) {
         c->has_many_symbols = true;
         c->taken_ns = c->lease.symbol = q->symbols_count = 0;

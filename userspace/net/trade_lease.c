@@ -10,6 +10,22 @@
 
 #include "net/known_trades.h"
 
+#define DAY_NS      (86400 * NS_PER_S)
+#define SYMBOL_MASK 0x7fffu
+
+/* An unasked fence has 15 bits of the symbol, and 16 each of the source, the files and the day. */
+static bool has_source(uint64_t fence, uint32_t s)
+{
+    return (uint16_t)(fence >> 32) == (uint16_t)s || (uint16_t)(fence >> 16) == (uint16_t)s;
+}
+
+/* A day more, because the two times of a trade differ. */
+static bool may_have(uint64_t fence, uint32_t symbol, uint64_t first_day)
+{
+    return (fence >> 48 == 0 || symbol == 0 || fence >> 48 == (symbol & SYMBOL_MASK)) &&
+           first_day <= (uint16_t)fence + 1u;
+}
+
 static bool looks_in(const struct trade_lease *l, uint32_t s)
 {
     return l->looks[0] == s || l->looks[1] == s || l->looks[2] == s || l->looks[3] == s;
@@ -36,7 +52,7 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
             (spare == NULL || own->held_until_ns < spare->held_until_ns))
             spare = own;
     if (own == end && (own = spare) != NULL)
-        *own = (struct lease_entry){ 0 };
+        *own = (struct lease_entry){ .first_day = UINT16_MAX };
     if (own == NULL || asked->serial < own->asked.serial)
         return 0;
     const bool keeps = asked->is_busy && own->fence != 0;
@@ -55,6 +71,7 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
             e->held_until_ns = e->fence = 0;
     own->asked = *asked;
     own->held = gets ? *asked : own->held;
+    own->first_day = gets ? MIN(own->first_day, asked->first_day) : own->first_day;
     if (!keeps)
         own->fence = gets ? ++all->last_fence | FENCE_LEASED : 0;
     own->held_until_ns =
@@ -70,9 +87,12 @@ bool trade_lease_admits(const struct trade_leases *all, uint64_t fence)
     for (const struct lease_entry *e = all->entry; e < all->entry + LEASES_MAX; e++) {
         if (e->fence == fence)
             return true;
-        if (fence < FENCE_LEASED && e->held.ids == LEASE_COLLECTOR &&
-            (looks_in(&e->held, (uint32_t)fence) || looks_in(&e->held, (uint32_t)(fence >> 32))))
-            return false;
+        if (fence >= FENCE_LEASED || e->held.ids != LEASE_COLLECTOR ||
+            !may_have(fence, e->held.symbol, e->first_day))
+            continue;
+        for (size_t i = 0; i < sizeof e->held.looks / sizeof *e->held.looks; i++)
+            if (has_source(fence, e->held.looks[i]))
+                return false;
     }
     return fence < FENCE_LEASED;
 }
@@ -82,18 +102,36 @@ uint32_t trade_source_hash(const void *source, size_t bytes)
     return (uint32_t)(XXH3_64bits(source, bytes) >> 33) | 1;
 }
 
-uint64_t trade_fence_unasked(const void *source, size_t bytes, const char *files)
+uint32_t trade_symbol_hash(const void *symbol, size_t bytes)
 {
-    const uint64_t own = trade_source_hash(source, bytes);
+    const size_t n = strlen(KNOWN_PERPETUAL);
 
-    return own << 32 | (files != NULL ? trade_source_hash(files, strlen(files)) : own);
+    if (bytes > n && memcmp((const char *)symbol + bytes - n, KNOWN_PERPETUAL, n) == 0)
+        bytes -= n;
+    return (uint32_t)XXH3_64bits(symbol, bytes);
 }
 
-bool trade_fence_meets(uint64_t fence, const char *source, size_t bytes)
+uint64_t trade_fence_unasked(const struct trades_unasked *t)
 {
-    const char *files = trade_files_source(source);
+    return (uint64_t)(t->symbol & SYMBOL_MASK) << 48 | (uint64_t)(uint16_t)t->source << 32 |
+           (uint64_t)(uint16_t)t->files << 16 | MIN(t->last_ns / DAY_NS, UINT16_MAX);
+}
 
-    assert(fence < FENCE_LEASED);
-    return fence >> 32 == trade_source_hash(source, bytes) ||
-           (files != NULL && (uint32_t)fence == trade_source_hash(files, strlen(files)));
+/* Both the source and the symbol may have slashes. */
+bool trade_fence_meets(uint64_t fence, const char *stream, uint64_t earliest_ns)
+{
+    const char *files = trade_files_source(stream), *end = strrchr(stream, '/');
+    const bool has_files = files != NULL && (uint16_t)(fence >> 16) ==
+                                                (uint16_t)trade_source_hash(files, strlen(files));
+
+    assert(fence < FENCE_LEASED && end != NULL);
+    for (const char *at = strchr(stream, '/'); at < end; at = strchr(at + 1, '/')) {
+        const uint32_t source = trade_source_hash(stream, (size_t)(at - stream));
+
+        if ((has_files || (uint16_t)(fence >> 32) == (uint16_t)source) &&
+            may_have(fence, trade_symbol_hash(at + 1, (size_t)(end - at - 1)),
+                     earliest_ns / DAY_NS))
+            return true;
+    }
+    return false;
 }

@@ -8,8 +8,8 @@
  * So the barrier covers all that earlier holders will ever store. Times only decide whose turn it
  * is: rivals are served in the order of their asking.
  *
- * Old trades that come over HTTP were never asked about. Their fence names their sources, and the
- * leader refuses them if a collector looks in one of these.
+ * Old trades that come over HTTP were never asked about. Their fence names their sources, symbol
+ * and last day, and the leader refuses them if a collector may have such trades.
  *
  * Thread:  the cluster's.
  */
@@ -25,7 +25,7 @@
 #define LEASE_TIMES_MAX 32u            /* for one whose searches take long */
 #define LEASES_MAX      256u           /* further senders wait */
 #define LEASE_COLLECTOR UINT32_MAX     /* as `ids` */
-#define FENCE_LEASED    (1ull << 63)   /* lower fences are two hashes of sources */
+#define FENCE_LEASED    (1ull << 63)   /* lower ones are of trade_fence_unasked() */
 
 /* A request, little-endian. Without `takes` it extends a busy lease, and ends an idle one. */
 struct trade_lease {
@@ -49,6 +49,7 @@ struct trade_leases {
         uint64_t fence;         /* 0: none is held */
         uint64_t held_until_ns; /* after it, the lease lasts until a rival comes */
         uint64_t waits_since_ns, waits_until_ns;
+        uint16_t first_day; /* of all that it has held */
     } entry[LEASES_MAX];
 };
 
@@ -59,9 +60,17 @@ bool trade_lease_admits(const struct trade_leases *all, uint64_t fence);
 
 /* It has 31 bits, and is odd. */
 uint32_t trade_source_hash(const void *source, size_t bytes);
-/* The fence of trades that were not asked about. `files` is a second source for them, or NULL. */
-uint64_t trade_fence_unasked(const void *source, size_t bytes, const char *files);
-/* Does a collector look in one of that fence's sources? Its own is the beginning of a string. */
-bool trade_fence_meets(uint64_t fence, const char *source, size_t bytes);
+/* The same with and without KNOWN_PERPETUAL. */
+uint32_t trade_symbol_hash(const void *symbol, size_t bytes);
+
+struct trades_unasked {
+    uint32_t source, files; /* trade_source_hash() of theirs, and of a second one for them */
+    uint32_t symbol;        /* trade_symbol_hash(), or 0 for several */
+    uint64_t last_ns;
+};
+
+uint64_t trade_fence_unasked(const struct trades_unasked *t);
+/* May the collector of this stream, SOURCE/SYMBOL/trades, have trades of that fence? */
+bool trade_fence_meets(uint64_t fence, const char *stream, uint64_t earliest_ns);
 
 #endif

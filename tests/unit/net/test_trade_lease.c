@@ -92,14 +92,27 @@ static void a_fence_ends_with_its_lease(void **state)
     assert_false(trade_lease_admits(&all, second));
 }
 
+static uint64_t unasked(const char *source, const char *files, uint32_t symbol, uint64_t day)
+{
+    return trade_fence_unasked(&(struct trades_unasked){ trade_source_hash(source, 1),
+                                                         trade_source_hash(files, 1), symbol,
+                                                         day * 86400 * NS_PER_S });
+}
+
 static void a_collector_that_has_asked_keeps_unasked_trades_out(void **state)
 {
-    const uint64_t own = trade_fence_unasked("x", 1, NULL), file = trade_fence_unasked("y", 1, "x");
+    const uint64_t own = unasked("x", "x", 1, 9), file = unasked("y", "x", 0, 9);
 
+    a.holder = 3;
+    a.first_day = a.last_day = 10;
     a.looks[1] = trade_source_hash("x", 1);
     assert_true(holds(&a) && trade_lease_admits(&all, own));
     a.ids = LEASE_COLLECTOR;
-    assert_true(holds(&a) && trade_lease_admits(&all, trade_fence_unasked("y", 1, NULL)));
+    assert_true(holds(&a) && trade_lease_admits(&all, unasked("y", "y", 1, 9)));
+    assert_true(trade_lease_admits(&all, unasked("x", "x", 2, 9)));
+    assert_true(trade_lease_admits(&all, unasked("x", "x", 1, 8)));
+    a.first_day = a.last_day = 20; /* its first day still counts */
+    assert_true(holds(&a));
     a.takes = false;
     assert_false(holds(&a) || trade_lease_admits(&all, own) || trade_lease_admits(&all, file));
 }

@@ -78,25 +78,34 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
     return NULL;
 }
 
-/* Without a source of its own, a daily file is in the way of every collector of its exchange. */
+/* Without a source of its own, a daily file is in the way of any collector of its exchange. */
 uint64_t http_format_fence(const struct worker *w, const struct http_form *form, bool names_source,
                            uint32_t n)
 {
     const struct trade_kin *k = trade_kin_find(form->format);
+    struct trades_unasked t = { 0 };
     struct trade_fields f;
-    const struct trade_field *source = &f.event[sluice_v1_Event_source_tag];
+    const struct trade_field *source = &f.event[sluice_v1_Event_source_tag],
+                             *symbol = &f.event[sluice_v1_Event_symbol_tag],
+                             *time = &f.event[sluice_v1_Event_timestamp_ns_tag];
 
     for (const struct slice *e = w->blocks->slices; k != NULL && e < w->blocks->slices + n; e++) {
         if (!trade_fields_read(&f, e->data, e->bytes) ||
-            f.event[sluice_v1_Event_timestamp_ns_tag].n >
-                w->now_unix_ns - KNOWN_LIVE_MS * NS_PER_MS)
+            time->n > w->now_unix_ns - KNOWN_LIVE_MS * NS_PER_MS)
             continue;
-        const bool is_usual = !names_source || strcmp(form->source, k->format) == 0;
+        const uint32_t hash = trade_symbol_hash(symbol->at, symbol->n);
 
-        return trade_fence_unasked(source->at, source->n,
-                                   k->is_file && is_usual ? trade_files_source(k->format) : NULL);
+        t.symbol = t.source == 0 || t.symbol == hash ? hash : 0;
+        t.source = t.source ?: trade_source_hash(source->at, source->n);
+        t.last_ns = time->n > t.last_ns ? time->n : t.last_ns;
     }
-    return 0;
+    if (t.source == 0)
+        return 0;
+    const bool is_usual = !names_source || strcmp(form->source, k->format) == 0;
+    const char *files = k->is_file && is_usual ? trade_files_source(k->format) : NULL;
+
+    t.files = files != NULL ? trade_source_hash(files, strlen(files)) : t.source;
+    return trade_fence_unasked(&t);
 }
 
 /* The first one in the alphabet, so that all nodes choose the same. */

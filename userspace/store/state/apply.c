@@ -486,13 +486,10 @@ static bool store_is_collected(void *arg, uint64_t fence)
 {
     const struct cluster_gaps *g = ((struct store *)arg)->gaps;
 
-    /* A stream's name begins with its source, which may have slashes, too. */
     for (const sluice_v1_ProducerRun *r = g->run; r < g->run + g->runs; r++) {
-        if (r->unit == GAPS_BATCHES || !runs_is_channel(r->producer, "/trades"))
-            continue;
-        for (const char *end = r->producer; (end = strchr(end + 1, '/')) != NULL;)
-            if (trade_fence_meets(fence, r->producer, (size_t)(end - r->producer)))
-                return true;
+        if (r->unit != GAPS_BATCHES && runs_is_channel(r->producer, "/trades") &&
+            trade_fence_meets(fence, r->producer, r->earliest_ns))
+            return true;
     }
     return false;
 }
