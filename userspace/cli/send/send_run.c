@@ -194,7 +194,7 @@ static int batch_fill(struct send_run *r)
         const uint64_t ms = b->n > 0 && r->events.overlap > 0 ? r->events.row_ms : 0;
         const bool is_last = b->n >= o->batch ||
                              (ms != 0 && b->bytes >= SEND_BATCH_BYTES_FULL / 2) ||
-                             send_is_interrupted();
+                             send_is_interrupted() || (b->n > 0 && !send_events_ready(&r->events));
 
         r->ended = o->count && r->made == o->count;
         if (r->ended || (is_last && ms == 0) || (b->n > 0 && !input_follows(&r->events, ms != 0)))
