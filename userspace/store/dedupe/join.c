@@ -25,6 +25,8 @@ static uint32_t join_pick(const struct dedupe *d, const struct run_set *s)
     uint64_t all = 0, unseen = 0;
     uint32_t n = 0;
 
+    if (s->count > MANIFEST_RUNS_MAX / 4 * 3) /* it would soon be ended for a merge */
+        return 0;
     for (uint32_t i = 0; i < s->count && s->run[i]->version > 1; i++) {
         all += s->run[i]->info.count;
         unseen += i > 0 && !s->run[i]->joined ? s->run[i]->info.count : 0;

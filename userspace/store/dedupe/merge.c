@@ -299,6 +299,8 @@ int dedupe_merge(struct dedupe *d)
 
     if (r < 0)
         return r;
+    if (d->runs->count >= RUNS_MANY) /* new events need a merge, which may be of any two runs */
+        join_fini(d);
     r = forget_do_work(d);
     if (r == 0)
         r = merge_do_work(d);
