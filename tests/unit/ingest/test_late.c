@@ -243,15 +243,18 @@ static void late_datagrams_have_room_beside_batches_with_a_fence(void **state)
         send_one(0, i, i, true);
         RIG_WAIT(&r, l->decoded[1] == i && r.cluster.held == 1);
     }
+    rig_fence = 8;
+    send_one(1, 1, 4, true);
+    RIG_WAIT(&r, l->decoded[1] == 3);
     rig_fence = 0;
     rig_timestamp_ns = clock_unix_ns() - 2 * HOUR_NS;
     rig_send(udp, frame, rig_event(frame, sizeof frame, 1, 1, 3));
     rig_timestamp_ns = 0;
-    RIG_WAIT(&r, l->decoded[1] == 3);
+    RIG_WAIT(&r, l->decoded[1] == 4);
     assert_int_equal(r.snap.ledger.late_refused, 0);
     fake_cluster_hold_late(&r.cluster, false);
-    RIG_WAIT(&r, l->committed[1] == 3);
-    assert_true(placed[3].index != placed[2].index);
+    RIG_WAIT(&r, l->committed[1] == 4);
+    assert_true(placed[2].index < placed[4].index && placed[4].index < placed[3].index);
     close(udp);
     end();
 }

@@ -17,7 +17,8 @@
  * Limits:  one of them is with the cluster at a time. Only connections with late requests wait for
  *          room. One block is kept for connections that have just become late. If that has no room
  *          either, their requests are refused as OVERLOADED, and so are late datagrams without
- *          room. Another one is kept for datagrams, which cannot join a block with a fence.
+ *          room. No request can join a block with another fence, so one more is kept for
+ *          datagrams, and one for a fenced connection that has just become late.
  * Counts:  late_events, late_refused.
  */
 #include <assert.h>
@@ -36,7 +37,7 @@
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
 
-#define KEPT_BLOCKS 2u
+#define KEPT_BLOCKS 3u
 #define NOT_YET     UINT64_MAX /* late_closed.after: the turn is not over */
 /* For the number of a batch whose events move here (sequence.c). */
 #define LATE_RANGE_ROOM (sizeof(struct block_range) + BLOCK_PADDING_ROOM)
@@ -118,7 +119,7 @@ bool late_ready(const struct worker *w) { return w->late->free_n > KEPT_BLOCKS; 
 /* Returns the open block, if it has so much room and the fence of the stages' block, or an empty
  * one. */
 static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes,
-                               uint32_t exceptions, uint32_t kept)
+                               uint32_t exceptions, bool is_datagram)
 {
     const uint64_t fence = w->stages.open->fence;
     struct block *b = w->late->open;
@@ -130,7 +131,11 @@ static struct block *find_room(struct worker *w, uint32_t events, uint32_t bytes
                 (b->events + events + 1) * sizeof(struct block_desc) <=
             w->block_bytes_max)
         return b;
-    return open_next(w, fence != 0 ? KEPT_BLOCKS : kept, fence) ? w->late->open : NULL;
+    const uint32_t kept = !is_datagram                 ? (fence != 0 ? KEPT_BLOCKS - 1 : 0)
+                          : b != NULL && b->fence != 0 ? 1
+                                                       : KEPT_BLOCKS;
+
+    return open_next(w, kept, fence) ? w->late->open : NULL;
 }
 
 /* --- events that turn out to be late ------------------------------------------------------------
@@ -256,7 +261,7 @@ void late_take_events(struct worker *w, uint32_t first)
             continue;
         }
         from->by_type[from->type[i]]--;
-        to = find_room(w, 1, event_bytes, 0, 1);
+        to = find_room(w, 1, event_bytes, 0, true);
         if (to != NULL)
             copy_event(to, from, i, REQUEST_NONE);
         else

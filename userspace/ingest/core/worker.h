@@ -29,7 +29,7 @@ struct tls;
 struct trace_pool;
 struct worker;
 
-#define LATE_BLOCKS 4u /* for late events (late.c), beside pipeline.blocks */
+#define LATE_BLOCKS 5u /* for late events (late.c), beside pipeline.blocks */
 
 struct worker_config {
     const struct config *config;
