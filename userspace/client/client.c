@@ -27,6 +27,9 @@
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"
 
+/* What the limits count for a batch's header. With a valid durability, it has no more. */
+#define HEAD_BYTES 40u
+
 /* --- requests ------------------------------------------------------------------------------- */
 
 static struct request **bucket_of(struct sluice_client *c, uint64_t number)
@@ -320,7 +323,7 @@ static int request_make(struct request **ret, struct sluice_client *c, const voi
         nameless |= missing > 0;
         body += (size_t)frame_put_event_head(NULL, 0, (uint32_t)event_bytes[i]) + event_bytes[i];
     }
-    if (body + FRAME_BATCH_HEAD_MAX > c->options.bytes_in_flight_max)
+    if (body + HEAD_BYTES > c->options.bytes_in_flight_max)
         return -EMSGSIZE;
 
     struct request *r = malloc(sizeof(*r) + FRAME_BATCH_HEAD_MAX + body);
@@ -393,10 +396,10 @@ static int room_get(struct sluice_client *c, uint32_t events, size_t body, int t
             return -ECANCELED;
         if (c->failed)
             return c->failed;
-        if (body + FRAME_BATCH_HEAD_MAX > c->frame_bytes_max || events > c->batch_events_max)
+        if (body + HEAD_BYTES > c->frame_bytes_max || events > c->batch_events_max)
             return -EMSGSIZE;
         if (c->requests < c->options.requests_in_flight_max &&
-            c->bytes + body + FRAME_BATCH_HEAD_MAX <= c->options.bytes_in_flight_max)
+            c->bytes + body + HEAD_BYTES <= c->options.bytes_in_flight_max)
             return 0;
         rc = client_wait(c, timeout_ms, deadline);
         if (rc < 0)
