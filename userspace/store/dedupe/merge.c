@@ -266,7 +266,7 @@ static int merge_do_work(struct dedupe *d)
 {
     struct merge_job *m = NULL, *spare = NULL;
     bool idle = true;
-    uint32_t at, n;
+    uint32_t at = 0, n;
 
     for (uint32_t i = 0; i < MERGE_JOBS; i++) {
         struct merge_job *j = &d->merge[i];
