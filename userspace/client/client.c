@@ -27,7 +27,7 @@
 #include "proto/event.pb.h"
 #include "proto/wire.pb.h"
 
-/* What the limits count for a batch's header. With a valid durability, it has no more. */
+/* The limits count so many bytes for a batch's header. A valid one is never longer. */
 #define HEAD_BYTES 40u
 
 /* --- requests ------------------------------------------------------------------------------- */

@@ -197,7 +197,7 @@ static size_t heap_bytes(void)
     return m.uordblks + m.hblkhd;
 }
 
-/* What a reader keeps after it has read the newest record. */
+/* Returns the bytes that a reader keeps after it has read the newest record. */
 static size_t bytes_of_reader(struct rig *r)
 {
     static _Alignas(LOG_ALIGN) uint8_t buf[LOG_RECORD_BYTES_MAX];

@@ -7,9 +7,9 @@
  */
 #include "cli/send/send.h"
 
-#include <poll.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <string.h>
 
 #include "base/clock.h"
