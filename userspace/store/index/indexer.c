@@ -25,6 +25,7 @@
 #define AGAIN_NS    (60 * NS_PER_S)
 #define JOURNAL_NS  (10 * NS_PER_S) /* after it could not be written */
 #define RENEW_NS    (5 * NS_PER_S)  /* between two looks, so that new segments get their turn */
+#define KEEP_NS     (3 * NS_PER_S)  /* of its memory: under load, the next segment is soon full */
 #define LOOK_SHARE  50u             /* a look takes at most this part of the time */
 #define SPARE_BYTES (1u << 30)      /* with less on the disk, a pack needs the room more */
 
@@ -59,6 +60,8 @@ struct indexer {
     struct seen *seen; /* in the order of the log */
     size_t seen_n;
     struct index_maker maker;
+    struct index_build *second;         /* for a backlog */
+    uint64_t worked_ns;                 /* when a step last had work */
     struct seen journaled;              /* the last segment when the journal was written */
     int journal_error;                  /* of the last attempt */
     uint64_t journal_ns;                /* the next one is not made before then */
@@ -333,8 +336,7 @@ static int list_segments(struct indexer *x)
 /* Each index needs the state at the end of the one before it. Returns 1 if there was work. */
 static int make_missing(struct indexer *x)
 {
-    struct index_build *second = NULL;
-    struct backlog b = { .slot = { { .build = &x->maker.build }, { .build = &second } } };
+    struct backlog b = { .slot = { { .build = &x->maker.build }, { .build = &x->second } } };
     int e = 0, worked = 0;
 
     pool_queue_init(&b.queue, 2, end_draft, &b);
@@ -354,7 +356,6 @@ static int make_missing(struct indexer *x)
     pool_cancel(&b.queue);
     free(b.slot[0].image);
     free(b.slot[1].image);
-    index_build_close(second);
     return e ?: worked;
 }
 
@@ -378,6 +379,13 @@ static bool keep_scores(struct indexer *x)
     return worked;
 }
 
+static void free_memory(struct indexer *x)
+{
+    index_maker_rest(&x->maker);
+    index_build_close(x->second);
+    x->second = NULL;
+}
+
 static int step(void *arg, struct job *j)
 {
     struct indexer *x = arg;
@@ -389,11 +397,12 @@ static int step(void *arg, struct job *j)
     count(x);
     if (e >= 0 && x->seen_n > 0)
         e |= keep_scores(x);
-    if (e <= 0) /* under load, the next segment is soon complete */
-        index_maker_rest(&x->maker);
+    x->worked_ns = e > 0 ? job_now_ns(j) : x->worked_ns;
+    if (e < 0 || job_now_ns(j) >= x->worked_ns + KEEP_NS)
+        free_memory(x);
     if (took_ns * LOOK_SHARE > LOOK_NS)
         (void)job_sleep_until(j, job_now_ns(j) + took_ns * LOOK_SHARE - LOOK_NS);
-    job_due(j, job_now_ns(j) + (e > 0 ? LOOK_NS : IDLE_NS));
+    job_due(j, job_now_ns(j) + (e > 0 || x->maker.build != NULL ? LOOK_NS : IDLE_NS));
     return e < 0 ? e : 0;
 }
 
@@ -459,7 +468,7 @@ void indexer_stop(struct indexer *x)
     indexers--;
     job_stop(&x->job);
     close(x->dir);
-    index_maker_rest(&x->maker);
+    free_memory(x);
     free(x->seen);
     free(x);
 }
