@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "base/protobuf/event_known.h"
-#include "base/protobuf/field_walk.h"
 #include "base/protobuf/wire.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
@@ -145,25 +144,24 @@ int ingestion_id_parse(struct ingestion_id *ret, const char *text)
 
 int event_names_find(struct event_names *ret, const uint8_t *event, size_t bytes)
 {
-    struct field_walk walk;
-    struct field f;
-    int rc;
+    struct wire w = wire_init(event, bytes);
 
     *ret = (struct event_names){ 0 };
-    field_walk_init(&walk, event, bytes);
-    while ((rc = field_walk_next(&walk, &f)) > 0) {
-        if (f.wire != PB_WT_STRING)
-            continue;
-        if (f.tag == sluice_v1_Event_source_tag) {
-            ret->source = f.data;
-            ret->source_bytes = (uint32_t)f.bytes;
-        } else if (f.tag == sluice_v1_Event_id_tag) {
-            ret->id = f.data;
-            ret->id_bytes = (uint32_t)f.bytes;
-        } else if (f.tag == sluice_v1_Event_symbol_tag) {
-            ret->symbol = f.data;
-            ret->symbol_bytes = (uint32_t)f.bytes;
-        }
+    while (wire_left(&w) > 0) {
+        uint32_t field;
+        unsigned type;
+        bool is_good = wire_tag(&w, &field, &type);
+
+        if (is_good && type == WIRE_LENGTH && field == sluice_v1_Event_source_tag)
+            is_good = wire_bytes(&w, &ret->source, &ret->source_bytes);
+        else if (is_good && type == WIRE_LENGTH && field == sluice_v1_Event_id_tag)
+            is_good = wire_bytes(&w, &ret->id, &ret->id_bytes);
+        else if (is_good && type == WIRE_LENGTH && field == sluice_v1_Event_symbol_tag)
+            is_good = wire_bytes(&w, &ret->symbol, &ret->symbol_bytes);
+        else
+            is_good = is_good && wire_skip(&w, type);
+        if (!is_good)
+            return -EBADMSG;
     }
-    return rc;
+    return 0;
 }

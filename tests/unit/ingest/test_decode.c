@@ -559,10 +559,12 @@ static void short_strings_are_checked_and_copied_in_every_byte(void **state)
         short_copy(copy, p, bytes);
         assert_memory_equal(copy, text, bytes);
         assert_int_equal(copy[bytes], 0);
+        assert_true(short_equal(p, copy, bytes));
         for (size_t at = 0; at < bytes; p[at] = (uint8_t)text[at], at++) {
             for (unsigned c = 0; c < 256; c++) {
                 p[at] = (uint8_t)c;
                 assert_int_equal(short_text_valid(p, bytes), c > 0 && c < 0x80);
+                assert_int_equal(short_equal(p, copy, bytes), c == copy[at]);
             }
         }
         free(p);

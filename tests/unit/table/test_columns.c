@@ -13,6 +13,7 @@
 #include "table/columns/column_value.h"
 #include "table/columns/event_batch.h"
 #include "table/parquet/parquet.h"
+#include "table/parquet/parquet_chunk.h"
 
 #define EVENT(text)                                                                                \
     (&(struct event_out){ .event = (const uint8_t *)text, .event_bytes = sizeof text - 1 })
@@ -137,6 +138,23 @@ static void assert_bound(const struct parquet_bound *b, const char *data, size_t
     assert_memory_equal(b->data, data, bytes);
 }
 
+static void texts_are_ordered_by_their_unsigned_bytes(void **state)
+{
+    static const char *const rising[] = { "",          "AAAAAAA",   "AAAAAAAA",
+                                          "AAAAAAAAA", "AAAAAAAAB", "AAAAAAAZ",
+                                          "AAAAAAB",   "BAAAAAAA",  "\xc3\x84GGGGGG" };
+    const size_t n = sizeof rising / sizeof *rising;
+
+    for (size_t i = 0; i < n * n; i++) {
+        const struct parquet_value a = { (const uint8_t *)rising[i / n],
+                                         (uint32_t)strlen(rising[i / n]) };
+        const struct parquet_value b = { (const uint8_t *)rising[i % n],
+                                         (uint32_t)strlen(rising[i % n]) };
+
+        assert_int_equal(parquet_value_is_less(COLUMN_TEXT, a, b), i / n < i % n);
+    }
+}
+
 static void the_summary_has_the_size_and_the_bounds_of_all_row_groups(void **state)
 {
     const struct parquet_summary *s;
@@ -170,6 +188,7 @@ int main(void)
         cmocka_unit_test(text_that_is_not_utf8_is_mended_and_the_event_kept),
         cmocka_unit_test(a_quote_fills_its_sides_and_time_in_the_row_of_a_trade),
         cmocka_unit_test(decimal_texts_are_rounded_half_to_even_or_refused),
+        cmocka_unit_test(texts_are_ordered_by_their_unsigned_bytes),
         cmocka_unit_test(the_summary_has_the_size_and_the_bounds_of_all_row_groups),
     };
 

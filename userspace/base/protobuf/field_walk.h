@@ -1,8 +1,8 @@
 /*
  * field_walk.h - the top-level fields of a serialized message, one after the other, nothing copied.
  *
- * For messages that are not decoded as one struct: frames, stored events. Built on nanopb's
- * primitives, so that there is one reader of the wire format.
+ * For messages that are not decoded as one struct, such as frames. It is built on nanopb's
+ * primitives. Code that runs for each event uses wire.h, which is quicker.
  *
  * Thread:  any; a walk is the caller's memory.
  * Memory:  what a field points to is the walked buffer's.

@@ -1,5 +1,5 @@
 /*
- * short_text.h - checks and copies the strings of a message without a call.
+ * short_text.h - checks, copies and compares the strings of a message without a call.
  *
  * Most have a few bytes, and calling libc for those takes longer than the work. These functions
  * use words that overlap, so they touch no byte outside the string.
@@ -31,6 +31,21 @@ static inline void short_copy(uint8_t *to, const uint8_t *from, size_t bytes)
         to[bytes / 2] = from[bytes / 2];
         to[bytes - 1] = from[bytes - 1];
     }
+}
+
+static inline bool short_ends_equal(const uint8_t *a, const uint8_t *b, size_t bytes, size_t word)
+{
+    return memcmp(a, b, word) == 0 && memcmp(a + bytes - word, b + bytes - word, word) == 0;
+}
+
+__attribute__((always_inline)) static inline bool short_equal(const uint8_t *a, const uint8_t *b,
+                                                              size_t bytes)
+{
+    if (bytes > 16)
+        return memcmp(a, b, bytes) == 0;
+    if (bytes >= 4)
+        return bytes >= 8 ? short_ends_equal(a, b, bytes, 8) : short_ends_equal(a, b, bytes, 4);
+    return bytes == 0 || (a[bytes / 2] == b[bytes / 2] && short_ends_equal(a, b, bytes, 1));
 }
 
 /* Not 0 if one of the `bytes` (1 to 8) at p is NUL, or is not ASCII. */

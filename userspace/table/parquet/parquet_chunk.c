@@ -18,7 +18,10 @@
 
 #define PAGE_ROWS  (64u << 10)
 #define PAGE_BYTES (1u << 20) /* unless one row has more */
-#define ZSTD_LEVEL 3
+/* Neighbouring times and prices share only five or six of their bytes. With matches that short,
+ * level 1 packs as well as level 3, in little more than half the time. */
+#define ZSTD_LEVEL     1
+#define ZSTD_MATCH_MIN 5
 
 struct parquet_encoder {
     struct column_sink sink;
@@ -40,6 +43,8 @@ int parquet_encoder_open(struct parquet_encoder **ret, struct column_sink sink)
         free(e);
         return -ENOMEM;
     }
+    (void)ZSTD_CCtx_setParameter(e->zstd, ZSTD_c_compressionLevel, ZSTD_LEVEL);
+    (void)ZSTD_CCtx_setParameter(e->zstd, ZSTD_c_minMatch, ZSTD_MATCH_MIN);
     e->sink = sink;
     *ret = e;
     return 0;
@@ -64,35 +69,55 @@ void parquet_encoder_close(struct parquet_encoder *e)
 
 #define IS_LESS(type) (*(const type *)a.data < *(const type *)b.data)
 
-bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct parquet_value b)
+/* Most texts differ in their first eight bytes, which need no call. */
+static inline bool text_is_less(struct parquet_value a, struct parquet_value b)
 {
+    uint64_t x, y;
     int order;
 
-    if (!column_has_offsets(type))
-        return a.bytes == 8    ? IS_LESS(int64_t)
-               : a.bytes == 16 ? IS_LESS(__int128)
-               : a.bytes == 4  ? IS_LESS(int32_t)
-                               : IS_LESS(uint8_t);
+    if (a.bytes >= sizeof x && b.bytes >= sizeof y) {
+        memcpy(&x, a.data, sizeof x);
+        memcpy(&y, b.data, sizeof y);
+        if (x != y)
+            return __builtin_bswap64(x) < __builtin_bswap64(y);
+    }
     order = memcmp(a.data, b.data, MIN(a.bytes, b.bytes));
     return order < 0 || (order == 0 && a.bytes < b.bytes);
+}
+
+static inline bool is_less(unsigned width, struct parquet_value a, struct parquet_value b)
+{
+    return width == 0    ? text_is_less(a, b)
+           : width == 8  ? IS_LESS(int64_t)
+           : width == 16 ? IS_LESS(__int128)
+           : width == 4  ? IS_LESS(int32_t)
+                         : IS_LESS(uint8_t);
+}
+
+bool parquet_value_is_less(enum column_type type, struct parquet_value a, struct parquet_value b)
+{
+    return is_less(parquet_width(type), a, b);
 }
 
 static void find_bounds(struct parquet_chunk *c, const struct column_vector *v, const uint32_t *at,
                         size_t n)
 {
-    const enum column_type type = v->column->type;
-    const unsigned width = parquet_width(type);
+    const unsigned width = parquet_width(v->column->type);
+    struct parquet_value lower, upper;
 
-    if (n > 0)
-        c->lower = c->upper = parquet_value_at(v, width, at[0]);
+    if (n == 0)
+        return;
+    lower = upper = parquet_value_at(v, width, at[0]);
     for (size_t i = 1; i < n; i++) {
         const struct parquet_value value = parquet_value_at(v, width, at[i]);
 
-        if (parquet_value_is_less(type, c->upper, value))
-            c->upper = value;
-        else if (parquet_value_is_less(type, value, c->lower))
-            c->lower = value;
+        if (is_less(width, upper, value))
+            upper = value;
+        else if (is_less(width, value, lower))
+            lower = value;
     }
+    c->lower = lower;
+    c->upper = upper;
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
@@ -128,8 +153,7 @@ static int write_page(struct parquet_encoder *e, struct parquet_chunk *c, int ty
     e->packed.bytes = 0;
     if (e->page.failed || buffer_room(&e->packed, bound) == NULL)
         return -ENOMEM;
-    e->packed.bytes =
-        ZSTD_compressCCtx(e->zstd, e->packed.data, bound, e->page.data, e->page.bytes, ZSTD_LEVEL);
+    e->packed.bytes = ZSTD_compress2(e->zstd, e->packed.data, bound, e->page.data, e->page.bytes);
     if (ZSTD_isError(e->packed.bytes))
         return -ENOMEM;
     put_header(e, type, values, encoding);

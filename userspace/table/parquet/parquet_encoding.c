@@ -129,9 +129,10 @@ void parquet_put_run(struct buffer *out, uint8_t number, size_t n)
 
 /* --- dictionaries ----------------------------------------------------------------------------- */
 
-static inline bool is_same(struct parquet_value a, struct parquet_value b)
+__attribute__((always_inline)) static inline bool is_same(struct parquet_value a,
+                                                          struct parquet_value b)
 {
-    return a.bytes == b.bytes && memcmp(a.data, b.data, a.bytes) == 0;
+    return a.bytes == b.bytes && short_equal(a.data, b.data, a.bytes);
 }
 
 static inline uint32_t hash_of(struct parquet_value v, unsigned width)
