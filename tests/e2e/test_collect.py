@@ -269,6 +269,22 @@ def test_backlog_for_another_log(kind: str) -> None:
             c.stop()
 
 
+def test_restore_loses_a_stream_that_is_no_longer_read(x: Exchange) -> None:
+    with Node("fewer") as old:
+        old.set("gaps.wait_ms", "50")
+        new = restored(old, "fewer-restored")
+        c = Collector(x, [old], "fewer")
+        trades(x, 3)
+        c.has(3, "stored")
+        c.stop()
+    with new:
+        c.words[c.words.index("trades")] = c.channel = "quotes"
+        c.start()
+        c.says("log_changed")
+        all_are_accounted_for(x, new, "fewer")
+        c.stop()
+
+
 def test_stop_with_events_in_memory(x: Exchange) -> None:
     """it says that they are lost, and fails"""
     c = Collector(x, [Node("absent")], "memory")

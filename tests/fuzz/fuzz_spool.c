@@ -40,6 +40,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
     struct wire in = wire_init(data, bytes);
     struct coverage c = { 0 };
 
+    coverage_load(&c, in, 0);
+    coverage_rewind(&c);
     for (struct item i; item_next(&in, &i);)
         coverage_add(&c, &i);
     for (size_t at = 0; at < c.ranges.bytes; at += sizeof(struct feed_range)) {

@@ -93,6 +93,8 @@ static void progress_take(struct feed *f, struct reporter *r)
         r->progress = f->progress;
         r->ranges = f->coverage.ranges;
         f->coverage.ranges = (struct buffer){ 0 };
+        if (f->spool.dir >= 0 && r->ranges.bytes > 0)
+            coverage_save(&f->coverage, &f->spool.summary);
     }
     pthread_mutex_unlock(&f->sending.lock);
     pthread_cond_signal(&f->sending.changed);
@@ -158,6 +160,10 @@ static void progress_report(struct feed *f, struct reporter *r)
     if (log_is_new(f, r) || rc == -EREMCHG || rc == -ESTALE) {
         if (rc == -ESTALE && r->report.epoch == sluice_welcome_epoch(f->client))
             r->stale_welcome_epoch = r->report.epoch;
+        report_every(&f->rewind_log_limit, 10 * NS_PER_S, REPORT_WARN, "log_changed",
+                     "%s: the cluster has failed over, was restored or is new: the spool is sent "
+                     "again, and other events that it lacks become gaps",
+                     f->state.name);
         f->spool.log.epoch = 0;
         r->progress.position = 0;
         f->has_loss = true;
@@ -168,6 +174,7 @@ static void progress_report(struct feed *f, struct reporter *r)
         r->has_warned = true;
         pthread_mutex_lock(&f->sending.lock);
         coverage_forget(&f->coverage);
+        buffer_reset(&f->spool.summary);
         pthread_mutex_unlock(&f->sending.lock);
     } else if (rc < 0) {
         if (rc != -EAGAIN)
@@ -257,6 +264,8 @@ int feed_open(struct feed *f, const char *folder, char error[YAML_ERROR_BYTES])
     f->late_end = f->first_own_position = f->spool.end;
     f->progress.position = f->spool.released;
     f->doubt_end = f->spool.is_doubtful ? f->spool.end : 0;
+    coverage_load(&f->coverage, wire_init(f->spool.summary.at, f->spool.summary.bytes),
+                  clock_unix_ns());
     f->coverage.is_spoiled = true; /* the spool may begin within a message */
     if (f->spool.released < f->doubt_end)
         coverage_rewind(&f->coverage);

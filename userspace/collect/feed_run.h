@@ -40,7 +40,7 @@ struct feed {
     _Atomic uint64_t added, settled, heard_ns, stored, duplicates, conflicts, lost, lag_ms;
     _Atomic uint64_t doubt_end; /* books before this position of the spool may lack an event */
     _Atomic uint64_t late_end;  /* records before it may be of a fill, or of an earlier process */
-    struct report_limit log_limit[FEED_LOG_LINES], cluster_log_limit;
+    struct report_limit log_limit[FEED_LOG_LINES], cluster_log_limit, rewind_log_limit;
     bool has_lost_rest; /* after feed_fini(): it has ended with events that were only in memory */
 
     /* The reader's. */

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/file.h"
 #include "collect/spool/coverage.h"
 #include "collect/spool/spool.h"
@@ -174,6 +175,17 @@ static void a_second_user_and_a_later_version_are_refused(void **state)
     assert_int_equal(spool_open(&s, dir, ROOM), -EPROTONOSUPPORT);
 }
 
+static void restart(struct coverage *c, uint64_t days_later)
+{
+    coverage_save(c, &s.summary);
+    coverage_fini(c);
+    assert_int_equal(spool_append(&s, "x", 1, false), 0);
+    spool_release(&s, s.end);
+    reopen(ROOM);
+    coverage_load(c, wire_init(s.summary.at, s.summary.bytes),
+                  clock_unix_ns() + days_later * 86400 * NS_PER_S);
+}
+
 /* An event that begins with x is refused. A missing range is in brackets. */
 static const char *ranges_of(const struct buffer *items)
 {
@@ -188,6 +200,8 @@ static const char *ranges_of(const struct buffer *items)
             coverage_rewind(&c);
         if (i.kind == ITEM_EVENT && i.data[0] == '~')
             coverage_forget(&c);
+        if (i.kind == ITEM_EVENT && (i.data[0] == 'r' || i.data[0] == 'R'))
+            restart(&c, i.data[0] == 'r' ? 29 : 31);
     }
     buffer_reset(&said);
     for (size_t at = 0; at < c.ranges.bytes; at += sizeof(struct feed_range)) {
@@ -202,6 +216,7 @@ static const char *ranges_of(const struct buffer *items)
 
 /* e is an event, x a refused quote, ? a loss, < a failover and | a beginning.
  * s is a snapshot, and ~ the answer of a cluster that records no ranges.
+ * r and R begin a new process after 29 and 31 days.
  * t1 is a number of trades, f1 fills a gap, and q1 and b1 are milliseconds of quotes and books.
  * c1 is b1 from a connection that is quiet, so it only closes gaps. */
 static void covers(const char *story, const char *wanted)
@@ -221,7 +236,7 @@ static void covers(const char *story, const char *wanted)
             item_put_range(&items, &r);
         else if (*p == 's')
             item_put(&items, ITEM_EVENT, snapshot, sizeof snapshot);
-        else if (strchr("ex?|<~", *p) != NULL)
+        else if (strchr("ex?|<~rR", *p) != NULL)
             item_put(&items, *p == '?' ? ITEM_LOSS : *p == '|' ? ITEM_BEGIN : ITEM_EVENT, p, 1);
     }
     assert_string_equal(ranges_of(&items), wanted);
@@ -248,6 +263,14 @@ static void no_range_covers_a_lost_event(void **state)
     covers("eq1 eb1 xq1 eb2 eq2 eq3", "q1-1b1-2[q1-2]q3-3");
 }
 
+static void a_rewind_names_the_streams_of_earlier_processes(void **state)
+{
+    covers("et1 et2 eq3 r", "");
+    covers("et1 et2 eq3 r <", "[q3-3][t1-2]");
+    covers("et1 eq3 r et5 r r <", "[q3-3][t1-5]");
+    covers("et1 eq3 R et5 <", "[t5-5]");
+}
+
 static void a_spool_of_version_1_opens(void **state)
 {
     char data[1024];
@@ -272,6 +295,7 @@ int main(void)
         TEST(doubt_outlives_the_process),
         TEST(a_second_user_and_a_later_version_are_refused),
         TEST(no_range_covers_a_lost_event),
+        TEST(a_rewind_names_the_streams_of_earlier_processes),
         TEST(a_spool_of_version_1_opens),
     };
 

@@ -12,6 +12,7 @@
 #include "store/index/format/fields.h"
 
 #define BOOK          sluice_v1_EventType_ORDERBOOK
+#define REMEMBERED_NS (30 * 86400 * NS_PER_S)
 #define NUMBERS_BYTES (4 * sizeof(uint64_t))
 
 enum { IS_TIME = 1, ONLY_CLOSES = 2, IS_MISSING = 4 };
@@ -20,6 +21,7 @@ struct stream {
     struct feed_range span; /* of all its ranges; it begins with the name */
     unsigned type;
     uint64_t losses;
+    uint64_t saved_ns; /* Unix time of the first save after its last range */
     uint64_t sound_ms; /* behind its last missing time, which the next range may overlap */
     size_t newest;     /* the offset of its newest range, unless the ranges were taken since */
 };
@@ -99,24 +101,36 @@ bool coverage_join(struct feed_range *to, const struct feed_range *r)
     return true;
 }
 
-static void range_add(struct coverage *c, const struct item *i)
+static struct feed_range range_read(const struct item *i)
 {
     const uint8_t flags = i->data[NUMBERS_BYTES];
-    struct feed_range r = { .is_time = flags & IS_TIME, .only_closes = flags & ONLY_CLOSES };
+    struct feed_range r = { .is_time = flags & IS_TIME,
+                            .only_closes = flags & ONLY_CLOSES,
+                            .is_missing = flags & IS_MISSING };
     uint64_t *number[] = { &r.first, &r.last, &r.from_ns, &r.to_ns };
-    struct stream *s;
 
     for (size_t n = 0; n < 4; n++)
         memcpy(number[n], i->data + n * sizeof r.first, sizeof r.first);
     memcpy(r.stream, i->data + NUMBERS_BYTES + 1, i->bytes - NUMBERS_BYTES - 1);
-    c->has_ranges |= !(flags & IS_MISSING);
+    return r;
+}
+
+static void range_add(struct coverage *c, const struct item *i)
+{
+    struct feed_range r = range_read(i);
+    struct stream *s;
+
+    c->has_ranges |= !r.is_missing;
     if (r.first > r.last || (s = stream_of(c, r.stream)) == NULL)
         return;
     const bool has_timed_events =
         r.is_time && strcmp(strrchr(r.stream, '/') ?: "", COVERAGE_SESSIONS) != 0;
 
-    r.is_missing = flags & IS_MISSING || c->is_spoiled ||
-                   (has_timed_events && s->losses != c->losses[s->type]);
+    if (s->span.is_time != r.is_time) { /* an earlier process had another description of it */
+        s->span.first = UINT64_MAX;
+        s->span.last = 0;
+    }
+    r.is_missing |= c->is_spoiled || (has_timed_events && s->losses != c->losses[s->type]);
     if (has_timed_events && !r.is_missing && r.first < s->sound_ms)
         r.first = s->sound_ms;
     if (r.is_missing && s->type == BOOK && c->has_snapshot)
@@ -127,6 +141,7 @@ static void range_add(struct coverage *c, const struct item *i)
     if (s->type == BOOK ? c->has_snapshot : r.last > s->span.last)
         s->losses = c->losses[s->type];
     s->span.is_time = r.is_time;
+    s->saved_ns = 0;
     if (!r.only_closes)
         range_widen(&s->span, &r);
     if (s->newest < c->ranges.bytes && coverage_join((void *)(c->ranges.at + s->newest), &r))
@@ -182,6 +197,39 @@ void coverage_rewind(struct coverage *c)
     buffer_reset(&c->ranges);
     twalk_r(c->streams, span_put, &c->ranges);
     coverage_lose(c, BOOK);
+}
+
+static void span_save(const void *node, VISIT visit, void *to)
+{
+    struct stream *s = *(struct stream *const *)node;
+
+    if ((visit != leaf && visit != postorder) || s->span.first > s->span.last)
+        return;
+    s->saved_ns = s->saved_ns ?: clock_unix_ns();
+    item_put(to, ITEM_STAMP, &s->saved_ns, sizeof s->saved_ns);
+    item_put_range(to, &s->span);
+}
+
+void coverage_save(struct coverage *c, struct buffer *to)
+{
+    buffer_reset(to);
+    twalk_r(c->streams, span_save, to);
+}
+
+void coverage_load(struct coverage *c, struct wire saved, uint64_t now_ns)
+{
+    for (struct item stamp, i; item_next(&saved, &stamp) && stamp.kind == ITEM_STAMP &&
+                               item_next(&saved, &i) && i.kind == ITEM_RANGE;) {
+        const struct feed_range r = range_read(&i);
+        struct stream *s;
+        uint64_t saved_ns;
+
+        memcpy(&saved_ns, stamp.data, sizeof saved_ns);
+        if (saved_ns + REMEMBERED_NS < now_ns || (s = stream_of(c, r.stream)) == NULL)
+            continue;
+        s->span = r;
+        s->saved_ns = saved_ns;
+    }
 }
 
 static void span_forget(const void *node, VISIT visit, int depth)

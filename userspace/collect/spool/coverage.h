@@ -53,6 +53,10 @@ void coverage_lose(struct coverage *c, uint64_t type);
  * so the ranges become one for each stream, which is missing unless the cluster knows better.
  * Books stay missing up to their next snapshots. */
 void coverage_rewind(struct coverage *c);
+/* A later process may no longer read a stream, and still has to report it after a rewind. So each
+ * stream is saved as a stamp and one range. Loading leaves out those that were idle for 30 days. */
+void coverage_save(struct coverage *c, struct buffer *to);
+void coverage_load(struct coverage *c, struct wire saved, uint64_t now_ns);
 /* The cluster has recorded none of the ranges so far, so a rewind leaves them out. */
 void coverage_forget(struct coverage *c);
 void coverage_fini(struct coverage *c);

@@ -26,6 +26,11 @@ struct head {
     uint32_t bytes, crc, data_crc;
 };
 
+struct mark {
+    uint64_t position, complement;
+    struct spool_log log;
+};
+
 struct segment {
     uint64_t start, end;
     int fd;
@@ -35,6 +40,15 @@ struct segment {
 static uint32_t head_crc(uint64_t position, uint32_t bytes)
 {
     return crc32c(crc32c(0, &position, sizeof position), &bytes, sizeof bytes);
+}
+
+static void record_put(struct buffer *to, uint64_t position, const void *data, size_t bytes)
+{
+    const uint32_t n = (uint32_t)bytes;
+
+    buffer_put(to, &(struct head){ n, head_crc(position, n), crc32c(0, data, n) },
+               sizeof(struct head));
+    buffer_put(to, data, bytes);
 }
 
 static size_t segments(const struct spool *s) { return s->segments.bytes / sizeof(struct segment); }
@@ -97,6 +111,18 @@ static int folder_open(const char *path)
     return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
+static void summary_load(struct spool *s)
+{
+    struct head h;
+    void *data;
+
+    if (file_read(s->released_fd, &h, sizeof h, sizeof(struct mark)) == 0 &&
+        h.crc == head_crc(0, h.bytes) && (data = buffer_room(&s->summary, h.bytes)) != NULL &&
+        file_read(s->released_fd, data, h.bytes, sizeof(struct mark) + sizeof h) == 0 &&
+        crc32c(0, data, h.bytes) == h.data_crc)
+        s->summary.bytes = h.bytes;
+}
+
 int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
 {
     uint64_t mark[2] = { 0 };
@@ -120,6 +146,7 @@ int spool_open(struct spool *s, const char *path, uint64_t bytes_max)
     if (file_read(s->released_fd, mark, sizeof mark, 0) < 0 || mark[0] != ~mark[1])
         mark[0] = segments(s) > 0 ? segment_at(s, 0)->start : 0;
     (void)file_read(s->released_fd, &s->log, sizeof s->log, sizeof mark);
+    summary_load(s);
     s->released = mark[0];
     s->end = MAX(s->end, mark[0]);
     return rc;
@@ -138,6 +165,7 @@ void spool_close(struct spool *s)
     if (s->dir >= 0)
         close(s->dir);
     buffer_fini(&s->segments);
+    buffer_fini(&s->summary);
     buffer_fini(&s->record);
 }
 
@@ -192,15 +220,12 @@ static int record_write(struct spool *s, bool to_disk)
 
 int spool_append(struct spool *s, const void *data, size_t bytes, bool may_exceed)
 {
-    const uint32_t n = (uint32_t)bytes;
-    const struct head h = { n, head_crc(s->end, n), crc32c(0, data, n) };
     const uint64_t used = spool_bytes(s);
     int rc = -1;
 
     assert(bytes > 0 && bytes <= SPOOL_RECORD_BYTES_MAX);
     buffer_reset(&s->record);
-    buffer_put(&s->record, &h, sizeof h);
-    buffer_put(&s->record, data, bytes);
+    record_put(&s->record, s->end, data, bytes);
     if (s->record.failed || (used > 0 && used + s->record.bytes > s->bytes_max && !may_exceed))
         return -ENOSPC;
     pthread_mutex_lock(&s->lock);
@@ -257,16 +282,24 @@ int spool_read(struct spool *s, uint64_t *at, struct buffer *to)
     return -EILSEQ;
 }
 
+/* If the mark is lost, events are only sent again. */
+static void mark_write(const struct spool *s, uint64_t position)
+{
+    const struct mark mark = { position, ~position, s->log };
+    struct buffer record = { 0 };
+
+    record_put(&record, 0, s->summary.at, s->summary.bytes);
+    if (s->summary.bytes > 0 && !s->summary.failed && !record.failed)
+        (void)file_write(s->released_fd, record.at, record.bytes, sizeof mark);
+    (void)file_write(s->released_fd, &mark, sizeof mark, 0);
+    buffer_fini(&record);
+}
+
 void spool_release(struct spool *s, uint64_t position)
 {
-    const struct {
-        uint64_t position, complement;
-        struct spool_log log;
-    } mark = { position, ~position, s->log };
-
     assert(position >= s->released && position <= s->end);
-    if (s->dir >= 0 && position > s->released) /* if it is lost, events are only sent again */
-        (void)file_write(s->released_fd, &mark, sizeof mark, 0);
+    if (s->dir >= 0 && position > s->released)
+        mark_write(s, position);
     s->released = position;
     pthread_mutex_lock(&s->lock);
     while (segments(s) > 0 && segment_at(s, 0)->end <= position &&

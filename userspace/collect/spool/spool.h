@@ -7,7 +7,8 @@
  *   POSITION.v1   a segment, named by 16 hexadecimal digits. Each of its records is
  *                 | bytes (4) | crc of the position and bytes (4) | crc of the data (4) | data |
  *   released      | position (8) | its complement (8) |: all records before it are done with.
- *                 | epoch (8) | cluster's id (16) | may follow: the log that has taken them
+ *                 | epoch (8) | cluster's id (16) | may follow: the log that has taken them.
+ *                 Then a record of position 0 may follow, which sums them up (coverage_save())
  *   doubt         is empty, and exists while books in the spool may follow a lost event
  *
  * Thread:  one appends, one reads, and one syncs and releases.
@@ -35,7 +36,8 @@ struct spool {
     _Atomic int disk_error; /* the last one, until somebody takes it */
     uint64_t synced;
     bool is_doubtful;
-    struct spool_log log; /* spool_release() keeps it for the next process */
+    struct spool_log log; /* spool_release() keeps these two for the next process */
+    struct buffer summary;
     struct buffer record;
     pthread_mutex_t lock; /* for the segments */
     struct buffer segments;
