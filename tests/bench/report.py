@@ -115,6 +115,15 @@ SECTIONS = [
         ("send_vendor_csv_events_per_s", "Binance's CSV of trades", MILLION),
         ("send_late_events_per_s", "Sluice's CSV as [late events](files.md#backfill)", MILLION),
     ]),
+    Section("Live feeds", "collect itch", """
+        [`sluice collect`](collect.md) reads Binance's trades from a WebSocket on loopback. ITCH has a million made-up
+        open orders.""", [
+        ("websocket_rate", "durable trades", MILLION),
+        ("websocket_rate_ratio", "the same, relative to `sluice send` of these lines", RATIO),
+        ("websocket_p99", "from a message to its receipt at 1,000/s, p99", US_AS_MS),
+        ("websocket_p99_ratio", "the same, relative to a producer's receipt", RATIO),
+        ("itch_ns_per_message", "processor time to decode a message of ITCH and keep its book", NS),
+    ]),
     Section("Queries", "query subscribe", """
         The queries use an open connection, and a log in the page cache. It has 10 million trades of one day in 200
         symbols, with UUIDs as ids.""", [
