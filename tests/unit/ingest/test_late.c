@@ -230,6 +230,31 @@ static void late_datagrams_are_refused_when_too_many_wait(void **state)
     end();
 }
 
+static void a_flood_of_late_datagrams_leaves_room_for_a_connection(void **state)
+{
+    uint32_t n = 0;
+    int udp;
+
+    (void)state;
+    begin();
+    udp = rig_udp(&r, false);
+    fake_cluster_hold_late(&r.cluster, true);
+    rig_timestamp_ns = clock_unix_ns() - 2 * HOUR_NS;
+    do {
+        for (unsigned i = 0; i < 200; i++) /* the socket holds so many */
+            rig_send(udp, frame, rig_event(frame, sizeof frame, 1, 1, ++n));
+        RIG_WAIT(&r, l->decoded[1] == n);
+    } while (r.snap.ledger.late_refused == 0);
+    rig_fence = 7; /* it can neither join their block, nor take the last ones */
+    send_one(0, 1, n + 1, true);
+    rig_fence = 0;
+    RIG_WAIT(&r, l->decoded[1] == n + 1);
+    fake_cluster_hold_late(&r.cluster, false);
+    next_receipt(0, 1, 1);
+    close(udp);
+    end();
+}
+
 static void late_datagrams_have_room_beside_batches_with_a_fence(void **state)
 {
     int udp;
@@ -366,6 +391,7 @@ int main(void)
         cmocka_unit_test(past_the_bound_late_connections_wait_and_they_alone),
         cmocka_unit_test(late_datagrams_have_room_beside_batches_with_a_fence),
         cmocka_unit_test(late_datagrams_are_refused_when_too_many_wait),
+        cmocka_unit_test(a_flood_of_late_datagrams_leaves_room_for_a_connection),
         cmocka_unit_test(order_is_kept_over_random_sequences),
     };
 
