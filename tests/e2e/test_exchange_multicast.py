@@ -3,6 +3,7 @@ import contextlib
 import gzip
 import json
 import os
+import re
 import socket
 import struct
 import subprocess
@@ -276,6 +277,15 @@ def test_moldudp64_may_end_a_session_by_itself():
         put(0, [mold(11, [])[:-2] + b"\xff\xff", LINE[0]])
         wait_until(lambda: events("ended"), "the session is stored")
     assert None not in books("ended").values()
+
+
+def test_no_name_of_a_session_passes_for_another_kind_of_stream():
+    with collector("itch", "named") as put:
+        put(0, [mold(1, DAY[:10], session) for session in (b"tops1", b"trades", b"A/1")])
+        wait_until(lambda: is_listed("named/") and events("named"), "the sessions are stored")
+    wait_until(lambda: gaps("named") == [(11, 11)] * 3, "the gaps open")
+    runs = [r["producer"] for r in node.json("gaps", "--runs", code=None)["runs"]]
+    assert sum(bool(re.fullmatch("named/#[0-9A-F]{8}", name)) for name in runs) == 3
 
 
 def quotes_of(day, protocol=TOPS):

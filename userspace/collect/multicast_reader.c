@@ -78,12 +78,18 @@ static void on_fault(void *track, const char *sentence)
     feed_lose(((struct track *)track)->receiver->feed, "%s", sentence);
 }
 
+/* A node tells the kind of a stream by small letters and signs (store/gaps/list.c). */
 static const char *stream_name(struct receiver *r, const struct sequencer_session *s)
 {
-    if (memcmp(r->session, s->name, sizeof r->session) != 0 || r->range.stream[0] == '\0')
-        snprintf(r->range.stream, sizeof r->range.stream, "%.31s/%s%.9s", feed_source(r->feed),
-                 s->name, r->suffix);
-    memcpy(r->session, s->name, sizeof r->session);
+    char name[SEQUENCER_NAME_BYTES];
+
+    if (memcmp(r->session, s->name, sizeof r->session) == 0 && r->range.stream[0] != '\0')
+        return r->range.stream;
+    memcpy(r->session, memcpy(name, s->name, sizeof name), sizeof name);
+    if (!r->is_iex && strpbrk(name, "/@~#abcdefghijklmnopqrstuvwxyz") != NULL)
+        snprintf(name, sizeof name, "#%08X", hash_symbol(s->name, strlen(s->name)));
+    snprintf(r->range.stream, sizeof r->range.stream, "%.31s/%s%.9s", feed_source(r->feed), name,
+             r->suffix);
     return r->range.stream;
 }
 
