@@ -8,6 +8,7 @@ after, and sends only when the test says so:
 `times=0` skips a message, and `times=2` repeats it. x.trades, x.quotes and x.book are the truth.
 """
 import asyncio
+import copy
 import http
 import json
 import random
@@ -68,6 +69,7 @@ class Exchange:
         self.received: list[str] = []
         self.subscribers: dict[str, set[Any]] = {channel: set() for channel in CHANNELS}
         self.subscriptions = dict.fromkeys(CHANNELS, 0)
+        self.others: list[Exchange] = []
         self.random = random.Random(1)
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
@@ -94,6 +96,14 @@ class Exchange:
 
     def words(self, channels: str = "trades,quotes,books") -> list[str]:
         return [self.name, self.symbol, "--url", self.url, "--rest-url", self.rest_url, "--channels", channels]
+
+    def beside(self, symbol: str) -> "Exchange":
+        """A further symbol of the same server."""
+        other = copy.copy(self)
+        other.symbol, other.trades, other.quotes, other.book = symbol, [], [], copy.deepcopy(self.book)
+        other.subscribers, other.subscriptions = {channel: set() for channel in CHANNELS}, dict.fromkeys(CHANNELS, 0)
+        self.others.append(other)
+        return other
 
     def wait_subscribed(self, channel: str, count: int = 1) -> None:
         """Waits until there have been so many subscriptions in all."""
@@ -261,9 +271,10 @@ class Exchange:
             return http.HTTPStatus(status), headers, b"go away"
         if path == "/ws":
             return None
-        if self.symbol not in urllib.parse.unquote(target):
+        x = next((x for x in (self, *self.others) if x.symbol in urllib.parse.unquote(target)), None)
+        if x is None:
             return http.HTTPStatus.BAD_REQUEST, {}, b'{"msg":"no such symbol"}'
-        return http.HTTPStatus.OK, {}, json.dumps(self._rest(path, dict(urllib.parse.parse_qsl(query)))).encode()
+        return http.HTTPStatus.OK, {}, json.dumps(x._rest(path, dict(urllib.parse.parse_qsl(query)))).encode()
 
     async def _serve(self, ws: Any) -> None:
         async def counted_pong(data: bytes) -> None:
@@ -279,16 +290,19 @@ class Exchange:
                     await ws.send("pong")
                     continue
                 json.loads(text)
-                if (self.symbol.lower() if self.family == "binance" else self.symbol) not in text:
+                named = [x for x in (self, *self.others)
+                         if (x.symbol.lower() if self.family == "binance" else x.symbol) in text]
+                if not named:
                     await ws.send(json.dumps(REFUSALS.get(self.family, ANSWERS[self.family])))
                     continue
                 await ws.send(json.dumps(ANSWERS[self.family]))
-                if channel == "books" and self.family != "binance":
-                    broadcast([ws], json.dumps(self._book_message(self.levels()[0], self.levels()[1])))
-                self.subscribers[channel].add(ws)
-                self.subscriptions[channel] += 1
+                for x in named:
+                    if channel == "books" and self.family != "binance":
+                        broadcast([ws], json.dumps(x._book_message(x.levels()[0], x.levels()[1])))
+                    x.subscribers[channel].add(ws)
+                    x.subscriptions[channel] += 1
         except ConnectionClosed:
             pass
         finally:
-            for subscribers in self.subscribers.values():
+            for subscribers in (one for x in (self, *self.others) for one in x.subscribers.values()):
                 subscribers.discard(ws)

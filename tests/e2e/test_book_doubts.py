@@ -11,7 +11,7 @@ import requests
 from exchange_rig import Exchange, iso
 from report_rig import commit, part
 from sluice_node import BIN, WAIT_S, WORK, Node, free_port, wait_until
-from test_exchanges import book, book_agrees, changes, collector, gaps, has_read, stored, variant
+from test_exchanges import book, book_agrees, changes, collector, gaps, has_read, run, stored, variant
 from wrong_clock import wrong_clock
 
 HTTP = f"127.0.0.1:{free_port()}"
@@ -30,6 +30,10 @@ def send(node: Node, source: str, ms: int, **more: Any) -> None:
     row = dict(type="orderbook", id=str(ms), symbol="A", timestamp=iso(NOON_MS + ms), bids=[dict(price=1, size=ms)])
     subprocess.run([BIN + "/sluice", "send", "--address", f"127.0.0.1:{node.port}", "--source", source, "--history",
                     "-"], input=json.dumps(row | more).encode(), check=True, timeout=WAIT_S)
+
+
+def stamp(ms: int) -> str:
+    return iso(ms).replace("Z", "000Z")
 
 
 def names(ms: int) -> dict[str, str]:
@@ -63,12 +67,14 @@ def test_which_gaps_count(node: Node) -> None:
             send(node, source, ms, isSnapshot=True)
         commit(node, part(stream, NOON_MS + 20, NOON_MS + 29, is_missing=True, from_ns=(NOON_MS + 20) * 10**6,
                           to_ns=(NOON_MS + 30) * 10**6, is_time=stream.endswith(("books", "sessions"))), source=source)
+    for stream in ("own/A/books", "iex/deep/sessions"):
+        commit(node, part(stream, NOON_MS + 30, NOON_MS + 40, is_time=True), source=stream.split("/")[0])
     for stream, counts in streams.items():
         wait_until(lambda: gaps(node, stream), "the gap opens")
         assert [is_doubtful(node, stream.split("/")[0], "--at", iso(NOON_MS + ms))
                 for ms in (19, 39, 40)] == [False, counts, False], stream
     at = iso(NOON_MS + 25)
-    assert is_doubtful(node, "own", "--at", at, "--dir", node.data) and not is_doubtful(node, "own", "--dir", node.data)
+    assert [is_doubtful(node, "own", "--at", iso(NOON_MS + ms), "--dir", node.data) for ms in (25, 40)] == [True, False]
     assert "doubtful" in requests.get(f"http://{HTTP}/book?symbol=A&source=own&at={at}", timeout=WAIT_S).text
     assert "Sluice-Gaps" not in requests.get(f"http://{HTTP}/book?symbol=A", timeout=WAIT_S).headers
     node.cli("gaps", "accept", "--all")
@@ -176,20 +182,40 @@ def test_times_go_back_and_a_kill(node: Node) -> None:
 
 
 def test_unheard(node: Node) -> None:
-    """a minute after its stream has stopped, a book is doubtful beyond it"""
-    def is_unheard(source: str, *more: str) -> bool:
-        return b"no longer heard" in subprocess.check_output(
-            [*wrong_clock(61), BIN + "/sluice", "book", "A", "--source", source, "--json", "--dir", node.data, *more],
-            timeout=WAIT_S)
+    """soon after its stream has stopped, a book is doubtful beyond it, and it always says where that is"""
+    def attributes(source: str, shift_s: int, *more: str) -> Any:
+        return json.loads(subprocess.check_output(
+            [*wrong_clock(shift_s), BIN + "/sluice", "book", "A", "--source", source, "--json", "--dir", node.data,
+             *more], timeout=WAIT_S))["attributes"]
 
     streams = {"dead/A/books": True, "deaf/itch/sessions": True, "former/itch/sessions": False, "else/B/books": False}
     for stream, counts in streams.items():
         source = stream.split("/")[0]
         send(node, source, 100000 if source == "former" else 10, isSnapshot=True)
         commit(node, part(stream, NOON_MS, NOON_MS + 20, is_time=True), source=source)
-        assert not is_doubtful(node, source)
-        assert is_unheard(source) == counts, stream
-    assert not is_unheard("dead", "--at", iso(NOON_MS + 20))
+        early, late = attributes(source, -600), attributes(source, 6 if source == "dead" else 61)
+        assert "doubtful" not in early and ("no longer heard" in late.get("doubtful", "")) == counts, stream
+        assert early.get("complete_until") == late.get("complete_until") == (stamp(NOON_MS + 20) if counts else None)
+    earlier = attributes("dead", 61, "--at", iso(NOON_MS + 15))
+    assert "doubtful" not in earlier and earlier["complete_until"] == stamp(NOON_MS + 15)
+    assert "complete until " + stamp(NOON_MS + 20) in node.cli("book", "A", "--source", "dead").stdout.decode()
+
+
+def test_quiet_book(node: Node) -> None:
+    """its collector goes on to report it, and covers no time without evidence, while another book changes"""
+    def is_heard_thrice() -> bool:
+        other.change()
+        if stream := run(node, "rare/BTC-USDT/books"):
+            times.add(stream["heard"])
+        return len(times) >= 3
+
+    x, times = Exchange("okx"), set[str]()
+    x.ms, x.step_ms = x.ms - 600000, 100
+    other = x.beside("ETH-USDT")
+    with x, collector(node, x, "rare", "books", other.symbol):
+        x.change()
+        wait_until(is_heard_thrice, "three reports")
+        assert node.json("book", x.symbol, "--source", "rare")["attributes"]["complete_until"] == stamp(x.ms)
 
 
 @pytest.mark.parametrize("step_ms, apart_ms", [(0, 5), (3600000, 5), (0, 3600000)])

@@ -103,6 +103,16 @@ def gaps(node: Node, stream: str) -> list[tuple[int, int]]:
     return [(int(g["first"]), int(g["last"])) for g in node.json("gaps", "--producer", stream, code=None)["gaps"]]
 
 
+def run(node: Node, stream: str) -> Any:
+    return next((r for r in node.json("gaps", "--runs", code=None)["runs"] if r["producer"] == stream), None)
+
+
+def uncovered(node: Node, stream: str) -> int:
+    """Also what is not open yet."""
+    r = run(node, stream)
+    return int(r["last"]) - int(r["first"]) + 1 - int(r["received"])
+
+
 def trades_agree(node: Node, x: Exchange, source: str) -> None:
     assert sorted((int(e.trade.trade_id), e.symbol, e.timestamp_ns, Decimal(e.trade.price).scaleb(-e.trade.price_scale),
                    Decimal(e.trade.size).scaleb(-e.trade.size_scale), ev.Side.Name(e.trade.aggressor).lower())
@@ -463,7 +473,7 @@ def test_mute_trades(node: Node) -> None:
     wait_until(lambda: any(first <= lost.ms <= last for first, last in gaps(node, "muted/BTCUSDT/trades")), "the gap")
 
 
-@pytest.mark.parametrize("name, channel", [("bybit-spot", "trades"), ("kraken", "books"), ("binance", "quotes")])
+@pytest.mark.parametrize("name, channel", [("bybit-spot", "trades"), ("binance", "quotes")])
 @pytest.mark.parametrize("is_mute", [True, False])
 def test_quiet_or_mute(node: Node, name: str, channel: str, is_mute: bool) -> None:
     """the time in which a connection answers pings is covered only by its next event, for which a renewal waits"""
@@ -471,18 +481,15 @@ def test_quiet_or_mute(node: Node, name: str, channel: str, is_mute: bool) -> No
     x = Exchange(name)
     x.ms, x.step_ms = x.ms - 60000, 100
     with x, collector(node, x, source, channel, renew_on="farewell", ping_ms=20, hold_ms=1):
-        def run() -> Any:
-            return next((r for r in node.json("gaps", "--runs", code=None)["runs"] if r["producer"] == stream), None)
-
         def has_pongs() -> None:
             """The collector has had many turns."""
             n = x.pings
             wait_until(lambda: x.pings > n + 6, "pings")
 
-        stream, event = f"{source}/{x.symbol}/{channel}", getattr(x, channel[:-1].replace("book", "change"))
+        stream, event = f"{source}/{x.symbol}/{channel}", getattr(x, channel[:-1])
         event()
         event()
-        wait_until(run, "a report")
+        wait_until(lambda: run(node, stream), "a report")
         old, = x.subscribers[channel]
         if is_mute:
             x.subscribers[channel].clear()
@@ -502,11 +509,83 @@ def test_quiet_or_mute(node: Node, name: str, channel: str, is_mute: bool) -> No
             event()
         wait_until(lambda: old.closed, "the first connection is closed")
         event()
-    assert int(run()["last"]) > lost_ms
+    assert int(run(node, stream)["last"]) > lost_ms
     if is_mute:
         wait_until(lambda: any(first <= lost_ms <= last for first, last in gaps(node, stream)), "the gap")
     else:
-        assert int(run()["received"]) == int(run()["last"]) - int(run()["first"]) + 1
+        assert uncovered(node, stream) == 0
+
+
+@pytest.mark.parametrize("name, channel, is_dead", [
+    *((*case, is_dead) for is_dead in (True, False)
+      for case in (("bybit-spot", "trades"), ("coinbase", "books"), ("binance", "books"))),
+    ("okx", "trades", True), ("kraken", "books", True), ("okx", "books", False)])
+def test_one_silent_symbol(node: Node, name: str, channel: str, is_dead: bool) -> None:
+    """it is subscribed again while another one goes on, and its silence is a gap only if it has missed something"""
+    source, x = f"one-{name}-{channel}-{is_dead}", Exchange(name)
+    x.ms, x.step_ms = x.ms - 600000, 100
+    other, stream = x.beside(x.symbol.replace("BTC", "ETH")), f"{source}/{x.symbol}/{channel}"
+
+    def event(of: Exchange, times: int = 1) -> None:
+        of.ms = max(x.ms, other.ms)
+        if channel == "books":
+            of.change(times, ("99.5", f"{of.ms % 10**6 + 1}.000"))
+        else:
+            of.trade(times)
+
+    def go_on(symbols: list[Exchange], condition: Callable[[], Any], what: str) -> None:
+        def step() -> Any:
+            for one in symbols:
+                event(one)
+            return condition()
+        wait_until(step, what)
+
+    with x, collector(node, x, source, channel, other.symbol, quiet_ms=700, hold_ms=1):
+        go_on([x, other], lambda: len(changes(node, source) or stored(node, source, "trade")) > 4, "the first events")
+        event(x)
+        old, n = set(x.subscribers[channel]), x.subscriptions[channel]
+        if is_dead:
+            x._call(x.subscribers[channel].clear)
+            event(x, times=0)
+        elif name == "okx":
+            x.number += 1  # the levels are the same
+        x.ms = lost_ms = x.ms + 10000
+        go_on([other], lambda: x.subscriptions[channel] > n, "a new subscription")
+        if channel == "trades":
+            event(x)
+            wait_until(lambda: any(e.timestamp_ns == x.ms * 10**6 and e.symbol == x.symbol
+                                   for e in stored(node, source, "trade")), "the last trade")
+        go_on([other], lambda: all(ws.closed for ws in old), "the old connection is closed")
+        if channel == "books":  # the snapshot is enough
+            go_on([other], lambda: book(node, x, source) == exact(x.levels()), "the book is right")
+            event(x)
+            book_agrees(node, x, source)
+    if (name, channel) == ("okx", "trades"):
+        assert int(run(node, stream)["last"]) == x.trades[-1].number  # so the numbers show what is missing
+        return
+    assert int(run(node, stream)["last"]) >= lost_ms
+    assert uncovered(node, stream) >= 10000 if is_dead else uncovered(node, stream) == 0
+    if channel == "books":
+        assert isinstance(book(node, x, source, "--at", iso(lost_ms - 1)), str) == is_dead
+
+
+def test_quiet_beside_dead(node: Node) -> None:
+    """the old connection stays for a quiet symbol, although it has missed an event of another one"""
+    x = Exchange("bybit-spot")
+    x.ms, x.step_ms = x.ms - 60000, 100
+    quiet = x.beside("ETHUSDT")
+    with x, collector(node, x, "beside", "trades", quiet.symbol, renew_on="farewell"):
+        quiet.wait_subscribed("trades")
+        quiet.trade()
+        x.trade()
+        old = x.subscribers["trades"].pop()
+        x.send_to(old, {"op": "farewell", "success": True})
+        quiet.wait_subscribed("trades", 2)
+        x.trade()
+        wait_until(lambda: run(node, "beside/BTCUSDT/trades") and uncovered(node, "beside/BTCUSDT/trades"), "a hole")
+        quiet.trade()
+        wait_until(lambda: old.closed, "the first connection is closed")
+    assert uncovered(node, "beside/ETHUSDT/trades") == 0
 
 
 def test_quiet_book_in_a_renewal(node: Node) -> None:

@@ -263,6 +263,38 @@ static void no_accepted_gap_of_a_book_is_forgotten(void **state)
     }
 }
 
+static bool is_doubted(uint64_t later_ns)
+{
+    return gaps_count(&g, &(struct gaps_question){ 10 * NS_PER_MS, UINT64_MAX, "A", "x",
+                                                   .now_ns = now_ns + later_ns }) > 0;
+}
+
+/* The collector repeats a range at each pace that reports can have, and is then killed. */
+static void a_quiet_book_is_doubted_only_after_a_kill(void **state)
+{
+    static const char *const streams[] = { "x/A/books", "x/itch/sessions" };
+
+    for (unsigned i = 0; i < 2; i++) {
+        for (uint64_t pause_ms = 900; pause_ms <= 2500; pause_ms += 100) {
+            set_up(state);
+            strcpy(report.state.name, "x");
+            for (unsigned n = 0; n < 10; n++) {
+                now_ns += pause_ms * NS_PER_MS;
+                (void)COVER(streams[i], 10, 20, .is_time = true);
+                assert_false(is_doubted(pause_ms * NS_PER_MS + 2 * NS_PER_S));
+            }
+            assert_true(is_doubted(5 * NS_PER_S + 1));
+        }
+    }
+    /* Another feed of the source does not speak for this book. */
+    set_up(state);
+    strcpy(report.state.name, "x");
+    COVER("x/A/books", 10, 20, .is_time = true);
+    now_ns += 6 * NS_PER_S;
+    COVER("x/B/books", 10, 20, .is_time = true);
+    assert_true(is_doubted(0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +303,7 @@ int main(void)
         cmocka_unit_test_setup(a_producer_of_the_same_name_stays_apart, set_up),
         cmocka_unit_test_setup(answers_take_turns, set_up),
         cmocka_unit_test_setup(no_accepted_gap_of_a_book_is_forgotten, set_up),
+        cmocka_unit_test_setup(a_quiet_book_is_doubted_only_after_a_kill, set_up),
         cmocka_unit_test_setup(what_is_not_tracked_is_named, set_up),
         cmocka_unit_test_setup(feeds_are_limited_and_survive_a_checkpoint, set_up),
     };

@@ -87,6 +87,8 @@ static void print_title(const sluice_v1_Event *e)
     fputs(" from ", stdout);
     text_plain_print(stdout, e->source, strlen(e->source));
     printf(", last changed at %s\n", time);
+    if (attribute(e, "complete_until")[0] != '\0')
+        printf("known to be complete until %s\n", attribute(e, "complete_until"));
     if (attribute(e, "snapshot")[0] != '\0')
         printf("snapshot %s and ", attribute(e, "snapshot"));
     printf("%s changes; %s bids and %s asks\n\n", attribute(e, "changes"),

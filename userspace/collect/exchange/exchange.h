@@ -5,8 +5,8 @@
  * duplicates.
  *
  * Thread:  the feed's reader.
- * Memory:  for each symbol and connection, the levels down to `depth` and the changes that wait for
- *          a snapshot.
+ * Memory:  for each symbol and connection, the book's levels and the changes that wait for a
+ *          snapshot.
  */
 #ifndef SLUICE_COLLECT_EXCHANGE_EXCHANGE_H
 #define SLUICE_COLLECT_EXCHANGE_EXCHANGE_H
@@ -42,7 +42,8 @@ struct exchange_symbol {
     const char *suffix;         /* that it is stored with */
     /* On any connection: the Unix time that its last event has covered, and when that came. */
     uint64_t covered_ms[CHANNELS], event_ns[CHANNELS];
-    unsigned failures; /* of its book, since the last good change */
+    uint64_t pause_ns[CHANNELS]; /* its longest silence of late */
+    unsigned failures;           /* of its book, since the last good change */
 };
 
 /* A snapshot or a change. */
@@ -70,6 +71,8 @@ struct depth {
 struct exchange_book {
     bool has_snapshot, has_changed, has_failed;
     bool is_by_clock; /* the exchange has given no time for the snapshot */
+    bool is_same;     /* its snapshot was the old connection's book */
+    bool is_behind;   /* the next connection's snapshot has shown a change that it lacks */
     char source[pb_membersize(sluice_v1_Event, source)];
     char venue[pb_membersize(sluice_v1_OrderBook, venue)];
     uint64_t number, time_ns, hash; /* of the last update */
@@ -92,6 +95,9 @@ struct exchange_stream {
     bool is_live;               /* its subscription works, and a book is in order */
     uint64_t first_ms, next_ms; /* Unix: where its first and its next range begin; 0: unknown */
     uint64_t event_ms;          /* the exchange's time of the last event */
+    /* Monotonic: the first message after its subscription, its last event, and the first one that
+     * cannot be the state with which a subscription begins. */
+    uint64_t answered_ns, event_ns, news_ns;
     uint64_t moment_ns;
     struct buffer moment; /* hashes of the events of that time */
     struct exchange_book book;
@@ -104,10 +110,9 @@ struct exchange_line {
     bool is_open, has_error, has_lost, has_times;
     bool is_faulty;              /* a book needs a new subscription */
     size_t subscribed, answered; /* symbols; the latter were followed by a message */
-    uint64_t opened_ns, heard_ns, event_ns, sent_ns, pinged_ns, covered_ns, ready_ns, renew_ns;
-    uint64_t snapshot_ns, subscription_ns, answered_ns; /* of the last ones */
+    uint64_t opened_ns, heard_ns, event_ns, sent_ns, pinged_ns, beat_ns, ready_ns, renew_ns;
+    uint64_t snapshot_ns, subscription_ns; /* of the last ones */
     uint64_t events;
-    uint64_t sound_unix_ms;  /* all its streams have arrived up to then */
     uint64_t newest_unix_ns; /* of all changes of books */
     uint64_t pong_unix_ms;   /* when the last ping was sent that has been answered */
     struct exchange_stream stream[];
@@ -179,8 +184,8 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
                     const struct event_edit *edit);
 /* Covers the time up to an event that was just stored. has_time: the exchange has given it. */
 void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_time);
-/* Has it had an event that cannot be a symbol's first state? */
-bool exchange_has_news(const struct exchange_line *l);
+/* Learns from the stream's silence, which an event or a renewal ends. */
+void exchange_pause_note(const struct exchange_stream *s);
 /* Goes on to cover a time without events. */
 void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms);
 /* Reports the time since the symbol's last event as missing. */
@@ -196,6 +201,7 @@ bool depth_apply(struct depth *d, const sluice_v1_OrderBook *b);
 bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change);
 /* Gives the levels from `first` on that one event holds. Returns false if a number does not fit. */
 bool depth_part(const struct depth *d, size_t first, sluice_v1_OrderBook *ret);
+bool depth_is_equal(const struct depth *a, const struct depth *b);
 void depth_fini(struct depth *d);
 uint32_t depth_checksum(const struct depth *d, bool of_digits);
 
@@ -203,6 +209,8 @@ uint32_t depth_checksum(const struct depth *d, bool of_digits);
 
 /* Checks and stores an update. It may take its parts. */
 void exchange_book_take(struct exchange_stream *s, struct book_update *u);
+/* Is it a snapshot that shows that the old book lacks nothing? */
+bool exchange_book_is_same(const struct exchange_stream *s, const struct exchange_book *old);
 /* Stores the snapshot that is held, if no change has followed it in time, or none will. */
 void exchange_book_release(struct exchange_stream *s, bool is_last);
 /* Marks the stored book as doubtful, forgets it, and asks for a new snapshot. `why` is NULL unless

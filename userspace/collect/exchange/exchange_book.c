@@ -203,7 +203,7 @@ static void interruption_store(struct exchange_stream *s)
     }
     if (twin != NULL && has_gone_back(b)) {
         c->line->is_faulty = true;
-    } else if (twin != NULL &&
+    } else if (twin != NULL && !b->is_behind &&
                (s->line == c->old || !b->has_changed || twin->time_ns >= b->time_ns)) {
         twin->twin_ns = b->time_ns;
         twin->twin_number = b->number;
@@ -260,6 +260,22 @@ static void change_keep(struct exchange_book *b, struct book_update *u)
     }
 }
 
+/* Then a snapshot has another number only if the book has changed. */
+static bool has_every_number(const struct exchange_keys *k)
+{
+    return k->numbered && k->previous == NULL;
+}
+
+bool exchange_book_is_same(const struct exchange_stream *s, const struct exchange_book *old)
+{
+    const struct exchange_book *b = &s->book;
+
+    return b->has_snapshot && old->has_snapshot &&
+           ((b->number != 0 && b->number == old->number) ||
+            (!has_every_number(&s->line->channel->keys) && !b->has_changed && !b->held.is_folded &&
+             depth_is_equal(&b->depth, &old->depth)));
+}
+
 /* Applies the levels. Returns NULL, or what is wrong. */
 static const char *levels_check(struct exchange_stream *s, const struct book_update *u)
 {
@@ -271,7 +287,7 @@ static const char *levels_check(struct exchange_stream *s, const struct book_upd
         return "there is no memory for it";
     if ((k->numbered || k->checksum != NULL) && u->number == 0 && !u->has_checksum)
         return "an update has neither a number nor a checksum";
-    if (k->depth > 0 && !levels_apply(x, d, u))
+    if ((k->depth > 0 || !has_every_number(k)) && !levels_apply(x, d, u))
         return "there is no memory for it";
     if (u->number == 0 && u->has_checksum &&
         depth_checksum(d, strcmp(k->checksum_of, "digits") == 0) != u->checksum)
@@ -381,7 +397,7 @@ static const char *change_take(struct exchange_stream *s, const struct book_upda
     b->venue_ns = u->has_time ? u->time_ns : b->venue_ns;
     update_store(s, u, MAX(has_time ? u->time_ns : 0, b->time_ns + step_ns));
     b->link_ns = u->has_time ? u->link_ns : b->link_ns;
-    while (depth_trim(&b->depth, l->channel->keys.depth,
+    while (depth_trim(&b->depth, l->channel->keys.depth ?: SIZE_MAX,
                       &l->channel->exchange->scratch.detail.orderbook))
         scratch_store(s);
     exchange_cover_event(s, u->time_ns, u->has_time);

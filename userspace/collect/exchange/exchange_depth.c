@@ -1,6 +1,6 @@
 /*
- * exchange_depth.c - the best levels of a book, for its checksum and to drop those that fall below
- * the subscribed depth.
+ * exchange_depth.c - the levels of a book: for its checksum, to compare it with a new snapshot, and
+ * to drop those that fall below the subscribed depth.
  */
 #include "collect/exchange/exchange.h"
 
@@ -9,6 +9,7 @@
 #include "base/decimal.h"
 #include "base/protobuf/event_bounds.h"
 #include "base/text.h"
+#include "store/market/levels.h"
 
 #define DIGITS_LEVELS 10u
 #define PAIRS_LEVELS  25u
@@ -19,7 +20,7 @@ static bool level_set(struct depth_side *s, bool is_ask, struct depth_level l)
 {
     size_t at = 0;
 
-    if (!ALLOC_GROW(s->level, s->room, s->levels + 1))
+    if (s->levels > LEVELS_MAX || !ALLOC_GROW(s->level, s->room, s->levels + 1))
         return false;
     for (size_t end = s->levels; at < end;) {
         const size_t middle = (at + end) / 2;
@@ -112,6 +113,19 @@ bool depth_trim(struct depth *d, size_t most, sluice_v1_OrderBook *ret_change)
     }
     (void)depth_part(&cut, 0, ret_change);
     return ret_change->bids_count + ret_change->asks_count > 0;
+}
+
+bool depth_is_equal(const struct depth *a, const struct depth *b)
+{
+    bool is_equal = true;
+
+    for (const struct depth_side *s = a->side, *t = b->side; s < a->side + 2; s++, t++) {
+        is_equal &= s->levels == t->levels;
+        for (size_t i = 0; is_equal && i < s->levels; i++)
+            is_equal =
+                s->level[i].price == t->level[i].price && s->level[i].size == t->level[i].size;
+    }
+    return is_equal;
 }
 
 void depth_fini(struct depth *d)

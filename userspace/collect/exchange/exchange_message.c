@@ -65,8 +65,6 @@ static void message_lose(struct reading *r, const struct exchange_stream *only, 
 
         if (only != NULL && s != only)
             continue;
-        if (s->next_ms < r->line->sound_unix_ms)
-            exchange_cover_time(s, r->line->sound_unix_ms);
         if (c->kind == CHANNEL_BOOKS)
             exchange_book_restart(s, only != NULL ? "a message is unreadable" : NULL);
         else
@@ -182,6 +180,19 @@ static void tick_take(struct reading *r, struct exchange_stream *s, const struct
         feed_error(r->exchange->feed, "a trade of %s has no sequence", s->symbol->name);
 }
 
+/* A subscription may begin with the symbol's state, except for trades without numbers. */
+static void arrival_note(struct exchange_stream *s)
+{
+    const struct exchange_channel *c = s->line->channel;
+    const uint64_t now_ns = c->exchange->now_ns;
+
+    exchange_pause_note(s);
+    if (s->event_ns != 0 || (c->kind == CHANNEL_TRADES && !c->keys.numbered) ||
+        now_ns > s->answered_ns + c->keys.stall_ms * NS_PER_MS)
+        s->news_ns = s->news_ns ?: now_ns;
+    s->event_ns = now_ns;
+}
+
 static int on_mapped(void *reading, const struct mapped *m)
 {
     struct reading *r = reading;
@@ -199,11 +210,12 @@ static int on_mapped(void *reading, const struct mapped *m)
     index_fields_read(&f, m->event, m->bytes);
     if (f.which != sluice_v1_Event_trade_tag + kind)
         return 0; /* another channel collects it, if any */
-    if (!r->is_answer && !m->has_more) {
+    s = stream_find(r, (struct value){ VALUE_TEXT, f.symbol_bytes, (const char *)f.symbol });
+    if (s != NULL && !r->is_answer && !m->has_more) {
         r->line->events++;
         r->line->event_ns = r->exchange->now_ns;
+        arrival_note(s);
     }
-    s = stream_find(r, (struct value){ VALUE_TEXT, f.symbol_bytes, (const char *)f.symbol });
     if (s == NULL) {
         feed_lose(r->exchange->feed, "the exchange sends \"%.*s\", which is none of the symbols",
                   (int)f.symbol_bytes, f.symbol);

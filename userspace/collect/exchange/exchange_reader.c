@@ -6,7 +6,7 @@
 #include "collect/websocket.h"
 
 #define TURN_MESSAGES_MAX 256u
-#define IDLE_COVER_NS     (30 * NS_PER_S) /* each range costs room in the log */
+#define BEAT_MS           500u            /* so that each report has one */
 #define STABLE_NS         (60 * NS_PER_S) /* a connection of this age ends the backoff */
 
 static bool has_passed(const struct exchange *x, uint64_t since_ns, uint64_t ms)
@@ -22,7 +22,7 @@ static void line_close(struct exchange_line **line)
         return;
     for (size_t i = 0; i < l->channel->exchange->symbols; i++) {
         exchange_book_release(&l->stream[i], true);
-        exchange_cover_time(&l->stream[i], l->sound_unix_ms);
+        exchange_cover_time(&l->stream[i], 0);
         if (l->stream[i].book.has_snapshot)
             exchange_book_restart(&l->stream[i], NULL);
         exchange_book_fini(&l->stream[i].book);
@@ -57,35 +57,50 @@ static size_t live_count(const struct exchange_line *l)
     return n;
 }
 
-/* An event since its successor subscribed shows that the old connection has missed nothing. */
-static bool old_is_alive(const struct exchange_channel *c)
+/* The old connection has missed nothing of a symbol if it has had an event of it since its
+ * successor subscribed, or if the new snapshot was its book. */
+static bool old_is_whole(const struct exchange_channel *c, size_t i)
 {
-    return c->line->answered == c->exchange->symbols && c->old->event_ns >= c->line->answered_ns;
+    const struct exchange_stream *s = &c->line->stream[i];
+
+    return s->book.is_same || (s->answered_ns != 0 && c->old->stream[i].event_ns >= s->answered_ns);
+}
+
+static bool old_has_missed(const struct exchange_channel *c, size_t i)
+{
+    const struct exchange_stream *s = &c->line->stream[i], *old = &c->old->stream[i];
+
+    if (c->kind == CHANNEL_BOOKS)
+        return s->book.has_snapshot && old->is_live && !old_is_whole(c, i);
+    return s->news_ns != 0 && has_passed(c->exchange, s->news_ns, c->keys.overlap_ms) &&
+           (!old_is_whole(c, i) || s->event_ns > old->event_ns + c->keys.quiet_ms * NS_PER_MS);
 }
 
 static bool old_is_mute(const struct exchange_channel *c)
 {
-    return exchange_has_news(c->line) && !old_is_alive(c);
+    bool is_mute = false;
+
+    for (size_t i = 0; i < c->exchange->symbols; i++)
+        is_mute |= old_has_missed(c, i);
+    return is_mute;
 }
 
-/* So does a snapshot that has the number of the book's last change. */
-static bool old_is_whole(const struct exchange_channel *c, size_t i)
-{
-    const uint64_t number = c->line->stream[i].book.number;
-
-    return old_is_alive(c) || (number != 0 && number == c->old->stream[i].book.number);
-}
-
-/* While both are quiet, only the old one's next event can tell whether it has missed any. */
+/* While a symbol is quiet on both, only its next event can tell whether the old one has missed any.
+ * A book's snapshot tells it at once, but may have to wait for a time. */
 static bool old_is_needed(const struct exchange_channel *c)
 {
     bool is_needed = false;
 
-    for (size_t i = 0; i < c->exchange->symbols; i++)
-        is_needed |=
-            c->old->stream[i].is_live && c->old->stream[i].next_ms != 0 && !old_is_whole(c, i);
-    return is_needed && !old_is_mute(c) &&
-           !has_passed(c->exchange, c->old->event_ns, MAX(c->keys.renew_ms, c->keys.quiet_ms));
+    for (size_t i = 0; i < c->exchange->symbols; i++) {
+        const struct exchange_stream *s = &c->line->stream[i], *old = &c->old->stream[i];
+
+        is_needed |= old->is_live && old->next_ms != 0 && !old_has_missed(c, i) &&
+                     (c->kind == CHANNEL_BOOKS ? s->book.has_snapshot && !s->is_live
+                                               : !old_is_whole(c, i)) &&
+                     !has_passed(c->exchange, old->event_ns ?: old->answered_ns,
+                                 MAX(c->keys.renew_ms, c->keys.quiet_ms));
+    }
+    return is_needed;
 }
 
 /* Returns an error only if no attempt can succeed. */
@@ -101,8 +116,10 @@ static int line_open(struct exchange_channel *c)
 
     if (l == NULL)
         return 0;
-    if (c->line != NULL && c->old != NULL &&
-        (old_is_needed(c) || (live_count(c->line) < live_count(c->old) && !old_is_mute(c)))) {
+    for (size_t i = 0; c->line != NULL && i < x->symbols; i++)
+        exchange_pause_note(&c->line->stream[i]);
+    if (c->line != NULL && c->old != NULL && !old_is_mute(c) &&
+        (old_is_needed(c) || live_count(c->line) < live_count(c->old))) {
         line_close(&c->line);
     } else if (c->line != NULL) {
         line_close(&c->old);
@@ -179,8 +196,8 @@ static int line_read(struct exchange_line *l, struct websocket_fault *fault)
         }
         if (step != WEBSOCKET_MESSAGE)
             continue;
-        l->answered_ns = l->answered < l->subscribed ? x->now_ns : l->answered_ns;
-        l->answered = l->subscribed;
+        while (l->answered < l->subscribed)
+            l->stream[l->answered++].answered_ns = x->now_ns;
         (void)exchange_message(l, text, bytes, false);
     }
     if (step == WEBSOCKET_WAIT && l->is_open &&
@@ -205,16 +222,21 @@ static struct pollfd line_do_work(struct exchange_line **line, uint64_t *until_n
     return (struct pollfd){ .fd = -1 };
 }
 
-static void streams_tend(struct exchange_line *l, bool has_loss)
+/* Returns true if a symbol has been silent for so long that its subscription may have died. */
+static bool streams_tend(struct exchange_line *l, bool has_loss)
 {
     const struct exchange_channel *c = l->channel;
     const struct exchange *x = c->exchange;
-    const bool covers = x->now_ns >= l->covered_ns + IDLE_COVER_NS;
+    const bool beats =
+        c->kind == CHANNEL_BOOKS && l == (c->old ?: l) && has_passed(x, l->beat_ns, BEAT_MS);
     const bool resumes = c->kind != CHANNEL_BOOKS && c->old == NULL && !l->has_error &&
                          l->answered == x->symbols &&
                          has_passed(x, l->opened_ns, c->keys.overlap_ms);
+    bool is_overdue = false;
 
     for (struct exchange_stream *s = l->stream; s < l->stream + x->symbols; s++) {
+        const uint64_t pause_ms = s->symbol->pause_ns[c->kind] / NS_PER_MS;
+
         if (has_loss && l->channel->kind == CHANNEL_BOOKS)
             exchange_book_restart(s, NULL);
         exchange_book_release(s, false);
@@ -223,10 +245,16 @@ static void streams_tend(struct exchange_line *l, bool has_loss)
             s->is_live = true;
             exchange_cover_miss(s);
         }
-        if ((covers && s->next_ms < l->sound_unix_ms) || (s->range.only_closes && c->old == NULL))
-            exchange_cover_time(s, l->sound_unix_ms);
+        /* A book repeats its last millisecond, or a node doubts it. An odd silence ends that. */
+        if ((beats && !has_passed(x, s->symbol->event_ns[c->kind],
+                                  MAX(c->keys.quiet_ms / 5, 4 * pause_ms))) ||
+            (s->range.only_closes && c->old == NULL))
+            exchange_cover_time(s, 0);
+        is_overdue |= has_passed(x, MAX(s->event_ns, l->subscription_ns),
+                                 MAX(c->keys.quiet_ms, 2 * pause_ms));
     }
-    l->covered_ns = covers ? x->now_ns : l->covered_ns;
+    l->beat_ns = beats ? x->now_ns : l->beat_ns;
+    return is_overdue;
 }
 
 /* The old connection has delivered all that came before the new one, so nothing lies between. */
@@ -235,6 +263,7 @@ static void streams_join(struct exchange_channel *c, bool trusts)
     for (size_t i = 0; !c->line->has_lost && i < c->exchange->symbols; i++) {
         struct exchange_stream *s = &c->line->stream[i], *old = &c->old->stream[i];
 
+        old->book.is_behind = old_has_missed(c, i);
         if (!old_is_whole(c, i))
             continue;
         if (s->is_live) {
@@ -259,8 +288,15 @@ static void channel_hand_over(struct exchange_channel *c)
     const uint64_t limit_ns = MAX(l->opened_ns, l->snapshot_ns) + EXCHANGE_RETRY_NS;
     bool is_ready = l->answered == x->symbols;
 
-    for (size_t i = 0; i < x->symbols && x->now_ns < limit_ns; i++)
-        is_ready &= trusts || l->stream[i].is_live || !old->stream[i].is_live;
+    for (size_t i = 0; i < x->symbols; i++) {
+        struct exchange_stream *s = &l->stream[i];
+
+        if (!old_is_whole(c, i) &&
+            (s->book.is_same = exchange_book_is_same(s, &old->stream[i].book)))
+            s->symbol->event_ns[c->kind] = x->now_ns;
+        is_ready &= trusts || s->is_live || !old->stream[i].is_live || old_has_missed(c, i) ||
+                    x->now_ns >= limit_ns;
+    }
     is_ready = is_ready && !old_is_needed(c);
     l->ready_ns = is_ready ? l->ready_ns ?: x->now_ns : 0;
     if (!is_ready || !has_passed(x, l->ready_ns, c->keys.overlap_ms))
@@ -283,15 +319,19 @@ static int channel_tend(struct exchange_channel *c, bool has_loss)
     bool needs_line = l == NULL;
 
     if (c->old != NULL)
-        streams_tend(c->old, has_loss);
+        (void)streams_tend(c->old, has_loss);
     if (l != NULL && l->is_open) {
-        streams_tend(l, has_loss);
+        /* The snapshots of a renewal may take longer than a symbol may be silent. */
+        const bool is_overdue =
+            streams_tend(l, has_loss) && (c->kind != CHANNEL_BOOKS || c->old == NULL);
+
         if (c->old != NULL)
             channel_hand_over(c);
         if (!l->is_faulty && x->now_ns >= l->opened_ns + STABLE_NS)
             c->failures = 0;
-        needs_line = l->subscribed == x->symbols && (l->is_faulty || x->now_ns >= l->renew_ns ||
-                                                     has_passed(x, l->event_ns, c->keys.quiet_ms));
+        needs_line = l->subscribed == x->symbols &&
+                     (l->is_faulty || is_overdue || x->now_ns >= l->renew_ns ||
+                      has_passed(x, l->event_ns, c->keys.quiet_ms));
     }
     return c->mapping != NULL && needs_line && x->now_ns >= c->connect_ns ? line_open(c) : 0;
 }

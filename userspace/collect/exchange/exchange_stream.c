@@ -3,8 +3,8 @@
  *
  * A connection may be any time behind, and our clock may be wrong. So a stream without numbers is
  * covered by the exchange's times. If it has none, it is covered from the arrival of its first
- * event to the sending of the last ping whose answer an event has followed. The answer alone does
- * not show that the subscription is alive.
+ * event to the sending of the last ping whose answer an event has followed. Neither the answer
+ * nor another symbol's event shows that the subscription is alive.
  */
 #include "collect/exchange/exchange.h"
 
@@ -14,10 +14,11 @@
 #include "base/text.h"
 #include "store/index/format/fields.h"
 
-#define ID_BYTES    24u
-#define AHEAD_MS    1000u /* a time further ahead of our clock needs the next one to confirm it */
-#define ABSURD_MS   (30 * 86400000ull) /* a time so far from our clock proves nothing */
-#define DISORDER_MS 5000u /* that one symbol may be behind the others of its connection */
+#define ID_BYTES         24u
+#define AHEAD_MS         1000u /* a time further ahead of our clock needs the next to confirm it */
+#define ABSURD_MS        (30 * 86400000ull) /* a time so far from our clock proves nothing */
+#define PAUSE_EVENTS     1024u              /* after about so many, a long pause is forgotten */
+#define PAUSE_QUIETS_MAX 6u
 
 int exchange_stream_name(char ret[FEED_NAME_BYTES], const struct exchange_channel *c,
                          const struct exchange_symbol *symbol)
@@ -112,13 +113,14 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
     feed_event(x->feed, to->failed ? event : to->data, to->failed ? 2 : to->bytes);
 }
 
-bool exchange_has_news(const struct exchange_line *l)
+void exchange_pause_note(const struct exchange_stream *s)
 {
-    const struct exchange_channel *c = l->channel;
-    const size_t states = c->kind == CHANNEL_TRADES && !c->keys.numbered ? 0 : c->exchange->symbols;
+    const struct exchange_channel *c = s->line->channel;
+    const uint64_t silent_ns = c->exchange->now_ns - MAX(s->event_ns, s->line->subscription_ns);
+    uint64_t *pause_ns = &s->symbol->pause_ns[c->kind];
 
-    return l->events > states ||
-           (l->events > 0 && l->event_ns > l->subscription_ns + c->keys.stall_ms * NS_PER_MS);
+    *pause_ns = MAX(*pause_ns - *pause_ns / PAUSE_EVENTS,
+                    MIN(silent_ns, PAUSE_QUIETS_MAX * c->keys.quiet_ms * NS_PER_MS));
 }
 
 void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms)
@@ -130,7 +132,7 @@ void exchange_cover_time(struct exchange_stream *s, uint64_t until_ms)
     if (!r->is_time || !s->is_live || s->next_ms == 0 || is_folding)
         return;
     /* A quiet successor opens no gap, as the old connection may yet show that there is none. */
-    r->only_closes = c->old != NULL && s->line != c->old && !exchange_has_news(s->line);
+    r->only_closes = c->old != NULL && s->line != c->old && s->news_ns == 0;
     /* The last millisecond may get further events, so the next range has it again. */
     r->first = s->next_ms;
     r->last = s->next_ms = MAX(s->next_ms, r->only_closes ? 0 : until_ms);
@@ -144,17 +146,13 @@ void exchange_cover_event(struct exchange_stream *s, uint64_t time_ns, bool has_
     struct exchange_line *l = s->line;
     const uint64_t ms = time_ns / NS_PER_MS, clock_ms = clock_unix_ns() / NS_PER_MS;
     const bool is_sane = ms + ABSURD_MS > clock_ms && ms < clock_ms + ABSURD_MS;
-    uint64_t until_ms;
+    uint64_t until_ms = l->has_times ? 0 : l->pong_unix_ms;
 
-    until_ms = l->sound_unix_ms = l->has_times ? l->sound_unix_ms : l->pong_unix_ms;
     if (!is_sane)
         feed_error(l->channel->exchange->feed,
                    "times that are 30 days off cannot show gaps: check this machine's clock");
     if (has_time && is_sane) {
         until_ms = ms <= clock_ms + AHEAD_MS ? ms : MIN(ms, s->event_ms);
-        /* A first snapshot may have overtaken the stream. */
-        if (s->next_ms != 0 || !l->has_times)
-            l->sound_unix_ms = s->next_ms != 0 ? until_ms - MIN(until_ms, DISORDER_MS) : 0;
         l->has_times = true;
         s->event_ms = ms;
     }

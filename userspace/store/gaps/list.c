@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "store/gaps/missing.h"
 #include "store/gaps/runs.h"
@@ -79,16 +80,32 @@ static bool has_any_book(const char *stream, const char *source)
            !is_channel(stream);
 }
 
-/* Does the book reach beyond a stream of times that nobody has advanced lately? A stream of
- * sessions that stopped well before its snapshot was not its feed. */
-static bool has_stopped(const sluice_v1_ProducerRun *run, const struct gaps_question *q,
-                        bool is_own)
+/* Has the source a collector that has not said that it ends, and none that is heard? */
+static bool is_killed(const struct cluster_gaps *g, const struct gaps_question *q)
+{
+    uint64_t heard_ns = 0;
+
+    for (const sluice_v1_CollectedFeed *f = g->feed; f < g->feed + g->feeds; f++)
+        if (!f->state.has_ended && strcmp(f->source, q->source) == 0)
+            heard_ns = MAX(heard_ns, f->heard_ns);
+    return heard_ns != 0 && heard_ns + STREAMS_DOUBT_NS < q->now_ns;
+}
+
+/* Does the book reach beyond a stream of times that nobody has reported lately? A stream of
+ * sessions counts only if it advances, and is not the book's if it stopped well before that. */
+static bool has_stopped(const struct cluster_gaps *g, const sluice_v1_ProducerRun *run,
+                        const struct gaps_question *q, bool is_own)
 {
     const uint64_t end_ns = (run->highest + 1) * NS_PER_MS;
 
-    return run->unit == sluice_v1_GapUnit_MILLISECONDS && q->whole_ns != UINT64_MAX &&
-           run->heard_ns + STREAMS_UNHEARD_NS < q->now_ns && q->to_ns > end_ns &&
-           (is_own || q->from_ns < end_ns + STREAMS_UNHEARD_NS);
+    if (run->unit != sluice_v1_GapUnit_MILLISECONDS ||
+        (!is_own && q->from_ns >= end_ns + STREAMS_UNHEARD_NS))
+        return false;
+    if (q->covered_ns != NULL && q->from_ns / NS_PER_MS >= run->lowest)
+        *q->covered_ns = MIN(*q->covered_ns, MAX(end_ns - NS_PER_MS, q->from_ns));
+    return q->whole_ns != UINT64_MAX && q->to_ns > end_ns &&
+           run->heard_ns + (is_own || is_killed(g, q) ? STREAMS_DOUBT_NS : STREAMS_UNHEARD_NS) <
+               q->now_ns;
 }
 
 /* A gap of a book's own stream ends at the time of the snapshot that makes it irrelevant. Accepted
@@ -115,7 +132,7 @@ uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q)
              i++)
             n += (g->gap[i].is_open || run->unit == sluice_v1_GapUnit_MILLISECONDS) &&
                  is_during(&g->gap[i], q->from_ns + is_own, q->to_ns);
-        n += q->source != NULL && has_stopped(run, q, is_own);
+        n += q->source != NULL && has_stopped(g, run, q, is_own);
     }
     for (const sluice_v1_GapEntry *e = g->closed; e < g->closed + g->closed_n; e++) {
         if (q->source == NULL || e->accepted_by[0] == '\0' || e->gap.unit == GAPS_BATCHES)

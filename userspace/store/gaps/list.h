@@ -27,8 +27,9 @@ struct gaps_question {
     /* With a symbol, from_ns is the time of a book's snapshot. Only the streams that may feed that
      * book count then, or without a source only producers' batches and brokers' streams. */
     const char *symbol, *source;
-    uint64_t whole_ns; /* the book's numbers show that it lacks no earlier change */
-    uint64_t now_ns;   /* if set, the time beyond a stream that has stopped is a gap, too */
+    uint64_t whole_ns;    /* the book's numbers show that it lacks no earlier change */
+    uint64_t now_ns;      /* if set, the time beyond a stream that has stopped is a gap, too */
+    uint64_t *covered_ns; /* if set, it is lowered to where the book's streams of times end */
 };
 
 uint32_t gaps_count(const struct cluster_gaps *g, const struct gaps_question *q);

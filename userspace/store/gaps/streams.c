@@ -11,6 +11,7 @@
 #include "store/gaps/runs.h"
 
 #define REFRESH_NS    (10 * NS_PER_S) /* of a state in which only figures change */
+#define BEAT_NS       NS_PER_S        /* of a book, and of a feed that repeats ranges */
 #define CONNECTING_NS (10 * NS_PER_S)
 
 static void note_untracked(struct cluster_gaps *g, const char *name, uint64_t now_ns)
@@ -120,7 +121,8 @@ static bool cover(struct cluster_gaps *g, const sluice_v1_FeedRange *r, uint64_t
 }
 
 /* follows_news: an earlier range of the report may open the gap that this one closes. */
-static bool is_news(const struct cluster_gaps *g, const sluice_v1_FeedRange *r, bool follows_news)
+static bool is_news(const struct cluster_gaps *g, const sluice_v1_FeedRange *r, bool follows_news,
+                    uint64_t now_ns)
 {
     const uint32_t at = runs_find(g, r->stream);
     const sluice_v1_ProducerRun *run = &g->run[at];
@@ -129,6 +131,8 @@ static bool is_news(const struct cluster_gaps *g, const sluice_v1_FeedRange *r, 
     if (!runs_is_stream(g, at, r->stream) || run->unit != unit_of(r) || r->first > r->last)
         return counts_outside;
     return missing_has(g, run->id, r->first, r->last) ||
+           (!r->only_closes && runs_is_channel(r->stream, "/books") &&
+            run->heard_ns + BEAT_NS <= now_ns) ||
            (counts_outside && (r->first < run->lowest || r->last > run->highest));
 }
 
@@ -246,6 +250,7 @@ bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *repor
 {
     const sluice_v1_CollectedFeed *f = g->feed + find_feed(g, report);
     const sluice_v1_FeedState *s = &report->state;
+    const uint64_t refresh_ns = report->ranges_count > 0 ? BEAT_NS : REFRESH_NS;
     pb_size_t kept = 0;
 
     for (pb_size_t i = 0; i < report->ranges_count; i++) {
@@ -253,7 +258,7 @@ bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *repor
 
         if (!has_event_times(r))
             r->from_ns = r->to_ns = 0;
-        if (is_news(g, r, kept > 0))
+        if (is_news(g, r, kept > 0, now_ns))
             report->ranges[kept++] = *r;
     }
     report->ranges_count = kept;
@@ -261,7 +266,7 @@ bool streams_keep_news(const struct cluster_gaps *g, sluice_v1_FeedReport *repor
         return kept > 0;
     if (f == g->feed + CLUSTER_FEEDS_MAX && find_spare_feed(g, now_ns) == CLUSTER_FEEDS_MAX)
         return now_ns - g->counts.untracked_ns >= REFRESH_NS;
-    return f == g->feed + g->feeds || now_ns - f->heard_ns >= REFRESH_NS || s->has_ended ||
+    return f == g->feed + g->feeds || now_ns - f->heard_ns >= refresh_ns || s->has_ended ||
            f->state.has_ended || s->is_connected != f->state.is_connected ||
            s->reconnects != f->state.reconnects || s->error_ns != f->state.error_ns ||
            is_silent(s) != is_silent(&f->state);

@@ -13,6 +13,7 @@
 #include "store/gaps/gaps.h"
 
 #define STREAMS_WAIT_NS    (3 * NS_PER_S) /* beyond gaps.wait_ms, for another collector's report */
+#define STREAMS_DOUBT_NS   (5 * NS_PER_S) /* two of the longest pauses between reports */
 #define STREAMS_UNHEARD_NS (60 * NS_PER_S)
 #define STREAMS_IDLE_NS    (86400 * NS_PER_S) /* then a stream or a feed may have to make room */
 

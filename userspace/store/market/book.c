@@ -32,6 +32,7 @@ struct rebuilding {
     struct event_list moment; /* events with one timestamp, or all up to the snapshot's */
     uint64_t work;
     uint64_t whole_ns;               /* as in struct gaps_question */
+    uint64_t complete_ns;            /* as in book_write() */
     uint64_t link_ns;                /* that a provisional snapshot names; UINT64_MAX: it counts */
     bool has_change, is_provisional; /* after the snapshot; the snapshot */
 };
@@ -354,7 +355,9 @@ static int check_gaps(struct rebuilding *r)
     const sluice_v1_QueryRequest *asked = r->market->request;
     const struct query *q = r->market->query;
     struct book_facts *f = &r->state.facts;
-    struct gaps_question since = { f->from_ns, q->to_ns, .symbol = q->symbol[0].text };
+    uint64_t covered_ns = UINT64_MAX;
+    struct gaps_question since = { f->from_ns, q->to_ns, .symbol = q->symbol[0].text,
+                                   .covered_ns = &covered_ns };
     struct query_name chosen = { 0 };
 
     if (asked->as_of_ns != 0 || asked->as_of_index != 0)
@@ -377,6 +380,9 @@ static int check_gaps(struct rebuilding *r)
         since.now_ns = 0;
         f->outdated = q->gaps.count(q->gaps.arg, &since) > 0 ? BOOK_IN_GAP : BOOK_UNHEARD;
     }
+    if (covered_ns != UINT64_MAX && f->gaps == 0 &&
+        (f->outdated == 0 || f->outdated == BOOK_UNHEARD))
+        r->complete_ns = MIN(covered_ns, since.to_ns - 1);
     return 0;
 }
 
@@ -425,7 +431,7 @@ int book_prepare(struct market *m)
     if (e == 0 && m->query->gaps.count != NULL)
         e = check_gaps(&r);
     if (e == 0 && r.newest.out.index != 0)
-        e = book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth);
+        e = book_write(&m->events, &r.state, &r.newest.out, m->request->book_depth, r.complete_ns);
     event_copy_fini(&r.newest);
     event_list_fini(&r.moment);
     book_state_fini(&r.state);

@@ -24,6 +24,7 @@ struct writing {
     struct level *level[BOOK_SIDES];
     size_t levels[BOOK_SIDES], written[BOOK_SIDES];
     unsigned price_scale, size_scale;
+    uint64_t complete_ns;
     bool is_rounded;
     uint8_t detail[UINT16_MAX], event[UINT16_MAX];
 };
@@ -153,12 +154,17 @@ static uint8_t *put_doubt(uint8_t *to, const struct writing *w, const struct boo
 
 static uint8_t *put_attributes(uint8_t *to, const struct writing *w, const struct book_facts *f)
 {
+    char time[TEXT_TIME_BYTES_MAX];
+
     if (f->snapshot.index != 0)
         to = put_attribute(to, "snapshot", "%" PRIu64 "-%" PRIu64 "-%" PRIu32, f->snapshot.epoch,
                            f->snapshot.index, f->snapshot.slot);
     to = put_attribute(to, "changes", "%" PRIu64, f->changes);
     to = put_attribute(to, "bid_levels", "%zu", w->levels[BOOK_BIDS]);
     to = put_attribute(to, "ask_levels", "%zu", w->levels[BOOK_ASKS]);
+    text_time_put(time, w->complete_ns);
+    if (w->complete_ns != 0)
+        to = put_attribute(to, "complete_until", "%s", time);
     if (f->has_others)
         to = put_attribute(to, "note", "other sources or venues have books of this symbol, too");
     return put_doubt(to, w, f);
@@ -187,13 +193,14 @@ static int write_event(struct event_list *list, struct writing *w, const struct 
 }
 
 int book_write(struct event_list *to, const struct book_state *state,
-               const struct event_out *newest, uint32_t depth)
+               const struct event_out *newest, uint32_t depth, uint64_t complete_ns)
 {
     struct writing *w = calloc(1, sizeof *w);
     int e = 0;
 
     if (w == NULL)
         return -ENOMEM;
+    w->complete_ns = complete_ns;
     if (depth == 0 || depth > EVENT_LEVELS_MAX)
         depth = EVENT_LEVELS_MAX;
     for (unsigned side = 0; side < BOOK_SIDES; side++) {

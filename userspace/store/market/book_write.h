@@ -12,8 +12,9 @@
 #include "store/market/event_list.h"
 
 /* Adds it to the list. newest: the last of its events, which gives it its names, time and
- * enrichment. depth: the most levels of a side; 0: as many as an event may have. */
+ * enrichment. depth: the most levels of a side; 0: as many as an event may have. complete_ns: up
+ * to when a collector has shown that it lacks nothing, or 0. */
 int book_write(struct event_list *to, const struct book_state *state,
-               const struct event_out *newest, uint32_t depth);
+               const struct event_out *newest, uint32_t depth, uint64_t complete_ns);
 
 #endif
