@@ -4,7 +4,8 @@
 The rate: the server writes frames that it has made beforehand, and the time ends when the node has committed all.
 The latency, at 1,000 trades a second: this program is the exchange or the producer, and reads the node's receipts.
 To see those of the collector it relays its connection, and that hop counts against the collector.
-Each case runs three times, in turn. The latency comes first, while the disk is still idle.
+Each case runs three times, in turn. The latency comes first, because for some seconds after the rates the disk may
+stall every flush for 100 ms. One such stall decides the p99 of whichever case is running.
 """
 import os
 import select
