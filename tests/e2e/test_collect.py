@@ -127,6 +127,25 @@ def test_conflict(x: Exchange, node: Node) -> None:
     c.stop()
 
 
+@pytest.mark.usefixtures("x")
+def test_one_connection_misses_a_change() -> None:
+    """the next change is stored once, although the two collectors name different ones before it"""
+    with Exchange("coinbase") as x, Node("misses") as at:
+        whole = Collector(x, [at], "misses", channel="books")
+        first, = x.subscribers["books"]
+        other = Collector(x, [at], "misses", channel="books")
+        second, = x.subscribers["books"] - {first}
+        for size in range(1, 4):  # the first one becomes part of the snapshot
+            x.change(level=("99.5", f"{size}.000"))
+        x.subscribers["books"].remove(second)
+        x.change(level=("99.5", "4.000"))
+        x.subscribers["books"].add(second)
+        x.change(level=("99.5", "5.000"))
+        wait_until(lambda: whole.metric("conflicts") + other.metric("conflicts") == 1, "a conflict")
+        books = [ev.Event.FromString(raw).orderbook for _, _, raw in at.tail()]
+        assert sorted(b.bids[0].size for b in books if not b.is_snapshot) == [2000, 3000, 4000, 5000]
+
+
 def test_full_spool(x: Exchange, node: Node) -> None:
     """a spool survives kill -9, and what it had no room for is a gap, also at the end of the feed"""
     node.stop()

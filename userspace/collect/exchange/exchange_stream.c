@@ -61,8 +61,6 @@ static void detail_put(struct buffer *to, const struct index_fields *f, uint64_t
     buffer_put(to, more, (size_t)(end - more));
     if (edit->previous != 0)
         attribute_put(to, "previous_sequence", edit->previous);
-    if (edit->previous_ns != 0)
-        attribute_put(to, "previous_timestamp", edit->previous_ns);
     if (edit->provisional != 0)
         attribute_put(to, "provisional_snapshot", edit->provisional);
 }
@@ -109,6 +107,9 @@ void exchange_store(struct exchange_stream *s, const uint8_t *event, size_t byte
             &digest, XXH3_128bits_withSeed(to->at + after, to->bytes - after, edit->seed));
         text_hex_put(to->at + after - ID_BYTES, digest.digest, ID_BYTES / 2);
     }
+    /* It is no part of the id, since it differs on a connection that has missed a change. */
+    if (edit->previous_ns != 0)
+        attribute_put(to, "previous_timestamp", edit->previous_ns);
     /* Without memory it is a piece that the node refuses, which leaves a gap. */
     feed_event(x->feed, to->failed ? event : to->data, to->failed ? 2 : to->bytes);
 }
