@@ -28,6 +28,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/protobuf/event_extra.h"
 #include "base/protobuf/wire.h"
 #include "cluster/log/block_lean.h"
 #include "cluster/log/gaps_head.h"
@@ -436,9 +437,11 @@ static void send_block(struct cluster *c, struct offer *o)
     /* The cluster may have begun anew since, with another key. */
     for (uint32_t i = 0; i < v.header->events; i++) {
         const uint8_t *event = v.payload + v.desc[i].offset;
+        struct event_extra x;
 
         (void)block_describe(c->genesis_hash_key, event, v.desc[i].bytes, &b->desc[i]);
-        if (block_is_timeless_quote(&b->desc[i], event))
+        /* Even a first attempt is a retry now, and the other copy has its own time of arrival. */
+        if (event_extra_of(&x, event, v.desc[i].bytes) && x.timestamp_assigned)
             b->desc[i].session_flags |= DESC_RETRY;
     }
     block_seal(b, 0, c->config.region);

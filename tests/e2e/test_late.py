@@ -126,9 +126,15 @@ def test_spooled_quotes():
         expect_equal(int(node.cli("query", "--source", "feed", "--count").stdout), 2 * EACH, "the quotes")
 
 
-@pytest.mark.full
-def test_reconciled_quotes():
-    """so are quotes that a failover has cut, if the other region has got them from a second collector"""
+def attempts(n, ns):
+    """Events with their time of arrival and without the mark of a retry, as of an SDK's first attempt."""
+    return [ev.Event(type=ev.TRADE, source="feed", id=b"t%d" % i, symbol="A", timestamp_ns=ns,
+                     trade=ev.Trade(price=1 + i, size=1), extra=ev.Extra(timestamp_assigned=True))
+            .SerializeToString() for i in range(n)]
+
+
+def test_reconciled_times_of_arrival():
+    """so are all such events that a failover has cut, if the other region has got them with other times"""
     cluster = Cluster("quotes", 6, tls=False, second_region=4, dedupe__memory_bytes_max="16MiB")
     one, two = [cluster[n] for n in (1, 2, 3)], [cluster[n] for n in (4, 5, 6)]
     cluster.start()
@@ -138,13 +144,13 @@ def test_reconciled_quotes():
     for m in two:
         m.kill()
     arrival = time.time_ns() + 10**9  # so that they do not count as spooled
-    stored(one[0].port, quotes(2 * EACH, arrival))
+    stored(one[0].port, quotes(2 * EACH, arrival) + attempts(2 * EACH, arrival))
     for m in one:
         m.kill()
     for m in two:
         m.start()
     two[0].insist("cluster", "failover", "--to", "2", "--yes")
-    stored(two[0].port, quotes(EACH, arrival - 10**9))
+    stored(two[0].port, quotes(EACH, arrival - 10**9) + attempts(EACH, arrival + 10**9))
     two[0].cli("send", "--address", "%s:%d" % (two[0].host, two[0].port), "--generate", "300000")
     for m in one:
         m.start()
@@ -152,5 +158,5 @@ def test_reconciled_quotes():
     cluster.together()
     two[0].insist("cluster", "reconcile")
     cluster.together()
-    expect_equal(int(two[0].cli("query", "--source", "feed", "--count").stdout), 2 * EACH, "the quotes")
+    expect_equal(int(two[0].cli("query", "--source", "feed", "--count").stdout), 4 * EACH, "the events")
     cluster.stop()
