@@ -172,9 +172,6 @@ struct cluster_app {
     /* Does the memory have every event of b, with the same bytes, in entries up to this index? May
      * be NULL: then a follower sends all blocks to the leader. */
     bool (*has_all)(void *arg, const struct block *b, uint64_t index);
-    /* Does the log have a collector's stream of trades that trade_fence_meets()? It may be NULL in
-     * a cluster without leases. */
-    bool (*is_collected)(void *arg, uint64_t fence);
     /* The next block whose events are looked up, in any order, or NULL. It is given to admit()
      * again, which may ask for more. The app wakes the cluster thread when there is one
      * (cluster_wake()). */

@@ -106,6 +106,7 @@ static int lead_turn(struct cluster *c, uint64_t now_ns)
         if (leases != NULL) {
             memset(leases, 0, sizeof *leases);
             node_random(c, &leases->last_fence, sizeof leases->last_fence);
+            leases->all_until_s = c->engine->events > 0 ? node_unix_ns(c) / NS_PER_S + 1 : 0;
         }
         return 1;
     }

@@ -511,7 +511,8 @@ static void do_barrier(const struct node_caller *to, const sluice_v1_BarrierRequ
     if (has_lease && lease.holder != 0 &&
         (reply.fence = trade_lease_decide(c->config.leases, &lease, now_ns)) == 0) {
         node_answer(to, 0, &reply);
-    } else if (has_lease && c->peers == NULL) { /* no other node can lead */
+    } else if (has_lease && (c->peers == NULL || reply.fence != 0)) {
+        /* If another node leads by now, it refuses the fence. */
         reply.index = log_last_index(c->log);
         node_answer(to, 0, &reply);
     } else if ((kept = node_keep_caller(to)) != NULL) {

@@ -465,13 +465,6 @@ static bool takes_back_whole(struct cluster *c, struct block *b, uint32_t admitt
     return true;
 }
 
-static bool passes_fence(const struct cluster *c, uint64_t fence)
-{
-    return fence == 0 || c->config.leases == NULL ||
-           (trade_lease_admits(c->config.leases, fence) &&
-            (fence >= FENCE_LEASED || !c->app.is_collected(c->app.arg, fence)));
-}
-
 int propose_block(struct cluster *c, struct block *b)
 {
     int64_t left;
@@ -503,7 +496,9 @@ int propose_block(struct cluster *c, struct block *b)
     if (e < 0)
         return cluster_fail(c, e, "before an append: %s", strerror(-e));
     b->exceptions_before = b->exceptions;
-    if (!passes_fence(c, b->fence)) { /* nor will it later, so others may overtake it */
+    /* Nor will it pass later, so others may overtake it. */
+    if (b->fence != 0 && c->config.leases != NULL &&
+        !trade_lease_admits(c->config.leases, b->fence)) {
         propose_refuse(b, sluice_v1_Reason_TRADES_UNCHECKED);
         return 1;
     }

@@ -1,4 +1,5 @@
 """test_trade_leases.py - an exchange's stream and its daily file are sent at the same time."""
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -24,13 +25,21 @@ from sluice_node import (BIN, WAIT_S, WORK, Node, batch_bytes, client_frame, fie
 MS = 1741098601000
 
 
-def stream(numbers: range) -> str:
-    return "".join(json.dumps({"e": "trade", "E": MS, "s": "A", "t": i, "p": "1", "q": "2", "T": MS + i, "m": True})
+def now_ms() -> int:
+    return time.time_ns() // 10**6
+
+
+def stream(numbers: range, symbol: str = "A", ms: int = MS) -> str:
+    return "".join(json.dumps({"e": "trade", "E": ms, "s": symbol, "t": i, "p": "1", "q": "2", "T": ms + i, "m": True})
                    + "\n" for i in numbers)
 
 
-def day(numbers: range) -> str:
-    return "".join(f"{i},1,2,2,{MS + i}417,True,True\n" for i in numbers)
+def day(numbers: range, ms: int = MS) -> str:
+    return "".join(f"{i},1,2,2,{ms + i}417,True,True\n" for i in numbers)
+
+
+def pipe(node: Node, text: str, *words: str) -> None:
+    node.cli("send", "-", "--address", f"127.0.0.1:{node.port}", *words, text=text.encode())
 
 
 @contextlib.contextmanager
@@ -52,8 +61,8 @@ def answered(p: subprocess.Popen) -> int:
     return int(summary["accepted"] + summary["duplicates"])
 
 
-def count(node: Node) -> int:
-    return len(node.insist("query", "--json", "--barrier").stdout.splitlines())
+def count(node: Node, *words: str) -> int:
+    return len(node.insist("query", "--json", "--barrier", *words).stdout.splitlines())
 
 
 def wait_refused(node: Node) -> None:
@@ -100,7 +109,7 @@ def stalled(node: Node, name: str, text: str, *words: str) -> Iterator[None]:
 def follower() -> Iterator[Node]:
     cluster = Cluster("fence", tls=False, **PATIENT)
     for node in cluster:
-        node.configure(node.keys | {"http.listen": f"127.0.0.1:{free_port()}"})
+        node.configure(node.keys | {"ingest.workers": 1, "http.listen": f"127.0.0.1:{free_port()}"})
     cluster.start()
     cluster.init()
     cluster.together()
@@ -135,34 +144,100 @@ def test_a_node_does_not_answer_under_the_lease_of_a_later_epoch(follower: Node)
             assert s.next().error.message == said
 
 
-def post(node: Node, query: str, age_s: int) -> tuple[int, str]:
-    ms = time.time_ns() // 10**6 - age_s * 1000
+def post(node: Node, query: str, body: str, token: str = "") -> tuple[int, dict]:
     with contextlib.closing(http.client.HTTPConnection(node.keys["http.listen"], timeout=WAIT_S)) as c:
-        c.request("POST", "/ingest?format=binance-trades&symbol=H" + query, f"1,1,2,2,{ms}417,True,True\n")
+        c.request("POST", "/ingest?format=" + query, body, {"Authorization": "Bearer " + token} if token else {})
         r = c.getresponse()
-        return r.status, json.load(r).get("message", "")
+        return r.status, json.load(r)
 
 
-def test_http_refuses_a_daily_file_that_a_collector_may_have_stored(follower: Node) -> None:
-    def statuses() -> list[int]:
-        return [post(follower, query, 70)[0] for query in ("", "&source=binance-trades", "&source=a/b", "&source=c")]
-
-    commit(follower, part("okx/H/trades", 1, 1), source="okx")
-    commit(follower, part("c/H/book", 1, 1), source="c")
-    assert statuses() == [200] * 4
-    commit(follower, part("a/b/H/trades", 1, 1), source="a/b")
-    assert statuses() == [200, 200, 409, 200]
-    commit(follower, part("binance-futures/H/trades", 1, 1), source="binance-futures")
-    assert statuses() == [409, 409, 409, 200]
-    assert "sluice send FILE" in post(follower, "", 70)[1]
-    assert post(follower, "", 0)[0] == 200, "a live trade"
+def counts(node: Node, query: str, body: str, token: str = "") -> tuple[int, int]:
+    status, answer = post(node, query, body, token)
+    assert status == 200 and answer["success"], answer
+    return answer["accepted"], answer["duplicates"]
 
 
-def test_http_takes_the_symbols_and_days_that_no_collector_has(follower: Node) -> None:
-    for source, symbol, days, status in ("other", "G", 0, 200), ("same", "H_PERP", 0, 409), ("later", "H", 2, 200):
-        ns = time.time_ns() + days * 86400 * 10**9
-        commit(follower, part(f"{source}/{symbol}/trades", 1, 1, from_ns=ns, to_ns=ns), source=source)
-        assert post(follower, "&source=" + source, 70)[0] == status, source
+def test_http_counts_the_trades_of_a_stream_as_duplicates(follower: Node) -> None:
+    ms = now_ms() - 70000
+    commit(follower, part("binance/H/trades", 1, 1), source="binance")
+    pipe(follower, stream(range(2, 1001, 2), "H", ms), "--source", "binance")
+    status, answer = post(follower, "binance-trades&symbol=H", day(range(1, 1001), ms))
+    assert (status, answer["accepted"], answer["duplicates"], answer["refused"]) == (200, 500, 500, 0)
+    assert [e["status"] for e in answer["events"]] == ["accepted", "duplicate"] * 500
+    assert [e["ingestionId"].split("-")[2] for e in answer["events"][::2]] == [str(i) for i in range(500)]
+    assert len({(e["firstIndex"], e["firstSlot"]) for e in answer["events"][1::2]}) == 500
+    assert counts(follower, "binance-trades&symbol=H", day(range(1, 1001), ms)) == (0, 1000)
+    assert counts(follower, "binance-trades&symbol=H", day(range(2, 3), ms)) == (0, 1)
+    assert counts(follower, "binance-trades&symbol=H", f"2,7,2,2,{ms + 2}417,True,True\n") == (1, 0), "another price"
+    assert count(follower, "--symbol", "H") == 1001
+    assert counts(follower, "binance-trades&symbol=H&source=apart", day(range(2, 3), ms)) == (1, 0)
+
+
+def test_http_looks_only_in_the_sources_that_the_sender_may_write() -> None:
+    ms, owner, guest, path = now_ms() - 70000, "a" * 32, "b" * 32, pathlib.Path(WORK, "identities")
+    path.write_text(f"owner: {{token: {owner}, role: producer, sources: [binance, own]}}\n"
+                    f"guest: {{token: {guest}, role: producer, sources: [guest]}}\n")
+    path.chmod(0o600)
+    with Node("rights", http__listen=f"127.0.0.1:{free_port()}", auth__identities_file=str(path)) as node:
+        assert counts(node, "binance-stream&source=binance", stream(range(1, 2), "A", ms), owner) == (1, 0)
+        assert post(node, "binance-trades&symbol=A&source=binance", day(range(1, 2), ms), guest)[0] == 403
+        assert counts(node, "binance-trades&symbol=A", day(range(1, 2), ms), guest) == (1, 0)
+        assert counts(node, "binance-trades&symbol=A", day(range(1, 2), ms), owner) == (0, 1)
+
+
+def test_bodies_that_come_at_once_store_each_trade_once(follower: Node) -> None:
+    ms = now_ms() - 70000
+    bodies = [body for i in range(1, 120, 10) for body in (
+        ("binance-trades&symbol=P&source=p", day(range(i, i + 10), ms)),
+        ("binance-stream&source=p", stream(range(i, i + 10), "P", ms)))]
+    with concurrent.futures.ThreadPoolExecutor(len(bodies)) as pool:  # more than a worker asks at a time
+        answers = list(pool.map(lambda body: counts(follower, *body), bodies))
+    assert [sum(column) for column in zip(*answers)] == [120, 120] and count(follower, "--symbol", "P") == 120
+
+
+def test_http_answers_503_while_a_rival_holds_the_lease() -> None:
+    ms = now_ms() - 70000
+    with Node("rival", http__listen=f"127.0.0.1:{free_port()}") as node:
+        node.cli("cluster", "pause")
+        with sending(node, "held", stream(range(1, 3), "A", ms), "--source", "r") as p:
+            wait_refused(node)
+            status, answer = post(node, "binance-trades&symbol=A&source=r", day(range(1, 4), ms))
+            assert status == 503 and "awaits receipts" in answer["error"]
+            node.cli("cluster", "resume")
+            assert answered(p) == 2
+        node.cli("cluster", "pause")
+        assert post(node, "binance-trades&symbol=A&source=r", day(range(1, 4), ms))[0] == 503, "the third is not stored"
+        node.cli("cluster", "resume")
+        assert counts(node, "binance-trades&symbol=A&source=r", day(range(1, 4), ms)) == (1, 2)
+
+
+def test_a_live_trade_that_a_file_has_overtaken_is_a_duplicate() -> None:
+    """All trades are a little ahead of the clock, so they stay live on a slow machine."""
+    with Node("live", http__listen=f"127.0.0.1:{free_port()}") as node, collected(node, WORK + "/live") as x:
+        x.ms = ms = now_ms() + 4000
+        pipe(node, stream(range(1, 2), "L", ms), "--source", "l")
+        assert counts(node, "binance-stream&source=l", stream(range(2, 3), "L", ms)) == (1, 0)
+        assert b"trades_unchecked" not in node.cli("ledger").stdout
+        assert counts(node, "binance-trades&symbol=L&source=l", day(range(1, 6), ms)) == (3, 2)
+        pipe(node, stream(range(3, 4), "L", ms), "--source", "l")
+        assert counts(node, "binance-stream&source=l", stream(range(4, 5), "L", ms)) == (0, 1)
+        t = x.trade(times=0)
+        with sending(node, x.symbol + "-trades-1.csv", f"{t.number},{t.price},{t.size},1,{t.ms}417,True,True\n") as p:
+            assert answered(p) == 1
+        x.send("trades", x.trade_message(t), 1)
+        wait_until(lambda: covered(node), "the collector has dealt with its trade")
+        assert (count(node, "--symbol", "L"), count(node, "--symbol", x.symbol)) == (5, 1)
+
+
+def test_a_new_leader_takes_no_live_trade_from_before_its_time() -> None:
+    with Node("anew") as node:
+        ms = now_ms()
+        with sending(node, "A-trades-3.csv", day(range(1, 3), ms)) as p:
+            assert answered(p) == 2
+        node.kill()
+        node.start()
+        pipe(node, stream(range(1, 4), "A", ms))
+        assert count(node) == 3
 
 
 def test_a_sender_that_has_lost_its_lease_asks_again() -> None:

@@ -64,6 +64,8 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
         m.kill()
     stream(old, "STREAM", range(1, 1201), "binance")
     stream(old, "NAMED", range(1, 4), "x")
+    stream(old, "ALONE", range(1, 4), "y")
+    spot(old, "ALONEUSDT", 3, "--source", "y")
     day(old, "FILE", range(1, 11))
     spot(old, "SPOTUSDT", 3)
     spot(old, "BOTHUSDT", 1)
@@ -79,6 +81,8 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
     new.insist("cluster", "failover", "--to", "2", "--yes")
     day(new, "STREAM", range(1, 1201, 2))
     day(new, "NAMED", range(1, 4), "--source", "x")
+    day(new, "ALONE", range(1, 3), "--source", "y")
+    rows(new, "ALONEUSDT", [MS] * 2, "--source", "y")
     stream(new, "FILE", range(3, 6), "binance")
     rows(new, "SPOTUSDT", [MS] * 2)
     spot(new, "BOTHUSDT", 1)
@@ -92,7 +96,7 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
     with stalled(new, "BESIDE-trades-1.csv", "".join(f"{i},10.5,2,21,{MS + i}417,True,True\n" for i in (1, 2))):
         assert b" 0 conflict" in new.insist("cluster", "reconcile").stdout
     wanted = dict(STREAM=1200, NAMED=3, FILE=10, SPOTUSDT=3, BEFOREUSDT=3, BOTHUSDT=3, ROWSUSDT=3, OWN=4,
-                  XUSDT=3, BESIDE=3)
+                  XUSDT=3, BESIDE=3, ALONE=3, ALONEUSDT=3)
     assert {symbol: count(new, "--symbol", symbol, "--barrier") for symbol in wanted} == wanted
     cluster.stop()
 

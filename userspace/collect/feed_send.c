@@ -190,8 +190,7 @@ static bool parcels_send(struct feed *f, struct parcel **p, size_t left, bool is
         f->in_flight++;
         f->check.in_flight += f->check.due_ns == TRADE_LEASED;
         pthread_mutex_lock(&f->client_lock);
-        rc = sluice_send_fenced(f->client, event, bytes, n, p, 0,
-                                f->check.due_ns == TRADE_LEASED ? f->check.fence : 0);
+        rc = sluice_send_fenced(f->client, event, bytes, n, p, 0, f->check.fence);
         pthread_mutex_unlock(&f->client_lock);
         if (rc < 0)
             feed_on_receipt(f, &(struct sluice_receipt){ .user = p, .status = rc });
@@ -210,49 +209,54 @@ static void check_begin(struct feed *f, struct trade_check *c)
     c->question.sources_count = 0;
     if (!f->has_daily_files)
         return;
-    trade_check_source(c, f->source);
+    c->lease.writes = trade_source_hash(f->source, strlen(f->source));
+    trade_question_source(&c->question, f->source);
     if (trade_files_source(f->source) != NULL)
-        trade_check_source(c, trade_files_source(f->source));
+        trade_question_source(&c->question, trade_files_source(f->source));
 }
 
 /* Settles the trades that a daily file has brought first. Returns false if that is not known. */
 static bool round_check(struct feed *f, struct trade_check *c)
 {
-    struct parcel *p = (void *)f->parcels.at, **old = (void *)f->unsent.at;
+    struct parcel *p = (void *)f->parcels.at, **trade = (void *)f->unsent.at;
     const uint64_t now_ns = clock_unix_ns();
-    const bool is_late = f->progress.position < f->late_end;
+    bool asks = atomic_exchange(&c->is_recalled, false) || f->progress.position < f->late_end;
+    uint64_t first_ms = UINT64_MAX;
     size_t n = 0;
 
     check_begin(f, c);
-    c->is_recalled = false;
-    c->due_ns = clock_monotonic_ns() + TRADE_LIVE_NS;
-    for (size_t i = 0; c->question.sources_count > 0 && i < f->parcels.bytes / sizeof *p; i++)
-        if (p[i].type == sluice_v1_EventType_TRADE &&
-            (is_late || p[i].spooled_ns < now_ns - TRADE_LIVE_NS ||
-             p[i].time_ns < now_ns - KNOWN_LIVE_MS * NS_PER_MS))
-            old[n++] = &p[i];
-    struct trade_verdict *v = n > 0 ? calloc(n, sizeof *v + sizeof(void *) + sizeof(size_t)) : NULL;
+    for (size_t i = 0; c->question.sources_count > 0 && i < f->parcels.bytes / sizeof *p; i++) {
+        if (p[i].type != sluice_v1_EventType_TRADE)
+            continue;
+        trade[n++] = &p[i];
+        first_ms = MIN(first_ms, p[i].time_ns / NS_PER_MS);
+        asks |= p[i].spooled_ns < now_ns - TRADE_LIVE_NS;
+    }
+    trade_check_live(c, first_ms);
+    if (n == 0 || (!asks && first_ms >= now_ns / NS_PER_MS - KNOWN_LIVE_MS))
+        return true;
+    struct trade_verdict *v = calloc(n, sizeof *v + sizeof(void *) + sizeof(size_t));
 
     if (v == NULL)
-        return n == 0;
+        return false;
     const void **event = (void *)(v + n);
     size_t *bytes = (void *)(event + n);
 
     for (size_t i = 0; i < n; i++) {
-        event[i] = old[i]->event;
-        bytes[i] = old[i]->bytes;
+        event[i] = trade[i]->event;
+        bytes[i] = trade[i]->bytes;
     }
-    int rc = trade_check(c, event, bytes, n, v);
+    int rc = trade_check(c, event, bytes, n, true, v);
 
     if (rc == -EACCES && c->question.sources_count > 1) {
         c->question.sources_count = 1;
-        if ((rc = trade_check(c, event, bytes, n, v)) == 0)
+        if ((rc = trade_check(c, event, bytes, n, true, v)) == 0)
             feed_error(f, "may not ask about the source %s, so late trades that it has count twice",
                        c->question.sources[1]);
     }
     for (size_t i = 0; i < n; i++)
-        if (old[i]->reason == UNSETTLED)
-            old[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
+        if (trade[i]->reason == UNSETTLED)
+            trade[i]->reason = trade_verdict_reason(&v[i]) ?: UNSETTLED;
     free(v);
     if (rc < 0 && (rc == -EINVAL || !f->misses_cluster))
         feed_error(f, "cannot ask which late trades a daily file has stored, so %s: %s",
@@ -265,18 +269,19 @@ static bool round_check(struct feed *f, struct trade_check *c)
 static bool round_send(struct feed *f, struct trade_check *c)
 {
     struct parcel *p = (void *)f->parcels.at, **unsent = (void *)f->unsent.at;
-    const size_t pairs = c->pairs, paired_bytes = MIN(pairs, TRADE_PAIRS_MAX) * sizeof *c->paired;
+    const size_t pairs = c->pairs.n;
     struct trade_digest paired[TRADE_PAIRS_MAX];
+    const size_t paired_bytes = MIN(pairs, TRADE_PAIRS_MAX) * sizeof *paired;
     uint64_t check_ns = 0;
 
-    memcpy(paired, c->paired, paired_bytes);
+    memcpy(paired, c->pairs.paired, paired_bytes);
     for (size_t before = SIZE_MAX, failures = 0, n = before;; before = n) {
         const bool is_checked = clock_monotonic_ns() < check_ns;
 
         /* Each check pairs the whole round, which may displace the pairs of the round before. */
-        if (!is_checked && c->pairs != pairs) {
-            memcpy(c->paired, paired, paired_bytes);
-            c->pairs = pairs;
+        if (!is_checked && c->pairs.n != pairs) {
+            memcpy(c->pairs.paired, paired, paired_bytes);
+            c->pairs.n = pairs;
         }
         if (!(f->has_daily_files && f->misses_cluster) && (is_checked || round_check(f, c))) {
             check_ns = clock_monotonic_ns() + RECHECK_NS;

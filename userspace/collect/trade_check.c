@@ -21,7 +21,6 @@
 #define POLL_MS       100u
 #define PATIENCE_MS   2000u /* with one node; it doubles with each timeout */
 #define DOUBLINGS_MAX 6u
-#define DAY_MS        86400000u
 
 struct asking {
     struct trade_check *check;
@@ -144,7 +143,7 @@ static int lease_ask(struct trade_check *c, struct asking *a)
     const pb_size_t sources = q->sources_count;
 
     c->lease.serial++;
-    c->lease.takes = a->is_once ? 0 : (uint16_t)(1 + MIN(c->losses, LEASE_TIMES_MAX));
+    c->lease.takes = a->is_once ? 0 : (uint8_t)(1 + MIN(c->losses, LEASE_TIMES_MAX));
     c->lease.is_busy = c->in_flight > 0;
     memcpy(q->lease.bytes, &c->lease, q->lease.size = sizeof c->lease);
     q->trades.size = 0;
@@ -162,7 +161,7 @@ static int lease_ask(struct trade_check *c, struct asking *a)
 }
 
 /* It takes the lease anew each second, which lets a waiting rival in. */
-static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms)
+static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms, uint32_t until_s)
 {
     const bool is_fresh = clock_monotonic_ns() - c->taken_ns < NS_PER_S;
     const bool grows = is_fresh || c->in_flight > 0;
@@ -170,18 +169,20 @@ static int lease_take(struct trade_check *c, uint64_t first_ms, uint64_t last_ms
     struct asking a = { .check = c };
     int e;
 
-    if (is_fresh && first_ms / DAY_MS >= l->first_day && last_ms / DAY_MS <= l->last_day)
+    if (is_fresh && first_ms / KNOWN_DAY_MS >= l->first_day &&
+        last_ms / KNOWN_DAY_MS <= l->last_day && until_s <= l->until_s)
         return 0;
+    l->until_s = MAX(l->until_s, until_s);
     if (l->holder == 0 && getrandom(&l->holder, sizeof l->holder, 0) < 0)
         l->holder = clock_unix_ns();
-    l->first_day = (uint16_t)MIN(first_ms / DAY_MS, grows ? l->first_day : UINT16_MAX);
-    l->last_day = (uint16_t)MAX(last_ms / DAY_MS, grows ? l->last_day : 0);
+    l->first_day = (uint16_t)MIN(first_ms / KNOWN_DAY_MS, grows ? l->first_day : UINT16_MAX);
+    l->last_day = (uint16_t)MAX(last_ms / KNOWN_DAY_MS, grows ? l->last_day : 0);
     while ((e = lease_ask(c, &a)) == -EBUSY && !c->gives_up(c->arg, a.waited_ms += POLL_MS))
         usleep(POLL_MS * 1000);
     if (e == -EBUSY)
         strcpy(c->error, "another sender of these trades awaits receipts");
     c->question.index = a.known.index;
-    c->fence = a.known.fence;
+    c->lease_fence = a.known.fence;
     c->empty_to_ms = 0;
     c->taken_ns = e == 0 ? c->tended_ns : 0;
     return e == -EBUSY ? -ETIMEDOUT : e;
@@ -202,32 +203,14 @@ bool trade_check_is_stale(struct trade_check *c, uint64_t due_ns)
 
 void trade_check_receipt(struct trade_check *c, uint64_t due_ns, const struct sluice_receipt *r)
 {
+    const bool is_first = r->status == -ETIME && !atomic_exchange(&c->is_recalled, true);
+
     if (due_ns != TRADE_LEASED)
         return;
-    if (r->status == -ETIME) {
-        c->losses += !atomic_exchange(&c->is_recalled, true);
+    c->losses += is_first;
+    if (r->status == -ETIME)
         c->taken_ns = 0;
-    }
     c->in_flight--;
-}
-
-/* The n-th equal trade of the input is a duplicate only if the log has n alike ones. */
-static bool pair_take(struct trade_check *c, const struct trade_digest *d, unsigned alike)
-{
-    unsigned taken = 0;
-
-    for (size_t i = c->pairs - MIN(c->pairs, TRADE_PAIRS_MAX); i < c->pairs; i++) {
-        const struct trade_digest *p = &c->paired[i % TRADE_PAIRS_MAX];
-
-        if (p->ms != d->ms || p->value != d->value || p->side != d->side)
-            continue;
-        if (p->key == d->key)
-            return taken < alike; /* a failover may have removed some */
-        taken++;
-    }
-    if (taken < alike)
-        c->paired[c->pairs++ % TRADE_PAIRS_MAX] = *d;
-    return taken < alike;
 }
 
 static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
@@ -246,7 +229,7 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
     for (size_t i = 0; e == 0 && i < n; i++) {
         struct trade_verdict v = a.known.verdict[i];
 
-        if (v.alike > 0 && pair_take(c, &trade[i], v.alike))
+        if (trade_pair_take(&c->pairs, &trade[i], v.alike))
             v.likeness = TRADE_SAME;
         if (v.likeness == TRADE_DIFFERS && c->has_aggregates)
             v.likeness = TRADE_NEW;
@@ -271,27 +254,13 @@ static int ask(struct trade_check *c, struct trade_digest *trade, size_t n,
     return e;
 }
 
-void trade_check_source(struct trade_check *c, const char *source)
-{
-    sluice_v1_TradesQuestion *q = &c->question;
-
-    snprintf(q->sources[q->sources_count++], sizeof *q->sources, "%s", source);
-}
-
 /* Questions name the symbol as long as the input has had only one. */
 static void symbol_note(struct trade_check *c, struct trade_field symbol)
 {
     sluice_v1_TradesQuestion *q = &c->question;
-    const int n = (int)symbol.n, stem = n - (int)strlen(KNOWN_PERPETUAL);
 
     if (q->symbols_count == 0) {
-        snprintf(q->symbols[0], sizeof *q->symbols, "%.*s", n, symbol.at);
-        const bool is_perpetual = stem > 0 && strcmp(q->symbols[0] + stem, KNOWN_PERPETUAL) == 0;
-
-        snprintf(q->symbols[1], sizeof *q->symbols, "%.*s%s", is_perpetual ? stem : n, symbol.at,
-                 is_perpetual ? "" : KNOWN_PERPETUAL);
-        q->symbols_count = 2;
-        c->lease.symbol = trade_symbol_hash(symbol.at, symbol.n);
+        c->lease.symbol = trade_question_symbol(q, symbol);
     } else if (strlen(q->symbols[0]) != symbol.n || memcmp(q->symbols[0], symbol.at, symbol.n)) {
         c->has_many_symbols = true;
         c->taken_ns = c->lease.symbol = q->symbols_count = 0;
@@ -306,11 +275,16 @@ uint32_t trade_verdict_reason(const struct trade_verdict *v)
                                              : 0;
 }
 
+void trade_check_live(struct trade_check *c, uint64_t first_ms)
+{
+    c->due_ns = clock_monotonic_ns() + TRADE_LIVE_NS;
+    c->fence = first_ms < UINT64_MAX ? trade_fence_live(c->lease.writes, first_ms) : 0;
+}
+
 int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
-                struct trade_verdict *ret)
+                bool are_back, struct trade_verdict *ret)
 {
     const uint64_t now_ms = clock_unix_ns() / NS_PER_MS;
-    const uint64_t ms_max = c->age_ms_min > 0 ? now_ms - c->age_ms_min : 2 * now_ms;
     struct trade_digest trade[KNOWN_TRADES_MAX] = { 0 };
     struct trade_fields f;
     uint64_t first_ms = UINT64_MAX, last_ms = 0;
@@ -319,6 +293,7 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
 
     memset(ret, 0, n * sizeof *ret);
     c->due_ns = UINT64_MAX;
+    c->fence = 0;
     for (size_t i = 0; i < n && c->question.sources_count > 0; i++) {
         if (!trade_fields_read(&f, event[i], bytes[i]))
             continue;
@@ -327,19 +302,27 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
 
         if (!c->has_many_symbols)
             symbol_note(c, f.event[sluice_v1_Event_symbol_tag]);
-        if (c->due_ns == UINT64_MAX) {
-            c->due_ns = clock_monotonic_ns() + TRADE_LIVE_NS;
+        if (last_ms == 0)
             c->lease.writes = trade_source_hash(source.at, source.n);
-        }
-        if (ms > ms_max)
+        if (ms > 2 * now_ms)
             continue;
         ret[i].index = ms; /* a new trade has no other use for it */
         first_ms = MIN(first_ms, ms);
         last_ms = MAX(last_ms, ms + 1);
     }
-    if (last_ms == 0 || (e = lease_take(c, first_ms, last_ms)) < 0)
+    if (last_ms == 0)
+        return 0;
+    const bool is_live = c->may_be_live && first_ms > now_ms - KNOWN_FRESH_MS;
+    const bool is_stream = is_live || c->lease.ids == LEASE_COLLECTOR;
+
+    if (is_live && !are_back) {
+        trade_check_live(c, first_ms);
+        return 0;
+    }
+    if ((e = lease_take(c, first_ms, last_ms, is_stream ? 0 : trade_until_s(last_ms))) < 0)
         return e;
     c->due_ns = TRADE_LEASED;
+    c->fence = c->lease_fence;
     for (size_t i = 0; i < n; i++) {
         const uint64_t ms = ret[i].index;
 
@@ -356,7 +339,7 @@ int trade_check(struct trade_check *c, const void *const *event, const size_t *b
 
         *d = trade_digest_make(&f);
         d->place = (uint16_t)(i - base);
-        d->durability = (uint32_t)c->options->durability;
+        d->durability = (uint16_t)c->options->durability;
     }
     return asked > 0 ? ask(c, trade, asked, ret + base) : e;
 }

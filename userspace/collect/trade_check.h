@@ -11,46 +11,44 @@
 #include "client/sluice.h"
 #include "net/known_trades.h"
 #include "net/trade_lease.h"
-#include "proto/wire.pb.h"
 
-#define TRADE_PAIRS_MAX 2048u
-#define TRADE_LEASED    0u             /* as due_ns: the leader decides, by the fence */
-#define TRADE_LIVE_NS   (3 * NS_PER_S) /* a live trade that waits longer is checked again */
+#define TRADE_LEASED  0u             /* as due_ns: the leader decides, by the fence */
+#define TRADE_LIVE_NS (3 * NS_PER_S) /* a live trade that waits longer is checked again */
 
 /* It begins as zeros and the first five members, and perhaps lease.ids. */
 struct trade_check {
     const struct sluice_options *options;
     bool (*gives_up)(void *arg, uint64_t waited_ms);
     void *arg;
-    uint64_t age_ms_min; /* younger trades are in no file yet */
+    bool may_be_live;    /* fresh trades need no question */
     bool has_aggregates; /* which have the id of their last trade, and another size */
 
     sluice_v1_TradesQuestion question;
     bool has_many_symbols;
     uint64_t empty_from_ms, empty_to_ms;
-    struct trade_digest paired[TRADE_PAIRS_MAX]; /* the last ones that have used an alike trade */
-    size_t pairs;
+    struct trade_pairs pairs;
     size_t address_at; /* where in options->addresses the node is that it asks first */
     unsigned timeouts;
     char error[512];
     bool is_collected; /* as in struct trades_known */
 
     struct trade_lease lease;
-    uint64_t fence, tended_ns;
+    uint64_t lease_fence, tended_ns;
     bool holds;
-    uint64_t due_ns; /* until when the events of the last check may be sent */
+    uint64_t fence, due_ns; /* for the events of the last check; until when they may be sent */
     _Atomic uint64_t taken_ns;
     _Atomic unsigned losses;    /* of its lease; each makes the next ones longer */
     _Atomic unsigned in_flight; /* the sender adds each batch that is TRADE_LEASED */
     _Atomic bool is_recalled;   /* the sender clears it when all batches are back */
 };
 
-/* Adds one of at most four sources to look in. */
-void trade_check_source(struct trade_check *c, const char *source);
-/* Gives each event a verdict. Errors come with c->error. -ETIMEDOUT: it has
- * given up. -EINVAL: no node takes such questions. -EREMOTEIO: the bucket is away. */
+/* Gives each event a verdict. It asks about live trades only if they have come back. Errors come
+ * with c->error. -ETIMEDOUT: it has given up. -EINVAL: no node takes such questions. -EREMOTEIO:
+ * the bucket is away. */
 int trade_check(struct trade_check *c, const void *const *event, const size_t *bytes, size_t n,
-                struct trade_verdict *ret);
+                bool are_back, struct trade_verdict *ret);
+/* In its place, for live trades of lease.writes from this time on, or with UINT64_MAX for none. */
+void trade_check_live(struct trade_check *c, uint64_t first_ms);
 /* Renews the lease or gives it back, once a second or if it `ends`. To be called while waiting. */
 void trade_check_tend(struct trade_check *c, bool ends);
 /* These two are for the client's thread. A stale batch has to be checked again, and to keep their

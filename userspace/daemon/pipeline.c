@@ -337,8 +337,16 @@ static void set_sieve(struct pipeline *p)
 
     s->sieve.sift = trade_sieve_sift;
     s->log = committed_source(p->committed, pipeline_type_names, p);
-    s->search = (struct trade_search){ .log = &s->log, p->parts, p->cluster, p->store };
+    s->search =
+        (struct trade_search){ .log = &s->log, p->parts, p->cluster, p->store, &s->stop, .arg = p };
+    s->is_durable = trade_is_durable;
+    s->is_ready = true;
     cluster_set_sieve(p->cluster, &s->sieve);
+}
+
+static void ask_trades(void *arg, struct body_question *q)
+{
+    trade_sieve_ask(&((struct pipeline *)arg)->sieve, q);
 }
 
 static int start_readers(struct pipeline *p)
@@ -413,6 +421,7 @@ static int open_workers(struct pipeline *p, char error[PIPELINE_ERROR_BYTES])
             .take_http = pipeline_http_take,
             .take_http_arg = p,
             .has_http2 = pipeline_http2_has_room,
+            .ask_trades = ask_trades,
         };
 
         e = worker_open(&p->worker[i], &config, sentence);
@@ -651,7 +660,7 @@ static void drain_workers(struct pipeline *p)
 /* Ends the threads that ask the node something, or act by themselves. */
 static void end_askers(struct pipeline *p)
 {
-    p->sieve.search.task.stop = true;
+    p->sieve.stop = true;
     archive_access_stop(p->access);
     bus_stop(p->bus);
     readers_stop(atomic_load(&p->readers));

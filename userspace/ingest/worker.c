@@ -274,7 +274,7 @@ static bool work_waiting(struct worker *w)
 
     return !ring_empty(&w->link->answer) || control_waiting(w) || blocks_answerable(w) ||
            late_due(w) || hold_due(w) || doubt_due(w) || tracer_due(w) || tcp_waiting(w) ||
-           reports_due(w) || inner_waiting(w) || (block && receive_waiting(w));
+           reports_due(w) || http_is_due(w) || inner_waiting(w) || (block && receive_waiting(w));
 }
 
 static uint64_t deadline_ns(const struct worker *w)
@@ -333,6 +333,7 @@ static void serve(struct worker *w)
         receive_serve(w);
     reports_answer(w);
     tcp_resume(w);
+    http_turn(w);
     complete_all(w);
     if (!first)
         receive_serve(w);
@@ -605,8 +606,10 @@ void worker_snapshot(struct worker *w, struct worker_snapshot *ret)
 
 void worker_stop(struct worker *w)
 {
-    if (w)
-        thread_stop(&w->loop->thread, &w->link->wake);
+    if (!w)
+        return;
+    thread_stop(&w->loop->thread, &w->link->wake);
+    http_stop(w);
 }
 
 void worker_close(struct worker *w)

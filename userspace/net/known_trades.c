@@ -3,6 +3,8 @@
  */
 #include "net/known_trades.h"
 
+#include <stdio.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
@@ -93,18 +95,61 @@ static uint64_t hash(struct trade_field f, uint64_t seed)
     return XXH3_64bits_withSeed(f.at, f.n, seed);
 }
 
-struct trade_digest trade_digest_make(const struct trade_fields *f)
+static struct trade_field stem_of(struct trade_field symbol)
 {
     const size_t ending = strlen(KNOWN_PERPETUAL);
+
+    if (symbol.n > ending && memcmp(symbol.at + symbol.n - ending, KNOWN_PERPETUAL, ending) == 0)
+        symbol.n -= ending;
+    return symbol;
+}
+
+void trade_question_source(sluice_v1_TradesQuestion *q, const char *source)
+{
+    snprintf(q->sources[q->sources_count++], sizeof *q->sources, "%s", source);
+}
+
+uint32_t trade_question_symbol(sluice_v1_TradesQuestion *q, struct trade_field symbol)
+{
+    const struct trade_field stem = stem_of(symbol);
+
+    snprintf(q->symbols[0], sizeof *q->symbols, "%.*s", (int)symbol.n, symbol.at);
+    snprintf(q->symbols[1], sizeof *q->symbols, "%.*s%s", (int)stem.n, stem.at,
+             stem.n < symbol.n ? "" : KNOWN_PERPETUAL);
+    q->symbols_count = 2;
+    return (uint32_t)hash(stem, 0);
+}
+
+bool trade_pair_take(struct trade_pairs *all, const struct trade_digest *d, unsigned alike)
+{
+    unsigned taken = 0;
+
+    for (size_t i = all->n - MIN(all->n, TRADE_PAIRS_MAX); alike > 0 && i < all->n; i++) {
+        const struct trade_digest *p = &all->paired[i % TRADE_PAIRS_MAX];
+
+        if (p->ms != d->ms || p->value != d->value || p->side != d->side)
+            continue;
+        if (p->key == d->key)
+            return taken < alike; /* a failover may have removed some */
+        taken++;
+    }
+    if (taken < alike)
+        all->paired[all->n++ % TRADE_PAIRS_MAX] = *d;
+    return taken < alike;
+}
+
+struct trade_digest trade_digest_make(const struct trade_fields *f)
+{
     const __int128 value[] = {
         decimal_of(wire_unzigzag(TRADE(price).n), (unsigned)TRADE(price_scale).n),
         TRADE(size).n * decimal_of(1, (unsigned)TRADE(size_scale).n),
     };
-    struct trade_field symbol = EVENT(symbol), id = TRADE(trade_id);
+    const struct trade_field symbol = stem_of(EVENT(symbol)), id = TRADE(trade_id);
     size_t digits = 0;
+    uint16_t zeros = 0;
 
-    if (symbol.n > ending && memcmp(symbol.at + symbol.n - ending, KNOWN_PERPETUAL, ending) == 0)
-        symbol.n -= ending;
+    for (uint64_t ns = EVENT(timestamp_ns).n; zeros < 6 && ns % 10 == 0; ns /= 10)
+        zeros++;
     while (digits < id.n && id.at[digits] >= '0' && id.at[digits] <= '9')
         digits++;
     return (struct trade_digest){
@@ -112,6 +157,7 @@ struct trade_digest trade_digest_make(const struct trade_fields *f)
         .key = hash(id, hash(symbol, 0)),
         .value = (uint32_t)XXH3_64bits_withSeed(value, sizeof value, hash(symbol, 0)),
         .name = (uint32_t)hash(EVENT(id), hash(EVENT(source), 0)),
+        .zeros = zeros,
         .numbering = digits < id.n               ? NUMBERING_OTHER
                      : digits <= ROW_DIGITS_MAX  ? NUMBERING_ROW
                      : digits >= LONG_DIGITS_MIN ? NUMBERING_LONG

@@ -15,9 +15,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "proto/wire.pb.h"
+
 #define KNOWN_TRADES_MAX 500u
 #define KNOWN_PERPETUAL  "_PERP" /* a symbol is the same with this ending */
 #define KNOWN_LIVE_MS    60000u  /* younger trades are in no daily file, by any clock */
+#define KNOWN_FRESH_MS   5000u   /* JSON with only younger trades is taken for a live stream */
+#define KNOWN_DAY_MS     86400000u
+#define TRADE_PAIRS_MAX  2048u
 #define KNOWN_FUTURES    "binance-futures"
 
 #define KNOWN_BEHIND      "the node may lack committed trades"
@@ -31,7 +36,8 @@ enum trade_numbering { NUMBERING_OTHER, NUMBERING_ROW, NUMBERING_LONG };
 struct trade_digest {
     uint64_t ms, key;     /* key: of symbol and trade id */
     uint32_t value, name; /* of symbol, price and size; of source and id */
-    uint32_t durability;  /* that a stored copy must have, as in a request */
+    uint16_t durability;  /* that a stored copy must have, as in a request */
+    uint16_t zeros;       /* at the end of its time in nanoseconds, up to six */
     uint16_t place;       /* the client's own */
     uint8_t numbering, side;
 };
@@ -78,6 +84,20 @@ struct trade_digest trade_digest_make(const struct trade_fields *f);
 /* By time and then by place, for qsort(). */
 int trade_digest_compare(const void *a, const void *b);
 
+/* The last trades of an input that have used an alike one. */
+struct trade_pairs {
+    struct trade_digest paired[TRADE_PAIRS_MAX];
+    size_t n;
+};
+
+/* The n-th equal trade of the input is a duplicate only if the log has n alike ones. */
+bool trade_pair_take(struct trade_pairs *all, const struct trade_digest *d, unsigned alike);
+
+/* Adds one of at most four sources to look in. */
+void trade_question_source(sluice_v1_TradesQuestion *q, const char *source);
+/* Names the symbol with and without KNOWN_PERPETUAL, and returns one hash for both. */
+uint32_t trade_question_symbol(sluice_v1_TradesQuestion *q, struct trade_field symbol);
+
 /* The default sources with the same trades. That of `sluice collect` is the first of a file's.
  * Bybit's formats look in their own, too: a trade that is stored there needs no alike one. */
 struct trade_kin {
@@ -89,6 +109,11 @@ struct trade_kin {
 extern const struct trade_kin trade_kins[]; /* the last one has no format */
 /* Returns NULL for any other format, and for NULL. */
 const struct trade_kin *trade_kin_find(const char *format);
+/* The i-th of three sources for an input with so many columns, or NULL. */
+static inline const char *trade_kin_source(const struct trade_kin *k, size_t i, unsigned columns)
+{
+    return i == 0 && columns < k->spot_columns ? KNOWN_FUTURES : k->source[i];
+}
 
 /* Returns the default source of the daily files for a collector's source, or NULL. */
 const char *trade_files_source(const char *source);

@@ -4,27 +4,12 @@
 #include "net/trade_lease.h"
 
 #include <assert.h>
-#include <string.h>
 #include <sys/param.h>
 #include <xxhash.h>
 
 #include "net/known_trades.h"
 
-#define DAY_NS      (86400 * NS_PER_S)
-#define SYMBOL_MASK 0x7fffu
-
-/* An unasked fence has 15 bits of the symbol, and 16 each of the source, the files and the day. */
-static bool has_source(uint64_t fence, uint32_t s)
-{
-    return (uint16_t)(fence >> 32) == (uint16_t)s || (uint16_t)(fence >> 16) == (uint16_t)s;
-}
-
-/* A day more, because the two times of a trade differ. */
-static bool may_have(uint64_t fence, uint32_t symbol, uint64_t first_day)
-{
-    return (fence >> 48 == 0 || symbol == 0 || fence >> 48 == (symbol & SYMBOL_MASK)) &&
-           first_day <= (uint16_t)fence + 1u;
-}
+static size_t place_of(uint64_t source) { return (source >> 1) % LEASE_SOURCES; }
 
 static bool looks_in(const struct trade_lease *l, uint32_t s)
 {
@@ -52,7 +37,7 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
             (spare == NULL || own->held_until_ns < spare->held_until_ns))
             spare = own;
     if (own == end && (own = spare) != NULL)
-        *own = (struct lease_entry){ .first_day = UINT16_MAX };
+        *own = (struct lease_entry){ 0 };
     if (own == NULL || asked->serial < own->asked.serial)
         return 0;
     const bool keeps = asked->is_busy && own->fence != 0;
@@ -71,7 +56,11 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
             e->held_until_ns = e->fence = 0;
     own->asked = *asked;
     own->held = gets ? *asked : own->held;
-    own->first_day = gets ? MIN(own->first_day, asked->first_day) : own->first_day;
+    for (size_t i = 0; gets && i < sizeof asked->looks / sizeof *asked->looks; i++) {
+        uint64_t *s = asked->writes ? &all->until_s[place_of(asked->looks[i])] : &all->all_until_s;
+
+        *s = MAX(*s, asked->until_s);
+    }
     if (!keeps)
         own->fence = gets ? ++all->last_fence | FENCE_LEASED : 0;
     own->held_until_ns =
@@ -80,21 +69,15 @@ uint64_t trade_lease_decide(struct trade_leases *all, const struct trade_lease *
     return asked->takes && !gets ? 0 : own->fence;
 }
 
-/* A collector's lease stands for its stream, which it reports only after its first receipts. */
 bool trade_lease_admits(const struct trade_leases *all, uint64_t fence)
 {
     assert(fence != 0); /* free entries have that */
-    for (const struct lease_entry *e = all->entry; e < all->entry + LEASES_MAX; e++) {
+    if (fence < FENCE_LEASED)
+        return (uint32_t)fence > MAX(all->all_until_s, all->until_s[place_of(fence >> 32)]);
+    for (const struct lease_entry *e = all->entry; e < all->entry + LEASES_MAX; e++)
         if (e->fence == fence)
             return true;
-        if (fence >= FENCE_LEASED || e->held.ids != LEASE_COLLECTOR ||
-            !may_have(fence, e->held.symbol, e->first_day))
-            continue;
-        for (size_t i = 0; i < sizeof e->held.looks / sizeof *e->held.looks; i++)
-            if (has_source(fence, e->held.looks[i]))
-                return false;
-    }
-    return fence < FENCE_LEASED;
+    return false;
 }
 
 uint32_t trade_source_hash(const void *source, size_t bytes)
@@ -102,36 +85,16 @@ uint32_t trade_source_hash(const void *source, size_t bytes)
     return (uint32_t)(XXH3_64bits(source, bytes) >> 33) | 1;
 }
 
-uint32_t trade_symbol_hash(const void *symbol, size_t bytes)
+/* Old files need no new lease for each of their seconds, and a wrong time does not last. */
+uint32_t trade_until_s(uint64_t last_ms)
 {
-    const size_t n = strlen(KNOWN_PERPETUAL);
+    const uint64_t now_ms = clock_unix_ns() / NS_PER_MS;
 
-    if (bytes > n && memcmp((const char *)symbol + bytes - n, KNOWN_PERPETUAL, n) == 0)
-        bytes -= n;
-    return (uint32_t)XXH3_64bits(symbol, bytes);
+    return (uint32_t)(MIN(MAX(last_ms + 1, now_ms - KNOWN_LIVE_MS), now_ms + KNOWN_LIVE_MS) / 1000);
 }
 
-uint64_t trade_fence_unasked(const struct trades_unasked *t)
+uint64_t trade_fence_live(uint32_t source, uint64_t first_ms)
 {
-    return (uint64_t)(t->symbol & SYMBOL_MASK) << 48 | (uint64_t)(uint16_t)t->source << 32 |
-           (uint64_t)(uint16_t)t->files << 16 | MIN(t->last_ns / DAY_NS, UINT16_MAX);
-}
-
-/* Both the source and the symbol may have slashes. */
-bool trade_fence_meets(uint64_t fence, const char *stream, uint64_t earliest_ns)
-{
-    const char *files = trade_files_source(stream), *end = strrchr(stream, '/');
-    const bool has_files = files != NULL && (uint16_t)(fence >> 16) ==
-                                                (uint16_t)trade_source_hash(files, strlen(files));
-
-    assert(fence < FENCE_LEASED && end != NULL);
-    for (const char *at = strchr(stream, '/'); at < end; at = strchr(at + 1, '/')) {
-        const uint32_t source = trade_source_hash(stream, (size_t)(at - stream));
-
-        if ((has_files || (uint16_t)(fence >> 32) == (uint16_t)source) &&
-            may_have(fence, trade_symbol_hash(at + 1, (size_t)(end - at - 1)),
-                     earliest_ns / DAY_NS))
-            return true;
-    }
-    return false;
+    assert(source % 2 == 1 && source >> 31 == 0);
+    return (uint64_t)source << 32 | MIN(first_ms / 1000, UINT32_MAX);
 }

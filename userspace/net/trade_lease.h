@@ -8,8 +8,9 @@
  * So the barrier covers all that earlier holders will ever store. Times only decide whose turn it
  * is: rivals are served in the order of their asking.
  *
- * Old trades that come over HTTP were never asked about. Their fence names their sources, symbol
- * and last day, and the leader refuses them if a collector may have such trades.
+ * Live trades are sent without a question. Their fence names their source and their first second.
+ * The leader refuses them if it has granted a lease for trades of that second or a later one, or if
+ * an earlier leader may have. Their sender then asks like any other.
  *
  * Thread:  the cluster's.
  */
@@ -24,8 +25,9 @@
 #define LEASE_NS        (3 * NS_PER_S) /* rivals wait so long for a silent holder */
 #define LEASE_TIMES_MAX 32u            /* for one whose searches take long */
 #define LEASES_MAX      256u           /* further senders wait */
-#define LEASE_COLLECTOR UINT32_MAX     /* as `ids` */
-#define FENCE_LEASED    (1ull << 63)   /* lower ones are of trade_fence_unasked() */
+#define LEASE_SOURCES   256u           /* sources that share a place cause needless questions */
+#define LEASE_COLLECTOR UINT16_MAX     /* as `ids` */
+#define FENCE_LEASED    (1ull << 63)   /* lower ones are of trade_fence_live() */
 
 /* A request, little-endian. Without `takes` it extends a busy lease, and ends an idle one. */
 struct trade_lease {
@@ -33,23 +35,24 @@ struct trade_lease {
     uint32_t serial;           /* an overtaken request changes nothing */
     uint32_t writes, looks[4]; /* trade_source_hash(); a node's own lease has 0, for all */
     uint32_t symbol;           /* a hash, or 0 for all */
-    uint32_t ids;              /* senders that agree in it make the same ids, unless it is 0 */
+    uint32_t until_s;          /* trade_until_s(); 0: it has only a stream's trades */
     uint16_t first_day, last_day;
-    uint16_t takes;   /* for so many times LEASE_NS */
-    uint16_t is_busy; /* it keeps its fence for batches in flight, and may only grow */
+    uint16_t ids;    /* senders that agree in it make the same ids, unless it is 0 */
+    uint8_t takes;   /* for so many times LEASE_NS */
+    uint8_t is_busy; /* it keeps its fence for batches in flight, and may only grow */
 };
 
 _Static_assert(sizeof(struct trade_lease) == 48, "is sent");
 
-/* It begins as zeros and a random last_fence. */
+/* It begins as zeros, a random last_fence, and all_until_s. */
 struct trade_leases {
     uint64_t last_fence;
+    uint64_t all_until_s, until_s[LEASE_SOURCES]; /* live trades have to be later */
     struct lease_entry {
         struct trade_lease held, asked;
         uint64_t fence;         /* 0: none is held */
         uint64_t held_until_ns; /* after it, the lease lasts until a rival comes */
         uint64_t waits_since_ns, waits_until_ns;
-        uint16_t first_day; /* of all that it has held */
     } entry[LEASES_MAX];
 };
 
@@ -60,17 +63,9 @@ bool trade_lease_admits(const struct trade_leases *all, uint64_t fence);
 
 /* It has 31 bits, and is odd. */
 uint32_t trade_source_hash(const void *source, size_t bytes);
-/* The same with and without KNOWN_PERPETUAL. */
-uint32_t trade_symbol_hash(const void *symbol, size_t bytes);
-
-struct trades_unasked {
-    uint32_t source, files; /* trade_source_hash() of theirs, and of a second one for them */
-    uint32_t symbol;        /* trade_symbol_hash(), or 0 for several */
-    uint64_t last_ns;
-};
-
-uint64_t trade_fence_unasked(const struct trades_unasked *t);
-/* May the collector of this stream, SOURCE/SYMBOL/trades, have trades of that fence? */
-bool trade_fence_meets(uint64_t fence, const char *stream, uint64_t earliest_ns);
+/* For a lease under which trades up to this time are stored. */
+uint32_t trade_until_s(uint64_t last_ms);
+/* The same for all batches of a source in one second, so that they can share a block. */
+uint64_t trade_fence_live(uint32_t source, uint64_t first_ms);
 
 #endif

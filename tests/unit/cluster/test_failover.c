@@ -11,7 +11,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/sieve.h"
 #include "cluster/wire/peer_fetch.h"
+#include "net/trade_lease.h"
 #include "tests/lib/regions_rig.h"
 
 static int refused(unsigned at, uint8_t region)
@@ -242,6 +244,49 @@ static void one_that_is_kept_does_not_hold_up_the_next(void **state)
     assert_int_equal(report.files, 2);
     assert_int_equal(report.accepted, 2 * EVENTS);
     assert_int_equal(report.kept, 2);
+}
+
+static void sift(struct sieve *s, struct sifting *file, struct block *b)
+{
+    b->fence = FENCE_LEASED;
+}
+
+static void on_ended(void *arg, int result, const struct reconcile_report *report)
+{
+    *(int *)arg = result;
+    assert_int_equal(strstr(report->sentence, "its lease; ask again") != NULL, result < 0);
+}
+
+static int sifted(struct cluster *c)
+{
+    int result = 1;
+
+    reconcile_begin(c, NULL, on_ended, &result);
+    for (unsigned ms = 0; ms < WAIT_MS && result == 1; ms++) {
+        regions_turn();
+        thread_join(&c->sifter);
+    }
+    return result;
+}
+
+static void trades_whose_lease_has_ended_stay_set_aside(void **state)
+{
+    static struct trade_leases leases;
+    static struct sieve sieve = { sift };
+
+    set_aside_one();
+    for (unsigned n = 4; n <= NODES; n++)
+        regions_node[n].c->config.leases = &leases;
+    cluster_set_sieve(regions_node[1].c, &sieve);
+    const uint64_t events = regions_node[5].c->engine->events;
+
+    assert_int_equal(sifted(regions_node[1].c), -ETIMEDOUT);
+    regions_settle(1, NODES);
+    assert_int_equal(regions_node[5].c->engine->events, events);
+    leases.entry[0].fence = FENCE_LEASED;
+    assert_int_equal(sifted(regions_node[1].c), 0);
+    regions_settle(1, NODES);
+    assert_int_equal(regions_node[5].c->engine->events, events + EVENTS);
 }
 
 static int added = 1;
@@ -730,6 +775,7 @@ int main(void)
         TEST(the_app_is_told_how_far_the_log_goes_back),
         TEST(what_is_offered_again_is_kept_until_both_regions_have_it),
         TEST(one_that_is_kept_does_not_hold_up_the_next),
+        TEST(trades_whose_lease_has_ended_stay_set_aside),
         TEST(a_node_that_is_stopping_goes_over_with_its_next_start),
         TEST(who_was_taken_out_meanwhile_is_not_waited_for),
         TEST(standbys_of_a_lost_region_have_not_stalled),

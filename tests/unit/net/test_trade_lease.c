@@ -63,7 +63,7 @@ static void a_silent_holder_loses_its_lease_only_to_a_rival(void **state)
 
 static void a_slow_holder_may_ask_for_a_longer_lease(void **state)
 {
-    a.takes = UINT16_MAX;
+    a.takes = UINT8_MAX;
     assert_true(holds(&a));
     now_ns += LEASE_TIMES_MAX * LEASE_NS - 2;
     assert_false(holds(&b));
@@ -92,29 +92,32 @@ static void a_fence_ends_with_its_lease(void **state)
     assert_false(trade_lease_admits(&all, second));
 }
 
-static uint64_t unasked(const char *source, const char *files, uint32_t symbol, uint64_t day)
+static bool admits_live(uint32_t source, uint64_t ms)
 {
-    return trade_fence_unasked(&(struct trades_unasked){ trade_source_hash(source, 1),
-                                                         trade_source_hash(files, 1), symbol,
-                                                         day * 86400 * NS_PER_S });
+    return trade_lease_admits(&all, trade_fence_live(source, ms));
 }
 
-static void a_collector_that_has_asked_keeps_unasked_trades_out(void **state)
+static void a_lease_keeps_the_live_trades_of_its_sources_and_times_out(void **state)
 {
-    const uint64_t own = unasked("x", "x", 1, 9), file = unasked("y", "x", 0, 9);
-
-    a.holder = 3;
-    a.first_day = a.last_day = 10;
-    a.looks[1] = trade_source_hash("x", 1);
-    assert_true(holds(&a) && trade_lease_admits(&all, own));
-    a.ids = LEASE_COLLECTOR;
-    assert_true(holds(&a) && trade_lease_admits(&all, unasked("y", "y", 1, 9)));
-    assert_true(trade_lease_admits(&all, unasked("x", "x", 2, 9)));
-    assert_true(trade_lease_admits(&all, unasked("x", "x", 1, 8)));
-    a.first_day = a.last_day = 20; /* its first day still counts */
-    assert_true(holds(&a));
+    b.until_s = 9;
+    assert_true(!holds(&b) && admits_live(7, 9999));
+    a.until_s = 8;
     a.takes = false;
-    assert_false(holds(&a) || trade_lease_admits(&all, own) || trade_lease_admits(&all, file));
+    assert_true(!holds(&a) && admits_live(7, 8000) && holds(&b));
+    b.takes = false;
+    assert_false(holds(&b) || admits_live(7, 9999));
+    assert_true(admits_live(7, 10000) && admits_live(9, 9999));
+    b.takes = true;
+    b.writes = b.looks[0] = 0; /* of a sieve */
+    assert_true(holds(&b) && !admits_live(9, 9999) && admits_live(9, 10000));
+}
+
+static void a_lease_reaches_a_millisecond_beyond_its_trades_and_not_far_ahead(void **state)
+{
+    const uint64_t now_s = clock_unix_ns() / NS_PER_S;
+
+    assert_int_equal(trade_until_s(now_s * 1000 + 999), now_s + 1);
+    assert_in_range(trade_until_s(now_s * 1500), now_s + 60, clock_unix_ns() / NS_PER_S + 60);
 }
 
 int main(void)
@@ -126,7 +129,8 @@ int main(void)
         cmocka_unit_test_setup(a_slow_holder_may_ask_for_a_longer_lease, begin),
         cmocka_unit_test_setup(an_overtaken_request_ends_no_lease, begin),
         cmocka_unit_test_setup(a_fence_ends_with_its_lease, begin),
-        cmocka_unit_test_setup(a_collector_that_has_asked_keeps_unasked_trades_out, begin),
+        cmocka_unit_test_setup(a_lease_keeps_the_live_trades_of_its_sources_and_times_out, begin),
+        cmocka_unit_test(a_lease_reaches_a_millisecond_beyond_its_trades_and_not_far_ahead),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

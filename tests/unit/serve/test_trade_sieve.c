@@ -59,6 +59,7 @@ static void sift(enum verdict first, enum verdict second)
 static void after_a_failed_search_all_trades_of_the_file_stay_set_aside(void **state)
 {
     assert_int_equal(block_init(&block, 0), 0);
+    sieve.search.stop = &sieve.stop;
     for (unsigned failure = LEASE_FAILS; failure <= IS_AWAY; failure++) {
         file = (struct sifting){ 0 };
         plan = FINDS;

@@ -511,7 +511,7 @@ static void pending_drop(struct send_tcp *t, struct pending *p)
 static int pending_send(struct send_tcp *t, struct pending *p, const void *const *event,
                         const size_t *bytes, size_t n)
 {
-    const uint64_t fence = p->checked && p->checked->due_ns == TRADE_LEASED ? t->check.fence : 0;
+    const uint64_t fence = p->checked && p->checked->due_ns != UINT64_MAX ? t->check.fence : 0;
     int rc;
 
     while ((rc = sluice_send_fenced(t->client, event, bytes, n, p, SEND_WAIT_MS, fence)) ==
@@ -541,7 +541,7 @@ static int checked_send(struct send_tcp *t, struct pending *p, bool is_new)
         event[i] = c->event[i].data;
         bytes[i] = c->event[i].bytes;
     }
-    int rc = trade_check(&t->check, event, bytes, p->n, v);
+    int rc = trade_check(&t->check, event, bytes, p->n, !is_new, v);
 
     if (rc == -ETIMEDOUT || (rc == -EREMOTEIO && t->check.is_collected)) {
         t->lacks_leader = strstr(t->check.error, KNOWN_BEHIND) != NULL;
@@ -712,8 +712,8 @@ int send_tcp_batch(struct send_tcp *t, const struct send_batch *batch)
 
     /* A batch that comes back must still find the pairs that were made around it. */
     if (rc == 0 &&
-        (t->check.is_recalled || t->check.pairs - t->settled_pairs > TRADE_PAIRS_MAX / 4)) {
-        t->settled_pairs = t->check.pairs;
+        (t->check.is_recalled || t->check.pairs.n - t->settled_pairs > TRADE_PAIRS_MAX / 4)) {
+        t->settled_pairs = t->check.pairs.n;
         return send_tcp_settle(t);
     }
     if (rc == -EAGAIN && send_is_interrupted())

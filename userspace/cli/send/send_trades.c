@@ -10,8 +10,7 @@
 #include "client/feed_report.h"
 #include "collect/trade_check.h"
 
-#define RANGES_MAX  262144u
-#define LIVE_AGE_MS 5000u
+#define RANGES_MAX 262144u
 
 /* The columns are known with the member's first event. */
 static void member_begin(struct send_events *e, struct trade_check *c)
@@ -21,18 +20,18 @@ static void member_begin(struct send_events *e, struct trade_check *c)
 
     if (k == NULL)
         return;
-    const bool is_futures = mapper_columns(e->mapped->mapper) < k->spot_columns;
-    const char *first = source != NULL ? source : is_futures ? KNOWN_FUTURES : k->source[0];
+    const unsigned columns = mapper_columns(e->mapped->mapper);
+    const char *first = source ?: trade_kin_source(k, 0, columns);
 
-    e->covers_futures = is_futures;
+    e->covers_futures = columns < k->spot_columns;
     c->has_aggregates = strncmp(k->format, "okx", 3) == 0;
     e->overlap = strncmp(k->format, "bybit", 5) == 0 ? TRADE_PAIRS_MAX : 0;
-    c->age_ms_min = e->is_json && !e->unpack.is_file ? LIVE_AGE_MS : 0;
+    c->may_be_live = e->is_json && !e->unpack.is_file;
     c->lease.ids =
-        e->is_json ? 0 : (uint32_t)(k - trade_kins) + 1; /* streams differ in precision */
-    trade_check_source(c, first);
+        e->is_json ? 0 : (uint16_t)(k - trade_kins + 1); /* streams differ in precision */
+    trade_question_source(&c->question, first);
     for (unsigned i = 1; source == NULL && i < 3 && k->source[i] != NULL; i++)
-        trade_check_source(c, k->source[i]);
+        trade_question_source(&c->question, k->source[i]);
     e->covered_source = k->is_numbered && strstr(e->name, "-aggtrades-") == NULL ? first : NULL;
 }
 

@@ -5,7 +5,8 @@
  * array of datagrams and frames, highest class first, run the stages over them, seal a block when
  * it is full, old enough, or when the cluster thread has nothing of this worker's in flight; take
  * back answered blocks, write receipts, free the blocks. After worker_open() it allocates nothing,
- * but for connections over TLS, and for unusual JSON (import/json/quick_json.h).
+ * but for connections over TLS, unusual JSON (import/json/quick_json.h), and the threads
+ * that ask about the trades of a body.
  *
  * core.h lists the files of a worker.
  */
@@ -23,6 +24,7 @@
 #include "telemetry/refusals.h"
 
 struct auth;
+struct body_question;
 struct feed_producers;
 struct feeds;
 struct tls;
@@ -63,6 +65,8 @@ struct worker_config {
     /* Does the server for HTTP/2 take more connections now? Else clients get HTTP/1.1. NULL: there
      * is none. With take_http_arg. */
     bool (*has_http2)(void *arg);
+    /* Answers on the question's thread, and may wait. NULL: nobody asks. With take_http_arg. */
+    void (*ask_trades)(void *arg, struct body_question *q);
 };
 
 /* Opens and binds the sockets (so that errors come before threads start), and allocates everything.

@@ -62,8 +62,17 @@ int http_open(struct worker *w, char error[256])
     return -ENOMEM;
 }
 
+void http_stop(struct worker *w)
+{
+    for (unsigned i = 0; w->http->question != NULL && i < HTTP_QUESTIONS_MAX; i++) {
+        http_format_question_end(&w->http->question[i]);
+        thread_join(&w->http->question[i].thread);
+    }
+}
+
 void http_close(struct worker *w)
 {
+    free(w->http->question);
     http_reader_close(w->http->reader);
     free(w->http->reply);
     free(w->http->put_events_room);
@@ -283,7 +292,7 @@ static void long_event_find(const struct worker *w, struct http_exchange *x, uin
 static int type_of(void *arg, const char *name) { return settings_type(arg, name); }
 
 /* Returns the fence of the events. */
-static uint64_t body_parse(struct worker *w, const struct connection *c, struct http_exchange *x)
+static uint64_t body_parse(struct worker *w, struct connection *c, struct http_exchange *x)
 {
     const uint8_t *in = connection_in(w, c);
     const struct http_text key = { (const char *)in + x->key_at, x->key_bytes };
@@ -315,8 +324,21 @@ static uint64_t body_parse(struct worker *w, const struct connection *c, struct 
                      type_of, (void *)(uintptr_t)&w->stages.admission->settings, w->blocks->slices,
                      BATCH_EVENTS_MAX, &w->http->events);
     return form.mapping != NULL && w->http->events.status == 0
-               ? http_format_fence(w, &form, form.source != source, w->http->events.n)
+               ? http_format_fence(w, c, &form, form.source != source)
                : 0;
+}
+
+/* The answer names them from the question. */
+static void duplicates_remove(struct worker *w, const struct body_question *q,
+                              struct tcp_request *r)
+{
+    r->events = 0;
+    for (uint32_t i = 0; i < w->http->events.n; i++) {
+        if (q->known[i].likeness == TRADE_SAME)
+            r->event_bytes -= w->blocks->slices[i].bytes;
+        else
+            w->blocks->slices[r->events++] = w->blocks->slices[i];
+    }
 }
 
 /* Puts the events of a complete request into a block. A body may take as long as thousands of
@@ -346,10 +368,10 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     ns = clock_monotonic_ns() - ns;
     x->spent_ns += ns;
     w->tcp->turn_events += (uint32_t)(ns / NS_PER_US);
-    if (e->status != 0) {
+    if (e->status != 0)
         http_respond_refusal(w, c, x);
+    if (e->status != 0 || x->state == HTTP_ASK)
         return true;
-    }
     request.events = e->n;
     request.event_bytes = e->bytes;
     request.arrival = x->is_put_events || x->form.format[0] != '\0' ? DESC_MAPPED : DESC_HTTP;
@@ -373,8 +395,11 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     }
     if (x->has_parent)
         request.parent = x->parent;
+    if (x->question != NULL)
+        duplicates_remove(w, &x->question->body, &request);
     if (!tcp_admit(w, c, &request))
         return false;
+    x->fenced += request.fence != 0;
     if (x->is_put_events)
         http_put_events_note(w, c, &call);
     x->events = e->n;
@@ -382,6 +407,15 @@ static bool events_admit(struct worker *w, struct connection *c, struct http_exc
     connection_wait(c);
     w->ledger.frames++;
     return false;
+}
+
+static bool answer_take(struct worker *w, struct connection *c, struct http_exchange *x)
+{
+    if (http_format_is_answered(w, x))
+        x->state = HTTP_ADMIT;
+    else
+        connection_wait(c);
+    return x->state == HTTP_ADMIT;
 }
 
 /* --- connections ---------------------------------------------------------------------------- */
@@ -395,6 +429,7 @@ static void advance(struct worker *w, struct connection *c)
         assert(x->state != HTTP_WAIT);
         more = x->state == HTTP_READ_HEAD   ? head_read(w, c, x)
                : x->state == HTTP_READ_BODY ? body_read(w, c, x)
+               : x->state == HTTP_ASK       ? answer_take(w, c, x)
                                             : events_admit(w, c, x);
     }
 }
@@ -425,6 +460,35 @@ static void resume(struct worker *w, struct connection *c)
     if (c->ended && c->pause == PAUSE_NONE)
         connection_finish(w, c, 0);
     connection_receive(w, c);
+}
+
+bool http_is_due(const struct worker *w) { return w->http->has_news; }
+
+void http_turn(struct worker *w)
+{
+    struct http *h = w->http;
+
+    for (unsigned i = 0; h->question != NULL && i < HTTP_QUESTIONS_MAX; i++) {
+        const struct connection *c = h->question[i].connection;
+
+        if (c != NULL && (c->generation != h->question[i].generation ||
+                          (c->state != CONN_OPEN && c->state != CONN_FINISH)))
+            http_format_question_end(&h->question[i]);
+    }
+    if (!h->has_news)
+        return;
+    h->has_news = false;
+    for (uint32_t i = 0, from = h->next_asker; i < w->tcp->connections_max; i++) {
+        const uint32_t slot = (from + i) % w->tcp->connections_max;
+        struct connection *c = &w->tcp->connection[slot];
+        const struct http_exchange *x = &h->exchange[slot];
+
+        if (x->state != HTTP_ASK || x->generation != c->generation || c->state != CONN_OPEN ||
+            !http_format_is_answered(w, x))
+            continue;
+        h->next_asker = x->question == NULL ? slot + 1 : h->next_asker;
+        resume(w, c);
+    }
 }
 
 /* The log pushes back. HTTP clients have no patience, and know when to come again. */

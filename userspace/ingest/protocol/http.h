@@ -9,6 +9,11 @@
 extern const struct connection_frames http_frames;
 
 int http_open(struct worker *w, char error[256]);
+/* Continues the requests whose question about trades is answered. */
+void http_turn(struct worker *w);
+bool http_is_due(const struct worker *w);
+/* Ends the threads of those questions, after the worker's. */
+void http_stop(struct worker *w);
 void http_close(struct worker *w);
 /* The bytes that a connection needs for its input. */
 size_t http_region_bytes(const struct config *config);

@@ -4,6 +4,10 @@
 #ifndef SLUICE_INGEST_PROTOCOL_HTTP_EXCHANGE_H
 #define SLUICE_INGEST_PROTOCOL_HTTP_EXCHANGE_H
 
+#include <semaphore.h>
+
+#include "base/thread/thread.h"
+#include "ingest/core/body_question.h"
 #include "ingest/protocol/http_events.h"
 #include "ingest/stages/stages.h"
 #include "ingest/transport/connection.h"
@@ -12,11 +16,25 @@
 
 #define HTTP_IDS_BYTES (BATCH_EVENTS_MAX * (1u + sizeof((sluice_v1_Event *)0)->id.bytes))
 
+#define HTTP_QUESTIONS_MAX 8u /* of a worker; further bodies wait */
+
 enum http_state {
     HTTP_READ_HEAD,
     HTTP_READ_BODY,
     HTTP_ADMIT, /* the body is complete, and waits for a block */
+    HTTP_ASK,   /* it waits for the answer about its trades, or for a place to ask */
     HTTP_WAIT,  /* the events are in a block */
+};
+
+/* Its thread holds the lease until the request has ended. */
+struct http_question {
+    struct body_question body;
+    struct worker *worker;
+    struct connection *connection; /* NULL: no request needs it */
+    uint32_t generation, events, bytes;
+    _Atomic bool runs, is_answered;
+    struct thread thread;
+    sem_t ends;
 };
 
 /* The request of one connection. Offsets are in its region. */
@@ -44,6 +62,9 @@ struct http_exchange {
     uint32_t long_event, long_bytes;  /* the first one above event.bytes_max, from 1; 0: none */
     const char *error_code;           /* is_put_events: the name of its refusal, or NULL */
     uint64_t spent_ns;                /* of the worker's time, to read its events */
+    struct http_question *question;   /* about its trades, or NULL */
+    uint64_t asked_ns;                /* when it first wanted one */
+    uint8_t fenced;                   /* so often were its events admitted with a fence */
 };
 
 struct http {
@@ -52,8 +73,11 @@ struct http {
     uint8_t *put_events_room;
     char *reply;
     size_t reply_bytes;
-    uint64_t paid_ns;          /* then the time for refused bodies is within its share again */
-    struct http_events events; /* of the body that was read last */
+    uint64_t paid_ns;               /* then the time for refused bodies is within its share again */
+    struct http_events events;      /* of the body that was read last */
+    struct http_question *question; /* HTTP_QUESTIONS_MAX; NULL: none was needed yet */
+    uint32_t next_asker;            /* connections take turns */
+    _Atomic bool has_news;          /* for those in HTTP_ASK */
 };
 
 static inline struct http_exchange *http_exchange_of(const struct worker *w,

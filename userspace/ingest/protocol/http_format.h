@@ -1,17 +1,15 @@
 /*
- * http_format.h - finds the mapping for an HTTP request, and the source of its events.
+ * http_format.h - finds the mapping for an HTTP request, the source of its events, and the trades
+ * among them that the log has under other ids.
  *
  * Thread:  the worker's. The mappings come with the settings, so they need no lock.
  */
 #ifndef SLUICE_INGEST_PROTOCOL_HTTP_FORMAT_H
 #define SLUICE_INGEST_PROTOCOL_HTTP_FORMAT_H
 
-#include "ingest/protocol/http_events.h"
+#include "ingest/protocol/http_exchange.h"
 
 #define HTTP_SOURCE_BYTES 65u /* with its NUL */
-
-struct connection;
-struct worker;
 
 /* Decides whether the request is read by a mapping, after its parameters were taken. Returns 0, or
  * the status of an error. */
@@ -27,9 +25,14 @@ const struct mapping *http_format_find(const struct worker *w, const char *name,
 void http_format_source(const struct worker *w, const struct connection *c,
                         char ret[HTTP_SOURCE_BYTES]);
 
-/* The fence (net/trade_lease.h) for n events in the worker's slices, which this form has read. */
-uint64_t http_format_fence(const struct worker *w, const struct http_form *form, bool names_source,
-                           uint32_t n);
+/* Returns the fence (net/trade_lease.h) for the events that this form has just read, or 0. If their
+ * trades need a question first, the request is in HTTP_ASK afterwards, or is refused. */
+uint64_t http_format_fence(struct worker *w, struct connection *c, const struct http_form *form,
+                           bool names_source);
+/* Can a request in HTTP_ASK go on? */
+bool http_format_is_answered(const struct worker *w, const struct http_exchange *x);
+/* Gives the lease of a question back. Safe on NULL. */
+void http_format_question_end(struct http_question *q);
 
 /* A node with http.format stands in for a gateway, so it takes the URLs and headers of that one's
  * producers. */

@@ -104,7 +104,8 @@ static bool is_temporary(unsigned reason)
     return reason == REASON(OVERLOADED) || reason == REASON(DISK_FULL) ||
            reason == REASON(STOPPING) || reason == REASON(STAGE_TIMEOUT) ||
            reason == REASON(NOT_LEADER) || reason == REASON(PAUSED) ||
-           reason == REASON(UPGRADE_UNFINISHED) || reason == REASON(ARCHIVE_UNREADABLE);
+           reason == REASON(UPGRADE_UNFINISHED) || reason == REASON(ARCHIVE_UNREADABLE) ||
+           reason == REASON(TRADES_UNCHECKED);
 }
 
 unsigned http_reply_status(unsigned reason)
@@ -118,7 +119,6 @@ unsigned http_reply_status(unsigned reason)
     case REASON(REGION_UNREACHABLE):
         return 504;
     case REASON(ID_CONFLICT):
-    case REASON(TRADES_UNCHECKED):
         return 409;
     case REASON(TYPE_NOT_ADMITTED):
     case REASON(SAMPLED_OUT):
@@ -194,14 +194,24 @@ static char *put_events(char *at, const struct http_ids *ids, const struct recei
 
     (void)receipt_next_exception(r, &at_exception, &e);
     (void)receipt_next_assigned(r, &at_assigned, &a);
-    for (uint32_t i = 0; i < ids->n; i++, id += 1 + id[0]) {
-        at = i == 0 ? PUT(at, "\n{\"id\":") : PUT(at, ",\n{\"id\":");
+    for (uint32_t n = 0, i = 0; n < ids->n; n++, id += 1 + id[0]) {
+        const struct trade_verdict *v = ids->asked != NULL ? &ids->asked->known[n] : NULL;
+
+        at = n == 0 ? PUT(at, "\n{\"id\":") : PUT(at, ",\n{\"id\":");
         if (id[0] > 0)
             at = put_id(at, id + 1, id[0]);
         else if (a.position == i)
             at = put_id(at, a.id, a.id_bytes);
         else
             at = PUT(at, "null");
+        if (v != NULL && v->likeness == TRADE_SAME) {
+            const struct receipt_exception same = { .first_index = v->index,
+                                                    .first_slot = v->slot,
+                                                    .reason = REASON(DUPLICATE) };
+
+            at = PUT(put_exception(at, &same), "}");
+            continue;
+        }
         if (a.position == i && !receipt_next_assigned(r, &at_assigned, &a))
             a.position = UINT32_MAX;
         if (e.position == i || is_whole(r)) {
@@ -215,6 +225,7 @@ static char *put_events(char *at, const struct http_ids *ids, const struct recei
             at = PUT(at, "\"");
         }
         at = PUT(at, "}");
+        i++;
     }
     return at;
 }
@@ -237,10 +248,7 @@ static char *put_event_id(char *at, const struct http_ids *ids, const struct rec
 #define UPGRADE_MESSAGE "such events wait for the end of an upgrade; sluice ledger says why"
 #define ARCHIVE_MESSAGE                                                                            \
     "the pack with the record in `archived` is frozen or lost: run sluice archive fetch"
-#define TRADES_MESSAGE                                                                             \
-    "a collector may have stored these trades under other ids: use sluice send FILE"
 _Static_assert(sizeof UPGRADE_MESSAGE <= HTTP_MESSAGE_BYTES &&
-                   sizeof TRADES_MESSAGE <= HTTP_MESSAGE_BYTES &&
                    sizeof ARCHIVE_MESSAGE <= HTTP_MESSAGE_BYTES,
                "a reply has room for it");
 
@@ -252,8 +260,6 @@ static const char *message_of(const struct http_ids *ids, const struct receipt *
          r->refused > 0 && ids->message == NULL && receipt_next_exception(r, &at, &e);) {
         if (e.reason == REASON(UPGRADE_UNFINISHED))
             return UPGRADE_MESSAGE;
-        if (e.reason == REASON(TRADES_UNCHECKED))
-            return TRADES_MESSAGE;
         if (e.archived != 0)
             return ARCHIVE_MESSAGE;
     }
@@ -264,13 +270,15 @@ static const char *message_of(const struct http_ids *ids, const struct receipt *
 static char *put_receipt(char *at, const struct http_ids *ids, const struct receipt *r)
 {
     const char *message = message_of(ids, r);
+    const struct body_question *q = ids->asked;
 
     at = PUT_MEMBER(at, "\"accepted\":", r->accepted);
-    at = PUT_MEMBER(at, ",\"duplicates\":", r->duplicates);
+    at = PUT_MEMBER(at, ",\"duplicates\":", r->duplicates + (q != NULL ? q->duplicates : 0));
     at = PUT_MEMBER(at, ",\"refused\":", r->refused);
     if (message != NULL)
         at = PUT(stpcpy(PUT(at, ",\"message\":\""), message), "\"");
-    at = put_durability(at, r->durability);
+    at = put_durability(at, q != NULL && q->is_degraded ? sluice_v1_Durability_DEGRADED
+                                                        : r->durability);
     at = put_events(PUT(at, ",\"events\":["), ids, r);
     return PUT(at, "]}\n");
 }
@@ -289,6 +297,8 @@ size_t http_reply_receipt(char *to, size_t cap, const struct http_ids *ids, cons
     rc = frame_get_receipt(&r, f.body, f.body_bytes);
     assert(rc == 0 && cap >= http_reply_bytes_max(ids->n, 0));
     status = status_of(&r);
+    if (ids->asked != NULL && ids->asked->duplicates > 0 && status <= 409)
+        status = 200; /* sending it again would not help */
     /* The events are in the log, but the other region has not confirmed them. */
     if (r.stored != NULL && frame_get_receipt(&stored, r.stored, r.stored_bytes) == 0) {
         at = PUT(put_begin(at, head, false),

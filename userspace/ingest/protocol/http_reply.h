@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "ingest/core/body_question.h"
 #include "ingest/protocol/http_events.h"
 
 #define HTTP_ERROR_BYTES_MAX 4096u /* of an answer with an error */
@@ -30,6 +31,7 @@ struct http_ids {
     const uint8_t *at;
     uint32_t n;
     const char *message; /* explains a refusal, in characters that need no escape; may be NULL */
+    const struct body_question *asked; /* or NULL. The receipt lacks its duplicates */
 };
 
 /* The most bytes of an answer for n events whose ids have id_bytes together. */

@@ -17,10 +17,12 @@
 #include "ingest/protocol/http_reply.h"
 #include "ingest/protocol/put_events.h"
 #include "ingest/transport/refused.h"
+#include "net/frame.h"
 #include "net/http/http_cors.h"
 #include "net/http/http_response.h"
 
 #define KEEP_ALIVE "Connection: keep-alive\r\n"
+#define FENCED_MAX 3u /* attempts to pass a fence */
 
 #define WASTE_SHARE     200u /* refused bodies may have one part in so many of the time ... */
 #define WASTE_CREDIT_NS (2 * NS_PER_S)    /* ... on average over so long */
@@ -42,6 +44,7 @@ static void request_end(struct worker *w, struct connection *c, struct http_exch
     } else {
         c->in_end = 0;
     }
+    http_format_question_end(x->question);
     *x = (struct http_exchange){ .generation = c->generation };
     c->frame_ns = 0;
     c->active_ns = w->now_ns;
@@ -127,13 +130,29 @@ void http_respond_error(struct worker *w, struct connection *c, struct http_exch
     http_respond_refusal(w, c, x);
 }
 
+/* Has the leader refused the events for their fence? */
+static bool is_unchecked(const uint8_t *receipt, size_t bytes)
+{
+    struct receipt_exception e = { 0 };
+    struct receipt r;
+    struct frame f;
+
+    if (frame_parse_server(&f, receipt, bytes, (uint32_t)bytes) < 0 ||
+        frame_get_receipt(&r, f.body, f.body_bytes) < 0)
+        return false;
+    for (size_t at = 0;
+         e.reason != REASON(TRADES_UNCHECKED) && receipt_next_exception(&r, &at, &e);) {
+    }
+    return e.reason == REASON(TRADES_UNCHECKED);
+}
+
 void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t *receipt,
                           size_t bytes)
 {
     struct http_exchange *x = http_exchange_of(w, c);
     char message[HTTP_MESSAGE_BYTES];
-    const struct http_ids ids = { http_ids_of(w, c), x->events,
-                                  x->long_event > 0 ? message : NULL };
+    const struct http_ids ids = { http_ids_of(w, c), x->events, x->long_event > 0 ? message : NULL,
+                                  x->question != NULL ? &x->question->body : NULL };
     const bool keep_alive = x->keep_alive && c->state == CONN_OPEN;
     char lines[HTTP_CORS_BYTES];
     const struct http_reply_head head = head_of(w, c, x, keep_alive, lines);
@@ -141,6 +160,13 @@ void http_respond_receipt(struct worker *w, struct connection *c, const uint8_t 
     size_t n;
 
     assert(x->state == HTTP_WAIT);
+    if (x->fenced > 0 && x->fenced < FENCED_MAX && c->state == CONN_OPEN &&
+        is_unchecked(receipt, bytes)) {
+        http_format_question_end(x->question);
+        x->question = NULL;
+        x->state = HTTP_ASK; /* the connection is resumed after each receipt */
+        return;
+    }
     if (x->long_event > 0)
         snprintf(message, sizeof message, "event %u " REFUSED_TOO_LONG, x->long_event,
                  x->long_bytes, refused_bytes_max(w));

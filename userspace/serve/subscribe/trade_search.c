@@ -19,7 +19,7 @@
 #define NEAR_MS     2u
 #define SHARED_MS   60000u /* trades so close together share the failure of a pack */
 #define TIMEOUT_MS  60000u
-#define CATCH_UP_NS (50 * NS_PER_MS) /* a new barrier may take as long */
+#define CATCH_UP_NS (5 * NS_PER_MS) /* then a new barrier brings the news of the commit */
 #define BARRIER_NS  (3 * NS_PER_S)
 
 static enum trade_likeness compare(const struct trade_digest *asked,
@@ -59,6 +59,9 @@ static int on_event(void *search, const struct event_out *event)
         const enum trade_likeness likeness = compare(&s->trade[i], &stored);
         struct trade_verdict *v = &s->known.verdict[i];
 
+        if (s->needs_precision && likeness == TRADE_SAME &&
+            (s->trade[i].zeros == stored.zeros || s->trade[i].side != stored.side))
+            continue;
         if (likeness > v->likeness)
             *v = (struct trade_verdict){ event->index, event->slot, .likeness = (uint8_t)likeness };
         else if (v->likeness == TRADE_NEW && event->index >= s->alike_first &&
@@ -87,7 +90,7 @@ static int part_search(struct trade_search *s, size_t from, size_t end, uint64_t
     do {
         q->request.from_ns = (s->trade[s->at].ms - (s->trade[s->at].ms > 0)) * NS_PER_MS;
         q->request.after_index = q->request.after_epoch = s->passed = 0;
-        live_query_slice(q, s->log, s->parts, &s->task.stop, &sink);
+        live_query_slice(q, s->log, s->parts, s->stop, &sink);
     } while (q->more && s->at < end);
     if (q->hole != NULL && query_refuse_hole(q->hole, lost) == q->result &&
         strcmp(lost, q->error) == 0)
@@ -129,12 +132,12 @@ static int barrier_pass(struct trade_search *s)
     sluice_v1_NodeRequest request = { .which_body = sluice_v1_NodeRequest_barrier_tag };
     const uint64_t epoch = cluster_epoch(s->cluster, BARRIER_NS);
     const uint64_t base = epoch << KNOWN_EPOCH_SHIFT, index = s->known.index - base;
+    const bool has_index = s->n > 0 && s->known.index > base && index >> KNOWN_EPOCH_SHIFT == 0;
     sluice_v1_NodeReply reply = { 0 };
     int e = -ESTALE;
 
-    if (s->n > 0 && s->known.index > base && index >> KNOWN_EPOCH_SHIFT == 0 &&
-        (index <= cluster_commit_index(s->cluster) ||
-         cluster_wait(s->cluster, index, CATCH_UP_NS) == 0))
+    if (has_index && (index <= cluster_commit_index(s->cluster) ||
+                      cluster_wait(s->cluster, index, CATCH_UP_NS) == 0))
         return 0;
     request.body.barrier.lease.size = sizeof s->lease;
     if (s->n == 0)
@@ -143,6 +146,8 @@ static int barrier_pass(struct trade_search *s)
         e = cluster_ask_in(s->cluster, epoch, &request, BARRIER_NS, &reply);
     else
         strcpy(reply.sentence, "it has missed a failover");
+    if (has_index && index < reply.index) /* a quiet follower hears late of the new one */
+        reply.index = index;
     s->known.index = reply.index != 0 ? base + reply.index : 0;
     s->known.fence = reply.fence;
     if (e == 0 && s->n > 0)
@@ -213,6 +218,19 @@ void trade_search_run(struct task *t)
 
 static void search_free(struct task *t) { free(t); }
 
+void trade_search_aim(struct trade_search *s, const sluice_v1_TradesQuestion *q)
+{
+    sluice_v1_QueryRequest *r = &s->query.request;
+
+    for (size_t i = 0; i < sizeof q->sources / sizeof *q->sources; i++)
+        s->lease.looks[i] = trade_source_hash(q->sources[i], strlen(q->sources[i]));
+    for (; r->sources_count < q->sources_count; r->sources_count++)
+        strcpy(r->sources[r->sources_count], q->sources[r->sources_count]);
+    for (; r->symbols_count < q->symbols_count; r->symbols_count++)
+        memcpy(r->symbols[r->symbols_count], q->symbols[r->symbols_count], sizeof *r->symbols - 1);
+    r->types[r->types_count++] = sluice_v1_EventType_TRADE;
+}
+
 struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
 {
     struct trade_search *s = calloc(1, sizeof *s);
@@ -221,10 +239,9 @@ struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
 
     if (s == NULL)
         return NULL;
-    sluice_v1_QueryRequest *r = &s->query.request;
-
     _Static_assert(sizeof s->trade == sizeof q->trades.bytes, "a question fits");
     s->task = (struct task){ .run = trade_search_run, .free = search_free };
+    s->stop = &s->task.stop;
     s->n = q->trades.size / sizeof *s->trade;
     memcpy(s->trade, q->trades.bytes, q->trades.size);
     for (size_t i = 0; i < s->n; i++)
@@ -232,13 +249,7 @@ struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q)
     s->known.index = q->index;
     memcpy(&s->lease, q->lease.bytes, q->lease.size);
     s->lease.writes |= 1; /* never 0 */
-    for (size_t i = 0; i < sizeof q->sources / sizeof *q->sources; i++)
-        s->lease.looks[i] = trade_source_hash(q->sources[i], strlen(q->sources[i]));
-    for (; r->sources_count < q->sources_count; r->sources_count++)
-        strcpy(r->sources[r->sources_count], q->sources[r->sources_count]);
-    for (; r->symbols_count < q->symbols_count; r->symbols_count++)
-        memcpy(r->symbols[r->symbols_count], q->symbols[r->symbols_count], sizeof *r->symbols - 1);
-    r->types[r->types_count++] = sluice_v1_EventType_TRADE;
+    trade_search_aim(s, q);
     if (is_good)
         return s;
     free(s);

@@ -5,9 +5,7 @@
 #define SLUICE_SERVE_SUBSCRIBE_TRADE_SEARCH_H
 
 #include "cluster/sieve.h"
-#include "net/known_trades.h"
-#include "net/trade_lease.h"
-#include "proto/wire.pb.h"
+#include "ingest/core/body_question.h"
 #include "serve/task.h"
 #include "store/answer/live.h"
 
@@ -19,30 +17,38 @@ struct trade_search {
     struct parts *parts;
     struct cluster *cluster;
     struct store *store;
-    struct trade_lease lease;
+    const _Atomic bool *stop;
     bool (*is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
     void *arg;
+    struct trade_lease lease;
     struct live_query query; /* has the error */
     size_t n, at, passed;    /* trades; the first one still to come; events since one was near */
     size_t end;              /* of the trades that the query is for */
     uint64_t alike_first;    /* no trade before this index is alike */
+    bool needs_precision;    /* the same trade has finer or coarser times, and the same side */
     struct trade_digest trade[KNOWN_TRADES_MAX];
     struct trades_known known;
 };
 
+/* Takes the sources and symbols of a question, for the query and for the lease. */
+void trade_search_aim(struct trade_search *s, const sluice_v1_TradesQuestion *q);
 /* Returns NULL if the question is malformed, or without memory. task_leave() frees it. */
 struct trade_search *trade_search_make(const sluice_v1_TradesQuestion *q);
 void trade_search_run(struct task *t);
 /* Does a collector write an exchange's trades to one of the query's sources? */
 bool trade_search_has_collector(struct trade_search *s);
 
-/* Its owner sets sieve.sift, `log`, and the four pointers after search.task. */
+/* Its owner sets sieve.sift, `log`, the pointers after search.task, and then is_ready. */
 struct trade_sieve {
     struct sieve sieve;
     struct record_source log;
     struct trade_search search;
+    _Atomic bool is_ready, stop;
+    bool (*is_durable)(void *arg, uint64_t index, bool wants_region, bool *ret_degraded);
 };
 
 void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b);
+/* Takes the question's lease and answers it, or gives the lease back. Any thread; it may wait. */
+void trade_sieve_ask(struct trade_sieve *sieve, struct body_question *q);
 
 #endif

@@ -1,6 +1,7 @@
 /*
  * trade_sieve.c - finds the trades that a failover has set aside, and that an exchange's file or
- * stream has brought since (cluster/sieve.h). Its lease is a rival of all others.
+ * stream has brought since (cluster/sieve.h). Its lease is a rival of all others. It also answers
+ * the workers' questions about HTTP bodies.
  *
  * Memory:  64 bytes for each spot trade of Bybit in a file.
  */
@@ -15,15 +16,15 @@
 #include "base/report.h"
 
 #define CONTENT_ID_BYTES 24u
-#define BARRIERS_MAX     10u
-#define POLL_US          100000u
-#define POLLS_MAX        200u /* for the lease */
+#define POLL_US_MAX      20000u
+#define FILE_PATIENCE_NS (20 * NS_PER_S) /* for a leader, and for the lease */
+#define BODY_PATIENCE_NS (5 * NS_PER_S)
 
 /* The ready formats give each trade a digest as its id. */
 static bool candidate_read(struct trade_fields *f, const struct block *b, uint32_t i)
 {
     const struct trade_field *id = &f->event[sluice_v1_Event_id_tag];
-    bool is = (b->desc[i].session_flags & DESC_ARRIVAL) <= DESC_NATIVE &&
+    bool is = (b->desc[i].session_flags & DESC_ARRIVAL) != DESC_HTTP &&
               trade_fields_read(f, block_payload(b) + b->desc[i].offset, b->desc[i].bytes) &&
               id->n == CONTENT_ID_BYTES;
 
@@ -40,8 +41,9 @@ static void source_add(sluice_v1_QueryRequest *r, const char *source)
         strcpy(r->sources[r->sources_count++], source);
 }
 
-/* Adds the sources that the sender of the first one looks in. Returns false if it is a stranger. */
-static bool sources_find(struct trade_search *s)
+/* Adds the sources that the sender of the first one looks in. An unknown source may be that of a
+ * program, which may have several events for one trade. */
+static void sources_find(struct trade_search *s)
 {
     sluice_v1_QueryRequest *r = &s->query.request;
     const char *own = r->sources[0];
@@ -55,10 +57,8 @@ static bool sources_find(struct trade_search *s)
             source_add(r, strcmp(own, k->format) == 0 ? other : NULL);
         }
     }
-    if (!is_known && !trade_search_has_collector(s))
-        return false;
-    source_add(r, r->sources_count == 1 ? trade_files_source(own) : NULL);
-    return true;
+    s->needs_precision = !is_known && !trade_search_has_collector(s);
+    source_add(r, r->sources_count == 1 && !s->needs_precision ? trade_files_source(own) : NULL);
 }
 
 static int by_kind(const void *a, const void *b) { return memcmp(a, b, 2 * sizeof(uint64_t)); }
@@ -95,40 +95,43 @@ static enum verdict decide(struct sifting *file, const struct trade_digest *d,
     return v->likeness == TRADE_SAME ? VERDICT_DUPLICATE : VERDICT_COMMITTED;
 }
 
-static void search_run(struct trade_search *s)
+/* Without trades, it asks for the lease. */
+static int search_run(struct trade_search *s, uint64_t patience_ns)
 {
-    unsigned tries = 0;
+    const uint64_t until_ns = clock_monotonic_ns() + patience_ns;
+    struct live_query *q = &s->query;
 
-    do
+    while (s->lease.holder == 0 && getrandom(&s->lease.holder, sizeof s->lease.holder, 0) < 0)
+        s->lease.holder = clock_unix_ns();
+    for (unsigned us = 1000;; us = MIN(2 * us, POLL_US_MAX)) {
+        s->lease.serial++;
         trade_search_run(&s->task);
-    while (s->query.result < 0 && strstr(s->query.error, KNOWN_BEHIND) && !s->task.stop &&
-           ++tries < BARRIERS_MAX);
+        if (q->result == 0 && s->n == 0 && s->known.index == 0) {
+            strcpy(q->error, "a sender of trades awaits receipts");
+            q->result = -EBUSY;
+        }
+        if (q->result == 0 || *s->stop || clock_monotonic_ns() >= until_ns ||
+            (q->result != -EBUSY && q->result != -EAGAIN && !strstr(q->error, KNOWN_BEHIND)))
+            return q->result;
+        usleep(us);
+    }
 }
 
 /* It takes the lease anew each second, which lets a waiting rival in. */
-static int lease_take(struct trade_search *s, struct sifting *file)
+static int lease_take(struct trade_search *s, struct sifting *file, const struct block *b)
 {
+    const uint32_t until_s = trade_until_s(b->receive_time_ns / NS_PER_MS + KNOWN_FRESH_MS);
     const size_t n = s->n;
 
-    if (file->taken_ns != 0 && clock_monotonic_ns() - file->taken_ns < NS_PER_S)
+    if (file->taken_ns != 0 && clock_monotonic_ns() - file->taken_ns < NS_PER_S &&
+        until_s <= s->lease.until_s)
         return 0;
-    if (s->lease.holder == 0 && getrandom(&s->lease.holder, sizeof s->lease.holder, 0) < 0)
-        s->lease.holder = clock_unix_ns();
+    s->lease.until_s = until_s;
     s->lease.last_day = UINT16_MAX;
     s->lease.takes = MAX(s->lease.takes, 1);
     s->n = 0;
-    for (unsigned polls = 0; polls < POLLS_MAX && !s->task.stop; polls++) {
-        s->lease.serial++;
-        search_run(s);
-        if (s->query.result < 0 || s->known.index != 0)
-            break;
-        usleep(POLL_US);
-    }
+    (void)search_run(s, FILE_PATIENCE_NS);
     s->n = n;
-    if (s->query.result == 0 && s->known.index == 0) {
-        strcpy(s->query.error, "a sender of trades awaits receipts");
-        s->query.result = -EBUSY;
-    }
     file->barrier = s->known.index;
     file->fence = s->known.fence;
     file->taken_ns = clock_monotonic_ns();
@@ -139,17 +142,17 @@ static void search(struct trade_search *s, struct sifting *file, struct block *b
 {
     qsort(s->trade, s->n, sizeof *s->trade, trade_digest_compare);
     s->alike_first = file->first; /* the sender has paired the earlier ones */
-    if (b->fence != 0 || lease_take(s, file) == 0) {
+    if (b->fence != 0 || lease_take(s, file, b) == 0) {
         b->fence = file->fence;
         s->known.index = MAX(
             file->barrier, (file->barrier >> KNOWN_EPOCH_SHIFT << KNOWN_EPOCH_SHIFT) + file->last);
-        search_run(s);
+        (void)search_run(s, FILE_PATIENCE_NS);
         /* The next lease, or that of the next attempt, lasts for twice such a search. */
         const uint64_t times = 1 + 2 * (clock_monotonic_ns() - file->taken_ns) / LEASE_NS;
 
-        s->lease.takes = (uint16_t)MIN(MAX(s->lease.takes, times), LEASE_TIMES_MAX);
+        s->lease.takes = (uint8_t)MIN(MAX(s->lease.takes, times), LEASE_TIMES_MAX);
     }
-    file->has_failed = s->query.result < 0 || s->known.next_ms == 0 || s->task.stop;
+    file->has_failed = s->query.result < 0 || s->known.next_ms == 0 || *s->stop;
     if (file->has_failed)
         report_warn("reconcile", "trades stay set aside, because the search has failed: %s",
                     s->query.error);
@@ -177,12 +180,80 @@ void trade_sieve_sift(struct sieve *sieve, struct sifting *file, struct block *b
             *d = trade_digest_make(&f);
             d->place = (uint16_t)i;
         }
-        if (s->n == 0 || !sources_find(s))
+        if (s->n == 0)
             continue;
+        sources_find(s);
         if (!file->has_failed)
             search(s, file, b);
         for (size_t k = 0; k < s->n; k++)
             b->verdict[s->trade[k].place] = (uint8_t)decide(
                 file, &s->trade[k], &s->known.verdict[k], strncmp(own, "bybit", 5) == 0);
     }
+}
+
+/* Release 0.3 needed no pack for a body, so only a collector's trades make one necessary. */
+static void body_search(struct trade_search *s, struct trade_pairs *pairs, struct body_question *q)
+{
+    size_t unreadable = 0;
+
+    qsort(q->trade, q->n, sizeof *q->trade, trade_digest_compare);
+    if (search_run(s, BODY_PATIENCE_NS) == 0)
+        q->fence = s->known.fence;
+    for (size_t at = 0; s->query.result == 0 && at < q->n; at += s->n) {
+        s->n = MIN(q->n - at, KNOWN_TRADES_MAX);
+        memcpy(s->trade, q->trade + at, s->n * sizeof *s->trade);
+        s->trade[0].durability = q->durability;
+        (void)search_run(s, BODY_PATIENCE_NS);
+        for (size_t i = 0; s->query.result == 0 && i < s->n; i++) {
+            struct trade_verdict v = s->known.verdict[i];
+
+            if (v.likeness == TRADE_AWAY ||
+                (v.likeness == TRADE_UNREADABLE && s->known.is_collected))
+                strcpy(q->error, "the node cannot read the archive of their time");
+            else if (v.likeness == TRADE_UNREADABLE && unreadable++ == 0)
+                report_warn("trades_unchecked",
+                            "the trades of an HTTP body may count twice: a pack "
+                            "of their time is frozen, missing or damaged");
+            if (v.likeness != TRADE_SAME && !trade_pair_take(pairs, &s->trade[i], v.alike))
+                continue;
+            v.likeness = TRADE_SAME;
+            q->known[s->trade[i].place] = v;
+            q->duplicates++;
+            q->is_degraded |= v.is_degraded;
+        }
+    }
+    if (s->query.result < 0 || *s->stop)
+        snprintf(q->error, sizeof q->error, "%.255s",
+                 *s->stop                 ? "the node stops"
+                 : s->query.error[0] != 0 ? s->query.error
+                                          : strerror(-s->query.result));
+}
+
+void trade_sieve_ask(struct trade_sieve *sieve, struct body_question *q)
+{
+    const struct trade_search *own = &sieve->search;
+    struct {
+        struct trade_search s;
+        struct trade_pairs pairs;
+    } *m = sieve->is_ready && !sieve->stop ? calloc(1, sizeof *m) : NULL;
+
+    if (m == NULL) {
+        strcpy(q->error, "the node starts, stops or has no memory");
+        return;
+    }
+    m->s = (struct trade_search){ .log = own->log,
+                                  own->parts,
+                                  own->cluster,
+                                  own->store,
+                                  own->stop,
+                                  sieve->is_durable,
+                                  own->arg,
+                                  q->lease };
+    trade_search_aim(&m->s, &q->where);
+    if (q->lease.takes > 0)
+        body_search(&m->s, &m->pairs, q);
+    else if (q->lease.holder != 0)
+        (void)search_run(&m->s, 0);
+    q->lease = m->s.lease;
+    free(m);
 }

@@ -16,9 +16,8 @@
 #include "base/report.h"
 #include "cluster/disk/tiers.h"
 #include "proto/wire.pb.h"
+#include "store/gaps/gaps.h"
 #include "store/state/marks.h"
-#include "net/trade_lease.h"
-#include "store/gaps/runs.h"
 #include "store/state/saved.h"
 
 _Static_assert((int)DEDUPE_NEW == (int)VERDICT_COMMITTED, "verdicts are stored as they come");
@@ -482,18 +481,6 @@ static bool store_has_all(void *arg, const struct block *b, uint64_t index)
     return dedupe_has_all(((struct store *)arg)->dedupe, &events, index);
 }
 
-static bool store_is_collected(void *arg, uint64_t fence)
-{
-    const struct cluster_gaps *g = ((struct store *)arg)->gaps;
-
-    for (const sluice_v1_ProducerRun *r = g->run; r < g->run + g->runs; r++) {
-        if (r->unit != GAPS_BATCHES && runs_is_channel(r->producer, "/trades") &&
-            trade_fence_meets(fence, r->producer, r->earliest_ns))
-            return true;
-    }
-    return false;
-}
-
 void store_app(struct store *s, struct cluster_app *ret)
 {
     *ret = (struct cluster_app){
@@ -501,7 +488,6 @@ void store_app(struct store *s, struct cluster_app *ret)
         .ready = store_ready,
         .admit = store_admit,
         .has_all = s->config.expects_copies ? store_has_all : NULL,
-        .is_collected = store_is_collected,
         .looked_up = store_looked_up,
         .late_before_ns = store_late_before_ns,
         .time_ns = &s->expiry.time_ns,
