@@ -1,4 +1,6 @@
 """test_trade_twins.py - an exchange's trade counts once after a failover, a repeated question and a long search."""
+import contextlib
+import pathlib
 import re
 import select
 import signal
@@ -6,13 +8,14 @@ import socket
 import socketserver
 import subprocess
 import threading
+from collections.abc import Callable, Iterator
 
 import pytest
 
 from exchange_rig import Exchange
 from report_rig import commit, part
 from sluice_cluster import Cluster
-from sluice_node import BIN, WORK, Node, wait_until
+from sluice_node import BIN, WAIT_S, WORK, Node, wait_until
 from test_send_feeds import AT, DAYS, MS, binance, bybit, count, lines, load
 from test_trade_leases import answered, sending, stalled, wait_refused
 
@@ -101,25 +104,77 @@ def test_reconcile_stores_only_the_trades_that_the_log_lacks() -> None:
     cluster.stop()
 
 
-def test_an_interrupted_file_hides_no_equal_trade() -> None:
-    with Node("part") as node:
-        with sending(node, "PUSDT_2025-03-04.csv", lines(*table([MS] * 3 + [MS + 1])).decode(), "--batch", "2",
-                     "--rate", "0.001"):
+@pytest.mark.parametrize("n", [3, 600])
+def test_an_interrupted_file_hides_no_equal_trade(n: int) -> None:
+    with Node(f"part{n}") as node:
+        with sending(node, "PUSDT_2025-03-04.csv", lines(*table([MS] * n + [MS + 1])).decode(), "--batch", "2",
+                     "--rate", "0.001", "--restart"):
             wait_until(lambda: count(node) > 0, "the first batch")
         for i in range(3):
-            load(node, f"run{i}", [bybit(0, "PUSDT", str(LONG + i))])
-        assert count(node) == 3
+            load(node, f"run{n}-{i}", [bybit(0, "PUSDT", str(LONG + i))])
+        assert count(node) == n
+
+
+@contextlib.contextmanager
+def piping(node: Node) -> Iterator[tuple[subprocess.Popen, Callable[[bytes], None]]]:
+    with subprocess.Popen(
+            [BIN + "/sluice", "send", "-", "--format", "bybit-trades", "--symbol", "QUSDT", "--json-summary",
+             "--address", f"127.0.0.1:{node.port}"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE, bufsize=0) as p:
+        def write(data: bytes) -> None:
+            assert p.stdin is not None
+            p.stdin.write(data)
+        yield p, write
+
+
+def doubted(stderr: bytes) -> list[int]:
+    return [int(ms) - MS for ms in re.findall(rb"rows of millisecond (\d+)", stderr)]
 
 
 def test_a_row_in_a_quiet_pipe_does_not_wait_for_the_next() -> None:
-    with Node("pipe") as node, subprocess.Popen(
-            [BIN + "/sluice", "send", "-", "--format", "bybit-trades", "--symbol", "QUSDT", "--json-summary",
-             "--address", f"127.0.0.1:{node.port}"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as p:
-        assert p.stdin is not None
-        p.stdin.write(lines(*table([MS] * 3 + [MS + 1])))
-        p.stdin.flush()
+    with Node("pipe") as node, piping(node) as (p, write):
+        write(lines(*table([MS] * 3 + [MS + 1])))
         wait_until(lambda: count(node) == 4, "all rows")
-        assert answered(p) == 4
+        write(lines(f"5,{MS + 1},10.5,2,sell,0", f"6,{MS + 2},10.5,2,sell,0"))
+        wait_until(lambda: count(node) == 6, "two more")
+        p.send_signal(signal.SIGINT)
+        p.wait(WAIT_S)
+        assert doubted(p.communicate()[1]) == [1, 2], "one was divided, and the run has ended in the other"
+
+
+def test_a_steady_pipe_is_sent_by_whole_milliseconds() -> None:
+    """Each write ends within a row, so the pipe never pauses between two of them."""
+    with Node("steady") as node, piping(node) as (p, write):
+        head, first, *row = lines(*table([MS - 1] + [MS + i // 3 for i in range(150)])).splitlines(keepends=True)
+        write(head + first)
+        wait_until(lambda: count(node) == 1, "it has begun")
+        write(row[0] + row[1] + row[2][:1])
+        for _ in range(20):  # for longer than a pause between rows may be
+            assert count(node) == 1
+        i = 3
+        while (stored := count(node) - 1) == 0:
+            write(row[i - 1][1:] + row[i] + row[i + 1] + row[i + 2][:1])
+            i += 3
+            if i == 150:
+                wait_until(lambda: count(node) > 1, "rows that do not fill a batch")
+        assert stored % 3 == 0
+        write(row[i - 1][1:])
+        assert doubted(p.communicate(timeout=WAIT_S)[1]) == [] and count(node) == 1 + i
+
+
+def test_send_names_a_millisecond_whose_rows_it_cannot_keep_together() -> None:
+    def said(name: str, text: list[str], *words: str) -> list[int]:
+        path = pathlib.Path(WORK, name + "USDT_2025-03-04.csv")
+        path.write_bytes(lines(*text))
+        return doubted(node.cli("send", str(path), "--address", f"127.0.0.1:{node.port}", *words, code=None).stderr)
+
+    with Node("doubt") as node:
+        head, *row = table([MS + i // 2 for i in range(6)])
+        assert said("WHOLE", table([MS + i // 450 for i in range(2000)])) == []
+        assert said("LONG", table([MS] + [MS + 1] * 1500 + [MS + 2])) == [1]
+        assert said("LATE", [head, *row[3:]]) == [1]
+        assert said("BAD", [head, *row[:3], f"4,{MS + 1},x,2,sell,0", *row[4:]], "--skip-bad") == [1]
+        assert said("FEW", [head, *row], "--count", "5") == [2]
 
 
 def test_rows_are_paired_anew_if_the_log_has_lost_their_twins() -> None:

@@ -151,7 +151,7 @@ struct send_batch {
     uint64_t place;                     /* of its first event */
     uint64_t ordinal;                   /* how many events of its file come before it */
     struct send_rows *rows;             /* with --rejects: the text of its events */
-    uint8_t data[SEND_BATCH_BYTES_FULL + SEND_EVENT_BYTES_MAX];
+    uint8_t data[SEND_BATCH_BYTES_MAX + SEND_EVENT_BYTES_MAX];
 };
 
 /* --- send_events.c --- */
@@ -200,6 +200,7 @@ struct send_events {
     uint64_t noted_filtered; /* `filtered` at the last of them */
     uint64_t overlap;        /* stored events that a second start sends again, to pair them anew */
     uint64_t row_ms;         /* of the last event, if it is a spot trade of Bybit's files; else 0 */
+    uint64_t doubted_ms;
     bool covers_futures;
 
     const char *vendor;          /* --format names one, and each member gets the format that fits */
@@ -265,6 +266,8 @@ size_t send_market_rename(enum send_market market, uint8_t *event, size_t bytes,
 /* --- send_trades.c --- */
 /* Over TCP, for each mapped event, while it has the vendor's symbol. */
 void send_trades_note(struct send_events *e, const void *event, size_t bytes);
+/* Says once that the log may get only some of Bybit's rows of this millisecond, unless it is 0. */
+void send_trades_doubt(struct send_events *e, uint64_t ms);
 
 /* --- send_dry_run.c --- */
 /* Returns the exit code. */

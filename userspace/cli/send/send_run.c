@@ -14,8 +14,10 @@
 
 #include "base/clock.h"
 
-#define ROWS_PAUSE_NS (50 * NS_PER_MS)
-#define FEED_PAUSE_NS NS_PER_S /* a program that unpacks a file does not pause so long */
+#define ROWS_PAUSE_NS   (50 * NS_PER_MS)
+#define ROW_STALL_NS    (30 * NS_PER_S)
+#define ROWS_BYTES_FULL (SEND_BATCH_BYTES_MAX - 512) /* one more row fits into a frame */
+#define FEED_PAUSE_NS   NS_PER_S /* a program that unpacks a file does not pause so long */
 
 void send_run_totals(const struct send_run *r, struct send_totals *ret)
 {
@@ -167,15 +169,20 @@ static void batch_begin(struct send_run *r)
     event_count(r);
 }
 
-/* Is there more input? Within a millisecond's rows, a pipe from a program gets a moment for it. */
-static bool input_follows(struct send_events *e, bool is_awaited)
+/* Waits for the next row of a pipe: for a moment, or longer if it has begun. */
+static bool row_follows(struct send_events *e)
 {
-    const uint64_t until_ns = is_awaited ? clock_monotonic_ns() + ROWS_PAUSE_NS : 0;
+    const struct lines *l = send_events_lines(e);
+    const uint64_t begun_ns = clock_monotonic_ns();
 
-    while (!send_events_ready(e)) {
-        if (clock_monotonic_ns() >= until_ns || !send_wait(e->fd, POLLIN, until_ns))
+    do {
+        const bool has_begun = l->end > l->begin && l->text[l->end - 1] != '\n';
+
+        if (send_is_interrupted() ||
+            clock_monotonic_ns() - begun_ns >= (has_begun ? ROW_STALL_NS : ROWS_PAUSE_NS))
             return false;
-    }
+        (void)send_wait(e->fd, POLLIN, clock_monotonic_ns() + ROWS_PAUSE_NS);
+    } while (!send_events_ready(e));
     return true;
 }
 
@@ -188,21 +195,26 @@ static int batch_fill(struct send_run *r)
 {
     const struct send_options *o = r->options;
     struct send_batch *b = r->batch;
+    bool is_last = false; /* the batch ends with this millisecond */
 
     batch_begin(r);
-    while (b->n < SEND_BATCH_EVENTS_MAX && b->bytes < SEND_BATCH_BYTES_FULL) {
-        const uint64_t ms = b->n > 0 && r->events.overlap > 0 ? r->events.row_ms : 0;
-        const bool is_last = b->n >= o->batch ||
-                             (ms != 0 && b->bytes >= SEND_BATCH_BYTES_FULL / 2) ||
-                             send_is_interrupted() || (b->n > 0 && !send_events_ready(&r->events));
+    while (b->n < SEND_BATCH_EVENTS_MAX && b->bytes < ROWS_BYTES_FULL) {
+        const uint64_t ms = r->events.overlap > 0 ? r->events.row_ms : 0;
+        const bool is_first = b->n == 0, is_ready = is_first || send_events_ready(&r->events);
 
+        is_last |= b->n >= o->batch || b->bytes >= SEND_BATCH_BYTES_FULL / (ms ? 2 : 1) ||
+                   send_is_interrupted() || !is_ready;
         r->ended = o->count && r->made == o->count;
-        if (r->ended || (is_last && ms == 0) || (b->n > 0 && !input_follows(&r->events, ms != 0)))
+        if (r->ended || (is_last && (ms == 0 || is_first)) ||
+            (!is_ready && !row_follows(&r->events)))
             break;
         int rc = event_read(r);
 
         if (rc == -ECANCELED)
             break;
+        if (rc < 0 ||
+            (rc > 0 && is_first && r->events.row_ms == ms && r->ordinal > r->resume.events))
+            send_trades_doubt(&r->events, ms);
         r->member_ended = rc == 0;
         if (rc == 0)
             break;
@@ -322,5 +334,7 @@ int send_run_all(struct send_run *r)
         if (rc == 0 && r->member_ended)
             rc = input_next(r);
     }
+    if (r->events.overlap > 0 && r->held == 0)
+        send_trades_doubt(&r->events, r->events.row_ms);
     return rc;
 }

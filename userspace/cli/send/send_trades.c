@@ -35,11 +35,24 @@ static void member_begin(struct send_events *e, struct trade_check *c)
     e->covered_source = k->is_numbered && strstr(e->name, "-aggtrades-") == NULL ? first : NULL;
 }
 
+void send_trades_doubt(struct send_events *e, uint64_t ms)
+{
+    if (ms != 0 && ms != e->doubted_ms)
+        send_error(
+            0,
+            "%s: the rows of millisecond %ju may not all be in one batch. Unless all get stored, "
+            "an equal trade of Bybit's stream can be taken for a duplicate; the whole file, "
+            "sent with --restart, mends that",
+            e->name, (uintmax_t)ms);
+    e->doubted_ms = ms;
+}
+
 void send_trades_note(struct send_events *e, const void *event, size_t bytes)
 {
+    const bool is_first = e->checked_member != e->members;
     struct trade_fields f;
 
-    if (e->checked_member != e->members)
+    if (is_first)
         member_begin(e, send_tcp_check_begin(e->tcp));
     e->checked_member = e->members;
     e->row_ms = 0;
@@ -47,8 +60,11 @@ void send_trades_note(struct send_events *e, const void *event, size_t bytes)
         return;
     if (e->covered_source == NULL) {
         const struct trade_digest d = trade_digest_make(&f);
+        const struct trade_field *id = &f.trade[sluice_v1_Trade_trade_id_tag];
 
         e->row_ms = d.numbering == NUMBERING_ROW && !e->is_json ? d.ms : 0;
+        if (is_first && (id->n > 1 || *id->at > '1'))
+            send_trades_doubt(e, e->row_ms);
         return;
     }
     const struct trade_field symbol = f.event[sluice_v1_Event_symbol_tag];
